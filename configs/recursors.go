@@ -1,7 +1,6 @@
 package configs
 
 import (
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,11 +10,11 @@ import (
 )
 
 // recursors returns the recursor addresses, with templates expanded and duplicates removed.
-func (r *resolver) recursors() []netip.AddrPort {
-	var out []netip.AddrPort
+func (r *resolver) recursors() []upstream.Address {
+	var out []upstream.Address
 	for _, text := range r.f.Recursors {
 		for f := range strings.FieldsSeq(r.loc.expand("recursors", text)) {
-			u, err := upstream.ParseAddr(f, upstream.PlainPort)
+			u, err := upstream.Parse(f)
 			if host, port, named := hostName(f); err != nil && named {
 				out = append(out, r.namedRecursor(f, host, port)...)
 				continue
@@ -48,7 +47,7 @@ func hostName(text string) (host string, port uint16, ok bool) {
 }
 
 // namedRecursor resolves the host name of a recursor.
-func (r *resolver) namedRecursor(text, host string, port uint16) []netip.AddrPort {
+func (r *resolver) namedRecursor(text, host string, port uint16) []upstream.Address {
 	const advice = "use its IP address to avoid depending on another DNS server"
 	if r.checkOnly || r.host.Lookup == nil {
 		r.warnf("recursors", "recursors: the address of %s is looked up when the agent starts; %s", text, advice)
@@ -65,5 +64,5 @@ func (r *resolver) namedRecursor(text, host string, port uint16) []netip.AddrPor
 		return nil
 	}
 	r.warnf("recursors", "recursors: %s was resolved to %s, which is used until the next reload; %s", text, u.Addr(), advice)
-	return []netip.AddrPort{u}
+	return []upstream.Address{upstream.At(u)}
 }

@@ -16,6 +16,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	upstreams "consul.internal/model/upstream"
 	"consul.internal/view"
 )
 
@@ -130,7 +131,7 @@ func answersOf(rrs []dns.RR, name string, qtype uint16) (out []dns.RR) {
 }
 
 func recursing(t testing.TB, u *upstream, src *testSource) *Server {
-	s := newServer(t, src, func(c *Config) { c.Recursion.Upstreams = []netip.AddrPort{u.addr} })
+	s := newServer(t, src, func(c *Config) { c.Recursion.Upstreams = recursors(u.addr) })
 	t.Cleanup(func() { _ = s.Close() })
 	return s
 }
@@ -382,7 +383,7 @@ func TestOutside(t *testing.T) {
 
 func TestOwnAddress(t *testing.T) {
 	cfg := DefaultConfig()
-	cfg.Recursion.Upstreams = []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:8600")}
+	cfg.Recursion.Upstreams = recursors(netip.MustParseAddrPort("127.0.0.1:8600"))
 	if err := cfg.Validate(); !errors.Is(err, fault.Invalid) || !strings.Contains(err.Error(), "this agent's own DNS address") {
 		t.Errorf("got %v", err)
 	}
@@ -402,7 +403,7 @@ func TestReloadRecursors(t *testing.T) {
 	}
 	cfg := s.live.Load().cfg
 	off := rcode()
-	cfg.Recursion.Upstreams = []netip.AddrPort{u.addr}
+	cfg.Recursion.Upstreams = recursors(u.addr)
 	if err := s.Reload(cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -425,9 +426,9 @@ func TestReloadRecursors(t *testing.T) {
 // once and stop the loop.
 func TestMutualForwarders(t *testing.T) {
 	a, _ := opened(t, webSource(1), nil)
-	b, _ := opened(t, webSource(1), func(c *Config) { c.Recursion.Upstreams = []netip.AddrPort{a.Addrs()[0]} })
+	b, _ := opened(t, webSource(1), func(c *Config) { c.Recursion.Upstreams = recursors(a.Addrs()[0]) })
 	cfg := a.live.Load().cfg
-	cfg.Recursion.Upstreams = []netip.AddrPort{b.Addrs()[0]}
+	cfg.Recursion.Upstreams = recursors(b.Addrs()[0])
 	if err := a.Reload(cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -479,4 +480,13 @@ func FuzzForward(f *testing.F) {
 			t.Fatalf("%d bytes, the asker takes %d", len(resp), limit)
 		}
 	})
+}
+
+// recursors returns the addresses of recursors without encryption.
+func recursors(addrs ...netip.AddrPort) []upstreams.Address {
+	var out []upstreams.Address
+	for _, a := range addrs {
+		out = append(out, upstreams.At(a))
+	}
+	return out
 }

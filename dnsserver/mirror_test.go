@@ -392,7 +392,7 @@ func TestReverseWithoutServers(t *testing.T) {
 			}})
 			p.reach(connected)
 			cfg := DefaultConfig()
-			cfg.Recursion.Upstreams = []netip.AddrPort{netip.MustParseAddrPort("10.0.0.53:53")}
+			cfg.Recursion.Upstreams = recursors(netip.MustParseAddrPort("10.0.0.53:53"))
 			var recursor sync.WaitGroup
 			defer recursor.Wait()
 			s, err := New(cfg, Deps{Source: clientView(t, places{"dc1": p}), Logger: zap.NewNop(),

@@ -246,7 +246,7 @@ func TestReloadOfALogThatCannotBe(t *testing.T) {
 		}
 	}()
 	next := s.live.Load().cfg
-	next.Recursion.Upstreams = []netip.AddrPort{netip.MustParseAddrPort("192.0.2.53:53")}
+	next.Recursion.Upstreams = recursors(netip.MustParseAddrPort("192.0.2.53:53"))
 	next.Observe.QueryLog = observe.QueryLog{Path: filepath.Join(t.TempDir(), "none", "log"), Sample: 1}
 	if err := os.WriteFile(filepath.Dir(next.Observe.QueryLog.Path), nil, 0o600); err != nil { // a file where a directory is needed
 		t.Fatal(err)

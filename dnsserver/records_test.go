@@ -3,7 +3,6 @@ package dnsserver
 import (
 	"fmt"
 	"math/rand/v2"
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -158,7 +157,7 @@ func TestOwnNamesWithRecursors(t *testing.T) {
 	u := startUpstream(t, "www.example.net. 30 IN A 192.0.2.1", `www.example.net. 30 IN TXT "x"`, "example.net. 30 IN A 192.0.2.2",
 		"private.example.net. 30 IN A 192.0.2.3", "a.private.example.net. 30 IN AAAA ::1", "nobody.corp.example. 30 IN A 192.0.2.4",
 		"41.0.0.10.in-addr.arpa. 30 IN PTR public.example.")
-	s, _ := ownNames(t, func(c *Config) { c.Recursion.Upstreams = []netip.AddrPort{u.addr} }, sampleZones(t)...)
+	s, _ := ownNames(t, func(c *Config) { c.Recursion.Upstreams = recursors(u.addr) }, sampleZones(t)...)
 	wantAnswers(t, s, "127.0.0.1", map[string]string{
 		"www.example.net A":          "NOERROR www=192.0.2.1",
 		"example.net A":              "NOERROR example=192.0.2.2",
@@ -180,7 +179,7 @@ func TestOwnNamesWithRecursors(t *testing.T) {
 
 func TestNoNameIsForwardedDuringReplay(t *testing.T) {
 	u := startUpstream(t, "www.corp.example. 30 IN A 192.0.2.1", "41.0.0.10.in-addr.arpa. 30 IN PTR public.example.")
-	s, dir := ownNames(t, func(c *Config) { c.Recursion.Upstreams = []netip.AddrPort{u.addr} })
+	s, dir := ownNames(t, func(c *Config) { c.Recursion.Upstreams = recursors(u.addr) })
 	dir.SetReplaying(true)
 	wantAnswers(t, s, "127.0.0.1", map[string]string{
 		"www.corp.example A": "SERVFAIL", "41.0.0.10.in-addr.arpa PTR": "SERVFAIL", "git.consul A": "SERVFAIL",

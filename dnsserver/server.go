@@ -218,6 +218,7 @@ func (s *Server) Open(ctx context.Context) error {
 	live := *s.live.Load()
 	live.observer = observer
 	s.live.Store(&live)
+	s.recursor.Listening(s.ownAddrs())
 	s.history.Add(s.sample())
 	s.sampler.Go(s.keepHistory)
 	for _, p := range s.listeners {
@@ -225,6 +226,18 @@ func (s *Server) Open(ctx context.Context) error {
 		s.readers.Go(func() { s.serveTCP(p.tcp) })
 	}
 	return nil
+}
+
+// ownAddrs returns the addresses of all listeners. The caller must hold s.mu.
+func (s *Server) ownAddrs() []netip.AddrPort {
+	var out []netip.AddrPort
+	for _, p := range s.listeners {
+		out = append(out, p.addr)
+	}
+	for _, l := range s.tlsListeners {
+		out = append(out, l.Addr().(*net.TCPAddr).AddrPort())
+	}
+	return out
 }
 
 // limited wraps l with the configured connection limits. At the limit, a new connection evicts

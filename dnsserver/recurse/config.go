@@ -12,7 +12,7 @@ import (
 
 // Config configures a Recursor. All fields except Limits can be reloaded.
 type Config struct {
-	Upstreams []netip.AddrPort // servers to forward to; empty disables recursion
+	Upstreams []upstream.Address // servers to forward to; empty disables recursion
 	Limits    Limits
 
 	Timeout  time.Duration  `hcl:"recursor_timeout" doc:"how long to wait for each recursor"`
@@ -25,7 +25,6 @@ type Config struct {
 type Limits struct {
 	Waiting      int           // maximum number of client queries waiting for a lookup
 	InFlight     int           // maximum concurrent lookups; identical queries share a lookup
-	PerUpstream  int           // maximum concurrent lookups per upstream
 	Total        time.Duration // overall timeout for a lookup across all upstreams
 	CacheEntries int           // maximum number of cached answers
 	CacheBytes   int           // maximum size of the cache
@@ -53,7 +52,6 @@ func DefaultConfig() Config {
 		Limits: Limits{
 			Waiting:      512,              // each has a goroutine and two small buffers
 			InFlight:     256,              // each has a socket; a process may open at least 1,024 files
-			PerUpstream:  128,              // one slow upstream must not exhaust InFlight
 			Total:        10 * time.Second, // stub resolvers have given up twice by then (resolv.conf: 5 s)
 			CacheEntries: 20_000,           // names that a large site uses in a day
 			CacheBytes:   16 << 20,         // enough for CacheEntries answers of 800 bytes
@@ -83,7 +81,7 @@ func (c *Config) Validate() error {
 		errs = append(errs, fault.InKey(key, format, args...))
 	}
 	for i, u := range c.Upstreams {
-		if err := upstream.Usable(u); err != nil {
+		if err := upstream.Usable(u.Addr); err != nil {
 			bad("recursors", "recursors: %s: %w", u, err)
 		}
 		if slices.Contains(c.Upstreams[:i], u) {
@@ -105,7 +103,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	l := &c.Limits
-	if l.Waiting <= 0 || l.InFlight <= 0 || l.PerUpstream <= 0 || l.Total <= 0 || l.CacheEntries < 0 || l.CacheBytes < 0 ||
+	if l.Waiting <= 0 || l.InFlight <= 0 || l.Total <= 0 || l.CacheEntries < 0 || l.CacheBytes < 0 ||
 		l.MaxNegative <= 0 || l.MaxStale < 0 || l.StaleAfter <= 0 || l.RecheckAfter < 0 {
 		bad("", "recurse: each value of Config.Limits must be above zero, except those of the cache, which must not be negative")
 	}
@@ -117,19 +115,10 @@ func (c *Config) Validate() error {
 // belongs to this machine.
 func (c *Config) CheckLoop(listening []netip.AddrPort, local func(netip.Addr) bool) error {
 	for _, u := range c.Upstreams {
-		for _, l := range listening {
-			if u.Port() != l.Port() {
-				continue
-			}
-			same := u.Addr() == l.Addr().Unmap()
-			if l.Addr().IsUnspecified() {
-				same = u.Addr().IsLoopback() || local(u.Addr())
-			}
-			if same {
-				return fault.InKey("recursors",
-					"recursors: %s is this agent's own DNS address (%s), which would cause a loop; "+
-						"use the DNS server that resolves names outside the domain", u, l)
-			}
+		if l, ok := listenerAt(u.Addr, listening, local); ok {
+			return fault.InKey("recursors",
+				"recursors: %s is this agent's own DNS address (%s), which would cause a loop; "+
+					"use the DNS server that resolves names outside the domain", u, l)
 		}
 	}
 	return nil

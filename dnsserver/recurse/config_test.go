@@ -7,19 +7,20 @@ import (
 	"testing"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/upstream"
 )
 
 func TestValidate(t *testing.T) {
-	u := netip.MustParseAddrPort("10.0.0.1:53")
+	u := addresses(one)[0]
 	for want, change := range map[string]func(*Config){
-		"listed twice":     func(c *Config) { c.Upstreams = []netip.AddrPort{u, u} },
-		"every address":    func(c *Config) { c.Upstreams = []netip.AddrPort{netip.MustParseAddrPort("0.0.0.0:53")} },
+		"listed twice":     func(c *Config) { c.Upstreams = []upstream.Address{u, u} },
+		"every address":    func(c *Config) { c.Upstreams = []upstream.Address{upstream.At(netip.MustParseAddrPort("0.0.0.0:53"))} },
 		"recursor_timeout": func(c *Config) { c.Timeout = 0 },
 		"recursion_allow":  func(c *Config) { c.Allow = []netip.Prefix{{}} },
 		"Limits":           func(c *Config) { c.Limits.InFlight = 0 },
 	} {
 		c := DefaultConfig()
-		c.Upstreams = []netip.AddrPort{u}
+		c.Upstreams = []upstream.Address{u}
 		if err := c.Validate(); err != nil {
 			t.Fatal(err)
 		}
@@ -43,7 +44,7 @@ func TestCheckLoop(t *testing.T) {
 		{"127.0.0.9:8600", "0.0.0.0:8600", true}, {"10.0.0.5:8600", "0.0.0.0:8600", true}, {"10.0.0.6:8600", "0.0.0.0:8600", false},
 		{"[::1]:8600", "[::]:8600", true}, {"10.0.0.5:8600", "[::]:8600", true}, {"10.0.0.5:8600", "[::ffff:10.0.0.5]:8600", true},
 	} {
-		c := Config{Upstreams: []netip.AddrPort{netip.MustParseAddrPort(tt.upstream)}}
+		c := Config{Upstreams: addresses(tt.upstream)}
 		err := c.CheckLoop([]netip.AddrPort{netip.MustParseAddrPort(tt.listening)}, own)
 		if (err != nil) != tt.same || err != nil && !errors.Is(err, fault.Invalid) {
 			t.Errorf("%+v: got %v", tt, err)

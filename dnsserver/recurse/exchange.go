@@ -1,6 +1,7 @@
 package recurse
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"consul.internal/model/upstream"
 )
 
 const (
@@ -24,10 +27,12 @@ const (
 
 var (
 	// errUnexpected means that the upstream sent too many messages that do not match the query.
-	errUnexpected = errors.New("the recursor sent too many messages that do not match the DNS query: check the DNS servers in recursors")
+	errUnexpected = errors.New("the server sent too many messages that do not match the DNS query")
 	// errUnreadable means that the matching reply could not be decoded, so there is no point in
 	// waiting for another.
-	errUnreadable = errors.New("the recursor's reply has invalid records: check the DNS servers in recursors")
+	errUnreadable = errors.New("the server's reply cannot be decoded")
+	// errGarbage means that the upstream sent messages, but no reply to the query.
+	errGarbage = errors.New("the server sent something that is no reply to the DNS query")
 )
 
 // reply is an upstream's response in wire format.
@@ -39,33 +44,62 @@ type reply struct {
 	caseMismatch bool
 }
 
-// exchange sends a query to an upstream over the same transport that the client used. It falls
-// back to UDP if TCP is unavailable, to TCP after a truncated reply, and to plain DNS if the
-// upstream does not support EDNS.
-func (r *Recursor) exchange(ctx context.Context, u *remote, q *Query, spelled string) (*dns.Msg, reply, error) {
-	m, rep, err := r.tryOnce(ctx, u, q, spelled, true)
-	if err == nil && badEDNS(m) || errors.Is(err, errUnreadable) {
-		m, rep, err = r.tryOnce(ctx, u, q, spelled, false)
+// exchange is the attempt to get the reply to one query from one upstream.
+type exchange struct {
+	r   *Recursor
+	u   *remote
+	q   *Query
+	end time.Time // when it gives up
+}
+
+// askAndJudge is like ask, and records what the outcome says about the upstream. An unusable reply is returned with an error.
+func (x exchange) askAndJudge(ctx context.Context, spelled string) (*dns.Msg, reply, error) {
+	sent := time.Now()
+	m, rep, err := x.ask(ctx, spelled)
+	if err != nil {
+		err = cmp.Or(context.Cause(ctx), err)
+		x.r.failed(x.u, x.q.Route.Zone, err)
+		return nil, reply{}, err
+	}
+	x.r.replied(x.u, x.q.Question, sent)
+	if err = unusable(m, x.q.RD); err != nil {
+		x.u.noteError(err)
 	}
 	return m, rep, err
 }
 
-func (r *Recursor) tryOnce(ctx context.Context, u *remote, q *Query, spelled string, edns bool) (*dns.Msg, reply, error) {
-	ask := q.message(r.deps.ID(), spelled, edns)
+// ask sends the query over the same transport that the client used. It falls back to UDP if TCP is unavailable, to TCP after a
+// truncated reply, and to plain DNS if the upstream does not support EDNS.
+func (x exchange) ask(ctx context.Context, spelled string) (*dns.Msg, reply, error) {
+	m, rep, err := x.tryOnce(ctx, spelled, true)
+	if err == nil && badEDNS(m) || errors.Is(err, errUnreadable) {
+		m, rep, err = x.tryOnce(ctx, spelled, false)
+	}
+	return m, rep, err
+}
+
+// until returns an exchange that gives up after the given part of the remaining time.
+func (x exchange) until(part time.Duration) exchange {
+	x.end = time.Now().Add(time.Until(x.end) / part)
+	return x
+}
+
+func (x exchange) tryOnce(ctx context.Context, spelled string, edns bool) (*dns.Msg, reply, error) {
+	ask := x.q.message(x.r.deps.ID(), spelled, edns)
+	if x.u.addr.Transport != upstream.Plain {
+		return nil, reply{}, errors.ErrUnsupported
+	}
 	packed, err := ask.Pack()
 	if err != nil {
 		return nil, reply{}, err
 	}
-	if q.TCP && !u.lacksTCP(time.Now()) {
-		end, _ := ctx.Deadline()
-		half, cancel := context.WithTimeout(ctx, time.Until(end)/2)
-		m, wire, err := r.overTCP(half, u, ask, packed)
-		cancel()
+	if x.q.TCP && !x.u.lacksTCP(time.Now()) {
+		m, wire, err := x.until(2).overTCP(ctx, ask, packed)
 		if err == nil || errors.Is(err, errUnreadable) || ctx.Err() != nil {
 			return m, reply{wire: wire}, err
 		}
 	}
-	m, wire, exact, err := r.overUDP(ctx, u, ask, packed)
+	m, wire, exact, err := x.overUDP(ctx, ask, packed)
 	if err != nil && !errors.Is(err, errUnexpected) {
 		return nil, reply{}, err
 	}
@@ -74,22 +108,27 @@ func (r *Recursor) tryOnce(ctx context.Context, u *remote, q *Query, spelled str
 	}
 	cut := err == nil && m.Truncated
 	if cut {
-		r.count.truncated.Add(1)
+		x.r.count.truncated.Add(1)
 	}
-	full, fullWire, terr := r.overTCP(ctx, u, ask, packed)
+	full, fullWire, terr := x.overTCP(ctx, ask, packed)
 	switch {
 	case terr == nil:
 		return full, reply{wire: fullWire, truncated: cut}, nil
 	case err == nil: // TCP does not work: use the UDP reply
-		return m, reply{wire, cut, !exact}, nil
+		return m, reply{wire: wire, truncated: cut, caseMismatch: !exact}, nil
 	}
 	return nil, reply{}, terr
 }
 
-// dial connects to an upstream. Over UDP, each query has its own connection and therefore a
-// random port. The connection is aborted when ctx is done.
-func (r *Recursor) dial(ctx context.Context, network string, u *remote) (net.Conn, func(), error) {
-	c, err := r.deps.Dial(ctx, network, u.addr.String())
+// dial connects to the upstream. Over UDP, each query has its own connection and therefore a random port. The connection is
+// aborted when ctx is done.
+func (x exchange) dial(ctx context.Context, network string) (net.Conn, func(), error) {
+	limited, cancel := context.WithDeadline(ctx, x.end)
+	defer cancel()
+	c, err := x.r.deps.Dial(limited, network, x.u.addr.Addr.String())
+	if network == "tcp" && ctx.Err() == nil {
+		x.u.connected(err == nil, time.Now())
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -97,18 +136,15 @@ func (r *Recursor) dial(ctx context.Context, network string, u *remote) (net.Con
 	return c, func() { stop(); _ = c.Close() }, nil
 }
 
-// overUDP sends a query and returns the matching reply. It retransmits once, halfway to ctx's
-// deadline.
-func (r *Recursor) overUDP(ctx context.Context, u *remote, ask *dns.Msg, packed []byte) (m *dns.Msg, wire []byte, exact bool, err error) {
-	c, done, err := r.dial(ctx, "udp", u)
+// overUDP sends a query and returns the matching reply. It retransmits once, after half of the time.
+func (x exchange) overUDP(ctx context.Context, ask *dns.Msg, packed []byte) (m *dns.Msg, wire []byte, exact bool, err error) {
+	c, done, err := x.dial(ctx, "udp")
 	if err != nil {
 		return nil, nil, false, err
 	}
 	defer done()
-	end, _ := ctx.Deadline()
-	half := time.Now().Add(time.Until(end) / 2)
 	again := true
-	if err := r.send(ctx, c, packed, half); err != nil {
+	if err := x.until(2).send(ctx, c, packed); err != nil {
 		return nil, nil, false, err
 	}
 	buf := make([]byte, udpBuffer)
@@ -116,10 +152,13 @@ func (r *Recursor) overUDP(ctx context.Context, u *remote, ask *dns.Msg, packed 
 		n, err := c.Read(buf)
 		if again && ctx.Err() == nil && errors.Is(err, os.ErrDeadlineExceeded) {
 			again = false
-			if err := r.send(ctx, c, packed, end); err != nil {
+			if err := x.send(ctx, c, packed); err != nil {
 				return nil, nil, false, err
 			}
 			continue
+		}
+		if err != nil && unexpected > 0 {
+			err = fmt.Errorf("%w: %w", errGarbage, err)
 		}
 		if err != nil {
 			return nil, nil, false, err
@@ -141,7 +180,7 @@ func (r *Recursor) overUDP(ctx context.Context, u *remote, ask *dns.Msg, packed 
 				return asTruncated(m, exact)
 			}
 		}
-		r.count.unexpected.Add(1)
+		x.r.count.unexpected.Add(1)
 		unexpected++
 	}
 	return nil, nil, false, errUnexpected
@@ -162,47 +201,61 @@ func asTruncated(m *dns.Msg, exact bool) (*dns.Msg, []byte, bool, error) {
 }
 
 // send writes a message and sets the deadline for the reply.
-func (r *Recursor) send(ctx context.Context, c net.Conn, packed []byte, until time.Time) error {
-	if err := c.SetDeadline(until); err != nil {
+func (x exchange) send(ctx context.Context, c net.Conn, packed []byte) error {
+	if err := c.SetDeadline(x.end); err != nil {
 		return err
 	}
 	if err := ctx.Err(); err != nil { // SetDeadline may have overwritten the deadline set on cancellation
 		return err
 	}
-	r.count.sent.Add(1)
+	x.r.count.sent.Add(1)
 	_, err := c.Write(packed)
 	return err
 }
 
-func (r *Recursor) overTCP(ctx context.Context, u *remote, ask *dns.Msg, packed []byte) (*dns.Msg, []byte, error) {
-	c, done, err := r.dial(ctx, "tcp", u)
-	u.connected(err == nil, time.Now())
+func (x exchange) overTCP(ctx context.Context, ask *dns.Msg, packed []byte) (*dns.Msg, []byte, error) {
+	c, done, err := x.dial(ctx, "tcp")
 	if err != nil {
 		return nil, nil, err
 	}
 	defer done()
-	end, _ := ctx.Deadline()
-	framed := append(binary.BigEndian.AppendUint16(make([]byte, 0, 2+len(packed)), uint16(len(packed))), packed...)
-	if err := r.send(ctx, c, framed, end); err != nil {
+	if err := x.send(ctx, c, frame(packed)); err != nil {
 		return nil, nil, err
 	}
-	var length [2]byte
-	if _, err := io.ReadFull(c, length[:]); err != nil {
+	wire, err := readFrame(c)
+	if err != nil {
 		return nil, nil, err
 	}
-	wire := make([]byte, binary.BigEndian.Uint16(length[:]))
-	if _, err := io.ReadFull(c, wire); err != nil {
-		return nil, nil, err
-	}
+	m, err := x.decode(wire, ask)
+	return m, wire, err
+}
+
+// decode decodes a message that can only be the reply to ask, since it came over a connection.
+func (x exchange) decode(wire []byte, ask *dns.Msg) (*dns.Msg, error) {
 	m := new(dns.Msg)
 	if err := m.Unpack(wire); err != nil {
-		return nil, nil, fmt.Errorf("%w: %w", errUnreadable, err)
+		return nil, fmt.Errorf("%w: %w", errUnreadable, err)
 	}
 	if ok, _ := answers(m, ask); !ok {
-		r.count.unexpected.Add(1)
-		return nil, nil, errors.New("the recursor's reply does not match the DNS query: check the DNS servers in recursors")
+		x.r.count.unexpected.Add(1)
+		return nil, errGarbage
 	}
-	return m, wire, nil
+	return m, nil
+}
+
+// frame returns a message with the length in front that TCP and TLS need (RFC 1035, section 4.2.2).
+func frame(wire []byte) []byte {
+	return append(binary.BigEndian.AppendUint16(make([]byte, 0, 2+len(wire)), uint16(len(wire))), wire...)
+}
+
+func readFrame(r io.Reader) ([]byte, error) {
+	var length [2]byte
+	if _, err := io.ReadFull(r, length[:]); err != nil {
+		return nil, err
+	}
+	wire := make([]byte, binary.BigEndian.Uint16(length[:]))
+	_, err := io.ReadFull(r, wire)
+	return wire, err
 }
 
 // head decodes only the header and question of a message whose records are malformed. It returns

@@ -1,6 +1,7 @@
 package recurse
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +12,12 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/dnszone"
+	"consul.internal/model/upstream"
 )
+
+// substituteTTL is the longest life of a substitute's negative answer. The preferred server may well know the name.
+const substituteTTL = 5 * time.Second
 
 // lookup is an in-flight upstream query, shared by identical client queries. Its result is
 // valid once done is closed.
@@ -23,9 +29,13 @@ type lookup struct {
 // result is the outcome of a lookup: a reply or an error.
 type result struct {
 	reply
-	err  error
-	info uint16      // Extended DNS Error for the client, or 0
-	ede  []dns.EDNS0 // Extended DNS Errors of the last failure
+	Server upstream.Address // who answered
+	// maxAge is above zero for the negative answer of a substitute. The cache must not use the answer for longer, not even as a stale
+	// one. The TTLs in the reply are no higher.
+	maxAge time.Duration
+	err    error
+	info   uint16      // Extended DNS Error for the client, or 0
+	ede    []dns.EDNS0 // Extended DNS Errors of the last failure
 }
 
 // wait joins the lookup for a query and waits for its result. The time limit is shorter if
@@ -90,45 +100,51 @@ func (r *Recursor) join(set *settings, key string, q *Query) (*lookup, error) {
 
 // run performs a lookup and caches the answer.
 func (r *Recursor) run(set *settings, key string, q *Query) (res result) {
-	defer func() {
-		if v := recover(); v != nil {
-			r.count.panics.Add(1)
-			r.deps.Logger.Error("bug: a recursor's reply caused a panic; please report this",
-				zap.String("name", q.Question.Name), zap.Any("panic", v), zap.Stack("stack"))
-			res = result{err: fmt.Errorf("panic: %v", v)}
-		}
-	}()
-	m, res := r.askUpstreams(set, q)
+	defer r.recovered(q.Question.Name, &res.err)
+	if q.relayed != nil {
+		return r.relay(r.ctx, set, q)
+	}
+	m, res := r.askUpstreams(r.ctx, set, q)
 	r.remember(set, key, q, m, &res)
 	return res
 }
 
+// recovered turns a panic into an error. It must be deferred.
+func (r *Recursor) recovered(name string, err *error) {
+	if v := recover(); v != nil {
+		r.count.panics.Add(1)
+		r.deps.Logger.Error("bug: a recursor's reply caused a panic; please report this",
+			zap.String("name", name), zap.Any("panic", v), zap.Stack("stack"))
+		*err = fmt.Errorf("panic: %v", v)
+	}
+}
+
 // askUpstreams tries each upstream in turn until one gives a usable answer.
-func (r *Recursor) askUpstreams(set *settings, q *Query) (*dns.Msg, result) {
-	servers := set.serversOf(&q.Route)
-	ctx, cancel := context.WithTimeout(r.ctx, min(r.limits.Total, set.cfg.Timeout*time.Duration(len(servers))))
-	defer cancel()
+func (r *Recursor) askUpstreams(ctx context.Context, set *settings, q *Query) (*dns.Msg, result) {
+	p, err := r.planFor(set, q)
+	if err != nil {
+		return nil, result{err: err, info: dns.ExtendedErrorCodeNoReachableAuthority}
+	}
+	end := p.end(&set.cfg)
 	spelled, done := r.startLoopCheck(q.Question)
 	defer done()
 	var errs []error
-	if len(servers) == 0 {
-		errs = append(errs, fmt.Errorf("the forwarded zone %s has no server", q.Route.Zone))
-	}
 	var last *dns.Msg
 	silent, unreadable := false, false
-	for _, u := range order(servers, set.cfg.Strategy == Random, time.Now()) {
-		m, rep, err := r.askOne(ctx, set, u, q, spelled)
-		switch {
-		case err != nil:
-			errs = append(errs, fmt.Errorf("%s: %w", u.addr, err))
-			silent, unreadable = silent || isTimeout(err), unreadable || errors.Is(err, errUnreadable)
-		case final(m):
-			return m, result{reply: rep}
-		default:
-			last = m
-			errs = append(errs, fmt.Errorf("%s: %s", u.addr, dns.RcodeToString[m.Rcode]))
+	for _, u := range p.servers {
+		x := exchange{r: r, u: u, q: q, end: earlier(end, time.Now().Add(set.cfg.Timeout))}
+		m, rep, err := x.askAndJudge(ctx, spelled)
+		if err == nil {
+			res := result{reply: rep, Server: u.addr}
+			if u != p.preferred && !hasData(m, q.Question.Qtype) {
+				res.shorten(m)
+			}
+			return m, res
 		}
-		if ctx.Err() != nil {
+		last = cmp.Or(m, last)
+		errs = append(errs, fmt.Errorf("%s: %w", u.addr, err))
+		silent, unreadable = silent || isTimeout(err), unreadable || errors.Is(err, errUnreadable)
+		if ctx.Err() != nil || !time.Now().Before(end) {
 			break
 		}
 	}
@@ -149,22 +165,23 @@ func (r *Recursor) askUpstreams(set *settings, q *Query) (*dns.Msg, result) {
 	return nil, res
 }
 
-func (r *Recursor) askOne(ctx context.Context, set *settings, u *remote, q *Query, spelled string) (*dns.Msg, reply, error) {
-	if !u.acquire(r.limits.PerUpstream) {
-		r.count.busy.Add(1)
-		return nil, reply{}, ErrBusy
+// shorten limits the life of the reply m to substituteTTL.
+func (res *result) shorten(m *dns.Msg) {
+	res.maxAge = substituteTTL
+	each(m, func(rr dns.RR) { rr.Header().Ttl = min(ttlOf(rr.Header()), wireTTL(substituteTTL)) })
+	short := m.Copy()
+	short.Compress = true
+	each(short, dnszone.EscapeBackslashes)
+	if wire, err := short.Pack(); err == nil {
+		res.wire = wire
 	}
-	defer u.release()
-	ctx, cancel := context.WithTimeout(ctx, set.cfg.Timeout)
-	defer cancel()
-	m, rep, err := r.exchange(ctx, u, q, spelled)
-	switch {
-	case err == nil, errors.Is(err, errUnreadable):
-		u.replied()
-	case isTimeout(err) && r.ctx.Err() == nil:
-		u.timedOut(time.Now())
+}
+
+func earlier(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return a
 	}
-	return m, rep, err
+	return b
 }
 
 func isTimeout(err error) bool {

@@ -1,13 +1,14 @@
 package recurse
 
 import (
+	"net/netip"
 	"strings"
-	"time"
 
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/upstream"
 )
 
 const (
@@ -15,8 +16,6 @@ const (
 	// letters, another client picks the same random capitalization once in 1,024 queries. A looping
 	// query with fewer letters is coalesced with the original lookup and times out with it.
 	minLetters = 10
-	// loopWarning is the minimum interval between warnings about a loop.
-	loopWarning = time.Minute
 )
 
 // startLoopCheck randomizes the case of the query name and tracks the query until done is
@@ -59,14 +58,49 @@ func (r *Recursor) isLoop(q dns.Question) bool {
 	return r.sent[q] > 0
 }
 
-// reportLoop counts a loop and logs it at most once per loopWarning.
+// reportLoop counts a loop and logs it at most once per logEvery.
 func (r *Recursor) reportLoop(q dns.Question) {
 	r.count.loops.Add(1)
-	if !r.loopLog.Allow(loopWarning) {
+	if !r.loopLog.Allow(logEvery) {
 		return
 	}
 	r.deps.Logger.Warn(
 		"a recursor sends this agent's queries back to it; "+
-			"remove the recursor from recursors, or configure it to forward only this agent's domain",
+			"remove it from recursors or from the servers of the name's zone, or configure it to forward only this agent's domain",
 		zap.String("name", q.Name), zap.Any("recursors", r.settings.Load().cfg.Upstreams))
+}
+
+// listenerAt returns the listening address that receives what is sent to addr.
+func listenerAt(addr netip.AddrPort, listening []netip.AddrPort, local func(netip.Addr) bool) (netip.AddrPort, bool) {
+	for _, l := range listening {
+		if addr.Port() != l.Port() {
+			continue
+		}
+		ip := l.Addr().Unmap()
+		if addr.Addr() == ip || ip.IsUnspecified() && (addr.Addr().IsLoopback() || local(addr.Addr())) {
+			return l, true
+		}
+	}
+	return netip.AddrPort{}, false
+}
+
+// Listening tells the Recursor the addresses at which this agent answers DNS. They are left out of all routes.
+func (r *Recursor) Listening(addrs []netip.AddrPort) { r.listening.Store(&addrs) }
+
+// isSelf reports whether a server is this agent.
+func (r *Recursor) isSelf(a upstream.Address) bool {
+	listening := r.listening.Load()
+	if listening == nil {
+		return false
+	}
+	_, ok := listenerAt(a.Addr, *listening, r.local.has)
+	return ok
+}
+
+// reportSelf logs that a zone is forwarded to this agent, at most once per logEvery.
+func (r *Recursor) reportSelf(zone string, a upstream.Address) {
+	if r.selfLog.allow(zone, logEvery) {
+		r.deps.Logger.Warn("a zone is forwarded to this agent's own DNS address, which is left out because it would cause a loop; "+
+			"forward the zone to the servers that have its records", zap.String("zone", zone), zap.Stringer("server", a))
+	}
 }

@@ -1,9 +1,13 @@
 package recurse
 
 import (
+	"cmp"
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -23,6 +27,8 @@ type Query struct {
 	Route    Route             // who is asked
 	Client   netip.Addr        // who asks
 	OnWait   func()            // optional; called before the query waits for an upstream, possibly concurrently
+
+	relayed []byte // the message of Recursor.Relay
 }
 
 // ednsSize is the UDP size advertised to upstreams, chosen to avoid IP fragmentation (DNS Flag
@@ -164,6 +170,29 @@ func answers(m, ask *dns.Msg) (ok, exact bool) {
 // final reports whether m is definitive (NOERROR or NXDOMAIN), so no other upstream need be tried.
 func final(m *dns.Msg) bool {
 	return m.Rcode == dns.RcodeSuccess || m.Rcode == dns.RcodeNameError
+}
+
+var errReferral = errors.New("the server refers to other servers instead of resolving the name: allow this agent to use its recursion")
+
+// unusable returns why the next upstream must be asked after the reply m, or nil. A referral answers only a query without RD.
+func unusable(m *dns.Msg, rd bool) error {
+	has := func(t uint16) bool {
+		return slices.ContainsFunc(m.Ns, func(rr dns.RR) bool { return rr.Header().Rrtype == t })
+	}
+	switch {
+	case !final(m):
+		return fmt.Errorf("the server answered %s", cmp.Or(dns.RcodeToString[m.Rcode], strconv.Itoa(m.Rcode)))
+	case rd && m.Rcode == dns.RcodeSuccess && len(m.Answer) == 0 && !m.Authoritative && has(dns.TypeNS) && !has(dns.TypeSOA):
+		return errReferral // RFC 2308, section 2.2
+	}
+	return nil
+}
+
+// hasData reports whether m has records of the type that was asked for.
+func hasData(m *dns.Msg, qtype uint16) bool {
+	return m.Rcode == dns.RcodeSuccess && slices.ContainsFunc(m.Answer, func(rr dns.RR) bool {
+		return rr.Header().Rrtype == qtype || qtype == dns.TypeANY
+	})
 }
 
 // badEDNS reports whether a server rejected the query because of its OPT record.

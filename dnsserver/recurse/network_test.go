@@ -3,9 +3,10 @@ package recurse
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"io"
 	"net"
-	"net/netip"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -13,7 +14,12 @@ import (
 
 	"github.com/miekg/dns"
 	"go.uber.org/goleak"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest"
+	"go.uber.org/zap/zaptest/observer"
+
+	"consul.internal/model/upstream"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,6 +33,7 @@ type network struct {
 	refuse  func(ctx context.Context, network string) error // optional; returns an error to refuse a connection
 	cut     int                                             // number of bytes that each reply over UDP loses at its end
 	wg      sync.WaitGroup
+	logs    *observer.ObservedLogs // the recursor's log, from the level info
 
 	mu    sync.Mutex
 	asked []string // "address protocol" of each query
@@ -104,6 +111,28 @@ func (w *network) last() *dns.Msg {
 	return w.seen[len(w.seen)-1]
 }
 
+// warnings returns how many warnings have all of the given texts.
+func (w *network) warnings(texts ...string) int {
+	return w.logs.FilterLevelExact(zap.WarnLevel).Filter(func(e observer.LoggedEntry) bool {
+		line := fmt.Sprint(e.Message, e.ContextMap())
+		for _, text := range texts {
+			if !strings.Contains(line, text) {
+				return false
+			}
+		}
+		return true
+	}).Len()
+}
+
+// ownAddr is the global address of the machine in the tests.
+const ownAddr = "203.0.113.7"
+
+func interfaces() ([]net.Addr, error) {
+	return []net.Addr{
+		&net.IPNet{IP: net.ParseIP(ownAddr), Mask: net.CIDRMask(24, 32)}, &net.IPNet{IP: net.IPv4(127, 0, 0, 1), Mask: net.CIDRMask(8, 32)},
+	}, nil
+}
+
 // Addresses of upstreams.
 const one, two, three = "10.0.0.1:53", "10.0.0.2:53", "10.0.0.3:53"
 
@@ -112,12 +141,15 @@ func newRecursor(t testing.TB, w *network, change func(*Config), upstreams ...st
 	t.Helper()
 	cfg := DefaultConfig()
 	for _, u := range upstreams {
-		cfg.Upstreams = append(cfg.Upstreams, netip.MustParseAddrPort(u))
+		cfg.Upstreams = append(cfg.Upstreams, addresses(u)...)
 	}
 	if change != nil {
 		change(&cfg)
 	}
-	r, err := New(cfg, Deps{Logger: zaptest.NewLogger(t), Dial: w.dial})
+	core, logs := observer.New(zap.InfoLevel)
+	w.logs = logs
+	logger := zap.New(zapcore.NewTee(core, zaptest.NewLogger(t, zaptest.Level(zap.InfoLevel)).Core()))
+	r, err := New(cfg, Deps{Logger: logger, Dial: w.dial, InterfaceAddrs: interfaces})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,6 +160,18 @@ func newRecursor(t testing.TB, w *network, change func(*Config), upstreams ...st
 		w.wg.Wait()
 	})
 	return r
+}
+
+func addresses(texts ...string) []upstream.Address {
+	var out []upstream.Address
+	for _, text := range texts {
+		a, err := upstream.Parse(text)
+		if err != nil {
+			panic(err)
+		}
+		out = append(out, a)
+	}
+	return out
 }
 
 func query(name string, qtype uint16) Query {

@@ -17,6 +17,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
+	"consul.internal/model/upstream"
 )
 
 // Deps holds the dependencies of a Recursor. The caller retains ownership of them.
@@ -27,16 +28,23 @@ type Deps struct {
 	ID func() uint16
 	// coin flip for case randomization; optional, defaults to math/rand
 	RandomBool func() bool
+	// returns the addresses of this machine; optional, defaults to net.InterfaceAddrs
+	InterfaceAddrs func() ([]net.Addr, error)
 }
 
 // Recursor forwards queries to upstreams. It is safe for concurrent use.
 type Recursor struct {
-	deps     Deps
-	limits   Limits
-	settings atomic.Pointer[settings]
-	cache    *cache
-	count    counters
-	loopLog  logx.Throttle
+	deps      Deps
+	limits    Limits
+	settings  atomic.Pointer[settings]
+	cache     *cache
+	count     counters
+	remotes   remotes
+	local     localAddrs
+	listening atomic.Pointer[[]netip.AddrPort]
+
+	loopLog logx.Throttle
+	selfLog throttles[string] // by zone
 
 	reloading sync.Mutex
 
@@ -85,12 +93,16 @@ func New(cfg Config, deps Deps) (*Recursor, error) {
 	if deps.RandomBool == nil {
 		deps.RandomBool = func() bool { return rand.Uint32()&1 == 0 }
 	}
+	if deps.InterfaceAddrs == nil {
+		deps.InterfaceAddrs = net.InterfaceAddrs
+	}
 	r := &Recursor{
 		deps: deps, limits: cfg.Limits, cache: newCache(&cfg.Limits),
 		lookups: map[string]*lookup{}, sent: map[dns.Question]int{},
 	}
+	r.remotes.byAddr, r.local.list = map[upstream.Address]*remote{}, deps.InterfaceAddrs
 	r.ctx, r.cancel = context.WithCancelCause(context.Background())
-	r.settings.Store(compile(cfg, nil))
+	r.settings.Store(r.compile(cfg, nil))
 	return r, nil
 }
 
@@ -102,19 +114,10 @@ func randomID() uint16 {
 
 // compile returns the settings for a configuration. Upstreams that were in use before keep
 // their state.
-func compile(cfg Config, old *settings) *settings {
-	s := &settings{cfg: cfg}
+func (r *Recursor) compile(cfg Config, old *settings) *settings {
+	s := &settings{cfg: cfg, upstreams: r.remotes.setRecursors(cfg.Upstreams)}
 	if old != nil {
 		s.epoch = old.epoch
-	}
-	for _, a := range cfg.Upstreams {
-		u := &remote{addr: a}
-		if old != nil {
-			if i := slices.IndexFunc(old.upstreams, func(o *remote) bool { return o.addr == a }); i >= 0 {
-				u = old.upstreams[i]
-			}
-		}
-		s.upstreams = append(s.upstreams, u)
 	}
 	return s
 }
@@ -130,12 +133,22 @@ func (r *Recursor) Reload(cfg Config) error {
 	defer r.reloading.Unlock()
 	old := r.settings.Load()
 	cfg.Limits = r.limits
-	next := compile(cfg, old)
+	next := r.compile(cfg, old)
 	if !slices.Equal(old.cfg.Upstreams, cfg.Upstreams) || old.cfg.MaxTTL != cfg.MaxTTL {
 		next.epoch = r.cache.clear()
 	}
 	r.settings.Store(next)
 	return nil
+}
+
+// spawn runs f in a goroutine that Close waits for. It reports false, and does nothing, after Close.
+func (r *Recursor) spawn(f func()) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.closed {
+		r.wg.Go(f)
+	}
+	return !r.closed
 }
 
 // Close cancels all lookups and waits for them to finish.

@@ -346,7 +346,6 @@ func TestLimits(t *testing.T) {
 	}{
 		{"waiting", func(c *Config) { c.Limits.Waiting = 4 }, same, 6},
 		{"in flight", func(c *Config) { c.Limits.InFlight = 3 }, own, 7},
-		{"at one upstream", func(c *Config) { c.Limits.PerUpstream = 2 }, own, 8},
 		{"none reached", func(*Config) {}, own, 0},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -446,16 +445,18 @@ func TestSilentLast(t *testing.T) {
 			}
 			return since(start)
 		}
-		for range maxSilent {
+		for range suspectAfter + 1 { // the probe runs during the last one
 			if d := ask(); d != DefaultTimeout {
 				t.Errorf("took %v", d)
 			}
 		}
+		synctest.Wait()
 		if d := ask(); d != 0 {
 			t.Errorf("took %v, want 0: the silent upstream must be asked last", d)
 		}
 		back.Store(true)
-		time.Sleep(silentFor)
+		time.Sleep(probeEvery)
+		synctest.Wait()
 		ask()
 		if !strings.HasPrefix(w.log()[len(w.log())-1], one) {
 			t.Errorf("not asked again: %q", w.log())
@@ -494,7 +495,7 @@ func TestReload(t *testing.T) {
 		if err := r.Reload(cfg); err != nil || r.Stats().Entries != 1 {
 			t.Errorf("%v; the same upstreams, %d entries", err, r.Stats().Entries)
 		}
-		cfg.Upstreams = []netip.AddrPort{netip.MustParseAddrPort(two)}
+		cfg.Upstreams = addresses(two)
 		if err := r.Reload(cfg); err != nil || r.Stats().Entries != 0 {
 			t.Errorf("%v; other upstreams, %d entries", err, r.Stats().Entries)
 		}
@@ -506,7 +507,7 @@ func TestReload(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		cfg.Upstreams = []netip.AddrPort{netip.MustParseAddrPort(one)}
+		cfg.Upstreams = addresses(one)
 		if err := r.Reload(cfg); err != nil {
 			t.Error(err)
 		}

@@ -1,6 +1,11 @@
 package recurse
 
 import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"consul.internal/internal/fault"
 	"consul.internal/model/upstream"
 )
 
@@ -14,16 +19,69 @@ type Route struct {
 	ID uint64
 }
 
-// serversOf returns the servers of a route.
-func (s *settings) serversOf(route *Route) []*remote {
+// serversOf returns the usable servers of a route, in its order.
+func (r *Recursor) serversOf(set *settings, route *Route) ([]*remote, error) {
 	if route.Zone == "" {
-		return s.upstreams
+		if len(set.upstreams) == 0 {
+			return nil, ErrOff
+		}
+		return set.upstreams, nil
 	}
-	var out []*remote
+	out := make([]*remote, 0, len(route.Servers))
+	now := time.Now()
 	for _, a := range route.Servers {
-		if a.Transport == upstream.Plain {
-			out = append(out, &remote{addr: a.Addr})
+		if r.isSelf(a) {
+			r.reportSelf(route.Zone, a)
+			continue
+		}
+		if u := r.remotes.get(a, now); !slices.Contains(out, u) {
+			out = append(out, u)
 		}
 	}
-	return out
+	if len(out) == 0 {
+		return nil, fault.Newf(fault.Unavailable, "the forwarded zone %s has no server that this agent can ask: check its servers", route.Zone)
+	}
+	return out, nil
+}
+
+// plan is the order in which a lookup tries the servers of its route.
+type plan struct {
+	servers []*remote
+	// preferred is the server that would be asked first if none were down. Each other one is a substitute, which may lack its
+	// private names.
+	preferred *remote
+}
+
+// planFor returns the plan for a query. Servers that are down come last, and get the question for their next probe.
+func (r *Recursor) planFor(set *settings, q *Query) (plan, error) {
+	servers, err := r.serversOf(set, &q.Route)
+	if err != nil {
+		return plan{}, err
+	}
+	if set.cfg.Strategy == Random && q.Route.Zone == "" {
+		servers = slices.Clone(servers)
+		rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
+	}
+	if !slices.ContainsFunc(servers, func(u *remote) bool { return u.down.Load() }) {
+		return plan{servers, servers[0]}, nil
+	}
+	var up, down []*remote
+	for _, u := range servers {
+		if !u.down.Load() {
+			up = append(up, u)
+			continue
+		}
+		down = append(down, u)
+		if q.relayed == nil {
+			u.mu.Lock()
+			u.question = q.Question
+			u.mu.Unlock()
+		}
+	}
+	return plan{append(up, down...), servers[0]}, nil
+}
+
+// end returns the time at which a lookup that starts now gives up.
+func (p *plan) end(cfg *Config) time.Time {
+	return time.Now().Add(min(cfg.Limits.Total, cfg.Timeout*time.Duration(len(p.servers))))
 }

@@ -1,31 +1,44 @@
 package recurse
 
 import (
-	"math/rand/v2"
-	"net/netip"
+	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/internal/logx"
+	"consul.internal/model/upstream"
 )
 
 const (
-	// maxSilent is the number of consecutive timeouts after which an upstream is deprioritized. A
-	// single timeout may be specific to the name queried.
-	maxSilent = 3
-	// silentFor is how long an unresponsive upstream is tried last. It is short so that a recovered
-	// upstream is soon back in use.
-	silentFor = 5 * time.Second
+	// maxRemotes is the number of upstreams whose state is kept. The one that was unused for the longest time makes room.
+	maxRemotes = 4096
+	// forgetAfter is how long the state of an unused upstream is kept, unless it is a recursor.
+	forgetAfter = 15 * time.Minute
 	// udpFirstFor is how long UDP is tried first after a failed TCP connection.
 	udpFirstFor = time.Minute
 )
 
-// remote tracks the load and health of one upstream server.
+// remote is the state of one upstream. The recursors and all routes share it.
 type remote struct {
-	addr      netip.AddrPort
-	busy      atomic.Int32
-	silent    atomic.Int32 // consecutive queries without a reply
-	lastUntil atomic.Int64 // try this upstream last until this time, in Unix nanoseconds
-	noTCP     atomic.Int64 // try UDP first until this time, in Unix nanoseconds
+	addr    upstream.Address
+	used    atomic.Int64 // time of the last use, in Unix nanoseconds
+	noTCP   atomic.Int64 // try UDP first until this time, in Unix nanoseconds
+	down    atomic.Bool  // it has failed a probe, and has not replied since
+	failLog logx.Throttle
+
+	mu        sync.Mutex
+	delay     time.Duration // moving average of the time to a reply
+	repliedAt time.Time
+	failures  int          // queries that failed since the last reply
+	watched   bool         // Recursor.watch is running
+	reported  bool         // the log has called it down
+	question  dns.Question // for probes: the last one that it answered, or that passed it over
+	lastErr   error
+	lastErrAt time.Time
 }
 
 // connected records whether a TCP connection succeeded.
@@ -40,41 +53,78 @@ func (u *remote) connected(ok bool, now time.Time) {
 // lacksTCP reports whether the last TCP connection failed less than udpFirstFor ago.
 func (u *remote) lacksTCP(now time.Time) bool { return now.UnixNano() < u.noTCP.Load() }
 
-// acquire reserves a query slot. It reports false if the concurrency limit has been reached.
-func (u *remote) acquire(limit int) bool {
-	if u.busy.Add(1) > int32(limit) {
-		u.busy.Add(-1)
-		return false
-	}
-	return true
+// remotes holds the state of the upstreams by address.
+type remotes struct {
+	mu        sync.Mutex
+	byAddr    map[upstream.Address]*remote
+	recursors []*remote // are never dropped
+	swept     time.Time
 }
 
-func (u *remote) release() { u.busy.Add(-1) }
-
-// replied marks the upstream as responsive, undoing the effect of timedOut.
-func (u *remote) replied() { u.silent.Store(0); u.lastUntil.Store(0) }
-
-func (u *remote) timedOut(now time.Time) {
-	if u.silent.Add(1) >= maxSilent {
-		u.lastUntil.Store(now.Add(silentFor).UnixNano())
+// setRecursors returns the state of the recursors, and drops that of the former ones.
+func (t *remotes) setRecursors(addrs []upstream.Address) []*remote {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, u := range t.recursors {
+		if !slices.Contains(addrs, u.addr) {
+			delete(t.byAddr, u.addr)
+		}
 	}
+	t.recursors = nil
+	for _, a := range addrs {
+		t.recursors = append(t.recursors, t.getLocked(a, time.Now()))
+	}
+	return t.recursors
 }
 
-// order returns the upstreams in the order to try them, with unresponsive upstreams last.
-func order(all []*remote, random bool, now time.Time) []*remote {
-	out := slices.Clone(all)
-	if random {
-		rand.Shuffle(len(out), func(i, j int) { out[i], out[j] = out[j], out[i] })
+// get returns the state of an upstream and counts as a use.
+func (t *remotes) get(a upstream.Address, now time.Time) *remote {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.sweep(now)
+	return t.getLocked(a, now)
+}
+
+// find returns the state of an upstream, or nil if there is none.
+func (t *remotes) find(a upstream.Address) *remote {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.sweep(time.Now())
+	return t.byAddr[a]
+}
+
+func (t *remotes) getLocked(a upstream.Address, now time.Time) *remote {
+	u := t.byAddr[a]
+	if u == nil {
+		if len(t.byAddr) >= maxRemotes {
+			t.dropOldest()
+		}
+		u = &remote{addr: a}
+		t.byAddr[a] = u
 	}
-	slices.SortStableFunc(out, func(a, b *remote) int {
-		return rank(a, now) - rank(b, now)
+	u.used.Store(now.UnixNano())
+	return u
+}
+
+// sweep drops the unused upstreams, at most once a minute. Their connections close when they are idle.
+func (t *remotes) sweep(now time.Time) {
+	if now.Sub(t.swept) < time.Minute {
+		return
+	}
+	t.swept = now
+	maps.DeleteFunc(t.byAddr, func(_ upstream.Address, u *remote) bool {
+		return u.used.Load() < now.Add(-forgetAfter).UnixNano() && !slices.Contains(t.recursors, u)
 	})
-	return out
 }
 
-func rank(u *remote, now time.Time) int {
-	if now.UnixNano() < u.lastUntil.Load() {
-		return 1
+func (t *remotes) dropOldest() {
+	var oldest *remote
+	for _, u := range t.byAddr {
+		if (oldest == nil || u.used.Load() < oldest.used.Load()) && !slices.Contains(t.recursors, u) {
+			oldest = u
+		}
 	}
-	return 0
+	if oldest != nil {
+		delete(t.byAddr, oldest.addr)
+	}
 }

@@ -1,0 +1,161 @@
+package recurse
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/miekg/dns"
+	"go.uber.org/zap"
+
+	"consul.internal/internal/sleep"
+)
+
+// This file judges whether an upstream is down. Failed queries only raise the suspicion, because their domain may be the broken
+// part. A probe with other names decides.
+
+const (
+	// suspectAfter is the number of failed queries without a reply in between that starts a probe.
+	suspectAfter = 2
+	// probeEvery is the pause between the probes of an upstream that is down.
+	probeEvery = 5 * time.Second
+	// logEvery is the minimum time between two warnings of one kind about one object.
+	logEvery = time.Minute
+	// delayWeight is the number of replies over which remote.delay is averaged.
+	delayWeight = 8
+)
+
+// replied records a reply to a query that was sent at the given time. A question with a name becomes that of the probes.
+func (r *Recursor) replied(u *remote, q dns.Question, sent time.Time) {
+	now := time.Now()
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.repliedAt.IsZero() {
+		u.delay = now.Sub(sent)
+	}
+	u.delay += (now.Sub(sent) - u.delay) / delayWeight
+	u.repliedAt, u.failures = now, 0
+	if q.Name != "" {
+		u.question = q
+	}
+	u.down.Store(false)
+	if u.reported {
+		u.reported = false
+		r.deps.Logger.Info("an upstream DNS server answers again", zap.Stringer("server", u.addr))
+	}
+}
+
+// failed records a query without a usable reply, and starts to watch an upstream that is suspect.
+func (r *Recursor) failed(u *remote, zone string, err error) {
+	if r.ctx.Err() != nil {
+		return
+	}
+	u.noteError(err)
+	if !u.down.Load() && (errors.Is(err, errGarbage) || !isTimeout(err) && !errors.Is(err, ErrBusy)) {
+		r.warn(u, zone, "a query to an upstream DNS server failed; check the server and its address", err)
+	}
+	u.mu.Lock()
+	u.failures++
+	start := u.failures >= suspectAfter && !u.watched
+	u.watched = u.watched || start
+	u.mu.Unlock()
+	if start {
+		r.spawn(func() { r.watch(u, zone) })
+	}
+}
+
+func (u *remote) noteError(err error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.lastErr, u.lastErrAt = err, time.Now()
+}
+
+// warn logs a fault of an upstream, unless it has logged one within logEvery.
+func (r *Recursor) warn(u *remote, zone, text string, err error) {
+	if !u.failLog.Allow(logEvery) {
+		return
+	}
+	of := zap.Skip()
+	if zone != "" {
+		of = zap.String("zone", zone)
+	}
+	r.deps.Logger.Warn(text, zap.Stringer("server", u.addr), of, zap.Error(err))
+}
+
+// watch probes an upstream until it replies or is no longer in use.
+func (r *Recursor) watch(u *remote, zone string) {
+	defer func() {
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		u.watched = false
+	}()
+	for r.remotes.find(u.addr) == u {
+		began := time.Now()
+		_, err := r.probe(r.ctx, u, zone)
+		if err == nil || r.ctx.Err() != nil || !r.markDown(u, zone, began, err) {
+			return
+		}
+		if !sleep.For(r.ctx, probeEvery) || !u.down.Load() {
+			return
+		}
+	}
+}
+
+// markDown records a failed probe. It reports false if the upstream has replied to another query since the probe began.
+func (r *Recursor) markDown(u *remote, zone string, began time.Time, err error) bool {
+	u.noteError(err)
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.repliedAt.After(began) {
+		return false
+	}
+	if !u.down.Swap(true) {
+		u.reported = true
+		r.warn(u, zone, "an upstream DNS server does not answer, and is asked last until it does; check the server and the way to it", err)
+	}
+	return true
+}
+
+// probe asks an upstream for the top of its zone, and for the name in remote.question, because a resolver without a way to the
+// internet is silent about the root. It returns the best reply. An error means that there was none.
+func (r *Recursor) probe(ctx context.Context, u *remote, zone string) (*dns.Msg, error) {
+	questions := []dns.Question{{Name: ".", Qtype: dns.TypeNS, Qclass: dns.ClassINET}}
+	if zone != "" {
+		questions[0].Name, questions[0].Qtype = zone, dns.TypeSOA
+	}
+	u.mu.Lock()
+	if u.question.Name != "" {
+		questions = append(questions, u.question)
+	}
+	u.mu.Unlock()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	sent := time.Now()
+	replies, errs := make([]*dns.Msg, len(questions)), make([]error, len(questions))
+	var wg sync.WaitGroup
+	for i, q := range questions {
+		wg.Go(func() {
+			defer r.recovered(q.Name, &errs[i])
+			x := exchange{r: r, u: u, q: &Query{Question: q, RD: true}, end: sent.Add(r.settings.Load().cfg.Timeout)}
+			if replies[i], _, errs[i] = x.ask(ctx, q.Name); errs[i] != nil {
+				return
+			}
+			r.replied(u, dns.Question{}, sent)
+			if unusable(replies[i], true) == nil {
+				cancel()
+			}
+		})
+	}
+	wg.Wait()
+	var best *dns.Msg
+	for i, m := range replies {
+		if errs[i] == nil && (best == nil || unusable(m, true) == nil) {
+			best = m
+		}
+	}
+	if best == nil {
+		return nil, errs[0]
+	}
+	return best, nil
+}

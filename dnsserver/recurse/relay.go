@@ -1,0 +1,116 @@
+package recurse
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"syscall"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/upstream"
+)
+
+// Relay passes a signed message, such as an update or a TKEY query, to the servers of a route, and returns the first reply.
+// It changes no byte of either, and caches nothing. An update that may have arrived is not sent again, to any server.
+func (r *Recursor) Relay(ctx context.Context, route Route, client netip.Addr, wire []byte, tcp bool) ([]byte, error) {
+	m := head(wire)
+	if m == nil || m.Response || len(m.Question) != 1 || len(wire) > dns.MaxMsgSize {
+		return nil, fault.Newf(fault.Invalid, "the DNS message was not passed on: it is not a request with one question or zone")
+	}
+	q := Query{Question: m.Question[0], TCP: tcp, Route: route, Client: client, relayed: bytes.Clone(wire)}
+	// A copy of a message in progress shares its lookup, be it the client's retry or a loop.
+	res, _ := r.wait(ctx, r.settings.Load(), q.key()+string(wire), &q, false)
+	return bytes.Clone(res.wire), res.err
+}
+
+// relay performs the lookup of Relay.
+func (r *Recursor) relay(ctx context.Context, set *settings, q *Query) result {
+	p, err := r.planFor(set, q)
+	if err != nil {
+		return result{err: err}
+	}
+	end := p.end(&set.cfg)
+	update := opcodeOf(q.relayed) == dns.OpcodeUpdate
+	var errs []error
+	for _, u := range p.servers {
+		sent := time.Now()
+		x := exchange{r: r, u: u, q: q, end: earlier(end, sent.Add(set.cfg.Timeout))}
+		wire, delivered, err := x.relay(ctx)
+		if err == nil {
+			r.replied(u, dns.Question{}, sent)
+			return result{reply: reply{wire: wire}, Server: u.addr}
+		}
+		err = cmp.Or(context.Cause(ctx), err)
+		r.failed(u, q.Route.Zone, err)
+		errs = append(errs, fmt.Errorf("%s: %w", u.addr, err))
+		if update && delivered || ctx.Err() != nil || !time.Now().Before(end) {
+			break
+		}
+	}
+	return result{err: fault.With(fault.Unavailable, errors.Join(errs...))}
+}
+
+// relay sends the relayed message once. After an error, delivered tells whether the server may have received it.
+func (x exchange) relay(ctx context.Context) (wire []byte, delivered bool, err error) {
+	switch {
+	case x.u.addr.Transport != upstream.Plain:
+		return nil, false, errors.ErrUnsupported
+	case x.q.TCP:
+		wire, delivered, err = x.relayTCP(ctx)
+	default:
+		wire, delivered, err = x.relayUDP(ctx)
+	}
+	if err == nil && !repliesTo(wire, x.q.relayed) {
+		err = errGarbage
+	}
+	return wire, delivered, err
+}
+
+func (x exchange) relayTCP(ctx context.Context) (wire []byte, delivered bool, err error) {
+	c, done, err := x.dial(ctx, "tcp")
+	if err != nil {
+		return nil, false, err
+	}
+	defer done()
+	if err = x.send(ctx, c, frame(x.q.relayed)); err == nil {
+		wire, err = readFrame(c)
+	}
+	return wire, true, err
+}
+
+func (x exchange) relayUDP(ctx context.Context) (wire []byte, delivered bool, err error) {
+	c, done, err := x.dial(ctx, "udp")
+	if err != nil {
+		return nil, false, err
+	}
+	defer done()
+	if err := x.send(ctx, c, x.q.relayed); err != nil {
+		return nil, false, err
+	}
+	buf := make([]byte, 4*udpBuffer) // Kerberos tokens make these messages large
+	for range maxUnexpected {
+		n, err := c.Read(buf)
+		switch {
+		case err != nil:
+			return nil, !errors.Is(err, syscall.ECONNREFUSED) && !errors.Is(err, syscall.EHOSTUNREACH), err
+		case n < len(buf) && repliesTo(buf[:n], x.q.relayed):
+			return buf[:n], true, nil
+		}
+		x.r.count.unexpected.Add(1)
+	}
+	return nil, true, errUnexpected
+}
+
+// repliesTo reports whether a message has the header of a reply to request. The client checks the signature.
+func repliesTo(wire, request []byte) bool {
+	const header, response = 12, 0x80
+	return len(wire) >= header && bytes.Equal(wire[:2], request[:2]) && wire[2]&response != 0 && opcodeOf(wire) == opcodeOf(request)
+}
+
+func opcodeOf(wire []byte) int { return int(wire[2] >> 3 & 0xF) }
