@@ -63,6 +63,7 @@ dns_config {
   node_ttl                        = "0s"
   ptr_ttl                         = "0s"
   recursor_timeout                = "2s"
+  recursor_cache_size             = 100000
   recursor_max_ttl                = "24h"
   recursor_strategy               = "sequential"
   sort                            = "random"

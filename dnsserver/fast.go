@@ -17,8 +17,8 @@ import (
 	"consul.internal/view"
 )
 
-// The fast path answers two kinds of queries from pre-encoded bytes: repeats of earlier queries,
-// and queries for names known not to exist. The slow path handles everything else and is the
+// The fast path answers three kinds of queries from pre-encoded bytes: repeats of earlier queries, queries for names known not to
+// exist, and those for cached outside names (see cached.go). The slow path handles everything else and is the
 // reference for what an answer contains. Slow-path answers are packed for reuse, and repacked
 // when their data changes.
 
@@ -27,6 +27,7 @@ import (
 type fast struct {
 	source     view.Cacheable
 	versions   *fastpath.Versions
+	routing    routing
 	defaults   []byte    // catalog.AllServices, for lookups without an allocation
 	responders sync.Pool // pool of *responder for unbatched queries
 
@@ -98,7 +99,11 @@ func newFast(src zone.Source, clock boottime.Clock) *fast {
 	f.guesses = rate.NewLimiter(guessesPerSecond, 10*guessesPerSecond)
 	f.replies.New = func() any { return &fastpath.Reply{} }
 	f.datacenters.Store(&[]string{""})
+	f.routing.listChanged = make(chan struct{}, 1)
 	cacheable.OnChange(func(dc string, s view.Subject) {
+		if dc == "" {
+			f.routing.changed(s)
+		}
 		f.versions.Changed(catalog.Fold(dc), uint8(s.Kind), s.Name)
 	})
 	return f

@@ -101,7 +101,7 @@ func unforwardable(qtype uint16) bool {
 }
 
 // forward sends the query m to the recursors and fills in the reply r from their answer. It reports whether that is stale.
-func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, live *live, from client) (stale bool) {
+func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, version routingVersion, from client) (stale bool) {
 	if unforwardable(m.Question[0].Qtype) {
 		r.Rcode = dns.RcodeNotImplemented
 		if opt != nil {
@@ -122,6 +122,7 @@ func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, live *live, from client) (
 		}
 		return false
 	}
+	version.approve(&a)
 	// Pass the upstream's response code and flags through to the client.
 	r.Rcode = a.Msg.Rcode
 	r.Authoritative, r.RecursionAvailable = a.Msg.Authoritative, a.Msg.RecursionAvailable

@@ -184,13 +184,14 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) (r *dn
 		}
 		return r, false
 	}
+	version := s.routingVersion(live)
 	name := live.zone.Parse(question.Name)
 	// The zone applies the shorter QueryTimeout to names in the local datacenter.
 	ctx, cancel := context.WithTimeout(s.ctx, live.cfg.Limits.RemoteTimeout)
 	a := live.zone.AnswerTo(ctx, name, question.Qtype, clientOf(opt, from))
 	cancel()
 	if recursion && (a.Outside || m.RecursionDesired && unknownAddress(name, &a)) {
-		return r, s.forward(r, m, opt, live, from)
+		return r, s.forward(r, m, opt, version, from)
 	}
 	if a.Outside && s.recursor.On() {
 		refuse(r, opt)

@@ -4,8 +4,11 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/miekg/dns"
+
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/limit"
+	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/udp"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/view"
@@ -125,7 +128,7 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 	case e == nil && c.lacks(q):
 		r.Stale, r.Scope, r.Label = c.own.Stale, 0, fastpath.Label{}
 	default:
-		return 0
+		return c.answerOutside(msg, q, from, standing{trusted, guarded})
 	}
 	if rcode == rcodeNameError && c.s.guards.unknownExceeded(guard, q.Name(), trusted, from.addr, c.now) {
 		return c.refuse(msg, q, guarded, from)
@@ -149,6 +152,49 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 		c.tally.addLabel(r.Label)
 	}
 	return c.limitRate(n, msg, q, rcode, guarded, from)
+}
+
+// standing says which guards apply to a client.
+type standing struct {
+	trusted bool // its network is exempt
+	guarded bool // its address may be forged
+}
+
+// cached returns the outside answer that the slow path has approved for a query.
+func (c *responder) cached(q *fastpath.Query, from client) (recurse.Encoded, bool) {
+	if q.Flags&fastpath.FlagRD == 0 {
+		return recurse.Encoded{}, false
+	}
+	key := recurse.Key{
+		Name: q.Name(), Type: q.Type, Class: dns.ClassINET, CD: q.Flags&fastpath.FlagCD != 0, DO: q.DO, Subnet: q.SubnetOption(),
+	}
+	hit, ok := c.s.recursor.Approved(&key, uint64(c.s.fast.routing.version(&c.own, c.moment.clock)), c.now)
+	return hit, ok && c.s.recursor.Allows(from.addr)
+}
+
+// answerOutside continues answer for a name that the table lacks. It does what Server.forward does with a cached answer that fits.
+func (c *responder) answerOutside(msg []byte, q *fastpath.Query, from client, st standing) int {
+	hit, ok := c.cached(q, from)
+	if !ok || hit.Truncated() && !from.tcp && !q.EDNS {
+		return 0
+	}
+	var f fastpath.Forwarded
+	f.Records, f.OPT = hit.Message()
+	r, rcode := &c.reply, int(f.Flags()&rcodeMask)
+	r.RA, r.Stale, r.Scope = f.Flags()&fastpath.FlagRA != 0, false, 0
+	if rcode == rcodeNameError && c.s.guards.unknownExceeded(&c.live.cfg.Guard, q.Name(), st.trusted, from.addr, c.now) {
+		c.tally.hits++
+		return c.refuse(msg, q, st.guarded, from)
+	}
+	r.Room = fastpath.Room(zone.Room(r.Room).Uncounted())
+	r.Room.Size -= q.OPTLen(r)
+	n, ok := f.Write(msg, q, r)
+	if !ok {
+		return 0
+	}
+	hit.Use(msg)
+	c.tally.addOutside(q, rcode, r.RA && f.Flags()&fastpath.FlagAA == 0)
+	return c.limitRate(n, msg, q, rcode, st.guarded, from)
 }
 
 // seed returns the number from which the addresses of an answer are drawn.
@@ -180,6 +226,9 @@ func (c *responder) lacks(q *fastpath.Query) bool {
 // take the slow path instead.
 func (c *responder) refresh(q *fastpath.Query, old *fastpath.Entry, from client) (e *fastpath.Entry, localityBits int) {
 	if n := len(old.Answer()); n == 0 || n > maxRepackSize || c.lacks(q) {
+		return nil, 0
+	}
+	if _, outside := c.cached(q, from); outside { // the name has left its zone
 		return nil, 0
 	}
 	// An earlier query of the batch may have repacked it.
@@ -215,9 +264,7 @@ func (c *responder) limitRate(n int, msg []byte, q *fastpath.Query, rcode int, g
 		return -1
 	case limit.Slip:
 		c.s.count.limited.Add(1)
-		if n = q.Truncate(msg, &c.reply, rcode); n == 0 {
-			return -1
-		}
+		return q.Truncate(msg[:n], &c.reply)
 	}
 	return n
 }

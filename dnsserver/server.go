@@ -105,7 +105,7 @@ type Server struct {
 
 	readers sync.WaitGroup // goroutines reading UDP sockets or accepting connections
 	queries sync.WaitGroup // goroutines serving UDP queries or TCP connections
-	sampler sync.WaitGroup // the goroutine of keepHistory
+	sampler sync.WaitGroup // the goroutines of keepHistory and followZones
 }
 
 // live is the part of a Server that Reload replaces.
@@ -221,6 +221,9 @@ func (s *Server) Open(ctx context.Context) error {
 	s.recursor.Listening(s.ownAddrs())
 	s.history.Add(s.sample())
 	s.sampler.Go(s.keepHistory)
+	if s.fast != nil {
+		s.sampler.Go(s.followZones)
+	}
 	for _, p := range s.listeners {
 		s.readers.Go(func() { s.serveUDP(p.udp) })
 		s.readers.Go(func() { s.serveTCP(p.tcp) })
@@ -296,6 +299,9 @@ func (s *Server) Reload(cfg Config) error {
 	next := s.compile(cfg)
 	next.observer = now
 	s.live.Store(next)
+	if s.fast != nil {
+		s.fast.routing.changes.Add(1)
+	}
 	err := s.configureTransfers(&cfg)
 	if now != was {
 		err = errors.Join(err, was.Close())

@@ -19,6 +19,8 @@ type tally struct {
 	labelled int
 	// others counts queries whose type is not in timedTypes; reverse counts reverse lookups.
 	others, reverse uint32
+	// hits counts the answers from the cache of outside names; recursion counts those that are timed as a recursor's.
+	hits, recursion uint32
 }
 
 type labelCount struct {
@@ -66,6 +68,18 @@ func (t *tally) add(q *fastpath.Query, rcode int, cut, stale bool) {
 	t.others++
 }
 
+// addOutside counts an answer from the cache of outside names. Its flags say whether it is recursive; see timers.observe.
+func (t *tally) addOutside(q *fastpath.Query, rcode int, recursive bool) {
+	t.hits++
+	if !recursive || bytes.HasSuffix(q.Name(), arpa) {
+		t.add(q, rcode, false, false)
+		return
+	}
+	t.total++
+	t.rcodes[rcode&maxPackedRcode]++
+	t.recursion++
+}
+
 // flush adds the tally to the server's counters and resets it. The elapsed time is divided
 // evenly among the batch's n queries.
 func (t *tally) flush(s *Server, began time.Time, n int) {
@@ -83,6 +97,9 @@ func (t *tally) flush(s *Server, began time.Time, n int) {
 	if t.stale > 0 {
 		s.count.stale.Add(uint64(t.stale))
 	}
+	if t.hits > 0 {
+		s.recursor.CountHits(uint64(t.hits))
+	}
 	for _, l := range t.labels[:t.labelled] {
 		s.count.steered.add(l.Label, uint64(l.n))
 	}
@@ -94,6 +111,7 @@ func (t *tally) flush(s *Server, began time.Time, n int) {
 			s.timers.byIndex[i].ObserveN(each, int(k))
 		}
 		s.timers.other.ObserveN(each, int(t.others))
+		s.timers.recursion.ObserveN(each, int(t.recursion))
 		s.timers.reverse.ObserveN(each, int(t.reverse))
 	}
 	*t = tally{}

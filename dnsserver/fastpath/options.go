@@ -74,6 +74,9 @@ func (q *Query) Subnet() netip.Prefix {
 	return netip.PrefixFrom(addr, int(q.subnet[2]))
 }
 
+// SubnetOption returns the content of the client subnet option. It is empty if the query has none.
+func (q *Query) SubnetOption() []byte { return q.subnet[:q.subnetLen] }
+
 // SubnetBits returns the prefix length of the client subnet, or 0 if the query has none.
 func (q *Query) SubnetBits() uint8 {
 	if q.subnetLen == 0 {

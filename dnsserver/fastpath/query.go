@@ -19,7 +19,7 @@ const (
 	FlagRD = 1 << 8
 	FlagRA = 1 << 7
 	flagAD = 1 << 5
-	flagCD = 1 << 4
+	FlagCD = 1 << 4
 
 	maxName = 255 // RFC 1035, section 3.1
 
@@ -43,6 +43,7 @@ type Query struct {
 	Type   uint16 // query type
 	Flags  uint16 // flags echoed in the reply: RD and CD
 	EDNS   bool   // the query has an OPT record
+	AD, DO bool   // the query has these flags
 	Size   int    // UDP size from the OPT record, at least 512
 	// Cookie is the DNS cookie of the query. CookieLen is 0, clientLen or cookieLen.
 	Cookie    [cookieLen]byte
@@ -88,10 +89,10 @@ func Parse(msg []byte, q *Query) bool {
 	flags := binary.BigEndian.Uint16(msg[2:])
 	counts := binary.BigEndian.Uint64(msg[4:])
 	const oneQuestion = 1 << 48
-	if flags&^(FlagRD|flagAD|flagCD) != 0 || counts != oneQuestion && counts != oneQuestion+1 {
+	if flags&^(FlagRD|flagAD|FlagCD) != 0 || counts != oneQuestion && counts != oneQuestion+1 {
 		return false
 	}
-	q.Flags = flags & (FlagRD | flagCD)
+	q.Flags, q.AD, q.DO = flags&(FlagRD|FlagCD), flags&flagAD != 0, false
 	rest, ok := q.readName(msg[headerLen:])
 	if !ok || len(rest) < fixedLen || binary.BigEndian.Uint16(rest[typeLen:]) != classIN {
 		return false
@@ -114,7 +115,7 @@ func Parse(msg []byte, q *Query) bool {
 	if len(rest) > optLen && !q.readOptions(rest[optLen:]) {
 		return false
 	}
-	q.Size = max(int(binary.BigEndian.Uint16(rest[3:])), plainSize)
+	q.Size, q.DO = max(int(binary.BigEndian.Uint16(rest[optSize:])), plainSize), rest[optFlags]&flagDO != 0
 	return true
 }
 
@@ -193,28 +194,18 @@ func (q *Query) writeHeader(msg []byte, r *Reply, flags uint16, an, ns, ar int) 
 	binary.BigEndian.PutUint16(msg[10:], uint16(ar))
 }
 
-// Truncate overwrites the query at the start of msg with a truncated reply without records. It
-// returns the length, or 0 if msg is too short.
-func (q *Query) Truncate(msg []byte, r *Reply, rcode int) int {
-	return q.writeEmpty(msg, r, q.authority(rcode)|FlagTC|uint16(rcode))
+// Truncate removes the records from a reply that was written for r, and sets its TC flag. It returns the new length.
+func (q *Query) Truncate(reply []byte, r *Reply) int {
+	q.writeHeader(reply, r, binary.BigEndian.Uint16(reply[2:])|FlagTC, 0, 0, 0)
+	return q.End + copy(reply[q.End:], reply[len(reply)-q.OPTLen(r):])
 }
 
-// Refuse is like Truncate but writes a REFUSED reply without the TC flag.
-func (q *Query) Refuse(msg []byte, r *Reply) int { return q.writeEmpty(msg, r, rcodeRefused) }
-
-// authority returns FlagAA, or 0 if rcode is REFUSED.
-func (q *Query) authority(rcode int) uint16 {
-	if rcode == rcodeRefused {
-		return 0
-	}
-	return FlagAA
-}
-
-func (q *Query) writeEmpty(msg []byte, r *Reply, flags uint16) int {
+// Refuse overwrites the query at the start of msg with a REFUSED reply. It returns the length, or 0 if msg is too short.
+func (q *Query) Refuse(msg []byte, r *Reply) int {
 	if q.End+q.OPTLen(r) > len(msg) {
 		return 0
 	}
-	q.writeHeader(msg, r, flags, 0, 0, 0)
+	q.writeHeader(msg, r, rcodeRefused, 0, 0, 0)
 	return q.appendOPT(msg, q.End, r)
 }
 

@@ -3,23 +3,48 @@ package recurse
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
+	"unique"
 
 	"github.com/miekg/dns"
 
-	"consul.internal/model/dnszone"
+	"consul.internal/model/upstream"
 )
 
 // Answer is the outcome of Recursor.Ask. Either Msg or Err is set.
 type Answer struct {
-	Msg       *dns.Msg    // the reply minus its OPT record, or nil on failure; owned by the caller
-	OPT       *dns.OPT    // OPT record of the upstream, or nil
+	Msg       *dns.Msg         // the reply minus its OPT record, or nil on failure; owned by the caller
+	OPT       *dns.OPT         // OPT record of the upstream, or nil
+	Server    upstream.Address // who has given Msg, now or when it was cached
+	Cache     CacheUse
 	Truncated bool        // the upstream truncated its answer over UDP
 	Stale     bool        // an expired answer, served because no upstream responded
 	Info      uint16      // Extended DNS Error (RFC 8914) for the client, or 0
 	EDE       []dns.EDNS0 // Extended DNS Errors reported by a failing upstream
 	Err       error       // why Msg is nil
+
+	entry *entry // for Approve
 }
+
+// CacheUse is the cache's part in an answer.
+type CacheUse struct {
+	State CacheState
+	Age   time.Duration // since the server gave the answer
+	Left  time.Duration // until the answer expires; after a miss, 0 says that it was not stored
+}
+
+// CacheState says whether an answer came from the cache.
+type CacheState uint8
+
+// The states.
+const (
+	CacheMiss  CacheState = iota // a server was asked
+	CacheHit                     // the cache had a fresh answer
+	CacheStale                   // the cache had an expired answer
+)
+
+func (s CacheState) String() string { return [...]string{"miss", "hit", "stale"}[s] }
 
 // Ask answers a query from the cache or an upstream. If ctx is done first, Ask returns early
 // and the lookup continues in the background for the benefit of later queries.
@@ -34,51 +59,125 @@ func (r *Recursor) Ask(ctx context.Context, q Query) Answer {
 		r.reportLoop(q.Question)
 		return r.fail(ErrLoop, dns.ExtendedErrorCodeNetworkError)
 	}
-	key := q.key()
-	var old *entry
-	if q.RD {
-		h, fresh, ask := r.cache.get(key, time.Now())
-		if fresh {
-			r.count.hits.Add(1)
-			return r.fromCache(h, &q, false)
+	key, now := q.key(), r.cache.clock(time.Now())
+	old, use := r.cached(key, &q, now)
+	switch {
+	case use.State == CacheHit:
+		r.count.hits.Add(1)
+		if old.wantsRefresh(now) && old.refreshing.CompareAndSwap(false, true) {
+			r.refresh(set, key, q)
 		}
-		if old = h; old != nil && !ask {
-			return r.fromCache(old, &q, true)
-		}
+		return r.answer(old, &q, use)
+	case use.State == CacheStale && now < time.Duration(old.retry.Load()):
+		return r.staleAnswer(old, &q, use)
 	}
 	res, ok := r.wait(ctx, set, key, &q, old != nil)
 	switch {
 	case ok && res.err == nil:
-		return r.answer(&res.reply, &q, 0, nil)
+		return r.answer(res.entry, &q, CacheUse{Left: time.Duration(res.entry.lifetime) * time.Second})
 	case old != nil:
 		// Let later queries use the stale answer immediately, unless the client gave up or a limit
 		// was hit, neither of which is an upstream failure.
 		if !ok && ctx.Err() == nil && !errors.Is(res.err, ErrBusy) {
-			r.cache.failed(key, time.Now().Add(r.limits.RecheckAfter))
+			r.postpone(old)
 		}
-		return r.fromCache(old, &q, true)
+		return r.staleAnswer(old, &q, use)
 	}
 	a := r.fail(res.err, res.info)
 	a.EDE = res.ede
 	return a
 }
 
-// remember hands the outcome of a lookup to the cache. m is the decoded reply, or nil after a failure.
-func (r *Recursor) remember(set *settings, key string, q *Query, m *dns.Msg, res *result) {
+// Peek returns what the cache has for a query, and who has given it. It asks nobody and changes nothing.
+func (r *Recursor) Peek(q Query) (CacheUse, upstream.Address) {
+	q.Question.Name = canonical(q.Question.Name)
+	e, use := r.cached(q.key(), &q, r.cache.clock(time.Now()))
+	if e == nil {
+		return use, upstream.Address{}
+	}
+	return use, e.server.Value()
+}
+
+// cached returns the entry that may answer a query, fresh or stale, or nil.
+func (r *Recursor) cached(key string, q *Query, now time.Duration) (*entry, CacheUse) {
+	e := r.cache.get(key, q.Route.ID)
 	switch {
-	case !q.RD:
-	case errors.Is(res.err, ErrBusy): // not a failure of the upstream
-	case res.err != nil:
-		r.cache.failed(key, time.Now().Add(r.limits.RecheckAfter))
-	case res.caseMismatch:
-	default:
-		now := time.Now()
-		if ttl := lifetime(m, &set.cfg); ttl > 0 {
-			r.cache.put(set.epoch, &entry{key: key, answer: res.reply, at: now, expires: now.Add(ttl)})
-		} else if final(m) && !m.Truncated {
-			r.cache.forget(set.epoch, key)
+	case e == nil || !q.RD:
+	case now < e.expires():
+		return e, CacheUse{CacheHit, max(now-e.at, 0), e.expires() - now}
+	case now <= e.expires()+r.limits.MaxStale && !e.brief:
+		return e, CacheUse{CacheStale, now - e.at, 0}
+	}
+	return nil, CacheUse{}
+}
+
+// refresh looks up a cached name again, in the background.
+func (r *Recursor) refresh(set *settings, key string, q Query) {
+	q.OnWait = nil
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.closed {
+		r.wg.Go(func() { r.wait(r.ctx, set, key, &q, false) })
+	}
+}
+
+// postpone records that an answer could not be refreshed.
+func (r *Recursor) postpone(e *entry) {
+	e.retry.Store(int64(r.cache.clock(time.Now()) + r.limits.RecheckAfter))
+}
+
+// remember encodes the outcome of a lookup as res.entry, and hands it to the cache. m is the decoded reply, or nil after a failure.
+func (r *Recursor) remember(set *settings, key string, q *Query, m *dns.Msg, res *result) {
+	if res.err != nil {
+		old := r.cache.get(key, q.Route.ID)
+		if old != nil && q.RD && !errors.Is(res.err, ErrBusy) { // a limit is not a failure of the upstream
+			r.postpone(old)
+		}
+		return
+	}
+	longest := set.cfg.MaxTTL
+	if res.maxAge > 0 {
+		longest = min(longest, res.maxAge)
+	}
+	keep := wireTTL(min(lifetime(m, &set.cfg), longest))
+	e, err := newEntry(m, q.Question.Name, wireTTL(longest))
+	if err != nil {
+		res.err, res.info = fmt.Errorf("%s: %w: %w", res.Server, errUnreadable, err), dns.ExtendedErrorCodeInvalidData
+		return
+	}
+	e.key, e.route, e.server, e.at = key, q.Route.ID, unique.Make(res.Server), r.cache.clock(time.Now())
+	e.truncated, e.brief = res.truncated, res.maxAge > 0
+	res.entry = e
+	switch {
+	case !q.RD || res.caseMismatch || m.Truncated || set.cfg.CacheSize == 0:
+	case keep > 0:
+		e.lifetime = keep
+		r.cache.put(set.epoch, e)
+	default: // the answer supersedes the cached one
+		if old := r.cache.get(key, q.Route.ID); old != nil {
+			r.cache.forget(old)
 		}
 	}
+}
+
+// Flush removes the cached answers for the given names and all below them, and those whose CNAME records lead there. The name "."
+// empties the cache. Lookups in progress are not stored. It returns the number of answers that it has removed.
+func (r *Recursor) Flush(names ...string) (removed int) {
+	below := map[string]bool{}
+	for _, name := range names {
+		below[dns.CanonicalName(canonical(dns.Fqdn(name)))] = true
+	}
+	r.reloading.Lock()
+	defer r.reloading.Unlock()
+	next := *r.settings.Load()
+	if below["."] {
+		removed, _ = r.cache.size()
+		next.epoch = r.cache.empty(next.cfg.CacheConfig)
+	} else {
+		removed, next.epoch = r.cache.flush(func(e *entry) bool { return e.within(below) })
+	}
+	r.settings.Store(&next)
+	return removed
 }
 
 func (r *Recursor) fail(err error, info uint16) Answer {
@@ -89,36 +188,31 @@ func (r *Recursor) fail(err error, info uint16) Answer {
 // staleTTL is the TTL of stale answers in seconds (RFC 8767, section 5).
 const staleTTL uint32 = 30
 
-// fromCache builds an Answer from a cache entry, adjusting its TTLs.
-func (r *Recursor) fromCache(h *entry, q *Query, stale bool) Answer {
-	if !stale {
-		return r.answer(&h.answer, q, uint32(time.Since(h.at)/time.Second), nil)
-	}
+// staleAnswer is answer for an entry that has expired.
+func (r *Recursor) staleAnswer(e *entry, q *Query, use CacheUse) Answer {
 	r.count.stale.Add(1)
+	a := r.answer(e, q, use)
+	if a.Msg == nil {
+		return a
+	}
 	ttl := min(staleTTL, wireTTL(r.settings.Load().cfg.MaxTTL))
-	a := r.answer(&h.answer, q, 0, &ttl)
-	if a.Msg != nil {
-		a.Stale, a.Info = true, dns.ExtendedErrorCodeStaleAnswer
-		if a.Msg.Rcode == dns.RcodeNameError {
-			a.Info = dns.ExtendedErrorCodeStaleNXDOMAINAnswer
-		}
+	each(a.Msg, func(rr dns.RR) { rr.Header().Ttl = ttl })
+	a.Stale, a.Info, a.entry = true, dns.ExtendedErrorCodeStaleAnswer, nil
+	if a.Msg.Rcode == dns.RcodeNameError {
+		a.Info = dns.ExtendedErrorCodeStaleNXDOMAINAnswer
 	}
 	return a
 }
 
-// answer decodes an upstream's reply into an Answer for the client.
-func (r *Recursor) answer(rep *reply, q *Query, age uint32, ttl *uint32) Answer {
-	m := new(dns.Msg)
-	if err := m.Unpack(rep.wire); err != nil { // cannot happen: it was decoded before
-		return r.fail(err, dns.ExtendedErrorCodeInvalidData)
+// answer decodes an entry into an Answer for the client.
+func (r *Recursor) answer(e *entry, q *Query, use CacheUse) Answer {
+	var turn uint32
+	if use.State != CacheMiss {
+		turn = e.uses.Add(1)
 	}
-	a := Answer{Msg: m, OPT: strip(m), Truncated: rep.truncated}
-	if len(m.Question) == 0 {
-		m.Question = []dns.Question{q.Question}
+	m, err := e.decode(q.Question.Name, uint32(use.Age/time.Second), turn)
+	if err != nil {
+		return r.fail(fmt.Errorf("%s: %w: %w", e.server.Value(), errUnreadable, err), dns.ExtendedErrorCodeInvalidData)
 	}
-	longest := wireTTL(r.settings.Load().cfg.MaxTTL)
-	each(m, func(rr dns.RR) { rr.Header().Ttl = min(ttlOf(rr.Header()), longest) })
-	each(m, dnszone.EscapeBackslashes)
-	restoreCase(m, q.Question.Name, age, ttl)
-	return a
+	return Answer{Msg: m, OPT: strip(m), Server: e.server.Value(), Cache: use, Truncated: e.truncated, entry: e}
 }

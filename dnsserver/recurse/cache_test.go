@@ -74,7 +74,7 @@ func TestCache(t *testing.T) {
 		}
 		sent(1, "all from the cache")
 		for i, change := range []func(*Query){
-			func(q *Query) { q.DO = true }, func(q *Query) { q.CD = true }, func(q *Query) { q.Route.ID = 1 },
+			func(q *Query) { q.DO = true }, func(q *Query) { q.CD = true },
 			func(q *Query) { q.Question.Qtype = dns.TypeAAAA },
 			func(q *Query) {
 				q.Subnet = &dns.EDNS0_SUBNET{Family: 1, SourceNetmask: 24, Address: netip.MustParseAddr("192.0.2.0").AsSlice()}
@@ -87,7 +87,7 @@ func TestCache(t *testing.T) {
 			sent(i+2, fmt.Sprintf("another query, %d", i))
 		}
 		entries := r.Stats().Entries
-		if entries != 6-1+0 { // A, DO, CD, alias, subnet; the reply for AAAA and those without RD are not cached
+		if entries != 4 { // A, DO, CD, subnet; the reply for AAAA and those without RD are not cached
 			t.Errorf("%d entries", entries)
 		}
 		time.Sleep(200 * time.Second)
@@ -196,39 +196,37 @@ func TestStaleOnce(t *testing.T) {
 	}
 }
 
+// TestCacheBounds checks the limits of the cache, and that a flood of names that are asked once spares the popular ones.
 func TestCacheBounds(t *testing.T) {
-	l := DefaultConfig().Limits
-	l.CacheEntries, l.CacheBytes = 100, 50_000
-	c := newCache(&l)
-	now := time.Now()
-	put := func(i, size int) {
-		c.put(0, &entry{key: fmt.Sprint(i), answer: reply{wire: make([]byte, size)}, at: now, expires: now.Add(time.Minute)})
-	}
-	for i := range 1000 {
+	c := newCache(CacheConfig{CacheSize: 100})
+	put := func(i, size int) { c.put(0, &entry{key: fmt.Sprint(i), wire: make([]byte, size)}) }
+	for i := range 50 {
 		put(i, 10)
-		c.get("0", now) // used, so it is kept
-		put(i, 20)      // replaces the entry
+		put(i, 20) // replaces the entry
+		c.get(fmt.Sprint(i), 0).uses.Add(1)
 	}
-	if n, bytes := c.size(); n != 100 || bytes > 50_000 || bytes < 100*entryOverhead {
-		t.Errorf("%d entries, %d bytes", n, bytes)
+	for i := range 10_000 {
+		put(1000+i, 10)
 	}
-	if h, fresh, _ := c.get("0", now); h == nil || !fresh {
-		t.Error("the most recently used entry was removed")
+	for i := range 50 {
+		if e := c.get(fmt.Sprint(i), 0); e == nil || len(e.wire) != 20 {
+			t.Fatalf("the flood has pushed out the popular name %d", i)
+		}
+	}
+	if n, _ := c.size(); n != 100 || c.get("10999", 0) == nil {
+		t.Errorf("%d entries, or not the newest", n)
 	}
 	for i := range 1000 {
-		put(i, 1000)
+		put(i, 60_000)
+		c.get(fmt.Sprint(i), 0).uses.Add(1)
 	}
-	if n, bytes := c.size(); bytes > 50_000 || n > 50 || n < 30 {
+	if n, bytes := c.size(); bytes > minCacheBytes || bytes < minCacheBytes-61_000 {
 		t.Errorf("%d entries, %d bytes", n, bytes)
 	}
-	put(5000, 60_000)
-	if h, _, _ := c.get("5000", now); h != nil {
-		t.Error("an entry above the size limit was stored")
-	}
-	c.clear()
+	c.empty(CacheConfig{CacheSize: 100})
 	put(1, 10) // has the previous epoch
 	if n, bytes := c.size(); n != 0 || bytes != 0 {
-		t.Errorf("%d entries, %d bytes after clear", n, bytes)
+		t.Errorf("%d entries, %d bytes in an empty cache", n, bytes)
 	}
 }
 

@@ -15,6 +15,8 @@ type Config struct {
 	Upstreams []upstream.Address // servers to forward to; empty disables recursion
 	Limits    Limits
 
+	CacheConfig `hcl:",inline"`
+
 	Timeout  time.Duration  `hcl:"recursor_timeout" doc:"how long to wait for each recursor"`
 	MaxTTL   time.Duration  `hcl:"recursor_max_ttl" doc:"longest TTL of a recursor's answer, in the cache and for clients; 0 turns the cache off"`
 	Strategy string         `hcl:"recursor_strategy" doc:"order in which recursors are tried: sequential or random"`
@@ -26,8 +28,6 @@ type Limits struct {
 	Waiting      int           // maximum number of client queries waiting for a lookup
 	InFlight     int           // maximum concurrent lookups; identical queries share a lookup
 	Total        time.Duration // overall timeout for a lookup across all upstreams
-	CacheEntries int           // maximum number of cached answers
-	CacheBytes   int           // maximum size of the cache
 	MaxNegative  time.Duration // maximum lifetime of a negative answer
 	MaxStale     time.Duration // how long expired answers are kept
 	StaleAfter   time.Duration // how long a query waits for a refresh before an expired answer is served
@@ -47,14 +47,13 @@ const DefaultTimeout = 2 * time.Second
 func DefaultConfig() Config {
 	return Config{
 		Timeout: DefaultTimeout, Strategy: Sequential,
-		Allow:  PrivateRanges(),
-		MaxTTL: 24 * time.Hour, // RFC 8767, section 4, requires a limit
+		Allow:       PrivateRanges(),
+		MaxTTL:      24 * time.Hour, // RFC 8767, section 4, requires a limit
+		CacheConfig: CacheConfig{CacheSize: defaultCacheSize},
 		Limits: Limits{
 			Waiting:      512,              // each has a goroutine and two small buffers
 			InFlight:     256,              // each has a socket; a process may open at least 1,024 files
 			Total:        10 * time.Second, // stub resolvers have given up twice by then (resolv.conf: 5 s)
-			CacheEntries: 20_000,           // names that a large site uses in a day
-			CacheBytes:   16 << 20,         // enough for CacheEntries answers of 800 bytes
 			MaxNegative:  3 * time.Hour,    // RFC 2308, section 5
 			MaxStale:     24 * time.Hour,   // RFC 8767, section 5: one to three days
 			StaleAfter:   500 * time.Millisecond,
@@ -91,6 +90,7 @@ func (c *Config) Validate() error {
 	if c.Timeout < time.Millisecond {
 		bad("dns_config.recursor_timeout", "dns_config.recursor_timeout cannot be %s. Must be 1ms or more", c.Timeout)
 	}
+	errs = append(errs, c.CacheConfig.validate())
 	if c.MaxTTL < 0 {
 		bad("dns_config.recursor_max_ttl", "dns_config.recursor_max_ttl: %v is negative; use 0 or more", c.MaxTTL)
 	}
@@ -103,7 +103,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	l := &c.Limits
-	if l.Waiting <= 0 || l.InFlight <= 0 || l.Total <= 0 || l.CacheEntries < 0 || l.CacheBytes < 0 ||
+	if l.Waiting <= 0 || l.InFlight <= 0 || l.Total <= 0 ||
 		l.MaxNegative <= 0 || l.MaxStale < 0 || l.StaleAfter <= 0 || l.RecheckAfter < 0 {
 		bad("", "recurse: each value of Config.Limits must be above zero, except those of the cache, which must not be negative")
 	}

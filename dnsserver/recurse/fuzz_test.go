@@ -35,7 +35,7 @@ func FuzzReply(f *testing.F) {
 			return &echo{raw: raw, tcp: network == "tcp"}, nil
 		}
 		w := &network{}
-		r := newRecursor(t, w, func(c *Config) { c.Limits.CacheBytes = 4096 }, one)
+		r := newRecursor(t, w, func(c *Config) { c.CacheSize = 4 }, one)
 		r.deps.Dial = dial
 		asked := Query{Question: dns.Question{Name: canonical(name), Qtype: qtype, Qclass: 1}, RD: true, TCP: tcp}
 		for range 2 {

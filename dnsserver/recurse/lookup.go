@@ -33,6 +33,7 @@ type result struct {
 	// maxAge is above zero for the negative answer of a substitute. The cache must not use the answer for longer, not even as a stale
 	// one. The TTLs in the reply are no higher.
 	maxAge time.Duration
+	entry  *entry // the reply as remember has encoded it
 	err    error
 	info   uint16      // Extended DNS Error for the client, or 0
 	ede    []dns.EDNS0 // Extended DNS Errors of the last failure

@@ -43,30 +43,6 @@ const (
 	keyNoRD
 )
 
-// key returns the query's cache key.
-func (q *Query) key() string {
-	var b strings.Builder
-	name := catalog.Fold(q.Question.Name)
-	b.Grow(len(name) + 24)
-	b.WriteString(name)
-	bits := byte(0)
-	for _, f := range []struct {
-		on  bool
-		bit byte
-	}{{q.CD, keyCD}, {q.DO, keyDO}} {
-		if f.on {
-			bits |= f.bit
-		}
-	}
-	b.Write([]byte{0, byte(q.Question.Qtype >> 8), byte(q.Question.Qtype), byte(q.Question.Qclass >> 8), byte(q.Question.Qclass), bits})
-	b.Write(binary.BigEndian.AppendUint64(nil, q.Route.ID))
-	if s := q.Subnet; s != nil {
-		b.Write([]byte{byte(s.Family), s.SourceNetmask})
-		b.Write(s.Address)
-	}
-	return b.String()
-}
-
 // lookupKey returns the key under which identical concurrent queries share a lookup.
 func (q *Query) lookupKey(epoch uint64, key string) string {
 	bits := byte(0)
@@ -76,7 +52,7 @@ func (q *Query) lookupKey(epoch uint64, key string) string {
 	if !q.RD {
 		bits |= keyNoRD
 	}
-	return key + string(binary.BigEndian.AppendUint64([]byte{bits}, epoch))
+	return key + string(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte{bits}, epoch), q.Route.ID))
 }
 
 // message returns the message for an upstream, with the given spelling of the name.
@@ -273,19 +249,12 @@ func strip(m *dns.Msg) *dns.OPT {
 }
 
 // restoreCase undoes case randomization in m, restoring the client's spelling of the query name
-// and its suffixes. It also reduces TTLs by age, or sets them to *fixed if fixed is non-nil.
-func restoreCase(m *dns.Msg, name string, age uint32, fixed *uint32) {
+// and its suffixes.
+func restoreCase(m *dns.Msg, name string) {
 	r := caseRestorer{from: labels(m.Question[0].Name), to: labels(name)}
 	each(m, func(rr dns.RR) {
 		h := rr.Header()
 		h.Name = r.name(h.Name)
-		switch {
-		case fixed != nil:
-			h.Ttl = *fixed
-		default:
-			ttl := ttlOf(h)
-			h.Ttl = ttl - min(age, ttl)
-		}
 		switch rr := rr.(type) {
 		case *dns.CNAME:
 			rr.Target = r.name(rr.Target)

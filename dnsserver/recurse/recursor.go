@@ -63,7 +63,7 @@ type Recursor struct {
 type settings struct {
 	cfg       Config
 	upstreams []*remote
-	epoch     uint64 // cache epoch; advances when Reload clears the cache
+	epoch     uint64 // cache epoch; advances with each Reload and Flush
 }
 
 // Errors reported in Answer.Err.
@@ -97,7 +97,7 @@ func New(cfg Config, deps Deps) (*Recursor, error) {
 		deps.InterfaceAddrs = net.InterfaceAddrs
 	}
 	r := &Recursor{
-		deps: deps, limits: cfg.Limits, cache: newCache(&cfg.Limits),
+		deps: deps, limits: cfg.Limits, cache: newCache(cfg.CacheConfig),
 		lookups: map[string]*lookup{}, sent: map[dns.Question]int{},
 	}
 	r.remotes.byAddr, r.local.list = map[upstream.Address]*remote{}, deps.InterfaceAddrs
@@ -123,8 +123,7 @@ func (r *Recursor) compile(cfg Config, old *settings) *settings {
 }
 
 // Reload replaces the configuration, except for Limits. Queries in progress keep the old
-// configuration. Changing MaxTTL or the upstreams clears the cache, since new ones may answer
-// differently. On error, the configuration is left unchanged.
+// configuration. The cache is emptied. On error, the configuration is left unchanged.
 func (r *Recursor) Reload(cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -134,9 +133,7 @@ func (r *Recursor) Reload(cfg Config) error {
 	old := r.settings.Load()
 	cfg.Limits = r.limits
 	next := r.compile(cfg, old)
-	if !slices.Equal(old.cfg.Upstreams, cfg.Upstreams) || old.cfg.MaxTTL != cfg.MaxTTL {
-		next.epoch = r.cache.clear()
-	}
+	next.epoch = r.cache.empty(cfg.CacheConfig)
 	r.settings.Store(next)
 	return nil
 }

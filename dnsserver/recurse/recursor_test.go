@@ -492,9 +492,10 @@ func TestReload(t *testing.T) {
 		r.Ask(t.Context(), q)
 		cfg := r.settings.Load().cfg
 		cfg.Timeout = time.Minute
-		if err := r.Reload(cfg); err != nil || r.Stats().Entries != 1 {
+		if err := r.Reload(cfg); err != nil || r.Stats().Entries != 0 {
 			t.Errorf("%v; the same upstreams, %d entries", err, r.Stats().Entries)
 		}
+		r.Ask(t.Context(), q)
 		cfg.Upstreams = addresses(two)
 		if err := r.Reload(cfg); err != nil || r.Stats().Entries != 0 {
 			t.Errorf("%v; other upstreams, %d entries", err, r.Stats().Entries)

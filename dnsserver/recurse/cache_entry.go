@@ -1,0 +1,213 @@
+package recurse
+
+import (
+	"encoding/binary"
+	"slices"
+	"sync/atomic"
+	"time"
+	"unique"
+	"unsafe"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/model/dnszone"
+	"consul.internal/model/upstream"
+)
+
+// entry is the answer of an upstream, in the form from which both the slow path and the fast path make their replies.
+type entry struct {
+	key string
+	// wire is the compressed message, with the OPT record last. Names that end like the question point to it, so they follow each
+	// client's spelling.
+	wire   []byte
+	route  uint64 // the Route.ID that has fetched it
+	server unique.Handle[upstream.Address]
+
+	at       time.Duration // when the reply was received, by cache.clock
+	lifetime uint32        // in seconds
+
+	optAt     uint16 // the end of the records; the OPT record follows if the upstream sent one
+	addresses addressSet
+	truncated bool // see Answer.Truncated
+	brief     bool // the negative answer of a substitute, which is never served as stale
+	aliased   bool // the answer has a CNAME record
+
+	uses       atomic.Uint32 // counts the replies after the first
+	refreshing atomic.Bool   // a refresh was started before the expiry
+	approved   atomic.Uint64 // see Answer.Approve
+	retry      atomic.Int64  // after a failed refresh, the time of cache.clock until which the stale answer is served at once
+
+	// The cache's lock guards these fields.
+	passed       uint32 // the value of uses when the hand last passed
+	older, newer *entry
+}
+
+// addressSet locates the data of a set of address records in a message.
+type addressSet struct {
+	at, count, stride uint16
+	width             uint8
+}
+
+// Offsets and lengths in a message (RFC 1035, section 4.1).
+const (
+	headerLen     = 12
+	questionFixed = 4  // type and class
+	recordFixed   = 10 // type, class, TTL and data length
+	recordTTL     = 4  // offset of the TTL in that part
+)
+
+// newEntry encodes a final reply to a query for name, and limits its TTLs. It modifies m.
+func newEntry(m *dns.Msg, name string, longest uint32) (*entry, error) {
+	opt := strip(m)
+	each(m, func(rr dns.RR) {
+		rr.Header().Ttl = min(ttlOf(rr.Header()), longest)
+		dnszone.EscapeBackslashes(rr)
+	})
+	restoreCase(m, name)
+	records := len(m.Answer) + len(m.Ns) + len(m.Extra)
+	if opt != nil {
+		opt.Option = slices.DeleteFunc(opt.Option, func(o dns.EDNS0) bool {
+			return o.Option() != dns.EDNS0SUBNET && o.Option() != dns.EDNS0EDE
+		})
+		m.Extra = append(m.Extra, opt)
+	}
+	m.Compress = true
+	wire, err := m.Pack()
+	if err != nil {
+		return nil, err
+	}
+	if len(wire) > dns.MaxMsgSize {
+		return nil, dns.ErrBuf
+	}
+	e := &entry{wire: slices.Clone(wire)} // Pack leaves room for the uncompressed message
+	at := skipName(wire, headerLen) + questionFixed
+	for i := range records {
+		var data int
+		data, at = nextRecord(wire, at)
+		if i < len(m.Answer) {
+			e.noteAnswer(m.Answer, i, data, at-data)
+		}
+	}
+	e.optAt = uint16(at)
+	return e, nil
+}
+
+// noteAnswer takes note of the i'th record, whose data has the given offset and length. The first set with several addresses is
+// the one that rotates.
+func (e *entry) noteAnswer(answers []dns.RR, i, at, length int) {
+	h, set := answers[i].Header(), &e.addresses
+	e.aliased = e.aliased || h.Rrtype == dns.TypeCNAME
+	if !dnszone.Type(h.Rrtype).IsAddress() || length == 0 {
+		return
+	}
+	same := set.count > 0 && int(set.width) == length && answers[i-1].Header().Name == h.Name
+	switch {
+	case same && set.count == 1 && answers[i-1].Header().Rrtype == h.Rrtype:
+		set.count, set.stride = 2, uint16(at)-set.at
+	case set.count <= 1:
+		*set = addressSet{at: uint16(at), count: 1, width: uint8(length)}
+	case same && at == int(set.at)+int(set.count)*int(set.stride):
+		set.count++
+	}
+}
+
+// skipName returns the offset after a name. Like nextRecord, it reads only messages that this package has encoded.
+func skipName(wire []byte, at int) int {
+	for wire[at] != 0 {
+		if wire[at] >= 0xC0 { // a compression pointer
+			return at + 2
+		}
+		at += 1 + int(wire[at])
+	}
+	return at + 1
+}
+
+// nextRecord returns the offsets of the data and of the end of the record that begins at an offset.
+func nextRecord(wire []byte, at int) (data, end int) {
+	data = skipName(wire, at) + recordFixed
+	return data, data + int(binary.BigEndian.Uint16(wire[data-2:]))
+}
+
+// adjust counts down the TTLs in a copy of the entry's records, and rotates its addresses by turn places.
+func (e *entry) adjust(msg []byte, age, turn uint32) {
+	for at := skipName(msg, headerLen) + questionFixed; age > 0 && at < int(e.optAt); {
+		var data int
+		data, at = nextRecord(msg, at)
+		field := msg[data-recordFixed+recordTTL:]
+		ttl := binary.BigEndian.Uint32(field)
+		binary.BigEndian.PutUint32(field, ttl-min(age, ttl))
+	}
+	set := e.addresses
+	if set.count < 2 {
+		return
+	}
+	first, count, stride := int(set.at), int(set.count), int(set.stride)
+	from := int(turn % uint32(count))
+	for i := range count {
+		copy(msg[first+i*stride:][:set.width], e.wire[first+from*stride:])
+		if from++; from == count {
+			from = 0
+		}
+	}
+}
+
+// decode returns the message for a client that has spelled the name in the given way.
+func (e *entry) decode(name string, age, turn uint32) (*dns.Msg, error) {
+	msg := slices.Clone(e.wire)
+	if _, err := dns.PackDomainName(name, msg, headerLen, nil, false); err != nil {
+		return nil, err
+	}
+	e.adjust(msg, age, turn)
+	m := new(dns.Msg)
+	if err := m.Unpack(msg); err != nil {
+		return nil, err
+	}
+	each(m, dnszone.EscapeBackslashes)
+	return m, nil
+}
+
+// within reports whether the name that was asked, or a name that its CNAME records lead to, is at or below one of the given names.
+// Those are canonical.
+func (e *entry) within(names map[string]bool) bool {
+	below := func(at int) bool {
+		name, _, _ := dns.UnpackDomainName(e.wire, at)
+		for above := range dnszone.Upwards(dns.CanonicalName(name)) {
+			if names[above] {
+				return true
+			}
+		}
+		return false
+	}
+	if below(headerLen) {
+		return true
+	}
+	for at := skipName(e.wire, headerLen) + questionFixed; e.aliased && at < int(e.optAt); {
+		var data int
+		data, at = nextRecord(e.wire, at)
+		if binary.BigEndian.Uint16(e.wire[data-recordFixed:]) == dns.TypeCNAME && at > data && below(data) {
+			return true
+		}
+	}
+	return false
+}
+
+// size returns the memory that the entry takes, with its share of the map.
+func (e *entry) size() int {
+	const mapSlot = 40
+	return int(unsafe.Sizeof(*e)) + len(e.key) + len(e.wire) + mapSlot
+}
+
+// expires returns the time of cache.clock at which the answer becomes stale.
+func (e *entry) expires() time.Duration { return e.at + time.Duration(e.lifetime)*time.Second }
+
+// age returns the whole seconds since the reply was received.
+func (e *entry) age(now time.Duration) uint32 { return uint32(max(now-e.at, 0) / time.Second) }
+
+// minRefreshed is the shortest lifetime, in seconds, of an answer that is refreshed early. An upstream that has a cache of its own
+// gives the rest of the old TTL, so each refresh would cause another.
+const minRefreshed = 10
+
+// wantsRefresh reports whether a fresh answer is in the last tenth of its lifetime, and nobody has refreshed it yet.
+func (e *entry) wantsRefresh(now time.Duration) bool {
+	return e.lifetime >= minRefreshed && e.expires()-now <= time.Duration(e.lifetime)*(time.Second/10) && !e.refreshing.Load()
+}
