@@ -248,7 +248,7 @@ bench: ## run the benchmarks (BENCH=regexp, BENCHTIME, BENCHCOUNT)
 	@mkdir -p $(BUILD)
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem -benchtime $(BENCHTIME) ./... | tee $(BUILD)/bench.txt
 
-bench-dns: build ## measure DNS beside NSD, gdnsd and a bare echo: CPU, latency, floods (root for installing them; ROUNDS, NAMES, PARTS)
+bench-dns: build ## measure DNS beside NSD, gdnsd, unbound, dnsmasq and a bare echo: CPU, latency, floods (root for installing them; ROUNDS, NAMES, PARTS)
 	GO=$(GO) scripts/bench-dns.sh $(BINARY)
 
 bench-mesh: build ## measure the built-in proxy beside HAProxy, and how fast denials and checks reach it (root; ROUNDS)

@@ -6,11 +6,11 @@
 # go on meanwhile are paid by the same process: what they cost alone is printed.
 #
 #   scripts/bench-dns.sh BINARY     SECONDS_EACH, ROUNDS, NAMES (0 = not the large
-#                                   catalog) and PARTS (records, steering, one, latency, cluster) in the environment
+#                                   catalog) and PARTS (records, resolver, steering, one, latency, cluster) in the environment
 set -euo pipefail
 
 binary=$(readlink -f "$1")
-seconds=${SECONDS_EACH:-3} rounds=${ROUNDS:-3} names=${NAMES:-200000} parts=${PARTS:-records steering one latency cluster}
+seconds=${SECONDS_EACH:-3} rounds=${ROUNDS:-3} names=${NAMES:-200000} parts=${PARTS:-records resolver steering one latency cluster}
 here=$(cd "$(dirname "$0")" && pwd)
 dir=$(mktemp -d)
 dns=18600 http=18500 rpc=18300 serf=18301 nsd=18053 echo=18007
@@ -27,7 +27,10 @@ for tool in gcc curl; do
 done
 PATH=$PATH:/usr/sbin
 if command -v apt-get >/dev/null && [ "$(id -u)" = 0 ]; then
-	(. "$here/debian.sh" && debian nsd gdnsd)
+	packages=(nsd)
+	[[ $parts != *steering* ]] || packages+=(gdnsd)
+	[[ $parts != *resolver* ]] || packages+=(unbound dnsmasq-base)
+	(. "$here/debian.sh" && debian "${packages[@]}")
 fi
 gcc -O2 -o "$dir/gen" "$here/bench-dns/gen.c"
 gcc -O2 -o "$dir/echo" "$here/bench-dns/echo.c"
@@ -127,6 +130,7 @@ at() { # what, last byte, seconds, options of gen, then type, name, count, proce
 }
 
 if [[ $parts == *records* ]]; then . "$here/bench-dns/records.sh"; fi
+if [[ $parts == *resolver* ]]; then . "$here/bench-dns/resolver.sh"; fi
 if [[ $parts == *steering* ]]; then . "$here/bench-dns/steering.sh"; fi
 if [[ $parts == *one* ]]; then . "$here/bench-dns/one.sh"; fi
 if [[ $parts == *latency* ]]; then . "$here/bench-dns/latency.sh"; fi

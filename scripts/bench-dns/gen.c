@@ -1,13 +1,15 @@
 // Asks a DNS server on loopback questions, and prints what each answer costs the
 // server's processes.
 //
-//	gen [-a ADDRESS] [-r RATE | -t] PORT SECONDS TYPE NAME COUNT PID...
+//	gen [-a ADDRESS] [-r RATE | -t | -w WINDOW] [-e] PORT SECONDS TYPE NAME COUNT PID...
 //
 // TYPE is a number. NAME may hold one %d, for which a random number below COUNT is
 // put. So many queries are under way at once that the server is never without one,
 // and its queue never overflows; with -r there are RATE a second, evenly, and how
 // long the answers take is printed too; with -t they go over TCP, pipelined. Rcodes
 // and answer counts of the replies are printed, so that nobody measures errors.
+// With -w at most WINDOW queries are under way, a multiple of 32 up to 256. With -e each number
+// below COUNT is asked once, in order, and the run ends after the last.
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <dirent.h>
@@ -98,7 +100,7 @@ static int question(unsigned char *b, int type, const char *name) {
 
 // What is asked, and what came back.
 static const char *asked;
-static int type, count;
+static int type, count, each, numbers, sockets = SOCKETS, window = WINDOW;
 static double begin, end;
 static struct sockaddr_in server = {.sin_family = AF_INET};
 static long answers, lost, rcodes[16], records, bytes;
@@ -107,7 +109,7 @@ static long answers, lost, rcodes[16], records, bytes;
 static int next(unsigned char *b, uint16_t id) {
 	char name[300];
 	if (count > 0)
-		snprintf(name, sizeof name, asked, (int)(rnd() % count));
+		snprintf(name, sizeof name, asked, each ? numbers++ % count : (int)(rnd() % count));
 	int n = question(b, type, count > 0 ? name : asked);
 	b[0] = id >> 8, b[1] = id;
 	return n;
@@ -150,15 +152,15 @@ static void saturate(void) {
 	struct pollfd fds[SOCKETS];
 	int flight[SOCKETS] = {0};
 	double last[SOCKETS];
-	for (int s = 0; s < SOCKETS; s++)
+	for (int s = 0; s < sockets; s++)
 		fds[s] = (struct pollfd){.fd = dial(SOCK_DGRAM), .events = POLLIN}, last[s] = begin;
-	for (double t; (t = now()) < end;) {
-		for (int s = 0; s < SOCKETS; s++) {
+	for (double t; (t = now()) < end && !(each && answers + lost >= count);) {
+		for (int s = 0; s < sockets; s++) {
 			if (flight[s] > 0 && t - last[s] > 0.2) { // some were lost on the way
 				lost += flight[s];
 				flight[s] = 0;
 			}
-			for (; flight[s] + BATCH <= WINDOW; flight[s] += BATCH) {
+			for (; flight[s] + BATCH <= window && !(each && numbers >= count); flight[s] += BATCH) {
 				for (int i = 0; i < BATCH; i++) {
 					struct iovec *v = msgs[i].msg_hdr.msg_iov;
 					if (count > 0 || v->iov_len == 0)
@@ -170,9 +172,9 @@ static void saturate(void) {
 				last[s] = t;
 			}
 		}
-		if (poll(fds, SOCKETS, 1) < 0 && errno != EINTR)
+		if (poll(fds, sockets, 1) < 0 && errno != EINTR)
 			break;
-		for (int s = 0; s < SOCKETS; s++) {
+		for (int s = 0; s < sockets; s++) {
 			if ((fds[s].revents & POLLIN) == 0)
 				continue;
 			for (int n = BATCH; n == BATCH;) {
@@ -281,19 +283,23 @@ int main(int argc, char **argv) {
 	double rate = 0;
 	int tcp = 0;
 	server.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-	for (int o; (o = getopt(argc, argv, "+a:r:t")) != -1;) {
+	for (int o; (o = getopt(argc, argv, "+a:r:tw:e")) != -1;) {
 		if (o == 'a')
 			server.sin_addr.s_addr = inet_addr(optarg);
 		else if (o == 'r')
 			rate = atof(optarg);
 		else if (o == 't')
 			tcp = 1;
+		else if (o == 'w' && atoi(optarg) >= BATCH && atoi(optarg) <= SOCKETS * BATCH)
+			sockets = atoi(optarg) / BATCH, window = BATCH;
+		else if (o == 'e')
+			each = 1;
 		else
 			return 2;
 	}
 	argc -= optind, argv += optind;
 	if (argc < 6) {
-		fprintf(stderr, "usage: gen [-a ADDRESS] [-r RATE | -t] PORT SECONDS TYPE NAME COUNT PID...\n");
+		fprintf(stderr, "usage: gen [-a ADDRESS] [-r RATE | -t | -w WINDOW] [-e] PORT SECONDS TYPE NAME COUNT PID...\n");
 		return 2;
 	}
 	server.sin_port = htons(atoi(argv[0]));
