@@ -65,6 +65,11 @@ dns_config {
   recursor_timeout                = "2s"
   recursor_cache_size             = 100000
   recursor_max_ttl                = "24h"
+  recursor_max_queries            = 5000
+  recursor_max_queries_per_client = 2500
+  recursor_max_queries_per_zone   = 2000
+  recursor_max_queries_per_domain = 1000
+  recursor_random_case            = true
   recursor_strategy               = "sequential"
   sort                            = "random"
   udp_answer_limit                = 3

@@ -24,7 +24,7 @@ func (r *resolver) dns(a *Addresses) dnsserver.Config {
 	d.Datacenter, d.TranslateWANAddrs = strings.ToLower(value(r.f.Datacenter)), value(r.f.TranslateWANAddrs)
 	d.Recursion.Limits, d.Recursion.Upstreams = dnsserver.DefaultConfig().Recursion.Limits, r.recursors()
 	if len(d.Recursion.Allow) == 0 {
-		d.Recursion.Allow = recurse.PrivateRanges()
+		d.Recursion.Allow, d.Recursion.AllowLocal = recurse.PrivateRanges(), true
 	}
 	d.Guard.CapPrivate = len(d.Guard.Exempt) > 0
 	if len(d.Guard.Exempt) == 0 {

@@ -66,7 +66,7 @@ type file struct {
 
 	// DNS.
 	DNS                dnsFile        `hcl:"dns_config" reload:"yes" doc:"DNS server settings"`
-	Recursors          []string       `hcl:"recursors" reload:"yes" doc:"upstream DNS servers for names outside the domain, as IP or IP:port (default port 53)"`
+	Recursors          []string       `hcl:"recursors" reload:"yes" doc:"upstream DNS servers for names outside the domain: IP, IP:port, tls://IP#name or https://IP/path#name"`
 	DiscoveryMaxStale  *time.Duration `hcl:"discovery_max_stale" reload:"yes" doc:"let any server answer HTTP discovery requests if its data is no staler than this"`
 	UseStreaming       *bool          `hcl:"use_streaming_backend" always:"true" ignored:"servers always stream changes to agents"`
 	DefaultQueryTime   *time.Duration `hcl:"default_query_time" doc:"how long a blocking query waits if the request has no wait parameter"`

@@ -27,6 +27,11 @@ func (r *resolver) recursors() []upstream.Address {
 			}
 		}
 	}
+	plain := func(a upstream.Address) bool { return a.Transport == upstream.Plain }
+	if i := slices.IndexFunc(out, plain); i >= 0 && slices.ContainsFunc(out, func(a upstream.Address) bool { return !plain(a) }) {
+		r.warnf("recursors", "recursors: %s is not encrypted, while others are, so queries can be sent in plain text; "+
+			"give all recursors as tls:// or https://", out[i])
+	}
 	return out
 }
 

@@ -24,6 +24,9 @@ dns_config {
 		"[10.0.0.53:53 [2001:db8::53]:5353 [2001:db8::54]:53] random 400ms [10.0.0.0/8 192.0.2.7/32]" {
 		t.Errorf("got %s", got)
 	}
+	if d.AllowLocal {
+		t.Error("the machine's addresses are allowed besides recursion_allow")
+	}
 	if got := strings.Join(warnings, "|"); strings.Contains(got, "no effect") {
 		t.Errorf("warnings %s", got)
 	}
@@ -33,6 +36,9 @@ func TestRecursorDefaults(t *testing.T) {
 	s, _ := mustLoad(t, "-data-dir=x", "-client=127.0.0.1")
 	d := s.DNS.Recursion
 	if len(d.Upstreams) != 0 || d.Strategy != recurse.Sequential || d.Timeout != 2*time.Second || !strings.Contains(fmt.Sprint(d.Allow), "192.168.0.0/16") {
+		t.Errorf("got %+v", d)
+	}
+	if !d.AllowLocal || !d.RandomCase || d.Shares != recurse.DefaultConfig().Shares {
 		t.Errorf("got %+v", d)
 	}
 }
@@ -48,6 +54,9 @@ func TestRecursorMistakes(t *testing.T) {
 		{`dns_config { recursor_strategy = "fastest" }`, `dns_config.recursor_strategy cannot be "fastest": use sequential or random`},
 		{`dns_config { recursor_timeout = "0s" }`, "dns_config.recursor_timeout cannot be 0s"},
 		{`dns_config { recursor_max_ttl = "-1s" }`, "dns_config.recursor_max_ttl: -1s is negative"},
+		{`recursors = ["tls://resolver.example"]`, "has no IP address as its host"},
+		{`dns_config { recursor_ca_file = "/nowhere.pem" }`, "dns_config.recursor_ca_file: open /nowhere.pem"},
+		{`dns_config { recursor_max_queries = 0 }`, "dns_config.recursor_max_queries cannot be 0"},
 		{`dns_config { limit_exempt = ["lan"] }`, `dns_config.limit_exempt: "lan" is not a network`},
 		{`dns_config { max_udp_size = 511 }`, "dns_config.max_udp_size: 511 is less than the 512 bytes that every client accepts"},
 		{`dns_config { cookies = "on" }`, `dns_config.cookies cannot be "on": use public, all or none`},
@@ -83,6 +92,19 @@ func TestObserve(t *testing.T) {
 		s, _ := mustLoad(t, "-data-dir=x", "-hcl", "dns_config { "+tt.hcl+" }")
 		if s.DNS.Observe != tt.want {
 			t.Errorf("%s: %+v", tt.hcl, s.DNS.Observe)
+		}
+	}
+}
+
+func TestEncryptedRecursors(t *testing.T) {
+	const encrypted = `"tls://10.0.0.53#Resolver.example", "https://10.0.0.54"`
+	for list, warns := range map[string]bool{encrypted: false, encrypted + `, "10.0.0.55"`: true} {
+		s, warnings := mustLoad(t, "-data-dir=x", "-client=127.0.0.1", "-hcl", "recursors = ["+list+"]")
+		if got := fmt.Sprint(s.DNS.Recursion.Upstreams[:2]); got != "[tls://10.0.0.53:853#resolver.example https://10.0.0.54:443/dns-query]" {
+			t.Errorf("got %s", got)
+		}
+		if got := strings.Join(warnings, "|"); strings.Contains(got, "10.0.0.55:53 is not encrypted") != warns {
+			t.Errorf("%s: warnings %s", list, got)
 		}
 	}
 }

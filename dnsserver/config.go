@@ -77,7 +77,7 @@ func DefaultConfig() Config {
 		},
 		Sort:           sortRandom,
 		UDPAnswerLimit: 3, // as many as fit into 512 bytes with long names
-		Recursion:      recursion(),
+		Recursion:      recurse.DefaultConfig(),
 		Guard:          DefaultGuard(),
 		Limits: Limits{
 			UDPInFlight:      udpInFlight(),
@@ -90,14 +90,6 @@ func DefaultConfig() Config {
 			LogPanicInterval: time.Second,     // a flood must not fill the disk
 		},
 	}
-}
-
-// recursion returns the default recursor configuration. Forwarded queries may occupy at most
-// half of Limits.UDPInFlight, leaving the rest for queries in the zone.
-func recursion() recurse.Config {
-	c := recurse.DefaultConfig()
-	c.Limits.Waiting = udpInFlight() / 2
-	return c
 }
 
 // udpInFlight returns the default for Limits.UDPInFlight. Answering takes microseconds, so a

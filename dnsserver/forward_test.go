@@ -194,8 +194,8 @@ func TestStrangers(t *testing.T) {
 		}
 	}
 	// One query for x.example.com, and two for the reverse name, whose reply must not
-	// be cached.
-	if n := u.questions(); n != 3 {
+	// be cached. Both are repeated in lower case.
+	if n := u.questions(); n != 5 {
 		t.Errorf("%d questions were forwarded", n)
 	}
 }

@@ -194,6 +194,7 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) (r *dn
 		return r, s.forward(r, m, opt, version, from)
 	}
 	if a.Outside && s.recursor.On() {
+		s.recursor.ReportStranger(from.addr)
 		refuse(r, opt)
 		return r, false
 	}

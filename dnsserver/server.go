@@ -90,11 +90,12 @@ type Server struct {
 
 	transferLog logx.Throttle
 
-	ctx       context.Context // parent context of all queries
-	cancel    context.CancelCauseFunc
-	queue     *limit.Queue[udpQuery] // UDP queries for the slow path
-	bufs      sync.Pool              // *[]byte of udpBuffer bytes
-	largeBufs sync.Pool              // *[]byte of dns.MaxMsgSize bytes, for replies over TCP
+	ctx        context.Context // parent context of all queries
+	cancel     context.CancelCauseFunc
+	queue      *limit.Queue[udpQuery] // UDP queries for the slow path
+	tcpWaiting chan struct{}          // semaphore of maxTCPWaiting
+	bufs       sync.Pool              // *[]byte of udpBuffer bytes
+	largeBufs  sync.Pool              // *[]byte of dns.MaxMsgSize bytes, for replies over TCP
 
 	mu           sync.RWMutex
 	listeners    []*listener
@@ -141,14 +142,15 @@ func New(cfg Config, deps Deps) (*Server, error) {
 			"ports.dns_tls is set, but there is no TLS certificate for it: set cert_file and key_file in tls.https or tls.defaults")
 	}
 	s := &Server{
-		deps:     deps,
-		recursor: recursor,
-		guards:   newGuards(),
-		updates:  newUpdates(),
-		fast:     newFast(deps.Source, deps.Clock),
-		timers:   newTimers(deps.Metrics),
-		queue:    limit.NewQueue[udpQuery](cfg.Limits.UDPInFlight),
-		conns:    map[net.Conn]struct{}{},
+		deps:       deps,
+		recursor:   recursor,
+		guards:     newGuards(),
+		updates:    newUpdates(),
+		fast:       newFast(deps.Source, deps.Clock),
+		timers:     newTimers(deps.Metrics),
+		queue:      limit.NewQueue[udpQuery](cfg.Limits.UDPInFlight),
+		tcpWaiting: make(chan struct{}, maxTCPWaiting),
+		conns:      map[net.Conn]struct{}{},
 	}
 	s.bufs.New = func() any { b := make([]byte, udpBuffer); return &b }
 	s.largeBufs.New = func() any { b := make([]byte, dns.MaxMsgSize); return &b }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/dnsserver/observe"
@@ -20,9 +21,10 @@ const (
 	// maxTCPQuery is the maximum length of a query over TCP. Even a query with a 255-byte name and
 	// every defined EDNS option is far shorter. Only an update may be longer.
 	maxTCPQuery = 4096
-	// maxPipelined is the maximum number of concurrent slow-path queries per connection. In
-	// practice, a resolver has fewer than this waiting on a recursor.
+	// maxPipelined is the maximum number of concurrent slow-path queries per connection.
 	maxPipelined = 32
+	// maxTCPWaiting is how many queries of all connections can wait for another machine without counting towards maxPipelined.
+	maxTCPWaiting = 10_000
 	// lengthLen is the size of the length prefix on TCP messages (RFC 1035, section 4.2.2).
 	lengthLen = 2
 	// maxAcceptPause is the maximum pause after a failed accept, for example when the process
@@ -152,8 +154,21 @@ func (t *tcpConn) answerSlow(query []byte) {
 	t.begin()
 	query = bytes.Clone(query)
 	t.slow.Go(func() {
+		var waits atomic.Bool
+		slot, from := t.inFlight, t.from
+		from.onWait = func() {
+			if waits.Swap(true) {
+				return
+			}
+			select {
+			case t.s.tcpWaiting <- struct{}{}:
+				<-slot
+				slot = t.s.tcpWaiting
+			default:
+			}
+		}
 		defer func() {
-			<-t.inFlight
+			<-slot
 			t.end()
 		}()
 		if done, err := t.s.serveTransfer(transferConn{t.c, t}, query, t.from); err != nil {
@@ -164,7 +179,7 @@ func (t *tcpConn) answerSlow(query []byte) {
 		}
 		out := t.s.bufs.Get().(*[]byte)
 		defer t.s.bufs.Put(out)
-		if resp := t.s.observe(t.s.answerSlow, true, query, *out, t.from); resp != nil {
+		if resp := t.s.observe(t.s.answerSlow, true, query, *out, from); resp != nil {
 			t.write(resp)
 			_ = t.flush() // serveConn notices a broken connection
 		}

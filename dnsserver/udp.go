@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/dnsserver/udp"
@@ -44,9 +45,14 @@ func (s *Server) serveUDP(c *udp.Socket) {
 	}
 }
 
+// replyWriter sends the replies of the slow path. A *udp.Socket is one.
+type replyWriter interface {
+	Write(reply []byte, from *udp.LocalAddr, to netip.AddrPort) error
+}
+
 // udpQuery is a query for the slow path.
 type udpQuery struct {
-	c     *udp.Socket
+	c     replyWriter
 	from  netip.AddrPort
 	local udp.LocalAddr
 	query *[]byte
@@ -54,7 +60,7 @@ type udpQuery struct {
 }
 
 // enqueueUDP queues a query for the slow path.
-func (s *Server) enqueueUDP(c *udp.Socket, from netip.AddrPort, local udp.LocalAddr, query []byte) {
+func (s *Server) enqueueUDP(c replyWriter, from netip.AddrPort, local udp.LocalAddr, query []byte) {
 	b := s.bufs.Get().(*[]byte)
 	w := udpQuery{c, from, local, b, copy(*b, query)}
 	run, dropped, full := s.queue.Add(w)
@@ -62,9 +68,13 @@ func (s *Server) enqueueUDP(c *udp.Socket, from netip.AddrPort, local udp.LocalA
 		s.count.dropped.Add(1)
 		s.bufs.Put(dropped.query)
 	}
-	if !run {
-		return
+	if run {
+		s.startWorker(w)
 	}
+}
+
+// startWorker starts a goroutine that answers w, and then other queries of the queue.
+func (s *Server) startWorker(w udpQuery) {
 	s.queries.Go(func() {
 		for ok := true; ok; w, ok = s.queue.Next() {
 			s.answerUDP(&w)
@@ -75,11 +85,28 @@ func (s *Server) enqueueUDP(c *udp.Socket, from netip.AddrPort, local udp.LocalA
 func (s *Server) answerUDP(w *udpQuery) {
 	release := s.queue.Acquire()
 	defer release()
+	// A query that waits for another machine leaves its place to those that are answered from memory.
+	var waits atomic.Bool
+	left := false
+	onWait := func() {
+		if waits.Swap(true) {
+			return
+		}
+		release()
+		var next udpQuery
+		var run bool
+		if left, next, run = s.queue.Leave(); run {
+			s.startWorker(next)
+		}
+	}
 	out := s.bufs.Get().(*[]byte)
 	if resp := s.observe(s.respond, true, (*w.query)[:w.n], *out,
-		client{addr: w.from.Addr().Unmap(), port: w.from.Port(), onWait: release}); len(resp) > 0 {
+		client{addr: w.from.Addr().Unmap(), port: w.from.Port(), onWait: onWait}); len(resp) > 0 {
 		// A write error is ignored: the client retries.
 		_ = w.c.Write(resp, &w.local, w.from)
+	}
+	if left {
+		s.queue.Return()
 	}
 	s.bufs.Put(w.query)
 	s.bufs.Put(out)

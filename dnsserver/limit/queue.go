@@ -14,6 +14,7 @@ type Queue[T any] struct {
 	closed  bool
 	running int
 	idle    int // how many of the running goroutines are waiting for work
+	away    int // how many of the running goroutines do not count, because they wait for another machine
 	ring    []T // waiting elements; allocated when first needed
 	first   int
 	n       int // number of elements in ring
@@ -50,7 +51,7 @@ func (q *Queue[T]) Add(v T) (run bool, dropped T, full bool) {
 		q.handoff <- v // the channel has room for all idle goroutines
 		return false, dropped, false
 	}
-	if q.running < q.most {
+	if q.running-q.away < q.most {
 		q.running++
 		return true, dropped, false
 	}
@@ -72,6 +73,32 @@ func (q *Queue[T]) Add(v T) (run bool, dropped T, full bool) {
 // released automatically after holdTime.
 func (q *Queue[T]) Acquire() (release func()) { return q.cpus.acquire() }
 
+// maxAway is how many goroutines can be away at a time. It is more than can wait for upstream servers.
+const maxAway = 25_000
+
+// Leave tells the queue that a worker goroutine starts to wait for another machine, so that it does not count until it calls
+// Return. If run is true, the caller must start a goroutine for v, as after Add. If left is false, too many are away.
+func (q *Queue[T]) Leave() (left bool, v T, run bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.away == maxAway {
+		return false, v, false
+	}
+	q.away++
+	if q.n == 0 || q.running-q.away >= q.most {
+		return true, v, false
+	}
+	q.running++
+	return true, q.pop(), true
+}
+
+// Return ends what Leave has begun.
+func (q *Queue[T]) Return() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.away--
+}
+
 // Active returns the number of elements that are queued or being processed.
 func (q *Queue[T]) Active() int {
 	q.mu.Lock()
@@ -83,19 +110,24 @@ func (q *Queue[T]) Active() int {
 // ok is false, the goroutine must exit.
 func (q *Queue[T]) Next() (v T, ok bool) {
 	q.mu.Lock()
-	if q.n == 0 && !q.closed && q.idle < maxIdle {
+	surplus := q.running-q.away > q.most // after Return
+	if q.n == 0 && !surplus && !q.closed && q.idle < maxIdle {
 		q.idle++
 		q.mu.Unlock()
 		v, ok = <-q.handoff
 		return v, ok
 	}
 	defer q.mu.Unlock()
-	if q.n == 0 {
+	if q.n == 0 || surplus {
 		q.running--
 		return v, false
 	}
+	return q.pop(), true
+}
+
+func (q *Queue[T]) pop() (v T) {
 	v, q.ring[q.first] = q.ring[q.first], v
 	q.first = (q.first + 1) % q.most
 	q.n--
-	return v, true
+	return v
 }

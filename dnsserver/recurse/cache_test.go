@@ -263,7 +263,7 @@ func TestMaxTTL(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := &network{servers: map[string]server{one: says(rcode, record)}}
-			r := newRecursor(t, w, nil, one)
+			r := newRecursor(t, w, func(c *Config) { c.RandomCase = false }, one) // or NXDOMAIN is asked twice
 			ask := func(sent int, ttl uint32) {
 				t.Helper()
 				m := r.Ask(t.Context(), query("x.example.com.", dns.TypeA)).Msg

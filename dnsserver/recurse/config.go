@@ -17,16 +17,20 @@ type Config struct {
 
 	CacheConfig `hcl:",inline"`
 
-	Timeout  time.Duration  `hcl:"recursor_timeout" doc:"how long to wait for each recursor"`
-	MaxTTL   time.Duration  `hcl:"recursor_max_ttl" doc:"longest TTL of a recursor's answer, in the cache and for clients; 0 turns the cache off"`
-	Strategy string         `hcl:"recursor_strategy" doc:"order in which recursors are tried: sequential or random"`
-	Allow    []netip.Prefix `hcl:"recursion_allow" doc:"networks whose clients may use the recursors; default is private and loopback networks"`
+	Timeout    time.Duration  `hcl:"recursor_timeout" doc:"how long to wait for each recursor"`
+	MaxTTL     time.Duration  `hcl:"recursor_max_ttl" doc:"longest TTL of a recursor's answer, in the cache and for clients; 0 turns the cache off"`
+	CAFile     string         `hcl:"recursor_ca_file" doc:"PEM file with the authorities of encrypted upstreams, trusted besides those of the system"`
+	RandomCase bool           `hcl:"recursor_random_case" doc:"send names to upstreams in random case, which makes replies harder to forge; false sends lower case"`
+	Strategy   string         `hcl:"recursor_strategy" doc:"order in which recursors are tried: sequential or random"`
+	Allow      []netip.Prefix `hcl:"recursion_allow" doc:"networks whose clients may use the recursors; default is private and loopback networks and this machine"`
+	// AllowLocal also allows the addresses of this machine's interfaces. Loopback is up to Allow.
+	AllowLocal bool
+	Shares     Shares `hcl:",inline"`
 }
 
 // Limits bounds a Recursor's concurrency, cache size and timeouts.
 type Limits struct {
-	Waiting      int           // maximum number of client queries waiting for a lookup
-	InFlight     int           // maximum concurrent lookups; identical queries share a lookup
+	Waiting      int           // maximum number of client queries waiting for a lookup or for a place in Shares
 	Total        time.Duration // overall timeout for a lookup across all upstreams
 	MaxNegative  time.Duration // maximum lifetime of a negative answer
 	MaxStale     time.Duration // how long expired answers are kept
@@ -50,9 +54,10 @@ func DefaultConfig() Config {
 		Allow:       PrivateRanges(),
 		MaxTTL:      24 * time.Hour, // RFC 8767, section 4, requires a limit
 		CacheConfig: CacheConfig{CacheSize: defaultCacheSize},
+		AllowLocal:  true, RandomCase: true,
+		Shares: Shares{Total: 5000, PerClient: 2500, PerZone: 2000, PerDomain: 1000},
 		Limits: Limits{
-			Waiting:      512,              // each has a goroutine and two small buffers
-			InFlight:     256,              // each has a socket; a process may open at least 1,024 files
+			Waiting:      mostQueries,      // each has a goroutine and two small buffers
 			Total:        10 * time.Second, // stub resolvers have given up twice by then (resolv.conf: 5 s)
 			MaxNegative:  3 * time.Hour,    // RFC 2308, section 5
 			MaxStale:     24 * time.Hour,   // RFC 8767, section 5: one to three days
@@ -94,6 +99,9 @@ func (c *Config) Validate() error {
 	if c.MaxTTL < 0 {
 		bad("dns_config.recursor_max_ttl", "dns_config.recursor_max_ttl: %v is negative; use 0 or more", c.MaxTTL)
 	}
+	if _, err := loadTrust(c.CAFile, nil); err != nil {
+		errs = append(errs, err)
+	}
 	if c.Strategy != Sequential && c.Strategy != Random {
 		bad("dns_config.recursor_strategy", "dns_config.recursor_strategy cannot be %q: use %s or %s", c.Strategy, Sequential, Random)
 	}
@@ -102,9 +110,9 @@ func (c *Config) Validate() error {
 			bad("dns_config.recursion_allow", "dns_config.recursion_allow: %v is not a network", p)
 		}
 	}
+	errs = append(errs, c.Shares.validate())
 	l := &c.Limits
-	if l.Waiting <= 0 || l.InFlight <= 0 || l.Total <= 0 ||
-		l.MaxNegative <= 0 || l.MaxStale < 0 || l.StaleAfter <= 0 || l.RecheckAfter < 0 {
+	if l.Waiting <= 0 || l.Total <= 0 || l.MaxNegative <= 0 || l.MaxStale < 0 || l.StaleAfter <= 0 || l.RecheckAfter < 0 {
 		bad("", "recurse: each value of Config.Limits must be above zero, except those of the cache, which must not be negative")
 	}
 	return errors.Join(errs...)

@@ -2,9 +2,12 @@ package recurse
 
 import (
 	"errors"
+	"net"
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/upstream"
@@ -17,7 +20,10 @@ func TestValidate(t *testing.T) {
 		"every address":    func(c *Config) { c.Upstreams = []upstream.Address{upstream.At(netip.MustParseAddrPort("0.0.0.0:53"))} },
 		"recursor_timeout": func(c *Config) { c.Timeout = 0 },
 		"recursion_allow":  func(c *Config) { c.Allow = []netip.Prefix{{}} },
-		"Limits":           func(c *Config) { c.Limits.InFlight = 0 },
+		"recursor_max_queries_per_zone cannot be 0": func(c *Config) { c.Shares.PerZone = 0 },
+		"recursor_ca_file: open":                    func(c *Config) { c.CAFile = "missing.pem" },
+		"has no certificate":                        func(c *Config) { c.CAFile = "doc.go" },
+		"Limits":                                    func(c *Config) { c.Limits.Waiting = 0 },
 	} {
 		c := DefaultConfig()
 		c.Upstreams = []upstream.Address{u}
@@ -70,5 +76,41 @@ func TestServes(t *testing.T) {
 	off := newRecursor(t, w, nil)
 	if off.On() || off.Serves(netip.MustParseAddr("127.0.0.1")) {
 		t.Error("serves clients without upstreams")
+	}
+}
+
+func TestAllowsThisMachine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		own, neighbour := netip.MustParseAddr(ownAddr), netip.MustParseAddr("203.0.113.8")
+		r := newRecursor(t, &network{}, nil, one)
+		if !r.Allows(own) || r.Allows(neighbour) {
+			t.Errorf("own address %v, a neighbour's %v", r.Allows(own), r.Allows(neighbour))
+		}
+		reads := 0
+		r.local.list = func() ([]net.Addr, error) {
+			reads++
+			return []net.Addr{&net.IPNet{IP: neighbour.AsSlice(), Mask: net.CIDRMask(24, 32)}}, nil
+		}
+		if n := testing.AllocsPerRun(100, func() { r.Allows(own); r.Allows(neighbour) }); n != 0 || reads != 0 {
+			t.Errorf("%v allocations, %d reads of the interfaces", n, reads)
+		}
+		time.Sleep(localFor)
+		if r.Allows(own) || !r.Allows(neighbour) {
+			t.Error("the change of the address was not noticed")
+		}
+		if newRecursor(t, &network{}, func(c *Config) { c.AllowLocal = false }, one).Allows(own) {
+			t.Error("allowed without AllowLocal")
+		}
+	})
+}
+
+func TestStrangersAreLoggedOnce(t *testing.T) {
+	w := &network{}
+	r := newRecursor(t, w, nil, one)
+	for i := range 2000 {
+		r.ReportStranger(netip.AddrFrom4([4]byte{198, 51, byte(i / 2 >> 8), byte(i / 2)}))
+	}
+	if first, all := w.warnings("recursion_allow", "198.51.0.0"), w.warnings(); first != 1 || all != maxThrottled {
+		t.Errorf("%d lines about the first client, %d in all", first, all)
 	}
 }

@@ -42,6 +42,8 @@ type reply struct {
 	// caseMismatch is set if the reply did not preserve the case of the query name. Such a reply
 	// may be forged and is not cached.
 	caseMismatch bool
+	// caseLost is set if the UDP reply did not preserve the case, and TCP has not shown that the upstream can.
+	caseLost bool
 }
 
 // exchange is the attempt to get the reply to one query from one upstream.
@@ -52,13 +54,13 @@ type exchange struct {
 	end time.Time // when it gives up
 }
 
-// askAndJudge is like ask, and records what the outcome says about the upstream. An unusable reply is returned with an error.
+// askAndJudge is like askSpelled, and records what the outcome says about the upstream. An unusable reply is returned with an error.
 func (x exchange) askAndJudge(ctx context.Context, spelled string) (*dns.Msg, reply, error) {
 	sent := time.Now()
-	m, rep, err := x.ask(ctx, spelled)
+	m, rep, err := x.askSpelled(ctx, spelled)
 	if err != nil {
 		err = cmp.Or(context.Cause(ctx), err)
-		x.r.failed(x.u, x.q.Route.Zone, err)
+		x.r.failed(x.u, x.q.Route.Zone, sent, err)
 		return nil, reply{}, err
 	}
 	x.r.replied(x.u, x.q.Question, sent)
@@ -86,12 +88,20 @@ func (x exchange) until(part time.Duration) exchange {
 
 func (x exchange) tryOnce(ctx context.Context, spelled string, edns bool) (*dns.Msg, reply, error) {
 	ask := x.q.message(x.r.deps.ID(), spelled, edns)
-	if x.u.addr.Transport != upstream.Plain {
-		return nil, reply{}, errors.ErrUnsupported
+	if x.u.addr.Transport == upstream.HTTPS {
+		ask.Id = 0 // RFC 8484, section 4.1
 	}
 	packed, err := ask.Pack()
 	if err != nil {
 		return nil, reply{}, err
+	}
+	if x.u.addr.Transport != upstream.Plain {
+		wire, err := x.overPool(ctx, packed)
+		if err != nil {
+			return nil, reply{}, err
+		}
+		m, err := x.decode(wire, ask)
+		return m, reply{wire: wire}, err
 	}
 	if x.q.TCP && !x.u.lacksTCP(time.Now()) {
 		m, wire, err := x.until(2).overTCP(ctx, ask, packed)
@@ -110,12 +120,17 @@ func (x exchange) tryOnce(ctx context.Context, spelled string, edns bool) (*dns.
 	if cut {
 		x.r.count.truncated.Add(1)
 	}
+	folded := err == nil && !exact
+	if folded && !cut { // there is a reply to fall back on, and the port may be filtered
+		x = x.until(4)
+	}
 	full, fullWire, terr := x.overTCP(ctx, ask, packed)
 	switch {
 	case terr == nil:
-		return full, reply{wire: fullWire, truncated: cut}, nil
+		_, exact = answers(full, ask)
+		return full, reply{wire: fullWire, truncated: cut, caseLost: folded && !exact}, nil
 	case err == nil: // TCP does not work: use the UDP reply
-		return m, reply{wire: wire, truncated: cut, caseMismatch: !exact}, nil
+		return m, reply{wire: wire, truncated: cut, caseMismatch: folded, caseLost: folded}, nil
 	}
 	return nil, reply{}, terr
 }

@@ -46,8 +46,8 @@ func (r *Recursor) replied(u *remote, q dns.Question, sent time.Time) {
 	}
 }
 
-// failed records a query without a usable reply, and starts to watch an upstream that is suspect.
-func (r *Recursor) failed(u *remote, zone string, err error) {
+// failed records that a query sent at the given time got no reply, and starts to watch an upstream that is suspect.
+func (r *Recursor) failed(u *remote, zone string, sent time.Time, err error) {
 	if r.ctx.Err() != nil {
 		return
 	}
@@ -56,7 +56,9 @@ func (r *Recursor) failed(u *remote, zone string, err error) {
 		r.warn(u, zone, "a query to an upstream DNS server failed; check the server and its address", err)
 	}
 	u.mu.Lock()
-	u.failures++
+	if !u.repliedAt.After(sent) {
+		u.failures++
+	}
 	start := u.failures >= suspectAfter && !u.watched
 	u.watched = u.watched || start
 	u.mu.Unlock()
@@ -94,6 +96,7 @@ func (r *Recursor) watch(u *remote, zone string) {
 		began := time.Now()
 		_, err := r.probe(r.ctx, u, zone)
 		if err == nil || r.ctx.Err() != nil || !r.markDown(u, zone, began, err) {
+			sleep.For(r.ctx, time.Second) // a flood of silent names must not cause one of probes
 			return
 		}
 		if !sleep.For(r.ctx, probeEvery) || !u.down.Load() {

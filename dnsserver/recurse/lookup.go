@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/dnszone"
+	"consul.internal/model/catalog"
 	"consul.internal/model/upstream"
 )
 
@@ -22,8 +22,9 @@ const substituteTTL = 5 * time.Second
 // lookup is an in-flight upstream query, shared by identical client queries. Its result is
 // valid once done is closed.
 type lookup struct {
-	done chan struct{}
-	res  result
+	done   chan struct{}
+	res    result
+	cancel context.CancelCauseFunc
 }
 
 // result is the outcome of a lookup: a reply or an error.
@@ -31,7 +32,7 @@ type result struct {
 	reply
 	Server upstream.Address // who answered
 	// maxAge is above zero for the negative answer of a substitute. The cache must not use the answer for longer, not even as a stale
-	// one. The TTLs in the reply are no higher.
+	// one. It limits the TTLs that clients get.
 	maxAge time.Duration
 	entry  *entry // the reply as remember has encoded it
 	err    error
@@ -48,9 +49,9 @@ func (r *Recursor) wait(ctx context.Context, set *settings, key string, q *Query
 		return result{err: ErrBusy}, false
 	}
 	defer r.waiting.Add(-1)
-	f, err := r.join(set, key, q)
+	p, err := r.planFor(set, q)
 	if err != nil {
-		return result{err: err}, false
+		return result{err: err, info: dns.ExtendedErrorCodeNoReachableAuthority}, true
 	}
 	if hasOld {
 		var cancel context.CancelFunc
@@ -60,6 +61,17 @@ func (r *Recursor) wait(ctx context.Context, set *settings, key string, q *Query
 	if q.OnWait != nil {
 		q.OnWait()
 	}
+	t := r.admit(ctx, set, q)
+	if t == nil {
+		return result{err: ErrBusy}, false
+	}
+	f, started := r.join(set, key, q, p, t)
+	if !started {
+		defer r.admission.leave(t)
+	}
+	if f == nil {
+		return result{err: errClosed}, false
+	}
 	select {
 	case <-f.done:
 		return f.res, true
@@ -68,45 +80,49 @@ func (r *Recursor) wait(ctx context.Context, set *settings, key string, q *Query
 	}
 }
 
-// join returns the lookup for a query. It starts one if there is none.
-func (r *Recursor) join(set *settings, key string, q *Query) (*lookup, error) {
+// join returns the lookup for a query, or nil after Close. If there is none, it starts one, which takes over the ticket.
+func (r *Recursor) join(set *settings, key string, q *Query, p plan, t *ticket) (f *lookup, started bool) {
 	fk := q.lookupKey(set.epoch, key)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if f, ok := r.lookups[fk]; ok {
 		r.count.shared.Add(1)
-		return f, nil
+		r.admission.begin(t, p.servers[0], f.cancel)
+		return f, false
 	}
 	if r.closed {
-		return nil, errClosed
+		return nil, false
 	}
-	if len(r.lookups) >= r.limits.InFlight {
-		r.count.busy.Add(1)
-		return nil, ErrBusy
-	}
-	f := &lookup{done: make(chan struct{})}
+	ctx, cancel := context.WithCancelCause(r.ctx)
+	f = &lookup{done: make(chan struct{}), cancel: cancel}
 	r.lookups[fk] = f
+	r.admission.begin(t, p.servers[0], cancel)
 	asked := *q // the lookup can outlive the query
 	r.wg.Go(func() {
-		defer func() {
-			r.mu.Lock()
-			delete(r.lookups, fk)
-			r.mu.Unlock()
-			close(f.done)
-		}()
-		f.res = r.run(set, key, &asked)
+		f.res = r.run(ctx, set, key, &asked, p)
+		r.mu.Lock()
+		delete(r.lookups, fk)
+		r.mu.Unlock()
+		r.admission.leave(t)
+		cancel(nil)
+		close(f.done)
 	})
-	return f, nil
+	return f, true
 }
 
 // run performs a lookup and caches the answer.
-func (r *Recursor) run(set *settings, key string, q *Query) (res result) {
+func (r *Recursor) run(ctx context.Context, set *settings, key string, q *Query, p plan) (res result) {
 	defer r.recovered(q.Question.Name, &res.err)
 	if q.relayed != nil {
-		return r.relay(r.ctx, set, q)
+		res = r.relay(ctx, set, q, p)
+	} else {
+		var m *dns.Msg
+		m, res = r.askUpstreams(ctx, set, q, p)
+		r.remember(set, key, q, m, &res)
 	}
-	m, res := r.askUpstreams(r.ctx, set, q)
-	r.remember(set, key, q, m, &res)
+	if e, ok := errors.AsType[gaveWay](res.err); ok {
+		r.refuse(set, q, e.full)
+	}
 	return res
 }
 
@@ -121,14 +137,14 @@ func (r *Recursor) recovered(name string, err *error) {
 }
 
 // askUpstreams tries each upstream in turn until one gives a usable answer.
-func (r *Recursor) askUpstreams(ctx context.Context, set *settings, q *Query) (*dns.Msg, result) {
-	p, err := r.planFor(set, q)
-	if err != nil {
-		return nil, result{err: err, info: dns.ExtendedErrorCodeNoReachableAuthority}
-	}
+func (r *Recursor) askUpstreams(ctx context.Context, set *settings, q *Query, p plan) (*dns.Msg, result) {
 	end := p.end(&set.cfg)
-	spelled, done := r.startLoopCheck(q.Question)
-	defer done()
+	spelled := catalog.Fold(q.Question.Name)
+	if set.cfg.RandomCase {
+		var done func()
+		spelled, done = r.startLoopCheck(q.Question)
+		defer done()
+	}
 	var errs []error
 	var last *dns.Msg
 	silent, unreadable := false, false
@@ -138,13 +154,13 @@ func (r *Recursor) askUpstreams(ctx context.Context, set *settings, q *Query) (*
 		if err == nil {
 			res := result{reply: rep, Server: u.addr}
 			if u != p.preferred && !hasData(m, q.Question.Qtype) {
-				res.shorten(m)
+				res.maxAge = substituteTTL
 			}
 			return m, res
 		}
 		last = cmp.Or(m, last)
 		errs = append(errs, fmt.Errorf("%s: %w", u.addr, err))
-		silent, unreadable = silent || isTimeout(err), unreadable || errors.Is(err, errUnreadable)
+		silent, unreadable = silent || isTimeout(err) || errors.Is(err, ErrBusy), unreadable || errors.Is(err, errUnreadable)
 		if ctx.Err() != nil || !time.Now().Before(end) {
 			break
 		}
@@ -164,18 +180,6 @@ func (r *Recursor) askUpstreams(ctx context.Context, set *settings, q *Query) (*
 		ce.Write(zap.String("name", q.Question.Name), zap.Error(res.err))
 	}
 	return nil, res
-}
-
-// shorten limits the life of the reply m to substituteTTL.
-func (res *result) shorten(m *dns.Msg) {
-	res.maxAge = substituteTTL
-	each(m, func(rr dns.RR) { rr.Header().Ttl = min(ttlOf(rr.Header()), wireTTL(substituteTTL)) })
-	short := m.Copy()
-	short.Compress = true
-	each(short, dnszone.EscapeBackslashes)
-	if wire, err := short.Pack(); err == nil {
-		res.wire = wire
-	}
 }
 
 func earlier(a, b time.Time) time.Time {

@@ -30,8 +30,9 @@ type server func(network string, q *dns.Msg) []*dns.Msg
 // network has upstreams in memory.
 type network struct {
 	servers map[string]server
-	refuse  func(ctx context.Context, network string) error // optional; returns an error to refuse a connection
-	cut     int                                             // number of bytes that each reply over UDP loses at its end
+	streams func(ctx context.Context, network, address string) (net.Conn, error) // optional; dials the other addresses
+	refuse  func(ctx context.Context, network string) error                      // optional; returns an error to refuse a connection
+	cut     int                                                                  // number of bytes that each reply over UDP loses at its end
 	wg      sync.WaitGroup
 	logs    *observer.ObservedLogs // the recursor's log, from the level info
 
@@ -42,6 +43,9 @@ type network struct {
 
 func (w *network) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	s := w.servers[address]
+	if s == nil && w.streams != nil {
+		return w.streams(ctx, network, address)
+	}
 	if s == nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
 	}
@@ -53,7 +57,7 @@ func (w *network) dial(ctx context.Context, network, address string) (net.Conn, 
 	mine, theirs := net.Pipe()
 	w.wg.Go(func() {
 		defer theirs.Close()
-		buf := make([]byte, 65537)
+		buf := make([]byte, 1024)
 		for {
 			n, err := readOne(theirs, network, buf)
 			if err != nil {

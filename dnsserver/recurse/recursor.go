@@ -5,12 +5,14 @@ import (
 	crand "crypto/rand"
 	"encoding/binary"
 	"errors"
+	"hash/maphash"
 	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
@@ -39,12 +41,16 @@ type Recursor struct {
 	settings  atomic.Pointer[settings]
 	cache     *cache
 	count     counters
+	admission admission
+	seed      maphash.Seed
 	remotes   remotes
 	local     localAddrs
 	listening atomic.Pointer[[]netip.AddrPort]
 
-	loopLog logx.Throttle
-	selfLog throttles[string] // by zone
+	loopLog     logx.Throttle
+	selfLog     throttles[string] // by zone
+	busyLog     throttles[share]
+	strangerLog throttles[netip.Addr]
 
 	reloading sync.Mutex
 
@@ -63,6 +69,8 @@ type Recursor struct {
 type settings struct {
 	cfg       Config
 	upstreams []*remote
+	trust     *trust
+	limits    [shareKinds]int
 	epoch     uint64 // cache epoch; advances with each Reload and Flush
 }
 
@@ -101,8 +109,13 @@ func New(cfg Config, deps Deps) (*Recursor, error) {
 		lookups: map[string]*lookup{}, sent: map[dns.Question]int{},
 	}
 	r.remotes.byAddr, r.local.list = map[upstream.Address]*remote{}, deps.InterfaceAddrs
+	r.admission.groups, r.seed = map[share]*group{}, maphash.MakeSeed()
 	r.ctx, r.cancel = context.WithCancelCause(context.Background())
-	r.settings.Store(r.compile(cfg, nil))
+	set, err := r.compile(cfg, &settings{})
+	if err != nil {
+		return nil, err
+	}
+	r.settings.Store(set)
 	return r, nil
 }
 
@@ -114,12 +127,12 @@ func randomID() uint16 {
 
 // compile returns the settings for a configuration. Upstreams that were in use before keep
 // their state.
-func (r *Recursor) compile(cfg Config, old *settings) *settings {
-	s := &settings{cfg: cfg, upstreams: r.remotes.setRecursors(cfg.Upstreams)}
-	if old != nil {
-		s.epoch = old.epoch
+func (r *Recursor) compile(cfg Config, old *settings) (*settings, error) {
+	t, err := loadTrust(cfg.CAFile, old.trust)
+	if err != nil {
+		return nil, err
 	}
-	return s
+	return &settings{cfg: cfg, upstreams: r.remotes.setRecursors(cfg.Upstreams), trust: t, limits: cfg.Shares.limits(), epoch: old.epoch}, nil
 }
 
 // Reload replaces the configuration, except for Limits. Queries in progress keep the old
@@ -132,7 +145,10 @@ func (r *Recursor) Reload(cfg Config) error {
 	defer r.reloading.Unlock()
 	old := r.settings.Load()
 	cfg.Limits = r.limits
-	next := r.compile(cfg, old)
+	next, err := r.compile(cfg, old)
+	if err != nil {
+		return err
+	}
 	next.epoch = r.cache.empty(cfg.CacheConfig)
 	r.settings.Store(next)
 	return nil
@@ -165,7 +181,16 @@ func (r *Recursor) Serves(asker netip.Addr) bool { return r.On() && r.Allows(ask
 func (r *Recursor) Allows(asker netip.Addr) bool {
 	s := r.settings.Load()
 	asker = asker.Unmap().WithZone("")
-	return slices.ContainsFunc(s.cfg.Allow, func(p netip.Prefix) bool { return p.Contains(asker) })
+	return slices.ContainsFunc(s.cfg.Allow, func(p netip.Prefix) bool { return p.Contains(asker) }) ||
+		s.cfg.AllowLocal && !asker.IsLoopback() && r.local.has(asker)
+}
+
+// ReportStranger logs that a client was refused because of Allows, once an hour for each of a limited number of clients.
+func (r *Recursor) ReportStranger(client netip.Addr) {
+	if r.strangerLog.allow(client, time.Hour) {
+		r.deps.Logger.Warn("a client was refused names outside this agent's zones; if it may use the recursors and the forwarded zones, "+
+			"add its network to dns_config.recursion_allow", zap.Stringer("client", client))
+	}
 }
 
 // On reports whether upstreams are configured.

@@ -32,7 +32,9 @@ func TestSearch(t *testing.T) {
 		after   time.Duration
 	}{
 		{"the first one", map[string]server{one: says(0, anA), two: says(0)}, 0, "1", 0, 0},
-		{"NXDOMAIN is final", map[string]server{one: says(dns.RcodeNameError, soa), two: says(0, anA)}, dns.RcodeNameError, "1", 0, 0},
+		{"NXDOMAIN is final, in lower case too", map[string]server{one: says(dns.RcodeNameError, soa), two: says(0, anA)}, dns.RcodeNameError, "11", 0, 0},
+		{"a referral goes on", map[string]server{one: refers, two: says(0, anA)}, 0, "12", 0, 0},
+		{"all refer", map[string]server{one: refers, two: refers}, -1, "12", 0, 0},
 		{"NODATA is final", map[string]server{one: says(0, soa), two: says(0, anA)}, 0, "1", 0, 0},
 		{"SERVFAIL goes on", map[string]server{one: says(dns.RcodeServerFailure), two: says(0, anA)}, 0, "12", 0, 0},
 		{"REFUSED goes on", map[string]server{one: says(dns.RcodeRefused), two: says(0, anA)}, 0, "12", 0, 0},
@@ -345,7 +347,7 @@ func TestLimits(t *testing.T) {
 		busy   int
 	}{
 		{"waiting", func(c *Config) { c.Limits.Waiting = 4 }, same, 6},
-		{"in flight", func(c *Config) { c.Limits.InFlight = 3 }, own, 7},
+		{"in flight", func(c *Config) { c.Shares.Total = 3 }, own, 7},
 		{"none reached", func(*Config) {}, own, 0},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -552,4 +554,20 @@ func TestClose(t *testing.T) {
 			t.Errorf("got %v", a.Err)
 		}
 	})
+}
+
+// refers is a server without recursion.
+func refers(_ string, q *dns.Msg) []*dns.Msg {
+	m := replyTo(q, 0, "example.com. 60 IN NS ns.example.net.")
+	m.Answer, m.Ns, m.RecursionAvailable = nil, m.Answer, false
+	return []*dns.Msg{m}
+}
+
+func TestReferralWithoutRD(t *testing.T) {
+	r := newRecursor(t, &network{servers: map[string]server{one: refers, two: says(0, anA)}}, nil, one, two)
+	q := query("x.example.com.", dns.TypeA)
+	q.RD = false
+	if a := r.Ask(t.Context(), q); !slices.Equal(texts(a), []string{"example.com. 60 IN NS ns.example.net."}) {
+		t.Errorf("got %q, %v", texts(a), a.Err)
+	}
 }

@@ -30,11 +30,7 @@ func (r *Recursor) Relay(ctx context.Context, route Route, client netip.Addr, wi
 }
 
 // relay performs the lookup of Relay.
-func (r *Recursor) relay(ctx context.Context, set *settings, q *Query) result {
-	p, err := r.planFor(set, q)
-	if err != nil {
-		return result{err: err}
-	}
+func (r *Recursor) relay(ctx context.Context, set *settings, q *Query, p plan) result {
 	end := p.end(&set.cfg)
 	update := opcodeOf(q.relayed) == dns.OpcodeUpdate
 	var errs []error
@@ -47,7 +43,7 @@ func (r *Recursor) relay(ctx context.Context, set *settings, q *Query) result {
 			return result{reply: reply{wire: wire}, Server: u.addr}
 		}
 		err = cmp.Or(context.Cause(ctx), err)
-		r.failed(u, q.Route.Zone, err)
+		r.failed(u, q.Route.Zone, sent, err)
 		errs = append(errs, fmt.Errorf("%s: %w", u.addr, err))
 		if update && delivered || ctx.Err() != nil || !time.Now().Before(end) {
 			break
@@ -60,7 +56,7 @@ func (r *Recursor) relay(ctx context.Context, set *settings, q *Query) result {
 func (x exchange) relay(ctx context.Context) (wire []byte, delivered bool, err error) {
 	switch {
 	case x.u.addr.Transport != upstream.Plain:
-		return nil, false, errors.ErrUnsupported
+		wire, delivered, err = x.relayEncrypted(ctx)
 	case x.q.TCP:
 		wire, delivered, err = x.relayTCP(ctx)
 	default:
@@ -70,6 +66,20 @@ func (x exchange) relay(ctx context.Context) (wire []byte, delivered bool, err e
 		err = errGarbage
 	}
 	return wire, delivered, err
+}
+
+// relayEncrypted uses a connection of its own. A shared one would change the ID, and the server may have closed it.
+func (x exchange) relayEncrypted(ctx context.Context) (wire []byte, delivered bool, err error) {
+	ctx, cancel := context.WithDeadline(ctx, x.end)
+	defer cancel()
+	s, _, err := x.r.open(ctx, x.u.addr, x.r.settings.Load().trust)
+	if err != nil {
+		return nil, false, err
+	}
+	defer s.close()
+	x.r.count.sent.Add(1)
+	wire, err = s.roundTrip(ctx, x.q.relayed)
+	return wire, true, err
 }
 
 func (x exchange) relayTCP(ctx context.Context) (wire []byte, delivered bool, err error) {
@@ -109,8 +119,10 @@ func (x exchange) relayUDP(ctx context.Context) (wire []byte, delivered bool, er
 
 // repliesTo reports whether a message has the header of a reply to request. The client checks the signature.
 func repliesTo(wire, request []byte) bool {
-	const header, response = 12, 0x80
-	return len(wire) >= header && bytes.Equal(wire[:2], request[:2]) && wire[2]&response != 0 && opcodeOf(wire) == opcodeOf(request)
+	return isReply(wire) && bytes.Equal(wire[:2], request[:2]) && opcodeOf(wire) == opcodeOf(request)
 }
+
+// isReply reports whether a message has a whole header with the QR flag.
+func isReply(wire []byte) bool { return len(wire) >= 12 && wire[2]&0x80 != 0 }
 
 func opcodeOf(wire []byte) int { return int(wire[2] >> 3 & 0xF) }

@@ -29,6 +29,7 @@ type remote struct {
 	noTCP   atomic.Int64 // try UDP first until this time, in Unix nanoseconds
 	down    atomic.Bool  // it has failed a probe, and has not replied since
 	failLog logx.Throttle
+	pool    pool // of an encrypted upstream
 
 	mu        sync.Mutex
 	delay     time.Duration // moving average of the time to a reply
@@ -37,6 +38,7 @@ type remote struct {
 	watched   bool         // Recursor.watch is running
 	reported  bool         // the log has called it down
 	question  dns.Question // for probes: the last one that it answered, or that passed it over
+	spelling  spelling
 	lastErr   error
 	lastErrAt time.Time
 }

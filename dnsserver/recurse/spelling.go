@@ -1,0 +1,90 @@
+package recurse
+
+import (
+	"context"
+	"hash/maphash"
+	"time"
+
+	"github.com/miekg/dns"
+	"go.uber.org/zap"
+	"golang.org/x/time/rate"
+
+	"consul.internal/model/catalog"
+)
+
+// This file notices upstreams that cannot handle random case.
+
+const (
+	// lowerCaseFor is how long such an upstream gets its names in lower case.
+	lowerCaseFor = time.Hour
+	// An upstream gets at most rechecksPerSecond names again in lower case, after a burst of recheckBurst.
+	rechecksPerSecond = 5
+	recheckBurst      = 50
+)
+
+// spelling is what is known about how an upstream treats case. The remote's mutex guards it.
+type spelling struct {
+	lowerUntil time.Time
+	// proven has the hashes of domains in which the upstream has found a name in mixed case. A VPN's resolver may well pass the
+	// internet's names on, and fail only for its own.
+	proven   [128]uint32
+	rechecks *rate.Limiter
+}
+
+// askSpelled is like ask. It uses lower case for an upstream that needs it, and finds out whether an NXDOMAIN is due to the case.
+func (x exchange) askSpelled(ctx context.Context, spelled string) (*dns.Msg, reply, error) {
+	lower, u := catalog.Fold(spelled), x.u
+	if spelled == lower || u.needsLowerCase() {
+		return x.ask(ctx, lower)
+	}
+	m, rep, err := x.ask(ctx, spelled)
+	if err != nil {
+		return m, rep, err
+	}
+	domain := uint32(maphash.String(x.r.seed, domainOf(lower, "")))
+	switch {
+	case rep.caseLost:
+		x.r.useLowerCase(u, "it does not repeat the case of a name")
+	case m.Rcode == dns.RcodeSuccess && len(m.Answer) > 0:
+		u.prove(domain)
+	case m.Rcode == dns.RcodeNameError && len(m.Answer) == 0 && u.mayRecheck(domain):
+		if again, rep, err := x.until(2).ask(ctx, lower); err == nil && again.Rcode == dns.RcodeSuccess && unusable(again, x.q.RD) == nil {
+			x.r.useLowerCase(u, "it knows a name only in lower case")
+			return again, rep, nil
+		}
+	}
+	return m, rep, nil
+}
+
+func (u *remote) needsLowerCase() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return !u.spelling.lowerUntil.IsZero() && time.Now().Before(u.spelling.lowerUntil)
+}
+
+func (u *remote) prove(domain uint32) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.spelling.proven[domain%uint32(len(u.spelling.proven))] = domain
+}
+
+func (u *remote) mayRecheck(domain uint32) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	s := &u.spelling
+	if s.rechecks == nil {
+		s.rechecks = rate.NewLimiter(rechecksPerSecond, recheckBurst)
+	}
+	return s.proven[domain%uint32(len(s.proven))] != domain && s.rechecks.Allow()
+}
+
+// useLowerCase turns random case off for an upstream. It logs that the first time.
+func (r *Recursor) useLowerCase(u *remote, reason string) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.spelling.lowerUntil.IsZero() {
+		r.deps.Logger.Warn("an upstream DNS server gets names in lower case from now on, which makes its replies easier to forge; "+
+			"update the server, or set dns_config.recursor_random_case to false", zap.Stringer("server", u.addr), zap.String("reason", reason))
+	}
+	u.spelling.lowerUntil = time.Now().Add(lowerCaseFor)
+}
