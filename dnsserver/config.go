@@ -149,6 +149,9 @@ func (c *Config) Validate() error {
 	if err := zone.CheckLocalities(c.ClientLocalities); err != nil {
 		bad("dns_config.client_localities", "dns_config.client_localities: %w", err)
 	}
+	if _, err := zone.New(c.options(), nil, nil).ParseForwardZones(); err != nil {
+		bad("dns_config.forward_zones", "dns_config.forward_zones: %w", err)
+	}
 	if c.Sort != sortRandom && c.Sort != sortNear {
 		bad("dns_config.sort", "dns_config.sort cannot be %q: use %s or %s", c.Sort, sortRandom, sortNear)
 	}
@@ -217,7 +220,7 @@ func validDatacenter(s string) bool {
 }
 
 func (c *Config) options() zone.Options {
-	return zone.Options{Settings: c.Settings, LocalTimeout: c.Limits.QueryTimeout}
+	return zone.Options{Settings: c.Settings, Recursors: len(c.Recursion.Upstreams) > 0, LocalTimeout: c.Limits.QueryTimeout}
 }
 
 // fixed returns an error listing the non-reloadable settings that differ between c and o, if any.

@@ -5,13 +5,16 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/miekg/dns"
 
+	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/dnszone"
 	"consul.internal/steer"
 	"consul.internal/view"
 )
@@ -24,10 +27,11 @@ type Explanation struct {
 	Datacenter string // datacenter that the name refers to
 	Label      string // name of the service, node or query
 	Tag        string
-	ID         string           `json:",omitempty"` // the service ID that the name asks for
-	PortName   string           `json:",omitempty"` // the named port that the name asks for
-	By         string           // source of the answer: "zone", "recursors" or "nobody: <reason>"
-	Record     *ExplainedRecord `json:",omitempty"` // set if a user's DNS zone has answered
+	ID         string            `json:",omitempty"` // the service ID that the name asks for
+	PortName   string            `json:",omitempty"` // the named port that the name asks for
+	By         string            // source of the answer: "zone", "recursors", "forwarded zone <name>" or "nobody: <reason>"
+	Record     *ExplainedRecord  `json:",omitempty"` // set if a user's DNS zone has answered
+	Lookups    []ExplainedLookup `json:",omitempty"` // the queries to other servers, in their order
 	Stale      bool
 	Views      []ExplainedView     // view entries used to build the answer
 	Targets    []steer.Reason      `json:",omitempty"` // what became of each target, if the name has several
@@ -92,13 +96,14 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	seen := &zone.Pinned{Source: s.deps.Source, Datacenter: live.cfg.Datacenter}
 	live.zone = live.zone.With(seen, unshuffled).Explaining(d.assumed.Locality, d.assumed.Policy) // keep the explanation deterministic
 	d.assumed.addClient(m.IsEdns0())
-	r, _ := s.reply(&live, m, m.IsEdns0(), client{addr: from.Unmap()})
+	asked := new(lookupTrace)
+	r, _ := s.reply(&live, m, m.IsEdns0(), client{addr: from.Unmap(), trace: asked})
 	r.Id = 0
 	parsed := live.zone.Parse(name)
 	out := &Explanation{
 		Name: name, Type: dns.TypeToString[t], Kind: parsed.Kind.String(), Label: parsed.Label, Tag: parsed.Tag,
 		By: "zone", Status: dns.RcodeToString[r.Rcode], Answer: r.String(), Views: []ExplainedView{}, Instances: []ExplainedInstance{},
-		Records: len(r.Answer),
+		Records: len(r.Answer), Lookups: asked.lookups,
 	}
 	if parsed.Kind != zone.Outside {
 		out.Datacenter = parsed.Datacenter
@@ -106,13 +111,20 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 			out.Datacenter = live.cfg.Datacenter
 		}
 	}
-	switch {
-	case live.zone.Owns(ctx, parsed):
-	case parsed.Kind == zone.Outside && !s.recursor.Serves(from):
-		out.By = "nobody: the name is outside the zone, and this client may not use recursors"
+	a := s.resolving(&live, m, client{addr: from.Unmap()}).local(ctx, parsed, t)
+	switch left := leaves(parsed, t, &a, true); {
+	case a.Own != nil:
+	case left && s.mayAsk(a.Via, client{addr: from}):
+		if out.By = "recursors"; a.Via.Zone != "" {
+			out.By = "forwarded zone " + dnszone.Display(a.Via.Zone)
+		}
+		out.Stale = slices.ContainsFunc(out.Lookups, func(l ExplainedLookup) bool { return l.Cache == recurse.CacheStale.String() })
 		return out, nil
-	case !r.Authoritative && s.recursor.Serves(from) && parsed.Arpa, parsed.Kind == zone.Outside:
-		out.By = "recursors"
+	case a.Outside && a.Via.Zone != "":
+		out.By = "nobody: the name is in the forwarded zone " + dnszone.Display(a.Via.Zone) + ", and this client is not in recursion_allow"
+		return out, nil
+	case a.Outside && !answersAlone(parsed, t, &a):
+		out.By = "nobody: the name is outside the zone, and this client may not use recursors"
 		return out, nil
 	}
 	trace(ctx, &live, seen, parsed, t, cmp.Or(d.assumed.Client, from).Unmap(), r, out)

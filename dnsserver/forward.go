@@ -1,12 +1,10 @@
 package dnsserver
 
 import (
-	"context"
 	"errors"
 	"net"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/miekg/dns"
@@ -15,7 +13,6 @@ import (
 	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/zone"
-	"consul.internal/model/catalog"
 )
 
 // client describes who sent a query and how.
@@ -28,16 +25,8 @@ type client struct {
 	encrypted bool
 	// onWait, if non-nil, is called before the query blocks on the network.
 	onWait func()
+	trace  *lookupTrace // collects the lookups for an explanation; optional
 }
-
-const (
-	// maxExternal limits the records taken from recursors for a non-EDNS (512-byte) answer. CNAMEs
-	// count towards the limit, but one address is always allowed after them.
-	maxExternal = 5
-	// maxTargets is the maximum number of SRV targets resolved for one answer. It bounds the
-	// upstream queries that a single client query can trigger.
-	maxTargets = 16
-)
 
 // checkRecursors returns an error if a recursor is an address of this server, as queries would
 // loop.
@@ -100,34 +89,48 @@ func unforwardable(qtype uint16) bool {
 	return false
 }
 
-// forward sends the query m to the recursors and fills in the reply r from their answer. It reports whether that is stale.
-func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, version routingVersion, from client) (stale bool) {
-	if unforwardable(m.Question[0].Qtype) {
+// forward fills in the reply r with the answer of other servers. own is the zone's reply, which has left the name to them.
+// It reports whether the answer is stale.
+func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, x *resolution, name zone.Name, own *zone.Reply) (stale bool) {
+	question, from := m.Question[0], x.from
+	if unforwardable(question.Qtype) {
 		r.Rcode = dns.RcodeNotImplemented
 		if opt != nil {
 			r.Extra = []dns.RR{replyOPT(opt, 0)}
 		}
 		return false
 	}
-	a := s.recursor.Ask(s.ctx, queryTo(m.Question[0], m, opt, from))
-	if a.Msg == nil {
-		r.Rcode = dns.RcodeServerFailure
+	x.query = queryTo(question, m, opt, from)
+	c := new(chain)
+	if next := x.ask(s.ctx, c, name, question.Qtype, own); next != "" {
+		x.follow(s.ctx, c, next, question.Qtype)
+	}
+	a := c.last
+	r.Rcode, r.RecursionAvailable = c.rcode, true
+	if c.err != nil {
 		if opt != nil {
 			own := replyOPT(opt, a.Info)
 			own.Option = append(own.Option, a.EDE...)
 			r.Extra = []dns.RR{own}
 		}
 		if ce := s.deps.Logger.Check(zap.DebugLevel, "the recursors gave no answer"); ce != nil {
-			ce.Write(zap.String("name", m.Question[0].Name), zap.Error(a.Err))
+			ce.Write(zap.String("name", question.Name), zap.Error(c.err))
 		}
 		return false
 	}
-	version.approve(&a)
-	// Pass the upstream's response code and flags through to the client.
-	r.Rcode = a.Msg.Rcode
-	r.Authoritative, r.RecursionAvailable = a.Msg.Authoritative, a.Msg.RecursionAvailable
-	r.AuthenticatedData = a.Msg.AuthenticatedData && (m.AuthenticatedData || opt != nil && opt.Do())
-	r.Answer, r.Ns, r.Extra = a.Msg.Answer, a.Msg.Ns, a.Msg.Extra
+	r.Answer, r.Ns, r.Extra = c.answer, append(c.ns, c.proofs...), c.extra
+	if c.joined {
+		a = recurse.Answer{Msg: new(dns.Msg), OPT: joinedOPT(opt), Stale: c.stale}
+		if c.stale {
+			a.Info = dns.ExtendedErrorCodeStaleAnswer
+		}
+	} else {
+		r.Authoritative, r.RecursionAvailable = a.Msg.Authoritative, a.Msg.RecursionAvailable
+		r.AuthenticatedData = a.Msg.AuthenticatedData && (m.AuthenticatedData || opt != nil && opt.Do())
+	}
+	if !c.joined && !c.edited {
+		x.version.approve(&a)
+	}
 	if a.Truncated && !from.tcp && opt == nil {
 		// The client retries over TCP, and the answer is cached by then.
 		r.Answer, r.Ns, r.Extra, r.Truncated = nil, nil, nil, true
@@ -135,6 +138,19 @@ func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, version routingVersion, fr
 	}
 	s.fitForwarded(r, &a, opt, from)
 	return a.Stale
+}
+
+// joinedOPT returns what a joined chain has in place of an upstream's OPT record. Any part may depend on the client's subnet.
+func joinedOPT(opt *dns.OPT) *dns.OPT {
+	if opt == nil {
+		return nil
+	}
+	joined := replyOPT(opt, 0)
+	joined.SetDo(opt.Do())
+	if e := subnetOf(joined); e != nil {
+		e.SourceScope = e.SourceNetmask
+	}
+	return joined
 }
 
 // fitForwarded truncates a forwarded answer to the size that the client accepts. Dropping
@@ -197,145 +213,5 @@ func refuse(r *dns.Msg, opt *dns.OPT) {
 	r.Rcode = dns.RcodeRefused
 	if opt != nil {
 		r.Extra = []dns.RR{replyOPT(opt, dns.ExtendedErrorCodeProhibited)}
-	}
-}
-
-// resolveAliases asks the recursors for the out-of-zone CNAME and SRV targets in r and adds the
-// results. It gives up after Limits.RemoteTimeout, leaving the client to resolve the targets.
-func (s *Server) resolveAliases(r, m *dns.Msg, name zone.Name, opt *dns.OPT, live *live, from client) {
-	if r.Rcode != dns.RcodeSuccess || len(r.Answer) == 0 {
-		return
-	}
-	limit := maxExternal
-	if opt != nil {
-		limit = zone.RoomTCP(dns.TypeA).Answers
-	}
-	ctx, cancel := context.WithTimeout(s.ctx, live.cfg.Limits.RemoteTimeout)
-	defer cancel()
-	lookup := func(target string, qtype uint16) []dns.RR {
-		if live.zone.Owns(ctx, live.zone.Parse(target)) {
-			return nil
-		}
-		q := queryTo(dns.Question{Name: target, Qtype: qtype, Qclass: dns.ClassINET}, m, nil, from)
-		q.RD = true // this lookup is the server's own, so always request recursion
-		a := s.recursor.Ask(ctx, q)
-		if a.Msg == nil || a.Msg.Rcode != dns.RcodeSuccess {
-			return nil
-		}
-		rrs := aliasChain(a.Msg.Answer, target, qtype)
-		return rrs[:min(len(rrs), max(limit, zone.CountAliases(rrs)+1))]
-	}
-	qtype := r.Question[0].Qtype
-	switch qtype {
-	case dns.TypeA, dns.TypeAAAA, dns.TypeANY:
-		if qtype == dns.TypeANY {
-			qtype = dns.TypeA // as recorded from Consul 1.21: ANY returns IPv4 addresses
-		}
-		at, target := lastAlias(r.Answer, r.Question[0].Name)
-		if target == "" || live.zone.Parse(target).Kind != zone.Outside {
-			return
-		}
-		found := lookup(target, qtype)
-		if name.Kind != zone.Node { // all records in a service answer use the service's TTL
-			setTTL(found, r.Answer[at].Header().Ttl)
-		}
-		r.Answer = slices.Insert(r.Answer, at+1, found...)
-	case dns.TypeSRV:
-		r.Extra = append(r.Extra, s.resolveTargets(r, live, lookup)...)
-	}
-}
-
-// resolveTargets looks up the targets of SRV records that have no address in the answer.
-func (s *Server) resolveTargets(r *dns.Msg, live *live, lookup func(string, uint16) []dns.RR) []dns.RR {
-	var targets []string
-	seen := map[string]bool{}
-	for _, rr := range r.Answer {
-		srv, ok := rr.(*dns.SRV)
-		if !ok || len(targets) == maxTargets {
-			continue
-		}
-		_, end := lastAlias(r.Extra, srv.Target)
-		if end == "" && !hasRecords(r.Extra, srv.Target) {
-			end = srv.Target
-		}
-		if end == "" || seen[catalog.Fold(end)] || live.zone.Parse(end).Kind != zone.Outside {
-			continue
-		}
-		seen[catalog.Fold(end)] = true
-		targets = append(targets, end)
-	}
-	found := make([][]dns.RR, len(targets))
-	var wg sync.WaitGroup
-	for i, target := range targets {
-		wg.Go(func() {
-			defer func() { // the query goroutine's recover does not cover this goroutine
-				if v := recover(); v != nil {
-					s.panicked(target, v)
-				}
-			}()
-			found[i] = lookup(target, dns.TypeA)
-		})
-	}
-	wg.Wait()
-	var out []dns.RR
-	for _, rrs := range found {
-		setTTL(rrs, r.Answer[0].Header().Ttl)
-		for _, rr := range rrs {
-			if !slices.ContainsFunc(out, func(o dns.RR) bool { return dns.IsDuplicate(o, rr) }) {
-				out = append(out, rr)
-			}
-		}
-	}
-	return out
-}
-
-func hasRecords(rrs []dns.RR, name string) bool {
-	return slices.ContainsFunc(rrs, func(rr dns.RR) bool {
-		t := rr.Header().Rrtype
-		return t != dns.TypeTXT && catalog.EqualFold(rr.Header().Name, name)
-	})
-}
-
-// lastAlias follows the CNAME chain in rrs that starts at name, and returns the index and target
-// of the last CNAME. The target is "" if there is no CNAME or rrs already resolves the target.
-func lastAlias(rrs []dns.RR, name string) (at int, target string) {
-	for range rrs { // bound the iterations in case of a CNAME loop
-		i := slices.IndexFunc(rrs, func(rr dns.RR) bool {
-			return rr.Header().Rrtype == dns.TypeCNAME && catalog.EqualFold(rr.Header().Name, name)
-		})
-		if i < 0 {
-			break
-		}
-		at, target = i, rrs[i].(*dns.CNAME).Target
-		name = target
-	}
-	if target == "" || hasRecords(rrs, target) {
-		return at, ""
-	}
-	return at, target
-}
-
-// aliasChain returns the CNAME chain that starts at name and the qtype records it leads to,
-// without duplicates.
-func aliasChain(rrs []dns.RR, name string, qtype uint16) []dns.RR {
-	wanted := map[string]bool{catalog.Fold(name): true}
-	var out []dns.RR
-	for _, rr := range rrs {
-		h := rr.Header()
-		if !wanted[catalog.Fold(h.Name)] || h.Rrtype != qtype && h.Rrtype != dns.TypeCNAME ||
-			slices.ContainsFunc(out, func(o dns.RR) bool { return dns.IsDuplicate(o, rr) }) {
-			continue
-		}
-		if c, ok := rr.(*dns.CNAME); ok {
-			wanted[catalog.Fold(c.Target)] = true
-		}
-		out = append(out, rr)
-	}
-	return out
-}
-
-func setTTL(rrs []dns.RR, ttl uint32) {
-	for _, rr := range rrs {
-		rr.Header().Ttl = ttl
 	}
 }

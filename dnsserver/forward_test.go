@@ -20,8 +20,8 @@ import (
 	"consul.internal/view"
 )
 
-// upstream is a DNS server on loopback with a few names.
-type upstream struct {
+// testUpstream is a DNS server on loopback with a few names.
+type testUpstream struct {
 	addr netip.AddrPort
 
 	mu    sync.Mutex
@@ -29,7 +29,7 @@ type upstream struct {
 	seen  []*dns.Msg
 }
 
-func (u *upstream) questions() int {
+func (u *testUpstream) questions() int {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return len(u.seen)
@@ -37,9 +37,9 @@ func (u *upstream) questions() int {
 
 // startUpstream serves records over UDP and TCP. Names that begin with "big" are
 // truncated over UDP; those that begin with "fail" are SERVFAIL.
-func startUpstream(t testing.TB, records ...string) *upstream {
+func startUpstream(t testing.TB, records ...string) *testUpstream {
 	t.Helper()
-	u := &upstream{ports: map[string]bool{}}
+	u := &testUpstream{ports: map[string]bool{}}
 	var rrs []dns.RR
 	for _, text := range records {
 		rr, err := dns.NewRR(text)
@@ -92,6 +92,7 @@ func startUpstream(t testing.TB, records ...string) *upstream {
 	for _, s := range []*dns.Server{{Listener: l, Handler: handler}, {PacketConn: p, Handler: handler}} {
 		ready := make(chan struct{})
 		s.NotifyStartedFunc = func() { close(ready) }
+		s.MsgAcceptFunc = func(dns.Header) dns.MsgAcceptAction { return dns.MsgAccept }
 		done.Go(func() { _ = s.ActivateAndServe() })
 		<-ready
 		t.Cleanup(func() { _ = s.Shutdown() })
@@ -130,7 +131,7 @@ func answersOf(rrs []dns.RR, name string, qtype uint16) (out []dns.RR) {
 	return out
 }
 
-func recursing(t testing.TB, u *upstream, src *testSource) *Server {
+func recursing(t testing.TB, u *testUpstream, src *testSource) *Server {
 	s := newServer(t, src, func(c *Config) { c.Recursion.Upstreams = recursors(u.addr) })
 	t.Cleanup(func() { _ = s.Close() })
 	return s

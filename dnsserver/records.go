@@ -4,40 +4,11 @@ import (
 	"context"
 	"slices"
 
-	"github.com/miekg/dns"
-
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/model/dnszone"
 	"consul.internal/view"
 )
-
-// continueOwn asks the recursors for the name at which the CNAME records of a user's zone end, and adds their answer. A stub
-// resolver would not do that.
-func (s *Server) continueOwn(r, m *dns.Msg, own *zone.Own, live *live, from client) {
-	ctx, cancel := context.WithTimeout(s.ctx, live.cfg.Limits.RemoteTimeout)
-	defer cancel()
-	qtype := m.Question[0].Qtype
-	if qtype == dns.TypeANY {
-		qtype = dns.TypeA
-	}
-	q := queryTo(dns.Question{Name: own.Continue, Qtype: qtype, Qclass: dns.ClassINET}, m, nil, from)
-	q.RD = true
-	a := s.recursor.Ask(ctx, q)
-	if a.Msg == nil || a.Msg.Rcode != dns.RcodeSuccess && a.Msg.Rcode != dns.RcodeNameError {
-		r.Rcode, r.Answer = dns.RcodeServerFailure, nil
-		return
-	}
-	r.Answer = append(r.Answer, aliasChain(a.Msg.Answer, own.Continue, qtype)...)
-	if own.Flatten {
-		if r.Answer = zone.Flattened(r.Answer); r.Answer == nil {
-			r.Ns = own.Denial // RFC 2308, section 3
-		}
-		return
-	}
-	r.Rcode = a.Msg.Rcode
-	r.Ns = slices.DeleteFunc(a.Msg.Ns, func(rr dns.RR) bool { return rr.Header().Rrtype != dns.TypeSOA })
-}
 
 // Zones implements zone.Records.
 func (r *recorder) Zones(ctx context.Context) *dnszone.List {

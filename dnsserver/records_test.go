@@ -1,10 +1,14 @@
 package dnsserver
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
+	"net"
+	"net/netip"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,6 +28,20 @@ import (
 
 // ownNames returns a server of dc1 with some services and the given zones.
 func ownNames(t *testing.T, change func(*Config), all ...*dnszone.Zone) (*Server, *view.Directory) {
+	t.Helper()
+	return ownNamesWith(t, Deps{Logger: zap.NewNop(), Dial: dialLoopback}, change, all...)
+}
+
+// dialLoopback keeps the queries for delegations on this machine.
+func dialLoopback(ctx context.Context, network, address string) (net.Conn, error) {
+	if !netip.MustParseAddrPort(address).Addr().IsLoopback() {
+		return nil, syscall.ENETUNREACH
+	}
+	return new(net.Dialer).DialContext(ctx, network, address)
+}
+
+// ownNamesWith is ownNames with a logger and a network.
+func ownNamesWith(t *testing.T, deps Deps, change func(*Config), all ...*dnszone.Zone) (*Server, *view.Directory) {
 	t.Helper()
 	dir, changes := view.NewDirectory(), zones.Feed(all...)
 	for _, i := range []*catalog.Instance{
@@ -48,9 +66,8 @@ func ownNames(t *testing.T, change func(*Config), all ...*dnszone.Zone) (*Server
 	if change != nil {
 		change(&cfg)
 	}
-	s, err := New(cfg, Deps{
-		Source: views, Logger: zap.NewNop(), Shuffle: turned, Datacenters: func() []string { return []string{"dc1", "dc2"} },
-	})
+	deps.Source, deps.Shuffle, deps.Datacenters = views, turned, func() []string { return []string{"dc1", "dc2"} }
+	s, err := New(cfg, deps)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +128,7 @@ func TestOwnNames(t *testing.T) {
 		"nobody.corp.example SOA":   "NXDOMAIN (SOA corp.example. 0)",
 		"local.corp.example A":      "NOERROR local=10.0.0.2",
 		"far.corp.example A":        "NXDOMAIN" + soa,
-		"x.sub.corp.example A":      "NOERROR (NS sub.corp.example. 60)",
+		"x.sub.corp.example A":      "SERVFAIL", // nobody knows the address of the delegation's server
 		"other.example A":           "REFUSED",
 
 		"corp.example A":          "NOERROR corp=10.1.0.1",

@@ -33,7 +33,9 @@ func TestLargeReferrals(t *testing.T) {
 		{"many", false, true, 0, 0}, {"many", true, false, 40, 80},
 		{"mixed", false, false, 11, 4}, {"mixed", true, false, 11, 22},
 	} {
-		r := ask(t, s, question("x."+c.name+".corp.example.", dns.TypeA), c.tcp)
+		m := question("x."+c.name+".corp.example.", dns.TypeA)
+		m.RecursionDesired = false
+		r := ask(t, s, m, c.tcp)
 		if r.Compress = true; r.Truncated != c.tc || len(r.Ns) != c.ns || len(r.Extra) != c.glue || !c.tcp && r.Len() > 512 {
 			t.Errorf("%+v: got TC %t, %d NS records and %d addresses in %d bytes", c, r.Truncated, len(r.Ns), len(r.Extra), r.Len())
 		}

@@ -68,6 +68,9 @@ func (s *Server) handle(req, out []byte, from client) (resp []byte) {
 		}
 	}()
 	if isUpdate(req) {
+		if resp := s.relayUpdate(req, out, from); resp != nil {
+			return resp
+		}
 		return s.update(req, out, from)
 	}
 	if flags>>opcodeShift&opcodeMask != dns.OpcodeQuery {
@@ -87,6 +90,11 @@ func (s *Server) handle(req, out []byte, from client) (resp []byte) {
 	}
 	if len(cookie) > 0 && !s.guards.givesCookie(&s.live.Load().cfg.Guard, len(cookie), from.addr) {
 		opt.Option = slices.DeleteFunc(opt.Option, isCookie)
+	}
+	if isSigned(&m) {
+		if resp := s.relay(&m, req, out, from); resp != nil {
+			return resp
+		}
 	}
 	start := s.timers.start()
 	signer, r := s.verifySecondary(&m, req, from)
@@ -169,8 +177,7 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) (r *dn
 	r = &dns.Msg{}
 	r.SetReply(m) // copies the ID, question, RD and CD
 	r.Compress = !live.cfg.DisableCompression
-	recursion := s.recursor.Serves(from.addr)
-	r.RecursionAvailable = recursion
+	r.RecursionAvailable = s.recursor.Serves(from.addr)
 	if opt != nil && opt.Version() != 0 {
 		r.Rcode = dns.RcodeBadVers
 		r.Extra = []dns.RR{replyOPT(opt, 0)}
@@ -190,23 +197,24 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) (r *dn
 	ctx, cancel := context.WithTimeout(s.ctx, live.cfg.Limits.RemoteTimeout)
 	a := live.zone.AnswerTo(ctx, name, question.Qtype, clientOf(opt, from))
 	cancel()
-	if recursion && (a.Outside || m.RecursionDesired && unknownAddress(name, &a)) {
-		return r, s.forward(r, m, opt, version, from)
+	if leaves(name, question.Qtype, &a, m.RecursionDesired) && s.mayAsk(a.Via, from) {
+		return r, s.forward(r, m, opt, &resolution{s: s, live: live, from: from, version: version}, name, &a)
 	}
-	if a.Outside && s.recursor.On() {
+	if a.Outside && answersAlone(name, question.Qtype, &a) {
+		if own, ok := s.alone(live, name, question.Qtype); ok {
+			a = own
+		}
+	}
+	if a.Outside && (a.Via.Zone != "" || s.recursor.On()) {
 		s.recursor.ReportStranger(from.addr)
 		refuse(r, opt)
 		return r, false
 	}
+	if s.recursor.Allows(from.addr) {
+		s.complete(&a, m, name, opt, live, from)
+	}
 	r.Rcode, r.Authoritative = a.Rcode, a.Authoritative
 	r.Answer, r.Ns, r.Extra = a.Answer, a.Ns, a.Extra
-	switch {
-	case !recursion:
-	case a.Own != nil && a.Own.Continue != "" && (m.RecursionDesired || a.Own.Flatten):
-		s.continueOwn(r, m, a.Own, live, from)
-	case a.Own == nil || a.Own.Continue == "" && !a.Stored():
-		s.resolveAliases(r, m, name, opt, live, from)
-	}
 	s.count.steered.add(s.count.steered.labelOf(&a), 1)
 	return r, s.finish(r, &a, live, opt, from)
 }

@@ -88,6 +88,8 @@ type Server struct {
 	fast     *fast // nil if the source does not report changes
 	panicLog logx.Throttle
 
+	routeLogs   routeLogs
+	relayLog    logx.Throttle
 	transferLog logx.Throttle
 
 	ctx        context.Context // parent context of all queries

@@ -19,7 +19,7 @@ import (
 
 const (
 	// maxTCPQuery is the maximum length of a query over TCP. Even a query with a 255-byte name and
-	// every defined EDNS option is far shorter. Only an update may be longer.
+	// every defined EDNS option is far shorter. Only an update, or a Kerberos ticket for a forwarded zone, may be longer.
 	maxTCPQuery = 4096
 	// maxPipelined is the maximum number of concurrent slow-path queries per connection.
 	maxPipelined = 32
@@ -105,7 +105,7 @@ func (s *Server) serveConn(c net.Conn) {
 		}
 		n := int(binary.BigEndian.Uint16(length[:]))
 		query := buffer
-		if n > maxTCPQuery && s.beginsUpdate(r) {
+		if n > maxTCPQuery && (s.beginsUpdate(r) || s.forwardsZones(t.from)) {
 			query = make([]byte, n)
 		}
 		if n < headerLen || n > len(query) {

@@ -22,12 +22,8 @@ func (s *Server) admitSettings(name string, settings dnszone.Settings) error {
 	if name == s.domain() {
 		return fault.Newf(fault.Invalid, "%s is the agent's domain, so it cannot be a %s zone", dnszone.Display(name), settings.Type())
 	}
-	for _, text := range settings.Forward.All() {
-		to, err := dnszone.ParseServer(text)
-		if err == nil && text != dnszone.Recursors && to.Name != "" && !new(s.parse(to.Name)).Aliasable() {
-			return fault.Newf(fault.Invalid, "DNS zone %s: %s is neither an IP address nor a service, a prepared query or a node, "+
-				"such as resolver.service.%s", dnszone.Display(name), dnszone.Display(to.Name), dnszone.Display(s.domain()))
-		}
+	if err := s.names().CheckServers(settings.Forward.All()); err != nil {
+		return fault.Newf(fault.Invalid, "DNS zone %s: %w", dnszone.Display(name), err)
 	}
 	return s.requireEverywhere(settings.Type())
 }

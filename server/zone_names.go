@@ -24,10 +24,13 @@ func (s *Server) domain() string { return canonicalDomain(cmp.Or(s.cfg.Domain, "
 func canonicalDomain(domain string) string { return dns.CanonicalName(strings.TrimPrefix(domain, ".")) }
 
 // parse parses a name as the DNS server does.
-func (s *Server) parse(name string) zone.Name {
+func (s *Server) parse(name string) zone.Name { return s.names().Parse(name) }
+
+// names returns a zone without data, which can only parse names.
+func (s *Server) names() *zone.Zone {
 	opt := zone.Options{}
 	opt.Domain, opt.AltDomain = s.domain(), s.cfg.AltDomain
-	return zone.New(opt, nil, nil).Parse(name)
+	return zone.New(opt, nil, nil)
 }
 
 // reserved reports whether a name is within the agent's domain, and belongs to the catalog.

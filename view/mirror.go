@@ -151,7 +151,8 @@ type Mirror struct {
 	relaySessions map[*relaySession]struct{} // sessions of the mirror's Relay
 	eager         map[*entry]bool            // DNS zones that are pinned by keepZones
 	zonesAsked    time.Time
-	hadZones      bool // there may be entries of DNS zones
+	lastZones     sync.Map // see LastZone
+	hadZones      bool     // there may be entries of DNS zones
 }
 
 // MirrorStats is a snapshot of a Mirror's state. Sessions and the fields after it are cumulative

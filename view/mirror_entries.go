@@ -316,6 +316,9 @@ func (m *Mirror) remove(e *entry, failed error) {
 		return
 	}
 	e.removed, e.failed = true, failed
+	if Refused(failed) {
+		m.keepLastZone(e)
+	}
 	if len(e.relayed) > 0 {
 		e.endRelayed(endFor(failed))
 	}

@@ -139,6 +139,7 @@ func (m *Mirror) SetSecret(secret string) bool {
 	}
 	m.cfg.Secret, m.unshared, m.index.refused = secret, time.Time{}, false
 	for _, e := range m.entries {
+		m.keepLastZone(e)
 		m.remove(e, nil)
 	}
 	m.index.hashes, m.index.absent = nil, nil

@@ -75,6 +75,25 @@ func (l *Local) Zones(context.Context) *dnszone.List {
 	return readable
 }
 
+// LastZone returns a DNS zone whatever the token's rights are, or nil. It tells which names of a zone that falls through are public.
+func (l *Local) LastZone(apex string) *dnszone.Zone {
+	return zoneOf(l.dir.documents.load(ZoneSubject(apex)))
+}
+
+// LastZone returns the copy of a zone that falls through which the mirror had when it lost its token, or nil.
+func (m *Mirror) LastZone(apex string) *dnszone.Zone {
+	z, _ := m.lastZones.Load(apex)
+	last, _ := z.(*dnszone.Zone)
+	return last
+}
+
+// keepLastZone notes the content of an entry that is removed because of the token. The caller holds m.mu.
+func (m *Mirror) keepLastZone(e *entry) {
+	if v := e.value.Load(); v != nil && zoneOf(v.document) != nil && v.document.Zone.Settings.FallThrough {
+		m.lastZones.Store(e.subject.Name, v.document.Zone)
+	}
+}
+
 // readableZones is the last result of Local.Zones, which every query for the recursors needs.
 type readableZones struct {
 	all      *changefeed.Document
@@ -193,6 +212,7 @@ func (m *Mirror) keepZones() {
 		return
 	}
 	m.listed.Store(e.value.Load())
+	m.lastZones.Clear()
 	listed, eager := map[string]bool{}, map[*entry]bool{}
 	if list := listOf(e.value.Load().document); list != nil {
 		for _, z := range list.Zones {

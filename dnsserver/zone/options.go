@@ -25,6 +25,7 @@ type Options struct {
 	AllInstances  bool // ignore dns-answer-limit in service metadata
 	StrictAliases bool // a name is an alias for all types or for none, as a zone file requires
 	Unbounded     bool // do not cap address and SRV records at what fits in one message
+	Recursors     bool // the agent has recursors
 	// LocalTimeout bounds lookups in the local datacenter; 0 means no limit.
 	LocalTimeout time.Duration
 	// Far reports whether the own servers are too far away for LocalTimeout, which then does not apply. Optional.
@@ -73,6 +74,7 @@ type Settings struct {
 	NodeMetaTXT  bool                     `hcl:"enable_additional_node_meta_txt" doc:"add node metadata as TXT records"`
 
 	ClientLocalities map[string]catalog.Locality `hcl:"client_localities" doc:"region and zone of clients without an agent, keyed by network"`
+	ForwardZones     map[string][]string         `hcl:"forward_zones" doc:"servers of the zones that only this agent forwards, keyed by zone"`
 }
 
 // domain is a domain name of the zone, prepared for comparison.

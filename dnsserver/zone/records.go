@@ -14,13 +14,14 @@ import (
 	"consul.internal/view"
 )
 
-// This file decides whether a name is answered from a user's DNS zone, by the catalog, or by the recursors.
+// This file decides whether a name is answered from a user's DNS zone, by the catalog, or by other servers.
 
 // Records provides the users' DNS zones. A Source that has them implements it.
 type Records interface {
 	// Zones returns the zones that are known to exist, or nil.
 	Zones(ctx context.Context) *dnszone.List
-	// Zone returns the zone with an apex, or nil, for a lookup of one name in it.
+	// Zone returns the zone with an apex, or nil, for a lookup of one name in it. With view.ErrNoRights it may return the last
+	// copy, which must not be answered from.
 	Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error)
 }
 
@@ -45,7 +46,7 @@ type Own struct {
 	Zone  string        // the apex
 	Match dnszone.Match // for the name that was asked
 	Alias *Name         // the target, if an ALIAS has answered for that name
-	// Continue is a name outside all zones, at which the answer's CNAME records end.
+	// Continue is a name that other servers answer, at which the answer's CNAME records end.
 	Continue string
 	// Flatten says that the CNAME records come from an ALIAS. The addresses that they lead to belong to the name that was asked.
 	Flatten bool
@@ -74,7 +75,7 @@ func (z *Zone) Owns(ctx context.Context, name Name) bool {
 // find looks for the name in the users' zones. It returns nil if the name is for the catalog or the recursors.
 func (q *query) find() (*found, error) {
 	n := &q.name
-	q.passed = nil
+	q.passed, q.via, q.shared = nil, nil, false
 	inDomain := n.Kind != Outside && !n.Arpa
 	if inDomain && n.Kind != Nothing && n.Kind != Empty {
 		return nil, nil
@@ -91,21 +92,30 @@ func (q *query) find() (*found, error) {
 	if zones.Unknown() && (!inDomain || !q.z.isDatacenter(labels[len(labels)-1])) {
 		return nil, &ZoneError{Err: view.ErrNotReady}
 	}
-	listed, ok := zones.Closest(name)
+	listed, inFile, ok := q.z.closest(zones, name)
 	if !ok || inDomain && (len(listed.Name) < len(q.z.primary.name) || q.z.isDatacenter(labels[len(labels)-1])) {
 		return nil, nil
 	}
-	f, err := q.findIn(listed.Name, name)
+	if q.qtype == dns.TypeDS && name == listed.Name {
+		if f, ok := q.findInParent(zones, name); ok {
+			return f, nil
+		}
+	}
+	if listed.Forward != nil {
+		if !q.alone {
+			q.via = q.z.viaOf(listed, inFile)
+		}
+		q.shared, q.ownless = q.via != nil && n.Kind == Reverse, true
+		return nil, nil
+	}
+	listed.FallThrough = listed.FallThrough && !inDomain
+	f, err := q.findIn(listed, name)
 	if f == nil {
 		return nil, err
 	}
-	if q.qtype == dns.TypeDS && name == listed.Name { // the parent has that record (RFC 4035, section 3.1.4.1)
-		if parent := q.findInParent(name); parent != nil {
-			return parent, nil
-		}
-	}
-	if listed.FallThrough && !inDomain && f.lacks(q.qtype) || listed.Name == q.z.primary.name && f.Outcome == dnszone.Missing {
-		q.ownless, q.passed = true, f
+	exists := f.Outcome != dnszone.Missing
+	if listed.FallThrough && f.lacks(q.qtype) && !(q.alone && exists) || listed.Name == q.z.primary.name && !exists {
+		q.ownless, q.passed, q.shared = true, f, exists
 		return nil, nil
 	}
 	return f, nil
@@ -116,29 +126,24 @@ func (z *Zone) isDatacenter(label string) bool {
 	return same(z.opt.Datacenter) || z.opt.Datacenters != nil && slices.ContainsFunc(z.opt.Datacenters(), same)
 }
 
-func (q *query) findIn(apex, name string) (*found, error) {
-	z, st, err := RecordsOf(q.z.src).Zone(q.ctx, apex, name)
+func (q *query) findIn(listed dnszone.Listed, name string) (*found, error) {
+	z, st, err := RecordsOf(q.z.src).Zone(q.ctx, listed.Name, name)
 	if errors.Is(err, fault.Denied) || z == nil && err == nil { // the list is about to change
 		return nil, nil
 	}
-	if err != nil {
-		return nil, &ZoneError{apex, err}
+	var f *found
+	if z != nil {
+		f = &found{z, name, z.Find(name, catalog.Fold(q.z.opt.Datacenter))}
 	}
-	q.note(st)
-	return &found{z, name, z.Find(name, catalog.Fold(q.z.opt.Datacenter))}, nil
-}
-
-// findInParent returns the delegation of a name in the zone above it, or nil.
-func (q *query) findInParent(name string) *found {
-	at, last := dns.NextLabel(name, 0)
-	parent, ok := RecordsOf(q.z.src).Zones(q.ctx).Closest(name[at:])
-	if last || !ok {
-		return nil
+	switch {
+	case err == nil:
+		q.note(st)
+		return f, nil
+	case f != nil && listed.FallThrough && f.lacks(q.qtype): // public names do not depend on the token
+		q.ownless = true
+		return nil, nil
 	}
-	if f, _ := q.findIn(parent.Name, name); f != nil && f.Outcome == dnszone.Delegated {
-		return f
-	}
-	return nil
+	return nil, &ZoneError{listed.Name, err}
 }
 
 // lacks reports whether a zone that falls through leaves a query to the recursors. The SOA and NS records do not make the apex
@@ -161,12 +166,14 @@ type ZoneError struct {
 func (e *ZoneError) Error() string { return e.Err.Error() }
 func (e *ZoneError) Unwrap() error { return e.Err }
 
-// resolve answers for any name: from a user's zone, from the catalog, or not at all.
+// resolve answers for any name: from a user's zone, from the catalog, or by naming other servers.
 func (q *query) resolve() Reply {
 	f, err := q.find()
 	switch {
 	case err != nil:
 		return Reply{Rcode: dns.RcodeServerFailure, Err: err}
+	case q.via != nil:
+		return Reply{Rcode: dns.RcodeRefused, Outside: true, Via: *q.via}
 	case f == nil && q.name.Kind == Outside:
 		return Reply{Rcode: dns.RcodeRefused, Outside: true}
 	case f == nil && q.name.Kind == Reverse && q.passed != nil:

@@ -23,10 +23,12 @@ func (q *query) fromZone(f *found) Reply {
 		return q.denial(f, dns.RcodeNameError)
 	case f.Outcome == dnszone.Renamed:
 		return q.renamed(f)
-	case f.Outcome == dnszone.Delegated && (q.qtype != dns.TypeDS || f.Name != f.name):
-		q.own.Referral = first
+	case f.refers(q.qtype):
+		if q.own.Referral = first; !first {
+			q.own.Continue = q.name.Owner
+		}
 		ns := f.Get(dnszone.NS)
-		return Reply{Ns: ns.RRs(f.Name), Extra: q.glue(f, ns)}
+		return Reply{Ns: ns.RRs(f.Name), Extra: q.glue(f, ns), Via: Via{Zone: f.Name}}
 	}
 	var r Reply
 	for _, s := range f.Sets {
@@ -218,13 +220,13 @@ func (q *query) emptyAlias(f *found, asked Name) Reply {
 	return r
 }
 
-// beyond returns the name at which CNAME records end, if the recursors must resolve it.
+// beyond returns the name at which CNAME records end, if other servers must resolve it.
 func (q *query) beyond(chain []dns.RR) string {
 	last, ok := chain[len(chain)-1].(*dns.CNAME)
 	if !ok {
 		return ""
 	}
-	if name := q.z.Parse(last.Target); name.Kind != Outside || q.z.Owns(q.ctx, name) {
+	if _, ok := q.z.Elsewhere(q.ctx, q.z.Parse(last.Target), q.qtype); !ok {
 		return ""
 	}
 	return last.Target

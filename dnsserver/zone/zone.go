@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/dnszone"
 	"consul.internal/steer"
 	"consul.internal/view"
 )
@@ -36,14 +37,15 @@ type Shuffle func(n int, swap func(i, j int))
 
 // Zone answers queries for one configuration. It is safe for concurrent use.
 type Zone struct {
-	opt     Options
-	primary domain
-	alt     domain
-	ttls    ttls
-	nodeTTL uint32
-	ptrTTL  uint32
-	src     Source
-	shuffle Shuffle
+	forwarded *dnszone.List // Settings.ForwardZones
+	opt       Options
+	primary   domain
+	alt       domain
+	ttls      ttls
+	nodeTTL   uint32
+	ptrTTL    uint32
+	src       Source
+	shuffle   Shuffle
 
 	networks []network
 	agentKey uint64 // see ClientKey
@@ -65,6 +67,7 @@ func New(opt Options, src Source, shuffle Shuffle) *Zone {
 	if opt.AltDomain != "" {
 		z.alt = newDomain(opt.AltDomain)
 	}
+	z.forwarded, _ = z.ParseForwardZones() // likewise
 	return z
 }
 
@@ -105,8 +108,11 @@ type Reply struct {
 	Draw       *Draw     // set if the addresses were drawn
 	Source     string    // steer.Choice.Source of the level that answers, or of the largest; empty unless the name is steered
 
-	Outside bool // the name is in no zone of this server, so the recursors may answer it
-	Own     *Own // set if a user's DNS zone has answered
+	Outside bool // other servers answer the name
+	Via     Via  // those servers, also for a referral
+	// Shared says that this agent may have the name too, so that NXDOMAIN from other servers is not the last word; see AnswerAlone.
+	Shared bool
+	Own    *Own // set if a user's DNS zone has answered
 	// Ownless says that a user's DNS zone lacks the name, so that any change of that zone may change the answer.
 	Ownless bool
 
@@ -129,8 +135,13 @@ func (z *Zone) AnswerTo(ctx context.Context, name Name, qtype uint16, client net
 	if qtype == dns.TypeAXFR && (name.Kind != Outside || z.Owns(ctx, name)) {
 		return Reply{Rcode: dns.RcodeNotImplemented, Authoritative: true}
 	}
-	q := &query{z: z, ctx: ctx, remoteCtx: ctx, name: name, qtype: qtype, client: client, chain: maxChain}
-	local := name.Kind != Query && !z.Remote(name) && (z.opt.Far == nil || !z.opt.Far())
+	return z.run(ctx, &query{name: name, qtype: qtype, client: client})
+}
+
+// run answers a query that has its question.
+func (z *Zone) run(ctx context.Context, q *query) Reply {
+	q.z, q.ctx, q.remoteCtx, q.chain = z, ctx, ctx, maxChain
+	local := q.name.Kind != Query && !z.Remote(q.name) && (z.opt.Far == nil || !z.opt.Far())
 	if limit := z.opt.LocalTimeout; limit > 0 && local && ctx.Err() == nil {
 		near, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
@@ -140,7 +151,7 @@ func (z *Zone) AnswerTo(ctx context.Context, name Name, qtype uint16, client net
 		q.origins = &Origins{Nodes: map[*dns.SRV]string{}}
 	}
 	r := q.resolve()
-	if r.Outside {
+	if r.Shared = q.shared && q.own == nil; r.Outside {
 		return r
 	}
 	r.Scoped, r.Origins, r.Own, r.Ownless = q.scoped, q.origins, q.own, q.ownless
@@ -184,6 +195,9 @@ type query struct {
 
 	own      *Own
 	ownless  bool
+	via      *Via     // set if a forwarded zone has the last name, or its DS record is asked of others
+	shared   bool     // see Reply.Shared
+	alone    bool     // see AnswerAlone
 	passed   *found   // set if the zone of the last name has left it to the catalog or the recursors
 	followed []string // the names whose CNAME records were followed
 

@@ -30,16 +30,25 @@ func (z *Zone) Edit() *Editor {
 
 // Create begins the write that creates a zone.
 func Create(name string) (*Editor, error) {
-	name, err := ParseName(name)
-	switch {
-	case err != nil:
+	name, err := ParseZoneName(name)
+	if err != nil {
 		return nil, err
-	case name == ".":
-		return nil, fault.Newf(fault.Invalid, "the root cannot be a DNS zone, because it would hide all names of the recursors")
-	case slices.Contains(dns.SplitDomainName(name), "*"):
-		return nil, fault.Newf(fault.Invalid, "the name of DNS zone %s has an asterisk: a wildcard is a record within a zone", Display(name))
 	}
 	return &Editor{name: name, changed: map[string][]*Set{}, sizes: map[*Set]int{}}, nil
+}
+
+// ParseZoneName is ParseName for the name of a new zone.
+func ParseZoneName(text string) (string, error) {
+	name, err := ParseName(text)
+	switch {
+	case err != nil:
+		return "", err
+	case name == ".":
+		return "", fault.Newf(fault.Invalid, "the root cannot be a DNS zone, because it would hide all names of the recursors")
+	case slices.Contains(dns.SplitDomainName(name), "*"):
+		return "", fault.Newf(fault.Invalid, "the name of DNS zone %s has an asterisk: a wildcard is a record within a zone", Display(name))
+	}
+	return name, nil
 }
 
 // Name returns the name of the zone.

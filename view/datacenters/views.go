@@ -44,6 +44,7 @@ type Own interface {
 	State(ctx context.Context, datacenter string) (view.State, error)
 	Below(ctx context.Context, datacenter, name string) bool
 	Zones(ctx context.Context) *dnszone.List
+	LastZone(apex string) *dnszone.Zone
 }
 
 // Deps are the dependencies of Views.

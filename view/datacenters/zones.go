@@ -2,6 +2,7 @@ package datacenters
 
 import (
 	"context"
+	"errors"
 
 	"consul.internal/model/dnszone"
 	"consul.internal/view"
@@ -10,9 +11,13 @@ import (
 // Zones returns the DNS zones that are known to exist, or nil.
 func (w *Views) Zones(ctx context.Context) *dnszone.List { return w.deps.Own.Zones(ctx) }
 
-// Zone returns the DNS zone with the given apex, or nil. All its names come together.
+// Zone returns the DNS zone with the given apex, or nil. All its names come together. While the token is refused, it returns
+// the last copy with the error.
 func (w *Views) Zone(ctx context.Context, apex, _ string) (*dnszone.Zone, view.State, error) {
 	d, st, err := w.deps.Own.Document(ctx, "", view.ZoneSubject(apex))
+	if errors.Is(err, view.ErrNoRights) {
+		return w.deps.Own.LastZone(apex), st, err
+	}
 	if d == nil {
 		return nil, st, err
 	}

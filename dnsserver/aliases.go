@@ -1,0 +1,197 @@
+package dnsserver
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/dnsserver/zone"
+	"consul.internal/model/catalog"
+)
+
+// This file completes the agent's own answers with those of other servers. A stub resolver would not do that.
+
+const (
+	// maxExternal limits the records taken from recursors for a non-EDNS (512-byte) answer. CNAMEs
+	// count towards the limit, but one address is always allowed after them.
+	maxExternal = 5
+	// maxTargets is the maximum number of SRV targets resolved for one answer. It bounds the
+	// upstream queries that a single client query can trigger.
+	maxTargets = 16
+)
+
+// complete adds to a the records of the name at which its CNAME records end, and the addresses of its SRV targets.
+func (s *Server) complete(a *zone.Reply, m *dns.Msg, name zone.Name, opt *dns.OPT, live *live, from client) {
+	switch {
+	case a.Rcode != dns.RcodeSuccess || len(a.Answer) == 0:
+	case a.Own != nil && a.Own.Continue != "":
+		if m.RecursionDesired || a.Own.Flatten {
+			s.continueOwn(a, m, opt, live, from)
+		}
+	case !a.Stored():
+		s.resolveHosts(a, m, name, opt, live, from)
+	}
+}
+
+// failChain turns a into the reply for a chain whose end is not known.
+func failChain(a *zone.Reply, err error) {
+	a.Rcode, a.Answer, a.Ns, a.Extra, a.Err = dns.RcodeServerFailure, nil, nil, nil, err
+}
+
+// addressType returns the type that is looked up for a host name. As recorded from Consul 1.21, ANY gives IPv4 addresses.
+func addressType(qtype uint16) uint16 {
+	if qtype == dns.TypeANY {
+		return dns.TypeA
+	}
+	return qtype
+}
+
+// continueOwn follows the CNAME records of a user's zone.
+func (s *Server) continueOwn(a *zone.Reply, m *dns.Msg, opt *dns.OPT, live *live, from client) {
+	x, c := s.resolving(live, m, from), &chain{answer: a.Answer}
+	x.query.DO = opt != nil && opt.Do() && !a.Own.Flatten
+	x.follow(s.ctx, c, a.Own.Continue, addressType(m.Question[0].Qtype))
+	a.Stale = a.Stale || c.stale
+	switch {
+	case c.err != nil:
+		failChain(a, c.err)
+	case x.lookups == 0:
+	case !a.Own.Flatten:
+		a.Rcode, a.Answer, a.Extra = c.rcode, c.answer, nil
+		a.Ns = slices.DeleteFunc(append(c.ns, c.proofs...), func(rr dns.RR) bool { return typeCovered(rr) != dns.TypeSOA && !isProof(rr) })
+	default:
+		if a.Answer = zone.Flattened(c.answer); a.Answer == nil {
+			a.Ns = a.Own.Denial // RFC 2308, section 3
+		}
+	}
+}
+
+// resolveHosts looks up the host names of services and nodes. A host name that does not exist leaves its CNAME record alone, as in
+// Consul. The addresses of SRV targets are optional, so their time is limited.
+func (s *Server) resolveHosts(a *zone.Reply, m *dns.Msg, name zone.Name, opt *dns.OPT, live *live, from client) {
+	limit := maxExternal
+	if opt != nil {
+		limit = zone.RoomTCP(dns.TypeA).Answers
+	}
+	lookup := func(ctx context.Context, x *resolution, host string, qtype uint16) *chain {
+		c := new(chain)
+		if x.follow(ctx, c, host, qtype); c.rcode != dns.RcodeSuccess {
+			c.answer = nil
+		}
+		c.answer = c.answer[:min(len(c.answer), max(limit, zone.CountAliases(c.answer)+1))]
+		return c
+	}
+	switch qtype := addressType(m.Question[0].Qtype); qtype {
+	case dns.TypeA, dns.TypeAAAA:
+		at, host := lastAlias(a.Answer, name.Owner)
+		if host == "" {
+			return
+		}
+		if _, ok := s.elsewhere(live, host, qtype); !ok {
+			return
+		}
+		x := s.resolving(live, m, from)
+		x.query.DO = opt != nil && opt.Do()
+		c := lookup(s.ctx, x, host, qtype)
+		if c.err != nil {
+			failChain(a, c.err)
+			return
+		}
+		if name.Kind != zone.Node { // all records in a service answer use the service's TTL
+			setTTL(c.answer, a.Answer[at].Header().Ttl)
+		}
+		a.Answer, a.Stale = slices.Insert(a.Answer, at+1, c.answer...), a.Stale || c.stale
+		if x.query.DO {
+			a.Ns = append(append(a.Ns, c.proofs...), slices.DeleteFunc(c.ns, func(rr dns.RR) bool { return typeCovered(rr) == dns.TypeNS })...)
+		}
+	case dns.TypeSRV:
+		ctx, cancel := context.WithTimeout(s.ctx, live.cfg.Limits.RemoteTimeout)
+		defer cancel()
+		from.trace = nil // the lookups run side by side
+		a.Extra = append(a.Extra, s.resolveTargets(a, live, func(host string) []dns.RR {
+			return lookup(ctx, s.resolving(live, m, from), host, dns.TypeA).answer
+		})...)
+	}
+}
+
+// resolveTargets looks up the targets of SRV records that have no address in the answer.
+func (s *Server) resolveTargets(r *zone.Reply, live *live, lookup func(host string) []dns.RR) []dns.RR {
+	var targets []string
+	seen := map[string]bool{}
+	for _, rr := range r.Answer {
+		srv, ok := rr.(*dns.SRV)
+		if !ok || len(targets) == maxTargets {
+			continue
+		}
+		_, end := lastAlias(r.Extra, srv.Target)
+		if end == "" && !hasRecords(r.Extra, srv.Target) {
+			end = srv.Target
+		}
+		if end == "" || seen[catalog.Fold(end)] {
+			continue
+		}
+		seen[catalog.Fold(end)] = true
+		if _, ok := s.elsewhere(live, end, dns.TypeA); ok {
+			targets = append(targets, end)
+		}
+	}
+	found := make([][]dns.RR, len(targets))
+	var wg sync.WaitGroup
+	for i, target := range targets {
+		wg.Go(func() {
+			defer func() { // the query goroutine's recover does not cover this goroutine
+				if v := recover(); v != nil {
+					s.panicked(target, v)
+				}
+			}()
+			found[i] = lookup(target)
+		})
+	}
+	wg.Wait()
+	var out []dns.RR
+	for _, rrs := range found {
+		setTTL(rrs, r.Answer[0].Header().Ttl)
+		for _, rr := range rrs {
+			if !slices.ContainsFunc(out, func(o dns.RR) bool { return dns.IsDuplicate(o, rr) }) {
+				out = append(out, rr)
+			}
+		}
+	}
+	return out
+}
+
+func hasRecords(rrs []dns.RR, name string) bool {
+	return slices.ContainsFunc(rrs, func(rr dns.RR) bool {
+		t := rr.Header().Rrtype
+		return t != dns.TypeTXT && catalog.EqualFold(rr.Header().Name, name)
+	})
+}
+
+// chainEnd follows the CNAME records that start at a name. It returns the index of the last one, or -1, and the name at which they end.
+func chainEnd(rrs []dns.RR, name string) (at int, end string) {
+	at = -1
+	for range rrs { // bound the iterations in case of a CNAME loop
+		i := slices.IndexFunc(rrs, func(rr dns.RR) bool { return isAliasOf(rr, name) })
+		if i < 0 {
+			break
+		}
+		at, name = i, rrs[i].(*dns.CNAME).Target
+	}
+	return at, name
+}
+
+// lastAlias is like chainEnd, but the name is "" if there is no CNAME record, or if rrs has the records of the last target.
+func lastAlias(rrs []dns.RR, name string) (at int, target string) {
+	if at, target = chainEnd(rrs, name); at < 0 || hasRecords(rrs, target) {
+		return at, ""
+	}
+	return at, target
+}
+
+func setTTL(rrs []dns.RR, ttl uint32) {
+	for _, rr := range rrs {
+		rr.Header().Ttl = ttl
+	}
+}

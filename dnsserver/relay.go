@@ -1,0 +1,86 @@
+package dnsserver
+
+import (
+	"context"
+	"time"
+
+	"github.com/miekg/dns"
+	"go.uber.org/zap"
+
+	"consul.internal/dnsserver/zone"
+	"consul.internal/model/dnszone"
+)
+
+// This file passes signed messages on to the servers of forwarded zones and delegations, which alone can verify them.
+
+// isSigned reports whether a message has a TSIG or SIG(0) record, or negotiates a key (RFC 2930).
+func isSigned(m *dns.Msg) bool {
+	if m.Question[0].Qtype == dns.TypeTKEY || m.IsTsig() != nil {
+		return true
+	}
+	return len(m.Extra) > 0 && m.Extra[len(m.Extra)-1].Header().Rrtype == dns.TypeSIG
+}
+
+// forwardsZones reports whether a client may use a forwarded zone.
+func (s *Server) forwardsZones(from client) bool {
+	live := s.live.Load()
+	ctx, cancel := context.WithTimeout(s.ctx, live.cfg.Limits.RemoteTimeout)
+	defer cancel()
+	return s.recursor.Allows(from.addr) && len(live.zone.Forwarded(ctx)) > 0
+}
+
+// relayUpdate is relay for an UPDATE message.
+func (s *Server) relayUpdate(req, out []byte, from client) []byte {
+	name, _, err := dns.UnpackDomainName(req, headerLen)
+	if err != nil {
+		return nil
+	}
+	if via, _ := s.elsewhere(s.live.Load(), name, dns.TypeSOA); via.Zone == "" {
+		return nil
+	}
+	m := new(dns.Msg)
+	if m.Unpack(req) != nil || len(m.Question) != 1 {
+		return s.bare(req, out, dns.RcodeFormatError)
+	}
+	return s.relay(m, req, out, from)
+}
+
+// relay returns the reply to an update or a signed query, or nil if its name is not in a forwarded zone or a delegation.
+func (s *Server) relay(m *dns.Msg, req, out []byte, from client) []byte {
+	live, question := s.live.Load(), m.Question[0]
+	if question.Qtype == dns.TypeAXFR || question.Qtype == dns.TypeIXFR {
+		return nil
+	}
+	x := s.resolving(live, m, from)
+	a := x.local(s.ctx, live.zone.Parse(question.Name), dns.TypeSOA)
+	delegated := a.Own != nil && a.Own.Referral
+	if a.Via.Zone == "" || !a.Outside && !delegated || delegated && m.Opcode == dns.OpcodeQuery && !m.RecursionDesired {
+		return nil
+	}
+	rcode, reason := dns.RcodeRefused, "the client is not in recursion_allow"
+	switch {
+	case !s.recursor.Allows(from.addr):
+	case !isSigned(m):
+		reason = "the update has no signature, and the zone's servers would take it for one of this agent: sign it, or send it to them"
+	default:
+		reply, err := s.recursor.Relay(s.ctx, x.route(s.ctx, &a), from.addr, req, from.tcp)
+		if err == nil {
+			s.count.rcode(int(reply[3] & rcodeMask))
+			return reply
+		}
+		rcode, reason = dns.RcodeServerFailure, err.Error()
+	}
+	s.noteRelay(a.Via, from, reason)
+	if reply, err := new(dns.Msg).SetRcode(m, rcode).PackBuffer(out); err == nil {
+		s.count.rcode(rcode)
+		return reply
+	}
+	return s.bare(req, out, rcode)
+}
+
+func (s *Server) noteRelay(via zone.Via, from client, reason string) {
+	if hidden, ok := s.relayLog.Count(time.Minute); ok {
+		s.deps.Logger.Warn("did not pass a DNS update or a signed query on to the servers of its zone", zap.String("zone", dnszone.Display(via.Zone)),
+			zap.Stringer("from", from.addr), zap.String("reason", reason), zap.Int("others_since", hidden))
+	}
+}
