@@ -76,6 +76,7 @@ func TestSameAsBIND(t *testing.T) {
 	lab.Program{Path: "named"}.Serve(t, "-g", "-n", "1", "-c", lab.File(t, "named.conf", conf))
 	ask := func(ctx context.Context, at, name string, qtype uint16) (*dns.Msg, error) {
 		m := new(dns.Msg).SetQuestion(name, qtype).SetEdns0(4096, false)
+		m.RecursionDesired = false // the agent would follow a delegation
 		reply, _, err := new(dns.Client).ExchangeContext(ctx, m, at)
 		return reply, err
 	}
