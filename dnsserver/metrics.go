@@ -136,6 +136,7 @@ const reverseZone = ".arpa."
 
 // publish registers the server's metrics.
 func (s *Server) publish(r *metrics.Registry) {
+	s.publishUpstreams(r)
 	r.OnCollect(func() {
 		st := s.Stats()
 		r.Counter(metrics.DNSStale).Reach(st.Stale)
@@ -145,6 +146,7 @@ func (s *Server) publish(r *metrics.Registry) {
 		r.Counter(metrics.DNSUnknownRefused).Reach(st.UnknownRefused)
 		r.Counter(metrics.DNSRecursorHits).Reach(st.Recursion.Hits)
 		r.Counter(metrics.DNSRecursorFailed).Reach(st.Recursion.Failed)
+		r.Counter(metrics.DNSRecursorLimited).Reach(st.Recursion.Busy)
 		if s.deps.Transfer != nil {
 			countTransfers(r, s.deps.Transfer.Counts())
 		}

@@ -1,8 +1,12 @@
 package dnsserver
 
 import (
+	"context"
+	"net"
+	"net/netip"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/miekg/dns"
@@ -43,6 +47,36 @@ func TestMetrics(t *testing.T) {
 	for code := range maxRcode {
 		if (rcodeName(code) == "") != (code > 11 && code < 16) {
 			t.Errorf("code %d is %q", code, rcodeName(code))
+		}
+	}
+}
+
+func TestUpstreamMetrics(t *testing.T) {
+	r := metrics.New(metrics.DefaultConfig())
+	u, cfg := startUpstream(t), DefaultConfig()
+	const dead = "10.0.0.53:53"
+	cfg.Recursion.Upstreams = recursors(u.addr, netip.MustParseAddrPort(dead))
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		if address == dead {
+			return nil, syscall.ECONNREFUSED
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+	s, err := New(cfg, Deps{Source: webSource(1), Logger: zaptest.NewLogger(t), Metrics: r, Dial: dial})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if _, err := NewDirect(s).ProbeUpstreams(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	got := string(r.PrometheusText())
+	for series, want := range map[string]bool{
+		`healthy{server="` + u.addr.String() + `"} 1`: true, `delay_seconds{server="` + u.addr.String(): true,
+		`healthy{server="` + dead + `"} 0`: true, `delay_seconds{server="` + dead: false,
+	} {
+		if strings.Contains(got, "\nconsul_dns_upstream_"+series) != want {
+			t.Errorf("%s: want %v in\n%s", series, want, got)
 		}
 	}
 }

@@ -102,6 +102,8 @@ func (s *Server) routes() []edge.Route {
 		edge.Get("/v1/internal/dns/explain/", grd.agentRead(dns.Explain(s.Base, s.deps.DNS))),
 		edge.Get("/v1/internal/dns/top", grd.agentRead(dns.Top(s.deps.DNS))),
 		edge.Get("/v1/internal/dns/top/", grd.agentRead(dns.Top(s.deps.DNS))),
+		edge.Get("/v1/internal/dns/upstreams", grd.agentRead(dns.Upstreams(s.deps.DNS, false))),
+		edge.Get("/v1/internal/dns/upstreams/probe", grd.agentRead(dns.Upstreams(s.deps.DNS, true))),
 		edge.On("/v1/query", queries.general, http.MethodGet, http.MethodPost),
 		edge.On("/v1/query/", queries.specific, http.MethodGet, http.MethodPut, http.MethodDelete),
 		edge.Get("/v1/query/{item}/execute", queries.execute),

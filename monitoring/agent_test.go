@@ -28,6 +28,7 @@ func run(t *testing.T) *running {
 	}
 	a.Start(t, "-server", "-bootstrap-expect=1", "-data-dir=data", "-hcl",
 		`telemetry { enable_host_metrics = true }
+		 recursors = ["127.0.0.1:9"]
 		 snapshots { interval = "1h" }
 		 tls { defaults { ca_file = "consul-agent-ca.pem" cert_file = "dc1-server-consul-0.pem" key_file = "dc1-server-consul-0-key.pem" } }
 		 encrypt = "5hRVgOTYI8jSI6ruQFRlWJyp6h2PvCPQxmIyXYU3zVQ="`)

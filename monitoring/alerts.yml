@@ -203,6 +203,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: one DNS answer of a hundred takes longer than {{ $value | humanizeDuration }}"
           description: "Recursors that are slow, or a machine that is short of processors: compare consul_dns_recursor_query and consul_runtime_sched_wait_p99_ns."
+      - alert: ConsulDNSUpstreamDown
+        expr: count by (job, server) (consul_dns_upstream_healthy == 0) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The DNS server {{ $labels.server }} does not answer {{ $value }} agents"
+          description: "It is a recursor, or a server of a forwarded zone. consul doctor on such an agent names the zones and the error."
       - alert: ConsulDNSDropped
         expr: rate(consul_dns_dropped[5m]) + rate(consul_dns_limited[5m]) > 1
         for: 5m

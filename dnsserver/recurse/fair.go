@@ -63,8 +63,8 @@ type ticket struct {
 	places  [shareKinds]place // by kind
 	queue   *list.List        // where it waits, or nil
 	granted chan struct{}
-	server *remote // the first that its lookup asks; nil before that has begun
-	began time.Time
+	server  *remote // the first that its lookup asks; nil before that has begun
+	began   time.Time
 	cancel  context.CancelCauseFunc
 }
 

@@ -59,10 +59,16 @@ func (r *Recursor) failed(u *remote, zone string, sent time.Time, err error) {
 	if !u.repliedAt.After(sent) {
 		u.failures++
 	}
-	start := u.failures >= suspectAfter && !u.watched
-	u.watched = u.watched || start
+	suspect := u.failures >= suspectAfter
 	u.mu.Unlock()
-	if start {
+	if suspect {
+		r.startWatch(u, zone)
+	}
+}
+
+// startWatch runs watch in the background, unless it is running.
+func (r *Recursor) startWatch(u *remote, zone string) {
+	if !u.watched.Swap(true) {
 		r.spawn(func() { r.watch(u, zone) })
 	}
 }
@@ -87,11 +93,7 @@ func (r *Recursor) warn(u *remote, zone, text string, err error) {
 
 // watch probes an upstream until it replies or is no longer in use.
 func (r *Recursor) watch(u *remote, zone string) {
-	defer func() {
-		u.mu.Lock()
-		defer u.mu.Unlock()
-		u.watched = false
-	}()
+	defer u.watched.Store(false)
 	for r.remotes.find(u.addr) == u {
 		began := time.Now()
 		_, err := r.probe(r.ctx, u, zone)

@@ -53,6 +53,7 @@ type Recursor struct {
 	strangerLog throttles[netip.Addr]
 
 	reloading sync.Mutex
+	probing   chan struct{} // held by Probe
 
 	waiting atomic.Int32
 	ctx     context.Context // canceled by Close
@@ -106,7 +107,7 @@ func New(cfg Config, deps Deps) (*Recursor, error) {
 	}
 	r := &Recursor{
 		deps: deps, limits: cfg.Limits, cache: newCache(cfg.CacheConfig),
-		lookups: map[string]*lookup{}, sent: map[dns.Question]int{},
+		lookups: map[string]*lookup{}, sent: map[dns.Question]int{}, probing: make(chan struct{}, 1),
 	}
 	r.remotes.byAddr, r.local.list = map[upstream.Address]*remote{}, deps.InterfaceAddrs
 	r.admission.groups, r.seed = map[share]*group{}, maphash.MakeSeed()

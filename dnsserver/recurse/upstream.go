@@ -28,6 +28,7 @@ type remote struct {
 	used    atomic.Int64 // time of the last use, in Unix nanoseconds
 	noTCP   atomic.Int64 // try UDP first until this time, in Unix nanoseconds
 	down    atomic.Bool  // it has failed a probe, and has not replied since
+	watched atomic.Bool  // Recursor.watch is running
 	failLog logx.Throttle
 	pool    pool // of an encrypted upstream
 
@@ -35,7 +36,6 @@ type remote struct {
 	delay     time.Duration // moving average of the time to a reply
 	repliedAt time.Time
 	failures  int          // queries that failed since the last reply
-	watched   bool         // Recursor.watch is running
 	reported  bool         // the log has called it down
 	question  dns.Question // for probes: the last one that it answered, or that passed it over
 	spelling  spelling

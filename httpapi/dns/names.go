@@ -18,6 +18,7 @@ import (
 type Server interface {
 	Message(query []byte, from netip.Addr) (reply []byte, ttl uint32)
 	Counters
+	Prober
 	Explainer
 	Assuming(dnsserver.Assumption) dnsserver.Direct
 }

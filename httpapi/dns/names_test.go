@@ -21,7 +21,7 @@ import (
 )
 
 // echo is a DNS server that returns the query.
-type echo struct{}
+type echo struct{ Prober }
 
 func (echo) Message(q []byte, from netip.Addr) ([]byte, uint32) {
 	if len(q) < 12 {
@@ -128,7 +128,7 @@ func TestTop(t *testing.T) {
 
 func TestOff(t *testing.T) {
 	r := httptest.NewRequest("GET", "/v1/internal/dns/explain?name=a", nil)
-	for _, h := range []edge.Handler{(handlers{}).query, Explain(nil, nil), Top(nil)} {
+	for _, h := range []edge.Handler{(handlers{}).query, Explain(nil, nil), Top(nil), Upstreams(nil, true)} {
 		if _, err := h(nil, r); edge.StatusOf(err) != http.StatusNotFound {
 			t.Error(err)
 		}

@@ -148,7 +148,7 @@ func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.I
 	}
 	for _, look := range []func(context.Context){
 		p.agent, p.leader, p.membership, p.addresses, p.ports, p.clock, p.limits, p.joining, p.data, p.backups,
-		p.certificates, p.localResolver,
+		p.certificates, p.localResolver, p.upstreams,
 		p.federation, p.remoteNames,
 		p.remoteClocks, p.roundTrips, p.datacenters, p.followed, p.replication, p.protections, p.tokens, p.identity, p.builtinProxy,
 		p.drains, p.fullCopies, p.sources, p.disconnectedAgents,

@@ -111,3 +111,13 @@ tests:
       - {expr: 'count by (node) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [{labels: '{node="cut"}', value: 1}]}
       - {expr: 'count by (node) (ALERTS{alertstate="firing"})', eval_time: 4m, exp_samples: [{labels: '{node="cut"}', value: 1}]}
       - {expr: 'count by (node) (ALERTS{alertstate="firing"})', eval_time: 11m, exp_samples: []}
+  - name: an upstream DNS server that is down for two agents, and one that soon returns
+    interval: 1m
+    input_series:
+      - {series: 'consul_dns_upstream_healthy{job="c", instance="a", server="10.0.0.1:53"}', values: '1 0x5 1x5'}
+      - {series: 'consul_dns_upstream_healthy{job="c", instance="b", server="10.0.0.1:53"}', values: '1 0x5 1x5'}
+      - {series: 'consul_dns_upstream_healthy{job="c", instance="a", server="10.0.0.2:53"}', values: '1 1 1 0 1x8'}
+    promql_expr_test:
+      - {expr: 'count by (server) (ALERTS{alertstate="firing"})', eval_time: 2m, exp_samples: []}
+      - {expr: 'count by (server) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [{labels: '{server="10.0.0.1:53"}', value: 1}]}
+      - {expr: 'count by (server) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: []}

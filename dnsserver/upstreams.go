@@ -1,0 +1,43 @@
+package dnsserver
+
+import (
+	"context"
+
+	"consul.internal/dnsserver/recurse"
+	"consul.internal/internal/metrics"
+)
+
+// maxUpstreamSeries is how many upstreams have metrics. The recursors come first.
+const maxUpstreamSeries = 256
+
+// Upstreams returns the status of the recursors and of the servers of the forwarded zones. It sends them no query.
+func (d Direct) Upstreams(ctx context.Context) []recurse.Status {
+	return d.s.recursor.Upstreams(nil)
+}
+
+// ProbeUpstreams is like Upstreams, but first sends each server a probe.
+func (d Direct) ProbeUpstreams(ctx context.Context) ([]recurse.Status, error) {
+	return d.s.recursor.Probe(ctx, nil)
+}
+
+// publishUpstreams registers the gauges of the upstreams.
+func (s *Server) publishUpstreams(r *metrics.Registry) {
+	gauges := func(name string, value func(*recurse.Status) (float64, bool)) {
+		r.GaugeSet(name, func() (out []metrics.Reading) {
+			all := NewDirect(s).Upstreams(s.ctx)
+			for _, u := range all[:min(len(all), maxUpstreamSeries)] {
+				if v, ok := value(&u); ok {
+					out = append(out, metrics.Reading{Labels: []metrics.Label{{Name: "server", Value: u.Address.String()}}, Value: v})
+				}
+			}
+			return out
+		})
+	}
+	gauges(metrics.DNSUpstreamHealthy, func(u *recurse.Status) (float64, bool) {
+		if u.Health == recurse.Down {
+			return 0, true
+		}
+		return 1, u.Health != recurse.Self
+	})
+	gauges(metrics.DNSUpstreamDelay, func(u *recurse.Status) (float64, bool) { return u.DelaySeconds, u.Health == recurse.Up })
+}
