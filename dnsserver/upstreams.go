@@ -12,12 +12,14 @@ const maxUpstreamSeries = 256
 
 // Upstreams returns the status of the recursors and of the servers of the forwarded zones. It sends them no query.
 func (d Direct) Upstreams(ctx context.Context) []recurse.Status {
-	return d.s.recursor.Upstreams(nil)
+	ctx, cancel := context.WithTimeout(ctx, d.s.live.Load().cfg.Limits.QueryTimeout)
+	defer cancel()
+	return d.s.recursor.Upstreams(d.s.routes(ctx))
 }
 
 // ProbeUpstreams is like Upstreams, but first sends each server a probe.
 func (d Direct) ProbeUpstreams(ctx context.Context) ([]recurse.Status, error) {
-	return d.s.recursor.Probe(ctx, nil)
+	return d.s.recursor.Probe(ctx, d.s.routes(ctx))
 }
 
 // publishUpstreams registers the gauges of the upstreams.
