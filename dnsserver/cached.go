@@ -8,6 +8,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/model/catalog"
@@ -45,6 +46,18 @@ func (v routingVersion) approve(a *recurse.Answer) {
 		}
 	}
 	a.Approve(uint64(v))
+}
+
+// approved returns the outside answer that the fast path may give to a query. own is the validity of the local datacenter.
+func (s *Server) approved(q *fastpath.Query, from client, own *view.Validity, now time.Time) (recurse.Encoded, bool) {
+	if q.Flags&fastpath.FlagRD == 0 {
+		return recurse.Encoded{}, false
+	}
+	key := recurse.Key{
+		Name: q.Name(), Type: q.Type, Class: dns.ClassINET, CD: q.Flags&fastpath.FlagCD != 0, DO: q.DO, Subnet: q.SubnetOption(),
+	}
+	hit, ok := s.recursor.Approved(&key, uint64(s.fast.routing.version(own, s.fast.elapsed(now))), now)
+	return hit, ok && s.recursor.Allows(from.addr)
 }
 
 // isReverse reports whether a name belongs to an address. The catalog may come to own it without a change of the version.
@@ -98,7 +111,10 @@ func (s *Server) followZones() {
 	for {
 		pending := r.zones.Load()
 		list := zone.RecordsOf(s.deps.Source).Zones(s.fast.noWait)
-		if !list.Unknown() {
+		var retry <-chan time.Time
+		if list.Unknown() { // nothing reports the end of a replay
+			retry = time.After(time.Second)
+		} else {
 			known = s.flushChanged(known, list)
 			r.zones.CompareAndSwap(pending, list)
 		}
@@ -106,6 +122,7 @@ func (s *Server) followZones() {
 		case <-s.ctx.Done():
 			return
 		case <-r.listChanged:
+		case <-retry:
 		}
 	}
 }
@@ -133,4 +150,4 @@ func (s *Server) flushChanged(known map[string]dnszone.Listed, list *dnszone.Lis
 }
 
 // Flush removes the cached outside answers for a name and all below it. It returns their number.
-func (d Direct) Flush(name string) int { return d.s.recursor.Flush(name) }
+func (s *Server) Flush(name string) int { return s.recursor.Flush(name) }

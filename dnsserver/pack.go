@@ -43,6 +43,10 @@ func (s *Server) packAnswer(req []byte, from client, nameError bool) {
 	if e, _ := s.packedEntry(live, &q, from); e != nil {
 		return // the answer is packed, or cannot be
 	}
+	own := s.fast.source.Validity("")
+	if _, outside := s.approved(&q, from, &own, time.Now()); outside {
+		return
+	}
 	defer s.recoverFast(new([]byte))
 	// All data for the answer is in memory now, so the lookups need not wait.
 	s.repack(live, &q, from, nameError)

@@ -4,11 +4,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/miekg/dns"
-
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/limit"
-	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/udp"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/view"
@@ -160,21 +157,9 @@ type standing struct {
 	guarded bool // its address may be forged
 }
 
-// cached returns the outside answer that the slow path has approved for a query.
-func (c *responder) cached(q *fastpath.Query, from client) (recurse.Encoded, bool) {
-	if q.Flags&fastpath.FlagRD == 0 {
-		return recurse.Encoded{}, false
-	}
-	key := recurse.Key{
-		Name: q.Name(), Type: q.Type, Class: dns.ClassINET, CD: q.Flags&fastpath.FlagCD != 0, DO: q.DO, Subnet: q.SubnetOption(),
-	}
-	hit, ok := c.s.recursor.Approved(&key, uint64(c.s.fast.routing.version(&c.own, c.moment.clock)), c.now)
-	return hit, ok && c.s.recursor.Allows(from.addr)
-}
-
 // answerOutside continues answer for a name that the table lacks. It does what Server.forward does with a cached answer that fits.
 func (c *responder) answerOutside(msg []byte, q *fastpath.Query, from client, st standing) int {
-	hit, ok := c.cached(q, from)
+	hit, ok := c.s.approved(q, from, &c.own, c.now)
 	if !ok || hit.Truncated() && !from.tcp && !q.EDNS {
 		return 0
 	}
@@ -182,16 +167,15 @@ func (c *responder) answerOutside(msg []byte, q *fastpath.Query, from client, st
 	f.Records, f.OPT = hit.Message()
 	r, rcode := &c.reply, int(f.Flags()&rcodeMask)
 	r.RA, r.Stale, r.Scope = f.Flags()&fastpath.FlagRA != 0, false, 0
+	r.Room = fastpath.Room(zone.Room(r.Room).Uncounted())
+	if !f.Fits(len(msg), q, r) { // before the guards, which must count a query once
+		return 0
+	}
 	if rcode == rcodeNameError && c.s.guards.unknownExceeded(&c.live.cfg.Guard, q.Name(), st.trusted, from.addr, c.now) {
 		c.tally.hits++
 		return c.refuse(msg, q, st.guarded, from)
 	}
-	r.Room = fastpath.Room(zone.Room(r.Room).Uncounted())
-	r.Room.Size -= q.OPTLen(r)
-	n, ok := f.Write(msg, q, r)
-	if !ok {
-		return 0
-	}
+	n := f.Write(msg, q, r)
 	hit.Use(msg)
 	c.tally.addOutside(q, rcode, r.RA && f.Flags()&fastpath.FlagAA == 0)
 	return c.limitRate(n, msg, q, rcode, st.guarded, from)
@@ -228,7 +212,7 @@ func (c *responder) refresh(q *fastpath.Query, old *fastpath.Entry, from client)
 	if n := len(old.Answer()); n == 0 || n > maxRepackSize || c.lacks(q) {
 		return nil, 0
 	}
-	if _, outside := c.cached(q, from); outside { // the name has left its zone
+	if _, outside := c.s.approved(q, from, &c.own, c.now); outside { // the name has left its zone
 		return nil, 0
 	}
 	// An earlier query of the batch may have repacked it.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -293,4 +294,100 @@ func TestMaxTTL(t *testing.T) {
 			}
 		})
 	}
+}
+
+// anyName answers each query with a CNAME record if the name begins with "alias", and with an address.
+func anyName(_ string, q *dns.Msg) []*dns.Msg {
+	time.Sleep(time.Millisecond)
+	name := q.Question[0].Name
+	if strings.HasPrefix(strings.ToLower(name), "alias") {
+		return []*dns.Msg{replyTo(q, 0, name+" 300 IN CNAME edge.CDN.example.", "edge.CDN.example. 300 IN A 192.0.2.1")}
+	}
+	return []*dns.Msg{replyTo(q, 0, name+" 300 IN A 192.0.2.1")}
+}
+
+func TestFlush(t *testing.T) {
+	names := strings.Fields(`cdn.example. a.b.cdn.example. xcdn.example. a\.cdn.example. example. alias.example.org. www.example.org.`)
+	for flushed, want := range map[string]string{
+		"Cdn.Example":   `xcdn.example. a\.cdn.example. example. www.example.org.`,
+		"b.cdn.example": `cdn.example. xcdn.example. a\.cdn.example. example. alias.example.org. www.example.org.`,
+		"example.":      "www.example.org.",
+		".":             "",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRecursor(t, &network{servers: map[string]server{one: anyName}}, nil, one)
+			for _, name := range names {
+				r.Ask(t.Context(), query(name, dns.TypeA))
+			}
+			var wg sync.WaitGroup
+			late := query("late.b.cdn.example.", dns.TypeA)
+			wg.Go(func() { r.Ask(t.Context(), late) })
+			synctest.Wait()
+			removed := r.Flush(flushed)
+			wg.Wait()
+			kept := slices.DeleteFunc(append(slices.Clone(names), late.Question.Name), func(name string) bool {
+				use, _ := r.Peek(query(name, dns.TypeA))
+				return use.State == CacheMiss
+			})
+			if got := strings.Join(kept, " "); got != want || removed != len(names)-len(kept) {
+				t.Errorf("%s: removed %d and kept %s, want %s", flushed, removed, got, want)
+			}
+			r.Ask(t.Context(), late)
+			if use, _ := r.Peek(late); use.State != CacheHit {
+				t.Errorf("%s: an answer after the flush was not stored", flushed)
+			}
+		})
+	}
+}
+
+// TestCacheUse follows an answer through its life, and checks that another route does not get it.
+func TestCacheUse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &network{servers: map[string]server{one: says(0, anA), two: says(dns.RcodeServerFailure)}}
+		r := newRecursor(t, w, nil)
+		q := query("x.example.com.", dns.TypeA)
+		q.Route = Route{Zone: "example.com.", Servers: addresses(one), ID: 1}
+		check := func(want CacheUse) {
+			t.Helper()
+			if use, server := r.Peek(q); want.State != CacheMiss && (use != want || server != addresses(one)[0]) {
+				t.Errorf("Peek has %+v of %v, want %+v", use, server, want)
+			}
+			if a := r.Ask(t.Context(), q); a.Cache != want || a.Server != addresses(one)[0] {
+				t.Errorf("got %+v of %v, want %+v", a.Cache, a.Server, want)
+			}
+			other := q
+			other.Route = Route{Zone: "example.com.", Servers: addresses(two), ID: 2}
+			if a := r.Ask(t.Context(), other); a.Msg != nil {
+				t.Errorf("another route has got %v", a.Msg)
+			}
+		}
+		check(CacheUse{CacheMiss, 0, 300 * time.Second})
+		time.Sleep(100 * time.Second)
+		check(CacheUse{CacheHit, 100 * time.Second, 200 * time.Second})
+		time.Sleep(300 * time.Second)
+		q.Route.Servers = addresses(two)
+		check(CacheUse{CacheStale, 400 * time.Second, 0})
+	})
+}
+
+func TestCacheSizeIsReloaded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecursor(t, &network{servers: map[string]server{one: anyName}}, nil, one)
+		cfg := r.settings.Load().cfg
+		for _, cfg.CacheSize = range []int{3, 0, 7} {
+			if err := r.Reload(cfg); err != nil {
+				t.Fatal(err)
+			}
+			for i := range 10 {
+				r.Ask(t.Context(), query(fmt.Sprintf("h%d.example.", i), dns.TypeA))
+			}
+			if n := r.Stats().Entries; n != cfg.CacheSize {
+				t.Errorf("%d answers in a cache for %d", n, cfg.CacheSize)
+			}
+		}
+		cfg.CacheSize = -1
+		if err := r.Reload(cfg); err == nil || !strings.Contains(err.Error(), "recursor_cache_size") {
+			t.Errorf("a negative size: %v", err)
+		}
+	})
 }

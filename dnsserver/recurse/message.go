@@ -14,6 +14,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/dnszone"
 )
 
 // Query describes a client query to be forwarded to the upstreams.
@@ -251,7 +252,7 @@ func strip(m *dns.Msg) *dns.OPT {
 // restoreCase undoes case randomization in m, restoring the client's spelling of the query name
 // and its suffixes.
 func restoreCase(m *dns.Msg, name string) {
-	r := caseRestorer{from: labels(m.Question[0].Name), to: labels(name)}
+	r := caseRestorer{from: m.Question[0].Name, to: name}
 	each(m, func(rr dns.RR) {
 		h := rr.Header()
 		h.Name = r.name(h.Name)
@@ -276,26 +277,19 @@ func restoreCase(m *dns.Msg, name string) {
 }
 
 // caseRestorer rewrites name suffixes from the randomized spelling back to the client's.
-type caseRestorer struct{ from, to []string }
-
-func labels(name string) []string { return dns.SplitDomainName(name) }
+type caseRestorer struct{ from, to string }
 
 func (s *caseRestorer) name(name string) string {
-	if len(s.from) != len(s.to) || len(s.from) == 0 {
+	if len(s.from) != len(s.to) {
 		return name
 	}
-	l := labels(name)
-	n := 0
-	for n < len(l) && n < len(s.from) && l[len(l)-1-n] == s.from[len(s.from)-1-n] {
-		n++
+	if catalog.EqualFold(name, s.from) { // the name of the query gets the client's case, whatever case the upstream used
+		return s.to
 	}
-	// The name of the query gets the client's case, whatever case the upstream used.
-	if len(l) == len(s.from) && slices.EqualFunc(l, s.from, catalog.EqualFold) {
-		n = len(l)
+	for suffix := range dnszone.Upwards(name) {
+		if dnszone.Within(s.from, suffix) {
+			return name[:len(name)-len(suffix)] + s.to[len(s.to)-len(suffix):]
+		}
 	}
-	if n == 0 {
-		return name
-	}
-	copy(l[len(l)-n:], s.to[len(s.to)-n:])
-	return strings.Join(l, ".") + "."
+	return name
 }
