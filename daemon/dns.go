@@ -71,6 +71,16 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 	return nil
 }
 
+// flushDNS removes a name and all below it from the cache of outside names.
+func (d *Daemon) flushDNS(name string) (removed int) {
+	if d.dns == nil {
+		return 0
+	}
+	removed = d.dns.Flush(name)
+	d.log.Info("Flushed the cache of outside DNS names", zap.String("name", name), zap.Int("removed", removed))
+	return removed
+}
+
 // openTransfers creates the zone transfer server, which stays idle until it is configured.
 func (d *Daemon) openTransfers() (err error) {
 	d.transfers, err = transfer.New(transfer.Deps{

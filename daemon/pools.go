@@ -28,6 +28,7 @@ func (d *Daemon) newPools() *pools.Pools {
 		Followed:    d.views.followed.AddNames,
 		Unsynced:    func() bool { return d.present.Load() && d.local.ReportUnsynced() },
 		AddressLost: d.addressLost,
+		FlushDNS:    d.flushDNS,
 		ServersSet:  func() { d.leaves.RetryAgent() },
 		NewServer:   func() { d.local.SyncNow() },
 		GaveUp:      d.finish,

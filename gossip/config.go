@@ -203,4 +203,6 @@ type Deps struct {
 	ReceivesReports func(tags map[string]string) bool
 	// Unsynced answers another member's Pool.Unsynced. It must not block. Optional.
 	Unsynced func() bool
+	// Requests has the handlers for Pool.Request, by name. Optional.
+	Requests map[string]func(payload []byte)
 }

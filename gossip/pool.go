@@ -51,10 +51,12 @@ type Pool struct {
 
 	unanswered func(netip.AddrPort) // may be nil
 
-	prober  *prober
-	changed chan struct{} // wakes the Joiner on member events
-	queried chan struct{} // signals queries, which may change the keys
-	erased  chan Event    // events that holdReaped has held back
+	prober   *prober
+	changed  chan struct{}                   // wakes the Joiner on member events
+	queried  chan struct{}                   // signals queries, which may change the keys
+	requests chan *serf.Query                // for serveRequests
+	handlers map[string]func(payload []byte) // see Deps.Requests
+	erased   chan Event                      // events that holdReaped has held back
 
 	serf      *serf.Serf
 	delegate  *messageFilter
@@ -108,6 +110,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 		system: system, unanswered: deps.Unanswered,
 		cfg: cfg, log: deps.Logger, network: deps.Network, queue: newQueue(), tags: ownTags{m: maps.Clone(cfg.Tags)},
 		joining: make(chan struct{}, 1), changed: make(chan struct{}, 1), queried: make(chan struct{}, 1),
+		requests: make(chan *serf.Query, maxRequests), handlers: deps.Requests,
 		tagging: make(chan struct{}, 1), erased: make(chan Event),
 	}
 	p.filter = newMemberFilter(cfg, deps.Check, deps.Logger)
@@ -173,6 +176,7 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	}
 	p.transport.start()
 	p.run(p.handleEvents)
+	p.run(p.serveRequests)
 	p.run(func() { p.queue.deliver(p.ctx) })
 	return nil
 }
@@ -259,6 +263,7 @@ func (p *Pool) handleEvents() {
 		select {
 		case e := <-p.queue.serf:
 			p.keepSnapshot()
+			p.queueRequest(e)
 			for _, ev := range translate(e) {
 				if !p.holdReaped(ev) {
 					p.announce(announced, ev)

@@ -64,6 +64,8 @@ type Deps struct {
 	Events keys.Events
 	// DNS backs the DNS-over-HTTPS and explain endpoints; nil disables both.
 	DNS dns.Server
+	// FlushDNS removes a name and all below it from the cache of outside names. Optional.
+	FlushDNS func(name string) (removed int)
 	// OwnDNS lets a write to a DNS zone wait until this agent answers with it. Optional.
 	OwnDNS records.Own
 	// Steered answers health requests with ?steered. Optional.

@@ -53,4 +53,6 @@ type Deps struct {
 	Expand func(text string) (string, error)
 	// Unsynced reports whether the catalog lacks results of this agent's checks; see gossip.Deps. Optional.
 	Unsynced func() bool
+	// Requests is gossip.Deps.Requests.
+	Requests map[string]func(payload []byte)
 }

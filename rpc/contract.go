@@ -56,6 +56,7 @@ func All() Contract {
 		StatusPeers.Operation(),
 		PoolKeyring.Operation(),
 		PoolForceLeave.Operation(),
+		PoolFlushDNS.Operation(),
 		PoolPing.Operation(),
 		PoolConnected.Operation(),
 		OperatorDisconnected.Operation(),

@@ -11,6 +11,8 @@ import (
 var (
 	// PoolKeyring waits for all members to respond, which takes 5-16s per pool if a member is dead.
 	PoolKeyring = Method[KeyringRequest, KeyringReply]{Name: "Pool.Keyring", Idempotent: true, Takes: 50 * time.Second}
+	// PoolFlushDNS removes a name from the cache of each agent of a datacenter. It waits as PoolKeyring does.
+	PoolFlushDNS = Method[FlushDNSRequest, FlushDNSReply]{Name: "Pool.FlushDNS", Idempotent: true, Takes: 30 * time.Second}
 	// ForgetDatacenter makes all agents forget a datacenter whose servers are gone.
 	ForgetDatacenter = Method[ForgetDatacenterRequest, Empty]{Name: "Pool.ForgetDatacenter", Idempotent: true}
 
@@ -51,6 +53,18 @@ type KeyringPool struct {
 	Messages    map[string]string // errors and other messages, keyed by member
 	NumNodes    int
 	Error       string // "" if all members succeeded
+}
+
+// FlushDNSRequest removes a name and all below it from the caches of outside names.
+type FlushDNSRequest struct {
+	Target
+	Name string // "." empties them
+}
+
+// FlushDNSReply says which agents of a datacenter have flushed their cache.
+type FlushDNSReply struct {
+	Confirmed   int
+	Unconfirmed map[string]string `json:",omitempty"` // the other agents, each with the reason
 }
 
 // ForceLeaveRequest removes a failed member from a pool.

@@ -499,6 +499,9 @@ func operatorCalls() map[string]call {
 		"Pool.ForceLeave": plain(rpc.PoolForceLeave, func(_ *matrix, s string) *rpc.ForceLeaveRequest {
 			return &rpc.ForceLeaveRequest{Target: by(s), Node: "x"}
 		}),
+		"Pool.FlushDNS": plain(rpc.PoolFlushDNS, func(_ *matrix, s string) *rpc.FlushDNSRequest {
+			return &rpc.FlushDNSRequest{Target: by(s), Name: "."}
+		}),
 		"Pool.ForgetDatacenter": plain(rpc.ForgetDatacenter, func(_ *matrix, s string) *rpc.ForgetDatacenterRequest {
 			return &rpc.ForgetDatacenterRequest{Target: by(s), Name: "x"}
 		}),

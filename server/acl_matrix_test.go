@@ -100,6 +100,10 @@ func (noPools) ForceLeave(context.Context, *rpc.ForceLeaveRequest) error       {
 func (noPools) Coordinates() []rpc.CoordinateDatacenter                        { return nil }
 func (noPools) Fire(string, []byte) error                                      { return nil }
 
+func (noPools) FlushDNS(context.Context, string) (*rpc.FlushDNSReply, error) {
+	return new(rpc.FlushDNSReply), nil
+}
+
 type noDatacenters struct{}
 
 func (noDatacenters) Datacenters() []string         { return []string{"dc1"} }

@@ -49,7 +49,7 @@ func (s *Server) Serve(f Followed) rpc.Caller {
 func (s followedServer) Call(ctx context.Context, name string, in, out any) error {
 	dc := s.followed.Datacenter
 	switch read := rpc.ReadOf(in); {
-	case name == rpc.PoolKeyring.Name, name == rpc.OperatorUsage.Name:
+	case name == rpc.PoolKeyring.Name, name == rpc.PoolFlushDNS.Name, name == rpc.OperatorUsage.Name:
 		return nil // these calls fan out to every datacenter, and a followed one has nothing to add
 	case name == rpc.DrainPreview.Name, name == rpc.DrainStart.Name, name == rpc.DrainCancel.Name, name == rpc.DrainList.Name:
 		return fault.Newf(fault.Conflict,

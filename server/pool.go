@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"consul.internal/acl"
+	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"github.com/hashicorp/go-memdb"
@@ -16,6 +17,8 @@ type Pools interface {
 	// ForceLeave changes a failed member's status to left. It returns fault.NotFound for an
 	// unknown member.
 	ForceLeave(ctx context.Context, in *rpc.ForceLeaveRequest) error
+	// FlushDNS removes a name and all below it from the cache of each member of the LAN pool.
+	FlushDNS(ctx context.Context, name string) (*rpc.FlushDNSReply, error)
 	// Coordinates returns the network coordinates of the servers, by datacenter.
 	Coordinates() []rpc.CoordinateDatacenter
 	// Fire sends an event to all members of the LAN pool.
@@ -62,6 +65,20 @@ func (s poolOps) forceLeave(ctx context.Context, in *rpc.ForceLeaveRequest) (*rp
 		return nil, err
 	}
 	return new(rpc.Empty), s.deps.Pools.ForceLeave(ctx, in)
+}
+
+func (s poolOps) flushDNS(ctx context.Context, in *rpc.FlushDNSRequest) (*rpc.FlushDNSReply, error) {
+	if err := s.checkDatacenter(in.Target); err != nil {
+		return nil, err
+	}
+	if err := s.Authorize(ctx, in.Target, acl.Operator, "", acl.Write); err != nil {
+		return nil, err
+	}
+	name, err := dnszone.ParseName(in.Name)
+	if err != nil {
+		return nil, err
+	}
+	return s.deps.Pools.FlushDNS(ctx, name)
 }
 
 func (s catalogOps) usage(ctx context.Context, in *rpc.UsageRequest) (*rpc.UsageReply, error) {

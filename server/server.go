@@ -179,6 +179,7 @@ func (s *Server) registerHandlers() {
 	pool, raft, autopilot, snapshot := poolOps{s}, raftOps{s}, autopilotOps{s}, snapshotOps{s}
 	handle(s, rpc.PoolKeyring, pool.keyring)
 	handle(s, rpc.PoolForceLeave, pool.forceLeave)
+	handle(s, rpc.PoolFlushDNS, pool.flushDNS)
 	handle(s, rpc.PoolPing, pool.ping)
 	handle(s, rpc.PoolConnected, pool.connected)
 	handle(s, rpc.OperatorDisconnected, pool.disconnected)

@@ -54,6 +54,8 @@ type Deps struct {
 	Followed func([]string) []string
 	// Unsynced is lan.Deps.Unsynced.
 	Unsynced func() bool
+	// FlushDNS removes a name and all below it from this agent's cache of outside names. It may be nil.
+	FlushDNS func(name string) (removed int)
 	// AddressLost is lan.ServerListDeps.AddressLost.
 	AddressLost func() bool
 
@@ -139,6 +141,7 @@ func (p *Pools) Open(ctx context.Context) (err error) {
 		cfg.Identity.Cluster = p.deps.ClusterID()
 	}
 	pool, err := lan.New(cfg, lan.Deps{
+		Requests: p.requests(),
 		Unsynced: p.deps.Unsynced, Logger: p.log, Network: p.deps.Network, Lookup: p.deps.Lookup, Expand: p.deps.Expand,
 	})
 	if err != nil {

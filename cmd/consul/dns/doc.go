@@ -16,6 +16,8 @@ func Commands() command.Set {
     $ consul dns zone create corp.example
     $ consul dns record set db.corp.example ALIAS primary.postgres.service.consul`),
 
+		"dns flush": flushCommand,
+
 		"dns zone":        parent("dns zone", "Manages DNS zones", "Creates, lists, imports, exports and deletes DNS zones."),
 		"dns zone create": zoneCreateCommand,
 		"dns zone update": zoneUpdateCommand,

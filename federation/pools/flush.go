@@ -1,0 +1,55 @@
+package pools
+
+import (
+	"context"
+
+	"consul.internal/gossip"
+	"consul.internal/internal/version"
+	"consul.internal/lan"
+	"consul.internal/rpc"
+)
+
+// flushRequest is the name of the request in the LAN pool whose payload is the name to flush.
+const flushRequest = "flush-dns"
+
+// requests returns lan.Deps.Requests.
+func (p *Pools) requests() map[string]func(payload []byte) {
+	if p.deps.FlushDNS == nil {
+		return nil
+	}
+	return map[string]func([]byte){flushRequest: func(name []byte) { p.deps.FlushDNS(string(name)) }}
+}
+
+// FlushDNS implements server.Pools.
+func (p *Pools) FlushDNS(ctx context.Context, name string) (*rpc.FlushDNSReply, error) {
+	pool := p.lan.Load()
+	if pool == nil {
+		return nil, errNotOpen()
+	}
+	asked, unconfirmed := flushable(pool.Members())
+	silent, err := pool.Request(ctx, flushRequest, []byte(name), asked)
+	if err != nil {
+		return nil, err
+	}
+	for _, agent := range silent {
+		unconfirmed[agent] = "did not answer; try again"
+	}
+	return &rpc.FlushDNSReply{Confirmed: len(asked) - len(silent), Unconfirmed: unconfirmed}, nil
+}
+
+// flushable returns the members that can confirm a flush, and why each of the others cannot. It omits those that have left.
+func flushable(members []lan.Member) (able []string, unable map[string]string) {
+	unable = map[string]string{}
+	for _, m := range members {
+		switch {
+		case m.Status == gossip.StatusFailed:
+			unable[m.Name] = "has failed; if it still runs, flush it by itself"
+		case m.Status != gossip.StatusAlive:
+		case m.Tags[lan.TagPings] == "" || version.IsRelease3(m.Tags["build"]):
+			unable[m.Name] = "runs a release before 0.4.0; upgrade or restart it"
+		default:
+			able = append(able, m.Name)
+		}
+	}
+	return able, unable
+}
