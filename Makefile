@@ -161,7 +161,7 @@ interop-containers: build ## register the containers of a real Podman and Docker
 
 .PHONY: interop-updates
 interop: interop-updates
-interop-updates: build ## send DNS updates with nsupdate, knsupdate, certbot and Kea, and compare random ones with BIND (root; RUN=regexp)
+interop-updates: build ## send DNS updates with nsupdate, knsupdate, certbot and Kea, compare random ones with BIND, and copy zones from BIND and Knot (root; RUN=regexp)
 	@$(PROGRAMS) updates '$(RUN)'
 
 .PHONY: interop-external

@@ -26,6 +26,14 @@ type Network interface {
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
+// dialTCP connects to a server that is no agent.
+func (d *Daemon) dialTCP(ctx context.Context, addr string) (net.Conn, error) {
+	if d.opts.Network != nil {
+		return d.opts.Network.Dial(ctx, addr)
+	}
+	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+}
+
 func tlsConfig(s *configs.Settings) tlsx.Config {
 	part := func(p configs.TLSPart) tlsx.Part {
 		return tlsx.Part{

@@ -3,6 +3,7 @@ package dnsserver
 import (
 	"context"
 	"slices"
+	"time"
 
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/zone"
@@ -22,9 +23,15 @@ func (r *recorder) Zone(ctx context.Context, apex, name string) (*dnszone.Zone, 
 	r.dependOn(&r.serials, view.SerialSubject(apex))
 	lookups, found := r.lookups, r.found // these describe the catalog
 	defer func() { r.lookups, r.found = lookups, found }()
-	return record(r, "", view.ZoneSubject(apex), func() (*dnszone.Zone, view.State, error) {
+	z, st, err := record(r, "", view.ZoneSubject(apex), func() (*dnszone.Zone, view.State, error) {
 		return zone.RecordsOf(r.Source).Zone(ctx, apex, name)
 	})
+	if z != nil && z.Settings.Type() == dnszone.Secondary && !st.Stale { // no event announces the expiry
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.lasts = min(r.lasts, clockCheck, max(time.Until(time.Unix(int64(z.Copy.Expires), 0)), 0))
+	}
+	return z, st, err
 }
 
 // dependOn adds the present version of a subject of the local datacenter to a list.

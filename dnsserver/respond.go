@@ -73,6 +73,9 @@ func (s *Server) handle(req, out []byte, from client) (resp []byte) {
 		}
 		return s.update(req, out, from)
 	}
+	if isNotify(req) {
+		return s.notify(req, out, from)
+	}
 	if flags>>opcodeShift&opcodeMask != dns.OpcodeQuery {
 		return s.bare(req, out, dns.RcodeNotImplemented)
 	}

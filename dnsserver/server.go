@@ -60,7 +60,7 @@ type Deps struct {
 	// Transfer sends the zone to secondaries over the server's connections. Optional; nil
 	// disables zone transfers, as on agents that do not have the whole zone.
 	Transfer *transfer.Server
-	// Caller takes DNS updates to the servers. Optional; nil disables updates.
+	// Caller takes DNS updates and NOTIFY messages to the servers. Optional; nil disables updates.
 	Caller rpc.Caller
 	// Audit records DNS updates; optional.
 	Audit *audit.Log
@@ -85,6 +85,7 @@ type Server struct {
 	guards   guards
 	cuts     cutCounts
 	updates  updates
+	notifies notifies
 	fast     *fast // nil if the source does not report changes
 	panicLog logx.Throttle
 
@@ -148,6 +149,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		recursor:   recursor,
 		guards:     newGuards(),
 		updates:    newUpdates(),
+		notifies:   newNotifies(),
 		fast:       newFast(deps.Source, deps.Clock),
 		timers:     newTimers(deps.Metrics),
 		queue:      limit.NewQueue[udpQuery](cfg.Limits.UDPInFlight),

@@ -100,6 +100,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the primary datacenter does not hold the data that were copied from it"
           description: "Restore a snapshot in the primary. If it was rebuilt on purpose, run consul federation accept here."
+      - alert: ConsulSecondaryZoneExpired
+        expr: sum by (job, datacenter) (max by (job, datacenter, state) (consul_dns_secondary_zones{state=~"expired|empty"})) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Secondary zones in datacenter {{ $labels.datacenter }} have expired, or were never copied: {{ $value }}"
+          description: "Their answers are stale or SERVFAIL. consul doctor names the zones and the causes. See docs/secondary-zones.md."
+      - alert: ConsulSecondaryZoneBehind
+        expr: sum by (job, datacenter) (max by (job, datacenter, state) (consul_dns_secondary_zones{state=~"failing|held"})) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Secondary zones in datacenter {{ $labels.datacenter }} are not being copied: {{ $value }}"
+          description: "Their transfers fail or are held. consul doctor names the zones and the causes. See docs/secondary-zones.md."
       - alert: ConsulDrainEnds
         expr: min by (job, datacenter) (consul_state_drains_next_end) < 900
         labels: {severity: warning}

@@ -13,7 +13,7 @@ var (
 	ZoneUpdate = Method[ZoneUpdateRequest, ZoneUpdateReply]{Name: "Zone.Update", Idempotent: true}
 )
 
-// TSIGRequest creates a key, or deletes the one with its name. The leader chooses the secret.
+// TSIGRequest creates a key, or deletes the one with its name. The leader chooses the secret unless one is given.
 type TSIGRequest struct {
 	Target
 	Forwarded bool

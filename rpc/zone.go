@@ -21,11 +21,12 @@ type ZoneApplyRequest struct {
 	Target
 	Forwarded bool
 	// Zone is a canonical name. If it is empty, the zone is the closest one above the name of the first change.
-	Zone     string
-	Create   bool              // creates the zone if it does not exist
-	Settings *dnszone.Settings // replaces the zone's; optional
-	CAS      *uint64           // the ModifyIndex that the zone must have; 0 means that it must not exist
-	Changes  []dnszone.Change
+	Zone      string
+	Create    bool              // creates the zone if it does not exist
+	Settings  *dnszone.Settings // replaces the zone's; optional
+	SourceKey *dnszone.TSIGKey  `cbor:",omitempty"` // is stored, and becomes Settings.Source.Key; optional
+	CAS       *uint64           // the ModifyIndex that the zone must have; 0 means that it must not exist
+	Changes   []dnszone.Change
 
 	// Restore says that the records come from a backup; see dnszone.Editor.Restore. The zone then gets at least the Serial.
 	Restore bool   `cbor:",omitempty"`

@@ -4,6 +4,7 @@
 #
 #   scripts/interop-programs.sh containers|kubernetes|nomad|vault|haproxy|migration|steering|federation|records|updates [REGEXP]
 #
+# SHORT=1 runs the tests at their small size.
 # A program comes from its variable (COMPOSE, NOMAD, VAULT, OLD_CONSUL) or from PATH. Otherwise it is
 # installed: with apt-get, or from conda-forge with micromamba into the user's cache.
 set -euo pipefail
@@ -43,7 +44,10 @@ external) debian postgresql ;;
 steering) debian dnsmasq-base unbound nodejs ;;
 federation) debian bind9-dnsutils tinyproxy-bin nftables e2fsprogs strace ;;
 records) debian bind9 bind9-dnsutils knot ;;
-updates) debian bind9 bind9-dnsutils knot-dnsutils certbot python3-certbot-dns-rfc2136 pebble kea-dhcp-ddns-server ;;
+updates)
+	debian bind9 bind9-dnsutils knot knot-dnsutils
+	[ "${2:-}" = Sources ] || debian certbot python3-certbot-dns-rfc2136 pebble kea-dhcp-ddns-server
+	;;
 kubernetes)
 	debian openssl
 	scripts/kubernetes-programs.sh
@@ -55,6 +59,6 @@ migration)
 	;;
 *) echo "unknown program $1: use containers, kubernetes, nomad, vault, haproxy, migration, steering, federation, records or updates" >&2 && exit 1 ;;
 esac
-${GO:-go} test -tags interop -count=1 -v -timeout 30m -run "${2:-.}" \
+${GO:-go} test -tags interop ${SHORT:+-short} -count=1 -v -timeout 30m -run "${2:-.}" \
 	-exec "unshare -n sh -c 'ip link set lo up && exec \"\$@\"' - ${within:-}" "./test/interop/$1" | grep --line-buffered -v '^=== '
 [ "$1" != vault ] || [ -n "${2:-}" ] || scripts/interop-identity.sh vault

@@ -20,6 +20,7 @@ func (s *Server) PublishMetrics(r *metrics.Registry) {
 	r.OnCollect(func() { s.publishCatalog(r, dc) })
 	r.OnCollect(func() { s.publishDrains(r, dc) })
 	r.OnCollect(func() { s.publishExternal(r) })
+	r.OnCollect(func() { s.publishSecondaries(r, dc) })
 	r.OnCollect(s.keyCount(r, dc))
 	s.publishHealth(r, dc)
 	s.publishDisconnected(r, dc)

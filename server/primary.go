@@ -66,7 +66,9 @@ type pause struct{ stopped, resume chan struct{} }
 // RunWithPrimary runs the leader's duties that depend on which datacenter is the primary, until ctx is done. It starts
 // them again after each promotion, so that a replication never carries an index from one primary to the next.
 func (s *Server) RunWithPrimary(ctx context.Context) {
-	duties := []func(context.Context){s.BootstrapConfig, s.ReplicateConfig, s.BootstrapACL, s.ReplicateACL, s.authority.Lead}
+	duties := []func(context.Context){
+		s.BootstrapConfig, s.ReplicateConfig, s.BootstrapACL, s.ReplicateACL, s.authority.Lead, s.copySecondaries,
+	}
 	for ctx.Err() == nil {
 		last, epoch := s.promotionsInForce().Last(), s.store.State().Cluster().Epoch
 		running, stop := context.WithCancel(ctx)
@@ -167,7 +169,7 @@ func (s *Server) guardPrimaryWrites() {
 		rpc.ACLBootstrap.Name, rpc.ACLTokenSet.Name, rpc.ACLTokenClone.Name, rpc.ACLTokenDelete.Name, rpc.ACLPolicySet.Name,
 		rpc.ACLPolicyDelete.Name, rpc.ACLRoleSet.Name, rpc.ACLRoleDelete.Name, rpc.ACLLogin.Name, rpc.ACLLogout.Name,
 		rpc.ConfigApply.Name, rpc.IntentionApply.Name, rpc.ZoneApply.Name, rpc.ZoneDelete.Name,
-		rpc.ZoneUpdate.Name, rpc.TSIGCreate.Name, rpc.TSIGDelete.Name,
+		rpc.ZoneUpdate.Name, rpc.TSIGCreate.Name, rpc.TSIGDelete.Name, rpc.ZoneAccept.Name, rpc.ZoneDetach.Name,
 	} {
 		write := s.handlers[name]
 		s.handlers[name] = func(ctx context.Context, in, out any) error {

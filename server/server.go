@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"consul.internal/rpc/push"
 	"consul.internal/server/authz"
 	"consul.internal/server/checkers"
+	"consul.internal/server/zonecopy"
 	"consul.internal/store"
 	"consul.internal/view"
 	"github.com/hashicorp/go-memdb"
@@ -47,6 +49,7 @@ type Server struct {
 	chainTurn     chan struct{} // held while an entry of configentry.ChainKinds is checked and written
 	zoneLocks     zoneLocks
 	uploads       uploads
+	copier        *zonecopy.Copier
 	checkers      *checkers.Duty
 	keyWarning    logx.Throttle // see copyTSIGKeys
 	// unnamedSessions counts the open sessions of subscribeByStream.
@@ -91,6 +94,8 @@ type Deps struct {
 	RemoteServers func() []RemoteServer
 	// TransfersDomain reports whether dns_config.transfer gives the agent's domain to secondaries; optional.
 	TransfersDomain func() bool
+	// Dial connects to the primary of a secondary zone by TCP.
+	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Joining reports whether this server has yet to learn which other datacenters exist; optional.
 	Joining func() bool
 	// Leases tracks session TTLs while this server is the leader. If it is nil, every renewal is
@@ -130,6 +135,7 @@ func New(cfg Config, deps Deps) *Server {
 		Enabled: cfg.ACL.Enabled, Datacenter: cfg.Datacenter, Initial: cfg.ACL.InitialManagement, WouldDeny: cfg.ACL.WouldDeny,
 		Options: acl.Options{DefaultAllow: cfg.ACL.DefaultAllow, KeyListPolicy: cfg.ACL.KeyListPolicy}, IsPrimary: s.isPrimary,
 	}, deps.Store, deps.Primary)
+	s.copier = s.newCopier()
 	s.registerHandlers()
 	return s
 }

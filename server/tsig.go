@@ -57,27 +57,45 @@ func (s tsigOps) create(ctx context.Context, in *rpc.TSIGRequest) (*rpc.TSIGRepl
 		return nil, err
 	}
 	st, name := s.store.State(), dnszone.Display(k.Name)
-	_, z := st.Zone(nil, k.Zone)
-	switch _, all := st.TSIGKeys(nil); {
-	case z == nil:
-		return nil, fault.Newf(fault.Invalid, `TSIG key %s: DNS zone %s does not exist: create it with "consul dns zone create"`,
-			name, dnszone.Display(k.Zone))
-	case st.TSIGKey(k.Name) != nil:
-		return nil, fault.Newf(fault.Conflict, "TSIG key %s exists already: delete it first, or choose another name", name)
-	case len(all) >= dnszone.MaxKeys:
-		return nil, fault.Newf(fault.Invalid, "TSIG key %s: the limit on keys is %d; delete some first", name, dnszone.MaxKeys)
+	for _, zone := range k.Zones() {
+		if s.storedZone(zone) == nil {
+			return nil, fault.Newf(fault.Invalid, `TSIG key %s: DNS zone %s does not exist: create it with "consul dns zone create"`,
+				name, dnszone.Display(zone))
+		}
 	}
-	secret := make([]byte, 32)
-	_, _ = rand.Read(secret) // never fails
-	k.Secret = base64.StdEncoding.EncodeToString(secret)
+	_, all := st.TSIGKeys(nil)
+	switch old := st.TSIGKey(k.Name); {
+	case old != nil && (old.Zone != "" || !k.SameSecret(old)): // the key of a primary may get rights here too
+		return nil, fault.Newf(fault.Conflict, "TSIG key %s exists already: delete it first, or choose another name", name)
+	case old == nil && len(all) >= dnszone.MaxKeys:
+		return nil, errTooManyKeys(name)
+	}
+	if len(k.MoreZones) > 0 {
+		if err := s.requireLevelOfAll(fsm.ContinuityLevel, "0.4.0", "TSIG keys of several DNS zones"); err != nil {
+			return nil, err
+		}
+	}
+	if k.Secret == "" {
+		secret := make([]byte, 32)
+		_, _ = rand.Read(secret) // never fails
+		k.Secret = base64.StdEncoding.EncodeToString(secret)
+	}
 	if err := s.changeTSIG(ctx, &fsm.ChangeTSIG{Put: k}); err != nil {
 		return nil, err
 	}
 	s.deps.Log.Info("a TSIG key was created", zap.String("key", name), zap.String("zone", dnszone.Display(k.Zone)))
 	out := &rpc.TSIGReply{Key: k}
 	v, _ := s.Filter(ctx, in.Target) // without a filter, the warnings name no record
-	s.transferKeyWarnings(&out.Warnings, v, k, z)
+	for _, zone := range k.Zones() {
+		if z := s.storedZone(zone); z != nil {
+			s.transferKeyWarnings(&out.Warnings, v, k, z)
+		}
+	}
 	return out, nil
+}
+
+func errTooManyKeys(name string) error {
+	return fault.Newf(fault.Invalid, "TSIG key %s: the limit on keys is %d; delete some first", name, dnszone.MaxKeys)
 }
 
 func (s tsigOps) delete(ctx context.Context, in *rpc.TSIGRequest) (*rpc.TSIGReply, error) {
@@ -91,9 +109,14 @@ func (s tsigOps) delete(ctx context.Context, in *rpc.TSIGRequest) (*rpc.TSIGRepl
 	}
 	s.deps.Log.Info("a TSIG key was deleted", zap.String("key", dnszone.Display(name)), zap.String("zone", dnszone.Display(k.Zone)))
 	out := &rpc.TSIGReply{Key: k.WithoutSecret()}
-	if _, z := s.store.State().Zone(nil, k.Zone); z != nil && z.Settings.Transfer.NotifyKey == name {
-		out.Warnings.Addf("DNS zone %s signs its NOTIFY messages with this key: create the key again, or name another one",
-			dnszone.Display(z.Name))
+	for _, zone := range k.Zones() {
+		if z := s.storedZone(zone); z != nil && z.Settings.Transfer.NotifyKey == name {
+			out.Warnings.Addf("DNS zone %s signs its NOTIFY messages with this key: create the key again, or name another one",
+				dnszone.Display(z.Name))
+		}
+	}
+	if s.zoneWithSourceKey(name) != nil {
+		out.Warnings.Addf(`a secondary zone is copied with this key: give it another one with "consul dns zone update -key-file"`)
 	}
 	return out, nil
 }

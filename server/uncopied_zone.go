@@ -56,6 +56,9 @@ func (s *Server) withUncopiedRecords(ctx context.Context, changes []uncopiedChan
 			}
 		}
 		sets := uncopiedSets(ours, theirs, copied)
+		if ours.Settings.Type() == dnszone.Secondary && theirs != nil { // the new primary gets them from the source
+			sets = []uncopiedSet{}
+		}
 		if theirs == nil || len(sets) > 0 || !ours.Settings.Same(theirs.Settings) {
 			c.Object = uncopiedZone{ours.Settings, sets}
 			all = append(all, c)

@@ -21,6 +21,9 @@ type zoneOps struct{ *Server }
 func handleZones(s *Server, z zoneOps) {
 	handle(s, rpc.ZoneApply, z.apply)
 	handle(s, rpc.ZoneDelete, z.delete)
+	handle(s, rpc.ZoneAccept, z.changeSource(rpc.ZoneAccept, "a held transfer was accepted", z.accept))
+	handle(s, rpc.ZoneDetach, z.changeSource(rpc.ZoneDetach, "a secondary zone was made writable", z.detach))
+	handle(s, rpc.ZoneNotify, z.notify)
 	handle(s, rpc.ZoneList, z.list)
 	handle(s, rpc.ZoneRecords, z.records)
 	handle(s, rpc.ZoneFetch, z.fetch)
@@ -99,6 +102,9 @@ func (s zoneOps) apply(ctx context.Context, in *rpc.ZoneApplyRequest) (*rpc.Zone
 	}
 	for {
 		out, err := s.edit(ctx, v, in, e, changes)
+		if err == nil {
+			s.awaitCopy(ctx, v, in, out)
+		}
 		if !errors.Is(err, errOvertaken) {
 			return out, err
 		}
@@ -124,7 +130,7 @@ func (s zoneOps) edit(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyReq
 	case err != nil:
 		return nil, err
 	case p == nil:
-		return &rpc.ZoneApplyReply{Zone: next.Info()}, nil
+		return &rpc.ZoneApplyReply{Zone: quotedInfo(v, next)}, nil
 	case p.Base == 0 && !in.Create && in.Settings == nil && next.Records() == 0:
 		return new(rpc.ZoneApplyReply), nil // a deletion must not create the zone of the agent's domain
 	}
@@ -134,7 +140,7 @@ func (s zoneOps) edit(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyReq
 	if p.Base == 0 {
 		s.deps.Log.Info("a DNS zone was created", zap.String("zone", dnszone.Display(next.Name)))
 	}
-	out := &rpc.ZoneApplyReply{Zone: next.Info(), Changed: true, Warnings: s.zoneWarnings(v, p, next)}
+	out := &rpc.ZoneApplyReply{Zone: quotedInfo(v, next), Changed: true, Warnings: s.zoneWarnings(v, p, next)}
 	s.transferWarnings(&out.Warnings, v, p, e.Base(), next)
 	return out, nil
 }
@@ -154,6 +160,12 @@ func (s zoneOps) commit(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyR
 	_, all := s.store.State().Zones(nil)
 	if err := cmp.Or(dnszone.CheckLimits(all, next), s.authorizeSets(v, p)); err != nil {
 		return nil, nil, err
+	}
+	if in.Settings != nil {
+		defer s.dropUnusedKeys(ctx)
+		if err := s.putSourceKey(ctx, in.SourceKey, next); err != nil {
+			return nil, nil, err
+		}
 	}
 	_, err = s.store.PatchZone(ctx, p)
 	return p, next, err
@@ -203,11 +215,14 @@ func (s zoneOps) beginEdit(v *authz.Filter, in *rpc.ZoneApplyRequest) (*dnszone.
 	if err == nil && in.Settings != nil {
 		err = s.admitSettings(e.Name(), *in.Settings)
 	}
+	if err == nil && (len(in.Changes) > 0 || in.Upload != "") {
+		err = z.RefuseWrite()
+	}
+	if err == nil {
+		err = s.configure(e, in)
+	}
 	if err != nil {
 		return nil, err
-	}
-	if in.Settings != nil {
-		e.Configure(*in.Settings)
 	}
 	if in.Restore {
 		e.Restore()
@@ -254,6 +269,7 @@ func (s zoneOps) delete(ctx context.Context, in *rpc.ZoneDeleteRequest) (*rpc.Zo
 	if _, err := s.store.DeleteZone(ctx, z.Name); err != nil {
 		return nil, err
 	}
+	s.dropUnusedKeys(ctx)
 	s.deps.Log.Info("a DNS zone was deleted", zap.String("zone", dnszone.Display(z.Name)), zap.Int("records", z.Records()))
-	return &rpc.ZoneApplyReply{Zone: z.Info(), Changed: true}, nil
+	return &rpc.ZoneApplyReply{Zone: quotedInfo(nil, z), Changed: true}, nil
 }

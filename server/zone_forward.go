@@ -22,6 +22,9 @@ func (s *Server) admitSettings(name string, settings dnszone.Settings) error {
 	if name == s.domain() {
 		return fault.Newf(fault.Invalid, "%s is the agent's domain, so it cannot be a %s zone", dnszone.Display(name), settings.Type())
 	}
+	if settings.Type() == dnszone.Secondary && dnszone.Within(name, s.domain()) {
+		return fault.Newf(fault.Invalid, "DNS zone %s is within the agent's domain, so it cannot be a secondary zone", dnszone.Display(name))
+	}
 	if err := s.names().CheckServers(settings.Forward.All()); err != nil {
 		return fault.Newf(fault.Invalid, "DNS zone %s: %w", dnszone.Display(name), err)
 	}

@@ -59,6 +59,15 @@ func zoneCalls() map[string]call {
 		"Zone.Apply service alias": write(closest, "set db.corp.example ALIAS v1.web.service.consul"),
 		"Zone.Apply node alias":    write(closest, "set db.corp.example ALIAS n1.node.consul"),
 		"Zone.Apply query alias":   write(closest, "set db.corp.example ALIAS q.query.consul"),
+		"Zone.Accept": func(m *matrix, s string) (bool, error) {
+			_, err := rpc.Call(m.t.Context(), m, rpc.ZoneAccept, &rpc.ZoneSourceRequest{Target: by(s), Zone: corpZone, Held: "0"})
+			return true, unlessConflict(err)
+		},
+		"Zone.Detach": func(m *matrix, s string) (bool, error) {
+			_, err := rpc.Call(m.t.Context(), m, rpc.ZoneDetach, &rpc.ZoneSourceRequest{Target: by(s), Zone: corpZone})
+			return true, unlessConflict(err)
+		},
+		"Zone.Notify": plain(rpc.ZoneNotify, func(_ *matrix, s string) *rpc.ZoneNotifyRequest { return &rpc.ZoneNotifyRequest{Target: by(s)} }),
 		"Zone.Delete": plain(rpc.ZoneDelete, func(_ *matrix, s string) *rpc.ZoneDeleteRequest {
 			return &rpc.ZoneDeleteRequest{Target: by(s), Zone: corpZone}
 		}),
@@ -71,6 +80,14 @@ func zoneCalls() map[string]call {
 			return &rpc.ZoneFetchRequest{ReadOptions: asking(s), Zone: corpZone}
 		}),
 	}
+}
+
+// unlessConflict drops the error that a token with the right gets because the zone is not a secondary one.
+func unlessConflict(err error) error {
+	if errors.Is(err, fault.Conflict) {
+		return nil
+	}
+	return err
 }
 
 // withCorpZone runs a test in fake time, on a server without ACLs that has the zone corp.example and the service web.

@@ -29,7 +29,7 @@ func (s *Server) transferWarnings(list *warning.List, v *authz.Filter, p *dnszon
 		}
 		return
 	}
-	if key := s.store.State().TSIGKey(t.NotifyKey); t.NotifyKey != "" && (key == nil || key.Zone != z.Name) {
+	if key := s.store.State().TSIGKey(t.NotifyKey); t.NotifyKey != "" && !key.BelongsTo(z.Name) {
 		list.Addf(`DNS zone %s has no TSIG key %s, so no NOTIFY is sent: create it with "consul dns key create"`,
 			name, dnszone.Display(t.NotifyKey))
 	}
@@ -77,7 +77,7 @@ func (s *Server) hasSecondaries(z *dnszone.Zone) bool {
 	}
 	_, keys := s.store.State().TSIGKeys(nil)
 	return len(z.Settings.Transfer.Allow) > 0 ||
-		slices.ContainsFunc(keys, func(k *dnszone.TSIGKey) bool { return k.Transfer && k.Zone == z.Name })
+		slices.ContainsFunc(keys, func(k *dnszone.TSIGKey) bool { return k.Transfer && k.BelongsTo(z.Name) })
 }
 
 // warnOfWithheld warns if some of the sets stay out of transfers.

@@ -60,9 +60,12 @@ func (s tsigOps) update(ctx context.Context, in *rpc.ZoneUpdateRequest) (*rpc.Zo
 
 // nameZone adds the SOA record of a name's zone to the reply to a verified query, if that is the key's zone.
 func (s tsigOps) nameZone(reply *dns.Msg, name string, key *dnszone.TSIGKey) *rpc.ZoneUpdateReply {
-	_, z := s.zoneFor("", name)
-	if z == nil || z.Name != key.Zone {
-		return &rpc.ZoneUpdateReply{Verified: true, Rcode: dns.RcodeRefused, Reason: "the key belongs to DNS zone " + dnszone.Display(key.Zone)}
+	apex, z := s.zoneFor("", name)
+	if z == nil || z.Empty() {
+		apex = ""
+	}
+	if err := key.RefuseZone(apex); err != nil {
+		return &rpc.ZoneUpdateReply{Verified: true, Rcode: dns.RcodeRefused, Reason: err.Error()}
 	}
 	soa := z.RRs(z.Get(dnszone.Key{Name: z.Name, Type: dnszone.SOA}), z.Name)
 	if reply.Authoritative, reply.Compress = true, true; name == z.Name {

@@ -22,7 +22,11 @@ func (s *Store) PatchZone(ctx context.Context, p *dnszone.Patch) (index uint64, 
 
 // UpdateZone is like PatchZone, and stores the receipt of an UPDATE message in the same log entry. Either may be nil.
 func (s *Store) UpdateZone(ctx context.Context, p *dnszone.Patch, r *dnszone.Receipt) (index uint64, err error) {
-	if err := s.RequireLevel(fsm.ZoneLevel); err != nil {
+	least := uint16(fsm.ZoneLevel)
+	if p != nil && p.Head.Settings.Type() != dnszone.Writable { // Trim would make it a writable one
+		least = fsm.ContinuityLevel
+	}
+	if err := s.RequireLevel(least); err != nil {
 		return 0, err
 	}
 	level, parts := s.continuityOr(fsm.ZoneLevel), []*dnszone.Patch{nil}
@@ -68,12 +72,15 @@ func (s *Store) EndJump(ctx context.Context) error {
 	return nil
 }
 
-// JumpSerials raises the serial of each DNS zone above those that lost changes may have used, with one write for each. The caller
+// JumpSerials raises the serial of each DNS zone but the secondary ones above those that lost changes may have used, with one write for each. The caller
 // must not write any zone meanwhile.
 func (s *Store) JumpSerials(ctx context.Context, now time.Time) error {
 	_, all := s.state.Zones(nil)
 	level := s.continuityOr(fsm.ZoneLevel)
 	for _, z := range all {
+		if z.Settings.Type() == dnszone.Secondary {
+			continue
+		}
 		p := z.JumpPatch(s.Index()+1, now, dnszone.Mark{})
 		if _, err := s.changeZone(ctx, level, &fsm.ChangeZone{Patch: p}); err != nil {
 			return fmt.Errorf("could not raise the serial number of DNS zone %s: %w", dnszone.Display(z.Name), err)
@@ -95,11 +102,15 @@ func (s *Store) changeZone(ctx context.Context, level uint16, c *fsm.ChangeZone)
 
 // ChangeTSIG writes or deletes a TSIG key. As with DeleteZone, the caller must delete only keys that exist.
 func (s *Store) ChangeTSIG(ctx context.Context, c *fsm.ChangeTSIG) (uint64, error) {
+	level := uint16(fsm.ZoneLevel)
+	if c.Put != nil && len(c.Put.MoreZones) > 0 {
+		level = fsm.ContinuityLevel
+	}
 	if c.Put != nil {
-		if err := s.RequireLevel(fsm.ZoneLevel); err != nil {
+		if err := s.RequireLevel(level); err != nil {
 			return 0, err
 		}
 	}
-	_, index, err := s.applyAtLeast(ctx, fsm.ZoneLevel, fsm.TypeTSIG, c)
+	_, index, err := s.applyAtLeast(ctx, level, fsm.TypeTSIG, c)
 	return index, err
 }

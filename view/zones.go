@@ -108,11 +108,11 @@ func (s *feedSession) zonePatch(sub *feedSubscription, now *dnszone.Zone) (reset
 	}
 	var old *dnszone.Zone
 	if sent, _ := sub.sent.(*changefeed.Document); sub.answered && sub.visible {
-		old = zoneOf(sent)
+		old = zoneOf(sent).ForAgents()
 	} else if !sub.answered && sub.sum != 0 {
 		old = now.Version(sub.sum)
 	}
-	return old == nil, PatchChanges(now.PatchFrom(old))
+	return old == nil, PatchChanges(now.ForAgents().PatchFrom(old))
 }
 
 // PatchChanges returns a change for each part of a patch.

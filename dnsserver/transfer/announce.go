@@ -99,7 +99,7 @@ func notifyList(z *dnszone.Zone) (list []netip.AddrPort) {
 // owes reports whether it is for this server to notify a secondary of a zone. The caller holds s.mu.
 func (a *announcer) owes(zone string, to netip.AddrPort) bool {
 	s, h := a.s, a.s.histories[zone]
-	return h != nil && h.zone != nil && s.domain != "" && zone != s.domain && s.rights.zone(zone) &&
+	return h != nil && h.zone != nil && !h.zone.Empty() && s.domain != "" && zone != s.domain && s.rights.zone(zone) &&
 		(a.leading || h.served[plain(to.Addr())])
 }
 
@@ -187,13 +187,13 @@ func (a *announcer) pop(q *queue) *dnszone.Zone {
 }
 
 func (a *announcer) send(ctx context.Context, to netip.AddrPort, z *dnszone.Zone) error {
-	t, soa := &secondary{s: a.s, to: to, from: a.s.config().from(to.Addr())}, soaOf(z)
+	t, soa := &secondary{s: a.s, to: to, from: a.s.config().from(to.Addr())}, z.SOA()
 	if soa == nil {
 		return rejection{errors.New("bug: the zone has no SOA record; please report this")}
 	}
 	if name := z.Settings.Transfer.NotifyKey; name != "" {
 		key := a.s.deps.Key(name)
-		if key == nil || key.Zone != z.Name {
+		if !key.BelongsTo(z.Name) {
 			return rejection{fmt.Errorf(`the zone has no TSIG key %s to sign the message: create it with "consul dns key create"`,
 				dnszone.Display(name))}
 		}

@@ -68,7 +68,7 @@ func (s *Server) admitToZone(apex, name string, signer *Signer, from netip.Addr)
 
 // mayTransfer reports whether the query is signed with a key that may transfer a user's zone. The Signer may be nil.
 func (s *Signer) mayTransfer(apex string) bool {
-	return s != nil && s.stored != nil && s.stored.Transfer && s.stored.Zone == apex
+	return s != nil && s.stored != nil && s.stored.Transfer && s.stored.BelongsTo(apex)
 }
 
 // zone reports whether secondaries may see a user's zone.
@@ -80,21 +80,11 @@ func (r *rights) zone(apex string) bool {
 func (s *Server) offer(z *dnszone.Zone) (content, *rights, int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	o := &offer{zone: z, soa: soaOf(z), domain: s.domain, reused: s.histories[z.Name].reusedBy(z)}
-	if o.soa == nil || !s.rights.zone(z.Name) {
+	o := &offer{zone: z, soa: z.SOA(), domain: s.domain, reused: s.histories[z.Name].reusedBy(z)}
+	if o.soa == nil || z.Empty() || !s.rights.zone(z.Name) {
 		return nil, nil, dns.RcodeServerFailure
 	}
 	return o, s.rights, dns.RcodeSuccess
-}
-
-// soaOf returns the SOA record of a zone. It returns nil only if the zone is damaged.
-func soaOf(z *dnszone.Zone) *dns.SOA {
-	set := z.Get(dnszone.Key{Name: z.Name, Type: dnszone.SOA})
-	if set == nil {
-		return nil
-	}
-	soa, _ := z.RRs(set, z.Name)[0].(*dns.SOA)
-	return soa
 }
 
 // offer is a user's zone as secondaries get it.
@@ -115,7 +105,7 @@ func (o *offer) send(out *stream) (incremental bool, err error) {
 		return true, errors.Join(out.add(o.soa), out.flush())
 	}
 	if asked && dnszone.Later(serial, o.reused) {
-		if old := o.zone.Since(serial); old != nil && soaOf(old) != nil {
+		if old := o.zone.Since(serial); old != nil && old.SOA() != nil {
 			return true, o.sendChanges(out, old)
 		}
 	}
@@ -150,7 +140,7 @@ func (o *offer) sendChanges(out *stream, old *dnszone.Zone) error {
 	o.zone.Changes(old, func(was, now *dnszone.Set) {
 		removed, added = append(removed, o.only(was, now)...), append(added, o.only(now, was)...)
 	})
-	for _, rr := range slices.Concat([]dns.RR{o.soa, soaOf(old)}, removed, []dns.RR{o.soa}, added, []dns.RR{o.soa}) {
+	for _, rr := range slices.Concat([]dns.RR{o.soa, old.SOA()}, removed, []dns.RR{o.soa}, added, []dns.RR{o.soa}) {
 		if err := out.add(rr); err != nil {
 			return err
 		}

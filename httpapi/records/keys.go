@@ -41,8 +41,8 @@ func (h handlers) key(w http.ResponseWriter, r *http.Request) (any, error) {
 		if _, err := decode(r, &in.Key); err != nil {
 			return nil, err
 		}
-		if method = rpc.TSIGCreate; in.Key.Secret != "" || in.Key.Name != "" && in.Key.Name != name {
-			return nil, edge.BadRequest("leave Secret and Name out of the body: the servers choose the secret, and the path has the name")
+		if method = rpc.TSIGCreate; in.Key.Name != "" && in.Key.Name != name {
+			return nil, edge.BadRequest("leave Name out of the body: the path has the name")
 		}
 	}
 	in.Key.Name = name
@@ -52,6 +52,11 @@ func (h handlers) key(w http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	if out.Key == nil {
 		return nil, fault.Newf(fault.NotFound, `TSIG key %.100q does not exist: "consul dns key list" shows those that do`, name)
+	}
+	if r.Method == http.MethodPut {
+		if err := h.undoOutdated(r, in, out.Key); err != nil {
+			return nil, err
+		}
 	}
 	out.Warnings.AddTo(w.Header())
 	return out.Key.Displayed(), nil

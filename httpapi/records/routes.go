@@ -47,12 +47,18 @@ func (h handlers) zone(w http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, err
 	}
 	item, records := strings.CutSuffix(strings.TrimSuffix(item, "/"), "/records")
+	item, accept := strings.CutSuffix(item, "/accept")
+	item, detach := strings.CutSuffix(item, "/detach")
 	zone, err := dnszone.ParseName(item)
 	switch {
 	case err != nil:
 		return nil, err
 	case records:
 		return h.records(w, r, zone)
+	case accept:
+		return h.changeSource(w, r, zone, rpc.ZoneAccept)
+	case detach:
+		return h.changeSource(w, r, zone, rpc.ZoneDetach)
 	case r.Method == http.MethodPut:
 		return h.put(w, r, zone)
 	case r.Method == http.MethodDelete:

@@ -56,7 +56,7 @@ func number(r *http.Request, name string) (*uint64, error) {
 // put serves PUT /v1/dns/zones/<zone>. Without a body, a zone that exists keeps its settings.
 func (h handlers) put(w http.ResponseWriter, r *http.Request, zone string) (any, error) {
 	in := &rpc.ZoneApplyRequest{Target: edge.Target(r), Zone: zone, Create: true}
-	var body dnszone.Description // a zone that was read can be written
+	var body dnszone.Configuration
 	given, err := decode(r, &body)
 	if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (h handlers) put(w http.ResponseWriter, r *http.Request, zone string) (any,
 		return nil, fault.Newf(fault.Invalid, "the body names the DNS zone %.100q, and the path %s", body.Name, dnszone.Display(zone))
 	}
 	if given {
-		in.Settings = &body.Settings
+		in.Settings, in.SourceKey = &body.Settings, body.SourceKey
 	}
 	if in.CAS, err = number(r, "cas"); err != nil {
 		return nil, err

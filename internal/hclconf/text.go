@@ -66,7 +66,7 @@ func ReadToken(path string) (string, error) {
 // text around its blocks.
 func ReadPEM(path string) ([]byte, error) {
 	src, err := os.ReadFile(path)
-	return toUTF8(src), err
+	return ToUTF8(src), err
 }
 
 // IsMacMetadata reports whether path names one of the files that macOS adds to archives and foreign
@@ -94,7 +94,7 @@ func checkText(name string, src []byte, errs *collector) ([]byte, bool) {
 
 // decodeText implements Text.
 func decodeText(name string, src []byte, errs *collector) ([]byte, bool) {
-	src = toUTF8(src)
+	src = ToUTF8(src)
 	if utf8.Valid(src) {
 		return src, true
 	}
@@ -110,7 +110,8 @@ func decodeText(name string, src []byte, errs *collector) ([]byte, bool) {
 	return nil, false
 }
 
-func toUTF8(src []byte) []byte {
+// ToUTF8 returns a text as UTF-8 without a byte order mark, and with line feeds if it has only carriage returns.
+func ToUTF8(src []byte) []byte {
 	switch {
 	case bytes.HasPrefix(src, []byte("\xff\xfe")):
 		src = fromUTF16(src[2:], binary.LittleEndian)

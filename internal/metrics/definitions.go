@@ -89,6 +89,9 @@ var definitions = append(replications(), []Definition{
 	{DNSRecursorLimited, "counter", "queries", "", "DNS queries refused or ended by dns_config.recursor_max_queries and its shares."},
 	{DNSRecursorQuery, "timer", "ms", "", "Duration of DNS queries answered by a recursor."},
 	{DNSResponses, "counter", "replies", "rcode", "DNS replies by response code."},
+	{DNSSecondaryChecks, "counter", "checks", "outcome",
+		"Checks of secondary zones that this server has made as the leader, by outcome: unchanged, incremental, full, held or failed."},
+	{DNSSecondaryZones, "gauge", "zones", "datacenter,state", "Secondary zones by their state: ok, failing, held, expired or empty."},
 	{DNSStale, "counter", "replies", "", "DNS replies from stale data."},
 	{DNSSteered, "counter", "replies", "level",
 		"DNS replies with records for names that have a traffic policy or a drain, by the level that served them: " +

@@ -52,6 +52,8 @@ const (
 	DNSTransfers         = "dns.transfers"
 	DNSTruncated         = "dns.truncated"
 	DNSUnknownRefused    = "dns.unknown_names_refused"
+	DNSSecondaryChecks   = "dns.secondary_checks"
+	DNSSecondaryZones    = "dns.secondary_zones"
 	DNSUpdates           = "dns.updates"
 	DNSUpstreamDelay     = "dns.upstream_delay_seconds"
 	DNSUpstreamHealthy   = "dns.upstream_healthy"

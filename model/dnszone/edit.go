@@ -1,6 +1,7 @@
 package dnszone
 
 import (
+	"cmp"
 	"encoding/binary"
 	"maps"
 	"slices"
@@ -20,6 +21,7 @@ type Editor struct {
 	changed  map[string][]*Set // all sets of the names that were touched
 	sizes    map[*Set]int      // the Size of the sets that belong to the editor, which it changes in place
 	restores bool
+	touched  bool
 	least    uint32 // the serial that the zone gets at least, or 0
 }
 
@@ -62,6 +64,9 @@ func (e *Editor) Configure(s Settings) { e.settings = s }
 
 // Restore marks the records of the write as stored ones, which Finish takes without Zone.CheckNew.
 func (e *Editor) Restore() { e.restores = true }
+
+// Touch makes the write count as a change, even if the zone stays as it is.
+func (e *Editor) Touch() { e.touched = true }
 
 // RaiseSerial gives the zone at least this serial if the write changes it. 0 has no effect.
 func (e *Editor) RaiseSerial(serial uint32) { e.least = latest(e.least, serial) }
@@ -173,7 +178,7 @@ func (e *Editor) Finish(at Stamp) (*Patch, *Zone, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := e.checkForwarded(settings); err != nil {
+	if err := cmp.Or(e.checkSecondary(settings), e.checkForwarded(settings)); err != nil {
 		return nil, nil, err
 	}
 	head := Head{Name: e.name, CreateIndex: at.Index, ModifyIndex: at.Index}
@@ -194,12 +199,13 @@ func (e *Editor) Finish(at Stamp) (*Patch, *Zone, error) {
 		}
 		p.Sets = e.appendChanges(p.Sets, name, head.ModifyIndex)
 	}
-	if e.base != nil && len(p.Sets) == 0 && settings.Same(e.base.Settings) && !Later(given, head.Serial) {
+	if e.base != nil && !e.touched && len(p.Sets) == 0 && settings.Same(e.base.Settings) && !Later(given, head.Serial) {
 		return nil, e.base, nil
 	}
 	head.Serial, head.Changed = nextSerial(head.Serial, at.Now, given, e.least), at.Now.Unix()
+	e.keepSerial(&head, given, at.Now)
 	next := e.base.with(head, p.Sets)
-	if err := next.checkLoops(p.Sets); err != nil {
+	if err := next.checkLoops(p.Sets); err != nil && settings.Type() != Secondary { // a source may have loops
 		return nil, nil, err
 	}
 	for _, s := range p.Sets {

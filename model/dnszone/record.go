@@ -20,11 +20,18 @@ type Description struct {
 	Serial                   uint32
 	Records                  int
 	CreateIndex, ModifyIndex uint64
+	Copy                     CopyStatus `json:",omitzero"`
+}
+
+// Configuration is the body of a write to a zone's settings. A zone that was read can be written.
+type Configuration struct {
+	Description
+	SourceKey *TSIGKey `json:",omitempty"` // is stored, and becomes Source.Key
 }
 
 // Description returns the form for the HTTP API.
 func (i Info) Description() Description {
-	return Description{Display(i.Name), i.Settings, i.Serial, i.Records, i.CreateIndex, i.ModifyIndex}
+	return Description{Display(i.Name), i.Settings, i.Serial, i.Records, i.CreateIndex, i.ModifyIndex, i.Copy}
 }
 
 // Absent returns the error for a zone that does not exist.

@@ -71,6 +71,9 @@ func (z *Zone) JumpPatch(index uint64, now time.Time, replaced Mark) *Patch {
 	if other := replaced.Jumped(now); other != 0 && !(Later(head.Serial, other) && Later(head.Serial, replaced.Serial)) {
 		head.Serial = other
 	}
+	if head.Settings.Type() == Secondary { // its serials are the source's, and none of them is lost
+		head.Serial = z.Serial
+	}
 	return &Patch{Head: head, Base: z.sum, Sum: z.with(head, nil).sum}
 }
 

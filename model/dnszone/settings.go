@@ -58,7 +58,9 @@ func (s Settings) appendTo(b []byte) []byte {
 }
 
 // Same reports whether two normalized settings are equal.
-func (s Settings) Same(o Settings) bool { return slices.Equal(s.appendTo(nil), o.appendTo(nil)) }
+func (s Settings) Same(o Settings) bool {
+	return slices.Equal(s.appendTo(nil), o.appendTo(nil)) && s.Source.Same(o.Source)
+}
 
 // normalized checks the settings. A single address becomes a network, or gets port 53.
 func (s Settings) normalized() (out Settings, err error) {
@@ -70,6 +72,9 @@ func (s Settings) normalized() (out Settings, err error) {
 		return out, err
 	}
 	out.FallThrough = s.FallThrough
+	if out.Source, err = s.Source.normalized(); err != nil {
+		return out, err
+	}
 	if max(len(s.Transfer.Allow), len(s.Transfer.Notify)) > maxSecondaries {
 		return out, fault.Newf(fault.Invalid, "Transfer.Allow and Transfer.Notify may have %d entries each", maxSecondaries)
 	}

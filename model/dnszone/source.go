@@ -1,6 +1,86 @@
 package dnszone
 
-// Source names the servers from which a secondary zone is copied.
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/upstream"
+)
+
+// Source names the servers from which a secondary zone is copied. Like Head.Copy it is not in the zone's fingerprint, so that an
+// agent of release 0.3.0 takes the zone for an ordinary one. Each change of it has another ModifyIndex.
 type Source struct {
 	Primaries []string `cbor:",omitempty" json:",omitempty"` // addresses with ports
+	Key       string   `cbor:",omitempty" json:",omitempty"` // name of the TSIG key that signs all messages
+}
+
+// MaxPrimaries limits Source.Primaries.
+const MaxPrimaries = 16
+
+// Same reports whether two normalized sources are equal.
+func (s Source) Same(o Source) bool { return s.Key == o.Key && slices.Equal(s.Primaries, o.Primaries) }
+
+func (s Source) String() string { return strings.Join(s.Primaries, ", ") }
+
+func (s Source) normalized() (out Source, err error) {
+	if len(s.Primaries) > MaxPrimaries {
+		return out, fault.Newf(fault.Invalid, "Source.Primaries may have %d entries", MaxPrimaries)
+	}
+	for _, text := range s.Primaries {
+		at, err := upstream.ParseAddr(text, 53)
+		if err != nil {
+			return out, fault.Newf(fault.Invalid, "Source.Primaries: %.100q is not an address such as 10.0.0.5 or 10.0.0.5:5353", text)
+		}
+		if !slices.Contains(out.Primaries, at.String()) {
+			out.Primaries = append(out.Primaries, at.String())
+		}
+	}
+	if s.Key != "" {
+		out.Key, err = ParseName(s.Key)
+	}
+	return out, err
+}
+
+// RefuseWrite returns an error if the zone, which may be nil, is a secondary one.
+func (z *Zone) RefuseWrite() error {
+	if z == nil || z.Settings.Type() != Secondary {
+		return nil
+	}
+	return fault.Newf(fault.Conflict, `DNS zone %s is a read-only copy of %s: write there, or make it writable with `+
+		`"consul dns zone detach %[1]s"`, Display(z.Name), z.Settings.Source)
+}
+
+// checkSecondary refuses records in a secondary zone, and a change of type. Only a restore may create such a zone with records.
+func (e *Editor) checkSecondary(next Settings) error {
+	name, secondary := Display(e.name), next.Type() == Secondary
+	switch was := e.base.RefuseWrite(); {
+	case was != nil && !secondary:
+		return fault.Newf(fault.Conflict, `DNS zone %s is a copy of %s, and needs at least one primary: "consul dns zone detach %[1]s" `+
+			"makes it writable", name, e.base.Settings.Source)
+	case !secondary && next.Source.Key != "":
+		return fault.Newf(fault.Invalid, "DNS zone %s has no primary, so it needs no key for one", name)
+	case !secondary:
+	case e.base != nil && was == nil:
+		return fault.Newf(fault.Conflict, "DNS zone %s has records of its own, which a primary would replace: delete it first", name)
+	case len(e.changed) > 0 && e.base != nil:
+		return was
+	case len(e.changed) > 0 && !e.restores:
+		return fault.Newf(fault.Invalid, "DNS zone %s gets its records from %s: create it without records", name, next.Source)
+	}
+	return nil
+}
+
+// keepSerial gives a secondary zone the serial of its source. A restored zone counts as expired until a primary has answered.
+func (e *Editor) keepSerial(head *Head, given uint32, now time.Time) {
+	switch {
+	case head.Settings.Type() != Secondary:
+	case e.base != nil:
+		head.Serial = e.base.Serial
+	case e.Get(Key{Name: e.name, Type: SOA}).Made:
+		head.Serial = 0
+	default:
+		head.Serial, head.Copy = given, CopyStatus{Transferred: UnixTime(now.Unix()), Expires: UnixTime(now.Unix())}
+	}
 }

@@ -2,6 +2,8 @@ package dnszone
 
 import (
 	"cmp"
+	"crypto/subtle"
+	"encoding/base64"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,61 +16,144 @@ import (
 // Limits on TSIG keys. All keys must fit into one message between servers.
 const (
 	MaxKeys     = 1000
-	MaxKeyRules = 32   // names of one key, and its types
-	maxKeyNames = 4096 // characters in the names of one key
+	MaxKeyRules = 32   // names of one key, its types, and its zones
+	maxKeyNames = 4096 // characters in the names and further zones of one key
+	maxSecret   = 256  // bytes
 )
 
 // AnyType in TSIGKey.Types permits all types.
 const AnyType = Type(dns.TypeANY)
 
-// TSIGKey lets its holder update or transfer one zone (RFC 8945). It is immutable once it is stored.
+// TSIGKey lets its holder update or transfer zones (RFC 8945). It is immutable once it is stored.
 type TSIGKey struct {
 	Name      string // canonical, and unique among the keys of all zones
-	Zone      string
+	Zone      string // "" if the key only signs the messages to the primaries of secondary zones
 	Algorithm string // hmac-sha256, hmac-sha384 or hmac-sha512
 	Secret    string `cbor:",omitempty" json:",omitempty"` // base64
 	// Names are those that the key may update. "*.a.example." covers all names below a.example. Without names it updates nothing.
 	Names []string `cbor:",omitempty"`
 	// Types are those that the key may update. Without types it updates all but SOA and NS, as in BIND.
 	Types    []Type `cbor:",omitempty"`
-	Transfer bool   `cbor:",omitempty"` // the key may transfer the zone
+	Transfer bool   `cbor:",omitempty"` // the key may transfer its zones
+	// MoreZones are the key's zones after the first.
+	MoreZones []string `cbor:",omitempty" json:",omitempty" level:"8"`
 }
 
-// Normalized checks a user's key, apart from its secret. A key without names gets the whole zone, unless it is only for transfers.
-func (k TSIGKey) Normalized() (_ *TSIGKey, err error) {
-	if k.Name, err = ParseName(k.Name); err != nil {
+// Zones returns the zones that the key belongs to.
+func (k *TSIGKey) Zones() []string {
+	if k.Zone == "" {
+		return nil
+	}
+	return append([]string{k.Zone}, k.MoreZones...)
+}
+
+// BelongsTo reports whether a zone is among Zones. The key may be nil.
+func (k *TSIGKey) BelongsTo(zone string) bool { return k != nil && slices.Contains(k.Zones(), zone) }
+
+// RefuseZone returns an error unless the key belongs to a zone.
+func (k *TSIGKey) RefuseZone(zone string) error {
+	switch {
+	case k.BelongsTo(zone):
+		return nil
+	case k.Zone == "":
+		return fault.Newf(fault.Denied, "the key only signs the transfers from the primary of a secondary zone")
+	}
+	return fault.Newf(fault.Denied, "the key belongs to DNS zone %s", strings.Join(k.Displayed().Zones(), ", "))
+}
+
+// WithoutZone returns the key after the deletion of one of its zones, or nil if that was the last.
+func (k TSIGKey) WithoutZone(zone string) *TSIGKey {
+	zones := slices.DeleteFunc(k.Zones(), func(name string) bool { return name == zone })
+	if len(zones) == 0 {
+		return nil
+	}
+	k.Zone, k.MoreZones = zones[0], append([]string(nil), zones[1:]...)
+	k.Names = slices.DeleteFunc(slices.Clone(k.Names), func(name string) bool { return !k.within(name) })
+	return &k
+}
+
+func (k *TSIGKey) within(name string) bool {
+	return slices.ContainsFunc(k.Zones(), func(zone string) bool { return Within(name, zone) })
+}
+
+func (k *TSIGKey) invalid(format string, args ...any) (*TSIGKey, error) {
+	return nil, fault.Newf(fault.Invalid, "TSIG key %s: "+format, append([]any{Display(k.Name)}, args...)...)
+}
+
+// ForSource checks the key of a secondary zone's primaries, and returns its name, its algorithm and its secret.
+func (k TSIGKey) ForSource() (*TSIGKey, error) {
+	out, err := k.bare()
+	if err == nil && out.Secret == "" {
+		return out.invalid("the secret is missing")
+	}
+	return out, err
+}
+
+// bare returns a key with only the normalized name, algorithm and secret of k. The secret may be missing.
+func (k *TSIGKey) bare() (*TSIGKey, error) {
+	name, err := ParseName(k.Name)
+	if err != nil {
 		return nil, fault.Newf(fault.Invalid, "the name of the TSIG key: %w", err)
 	}
-	bad := func(format string, args ...any) (*TSIGKey, error) {
-		return nil, fault.Newf(fault.Invalid, "TSIG key %s: "+format, append([]any{Display(k.Name)}, args...)...)
+	out := &TSIGKey{Name: name, Algorithm: Display(strings.ToLower(cmp.Or(k.Algorithm, dns.HmacSHA256)))}
+	secret, err := base64.StdEncoding.DecodeString(k.Secret)
+	switch {
+	case name == "." || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-_.") != "":
+		return out.invalid("use only letters, digits, hyphens, underscores and dots in the name")
+	case !slices.Contains([]string{dns.HmacSHA256, dns.HmacSHA384, dns.HmacSHA512}, out.Algorithm+"."):
+		return out.invalid("the algorithm cannot be %.40q: use hmac-sha256, hmac-sha384 or hmac-sha512", out.Algorithm)
+	case err != nil, len(secret) > maxSecret:
+		return out.invalid("the secret must be base64, and have %d bytes at most", maxSecret)
 	}
-	if k.Name == "." || strings.Trim(k.Name, "abcdefghijklmnopqrstuvwxyz0123456789-_.") != "" {
-		return bad("use only letters, digits, hyphens, underscores and dots in the name")
+	out.Secret = base64.StdEncoding.EncodeToString(secret)
+	return out, nil
+}
+
+// SameSecret reports whether two normalized keys have the same secret and algorithm. The other one may be nil.
+func (k *TSIGKey) SameSecret(o *TSIGKey) bool {
+	return o != nil && k.Algorithm == o.Algorithm && subtle.ConstantTimeCompare([]byte(k.Secret), []byte(o.Secret)) == 1
+}
+
+// Normalized checks a user's key, whose secret may be missing. A key without names gets its whole zones, unless it is only for transfers.
+func (k TSIGKey) Normalized() (*TSIGKey, error) {
+	bare, err := k.bare()
+	if err != nil {
+		return nil, err
 	}
-	if k.Zone, err = ParseName(k.Zone); err != nil {
-		return bad("its DNS zone: %w", err)
+	k.Name, k.Algorithm, k.Secret = bare.Name, bare.Algorithm, bare.Secret
+	bad := k.invalid
+	zones := append([]string{k.Zone}, k.MoreZones...)
+	if len(zones) > MaxKeyRules {
+		return bad("the limit on the DNS zones of a key is %d", MaxKeyRules)
 	}
-	k.Algorithm = Display(strings.ToLower(cmp.Or(k.Algorithm, dns.HmacSHA256)))
-	if !slices.Contains([]string{dns.HmacSHA256, dns.HmacSHA384, dns.HmacSHA512}, k.Algorithm+".") {
-		return bad("the algorithm cannot be %.40q: use hmac-sha256, hmac-sha384 or hmac-sha512", k.Algorithm)
+	for i, text := range zones {
+		if zones[i], err = ParseName(text); err != nil {
+			return bad("its DNS zone: %w", err)
+		}
+		if slices.Contains(zones[:i], zones[i]) {
+			return bad("DNS zone %s is given twice", Display(zones[i]))
+		}
 	}
+	k.Zone, k.MoreZones = zones[0], append([]string(nil), zones[1:]...)
 	if max(len(k.Names), len(k.Types)) > MaxKeyRules {
 		return bad("the limit on the names of a key, and on its types, is %d", MaxKeyRules)
 	}
 	if k.Names = slices.Clone(k.Names); len(k.Names) == 0 && (!k.Transfer || len(k.Types) > 0) {
-		k.Names = []string{k.Zone, "*." + k.Zone}
+		for _, zone := range zones {
+			k.Names = append(k.Names, zone, "*."+zone)
+		}
 	}
 	for i, text := range k.Names {
 		switch k.Names[i], err = ParseName(text); {
 		case err != nil:
 			return bad("%w", err)
-		case !Within(k.Names[i], k.Zone):
-			return bad("%s is outside the DNS zone %s: write the whole name", Display(k.Names[i]), Display(k.Zone))
+		case !k.within(k.Names[i]):
+			return bad("%s is outside the DNS zone %s: write the whole name", Display(k.Names[i]), strings.Join(k.Displayed().Zones(), ", "))
 		case strings.Contains(strings.TrimPrefix(k.Names[i], "*."), "*"):
 			return bad("%s: an asterisk can only be the whole first label", Display(k.Names[i]))
 		}
 	}
-	if len(strings.Join(k.Names, "")) > maxKeyNames {
+	if len(strings.Join(slices.Concat(k.Names, k.MoreZones), "")) > maxKeyNames {
 		return bad("the limit on the characters in the names of a key is %d", maxKeyNames)
 	}
 	for _, t := range k.Types {
@@ -102,7 +187,11 @@ func (k *TSIGKey) Same(o *TSIGKey) bool {
 
 // Sum returns a fingerprint of the key with its secret.
 func (k *TSIGKey) Sum() uint64 {
-	return sumOf(fmt.Appendf(nil, "%q %q %q %q %q %d %t", k.Name, k.Zone, k.Algorithm, k.Secret, k.Names, k.Types, k.Transfer))
+	b := fmt.Appendf(nil, "%q %q %q %q %q %d %t", k.Name, k.Zone, k.Algorithm, k.Secret, k.Names, k.Types, k.Transfer)
+	if len(k.MoreZones) > 0 {
+		b = fmt.Appendf(b, " %q", k.MoreZones)
+	}
+	return sumOf(b)
 }
 
 // SumOfKeys returns a fingerprint of some keys, which is 0 if there are none.
@@ -118,6 +207,10 @@ func (k TSIGKey) Displayed() *TSIGKey {
 	names := []string{}
 	for _, name := range k.Names {
 		names = append(names, Display(name))
+	}
+	k.MoreZones = slices.Clone(k.MoreZones)
+	for i, zone := range k.MoreZones {
+		k.MoreZones[i] = Display(zone)
 	}
 	k.Name, k.Zone, k.Names, k.Types = Display(k.Name), Display(k.Zone), names, append([]Type{}, k.Types...)
 	return &k

@@ -1,6 +1,7 @@
 package dnszone
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -60,8 +61,8 @@ func (z *Zone) recordOf(rr dns.RR) (*record, error) {
 // Update checks the sections of an unpacked UPDATE message that a key has signed, and returns an editor with its changes. Records
 // that are limited to a datacenter take no part. The list has all zones, and may be nil. An error is an *UpdateError.
 func (z *Zone) Update(k *TSIGKey, zones *List, prerequisites, updates []dns.RR) (*Editor, error) {
-	if k.Zone != z.Name {
-		return nil, &UpdateError{dns.RcodeRefused, "the key belongs to DNS zone " + Display(k.Zone)}
+	if err := cmp.Or(z.RefuseWrite(), k.RefuseZone(z.Name)); err != nil {
+		return nil, &UpdateError{dns.RcodeRefused, err.Error()}
 	}
 	if len(k.Names) == 0 {
 		return nil, &UpdateError{dns.RcodeRefused, "the key is only for transfers: create one with names"}

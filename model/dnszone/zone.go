@@ -21,6 +21,8 @@ type Head struct {
 	CreateIndex, ModifyIndex uint64
 	// Changed is the Unix time of the last change, or 0 if release 0.3.0 has dropped it. It is therefore not in the fingerprint.
 	Changed int64 `cbor:",omitempty" json:"-" level:"8"`
+	// Copy is set for a secondary zone. It is not in the fingerprint; see Source.
+	Copy CopyStatus `cbor:",omitzero" json:"-" level:"8"`
 }
 
 func (h *Head) sum() uint64 {
@@ -121,6 +123,16 @@ func (z *Zone) RRs(s *Set, owner string) []dns.RR {
 		soa.Serial = z.Serial
 	}
 	return out
+}
+
+// SOA returns the SOA record. It returns nil only if the zone is damaged.
+func (z *Zone) SOA() *dns.SOA {
+	set := z.Get(Key{Name: z.Name, Type: SOA})
+	if set == nil {
+		return nil
+	}
+	soa, _ := z.RRs(set, z.Name)[0].(*dns.SOA)
+	return soa
 }
 
 // Texts is like Set.Texts, but gives the SOA record the zone's serial.

@@ -50,10 +50,15 @@ func (t *Txn) DeleteTSIGKey(name string) {
 	}
 }
 
-// afterZoneDeleted deletes the keys of a zone. The receipts go with the last zone, so that release 0.2.0 can read the data again.
+// afterZoneDeleted deletes the keys that have no other zone. The receipts go with the last zone, so that release 0.2.0 can read the data again.
 func (t *Txn) afterZoneDeleted(zone string) {
 	for _, k := range slices.Collect(withPrefix[*dnszone.TSIGKey](t.reader(tableTSIG), tableTSIG, primary, "")) {
-		if k.Zone == zone {
+		if !k.BelongsTo(zone) {
+			continue
+		}
+		if rest := k.WithoutZone(zone); rest != nil {
+			t.PutTSIGKey(rest)
+		} else {
 			t.DeleteTSIGKey(k.Name)
 		}
 	}

@@ -16,10 +16,17 @@ func (w *Views) Zones(ctx context.Context) *dnszone.List { return w.deps.Own.Zon
 func (w *Views) Zone(ctx context.Context, apex, _ string) (*dnszone.Zone, view.State, error) {
 	d, st, err := w.deps.Own.Document(ctx, "", view.ZoneSubject(apex))
 	if errors.Is(err, view.ErrNoRights) {
-		return w.deps.Own.LastZone(apex), st, err
+		if last := w.deps.Own.LastZone(apex); last != nil && !last.Empty() {
+			return last, st, err
+		}
 	}
-	if d == nil {
+	if d == nil || d.Zone == nil {
 		return nil, st, err
 	}
+	expired, unready := d.Zone.Readiness()
+	if unready != nil {
+		return nil, st, unready
+	}
+	st.Stale = st.Stale || expired
 	return d.Zone, st, err
 }

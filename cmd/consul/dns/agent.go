@@ -57,7 +57,7 @@ func withAgent(c *command.Command, doing string, least, most int, do func(agent,
 	return c
 }
 
-// errDeclined ends a command that the user has not confirmed. App.Confirm has said so.
+// errDeclined ends a command that has already said why, such as one that the user has not confirmed.
 var errDeclined = errors.New("not confirmed")
 
 // withParameters adds the parameters in a request's context to its URL. The official client has no other way to do that.

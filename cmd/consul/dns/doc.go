@@ -23,6 +23,9 @@ func Commands() command.Set {
 		"dns zone update": zoneUpdateCommand,
 		"dns zone list":   zoneListCommand,
 		"dns zone delete": zoneDeleteCommand,
+		"dns zone status": zoneStatusCommand,
+		"dns zone accept": zoneAcceptCommand,
+		"dns zone detach": zoneDetachCommand,
 		"dns zone import": importCommand,
 		"dns zone export": exportCommand,
 

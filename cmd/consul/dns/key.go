@@ -21,13 +21,19 @@ func keyPath(text string) (string, error) {
 
 func keyCreateCommand(a *command.App) *command.Command {
 	c := a.New("consul dns key create [options] NAME", "Creates a TSIG key",
-		`Creates a TSIG key, with which a program may update or transfer one DNS zone. It needs
+		`Creates a TSIG key, with which a program may update or transfer DNS zones. It needs
 acl:write. The output is a key file for BIND and "nsupdate -k". The secret is shown only once.
 
     $ consul dns key create -zone=corp.example dhcp >dhcp.key
-    $ consul dns key create -zone=corp.example -name=_acme-challenge.corp.example certbot`).WithClient(false)
+    $ consul dns key create -zone=corp.example -name=_acme-challenge.corp.example certbot
+
+With -key-file, the key has the secret and the algorithm of an existing one.
+
+    $ consul dns key create -zone=corp.example -zone=10.in-addr.arpa -key-file=ddns.key ddns`).WithClient(false)
 	var k dnszone.TSIGKey
-	c.Flags.StringVar(&k.Zone, "zone", "", "DNS zone of the key. Required.")
+	var zones command.List
+	c.Flags.Var(&zones, "zone", "DNS zone of the key. Required. May be repeated.")
+	file := c.Flags.String("key-file", "", "File of BIND or Knot that has the key, or a file with only its secret.")
 	c.Flags.Var((*command.List)(&k.Names), "name",
 		"Name that the key may update; *.NAME means all names below NAME. May be repeated. The default is the whole DNS zone.")
 	var types command.List
@@ -40,8 +46,19 @@ acl:write. The output is a key file for BIND and "nsupdate -k". The secret is sh
 		if err != nil {
 			return err
 		}
-		if k.Zone == "" {
+		if len(items(zones)) == 0 {
 			return errors.New("-zone is missing: name the DNS zone of the key")
+		}
+		k.Zone, k.MoreZones = items(zones)[0], items(zones)[1:]
+		if isSet(c, "key-file") {
+			given, err := readKeyFile(*file, args[0])
+			if err != nil {
+				return err
+			}
+			if isSet(c, "algorithm") && given.Algorithm != "" && !strings.EqualFold(given.Algorithm, k.Algorithm) {
+				return fmt.Errorf("%s has another algorithm than -algorithm: leave the option out", *file)
+			}
+			k.Secret, k.Algorithm = given.Secret, cmp.Or(given.Algorithm, k.Algorithm)
 		}
 		for _, text := range types {
 			t, err := dnszone.ParseType(text)
@@ -54,12 +71,18 @@ acl:write. The output is a key file for BIND and "nsupdate -k". The secret is sh
 		switch _, err := a.raw.Write(path, k, &out, c.Write()); {
 		case err != nil:
 			return a.refusalOf(err)
+		case *asJSON && k.Secret != "":
+			c.JSON(out.WithoutSecret(), "    ")
+			return nil
 		case *asJSON:
 			c.JSON(out, "    ")
 			return nil
+		case k.Secret != "":
+			c.Say("TSIG key %s was created with the secret in %s.", out.Name, *file)
+			return nil
 		}
 		names, kinds := scopeOf(&out)
-		c.Say("# DNS zone: %s; names: %s; types: %s; transfer: %t", out.Zone, names, kinds, out.Transfer)
+		c.Say("# DNS zone: %s; names: %s; types: %s; transfer: %t", strings.Join(out.Zones(), ","), names, kinds, out.Transfer)
 		c.Say("key %q {\n\talgorithm %s;\n\tsecret %q;\n};", out.Name, out.Algorithm, out.Secret)
 		return nil
 	})
@@ -93,7 +116,8 @@ func keyListCommand(a *command.App) *command.Command {
 		rows := [][]string{{"Key", "Zone", "Algorithm", "Names", "Types", "Transfer"}}
 		for _, k := range all {
 			names, types := scopeOf(k)
-			rows = append(rows, []string{k.Name, k.Zone, k.Algorithm, names, types, strconv.FormatBool(k.Transfer)})
+			zones := cmp.Or(strings.Join(k.Zones(), ","), "(for a primary)")
+			rows = append(rows, []string{k.Name, zones, k.Algorithm, names, types, strconv.FormatBool(k.Transfer)})
 		}
 		c.Table(rows)
 		return nil

@@ -55,8 +55,13 @@ ask the recursors. It needs operator:write. A zone that exists is left as it is.
 With -forward, the agents ask other servers for the zone's names.
 
     $ consul dns zone create -forward=10.0.0.10,10.0.0.11 ad.corp.example
-    $ consul dns zone create -forward=resolver.service.aws.consul eu-west-1.compute.internal`).WithClient(false)
-	apply := settingFlags(c)
+    $ consul dns zone create -forward=resolver.service.aws.consul eu-west-1.compute.internal
+
+With -primary, the zone is a read-only copy of another server's. The command waits 5 s for
+the first transfer. If that fails, the zone stays, and the exit code is 1.
+
+    $ consul dns zone create -primary=10.0.0.5 -key-file=xfer.key corp.example`).WithClient(false)
+	apply, source := settingFlags(c), sourceFlags(c)
 	return withAgent(c, "creating the DNS zone", 1, 1, func(a agent, args []string) error {
 		zone, err := parseZone(args[0])
 		if err != nil {
@@ -67,14 +72,19 @@ With -forward, the agents ask other servers for the zone's names.
 		if isSet(c, "forward") && len(settings.Forward.Servers) == 0 { // a zone without records would hide the names
 			return errors.New("-forward names no server")
 		}
-		_, err = a.put(zonePath(zone), ifIndex(0), settings)
+		body, err := source.body(settings)
+		if err != nil {
+			return err
+		}
+		out, err := a.put(zonePath(zone), ifIndex(0), body)
 		var old dnszone.Description
 		switch {
 		case err == nil:
 			c.Say("DNS zone %s was created.", dnszone.Display(zone))
+			return a.reportCopy(out.Zone)
 		case statusOf(err) != http.StatusConflict || a.get(zonePath(zone), nil, &old) != nil:
 			return err
-		case given && !settings.Means(old.Settings):
+		case (given || source.given()) && !body.Means(old.Settings):
 			return fmt.Errorf(`%s exists already, with other settings: change them with "consul dns zone update"`, old.Name)
 		default:
 			c.Say("DNS zone %s exists already. Nothing was changed.", old.Name)
@@ -90,9 +100,9 @@ a setting. It needs operator:write, and dns_zone:read for the zone.
 
     $ consul dns zone update -allow-transfer=10.0.0.53 -notify=10.0.0.53 corp.example
     $ consul dns zone update -fall-through=false -notify= corp.example`).WithClient(false)
-	apply := settingFlags(c)
+	apply, source := settingFlags(c), sourceFlags(c)
 	return withAgent(c, "updating the DNS zone", 1, 1, func(a agent, args []string) error {
-		if !apply(new(dnszone.Settings)) {
+		if !apply(new(dnszone.Settings)) && !source.given() {
 			return errors.New("no setting is given: \"consul dns zone update -help\" lists them")
 		}
 		z, err := a.describe(args[0])
@@ -100,13 +110,20 @@ a setting. It needs operator:write, and dns_zone:read for the zone.
 			return err
 		}
 		apply(&z.Settings)
-		out, err := a.put(zonePath(z.Name), ifIndex(z.ModifyIndex), z.Settings)
+		body, err := source.body(z.Settings)
+		if err != nil {
+			return err
+		}
+		out, err := a.put(zonePath(z.Name), ifIndex(z.ModifyIndex), body)
 		if err == nil && out.Changed {
 			c.Say("DNS zone %s was updated.", z.Name)
 		} else if err == nil {
 			c.Say("DNS zone %s has these settings already.", z.Name)
 		}
-		return err
+		if err != nil || !source.given() {
+			return err
+		}
+		return a.reportCopy(out.Zone)
 	})
 }
 
@@ -140,7 +157,7 @@ func zoneListCommand(a *command.App) *command.Command {
 		for _, z := range all {
 			rows = append(rows, []string{
 				z.Name, strconv.Itoa(z.Records), fmt.Sprint(z.Serial), strconv.FormatBool(z.FallThrough), list(z.Transfer.Allow),
-				list(z.Transfer.Notify), string(z.Type()), cmp.Or(z.Forward.String(), list(z.Source.Primaries)),
+				list(z.Transfer.Notify), typeOf(z), cmp.Or(z.Forward.String(), list(z.Source.Primaries)),
 			})
 		}
 		c.Table(rows)

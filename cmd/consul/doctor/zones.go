@@ -23,6 +23,10 @@ func (p *checker) zones(ctx context.Context) {
 		return // the release has no DNS zones
 	}
 	for _, z := range all {
+		if z.Type() == dnszone.Secondary {
+			p.secondaryZone(z)
+			continue
+		}
 		var listing dnszone.Listing
 		_, err := p.client.Raw().Query("/v1/dns/zones/"+z.Name+"/records", &listing, q)
 		if err == nil {

@@ -26,6 +26,31 @@ func TestZones(t *testing.T) {
 	}
 }
 
+func TestSecondaryZones(t *testing.T) {
+	zone := func(name, status string) string {
+		return fmt.Sprintf(`{"Name":%q,"Source":{"Primaries":["10.0.0.5:53"]},"Copy":{%s}}`, name, status)
+	}
+	const past, future = `"Transferred":"1999-01-01T00:00:00Z","Expires":"1999-01-02T00:00:00Z"`, `"Transferred":"1999-01-01T00:00:00Z","Expires":"9999-01-01T00:00:00Z"`
+	commandtest.Answering(t, map[string]string{"/v1/dns/zones": "[" + strings.Join([]string{
+		zone("a", `"Error":"refused"`), zone("b", past), zone("c", future+`,"Held":{"ID":"1"},"Error":"accept 1"`),
+		zone("d", future+`,"Error":"silent"`), zone("e", future+`,"LeftOut":2`),
+	}, ",") + "]"})
+	client, err := api.NewClient(api.DefaultConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &checker{client: client, hasLeader: true}
+	p.zones(t.Context())
+	for _, want := range []string{
+		"fault secondary zone a has never been copied", "fault secondary zone b expired at 1999-01-02", "zone c is held: accept 1",
+		"fault secondary zone d is not being copied", "ok secondary zone e", "advice secondary zone e lacks records",
+	} {
+		if !strings.Contains(fmt.Sprint(p.found), want) {
+			t.Errorf("%q is not in %v", want, p.found)
+		}
+	}
+}
+
 func TestZonesAboveTheLimitsOfBIND(t *testing.T) {
 	var data []string
 	for n := range 101 {

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"consul.internal/model/dnszone"
+	"consul.internal/test/zones"
 )
 
 func TestUndoZones(t *testing.T) {
@@ -67,6 +69,28 @@ func TestUndoZones(t *testing.T) {
 }
 
 // TestRestoreZoneIntoAnotherCluster restores a record that only release 0.3.0 has accepted, and a serial that is ahead of the clock.
+func TestUndoSecondaryZone(t *testing.T) {
+	s := startSite(t, "")
+	l, err := net.Listen("tcp", s.Addr+":0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := zones.NewPrimary(t, "corp.example.", nil, 7, "a A 10.0.0.1", "loop CNAME loop")
+	p.Serve(l)
+	const restore = "snapshot restore -no-backup -only=dns-zones z.snap"
+	s.run(0, "dns zone create -primary="+l.Addr().String()+" corp.example")
+	s.run(0, "snapshot save z.snap")
+	p.Set(8, "a A 10.0.0.2")
+	s.run(0, "dns zone update -primary="+l.Addr().String()+" corp.example", "serial 8")
+	s.run(0, restore, "Nothing to restore")
+	_ = l.Close()
+	s.run(0, "dns zone delete -yes corp.example")
+	s.run(0, restore, "Changed: 1.")
+	s.run(0, "dns zone status corp.example", "expired", "from a backup")
+	s.run(0, "dns zone detach corp.example", "2 records with the serial 7")
+	s.run(0, restore, "it was a secondary zone, and is a writable one")
+}
+
 func TestRestoreZoneIntoAnotherCluster(t *testing.T) {
 	old, s := startSite(t, ""), startSite(t, "")
 	saved := uint32(time.Now().Unix() + 200_000_000)

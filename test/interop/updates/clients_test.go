@@ -32,12 +32,17 @@ func consul(t *testing.T, a *harness.Agent, args ...string) string {
 // site is a datacenter with one server and one client agent. Both answer DNS on port 53.
 type site struct{ server, client harness.Agent }
 
+// siteFlags returns the flags of all agents of the site with an index.
+func siteFlags(i int) []string {
+	return []string{fmt.Sprint("-datacenter=dc", i+1), "-data-dir=data", "-dns-port=53", `-hcl=primary_datacenter = "dc1"`}
+}
+
 // startSites starts the datacenters dc1, dc2 and so on. The first is the primary.
 func startSites(t *testing.T, n int) []site {
 	sites := make([]site, n)
 	for i := range sites {
 		s := &sites[i]
-		flags := []string{fmt.Sprint("-datacenter=dc", i+1), "-data-dir=data", "-dns-port=53", `-hcl=primary_datacenter = "dc1"`}
+		flags := siteFlags(i)
 		s.server.Addr = harness.Loopback(t)
 		s.server.Start(t, append(flags, "-server", "-bootstrap", "-node=server", "-retry-join-wan="+sites[0].server.Addr)...)
 		s.server.AwaitLeader(t)

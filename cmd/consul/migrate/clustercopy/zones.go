@@ -80,6 +80,9 @@ func (r *Restore) compareZones(k Kind) (*Plan, error) {
 
 // planZone fills the write that takes a zone, which may be nil, back to a saved version. The action is "" if they are alike.
 func planZone(b *dnszone.Batch, saved, present *dnszone.Zone, prune bool) (Action, string) {
+	if present != nil && (saved.RefuseWrite() != nil || present.RefuseWrite() != nil) {
+		return planSecondary(b, saved, present)
+	}
 	var back, newer int
 	saved.Changes(present, func(now, then *dnszone.Set) {
 		switch {
@@ -117,6 +120,18 @@ func planZone(b *dnszone.Batch, saved, present *dnszone.Zone, prune bool) (Actio
 		return "", ""
 	}
 	return Update, sentences(settings, restored, others)
+}
+
+// planSecondary is planZone for a zone that exists, and is or was a secondary one. The source decides on the records of such a zone.
+func planSecondary(b *dnszone.Batch, saved, present *dnszone.Zone) (Action, string) {
+	switch was, is := saved.Settings.Type(), present.Settings.Type(); {
+	case was != is:
+		return Skip, fmt.Sprintf("it was a %s zone, and is a %s one: delete it first to bring it back", was, is)
+	case saved.Settings.Same(present.Settings):
+		return "", ""
+	}
+	b.Settings = &saved.Settings
+	return Update, "its settings"
 }
 
 func zonePath(e *entry) string { return "/v1/dns/zones/" + url.PathEscape(e.name) }

@@ -121,3 +121,22 @@ tests:
       - {expr: 'count by (server) (ALERTS{alertstate="firing"})', eval_time: 2m, exp_samples: []}
       - {expr: 'count by (server) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [{labels: '{server="10.0.0.1:53"}', value: 1}]}
       - {expr: 'count by (server) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: []}
+  - name: a secondary zone fails, expires and recovers
+    interval: 1m
+    input_series:
+      - {series: 'consul_dns_secondary_zones{job="c", instance="a", datacenter="dc1", state="ok"}', values: '2x9 1x99 2x9'}
+      - {series: 'consul_dns_secondary_zones{job="c", instance="a", datacenter="dc1", state="failing"}', values: '0x9 1x69 0x39'}
+      - {series: 'consul_dns_secondary_zones{job="c", instance="a", datacenter="dc1", state="expired"}', values: '0x79 1x29 0x9'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname=~"ConsulSecondaryZone.*", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertname=~"ConsulSecondaryZone.*", alertstate="firing"})
+        eval_time: 75m
+        exp_samples: [{labels: '{alertname="ConsulSecondaryZoneBehind"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertname=~"ConsulSecondaryZone.*", alertstate="firing"})
+        eval_time: 90m
+        exp_samples: [{labels: '{alertname="ConsulSecondaryZoneExpired"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertname=~"ConsulSecondaryZone.*", alertstate="firing"})
+        eval_time: 115m
+        exp_samples: []

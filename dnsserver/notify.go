@@ -1,0 +1,76 @@
+package dnsserver
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/miekg/dns"
+	"go.uber.org/zap"
+
+	"consul.internal/dnsserver/limit"
+	"consul.internal/internal/logx"
+	"consul.internal/model/dnszone"
+	"consul.internal/rpc"
+)
+
+// This file forwards NOTIFY messages (RFC 1996) to the primary datacenter's leader, which copies the secondary zones.
+
+const (
+	// maxNotifies is how many NOTIFY messages an agent forwards at once.
+	maxNotifies = 16
+	// notifiesPerSecond is how many it forwards for one network. BIND sends 20 a second by default, and repeats a lost one.
+	notifiesPerSecond = 100
+)
+
+type notifies struct {
+	slots chan struct{}
+	log   *logx.Throttle
+}
+
+func newNotifies() notifies { return notifies{make(chan struct{}, maxNotifies), new(logx.Throttle)} }
+
+// isNotify reports whether a message with a whole header is a NOTIFY.
+func isNotify(message []byte) bool {
+	return binary.BigEndian.Uint16(message[2:])>>opcodeShift&opcodeMask == dns.OpcodeNotify
+}
+
+// notify returns the reply to a NOTIFY message, or nil if it has not reached the leader. Its sender then repeats it, which it
+// would not do after SERVFAIL.
+func (s *Server) notify(req, out []byte, from client) []byte {
+	if from.onWait != nil {
+		from.onWait()
+	}
+	name, ok := dnszone.UnpackNotify(new(dns.Msg), req)
+	if listed, _ := s.updatable().Closest(name); !ok || listed.Name != name {
+		return s.bare(req, out, dns.RcodeNotImplemented)
+	}
+	budget := s.guards.rates.Key(limit.Network(from.addr), fmt.Append(nil, "notify ", from.tcp))
+	if s.guards.rates.Exceeded(budget, notifiesPerSecond, time.Now()) {
+		return nil
+	}
+	s.guards.rates.Take(budget, notifiesPerSecond, time.Now())
+	select {
+	case s.notifies.slots <- struct{}{}:
+		defer func() { <-s.notifies.slots }()
+	default:
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, updateTimeout)
+	defer cancel()
+	reply, err := rpc.Call(ctx, s.deps.Caller, rpc.ZoneNotify, &rpc.ZoneNotifyRequest{Message: bytes.Clone(req), From: from.addr})
+	if err != nil {
+		reply = &rpc.ZoneNotifyReply{Rcode: dns.RcodeServerFailure, Reason: "the primary datacenter has not confirmed it: " + err.Error()}
+	}
+	if reply.Rcode != dns.RcodeSuccess && s.notifies.log.Allow(time.Minute) {
+		s.deps.Logger.Warn("a NOTIFY has had no effect; the zone is checked at its refresh interval",
+			zap.String("zone", dnszone.Display(name)), zap.Stringer("from", from.addr), zap.String("reason", reply.Reason))
+	}
+	if reply.Message == nil {
+		return nil
+	}
+	s.count.rcode(reply.Rcode)
+	return reply.Message
+}

@@ -1,0 +1,39 @@
+package records
+
+import (
+	"errors"
+	"net/http"
+
+	"consul.internal/httpapi/edge"
+	"consul.internal/internal/fault"
+	"consul.internal/model/dnszone"
+	"consul.internal/rpc"
+)
+
+// changeSource serves PUT /v1/dns/zones/<zone>/accept and /detach.
+func (h handlers) changeSource(w http.ResponseWriter, r *http.Request, zone string,
+	method rpc.Method[rpc.ZoneSourceRequest, rpc.ZoneApplyReply]) (any, error) {
+	if r.Method != http.MethodPut {
+		w.Header().Set("Allow", "OPTIONS,PUT")
+		return nil, edge.Failed(http.StatusMethodNotAllowed, "method "+r.Method+" not allowed: use PUT")
+	}
+	in := &rpc.ZoneSourceRequest{Target: edge.Target(r), Zone: zone, Held: edge.Parameter(r, "id")}
+	if method.Name == rpc.ZoneAccept.Name && in.Held == "" {
+		return nil, edge.BadRequest("?id is missing: give Copy.Held.ID of the DNS zone")
+	}
+	out, err := rpc.Call(r.Context(), h.Caller, method, in)
+	if err != nil {
+		return nil, err
+	}
+	h.await(r.Context(), w, out.Zone, false)
+	return dnszone.Result{Zone: out.Zone.Description(), Changed: true}, nil
+}
+
+// undoOutdated deletes a new key if a leader of release 0.3.0 has ignored its secret or some of its zones, and then returns an error.
+func (h handlers) undoOutdated(r *http.Request, in *rpc.TSIGRequest, made *dnszone.TSIGKey) error {
+	if (in.Key.Secret == "" || made.Secret == in.Key.Secret) && len(made.MoreZones) == len(in.Key.MoreZones) {
+		return nil
+	}
+	_, err := rpc.Call(r.Context(), h.Caller, rpc.TSIGDelete, in)
+	return errors.Join(fault.Newf(fault.Conflict, "a key with a given secret or several DNS zones needs release 0.4.0 on all servers"), err)
+}

@@ -1,0 +1,62 @@
+package dnszone
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// ParseKeyFile returns the name, the algorithm and the secret of a TSIG key in a file of BIND, Knot or NSD, or in a line
+// "[ALGORITHM:]NAME:SECRET". If a name is given, it picks one of several keys, and the file may be a bare secret. No error quotes the text.
+func ParseKeyFile(text, name string) (*TSIGKey, error) {
+	keys := keysIn(text)
+	if wanted, _ := ParseName(name); name != "" { // "" on error
+		if words := strings.Fields(text); len(keys) == 0 && len(words) == 1 {
+			return &TSIGKey{Name: name, Secret: words[0]}, nil
+		}
+		if keys = slices.DeleteFunc(keys, func(k *TSIGKey) bool { return k.Name != wanted }); len(keys) == 0 {
+			return nil, fmt.Errorf("it has no key %.100q; a key must have the same name here and at the other server", name)
+		}
+	}
+	switch {
+	case len(keys) == 0:
+		return nil, errors.New(`it has no TSIG key with a name and a secret: give a file as "tsig-keygen" or "keymgr -t" writes it`)
+	case len(keys) > 1:
+		return nil, fmt.Errorf("it has %d keys: give a file with one", len(keys))
+	}
+	return keys[0], nil
+}
+
+// keysIn returns the keys that have a name and a secret. The formats differ only in their punctuation.
+func keysIn(text string) (keys []*TSIGKey) {
+	// A secret may begin with two slashes, so such a comment needs a space after them, or the start of a line before them.
+	tokens := regexp.MustCompile(`(?sm)/\*.*?\*/|#[^\r\n]*|^\s*//[^\r\n]*|//\s[^\r\n]*|"([^"]*)"|'([^']*)'|([^\s{};:"']+)`)
+	var words []string
+	for _, m := range tokens.FindAllStringSubmatch(text, -1) {
+		if word := m[1] + m[2] + m[3]; word != "" {
+			words = append(words, strings.Join(strings.Fields(word), ""))
+		}
+	}
+	if n := len(words); (n == 2 || n == 3) && strings.Contains(text, words[n-2]+":"+words[n-1]) {
+		words = append([]string{"id", words[n-2], "secret", words[n-1], "algorithm"}, words[:n-2]...)
+	}
+	k := new(TSIGKey)
+	for i := 0; i+1 < len(words); i++ {
+		switch word, value := strings.ToLower(words[i]), words[i+1]; {
+		case word == "id", word == "name", word == "key" && !slices.Contains([]string{"-", "name"}, value):
+			k = new(TSIGKey)
+			k.Name, _ = ParseName(value) // "" on error
+			keys = append(keys, k)
+		case word == "algorithm":
+			k.Algorithm = value
+		case word == "secret":
+			k.Secret = value
+		default:
+			continue
+		}
+		i++
+	}
+	return slices.DeleteFunc(keys, func(k *TSIGKey) bool { return k.Name == "" || k.Secret == "" })
+}

@@ -1,0 +1,37 @@
+package rpc
+
+import (
+	"net/netip"
+	"time"
+)
+
+// Operations on secondary zones. They go to the primary datacenter.
+var (
+	ZoneAccept = Method[ZoneSourceRequest, ZoneApplyReply]{Name: "Zone.Accept", Takes: 30 * time.Second}
+	ZoneDetach = Method[ZoneSourceRequest, ZoneApplyReply]{Name: "Zone.Detach"}
+	ZoneNotify = Method[ZoneNotifyRequest, ZoneNotifyReply]{Name: "Zone.Notify", Idempotent: true}
+)
+
+// ZoneSourceRequest accepts the held transfer of a secondary zone, or makes the zone writable.
+type ZoneSourceRequest struct {
+	Target
+	Forwarded bool
+	Zone      string
+	Held      string // the ID of the transfer to accept
+}
+
+// ZoneNotifyRequest carries a NOTIFY message (RFC 1996) as it was received. It needs no token, because it only makes the leader
+// ask the zone's primaries earlier.
+type ZoneNotifyRequest struct {
+	Target
+	Forwarded bool
+	Message   []byte
+	From      netip.Addr
+}
+
+// ZoneNotifyReply has the reply to a NOTIFY message.
+type ZoneNotifyReply struct {
+	Message []byte
+	Rcode   int
+	Reason  string // why the code is not NOERROR, for the log
+}

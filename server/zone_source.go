@@ -1,0 +1,203 @@
+package server
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-memdb"
+	"github.com/miekg/dns"
+	"go.uber.org/zap"
+
+	"consul.internal/acl"
+	"consul.internal/dnsserver/transfer"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/metrics"
+	"consul.internal/model/dnszone"
+	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"consul.internal/server/zonecopy"
+)
+
+// This file has the operations on secondary zones, and connects package zonecopy to the store.
+
+// copyWait is how long a write of a secondary zone's settings waits for the check that follows it.
+const copyWait = 5 * time.Second
+
+func (s *Server) newCopier() *zonecopy.Copier {
+	return zonecopy.New(zonecopy.Deps{
+		Zone: s.storedZone, Key: func(name string) *dnszone.TSIGKey { return s.store.State().TSIGKey(name) },
+		Write: s.writeSecondary, Dial: s.deps.Dial, Domain: s.domain(), Log: s.deps.Log,
+	})
+}
+
+func (s *Server) storedZone(name string) *dnszone.Zone {
+	_, z := s.store.State().Zone(nil, name)
+	return z
+}
+
+// copySecondaries copies the secondary zones until ctx is done, if this is the primary datacenter.
+func (s *Server) copySecondaries(ctx context.Context) {
+	if !s.isPrimary() {
+		return
+	}
+	s.copier.Run(ctx, func() ([]*dnszone.Zone, func()) {
+		ws := memdb.NewWatchSet()
+		_, all := s.store.State().Zones(ws)
+		return all, func() { _ = ws.WatchCtx(ctx) } // Run checks ctx
+	})
+}
+
+// writeSecondary commits a change of a secondary zone.
+func (s *Server) writeSecondary(ctx context.Context, name string, change zonecopy.Change) error {
+	unlock, err := s.lockZones(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	z := s.storedZone(name)
+	switch {
+	case !s.isPrimary():
+		return dnszone.ErrOtherBase
+	case z == nil:
+		return dnszone.Absent(name)
+	case z.Settings.Type() != dnszone.Secondary:
+		return fault.Newf(fault.Conflict, "DNS zone %s is a %s zone, and not a secondary one", dnszone.Display(name), z.Settings.Type())
+	}
+	p, next, err := change(z, dnszone.Stamp{Index: s.store.Index() + 1, Now: time.Now()})
+	if err != nil {
+		return err
+	}
+	_, all := s.store.State().Zones(nil)
+	if err := dnszone.CheckLimits(all, next); err != nil {
+		return err
+	}
+	if _, err = s.store.PatchZone(ctx, p); err == nil && !next.Settings.Source.Same(z.Settings.Source) {
+		s.dropUnusedKeys(ctx)
+	}
+	return err
+}
+
+// awaitCopy makes the reply to a write of a secondary zone's settings say how the first check with them has ended.
+func (s *Server) awaitCopy(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyRequest, out *rpc.ZoneApplyReply) {
+	if in.Settings == nil || in.Settings.Type() != dnszone.Secondary || in.Restore {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, copyWait)
+	defer cancel()
+	s.copier.Check(ctx, out.Zone.Name)
+	if z := s.storedZone(out.Zone.Name); z != nil {
+		out.Zone = quotedInfo(v, z)
+	}
+}
+
+// quotedInfo describes a zone, without the names of its records unless the token may read them.
+func quotedInfo(v *authz.Filter, z *dnszone.Zone) dnszone.Info {
+	info := z.Info()
+	if !v.QuotesZone(z.Name) {
+		info.Copy.Notes = nil
+	}
+	return info
+}
+
+// changeSource returns the handler of an operation that needs operator:write at the primary datacenter's leader.
+func (s zoneOps) changeSource(m rpc.Method[rpc.ZoneSourceRequest, rpc.ZoneApplyReply], done string,
+	do func(context.Context, *rpc.ZoneSourceRequest) error) func(context.Context, *rpc.ZoneSourceRequest) (*rpc.ZoneApplyReply, error) {
+	return func(ctx context.Context, in *rpc.ZoneSourceRequest) (*rpc.ZoneApplyReply, error) {
+		if !s.isPrimary() {
+			there := *in
+			there.Datacenter, there.Forwarded = s.primary(), true
+			return forwardWrite(ctx, s.Server, in.Target, in.Forwarded, m, &there)
+		}
+		if err := s.checkDatacenter(in.Target); err != nil {
+			return nil, err
+		}
+		v, err := s.Filter(ctx, in.Target)
+		if err == nil {
+			err = v.Need(acl.Operator, "", acl.Write)
+		}
+		if err == nil {
+			err = do(ctx, in)
+		}
+		if err != nil {
+			return nil, err
+		}
+		s.deps.Log.Info(done, zap.String("zone", dnszone.Display(in.Zone)))
+		z := s.storedZone(in.Zone)
+		if z == nil {
+			return nil, dnszone.Absent(in.Zone)
+		}
+		return &rpc.ZoneApplyReply{Zone: quotedInfo(v, z), Changed: true}, nil
+	}
+}
+
+func (s zoneOps) accept(ctx context.Context, in *rpc.ZoneSourceRequest) error {
+	return s.copier.Accept(ctx, in.Zone, in.Held)
+}
+
+func (s zoneOps) detach(ctx context.Context, in *rpc.ZoneSourceRequest) error {
+	return s.writeSecondary(ctx, in.Zone, (*dnszone.Zone).Detached)
+}
+
+// notify serves rpc.ZoneNotify. Every refusal of a well-formed message is a reply.
+func (s zoneOps) notify(ctx context.Context, in *rpc.ZoneNotifyRequest) (*rpc.ZoneNotifyReply, error) {
+	if !s.isPrimary() {
+		there := *in
+		there.Datacenter, there.Forwarded = s.primary(), true
+		return forwardWrite(ctx, s.Server, in.Target, in.Forwarded, rpc.ZoneNotify, &there)
+	}
+	m := new(dns.Msg)
+	name, ok := dnszone.UnpackNotify(m, in.Message)
+	if !ok {
+		return &rpc.ZoneNotifyReply{Rcode: dns.RcodeFormatError, Reason: "the message is not a NOTIFY for one zone"}, nil
+	}
+	var source dnszone.Source
+	err := s.watch(ctx, &rpc.ReadOptions{Target: in.Target}, new(rpc.ReadMeta), func(memdb.WatchSet) (uint64, error) { // only the leader copies
+		if z := s.storedZone(name); z != nil {
+			source = z.Settings.Source
+		}
+		return 0, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	out, signer := new(rpc.ZoneNotifyReply), new(transfer.Signer)
+	if sig := m.IsTsig(); sig != nil && dns.CanonicalName(sig.Hdr.Name) == source.Key {
+		if signer, err = transfer.VerifyUpdate(m, in.Message, s.store.State().TSIGKey(source.Key)); err != nil {
+			out.Rcode, out.Reason = dns.RcodeNotAuth, err.Error()
+		}
+	} else if !slices.ContainsFunc(source.Primaries, func(text string) bool { return isAt(text, in.From) }) {
+		out.Rcode, out.Reason = dns.RcodeRefused, "no secondary zone of this name has the sender as a primary, or the message's key"
+	}
+	if out.Rcode == dns.RcodeSuccess {
+		s.copier.Notify(name)
+	}
+	reply := dnszone.UpdateReply(m, out.Rcode)
+	reply.Authoritative = out.Rcode == dns.RcodeSuccess
+	out.Message, err = signer.Pack(reply)
+	return out, err
+}
+
+// isAt reports whether an address with a port is on a host.
+func isAt(text string, host netip.Addr) bool {
+	at, err := netip.ParseAddrPort(text)
+	return err == nil && at.Addr().WithZone("") == host.Unmap().WithZone("")
+}
+
+// publishSecondaries reports the states of the secondary zones, and the checks that this server has made.
+func (s *Server) publishSecondaries(r *metrics.Registry, dc metrics.Label) {
+	counts := map[dnszone.CopyState]int{}
+	_, all := s.store.State().Zones(nil)
+	for _, z := range all {
+		if z.Settings.Type() == dnszone.Secondary {
+			counts[z.Copy.State(time.Now())]++
+		}
+	}
+	for _, state := range []dnszone.CopyState{dnszone.CopyEmpty, dnszone.CopyExpired, dnszone.CopyHeld, dnszone.CopyFailing, dnszone.CopyOK} {
+		r.Gauge(metrics.DNSSecondaryZones, dc, metrics.Label{Name: "state", Value: string(state)}).Set(float64(counts[state]))
+	}
+	for outcome, n := range s.copier.Counts() {
+		r.Counter(metrics.DNSSecondaryChecks, metrics.Label{Name: "outcome", Value: string(outcome)}).Reach(n)
+	}
+}
