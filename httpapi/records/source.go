@@ -37,3 +37,15 @@ func (h handlers) undoOutdated(r *http.Request, in *rpc.TSIGRequest, made *dnszo
 	_, err := rpc.Call(r.Context(), h.Caller, rpc.TSIGDelete, in)
 	return errors.Join(fault.Newf(fault.Conflict, "a key with a given secret or several DNS zones needs release 0.4.0 on all servers"), err)
 }
+
+// undoOutdatedZone returns an error if a leader of release 0.3.0 has ignored the type of a zone. It deletes a zone that the
+// write has created, which would otherwise answer NXDOMAIN for all its names.
+func (h handlers) undoOutdatedZone(r *http.Request, in *rpc.ZoneApplyRequest, out *rpc.ZoneApplyReply) (err error) {
+	if in.Settings == nil || in.More || in.Settings.Type() == out.Zone.Settings.Type() {
+		return nil
+	}
+	if z := out.Zone; out.Changed && z.CreateIndex == z.ModifyIndex {
+		_, err = rpc.Call(r.Context(), h.Caller, rpc.ZoneDelete, &rpc.ZoneDeleteRequest{Target: in.Target, Zone: z.Name, CAS: &z.ModifyIndex})
+	}
+	return errors.Join(fault.Newf(fault.Conflict, "%s zones need release 0.4.0 on all servers: upgrade them first", in.Settings.Type()), err)
+}

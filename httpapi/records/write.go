@@ -126,6 +126,9 @@ func writeOptions(r *http.Request, in *rpc.ZoneApplyRequest) error {
 
 func (h handlers) apply(w http.ResponseWriter, r *http.Request, in *rpc.ZoneApplyRequest, warnings warning.List) (any, error) {
 	out, err := rpc.Call(r.Context(), h.Caller, rpc.ZoneApply, in)
+	if err == nil {
+		err = h.undoOutdatedZone(r, in, out)
+	}
 	if err != nil {
 		return nil, err
 	}
