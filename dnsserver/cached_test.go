@@ -375,7 +375,7 @@ func TestReverseNamesTakeTheSlowPath(t *testing.T) {
 				t.Errorf("%s is on the fast path", name)
 			}
 		}
-		if n := s.Stats().Recursion.Entries; n != 2 {
+		if n := s.Stats().Recursion.Entries; n != 3 { // the alias's target is asked for by itself
 			t.Errorf("%d cached answers", n)
 		}
 	})
