@@ -154,6 +154,11 @@ interop-steering: build ## count how glibc, Go, Node, dnsmasq and unbound follow
 interop-records: build ## ask BIND and the product 100,000 random questions about the same DNS zones; an ALIAS through outages (root; RUN=regexp)
 	@$(PROGRAMS) records '$(RUN)'
 
+.PHONY: interop-resolver
+interop: interop-resolver
+interop-resolver: build ## be a site's only resolver: 20,000 random questions beside BIND; Samba, glibc, DNSSEC, systemd-resolved (root; RUN=regexp)
+	@$(PROGRAMS) resolver '$(RUN)'
+
 .PHONY: interop-containers
 interop: interop-containers
 interop-containers: build ## register the containers of a real Podman and Docker, and run the image and compose.yaml (root; COMPOSE=binary, RUN=regexp)

@@ -2,7 +2,7 @@
 # Runs the tests of test/interop/NAME against a real program, in a network namespace that has
 # only loopback. It needs root.
 #
-#   scripts/interop-programs.sh containers|kubernetes|nomad|vault|haproxy|migration|steering|federation|records|updates [REGEXP]
+#   scripts/interop-programs.sh containers|kubernetes|nomad|vault|haproxy|migration|steering|federation|records|resolver|updates [REGEXP]
 #
 # SHORT=1 runs the tests at their small size.
 # A program comes from its variable (COMPOSE, NOMAD, VAULT, OLD_CONSUL) or from PATH. Otherwise it is
@@ -48,6 +48,15 @@ updates)
 	debian bind9 bind9-dnsutils knot knot-dnsutils
 	[ "${2:-}" = Sources ] || debian certbot python3-certbot-dns-rfc2136 pebble kea-dhcp-ddns-server
 	;;
+resolver)
+	debian bind9 bind9-utils bind9-dnsutils unbound openssl systemd
+	debian samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind krb5-user
+	export RESOLVED=/lib/systemd/systemd-resolved
+	if [ ! -x $RESOLVED ]; then # its package would replace /etc/resolv.conf, so it is only unpacked
+		RESOLVED=$PWD/build/resolved$RESOLVED
+		[ -x "$RESOLVED" ] || (mkdir -p build/resolved && cd build/resolved && apt-get download -qq systemd-resolved && dpkg -x ./*.deb .)
+	fi
+	;;
 kubernetes)
 	debian openssl
 	scripts/kubernetes-programs.sh
@@ -57,7 +66,7 @@ migration)
 	conda OLD_CONSUL consul consul=1.7.3
 	debian patroni postgresql python3-consul
 	;;
-*) echo "unknown program $1: use containers, kubernetes, nomad, vault, haproxy, migration, steering, federation, records or updates" >&2 && exit 1 ;;
+*) echo "unknown program $1: use containers, kubernetes, nomad, vault, haproxy, migration, steering, federation, records, resolver or updates" >&2 && exit 1 ;;
 esac
 ${GO:-go} test -tags interop ${SHORT:+-short} -count=1 -v -timeout 30m -run "${2:-.}" \
 	-exec "unshare -n sh -c 'ip link set lo up && exec \"\$@\"' - ${within:-}" "./test/interop/$1" | grep --line-buffered -v '^=== '

@@ -1,0 +1,67 @@
+//go:build interop
+
+package resolver
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/test/interop/lab"
+)
+
+// TestValidatingClient puts a validating unbound in front of the agent. The public zone is signed, and delegates the private ones
+// without DS records.
+func TestValidatingClient(t *testing.T) {
+	const public, private, validator = "127.1.4.1", "127.1.4.2", "127.1.4.3"
+	const head = "$TTL 60\n@ SOA ns h 1 60 60 600 60\n@ NS ns\nns A 127.1.4.9\n"
+	dir := t.TempDir()
+	key := lab.Program{Path: "dnssec-keygen"}.Insist(t, "-q", "-K", dir, "-a", "ECDSAP256SHA256", "-f", "KSK", "pub.example")
+	signed := filepath.Join(dir, "signed")
+	lab.Program{Path: "dnssec-signzone"}.Insist(t, "-q", "-S", "-z", "-K", dir, "-d", dir, "-o", "pub.example", "-f", signed, lab.File(t, "zone",
+		head+"www A 192.0.2.1\nwww A 192.0.2.2\ncorp NS ns\nad NS ns\ndb CNAME db.corp\n*.any CNAME dc.ad\n"))
+	named(t, public, "", fmt.Sprintf(`zone "pub.example" { type primary; file %q; };`, signed)+
+		fmt.Sprintf(`zone "corp.pub.example" { type primary; file %q; }; zone "ad.pub.example" { type primary; file %[1]q; };`,
+			lab.File(t, "zone", head+"* A 192.0.2.66\n")))
+	named(t, private, "recursion no;", fmt.Sprintf(`zone "ad.pub.example" { type primary; file %q; };`,
+		lab.File(t, "zone", head+"dc A 10.0.0.10\nout CNAME www.pub.example.\n")))
+	server, client := serverAndClient(t, "-recursor="+public)
+	consul(t, server, "dns", "zone", "import", "-yes", "corp.pub.example",
+		lab.File(t, "zone", "$TTL 60\ndb A 10.0.0.8\nout CNAME www.pub.example.\ngone CNAME gone.pub.example.\n"))
+	consul(t, server, "dns", "zone", "create", "-forward="+private, "ad.pub.example")
+	consul(t, server, "services", "register", "-name=saas", "-address=www.pub.example")
+	awaitAnswer(t, public+":53", "www.pub.example", dns.TypeA)
+	awaitAnswer(t, client.Addr+":8600", "saas.service.consul", dns.TypeA)
+	awaitAnswer(t, client.Addr+":8600", "ns.ad.pub.example", dns.TypeA)
+	unbound(t, fmt.Sprintf("interface: %s\ntrust-anchor-file: %q\ncache-max-ttl: 1\nforward-zone:\nname: \".\"\nforward-addr: %s@8600",
+		validator, filepath.Join(dir, key+".key"), client.Addr))
+	awaitAnswer(t, validator+":53", "ns.pub.example", dns.TypeA)
+	for range 2 {
+		for name, want := range map[string]string{
+			"www.pub.example": "NOERROR secure 192.0.2.1", "none.pub.example": "NXDOMAIN secure",
+			"db.corp.pub.example": "NOERROR 10.0.0.8", "dc.ad.pub.example": "NOERROR 10.0.0.10",
+			"db.pub.example": "NOERROR 10.0.0.8", "x.any.pub.example": "NOERROR 10.0.0.10",
+			"out.corp.pub.example": "NOERROR 192.0.2.1", "out.ad.pub.example": "NOERROR 192.0.2.1", "saas.service.consul": "NOERROR 192.0.2.1",
+			"gone.corp.pub.example": "NXDOMAIN",
+		} {
+			m := new(dns.Msg).SetQuestion(name+".", dns.TypeA).SetEdns0(4096, true)
+			r, err := exchange(t.Context(), validator+":53", m)
+			lab.Must(t, err)
+			got := dns.RcodeToString[r.Rcode]
+			if r.AuthenticatedData {
+				got += " secure"
+			}
+			for _, rr := range r.Answer {
+				if a, ok := rr.(*dns.A); ok && !strings.HasSuffix(a.A.String(), ".2") {
+					got += " " + a.A.String()
+				}
+			}
+			if got != want {
+				t.Errorf("%s: got %s, want %s", name, got, want)
+			}
+		}
+	}
+}
