@@ -77,3 +77,19 @@ func TestRecursorMaxTTLKey(t *testing.T) {
 		}
 	}
 }
+
+func TestForwardZonesKey(t *testing.T) {
+	s, _ := mustLoad(t, "-data-dir=d", "-hcl", `dns_config { forward_zones = { "vpn.example" = ["10.8.0.1", "dns.service.consul"] } }`)
+	if got := s.DNS.ForwardZones["vpn.example"]; len(got) != 2 {
+		t.Errorf("got %v", s.DNS.ForwardZones)
+	}
+	for zones, want := range map[string]string{
+		`"a.example" = []`: "no server is given", `"a.example" = ["ns.example"]`: "neither an IP address", `"." = ["10.0.0.1"]`: "the root",
+		`"a.consul" = ["10.0.0.1"]`: "within the agent's domain", `"a.example" = ["10.0.0.1"], "A.example." = ["10.0.0.1"]`: "listed twice",
+	} {
+		_, _, err := Load([]string{"-data-dir=d", "-hcl", `dns_config { forward_zones = { ` + zones + ` } }`}, testHost())
+		if err == nil || !strings.Contains(err.Error(), ":1:14: dns_config.forward_zones: ") || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v", zones, err)
+		}
+	}
+}

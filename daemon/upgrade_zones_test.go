@@ -45,10 +45,17 @@ func (m *upgradeMesh) checkNothingSaved() {
 // refusesNewData checks that a server stores nothing that the former release cannot read, because another server runs that.
 func (u *upgradeCluster) refusesNewData(i int, want string) {
 	u.t.Helper()
-	path, body := "/v1/dns/zones/corp.example", "{}"
-	if u.hadZones {
-		path, body = "/v1/config", `{"Kind":"traffic-policy","Name":"*","Failover":["dc2"],"Everywhere":true}`
+	if !u.hadZones {
+		u.refuses(i, "/v1/dns/zones/corp.example", "{}", want)
+		return
 	}
+	u.refuses(i, "/v1/config", `{"Kind":"traffic-policy","Name":"*","Failover":["dc2"],"Everywhere":true}`, want)
+	u.refuses(i, "/v1/dns/zones/forwarded.example", `{"Forward":{"Servers":["127.0.0.9"]}}`, want)
+	u.refuses(i, "/v1/dns/zones/secondary.example", `{"Source":{"Primaries":["127.0.0.9"]}}`, want)
+}
+
+func (u *upgradeCluster) refuses(i int, path, body, want string) {
+	u.t.Helper()
 	harness.Eventually(u.t, "the refusal of "+path, func(context.Context) error {
 		status, text := u.servers[i].request(u.t, http.MethodPut, path, []byte(body))
 		if status == http.StatusOK {

@@ -58,6 +58,9 @@ type exchange struct {
 func (x exchange) askAndJudge(ctx context.Context, spelled string) (*dns.Msg, reply, error) {
 	sent := time.Now()
 	m, rep, err := x.askSpelled(ctx, spelled)
+	if err == nil && answersOthers(m, x.q.Question.Name) {
+		err = errOtherNames
+	}
 	if err != nil {
 		err = cmp.Or(context.Cause(ctx), err)
 		x.r.failed(x.u, x.q.Route.Zone, sent, err)

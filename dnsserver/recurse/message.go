@@ -165,6 +165,16 @@ func unusable(m *dns.Msg, rd bool) error {
 	return nil
 }
 
+var errOtherNames = fmt.Errorf("%w: it has only records of other names", errUnreadable)
+
+// answersOthers reports whether m has answers, but none for the name. A DNAME record of a name above it counts as one.
+func answersOthers(m *dns.Msg, name string) bool {
+	return len(m.Answer) > 0 && !slices.ContainsFunc(m.Answer, func(rr dns.RR) bool {
+		h := rr.Header()
+		return catalog.EqualFold(h.Name, name) || h.Rrtype == dns.TypeDNAME && dns.IsSubDomain(h.Name, name)
+	})
+}
+
 // hasData reports whether m has records of the type that was asked for.
 func hasData(m *dns.Msg, qtype uint16) bool {
 	return m.Rcode == dns.RcodeSuccess && slices.ContainsFunc(m.Answer, func(rr dns.RR) bool {

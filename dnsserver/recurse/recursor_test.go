@@ -34,6 +34,7 @@ func TestSearch(t *testing.T) {
 		{"the first one", map[string]server{one: says(0, anA), two: says(0)}, 0, "1", 0, 0},
 		{"NXDOMAIN is final, in lower case too", map[string]server{one: says(dns.RcodeNameError, soa), two: says(0, anA)}, dns.RcodeNameError, "11", 0, 0},
 		{"a referral goes on", map[string]server{one: refers, two: says(0, anA)}, 0, "12", 0, 0},
+		{"an answer for another name goes on", map[string]server{one: says(0, "y"+anA), two: says(0, anA)}, 0, "12", 0, 0},
 		{"all refer", map[string]server{one: refers, two: refers}, -1, "12", 0, 0},
 		{"NODATA is final", map[string]server{one: says(0, soa), two: says(0, anA)}, 0, "1", 0, 0},
 		{"SERVFAIL goes on", map[string]server{one: says(dns.RcodeServerFailure), two: says(0, anA)}, 0, "12", 0, 0},

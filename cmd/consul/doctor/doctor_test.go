@@ -288,7 +288,12 @@ func TestPlantedFaults(t *testing.T) {
 			w.etc("etc/dnsmasq.d/consul", "server=/consul/127.0.0.1#8601\n")
 		}, "dns", Fault, "127.0.0.1#8601", "server=/consul/127.0.0.1#8600"},
 		"systemd-resolved without forwarding": {func(w *ward) { w.etc("etc/resolv.conf", "nameserver 127.0.0.53\n") },
-			"dns", Advice, "systemd-resolved does not forward consul", "[Resolve]\nDNS=127.0.0.1:8600\nDNSSEC=false\nDomains=~consul\n"},
+			"dns", Advice, "systemd-resolved does not forward consul", "[Resolve]\nDNS=\nDNS=127.0.0.1:8600\nDNSSEC=false\nDomains=~consul\n"},
+		"systemd-resolved with a server of its own": {func(w *ward) {
+			w.etc("etc/resolv.conf", "nameserver 127.0.0.53\n")
+			w.etc("etc/systemd/resolved.conf", "[Resolve]\nDNS=10.0.0.9\nDNS=\nDNS=10.0.0.53#name 10.0.0.2:8600\n")
+			w.etc("etc/systemd/resolved.conf.d/consul.conf", "[Resolve]\nDNS=127.0.0.1:8600\nDomains=~consul\n")
+		}, "dns", Fault, "also asks 10.0.0.53 for consul", `recursors = ["10.0.0.53"]`},
 		"no resolver": {func(w *ward) {
 			w.must(os.RemoveAll(w.m.root + "/etc/dnsmasq.d"))
 		}, "dns", Advice, "dig @127.0.0.1 -p 8600", "server=/consul/127.0.0.1#8600"},

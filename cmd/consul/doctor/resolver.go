@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"consul.internal/model/upstream"
 )
 
 // dnsPort is the standard DNS port, the only one that resolv.conf supports.
@@ -24,6 +26,7 @@ type resolver struct {
 	write  string         // path of the suggested configuration file
 	text   string         // suggested file contents
 	reload string         // command that applies the new configuration
+	others []string       // servers that are asked for the domain beside the agent
 }
 
 // localResolver checks whether programs on this machine can resolve the agent's names
@@ -59,7 +62,12 @@ func (p *checker) localResolver(ctx context.Context) {
 		return
 	}
 	cure := fmt.Sprintf("write into %s:\n%s\nthen: %s", r.write, r.text, r.reload)
+	if len(r.others) > 0 && len(p.DNS.Recursion.Upstreams) == 0 {
+		cure = fmt.Sprintf("give the agent recursors = [\"%s\"], and %s", strings.Join(r.others, `", "`), cure)
+	}
 	switch forwarded, wrong := p.forwardsTo(r, at, domain); {
+	case forwarded && len(r.others) > 0:
+		p.fault("dns", cure, "%s also asks %s for %s, which does not know that domain", r.name, strings.Join(r.others, ", "), domain)
 	case wrong != "":
 		p.fault("dns", cure, "%s forwards %s to %s, but the agent listens at %s", r.name, domain, wrong, at)
 	case !forwarded:
@@ -82,14 +90,16 @@ func (p *checker) resolver(servers []netip.Addr, at netip.AddrPort, domain strin
 	quoted := regexp.QuoteMeta(domain)
 	switch {
 	case slices.Contains(servers, netip.AddrFrom4([4]byte{127, 0, 0, 53})) || p.exists("/run/systemd/resolve/stub-resolv.conf"):
-		return &resolver{
+		r := &resolver{
 			name: "systemd-resolved", files: []string{"/etc/systemd/resolved.conf", "/etc/systemd/resolved.conf.d/*.conf"},
 			line: regexp.MustCompile(`(?ms)^\s*DNS=(\S+)\s*$.*^\s*Domains=[^\n]*~` + quoted +
 				`(?:\s|$)|^\s*Domains=[^\n]*~` + quoted + `(?:\s.*?|$).*?^\s*DNS=(\S+)`),
 			write:  "/etc/systemd/resolved.conf.d/consul.conf",
-			text:   fmt.Sprintf("[Resolve]\nDNS=%s\nDNSSEC=false\nDomains=~%s", at, domain),
+			text:   fmt.Sprintf("[Resolve]\nDNS=\nDNS=%s\nDNSSEC=false\nDomains=~%s", at, domain),
 			reload: "systemctl restart systemd-resolved",
 		}
+		r.others = otherServers(p.contents(r), at)
+		return r
 	case p.exists("/etc/dnsmasq.conf") || p.exists("/etc/dnsmasq.d"):
 		return &resolver{
 			name: "dnsmasq", files: []string{"/etc/dnsmasq.conf", "/etc/dnsmasq.d/*"},
@@ -103,27 +113,52 @@ func (p *checker) resolver(servers []netip.Addr, at netip.AddrPort, domain strin
 // forwardsTo reports whether r is configured to forward domain to the agent's address. If r
 // forwards it elsewhere, the second result is that other address.
 func (p *checker) forwardsTo(r *resolver, at netip.AddrPort, domain string) (ok bool, wrong string) {
-	for _, pattern := range r.files {
-		files, err := filepath.Glob(p.etc(pattern))
-		if err != nil {
-			continue // does not happen, the patterns are constant
-		}
-		for _, file := range files {
-			text, err := os.ReadFile(file)
-			if err != nil {
-				continue // a directory or not readable
+	for _, text := range p.contents(r) {
+		for _, m := range r.line.FindAllStringSubmatch(text, -1) {
+			target := strings.Join(m[1:], "")
+			if target == at.String() || target == fmt.Sprintf("%s#%d", at.Addr(), at.Port()) ||
+				at.Port() == dnsPort && target == at.Addr().String() {
+				return true, ""
 			}
-			for _, m := range r.line.FindAllStringSubmatch(string(text), -1) {
-				target := strings.Join(m[1:], "")
-				if target == at.String() || target == fmt.Sprintf("%s#%d", at.Addr(), at.Port()) ||
-					at.Port() == dnsPort && target == at.Addr().String() {
-					return true, ""
-				}
-				wrong = target
-			}
+			wrong = target
 		}
 	}
 	return false, wrong
+}
+
+// contents returns the texts of a resolver's files, in the order in which it reads them.
+func (p *checker) contents(r *resolver) (texts []string) {
+	for _, pattern := range r.files {
+		files, _ := filepath.Glob(p.etc(pattern)) // the patterns are constant
+		for _, file := range files {
+			if text, err := os.ReadFile(file); err == nil { // else a directory, or not readable
+				texts = append(texts, string(text))
+			}
+		}
+	}
+	return texts
+}
+
+// otherServers returns the servers in the files of systemd-resolved that are not agents. Each DNS= line adds to the list, and an
+// empty one clears it. A server at the agent's port counts as a second agent, unless that port is 53.
+func otherServers(files []string, agent netip.AddrPort) (others []string) {
+	for line := range strings.SplitSeq(strings.Join(files, "\n"), "\n") {
+		key, value, _ := strings.Cut(line, "=")
+		if strings.TrimSpace(key) != "DNS" {
+			continue
+		}
+		if strings.TrimSpace(value) == "" {
+			others = nil
+		}
+		for _, text := range strings.Fields(value) {
+			text, _, _ = strings.Cut(text, "#")
+			at, err := upstream.ParseAddr(text, dnsPort)
+			if err == nil && at != agent && (at.Port() != agent.Port() || at.Port() == dnsPort) {
+				others = append(others, text)
+			}
+		}
+	}
+	return others
 }
 
 // nameservers returns the addresses in resolv.conf.

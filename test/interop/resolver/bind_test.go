@@ -185,6 +185,10 @@ func TestSameAsBIND(t *testing.T) {
 		for range 2 {
 			got, err := ask(t.Context(), client.Addr+":8600", name, qtype)
 			lab.Must(t, err)
+			if got.Rcode == dns.RcodeServerFailure && want.Rcode != got.Rcode && aServerFails(t, want) {
+				kinds[listed]++
+				break
+			}
 			if essence(got) != essence(want) {
 				differences++
 				t.Errorf("%s %s:\ngot %s\nBIND has %s", name, dns.Type(qtype), essence(got), essence(want))
@@ -192,9 +196,26 @@ func TestSameAsBIND(t *testing.T) {
 			}
 		}
 	}
-	if t.Logf("the answers of BIND: %v", kinds); len(kinds) < 7 {
-		t.Error("the zones lack some kinds of answers")
+	if t.Logf("the answers of BIND: %v", kinds); len(kinds) < 7 || kinds[listed] > queries/1000 {
+		t.Error("the zones lack some kinds of answers, or the listed difference is not rare")
 	}
+}
+
+// listed is the difference in docs/resolver.md: BIND remembers a CNAME record from a query of another type, and does not ask again.
+const listed = "a server fails where BIND remembers a CNAME"
+
+// aServerFails reports whether one of the other servers answers SERVFAIL for an alias in a reply, because its own records form a loop.
+func aServerFails(t *testing.T, r *dns.Msg) bool {
+	for _, rr := range r.Answer {
+		for _, addr := range []string{publicAddr, firstAddr, secondAddr} {
+			direct, err := ask(t.Context(), addr+":53", rr.Header().Name, r.Question[0].Qtype)
+			lab.Must(t, err)
+			if rr.Header().Rrtype == dns.TypeCNAME && direct.Rcode == dns.RcodeServerFailure {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func kindOf(r *dns.Msg) string {

@@ -144,6 +144,9 @@ func TestSignedUpdateIsPassedOn(t *testing.T) {
 func TestResolved(t *testing.T) {
 	const siteAddr, stub = "127.1.3.1", "127.0.0.53:53"
 	unbound(t, "interface: "+siteAddr+"\nlocal-zone: \".\" static\nlocal-data: \"www.outside.example. 1 A 192.0.2.80\"")
+	// systemd-resolved asks nobody while the machine has only loopback.
+	lab.Program{Path: "sh"}.Insist(t, "-ec", "ip link add lan type veth peer name peer; ip address add 10.47.0.1/24 dev lan; "+
+		"ip link set peer up; ip link set lan up")
 	server, client := serverAndClient(t, "-recursor="+siteAddr)
 	consul(t, server, "services", "register", "-name=web", "-address=10.0.9.9")
 	page, err := os.ReadFile("../../../docs/forwarding.md")
