@@ -77,6 +77,7 @@ func (s *Server) resolveHosts(a *zone.Reply, m *dns.Msg, name zone.Name, opt *dn
 	}
 	lookup := func(ctx context.Context, x *resolution, host string, qtype uint16) *chain {
 		c := new(chain)
+		x.query.InOrder = true // as in Consul, an answer that is cut has the server's first addresses
 		if x.follow(ctx, c, host, qtype); c.rcode != dns.RcodeSuccess {
 			c.answer = nil
 		}
@@ -103,6 +104,7 @@ func (s *Server) resolveHosts(a *zone.Reply, m *dns.Msg, name zone.Name, opt *dn
 			setTTL(c.answer, a.Answer[at].Header().Ttl)
 		}
 		a.Answer, a.Stale = slices.Insert(a.Answer, at+1, c.answer...), a.Stale || c.stale
+		s.shuffleGiven(a.Answer, qtype, opt, live, from)
 		if x.query.DO {
 			a.Ns = append(append(a.Ns, c.proofs...), slices.DeleteFunc(c.ns, func(rr dns.RR) bool { return typeCovered(rr) == dns.TypeNS })...)
 		}
@@ -114,6 +116,21 @@ func (s *Server) resolveHosts(a *zone.Reply, m *dns.Msg, name zone.Name, opt *dn
 			return lookup(ctx, s.resolving(live, m, from), host, dns.TypeA).answer
 		})...)
 	}
+}
+
+// shuffleGiven shuffles those addresses of an answer that udp_answer_limit leaves in it.
+func (s *Server) shuffleGiven(answer []dns.RR, qtype uint16, opt *dns.OPT, live *live, from client) {
+	if !from.tcp {
+		size, _ := s.guards.sizeFor(&live.cfg.Guard, opt, from)
+		answer = answer[:min(len(answer), zone.RoomUDP(size, live.cfg.UDPAnswerLimit).Answers)]
+	}
+	var at []int
+	for i, rr := range answer {
+		if rr.Header().Rrtype == qtype {
+			at = append(at, i)
+		}
+	}
+	live.zone.Shuffle(len(at), func(i, j int) { answer[at[i]], answer[at[j]] = answer[at[j]], answer[at[i]] })
 }
 
 // resolveTargets looks up the targets of SRV records that have no address in the answer.

@@ -210,6 +210,9 @@ func (r *Recursor) answer(e *entry, q *Query, use CacheUse) Answer {
 	if use.State != CacheMiss {
 		turn = e.uses.Add(1)
 	}
+	if q.InOrder {
+		turn = 0
+	}
 	m, err := e.decode(q.Question.Name, uint32(use.Age/time.Second), turn)
 	if err != nil {
 		return r.fail(fmt.Errorf("%s: %w: %w", e.server.Value(), errUnreadable, err), dns.ExtendedErrorCodeInvalidData)

@@ -25,6 +25,7 @@ type Query struct {
 	DO       bool              // DNSSEC records are wanted
 	Subnet   *dns.EDNS0_SUBNET // EDNS client subnet; optional
 	TCP      bool              // try TCP first
+	InOrder  bool              // keep the server's order of addresses
 	Route    Route             // who is asked
 	Client   netip.Addr        // who asks
 	OnWait   func()            // optional; called before the query waits for an upstream, possibly concurrently

@@ -244,7 +244,7 @@ func TestTruncated(t *testing.T) {
 			case network == "udp":
 				return cut(q)
 			case tcp.Load():
-				return []*dns.Msg{replyTo(q, 0, anA)}
+				return []*dns.Msg{replyTo(q, 0, q.Question[0].Name+" 300 IN A 192.0.2.1")}
 			}
 			return nil
 		}}}

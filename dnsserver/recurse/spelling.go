@@ -48,12 +48,19 @@ func (x exchange) askSpelled(ctx context.Context, spelled string) (*dns.Msg, rep
 	case m.Rcode == dns.RcodeSuccess && len(m.Answer) > 0:
 		u.prove(domain)
 	case m.Rcode == dns.RcodeNameError && len(m.Answer) == 0 && u.mayRecheck(domain):
-		if again, rep, err := x.until(2).ask(ctx, lower); err == nil && again.Rcode == dns.RcodeSuccess && unusable(again, x.q.RD) == nil {
+		again, rep, err := x.until(2).ask(ctx, lower)
+		if err == nil && again.Rcode == dns.RcodeSuccess && unusable(again, x.q.RD) == nil && x.deniesAgain(ctx, spelled) {
 			x.r.useLowerCase(u, "it knows a name only in lower case")
 			return again, rep, nil
 		}
 	}
 	return m, rep, nil
+}
+
+// deniesAgain reports whether a spelling is still NXDOMAIN. A name that has just been created must not turn random case off.
+func (x exchange) deniesAgain(ctx context.Context, spelled string) bool {
+	m, _, err := x.until(2).ask(ctx, spelled)
+	return err == nil && m.Rcode == dns.RcodeNameError
 }
 
 func (u *remote) needsLowerCase() bool {

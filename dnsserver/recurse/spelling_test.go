@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,7 +22,7 @@ func TestLowerCaseOnly(t *testing.T) {
 		}
 		return resolves(network, q)
 	}
-	for random, queries := range map[bool]int{true: 7, false: 6} {
+	for random, queries := range map[bool]int{true: 8, false: 6} {
 		w := &network{servers: map[string]server{one: vpn}}
 		r := newRecursor(t, w, func(c *Config) { c.RandomCase = random }, one)
 		r.Ask(t.Context(), query("www.example.com.", dns.TypeA))
@@ -33,6 +34,21 @@ func TestLowerCaseOnly(t *testing.T) {
 		if len(w.log()) != queries || (w.warnings(one, "recursor_random_case") == 1) != random {
 			t.Errorf("random case %v: %d queries, log %v", random, len(w.log()), w.logs.All())
 		}
+	}
+}
+
+// TestNewNameKeepsRandomCase tests a name that appears between a query and its repetition.
+func TestNewNameKeepsRandomCase(t *testing.T) {
+	var asked atomic.Bool
+	w := &network{servers: map[string]server{one: func(network string, q *dns.Msg) []*dns.Msg {
+		if asked.Swap(true) {
+			return resolves(network, q)
+		}
+		return says(dns.RcodeNameError, longSOA)(network, q)
+	}}}
+	newRecursor(t, w, nil, one).Ask(t.Context(), query("brandnewname.example.com.", dns.TypeA))
+	if len(w.log()) != 3 || w.warnings(one, "recursor_random_case") > 0 {
+		t.Errorf("%d queries, log %v", len(w.log()), w.logs.All())
 	}
 }
 

@@ -78,6 +78,9 @@ func (z *Zone) With(src Source, shuffle Shuffle) *Zone {
 	return &other
 }
 
+// Shuffle orders records as the zone orders its own.
+func (z *Zone) Shuffle(n int, swap func(i, j int)) { z.shuffle(n, swap) }
+
 // WithDatacenters returns a copy of z that has the given functions as Options.Datacenters and Options.Joining. A zone
 // without Options.Datacenters stays as it is.
 func (z *Zone) WithDatacenters(list func() []string, joining func() bool) *Zone {

@@ -350,6 +350,9 @@ func (x *dnsFixture) runCase(c *DNSCase) {
 		var err error
 		if dev != nil {
 			judged.Expect, err = overlay(c.Expect, dev)
+			if dev.AnyOrder {
+				judged.Compare.Answer = ""
+			}
 		}
 		if err == nil {
 			diffs, err = x.askCase(&judged)
