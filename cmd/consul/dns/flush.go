@@ -13,8 +13,9 @@ import (
 
 func flushCommand(a *command.App) *command.Command {
 	c := a.New("consul dns flush [options] [NAME]", "Empties the cache of outside names",
-		`Empties an agent's cache of the answers of recursors and forwarded zones. With NAME, it removes only that name, all names
-below it, and the aliases that lead there. It needs agent:write, or operator:write with -all.
+		`Empties an agent's cache of the answers of recursors and forwarded zones. With NAME, it
+removes only that name, all names below it, and the aliases that lead there. It needs
+agent:write, or operator:write with -all.
 
     $ consul dns flush
     $ consul dns flush -all example.com`).WithClient(false)
