@@ -5,6 +5,7 @@ mkdir -p /etc/consul.d
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=resolver \
 	-addext subjectAltName=DNS:resolver.corp.example -keyout "$W/key.pem" -out "$W/cert.pem" 2>/dev/null
 cp "$W/cert.pem" /etc/consul.d/corp-ca.pem
+echo 'dns_config { recursor_ca_file = "/etc/consul.d/corp-ca.pem" }' >/etc/consul.d/corp-ca.hcl
 
 # serve MACHINE: runs unbound with the lines on the standard input.
 serve() {
