@@ -290,7 +290,9 @@ func TestPathsAgreeOnOwnNames(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 6))
 			p := newPlace(r)
-			s, err := New(shapeConfig(r, "127.0.0.1:0"), Deps{Source: clientView(t, places{"dc1": p}), Logger: zap.NewNop(), Shuffle: turned})
+			s, err := New(shapeConfig(r, "127.0.0.1:0"), Deps{
+				Source: clientView(t, places{"dc1": p}), Logger: zap.NewNop(), Shuffle: turned, Dial: dialLoopback,
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
