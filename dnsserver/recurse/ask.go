@@ -88,7 +88,7 @@ func (r *Recursor) Ask(ctx context.Context, q Query) Answer {
 	return a
 }
 
-// Peek returns what the cache has for a query, and who has given it. It asks nobody and changes nothing.
+// Peek returns the state of a cached answer and its server. It sends no query and leaves the cache unchanged.
 func (r *Recursor) Peek(q Query) (CacheUse, upstream.Address) {
 	q.Question.Name = canonical(q.Question.Name)
 	e, use := r.cached(q.key(), &q, r.cache.clock(time.Now()))

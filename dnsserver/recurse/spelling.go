@@ -22,7 +22,7 @@ const (
 	recheckBurst      = 50
 )
 
-// spelling is what is known about how an upstream treats case. The remote's mutex guards it.
+// spelling records how an upstream treats case. The remote's mutex guards it.
 type spelling struct {
 	lowerUntil time.Time
 	// proven has the hashes of domains in which the upstream has found a name in mixed case. A VPN's resolver may well pass the

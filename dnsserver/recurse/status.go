@@ -119,7 +119,7 @@ func (r *Recursor) listUpstreams(routes []Route) []Status {
 	return all
 }
 
-// describe adds what is known about a server.
+// describe adds a server's health, delay and last error.
 func (r *Recursor) describe(s *Status) {
 	u := r.remotes.find(s.Address)
 	if u == nil {

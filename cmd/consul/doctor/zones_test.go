@@ -30,7 +30,8 @@ func TestSecondaryZones(t *testing.T) {
 	zone := func(name, status string) string {
 		return fmt.Sprintf(`{"Name":%q,"Source":{"Primaries":["10.0.0.5:53"]},"Copy":{%s}}`, name, status)
 	}
-	const past, future = `"Transferred":"1999-01-01T00:00:00Z","Expires":"1999-01-02T00:00:00Z"`, `"Transferred":"1999-01-01T00:00:00Z","Expires":"9999-01-01T00:00:00Z"`
+	const past = `"Transferred":"1999-01-01T00:00:00Z","Expires":"1999-01-02T00:00:00Z"`
+	const future = `"Transferred":"1999-01-01T00:00:00Z","Expires":"9999-01-01T00:00:00Z"`
 	commandtest.Answering(t, map[string]string{"/v1/dns/zones": "[" + strings.Join([]string{
 		zone("a", `"Error":"refused"`), zone("b", past), zone("c", future+`,"Held":{"ID":"1"},"Error":"accept 1"`),
 		zone("d", future+`,"Error":"silent"`), zone("e", future+`,"LeftOut":2`),

@@ -20,7 +20,7 @@ var seed = flag.Uint64("seed", 1, "seed of the random zones and queries")
 // The servers around the two resolvers. Each has all zones, with records of its own, so a query to the wrong one shows.
 const publicAddr, firstAddr, secondAddr, bindAddr = "127.1.0.1", "127.1.0.2", "127.1.0.3", "127.1.0.4"
 
-// kind says how the two resolvers are told to answer a zone.
+// kind is the type that a zone has in both resolvers.
 type kind int
 
 const (

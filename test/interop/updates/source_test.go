@@ -65,7 +65,10 @@ func (s source) run(t *testing.T) {
 	if s.program == "named" { // it listens only on the addresses of interfaces
 		lab.Program{Path: "ip"}.Insist(t, "addr", "replace", addr+"/32", "dev", "lo")
 	}
-	k := &dnszone.TSIGKey{Name: map[string]string{"named": "xfer", "knotd": "knot"}[s.program], Zone: s.program + ".example", Secret: "c2VjcmV0IHNlY3JldCBzZWNyZXQ="}
+	k := &dnszone.TSIGKey{
+		Name: map[string]string{"named": "xfer", "knotd": "knot"}[s.program], Zone: s.program + ".example",
+		Secret: "c2VjcmV0IHNlY3JldCBzZWNyZXQ=",
+	}
 	fill := strings.NewReplacer("DIR", dir, "ADDR", addr, "AGENT", far.Addr, "ZONE", k.Zone, "SECRET", k.Secret).Replace
 	text := "$TTL 60\n@ SOA ns h 1 3600 600 86400 10\n@ NS ns\nns A 10.0.0.1\n"
 	for i := range 1000 { // several messages, and no transfer is held
