@@ -65,7 +65,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 		NodeName: s.Node.Name, RoundTrips: d.pools.RoundTrips, Heartbeat: heartbeats.Beat, LacksHealth: d.reconcileMember,
 		Store: d.store, Pools: d.pools, Outdated: d.pools.Outdated, Disconnected: connections.Disconnected,
 		Datacenters: d.pools, FollowedFeed: d.views.followed.Feed, Log: log, Primary: primary, RemoteServers: d.remoteServers,
-		Dial: d.dialTCP, Clusters: d.pools, TransfersDomain: func() bool { return d.transfers.On() },
+		Dial: d.dialTCP, Clusters: d.pools, TransfersDomain: func() bool { return d.transfers.On() }, DNSToken: d.tokens.DNS,
 	})
 	d.views.openServer(d)
 	if err := d.openTransfers(); err != nil {

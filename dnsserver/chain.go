@@ -116,12 +116,14 @@ func (x *resolution) follow(ctx context.Context, c *chain, target string, qtype 
 		case a.Outside, a.Own != nil && a.Own.Referral, unknownAddress(name, &a):
 			return
 		default:
+			x.from.trace.addOwn(x, target, qtype)
 			target = x.take(c, name, qtype, &a)
 		}
 		if zone.CountAliases(c.answer) > dnszone.MaxChain || target != "" && hasAlias(c.answer, target) {
 			c.fail(errLongChain)
 		}
 	}
+	x.from.trace.end(c.err)
 }
 
 // take adds a reply of the zone to c, and returns the name at which the chain goes on, or "".
@@ -152,7 +154,7 @@ func (x *resolution) ask(ctx context.Context, c *chain, name zone.Name, qtype ui
 		return ""
 	}
 	c.last = x.s.recursor.Ask(ctx, q)
-	x.from.trace.add(&q, a.Via, &c.last)
+	x.from.trace.add(x, &q, a.Via, &c.last)
 	m := c.last.Msg
 	if m == nil {
 		c.fail(c.last.Err)

@@ -224,17 +224,3 @@ func TestSignedMessagesArePassedOn(t *testing.T) {
 		}
 	}
 }
-
-func TestExplainNamesTheLookups(t *testing.T) {
-	s := newSite(t, nil)
-	for _, cache := range []string{"miss", "hit"} {
-		e, err := Direct{s: s.Server}.Explain(t.Context(), "out.ad.test", "A", s.public.addr.Addr())
-		if err != nil || e.By != "forwarded zone ad.test" || len(e.Lookups) != 2 {
-			t.Fatalf("got %+v, %v", e, err)
-		}
-		first, second := e.Lookups[0], e.Lookups[1]
-		if first.Zone != "ad.test" || first.Server != adAddr+":53" || first.Cache != cache || second.Zone != "" || second.Name != "www.example.net." {
-			t.Errorf("got %+v", e.Lookups)
-		}
-	}
-}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
@@ -27,11 +26,11 @@ type Explanation struct {
 	Datacenter string // datacenter that the name refers to
 	Label      string // name of the service, node or query
 	Tag        string
-	ID         string            `json:",omitempty"` // the service ID that the name asks for
-	PortName   string            `json:",omitempty"` // the named port that the name asks for
-	By         string            // source of the answer: "zone", "recursors", "forwarded zone <name>" or "nobody: <reason>"
-	Record     *ExplainedRecord  `json:",omitempty"` // set if a user's DNS zone has answered
-	Lookups    []ExplainedLookup `json:",omitempty"` // the queries to other servers, in their order
+	ID         string           `json:",omitempty"` // the service ID that the name asks for
+	PortName   string           `json:",omitempty"` // the named port that the name asks for
+	By         string           // source of the answer: "zone", "recursors", "forwarded zone <name>", "delegation of <name>" or "nobody: <reason>"
+	Record     *ExplainedRecord `json:",omitempty"` // set if a user's DNS zone has answered
+	Steps      []ExplainedStep  `json:",omitempty"` // the names of the chain in their order, unless the catalog has answered alone
 	Stale      bool
 	Views      []ExplainedView     // view entries used to build the answer
 	Targets    []steer.Reason      `json:",omitempty"` // what became of each target, if the name has several
@@ -41,6 +40,10 @@ type Explanation struct {
 	Answer     string              // full reply in dig's format
 	Records    int                 `json:"-"`          // number of records in the answer section
 	Note       string              `json:",omitempty"` // why there is no answer, or what could not be determined
+	Warnings   []string            `json:",omitempty"` // about the agents that ignore a DNS zone of the chain
+
+	KnownZone string   `json:"-"` // the closest DNS zone that this agent knows, as a canonical name
+	Targeted  []string `json:"-"` // the canonical names that the answer's CNAME records lead to
 }
 
 // ExplainedView is an entry of the agent's view that was used for the answer.
@@ -96,14 +99,24 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	seen := &zone.Pinned{Source: s.deps.Source, Datacenter: live.cfg.Datacenter}
 	live.zone = live.zone.With(seen, unshuffled).Explaining(d.assumed.Locality, d.assumed.Policy) // keep the explanation deterministic
 	d.assumed.addClient(m.IsEdns0())
-	asked := new(lookupTrace)
-	r, _ := s.reply(&live, m, m.IsEdns0(), client{addr: from.Unmap(), trace: asked})
+	asked := new(stepTrace)
+	r, stale := s.reply(&live, m, m.IsEdns0(), client{addr: from.Unmap(), trace: asked})
 	r.Id = 0
 	parsed := live.zone.Parse(name)
 	out := &Explanation{
 		Name: name, Type: dns.TypeToString[t], Kind: parsed.Kind.String(), Label: parsed.Label, Tag: parsed.Tag,
 		By: "zone", Status: dns.RcodeToString[r.Rcode], Answer: r.String(), Views: []ExplainedView{}, Instances: []ExplainedInstance{},
-		Records: len(r.Answer), Lookups: asked.lookups,
+		Records: len(r.Answer), Stale: stale,
+	}
+	if asked.err != nil {
+		out.Note = "No answer: " + asked.err.Error()
+	}
+	known, _, _ := live.zone.ZoneOf(ctx, name)
+	out.KnownZone = known.Name
+	for _, rr := range r.Answer {
+		if alias, ok := rr.(*dns.CNAME); ok {
+			out.Targeted = append(out.Targeted, catalog.Fold(alias.Target))
+		}
 	}
 	if parsed.Kind != zone.Outside {
 		out.Datacenter = parsed.Datacenter
@@ -111,14 +124,23 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 			out.Datacenter = live.cfg.Datacenter
 		}
 	}
-	a := s.resolving(&live, m, client{addr: from.Unmap()}).local(ctx, parsed, t)
-	switch left := leaves(parsed, t, &a, true); {
+	x := s.resolving(&live, m, client{addr: from.Unmap()})
+	a := x.local(ctx, parsed, t)
+	left := leaves(parsed, t, &a, true) && s.mayAsk(a.Via, x.from)
+	_, zoneFailed := errors.AsType[*zone.ZoneError](a.Err)
+	if !left && (a.Own != nil || zoneFailed || len(asked.steps) > 0) {
+		asked.steps = slices.Insert(asked.steps, 0, ExplainedStep{Name: name, Type: out.Type})
+	}
+	out.Steps = x.explainSteps(ctx, seen, asked.steps)
+	switch {
 	case a.Own != nil:
-	case left && s.mayAsk(a.Via, client{addr: from}):
+		if left {
+			out.By = "delegation of " + dnszone.Display(a.Via.Zone)
+		}
+	case left:
 		if out.By = "recursors"; a.Via.Zone != "" {
 			out.By = "forwarded zone " + dnszone.Display(a.Via.Zone)
 		}
-		out.Stale = slices.ContainsFunc(out.Lookups, func(l ExplainedLookup) bool { return l.Cache == recurse.CacheStale.String() })
 		return out, nil
 	case a.Outside && a.Via.Zone != "":
 		out.By = "nobody: the name is in the forwarded zone " + dnszone.Display(a.Via.Zone) + ", and this client is not in recursion_allow"
@@ -142,7 +164,7 @@ func trace(ctx context.Context, live *live, seen *zone.Pinned, name zone.Name, q
 	w := &zone.Tracer{Source: seen, Datacenter: live.cfg.Datacenter}
 	z := live.zone.With(w, unshuffled)
 	a := z.AnswerTo(ctx, name, qtype, from)
-	out.Stale, out.Views = a.Stale, append(out.Views, w.Lookups...)
+	out.Stale, out.Views = out.Stale || a.Stale, append(out.Views, w.Lookups...)
 	if _, missing := errors.AsType[*view.MissingError](a.Err); missing || tokenRefused(a.Err) || errors.Is(a.Err, fault.Invalid) {
 		out.Note = "No answer: " + a.Err.Error()
 	}

@@ -25,7 +25,7 @@ type client struct {
 	encrypted bool
 	// onWait, if non-nil, is called before the query blocks on the network.
 	onWait func()
-	trace  *lookupTrace // collects the lookups for an explanation; optional
+	trace  *stepTrace // collects the lookups for an explanation; optional
 }
 
 // checkRecursors returns an error if a recursor is an address of this server, as queries would
@@ -105,6 +105,7 @@ func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, x *resolution, name zone.N
 	if next := x.ask(s.ctx, c, name, question.Qtype, own); next != "" {
 		x.follow(s.ctx, c, next, question.Qtype)
 	}
+	from.trace.end(c.err)
 	a := c.last
 	r.Rcode, r.RecursionAvailable = c.rcode, true
 	if c.err != nil {

@@ -102,6 +102,7 @@ func (s *Server) routes() []edge.Route {
 		edge.Put(lacksPath, agt.lacks),
 		edge.GetPut(dns.ExplainPath, grd.agentRead(dns.Explain(s.Base, s.deps.DNS))),
 		edge.Get("/v1/internal/dns/explain/", grd.agentRead(dns.Explain(s.Base, s.deps.DNS))),
+		edge.Get("/v1/internal/dns/unanswered", dns.Unanswered(s.Base)),
 		edge.Get("/v1/internal/dns/top", grd.agentRead(dns.Top(s.deps.DNS))),
 		edge.Get("/v1/internal/dns/top/", grd.agentRead(dns.Top(s.deps.DNS))),
 		edge.Get("/v1/internal/dns/upstreams", grd.agentRead(dns.Upstreams(s.deps.DNS, false))),

@@ -97,6 +97,7 @@ func All() Contract {
 		ZoneAccept.Operation(),
 		ZoneDetach.Operation(),
 		ZoneNotify.Operation(),
+		ZoneUnanswered.Operation(),
 		ZoneUpdate.Operation(),
 		TSIGCreate.Operation(),
 		TSIGDelete.Operation(),

@@ -109,6 +109,8 @@ type Deps struct {
 	Followed func() []rpc.FollowedDatacenter
 	// NodeName is this server's name in the overview of the federation.
 	NodeName string
+	// DNSToken returns the token by which this server answers DNS; optional.
+	DNSToken func() string
 	// Mirror returns the status of this server's view of a remote datacenter; optional.
 	Mirror func(datacenter string) view.MirrorStatus
 	// RoundTrips returns the estimated round trips to remote datacenters; optional.

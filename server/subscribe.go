@@ -16,7 +16,7 @@ import (
 func (s *Server) Subscribe(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
 	ctx = acl.Hurry(ctx) // a DNS query waits for each new subscription
 	if r.Datacenter == "" || r.Datacenter == s.cfg.Datacenter {
-		return s.deps.Feed.Subscribe(ctx, wake)
+		return s.deps.Feed.SubscribeAs(ctx, r.Node, wake)
 	}
 	if s.deps.FollowedFeed != nil {
 		if feed := s.deps.FollowedFeed(r.Datacenter); feed != nil {

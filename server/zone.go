@@ -27,6 +27,7 @@ func handleZones(s *Server, z zoneOps) {
 	handle(s, rpc.ZoneList, z.list)
 	handle(s, rpc.ZoneRecords, z.records)
 	handle(s, rpc.ZoneFetch, z.fetch)
+	handle(s, rpc.ZoneUnanswered, z.unanswered)
 }
 
 // zoneFor returns the name of the zone that a request means, and the zone or nil. It is the closest one above the name if the request
@@ -142,6 +143,9 @@ func (s zoneOps) edit(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyReq
 	}
 	out := &rpc.ZoneApplyReply{Zone: quotedInfo(v, next), Changed: true, Warnings: s.zoneWarnings(v, p, next)}
 	s.transferWarnings(&out.Warnings, v, p, e.Base(), next)
+	if !in.Restore && (p.Base == 0 || next.Settings.Type() == dnszone.Forwarded) {
+		s.warnUnanswered(ctx, &out.Warnings, v, in.Token, next)
+	}
 	return out, nil
 }
 

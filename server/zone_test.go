@@ -73,6 +73,11 @@ func zoneCalls() map[string]call {
 		}),
 		"Zone.List": look(rpc.ZoneList, func(_ *matrix, s string) *rpc.ZoneListRequest { return &rpc.ZoneListRequest{ReadOptions: asking(s)} },
 			func(_ *matrix, out *rpc.ZoneListReply) bool { return len(out.Zones) > 0 }),
+		"Zone.Unanswered": look(rpc.ZoneUnanswered, func(_ *matrix, s string) *rpc.UnansweredRequest { return &rpc.UnansweredRequest{Target: by(s)} },
+			func(_ *matrix, out *rpc.UnansweredReply) bool { return len(out.Zones) > 0 }),
+		"Zone.Unanswered causes": look(rpc.ZoneUnanswered, func(_ *matrix, s string) *rpc.UnansweredRequest {
+			return &rpc.UnansweredRequest{Target: by(s), Causes: []rpc.ZoneCause{{Zone: "corp.example", Lacks: rpc.LacksZone}}}
+		}, func(_ *matrix, out *rpc.UnansweredReply) bool { return len(out.Zones) > 0 }),
 		"Zone.Records": plain(rpc.ZoneRecords, func(_ *matrix, s string) *rpc.ZoneRecordsRequest {
 			return &rpc.ZoneRecordsRequest{ReadOptions: asking(s), Name: "db.corp.example."}
 		}),

@@ -353,7 +353,12 @@ func (f *Feed) Session(ctx context.Context) (Session, error) {
 // Subscribe opens a non-blocking session for a transport to drive. The wake callback signals that
 // an event may be ready. It runs with the Feed locked, so it must not block or call the session.
 func (f *Feed) Subscribe(ctx context.Context, wake func()) (Subscriber, error) {
-	s := &feedSession{feed: f, ctx: ctx, subscriptions: map[Subject]*feedSubscription{}}
+	return f.SubscribeAs(ctx, "", wake)
+}
+
+// SubscribeAs is Subscribe for an agent that has given the name of its node.
+func (f *Feed) SubscribeAs(ctx context.Context, node string, wake func()) (Subscriber, error) {
+	s := &feedSession{feed: f, ctx: ctx, node: node, subscriptions: map[Subject]*feedSubscription{}}
 	s.wake, s.ended = wake, make(chan struct{})
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -16,6 +16,7 @@ import (
 type feedSession struct {
 	feed *Feed
 	ctx  context.Context
+	node string // the subscriber's, or ""
 	once sync.Once
 	outbox[*feedSubscription]
 

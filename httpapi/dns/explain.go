@@ -37,6 +37,7 @@ func ExplainWithHidden(r *http.Request, b *edge.Base, dns Explainer, name, qtype
 	}
 	addHidden(r, b, e)
 	withhold(r, b, e)
+	addUnanswered(r, b, e)
 	return e, nil
 }
 

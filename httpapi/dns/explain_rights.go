@@ -12,6 +12,7 @@ import (
 	"consul.internal/dnsserver/zone"
 	"consul.internal/httpapi/edge"
 	"consul.internal/model/catalog"
+	"consul.internal/model/dnszone"
 	"consul.internal/steer"
 )
 
@@ -34,21 +35,47 @@ func needZone(r *http.Request, b *edge.Base, e *dnsserver.Explanation) error {
 // is named by a record that may be read.
 func withholdChain(e *dnsserver.Explanation, reads func(acl.Resource, string) bool) {
 	resources := map[string]acl.Resource{zone.LookupZone: acl.DNSZone, zone.LookupService: acl.Service, zone.LookupNode: acl.Node}
+	hidden := func(r dnszone.StepRead) bool {
+		what, guarded := resources[r.Kind]
+		return guarded && !reads(what, r.Name)
+	}
 	listed := len(e.Views)
 	e.Views = slices.DeleteFunc(e.Views, func(v dnsserver.ExplainedView) bool {
-		what, guarded := resources[v.Kind]
-		return guarded && (what == acl.DNSZone || e.Kind == "record") && !reads(what, v.Subject)
+		return e.Record != nil && (v.Kind == zone.LookupZone || e.Kind == "record") && hidden(dnszone.StepRead{Kind: v.Kind, Name: v.Subject})
 	})
-	if len(e.Views) < listed {
-		e.Answer, e.Targets = "", nil
+	leadsOn := slices.ContainsFunc(e.Steps, func(s dnsserver.ExplainedStep) bool { return slices.ContainsFunc(s.Reads, hidden) })
+	if len(e.Views) < listed || leadsOn {
+		e.Answer, e.Targets, e.Targeted = "", nil, nil
+		e.Steps = slices.DeleteFunc(e.Steps, func(s dnsserver.ExplainedStep) bool { return !catalog.EqualFold(s.Name, e.Name) })
 		e.Note = "The answer is left out, because the name leads to a DNS zone, a service or a node that your token may not read."
+	}
+}
+
+// withholdServers removes the servers of the forwarded zones that may not be read. Errors name them too.
+func withholdServers(e *dnsserver.Explanation, reads func(acl.Resource, string) bool) {
+	hidden := func(zone string) bool { return !reads(acl.DNSZone, zone) && !reads(acl.Operator, "") }
+	e.Steps = slices.DeleteFunc(e.Steps, func(s dnsserver.ExplainedStep) bool { return s.ServerOf != "" && hidden(s.ServerOf) })
+	withheld := false
+	for i := range e.Steps {
+		switch s := &e.Steps[i]; {
+		case s.Source == dnszone.FromFallThrough && hidden(s.Zone):
+			s.Source, s.Zone = dnszone.FromRecursors, ""
+		case s.Source == dnszone.FromForwarded && hidden(s.Zone):
+			s.Server, withheld = "", true
+			if s.Error != "" {
+				s.Error = "no server of the zone has given an answer"
+			}
+		}
+	}
+	if withheld {
+		e.Note = strings.TrimSpace(e.Note + " To see the servers of a forwarded zone, your token needs dns_zone:read for it, or operator:read.")
 	}
 }
 
 // withhold removes from an explanation what the request's token may not read. Policies and drains need service:read for each
 // service that the name leads to. A drain also needs node:read for an instance that it covers.
 func withhold(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
-	if b.Guard == nil || e.Steering == nil && e.Kind != "service" && e.Record == nil {
+	if b.Guard == nil || e.Steering == nil && e.Kind != "service" && e.Record == nil && len(e.Steps) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), hiddenTimeout)
@@ -58,9 +85,9 @@ func withhold(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
 		who, err := b.Guard.PrincipalIn(ctx, cmp.Or(datacenter, own), edge.Token(r))
 		return err == nil && who.Allowed(what, name, acl.Read)
 	}
-	if e.Record != nil {
-		withholdChain(e, func(what acl.Resource, name string) bool { return reads(own, what, name) })
-	}
+	readsHere := func(what acl.Resource, name string) bool { return reads(own, what, name) }
+	withholdChain(e, readsHere)
+	withholdServers(e, readsHere)
 	hidesTarget := func(t steer.Reason) bool {
 		if t.Service == "" || e.Steering == nil && catalog.EqualFold(t.Service, e.Label) {
 			return false

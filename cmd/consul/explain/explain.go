@@ -14,6 +14,7 @@ import (
 	"consul.internal/cmd/consul/config"
 	"consul.internal/cmd/consul/intention"
 	"consul.internal/model/configentry"
+	"consul.internal/model/dnszone"
 	"consul.internal/steer"
 )
 
@@ -48,6 +49,8 @@ type explanation struct {
 		Datacenter, Zone, Level           string
 		Share                             float64
 	}
+	Steps        []dnszone.ChainStep
+	Warnings     []string
 	Answer, Note string
 }
 
@@ -63,7 +66,8 @@ used, with its age and source; and the answer as dig prints it. The type is A by
     $ consul explain web.query.consul
 
 For a name in one of your DNS zones it shows the records that match, and follows an ALIAS.
-That needs dns_zone:read.
+That needs dns_zone:read. For each name of a chain of CNAME records it shows the zone, the
+server that has answered, and the cache's part.
 
 For a name with a traffic policy or a drain it shows each step, and every instance's share
 of the lookups. It can do so for another client, and for a policy that is not written yet.
@@ -151,6 +155,7 @@ func printExplanation(c *command.Command, e *explanation) {
 			c.Say("%-12s %s", r[0], r[1])
 		}
 	}
+	printSteps(c, e.Steps)
 	if len(e.Views) > 0 {
 		c.Say("")
 		table := [][]string{{"View", "Datacenter", "Name", "Index", "Stale", "Age", "Source"}}
@@ -169,6 +174,9 @@ func printExplanation(c *command.Command, e *explanation) {
 	if e.Note != "" {
 		c.Say("\n%s", e.Note)
 	}
+	for _, text := range e.Warnings {
+		c.Say("\nWarning: %s", text)
+	}
 	c.Say("\n%s", command.Lines(strings.TrimSpace(e.Answer)))
 }
 
@@ -182,7 +190,11 @@ func recordFacts(e *explanation) (rows [][]string) {
 		"exact": "the name", "wildcard": "the wildcard", "delegation": "the delegation of", "dname": "the DNAME record of",
 		"missing": "none; the closest name that exists is",
 	}
-	rows = [][]string{{"DNS zone", r.Zone}, {"Match", cmp.Or(match[r.Match], r.Match) + " " + r.Name}}
+	zone := r.Zone
+	if len(e.Steps) > 0 && e.Steps[0].Source == dnszone.FromSecondary {
+		zone += " (secondary)"
+	}
+	rows = [][]string{{"DNS zone", zone}, {"Match", cmp.Or(match[r.Match], r.Match) + " " + r.Name}}
 	for _, text := range r.Records {
 		rows = append(rows, []string{"Record", text})
 	}

@@ -32,7 +32,7 @@ import (
 type sites struct {
 	*view.Local
 	remote *view.Local
-	zone   *dnszone.Zone
+	zones  []*dnszone.Zone // only the first has records
 }
 
 func (s sites) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
@@ -92,12 +92,12 @@ func agent(t *testing.T, guard edge.Guard) (addr string) {
 			instance("web", "n5", "10.1.0.5", "c", 1, catalog.Passing), instance("db", "n6", "10.1.0.6", "a", 1, catalog.Passing)),
 		site("dc2", &catalog.Resolver{Service: "web", Policy: policy},
 			instance("web", "n1", "10.2.0.1", "a", 1, catalog.Passing), instance("far", "n2", "10.2.0.2", "a", 1, catalog.Passing)),
-		corpZone(t),
+		append([]*dnszone.Zone{corpZone(t)}, forwardedZones(t)...),
 	}
 	cfg := dnsserver.DefaultConfig()
 	cfg.Addrs, cfg.ClientLocalities = []string{"127.0.0.1:0"}, map[string]catalog.Locality{"192.0.2.0/24": {Zone: "b"}}
 	s, err := dnsserver.New(cfg, dnsserver.Deps{
-		Source: src, Logger: zap.NewNop(), Agent: zone.Agent{Node: "n1", Locality: catalog.Locality{Zone: "a"}},
+		Source: src, Logger: zap.NewNop(), Dial: dialAD(t), Agent: zone.Agent{Node: "n1", Locality: catalog.Locality{Zone: "a"}},
 		Datacenters: func() []string { return []string{"dc1", "dc2"} },
 	})
 	if err != nil {

@@ -15,10 +15,10 @@ func corpZone(t *testing.T) *dnszone.Zone {
 		"set@dc1 a.corp.example A 10.0.0.7", "set a.corp.example TXT secret", "set sub.corp.example NS ns.example")
 }
 
-func (s sites) Zones(context.Context) *dnszone.List { return dnszone.ListOf([]*dnszone.Zone{s.zone}) }
+func (s sites) Zones(context.Context) *dnszone.List { return dnszone.ListOf(s.zones) }
 
 func (s sites) Zone(context.Context, string, string) (*dnszone.Zone, view.State, error) {
-	return s.zone, view.State{}, nil
+	return s.zones[0], view.State{}, nil
 }
 
 func TestRecords(t *testing.T) {

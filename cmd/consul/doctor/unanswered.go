@@ -1,0 +1,44 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/rpc"
+)
+
+// maxUnanswered limits the findings about agents that do not answer a DNS zone.
+const maxUnanswered = 10
+
+// unansweredZones names the agents of all datacenters that do not answer a DNS zone.
+func (p *checker) unansweredZones(ctx context.Context) {
+	if !p.hasLeader {
+		return
+	}
+	var out rpc.UnansweredReply
+	_, err := p.client.Raw().Query("/v1/internal/dns/unanswered", &out, new(api.QueryOptions).WithContext(ctx))
+	if status, _ := errors.AsType[api.StatusError](err); status.Code == http.StatusNotFound {
+		return // the release has no such list
+	}
+	if err != nil {
+		out.NotAsked = []string{err.Error()}
+	}
+	for _, u := range out.Zones[:min(len(out.Zones), maxUnanswered)] {
+		cure := u.Remedy()
+		if u.Lacks == rpc.LacksZone {
+			cure = "unless that is intended, " + cure
+		}
+		p.advise("zones", cure, "%s", u.Problem())
+	}
+	if more := len(out.Zones) - maxUnanswered; more > 0 {
+		p.advise("zones", "correct those above, and run this command again", "there are %d more such findings", more)
+	}
+	if len(out.NotAsked) > 0 {
+		p.advise("zones", "run this command again later, or in that datacenter",
+			"could not check whether all agents answer the DNS zones: %s", strings.Join(out.NotAsked, "; "))
+	}
+}

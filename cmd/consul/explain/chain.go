@@ -1,0 +1,26 @@
+package explain
+
+import (
+	"cmp"
+
+	"consul.internal/cmd/consul/command"
+	"consul.internal/model/dnszone"
+)
+
+// printSteps prints who has answered each name of a chain. One name of an own zone needs no table.
+func printSteps(c *command.Command, steps []dnszone.ChainStep) {
+	if len(steps) == 0 || len(steps) == 1 && !steps[0].Asked() {
+		return
+	}
+	c.Say("")
+	table := [][]string{{"Name", "Type", "Answered by", "Server", "Cache", "Status"}}
+	for _, s := range steps {
+		table = append(table, []string{s.Name, s.Type, s.Who(), cmp.Or(s.Server, "-"), cmp.Or(s.CacheText(), "-"), s.Status})
+	}
+	c.Table(table)
+	for _, s := range steps {
+		if s.Error != "" {
+			c.Say("\nNo answer for %s: %s", s.Name, s.Error)
+		}
+	}
+}

@@ -1,0 +1,123 @@
+package dnsserver
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/dnsserver/recurse"
+	"consul.internal/dnsserver/zone"
+	"consul.internal/model/dnszone"
+)
+
+// ExplainedStep says how one name of a chain was answered.
+type ExplainedStep = dnszone.ChainStep
+
+// stepTrace collects what the resolution of one query does. The methods that note something accept nil.
+type stepTrace struct {
+	steps []ExplainedStep
+	err   error // why a chain was given up although its servers have answered
+}
+
+// add notes a query to other servers.
+func (t *stepTrace) add(x *resolution, q *recurse.Query, via zone.Via, a *recurse.Answer) {
+	if t == nil {
+		return
+	}
+	s := ExplainedStep{
+		Name: q.Question.Name, Type: dns.Type(q.Question.Qtype).String(), Source: dnszone.FromRecursors, InFile: via.InFile,
+		Cache: a.Cache.State.String(), Age: int(a.Cache.Age.Seconds()), Left: int(a.Cache.Left.Seconds()),
+	}
+	if via.Zone != "" {
+		s.Source, s.Zone = dnszone.FromDelegation, dnszone.Display(via.Zone)
+	}
+	if len(via.Servers) > 0 {
+		s.Source = dnszone.FromForwarded
+	}
+	if len(x.finding) > 0 {
+		s.ServerOf = dnszone.Display(x.finding[len(x.finding)-1])
+	}
+	if a.Msg != nil {
+		s.Server, s.Status = a.Server.String(), dns.RcodeToString[a.Msg.Rcode]
+	} else {
+		s.Status, s.Error = dns.RcodeToString[dns.RcodeServerFailure], strings.ReplaceAll(a.Err.Error(), "\n", "; ")
+	}
+	t.steps = append(t.steps, s)
+}
+
+// addOwn notes that the chain goes on at a name that the agent answers itself.
+func (t *stepTrace) addOwn(x *resolution, name string, qtype uint16) {
+	if t != nil && len(x.finding) == 0 {
+		t.steps = append(t.steps, ExplainedStep{Name: name, Type: dns.Type(qtype).String()})
+	}
+}
+
+// end notes the error of a chain, which may be nil. Other errors than these name servers or services, and belong to a step.
+func (t *stepTrace) end(err error) {
+	if t != nil && (errors.Is(err, errLongChain) || errors.Is(err, errLookups) || errors.Is(err, errTruncated)) {
+		t.err = err
+	}
+}
+
+// explainSteps completes the steps of a trace. The agent follows the CNAME records of its own zones in one go, so they are asked again.
+func (x *resolution) explainSteps(ctx context.Context, src zone.Source, traced []ExplainedStep) (steps []ExplainedStep) {
+	ctx, cancel := context.WithTimeout(ctx, x.live.cfg.Limits.RemoteTimeout)
+	defer cancel()
+	for _, s := range traced {
+		for range dnszone.MaxChain + 1 {
+			w := &zone.Tracer{Source: src}
+			name, qtype := x.live.zone.Parse(s.Name), dns.StringToType[s.Type]
+			a := x.live.zone.With(w, unshuffled).AnswerTo(ctx, name, qtype, x.from.addr)
+			if !s.Asked() && leaves(name, qtype, &a, true) && len(steps) > 0 {
+				break
+			}
+			x.addSource(ctx, src, &s, &a)
+			if len(steps) > 0 && s.ServerOf == "" && (!s.Asked() || s.Source == dnszone.FromDelegation) {
+				for _, l := range w.Lookups {
+					s.Reads = append(s.Reads, dnszone.StepRead{Kind: l.Kind, Name: l.Subject})
+				}
+			}
+			steps = append(steps, s)
+			at := slices.IndexFunc(a.Answer, func(rr dns.RR) bool { return isAliasOf(rr, s.Name) })
+			if s.Asked() || a.Own == nil || at < 0 || !follows(qtype) {
+				break
+			}
+			s = ExplainedStep{Name: a.Answer[at].(*dns.CNAME).Target, Type: s.Type}
+		}
+	}
+	return steps
+}
+
+// addSource names the zone of a step, for which the agent itself has the reply a.
+func (x *resolution) addSource(ctx context.Context, src zone.Source, s *ExplainedStep, a *zone.Reply) {
+	listed, inFile, inZone := x.live.zone.ZoneOf(ctx, s.Name)
+	if s.Asked() {
+		switch {
+		case s.Source != dnszone.FromRecursors || !inZone:
+		case listed.Forward != nil && slices.Contains(listed.Forward.In(x.live.cfg.Datacenter), dnszone.Recursors):
+			s.Source, s.Zone, s.InFile = dnszone.FromException, dnszone.Display(listed.Name), inFile
+		case listed.FallThrough && a.Outside:
+			s.Source, s.Zone = dnszone.FromFallThrough, dnszone.Display(listed.Name)
+		}
+		return
+	}
+	s.Source, s.Status = dnszone.FromCatalog, dns.RcodeToString[a.Rcode]
+	apex := ""
+	if a.Own != nil {
+		apex = a.Own.Zone
+	} else if failed, ok := errors.AsType[*zone.ZoneError](a.Err); ok {
+		apex = failed.Zone
+	} else if inZone && listed.Forward == nil && x.live.zone.Parse(s.Name).Kind == zone.Outside {
+		apex = listed.Name
+	}
+	if apex == "" {
+		return
+	}
+	s.Source, s.Zone = dnszone.FromWritable, dnszone.Display(apex)
+	if z, _, _ := zone.RecordsOf(src).Zone(ctx, apex, apex); z != nil { // a.Err has the error
+		s.Source = dnszone.StepSource(z.Settings.Type())
+	}
+}

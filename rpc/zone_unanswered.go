@@ -1,0 +1,89 @@
+package rpc
+
+import (
+	"fmt"
+	"strings"
+)
+
+// ZoneUnanswered lists the agents that do not answer a DNS zone. It needs no leader, and waits OverviewWait for other servers.
+var ZoneUnanswered = Method[UnansweredRequest, UnansweredReply]{Name: "Zone.Unanswered", Idempotent: true, Takes: 2 * OverviewWait}
+
+// UnansweredRequest asks about the DNS zones for which the token has dns_zone:read, or about all with operator:read.
+type UnansweredRequest struct {
+	Target
+	Names []string // canonical; if there are any, only the closest zone above each counts
+
+	// A server that asks another one names what to look for, because a new zone may not have been replicated yet.
+	Causes []ZoneCause
+	Local  bool // the other servers of the datacenter are not asked
+}
+
+// Lack is what keeps an agent from answering a DNS zone.
+type Lack string
+
+// The values of Lack.
+const (
+	LacksZone    Lack = "dns_zone:read"
+	LacksService Lack = "service:read" // for a server of a forwarded zone
+	LacksToken   Lack = "token"        // the anonymous token gets no forwarded zones unless it may read a service
+	LacksRelease Lack = "release"      // a client agent of 0.3.0 gets no forwarded zones
+)
+
+// ZoneCause is a reason for which an agent may not answer a DNS zone.
+type ZoneCause struct {
+	Zone    string // without the final dot
+	Lacks   Lack
+	Service string `cbor:",omitempty" json:",omitempty"` // with LacksService
+}
+
+// Unanswered names the agents of one datacenter to which a cause applies.
+type Unanswered struct {
+	ZoneCause
+	Datacenter string
+	Agents     int      // how many there are
+	Nodes      []string // the first of those whose nodes the token may read
+}
+
+// UnansweredReply is the reply of GET /v1/internal/dns/unanswered.
+type UnansweredReply struct {
+	Zones    []Unanswered // sorted by zone and datacenter
+	NotAsked []string     // which servers and datacenters have not answered, and why
+}
+
+// Problem says which agents do not answer the zone, and why.
+func (u *Unanswered) Problem() string {
+	who := strings.Join(u.Nodes, ", ")
+	switch more := u.Agents - len(u.Nodes); {
+	case who == "":
+		who = fmt.Sprintf("%d that the token may not read", more)
+	case more > 0:
+		who += fmt.Sprintf(" and %d more", more)
+	}
+	why := "their DNS token lacks dns_zone:read"
+	switch u.Lacks {
+	case LacksService:
+		return fmt.Sprintf("agents of %s (%s) cannot find a server of DNS zone %s, because their DNS token lacks service:read for %s",
+			u.Datacenter, who, u.Zone, u.Service)
+	case LacksToken:
+		why = "they have no DNS token"
+	case LacksRelease:
+		why = "their release does not forward zones"
+	case LacksZone:
+	}
+	return fmt.Sprintf("agents of %s (%s) ignore DNS zone %s and may give public answers for its names, because %s",
+		u.Datacenter, who, u.Zone, why)
+}
+
+// Remedy says what to do.
+func (c ZoneCause) Remedy() string {
+	switch c.Lacks {
+	case LacksService:
+		return fmt.Sprintf(`add service %q { policy = "read" } to that token`, c.Service)
+	case LacksToken:
+		return "set acl.tokens.dns there"
+	case LacksRelease:
+		return "upgrade them to release 0.4.0"
+	case LacksZone:
+	}
+	return fmt.Sprintf(`add dns_zone %q { policy = "read" } to that token`, c.Zone)
+}

@@ -1,0 +1,40 @@
+package server_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/dnszone"
+	"consul.internal/rpc"
+	"consul.internal/server"
+)
+
+// earlierServer knows no operation.
+type earlierServer struct{}
+
+func (earlierServer) Call(context.Context, string, any, any) error { return fault.NotFound }
+
+func TestUnansweredWithEarlierRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := openAs(t, true, 20*time.Second, func(c *server.Config, d *server.Deps) {
+			c.ACL = server.ACL{Enabled: true, DefaultAllow: true}
+			d.Outdated = func(int) (_, _ []string) { return []string{"old"}, nil }
+			d.Peers = func() []rpc.Caller { return []rpc.Caller{earlierServer{}} }
+		})
+		forward := &dnszone.Settings{Forward: dnszone.Forward{Servers: []string{"127.0.0.1:5300"}}}
+		for zone, settings := range map[string]*dnszone.Settings{"ad.example.": forward, corpZone: nil} {
+			if _, err := rpc.Call(t.Context(), s.TrustedCaller(), rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: zone, Create: true, Settings: settings}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		out, err := rpc.Call(t.Context(), s.TrustedCaller(), rpc.ZoneUnanswered, new(rpc.UnansweredRequest))
+		const want = "&{[{{ad.example release } dc1 1 [old]}] [a server of dc1 runs an earlier release]}"
+		if got := fmt.Sprint(out); err != nil || got != want {
+			t.Errorf("got %s, %v; want %s", got, err, want)
+		}
+	})
+}
