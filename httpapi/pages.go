@@ -16,7 +16,7 @@ func (s *Server) pages() []edge.Route {
 		return nil
 	}
 	deps := ui.Deps{
-		Base: s.Base, Events: s.deps.Events, DNS: s.deps.DNS, Counts: s.deps.DNS, Proxy: s.deps.Proxy, Log: s.log,
+		Base: s.Base, Events: s.deps.Events, DNS: s.deps.DNS, Counts: s.deps.DNS, Upstreams: s.deps.DNS, Proxy: s.deps.Proxy, Log: s.log,
 		Blocked: func(path string) bool { return s.config().blocks(path) },
 	}
 	if s.deps.Local != nil {

@@ -62,13 +62,14 @@ type Events interface {
 // Deps are the components that the pages use.
 type Deps struct {
 	*edge.Base
-	Events Events             // optional
-	DNS    dnsnames.Explainer // optional
-	Counts dnsnames.Counters  // optional
-	Local  Local              // optional
-	Proxy  proxy.Reporter     // optional
-	Shares Surveyor           // optional
-	Log    *zap.Logger
+	Events    Events             // optional
+	DNS       dnsnames.Explainer // optional
+	Counts    dnsnames.Counters  // optional
+	Upstreams dnsnames.Prober    // optional
+	Local     Local              // optional
+	Proxy     proxy.Reporter     // optional
+	Shares    Surveyor           // optional
+	Log       *zap.Logger
 	// Blocked reports whether the configuration blocks a path of the HTTP API. Optional.
 	Blocked func(path string) bool
 }

@@ -20,6 +20,7 @@ type namesData struct {
 	More      int // number of instances that are not shown
 	Diagnosis diagnosis
 	Traffic   *queryTraffic // set if there is no name, and the token may see it
+	Upstreams upstreamList  // with Traffic
 }
 
 // explainInterval is how often the explanation is updated.
@@ -39,7 +40,7 @@ func names(c *call, pg *page) error {
 		d.Types = append(d.Types, choice{t, t, t == d.Type})
 	}
 	if d.Name == "" || d.Off {
-		d.Traffic = c.queryTraffic()
+		d.Traffic, d.Upstreams = c.queryTraffic(), c.upstreamList(c.upstreams())
 		pg.static, pg.anyOrder, pg.interval = d.Traffic == nil, false, trafficInterval
 		return nil
 	}
@@ -52,6 +53,9 @@ func names(c *call, pg *page) error {
 		return err
 	}
 	d.Diagnosis = c.diagnose(pg, e)
+	if dnsnames.AsksServers(c.Base, e) {
+		pg.interval = trafficInterval
+	}
 	shownPart := *e
 	shownPart.Answer = withoutID(shorten(e.Answer, outputLong*2))
 	if most := c.limit(itemsPerPage); len(e.Instances) > most {

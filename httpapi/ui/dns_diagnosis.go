@@ -11,15 +11,19 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/dnsserver"
+	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/hclconf"
 	"consul.internal/model/catalog"
+	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 )
 
 const (
 	// nearNames is how many similar names a diagnosis offers.
 	nearNames = 3
+	// warningsShown limits the warnings of an explanation. The command shows all.
+	warningsShown = 8
 	// nearTimeout limits the reads for these names. A diagnosis does without them if no server answers.
 	nearTimeout = time.Second
 )
@@ -41,6 +45,10 @@ func (c *call) diagnose(pg *page, e *dnsserver.Explanation) diagnosis {
 	defer cancel()
 	c = c.with(ctx)
 	d := diagnosis{State: "warning", Title: "No such name"}
+	var last dnsserver.ExplainedStep // the step that has decided
+	if len(e.Steps) > 0 {
+		last = e.Steps[len(e.Steps)-1]
+	}
 	switch {
 	case e.Status == "NOERROR" && e.Records > 0:
 		d.State, d.Title = "passing", "The name resolves"
@@ -48,10 +56,18 @@ func (c *call) diagnose(pg *page, e *dnsserver.Explanation) diagnosis {
 			d.State, d.Title = "warning", "The name resolves, but the answer is stale"
 			d.say("This is the last known answer, because the agent gets no current data for the name. It may be outdated.")
 		}
-	case e.By == "recursors":
-		d.Title = "The recursors have no answer"
-		d.say("The agent does not hold this name, and has asked its recursors.")
-		c.offerServices(&d, e)
+	case last.Asked():
+		c.diagnoseUpstream(&d, e, last)
+	case e.Status == "REFUSED" && e.KnownZone != "":
+		d.Title = "This client may not use other servers"
+		d.say("Other servers answer this name. The agent asks them only for the clients in dns_config.recursion_allow.")
+	case last.Source == dnszone.FromSecondary && e.Status == "SERVFAIL":
+		d.State, d.Title = "critical", "The secondary zone cannot answer"
+		d.say("%s", cmp.Or(e.Note, "The agent has no usable copy of "+last.Zone+". The zone's page says whether its primary has answered."))
+		d.Links = append(d.Links, pair{"Open the zone", c.link(c.dc, "zones", last.Zone)})
+	case len(e.Steps) > 1 && e.Status != "SERVFAIL":
+		d.Title = "The name leads to one that does not exist"
+		d.say("Its CNAME records end at %s, for which the %s has no answer.", last.Name, last.Who())
 	case e.Status == "SERVFAIL":
 		d.State, d.Title = "critical", "The agent cannot look up the name"
 		d.say("%s", cmp.Or(e.Note, "No server of "+cmp.Or(e.Datacenter, c.dc)+" has answered in time, and the agent has no last known answer."))
@@ -59,7 +75,9 @@ func (c *call) diagnose(pg *page, e *dnsserver.Explanation) diagnosis {
 	case e.Record != nil && e.Record.Match == "missing":
 		d.Title = "No such record"
 		d.say("The DNS zone %s has no record with this name.", e.Record.Zone)
-		if c.allowed(acl.DNSZone, e.Record.Zone, acl.Write) {
+		if last.Source == dnszone.FromSecondary {
+			d.say("The zone is a read-only copy, so add the record at its primary.")
+		} else if c.allowed(acl.DNSZone, e.Record.Zone, acl.Write) {
 			add := url.Values{"new": {""}, "name": {strings.TrimSuffix(e.Name, ".")}}
 			d.Links = append(d.Links, pair{"Add a record", c.link(c.dc, "zones", e.Record.Zone) + "?" + add.Encode()})
 		}
@@ -83,6 +101,12 @@ func (c *call) diagnose(pg *page, e *dnsserver.Explanation) diagnosis {
 		d.say("The name of a service has the form NAME.service.%s, and that of a node NAME.node.%[1]s.", c.domain())
 		c.offerServices(&d, e)
 	}
+	if len(e.Warnings) > 0 && d.State == "passing" {
+		d.State = "warning"
+	}
+	for _, text := range e.Warnings[:min(len(e.Warnings), warningsShown)] {
+		d.say("Warning: %s.", text)
+	}
 	if dc := c.datacenterOf(e); e.Kind == zone.Service.String() && len(e.Instances) > 0 {
 		d.Links = append(d.Links, pair{"Open the service", c.link(dc, "services", e.Label)})
 	}
@@ -90,6 +114,34 @@ func (c *call) diagnose(pg *page, e *dnsserver.Explanation) diagnosis {
 		pg.interval = trafficInterval // each rendering reads a list of names
 	}
 	return d
+}
+
+// diagnoseUpstream handles a name for which other servers have given no record.
+func (c *call) diagnoseUpstream(d *diagnosis, e *dnsserver.Explanation, last dnsserver.ExplainedStep) {
+	who := "recursors"
+	switch last.Source {
+	case dnszone.FromForwarded, dnszone.FromDelegation:
+		who = "servers of " + last.Zone
+	default:
+		c.offerServices(d, e)
+	}
+	switch {
+	case last.Error != "":
+		d.State, d.Title = "critical", "The "+who+" do not answer"
+		d.say("The agent has asked for %s, and has no last known answer: %s.", last.Name, last.Error)
+		d.Links = append(d.Links, pair{"Show the upstream servers", c.link(c.dc, "dns") + "#upstreams"})
+	case e.Status == "SERVFAIL":
+		d.State, d.Title = "critical", "The agent cannot look up the name"
+		d.say("%s", cmp.Or(e.Note, "The "+who+" have answered, but the agent could not follow the name to its end."))
+	case last.Status == "NOERROR" && e.Status != "NOERROR": // the steps after it are withheld
+		d.Title = "The name leads to one that does not exist"
+	default:
+		d.Title = "The " + who + " have no answer"
+		d.say("The agent does not hold %s, and has asked the %s.", last.Name, who)
+	}
+	if last.Cache == recurse.CacheHit.String() {
+		d.say("This answer is from the cache, and expires in %d s. The command consul dns flush drops it.", last.Left)
+	}
 }
 
 // datacenterOf returns the datacenter whose catalog is read for a name.

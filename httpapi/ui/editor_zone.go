@@ -14,15 +14,10 @@ import (
 	"consul.internal/rpc"
 )
 
-// The choices for names that a DNS zone lacks.
-const (
-	hideOthers    = "NXDOMAIN"
-	forwardOthers = "recursors"
-)
-
 // zoneDraft returns the form for a DNS zone or for its records, depending on the address:
 //
-//	zones?new                          a new zone
+//	zones?new                          a new writable zone
+//	zones?new=TYPE                     a new forwarded or secondary zone
 //	zones?new=record                   new records for the closest zone
 //	zones/ZONE?edit                    the zone's settings
 //	zones/ZONE?new                     new records
@@ -32,7 +27,11 @@ func zoneDraft(c *call) (*draft, error) {
 		return newRecordDraft(c, ""), nil
 	}
 	if len(c.at) == 1 {
-		return settingsDraft(c, dnszone.Info{}), nil
+		t := dnszone.ZoneType(c.q.Get("new"))
+		if t != dnszone.Forwarded && t != dnszone.Secondary {
+			t = dnszone.Writable
+		}
+		return settingsDraft(c, t, dnszone.Info{}), nil
 	}
 	zone, err := dnszone.ParseName(c.part(1))
 	switch {
@@ -40,14 +39,17 @@ func zoneDraft(c *call) (*draft, error) {
 		return nil, err
 	case len(c.at) > 2:
 		return recordDraft(c, zone)
-	case c.q.Has("new"):
-		return newRecordDraft(c, zone), nil
 	}
 	out, err := c.readRecords(zone, "")
-	if err != nil {
+	switch {
+	case c.q.Has("new") && err == nil:
+		return newRecordDraft(c, zone), refuseRecords(out.Zone)
+	case c.q.Has("new"): // the zone of the agent's domain is created by its first record
+		return newRecordDraft(c, zone), nil
+	case err != nil:
 		return nil, err
 	}
-	return settingsDraft(c, out.Zone), nil
+	return settingsDraft(c, out.Zone.Settings.Type(), out.Zone), nil
 }
 
 func (c *call) readRecords(zone, name string) (*rpc.ZoneRecordsReply, error) {
@@ -82,7 +84,7 @@ func (c *call) asConflict(d *draft, err error) error {
 }
 
 // settingsDraft returns the form for a zone. Without a name it creates one.
-func settingsDraft(c *call, z dnszone.Info) *draft {
+func settingsDraft(c *call, t dnszone.ZoneType, z dnszone.Info) *draft {
 	list, name := c.link(c.dc, "zones"), dnszone.Display(z.Name)
 	d := &draft{Noun: "DNS zone", Name: name, Index: z.ModifyIndex, Back: list, list: list, endpoint: "/v1/dns/zones/" + name, primary: true}
 	if name == "" {
@@ -90,21 +92,23 @@ func settingsDraft(c *call, z dnszone.Info) *draft {
 	} else {
 		d.Back, d.Loses = c.link(c.dc, "zones", name), count(z.Records, "record")
 	}
-	others := field{
-		Name: "others", Label: "If a name has no record", Kind: "one", Options: []string{hideOthers, forwardOthers}, Value: hideOthers,
-		Hint: "NXDOMAIN answers “no such name”; choose the recursors if the domain also has public names",
+	if t != dnszone.Writable {
+		d.Noun = string(t) + " zone"
 	}
-	if z.Settings.FallThrough {
-		others.Value = forwardOthers
+	if t == dnszone.Forwarded {
+		d.Loses = ""
 	}
-	d.Fields = append(d.Fields, others)
+	d.Fields = append(d.Fields, typeFields(t, z.Settings)...)
 	d.save = func(f url.Values) (string, error) {
 		zone, err := dnszone.ParseName(cmp.Or(z.Name, strings.TrimSpace(f.Get("name"))))
 		if err != nil {
 			return "", err
 		}
-		z.Settings.FallThrough = f.Get("others") == forwardOthers
-		err = c.applyZone(d, &rpc.ZoneApplyRequest{Zone: zone, Create: name == "", Settings: &z.Settings, CAS: &d.Index})
+		in := &rpc.ZoneApplyRequest{Zone: zone, Create: name == "", Settings: &z.Settings, CAS: &d.Index}
+		if err := readTypeFields(t, f, in); err != nil {
+			return "", err
+		}
+		err = c.applyZone(d, in)
 		if name == "" && errors.Is(err, fault.Conflict) {
 			if _, absent := c.readRecords(zone, ""); absent == nil {
 				err = fault.Newf(fault.Conflict, "DNS zone %s exists already: open it in the list of zones", dnszone.Display(zone))
@@ -257,6 +261,9 @@ func recordDraft(c *call, zone string) (*draft, error) {
 		return nil, err
 	}
 	out, err := c.readRecords(zone, wanted.Name)
+	if err == nil {
+		err = refuseRecords(out.Zone)
+	}
 	if err != nil {
 		return nil, err
 	}

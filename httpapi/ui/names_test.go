@@ -27,6 +27,7 @@ type namesWorld struct {
 	lost   bool // the servers know that of the first one
 	asked  atomic.Int64
 	writes int
+	wrote  *rpc.ZoneApplyRequest
 }
 
 // withZone returns a world whose zone corp.example has TXT records with the given text.
@@ -78,6 +79,7 @@ func (w *namesWorld) Call(ctx context.Context, method string, in, out any) error
 		out.Parts = w.zone.PatchFrom(nil).Parts()
 	case *rpc.ZoneApplyReply:
 		w.writes++
+		w.wrote, _ = in.(*rpc.ZoneApplyRequest) // nil for a deletion
 	default:
 		return w.world.Call(ctx, method, in, out)
 	}
@@ -104,7 +106,7 @@ func (w *namesWorld) page(t *testing.T, path, form string) string {
 	t.Helper()
 	base := &edge.Base{Caller: w, Settings: func() edge.Settings { return edge.Settings{Datacenter: "dc1", NodeName: "here"} }}
 	blocked := func(path string) bool { return w.closed != "" && strings.HasPrefix(path, w.closed) }
-	routes, err := Routes(Config{}, Deps{Base: base, DNS: w, Counts: w, Blocked: blocked})
+	routes, err := Routes(Config{}, Deps{Base: base, DNS: w, Counts: w, Upstreams: upstreamsOfAD{}, Blocked: blocked})
 	if err != nil {
 		t.Fatal(err)
 	}

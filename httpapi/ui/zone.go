@@ -21,7 +21,7 @@ const valuesShown = 6
 type zonesData struct {
 	filters
 	pager
-	Rows    []dnszone.Description
+	Rows    []zoneRow
 	Total   int
 	Domain  string
 	MayAdd  bool // the token may write records
@@ -44,23 +44,29 @@ func zones(c *call, pg *page) error {
 	}
 	name, _ := dnszone.ParseName(strings.TrimSpace(d.Search)) // "" is within no zone
 	d.Total = len(out.Zones)
-	var rows []dnszone.Description
+	var rows []dnszone.Info
 	for _, z := range out.Zones {
 		if matches(d.Search, z.Name) || dnszone.Within(name, z.Name) {
-			rows = append(rows, z.Description())
+			rows = append(rows, z)
 		}
-		d.MayAdd = d.MayAdd || c.allowed(acl.DNSZone, dnszone.Display(z.Name), acl.Write)
+		d.MayAdd = d.MayAdd || z.Settings.Type() == dnszone.Writable && c.allowed(acl.DNSZone, dnszone.Display(z.Name), acl.Write)
 	}
 	pg.MayWrite = c.allowed(acl.Operator, "", acl.Write)
 	d.MayAdd = d.MayAdd || c.allowed(acl.DNSZone, d.Domain, acl.Write)
-	d.Rows, d.pager = paginate(c, rows, itemsPerPage)
+	rows, d.pager = paginate(c, rows, itemsPerPage)
+	upstreams := c.upstreamsFor(pg, rows...)
+	for _, z := range rows {
+		d.Rows = append(d.Rows, c.zoneRow(z, upstreams))
+	}
 	return nil
 }
 
 type zoneData struct {
 	filters
 	pager
-	Zone         dnszone.Description
+	Zone         zoneRow
+	Upstreams    upstreamList
+	Remarks      []string // what a secondary zone lacks of its source
 	Rows         []recordRow
 	MayConfigure bool
 	held         *sortedZone // stays in the zoneCache while the page has viewers
@@ -88,12 +94,20 @@ func dnsZone(c *call, pg *page) error {
 	if err != nil {
 		return err
 	}
+	upstreams := c.upstreamsFor(pg, head.Zone) // the head is newer than a cached zone, whose fingerprint ignores the state of a copy
+	d := &zoneData{
+		filters: filtersOf(c), Zone: c.zoneRow(head.Zone, upstreams), MayConfigure: c.allowed(acl.Operator, "", acl.Write),
+		Upstreams: c.upstreamList(serving(upstreams, pg.Title)), Remarks: head.Zone.Copy.Remarks(),
+	}
+	pg.Data, pg.MayWrite = d, d.Zone.Writable() && c.allowed(acl.DNSZone, pg.Title, acl.Write)
+	if d.Zone.Forwarded() {
+		return nil
+	}
 	z, err := c.wholeZone(name, head.Zone.Sum)
 	if err != nil {
 		return err
 	}
-	d := &zoneData{filters: filtersOf(c), Zone: z.Info().Description(), held: z, MayConfigure: c.allowed(acl.Operator, "", acl.Write)}
-	pg.Data, pg.MayWrite = d, c.allowed(acl.DNSZone, pg.Title, acl.Write)
+	d.held = z
 	var sets []*dnszone.Set
 	sets, d.pager = paginate(c, matchingSets(z.sets, d.Search), itemsPerPage)
 	for _, s := range sets {

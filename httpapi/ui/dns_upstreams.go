@@ -1,0 +1,88 @@
+package ui
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/dnsserver/recurse"
+	"consul.internal/model/dnszone"
+)
+
+// upstreamRow is a recursor or a server of forwarded zones, as this agent sees it.
+type upstreamRow struct {
+	recurse.Status
+	State, Delay string // the class of the health, and the formatted delay
+	UsedFor      string
+}
+
+// upstreamList has the first rows, of which the failing ones come first.
+type upstreamList struct {
+	Rows []upstreamRow
+	More int
+}
+
+// upstreams returns what the token may see of this agent's upstreams. The servers of a forwarded zone need the same rights as in
+// an explanation.
+func (c *call) upstreams() (all []recurse.Status) {
+	if c.Upstreams == nil || !c.allowed(acl.Agent, c.Settings().NodeName, acl.Read) {
+		return nil
+	}
+	operator := c.allowed(acl.Operator, "", acl.Read)
+	for _, u := range c.Upstreams.Upstreams(c.r.Context()) {
+		zones := u.Zones
+		u.Zones = nil
+		for _, zone := range zones {
+			if zone = dnszone.Display(zone); operator || c.allowed(acl.DNSZone, zone, acl.Read) {
+				u.Zones = append(u.Zones, zone)
+			}
+		}
+		if u.Recursor || len(u.Zones) > 0 {
+			all = append(all, u)
+		}
+	}
+	return all
+}
+
+// serving returns the upstreams of a forwarded zone.
+func serving(all []recurse.Status, zone string) (some []recurse.Status) {
+	for _, u := range all {
+		if slices.Contains(u.Zones, zone) {
+			some = append(some, u)
+		}
+	}
+	return some
+}
+
+func failing(u recurse.Status) bool { return u.Health == recurse.Down || u.Health == recurse.Self }
+
+func (c *call) upstreamList(all []recurse.Status) upstreamList {
+	const zonesShown = 3
+	var bad, others []upstreamRow
+	for _, u := range all {
+		row := upstreamRow{Status: u}
+		if u.DelaySeconds > 0 {
+			row.Delay = rtt(time.Duration(u.DelaySeconds * float64(time.Second)))
+		}
+		uses := slices.Clone(u.Zones[:min(len(u.Zones), zonesShown)])
+		if u.Recursor {
+			uses = slices.Insert(uses, 0, "outside names")
+		}
+		if row.UsedFor = strings.Join(uses, ", "); len(u.Zones) > zonesShown {
+			row.UsedFor += " and " + count(len(u.Zones)-zonesShown, "more zone")
+		}
+		if u.Health == recurse.Up {
+			row.State = "passing"
+		}
+		if failing(u) {
+			row.State = "critical"
+			bad = append(bad, row)
+		} else {
+			others = append(others, row)
+		}
+	}
+	rows := append(bad, others...)
+	shown := min(len(rows), c.limit(itemsPerPage))
+	return upstreamList{rows[:shown], len(rows) - shown}
+}
