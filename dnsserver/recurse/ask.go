@@ -56,7 +56,7 @@ func (r *Recursor) Ask(ctx context.Context, q Query) Answer {
 	}
 	q.Question.Name = canonical(q.Question.Name)
 	if r.isLoop(q.Question) {
-		r.reportLoop(q.Question)
+		r.reportLoop(&q)
 		return r.fail(ErrLoop, dns.ExtendedErrorCodeNetworkError)
 	}
 	key, now := q.key(), r.cache.clock(time.Now())

@@ -59,15 +59,20 @@ func (r *Recursor) isLoop(q dns.Question) bool {
 }
 
 // reportLoop counts a loop and logs it at most once per logEvery.
-func (r *Recursor) reportLoop(q dns.Question) {
+func (r *Recursor) reportLoop(q *Query) {
 	r.count.loops.Add(1)
 	if !r.loopLog.Allow(logEvery) {
 		return
 	}
+	name := zap.String("name", q.Question.Name)
+	if q.Route.Zone != "" {
+		r.deps.Logger.Warn("a server of a DNS zone sends this agent's queries back to it; remove it from the zone's servers",
+			name, zap.String("zone", q.Route.Zone), zap.Stringers("servers", q.Route.Servers))
+		return
+	}
 	r.deps.Logger.Warn(
-		"a recursor sends this agent's queries back to it; "+
-			"remove it from recursors or from the servers of the name's zone, or configure it to forward only this agent's domain",
-		zap.String("name", q.Name), zap.Any("recursors", r.settings.Load().cfg.Upstreams))
+		"a recursor sends this agent's queries back to it; remove it from recursors, or configure it to forward only this agent's domain",
+		name, zap.Any("recursors", r.settings.Load().cfg.Upstreams))
 }
 
 // listenerAt returns the listening address that receives what is sent to addr.

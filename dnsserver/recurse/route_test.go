@@ -98,3 +98,21 @@ func TestStateIsBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestLoopNamesTheZone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r *Recursor
+		w := &network{}
+		w.servers = map[string]server{two: func(_ string, m *dns.Msg) []*dns.Msg {
+			back := routed("a", two)
+			back.Question = m.Question[0]
+			r.Ask(t.Context(), back)
+			return []*dns.Msg{replyTo(m, dns.RcodeServerFailure)}
+		}}
+		r = newRecursor(t, w, nil, one)
+		r.Ask(t.Context(), routed("looped", two))
+		if w.warnings("back to it", "zone:example.com.", two) != 1 || w.warnings("back to it", one) != 0 {
+			t.Errorf("the log has %v", w.logs.All())
+		}
+	})
+}
