@@ -51,7 +51,7 @@ func addressType(qtype uint16) uint16 {
 // continueOwn follows the CNAME records of a user's zone.
 func (s *Server) continueOwn(a *zone.Reply, m *dns.Msg, opt *dns.OPT, live *live, from client) {
 	x, c := s.resolving(live, m, from), &chain{answer: a.Answer}
-	x.query.DO = opt != nil && opt.Do() && !a.Own.Flatten
+	x.query.DO, x.flattens = opt != nil && opt.Do() && !a.Own.Flatten, a.Own.Flatten
 	x.follow(s.ctx, c, a.Own.Continue, addressType(m.Question[0].Qtype))
 	a.Stale = a.Stale || c.stale
 	switch {

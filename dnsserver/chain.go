@@ -39,6 +39,8 @@ type resolution struct {
 	query   recurse.Query // without its question and route
 	version routingVersion
 	lookups int
+	// flattens says that the lookups serve an ALIAS. Its owner has chosen the names, so they are made for any client.
+	flattens bool
 	finding []string // the zones whose servers are being looked up
 }
 
@@ -63,9 +65,12 @@ func (s *Server) resolving(live *live, m *dns.Msg, from client) *resolution {
 	return &resolution{s: s, live: live, from: from, query: q}
 }
 
+// hasServers reports whether a Via names any servers on this agent.
+func (s *Server) hasServers(via zone.Via) bool { return via.Zone != "" || s.recursor.On() }
+
 // mayAsk reports whether some servers may be asked for a client.
 func (s *Server) mayAsk(via zone.Via, from client) bool {
-	return (via.Zone != "" || s.recursor.On()) && s.recursor.Allows(from.addr)
+	return s.hasServers(via) && s.recursor.Allows(from.addr)
 }
 
 // leaves reports whether a reply of the zone leaves the name to other servers. Without the RD flag, this agent's own answer comes first.
@@ -111,7 +116,7 @@ func (x *resolution) follow(ctx context.Context, c *chain, target string, qtype 
 		name := x.live.zone.Parse(target)
 		a := x.local(ctx, name, qtype)
 		switch {
-		case leaves(name, qtype, &a, true) && x.s.mayAsk(a.Via, x.from):
+		case leaves(name, qtype, &a, true) && x.s.hasServers(a.Via) && (x.flattens || x.s.recursor.Allows(x.from.addr)):
 			target = x.ask(ctx, c, name, qtype, &a)
 		case a.Outside, a.Own != nil && a.Own.Referral, unknownAddress(name, &a):
 			return

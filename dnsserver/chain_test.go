@@ -189,6 +189,40 @@ func TestParentOfPrivateNameExists(t *testing.T) {
 	})
 }
 
+func TestParentOfZoneExists(t *testing.T) {
+	s := newSite(t, func(c *Config) { c.ForwardZones = map[string][]string{"vpn.file.corp.example": {adAddr}} })
+	wantAnswers(t, s.Server, "127.0.0.1", map[string]string{"y.corp.example A": "NXDOMAIN (SOA corp.example. 10)", "z.example.net A": "NXDOMAIN"})
+	s.apply(zones.Feed(append(s.zones, forwardedZone(t, "x.y.corp.example", adAddr), zones.New(t, "x.z.example.net", dnszone.Settings{}))...)...)
+	const empty = "NOERROR (SOA corp.example. 10)"
+	wantAnswers(t, s.Server, "127.0.0.1", map[string]string{
+		"y.corp.example A": empty, "file.corp.example A": empty, "z.example.net A": "NOERROR (SOA example.net. 10)",
+		"x.y.corp.example DS": empty, "other.y.corp.example A": "NXDOMAIN (SOA corp.example. 10)",
+	})
+}
+
+func TestFallingThroughToForwardedZone(t *testing.T) {
+	s := newSite(t, func(c *Config) { c.ForwardZones = map[string][]string{"test": {adAddr}} })
+	through := dnszone.Settings{FallThrough: true}
+	s.apply(zones.Feed(forwardedZone(t, "ad.test", adAddr), zones.New(t, "lab.ad.test", through, "set a.b.lab.ad.test A 10.0.0.3"),
+		zones.New(t, "vpn.test", through), zones.New(t, "x.lab.ad.test", dnszone.Settings{}))...)
+	wantAnswers(t, s.Server, "127.0.0.1", map[string]string{
+		"a.b.lab.ad.test A": "NOERROR a=10.0.0.3", "secret.lab.ad.test A": "NXDOMAIN", "b.lab.ad.test A": "NOERROR (SOA lab.ad.test. 10)",
+		"pc.vpn.test A": "NOERROR pc=10.9.0.5", "x.lab.ad.test DS": "NOERROR (SOA x.lab.ad.test. 10)",
+	})
+	if s.public.questions() > 0 || !s.ad.asked("secret.lab.ad.test.") {
+		t.Errorf("the recursors were asked %v, and the zone's servers %v", s.public.seen, s.ad.seen)
+	}
+}
+
+func TestAliasIsFlattenedForEveryClient(t *testing.T) {
+	s := newSite(t, nil)
+	s.register("outside", "www.example.net", catalog.Passing)
+	s.apply(zones.Feed(zones.New(t, "shop.test", dnszone.Settings{}, "set shop.test ALIAS outside.service.consul"))...)
+	wantAnswers(t, s.Server, "203.0.113.1", map[string]string{
+		"shop.test A": "NOERROR shop=192.0.2.1", "www.example.net A": "REFUSED", "outside.service.consul A": "NOERROR outside=www.example.net.",
+	})
+}
+
 func TestHostNameThatIsNotKnownFails(t *testing.T) {
 	s := newSite(t, nil)
 	s.register("failing", "fail.cloud.test", catalog.Passing)

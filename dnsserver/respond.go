@@ -208,12 +208,12 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) (r *dn
 			a = own
 		}
 	}
-	if a.Outside && (a.Via.Zone != "" || s.recursor.On()) {
+	if a.Outside && s.hasServers(a.Via) {
 		s.recursor.ReportStranger(from.addr)
 		refuse(r, opt)
 		return r, false
 	}
-	if s.recursor.Allows(from.addr) {
+	if s.recursor.Allows(from.addr) || a.Own != nil && a.Own.Flatten {
 		s.complete(&a, m, name, opt, live, from)
 	}
 	r.Rcode, r.Authoritative = a.Rcode, a.Authoritative

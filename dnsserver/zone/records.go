@@ -65,6 +65,11 @@ type found struct {
 	dnszone.Match
 }
 
+// emptied returns a match for the same name that exists, but has no records.
+func (f *found) emptied() *found {
+	return &found{f.zone, f.name, dnszone.Match{Outcome: dnszone.Exact, Name: f.name}}
+}
+
 // Owns reports whether a user's zone keeps a name outside the agent's domain from the recursors.
 func (z *Zone) Owns(ctx context.Context, name Name) bool {
 	q := &query{z: z, ctx: ctx, remoteCtx: ctx, name: name}
@@ -92,7 +97,7 @@ func (q *query) find() (*found, error) {
 	if zones.Unknown() && (!inDomain || !q.z.isDatacenter(labels[len(labels)-1])) {
 		return nil, &ZoneError{Err: view.ErrNotReady}
 	}
-	listed, inFile, ok := q.z.closest(zones, name)
+	listed, _, ok := q.z.closest(zones, name)
 	if !ok || inDomain && (len(listed.Name) < len(q.z.primary.name) || q.z.isDatacenter(labels[len(labels)-1])) {
 		return nil, nil
 	}
@@ -102,23 +107,39 @@ func (q *query) find() (*found, error) {
 		}
 	}
 	if listed.Forward != nil {
-		if !q.alone {
-			q.via = q.z.viaOf(listed, inFile)
-		}
-		q.shared, q.ownless = q.via != nil && n.Kind == Reverse, true
+		q.leave(zones, name)
 		return nil, nil
 	}
 	listed.FallThrough = listed.FallThrough && !inDomain
 	f, err := q.findIn(listed, name)
 	if f == nil {
+		if err == nil && !inDomain {
+			q.leave(zones, name)
+		}
 		return nil, err
 	}
-	exists := f.Outcome != dnszone.Missing
-	if listed.FallThrough && f.lacks(q.qtype) && !(q.alone && exists) || listed.Name == q.z.primary.name && !exists {
-		q.ownless, q.passed, q.shared = true, f, exists
-		return nil, nil
+	if f.Outcome == dnszone.Missing && (zones.HasBelow(name) || q.z.forwarded.HasBelow(name)) {
+		f = f.emptied() // RFC 8020
 	}
-	return f, nil
+	exists := f.Outcome != dnszone.Missing
+	switch {
+	case listed.FallThrough && f.lacks(q.qtype) && !(q.alone && exists):
+		q.leave(zones, name)
+		q.passed, q.shared = f, q.shared || exists
+	case listed.Name == q.z.primary.name && !exists:
+		q.ownless, q.passed = true, f
+	default:
+		return f, nil
+	}
+	return nil, nil
+}
+
+// leave leaves a name to the closest forwarded zone, or else to the catalog and the recursors.
+func (q *query) leave(zones *dnszone.List, name string) {
+	if !q.alone {
+		q.via = q.z.forwardersOf(zones, name)
+	}
+	q.shared, q.ownless = q.via != nil && q.name.Kind == Reverse, true
 }
 
 func (z *Zone) isDatacenter(label string) bool {
@@ -140,13 +161,12 @@ func (q *query) findIn(listed dnszone.Listed, name string) (*found, error) {
 		q.note(st)
 		return f, nil
 	case f != nil && listed.FallThrough && f.lacks(q.qtype): // public names do not depend on the token
-		q.ownless = true
 		return nil, nil
 	}
 	return nil, &ZoneError{listed.Name, err}
 }
 
-// lacks reports whether a zone that falls through leaves a query to the recursors. The SOA and NS records do not make the apex
+// lacks reports whether a zone that falls through leaves a query to other servers. The SOA and NS records do not make the apex
 // a private name, but programs that send updates must find them.
 func (f *found) lacks(qtype uint16) bool {
 	if f.name == f.zone.Name && (qtype == dns.TypeSOA || qtype == dns.TypeNS) {
@@ -200,7 +220,7 @@ func (q *query) addressIn(f *found) Reply {
 	if r.Rcode != dns.RcodeSuccess || len(r.Answer) > 0 {
 		return r
 	}
-	return q.fromZone(&found{f.zone, f.name, dnszone.Match{Outcome: dnszone.Exact, Name: f.name}})
+	return q.fromZone(f.emptied())
 }
 
 func (q *query) fromCatalog() Reply {

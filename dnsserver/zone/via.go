@@ -79,6 +79,18 @@ func (z *Zone) closest(zones *dnszone.List, name string) (_ dnszone.Listed, inFi
 	return listed, false, ok
 }
 
+// forwardersOf returns the servers that answer a canonical name which no zone with records has, or nil for the recursors.
+func (z *Zone) forwardersOf(zones *dnszone.List, name string) *Via {
+	listed, ok := zones.ClosestForwarded(name)
+	if own, found := z.forwarded.Closest(name); found && len(own.Name) >= len(listed.Name) {
+		return z.viaOf(own, true)
+	}
+	if !ok {
+		return nil
+	}
+	return z.viaOf(listed, false)
+}
+
 // viaOf returns the servers of a forwarded zone, or nil if it is an exception for the recursors.
 func (z *Zone) viaOf(listed dnszone.Listed, inFile bool) *Via {
 	servers := listed.Forward.In(z.opt.Datacenter)
@@ -126,15 +138,12 @@ func (f *found) refers(qtype uint16) bool {
 	return f.Outcome == dnszone.Delegated && (qtype != dns.TypeDS || f.Name != f.name)
 }
 
-// findInParent looks for the DS record of a zone, which the zone above has (RFC 4035, section 3.1.4.1). It returns the delegation
-// in a user's zone, or sets q.via. It reports false if the zone must answer for itself.
+// findInParent looks for the DS record of a zone, which the zone above has (RFC 4035, section 3.1.4.1). It returns what a user's
+// zone has, or sets q.via. It reports false if the zone must answer for itself.
 func (q *query) findInParent(zones *dnszone.List, name string) (_ *found, ok bool) {
 	at, _ := dns.NextLabel(name, 0)
-	parent, inFile, listed := q.z.closest(zones, dns.Fqdn(name[at:]))
-	var via *Via
-	if parent.Forward != nil {
-		via = q.z.viaOf(parent, inFile)
-	} else if listed {
+	above := dns.Fqdn(name[at:])
+	if parent, _, listed := q.z.closest(zones, above); listed && parent.Forward == nil {
 		f, _ := q.findIn(parent, name)
 		switch {
 		case f == nil:
@@ -142,9 +151,10 @@ func (q *query) findInParent(zones *dnszone.List, name string) (_ *found, ok boo
 		case f.Outcome == dnszone.Delegated:
 			return f, true
 		case !parent.FallThrough:
-			return nil, false
+			return f.emptied(), true
 		}
 	}
+	via := q.z.forwardersOf(zones, above)
 	if via == nil && q.z.opt.Recursors && !dnszone.Within(name, q.z.primary.name) {
 		via = new(Via)
 	}

@@ -70,14 +70,31 @@ func (l *List) Closest(name string) (Listed, bool) {
 	if l == nil {
 		return Listed{}, false
 	}
+	return closest(name, l.Zones, l.Forwarded)
+}
+
+// ClosestForwarded is like Closest, but passes over the zones with records.
+func (l *List) ClosestForwarded(name string) (Listed, bool) {
+	if l == nil {
+		return Listed{}, false
+	}
+	return closest(name, l.Forwarded)
+}
+
+func closest(name string, sorted ...[]Listed) (Listed, bool) {
 	byName := func(z Listed, name string) int { return strings.Compare(z.Name, name) }
 	for above := range Upwards(name) {
-		if i, ok := slices.BinarySearchFunc(l.Zones, above, byName); ok {
-			return l.Zones[i], true
-		}
-		if i, ok := slices.BinarySearchFunc(l.Forwarded, above, byName); ok {
-			return l.Forwarded[i], true
+		for _, zones := range sorted {
+			if i, ok := slices.BinarySearchFunc(zones, above, byName); ok {
+				return zones[i], true
+			}
 		}
 	}
 	return Listed{}, false
+}
+
+// HasBelow reports whether a zone lies below a name. The list may be nil.
+func (l *List) HasBelow(name string) bool {
+	below := func(z Listed) bool { return len(z.Name) > len(name) && Within(z.Name, name) }
+	return l != nil && (slices.ContainsFunc(l.Zones, below) || slices.ContainsFunc(l.Forwarded, below))
 }
