@@ -43,7 +43,8 @@ func sources() []source {
 		{"knotd", []string{"-c"}, "server:\n  rundir: DIR\n  listen: ADDR@5300\ndatabase:\n  storage: DIR\n" +
 			"key:\n  - id: knot\n    algorithm: hmac-sha256\n    secret: SECRET\nremote:\n  - id: agent\n    address: AGENT\n    key: knot\n" +
 			"acl:\n  - id: all\n    key: knot\n    action: [transfer, update]\n" +
-			"zone:\n  - domain: ZONE\n    file: DIR/zone\n    acl: all\n    notify: agent\n    dnssec-signing: on\n",
+			"zone:\n  - domain: ZONE\n    file: DIR/zone\n    acl: all\n    notify: agent\n    dnssec-signing: on\n" +
+			"    journal-max-depth: 2000\n", // by default Knot sends the whole zone to a copy that is more than 20 changes behind
 			"# hmac-sha256:knot:SECRET\nkey:\n  - id: knot\n    algorithm: hmac-sha256\n    secret: SECRET\n"},
 	}
 }
