@@ -5,9 +5,9 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"os"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/hclconf"
 	"consul.internal/model/upstream"
 )
 
@@ -24,7 +24,7 @@ func loadTrust(file string, old *trust) (*trust, error) {
 	t := &trust{sessions: tls.NewLRUClientSessionCache(0)}
 	if file != "" {
 		var err error
-		if t.pem, err = os.ReadFile(file); err != nil {
+		if t.pem, err = hclconf.ReadPEM(file); err != nil {
 			return nil, fault.InKey(key, "%s: %w", key, err)
 		}
 		if t.roots, err = x509.SystemCertPool(); err != nil {
