@@ -12,10 +12,10 @@ import (
 // "[ALGORITHM:]NAME:SECRET". If a name is given, it picks one of several keys, and the file may be a bare secret. No error quotes the text.
 func ParseKeyFile(text, name string) (*TSIGKey, error) {
 	keys := keysIn(text)
-	if wanted, _ := ParseName(name); name != "" { // "" on error
-		if words := strings.Fields(text); len(keys) == 0 && len(words) == 1 {
-			return &TSIGKey{Name: name, Secret: words[0]}, nil
-		}
+	if words := strings.Fields(text); name != "" && len(keys) == 0 && len(words) == 1 {
+		return &TSIGKey{Name: name, Secret: words[0]}, nil
+	}
+	if wanted, _ := ParseName(name); name != "" && len(keys) > 0 { // "" on error
 		if keys = slices.DeleteFunc(keys, func(k *TSIGKey) bool { return k.Name != wanted }); len(keys) == 0 {
 			return nil, fmt.Errorf("it has no key %.100q; a key must have the same name here and at the other server", name)
 		}

@@ -40,6 +40,7 @@ func TestParseKeyFile(t *testing.T) {
 	}
 	for _, c := range []struct{ text, name, want string }{
 		{two, "", "it has 2 keys"}, {two, "c", `it has no key "c"`}, {secret, "", "no TSIG key"}, {"", "", "no TSIG key"},
+		{"", "a", "no TSIG key"}, {"key a { algorithm hmac-sha256; };", "a", "no TSIG key"},
 		{"key a { algorithm hmac-sha256; };", "", "no TSIG key"},
 	} {
 		if _, err := dnszone.ParseKeyFile(c.text, c.name); err == nil || !strings.Contains(err.Error(), c.want) {
