@@ -53,7 +53,7 @@ func withholdChain(e *dnsserver.Explanation, reads func(acl.Resource, string) bo
 
 // withholdServers removes the servers of the forwarded zones that may not be read. Errors name them too.
 func withholdServers(e *dnsserver.Explanation, reads func(acl.Resource, string) bool) {
-	hidden := func(zone string) bool { return !reads(acl.DNSZone, zone) && !reads(acl.Operator, "") }
+	hidden := func(zone string) bool { return hidesServers(zone, reads) }
 	e.Steps = slices.DeleteFunc(e.Steps, func(s dnsserver.ExplainedStep) bool { return s.ServerOf != "" && hidden(s.ServerOf) })
 	withheld := false
 	for i := range e.Steps {

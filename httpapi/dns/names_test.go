@@ -128,7 +128,7 @@ func TestTop(t *testing.T) {
 
 func TestOff(t *testing.T) {
 	r := httptest.NewRequest("GET", "/v1/internal/dns/explain?name=a", nil)
-	for _, h := range []edge.Handler{(handlers{}).query, Explain(nil, nil), Top(nil), Upstreams(nil, true)} {
+	for _, h := range []edge.Handler{(handlers{}).query, Explain(nil, nil), Top(nil), Upstreams(nil, nil, true)} {
 		if _, err := h(nil, r); edge.StatusOf(err) != http.StatusNotFound {
 			t.Error(err)
 		}

@@ -4,8 +4,10 @@ import (
 	"context"
 	"net/http"
 
+	"consul.internal/acl"
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/httpapi/edge"
+	"consul.internal/model/dnszone"
 )
 
 // Prober reports on the recursors and the servers of the forwarded zones. A reader needs agent:read.
@@ -15,16 +17,44 @@ type Prober interface {
 }
 
 // Upstreams returns a handler that lists the upstream DNS servers. With probe it asks each of them first. The caller must enforce
-// authorization.
-func Upstreams(dns Server, probe bool) edge.Handler {
+// agent:read.
+func Upstreams(b *edge.Base, dns Server, probe bool) edge.Handler {
 	a := handlers{dns}
 	return func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		if err := a.checkEnabled(); err != nil {
 			return nil, err
 		}
-		if probe {
-			return dns.ProbeUpstreams(r.Context())
+		who, err := b.Principal(r)
+		if err != nil {
+			return nil, err
 		}
-		return dns.Upstreams(r.Context()), nil
+		reads := func(what acl.Resource, name string) bool { return who.Allowed(what, name, acl.Read) }
+		if !probe {
+			return ReadableUpstreams(dns.Upstreams(r.Context()), reads), nil
+		}
+		all, err := dns.ProbeUpstreams(r.Context())
+		return ReadableUpstreams(all, reads), err
 	}
+}
+
+// ReadableUpstreams returns the recursors, and the servers of the forwarded zones that a token may see. The zones lack the final dot.
+func ReadableUpstreams(all []recurse.Status, reads func(acl.Resource, string) bool) []recurse.Status {
+	some := []recurse.Status{}
+	for _, u := range all {
+		zones := []string{}
+		for _, zone := range u.Zones {
+			if zone = dnszone.Display(zone); !hidesServers(zone, reads) {
+				zones = append(zones, zone)
+			}
+		}
+		if u.Zones = zones; u.Recursor || len(zones) > 0 {
+			some = append(some, u)
+		}
+	}
+	return some
+}
+
+// hidesServers reports whether a token lacks the right to see the servers of a forwarded zone.
+func hidesServers(zone string, reads func(acl.Resource, string) bool) bool {
+	return !reads(acl.Operator, "") && !reads(acl.DNSZone, zone)
 }

@@ -7,7 +7,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/dnsserver/recurse"
-	"consul.internal/model/dnszone"
+	dnsnames "consul.internal/httpapi/dns"
 )
 
 // upstreamRow is a recursor or a server of forwarded zones, as this agent sees it.
@@ -25,24 +25,12 @@ type upstreamList struct {
 
 // upstreams returns what the token may see of this agent's upstreams. The servers of a forwarded zone need the same rights as in
 // an explanation.
-func (c *call) upstreams() (all []recurse.Status) {
+func (c *call) upstreams() []recurse.Status {
 	if c.Upstreams == nil || !c.allowed(acl.Agent, c.Settings().NodeName, acl.Read) {
 		return nil
 	}
-	operator := c.allowed(acl.Operator, "", acl.Read)
-	for _, u := range c.Upstreams.Upstreams(c.r.Context()) {
-		zones := u.Zones
-		u.Zones = nil
-		for _, zone := range zones {
-			if zone = dnszone.Display(zone); operator || c.allowed(acl.DNSZone, zone, acl.Read) {
-				u.Zones = append(u.Zones, zone)
-			}
-		}
-		if u.Recursor || len(u.Zones) > 0 {
-			all = append(all, u)
-		}
-	}
-	return all
+	reads := func(what acl.Resource, name string) bool { return c.allowed(what, name, acl.Read) }
+	return dnsnames.ReadableUpstreams(c.Upstreams.Upstreams(c.r.Context()), reads)
 }
 
 // serving returns the upstreams of a forwarded zone.
