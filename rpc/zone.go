@@ -37,6 +37,8 @@ type ZoneApplyRequest struct {
 	Upload string
 	Part   int
 	More   bool
+	// DryRun makes a part the last one, and the leader only checks the write. More is set too, so that release 0.3.0 writes nothing.
+	DryRun bool `cbor:",omitempty"`
 }
 
 // ZoneApplyReply describes a zone after a write, or before its deletion.
@@ -59,6 +61,9 @@ type ZoneListRequest struct {
 	ReadOptions
 	Complete bool   `cbor:",omitempty"` // fails if the token may not read one of the zones
 	Since    uint64 `cbor:",omitempty"` // leaves out the zones whose ModifyIndex is not greater
+	// KnowsTypes is set by every caller since release 0.4.0. A list that is not Complete otherwise lacks the zones that the caller
+	// would take for empty ones; see dnszone.Description.RefuseRead.
+	KnowsTypes bool `cbor:",omitempty"`
 }
 
 // ZoneListReply lists DNS zones, sorted by name.
@@ -74,6 +79,7 @@ type ZoneListReply struct {
 type ZoneRecordsRequest struct {
 	ReadOptions
 	Zone, Name string
+	KnowsTypes bool `cbor:",omitempty"` // without it, the request fails for the zones that a ZoneListRequest leaves out
 }
 
 // ZoneRecordsReply has the sets of a name for all datacenters.

@@ -98,12 +98,12 @@ func (s zoneOps) apply(ctx context.Context, in *rpc.ZoneApplyRequest) (*rpc.Zone
 		return nil, err
 	}
 	changes, err := s.uploads.take(v.Accessor, in)
-	if err != nil || in.More {
+	if err != nil || in.More && !in.DryRun {
 		return new(rpc.ZoneApplyReply), err
 	}
 	for {
 		out, err := s.edit(ctx, v, in, e, changes)
-		if err == nil {
+		if err == nil && !in.DryRun {
 			s.awaitCopy(ctx, v, in, out)
 		}
 		if !errors.Is(err, errOvertaken) {
@@ -132,6 +132,8 @@ func (s zoneOps) edit(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyReq
 		return nil, err
 	case p == nil:
 		return &rpc.ZoneApplyReply{Zone: quotedInfo(v, next)}, nil
+	case in.DryRun:
+		return new(rpc.ZoneApplyReply), s.authorizeSets(v, p)
 	case p.Base == 0 && !in.Create && in.Settings == nil && next.Records() == 0:
 		return new(rpc.ZoneApplyReply), nil // a deletion must not create the zone of the agent's domain
 	}

@@ -19,7 +19,7 @@ func (s zoneOps) list(ctx context.Context, in *rpc.ZoneListRequest) (*rpc.ZoneLi
 		out.Zones, out.Sum = nil, 0
 		for _, z := range authz.Readable(v, all, func(z *dnszone.Zone) bool { return v.MayRead(acl.DNSZone, dnszone.Display(z.Name)) }) {
 			out.Sum += z.Sum()
-			if z.ModifyIndex > in.Since {
+			if z.ModifyIndex > in.Since && (in.KnowsTypes || in.Complete || z.Info().Description().RefuseRead() == nil) {
 				out.Zones = append(out.Zones, z.Info())
 			}
 		}
@@ -47,6 +47,10 @@ func (s zoneOps) records(ctx context.Context, in *rpc.ZoneRecordsRequest) (*rpc.
 			return 0, err
 		}
 		out.Zone, out.Sets = z.Info(), z.At(in.Name)
+		if !in.KnowsTypes && out.Zone.Description().RefuseRead() != nil {
+			return 0, fault.Newf(fault.Conflict, "DNS zone %s is a %s zone, which this agent would show as an empty one: "+
+				"upgrade the agent to release 0.4.0, or ask another one", dnszone.Display(name), z.Settings.Type())
+		}
 		return index, nil
 	})
 }

@@ -62,7 +62,7 @@ func (l *uploads) take(accessor string, in *rpc.ZoneApplyRequest) ([]dnszone.Cha
 		return nil, fault.Newf(fault.Invalid, "DNS zone %s: the limit on records in one DNS zone is %d, and that on bytes in all is %d",
 			dnszone.Display(in.Zone), dnszone.MaxZoneRecords, dnszone.MaxBytes)
 	}
-	if !in.More {
+	if !in.More || in.DryRun {
 		return u.changes, nil
 	}
 	if len(all) >= maxUploads {

@@ -15,7 +15,7 @@ func (h handlers) list(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := rpc.Call(r.Context(), h.Caller, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: opts})
+	out, err := rpc.Call(r.Context(), h.Caller, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: opts, KnowsTypes: true})
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +40,8 @@ func (h handlers) lookup(w http.ResponseWriter, r *http.Request, zone, name stri
 	if err != nil {
 		return nil, err
 	}
-	out, err := rpc.Call(r.Context(), h.Caller, rpc.ZoneRecords, &rpc.ZoneRecordsRequest{ReadOptions: opts, Zone: zone, Name: name})
+	in := &rpc.ZoneRecordsRequest{ReadOptions: opts, Zone: zone, Name: name, KnowsTypes: true}
+	out, err := rpc.Call(r.Context(), h.Caller, rpc.ZoneRecords, in)
 	if err == nil {
 		edge.SetMeta(w, r, &out.ReadMeta)
 	}
@@ -86,6 +87,9 @@ func (h handlers) read(w http.ResponseWriter, r *http.Request, zone string) (_ a
 		}
 	}
 	l := dnszone.Listing{Zone: out.Zone.Description(), Records: []dnszone.Record{}}
+	if err := l.Zone.RefuseRead(); err != nil {
+		return nil, err
+	}
 	for _, s := range out.Sets {
 		if only == 0 || s.Type == only {
 			l.Records = append(l.Records, out.Zone.Record(s))

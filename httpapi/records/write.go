@@ -102,7 +102,7 @@ func (h handlers) write(w http.ResponseWriter, r *http.Request, zone string) (an
 }
 
 func writeOptions(r *http.Request, in *rpc.ZoneApplyRequest) error {
-	var errs [5]error
+	var errs [6]error
 	var part, serial *uint64
 	in.CAS, errs[0] = number(r, "cas")
 	in.Create, errs[1] = edge.Bool(r, "create")
@@ -116,6 +116,9 @@ func writeOptions(r *http.Request, in *rpc.ZoneApplyRequest) error {
 			return edge.BadRequest("?serial needs ?restore, and a number of 32 bits")
 		}
 		in.Serial = uint32(*serial)
+	}
+	if in.DryRun, errs[5] = edge.Bool(r, "dry-run"); in.DryRun && !in.More {
+		return edge.BadRequest("?dry-run needs ?upload and ?more, because release 0.3.0 would otherwise make the write")
 	}
 	in.Upload = edge.Parameter(r, "upload")
 	if len(in.Upload) > maxUploadID || in.Upload == "" && (in.More || part != nil) {
@@ -180,14 +183,14 @@ func (h handlers) await(ctx context.Context, w http.ResponseWriter, z dnszone.In
 // copied returns a raft index of this datacenter that includes a write, or 0 if the datacenter lacks the write.
 func (h handlers) copied(ctx context.Context, z dnszone.Info, deleted bool) (uint64, error) {
 	opts := rpc.ReadOptions{Target: rpc.Target{Token: h.own.Token()}, Consistency: rpc.Stale}
-	out, err := rpc.Call(ctx, h.Caller, rpc.ZoneRecords, &rpc.ZoneRecordsRequest{ReadOptions: opts, Zone: z.Name})
+	out, err := rpc.Call(ctx, h.Caller, rpc.ZoneRecords, &rpc.ZoneRecordsRequest{ReadOptions: opts, Zone: z.Name, KnowsTypes: true})
 	switch {
 	case err == nil && (out.Zone.ModifyIndex > z.ModifyIndex || out.Zone.ModifyIndex == z.ModifyIndex && !deleted):
 		return out.Index, nil
 	case !deleted || !errors.Is(err, fault.NotFound):
 		return 0, err
 	}
-	list, err := rpc.Call(ctx, h.Caller, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: opts})
+	list, err := rpc.Call(ctx, h.Caller, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: opts, KnowsTypes: true})
 	if err != nil {
 		return 0, err
 	}

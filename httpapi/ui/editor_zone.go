@@ -53,7 +53,8 @@ func zoneDraft(c *call) (*draft, error) {
 }
 
 func (c *call) readRecords(zone, name string) (*rpc.ZoneRecordsReply, error) {
-	return rpc.Call(c.r.Context(), c.Caller, rpc.ZoneRecords, &rpc.ZoneRecordsRequest{ReadOptions: c.current(), Zone: zone, Name: name})
+	in := &rpc.ZoneRecordsRequest{ReadOptions: c.current(), Zone: zone, Name: name, KnowsTypes: true}
+	return rpc.Call(c.r.Context(), c.Caller, rpc.ZoneRecords, in)
 }
 
 // applyZone makes a write, unless the configuration blocks one of the endpoints that can make it.

@@ -42,7 +42,7 @@ func (c *call) catalogName(q string) (n zone.Name, ok bool) {
 // findRecords searches the DNS zones. It looks a whole name up in its zone, and a part of a name or value in the small zones.
 func (c *call) findRecords(q string) (hitGroup, error) {
 	g := hitGroup{Title: "DNS zones and records"}
-	list, err := rpc.Call(c.r.Context(), c.Caller, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: c.options()})
+	list, err := rpc.Call(c.r.Context(), c.Caller, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: c.options(), KnowsTypes: true})
 	if err != nil {
 		return g, err
 	}
@@ -73,7 +73,7 @@ func (c *call) findRecords(q string) (hitGroup, error) {
 				sets = append(sets, wildcardFor(all, name, c.dc)...)
 			}
 		} else if skipped++; dnszone.Within(name, z.Name) {
-			in := &rpc.ZoneRecordsRequest{ReadOptions: c.options(), Zone: z.Name, Name: name}
+			in := &rpc.ZoneRecordsRequest{ReadOptions: c.options(), Zone: z.Name, Name: name, KnowsTypes: true}
 			if out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ZoneRecords, in); err == nil {
 				sets = out.Sets
 			}

@@ -34,6 +34,17 @@ func (i Info) Description() Description {
 	return Description{Display(i.Name), i.Settings, i.Serial, i.Records, i.CreateIndex, i.ModifyIndex, i.Copy}
 }
 
+// RefuseRead returns an error if other servers have the zone's records and this cluster has none. Such a zone is not an empty one.
+func (d Description) RefuseRead() error {
+	switch {
+	case d.Type() == Forwarded:
+		return fault.Newf(fault.Conflict, "DNS zone %s is forwarded to %s, and has no records here: read or write them there", d.Name, d.Forward)
+	case d.Type() == Secondary && d.Copy.Transferred == 0:
+		return fault.Newf(fault.Conflict, `DNS zone %s has not been copied from its primary yet: see "consul dns zone status %[1]s"`, d.Name)
+	}
+	return nil
+}
+
 // Absent returns the error for a zone that does not exist.
 func Absent(zone string) error {
 	return fault.Newf(fault.NotFound, `DNS zone %s does not exist: "consul dns zone list" shows those that do`, Display(zone))

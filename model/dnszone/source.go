@@ -45,11 +45,19 @@ func (s Source) normalized() (out Source, err error) {
 
 // RefuseWrite returns an error if the zone, which may be nil, is a secondary one.
 func (z *Zone) RefuseWrite() error {
-	if z == nil || z.Settings.Type() != Secondary {
+	if z == nil {
+		return nil
+	}
+	return z.Info().Description().RefuseWrite()
+}
+
+// RefuseWrite returns an error if the zone is a secondary one.
+func (d Description) RefuseWrite() error {
+	if d.Type() != Secondary {
 		return nil
 	}
 	return fault.Newf(fault.Conflict, `DNS zone %s is a read-only copy of %s: write there, or make it writable with `+
-		`"consul dns zone detach %[1]s"`, Display(z.Name), z.Settings.Source)
+		`"consul dns zone detach %[1]s"`, d.Name, d.Source)
 }
 
 // checkSecondary refuses records in a secondary zone, and a change of type. Only a restore may create such a zone with records.

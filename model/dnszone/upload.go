@@ -29,8 +29,8 @@ func StepBetween(old, now *Set) Step {
 }
 
 // Divide returns the requests that write a batch of any size to the zone with a ModifyIndex. With 0 they create the zone. The
-// last request makes all of them take effect.
-func (b Batch) Divide(index uint64) []Request {
+// last request makes all of them take effect, or in a dry run has them checked.
+func (b Batch) Divide(index uint64, dryRun bool) []Request {
 	parts := []Request{{}}
 	var bytes, items int
 	for _, step := range b.Changes {
@@ -44,10 +44,14 @@ func (b Batch) Divide(index uint64) []Request {
 	id := rand.Text()
 	for i := range parts {
 		q := url.Values{"cas": {strconv.FormatUint(index, 10)}, "create": {strconv.FormatBool(index == 0)}}
-		if len(parts) > 1 {
+		last := i == len(parts)-1
+		if len(parts) > 1 || dryRun {
 			q.Set("upload", id)
 			q.Set("part", strconv.Itoa(i))
-			q.Set("more", strconv.FormatBool(i < len(parts)-1))
+			q.Set("more", strconv.FormatBool(!last || dryRun))
+		}
+		if last && dryRun {
+			q.Set("dry-run", "true")
 		}
 		parts[i].Query, parts[i].Batch.Settings = q, b.Settings
 	}

@@ -1,6 +1,12 @@
 package dns
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"consul.internal/cmd/consul/commandtest"
+	"consul.internal/internal/version"
+)
 
 func TestForwardedZoneCommands(t *testing.T) {
 	s := startSession(t)
@@ -21,4 +27,41 @@ func TestForwardedZoneCommands(t *testing.T) {
 	s.run(1, "zone update -forward= ad.example", "needs at least one server")
 	s.run(1, "record set pc.ad.example A 10.0.0.1", "is forwarded to 127.0.0.9:53, and has no records here")
 	s.run(0, "zone delete ad.example", "was deleted")
+}
+
+// TestZonesWithoutRecordsHere checks that no reader takes a forwarded zone, or one that has not been copied, for an empty one.
+func TestZonesWithoutRecordsHere(t *testing.T) {
+	s := startSession(t)
+	_, primary := s.primary("new.example.", 1)
+	s.run(0, "zone create -forward=127.0.0.9 ad.example")
+	s.run(1, "zone create "+primary+s.keyFile("AAAA")+" new.example", "was created")
+	s.run(0, "record set git.consul A 10.0.0.1")
+	file := s.file("a 60 A 10.0.0.1\n")
+	for zone, why := range map[string]string{"ad.example": "is forwarded to 127.0.0.9:53", "new.example": "has not been copied"} {
+		for _, line := range []string{
+			"zone export " + zone, "record list " + zone, "record list a." + zone, "zone import -dry-run " + zone + " " + file,
+			"zone import -yes " + zone + " " + file,
+		} {
+			if out := s.run(1, line, why); out != "" {
+				t.Errorf("%s prints %q", line, out)
+			}
+		}
+	}
+	if out := s.run(0, "record list", "git.consul", "new.example has not been copied"); strings.Contains(out, ".example") {
+		t.Errorf("the list has records that were made up:\n%s", out)
+	}
+}
+
+func TestAgentOfRelease3(t *testing.T) {
+	for release, warns := range map[string]bool{"1.21.0+0.3.0": true, version.Version: false} {
+		commandtest.Answering(t, map[string]string{
+			"/v1/agent/version": `{"HumanVersion":"` + release + `"}`, zonesPath: "[]", zonePath("z."): `{"Name":"z"}`,
+		})
+		for _, line := range []string{"dns zone list", "dns zone list -format=json", "dns zone status z"} {
+			_, _, errs := commandtest.RunWith(t, Commands(), "", strings.Fields(line)...)
+			if strings.Contains(errs, "runs release 0.3.0") != warns {
+				t.Errorf("%s at %s: %q", line, release, errs)
+			}
+		}
+	}
 }

@@ -30,7 +30,7 @@ It needs dns_zone:write. It creates a zone that does not exist, which needs oper
     $ consul dns zone import corp.example corp.example.zone
     $ consul dns zone import -merge corp.example /etc/hosts`).WithClient(false)
 	yes := c.Flags.Bool("yes", false, "Do not ask.")
-	dry := c.Flags.Bool("dry-run", false, "Show the whole difference, and change nothing.")
+	dry := c.Flags.Bool("dry-run", false, "Show the whole difference, have the leader check it, and change nothing.")
 	merge := c.Flags.Bool("merge", false, "Keep the records of all names and types that the file lacks.")
 	var format zonefile.Format
 	c.Flags.Func("format", "Format of the file: zone or hosts. Default: the first entry decides.", func(text string) error {
@@ -63,17 +63,23 @@ It needs dns_zone:write. It creates a zone that does not exist, which needs oper
 		switch {
 		case len(plan.Differences) == 0:
 			return nil
-		case *dry:
-			c.Say("This was a dry run. Nothing was changed.")
-			return nil
-		case !*yes && !c.Confirm("Make these changes?"):
+		case !*dry && !*yes && !c.Confirm("Make these changes?"):
 			return errDeclined
 		}
-		out, err := a.upload(f.Zone, index, plan)
-		if err == nil {
+		out, err := a.upload(f.Zone, index, plan, *dry)
+		if *dry && statusOf(err) == http.StatusForbidden { // a token that only reads may compare
+			c.Fail("Warning: the import would fail with this token: %s", err)
+			err = nil
+		}
+		switch {
+		case err != nil:
+			if at, ok := f.Locate(err.Error()); ok {
+				err = fmt.Errorf("%s: %w", at, err)
+			}
+		case *dry:
+			c.Say("This was a dry run. Nothing was changed.")
+		default:
 			c.Say("DNS zone %s now has %s.", name, records(out.Zone.Records))
-		} else if at, ok := f.Locate(err.Error()); ok {
-			err = fmt.Errorf("%s: %w", at, err)
 		}
 		return err
 	})
@@ -122,10 +128,13 @@ func readText(name string, r io.Reader) (string, error) {
 	return string(src), err
 }
 
-// current returns the index and the sets of a zone. The index is 0 if it does not exist.
+// current returns the index and the sets of a writable zone. The index is 0 if it does not exist.
 func (a agent) current(zone string) (index uint64, sets []*dnszone.Set, err error) {
 	var l dnszone.Listing
 	if err := a.get(zonePath(zone)+"/records", nil, &l); err != nil && statusOf(err) != http.StatusNotFound {
+		return 0, nil, err
+	}
+	if err := l.Zone.RefuseWrite(); err != nil {
 		return 0, nil, err
 	}
 	sets = make([]*dnszone.Set, len(l.Records))
@@ -178,12 +187,12 @@ func showPlan(c *command.Command, zone string, plan *zonefile.Plan, create, whol
 }
 
 // upload sends a plan for the zone with an index.
-func (a agent) upload(zone string, index uint64, plan *zonefile.Plan) (out dnszone.Result, err error) {
+func (a agent) upload(zone string, index uint64, plan *zonefile.Plan, dryRun bool) (out dnszone.Result, err error) {
 	var all dnszone.Batch
 	for _, d := range plan.Differences {
 		all.Changes = append(all.Changes, dnszone.StepBetween(d.Old, d.New))
 	}
-	parts := all.Divide(index)
+	parts := all.Divide(index, dryRun)
 	for i, part := range parts {
 		if len(parts) > 1 && (i == 0 || 10*(i+1)/len(parts) != 10*i/len(parts)) {
 			a.c.Fail("Sending part %d of %d.", i+1, len(parts))

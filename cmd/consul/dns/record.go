@@ -188,6 +188,12 @@ func (a agent) listRecords(args []string) (all []dnszone.Record, err error) {
 	}
 	all = []dnszone.Record{}
 	for _, z := range zones {
+		if err := z.RefuseRead(); err != nil {
+			if z.Type() != dnszone.Forwarded {
+				a.c.Fail("Warning: %s", err)
+			}
+			continue
+		}
 		var l dnszone.Listing
 		if err := a.get(zonePath(z.Name)+"/records", q, &l); err != nil {
 			return nil, err

@@ -59,6 +59,8 @@ func TestSecondaryZone(t *testing.T) {
 	s.run(1, "record set b.corp.example A 10.0.0.2", readOnly)
 	s.run(1, "record delete a.corp.example", readOnly)
 	s.run(1, "zone import -yes corp.example "+s.file("b 60 A 10.0.0.2\n"), readOnly)
+	s.run(1, "zone import -dry-run corp.example "+s.file("b 60 A 10.0.0.2\n"), readOnly)
+	s.run(0, "zone export corp.example", "10.0.0.1")
 	if _, err := s.Call(t.Context(), http.MethodPut, "/v1/dns/zones/corp.example", `{"FallThrough":true}`); !strings.Contains(fmt.Sprint(err), "detach") {
 		t.Errorf("settings without the source, as release 0.3.0 writes them: %v", err)
 	}

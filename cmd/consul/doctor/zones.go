@@ -25,6 +25,8 @@ func (p *checker) zones(ctx context.Context) {
 	for _, z := range all {
 		if z.Type() == dnszone.Secondary {
 			p.secondaryZone(z)
+		}
+		if z.Type() != dnszone.Writable {
 			continue
 		}
 		var listing dnszone.Listing

@@ -68,7 +68,6 @@ func TestUndoZones(t *testing.T) {
 	}
 }
 
-// TestRestoreZoneIntoAnotherCluster restores a record that only release 0.3.0 has accepted, and a serial that is ahead of the clock.
 func TestUndoSecondaryZone(t *testing.T) {
 	s := startSite(t, "")
 	l, err := net.Listen("tcp", s.Addr+":0")
@@ -88,9 +87,37 @@ func TestUndoSecondaryZone(t *testing.T) {
 	s.run(0, restore, "Changed: 1.")
 	s.run(0, "dns zone status corp.example", "expired", "from a backup")
 	s.run(0, "dns zone detach corp.example", "2 records with the serial 7")
-	s.run(0, restore, "it was a secondary zone, and is a writable one")
+	s.run(2, restore, "it was a secondary zone, and is a writable one")
 }
 
+func TestUndoZoneOfAnotherType(t *testing.T) {
+	s := startSite(t, "")
+	dns := func(lines ...string) {
+		for _, line := range lines {
+			s.run(0, "dns "+line)
+		}
+	}
+	dns("zone create a.example", "record set h.a.example A 10.0.0.1", "zone create -forward=127.0.0.9 b.example")
+	s.run(0, "snapshot save z.snap")
+	dns("zone delete -yes a.example", "zone create -forward=127.0.0.9 a.example", "zone delete b.example", "zone create b.example")
+	before := s.run(0, "dns zone list")
+	const restore = "snapshot restore -no-backup -prune -only=dns-zones "
+	for _, line := range []string{restore + "-dry-run z.snap", restore + "z.snap"} {
+		s.run(2, line, "it was a writable zone, and is a forwarded one", "it was a forwarded zone, and is a writable one",
+			`"consul dns zone delete a.example"`)
+	}
+	if after := s.run(0, "dns zone list"); after != before {
+		t.Errorf("the zones have changed:\n%s", after)
+	}
+	dns("zone delete a.example", "zone delete b.example")
+	s.run(0, restore+"z.snap", "Changed: 2.")
+	s.run(0, "dns record list a.example", "10.0.0.1")
+	dns("zone update -forward=127.0.0.10 b.example")
+	s.run(0, restore+"z.snap", "its settings", "Changed: 1.")
+	s.run(0, "dns zone list", "127.0.0.9:53")
+}
+
+// TestRestoreZoneIntoAnotherCluster restores a record that only release 0.3.0 has accepted, and a serial that is ahead of the clock.
 func TestRestoreZoneIntoAnotherCluster(t *testing.T) {
 	old, s := startSite(t, ""), startSite(t, "")
 	saved := uint32(time.Now().Unix() + 200_000_000)

@@ -80,8 +80,8 @@ func (r *Restore) compareZones(k Kind) (*Plan, error) {
 
 // planZone fills the write that takes a zone, which may be nil, back to a saved version. The action is "" if they are alike.
 func planZone(b *dnszone.Batch, saved, present *dnszone.Zone, prune bool) (Action, string) {
-	if present != nil && (saved.RefuseWrite() != nil || present.RefuseWrite() != nil) {
-		return planSecondary(b, saved, present)
+	if present != nil && (saved.Settings.Type() != dnszone.Writable || present.Settings.Type() != dnszone.Writable) {
+		return planSettings(b, saved, present)
 	}
 	var back, newer int
 	saved.Changes(present, func(now, then *dnszone.Set) {
@@ -122,11 +122,13 @@ func planZone(b *dnszone.Batch, saved, present *dnszone.Zone, prune bool) (Actio
 	return Update, sentences(settings, restored, others)
 }
 
-// planSecondary is planZone for a zone that exists, and is or was a secondary one. The source decides on the records of such a zone.
-func planSecondary(b *dnszone.Batch, saved, present *dnszone.Zone) (Action, string) {
+// planSettings is planZone for a zone that exists, and is or was forwarded or secondary. Other servers decide on its records.
+// A change of type would take two writes, between which the names go to the recursors, and the deletion takes the zone's TSIG keys.
+func planSettings(b *dnszone.Batch, saved, present *dnszone.Zone) (Action, string) {
 	switch was, is := saved.Settings.Type(), present.Settings.Type(); {
 	case was != is:
-		return Skip, fmt.Sprintf("it was a %s zone, and is a %s one: delete it first to bring it back", was, is)
+		return Blocked, fmt.Sprintf(`it was a %s zone, and is a %s one: to bring it back, run "consul dns zone delete %s" and restore again`,
+			was, is, dnszone.Display(saved.Name))
 	case saved.Settings.Same(present.Settings):
 		return "", ""
 	}
@@ -138,7 +140,7 @@ func zonePath(e *entry) string { return "/v1/dns/zones/" + url.PathEscape(e.name
 
 func restoreZone(ctx context.Context, to *Cluster, e, old *entry) error {
 	serial := strconv.FormatUint(uint64(e.mark.Jumped(time.Now())), 10) // secondaries may have later versions than the servers know
-	for _, part := range e.batch.Divide(casIndex(old)) {
+	for _, part := range e.batch.Divide(casIndex(old), false) {
 		part.Query.Set("restore", "true")
 		part.Query.Set("serial", serial)
 		if err := to.write(ctx, http.MethodPut, zonePath(e)+"/records?"+part.Query.Encode(), part.Batch); err != nil {
