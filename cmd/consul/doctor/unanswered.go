@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/internal/version"
 	"consul.internal/rpc"
 )
 
@@ -22,6 +23,10 @@ func (p *checker) unansweredZones(ctx context.Context) {
 	var out rpc.UnansweredReply
 	_, err := p.client.Raw().Query("/v1/internal/dns/unanswered", &out, new(api.QueryOptions).WithContext(ctx))
 	if status, _ := errors.AsType[api.StatusError](err); status.Code == http.StatusNotFound {
+		if release, _ := p.self["Config"]["Version"].(string); version.IsRelease3(release) {
+			p.advise("zones", "upgrade the agent, or run this command at another one",
+				"the agent runs release 0.3.0, so it does not forward zones, and forwarded and secondary zones are not checked")
+		}
 		return // the release has no such list
 	}
 	if err != nil {
