@@ -37,6 +37,9 @@ func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 	if l := d.settings.Node.Locality; l != nil {
 		deps.Agent.Locality = *l
 	}
+	if d.opts.Network != nil {
+		deps.Dial = d.opts.Network.DialContext
+	}
 	if d.views.names != nil {
 		deps.Far = d.views.names.Far
 	}

@@ -19,11 +19,12 @@ import (
 	"consul.internal/view/datacenters"
 )
 
-// Network carries the traffic between agents. Tests can substitute their own implementation.
+// Network carries the traffic between agents, and to other name servers. Tests can substitute their own implementation.
 type Network interface {
 	Listen(ctx context.Context, addr string) (net.Listener, error)
 	ListenPacket(ctx context.Context, addr string) (net.PacketConn, error)
 	Dial(ctx context.Context, addr string) (net.Conn, error)
+	DialContext(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // dialTCP connects to a server that is no agent.
