@@ -156,7 +156,7 @@ interop-records: build ## ask BIND and the product 100,000 random questions abou
 
 .PHONY: interop-resolver
 interop: interop-resolver
-interop-resolver: build ## be a site's only resolver: 20,000 random questions beside BIND; Samba, glibc, DNSSEC, systemd-resolved (root; RUN=regexp)
+interop-resolver: build ## be a site's only resolver: 20,000 random questions beside BIND; Samba, glibc, DNSSEC, systemd-resolved, a flood (root; RUN=regexp)
 	@$(PROGRAMS) resolver '$(RUN)'
 
 .PHONY: interop-containers

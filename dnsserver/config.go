@@ -54,7 +54,7 @@ type SOA = zone.SOA
 
 // Limits bounds the resources that clients can use.
 type Limits struct {
-	UDPInFlight      int           // maximum concurrent UDP queries, and queue length; a full queue drops its oldest query
+	UDPInFlight      int           // maximum concurrent UDP queries, and queue length; a full queue drops an old query
 	TCPConns         int           // concurrent connections for each listening address
 	TCPConnsPerAddr  int           // concurrent connections from one client address
 	TCPIdle          time.Duration // how long a connection may be idle

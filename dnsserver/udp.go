@@ -63,7 +63,7 @@ type udpQuery struct {
 func (s *Server) enqueueUDP(c replyWriter, from netip.AddrPort, local udp.LocalAddr, query []byte) {
 	b := s.bufs.Get().(*[]byte)
 	w := udpQuery{c, from, local, b, copy(*b, query)}
-	run, dropped, full := s.queue.Add(w)
+	run, dropped, full := s.queue.Add(w, from.Addr())
 	if full {
 		s.count.dropped.Add(1)
 		s.bufs.Put(dropped.query)

@@ -1,9 +1,12 @@
 package limit
 
-import "sync"
+import (
+	"net/netip"
+	"sync"
+)
 
 // Queue distributes work to a limited number of goroutines. When all are busy, elements wait in
-// a backlog with the same limit. A full backlog drops its oldest element, whose client will be
+// a backlog with the same limit. A full backlog drops an old element, whose client will be
 // the first to give up.
 type Queue[T any] struct {
 	most    int
@@ -13,11 +16,9 @@ type Queue[T any] struct {
 	mu      sync.Mutex
 	closed  bool
 	running int
-	idle    int // how many of the running goroutines are waiting for work
-	away    int // how many of the running goroutines do not count, because they wait for another machine
-	ring    []T // waiting elements; allocated when first needed
-	first   int
-	n       int // number of elements in ring
+	idle    int         // how many of the running goroutines are waiting for work
+	away    int         // how many of the running goroutines do not count, because they wait for another machine
+	backlog *backlog[T] // allocated when first needed
 }
 
 // maxIdle is how many idle goroutines are kept for reuse. Growing a new goroutine's stack would
@@ -42,8 +43,8 @@ func (q *Queue[T]) Close() {
 }
 
 // Add submits v for processing. If run is true, the caller must start a goroutine that processes
-// v and then calls Next. If full is true, the oldest element was evicted and is returned.
-func (q *Queue[T]) Add(v T) (run bool, dropped T, full bool) {
+// v and then calls Next. If full is true, an element was evicted and is returned.
+func (q *Queue[T]) Add(v T, from netip.Addr) (run bool, dropped T, full bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.idle > 0 {
@@ -55,16 +56,10 @@ func (q *Queue[T]) Add(v T) (run bool, dropped T, full bool) {
 		q.running++
 		return true, dropped, false
 	}
-	if q.ring == nil {
-		q.ring = make([]T, q.most)
+	if q.backlog == nil {
+		q.backlog = newBacklog[T](q.most)
 	}
-	if full = q.n == q.most; full {
-		dropped = q.ring[q.first]
-		q.first = (q.first + 1) % q.most
-		q.n--
-	}
-	q.ring[(q.first+q.n)%q.most] = v
-	q.n++
+	dropped, full = q.backlog.push(v, from)
 	return false, dropped, full
 }
 
@@ -85,11 +80,11 @@ func (q *Queue[T]) Leave() (left bool, v T, run bool) {
 		return false, v, false
 	}
 	q.away++
-	if q.n == 0 || q.running-q.away >= q.most {
+	if q.backlog.len() == 0 || q.running-q.away >= q.most {
 		return true, v, false
 	}
 	q.running++
-	return true, q.pop(), true
+	return true, q.backlog.pop(), true
 }
 
 // Return ends what Leave has begun.
@@ -103,7 +98,7 @@ func (q *Queue[T]) Return() {
 func (q *Queue[T]) Active() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.running - q.idle + q.n
+	return q.running - q.idle + q.backlog.len()
 }
 
 // Next returns the next element for a worker goroutine, possibly blocking until one arrives. If
@@ -111,23 +106,16 @@ func (q *Queue[T]) Active() int {
 func (q *Queue[T]) Next() (v T, ok bool) {
 	q.mu.Lock()
 	surplus := q.running-q.away > q.most // after Return
-	if q.n == 0 && !surplus && !q.closed && q.idle < maxIdle {
+	if q.backlog.len() == 0 && !surplus && !q.closed && q.idle < maxIdle {
 		q.idle++
 		q.mu.Unlock()
 		v, ok = <-q.handoff
 		return v, ok
 	}
 	defer q.mu.Unlock()
-	if q.n == 0 || surplus {
+	if q.backlog.len() == 0 || surplus {
 		q.running--
 		return v, false
 	}
-	return q.pop(), true
-}
-
-func (q *Queue[T]) pop() (v T) {
-	v, q.ring[q.first] = q.ring[q.first], v
-	q.first = (q.first + 1) % q.most
-	q.n--
-	return v
+	return q.backlog.pop(), true
 }

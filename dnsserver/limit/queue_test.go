@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"net/netip"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -15,7 +16,7 @@ func TestQueueKeepsWorkers(t *testing.T) {
 		var mu sync.Mutex
 		begun, done := 0, 0
 		add := func(n int) {
-			if run, _, _ := q.Add(n); run {
+			if run, _, _ := q.Add(n, netip.Addr{}); run {
 				begun++
 				wg.Go(func() {
 					for ok := true; ok; _, ok = q.Next() {

@@ -1,0 +1,67 @@
+package limit
+
+import (
+	"hash/maphash"
+	"net/netip"
+)
+
+// backlog is a bounded list of waiting elements, first in and first out. It counts them by client, so that a busy client cannot push
+// out the elements of others. Clients whose addresses have the same hash count as one.
+type backlog[T any] struct {
+	seed     maphash.Seed
+	ring     []waiting[T]
+	first, n int
+	counts   [256]int // by client
+	clients  int      // how many counts are not zero
+}
+
+type waiting[T any] struct {
+	v      T
+	client uint8
+}
+
+func newBacklog[T any](size int) *backlog[T] {
+	return &backlog[T]{seed: maphash.MakeSeed(), ring: make([]waiting[T], size)}
+}
+
+// len returns the number of elements. The backlog may be nil.
+func (b *backlog[T]) len() int {
+	if b == nil {
+		return 0
+	}
+	return b.n
+}
+
+func (b *backlog[T]) at(i int) *waiting[T] { return &b.ring[(b.first+i)%len(b.ring)] }
+
+// push adds v. A full backlog first drops the oldest element of a client that has the mean number or more.
+func (b *backlog[T]) push(v T, from netip.Addr) (dropped T, full bool) {
+	if full = b.n == len(b.ring); full {
+		i := 0
+		for b.counts[b.at(i).client]*b.clients < b.n {
+			i++
+		}
+		for ; i > 0; i-- {
+			*b.at(i), *b.at(i - 1) = *b.at(i - 1), *b.at(i)
+		}
+		dropped = b.pop()
+	}
+	client := uint8(maphash.Comparable(b.seed, from))
+	if b.counts[client]++; b.counts[client] == 1 {
+		b.clients++
+	}
+	*b.at(b.n) = waiting[T]{v, client}
+	b.n++
+	return dropped, full
+}
+
+// pop removes the oldest element.
+func (b *backlog[T]) pop() T {
+	oldest := *b.at(0)
+	*b.at(0) = waiting[T]{}
+	b.first, b.n = (b.first+1)%len(b.ring), b.n-1
+	if b.counts[oldest.client]--; b.counts[oldest.client] == 0 {
+		b.clients--
+	}
+	return oldest.v
+}
