@@ -41,7 +41,7 @@ type resolution struct {
 	lookups int
 	// flattens says that the lookups serve an ALIAS. Its owner has chosen the names, so they are made for any client.
 	flattens bool
-	finding []string // the zones whose servers are being looked up
+	finding  []string // the zones whose servers are being looked up
 }
 
 // chain is an answer that may come from several sources. The code and the other sections are those of its last name.

@@ -3,6 +3,10 @@ package dnsserver
 import (
 	"strings"
 	"testing"
+
+	"consul.internal/model/catalog"
+	"consul.internal/model/dnszone"
+	"consul.internal/test/zones"
 )
 
 func TestExplainedSteps(t *testing.T) {
@@ -47,5 +51,15 @@ func TestExplainedSteps(t *testing.T) {
 	e, err := Direct{s: s.Server}.Explain(t.Context(), "ring.corp.example", "A", s.public.addr.Addr())
 	if err != nil || !strings.Contains(e.Note, "form a loop") {
 		t.Errorf("a loop through a recursor: %+v, %v", e, err)
+	}
+}
+
+func TestFlattenedInstanceIsGiven(t *testing.T) {
+	s := newSite(t, nil)
+	s.register("outside", "www.example.net", catalog.Passing)
+	s.apply(zones.Feed(zones.New(t, "shop.test", dnszone.Settings{}, "set shop.test ALIAS outside.service.consul"))...)
+	e, err := Direct{s: s.Server}.Explain(t.Context(), "shop.test", "A", s.public.addr.Addr())
+	if err != nil || len(e.Instances) != 1 || !e.Instances[0].Given {
+		t.Errorf("%+v, %v", e, err)
 	}
 }
