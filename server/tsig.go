@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/base64"
+	"strings"
 
 	"github.com/hashicorp/go-memdb"
 	"go.uber.org/zap"
@@ -65,8 +66,11 @@ func (s tsigOps) create(ctx context.Context, in *rpc.TSIGRequest) (*rpc.TSIGRepl
 	}
 	_, all := st.TSIGKeys(nil)
 	switch old := st.TSIGKey(k.Name); {
-	case old != nil && (old.Zone != "" || !k.SameSecret(old)): // the key of a primary may get rights here too
+	case old != nil && !k.SameSecret(old):
 		return nil, fault.Newf(fault.Conflict, "TSIG key %s exists already: delete it first, or choose another name", name)
+	case old != nil && !k.Extends(old):
+		return nil, fault.Newf(fault.Conflict, "TSIG key %s exists already: to give it another DNS zone, name that and also %s",
+			name, strings.Join(old.Displayed().Zones(), ", "))
 	case old == nil && len(all) >= dnszone.MaxKeys:
 		return nil, errTooManyKeys(name)
 	}

@@ -50,6 +50,11 @@ func (k *TSIGKey) Zones() []string {
 // BelongsTo reports whether a zone is among Zones. The key may be nil.
 func (k *TSIGKey) BelongsTo(zone string) bool { return k != nil && slices.Contains(k.Zones(), zone) }
 
+// Extends reports whether the key has all zones of another one, and more.
+func (k *TSIGKey) Extends(o *TSIGKey) bool {
+	return len(k.Zones()) > len(o.Zones()) && !slices.ContainsFunc(o.Zones(), func(zone string) bool { return !k.BelongsTo(zone) })
+}
+
 // RefuseZone returns an error unless the key belongs to a zone.
 func (k *TSIGKey) RefuseZone(zone string) error {
 	switch {

@@ -50,15 +50,20 @@ func (t *Txn) DeleteTSIGKey(name string) {
 	}
 }
 
-// afterZoneDeleted deletes the keys that have no other zone. The receipts go with the last zone, so that release 0.2.0 can read the data again.
+// afterZoneDeleted deletes the keys that have no other zone. One that a secondary zone is copied with only loses its rights.
+// The receipts go with the last zone, so that release 0.2.0 can read the data again.
 func (t *Txn) afterZoneDeleted(zone string) {
 	for _, k := range slices.Collect(withPrefix[*dnszone.TSIGKey](t.reader(tableTSIG), tableTSIG, primary, "")) {
 		if !k.BelongsTo(zone) {
 			continue
 		}
-		if rest := k.WithoutZone(zone); rest != nil {
+		copiesWith := func(z *dnszone.Zone) bool { return z.Settings.Source.Key == k.Name }
+		switch rest := k.WithoutZone(zone); {
+		case rest != nil:
 			t.PutTSIGKey(rest)
-		} else {
+		case slices.ContainsFunc(allZones(t.reader(tableZones)), copiesWith):
+			t.PutTSIGKey(&dnszone.TSIGKey{Name: k.Name, Algorithm: k.Algorithm, Secret: k.Secret})
+		default:
 			t.DeleteTSIGKey(k.Name)
 		}
 	}
