@@ -103,7 +103,7 @@ func TestSecondaryZone(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		want("after the expiry", "2s1 2c1", "NOERROR stale 10.0.0.4", 4)
 
-		insist(s, "2c1", rpc.ZoneDetach, &rpc.ZoneSourceRequest{Zone: apex})
+		insist(s, "2c1", rpc.ZoneDetach, &rpc.ZoneSourceRequest{Zone: apex, Force: true})
 		want("when it is writable", "2s1 2c1", "NOERROR 10.0.0.4", 4)
 	})
 }

@@ -18,6 +18,7 @@ type ZoneSourceRequest struct {
 	Forwarded bool
 	Zone      string
 	Held      string // the ID of the transfer to accept
+	Force     bool   // detach a zone whose copy may be behind
 }
 
 // ZoneNotifyRequest carries a NOTIFY message (RFC 1996) as it was received. It needs no token, because it only makes the leader

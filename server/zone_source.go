@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -136,8 +137,19 @@ func (s zoneOps) accept(ctx context.Context, in *rpc.ZoneSourceRequest) error {
 	return s.copier.Accept(ctx, in.Zone, in.Held)
 }
 
+// detach first checks the primary, because the changes that it has not copied by then are lost.
 func (s zoneOps) detach(ctx context.Context, in *rpc.ZoneSourceRequest) error {
-	return s.writeSecondary(ctx, in.Zone, (*dnszone.Zone).Detached)
+	limited, cancel := context.WithTimeout(ctx, copyWait)
+	defer cancel()
+	checked := s.copier.Check(limited, in.Zone)
+	return s.writeSecondary(ctx, in.Zone, func(z *dnszone.Zone, at dnszone.Stamp) (*dnszone.Patch, *dnszone.Zone, error) {
+		if (!checked || z.Copy.Error != "") && !in.Force && !z.Empty() {
+			return nil, nil, fault.Newf(fault.Conflict, "DNS zone %s may lack changes of its primary (%s); "+
+				"try again, or use -force to keep the copy with the serial %d",
+				dnszone.Display(z.Name), cmp.Or(z.Copy.Error, "the check has not ended yet"), z.Serial)
+		}
+		return z.Detached(at)
+	})
 }
 
 // notify serves rpc.ZoneNotify. Every refusal of a well-formed message is a reply.

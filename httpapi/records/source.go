@@ -17,7 +17,11 @@ func (h handlers) changeSource(w http.ResponseWriter, r *http.Request, zone stri
 		w.Header().Set("Allow", "OPTIONS,PUT")
 		return nil, edge.Failed(http.StatusMethodNotAllowed, "method "+r.Method+" not allowed: use PUT")
 	}
-	in := &rpc.ZoneSourceRequest{Target: edge.Target(r), Zone: zone, Held: edge.Parameter(r, "id")}
+	force, err := edge.Bool(r, "force")
+	if err != nil {
+		return nil, err
+	}
+	in := &rpc.ZoneSourceRequest{Target: edge.Target(r), Zone: zone, Held: edge.Parameter(r, "id"), Force: force}
 	if method.Name == rpc.ZoneAccept.Name && in.Held == "" {
 		return nil, edge.BadRequest("?id is missing: give Copy.Held.ID of the DNS zone")
 	}

@@ -120,20 +120,24 @@ func (c *Copier) start(z *dnszone.Zone, delay time.Duration) *follower {
 	if old := c.followers[z.Name]; old != nil {
 		old.stop()
 	}
-	f := &follower{Copier: c, head: z.Head, notified: make(chan struct{}, 1), checked: make(chan struct{})}
+	f := &follower{Copier: c, head: z.Head, notified: make(chan struct{}, 1), checked: make(chan bool, 1)}
 	ctx, stop := context.WithCancel(c.ctx)
 	c.followers[z.Name], f.stop = f, stop
 	c.wg.Go(func() { f.run(ctx, delay) })
 	return f
 }
 
-// Check begins a check of a zone at once, and waits for its end or for that of ctx.
-func (c *Copier) Check(ctx context.Context, name string) {
-	if f := c.restart(name); f != nil {
-		select {
-		case <-f.checked:
-		case <-ctx.Done():
-		}
+// Check begins a check of a zone at once, and waits for its end or for that of ctx. It reports whether the check has ended.
+func (c *Copier) Check(ctx context.Context, name string) bool {
+	f := c.restart(name)
+	if f == nil {
+		return false
+	}
+	select {
+	case complete := <-f.checked:
+		return complete
+	case <-ctx.Done():
+		return false
 	}
 }
 

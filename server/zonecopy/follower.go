@@ -32,7 +32,7 @@ type follower struct {
 	head     dnszone.Head // when the follower was started
 	stop     context.CancelFunc
 	notified chan struct{}
-	checked  chan struct{} // closed after the first check
+	checked  chan bool // tells whether the first check has run to its end
 	held     atomic.Pointer[fetched]
 
 	// Only run uses the fields below.
@@ -67,7 +67,7 @@ func (f *follower) run(ctx context.Context, delay time.Duration) {
 	if sleep.For(ctx, delay) {
 		gap, interval = f.check(ctx)
 	}
-	close(f.checked)
+	f.checked <- ctx.Err() == nil
 	for ctx.Err() == nil && sleep.For(ctx, gap) {
 		select {
 		case <-f.notified:

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/url"
 	"os"
+	"strconv"
 	"time"
 
 	"consul.internal/cmd/consul/command"
@@ -158,10 +159,11 @@ command fails if another transfer is held by now. It needs operator:write.
 
 func zoneDetachCommand(a *command.App) *command.Command {
 	c := a.New("consul dns zone detach [options] ZONE", "Makes a secondary zone writable",
-		`Ends the copying of a secondary zone, and makes it writable. It keeps its records and
-its serial. This cannot be undone. It needs operator:write.`).WithClient(false)
+		`Copies the last changes of a secondary zone, and makes it writable. It keeps its
+records and its serial. This cannot be undone. It needs operator:write.`).WithClient(false)
+	force := c.Flags.Bool("force", false, "Keep the present copy if the primary fails, or a transfer is held.")
 	return withAgent(c, "detaching the DNS zone", 1, 1, func(a agent, args []string) error {
-		z, err := a.changeSource(args[0], "/detach", nil)
+		z, err := a.changeSource(args[0], "/detach", url.Values{"force": {strconv.FormatBool(*force)}})
 		if err == nil {
 			c.Say("DNS zone %s is writable now. It has %s with the serial %d.", z.Name, records(z.Records), z.Serial)
 		}

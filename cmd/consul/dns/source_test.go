@@ -68,15 +68,27 @@ func TestSecondaryZone(t *testing.T) {
 	p.Set(5, "b A 10.0.0.2")
 	s.run(1, "zone update "+primary+" corp.example", "has the serial 5, which is lower")
 	id := regexp.MustCompile(`accept corp.example (\w+)`).FindStringSubmatch(s.run(0, "zone status corp.example", "State: held"))[1]
+	s.run(1, "zone detach corp.example", "may lack changes of its primary", "which is lower", "-force")
 	s.run(1, "zone accept corp.example 0", "another transfer is held")
 	s.run(0, "zone accept corp.example "+id, "1 record with the serial 5")
 	s.run(1, "zone accept corp.example "+id, "no transfer is held")
 
-	s.run(0, "zone detach corp.example", "is writable now. It has 1 record with the serial 5.")
+	p.Set(6, "b A 10.0.0.2", "c A 10.0.0.4")
+	s.run(0, "zone detach corp.example", "is writable now. It has 2 records with the serial 6.")
 	s.run(0, "record add b.corp.example A 10.0.0.3")
 	s.run(0, "record list corp.example", "10.0.0.2", "10.0.0.3")
 	s.run(1, "zone update "+primary+" corp.example", "has records of its own")
 	s.run(0, "key list", "xfer (for a primary)")
+
+	s.run(0, "key create -zone=corp.example"+good+" xfer")
+	s.run(0, "zone create third.example")
+	s.run(1, "key create -zone=third.example"+good+" xfer", "name that and also corp.example")
+	s.run(1, "key create -zone=third.example -zone=corp.example"+wrong+" xfer", "delete it first")
+	s.run(0, "key create -zone=third.example -zone=corp.example"+good+" xfer")
+	s.run(0, "zone delete -yes third.example")
+	s.run(0, "zone delete -yes corp.example")
+	s.run(0, "key list", "xfer (for a primary)")
+	s.run(0, "zone update "+other+" other.example", "It has 0 records")
 	s.run(0, "zone delete -yes other.example")
 	s.run(0, "key list", "No TSIG key")
 	if log, err := os.ReadFile(s.LogFile()); err != nil || strings.Contains(string(log), testSecret) {
