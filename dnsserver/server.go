@@ -55,7 +55,7 @@ type Deps struct {
 	Services func(context.Context) (names []string, stale bool, err error)
 	// Near supplies node distances when Config.Sort is "near"; see zone.Options.Near.
 	Near func() func(node string) (distance float64, known bool)
-	// Dial connects to recursors. If nil, a net.Dialer is used.
+	// Dial connects to recursors. If nil, a udp.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Transfer sends the zone to secondaries over the server's connections. Optional; nil
 	// disables zone transfers, as on agents that do not have the whole zone.

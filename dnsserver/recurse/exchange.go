@@ -141,8 +141,12 @@ func (x exchange) tryOnce(ctx context.Context, spelled string, edns bool) (*dns.
 // dial connects to the upstream. Over UDP, each query has its own connection and therefore a random port. The connection is
 // aborted when ctx is done.
 func (x exchange) dial(ctx context.Context, network string) (net.Conn, func(), error) {
-	limited, cancel := context.WithDeadline(ctx, x.end)
-	defer cancel()
+	limited := ctx
+	if network == "tcp" { // UDP has no handshake to wait for
+		var cancel context.CancelFunc
+		limited, cancel = context.WithDeadline(ctx, x.end)
+		defer cancel()
+	}
 	c, err := x.r.deps.Dial(limited, network, x.u.addr.Addr.String())
 	if network == "tcp" && ctx.Err() == nil {
 		x.u.connected(err == nil, time.Now())

@@ -17,6 +17,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
+	"consul.internal/dnsserver/udp"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/model/upstream"
@@ -25,7 +26,7 @@ import (
 // Deps holds the dependencies of a Recursor. The caller retains ownership of them.
 type Deps struct {
 	Logger *zap.Logger
-	Dial   func(ctx context.Context, network, address string) (net.Conn, error) // optional; defaults to a net.Dialer
+	Dial   func(ctx context.Context, network, address string) (net.Conn, error) // optional; defaults to a udp.Dialer
 	// returns unpredictable message IDs; optional, the default is crypto/rand
 	ID func() uint16
 	// coin flip for case randomization; optional, defaults to math/rand
@@ -37,6 +38,7 @@ type Deps struct {
 // Recursor forwards queries to upstreams. It is safe for concurrent use.
 type Recursor struct {
 	deps      Deps
+	dialer    *udp.Dialer // unused if the caller has given Deps.Dial
 	limits    Limits
 	settings  atomic.Pointer[settings]
 	cache     *cache
@@ -93,8 +95,9 @@ func New(cfg Config, deps Deps) (*Recursor, error) {
 	if deps.Logger == nil {
 		return nil, fault.Newf(fault.Invalid, "bug: recurse: Deps.Logger is required")
 	}
+	dialer := new(udp.Dialer)
 	if deps.Dial == nil {
-		deps.Dial = new(net.Dialer).DialContext
+		deps.Dial = dialer.DialContext
 	}
 	if deps.ID == nil {
 		deps.ID = randomID
@@ -106,7 +109,7 @@ func New(cfg Config, deps Deps) (*Recursor, error) {
 		deps.InterfaceAddrs = net.InterfaceAddrs
 	}
 	r := &Recursor{
-		deps: deps, limits: cfg.Limits, cache: newCache(cfg.CacheConfig),
+		deps: deps, dialer: dialer, limits: cfg.Limits, cache: newCache(cfg.CacheConfig),
 		lookups: map[string]*lookup{}, sent: map[dns.Question]int{}, probing: make(chan struct{}, 1),
 	}
 	r.remotes.byAddr, r.local.list = map[upstream.Address]*remote{}, deps.InterfaceAddrs
@@ -172,7 +175,7 @@ func (r *Recursor) Close() error {
 	r.mu.Unlock()
 	r.cancel(errClosed)
 	r.wg.Wait()
-	return nil
+	return r.dialer.Close()
 }
 
 // Serves reports whether upstreams are configured and the client may use them.

@@ -1,5 +1,5 @@
 // Package udp provides UDP sockets that read and send datagrams in batches and reply from the
-// address that a query was sent to.
+// address that a query was sent to, and a Dialer for the sockets of queries to other servers.
 //
 // On Linux, a Socket can bypass the runtime's network poller. The poller wakes an idle thread for
 // each datagram, even while another thread is already reading the socket, which accounts for a
