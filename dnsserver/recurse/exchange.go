@@ -35,9 +35,8 @@ var (
 	errGarbage = errors.New("the server sent something that is no reply to the DNS query")
 )
 
-// reply is an upstream's response in wire format.
+// reply says how an upstream's response has arrived.
 type reply struct {
-	wire      []byte
 	truncated bool // the upstream's UDP reply was truncated
 	// caseMismatch is set if the reply did not preserve the case of the query name. Such a reply
 	// may be forged and is not cached.
@@ -104,20 +103,20 @@ func (x exchange) tryOnce(ctx context.Context, spelled string, edns bool) (*dns.
 			return nil, reply{}, err
 		}
 		m, err := x.decode(wire, ask)
-		return m, reply{wire: wire}, err
+		return m, reply{}, err
 	}
 	if x.q.TCP && !x.u.lacksTCP(time.Now()) {
-		m, wire, err := x.until(2).overTCP(ctx, ask, packed)
+		m, err := x.until(2).overTCP(ctx, ask, packed)
 		if err == nil || errors.Is(err, errUnreadable) || ctx.Err() != nil {
-			return m, reply{wire: wire}, err
+			return m, reply{}, err
 		}
 	}
-	m, wire, exact, err := x.overUDP(ctx, ask, packed)
+	m, exact, err := x.overUDP(ctx, ask, packed)
 	if err != nil && !errors.Is(err, errUnexpected) {
 		return nil, reply{}, err
 	}
 	if err == nil && exact && !m.Truncated {
-		return m, reply{wire: wire}, nil
+		return m, reply{}, nil
 	}
 	cut := err == nil && m.Truncated
 	if cut {
@@ -127,13 +126,13 @@ func (x exchange) tryOnce(ctx context.Context, spelled string, edns bool) (*dns.
 	if folded && !cut { // there is a reply to fall back on, and the port may be filtered
 		x = x.until(4)
 	}
-	full, fullWire, terr := x.overTCP(ctx, ask, packed)
+	full, terr := x.overTCP(ctx, ask, packed)
 	switch {
 	case terr == nil:
 		_, exact = answers(full, ask)
-		return full, reply{wire: fullWire, truncated: cut, caseLost: folded && !exact}, nil
+		return full, reply{truncated: cut, caseLost: folded && !exact}, nil
 	case err == nil: // TCP does not work: use the UDP reply
-		return m, reply{wire: wire, truncated: cut, caseMismatch: folded, caseLost: folded}, nil
+		return m, reply{truncated: cut, caseMismatch: folded, caseLost: folded}, nil
 	}
 	return nil, reply{}, terr
 }
@@ -159,23 +158,24 @@ func (x exchange) dial(ctx context.Context, network string) (net.Conn, func(), e
 }
 
 // overUDP sends a query and returns the matching reply. It retransmits once, after half of the time.
-func (x exchange) overUDP(ctx context.Context, ask *dns.Msg, packed []byte) (m *dns.Msg, wire []byte, exact bool, err error) {
+func (x exchange) overUDP(ctx context.Context, ask *dns.Msg, packed []byte) (m *dns.Msg, exact bool, err error) {
 	c, done, err := x.dial(ctx, "udp")
 	if err != nil {
-		return nil, nil, false, err
+		return nil, false, err
 	}
 	defer done()
 	again := true
 	if err := x.until(2).send(ctx, c, packed); err != nil {
-		return nil, nil, false, err
+		return nil, false, err
 	}
-	buf := make([]byte, udpBuffer)
+	buf := x.r.buffers.Get().(*[udpBuffer]byte)
+	defer x.r.buffers.Put(buf) // a decoded message does not refer to it
 	for unexpected := 0; unexpected < maxUnexpected; {
-		n, err := c.Read(buf)
+		n, err := c.Read(buf[:])
 		if again && ctx.Err() == nil && errors.Is(err, os.ErrDeadlineExceeded) {
 			again = false
 			if err := x.send(ctx, c, packed); err != nil {
-				return nil, nil, false, err
+				return nil, false, err
 			}
 			continue
 		}
@@ -183,29 +183,28 @@ func (x exchange) overUDP(ctx context.Context, ask *dns.Msg, packed []byte) (m *
 			err = fmt.Errorf("%w: %w", errGarbage, err)
 		}
 		if err != nil {
-			return nil, nil, false, err
+			return nil, false, err
 		}
 		m := new(dns.Msg)
 		if m.Unpack(buf[:n]) == nil {
-			switch ok, exact := answers(m, ask); {
-			case ok && lacksAnswers(m, buf[:n]):
-				return asTruncated(m, exact)
-			case ok:
-				return m, append([]byte(nil), buf[:n]...), exact, nil
+			if ok, exact := answers(m, ask); ok {
+				m.Truncated = m.Truncated || lacksAnswers(m, buf[:n])
+				return m, exact, nil
 			}
 		} else if m := head(buf[:n]); m != nil {
 			switch ok, exact := answers(m, ask); {
 			case !ok:
 			case exact && !m.Truncated && n < len(buf):
-				return nil, nil, false, errUnreadable
+				return nil, false, errUnreadable
 			default: // truncated mid-record, or the case differs: retry over TCP
-				return asTruncated(m, exact)
+				m.Truncated = true
+				return m, exact, nil
 			}
 		}
 		x.r.count.unexpected.Add(1)
 		unexpected++
 	}
-	return nil, nil, false, errUnexpected
+	return nil, false, errUnexpected
 }
 
 // lacksAnswers reports whether m has fewer answers than the header of its wire format says. The library accepts a message
@@ -213,13 +212,6 @@ func (x exchange) overUDP(ctx context.Context, ask *dns.Msg, packed []byte) (m *
 func lacksAnswers(m *dns.Msg, wire []byte) bool {
 	const answerCount = 6 // offset in the header
 	return len(m.Answer) < int(binary.BigEndian.Uint16(wire[answerCount:]))
-}
-
-// asTruncated returns the results of overUDP for a reply that is incomplete.
-func asTruncated(m *dns.Msg, exact bool) (*dns.Msg, []byte, bool, error) {
-	m.Truncated = true
-	wire, err := m.Pack()
-	return m, wire, exact, err
 }
 
 // send writes a message and sets the deadline for the reply.
@@ -235,21 +227,20 @@ func (x exchange) send(ctx context.Context, c net.Conn, packed []byte) error {
 	return err
 }
 
-func (x exchange) overTCP(ctx context.Context, ask *dns.Msg, packed []byte) (*dns.Msg, []byte, error) {
+func (x exchange) overTCP(ctx context.Context, ask *dns.Msg, packed []byte) (*dns.Msg, error) {
 	c, done, err := x.dial(ctx, "tcp")
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	defer done()
 	if err := x.send(ctx, c, frame(packed)); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	wire, err := readFrame(c)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	m, err := x.decode(wire, ask)
-	return m, wire, err
+	return x.decode(wire, ask)
 }
 
 // decode decodes a message that can only be the reply to ask, since it came over a connection.

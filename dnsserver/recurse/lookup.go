@@ -30,6 +30,7 @@ type lookup struct {
 // result is the outcome of a lookup: a reply or an error.
 type result struct {
 	reply
+	wire   []byte           // the reply to a relayed message
 	Server upstream.Address // who answered
 	// maxAge is above zero for the negative answer of a substitute. The cache must not use the answer for longer, not even as a stale
 	// one. It limits the TTLs that clients get.

@@ -43,6 +43,7 @@ type Recursor struct {
 	settings  atomic.Pointer[settings]
 	cache     *cache
 	count     counters
+	buffers   sync.Pool // of *[udpBuffer]byte
 	admission admission
 	seed      maphash.Seed
 	remotes   remotes
@@ -113,6 +114,7 @@ func New(cfg Config, deps Deps) (*Recursor, error) {
 		lookups: map[string]*lookup{}, sent: map[dns.Question]int{}, probing: make(chan struct{}, 1),
 	}
 	r.remotes.byAddr, r.local.list = map[upstream.Address]*remote{}, deps.InterfaceAddrs
+	r.buffers.New = func() any { return new([udpBuffer]byte) }
 	r.admission.groups, r.seed = map[share]*group{}, maphash.MakeSeed()
 	r.ctx, r.cancel = context.WithCancelCause(context.Background())
 	set, err := r.compile(cfg, &settings{})

@@ -40,7 +40,7 @@ func (r *Recursor) relay(ctx context.Context, set *settings, q *Query, p plan) r
 		wire, delivered, err := x.relay(ctx)
 		if err == nil {
 			r.replied(u, dns.Question{}, sent)
-			return result{reply: reply{wire: wire}, Server: u.addr}
+			return result{wire: wire, Server: u.addr}
 		}
 		err = cmp.Or(context.Cause(ctx), err)
 		r.failed(u, q.Route.Zone, sent, err)
