@@ -136,17 +136,12 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	if deps.Source == nil || deps.Logger == nil {
 		return nil, fault.Newf(fault.Invalid, "bug: dnsserver: Deps.Source and Deps.Logger are required")
 	}
-	recursor, err := recurse.New(cfg.Recursion, recurse.Deps{Logger: deps.Logger, Dial: deps.Dial})
-	if err != nil {
-		return nil, err
-	}
 	if len(cfg.TLSAddrs) > 0 && deps.TLS == nil {
 		return nil, fault.Newf(fault.Invalid,
 			"ports.dns_tls is set, but there is no TLS certificate for it: set cert_file and key_file in tls.https or tls.defaults")
 	}
 	s := &Server{
 		deps:       deps,
-		recursor:   recursor,
 		guards:     newGuards(),
 		updates:    newUpdates(),
 		notifies:   newNotifies(),
@@ -160,6 +155,10 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	s.largeBufs.New = func() any { b := make([]byte, dns.MaxMsgSize); return &b }
 	s.count.top = observe.NewTop()
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
+	var err error
+	if s.recursor, err = recurse.New(cfg.Recursion, recurse.Deps{Logger: deps.Logger, Context: s.ctx, Dial: deps.Dial}); err != nil {
+		return nil, err
+	}
 	s.live.Store(s.compile(cfg))
 	s.publish(deps.Metrics)
 	return s, nil

@@ -22,8 +22,8 @@ type Queue[T any] struct {
 }
 
 // maxIdle is how many idle goroutines are kept for reuse. Growing a new goroutine's stack would
-// account for a fifth of the time spent answering a query.
-const maxIdle = 16
+// account for a fifth of the time spent answering a query. Those that wait for upstream servers return in bursts.
+const maxIdle = 128
 
 // NewQueue returns a Queue limited to the given number of worker goroutines.
 func NewQueue[T any](most int) *Queue[T] {

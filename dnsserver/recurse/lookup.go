@@ -22,9 +22,12 @@ const substituteTTL = 5 * time.Second
 // lookup is an in-flight upstream query, shared by identical client queries. Its result is
 // valid once done is closed.
 type lookup struct {
+	key    string // in Recursor.lookups
+	query  Query  // a copy, since the lookup can outlive the query
+	ctx    context.Context
+	cancel context.CancelCauseFunc
 	done   chan struct{}
 	res    result
-	cancel context.CancelCauseFunc
 }
 
 // result is the outcome of a lookup: a reply or an error.
@@ -66,12 +69,18 @@ func (r *Recursor) wait(ctx context.Context, set *settings, key string, q *Query
 	if t == nil {
 		return result{err: ErrBusy}, false
 	}
-	f, started := r.join(set, key, q, p, t)
-	if !started {
-		defer r.admission.leave(t)
-	}
-	if f == nil {
+	f, isNew := r.join(set, key, q, p, t)
+	switch {
+	case f == nil:
+		r.admission.leave(t)
 		return result{err: errClosed}, false
+	case !isNew:
+		defer r.admission.leave(t)
+	case ctx.Done() == r.deps.Context.Done(): // the query cannot give up before its lookup, which therefore needs no goroutine
+		r.complete(f, set, key, p, t)
+		return f.res, true
+	case !r.spawn(func() { r.complete(f, set, key, p, t) }):
+		r.complete(f, set, key, p, t) // after Close, it fails at once
 	}
 	select {
 	case <-f.done:
@@ -81,8 +90,8 @@ func (r *Recursor) wait(ctx context.Context, set *settings, key string, q *Query
 	}
 }
 
-// join returns the lookup for a query, or nil after Close. If there is none, it starts one, which takes over the ticket.
-func (r *Recursor) join(set *settings, key string, q *Query, p plan, t *ticket) (f *lookup, started bool) {
+// join returns the lookup for a query, or nil after Close. If there is none, it adds one, which the caller must complete.
+func (r *Recursor) join(set *settings, key string, q *Query, p plan, t *ticket) (f *lookup, isNew bool) {
 	fk := q.lookupKey(set.epoch, key)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,21 +103,24 @@ func (r *Recursor) join(set *settings, key string, q *Query, p plan, t *ticket) 
 	if r.closed {
 		return nil, false
 	}
-	ctx, cancel := context.WithCancelCause(r.ctx)
-	f = &lookup{done: make(chan struct{}), cancel: cancel}
+	f = &lookup{key: fk, query: *q, done: make(chan struct{})}
+	f.ctx, f.cancel = context.WithCancelCause(r.ctx)
 	r.lookups[fk] = f
-	r.admission.begin(t, p.servers[0], cancel)
-	asked := *q // the lookup can outlive the query
-	r.wg.Go(func() {
-		f.res = r.run(ctx, set, key, &asked, p)
-		r.mu.Lock()
-		delete(r.lookups, fk)
-		r.mu.Unlock()
-		r.admission.leave(t)
-		cancel(nil)
-		close(f.done)
-	})
+	r.admission.begin(t, p.servers[0], f.cancel)
+	r.wg.Add(1)
 	return f, true
+}
+
+// complete runs a new lookup, gives up its ticket, and wakes the queries that wait for it. Close waits for it.
+func (r *Recursor) complete(f *lookup, set *settings, key string, p plan, t *ticket) {
+	defer r.wg.Done()
+	f.res = r.run(f.ctx, set, key, &f.query, p)
+	r.mu.Lock()
+	delete(r.lookups, f.key)
+	r.mu.Unlock()
+	r.admission.leave(t)
+	f.cancel(nil)
+	close(f.done)
 }
 
 // run performs a lookup and caches the answer.

@@ -26,7 +26,9 @@ import (
 // Deps holds the dependencies of a Recursor. The caller retains ownership of them.
 type Deps struct {
 	Logger *zap.Logger
-	Dial   func(ctx context.Context, network, address string) (net.Conn, error) // optional; defaults to a udp.Dialer
+	// Context ends all lookups when it is done; optional. A query with this context is cheaper; see Recursor.wait.
+	Context context.Context
+	Dial    func(ctx context.Context, network, address string) (net.Conn, error) // optional; defaults to a udp.Dialer
 	// returns unpredictable message IDs; optional, the default is crypto/rand
 	ID func() uint16
 	// coin flip for case randomization; optional, defaults to math/rand
@@ -96,6 +98,9 @@ func New(cfg Config, deps Deps) (*Recursor, error) {
 	if deps.Logger == nil {
 		return nil, fault.Newf(fault.Invalid, "bug: recurse: Deps.Logger is required")
 	}
+	if deps.Context == nil {
+		deps.Context = context.Background()
+	}
 	dialer := new(udp.Dialer)
 	if deps.Dial == nil {
 		deps.Dial = dialer.DialContext
@@ -116,7 +121,7 @@ func New(cfg Config, deps Deps) (*Recursor, error) {
 	r.remotes.byAddr, r.local.list = map[upstream.Address]*remote{}, deps.InterfaceAddrs
 	r.buffers.New = func() any { return new([udpBuffer]byte) }
 	r.admission.groups, r.seed = map[share]*group{}, maphash.MakeSeed()
-	r.ctx, r.cancel = context.WithCancelCause(context.Background())
+	r.ctx, r.cancel = context.WithCancelCause(deps.Context)
 	set, err := r.compile(cfg, &settings{})
 	if err != nil {
 		return nil, err
