@@ -11,6 +11,7 @@ import (
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/timeout"
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
 )
@@ -88,22 +89,22 @@ func answersAlone(name zone.Name, qtype uint16, a *zone.Reply) bool {
 
 // local returns the zone's reply for a name.
 func (x *resolution) local(ctx context.Context, name zone.Name, qtype uint16) zone.Reply {
-	ctx, cancel := context.WithTimeout(ctx, x.live.cfg.Limits.RemoteTimeout)
-	defer cancel()
-	return x.live.zone.AnswerTo(ctx, name, qtype, x.from.addr)
+	limited := timeout.After(ctx, x.live.cfg.Limits.RemoteTimeout)
+	defer limited.Cancel()
+	return x.live.zone.AnswerTo(limited, name, qtype, x.from.addr)
 }
 
 // alone is zone.Zone.AnswerAlone with a time limit.
 func (s *Server) alone(live *live, name zone.Name, qtype uint16) (zone.Reply, bool) {
-	ctx, cancel := context.WithTimeout(s.ctx, live.cfg.Limits.RemoteTimeout)
-	defer cancel()
+	ctx := timeout.After(s.ctx, live.cfg.Limits.RemoteTimeout)
+	defer ctx.Cancel()
 	return live.zone.AnswerAlone(ctx, name, qtype)
 }
 
 // elsewhere is zone.Zone.Elsewhere with a time limit.
 func (s *Server) elsewhere(live *live, name string, qtype uint16) (zone.Via, bool) {
-	ctx, cancel := context.WithTimeout(s.ctx, live.cfg.Limits.RemoteTimeout)
-	defer cancel()
+	ctx := timeout.After(s.ctx, live.cfg.Limits.RemoteTimeout)
+	defer ctx.Cancel()
 	return live.zone.Elsewhere(ctx, live.zone.Parse(name), qtype)
 }
 

@@ -1,7 +1,6 @@
 package dnsserver
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"net/netip"
@@ -14,6 +13,7 @@ import (
 
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/zone"
+	"consul.internal/internal/timeout"
 	"consul.internal/view"
 )
 
@@ -197,9 +197,9 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) (r *dn
 	version := s.routingVersion(live)
 	name := live.zone.Parse(question.Name)
 	// The zone applies the shorter QueryTimeout to names in the local datacenter.
-	ctx, cancel := context.WithTimeout(s.ctx, live.cfg.Limits.RemoteTimeout)
+	ctx := timeout.After(s.ctx, live.cfg.Limits.RemoteTimeout)
 	a := live.zone.AnswerTo(ctx, name, question.Qtype, clientOf(opt, from))
-	cancel()
+	ctx.Cancel()
 	if leaves(name, question.Qtype, &a, m.RecursionDesired) && s.mayAsk(a.Via, from) {
 		return r, s.forward(r, m, opt, &resolution{s: s, live: live, from: from, version: version}, name, &a)
 	}

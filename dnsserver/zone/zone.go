@@ -9,6 +9,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/timeout"
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
 	"consul.internal/steer"
@@ -146,8 +147,8 @@ func (z *Zone) run(ctx context.Context, q *query) Reply {
 	q.z, q.ctx, q.remoteCtx, q.chain = z, ctx, ctx, maxChain
 	local := q.name.Kind != Query && !z.Remote(q.name) && (z.opt.Far == nil || !z.opt.Far())
 	if limit := z.opt.LocalTimeout; limit > 0 && local && ctx.Err() == nil {
-		near, cancel := context.WithTimeout(ctx, limit)
-		defer cancel()
+		near := timeout.After(ctx, limit)
+		defer near.Cancel()
 		q.ctx = near
 	}
 	if z.opt.Unbounded {
