@@ -3,6 +3,8 @@ package dnsserver
 import (
 	"fmt"
 	"net"
+	"strconv"
+	"sync"
 	"testing"
 
 	"github.com/miekg/dns"
@@ -165,6 +167,54 @@ func BenchmarkRepack(b *testing.B) {
 		s.fast.versions.Changed("", uint8(view.KindService), "web")
 		if s.answerFast(req, out, client{addr: local}) == nil {
 			b.Fatal("no reply")
+		}
+	}
+}
+
+// BenchmarkUncached measures outside names that are asked once, with an upstream on loopback that allocates nothing.
+func BenchmarkUncached(b *testing.B) {
+	ask := uncached(b)
+	b.ReportAllocs()
+	for b.Loop() {
+		ask()
+	}
+}
+
+// uncached returns a function that asks a server for a new outside name.
+func uncached(t testing.TB) func() {
+	up, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		const record = "\xc0\x0c\x00\x01\x00\x01\x00\x00\x0e\x10\x00\x04\xc0\x00\x02\x01" // the question's name, 3600 IN A 192.0.2.1
+		buf := make([]byte, udpBuffer)
+		for n, from, err := up.ReadFromUDPAddrPort(buf); err == nil; n, from, err = up.ReadFromUDPAddrPort(buf) {
+			buf[2], buf[7], buf[11] = buf[2]|flagQR>>8, 1, 0 // a reply with one answer in place of the OPT record
+			_, _ = up.WriteToUDPAddrPort(append(buf[:n-plainOPT], record...), from)
+		}
+	})
+	cfg := DefaultConfig()
+	cfg.Recursion.Upstreams = recursors(up.LocalAddr().(*net.UDPAddr).AddrPort())
+	s, err := New(cfg, Deps{Source: webSource(1), Logger: zap.NewNop()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_, _ = s.Close(), up.Close()
+		wg.Wait()
+	})
+	req, err := question("0000000000.outside.example.", dns.TypeA).SetEdns0(1232, false).Pack()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, n := make([]byte, udpBuffer), int64(1e9)
+	return func() {
+		n++
+		strconv.AppendInt(req[:headerLen+1], n, 10)
+		if resp := s.respond(req, out, client{addr: local}); len(resp) < headerLen || resp[7] != 1 {
+			t.Fatalf("the reply has no answer: %x", resp)
 		}
 	}
 }
