@@ -11,7 +11,7 @@ import (
 type Queue[T any] struct {
 	most    int
 	handoff chan T // hands elements directly to idle goroutines
-	cpus    semaphore
+	cpus    *semaphore
 
 	mu      sync.Mutex
 	closed  bool

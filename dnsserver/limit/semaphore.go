@@ -2,6 +2,8 @@ package limit
 
 import (
 	"runtime"
+	"slices"
+	"sync"
 	"time"
 )
 
@@ -10,22 +12,76 @@ import (
 // 5,000 queries per second that block on a server or a remote datacenter.
 const holdTime = 200 * time.Microsecond
 
-type semaphore chan struct{}
+// semaphore hands out CPU slots. Only a goroutine that waits for one sets a timer, because such a short timer wakes a thread.
+type semaphore struct {
+	slots    int
+	turn     chan struct{} // held by the goroutine that gets the next slot
+	released chan struct{} // wakes that goroutine
+
+	mu   sync.Mutex
+	held []hold // the oldest first
+	last uint64 // the newest hold's ID
+}
+
+type hold struct {
+	id  uint64
+	end time.Time
+}
 
 // newSemaphore returns a semaphore that leaves one CPU free for reading sockets. The scheduler
 // polls the network only when a CPU is idle or every ten milliseconds, which is long enough
 // for the receive buffer to overflow.
-func newSemaphore() semaphore { return make(semaphore, max(1, runtime.GOMAXPROCS(0)-1)) }
+func newSemaphore() *semaphore {
+	return &semaphore{slots: max(1, runtime.GOMAXPROCS(0)-1), turn: make(chan struct{}, 1), released: make(chan struct{}, 1)}
+}
 
 // acquire waits for a slot and returns the function that releases it. The function may be
 // called more than once, by any goroutine.
-func (s semaphore) acquire() (release func()) {
-	s <- struct{}{}
-	put := func() { <-s }
-	t := time.AfterFunc(holdTime, put)
-	return func() {
-		if t.Stop() {
-			put()
+func (s *semaphore) acquire() (release func()) {
+	s.turn <- struct{}{}
+	defer func() { <-s.turn }()
+	for {
+		id, wait := s.take()
+		if wait == 0 {
+			return func() { s.release(id) }
+		}
+		timer := time.NewTimer(wait)
+		select {
+		case <-s.released:
+		case <-timer.C:
+		}
+		timer.Stop()
+	}
+}
+
+// take takes a slot that is free or overdue. If there is none, it returns the time until one is overdue.
+func (s *semaphore) take() (id uint64, wait time.Duration) {
+	now := time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.held) == s.slots {
+		if wait = s.held[0].end.Sub(now); wait > 0 {
+			select {
+			case <-s.released: // of a slot that was taken again
+			default:
+			}
+			return 0, wait
+		}
+		s.held = slices.Delete(s.held, 0, 1)
+	}
+	s.last++
+	s.held = append(s.held, hold{s.last, now.Add(holdTime)})
+	return s.last, 0
+}
+
+func (s *semaphore) release(id uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if i := slices.IndexFunc(s.held, func(h hold) bool { return h.id == id }); i >= 0 {
+		s.held = slices.Delete(s.held, i, i+1)
+		select {
+		case s.released <- struct{}{}:
+		default:
 		}
 	}
 }
