@@ -49,7 +49,7 @@ func (s *Server) packAnswer(req []byte, from client, nameError bool) {
 	}
 	defer s.recoverFast(new([]byte))
 	// All data for the answer is in memory now, so the lookups need not wait.
-	s.repack(live, &q, from, nameError)
+	s.repack(live, new(q), from, nameError) // the copy keeps q on the stack
 }
 
 // repack packs the answer to a query unless another goroutine is doing so.

@@ -20,6 +20,12 @@ type Key struct {
 // maxKey is the length of the longest key: a name, type, class, flags and an IPv6 subnet.
 const maxKey = 255 + 2 + 2 + 1 + 20
 
+// Flag bits in a key.
+const (
+	keyCD = 1 << iota
+	keyDO
+)
+
 func (k *Key) appendTo(b []byte) []byte {
 	var flags byte
 	if k.CD {

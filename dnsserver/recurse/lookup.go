@@ -22,12 +22,19 @@ const substituteTTL = 5 * time.Second
 // lookup is an in-flight upstream query, shared by identical client queries. Its result is
 // valid once done is closed.
 type lookup struct {
-	key    string // in Recursor.lookups
-	query  Query  // a copy, since the lookup can outlive the query
+	key    lookupKey
+	query  Query // a copy, since the lookup can outlive the query
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	done   chan struct{}
 	res    result
+}
+
+// lookupKey is equal for the queries that can share a lookup.
+type lookupKey struct {
+	cache        string // see Query.key
+	epoch, route uint64
+	tcp, rd      bool
 }
 
 // result is the outcome of a lookup: a reply or an error.
@@ -77,10 +84,10 @@ func (r *Recursor) wait(ctx context.Context, set *settings, key string, q *Query
 	case !isNew:
 		defer r.admission.leave(t)
 	case ctx.Done() == r.deps.Context.Done(): // the query cannot give up before its lookup, which therefore needs no goroutine
-		r.complete(f, set, key, p, t)
+		r.complete(f, set, p, t)
 		return f.res, true
-	case !r.spawn(func() { r.complete(f, set, key, p, t) }):
-		r.complete(f, set, key, p, t) // after Close, it fails at once
+	case !r.spawn(func() { r.complete(f, set, p, t) }):
+		r.complete(f, set, p, t) // after Close, it fails at once
 	}
 	select {
 	case <-f.done:
@@ -92,7 +99,7 @@ func (r *Recursor) wait(ctx context.Context, set *settings, key string, q *Query
 
 // join returns the lookup for a query, or nil after Close. If there is none, it adds one, which the caller must complete.
 func (r *Recursor) join(set *settings, key string, q *Query, p plan, t *ticket) (f *lookup, isNew bool) {
-	fk := q.lookupKey(set.epoch, key)
+	fk := lookupKey{key, set.epoch, q.Route.ID, q.TCP, q.RD}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if f, ok := r.lookups[fk]; ok {
@@ -112,9 +119,9 @@ func (r *Recursor) join(set *settings, key string, q *Query, p plan, t *ticket) 
 }
 
 // complete runs a new lookup, gives up its ticket, and wakes the queries that wait for it. Close waits for it.
-func (r *Recursor) complete(f *lookup, set *settings, key string, p plan, t *ticket) {
+func (r *Recursor) complete(f *lookup, set *settings, p plan, t *ticket) {
 	defer r.wg.Done()
-	f.res = r.run(f.ctx, set, key, &f.query, p)
+	f.res = r.run(f.ctx, set, f.key.cache, &f.query, p)
 	r.mu.Lock()
 	delete(r.lookups, f.key)
 	r.mu.Unlock()

@@ -2,7 +2,6 @@ package recurse
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -36,26 +35,6 @@ type Query struct {
 // ednsSize is the UDP size advertised to upstreams, chosen to avoid IP fragmentation (DNS Flag
 // Day 2020). Larger answers are fetched over TCP.
 const ednsSize = 1232
-
-// Flag bits used in cache and lookup keys.
-const (
-	keyCD = 1 << iota
-	keyDO
-	keyTCP
-	keyNoRD
-)
-
-// lookupKey returns the key under which identical concurrent queries share a lookup.
-func (q *Query) lookupKey(epoch uint64, key string) string {
-	bits := byte(0)
-	if q.TCP {
-		bits |= keyTCP
-	}
-	if !q.RD {
-		bits |= keyNoRD
-	}
-	return key + string(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte{bits}, epoch), q.Route.ID))
-}
 
 // message returns the message for an upstream, with the given spelling of the name.
 func (q *Query) message(id uint16, spelled string, edns bool) *dns.Msg {

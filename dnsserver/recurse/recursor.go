@@ -67,7 +67,7 @@ type Recursor struct {
 
 	mu      sync.Mutex
 	closed  bool
-	lookups map[string]*lookup
+	lookups map[lookupKey]*lookup
 	sent    map[dns.Question]int // counts outstanding queries by randomized spelling, to detect loops
 }
 
@@ -116,7 +116,7 @@ func New(cfg Config, deps Deps) (*Recursor, error) {
 	}
 	r := &Recursor{
 		deps: deps, dialer: dialer, limits: cfg.Limits, cache: newCache(cfg.CacheConfig),
-		lookups: map[string]*lookup{}, sent: map[dns.Question]int{}, probing: make(chan struct{}, 1),
+		lookups: map[lookupKey]*lookup{}, sent: map[dns.Question]int{}, probing: make(chan struct{}, 1),
 	}
 	r.remotes.byAddr, r.local.list = map[upstream.Address]*remote{}, deps.InterfaceAddrs
 	r.buffers.New = func() any { return new([udpBuffer]byte) }

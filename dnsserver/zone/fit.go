@@ -75,7 +75,7 @@ func Fit(m *dns.Msg, room Room) (cut, empty bool) {
 		all = all[:limit]
 		m.Answer, m.Extra = all, addressesOf(all, extra)
 	}
-	if m.Len() <= room.Size {
+	if fits(m, room.Size) {
 		return cut, false
 	}
 	if len(all) == 0 && len(m.Ns) > 0 {
@@ -109,6 +109,13 @@ func Fit(m *dns.Msg, room Room) (cut, empty bool) {
 	}
 	m.Answer, m.Extra = nil, nil
 	return true, true
+}
+
+// fits reports whether m has at most size bytes. Most replies fit uncompressed, which is far cheaper to find out.
+func fits(m *dns.Msg, size int) bool {
+	plain := *m
+	plain.Compress = false
+	return plain.Len() <= size || m.Compress && m.Len() <= size
 }
 
 // fitAuthority shortens a referral or a negative answer, and reports whether it is still complete. Of the additional records, only
