@@ -88,16 +88,6 @@ func (r *Recursor) Ask(ctx context.Context, q Query) Answer {
 	return a
 }
 
-// Peek returns the state of a cached answer and its server. It sends no query and leaves the cache unchanged.
-func (r *Recursor) Peek(q Query) (CacheUse, upstream.Address) {
-	q.Question.Name = canonical(q.Question.Name)
-	e, use := r.cached(q.key(), &q, r.cache.clock(time.Now()))
-	if e == nil {
-		return use, upstream.Address{}
-	}
-	return use, e.server.Value()
-}
-
 // cached returns the entry that may answer a query, fresh or stale, or nil.
 func (r *Recursor) cached(key string, q *Query, now time.Duration) (*entry, CacheUse) {
 	e := r.cache.get(key, q.Route.ID)

@@ -326,14 +326,13 @@ func TestFlush(t *testing.T) {
 			removed := r.Flush(flushed)
 			wg.Wait()
 			kept := slices.DeleteFunc(append(slices.Clone(names), late.Question.Name), func(name string) bool {
-				use, _ := r.Peek(query(name, dns.TypeA))
-				return use.State == CacheMiss
+				return r.cache.get(new(query(name, dns.TypeA)).key(), 0) == nil
 			})
 			if got := strings.Join(kept, " "); got != want || removed != len(names)-len(kept) {
 				t.Errorf("%s: removed %d and kept %s, want %s", flushed, removed, got, want)
 			}
 			r.Ask(t.Context(), late)
-			if use, _ := r.Peek(late); use.State != CacheHit {
+			if r.Ask(t.Context(), late).Cache.State != CacheHit {
 				t.Errorf("%s: an answer after the flush was not stored", flushed)
 			}
 		})
@@ -349,9 +348,6 @@ func TestCacheUse(t *testing.T) {
 		q.Route = Route{Zone: "example.com.", Servers: addresses(one), ID: 1}
 		check := func(want CacheUse) {
 			t.Helper()
-			if use, server := r.Peek(q); want.State != CacheMiss && (use != want || server != addresses(one)[0]) {
-				t.Errorf("Peek has %+v of %v, want %+v", use, server, want)
-			}
 			if a := r.Ask(t.Context(), q); a.Cache != want || a.Server != addresses(one)[0] {
 				t.Errorf("got %+v of %v, want %+v", a.Cache, a.Server, want)
 			}
