@@ -12,8 +12,8 @@ import (
 )
 
 // choose divides the traffic of the queried name among the service and its legs and failover targets, or among the
-// datacenters of "any" and "all".
-func (q *query) choose() steer.Choice {
+// datacenters of "any" and "all". It takes a copy of q, so that the queries for other kinds of names can stay on the stack.
+func (q query) choose() steer.Choice {
 	opt := &q.z.opt
 	n := &resolve.Name{
 		Source: q.z.src.Service, Service: q.name.Label, Datacenter: q.name.Datacenter, Client: q.z.ClientAt(q.client), Now: time.Now(),
