@@ -3,6 +3,7 @@ package dnsserver
 import (
 	"fmt"
 	"net"
+	"runtime"
 	"strconv"
 	"sync"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/model/catalog"
+	"consul.internal/test/harness"
 	"consul.internal/view"
 )
 
@@ -177,6 +179,16 @@ func BenchmarkUncached(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		ask()
+	}
+}
+
+// TestUncachedAllocations guards the CPU of an uncached name, a fifth of which goes to its garbage.
+func TestUncachedAllocations(t *testing.T) {
+	if harness.Race || runtime.GOOS != "linux" {
+		t.Skip("the race detector empties pools, and only Linux uses sockets again")
+	}
+	if n := testing.AllocsPerRun(200, uncached(t)); n > 77 {
+		t.Errorf("an uncached name takes %v allocations", n)
 	}
 }
 
