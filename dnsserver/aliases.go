@@ -27,7 +27,7 @@ func (s *Server) complete(a *zone.Reply, m *dns.Msg, name zone.Name, opt *dns.OP
 	switch {
 	case a.Rcode != dns.RcodeSuccess || len(a.Answer) == 0:
 	case a.Own != nil && a.Own.Continue != "":
-		if m.RecursionDesired || a.Own.Flatten {
+		if m.RecursionDesired || a.Own.Flatten != "" {
 			s.continueOwn(a, m, opt, live, from)
 		}
 	case !a.Stored():
@@ -51,18 +51,21 @@ func addressType(qtype uint16) uint16 {
 // continueOwn follows the CNAME records of a user's zone.
 func (s *Server) continueOwn(a *zone.Reply, m *dns.Msg, opt *dns.OPT, live *live, from client) {
 	x, c := s.resolving(live, m, from), &chain{answer: a.Answer}
-	x.query.DO, x.flattens = opt != nil && opt.Do() && !a.Own.Flatten, a.Own.Flatten
+	x.flattens = a.Own.Flatten != ""
+	x.query.DO = opt != nil && opt.Do() && !x.flattens
 	x.follow(s.ctx, c, a.Own.Continue, addressType(m.Question[0].Qtype))
 	a.Stale = a.Stale || c.stale
 	switch {
 	case c.err != nil:
 		failChain(a, c.err)
 	case x.lookups == 0:
-	case !a.Own.Flatten:
+	case !x.flattens:
 		a.Rcode, a.Answer, a.Extra = c.rcode, c.answer, nil
 		a.Ns = slices.DeleteFunc(append(c.ns, c.proofs...), func(rr dns.RR) bool { return typeCovered(rr) != dns.TypeSOA && !isProof(rr) })
 	default:
-		if a.Answer = zone.Flattened(c.answer); a.Answer == nil {
+		at := max(slices.IndexFunc(c.answer, func(rr dns.RR) bool { return isAliasOf(rr, a.Own.Flatten) }), 0)
+		flat := zone.Flattened(c.answer[at:])
+		if a.Answer = append(c.answer[:at], flat...); flat == nil {
 			a.Ns = a.Own.Denial // RFC 2308, section 3
 		}
 	}

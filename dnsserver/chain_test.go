@@ -217,9 +217,12 @@ func TestFallingThroughToForwardedZone(t *testing.T) {
 func TestAliasIsFlattenedForEveryClient(t *testing.T) {
 	s := newSite(t, nil)
 	s.register("outside", "www.example.net", catalog.Passing)
-	s.apply(zones.Feed(zones.New(t, "shop.test", dnszone.Settings{}, "set shop.test ALIAS outside.service.consul"))...)
+	s.apply(zones.Feed(zones.New(t, "shop.test", dnszone.Settings{}, "set shop.test ALIAS outside.service.consul",
+		"set www.shop.test CNAME shop.test", "set out.shop.test CNAME www.example.net"))...)
 	wantAnswers(t, s.Server, "203.0.113.1", map[string]string{
 		"shop.test A": "NOERROR shop=192.0.2.1", "www.example.net A": "REFUSED", "outside.service.consul A": "NOERROR outside=www.example.net.",
+		"www.shop.test A": "NOERROR www=shop.test. shop=192.0.2.1", "www.shop.test AAAA": "NOERROR www=shop.test. (SOA shop.test. 0)",
+		"out.shop.test A": "NOERROR out=www.example.net.",
 	})
 }
 

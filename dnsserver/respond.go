@@ -213,7 +213,7 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) (r *dn
 		refuse(r, opt)
 		return r, false
 	}
-	if s.recursor.Allows(from.addr) || a.Own != nil && a.Own.Flatten {
+	if s.recursor.Allows(from.addr) || a.Own != nil && a.Own.Flatten != "" {
 		s.complete(&a, m, name, opt, live, from)
 	}
 	r.Rcode, r.Authoritative = a.Rcode, a.Authoritative

@@ -139,7 +139,7 @@ func (z *Zone) CandidateVerdict(ctx context.Context, name Name, qtype uint16,
 		return false, noRecord
 	case in(r.Answer):
 		return true, "it is healthy"
-	case whole.Own != nil && whole.Own.Flatten && in(whole.Answer):
+	case whole.Own != nil && whole.Own.Flatten != "" && in(whole.Answer):
 		return len(r.Answer) > 0, "it is healthy, and its host name was looked up"
 	case whole.Draw != nil:
 		return false, "it is healthy; the traffic policy has drawn others for this answer"

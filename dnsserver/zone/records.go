@@ -48,8 +48,8 @@ type Own struct {
 	Alias *Name         // the target, if an ALIAS has answered for that name
 	// Continue is a name that other servers answer, at which the answer's CNAME records end.
 	Continue string
-	// Flatten says that the CNAME records come from an ALIAS. The addresses that they lead to belong to the name that was asked.
-	Flatten bool
+	// Flatten is the name of an ALIAS from which the last CNAME records come, or "". The addresses that they lead to belong to it.
+	Flatten string
 	Denial  []dns.RR // with Flatten, the authority section in case they lead to none
 	// BySerial says that any change of the zone may change the answer. Otherwise only a change of a name in the answer does,
 	// or one of NS or DNAME records.

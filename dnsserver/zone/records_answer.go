@@ -194,9 +194,7 @@ func (q *query) aliased(f *found, alias *dnszone.Set, first bool) Reply {
 			return Reply{Answer: flat}
 		}
 		if q.own.Continue = q.beyond(r.Answer); q.own.Continue != "" {
-			if q.own.Flatten = first; first {
-				q.own.Denial = q.emptyAlias(f, asked).Ns
-			}
+			q.own.Flatten, q.own.Denial = asked.Owner, q.emptyAlias(f, asked).Ns
 			for _, rr := range r.Answer {
 				rr.Header().Ttl = 0 // a cached CNAME would hide the name's other records
 			}
