@@ -69,7 +69,8 @@ func (s tsigOps) create(ctx context.Context, in *rpc.TSIGRequest) (*rpc.TSIGRepl
 	case old != nil && !k.SameSecret(old):
 		return nil, fault.Newf(fault.Conflict, "TSIG key %s exists already: delete it first, or choose another name", name)
 	case old != nil && !k.Extends(old):
-		return nil, fault.Newf(fault.Conflict, "TSIG key %s exists already: to give it another DNS zone, name that and also %s",
+		return nil, fault.Newf(fault.Conflict, "TSIG key %s exists already, and can only get more DNS zones: "+
+			`name a new one and also %s, with the names, types and right to transfer that "consul dns key list" shows`,
 			name, strings.Join(old.Displayed().Zones(), ", "))
 	case old == nil && len(all) >= dnszone.MaxKeys:
 		return nil, errTooManyKeys(name)

@@ -15,6 +15,7 @@ import (
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/metrics"
+	"consul.internal/internal/warning"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
@@ -102,9 +103,11 @@ func quotedInfo(v *authz.Filter, z *dnszone.Zone) dnszone.Info {
 	return info
 }
 
+type sourceChange func(context.Context, *rpc.ZoneSourceRequest, *warning.List) error
+
 // changeSource returns the handler of an operation that needs operator:write at the primary datacenter's leader.
 func (s zoneOps) changeSource(m rpc.Method[rpc.ZoneSourceRequest, rpc.ZoneApplyReply], done string,
-	do func(context.Context, *rpc.ZoneSourceRequest) error) func(context.Context, *rpc.ZoneSourceRequest) (*rpc.ZoneApplyReply, error) {
+	do sourceChange) func(context.Context, *rpc.ZoneSourceRequest) (*rpc.ZoneApplyReply, error) {
 	return func(ctx context.Context, in *rpc.ZoneSourceRequest) (*rpc.ZoneApplyReply, error) {
 		if !s.isPrimary() {
 			there := *in
@@ -118,8 +121,9 @@ func (s zoneOps) changeSource(m rpc.Method[rpc.ZoneSourceRequest, rpc.ZoneApplyR
 		if err == nil {
 			err = v.Need(acl.Operator, "", acl.Write)
 		}
+		var warnings warning.List
 		if err == nil {
-			err = do(ctx, in)
+			err = do(ctx, in, &warnings)
 		}
 		if err != nil {
 			return nil, err
@@ -129,24 +133,33 @@ func (s zoneOps) changeSource(m rpc.Method[rpc.ZoneSourceRequest, rpc.ZoneApplyR
 		if z == nil {
 			return nil, dnszone.Absent(in.Zone)
 		}
-		return &rpc.ZoneApplyReply{Zone: quotedInfo(v, z), Changed: true}, nil
+		return &rpc.ZoneApplyReply{Zone: quotedInfo(v, z), Changed: true, Warnings: warnings}, nil
 	}
 }
 
-func (s zoneOps) accept(ctx context.Context, in *rpc.ZoneSourceRequest) error {
+func (s zoneOps) accept(ctx context.Context, in *rpc.ZoneSourceRequest, _ *warning.List) error {
 	return s.copier.Accept(ctx, in.Zone, in.Held)
 }
 
 // detach first checks the primary, because the changes that it has not copied by then are lost.
-func (s zoneOps) detach(ctx context.Context, in *rpc.ZoneSourceRequest) error {
+func (s zoneOps) detach(ctx context.Context, in *rpc.ZoneSourceRequest, warnings *warning.List) error {
 	limited, cancel := context.WithTimeout(ctx, copyWait)
 	defer cancel()
-	checked := s.copier.Check(limited, in.Zone)
+	checked := s.copier.CatchUp(limited, in.Zone)
 	return s.writeSecondary(ctx, in.Zone, func(z *dnszone.Zone, at dnszone.Stamp) (*dnszone.Patch, *dnszone.Zone, error) {
-		if (!checked || z.Copy.Error != "") && !in.Force && !z.Empty() {
+		name, why := dnszone.Display(z.Name), cmp.Or(z.Copy.Error, "a check or transfer is still running")
+		switch {
+		case z.Empty() || checked && z.Copy.Error == "":
+		case in.Force:
+			warnings.Addf("DNS zone %s may lack the last changes of its former primary: %s", name, why)
+		case z.Copy.Error == "":
+			return nil, nil, fault.Newf(fault.Conflict, "DNS zone %s: %s; repeat the command", name, why)
+		default:
 			return nil, nil, fault.Newf(fault.Conflict, "DNS zone %s may lack changes of its primary (%s); "+
-				"try again, or use -force to keep the copy with the serial %d",
-				dnszone.Display(z.Name), cmp.Or(z.Copy.Error, "the check has not ended yet"), z.Serial)
+				"correct that, or use -force to keep the copy with the serial %d", name, why, z.Serial)
+		}
+		if len(z.Copy.Notes) > 0 {
+			warnings.Addf("DNS zone %s lacks the records that its transfers have left out", name)
 		}
 		return z.Detached(at)
 	})

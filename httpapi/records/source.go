@@ -29,6 +29,7 @@ func (h handlers) changeSource(w http.ResponseWriter, r *http.Request, zone stri
 	if err != nil {
 		return nil, err
 	}
+	out.Warnings.AddTo(w.Header())
 	h.await(r.Context(), w, out.Zone, false)
 	return dnszone.Result{Zone: out.Zone.Description(), Changed: true}, nil
 }

@@ -50,9 +50,18 @@ func (k *TSIGKey) Zones() []string {
 // BelongsTo reports whether a zone is among Zones. The key may be nil.
 func (k *TSIGKey) BelongsTo(zone string) bool { return k != nil && slices.Contains(k.Zones(), zone) }
 
-// Extends reports whether the key has all zones of another one, and more.
+// Extends reports whether the key has more zones than another one, and the same rights in the other's zones.
 func (k *TSIGKey) Extends(o *TSIGKey) bool {
-	return len(k.Zones()) > len(o.Zones()) && !slices.ContainsFunc(o.Zones(), func(zone string) bool { return !k.BelongsTo(zone) })
+	if o.Zone == "" {
+		return true
+	}
+	names := slices.DeleteFunc(slices.Clone(k.Names), func(name string) bool { return !o.within(name) })
+	return len(k.Zones()) > len(o.Zones()) && !slices.ContainsFunc(o.Zones(), func(zone string) bool { return !k.BelongsTo(zone) }) &&
+		sameItems(names, o.Names) && sameItems(k.Types, o.Types) && k.Transfer == o.Transfer
+}
+
+func sameItems[T cmp.Ordered](a, b []T) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
 // RefuseZone returns an error unless the key belongs to a zone.

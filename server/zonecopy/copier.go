@@ -120,7 +120,8 @@ func (c *Copier) start(z *dnszone.Zone, delay time.Duration) *follower {
 	if old := c.followers[z.Name]; old != nil {
 		old.stop()
 	}
-	f := &follower{Copier: c, head: z.Head, notified: make(chan struct{}, 1), checked: make(chan bool, 1)}
+	f := &follower{Copier: c, head: z.Head, notified: make(chan struct{}, 1), checked: make(chan bool, 1), idle: make(chan struct{}, 1)}
+	f.idle <- struct{}{}
 	ctx, stop := context.WithCancel(c.ctx)
 	c.followers[z.Name], f.stop = f, stop
 	c.wg.Go(func() { f.run(ctx, delay) })
@@ -139,6 +140,19 @@ func (c *Copier) Check(ctx context.Context, name string) bool {
 	case <-ctx.Done():
 		return false
 	}
+}
+
+// CatchUp is like Check, but first lets a running check end, because its transfer may take longer than any one caller waits.
+func (c *Copier) CatchUp(ctx context.Context, name string) bool {
+	if f := c.follower(name); f != nil {
+		select {
+		case <-f.idle:
+			f.idle <- struct{}{}
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return c.Check(ctx, name)
 }
 
 // restart gives a secondary zone a new follower, or returns nil.

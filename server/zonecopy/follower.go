@@ -32,7 +32,8 @@ type follower struct {
 	head     dnszone.Head // when the follower was started
 	stop     context.CancelFunc
 	notified chan struct{}
-	checked  chan bool // tells whether the first check has run to its end
+	checked  chan bool     // tells whether the first check has run to its end
+	idle     chan struct{} // has an element unless a check runs
 	held     atomic.Pointer[fetched]
 
 	// Only run uses the fields below.
@@ -81,6 +82,8 @@ func (f *follower) run(ctx context.Context, delay time.Duration) {
 
 // check brings the zone and its status up to date. It returns the least and the most time until the next check.
 func (f *follower) check(ctx context.Context) (gap, interval time.Duration) {
+	<-f.idle
+	defer func() { f.idle <- struct{}{} }()
 	z := f.deps.Zone(f.head.Name)
 	if !f.follows(z) { // Run is about to stop the follower, unless the change is undone first
 		return checkGap, minInterval

@@ -82,7 +82,9 @@ func TestSecondaryZone(t *testing.T) {
 
 	s.run(0, "key create -zone=corp.example"+good+" xfer")
 	s.run(0, "zone create third.example")
-	s.run(1, "key create -zone=third.example"+good+" xfer", "name that and also corp.example")
+	s.run(1, "key create -zone=third.example"+good+" xfer", "a new one and also corp.example")
+	s.run(1, "key create -zone=third.example -zone=corp.example -type=A"+good+" xfer", "can only get more DNS zones")
+	s.run(1, "key create -zone=third.example -zone=corp.example -name=a.corp.example"+good+" xfer", "can only get more DNS zones")
 	s.run(1, "key create -zone=third.example -zone=corp.example"+wrong+" xfer", "delete it first")
 	s.run(0, "key create -zone=third.example -zone=corp.example"+good+" xfer")
 	s.run(0, "zone delete -yes third.example")
@@ -117,4 +119,12 @@ func TestExistingKeyOfTwoZones(t *testing.T) {
 	s.run(0, "key list", "xfer 10.in-addr.arpa hmac-sha256 10.in-addr.arpa,*.10.in-addr.arpa all")
 	s.run(0, "zone delete -yes 10.in-addr.arpa")
 	s.run(0, "key list", "No TSIG key")
+}
+
+func TestForcedDetachWarns(t *testing.T) {
+	s := startSession(t)
+	p, primary := s.primary("corp.example.", 7, "a A 10.0.0.1")
+	s.run(0, "zone create "+primary+s.keyFile(testSecret)+" corp.example")
+	p.Set(5, "b A 10.0.0.2")
+	s.run(0, "zone detach -force corp.example", "may lack the last changes", "with the serial 7")
 }
