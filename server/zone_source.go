@@ -143,9 +143,7 @@ func (s zoneOps) accept(ctx context.Context, in *rpc.ZoneSourceRequest, _ *warni
 
 // detach first checks the primary, because the changes that it has not copied by then are lost.
 func (s zoneOps) detach(ctx context.Context, in *rpc.ZoneSourceRequest, warnings *warning.List) error {
-	limited, cancel := context.WithTimeout(ctx, copyWait)
-	defer cancel()
-	checked := s.copier.CatchUp(limited, in.Zone)
+	checked := s.copier.CatchUp(ctx, in.Zone, copyWait)
 	return s.writeSecondary(ctx, in.Zone, func(z *dnszone.Zone, at dnszone.Stamp) (*dnszone.Patch, *dnszone.Zone, error) {
 		name, why := dnszone.Display(z.Name), cmp.Or(z.Copy.Error, "a check or transfer is still running")
 		switch {

@@ -143,15 +143,20 @@ func (c *Copier) Check(ctx context.Context, name string) bool {
 }
 
 // CatchUp is like Check, but first lets a running check end, because its transfer may take longer than any one caller waits.
-func (c *Copier) CatchUp(ctx context.Context, name string) bool {
+// It waits for each of the two checks up to a limit.
+func (c *Copier) CatchUp(ctx context.Context, name string, limit time.Duration) bool {
 	if f := c.follower(name); f != nil {
 		select {
 		case <-f.idle:
 			f.idle <- struct{}{}
+		case <-time.After(limit):
+			return false
 		case <-ctx.Done():
 			return false
 		}
 	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
 	return c.Check(ctx, name)
 }
 

@@ -386,14 +386,9 @@ func TestCatchUpKeepsASlowTransfer(t *testing.T) {
 		l.create(apex, "10.0.0.1")
 		p.Set(2, "a A 10.0.0.2")
 		l.net.SetLink("10.0.0.1", "10.0.1.1", memnet.Rule{Delay: 600 * time.Millisecond})
-		var ended []bool
-		for range 3 {
-			ctx, cancel := context.WithTimeout(l.t.Context(), 3*time.Second)
-			ended = append(ended, l.CatchUp(ctx, apex))
-			cancel()
+		if l.CatchUp(l.t.Context(), apex, 3*time.Second) || !l.CatchUp(l.t.Context(), apex, 3*time.Second) {
+			l.t.Error("the second try, and not the first, should see the end of the transfer")
 		}
-		if l.want(dnszone.CopyOK, 2, 1, ""); ended[0] || !ended[2] {
-			l.t.Errorf("the checks have ended: %v", ended)
-		}
+		l.want(dnszone.CopyOK, 2, 1, "")
 	})
 }
