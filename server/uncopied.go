@@ -139,7 +139,10 @@ func (s *Server) findUncopied(ctx context.Context, kind promotion.Kind, primary 
 	for i := range changes {
 		changes[i].Inherited = changes[i].Inherited || uncertain
 	}
-	return s.withUncopiedRecords(ctx, changes, base.Base)
+	if asPrimary && len(r.History) > 1 && !uncertain { // the new primary has continued our data
+		ourBase = nil
+	}
+	return s.withUncopiedRecords(ctx, changes, base.Base, ourBase)
 }
 
 // isBuiltin reports whether a change concerns a token that every primary creates by itself.

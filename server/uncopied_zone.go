@@ -31,9 +31,10 @@ func zoneIndexKey(name string) promotion.Sum {
 }
 
 // withUncopiedRecords gives each change that has created or changed a zone its records. It leaves out a zone that only lags.
-// The base is the new primary's.
-func (s *Server) withUncopiedRecords(ctx context.Context, changes []uncopiedChange, base promotion.Digest) (all []uncopiedChange, _ error) {
-	sums := base.Sums()
+// The base is the new primary's. rival is this datacenter's own base if the new primary has not continued its data, and otherwise nil.
+func (s *Server) withUncopiedRecords(ctx context.Context, changes []uncopiedChange, base, rival promotion.Digest) ([]uncopiedChange, error) {
+	var all []uncopiedChange
+	sums, rivalSums := base.Sums(), rival.Sums()
 	for _, c := range changes {
 		info, ok := c.Object.(dnszone.Info)
 		if !ok || c.Change == deleted {
@@ -55,7 +56,11 @@ func (s *Server) withUncopiedRecords(ctx context.Context, changes []uncopiedChan
 				return nil, err
 			}
 		}
-		sets := uncopiedSets(ours, theirs, copied)
+		since := copied
+		if rival != nil { // the new primary's copy may have a higher index than our own writes
+			since = min(copied, uint64(rivalSums[zoneIndexKey(info.Name)]))
+		}
+		sets := uncopiedSets(ours, theirs, since, copied)
 		if ours.Settings.Type() == dnszone.Secondary && theirs != nil { // the new primary gets them from the source
 			sets = []uncopiedSet{}
 		}
@@ -67,8 +72,9 @@ func (s *Server) withUncopiedRecords(ctx context.Context, changes []uncopiedChan
 	return all, nil
 }
 
-// uncopiedSets returns what was written to ours after the index copied. Each side has given its later writes a higher index.
-func uncopiedSets(ours, theirs *dnszone.Zone, copied uint64) []uncopiedSet {
+// uncopiedSets returns what was written to ours after the index since, and what it lacks of theirs at the index copied. Each side has
+// given its later writes a higher index.
+func uncopiedSets(ours, theirs *dnszone.Zone, since, copied uint64) []uncopiedSet {
 	all := []uncopiedSet{}
 	ours.Changes(theirs, func(was, now *dnszone.Set) {
 		set := cmp.Or(now, was)
@@ -76,7 +82,7 @@ func uncopiedSets(ours, theirs *dnszone.Zone, copied uint64) []uncopiedSet {
 		if now != nil {
 			c.Verb, c.TTL, c.Data = dnszone.VerbSet, now.TTL, ours.Texts(now)
 		}
-		ourWrite := now != nil && now.ModifyIndex > copied || now == nil && was.ModifyIndex <= copied
+		ourWrite := now != nil && now.ModifyIndex > since || now == nil && was.ModifyIndex <= copied
 		if ourWrite && !set.Made && !was.Same(now) {
 			all = append(all, c)
 		}
