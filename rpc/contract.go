@@ -96,6 +96,7 @@ func All() Contract {
 		ZoneFetch.Operation(),
 		ZoneAccept.Operation(),
 		ZoneDetach.Operation(),
+		ZoneOvertake.Operation(),
 		ZoneNotify.Operation(),
 		ZoneUnanswered.Operation(),
 		ZoneUpdate.Operation(),

@@ -3,6 +3,8 @@ package rpc
 import (
 	"net/netip"
 	"time"
+
+	"consul.internal/model/dnszone"
 )
 
 // Operations on secondary zones. They go to the primary datacenter.
@@ -12,13 +14,17 @@ var (
 	ZoneNotify = Method[ZoneNotifyRequest, ZoneNotifyReply]{Name: "Zone.Notify", Idempotent: true}
 )
 
-// ZoneSourceRequest accepts the held transfer of a secondary zone, or makes the zone writable.
+// ZoneOvertake asks the primary to raise a zone's serial above one that another datacenter has given out.
+var ZoneOvertake = Method[ZoneSourceRequest, ZoneApplyReply]{Name: "Zone.Overtake", Idempotent: true}
+
+// ZoneSourceRequest accepts the held transfer of a secondary zone, makes the zone writable, or raises a serial.
 type ZoneSourceRequest struct {
 	Target
 	Forwarded bool
 	Zone      string
-	Held      string // the ID of the transfer to accept
-	Force     bool   // detach a zone whose copy may be behind
+	Held      string       // the ID of the transfer to accept
+	Force     bool         // detach a zone whose copy may be behind
+	Above     dnszone.Mark `cbor:",omitzero"` // the serial to overtake
 }
 
 // ZoneNotifyRequest carries a NOTIFY message (RFC 1996) as it was received. It needs no token, because it only makes the leader

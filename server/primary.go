@@ -169,7 +169,7 @@ func (s *Server) guardPrimaryWrites() {
 		rpc.ACLBootstrap.Name, rpc.ACLTokenSet.Name, rpc.ACLTokenClone.Name, rpc.ACLTokenDelete.Name, rpc.ACLPolicySet.Name,
 		rpc.ACLPolicyDelete.Name, rpc.ACLRoleSet.Name, rpc.ACLRoleDelete.Name, rpc.ACLLogin.Name, rpc.ACLLogout.Name,
 		rpc.ConfigApply.Name, rpc.IntentionApply.Name, rpc.ZoneApply.Name, rpc.ZoneDelete.Name,
-		rpc.ZoneUpdate.Name, rpc.TSIGCreate.Name, rpc.TSIGDelete.Name, rpc.ZoneAccept.Name, rpc.ZoneDetach.Name,
+		rpc.ZoneUpdate.Name, rpc.TSIGCreate.Name, rpc.TSIGDelete.Name, rpc.ZoneAccept.Name, rpc.ZoneDetach.Name, rpc.ZoneOvertake.Name,
 	} {
 		write := s.handlers[name]
 		s.handlers[name] = func(ctx context.Context, in, out any) error {

@@ -52,6 +52,9 @@ func (s *Server) withUncopiedRecords(ctx context.Context, changes []uncopiedChan
 			if copied = uint64(sums[zoneIndexKey(info.Name)]); err == nil {
 				theirs, err = ours.Apply(p)
 			}
+			if err == nil && theirs.Collides(ours.Mark()) {
+				err = s.askToOvertake(ctx, ours)
+			}
 			if err != nil {
 				return nil, err
 			}

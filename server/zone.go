@@ -23,6 +23,7 @@ func handleZones(s *Server, z zoneOps) {
 	handle(s, rpc.ZoneDelete, z.delete)
 	handle(s, rpc.ZoneAccept, z.changeSource(rpc.ZoneAccept, "a held transfer was accepted", z.accept))
 	handle(s, rpc.ZoneDetach, z.changeSource(rpc.ZoneDetach, "a secondary zone was made writable", z.detach))
+	handle(s, rpc.ZoneOvertake, z.changeSource(rpc.ZoneOvertake, "the serial of a DNS zone is above that of an earlier primary", z.overtake))
 	handle(s, rpc.ZoneNotify, z.notify)
 	handle(s, rpc.ZoneList, z.list)
 	handle(s, rpc.ZoneRecords, z.records)

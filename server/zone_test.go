@@ -67,6 +67,10 @@ func zoneCalls() map[string]call {
 			_, err := rpc.Call(m.t.Context(), m, rpc.ZoneDetach, &rpc.ZoneSourceRequest{Target: by(s), Zone: corpZone})
 			return true, unlessConflict(err)
 		},
+		"Zone.Overtake": func(m *matrix, s string) (bool, error) {
+			_, err := rpc.Call(m.t.Context(), m, rpc.ZoneOvertake, &rpc.ZoneSourceRequest{Target: by(s), Zone: corpZone})
+			return true, err
+		},
 		"Zone.Notify": plain(rpc.ZoneNotify, func(_ *matrix, s string) *rpc.ZoneNotifyRequest { return &rpc.ZoneNotifyRequest{Target: by(s)} }),
 		"Zone.Delete": plain(rpc.ZoneDelete, func(_ *matrix, s string) *rpc.ZoneDeleteRequest {
 			return &rpc.ZoneDeleteRequest{Target: by(s), Zone: corpZone}

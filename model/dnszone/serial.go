@@ -62,6 +62,12 @@ func (m Mark) Jumped(now time.Time) uint32 {
 	return cmp.Or(m.Serial+Jump(m.Changed, now), 1)
 }
 
+// Collides reports whether the zone has used, or will soon use, a serial that another primary has given out. That is so unless
+// it has jumped past that serial. The serials of a secondary zone are its source's.
+func (z *Zone) Collides(other Mark) bool {
+	return other.Serial != 0 && z.Settings.Type() == Writable && int32(z.Serial-other.Serial) < minJump/2
+}
+
 // JumpPatch returns the patch that raises only the serial, after a promotion or a restore. The serial also overtakes that of the
 // version which the zone replaces, if the mark is not zero. The index is that of a Stamp.
 func (z *Zone) JumpPatch(index uint64, now time.Time, replaced Mark) *Patch {
