@@ -52,7 +52,7 @@ REF       ?= HEAD
 .PHONY: test-all test-long race-all lint-all
 .PHONY: interop-mesh interop-mesh-traefik bench-mesh
 .PHONY: discover install-discover test-discover test-migrate test-follow
-.PHONY: help build man demo packages test-packages run docs test test-docs test-cluster torture torture-names test-large test-hostile test-upgrade test-backup interop interop-api interop-prometheus interop-keys interop-dns interop-metrics interop-ui conformance race cover fuzz bench bench-dns bench-scale bench-federation bench-compare vulnerabilities lint fix check install uninstall clean
+.PHONY: help build man demo packages test-packages run docs test test-docs test-cluster torture simulate torture-names test-large test-hostile test-upgrade test-backup interop interop-api interop-prometheus interop-keys interop-dns interop-metrics interop-ui conformance race cover fuzz bench bench-dns bench-scale bench-federation bench-compare vulnerabilities lint fix check install uninstall clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -200,9 +200,13 @@ torture: build ## work on keys, locks and the catalog under random faults for DU
 	@$(WITH_BINARY) GO=$(GO) SEED=$(SEED) RUN='^TestTorture$$' TORTURE=$(or $(DURATION),10m) scripts/test-cluster.sh
 
 # Fake time: it takes as long as the processor needs. The agents' disks are in memory where Linux offers that.
-torture-names: ## judge the answers, links and promotions of three datacenters under 40 random FAULTS and a quarter more for each of 50 SEEDS (45 minutes of CPU; SEED=n LOG=file for one with the agents' logs)
-	$(if $(wildcard /dev/shm),TMPDIR=/dev/shm) GOGC=400 $(GO) test -count=1 -v -timeout 90m -run '^TestTortureNames$$' ./daemon -args \
-		-names.seed=$(or $(SEED),1) -names.seeds=$(or $(SEEDS),$(if $(SEED),1,50)) -names.faults=$(or $(FAULTS),40) $(if $(LOG),-names.log=$(abspath $(LOG)))
+simulate: ## check the promises of whole agents in fake time, under random commands and faults (SEEDS=50 or FOR=1h, from SEED; ROUNDS=10; PLAN=file; LOG=file; SHRINK=1)
+	$(if $(wildcard /dev/shm),TMPDIR=/dev/shm) GOGC=400 $(GO) test -count=1 -v -timeout 0 -run '^TestSimulation$$' ./daemon -args \
+		-sim.seed=$(or $(SEED),1) -sim.seeds=$(or $(SEEDS),$(if $(SEED)$(PLAN),1,50)) -sim.for=$(or $(FOR),0) \
+		-sim.rounds=$(or $(ROUNDS),$(if $(FAULTS),$$(($(FAULTS) / 4 + 1)),10)) -sim.out=$(abspath build/plans) \
+		$(if $(PLAN),-sim.plan=$(abspath $(PLAN))) $(if $(LOG),-sim.log=$(abspath $(LOG))) $(if $(SHRINK),-sim.shrink)
+
+torture-names: simulate
 
 test-hostile: ## besiege a real agent with slow and idle clients, floods, large requests and random names (10,000 connections; some minutes)
 	$(GO) test -count=1 -v -timeout 30m -run '^Test(Hostile|NameFlood)$$' ./daemon -args -hostile.full

@@ -4,71 +4,139 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"net/netip"
 	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"consul.internal/configs"
 	"consul.internal/daemon"
 	"consul.internal/test/harness"
 	"consul.internal/test/judge"
-	"consul.internal/test/judge/model"
-	"consul.internal/test/memnet"
-	"go.uber.org/zap"
 )
 
 var (
-	namesSeed   = flag.Uint64("names.seed", 1, "first seed of TestTortureNames")
-	namesSeeds  = flag.Uint64("names.seeds", 2, "number of its seeds; the short form has one")
-	namesFaults = flag.Int("names.faults", 12, "least number of faults for each seed")
-	namesLog    = flag.String("names.log", "", "write the agents' logs into this file; for one seed")
+	simSeed   = flag.Uint64("sim.seed", 1, "first seed of TestSimulation")
+	simSeeds  = flag.Uint64("sim.seeds", 2, "number of its seeds")
+	simFor    = flag.Duration("sim.for", 0, "begin new seeds for this time instead")
+	simRounds = flag.Int("sim.rounds", 0, "number of rounds of each seed")
+	simPlan   = flag.String("sim.plan", "", "follow the plan in this file instead of a seed's")
+	simLog    = flag.String("sim.log", "", "write the agents' logs into this file; for one seed")
+	simOut    = flag.String("sim.out", "", "write the plans of failures into this directory")
+	simShrink = flag.Bool("sim.shrink", false, "shrink these plans")
 )
 
-// TestTortureNames judges the answers of three datacenters under random faults. "make torture-names"
-// runs its long form. The short form has only the faults that every seed with links has.
-func TestTortureNames(t *testing.T) {
+// longRun is the fake time from which a run must have reached every kind of step and every rare branch.
+const longRun = 12 * time.Hour
+
+// TestSimulation runs the plans of some seeds; see package judge and "make simulate".
+func TestSimulation(t *testing.T) {
 	t.Parallel()
 	harness.Heavy(t)
-	opts := judge.Options{Start: startUnbound, Faults: harness.Size(0, *namesFaults)}
-	if *namesLog != "" {
-		f, err := os.Create(*namesLog)
+	var mu sync.Mutex
+	var counts judge.Counts
+	var begun atomic.Uint64
+	var workers sync.WaitGroup
+	end := time.Now().Add(*simFor)
+	for range runtime.GOMAXPROCS(0) {
+		workers.Go(func() {
+			for n := begun.Add(1) - 1; *simFor == 0 && n < *simSeeds || time.Now().Before(end); n = begun.Add(1) - 1 {
+				t.Run(strconv.FormatUint(*simSeed+n, 10), func(t *testing.T) {
+					one := simulate(t, planOf(t, *simSeed+n))
+					mu.Lock()
+					defer mu.Unlock()
+					counts.Add(one)
+				})
+			}
+		})
+	}
+	workers.Wait()
+	t.Log(counts)
+	if missing := counts.Unreached(); counts.Time >= longRun && len(missing) > 0 {
+		t.Errorf("the run has never reached: %q", missing)
+	}
+}
+
+// TestKeptPlans follows the shrunk plans of former failures.
+func TestKeptPlans(t *testing.T) {
+	t.Parallel()
+	harness.Heavy(t)
+	files, err := filepath.Glob("testdata/plans/*.json")
+	if err != nil || len(files) == 0 {
+		t.Fatal(files, err)
+	}
+	for _, file := range files {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			t.Parallel()
+			simulate(t, readPlan(t, file))
+		})
+	}
+}
+
+func planOf(t *testing.T, seed uint64) judge.Plan {
+	switch {
+	case *simPlan != "":
+		return readPlan(t, *simPlan)
+	case *simRounds > 0:
+		return judge.Draw(seed, *simRounds)
+	}
+	return judge.Draw(seed, harness.Size(2, 10))
+}
+
+func readPlan(t *testing.T, file string) judge.Plan {
+	plan, err := judge.ReadPlan(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return plan
+}
+
+// simulate follows a plan, and fails t for each broken promise.
+func simulate(t *testing.T, plan judge.Plan) judge.Counts {
+	opts := judge.Options{Start: startUnbound, Plan: plan}
+	if *simLog != "" {
+		f, err := os.Create(*simLog)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer f.Close()
 		opts.Log = f
 	}
-	var mu sync.Mutex
-	var counts judge.Counts
-	t.Run("seed", func(t *testing.T) {
-		for i := range harness.Size(1, *namesSeeds) {
-			opts := opts
-			opts.Seed = *namesSeed + i
-			t.Run(fmt.Sprint(opts.Seed), func(t *testing.T) {
-				t.Parallel()
-				one := judge.Run(t, opts)
-				mu.Lock()
-				defer mu.Unlock()
-				counts.Add(one)
-			})
-		}
-	})
-	t.Log(counts)
-	for _, rule := range model.Rules() {
-		if counts.Rules[rule] == 0 {
-			t.Errorf("%s applied to no answer", rule)
-		}
+	result := judge.Run(t, opts)
+	for _, f := range result.Failures {
+		t.Errorf("seed %d, round %d: %s", plan.Seed, result.Rounds, f)
 	}
-	// Seed 1 has links and loses writes with its primary. Any eight seeds in a row have both too.
-	if covers := *namesSeed == 1 || counts.Seeds >= 8; counts.Promotions == 0 || covers && (counts.Links == 0 || counts.Undone == 0) {
-		t.Errorf("the run had %d links, %d promotions and %d undone writes", counts.Links, counts.Promotions, counts.Undone)
+	if len(result.Failures) > 0 && *simOut != "" {
+		plan.Rounds = plan.Rounds[:result.Rounds]
+		keepPlan(t, plan, result.Failures[0].Promise)
 	}
+	return result.Counts
 }
 
-func startUnbound(ctx context.Context, s *configs.Settings, host *memnet.Host, log *zap.Logger) (*judge.Agent, error) {
-	d, err := daemon.New(s, daemon.Options{Logger: log, Network: host})
+// keepPlan writes the plan of a failure into a file. The order of goroutines differs from run to run, so the shrinker tries each plan twice.
+func keepPlan(t *testing.T, plan judge.Plan, broken judge.Promise) {
+	fails := func(p judge.Plan) bool {
+		failures := judge.Run(t, judge.Options{Start: startUnbound, Plan: p}).Failures
+		return slices.ContainsFunc(failures, func(f judge.Failure) bool { return f.Promise == broken })
+	}
+	if *simShrink {
+		plan = judge.Shrink(plan, func(p judge.Plan) bool { return fails(p) || fails(p) })
+	}
+	file := filepath.Join(*simOut, strconv.FormatUint(plan.Seed, 10)+".json")
+	if err := errors.Join(os.MkdirAll(*simOut, 0o755), os.WriteFile(file, []byte(plan.String()), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("to repeat it with the agents' logs: make simulate PLAN=%s LOG=agents.log; SHRINK=1 shrinks the plan", file)
+}
+
+func startUnbound(ctx context.Context, s *configs.Settings, opts daemon.Options) (*judge.Agent, error) {
+	d, err := daemon.New(s, opts)
 	if err != nil {
 		return nil, err
 	}
@@ -83,5 +151,5 @@ func startUnbound(ctx context.Context, s *configs.Settings, host *memnet.Host, l
 		reply, _ := names.Message(query, netip.IPv6Loopback())
 		return reply
 	}
-	return &judge.Agent{DNS: ask, HTTP: api, Store: d.Store(), Close: d.Close}, nil
+	return &judge.Agent{Daemon: d, DNS: ask, HTTP: api, Store: d.Store()}, nil
 }

@@ -41,7 +41,7 @@ var (
 	}
 	// exempt lists packages to which a rule for all packages ("") does not apply.
 	exempt = map[string][]string{
-		"daemon":       {"cmd/consul"},
+		"daemon":       {"cmd/consul", "test/judge"},
 		"test/rig":     {"test/cluster"},
 		"test/memnet":  {"test/judge"},
 		"test/harness": {"test/rig", "test/interop/lab"},

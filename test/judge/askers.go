@@ -27,7 +27,7 @@ const (
 // startAskers asks every agent for names until ctx is done.
 func (w *world) startAskers(ctx context.Context, wg *sync.WaitGroup) {
 	for _, m := range w.machines {
-		n := namer{m.DC}
+		n := w.namer(m.DC)
 		regular, turn := n.regular(), m.index
 		w.every(ctx, wg, regularPause, func(*rand.Rand) {
 			turn++
@@ -40,7 +40,7 @@ func (w *world) startAskers(ctx context.Context, wg *sync.WaitGroup) {
 
 // every calls do in a goroutine of its own until ctx is done, with random pauses of a mean length.
 func (w *world) every(ctx context.Context, wg *sync.WaitGroup, pause time.Duration, do func(*rand.Rand)) {
-	random := rand.New(rand.NewPCG(w.opts.Seed, w.random.Uint64()))
+	random := rand.New(rand.NewPCG(w.opts.Plan.Seed, w.random.Uint64()))
 	wg.Go(func() {
 		for sleep.For(ctx, between(random, pause/2, pause*3/2)) {
 			do(random)
@@ -56,8 +56,9 @@ func between(random *rand.Rand, least, most time.Duration) time.Duration {
 func (w *world) ask(ctx context.Context, m *machine, name *model.Name) {
 	w.mu.Lock()
 	agent, frozen, token := m.agent, m.frozen, m.token
+	undefined := w.empty[m.DC] || len(name.Targets) > 0 && w.empty[name.Targets[0].DC]
 	w.mu.Unlock()
-	if agent == nil || frozen || token == "" {
+	if agent == nil || frozen || token == "" || undefined {
 		return
 	}
 	a := model.Answer{Agent: m.index, Name: name, Asked: w.now()}
@@ -73,7 +74,8 @@ func (w *world) ask(ctx context.Context, m *machine, name *model.Name) {
 	switch a.Done = w.now(); {
 	case m.agent != agent || m.frozen || m.token != token || ctx.Err() != nil:
 	case err != nil:
-		w.t.Errorf("seed %d at %s: the reply of %s for %s is invalid: %v", w.opts.Seed, model.Clock(a.Asked), m.Name, name.Text, err)
+		text := fmt.Sprintf("at %s the reply of %s for %s is invalid: %v", model.Clock(a.Asked), m.Name, name.Text, err)
+		w.failures = append(w.failures, Failure{Promise(model.G1), text})
 	default:
 		w.record.Answers = append(w.record.Answers, a)
 	}

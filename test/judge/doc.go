@@ -1,13 +1,15 @@
-// Package judge tests the answers of three datacenters under random faults, for "make torture-names".
+// Package judge is the simulation of "make simulate". It runs whole agents in an in-memory network and in fake time, and checks the
+// product's promises while operators' commands meet faults.
 //
-// Run starts real agents in an in-memory network and in fake time (world.go), changes their catalogs
-// (workload.go), causes faults (faults.go, in the order of plan.go), and asks every agent for every form of
-// name (names.go, askers.go). Steered services also get random policies and drains
-// (steering.go). Meanwhile it records what is true (truth.go). Package model then judges the answers.
+// Draw turns a seed into a Plan (plan.go): a layout of one to four datacenters, and rounds of steps. kinds.go lists the steps. They are
+// faults (faults.go, disks.go, hosts.go, links.go), commands (commands.go) and longer episodes (episodes.go, promotions.go).
 //
-// In two of five seeds some datacenters only dial out (links.go). Every seed changes the primary datacenter
-// (promotions.go), and checks that no acknowledged write is lost without a report (ledger.go).
+// Run follows a plan (rounds.go). Meanwhile writers change objects of many kinds (objects.go, ledger.go). After each round all faults
+// end, and settle.go checks the promises that report.go names.
 //
-// A seed fixes the datacenters, the delays and the order of the faults. It does not fix the order of
-// goroutines or the agents' own random numbers, so a rare failure may need several runs of its seed.
+// In half of the plans the catalogs change too (workload.go, steering.go), and every agent is asked for every form of name (names.go,
+// askers.go). The run records what is true (truth.go), and package model judges the answers by it.
+//
+// A plan does not fix the order of goroutines or the agents' own random numbers, so a rare failure may need several runs.
+// Shrink removes the steps that a failure does not need.
 package judge

@@ -3,13 +3,11 @@ package judge
 import (
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing/synctest"
-	"time"
 
 	"consul.internal/test/judge/model"
+	"consul.internal/test/memnet"
 )
 
 // undo ends a fault. A function that causes a fault returns nil if its machines are in use by another one.
@@ -20,7 +18,7 @@ func (m *machine) String() string { return m.Name }
 
 // begin counts a fault and writes it into the timeline. It returns an undo that does the same around end.
 func (w *world) begin(kind, object string, end func()) undo {
-	w.faults[kind]++
+	w.count(&w.counts.Faults, kind)
 	w.note("FAULT   %s: %s", kind, object)
 	return func() {
 		w.note("REPAIR  %s: %s", kind, object)
@@ -50,17 +48,6 @@ func (w *world) killed(kind string, ms ...*machine) undo {
 	return w.take(kind+" killed", ms, func(m *machine) { w.kill(m, false) }, w.start)
 }
 
-// restarted kills agents and starts them again at once. Closing an agent without servers takes some seconds.
-func (w *world) restarted(kind string, ms ...*machine) undo {
-	end := w.take(kind+" restarted", ms, func(m *machine) { w.kill(m, false) }, w.start)
-	if end == nil {
-		return nil
-	}
-	time.Sleep(between(w.random, 100*time.Millisecond, time.Second))
-	end()
-	return func() {}
-}
-
 func (w *world) frozen(kind string, ms ...*machine) undo {
 	freeze := func(m *machine) {
 		m.host.Freeze()
@@ -73,94 +60,23 @@ func (w *world) frozen(kind string, ms ...*machine) undo {
 	return w.take(kind+" frozen", ms, freeze, thaw)
 }
 
-// crashed silences the machine of a client. Its agent returns before its program does.
-func (w *world) crashed(m *machine) undo {
-	crash := func(m *machine) {
-		w.kill(m, true)
-		w.change(func() { m.programDown = true })
+// outage takes a datacenter away from the others.
+func (w *world) outage(dc model.Datacenter) undo {
+	switch n := w.random.IntN(4); {
+	case n == 0:
+		return w.killed("datacenter", w.all(dc)...)
+	case n == 1:
+		return w.killed("datacenter's servers", w.servers(dc)...)
+	case n == 2 || !several(w.layout):
+		return w.frozen("datacenter", w.all(dc)...)
 	}
-	boot := func(m *machine) {
-		m.closing.Wait()
-		m.host.Down() // the new kernel resets the old connections
-		w.start(m)
-		time.Sleep(model.CheckTTL)
-		w.change(func() { m.programDown = false })
-	}
-	return w.take("client's machine crashed", []*machine{m}, crash, boot)
+	return w.cutOff("datacenter cut off", w.apart(w.all(dc)))
 }
 
-// wipe kills an agent and empties its data directory.
-func (w *world) wipe(m *machine) {
-	w.kill(m, false)
-	m.closing.Wait()
-	if err := os.RemoveAll(w.dataDir(m)); err != nil {
-		w.abort("could not empty the disk of %s: %v", m.Name, err)
-	}
-	w.change(func() { m.resets++ })
-}
-
-// replaced replaces one of three servers by an empty one, which has no DNS token until the undo.
-func (w *world) replaced(m *machine) undo {
-	replace := func(m *machine) {
-		w.wipe(m)
-		w.setToken(m, "")
-		w.start(m)
-	}
-	return w.take("server replaced, without a DNS token", []*machine{m}, replace, func(m *machine) { w.setToken(m, sharedToken) })
-}
-
-// restored puts the last backup into a running datacenter.
-func (w *world) restored(dc model.Datacenter) undo {
-	end := w.begin("datacenter restored", dc.String(), func() {})
-	w.must(pick(w.random, w.servers(dc)), http.MethodPut, "/v1/snapshot", w.backups[dc])
-	return end
-}
-
-// restoreGrace is how long agents keep the names that a restored cluster lacks (docs/cluster.md).
-const restoreGrace = 10 * time.Second
-
-// rebuilt destroys all servers of a datacenter. The undo forms a new cluster from the last backup.
-func (w *world) rebuilt(dc model.Datacenter) undo {
-	servers := w.servers(dc)
-	archive := filepath.Join(w.dir, dc.String()+".snap")
-	if err := os.WriteFile(archive, w.backups[dc], 0o600); err != nil {
-		w.abort("could not write a backup: %v", err)
-	}
-	end := w.take("datacenter rebuilt from a backup", servers, w.wipe, w.start)
-	servers[0].restore = archive
-	w.change(func() {
-		w.truth[dc].cluster++
-		w.truth[dc].index, w.truth[dc].epoch = 0, 0
-		w.rebuilding[dc] = true
-	})
-	return func() {
-		end()
-		w.must(servers[0], http.MethodGet, "/v1/catalog/nodes?consistent", nil)
-		time.Sleep(restoreGrace)
-		w.change(func() { w.rebuilding[dc] = false })
-	}
-}
-
-// forgot kills the servers of a secondary datacenter and removes it. The undo starts and joins them.
-func (w *world) forgot(dc model.Datacenter) undo {
-	servers, operator := w.servers(dc), pick(w.random, w.servers(w.primary))
-	if w.hasLinks() { // only the hub can join a linked datacenter
-		operator = pick(w.random, w.servers(w.record.Hub))
-	}
-	revive := w.killed("datacenter's servers", servers...)
-	w.sleep(8, 12)
-	// The command is refused until the WAN pool has noticed the failure. It takes effect before it returns.
-	w.await(func() error {
-		w.change(func() { w.forgotten[dc] = true })
-		_, err := w.operate(w.t.Context(), operator, http.MethodPut, "/v1/operator/federation/forget/"+dc.String(), nil)
-		w.change(func() { w.forgotten[dc] = err == nil })
-		return err
-	})
-	return w.begin("datacenter forgotten", dc.String(), func() {
-		revive()
-		w.must(operator, http.MethodPut, "/v1/agent/join/"+w.wanAddress(servers[0])+"?wan=true", nil)
-		w.change(func() { w.forgotten[dc] = false })
-	})
+// isolated cuts one of three servers off from the other two.
+func (w *world) isolated() undo {
+	servers := w.servers(w.anyLarge())
+	return w.cutOff("server cut off from its peers", sides{[]*machine{pick(w.random, servers)}, servers})
 }
 
 // revoked deletes the DNS token of an agent that has its own. The agent gets a new one after the episode.
@@ -198,16 +114,16 @@ func cutsOf(from, to []*machine, port uint16) (cuts []cut) {
 }
 
 // cutOff cuts two groups off from each other.
-func (w *world) cutOff(kind string, a, b []*machine) undo {
-	return w.drop(kind, fmt.Sprint(a, " | ", b), slices.Concat(cutsOf(a, b, allPorts), cutsOf(b, a, allPorts)))
+func (w *world) cutOff(kind string, s sides) undo {
+	return w.drop(kind, fmt.Sprint(s.from, " | ", s.to), slices.Concat(cutsOf(s.from, s.to, allPorts), cutsOf(s.to, s.from, allPorts)))
 }
 
-func (w *world) cutOneWay(from, to []*machine) undo {
-	return w.drop("cut in one direction", fmt.Sprint(from, " > ", to), cutsOf(from, to, allPorts))
+func (w *world) cutOneWay(s sides) undo {
+	return w.drop("cut in one direction", fmt.Sprint(s.from, " > ", s.to), cutsOf(s.from, s.to, allPorts))
 }
 
-func (w *world) cutPort(from, to []*machine, port uint16) undo {
-	return w.drop(fmt.Sprintf("cut of port %d", port), fmt.Sprint(from, " > ", to), cutsOf(from, to, port))
+func (w *world) cutPort(s sides, port uint16) undo {
+	return w.drop(fmt.Sprintf("cut of port %d", port), fmt.Sprint(s.from, " > ", s.to), cutsOf(s.from, s.to, port))
 }
 
 func (w *world) drop(kind, object string, cuts []cut) undo {
@@ -224,16 +140,22 @@ func (w *world) countCuts(cuts []cut, delta int) {
 	w.change(func() {
 		for _, c := range cuts {
 			w.cuts[c] += delta
-			switch dropped := w.cuts[c] > 0; {
-			case c.port == allPorts:
-				rule := w.net.Rule(c.from.ip, c.to.ip)
-				rule.Cut, rule.Refuse = dropped, false
-				w.net.SetRule(c.from.ip, c.to.ip, rule)
-			case dropped:
-				w.net.CutPort(c.from.ip, c.to.ip, c.port)
-			default:
-				w.net.HealPort(c.from.ip, c.to.ip, c.port)
-			}
+			w.wire(c.from, c.to)
 		}
 	})
+}
+
+// wire gives the way between two machines its delay and its cuts. The caller holds w.mu.
+func (w *world) wire(from, to *machine) {
+	if from == to {
+		return
+	}
+	w.net.SetRule(from.ip, to.ip, memnet.Rule{Delay: w.delays[from.DC][to.DC], Cut: w.cuts[cut{from, to, allPorts}] > 0})
+	for _, port := range []uint16{serverPort, lanPort, wanPort} {
+		if w.cuts[cut{from, to, port}] > 0 {
+			w.net.CutPort(from.ip, to.ip, port)
+		} else {
+			w.net.HealPort(from.ip, to.ip, port)
+		}
+	}
 }

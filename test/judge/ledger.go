@@ -2,205 +2,220 @@ package judge
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"maps"
 	"math/rand/v2"
-	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"consul.internal/store/state"
 	"consul.internal/test/judge/model"
+	"go.uber.org/zap"
 )
 
 const (
-	// ledgerPrefix begins the kind and name of the ledger's config entries.
-	ledgerPrefix = "service-defaults/written"
 	// ledgerPause is the mean time between two writes in a datacenter.
-	ledgerPause = 700 * time.Millisecond
-	// ledgerSpares is the number of entries that a ledger can change or delete.
-	ledgerSpares = 8
+	ledgerPause = 600 * time.Millisecond
+	// writeLimit is how long a writer waits. A write of a secondary zone takes 5 s, because its primary is silent.
+	writeLimit = 7 * time.Second
 )
 
-// entries has the number in the Meta of each config entry, by "kind/name".
-type entries map[string]string
-
-// ledger writes config entries during a change of the primary, and remembers which writes were acknowledged. It writes no
-// entry twice, so that each write can be judged by itself.
+// ledger remembers the writes of a round (G5, G12). A round writes each object at most once, so that each write can be judged
+// by itself. The backups are from the beginning of the round. The mutex of the world guards the entries and the number.
 type ledger struct {
-	*world
-	close func() // stops the writes
+	entries []*entry
+	number  int // of the last write
+	writing sync.WaitGroup
+	open    bool // writes may begin
 
-	// The mutex of the world guards these.
-	spares       []string // entries that all datacenters had at the beginning, and that are not written yet
-	acknowledged entries  // the number that was written to an entry, or deleted
+	restored [model.Datacenters]bool // the operator has tried a restore
+	lossless bool                    // a promotion has reported that the primary has handed over
+	rescued  []report                // the files of disks that were lost later
 }
 
-// deleted is the number of an entry that does not exist.
-const deleted = ""
+// entry is the history of one object in a round.
+type entry struct {
+	kind *objectKind
+	dc   model.Datacenter // of a local object
+	name string
 
-// openLedger starts to write in all datacenters.
-func (w *world) openLedger() *ledger {
-	ctx, cancel := context.WithCancel(w.t.Context())
-	var writers sync.WaitGroup
-	l := &ledger{world: w, acknowledged: entries{}, close: func() {
-		cancel()
-		writers.Wait()
-	}}
-	primary := w.servers(w.primary)[0]
-	for len(l.spares) < ledgerSpares {
-		number := l.nextNumber()
-		w.must(primary, http.MethodPut, "/v1/config", ledgerEntry(ledgerPrefix+number, number))
-		l.spares = append(l.spares, ledgerPrefix+number)
+	settled      stored // at the beginning of the round
+	write        *write // nil until it is written
+	at           time.Duration
+	through      *machine
+	acknowledged bool
+	exempt       bool // every disk that held its value is lost
+}
+
+// due returns the value that the object must have, as far as the writer knows.
+func (e *entry) due() string {
+	if e.acknowledged {
+		return e.write.value
 	}
-	w.await(func() error {
-		for _, m := range w.where(func(m *machine) bool { return m.Server }) {
-			if last := l.spares[ledgerSpares-1]; w.entries(m)[last] == deleted {
-				return fmt.Errorf("%s has not copied %s", m.Name, last)
+	return e.settled.value
+}
+
+func (e *entry) String() string {
+	name := e.name
+	if e.kind.scope == local {
+		name += " in " + e.dc.String()
+	}
+	if e.write == nil {
+		return fmt.Sprintf("%s, which was %q before the round", name, e.settled.value)
+	}
+	return fmt.Sprintf("%s, which was %q, and was set to %q at %s through %s (acknowledged: %t)",
+		name, e.settled.value, e.write.value, model.Clock(e.at), e.through, e.acknowledged)
+}
+
+// startLedger writes objects of all kinds in all datacenters, while the ledger is open and until ctx is done.
+func (w *world) startLedger(ctx context.Context, wg *sync.WaitGroup) {
+	for _, k := range objectKinds() {
+		for dc := range w.layout.datacenters() {
+			for i := range k.objects {
+				if k.scope == local || dc == dc1 {
+					w.ledger.entries = append(w.ledger.entries, &entry{kind: k, dc: dc, name: fmt.Sprintf("%s-%02d", k.name, i)})
+				}
 			}
 		}
-		return nil
+	}
+	for dc := range w.layout.datacenters() {
+		usable := slices.DeleteFunc(slices.Clone(w.ledger.entries), func(e *entry) bool { return e.kind.scope == local && e.dc != dc })
+		w.every(ctx, wg, ledgerPause, func(r *rand.Rand) { w.write(ctx, pick(r, usable), pick(r, w.all(dc)), r.IntN(2) == 0) })
+	}
+}
+
+// write creates, changes or deletes an object in the background, unless the round has written it.
+func (w *world) write(ctx context.Context, e *entry, through *machine, deletes bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	l := &w.ledger
+	if !l.open || w.paused.Load() || e.write != nil || through.agent == nil || through.frozen {
+		return
+	}
+	l.number++
+	x := write{name: e.name, value: fmt.Sprintf("v%dv", l.number), number: l.number, old: e.settled}
+	switch {
+	case e.settled.value != "" && (deletes || e.kind.final):
+		x.value = ""
+	case e.kind.value != nil:
+		x.value = e.kind.value(l.number)
+	}
+	e.write, e.at, e.through = &x, w.now(), through
+	l.writing.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, writeLimit)
+		defer cancel()
+		err := w.apply(ctx, through, e.kind, x)
+		w.log.Named("judge").Debug("write", zap.String("name", x.name), zap.String("value", x.value), zap.Stringer("through", through), zap.Error(err))
+		if err == nil {
+			w.count(&w.counts.Writes, e.kind.name)
+		}
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		e.acknowledged = err == nil
 	})
-	for dc := range model.Datacenters {
-		w.every(ctx, &writers, ledgerPause, func(r *rand.Rand) { l.write(ctx, r, pick(r, w.all(dc))) })
-	}
-	return l
 }
 
-func (l *ledger) nextNumber() string { return strconv.FormatInt(l.written.Add(1), 10) }
-
-func ledgerEntry(id, number string) object {
-	kind, name, _ := strings.Cut(id, "/")
-	return object{"Kind": kind, "Name": name, "Meta": object{"number": number}}
+// closeLedger ends the writes of a round.
+func (w *world) closeLedger() {
+	w.change(func() { w.ledger.open = false })
+	w.ledger.writing.Wait()
 }
 
-// write creates an entry, or sometimes changes or deletes a spare one.
-func (l *ledger) write(ctx context.Context, random *rand.Rand, through *machine) {
-	number := l.nextNumber()
-	id := ledgerPrefix + number
-	l.mu.Lock()
-	if len(l.spares) > 0 && random.IntN(5) == 0 {
-		id, l.spares = l.spares[0], l.spares[1:]
-		number = pick(random, []string{number, deleted})
-	}
-	l.mu.Unlock()
-	var reply []byte
-	if number == deleted {
-		reply = l.try(ctx, through, http.MethodDelete, "/v1/config/"+id, nil)
-	} else {
-		reply = l.try(ctx, through, http.MethodPut, "/v1/config", ledgerEntry(id, number))
-	}
-	if reply != nil {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.acknowledged[id] = number
-	}
-}
+// contents has the ledger's objects in one state, by name.
+type contents map[string]stored
 
-// entries returns the config entries in a running server's store.
-func (w *world) entries(server *machine) entries {
-	found := entries{}
-	_, all := server.agent.Store.State().ConfigEntries().List(nil, "")
-	for _, e := range all {
-		found[e.Kind+"/"+e.Name] = e.Meta["number"]
-	}
-	return found
-}
-
-// sameEntries returns an error unless all servers have the config entries of the primary.
-func (w *world) sameEntries() error {
-	primary := w.servers(w.primary)[0]
-	want := w.entries(primary)
-	for _, m := range w.where(func(m *machine) bool { return m.Server }) {
-		if got := w.entries(m); !maps.Equal(got, want) {
-			return fmt.Errorf("only %s has the config entries %v, and only %s has %v", m.Name, got.without(want), primary.Name, want.without(got))
-		}
-	}
-	return nil
-}
-
-func (e entries) without(other entries) entries {
-	rest := maps.Clone(e)
-	maps.DeleteFunc(rest, func(id, number string) bool {
-		theirs, ok := other[id]
-		return ok && theirs == number
-	})
-	return rest
-}
-
-// judge notes a loss unless each acknowledged write is in effect, or in a file that "consul federation status" names.
-// After a lossless promotion each must be in effect.
-func (l *ledger) judge(lossless bool) {
-	undone := entries{}
-	present := l.entries(l.servers(l.primary)[0])
-	for id, number := range l.acknowledged {
-		if present[id] != number {
-			undone[id] = number
-		}
-	}
-	l.counts.Writes += len(l.acknowledged)
-	l.counts.Undone += len(undone)
-	saved := l.collectReports()
-	what := "although the primary has handed over"
-	if !lossless {
-		undone, what = undone.without(saved), "and no reported file has them"
-	}
-	if len(undone) > 0 {
-		l.losses = append(l.losses, fmt.Sprintf("seed %d at %s: acknowledged writes are gone, %s: %q\n%s%s",
-			l.opts.Seed, model.Clock(l.now()), what, undone, l.timeline(nil, l.now()), l.repeat()))
-	}
-}
-
-// collectReports returns the changes in the reported files. It then ends the reports and deletes the files, as an operator does.
-func (w *world) collectReports() entries {
-	saved := entries{}
-	for _, dc := range w.secondaries() {
-		var files []string
-		for _, m := range w.servers(dc) {
-			found, _ := filepath.Glob(filepath.Join(w.dataDir(m), "uncopied-changes-*.json")) // the pattern is valid
-			files = append(files, found...)
-		}
-		if len(files) == 0 {
-			continue
-		}
-		problems := w.status(dc).Problems
-		for _, file := range files {
-			if slices.ContainsFunc(problems, func(p struct{ Text string }) bool { return strings.Contains(p.Text, file) }) {
-				w.readChanges(file, saved)
+func contentsOf(s *state.State) contents {
+	all := contents{}
+	for _, k := range objectKinds() {
+		k.read(s, func(name string, v stored) {
+			if strings.HasPrefix(name, k.name+"-") {
+				all[name] = v
 			}
-			if err := os.Remove(file); err != nil {
-				w.abort("could not delete a file of uncopied changes: %v", err)
-			}
-		}
-		w.must(w.servers(dc)[0], http.MethodPut, "/v1/operator/federation/accept/"+w.primary.String(), nil)
+		})
 	}
-	return saved
+	return all
 }
 
-// readChanges adds the changes in a file of a former primary to saved.
-func (w *world) readChanges(file string, saved entries) {
-	var content struct {
-		Changes []struct {
-			ID, Change string
-			Object     struct{ Meta map[string]string }
+// stateOf returns the newest state that a server of a datacenter has applied.
+func (w *world) stateOf(dc model.Datacenter) *state.State {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.truth[dc].state
+}
+
+// allContents returns the objects of each datacenter.
+func (w *world) allContents() (all []contents) {
+	for dc := range w.layout.datacenters() {
+		all = append(all, contentsOf(w.stateOf(dc)))
+	}
+	return all
+}
+
+// holder returns the datacenter whose state decides about an object.
+func (w *world) holder(e *entry) model.Datacenter {
+	if e.kind.scope == local {
+		return e.dc
+	}
+	return w.primary
+}
+
+// isCopied reports whether a datacenter other than one has the value that is due for a global object.
+func isCopied(e *entry, all []contents, but model.Datacenter) bool {
+	for dc, c := range all {
+		if e.kind.scope != local && model.Datacenter(dc) != but && e.due() != "" && c[e.name].value == e.due() {
+			return true
 		}
 	}
-	text, err := os.ReadFile(file)
-	if err == nil {
-		err = json.Unmarshal(text, &content)
+	return false
+}
+
+// noteLoss exempts the values that only the lost disks of a datacenter have held. A deletion is among them, because a secondary
+// does not list what a rebuilt primary has in excess (docs/primary.md).
+func (w *world) noteLoss(dc model.Datacenter) {
+	w.closeLedger()
+	all := w.allContents()
+	for _, e := range w.ledger.entries {
+		e.exempt = e.exempt || w.holder(e) == dc && !isCopied(e, all, dc)
 	}
-	if err != nil {
-		w.abort("could not read the uncopied changes in %s: %v", file, err)
-	}
-	for _, c := range content.Changes {
-		saved[c.ID] = c.Object.Meta["number"]
-		if c.Change == "deleted" {
-			saved[c.ID] = deleted
+	w.change(func() { w.ledger.open = true })
+}
+
+// checkCopies checks that the secondaries have kept their copies while the primary is empty (G12).
+func (w *world) checkCopies() {
+	w.closeLedger()
+	all := w.allContents()
+	for _, e := range w.ledger.entries {
+		if e.kind.scope != local && e.write == nil && e.due() != "" && !e.exempt && !isCopied(e, all, w.primary) {
+			w.abort(G12, "the primary has lost its data, and the last copy is gone of %s", e)
 		}
 	}
+	w.change(func() { w.ledger.open = true })
+}
+
+// judgeLedger checks that each acknowledged write is in effect, was undone by a restore, or is in a reported file. It then begins
+// the next round.
+func (w *world) judgeLedger(reports []report) {
+	l, all := &w.ledger, w.allContents()
+	for _, e := range l.entries {
+		now := all[w.holder(e)][e.name]
+		restored := l.restored[e.dc] || e.kind.scope != local && slices.Contains(l.restored[:], true) // it may have been the primary
+		switch {
+		case now.value == e.due(), e.write != nil && now.value == e.write.value:
+		case now.value == e.settled.value && restored:
+			w.count(&w.counts.Rare, rareUndone)
+		case e.exempt && (now.value == e.settled.value || now.value == ""):
+			w.count(&w.counts.Rare, rareLost)
+		case e.kind.scope == local:
+			w.abort(G5, "%q is the value of %s", now.value, e)
+		case l.lossless:
+			w.abort(G12, "although the primary has handed over, %q is the value of %s", now.value, e)
+		case !slices.ContainsFunc(reports, func(r report) bool { return r.has(e) }):
+			w.abort(G12, "%q is the value of %s, and none of the %d reported files has the write", now.value, e, len(reports))
+		default:
+			w.count(&w.counts.Rare, rareSaved)
+		}
+		*e = entry{kind: e.kind, dc: e.dc, name: e.name, settled: now}
+	}
+	l.restored, l.lossless, l.rescued = [model.Datacenters]bool{}, false, nil
 }

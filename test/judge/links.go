@@ -11,23 +11,9 @@ import (
 	"time"
 
 	"consul.internal/internal/tlsx"
-	"consul.internal/test/judge/model"
 )
 
 // This file has the datacenters that only dial out: their firewalls, their certificates and the faults of their links.
-
-// topology returns the hub of a seed, and the datacenters that only dial it. Two of five seeds have such datacenters.
-func topology(seed uint64) (hub model.Datacenter, linked [model.Datacenters]bool) {
-	hub = model.Datacenter(seed / 5 % uint64(model.Datacenters))
-	switch seed % 5 {
-	case 1:
-		linked = [...]bool{true, true, true}
-		linked[hub] = false
-	case 3:
-		linked[(hub+1+model.Datacenter(seed/15%2))%model.Datacenters] = true
-	}
-	return hub, linked
-}
 
 func (w *world) linked(m *machine) bool { return w.record.Linked[m.DC] }
 
@@ -66,7 +52,7 @@ func (w *world) issueCertificates() {
 	from, to := w.began.Add(-time.Hour), w.began.AddDate(1, 0, 0)
 	check := func(err error) {
 		if err != nil {
-			w.abort("could not issue the certificates: %v", err)
+			w.abort(Simulation, "could not issue the certificates: %v", err)
 		}
 	}
 	root, err := tlsx.MintAuthority(tlsx.AuthorityRequest{Domain: "consul", NotBefore: from, NotAfter: to})
@@ -86,7 +72,7 @@ func (w *world) issueCertificates() {
 	}
 }
 
-// linkSettings returns what a machine's configuration needs in a seed with links.
+// linkSettings returns what a machine's configuration needs for TLS and links.
 func (w *world) linkSettings(m *machine) string {
 	var hubs []string
 	for _, h := range w.where(func(h *machine) bool { return w.isLink(m, h) }) {
@@ -104,24 +90,11 @@ func (w *world) linkSettings(m *machine) string {
 	return text
 }
 
-// status is the part of "consul federation status" that the judge reads.
-type status struct {
-	Links    []struct{ Up bool }
-	Problems []struct{ Text string }
-}
-
-func (w *world) status(dc model.Datacenter) (s status) {
-	if err := json.Unmarshal(w.must(w.servers(dc)[0], http.MethodGet, "/v1/operator/federation/status", nil), &s); err != nil {
-		w.abort("the federation status of %s is invalid: %v", dc, err)
-	}
-	return s
-}
-
-// awaitLinks waits until the hub reports a link between each of its servers and each linked one, and returns their number.
-func (w *world) awaitLinks() (up int) {
+// awaitLinks waits until the hub reports a link between each of its servers and each linked one.
+func (w *world) awaitLinks() {
 	want := len(w.dialers()) * len(w.servers(w.record.Hub))
 	w.await(func() error {
-		up = 0
+		up := 0
 		for _, l := range w.status(w.record.Hub).Links {
 			if l.Up {
 				up++
@@ -132,7 +105,6 @@ func (w *world) awaitLinks() (up int) {
 		}
 		return nil
 	})
-	return up
 }
 
 // wanAddress returns the address at which others join a server. That of a linked server is a placeholder.
@@ -143,12 +115,12 @@ func (w *world) wanAddress(m *machine) string {
 	var members []struct{ Name, Addr string }
 	if json.Unmarshal(w.must(m, http.MethodGet, "/v1/agent/members?wan=true", nil), &members) == nil {
 		for _, member := range members {
-			if member.Name == m.Name+"."+m.DC.String() {
+			if member.Name == m.node+"."+m.DC.String() {
 				return fmt.Sprintf("[%s]:%d", member.Addr, wanPort)
 			}
 		}
 	}
-	w.abort("%s is not among its own WAN members %v", m.Name, members)
+	w.abort(Simulation, "%s is not among its own WAN members %v", m.Name, members)
 	return ""
 }
 
@@ -175,9 +147,6 @@ func (w *world) interrupt(site, hub []*machine, end func(a, b string)) {
 
 // brokenSilently stalls links for good, as a NAT does that has lost its table.
 func (w *world) brokenSilently() undo {
-	if !w.hasLinks() {
-		return nil
-	}
 	site, hub := w.anyLinks()
 	end := w.begin("link broken silently", fmt.Sprint(site, " > ", hub), func() {})
 	w.interrupt(site, hub, w.net.Strand)

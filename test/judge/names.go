@@ -12,7 +12,7 @@ import (
 // docs/dns.md and docs/queries.md.
 
 const (
-	dc1, dc2, dc3 model.Datacenter = 0, 1, 2
+	dc1, dc2, dc3, dc4 model.Datacenter = 0, 1, 2, 3
 	// maxNewServices is the number of services that newService names.
 	maxNewServices = 120
 	// liveNewServices is how many of them are registered at a time.
@@ -24,8 +24,21 @@ const (
 // newService names a service that exists for a part of the run. Those with odd numbers have a failover.
 func newService(n int) string { return fmt.Sprintf("new%d", n) }
 
-func failoverList() []model.Datacenter { return []model.Datacenter{dc2, dc3, dc1} }
-func subsetList() []model.Datacenter   { return []model.Datacenter{dc3, dc2} }
+// namer makes the names for the agents of one datacenter.
+type namer struct{ own, datacenters model.Datacenter }
+
+func (w *world) namer(dc model.Datacenter) namer { return namer{dc, w.layout.datacenters()} }
+
+// existing returns those of some datacenters that the layout has, or else the first one.
+func (n namer) existing(list ...model.Datacenter) []model.Datacenter {
+	if list = slices.DeleteFunc(list, func(dc model.Datacenter) bool { return dc >= n.datacenters }); len(list) == 0 {
+		return []model.Datacenter{dc1}
+	}
+	return list
+}
+
+func (n namer) failoverList() []model.Datacenter { return n.existing(dc2, dc3, dc4, dc1) }
+func (n namer) subsetList() []model.Datacenter   { return n.existing(dc3, dc2) }
 
 func texts(list []model.Datacenter) (out []string) {
 	for _, dc := range list {
@@ -34,17 +47,22 @@ func texts(list []model.Datacenter) (out []string) {
 	return out
 }
 
-func resolvers() []object {
+// resolvers returns the config entries of the names, which only a run with askers needs.
+func (w *world) resolvers() []object {
+	if !w.layout.Asked {
+		return nil
+	}
+	n := w.namer(dc1)
 	failover := func(list []model.Datacenter) object { return object{"*": object{"Datacenters": texts(list)}} }
 	all := []object{
-		{"Name": "pay", "Failover": failover(failoverList())},
-		{"Name": "api", "Failover": failover(subsetList()), "DefaultSubset": "v2", "Subsets": object{
+		{"Name": "pay", "Failover": failover(n.failoverList())},
+		{"Name": "api", "Failover": failover(n.subsetList()), "DefaultSubset": "v2", "Subsets": object{
 			"v1": object{"Filter": "Service.Meta.version == v1"}, "v2": object{"Filter": "Service.Meta.version == v2"},
 		}},
-		{"Name": "old", "Redirect": object{"Service": "web", "Datacenter": dc2.String()}},
+		{"Name": "old", "Redirect": object{"Service": "web", "Datacenter": n.failoverList()[0].String()}},
 	}
-	for n := 1; n <= maxNewServices; n += 2 {
-		all = append(all, object{"Name": newService(n), "Failover": failover(failoverList())})
+	for i := 1; i <= maxNewServices; i += 2 {
+		all = append(all, object{"Name": newService(i), "Failover": failover(n.failoverList())})
 	}
 	for _, entry := range all {
 		entry["Kind"] = "service-resolver"
@@ -52,13 +70,13 @@ func resolvers() []object {
 	return all
 }
 
-func queries() []object {
-	failover := object{"Datacenters": texts(failoverList())}
+func (n namer) queries() []object {
+	failover := object{"Datacenters": texts(n.failoverList())}
 	return []object{
 		{"Name": "web-q", "Service": object{"Service": "web", "Tags": []string{"main"}}},
 		{"Name": "near-q", "Service": object{"Service": "web", "Near": "_agent"}},
 		{"Name": "db-q", "Service": object{"Service": "db", "Failover": failover}},
-		{"Name": "nearest-q", "Service": object{"Service": "db", "Failover": object{"NearestN": 2}}},
+		{"Name": "nearest-q", "Service": object{"Service": "db", "Failover": object{"NearestN": 3}}},
 		{
 			"Name": "geo-", "Template": object{"Type": "name_prefix_match"},
 			"Service": object{"Service": "${name.suffix}", "Failover": failover},
@@ -70,9 +88,6 @@ func queries() []object {
 func passingQueryDefinition() object {
 	return object{"Name": passingQuery, "Service": object{"Service": "db", "Near": "_agent"}}
 }
-
-// namer makes the names for the agents of one datacenter.
-type namer struct{ own model.Datacenter }
 
 // in returns a name with one target. The text ends with the kind of name; the datacenter is spelled out
 // unless it is the own one.
@@ -112,7 +127,7 @@ func overHTTP(query string, name *model.Name) *model.Name {
 func (n namer) regular() []*model.Name {
 	web, db := model.Target{Service: "web"}, model.Target{Service: "db"}
 	main := model.Target{Service: "web", Tag: "main"}
-	next := (n.own + 1) % model.Datacenters
+	next := (n.own + 1) % n.datacenters
 	names := []*model.Name{
 		n.in(n.own, "tag", "main.web.service", main),
 		n.in(next, "tag", "main.web.service", main),
@@ -122,19 +137,19 @@ func (n namer) regular() []*model.Name {
 		n.in(n.own, "service of every agent", model.PresenceService+".service", model.Target{Service: model.PresenceService}),
 		n.in(n.own, "missing service", "none.service", model.Target{Service: "none"}),
 		{Text: "web.service.dc9.consul.", Form: "missing datacenter"},
-		{Text: "old.service.consul.", Form: "resolver with redirect", Redirect: true, Targets: []model.Target{{DC: dc2, Service: "web"}}},
-		n.across(failoverList(), model.InOrder, "resolver with failover", "pay.service", model.Target{Service: "pay"}),
-		n.across(subsetList(), model.InOrder, "resolver with subset", "api.service", model.Target{Service: "api", Version: "v2"}),
-		n.across(failoverList(), model.Nearest, "any", "db.service.any", db),
-		n.across(failoverList(), model.Union, "all", "db.service.all", db),
+		{Text: "old.service.consul.", Form: "resolver with redirect", Redirect: true, Targets: []model.Target{{DC: n.failoverList()[0], Service: "web"}}},
+		n.across(n.failoverList(), model.InOrder, "resolver with failover", "pay.service", model.Target{Service: "pay"}),
+		n.across(n.subsetList(), model.InOrder, "resolver with subset", "api.service", model.Target{Service: "api", Version: "v2"}),
+		n.across(n.failoverList(), model.Nearest, "any", "db.service.any", db),
+		n.across(n.failoverList(), model.Union, "all", "db.service.all", db),
 		asQuery(n.in(n.own, "query", "web-q.query", main)),
 		asQuery(n.in(next, "query", "web-q.query", main)),
 		asQuery(n.in(n.own, "query with Near", "near-q.query", web)),
 		asQuery(n.in(n.own, "query with Near", passingQuery+".query", model.Target{Service: "db", Query: passingQuery})),
-		asQuery(n.across(failoverList(), model.InOrder, "query with failover", "db-q.query", db)),
-		asQuery(n.across(failoverList(), model.Nearest, "query with failover", "nearest-q.query", db)),
+		asQuery(n.across(n.failoverList(), model.InOrder, "query with failover", "db-q.query", db)),
+		asQuery(n.across(n.failoverList(), model.Nearest, "query with failover", "nearest-q.query", db)),
 	}
-	for dc := range model.Datacenters {
+	for dc := range n.datacenters {
 		names = append(names, n.in(dc, "service", "web.service", web))
 	}
 	return names
@@ -150,14 +165,14 @@ func pickNew(random *rand.Rand, newest int) (number int, t model.Target) {
 func (n namer) rare(random *rand.Rand, newest int) *model.Name {
 	number, t := pickNew(random, newest)
 	text := t.Service + ".service"
-	plain := n.in(model.Datacenter(random.IntN(int(model.Datacenters))), "service", text, t)
+	plain := n.in(model.Datacenter(random.IntN(int(n.datacenters))), "service", text, t)
 	if number%2 == 1 && number <= maxNewServices {
-		plain = n.across(failoverList(), model.InOrder, "resolver with failover", text, t)
+		plain = n.across(n.failoverList(), model.InOrder, "resolver with failover", text, t)
 	}
 	name := pick(random, slices.Concat(slices.Repeat([]*model.Name{plain}, 3), []*model.Name{
-		n.across(failoverList(), model.Nearest, "any", text+".any", t),
-		n.across(failoverList(), model.Union, "all", text+".all", t),
-		asQuery(n.across(failoverList(), model.InOrder, "query with failover", "geo-"+t.Service+".query", t)),
+		n.across(n.failoverList(), model.Nearest, "any", text+".any", t),
+		n.across(n.failoverList(), model.Union, "all", text+".all", t),
+		asQuery(n.across(n.failoverList(), model.InOrder, "query with failover", "geo-"+t.Service+".query", t)),
 	}))
 	name.Form += ", rarely asked"
 	return name
@@ -168,10 +183,10 @@ func (n namer) execution(random *rand.Rand, newest int) *model.Name {
 	_, t := pickNew(random, newest)
 	db := model.Target{Service: "db"}
 	return pick(random, []*model.Name{
-		overHTTP("db-q", n.across(failoverList(), model.InOrder, "", "", db)),
-		overHTTP("nearest-q", n.across(failoverList(), model.Nearest, "", "", db)),
+		overHTTP("db-q", n.across(n.failoverList(), model.InOrder, "", "", db)),
+		overHTTP("nearest-q", n.across(n.failoverList(), model.Nearest, "", "", db)),
 		overHTTP("near-q", n.in(n.own, "", "", model.Target{Service: "web"})),
-		overHTTP("geo-"+t.Service, n.across(failoverList(), model.InOrder, "", "", t)),
+		overHTTP("geo-"+t.Service, n.across(n.failoverList(), model.InOrder, "", "", t)),
 	})
 }
 

@@ -1,60 +1,48 @@
 package judge
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
-	"sync"
-	"time"
 
 	"consul.internal/test/judge/model"
 )
 
-// This file has the episodes that change the primary datacenter. The file ledger.go judges the writes meanwhile.
+// This file has the steps that change the primary datacenter.
 
-const (
-	promotePath = "/v1/operator/federation/promote"
-	// followLimit is the time after the last repair within which all agents name the new primary, and all servers have
-	// its config entries. A leader asks the other datacenters at least every 15 s, and docs/primary.md gives clients 30 s.
-	followLimit = 45 * time.Second
-)
+const promotePath = "/v1/operator/federation/promote"
 
-// promotions returns the ways to change the primary. Each promotes the datacenter to, repairs its faults, and reports
-// whether the command has promised to lose nothing. The datacenter third is neither to nor the primary.
-func (w *world) promotions() []func(to, third model.Datacenter) (lossless bool) {
-	return []func(to, third model.Datacenter) bool{w.replaceDead, w.handOver, w.promoteRivals, w.replaceCutOff}
-}
-
-// changePrimary runs one of promotions while config entries are written in all datacenters, and judges the outcome.
-func (w *world) changePrimary(how func(to, third model.Datacenter) bool) {
-	to := pick(w.random, w.secondaries())
-	third := dc1 + dc2 + dc3 - w.primary - to
-	w.copyTokens(to)
-	l := w.openLedger()
-	defer l.close()
-	w.sleep(1, 2)
-	lossless := how(to, third)
-	healed := w.now()
-	w.sleep(2, 3) // a former primary may still take writes
-	l.close()
-	w.paused.Store(true)
-	w.within(followLimit-(w.now()-healed), func() error {
-		if err := w.allName(to); err != nil {
-			return err
+func (w *world) secondaries() (found []model.Datacenter) {
+	for dc := range w.layout.datacenters() {
+		if dc != w.primary {
+			found = append(found, dc)
 		}
-		return w.sameEntries()
-	})
-	w.note("        all agents follow %s, %v after the last repair", to, (w.now() - healed).Round(time.Second))
-	w.paused.Store(false)
-	l.judge(lossless)
-	w.await(w.complete)
-	w.backUp()
+	}
+	return found
 }
 
-func (w *world) secondaries() []model.Datacenter {
-	return slices.DeleteFunc([]model.Datacenter{dc1, dc2, dc3}, func(dc model.Datacenter) bool { return dc == w.primary })
+// successors returns the secondaries in random order. The first n of them can be promoted.
+func (w *world) successors(n int) []model.Datacenter {
+	all := w.secondaries()
+	w.random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	for _, dc := range all[:n] {
+		w.copyTokens(dc)
+		if w.zoneless[dc] {
+			w.equip(dc)
+			w.await(func() error { return w.hasZone(dc) })
+		}
+	}
+	w.sleep(1, 2)
+	return all
+}
+
+// hasZone returns an error until a datacenter has copied the DNS zones.
+func (w *world) hasZone(dc model.Datacenter) error {
+	if _, z := w.stateOf(dc).Zone(nil, ledgerZone); z == nil {
+		return fmt.Errorf("%s has not copied %s", dc, ledgerZone)
+	}
+	return nil
 }
 
 // copyTokens turns on the replication of tokens in a datacenter that lacks it, because a promotion needs it.
@@ -76,82 +64,77 @@ func (w *world) copyTokens(dc model.Datacenter) {
 	})
 }
 
-// promote runs the command until it succeeds, and reports whether the former primary has handed over.
-func (w *world) promote(kind string, dc model.Datacenter) (handover bool) {
-	w.begin(kind, dc.String(), nil)
-	w.counts.Promotions++
-	return w.promoted(dc, w.must(pick(w.random, w.all(dc)), http.MethodPut, promotePath, nil))
+// tryPromotion promotes any datacenter during other faults. The end of the round shows which one is the primary.
+func (w *world) tryPromotion() {
+	w.meanwhile("promote", w.anyRunning(w.anyDatacenter()), put(mayPromote, promotePath, nil))
 }
 
-// promoted reads the reply to a promotion, and reports whether the former primary has handed over.
-func (w *world) promoted(dc model.Datacenter, reply []byte) bool {
+// promote runs the command until it succeeds, and reports whether the former primary has handed over.
+func (w *world) promote(dc model.Datacenter) (handover bool) {
 	var outcome struct{ Handover bool }
-	if err := json.Unmarshal(reply, &outcome); err != nil {
-		w.abort("the reply to the promotion of %s is invalid: %v", dc, err)
-	}
-	w.primary = dc
+	w.decode(w.insist("promote", pick(w.random, w.all(dc)), put(mayPromote, promotePath, nil)), &outcome)
+	w.primary, w.promoted = dc, true
 	w.note("        %s is promoted; handover: %t", dc, outcome.Handover)
 	return outcome.Handover
 }
 
-// handOver promotes a datacenter while the primary is alive. In half of the cases a fault hits the command.
-func (w *world) handOver(to, _ model.Datacenter) bool {
-	if w.random.IntN(2) == 0 {
-		return w.promote("promotion, the primary is alive", to)
+func (w *world) decode(reply []byte, into any) {
+	if err := json.Unmarshal(reply, into); err != nil {
+		w.abort(Simulation, "could not read %s: %v", reply, err)
 	}
-	w.begin("promotion, disturbed by another fault", to.String(), nil)
-	w.counts.Promotions++
-	ctx, cancel := context.WithTimeout(w.t.Context(), 10*time.Second)
-	var command sync.WaitGroup
-	defer command.Wait()
-	defer cancel()
+}
+
+// handOver promotes a datacenter while the primary is alive. In half of the cases a fault hits a first command.
+func (w *world) handOver() {
+	to := w.successors(1)[0]
+	if w.random.IntN(2) == 0 {
+		w.ledger.lossless = w.promote(to)
+		return
+	}
 	var reply []byte
-	var err error
 	through := pick(w.random, w.all(to))
-	command.Go(func() { reply, err = w.operate(ctx, through, http.MethodPut, promotePath, nil) })
+	w.commands.Go(func() { reply, _ = w.order(w.t.Context(), "promote", through, put(mayPromote, promotePath, nil)) })
 	w.sleep(0, 1)
 	end := w.anyFault()
 	w.sleep(3, 6)
 	end()
-	if command.Wait(); err != nil {
-		w.note("        the promotion has failed, and is repeated: %v", err)
-		reply = w.must(through, http.MethodPut, promotePath, nil)
+	if w.commands.Wait(); reply == nil {
+		w.ledger.lossless = w.promote(to)
+		return
 	}
-	return w.promoted(to, reply)
+	var outcome struct{ Handover bool }
+	w.decode(reply, &outcome)
+	w.primary, w.promoted, w.ledger.lossless = to, true, outcome.Handover
 }
 
 // replaceDead promotes a datacenter after the death of the primary, whose last writes were not copied.
-func (w *world) replaceDead(to, _ model.Datacenter) bool {
-	former := w.all(w.primary)
-	heal := w.cutOff("datacenter cut off", former, w.others(former))
+func (w *world) replaceDead() {
+	to := w.successors(1)[0]
+	heal := w.cutOff("datacenter cut off", w.apart(w.all(w.primary)))
 	w.sleep(2, 3)
 	revive := w.killed("datacenter's servers", w.servers(w.primary)...)
 	heal()
-	w.promote("promotion, the primary is dead", to)
+	w.promote(to)
 	w.repairSoon(revive)
-	return false
 }
 
 // replaceCutOff promotes a datacenter while the primary goes on behind a cut.
-func (w *world) replaceCutOff(to, _ model.Datacenter) bool {
-	former := w.all(w.primary)
-	heal := w.cutOff("datacenter cut off", former, w.others(former))
-	w.promote("promotion, the primary is cut off", to)
+func (w *world) replaceCutOff() {
+	to := w.successors(1)[0]
+	heal := w.cutOff("datacenter cut off", w.apart(w.all(w.primary)))
+	w.promote(to)
 	w.repairSoon(heal)
-	return false
 }
 
 // promoteRivals promotes a datacenter on each side of a cut. The later promotion must win.
-func (w *world) promoteRivals(to, third model.Datacenter) bool {
-	w.copyTokens(third)
-	apart := w.all(pick(w.random, []model.Datacenter{to, third}))
-	heal := w.cutOff("datacenter cut off", apart, w.others(apart))
-	w.sleep(1, 3)
-	w.promote("promotion, on one side of a cut", third)
-	w.sleep(1, 3)
-	w.promote("promotion, on the other side of a cut", to)
+func (w *world) promoteRivals() {
+	rivals := w.successors(2)[:2]
+	heal := w.cutOff("datacenter cut off", w.apart(w.all(pick(w.random, rivals))))
+	for _, dc := range rivals {
+		w.sleep(1, 3)
+		w.promote(dc)
+	}
 	w.repairSoon(heal)
-	return false
 }
 
 // repairSoon lets the former primary return after some seconds. In half of the cases another fault overlaps the return.
@@ -167,22 +150,67 @@ func (w *world) repairSoon(repair undo) {
 	end()
 }
 
-// allName returns an error unless every agent names a datacenter as the primary.
-func (w *world) allName(primary model.Datacenter) error {
-	for _, m := range w.machines {
+// emptyPrimary destroys the primary, which in most cases runs for a while with empty disks and its old files. The operator promotes
+// the first datacenter that agrees, and then rebuilds the former primary from its backup.
+func (w *world) emptyPrimary() {
+	emptied, candidates := w.primary, w.successors(0)
+	for _, dc := range candidates {
+		w.copyTokens(dc)
+	}
+	w.destroy(emptied)
+	if w.random.IntN(3) > 0 {
+		w.note("        %s starts empty", emptied)
+		w.change(func() { w.empty[emptied] = true })
+		for _, m := range w.servers(emptied) {
+			w.start(m)
+		}
+		w.sleep(20, 25)
+		w.checkCopies()
+		for _, dc := range candidates {
+			if len(w.status(dc).Problems) == 0 {
+				w.abort(Status, "the primary has lost its data, and %s reports no problem", dc)
+			}
+		}
+		w.wipeServers(emptied)
+	}
+	w.sleep(4, 6)
+	agrees := func(dc model.Datacenter) bool {
+		_, err := w.order(w.t.Context(), "promote", w.servers(dc)[0], put(mayPromote, promotePath, nil))
+		return err == nil
+	}
+	if i := slices.IndexFunc(candidates, agrees); i >= 0 {
+		w.primary, w.promoted = candidates[i], true
+	}
+	w.sleep(4, 8)
+	w.startFromBackup(emptied)
+}
+
+// namedPrimary returns the primary that all agents name.
+func (w *world) namedPrimary() (named model.Datacenter, _ error) {
+	for i, m := range w.machines {
 		reply, err := w.operate(w.t.Context(), m, http.MethodGet, "/v1/agent/self", nil)
 		if err != nil {
-			return err
+			return 0, err
 		}
 		var self struct {
 			Config struct{ PrimaryDatacenter string }
 		}
-		if err := json.Unmarshal(reply, &self); err != nil {
-			return err
+		w.decode(reply, &self)
+		dc := datacenterNamed(self.Config.PrimaryDatacenter)
+		if i > 0 && dc != named {
+			return 0, fmt.Errorf("%s has the primary %s, and %s has %s", w.machines[0], named, m, dc)
 		}
-		if got := self.Config.PrimaryDatacenter; got != primary.String() {
-			return fmt.Errorf("%s has the primary %q instead of %s", m.Name, got, primary)
+		named = dc
+	}
+	return named, nil
+}
+
+// datacenterNamed returns the datacenter with a name, or the first one.
+func datacenterNamed(name string) model.Datacenter {
+	for dc := range model.Datacenters {
+		if dc.String() == name {
+			return dc
 		}
 	}
-	return nil
+	return dc1
 }

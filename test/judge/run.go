@@ -3,66 +3,107 @@ package judge
 import (
 	"context"
 	"io"
+	"math/rand/v2"
 	"net/http"
+	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"consul.internal/configs"
+	"consul.internal/daemon"
 	"consul.internal/store"
 	"consul.internal/test/judge/model"
-	"consul.internal/test/memnet"
-	"go.uber.org/zap"
 )
 
 // Agent is a running agent, as the judge uses it.
 type Agent struct {
+	*daemon.Daemon
 	DNS   func(query []byte) (reply []byte)
 	HTTP  http.Handler
 	Store *store.Store // nil on a client agent
-	Close func() error
+
+	// crashed is set while a process closes whose disk was taken from an earlier instant. What it does then never happened.
+	crashed atomic.Bool
 }
 
 // Options describes one run.
 type Options struct {
 	// Start starts an agent without sockets. The tests of package daemon supply it, because only they
 	// reach the DNS and HTTP servers of such an agent.
-	Start func(context.Context, *configs.Settings, *memnet.Host, *zap.Logger) (*Agent, error)
-	Seed  uint64
-	// Faults is the least number of faults. Every run begins with the episodes of openings, and has a promotion.
-	Faults int
-	// Log receives the agents' logs, the faults and the answers that change; optional.
+	Start func(context.Context, *configs.Settings, daemon.Options) (*Agent, error)
+	Plan  Plan
+	// Log receives the agents' logs, the steps and the writes; optional.
 	Log io.Writer
 }
 
-// Run causes the faults of one seed and judges the answers. It fails t for each kind of wrong answer.
-func Run(t *testing.T, opts Options) Counts {
+// Result is the outcome of a run.
+type Result struct {
+	Counts   Counts
+	Failures []Failure
+	Rounds   int // how many were begun
+}
+
+// Run follows a plan, and judges what happens. It does not fail t, so that a failing plan can be shrunk. Only a goroutine that
+// outlives the agents does, because it keeps fake time from ending.
+func Run(t *testing.T, opts Options) Result {
+	dir, err := os.MkdirTemp("", "simulation")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
 	var w *world
-	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		w = newWorld(t, opts, dir)
 		defer w.close()
-		w.build()
-		ctx, cancel := context.WithCancel(t.Context())
-		var users sync.WaitGroup
-		defer users.Wait()
-		defer cancel()
-		w.startWorkload(ctx, &users)
-		w.startSteering(ctx, &users)
-		w.startSteeredAskers(ctx, &users)
-		plain, endPlain := context.WithCancel(ctx)
-		defer endPlain()
-		w.startAskers(plain, &users)
-		w.torture()
-		endPlain()
-		w.tortureWide()
+		var running sync.WaitGroup
+		running.Go(w.run) // a goroutine of its own, which abort can end
+		running.Wait()
 	})
 	verdict := model.Judge(&w.record)
-	for _, failure := range append(w.failures(verdict), w.losses...) {
-		t.Error(failure)
-	}
 	c := w.counts
-	c.Seeds, c.Time, c.Faults = 1, w.ended, w.faults
-	c.Forms, c.Rules, c.Wrong = forms(w.record.Answers), verdict.Judged, wrong(verdict)
-	return c
+	c.Seeds, c.Time, c.Forms, c.Rules = 1, w.ended, forms(w.record.Answers), verdict.Judged
+	return Result{c, append(w.wrongAnswers(verdict), w.failures...), w.rounds}
+}
+
+func (w *world) run() {
+	ctx, cancel := context.WithCancel(w.t.Context())
+	var users sync.WaitGroup
+	defer w.ledger.writing.Wait()
+	defer w.commands.Wait()
+	defer users.Wait()
+	defer cancel()
+	w.build()
+	w.startLedger(ctx, &users)
+	plain, endPlain := context.WithCancel(ctx)
+	defer endPlain()
+	if w.layout.Asked {
+		w.startWorkload(ctx, &users)
+		w.startAskers(plain, &users)
+	}
+	if w.layout.Steered {
+		w.startSteering(ctx, &users)
+		w.startSteeredAskers(ctx, &users)
+	}
+	w.startPrograms(ctx, &users)
+	time.Sleep(warmUp)
+	w.prepareRound()
+	for _, round := range w.opts.Plan.Rounds {
+		w.rounds++
+		w.note("ROUND   %d", w.rounds)
+		if round.Wide && w.layout.Steered && !w.wide.Load() {
+			endPlain()
+			w.widen(ctx)
+		}
+		w.play(round)
+		w.random = rand.New(rand.NewPCG(w.opts.Plan.Seed, uint64(len(round.Steps))))
+		w.settle()
+	}
+	if w.layout.Asked {
+		w.closeLedger()
+		w.standStill()
+	}
+	w.awaitLinks()
 }

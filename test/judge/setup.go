@@ -18,17 +18,21 @@ type object = map[string]any
 
 // build starts the datacenters and stores the tokens, resolvers and prepared queries.
 func (w *world) build() {
-	if w.hasLinks() {
+	if w.layout.TLS {
 		w.issueCertificates()
-		w.raiseFirewalls()
 	}
+	w.raiseFirewalls()
 	w.watchScenes()
 	for _, m := range w.servers(w.primary) {
 		w.start(m)
 	}
 	primary := w.servers(w.primary)[0]
 	w.createToken(sharedToken)
-	for _, entry := range resolvers() {
+	w.grantRights()
+	for i := range blocks {
+		w.createToken(blockable(fmt.Sprint(i)))
+	}
+	for _, entry := range w.resolvers() {
 		w.must(primary, http.MethodPut, "/v1/config", entry)
 	}
 	for _, m := range w.machines {
@@ -39,14 +43,14 @@ func (w *world) build() {
 			w.start(m)
 		}
 	}
-	for dc := range model.Datacenters {
+	for dc := range w.layout.datacenters() {
 		server := w.servers(dc)[0]
-		for _, q := range queries() {
+		for _, q := range w.namer(dc).queries() {
 			w.must(server, http.MethodPost, "/v1/query", q)
 		}
 	}
 	w.await(w.complete)
-	w.counts.Links = w.awaitLinks()
+	w.awaitLinks()
 	w.note("the datacenters are ready")
 }
 
@@ -54,9 +58,9 @@ func (w *world) build() {
 func (w *world) complete() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for dc := range model.Datacenters {
+	for dc := range w.layout.datacenters() {
 		truth := w.truth[dc]
-		if len(truth.catalog.Healthy[model.PresenceService]) < len(w.all(dc)) || truth.resolvers < len(resolvers()) {
+		if len(truth.catalog.Healthy[model.PresenceService]) < len(w.all(dc)) || truth.resolvers < len(w.resolvers()) {
 			return fmt.Errorf("%s has the agents %v and %d resolvers", dc, truth.catalog.Healthy[model.PresenceService], truth.resolvers)
 		}
 	}
@@ -98,12 +102,4 @@ func (w *world) setToken(m *machine, secret string) {
 		m.token = secret
 		m.resets++
 	})
-}
-
-// backUp saves a snapshot of each datacenter.
-func (w *world) backUp() {
-	for dc := range model.Datacenters {
-		w.backups[dc] = w.must(w.servers(dc)[0], http.MethodGet, "/v1/snapshot", nil)
-		w.change(func() { w.truth[dc].backup, w.truth[dc].steeringBackup = w.truth[dc].catalog, w.truth[dc].steering })
-	}
 }

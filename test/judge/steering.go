@@ -33,8 +33,8 @@ const (
 	steeredBlock = 128
 )
 
-// region returns the region of a datacenter's agents. Two datacenters share one.
-func region(dc model.Datacenter) string { return [...]string{"east", "east", "west"}[dc] }
+// region returns the region of a datacenter's agents. Two datacenters share each.
+func region(dc model.Datacenter) string { return [...]string{"east", "east", "west", "west"}[dc] }
 
 // steeredNode returns the node of a place above 0. Agents are in the zones a and b, and have no rack.
 func steeredNode(dc model.Datacenter, place int) object {
@@ -59,24 +59,16 @@ func places(service string) int {
 	return 0
 }
 
-// paced returns a pause of the steered services. It is longer in the short form, which has no random faults.
-func (w *world) paced(pause time.Duration) time.Duration {
-	if w.opts.Faults == 0 {
-		return 3 * pause
-	}
-	return pause
-}
-
 // startSteering changes the steered services, their policies and the drains until ctx is done.
 func (w *world) startSteering(ctx context.Context, wg *sync.WaitGroup) {
 	unlessPaused := func(pause time.Duration, do func(*rand.Rand)) {
-		w.every(ctx, wg, w.paced(pause), func(r *rand.Rand) {
+		w.every(ctx, wg, pause, func(r *rand.Rand) {
 			if !w.paused.Load() {
 				do(r)
 			}
 		})
 	}
-	for dc := range model.Datacenters {
+	for dc := range w.layout.datacenters() {
 		c := &changer{world: w, ctx: ctx, dc: dc, addresses: (steeredBlock - firstChangeBlock) * 256}
 		for place := range places(shop) {
 			c.registerMember(w.random, shop, place)
@@ -90,6 +82,14 @@ func (w *world) startSteering(ctx context.Context, wg *sync.WaitGroup) {
 	c.writePolicy(w.random, shop)
 	c.writePolicy(w.random, mail)
 	unlessPaused(policyPause, c.changePolicy)
+}
+
+// widen lets policies and drains affect the services that are not steered.
+func (w *world) widen(ctx context.Context) {
+	w.note("        policies and drains may now affect all services")
+	w.wide.Store(true)
+	(&changer{world: w, ctx: ctx}).writePolicy(w.random, model.AllServices)
+	w.sleep(8, 9)
 }
 
 func (c *changer) registerMember(random *rand.Rand, service string, place int) {
@@ -160,22 +160,25 @@ func sometimes[T any](random *rand.Rand, values ...T) *T {
 	return new(pick(random, values))
 }
 
-func randomPolicy(r *rand.Rand, service string) *model.Policy {
+func (n namer) randomPolicy(r *rand.Rand, service string) *model.Policy {
 	p := &model.Policy{
 		Weighted: sometimes(r, true, true, false), Sticky: sometimes(r, true, true, false), Answers: sometimes(r, 0, 1, 2, 3),
 		SpillBelow: sometimes(r, 0, 50, 70, 100), MinHealthy: sometimes(r, 0, 2, 3),
 		Prefer:     sometimes(r, "", "node", "zone", "zone", "region"),
 		LastResort: sometimes(r, "", "unreachable", "critical", "critical"), Warmup: sometimes[model.Seconds](r, 0, 0, 5),
 		MaxStale: sometimes[model.Seconds](r, 0, 2, 5, 10),
-		Failover: sometimes(r, []string{}, []string{"nearest"}, texts(failoverList()), texts(subsetList()), []string{"dc2", "nearest"}),
+		Failover: sometimes(r, []string{}, []string{"nearest"}, texts(n.failoverList()), texts(n.subsetList()), []string{n.failoverList()[0].String(), "nearest"}),
 	}
 	if service == model.AllServices || r.IntN(3) > 0 {
 		return p
 	}
-	legs := []model.Leg{{}, {Datacenter: dc2.String()}, {Datacenter: dc3.String()}, {Service: canary}}
-	for i, n := range r.Perm(len(legs))[:2+r.IntN(2)] {
-		legs[n].Weight = pick(r, []float64{90, 10, 25, 0}[:min(3+i, 4)])
-		p.Split = append(p.Split, legs[n])
+	legs := []model.Leg{{}, {Service: canary}}
+	for _, dc := range n.subsetList() {
+		legs = append(legs, model.Leg{Datacenter: dc.String()})
+	}
+	for i, at := range r.Perm(len(legs))[:2+r.IntN(2)] {
+		legs[at].Weight = pick(r, []float64{90, 10, 25, 0}[:min(3+i, 4)])
+		p.Split = append(p.Split, legs[at])
 	}
 	return p
 }
@@ -195,7 +198,7 @@ func (c *changer) changePolicy(random *rand.Rand) {
 
 // writePolicy writes a random policy. Its Meta has a number, by which the truth recognizes it.
 func (c *changer) writePolicy(random *rand.Rand, name string) {
-	policy := randomPolicy(random, name)
+	policy := c.namer(dc1).randomPolicy(random, name)
 	c.mu.Lock()
 	number := strconv.Itoa(len(c.policies))
 	c.policies[number] = policy
@@ -210,9 +213,9 @@ func (c *changer) writePolicy(random *rand.Rand, name string) {
 // steered returns the steered names. Each lists all targets to which a policy can lead it, its own one first.
 func (n namer) steered() []*model.Name {
 	open := func(form, text string, t model.Target) *model.Name {
-		name := n.across(failoverList(), model.Steered, form, text, t)
+		name := n.across(n.failoverList(), model.Steered, form, text, t)
 		t.Service = canary
-		name.Targets = append(name.Targets, n.across(failoverList(), model.Steered, "", "", t).Targets...)
+		name.Targets = append(name.Targets, n.across(n.failoverList(), model.Steered, "", "", t).Targets...)
 		return name
 	}
 	spelled := func(service string, dc model.Datacenter) *model.Name {
@@ -225,7 +228,7 @@ func (n namer) steered() []*model.Name {
 		open("steered", shop+".service", model.Target{Service: shop}),
 		open("steered", mail+".service", model.Target{Service: mail}),
 		open("steered, with a tag", "main."+shop+".service", model.Target{Service: shop, Tag: "main"}),
-		spelled(shop, n.own), spelled(shop, (n.own+1)%model.Datacenters), spelled(mail, (n.own+2)%model.Datacenters),
+		spelled(shop, n.own), spelled(shop, (n.own+1)%n.datacenters), spelled(mail, (n.own+2)%n.datacenters),
 	}
 }
 
@@ -233,8 +236,8 @@ func (n namer) steered() []*model.Name {
 // path answers some of them.
 func (w *world) startSteeredAskers(ctx context.Context, wg *sync.WaitGroup) {
 	for _, m := range w.machines {
-		names, turn := namer{m.DC}.steered(), m.index
-		w.every(ctx, wg, w.paced(steeredPause), func(*rand.Rand) {
+		names, turn := w.namer(m.DC).steered(), m.index
+		w.every(ctx, wg, steeredPause, func(*rand.Rand) {
 			turn++
 			name := names[turn%len(names)]
 			srv := *name

@@ -10,7 +10,6 @@ import (
 
 	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog"
-	"consul.internal/store"
 	"consul.internal/store/state"
 	"consul.internal/test/judge/model"
 	"github.com/hashicorp/go-memdb"
@@ -27,6 +26,7 @@ const (
 type committed struct {
 	// cluster grows when the servers lose their disks, because the index may then go back.
 	cluster                  int
+	state                    *state.State
 	index                    uint64
 	epoch                    uint64 // grows with each restore
 	catalog                  model.Catalog
@@ -39,16 +39,22 @@ type committed struct {
 
 // watchCatalog records each state that a server applies, until its store closes. It reads the tables
 // themselves, which no answer is made from.
-func (w *world) watchCatalog(m *machine, s *store.Store) {
+func (w *world) watchCatalog(m *machine, agent *Agent) {
+	s := agent.Store
 	w.mu.Lock()
 	cluster := w.truth[m.DC].cluster
 	w.mu.Unlock()
+	commit := func(index uint64) {
+		if !agent.crashed.Load() {
+			w.commit(m.DC, cluster, index, s.State())
+		}
+	}
 	open, closed := context.WithCancel(context.Background())
 	w.watchers.Go(func() {
 		defer closed()
 		for {
 			index := s.Index()
-			w.commit(m.DC, cluster, index, s.State())
+			commit(index)
 			if s.WaitIndex(open, index+1) != nil {
 				return
 			}
@@ -58,7 +64,7 @@ func (w *world) watchCatalog(m *machine, s *store.Store) {
 		for open.Err() == nil {
 			replaced := memdb.NewWatchSet()
 			s.State().Counts(replaced)
-			w.commit(m.DC, cluster, s.Index(), s.State())
+			commit(s.Index())
 			_ = replaced.WatchCtx(open) // fails only if the store is closed
 		}
 	})
@@ -72,7 +78,7 @@ func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.
 		return
 	}
 	_, nodes := s.Inventory(nil).Nodes("")
-	next := committed{cluster: cluster, index: index, epoch: epoch, catalog: readCatalog(s, nodes), tokens: map[string]bool{}}
+	next := committed{cluster: cluster, state: s, index: index, epoch: epoch, catalog: readCatalog(s, nodes), tokens: map[string]bool{}}
 	next.backup, next.steeringBackup, next.steering = former.backup, former.steeringBackup, w.readSteering(s, nodes)
 	_, tokens := s.ACLs(nil).Tokens()
 	for _, token := range tokens {
@@ -80,11 +86,8 @@ func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.
 	}
 	_, entries := s.ConfigEntries().List(nil, "service-resolver")
 	next.resolvers = len(entries)
-	for promoted := range model.Datacenters {
-		if s.Promotion(nil).Last().Datacenter == promoted.String() {
-			next.primary = promoted
-		}
-	}
+	next.primary = datacenterNamed(s.Promotion(nil).Last().Datacenter)
+	w.watchSerial(dc, s)
 	w.truth[dc] = next
 	if !maps.Equal(next.tokens, former.tokens) || next.primary != former.primary {
 		w.recordScene()
@@ -164,7 +167,9 @@ func (w *world) change(alter func()) {
 
 // recordScene appends the present scene, unless it equals the last one. The caller holds w.mu.
 func (w *world) recordScene() {
-	scene := model.Scene{At: w.now(), Standing: model.Standing{HasTokens: w.copies, Forgotten: w.forgotten, Rebuilding: w.rebuilding}}
+	scene := model.Scene{At: w.now(), Standing: model.Standing{
+		HasTokens: w.copies, Forgotten: w.forgotten, MayReturn: w.mayReturn, Rebuilding: w.rebuilding,
+	}}
 	for dc, truth := range w.truth {
 		scene.Primary[dc] = truth.primary
 	}
@@ -181,7 +186,7 @@ func (w *world) recordScene() {
 }
 
 func (w *world) observe(m *machine) model.Machine {
-	seen := model.Machine{Up: m.agent != nil, Frozen: m.frozen, Starts: m.starts, Resets: m.resets}
+	seen := model.Machine{Up: m.agent != nil, Frozen: m.frozen, Departing: m.departing, Starts: m.starts, Resets: m.resets}
 	for dc := range model.Datacenters {
 		seen.Accepted[dc] = w.truth[w.truth[dc].primary].tokens[m.token] && (!w.copies[dc] || w.truth[dc].tokens[m.token])
 	}

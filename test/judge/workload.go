@@ -43,17 +43,21 @@ func jobAddress(m *machine) netip.Addr { return address(m.DC, jobBlock, m.index+
 
 // startWorkload changes the catalogs until ctx is done.
 func (w *world) startWorkload(ctx context.Context, wg *sync.WaitGroup) {
-	for dc := range model.Datacenters {
+	for dc := range w.layout.datacenters() {
 		c := &changer{world: w, ctx: ctx, dc: dc}
 		for _, service := range []string{"web", "pay", "api", "db"} {
 			c.register(w.random, service, 1)
 		}
 		w.every(ctx, wg, changePause, c.step)
-		for _, m := range w.clients(dc) {
-			w.every(ctx, wg, model.CheckTTL/4, func(*rand.Rand) { w.report(ctx, m) })
-		}
 	}
 	w.every(ctx, wg, newServicePause, func(r *rand.Rand) { w.nextService(ctx, r) })
+}
+
+// startPrograms lets the program of each client report to its TTL check until ctx is done.
+func (w *world) startPrograms(ctx context.Context, wg *sync.WaitGroup) {
+	for _, m := range w.where(func(m *machine) bool { return !m.Server }) {
+		w.every(ctx, wg, model.CheckTTL/4, func(*rand.Rand) { w.report(ctx, m) })
+	}
 }
 
 // try sends a request that may fail because of a fault. The truth is read from the servers, so its outcome
@@ -87,7 +91,7 @@ func (w *world) nextService(ctx context.Context, random *rand.Rand) {
 		return
 	}
 	n := int(w.newNames.Add(1))
-	for dc := range model.Datacenters {
+	for dc := range w.layout.datacenters() {
 		server, node := pick(random, w.servers(dc)), fmt.Sprintf("new-node%d", n%liveNewServices)
 		w.try(ctx, server, http.MethodPut, "/v1/catalog/deregister", object{"Node": node})
 		if random.IntN(2) == 0 {

@@ -1,22 +1,17 @@
 package judge
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
+	"io"
 	"math/rand/v2"
-	"net/http"
-	"net/http/httptest"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"consul.internal/configs"
 	"consul.internal/test/judge/model"
 	"consul.internal/test/memnet"
 	"go.uber.org/zap"
@@ -30,84 +25,103 @@ const (
 	lanDelay   = 200 * time.Microsecond
 )
 
-// world is three datacenters in an in-memory network. Only the goroutine of the test changes it.
+// world is some datacenters in an in-memory network. Only the goroutine that follows the plan changes it.
 type world struct {
-	t         *testing.T
-	opts      Options
-	dir       string
-	began     time.Time
-	ended     time.Duration
-	random    *rand.Rand
-	net       *memnet.Net
-	log       *zap.Logger
-	machines  []*machine
-	large     model.Datacenter // has three servers; the others have one
-	backups   [model.Datacenters][]byte
-	faults    map[string]int   // by kind
-	tokens    int              // number of tokens issued
-	primary   model.Datacenter // the datacenter that was promoted last
-	promoting bool             // promotions are among the random episodes
-	losses    []string         // describe the acknowledged writes that promotions have lost
-	counts    Counts           // of links, promotions and their writes
+	t        *testing.T
+	opts     Options
+	layout   *Layout
+	dir      string
+	began    time.Time
+	ended    time.Duration
+	random   *rand.Rand // each step has its own
+	net      *memnet.Net
+	log      *zap.Logger
+	machines []*machine
+	delays   [model.Datacenters][model.Datacenters]time.Duration
+	backups  [model.Datacenters][]byte
+
+	tokens, addresses int              // numbers of those issued
+	primary           model.Datacenter // as of the last round, or of a later promotion
+	promoted          bool             // the round has promoted primary, and must end with it
+
+	rounds     int
+	roundBegan time.Duration
+	focus      model.Datacenter
+	weakened   [model.Datacenters]bool // a server has lost its data in this round
+	removed    [model.Datacenters]int  // how many servers were told to leave in this round
+	commands   sync.WaitGroup          // those that run in the background
 
 	paused   atomic.Bool  // the workload changes nothing
 	wide     atomic.Bool  // policies and drains may affect all services, so only steered names are asked for
 	newNames atomic.Int64 // number of the newest service of newService
-	written  atomic.Int64 // number of the ledgers' newest write
 	watchers sync.WaitGroup
 	unwatch  context.CancelFunc
+
+	counting sync.Mutex
+	counts   Counts
 
 	mu         sync.Mutex // guards the fields below and the state of the machines
 	cuts       map[cut]int
 	copies     [model.Datacenters]bool // the datacenter has the tokens
+	equipped   [model.Datacenters]bool // its files have a replication token
+	zoneless   [model.Datacenters]bool // that token lacks dns_zone
 	forgotten  [model.Datacenters]bool
+	mayReturn  [model.Datacenters]bool
 	rebuilding [model.Datacenters]bool
+	empty      [model.Datacenters]bool // it has lost the definitions of its names
 	truth      [model.Datacenters]committed
 	due        [model.Datacenters]uint64 // the indexes that were committed a sceneInterval ago
 	policies   map[string]*model.Policy  // all that were written, by their number
+	ledger     ledger
+	serials    serials
 	record     model.Record
 	events     []model.Event
+	failures   []Failure
 }
 
 // machine is a host with an agent.
 type machine struct {
 	model.Agent
 	index int
-	ip    string
-	host  *memnet.Host
-	busy  bool // a fault is using the machine
+	nic   atomic.Pointer[netip.Addr]
+	slept atomic.Int64 // the time that only its clock has counted
+	busy  bool         // a fault is using the machine
 	// restore is the archive that the next start uses; optional.
 	restore string
 	closing sync.WaitGroup
 
+	node           string // the present node name
+	ip             string // the address in the network, which follows nic
+	host           *memnet.Host
 	agent          *Agent // nil while the agent is down
 	frozen         bool
+	departing      bool   // the agent is leaving, or has lost its address
 	token          string // for DNS; empty on a new server that has none yet
 	starts, resets int
+	disks          int  // number of lost disks; each has taken the node ID with it
 	programDown    bool // nothing reports to the TTL check
 }
 
 func newWorld(t *testing.T, opts Options, dir string) *world {
+	seed, layout := opts.Plan.Seed, &opts.Plan.Layout
 	w := &world{
-		t: t, opts: opts, dir: dir, began: time.Now(), random: rand.New(rand.NewPCG(opts.Seed, 0)), net: memnet.New(opts.Seed),
-		large: model.Datacenter(opts.Seed % uint64(model.Datacenters)), faults: map[string]int{}, cuts: map[cut]int{},
-		policies: map[string]*model.Policy{},
-		record:   model.Record{Reports: map[netip.Addr][]time.Duration{}},
+		t: t, opts: opts, layout: layout, dir: dir, began: time.Now(), random: rand.New(rand.NewPCG(seed, 0)), net: memnet.New(seed),
+		cuts: map[cut]int{}, policies: map[string]*model.Policy{}, serials: newSerials(),
+		counts: Counts{Steps: map[string]int{}},
+		record: model.Record{Hub: layout.Hub, Reports: map[netip.Addr][]time.Duration{}},
 	}
 	w.log = w.newLogger()
-	w.copies = [...]bool{true, w.replicates(), w.replicates()}
-	w.record.Hub, w.record.Linked = topology(opts.Seed)
-	for dc := range model.Datacenters {
-		servers, clients := 1, 1
-		if dc == w.large {
-			servers, clients = 3, 2
-		}
+	for dc := range layout.datacenters() {
+		w.copies[dc], w.equipped[dc] = dc == dc1 || layout.Replicates, dc != dc1
+		w.record.Linked[dc], w.zoneless[dc] = slices.Contains(layout.Linked, dc), slices.Contains(layout.Zoneless, dc)
+		servers := layout.Servers[dc]
 		for i := range servers {
 			w.add(model.Agent{Name: fmt.Sprintf("%s-s%d", dc, i+1), DC: dc, Server: true})
 		}
+		clients := min(servers, 2)
 		for i := range clients {
-			// Servers know the shared token as their own. A client of dc3 always has one that they must ask about.
-			own := i == clients-1 && (dc == w.large || dc == dc3)
+			// Servers know the shared token as their own. A client of the last datacenter always has one that they must ask about.
+			own := i == clients-1 && (servers > 1 || dc == layout.datacenters()-1)
 			w.add(model.Agent{Name: fmt.Sprintf("%s-c%d", dc, i+1), DC: dc, OwnToken: own})
 		}
 	}
@@ -115,39 +129,42 @@ func newWorld(t *testing.T, opts Options, dir string) *world {
 	return w
 }
 
-// replicates reports whether the files enable the replication of tokens from the beginning.
-func (w *world) replicates() bool { return w.opts.Seed%2 == 0 }
-
 func (w *world) newLogger() *zap.Logger {
-	if w.opts.Log == nil {
-		return zap.NewNop()
-	}
 	enc := zap.NewDevelopmentEncoderConfig()
 	enc.EncodeTime = func(at time.Time, out zapcore.PrimitiveArrayEncoder) { out.AppendString(model.Clock(at.Sub(w.began))) }
-	return zap.New(zapcore.NewCore(zapcore.NewConsoleEncoder(enc), zapcore.Lock(zapcore.AddSync(w.opts.Log)), zap.DebugLevel))
+	out, level := w.opts.Log, zap.DebugLevel
+	if out == nil {
+		out, level = io.Discard, zap.ErrorLevel
+	}
+	return zap.New(zapcore.NewCore(zapcore.NewConsoleEncoder(enc), zapcore.Lock(zapcore.AddSync(out)), level), zap.Hooks(w.countRare))
 }
 
 func (w *world) add(a model.Agent) {
-	m := &machine{Agent: a, index: len(w.machines), token: sharedToken}
-	m.ip = fmt.Sprintf("10.0.%d.%d", a.DC+1, m.index+1)
-	m.Region, m.Zone = region(a.DC), [...]string{"a", "b"}[(uint64(m.index)+w.opts.Seed)%2]
-	m.host = w.net.Host(m.ip)
+	m := &machine{Agent: a, index: len(w.machines), node: a.Name, token: sharedToken}
+	m.Region, m.Zone = region(a.DC), [...]string{"a", "b"}[(uint64(m.index)+w.opts.Plan.Seed)%2]
 	m.Presence = address(a.DC, presenceBlock, m.index+1)
+	w.newAddress(m)
+	m.ip = m.nic.Load().String()
+	m.host = w.net.Host(m.ip)
 	w.machines = append(w.machines, m)
 	w.record.Agents = append(w.record.Agents, m.Agent)
 }
 
-// connect sets the delays. Those between the datacenters differ enough for "nearest" to have one meaning.
+// connect puts the datacenters on a line. Their distances differ enough for "nearest" to have one meaning.
 func (w *world) connect() {
-	delays := []time.Duration{18 * time.Millisecond, 32 * time.Millisecond, 48 * time.Millisecond}
-	w.random.Shuffle(len(delays), func(i, j int) { delays[i], delays[j] = delays[j], delays[i] })
-	w.net.SetDefault(memnet.Rule{Delay: lanDelay})
-	for _, a := range w.machines {
-		for _, b := range w.machines {
-			if a.DC != b.DC {
-				w.net.SetRule(a.ip, b.ip, memnet.Rule{Delay: delays[a.DC+b.DC-1]})
-			}
+	places := []int{0, 18, 50}
+	if len(w.layout.Servers) > len(places) {
+		places = []int{0, 9, 36, 54}
+	}
+	w.random.Shuffle(len(places), func(i, j int) { places[i], places[j] = places[j], places[i] })
+	for a := range places {
+		for b := range places {
+			w.delays[a][b] = max(milliseconds(places[a]-places[b]).Abs(), lanDelay)
 		}
+	}
+	w.net.SetDefault(memnet.Rule{Delay: lanDelay})
+	for _, m := range w.machines {
+		w.plugIn(m)
 	}
 }
 
@@ -179,100 +196,6 @@ func (w *world) clients(dc model.Datacenter) []*machine {
 	return w.where(func(m *machine) bool { return m.DC == dc && !m.Server })
 }
 
-func (w *world) dataDir(m *machine) string { return filepath.Join(w.dir, m.Name) }
-
-func (w *world) arguments(m *machine) []string {
-	var serverTokens, job string
-	args := []string{
-		"-node=" + m.Name, fmt.Sprintf("-node-id=00000000-0000-4000-8000-%012d", m.index+1), "-datacenter=" + m.DC.String(),
-		"-bind=" + m.ip, "-http-port=-1", "-dns-port=-1", "-data-dir=" + w.dataDir(m),
-	}
-	for _, s := range w.where(func(s *machine) bool { return s.Server && s != m }) {
-		if s.DC == m.DC {
-			args = append(args, "-retry-join="+s.ip)
-		} else if m.Server && !w.linked(m) && !w.linked(s) {
-			args = append(args, "-retry-join-wan="+s.ip)
-		}
-	}
-	if m.Server {
-		args = append(args, "-server", fmt.Sprintf("-bootstrap-expect=%d", len(w.servers(m.DC))))
-		serverTokens = fmt.Sprintf("replication = %q", rootToken)
-		if m.DC == dc1 {
-			serverTokens = fmt.Sprintf("initial_management = %q", rootToken)
-		}
-	} else {
-		job = fmt.Sprintf(`services { name = "job", address = "%s", check { id = "job", ttl = "%s" } }`, jobAddress(m), model.CheckTTL)
-	}
-	if w.hasLinks() {
-		args = append(args, "-hcl", w.linkSettings(m))
-	}
-	if m.restore != "" {
-		args = append(args, "-restore="+m.restore)
-	}
-	return append(args, "-hcl", fmt.Sprintf(`
-		primary_datacenter = %q
-		acl {
-			enabled = true
-			default_policy = "deny"
-			enable_token_replication = %t
-			tokens {
-				agent = %q
-				config_file_service_registration = %[3]q
-				dns = %q
-				%s
-			}
-		}
-		services { name = %q, address = "%s" }
-		locality { region = %q, zone = %q }
-		%s`, dc1, w.replicates() || m.DC != dc1 && w.copies[m.DC], rootToken, m.token, serverTokens,
-		model.PresenceService, m.Presence, m.Region, m.Zone, job))
-}
-
-// start starts the agent of a machine.
-func (w *world) start(m *machine) {
-	m.closing.Wait()
-	settings, _, err := configs.Load(w.arguments(m), configs.Host{
-		Hostname: func() (string, error) { return m.Name, nil },
-		Interfaces: func() ([]configs.Interface, error) {
-			return []configs.Interface{{Name: "eth0", Addrs: []netip.Addr{m.host.Addr()}}}, nil
-		},
-		Expand: configs.SystemHost().Expand,
-	})
-	if err != nil {
-		w.abort("the configuration of %s is refused: %v", m.Name, err)
-	}
-	m.restore = ""
-	m.host.Up()
-	m.host.Thaw()
-	agent, err := w.opts.Start(w.t.Context(), settings, m.host, w.log.Named(m.Name))
-	if err != nil {
-		w.abort("%s does not start: %v", m.Name, err)
-	}
-	if m.Server {
-		w.watchCatalog(m, agent.Store)
-	}
-	w.change(func() {
-		m.agent = agent
-		m.starts++
-	})
-}
-
-// kill ends an agent. Its connections are reset, unless the whole machine goes silent.
-func (w *world) kill(m *machine, silent bool) {
-	agent := m.agent
-	if silent {
-		m.host.Freeze()
-	} else {
-		m.host.Down()
-	}
-	w.change(func() { m.agent = nil })
-	m.closing.Go(func() {
-		if err := agent.Close(); err != nil {
-			w.log.Named("judge").Warn("could not close a killed agent", zap.String("node", m.Name), zap.Error(err))
-		}
-	})
-}
-
 func (w *world) close() {
 	w.ended = w.now()
 	for _, m := range w.machines {
@@ -290,68 +213,4 @@ func (w *world) close() {
 	time.Sleep(time.Minute) // until the timers end that libraries leave behind
 	w.net.Close()
 	time.Sleep(time.Minute)
-}
-
-// running returns the agent of a machine, or nil if it is down or frozen.
-func (w *world) running(m *machine) *Agent {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if m.frozen {
-		return nil
-	}
-	return m.agent
-}
-
-// request sends an HTTP request to an agent. A body other than bytes is sent as JSON.
-func request(ctx context.Context, agent *Agent, token, method, path string, body any) *httptest.ResponseRecorder {
-	data, raw := body.([]byte)
-	if !raw && body != nil {
-		data, _ = json.Marshal(body) // the bodies are maps of strings and numbers
-	}
-	r := httptest.NewRequestWithContext(ctx, method, "http://127.0.0.1"+path, bytes.NewReader(data))
-	r.RemoteAddr = "127.0.0.1:1"
-	r.Header.Set("X-Consul-Token", token)
-	reply := httptest.NewRecorder()
-	agent.HTTP.ServeHTTP(reply, r)
-	return reply
-}
-
-// operate sends a request with all rights.
-func (w *world) operate(ctx context.Context, m *machine, method, path string, body any) ([]byte, error) {
-	agent := w.running(m)
-	if agent == nil {
-		return nil, fmt.Errorf("%s does not run", m.Name)
-	}
-	reply := request(ctx, agent, rootToken, method, path, body)
-	if reply.Code != http.StatusOK {
-		return nil, fmt.Errorf("%s %s at %s: %d %s", method, path, m.Name, reply.Code, reply.Body)
-	}
-	return reply.Body.Bytes(), nil
-}
-
-// patience is how long the world waits for something that must succeed without faults. It covers the
-// longest backoff of TCP after a cut.
-const patience = 2 * time.Minute
-
-// await repeats try until it succeeds, and ends the run if it does not.
-func (w *world) await(try func() error) { w.within(patience, try) }
-
-// within is like await with another limit.
-func (w *world) within(limit time.Duration, try func() error) {
-	deadline := w.now() + limit
-	for err := try(); err != nil; err = try() {
-		if w.now() > deadline {
-			w.abort("after %v without faults: %v", limit.Round(time.Second), err)
-		}
-		time.Sleep(250 * time.Millisecond)
-	}
-}
-
-// must repeats a request until it succeeds.
-func (w *world) must(m *machine, method, path string, body any) (reply []byte) {
-	w.await(func() (err error) {
-		reply, err = w.operate(w.t.Context(), m, method, path, body)
-		return err
-	})
-	return reply
 }

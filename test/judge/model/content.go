@@ -45,9 +45,17 @@ func (t *trial) orders() [][]*target {
 	if t.Name.Mode != Nearest {
 		return [][]*target{t.targets}
 	}
-	other := slices.Clone(t.targets)
-	slices.Reverse(other[1:])
-	return [][]*target{t.targets, other}
+	all := [][]*target{t.targets[:1]}
+	for _, x := range t.targets[1:] {
+		var longer [][]*target
+		for _, order := range all {
+			for at := len(order); at > 0; at-- {
+				longer = append(longer, slices.Insert(slices.Clone(order), at, x))
+			}
+		}
+		all = longer
+	}
+	return all
 }
 
 // choice judges an answer that has the instances of one target.

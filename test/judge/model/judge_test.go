@@ -33,7 +33,7 @@ func newStory() *story {
 
 // cut isolates some agents from a time on, and connects all others.
 func (s *story) cut(at float64, isolated ...int) {
-	scene := Scene{At: second(at), Standing: Standing{HasTokens: [...]bool{true, true, true}}}
+	scene := Scene{At: second(at), Standing: Standing{HasTokens: [Datacenters]bool{true, true, true}}}
 	for a, agent := range s.Agents {
 		m := Machine{Up: true, Starts: 1, Accepted: [Datacenters]bool{true, true, true}}
 		m.Leads, m.HasLeader, m.InContact = agent.Server, agent.Server, agent.Server
@@ -169,7 +169,7 @@ func TestJudge(t *testing.T) {
 		}},
 		{"stale after a promotion", R3, 0, 2, func(s *story, x float64) {
 			s.Scenes[0].HasTokens[dc2], s.Agents[client].OwnToken = false, true
-			s.Scenes[0].Primary = [...]Datacenter{dc3, Datacenter(x), dc3}
+			s.Scenes[0].Primary = [Datacenters]Datacenter{dc3, Datacenter(x), dc3}
 			s.says(60, remote, in2).Stale = true
 		}},
 		{"an error after a repair", R3, 45, 46, func(s *story, x float64) {

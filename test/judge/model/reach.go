@@ -34,10 +34,11 @@ type circumstances struct {
 	reach      [Datacenters]series[reach]
 	setbacks   [Datacenters]series[int] // counts the moments at which a source of the names may have failed
 	forgotten  [Datacenters]series[bool]
-	primary    series[reach] // of the datacenter that is the primary at each time
-	hasServers series[bool]  // the agent is a running server, or connects to one of its datacenter
-	hasLeader  series[bool]  // the agent connects to the leader of its datacenter
-	accepted   series[bool]  // the token is valid everywhere
+	refused    [Datacenters]series[bool] // forgotten, and not to return
+	primary    series[reach]             // of the datacenter that is the primary at each time
+	hasServers series[bool]              // the agent is a running server, or connects to one of its datacenter
+	hasLeader  series[bool]              // the agent connects to the leader of its datacenter
+	accepted   series[bool]              // the token is valid everywhere
 	starts     series[int]
 	resets     series[int]
 	presence   series[presence]
@@ -52,6 +53,7 @@ func survey(r *Record) []circumstances {
 		c.starts, c.resets, c.presence, c.primary = newSeries[int](), newSeries[int](), newSeries[presence](), newSeries[reach]()
 		for dc := range Datacenters {
 			c.reach[dc], c.setbacks[dc], c.forgotten[dc] = newSeries[reach](), newSeries[int](), newSeries[bool]()
+			c.refused[dc] = newSeries[bool]()
 		}
 	}
 	links := make([][Datacenters][]link, len(r.Agents))
@@ -64,7 +66,7 @@ func survey(r *Record) []circumstances {
 			c := &all[a]
 			c.hasServers.put(scene.At, n.anyServer(r.Agents[a].DC, m.Calls.Has), equal)
 			c.hasLeader.put(scene.At, n.anyServer(r.Agents[a].DC, func(l int) bool { return m.Calls.Has(l) && n.leads(l) }), equal)
-			c.accepted.put(scene.At, m.Accepted == [Datacenters]bool{true, true, true}, equal)
+			c.accepted.put(scene.At, !slices.Contains(m.Accepted[:r.datacenters()], false), equal)
 			c.resets.put(scene.At, m.Resets, equal)
 			c.presence.put(scene.At, n.presence(a), equal)
 			for dc := range Datacenters {
@@ -75,6 +77,7 @@ func survey(r *Record) []circumstances {
 					c.setbacks[dc].put(scene.At, i, equal)
 				}
 				c.forgotten[dc].put(scene.At, scene.Forgotten[dc] && dc != r.Agents[a].DC, equal)
+				c.refused[dc].put(scene.At, scene.Forgotten[dc] && !scene.MayReturn[dc] && dc != r.Agents[a].DC, equal)
 			}
 			c.primary.put(scene.At, c.reach[scene.Primary[r.Agents[a].DC]].at(scene.At).value, equal)
 		}
@@ -114,7 +117,7 @@ func (n network) leads(server int) bool {
 
 // current reports whether a server certainly has the committed state.
 func (n network) current(server int) bool {
-	return n.Machines[server].InContact && n.anyServer(n.Agents[server].DC, func(l int) bool {
+	return n.Machines[server].InContact && !n.Machines[server].Departing && n.anyServer(n.Agents[server].DC, func(l int) bool {
 		return n.Machines[l].Calls.Has(server) && n.leads(l)
 	})
 }
@@ -244,6 +247,8 @@ func (n network) presence(agent int) presence {
 		switch {
 		case !m.Up || m.Frozen:
 			return dead
+		case m.Departing:
+			return undecided
 		case n.anyServer(dc, answers):
 			return alive
 		}

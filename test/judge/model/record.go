@@ -9,8 +9,8 @@ import (
 // Datacenter is the number of a datacenter, from 0.
 type Datacenter int
 
-// Datacenters is the number of datacenters.
-const Datacenters Datacenter = 3
+// Datacenters is the greatest number of datacenters.
+const Datacenters Datacenter = 4
 
 func (d Datacenter) String() string { return fmt.Sprintf("dc%d", int(d)+1) }
 
@@ -27,6 +27,14 @@ type Record struct {
 	// Reports has the times at which the program behind an address reported to its TTL check.
 	Reports map[netip.Addr][]time.Duration
 	Answers []Answer
+}
+
+// datacenters returns the number of datacenters.
+func (r *Record) datacenters() (n Datacenter) {
+	for _, a := range r.Agents {
+		n = max(n, a.DC+1)
+	}
+	return n
 }
 
 // Agent is what never changes about an agent. Its index in Record.Agents identifies it.
@@ -79,6 +87,8 @@ type Standing struct {
 	HasTokens [Datacenters]bool
 	// Forgotten reports that an operator has removed the datacenter and that it has not returned.
 	Forgotten [Datacenters]bool
+	// MayReturn reports that a forgotten datacenter has only left, and so returns when its servers join again.
+	MayReturn [Datacenters]bool
 	// Rebuilding reports that a new cluster awaits its restore, which R3 makes an exception for.
 	Rebuilding [Datacenters]bool
 }
@@ -86,7 +96,9 @@ type Standing struct {
 // Machine is the state of an agent in a Scene.
 type Machine struct {
 	Up, Frozen bool
-	Starts     int // number of starts so far
+	// Departing reports that the agent is leaving or has lost its address, so that it takes its own services out.
+	Departing bool
+	Starts    int // number of starts so far
 	// Resets counts the events at which the agent forgets its names: a new disk or a new DNS token.
 	Resets int
 	// Leads, HasLeader and InContact are raft's view on a server. InContact reports that the server

@@ -111,13 +111,15 @@ func (t *trial) play(s *scenarios) (out outcome, used []Rule, possible bool) {
 		d.settings = merge(home.own, home.defaults)
 	}
 	d.nearest = []Datacenter{t.own}
-	for dc := range Datacenters {
-		if dc != t.own {
-			d.nearest = append(d.nearest, dc)
+	for dc := range t.datacenters() {
+		if dc == t.own {
+			continue
 		}
-	}
-	if slices.Contains(d.failover, "nearest") && s.choose(2) == 1 {
-		slices.Reverse(d.nearest[1:])
+		at := len(d.nearest)
+		if slices.Contains(d.failover, "nearest") { // any order is possible
+			at -= s.choose(len(d.nearest))
+		}
+		d.nearest = slices.Insert(d.nearest, at, dc)
 	}
 	possible = true
 	seen := map[serviceIn]knowledge{}

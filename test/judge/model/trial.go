@@ -118,7 +118,7 @@ func (t *trial) examine(of Target) *target {
 	}
 	forgotten := t.self.forgotten[dc]
 	x.forgotten = !x.settled && !holds(forgotten, false, x.heard, t.Done)
-	x.gone = holds(forgotten, true, t.Asked-catchUp, t.Done) && t.self.settled(t.own, t.Asked, t.Done)
+	x.gone = holds(t.self.refused[dc], true, t.Asked-catchUp, t.Done) && t.self.settled(t.own, t.Asked, t.Done)
 	return x
 }
 

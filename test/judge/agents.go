@@ -1,0 +1,130 @@
+package judge
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"consul.internal/configs"
+	"consul.internal/daemon"
+	"consul.internal/test/judge/model"
+	"go.uber.org/zap"
+)
+
+// This file configures, starts and kills the agents.
+
+func (w *world) dataDir(m *machine) string { return filepath.Join(w.dir, m.Name) }
+
+func (w *world) arguments(m *machine) []string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var serverTokens, job string
+	args := []string{
+		"-node=" + m.node, "-node-id=" + m.id(), "-datacenter=" + m.DC.String(),
+		"-bind=0.0.0.0", "-http-port=-1", "-dns-port=-1", "-data-dir=" + w.dataDir(m),
+	}
+	for _, s := range w.where(func(s *machine) bool { return s.Server && s != m }) {
+		if s.DC == m.DC {
+			args = append(args, "-retry-join="+s.ip)
+		} else if m.Server && !w.linked(m) && !w.linked(s) {
+			args = append(args, "-retry-join-wan="+s.ip)
+		}
+	}
+	if m.Server {
+		args = append(args, "-server", fmt.Sprintf("-bootstrap-expect=%d", len(w.servers(m.DC))))
+		if w.equipped[m.DC] {
+			serverTokens = fmt.Sprintf("replication = %q\n", w.replicationToken(m.DC))
+		}
+		if m.DC == dc1 {
+			serverTokens += fmt.Sprintf("initial_management = %q", rootToken)
+		}
+	} else {
+		job = fmt.Sprintf(`services { name = "job", address = "%s", check { id = "job", ttl = "%s" } }`, jobAddress(m), model.CheckTTL)
+	}
+	if w.layout.TLS {
+		args = append(args, "-hcl", w.linkSettings(m))
+	}
+	if m.restore != "" {
+		args = append(args, "-restore="+m.restore)
+	}
+	return append(args, "-hcl", fmt.Sprintf(`
+		primary_datacenter = %q
+		acl {
+			enabled = true
+			default_policy = "deny"
+			enable_token_replication = %t
+			tokens {
+				agent = %q
+				config_file_service_registration = %[3]q
+				dns = %q
+				%s
+			}
+		}
+		services { name = %q, address = "%s" }
+		locality { region = %q, zone = %q }
+		%s`, dc1, w.layout.Replicates || m.DC != dc1 && w.copies[m.DC], rootToken, m.token, serverTokens,
+		model.PresenceService, m.Presence, m.Region, m.Zone, job))
+}
+
+// load reads the configuration of a machine.
+func (w *world) load(m *machine) (*configs.Settings, error) {
+	settings, _, err := configs.Load(w.arguments(m), m.system())
+	return settings, err
+}
+
+// start starts the agent of a machine.
+func (w *world) start(m *machine) {
+	m.closing.Wait()
+	settings, err := w.load(m)
+	if err != nil {
+		w.abort(Simulation, "the configuration of %s is refused: %v", m.Name, err)
+	}
+	m.restore = ""
+	w.open(m, settings, nil)
+}
+
+// open starts an agent with some settings. move is the error with which the former one has ended; optional.
+func (w *world) open(m *machine, settings *configs.Settings, move *daemon.Move) {
+	m.host.Up()
+	m.host.Thaw()
+	var agent *Agent
+	opts := daemon.Options{
+		Logger: w.log.Named(m.Name), Network: m.host, Host: m.system(), Move: move,
+		Clock: func(time.Time) time.Duration { return time.Duration(m.slept.Load()) },
+		Reload: func(context.Context) error {
+			next, err := w.load(m)
+			if err != nil {
+				return err
+			}
+			return agent.Reload(next)
+		},
+	}
+	agent, err := w.opts.Start(w.t.Context(), settings, opts)
+	if err != nil {
+		w.abort(G11, "%s does not start: %v", m.Name, err)
+	}
+	if m.Server {
+		w.watchCatalog(m, agent)
+	}
+	w.change(func() {
+		m.agent, m.departing = agent, false
+		m.starts++
+	})
+}
+
+// kill ends an agent. Its connections are reset, unless the whole machine goes silent.
+func (w *world) kill(m *machine, silent bool) {
+	agent := m.agent
+	if silent {
+		m.host.Freeze()
+	} else {
+		m.host.Down()
+	}
+	w.change(func() { m.agent = nil })
+	m.closing.Go(func() {
+		if err := agent.Close(); err != nil {
+			w.log.Named("judge").Warn("could not close a killed agent", zap.String("node", m.Name), zap.Error(err))
+		}
+	})
+}

@@ -1,0 +1,117 @@
+package judge
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/test/judge/model"
+	"go.uber.org/zap/zapcore"
+)
+
+// The rare branches that a long run must reach.
+const (
+	rareUndone  = "a restore has undone a write"
+	rareLost    = "a write was lost with its last disk"
+	rareSaved   = "a write was saved in a file of uncopied changes"
+	rareRepair  = "a server has repaired its damaged data"
+	rareRefused = "a promotion was refused"
+)
+
+// Counts says what runs have covered.
+type Counts struct {
+	Seeds    int
+	Time     time.Duration      // fake time
+	Steps    map[string]int     // of the plans, by kind
+	Faults   map[string]int     // those that have taken effect
+	Commands map[string]int     // by name and outcome
+	Writes   map[string]int     // acknowledged, by kind of object
+	Rare     map[string]int     // branches
+	Forms    map[string]int     // answers by form of name
+	Rules    map[model.Rule]int // answers of which a rule demanded something
+}
+
+func (w *world) count(table *map[string]int, key string) {
+	w.counting.Lock()
+	defer w.counting.Unlock()
+	*table = sum(*table, map[string]int{key: 1})
+}
+
+// countRare counts the branches that only the agents' logs show.
+func (w *world) countRare(e zapcore.Entry) error {
+	if strings.HasPrefix(e.Message, "the raft data of this server are damaged") {
+		w.count(&w.counts.Rare, rareRepair)
+	}
+	return nil
+}
+
+// Add adds the counts of another run.
+func (c *Counts) Add(o Counts) {
+	c.Seeds += o.Seeds
+	c.Time += o.Time
+	c.Steps, c.Faults, c.Commands = sum(c.Steps, o.Steps), sum(c.Faults, o.Faults), sum(c.Commands, o.Commands)
+	c.Writes, c.Rare, c.Forms, c.Rules = sum(c.Writes, o.Writes), sum(c.Rare, o.Rare), sum(c.Forms, o.Forms), sum(c.Rules, o.Rules)
+}
+
+// Unreached lists the kinds of steps and objects, the rules and the rare branches that the runs have never reached.
+func (c Counts) Unreached() (missing []string) {
+	want := func(name string, n int) {
+		if n == 0 {
+			missing = append(missing, name)
+		}
+	}
+	for _, k := range kinds() {
+		want(k.name, c.Steps[k.name])
+	}
+	for name := range c.Commands {
+		if name, failed := strings.CutSuffix(name, ", failed"); failed {
+			want("a success of "+name, c.Commands[name])
+		}
+	}
+	for _, k := range objectKinds() {
+		want("a write of the kind "+k.name, c.Writes[k.name])
+	}
+	for _, rule := range model.Rules() {
+		want(string(rule), c.Rules[rule])
+	}
+	for _, branch := range []string{rareUndone, rareLost, rareSaved, rareRepair, rareRefused} {
+		want(branch, c.Rare[branch])
+	}
+	return missing
+}
+
+func (c Counts) String() string {
+	return fmt.Sprintf("%d seeds, %v of fake time\n", c.Seeds, c.Time.Round(time.Second)) +
+		table("faults", c.Faults) + table("commands", c.Commands) + table("acknowledged writes", c.Writes) + table("rare branches", c.Rare) +
+		table("answers", c.Forms) + table("demands on answers", c.Rules)
+}
+
+func table[K ~string](title string, counts map[K]int) string {
+	var lines strings.Builder
+	total := 0
+	for _, k := range slices.Sorted(maps.Keys(counts)) {
+		fmt.Fprintf(&lines, "%9d  %s\n", counts[k], k)
+		total += counts[k]
+	}
+	return fmt.Sprintf("%d %s:\n%s", total, title, &lines)
+}
+
+func sum[K comparable](to, more map[K]int) map[K]int {
+	if to == nil {
+		to = map[K]int{}
+	}
+	for k, n := range more {
+		to[k] += n
+	}
+	return to
+}
+
+func forms(answers []model.Answer) map[string]int {
+	counts := map[string]int{}
+	for _, a := range answers {
+		counts[a.Name.Form]++
+	}
+	return counts
+}

@@ -1,0 +1,213 @@
+package judge
+
+import (
+	"errors"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"testing/synctest"
+	"time"
+
+	"consul.internal/test/judge/model"
+)
+
+// This file has the faults of disks, and the backups that repair them.
+
+const snapshotPath = "/v1/snapshot"
+
+// restoreGrace is how long agents keep the names that a restored cluster lacks (docs/cluster.md).
+const restoreGrace = 10 * time.Second
+
+// onDisk ends the run if an operation on the machines' files has failed.
+func (w *world) onDisk(err error) {
+	if err != nil {
+		w.abort(Simulation, "could not change a disk: %v", err)
+	}
+}
+
+// copyDisk copies a directory with its modes and times. The deadline of a TTL check is the time of a file.
+func copyDisk(from, to string) error {
+	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
+		return err
+	}
+	return fs.WalkDir(os.DirFS(from), ".", func(path string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		info, err := d.Info()
+		if err != nil {
+			return err
+		}
+		return errors.Join(os.Chmod(filepath.Join(to, path), info.Mode()), os.Chtimes(filepath.Join(to, path), time.Time{}, info.ModTime()))
+	})
+}
+
+// crashed silences a machine, and keeps its disk as it is at that instant. The agent returns before its program does.
+func (w *world) crashed(m *machine) undo {
+	image := w.dataDir(m) + ".crashed"
+	crash := func(m *machine) {
+		synctest.Wait()
+		m.agent.crashed.Store(true)
+		w.onDisk(copyDisk(w.dataDir(m), image))
+		w.kill(m, true)
+		w.change(func() { m.programDown = true })
+	}
+	boot := func(m *machine) {
+		m.closing.Wait()
+		w.onDisk(os.RemoveAll(w.dataDir(m)))
+		w.onDisk(os.Rename(image, w.dataDir(m)))
+		m.host.Down() // the new kernel resets the old connections
+		w.start(m)
+		if !m.Server {
+			time.Sleep(model.CheckTTL)
+		}
+		w.change(func() { m.programDown = false })
+	}
+	return w.take("machine crashed", []*machine{m}, crash, boot)
+}
+
+// weaken returns one of three servers that may lose its data, or nil. G5 and G11 need a majority that has kept its data, so
+// a round has only one such server, and none in a datacenter that the operator shrinks.
+func (w *world) weaken() *machine {
+	m := pick(w.random, w.servers(w.anyLarge()))
+	if m.busy || w.weakened[m.DC] || w.removed[m.DC] > 0 {
+		return nil
+	}
+	w.weakened[m.DC] = true
+	return m
+}
+
+// mayRemove reports whether the operator may take an agent out of its datacenter, and notes that.
+func (w *world) mayRemove(m *machine) bool {
+	if m.Server && w.weakened[m.DC] {
+		return false
+	}
+	if m.Server {
+		w.removed[m.DC]++
+	}
+	return true
+}
+
+// wipe kills an agent and empties its data directory.
+func (w *world) wipe(m *machine) {
+	w.kill(m, false)
+	w.erase(m)
+}
+
+func (w *world) erase(m *machine) {
+	m.closing.Wait()
+	w.rescueReports(m)
+	w.onDisk(os.RemoveAll(w.dataDir(m)))
+	w.change(func() {
+		m.resets++
+		m.disks++
+	})
+}
+
+// replaced replaces one of three servers by an empty one.
+func (w *world) replaced() undo {
+	m := w.weaken()
+	if m == nil {
+		return nil
+	}
+	return w.take("server replaced", []*machine{m}, func(m *machine) { w.kill(m, false) }, func(m *machine) {
+		w.erase(m)
+		w.start(m)
+	})
+}
+
+// replaceWithoutToken replaces one of three servers by an empty one, which gets its DNS token late.
+func (w *world) replaceWithoutToken() {
+	m := w.weaken()
+	w.begin("server replaced, without a DNS token", m.Name, nil)
+	w.wipe(m)
+	w.setToken(m, "")
+	w.start(m)
+	w.sleep(8, 14)
+	w.setToken(m, sharedToken)
+}
+
+// damaged overwrites a part of the raft log of one of three servers while it is down.
+func (w *world) damaged() undo {
+	m := w.weaken()
+	if m == nil {
+		return nil
+	}
+	return w.take("server's log damaged", []*machine{m}, func(m *machine) { w.kill(m, false) }, func(m *machine) {
+		m.closing.Wait()
+		segments, _ := filepath.Glob(filepath.Join(w.dataDir(m), "raft", "wal", "*.wal")) // the pattern is valid
+		for _, path := range segments {
+			f, err := os.OpenFile(path, os.O_WRONLY, 0)
+			w.onDisk(err)
+			_, err = f.WriteAt([]byte("damaged"), 100)
+			w.onDisk(err)
+			w.onDisk(f.Close())
+		}
+		w.change(func() { m.resets++ })
+		w.start(m)
+	})
+}
+
+// backUp saves a snapshot of each datacenter.
+func (w *world) backUp() {
+	for dc := range w.layout.datacenters() {
+		w.backups[dc] = w.must(w.servers(dc)[0], http.MethodGet, snapshotPath, nil)
+		w.change(func() { w.truth[dc].backup, w.truth[dc].steeringBackup = w.truth[dc].catalog, w.truth[dc].steering })
+	}
+}
+
+// destroy empties the disks of all servers of a datacenter, some seconds after a cut in half of the cases.
+func (w *world) destroy(dc model.Datacenter) {
+	w.sleep(2, 5) // for writes that the backup lacks
+	if several(w.layout) && w.random.IntN(2) == 0 {
+		defer w.cutOff("datacenter cut off", w.apart(w.all(dc)))()
+		w.sleep(1, 3)
+	}
+	w.begin("all disks of the servers lost", dc.String(), nil)
+	w.wipeServers(dc)
+	w.noteLoss(dc)
+}
+
+func (w *world) wipeServers(dc model.Datacenter) {
+	for _, m := range w.servers(dc) {
+		w.kill(m, false)
+	}
+	for _, m := range w.servers(dc) {
+		w.erase(m)
+	}
+	w.change(func() {
+		w.truth[dc].cluster++
+		w.truth[dc].index, w.truth[dc].epoch = 0, 0
+		w.rebuilding[dc] = true
+	})
+}
+
+// startFromBackup forms a new cluster from the last backup, and waits until the agents have taken its names.
+func (w *world) startFromBackup(dc model.Datacenter) {
+	w.note("REPAIR  %s starts from its backup", dc)
+	w.noteJump(dc)
+	first := w.servers(dc)[0]
+	first.restore = filepath.Join(w.dir, dc.String()+".snap")
+	w.onDisk(os.WriteFile(first.restore, w.backups[dc], 0o600))
+	for _, m := range w.servers(dc) {
+		w.start(m)
+	}
+	w.must(w.servers(dc)[0], http.MethodGet, "/v1/catalog/nodes?consistent", nil)
+	time.Sleep(restoreGrace)
+	for other := range w.layout.datacenters() {
+		// Over a link, a server with a new ID has a new address (docs/federation.md, "Two clusters with one name").
+		if other != dc && w.status(other).mentions("a second cluster is named "+dc.String()) {
+			w.insist("accept", w.servers(other)[0], put(mayOperate, acceptPath+dc.String(), nil))
+		}
+	}
+	w.change(func() { w.rebuilding[dc], w.empty[dc] = false, false })
+}
+
+// rebuild destroys all servers of a datacenter, and forms a new cluster from the last backup.
+func (w *world) rebuild() {
+	dc := pick(w.random, []model.Datacenter{w.primary, w.anyDatacenter()})
+	w.destroy(dc)
+	w.sleep(8, 14)
+	w.startFromBackup(dc)
+}

@@ -1,0 +1,125 @@
+package judge
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"consul.internal/configs"
+	"consul.internal/daemon"
+	"consul.internal/test/judge/model"
+)
+
+// This file has the faults of a machine's address, name and clock.
+
+// moveLimit is how long a client agent may take to move: the new address must last for four seconds (docs/cluster.md).
+const moveLimit = 10 * time.Second
+
+// system returns the host name and the network interface that an agent finds.
+func (m *machine) system() configs.Host {
+	addrs := func() ([]netip.Addr, error) { return []netip.Addr{*m.nic.Load()}, nil }
+	return configs.Host{
+		Hostname: func() (string, error) { return m.Name, nil },
+		Interfaces: func() ([]configs.Interface, error) {
+			own, err := addrs()
+			return []configs.Interface{{Name: "eth0", Addrs: own}}, err
+		},
+		Addrs: addrs, Expand: configs.SystemHost().Expand,
+	}
+}
+
+// newAddress gives a machine's interface an address that none has had.
+func (w *world) newAddress(m *machine) {
+	w.addresses++
+	m.nic.Store(new(netip.AddrFrom4([4]byte{10, 0, byte(m.DC + 1), byte(w.addresses)})))
+}
+
+// plugIn connects a machine at the address of its interface.
+func (w *world) plugIn(m *machine) {
+	w.change(func() {
+		m.ip = m.nic.Load().String()
+		m.host = w.net.Host(m.ip)
+		for _, other := range w.machines {
+			w.wire(m, other)
+			w.wire(other, m)
+		}
+	})
+}
+
+// movedServer restarts a server at another address.
+func (w *world) movedServer() undo {
+	return w.take("server moved", []*machine{w.anyServer()}, func(m *machine) { w.kill(m, false) }, func(m *machine) {
+		m.closing.Wait()
+		w.newAddress(m)
+		w.plugIn(m)
+		w.start(m)
+	})
+}
+
+// movedClient gives a running client agent another address, as DHCP does. It can still dial out, but nobody reaches it at the old one.
+func (w *world) movedClient() undo {
+	m := w.anyClient()
+	if m.busy {
+		return nil
+	}
+	lost, agent, moved := cutsOf(w.machines, []*machine{m}, lanPort), m.agent, make(chan *daemon.Move, 1)
+	lose := func(m *machine) {
+		w.change(func() { m.departing = true })
+		w.newAddress(m)
+		w.countCuts(lost, 1)
+		w.commands.Go(func() {
+			select {
+			case <-agent.Done():
+				move, _ := errors.AsType[*daemon.Move](agent.Err())
+				w.kill(m, false)
+				moved <- move
+			case <-time.After(moveLimit):
+				moved <- nil
+			}
+		})
+	}
+	return w.take("client's address changed", []*machine{m}, lose, func(m *machine) {
+		move := <-moved
+		if move == nil {
+			w.abort(Addresses, "%s has not moved to %s within %v", m.Name, m.nic.Load(), moveLimit)
+		}
+		m.closing.Wait()
+		w.countCuts(lost, -1)
+		w.plugIn(m)
+		w.open(m, move.Settings, move)
+	})
+}
+
+// renamed restarts an agent with another node name.
+func (w *world) renamed() undo {
+	stop := func(m *machine) {
+		if w.random.IntN(2) == 0 {
+			m.agent.AnnounceRestart(w.t.Context())
+		}
+		w.kill(m, false)
+	}
+	return w.take("agent renamed", []*machine{w.anyMachine()}, stop, func(m *machine) {
+		w.change(func() { m.node = fmt.Sprintf("%s-%d", m.Name, m.starts) })
+		w.start(m)
+	})
+}
+
+// asleep suspends a machine for an hour. Fake time is the same for all machines, so the hour passes at once for its clock,
+// and the machine is then frozen. Nothing can have confirmed its names, so each answer must be stale (R3).
+func (w *world) asleep() undo {
+	m := w.anyMachine()
+	end := w.frozen("sleeping machine", m)
+	if end == nil {
+		return nil
+	}
+	time.Sleep(100 * time.Millisecond) // what was under way has arrived
+	m.slept.Add(int64(time.Hour))
+	if len(w.servers(m.DC)) > 1 || !m.Server { // a single server needs nobody's confirmation
+		a := model.Answer{Name: w.namer(m.DC).in(m.DC, "", model.PresenceService+".service", model.Target{})}
+		if err := dig(m.agent, &a); err != nil || len(a.Addrs) > 0 && !a.Stale {
+			w.abort(Promise(model.R3), "%s has slept for an hour, and answers %s with %v (%v)", m.Name, a.Name.Text, &a, err)
+		}
+	}
+	return end
+}

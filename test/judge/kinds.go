@@ -1,0 +1,104 @@
+package judge
+
+import "slices"
+
+// class says how a step relates to the others of its round.
+type class int
+
+const (
+	fault   class = iota // lasts for a time, and may overlap other steps
+	command              // runs in the background, and may fail
+	episode              // has a round to itself, and ends with an operator's repair
+)
+
+// kind is a kind of step. Its name is in kept plans.
+type kind struct {
+	name   string
+	class  class
+	weight int
+	needs  func(*Layout) bool // optional
+	// run begins the step. It returns nil if there is nothing to repair.
+	run func(*world) undo
+}
+
+func several(l *Layout) bool  { return len(l.Servers) > 1 }
+func three(l *Layout) bool    { return len(l.Servers) > 2 }
+func hasLarge(l *Layout) bool { return len(l.large()) > 0 }
+func linked(l *Layout) bool   { return len(l.Linked) > 0 }
+func unlinked(l *Layout) bool { return !linked(l) }
+
+// whole adapts a step that leaves nothing to repair.
+func whole(run func(*world)) func(*world) undo {
+	return func(w *world) undo {
+		run(w)
+		return nil
+	}
+}
+
+// kinds lists all that a plan can do.
+func kinds() []kind {
+	return []kind{
+		{"server killed", fault, 3, nil, func(w *world) undo { return w.killed("server", w.anyServer()) }},
+		{"server frozen", fault, 2, nil, func(w *world) undo { return w.frozen("server", w.anyServer()) }},
+		{"server crashed", fault, 2, nil, func(w *world) undo { return w.crashed(w.anyServer()) }},
+		{"server isolated", fault, 2, hasLarge, (*world).isolated},
+		{"server replaced", fault, 1, hasLarge, (*world).replaced},
+		{"server damaged", fault, 1, hasLarge, (*world).damaged},
+		{"server moved", fault, 1, unlinked, (*world).movedServer},
+		{"client killed", fault, 1, nil, func(w *world) undo { return w.killed("client", w.anyClient()) }},
+		{"client frozen", fault, 1, nil, func(w *world) undo { return w.frozen("client", w.anyClient()) }},
+		{"client crashed", fault, 1, nil, func(w *world) undo { return w.crashed(w.anyClient()) }},
+		{"client moved", fault, 1, nil, (*world).movedClient},
+		{"agent renamed", fault, 1, nil, (*world).renamed},
+		{"machine asleep", fault, 1, nil, (*world).asleep},
+		{"outage", fault, 2, nil, func(w *world) undo { return w.outage(w.anyDatacenter()) }},
+		{"cut", fault, 2, nil, func(w *world) undo { return w.cutOff("cut between two groups", w.twoGroups()) }},
+		{"one-way cut", fault, 1, nil, func(w *world) undo { return w.cutOneWay(w.twoGroups()) }},
+		{"server port cut", fault, 1, nil, func(w *world) undo { return w.cutPort(w.twoGroups(), serverPort) }},
+		{"gossip port cut", fault, 1, nil, func(w *world) undo {
+			return w.cutPort(w.twoGroups(), pick(w.random, []uint16{lanPort, wanPort}))
+		}},
+		{"link broken", fault, 2, linked, (*world).brokenSilently},
+		{"DNS token revoked", fault, 1, nil, (*world).revoked},
+		{"leave", fault, 2, nil, (*world).left},
+
+		{"transfer-leader", command, 4, hasLarge, whole((*world).transferLeader)},
+		{"force-leave", command, 1, nil, whole((*world).forceLeave)},
+		{"reload", command, 1, nil, whole((*world).reload)},
+		{"restore", command, 1, nil, whole((*world).restore)},
+		{"promote", command, 2, several, whole((*world).tryPromotion)},
+		{"flush", command, 1, nil, whole((*world).flush)},
+
+		{"failover target lost", episode, 1, several, whole((*world).loseFailoverTarget)},
+		{"both targets lost", episode, 1, three, whole((*world).loseBothTargets)},
+		{"each server isolated", episode, 1, hasLarge, whole((*world).isolateEachServer)},
+		{"restart without the primary", episode, 1, several, whole((*world).restartWithoutPrimary)},
+		{"datacenter flaps", episode, 1, several, whole((*world).flap)},
+		{"gossip blocked", episode, 1, nil, whole((*world).blockGossip)},
+		{"long fault", episode, 1, nil, whole((*world).holdStill)},
+		{"link stays broken", episode, 1, linked, whole((*world).breakLink)},
+		{"link flaps", episode, 1, linked, whole((*world).flapLink)},
+		{"server without a DNS token", episode, 1, hasLarge, whole((*world).replaceWithoutToken)},
+		{"datacenter rebuilt", episode, 2, nil, whole((*world).rebuild)},
+		{"datacenter forgotten", episode, 1, several, whole((*world).forget)},
+		{"primary emptied", episode, 3, several, whole((*world).emptyPrimary)},
+		{"handover", episode, 2, several, whole((*world).handOver)},
+		{"dead primary replaced", episode, 2, several, whole((*world).replaceDead)},
+		{"cut-off primary replaced", episode, 2, several, whole((*world).replaceCutOff)},
+		{"rival promotions", episode, 2, three, whole((*world).promoteRivals)},
+	}
+}
+
+// anyFault causes a fault within an episode. It leaves out those that change a machine for good.
+func (w *world) anyFault() undo {
+	lasting := []string{"server replaced", "server damaged", "server moved", "client moved", "agent renamed", "leave"}
+	for {
+		k := pick(w.random, kinds())
+		if k.class != fault || slices.Contains(lasting, k.name) || k.needs != nil && !k.needs(w.layout) {
+			continue
+		}
+		if end := k.run(w); end != nil {
+			return end
+		}
+	}
+}

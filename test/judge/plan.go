@@ -1,0 +1,147 @@
+package judge
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/test/judge/model"
+)
+
+// Plan is all that a run does. It is data, so that it can be shrunk and kept as a test.
+type Plan struct {
+	About  string `json:",omitempty"` // the fault that a kept plan has found
+	Seed   uint64 // for the network and the workload
+	Layout Layout
+	Rounds []Round
+}
+
+// Layout describes the datacenters. The first one is the primary at the beginning.
+type Layout struct {
+	Servers    []int              // for each datacenter, one or three
+	Linked     []model.Datacenter `json:",omitempty"` // those that only dial out, to the servers of Hub
+	Hub        model.Datacenter   `json:",omitempty"`
+	TLS        bool               `json:",omitempty"` // links need it
+	Replicates bool               `json:",omitempty"` // the files enable the replication of tokens
+	Zoneless   []model.Datacenter `json:",omitempty"` // those whose replication token lacks dns_zone
+	Asked      bool               `json:",omitempty"` // the catalogs change, and every agent is asked for names
+	Steered    bool               `json:",omitempty"` // so do traffic policies and drains
+}
+
+// Round is some steps that overlap. After it all faults are repaired, and the promises are checked.
+type Round struct {
+	Focus model.Datacenter // most steps act there, so that they meet
+	Wide  bool             `json:",omitempty"` // policies and drains affect all services from now on
+	Steps []Step
+}
+
+// Step is a fault, a command or an episode.
+type Step struct {
+	Kind  string
+	Seed  uint32 // chooses the machines
+	After int    `json:",omitempty"` // milliseconds since the former step
+	Lasts int    `json:",omitempty"` // milliseconds until a fault is repaired
+}
+
+func milliseconds(n int) time.Duration { return time.Duration(n) * time.Millisecond }
+
+func (l *Layout) datacenters() model.Datacenter { return model.Datacenter(len(l.Servers)) }
+
+// large returns the datacenters with three servers.
+func (l *Layout) large() (found []model.Datacenter) {
+	for dc := range l.datacenters() {
+		if l.Servers[dc] > 1 {
+			found = append(found, dc)
+		}
+	}
+	return found
+}
+
+// Draw returns the plan of a seed. Each seed leaves out half of the kinds of steps, so that rare ones meet.
+func Draw(seed uint64, rounds int) Plan {
+	r := rand.New(rand.NewPCG(seed, 1))
+	p := Plan{Seed: seed, Layout: drawLayout(r)}
+	var overlapping, episodes []kind
+	for len(overlapping) == 0 {
+		overlapping, episodes = nil, nil
+		for _, k := range kinds() {
+			switch {
+			case r.IntN(2) == 0 || k.needs != nil && !k.needs(&p.Layout):
+			case k.class == episode:
+				episodes = append(episodes, slices.Repeat([]kind{k}, k.weight)...)
+			default:
+				overlapping = append(overlapping, slices.Repeat([]kind{k}, k.weight)...)
+			}
+		}
+	}
+	for i := range rounds {
+		round := Round{Focus: model.Datacenter(r.IntN(len(p.Layout.Servers))), Wide: p.Layout.Steered && i >= rounds*4/5}
+		if large := p.Layout.large(); len(large) > 0 && r.IntN(2) == 0 {
+			round.Focus = pick(r, large)
+		}
+		if len(episodes) > 0 && r.IntN(3) == 0 {
+			round.Steps = []Step{{Kind: pick(r, episodes).name, Seed: r.Uint32()}}
+		} else {
+			for range 2 + r.IntN(7) {
+				round.Steps = append(round.Steps, drawStep(r, pick(r, overlapping)))
+			}
+		}
+		p.Rounds = append(p.Rounds, round)
+	}
+	return p
+}
+
+func drawStep(r *rand.Rand, k kind) Step {
+	s := Step{Kind: k.name, Seed: r.Uint32(), After: r.IntN(pick(r, []int{50, 1000, 4000}))}
+	if k.class == fault {
+		s.Lasts = 100 + r.IntN(pick(r, []int{4000, 12000, 20000}))
+	}
+	return s
+}
+
+func drawLayout(r *rand.Rand) Layout {
+	l := Layout{TLS: r.IntN(4) == 0, Replicates: r.IntN(3) > 0, Asked: r.IntN(2) == 0}
+	l.Steered = l.Asked && r.IntN(2) == 0
+	l.Servers = slices.Repeat([]int{1}, pick(r, []int{1, 2, 2, 3, 3, 3, 3, 4}))
+	for range pick(r, []int{0, 1, 1, 1, 2}) {
+		l.Servers[r.IntN(len(l.Servers))] = 3
+	}
+	links, zoneless := r.IntN(3) == 0, r.IntN(4) == 0
+	hub := model.Datacenter(r.IntN(len(l.Servers)))
+	for dc := range l.datacenters() {
+		if links && dc != hub && r.IntN(3) > 0 {
+			l.Linked, l.Hub, l.TLS = append(l.Linked, dc), hub, true
+		}
+		if zoneless && dc != dc1 && r.IntN(2) == 0 {
+			l.Zoneless = append(l.Zoneless, dc)
+		}
+	}
+	return l
+}
+
+// ReadPlan reads a file that has the result of Plan.String.
+func ReadPlan(path string) (p Plan, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return p, err
+	}
+	defer f.Close()
+	d := json.NewDecoder(f)
+	d.DisallowUnknownFields()
+	if err := d.Decode(&p); err != nil {
+		return p, fmt.Errorf("%s: %w", path, err)
+	}
+	return p, nil
+}
+
+// String returns the plan as JSON, with a line for each step.
+func (p Plan) String() string {
+	text, _ := json.Marshal(p) // a Plan has only strings, numbers and booleans
+	lines := strings.NewReplacer(`,"Seed":`+fmt.Sprint(p.Seed)+`,"Layout"`, ",\n"+`"Seed":`+fmt.Sprint(p.Seed)+`,"Layout"`,
+		`"Rounds"`, "\n"+`"Rounds"`, `{"Focus"`, "\n  "+`{"Focus"`, `{"Kind"`, "\n    "+`{"Kind"`)
+	return lines.Replace(string(text)) + "\n"
+}
