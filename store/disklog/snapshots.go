@@ -126,6 +126,9 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	var list []*raft.SnapshotMeta
 	for _, id := range ids {
 		meta, r, err := s.Open(id)
+		if errors.Is(err, os.ErrNotExist) {
+			continue // reap has deleted it meanwhile
+		}
 		if err != nil {
 			s.logger.Error("ignoring a damaged snapshot; this server uses an older one, or copies the state from the others",
 				zap.Error(err))
