@@ -24,6 +24,7 @@ type upgradeMesh struct {
 	u               *upgradeCluster
 	old, newer, far *meshAgent // two client agents, and the only server of a second datacenter
 	steps           int
+	stop            func() // ends the traffic
 }
 
 type meshAgent struct {
@@ -38,7 +39,7 @@ func (m *upgradeMesh) agents() []*meshAgent { return []*meshAgent{m.old, m.newer
 // startMesh starts the agents and waits until all connections work. It returns nil if the former release has no mesh.
 func (u *upgradeCluster) startMesh() *upgradeMesh {
 	t := u.t
-	if status, _ := u.servers[0].request(t, http.MethodGet, "/v1/connect/ca/roots", nil); status == http.StatusNotFound {
+	if u.former < 2 {
 		t.Log("the former release has no mesh")
 		return nil
 	}
@@ -166,10 +167,10 @@ func (m *upgradeMesh) awaitRoutes(when string) {
 	})
 }
 
-// traffic makes calls until stop is called. Each must end as its intention says.
-func (m *upgradeMesh) traffic() (stop func()) {
+// startTraffic makes calls until stopTraffic is called. Each must end as its intention says.
+func (m *upgradeMesh) startTraffic() {
 	if m == nil {
-		return func() {}
+		return
 	}
 	ctx, cancel := context.WithCancel(m.u.t.Context())
 	var wg sync.WaitGroup
@@ -190,12 +191,28 @@ func (m *upgradeMesh) traffic() (stop func()) {
 			}
 		}
 	})
-	stop = func() {
+	m.stop = func() {
 		cancel()
 		wg.Wait()
 	}
-	m.u.t.Cleanup(stop)
-	return stop
+	m.u.t.Cleanup(m.stop)
+}
+
+func (m *upgradeMesh) stopTraffic() {
+	if m != nil {
+		m.stop()
+	}
+}
+
+// upgradeSecondary upgrades the server of dc2. The traffic pauses, because that agent is also a proxy.
+func (m *upgradeMesh) upgradeSecondary() {
+	if m == nil {
+		return
+	}
+	m.stopTraffic()
+	m.start(m.far, true)
+	m.awaitRoutes("after the upgrade of dc2")
+	m.startTraffic()
 }
 
 // checkPushes checks that changed intentions, new endpoints and records reach all agents, whichever server they use.
@@ -237,16 +254,14 @@ func (a *meshAgent) awaitName(t *testing.T, name, when string) {
 	})
 }
 
-// finish upgrades the second datacenter. Then it kills all servers and lets the client agents exchange their binaries, so
-// that each runs from the names that the other release has saved.
+// finish kills all servers and lets the client agents exchange their binaries, so that each runs from the names that the
+// other release has saved.
 func (m *upgradeMesh) finish() {
 	if m == nil {
 		return
 	}
 	t := m.u.t
-	m.start(m.far, true)
-	m.awaitRoutes("after the upgrade of dc2")
-	m.checkPushes("after the upgrade of dc2")
+	m.checkPushes("in the end")
 	m.checkNothingSaved()
 	for _, s := range m.u.servers {
 		s.Kill(t)

@@ -2,9 +2,13 @@ package daemon_test
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -19,17 +23,49 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-var upgradeFrom = flag.String("upgrade.from", "", "binary of the former release that TestRollingUpgrade starts with")
+var (
+	upgradeFrom  = flag.String("upgrade.from", "", "binary of the former release that TestRollingUpgrade starts with")
+	upgradeSeed  = flag.Uint64("upgrade.seed", 0, "first seed of TestRollingUpgrade; 0 draws one")
+	upgradeSeeds = flag.Uint64("upgrade.seeds", 2, "number of seeds of TestRollingUpgrade")
+)
 
 // upgradeCluster is a cluster whose servers are upgraded one by one.
 type upgradeCluster struct {
 	t       *testing.T
 	bins    map[bool]string // binaries; true is the new one
+	former  int             // the former release: 3 is 0.3.0
 	dirs    []string
 	addrs   []string
 	servers []*proc
+	mesh    *upgradeMesh // nil if the former release has no mesh
+	writer  *upgradeWriter
 
-	hadZones bool // the former release has DNS zones
+	outside string           // the address of forwarded and secondary zones
+	objects int              // number of names that object has given out
+	stored  []upgradeFeature // objects that must survive
+}
+
+func (u *upgradeCluster) hadZones() bool { return u.former >= 3 }
+
+func (u *upgradeCluster) runsNewer(a *harness.Agent) bool { return a.Binary == u.bins[true] }
+
+// upgraded reports whether all servers of all datacenters run this version.
+func (u *upgradeCluster) upgraded() bool {
+	return !slices.ContainsFunc(u.servers, func(s *proc) bool { return !u.runsNewer(s.Agent) }) &&
+		(u.mesh == nil || u.runsNewer(&u.mesh.far.Agent))
+}
+
+// agents returns the servers, and then the agents of the mesh.
+func (u *upgradeCluster) agents() (all []*harness.Agent) {
+	for _, s := range u.servers {
+		all = append(all, s.Agent)
+	}
+	if u.mesh != nil {
+		for _, a := range u.mesh.agents() {
+			all = append(all, &a.Agent)
+		}
+	}
+	return all
 }
 
 func (u *upgradeCluster) start(i int, newer bool) {
@@ -49,12 +85,11 @@ func (u *upgradeCluster) leader() int {
 	u.t.Helper()
 	leader := -1
 	harness.Await(u.t, "a leader", func() bool {
-		for i, s := range u.servers {
+		for _, s := range u.servers {
 			if at := leaderOf(s.node); at != "" {
 				leader = slices.IndexFunc(u.servers, func(o *proc) bool { return at == o.addr+":8300" })
 				return leader >= 0 && leaderOf(u.servers[leader].node) == at
 			}
-			_ = i
 		}
 		return false
 	})
@@ -81,19 +116,47 @@ func (u *upgradeCluster) same(when string) {
 	})
 }
 
-// TestRollingUpgrade upgrades three servers of a former release one by one and kills
-// the leader halfway. Meanwhile it writes objects with every field that this version
-// added, and a client agent of each release and a second datacenter carry mesh traffic.
+// TestRollingUpgrade upgrades three servers of a former release and a second datacenter by a random plan; see drawUpgrade.
+// Meanwhile it writes objects with every field that this version added, and a client agent of each release and the second
+// datacenter carry mesh traffic.
 func TestRollingUpgrade(t *testing.T) {
 	if *upgradeFrom == "" {
 		t.Skip("make test-upgrade builds the former release and runs this")
 	}
+	first := cmp.Or(*upgradeSeed, 1+rand.Uint64N(1e6))
+	for seed := first; seed < first+*upgradeSeeds; seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			plan, when := drawUpgrade(seed), "before step 1"
+			t.Cleanup(func() { // runs last, after the agents' logs
+				if t.Failed() {
+					t.Logf("failed %s; to repeat the plan: make test-upgrade SEED=%d\n%v", when, seed, plan)
+				}
+			})
+			u := startFormer(t)
+			for i, step := range plan {
+				when = fmt.Sprint("in step ", i+1)
+				t.Logf("step %d: %v", i+1, step)
+				u.do(step)
+				u.checkStep(step, when)
+				if t.Failed() {
+					return
+				}
+			}
+			when = "after the last step"
+			u.finish()
+		})
+	}
+}
+
+// startFormer starts a cluster of the former release, with its mesh traffic and its writers.
+func startFormer(t *testing.T) *upgradeCluster {
 	old, err := filepath.Abs(*upgradeFrom)
 	if err != nil {
 		t.Fatal(err)
 	}
 	u := &upgradeCluster{
-		t: t, bins: map[bool]string{false: old, true: harness.Binary(t)}, dirs: []string{t.TempDir(), t.TempDir(), t.TempDir()}, servers: make([]*proc, 3),
+		t: t, bins: map[bool]string{false: old, true: harness.Binary(t)}, former: 1, outside: harness.Loopback(t),
+		dirs: []string{t.TempDir(), t.TempDir(), t.TempDir()}, servers: make([]*proc, 3),
 	}
 	for range u.servers {
 		u.addrs = append(u.addrs, harness.Loopback(t))
@@ -101,74 +164,140 @@ func TestRollingUpgrade(t *testing.T) {
 	for i := range u.servers {
 		u.start(i, false)
 	}
-	u.leader()
-	status, _ := u.servers[0].request(t, http.MethodGet, "/v1/dns/zones", nil)
-	u.hadZones = status != http.StatusNotFound
-	mesh := u.startMesh()
-	stopTraffic := mesh.traffic()
-	mesh.checkPushes("with servers of the former release")
-	w := u.write()
-
-	first := (u.leader() + 1) % 3
-	u.replace(first, true)
-	w.some()
-	u.same("with one new server")
-
-	// The new server must lead followers of the former release, one of which has to
-	// install its snapshot.
-	u.servers[u.leader()].Kill(t)
-	dead := slices.IndexFunc(u.servers, func(s *proc) bool { return s.Cmd.ProcessState != nil })
-	w.some()
-	u.start(dead, false)
 	u.await("three voters", 3)
-	for range 20 {
-		if u.leader() == first {
-			break
-		}
-		id := u.nodeID(first)
-		u.servers[u.leader()].request(t, http.MethodPost, "/v1/operator/raft/transfer-leader?id="+id, nil)
-	}
-	if u.leader() != first {
-		t.Fatal("the new server did not take over")
-	}
-	const roots = "/v1/connect/ca/roots"
-	if status, _ := u.servers[(first+1)%3].request(t, http.MethodGet, roots, nil); status == http.StatusNotFound { // a release before the mesh
-		if _, text := u.servers[first].request(t, http.MethodGet, roots, nil); !strings.Contains(text, "earlier release") {
-			t.Errorf("roots beside servers of the former release: %s", text)
+	for _, path := range []string{"/v1/connect/ca/roots", "/v1/dns/zones"} { // new in 0.2.0 and 0.3.0
+		if status, _ := u.servers[0].request(t, http.MethodGet, path, nil); status != http.StatusNotFound {
+			u.former++
 		}
 	}
-	u.refusesNewData(first, "on all servers")
-	behind := (first + 1) % 3
-	u.servers[behind].Kill(t)
-	for range 5 {
-		w.some()
+	u.mesh = u.startMesh()
+	if u.hadZones() {
+		u.mesh.put(u.servers[0].Agent, "/v1/dns/zones/a.example", "")
+		u.mesh.put(u.servers[0].Agent, "/v1/dns/zones/b.example", "")
 	}
-	u.start(behind, false)
-	u.await("three voters", 3)
-	u.same("with a leader of this version")
-	mesh.checkPushes("with a leader of this version")
+	u.mesh.startTraffic()
+	u.mesh.checkPushes("with servers of the former release")
+	u.writer = u.write()
+	return u
+}
 
-	for _, i := range []int{(first + 1) % 3, (first + 2) % 3} {
-		u.replace(i, true)
-		w.some()
-		u.same(fmt.Sprintf("after server %d", i))
+// do restarts the server of a step, and waits until the cluster is whole again.
+func (u *upgradeCluster) do(step upgradeStep) {
+	u.lead(step.leader)
+	if step.action == upgradeSecondary {
+		u.mesh.upgradeSecondary()
+		return
 	}
-	w.some()
+	s := u.servers[step.server]
+	newer := u.runsNewer(s.Agent)
+	if step.kill {
+		s.Kill(u.t)
+	} else {
+		if err := s.Cmd.Process.Signal(os.Interrupt); err != nil {
+			u.t.Fatal(err)
+		}
+		_ = s.Cmd.Wait() // an interrupted server ends with status 1
+	}
+	switch step.action {
+	case upgradeServer, downgradeServer:
+		newer = step.action == upgradeServer
+	case killLeader:
+		u.writer.some()
+	case lagBehind:
+		u.dropLog(u.servers[step.leader].Agent)
+	}
+	installed := u.snapshotsInstalled(step.server)
+	u.start(step.server, newer)
+	u.await("three voters", 3)
+	if step.action == lagBehind {
+		harness.Await(u.t, "the installation of a snapshot", func() bool { return u.snapshotsInstalled(step.server) > installed })
+	}
+}
+
+// dropLog makes the leader delete the entries that it has now. It can read them until their segment of 64 MiB is deleted.
+func (u *upgradeCluster) dropLog(leader *harness.Agent) {
+	call := func(method, path, body string) {
+		harness.Eventually(u.t, path, func(ctx context.Context) error {
+			_, err := leader.Call(ctx, method, path, body)
+			return err
+		})
+	}
+	for range 130 {
+		call(http.MethodPut, "/v1/kv/ballast", strings.Repeat("x", 512<<10))
+	}
+	u.writer.some() // more than raft_trailing_logs
+	call(http.MethodGet, "/v1/snapshot", "")
+}
+
+// checkStep tries the features of a step, and checks what must hold after each step.
+func (u *upgradeCluster) checkStep(step upgradeStep, when string) {
+	u.writer.some()
+	u.same(when)
+	for _, try := range step.tries {
+		u.try(try)
+	}
+	if leader := u.leader(); u.runsNewer(u.servers[leader].Agent) && !u.upgraded() {
+		u.refusesNewData(leader)
+	}
+	u.checkStored()
+	u.mesh.checkPushes(when)
+}
+
+// lead hands the leadership to a server.
+func (u *upgradeCluster) lead(i int) {
+	u.t.Helper()
+	id := u.nodeID(i)
+	harness.Eventually(u.t, fmt.Sprintf("s%d to lead", i), func(ctx context.Context) error {
+		leader := u.leader()
+		if leader == i {
+			return nil
+		}
+		_, err := u.servers[leader].Call(ctx, http.MethodPost, "/v1/operator/raft/transfer-leader?id="+id, "")
+		return errors.Join(fmt.Errorf("s%d leads", leader), err)
+	})
+}
+
+// log returns what all processes of a server have logged.
+func (u *upgradeCluster) log(i int) string {
+	text, err := os.ReadFile(u.servers[i].LogFile())
+	if err != nil {
+		u.t.Fatal(err)
+	}
+	return string(text)
+}
+
+func (u *upgradeCluster) snapshotsInstalled(i int) int {
+	return strings.Count(u.log(i), "Installed remote snapshot")
+}
+
+// reportsBadState reports whether a log line says that a server's state is wrong.
+func reportsBadState(line string) bool {
+	switch {
+	case strings.Contains(line, `computing next state: error="context canceled"`):
+		return false // autopilot was stopped, because the server no longer leads
+	case strings.Contains(line, "ignoring a damaged snapshot") && strings.Contains(line, "no such file"):
+		return false // release 0.3.0 says this of an old snapshot that it has just deleted
+	}
+	return strings.Contains(line, "differs from") || strings.Contains(line, "[ERROR]") && strings.Contains(line, "state")
+}
+
+// finish checks that the upgraded cluster has lost nothing, and takes all that is new.
+func (u *upgradeCluster) finish() {
+	t, w := u.t, u.writer
 	w.end()
-	mesh.checkPushes("with servers of this version")
-	stopTraffic()
+	for _, f := range upgradeFeatures() {
+		u.store(f, u.servers[0].Agent)
+	}
+	u.checkStored()
+	u.mesh.stopTraffic()
 	for _, s := range u.servers {
 		harness.Await(t, "a leaf", func() bool { _, _, err := s.client.Agent().ConnectCALeaf("web", nil); return err == nil })
 	}
 	u.same("in the end")
 	for i, s := range u.servers {
 		w.check(s)
-		text, err := os.ReadFile(filepath.Join(u.dirs[i], "log"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, line := range strings.Split(string(text), "\n") {
-			if strings.Contains(line, "differs from") || strings.Contains(line, "[ERROR]") && strings.Contains(line, "state") {
+		for line := range strings.Lines(u.log(i)) {
+			if reportsBadState(line) {
 				t.Errorf("log of server %d: %s", i, line)
 			}
 		}
@@ -186,22 +315,7 @@ func TestRollingUpgrade(t *testing.T) {
 		u.servers[0].request(t, http.MethodPut, "/v1/catalog/register", []byte(in)) // the leader checks once a second what all servers support
 		return false
 	})
-	if mesh != nil {
-		u.refusesNewData(0, "on the servers of all datacenters")
-	}
-	mesh.finish()
-}
-
-// replace stops a server cleanly and starts it with the other binary.
-func (u *upgradeCluster) replace(i int, newer bool) {
-	u.t.Helper()
-	p := u.servers[i]
-	if err := p.Cmd.Process.Signal(os.Interrupt); err != nil {
-		u.t.Fatal(err)
-	}
-	_ = p.Cmd.Wait() // an interrupted server ends with status 1
-	u.start(i, newer)
-	u.await("three voters", 3)
+	u.mesh.finish()
 }
 
 // await waits until the leader reports the given number of healthy voters.
@@ -236,7 +350,7 @@ func (u *upgradeCluster) nodeID(i int) string {
 // ones.
 type upgradeWriter struct {
 	u     *upgradeCluster
-	done  chan struct{}
+	stop  context.CancelFunc
 	wg    sync.WaitGroup
 	count atomic.Int64
 
@@ -245,17 +359,21 @@ type upgradeWriter struct {
 }
 
 func (u *upgradeCluster) write() *upgradeWriter {
-	w := &upgradeWriter{u: u, done: make(chan struct{})}
+	ctx, stop := context.WithCancel(u.t.Context())
+	w := &upgradeWriter{u: u, stop: stop}
+	u.t.Cleanup(w.end)
 	addrs := []string{u.servers[0].addr, u.servers[1].addr, u.servers[2].addr}
 	for i, addr := range addrs {
 		client := &http.Client{Timeout: 10 * time.Second}
 		w.wg.Go(func() {
 			defer client.CloseIdleConnections()
+			pace := time.NewTicker(75 * time.Millisecond)
+			defer pace.Stop()
 			for n := 0; ; n++ {
 				select {
-				case <-w.done:
+				case <-ctx.Done():
 					return
-				default:
+				case <-pace.C:
 				}
 				name := fmt.Sprintf("w%d-%d", i, n)
 				body := fmt.Sprintf(`{"Node":"n-%s","Address":"10.0.0.1","Locality":{"Region":"r1","Zone":"z"},"Service":{"Service":"%s","Port":1,"Ports":[{"Name":"a","Port":1,"Default":true}],"Locality":{"Region":"r1"},
@@ -286,14 +404,14 @@ func (w *upgradeWriter) put(client *http.Client, url, body string) bool {
 	return r.StatusCode == http.StatusOK
 }
 
-// some waits for 100 more acknowledged writes.
+// some waits for 60 more acknowledged writes, which are 120 log entries.
 func (w *upgradeWriter) some() {
 	w.u.t.Helper()
-	until := w.count.Load() + 100
+	until := w.count.Load() + 60
 	harness.Await(w.u.t, "writes", func() bool { return w.count.Load() >= until })
 }
 
-func (w *upgradeWriter) end() { close(w.done); w.wg.Wait() }
+func (w *upgradeWriter) end() { w.stop(); w.wg.Wait() }
 
 // check checks that a server's own copy of the state has all acknowledged writes.
 func (w *upgradeWriter) check(s *proc) {

@@ -12,7 +12,7 @@ import (
 
 // checkZones checks that a new record and a deleted TSIG key reach the agents of both releases, and the second datacenter.
 func (m *upgradeMesh) checkZones(when string) {
-	if !m.u.hadZones {
+	if !m.u.hadZones() {
 		return
 	}
 	t, primary := m.u.t, m.u.servers[0].Agent
@@ -40,30 +40,4 @@ func (m *upgradeMesh) checkNothingSaved() {
 	if files, _ := filepath.Glob(filepath.Join(m.far.Dir, "data", "uncopied-changes-*")); len(files) > 0 { // the pattern is valid
 		m.u.t.Errorf("dc2 has saved %v", files)
 	}
-}
-
-// refusesNewData checks that a server stores nothing that the former release cannot read, because another server runs that.
-func (u *upgradeCluster) refusesNewData(i int, want string) {
-	u.t.Helper()
-	if !u.hadZones {
-		u.refuses(i, "/v1/dns/zones/corp.example", "{}", want)
-		return
-	}
-	u.refuses(i, "/v1/config", `{"Kind":"traffic-policy","Name":"*","Failover":["dc2"],"Everywhere":true}`, want)
-	u.refuses(i, "/v1/dns/zones/forwarded.example", `{"Forward":{"Servers":["127.0.0.9"]}}`, want)
-	u.refuses(i, "/v1/dns/zones/secondary.example", `{"Source":{"Primaries":["127.0.0.9"]}}`, want)
-}
-
-func (u *upgradeCluster) refuses(i int, path, body, want string) {
-	u.t.Helper()
-	harness.Eventually(u.t, "the refusal of "+path, func(context.Context) error {
-		status, text := u.servers[i].request(u.t, http.MethodPut, path, []byte(body))
-		if status == http.StatusOK {
-			u.t.Fatalf("%s %s was stored beside a server of the former release", path, body)
-		}
-		if !strings.Contains(text, want) {
-			return fmt.Errorf("%d %s", status, text)
-		}
-		return nil
-	})
 }
