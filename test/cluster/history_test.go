@@ -3,7 +3,9 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -90,7 +92,7 @@ func TestTorture(t *testing.T) {
 			keys.judge()
 			l.sameState()
 			probe.end()
-			if t.Failed() {
+			if t.Failed() || *onlyFault != "" {
 				t.Logf("faults:\n  %s", strings.Join(m.log, "\n  "))
 			}
 		})
@@ -161,6 +163,7 @@ type faultInjector struct {
 	h    *rig.History // the clock for log
 	done map[string]int
 	log  []string
+	undo []func() // ends the faults that repair does not know
 }
 
 func (m *faultInjector) note(format string, args ...any) {
@@ -172,7 +175,7 @@ func (m *faultInjector) once() {
 	l := m.lab
 	victims := l.rand.Perm(len(l.servers))[:1+l.rand.IntN(len(l.servers)/2)]
 	kinds := []string{"kill", "stop", "partition", "deaf", "bridge", "loss", "full disk", "hung disk", "kill all",
-		"paused leader", "late replies", "quick restart", "hand over"}
+		"paused leader", "late replies", "quick restart", "hand over", "slow disk", "clock jump", "wrong clock"}
 	kind := kinds[l.rand.IntN(len(kinds))]
 	if *onlyFault != "" {
 		if kind = *onlyFault; !slices.Contains(kinds, kind) {
@@ -254,28 +257,97 @@ func (m *faultInjector) inject(kind string, a *agent) {
 	case "full disk":
 		// A server that is still starting exits on a full disk with an error, since it
 		// cannot save its node ID.
-		if _, starting := await(l.ctx, gapTimeout, func(ctx context.Context) error {
-			var leader string
-			if err := a.get(ctx, "/v1/status/leader", &leader); err != nil || leader == "" {
-				return fmt.Errorf("no leader: %w", err)
-			}
-			return nil
-		}); starting != nil {
-			m.note("%s is only starting: %v", a.name, starting)
-			return
+		if m.awaitStarted(a) {
+			err = a.disk.Fill()
 		}
-		err = a.disk.Fill()
 	case "hung disk":
 		err = a.disk.Freeze()
+	case "slow disk":
+		m.slowDisk(a)
+	case "clock jump":
+		m.shiftClock(a, m.clockError())
+		m.undo = append(m.undo, func() { m.shiftClock(a, 0) })
+	case "wrong clock": // lasts through the next faults, until the server is restarted
+		m.shiftClock(a, m.clockError())
 	}
 	if err != nil {
 		l.t.Fatalf("%s on %s: %v", kind, a.name, err)
 	}
 }
 
+// awaitStarted reports whether a server learns of a leader soon.
+func (m *faultInjector) awaitStarted(a *agent) bool {
+	_, err := await(m.lab.ctx, gapTimeout, func(ctx context.Context) error {
+		var leader string
+		if err := a.get(ctx, "/v1/status/leader", &leader); err != nil || leader == "" {
+			return fmt.Errorf("no leader: %w", err)
+		}
+		return nil
+	})
+	if err != nil {
+		m.note("%s is only starting: %v", a.name, err)
+	}
+	return err == nil
+}
+
+// slowDisk adds up to a second to each fsync of a server, until the next repair.
+func (m *faultInjector) slowDisk(a *agent) {
+	t := m.lab.t
+	delay := 20*time.Millisecond + m.lab.jitter(time.Second)
+	tracer, err := a.process().SlowSync(delay)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.undo = append(m.undo, func() {
+		if !tracer.Alive() {
+			t.Errorf("the disk of %s was not slow: %s", a.name, tracer.Tail(tail))
+		}
+		if err := tracer.Kill(); err != nil {
+			t.Fatal(err)
+		}
+		m.note("%d fsyncs of %s took %v more", bytes.Count(tracer.Tail(1<<20), []byte("DELAYED")), a.name, delay.Round(time.Millisecond))
+	})
+}
+
+// clockError draws by how much a clock is ahead or behind. Most values exceed the leader's lease and the TTL of a session.
+func (m *faultInjector) clockError() time.Duration {
+	sizes := []time.Duration{2 * time.Second, 30 * time.Second, time.Hour, 400 * 24 * time.Hour}
+	return sizes[m.lab.rand.IntN(len(sizes))] * time.Duration(1-2*m.lab.rand.IntN(2))
+}
+
+// shiftClock sets the error of a server's wall clock, and checks it by the Date of an HTTP response.
+func (m *faultInjector) shiftClock(a *agent, by time.Duration) {
+	l := m.lab
+	if err := a.process().ShiftClock(by); errors.Is(err, rig.ErrNoClock) {
+		fmt.Printf("lab: NOT INJECTED: %v\n", err)
+		return
+	}
+	if _, err := await(l.ctx, longWait, func(ctx context.Context) error { // the process may only be starting
+		if err := a.process().ShiftClock(by); err != nil {
+			return err
+		}
+		earliest := time.Now().Add(by).Truncate(time.Second)
+		_, header, err := a.do(ctx, http.MethodGet, "/v1/status/leader", nil)
+		if err != nil {
+			return err
+		}
+		if date, err := http.ParseTime(header.Get("Date")); err != nil || date.Before(earliest) || date.After(time.Now().Add(by)) {
+			return fmt.Errorf("its Date is %q", header.Get("Date"))
+		}
+		return nil
+	}); err != nil {
+		l.t.Fatalf("could not shift the clock of %s by %v: %v", a.name, by, err)
+	}
+	m.note("the clock of %s is off by %v", a.name, by)
+}
+
 func (m *faultInjector) repair() {
 	l := m.lab
 	l.t.Helper()
+	for _, undo := range m.undo {
+		undo()
+	}
+	m.undo = nil
 	l.net.Reset()
 	for _, s := range l.servers {
 		for _, f := range []func() error{s.process().Cont, s.disk.Thaw, s.disk.Free} {

@@ -274,8 +274,8 @@ func (l *lab) close() {
 	}
 	if l.t.Failed() {
 		for _, a := range l.agents() {
-			if ps := a.host.Processes(); len(ps) > 0 {
-				l.t.Logf("%s:\n%s", a.name, ps[len(ps)-1].Tail(tail))
+			if p := a.process(); p != nil {
+				l.t.Logf("%s:\n%s", a.name, p.Tail(tail))
 			}
 		}
 	}

@@ -132,6 +132,13 @@ func SlowSync(delay time.Duration, args ...string) []string {
 	return inject(fmt.Sprintf("delay_enter=%d", delay.Microseconds()), args)
 }
 
+// SlowSync delays every fsync and fdatasync of a running process, until the returned tracer is killed. Tracing also adds
+// some microseconds to each other system call.
+func (p *Process) SlowSync(delay time.Duration) (tracer *Process, err error) {
+	return p.host.Start("strace", "-f", "-qq", "-p", strconv.Itoa(p.Pid()),
+		"-e", "trace=fsync,fdatasync", "-e", fmt.Sprintf("inject=fsync,fdatasync:delay_enter=%d", delay.Microseconds()))
+}
+
 // FailSync returns a command whose nth fsync or fdatasync fails with EIO.
 func FailSync(nth int, args ...string) []string {
 	return inject(fmt.Sprintf("error=EIO:when=%d", nth), args)
