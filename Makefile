@@ -200,11 +200,14 @@ torture: build ## work on keys, locks and the catalog under random faults for DU
 	@$(WITH_BINARY) GO=$(GO) SEED=$(SEED) RUN='^TestTorture$$' TORTURE=$(or $(DURATION),10m) scripts/test-cluster.sh
 
 # Fake time: it takes as long as the processor needs. The agents' disks are in memory where Linux offers that.
-simulate: ## check the promises of whole agents in fake time, under random commands and faults (SEEDS=50 or FOR=1h, from SEED; ROUNDS=10; PLAN=file; LOG=file; SHRINK=1)
-	$(if $(wildcard /dev/shm),TMPDIR=/dev/shm) GOGC=400 $(GO) test -count=1 -v -timeout 0 -run '^TestSimulation$$' ./daemon -args \
-		-sim.seed=$(or $(SEED),1) -sim.seeds=$(or $(SEEDS),$(if $(SEED)$(PLAN),1,50)) -sim.for=$(or $(FOR),0) \
+simulate: ## check the promises of whole agents in fake time, under random commands and faults (SEEDS=50 or FOR=1h, from SEED; ROUNDS=10; PLAN=file; LOG=file; SHRINK=1; REPLAY=1 with TRACE=file)
+	$(if $(REPLAY),$(GO) run ./test/replay $(BUILD)/replay)
+	$(if $(wildcard /dev/shm),TMPDIR=/dev/shm) GOGC=400 $(GO) test -count=1 -v -timeout 0 \
+		$(if $(REPLAY),-overlay $(BUILD)/replay/overlay.json -tags replay -vet=off -run '^TestReplay$$',-run '^TestSimulation$$') ./daemon -args \
+		-sim.seed=$(or $(SEED),1) -sim.seeds=$(or $(SEEDS),$(if $(SEED)$(PLAN)$(REPLAY),1,50)) -sim.for=$(or $(FOR),0) \
 		-sim.rounds=$(or $(ROUNDS),$(if $(FAULTS),$$(($(FAULTS) / 4 + 1)),10)) -sim.out=$(abspath build/plans) \
-		$(if $(PLAN),-sim.plan=$(abspath $(PLAN))) $(if $(LOG),-sim.log=$(abspath $(LOG))) $(if $(SHRINK),-sim.shrink)
+		$(if $(PLAN),-sim.plan=$(abspath $(PLAN))) $(if $(LOG),-sim.log=$(abspath $(LOG))) $(if $(SHRINK),-sim.shrink) \
+		$(if $(TRACE),-sim.trace=$(abspath $(TRACE)))
 
 torture-names: simulate
 

@@ -19,6 +19,7 @@ import (
 	"consul.internal/daemon"
 	"consul.internal/test/harness"
 	"consul.internal/test/judge"
+	"consul.internal/test/memnet"
 )
 
 var (
@@ -48,7 +49,7 @@ func TestSimulation(t *testing.T) {
 		workers.Go(func() {
 			for n := begun.Add(1) - 1; *simFor == 0 && n < *simSeeds || time.Now().Before(end); n = begun.Add(1) - 1 {
 				t.Run(strconv.FormatUint(*simSeed+n, 10), func(t *testing.T) {
-					one := simulate(t, planOf(t, *simSeed+n))
+					one := simulate(t, planOf(t, *simSeed+n), nil)
 					mu.Lock()
 					defer mu.Unlock()
 					counts.Add(one)
@@ -74,7 +75,7 @@ func TestKeptPlans(t *testing.T) {
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			t.Parallel()
-			simulate(t, readPlan(t, file))
+			simulate(t, readPlan(t, file), nil)
 		})
 	}
 }
@@ -97,9 +98,9 @@ func readPlan(t *testing.T, file string) judge.Plan {
 	return plan
 }
 
-// simulate follows a plan, and fails t for each broken promise.
-func simulate(t *testing.T, plan judge.Plan) judge.Counts {
-	opts := judge.Options{Start: startUnbound, Plan: plan}
+// simulate follows a plan, and fails t for each broken promise. The trace is optional.
+func simulate(t *testing.T, plan judge.Plan, trace *memnet.Trace) judge.Counts {
+	opts := judge.Options{Start: startUnbound, Plan: plan, Trace: trace}
 	if *simLog != "" {
 		f, err := os.Create(*simLog)
 		if err != nil {

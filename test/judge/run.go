@@ -16,6 +16,7 @@ import (
 	"consul.internal/daemon"
 	"consul.internal/store"
 	"consul.internal/test/judge/model"
+	"consul.internal/test/memnet"
 )
 
 // Agent is a running agent, as the judge uses it.
@@ -37,6 +38,8 @@ type Options struct {
 	Plan  Plan
 	// Log receives the agents' logs, the steps and the writes; optional.
 	Log io.Writer
+	// Trace records what is written to the network; optional.
+	Trace *memnet.Trace
 }
 
 // Result is the outcome of a run.

@@ -110,6 +110,7 @@ func newWorld(t *testing.T, opts Options, dir string) *world {
 		counts: Counts{Steps: map[string]int{}},
 		record: model.Record{Hub: layout.Hub, Reports: map[netip.Addr][]time.Duration{}},
 	}
+	w.net.SetTrace(opts.Trace)
 	w.log = w.newLogger()
 	for dc := range layout.datacenters() {
 		w.copies[dc], w.equipped[dc] = dc == dc1 || layout.Replicates, dc != dc1

@@ -20,6 +20,7 @@ type Net struct {
 	hosts map[netip.Addr]*Host
 	pipes map[*pipe]struct{} // directions of streams that may still be read
 	order uint64             // packets sent so far
+	trace *Trace             // optional
 	shut  bool
 	ended signal // woken by Close
 }

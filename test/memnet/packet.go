@@ -87,6 +87,8 @@ func (c *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	if !c.at.Addr().IsUnspecified() {
 		ip = c.at.Addr()
 	}
+	from := netip.AddrPortFrom(ip, c.at.Port())
+	n.record("udp", from, to, b)
 	rule, link := n.rule(path), n.link(path)
 	link.count.Packets++
 	link.count.PacketBytes += int64(len(b))
@@ -105,7 +107,7 @@ func (c *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	}
 	n.order++
 	peer.put(packet{
-		data: append([]byte(nil), b...), from: netip.AddrPortFrom(ip, c.at.Port()),
+		data: append([]byte(nil), b...), from: from,
 		at: time.Now().Add(rule.latency(&link.packets)), order: n.order,
 	})
 	return len(b), nil

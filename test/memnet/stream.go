@@ -230,6 +230,7 @@ func (c *conn) Write(b []byte) (int, error) {
 			if c.net.rule(c.out.link).Loss > 0 {
 				k = min(k, mss)
 			}
+			c.net.record("tcp", c.local, c.remote, b[done:done+k])
 			c.net.send(c.out, segment{data: append([]byte(nil), b[done:done+k]...)})
 			if done += k; done == len(b) {
 				return done, nil

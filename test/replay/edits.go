@@ -1,0 +1,71 @@
+package main
+
+// release is the release of Go that the edits and runtime.go.txt were written for.
+const release = "go1.26"
+
+// edit replaces a text in a file of the standard library.
+type edit struct {
+	file     string // below GOROOT/src
+	count    int    // how often the file has the text
+	old, new string
+}
+
+// prepend returns an edit that puts code at the beginning of a function.
+func prepend(file, signature, code string) edit {
+	return edit{file, 1, signature + " {\n", signature + " {\n" + code + "\n"}
+}
+
+// keyHash declares replayKeyHash in another package.
+const keyHash = `
+//go:linkname keyHash runtime.replayKeyHash
+//go:noescape
+func keyHash(typ *abi.MapType, key unsafe.Pointer, seed uintptr) uintptr
+`
+
+// tick declares replayTick in another package.
+const tick = `
+//go:linkname tick runtime.replayTick
+func tick()
+`
+
+// edits remove the sources of chance. They call the functions in runtime.go.txt.
+var edits = []edit{
+	// One seeded stream decides between the cases of a select and between timers that are due together.
+	// It also serves math/rand and maphash.
+	{"runtime/select.go", 1, "cheaprandn(uint32(norder + 1))", "replayRand() % uint64(norder+1)"},
+	{"runtime/time.go", 1, "t.rand = cheaprand()", "t.rand = uint32(replayRand())"},
+	{"math/rand/rand.go", 1, "runtime_rand runtime.rand\n", "runtime_rand runtime.replayRand\n"},
+	{"math/rand/v2/rand.go", 1, "runtime_rand runtime.rand\n", "runtime_rand runtime.replayRand\n"},
+	{"hash/maphash/maphash_runtime.go", 1, "runtime_rand runtime.rand\n", "runtime_rand runtime.replayRand\n"},
+
+	// Real time decides nothing: no preemption, no scavenger, no starving mutex, and collections by the fake clock.
+	prepend("runtime/proc.go", "func retake(now int64) uint32", "if replay.on.Load() { return 0 }"),
+	prepend("runtime/mgcscavenge.go", "func (s *scavengerState) wake()", "if replay.on.Load() { return }"),
+	prepend("runtime/sema.go", "func internal_sync_nanotime() int64", "if replay.on.Load() { return 1 }"),
+	{"runtime/synctest.go", 1, "bubble.now = next\n", "bubble.now = next\nreplayIdle(bubble)\n"},
+
+	// A count of locks takes the place of the time slice.
+	prepend("internal/sync/mutex.go", "func (m *Mutex) Lock()", "tick()"),
+	{"internal/sync/runtime.go", 1, "func runtime_nanotime() int64\n", "func runtime_nanotime() int64\n" + tick},
+
+	// The order of a map or a sync.Map depends neither on the process nor on addresses.
+	{"runtime/alg.go", 2, "bootstrapRand()", "replayRand()"},
+	prepend("runtime/rand.go", "func maps_rand() uint64", "return replayOrder()"),
+	{"internal/runtime/maps/map.go", 5, "typ.Hasher(", "keyHash(typ, "},
+	{"internal/runtime/maps/table.go", 4, "typ.Hasher(", "keyHash(typ, "},
+	{"internal/runtime/maps/runtime.go", 3, "typ.Hasher(", "keyHash(typ, "},
+	{"internal/runtime/maps/runtime_fast32.go", 4, "typ.Hasher(", "keyHash(typ, "},
+	{"internal/runtime/maps/runtime_fast64.go", 4, "typ.Hasher(", "keyHash(typ, "},
+	{"internal/runtime/maps/runtime_faststr.go", 4, "typ.Hasher(", "keyHash(typ, "},
+	{"internal/runtime/maps/runtime.go", 1, "func rand() uint64\n", "func rand() uint64\n" + keyHash},
+	{"internal/sync/hashtriemap.go", 1, "mapType.Hasher\n", "func(p unsafe.Pointer, _ uintptr) uintptr { return keyHash(mapType, p, 0) }\n"},
+	{"internal/sync/hashtriemap.go", 1, "func runtime_rand() uint64\n", "func runtime_rand() uint64\n" + keyHash},
+
+	// Keys that collide cannot be split between tables, so a table is as large as its counters allow.
+	{"internal/runtime/maps/table.go", 1, "const maxTableCapacity = 1024\n", "const maxTableCapacity = 8192\n"},
+	{"internal/runtime/maps/table.go", 1, "m.installTableSplit(t, left, right)\n", `if left.used == 0 || right.used == 0 {
+	fatal("replay: a map has more than 7168 keys that differ only in an address; use a smaller plan")
+}
+m.installTableSplit(t, left, right)
+`},
+}
