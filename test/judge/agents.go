@@ -22,7 +22,7 @@ func (w *world) arguments(m *machine) []string {
 	var serverTokens, job string
 	args := []string{
 		"-node=" + m.node, "-node-id=" + m.id(), "-datacenter=" + m.DC.String(),
-		"-bind=0.0.0.0", "-http-port=-1", "-dns-port=-1", "-data-dir=" + w.dataDir(m),
+		"-bind=0.0.0.0", "-recursor=" + recursorIP, "-http-port=-1", "-dns-port=-1", "-data-dir=" + w.dataDir(m),
 	}
 	for _, s := range w.where(func(s *machine) bool { return s.Server && s != m }) {
 		if s.DC == m.DC {
@@ -44,6 +44,9 @@ func (w *world) arguments(m *machine) []string {
 	}
 	if w.layout.TLS {
 		args = append(args, "-hcl", w.linkSettings(m))
+	}
+	if w.layout.Encrypted {
+		args = append(args, "-encrypt="+gossipKey(w.rotations))
 	}
 	if m.restore != "" {
 		args = append(args, "-restore="+m.restore)

@@ -29,6 +29,7 @@ type Counts struct {
 	Commands map[string]int     // by name and outcome
 	Writes   map[string]int     // acknowledged, by kind of object
 	Rare     map[string]int     // branches
+	Outside  map[string]int     // answers for public and private names
 	Forms    map[string]int     // answers by form of name
 	Rules    map[model.Rule]int // answers of which a rule demanded something
 }
@@ -52,6 +53,7 @@ func (c *Counts) Add(o Counts) {
 	c.Seeds += o.Seeds
 	c.Time += o.Time
 	c.Steps, c.Faults, c.Commands = sum(c.Steps, o.Steps), sum(c.Faults, o.Faults), sum(c.Commands, o.Commands)
+	c.Outside = sum(c.Outside, o.Outside)
 	c.Writes, c.Rare, c.Forms, c.Rules = sum(c.Writes, o.Writes), sum(c.Rare, o.Rare), sum(c.Forms, o.Forms), sum(c.Rules, o.Rules)
 }
 
@@ -85,7 +87,7 @@ func (c Counts) Unreached() (missing []string) {
 func (c Counts) String() string {
 	return fmt.Sprintf("%d seeds, %v of fake time\n", c.Seeds, c.Time.Round(time.Second)) +
 		table("faults", c.Faults) + table("commands", c.Commands) + table("acknowledged writes", c.Writes) + table("rare branches", c.Rare) +
-		table("answers", c.Forms) + table("demands on answers", c.Rules)
+		table("answers of other name servers", c.Outside) + table("answers", c.Forms) + table("demands on answers", c.Rules)
 }
 
 func table[K ~string](title string, counts map[K]int) string {

@@ -170,11 +170,20 @@ func (w *world) destroy(dc model.Datacenter) {
 }
 
 func (w *world) wipeServers(dc model.Datacenter) {
+	w.stopServers(dc)
+	for _, m := range w.servers(dc) {
+		w.erase(m)
+	}
+}
+
+// stopServers kills all servers of a datacenter, whose next state will not follow from the present one.
+func (w *world) stopServers(dc model.Datacenter) {
 	for _, m := range w.servers(dc) {
 		w.kill(m, false)
 	}
 	for _, m := range w.servers(dc) {
-		w.erase(m)
+		m.closing.Wait()
+		w.change(func() { m.resets++ })
 	}
 	w.change(func() {
 		w.truth[dc].cluster++
@@ -210,4 +219,30 @@ func (w *world) rebuild() {
 	w.destroy(dc)
 	w.sleep(8, 14)
 	w.startFromBackup(dc)
+}
+
+// putBack starts all servers of a datacenter from copies of their disks that are some seconds old. The operator then saves a snapshot
+// there and restores it, before anybody writes (docs/recovery.md).
+func (w *world) putBack() {
+	dc := w.anyDatacenter()
+	servers := w.servers(dc)
+	synctest.Wait()
+	for _, m := range servers {
+		w.onDisk(copyDisk(w.dataDir(m), w.dataDir(m)+".earlier"))
+	}
+	w.change(func() { w.truth[dc].backup, w.truth[dc].steeringBackup = w.truth[dc].catalog, w.truth[dc].steering })
+	w.sleep(3, 6)
+	w.begin("all disks of the servers put back", dc.String(), nil)
+	w.stopServers(dc)
+	w.noteLoss(dc)
+	w.closeLedger()
+	for _, m := range servers {
+		w.onDisk(os.RemoveAll(w.dataDir(m)))
+		w.onDisk(os.Rename(w.dataDir(m)+".earlier", w.dataDir(m)))
+		w.start(m)
+	}
+	w.sleep(3, 10)
+	w.insist("restore", servers[0], put(mayAll, snapshotPath, w.must(servers[0], http.MethodGet, snapshotPath, nil)))
+	time.Sleep(restoreGrace)
+	w.change(func() { w.rebuilding[dc] = false })
 }

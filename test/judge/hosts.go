@@ -47,9 +47,22 @@ func (w *world) plugIn(m *machine) {
 	})
 }
 
+// mayMove lets one machine of a datacenter move in a round. Two that have only each other's old address need an operator.
+func (w *world) mayMove(m *machine) bool {
+	if m.busy || w.moved[m.DC] {
+		return false
+	}
+	w.moved[m.DC] = true
+	return true
+}
+
 // movedServer restarts a server at another address.
 func (w *world) movedServer() undo {
-	return w.take("server moved", []*machine{w.anyServer()}, func(m *machine) { w.kill(m, false) }, func(m *machine) {
+	m := w.anyServer()
+	if !w.mayMove(m) {
+		return nil
+	}
+	return w.take("server moved", []*machine{m}, func(m *machine) { w.kill(m, false) }, func(m *machine) {
 		m.closing.Wait()
 		w.newAddress(m)
 		w.plugIn(m)
@@ -60,7 +73,7 @@ func (w *world) movedServer() undo {
 // movedClient gives a running client agent another address, as DHCP does. It can still dial out, but nobody reaches it at the old one.
 func (w *world) movedClient() undo {
 	m := w.anyClient()
-	if m.busy {
+	if !w.mayMove(m) {
 		return nil
 	}
 	lost, agent, moved := cutsOf(w.machines, []*machine{m}, lanPort), m.agent, make(chan *daemon.Move, 1)
@@ -100,9 +113,19 @@ func (w *world) renamed() undo {
 		w.kill(m, false)
 	}
 	return w.take("agent renamed", []*machine{w.anyMachine()}, stop, func(m *machine) {
-		w.change(func() { m.node = fmt.Sprintf("%s-%d", m.Name, m.starts) })
+		w.change(func() { m.node, m.formerNodes = fmt.Sprintf("%s-%d", m.Name, m.starts), append(m.formerNodes, m.node) })
 		w.start(m)
 	})
+}
+
+// clearFormerNames removes the names of renamed agents from the gossip pools, where they would block a change of the key.
+func (w *world) clearFormerNames() {
+	for _, m := range w.machines {
+		for _, node := range m.formerNodes {
+			_, _ = w.order(w.t.Context(), "force-leave", w.servers(m.DC)[0], put(mayOperate, "/v1/agent/force-leave/"+node, nil)) // it may be gone
+		}
+		m.formerNodes = nil
+	}
 }
 
 // asleep suspends a machine for an hour. Fake time is the same for all machines, so the hour passes at once for its clock,

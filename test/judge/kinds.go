@@ -21,11 +21,12 @@ type kind struct {
 	run func(*world) undo
 }
 
-func several(l *Layout) bool  { return len(l.Servers) > 1 }
-func three(l *Layout) bool    { return len(l.Servers) > 2 }
-func hasLarge(l *Layout) bool { return len(l.large()) > 0 }
-func linked(l *Layout) bool   { return len(l.Linked) > 0 }
-func unlinked(l *Layout) bool { return !linked(l) }
+func several(l *Layout) bool   { return len(l.Servers) > 1 }
+func three(l *Layout) bool     { return len(l.Servers) > 2 }
+func hasLarge(l *Layout) bool  { return len(l.large()) > 0 }
+func linked(l *Layout) bool    { return len(l.Linked) > 0 }
+func encrypted(l *Layout) bool { return l.Encrypted }
+func unlinked(l *Layout) bool  { return !linked(l) }
 
 // whole adapts a step that leaves nothing to repair.
 func whole(run func(*world)) func(*world) undo {
@@ -60,6 +61,7 @@ func kinds() []kind {
 		}},
 		{"link broken", fault, 2, linked, (*world).brokenSilently},
 		{"DNS token revoked", fault, 1, nil, (*world).revoked},
+		{"upstream fails", fault, 1, nil, (*world).upstreamFails},
 		{"leave", fault, 2, nil, (*world).left},
 
 		{"transfer-leader", command, 4, hasLarge, whole((*world).transferLeader)},
@@ -80,6 +82,8 @@ func kinds() []kind {
 		{"link flaps", episode, 1, linked, whole((*world).flapLink)},
 		{"server without a DNS token", episode, 1, hasLarge, whole((*world).replaceWithoutToken)},
 		{"datacenter rebuilt", episode, 2, nil, whole((*world).rebuild)},
+		{"disks put back", episode, 2, nil, whole((*world).putBack)},
+		{"gossip key rotated", episode, 3, encrypted, whole((*world).rotateKey)},
 		{"datacenter forgotten", episode, 1, several, whole((*world).forget)},
 		{"primary emptied", episode, 3, several, whole((*world).emptyPrimary)},
 		{"handover", episode, 2, several, whole((*world).handOver)},

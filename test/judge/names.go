@@ -53,7 +53,12 @@ func (w *world) resolvers() []object {
 		return nil
 	}
 	n := w.namer(dc1)
-	failover := func(list []model.Datacenter) object { return object{"*": object{"Datacenters": texts(list)}} }
+	failover := func(list []model.Datacenter) object {
+		if !several(w.layout) {
+			return nil
+		}
+		return object{"*": object{"Datacenters": texts(list)}}
+	}
 	all := []object{
 		{"Name": "pay", "Failover": failover(n.failoverList())},
 		{"Name": "api", "Failover": failover(n.subsetList()), "DefaultSubset": "v2", "Subsets": object{

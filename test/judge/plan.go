@@ -26,6 +26,7 @@ type Layout struct {
 	Linked     []model.Datacenter `json:",omitempty"` // those that only dial out, to the servers of Hub
 	Hub        model.Datacenter   `json:",omitempty"`
 	TLS        bool               `json:",omitempty"` // links need it
+	Encrypted  bool               `json:",omitempty"` // gossip has a key
 	Replicates bool               `json:",omitempty"` // the files enable the replication of tokens
 	Zoneless   []model.Datacenter `json:",omitempty"` // those whose replication token lacks dns_zone
 	Asked      bool               `json:",omitempty"` // the catalogs change, and every agent is asked for names
@@ -120,6 +121,7 @@ func drawLayout(r *rand.Rand) Layout {
 			l.Zoneless = append(l.Zoneless, dc)
 		}
 	}
+	l.Encrypted = r.IntN(3) == 0
 	return l
 }
 

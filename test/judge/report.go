@@ -21,6 +21,8 @@ const (
 	G5          Promise = "G5"          // an acknowledged write survives
 	G11         Promise = "G11"         // the cluster recovers by itself
 	G12         Promise = "G12"         // replication never destroys the last copy
+	G13         Promise = "G13"         // other name servers disturb only their own names
+	Leftovers   Promise = "leftovers"   // no session outlives its TTL
 	Revocations Promise = "revocations" // a deleted or blocked token works nowhere
 	OnePrimary  Promise = "one primary" // all agents follow the last promotion
 	Replication Promise = "replication" // all datacenters get the primary's objects
@@ -110,8 +112,11 @@ func (w *world) abort(broken Promise, format string, args ...any) {
 	runtime.Goexit()
 }
 
+// fail notes the first failure of each promise.
 func (w *world) fail(f Failure) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.failures = append(w.failures, f)
+	if !slices.ContainsFunc(w.failures, func(o Failure) bool { return o.Promise == f.Promise }) {
+		w.failures = append(w.failures, f)
+	}
 }

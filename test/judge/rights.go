@@ -20,6 +20,7 @@ const (
 	mayWriteQueries  rights = `query_prefix "" { policy = "write" }`
 	mayWriteServices rights = `service_prefix "" { policy = "write" }`
 	mayWriteNodes    rights = `node_prefix "" { policy = "write" }`
+	mayWriteKeyring  rights = `keyring = "write"`
 	mayWriteRecords  rights = `dns_zone "" { policy = "write" }`
 
 	mayReplicateButZones = mayPromote + "\n" + `service_prefix "" { policy = "read", intentions = "read" }`
@@ -31,7 +32,7 @@ const (
 func allRights() []rights {
 	return []rights{
 		mayOperate, mayManageACLs, mayPromote, mayControlAgents, mayWriteKeys, mayWriteQueries, mayWriteServices, mayWriteNodes,
-		mayWriteRecords, mayReplicateButZones, mayReplicate,
+		mayWriteRecords, mayWriteKeyring, mayReplicateButZones, mayReplicate,
 	}
 }
 

@@ -23,6 +23,7 @@ func (w *world) play(round Round) {
 	w.roundBegan, w.focus = w.now(), round.Focus
 	clear(w.weakened[:])
 	clear(w.removed[:])
+	clear(w.moved[:])
 	var due []repair
 	until := func(at time.Duration) {
 		slices.SortStableFunc(due, func(a, b repair) int { return cmp.Compare(a.at, b.at) })

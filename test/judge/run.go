@@ -78,7 +78,10 @@ func (w *world) run() {
 	defer w.commands.Wait()
 	defer users.Wait()
 	defer cancel()
+	w.startUpstreams(ctx, &users)
 	w.build()
+	w.startSessions(ctx, &users)
+	w.startOutsideAskers(ctx, &users)
 	w.startLedger(ctx, &users)
 	plain, endPlain := context.WithCancel(ctx)
 	defer endPlain()
@@ -104,9 +107,11 @@ func (w *world) run() {
 		w.random = rand.New(rand.NewPCG(w.opts.Plan.Seed, uint64(len(round.Steps))))
 		w.settle()
 	}
+	w.closeLedger()
+	closed := w.now()
 	if w.layout.Asked {
-		w.closeLedger()
 		w.standStill()
 	}
+	w.by(Leftovers, closed+2*sessionTTL+time.Second, w.noSessions)
 	w.awaitLinks()
 }

@@ -27,18 +27,19 @@ const (
 
 // world is some datacenters in an in-memory network. Only the goroutine that follows the plan changes it.
 type world struct {
-	t        *testing.T
-	opts     Options
-	layout   *Layout
-	dir      string
-	began    time.Time
-	ended    time.Duration
-	random   *rand.Rand // each step has its own
-	net      *memnet.Net
-	log      *zap.Logger
-	machines []*machine
-	delays   [model.Datacenters][model.Datacenters]time.Duration
-	backups  [model.Datacenters][]byte
+	t         *testing.T
+	opts      Options
+	layout    *Layout
+	dir       string
+	began     time.Time
+	ended     time.Duration
+	random    *rand.Rand // each step has its own
+	net       *memnet.Net
+	log       *zap.Logger
+	machines  []*machine
+	delays    [model.Datacenters][model.Datacenters]time.Duration
+	upstreams []*nameServer // the recursor comes first
+	backups   [model.Datacenters][]byte
 
 	tokens, addresses int              // numbers of those issued
 	primary           model.Datacenter // as of the last round, or of a later promotion
@@ -49,6 +50,7 @@ type world struct {
 	focus      model.Datacenter
 	weakened   [model.Datacenters]bool // a server has lost its data in this round
 	removed    [model.Datacenters]int  // how many servers were told to leave in this round
+	moved      [model.Datacenters]bool // a machine has got another address in this round
 	commands   sync.WaitGroup          // those that run in the background
 
 	paused   atomic.Bool  // the workload changes nothing
@@ -69,6 +71,7 @@ type world struct {
 	mayReturn  [model.Datacenters]bool
 	rebuilding [model.Datacenters]bool
 	empty      [model.Datacenters]bool // it has lost the definitions of its names
+	rotations  int                     // of the gossip key
 	truth      [model.Datacenters]committed
 	due        [model.Datacenters]uint64 // the indexes that were committed a sceneInterval ago
 	policies   map[string]*model.Policy  // all that were written, by their number
@@ -90,8 +93,9 @@ type machine struct {
 	restore string
 	closing sync.WaitGroup
 
-	node           string // the present node name
-	ip             string // the address in the network, which follows nic
+	node           string   // the present node name
+	formerNodes    []string // earlier ones that the gossip pools still have
+	ip             string   // the address in the network, which follows nic
 	host           *memnet.Host
 	agent          *Agent // nil while the agent is down
 	frozen         bool

@@ -117,7 +117,7 @@ func (n network) leads(server int) bool {
 
 // current reports whether a server certainly has the committed state.
 func (n network) current(server int) bool {
-	return n.Machines[server].InContact && !n.Machines[server].Departing && n.anyServer(n.Agents[server].DC, func(l int) bool {
+	return n.Machines[server].InContact && n.anyServer(n.Agents[server].DC, func(l int) bool {
 		return n.Machines[l].Calls.Has(server) && n.leads(l)
 	})
 }
@@ -163,7 +163,7 @@ func (n network) connects(from, to int, passes func(hub int) bool) bool {
 func (n network) reach(agent int, dc Datacenter) reach {
 	m, own := n.Machines[agent], n.Agents[agent].DC
 	serves := func(s int) bool { // s is a server of the agent's datacenter
-		if n.Rebuilding[own] || n.Rebuilding[dc] {
+		if n.Rebuilding[own] || n.Rebuilding[dc] || n.Machines[s].Departing {
 			return false
 		}
 		if dc == own {
@@ -171,7 +171,7 @@ func (n network) reach(agent int, dc Datacenter) reach {
 		}
 		return !n.Forgotten[dc] && !n.Forgotten[own] && n.checks(s, agent) && n.checks(s, s) && n.anyServer(dc, func(r int) bool {
 			passes := func(h int) bool { return n.checks(h, h) && n.checks(h, s) && n.checks(h, agent) && n.checks(r, h) }
-			return n.connects(s, r, passes) && n.current(r) && n.checks(r, s) && n.checks(r, agent)
+			return n.connects(s, r, passes) && n.current(r) && !n.Machines[r].Departing && n.checks(r, s) && n.checks(r, agent)
 		})
 	}
 	switch {
