@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"sync"
@@ -35,6 +37,9 @@ var (
 
 // longRun is the fake time from which a run must have reached every kind of step and every rare branch.
 const longRun = 12 * time.Hour
+
+// spinLimit is the real time after which a seed counts as stuck. One takes about half a minute.
+const spinLimit = 15 * time.Minute
 
 // TestSimulation runs the plans of some seeds; see package judge and "make simulate".
 func TestSimulation(t *testing.T) {
@@ -109,7 +114,12 @@ func simulate(t *testing.T, plan judge.Plan, trace *memnet.Trace) judge.Counts {
 		defer f.Close()
 		opts.Log = f
 	}
+	watchdog := time.AfterFunc(spinLimit, func() {
+		debug.SetTraceback("all")
+		panic(fmt.Sprintf("seed %d has not ended within %v; a goroutine that never blocks stops fake time", plan.Seed, spinLimit))
+	})
 	result := judge.Run(t, opts)
+	watchdog.Stop()
 	for _, f := range result.Failures {
 		t.Errorf("seed %d, round %d: %s", plan.Seed, result.Rounds, f)
 	}

@@ -124,7 +124,6 @@ func (w *world) clearFormerNames() {
 		for _, node := range m.formerNodes {
 			_, _ = w.order(w.t.Context(), "force-leave", w.servers(m.DC)[0], put(mayOperate, "/v1/agent/force-leave/"+node, nil)) // it may be gone
 		}
-		m.formerNodes = nil
 	}
 }
 

@@ -28,6 +28,7 @@ func (w *world) rotateKey() {
 		w.commands.Wait()
 		w.await(func() error {
 			if _, err := w.order(w.t.Context(), step.name, w.servers(w.primary)[0], c); err != nil {
+				w.clearFormerNames()
 				w.sleep(1, 2)
 				return err
 			}

@@ -74,7 +74,6 @@ func (w *world) prepareRound() {
 	}
 	w.createLedgerZone()
 	w.forwardPrivateZone()
-	w.clearFormerNames()
 	w.await(w.complete)
 	w.await(w.sameObjects)
 	w.await(w.tokensAreRight) // the agents now have the tokens in their caches

@@ -94,7 +94,7 @@ type machine struct {
 	closing sync.WaitGroup
 
 	node           string   // the present node name
-	formerNodes    []string // earlier ones that the gossip pools still have
+	formerNodes    []string // earlier ones, which the gossip pools may still have
 	ip             string   // the address in the network, which follows nic
 	host           *memnet.Host
 	agent          *Agent // nil while the agent is down
