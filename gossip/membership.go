@@ -195,6 +195,7 @@ func (p *Pool) ForceLeave(name string, prune bool) error {
 		remove = p.serf.RemoveFailedNodePrune
 	}
 	p.filter.pace.messagePending()
+	defer signal(p.leaves) // serf sends the order to no one if it was for the last live member
 	if err := remove(name); err != nil {
 		return fault.With(fault.Unavailable, err)
 	}

@@ -45,6 +45,7 @@ type messageFilter struct {
 	members *memberFilter
 	prober  *prober
 	queried chan<- struct{} // signals queries, which may change the keys
+	leaves  chan<- struct{} // signals that a member may be leaving
 
 	mu      sync.Mutex
 	clock   [3]uint64 // highest Lamport time seen for members, events and queries
@@ -62,8 +63,11 @@ func (f *messageFilter) NotifyMsg(buf []byte) {
 	case f.valid(buf):
 		f.members.pace.messagePending() // serf rebroadcasts most messages
 		f.Delegate.NotifyMsg(buf)
-		if buf[0] == msgQuery {
+		switch buf[0] {
+		case msgQuery:
 			signal(f.queried)
+		case msgLeave:
+			signal(f.leaves)
 		}
 	}
 }
@@ -150,8 +154,12 @@ func (f *messageFilter) MergeRemoteState(buf []byte, join bool) {
 		ok = ok && f.advance(0, t)
 	}
 	f.mu.Unlock()
-	if ok {
-		f.Delegate.MergeRemoteState(buf, join)
+	if !ok {
+		return
+	}
+	f.Delegate.MergeRemoteState(buf, join)
+	if len(state.LeftMembers) > 0 {
+		signal(f.leaves)
 	}
 }
 

@@ -54,6 +54,7 @@ type Pool struct {
 	prober   *prober
 	changed  chan struct{}                   // wakes the Joiner on member events
 	queried  chan struct{}                   // signals queries, which may change the keys
+	leaves   chan struct{}                   // signals that a member may be leaving
 	requests chan *serf.Query                // for serveRequests
 	handlers map[string]func(payload []byte) // see Deps.Requests
 	erased   chan Event                      // events that holdReaped has held back
@@ -111,7 +112,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 		cfg: cfg, log: deps.Logger, network: deps.Network, queue: newQueue(), tags: ownTags{m: maps.Clone(cfg.Tags)},
 		joining: make(chan struct{}, 1), changed: make(chan struct{}, 1), queried: make(chan struct{}, 1),
 		requests: make(chan *serf.Query, maxRequests), handlers: deps.Requests,
-		tagging: make(chan struct{}, 1), erased: make(chan Event),
+		tagging: make(chan struct{}, 1), erased: make(chan Event), leaves: make(chan struct{}, 1),
 	}
 	p.filter = newMemberFilter(cfg, deps.Check, deps.Logger)
 	p.filter.receivesReports, p.filter.admit, p.filter.displaces = deps.ReceivesReports, deps.Admit, deps.Displaces
@@ -164,7 +165,9 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	// serf.Create has set its own delegates. Replacing them is safe, because no message can arrive
 	// before transport.start.
 	conf.MemberlistConfig.Conflict = p.filter
-	p.delegate = &messageFilter{Delegate: conf.MemberlistConfig.Delegate, members: p.filter, prober: p.prober, queried: p.queried}
+	p.delegate = &messageFilter{
+		Delegate: conf.MemberlistConfig.Delegate, members: p.filter, prober: p.prober, queried: p.queried, leaves: p.leaves,
+	}
 	conf.MemberlistConfig.Delegate = p.delegate
 	p.live = &liveNodes{serf: conf.MemberlistConfig.Events, byName: map[string]memberlist.Node{}}
 	conf.MemberlistConfig.Events = p.live
@@ -177,6 +180,7 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	p.transport.start()
 	p.run(p.handleEvents)
 	p.run(p.serveRequests)
+	p.run(p.watchLeaving)
 	p.run(func() { p.queue.deliver(p.ctx) })
 	return nil
 }
@@ -254,7 +258,7 @@ func (p *Pool) run(f func()) bool {
 
 // handleEvents handles serf's events and runs the periodic tasks.
 func (p *Pool) handleEvents() {
-	announced, leaving := map[string]Status{}, map[string]bool{}
+	announced := map[string]Status{}
 	reconcile := time.NewTicker(reconcileInterval)
 	defer reconcile.Stop()
 	keyring, probeCount := time.NewTicker(keyringInterval), keyringChecks
@@ -276,7 +280,6 @@ func (p *Pool) handleEvents() {
 		case <-reconcile.C:
 			p.keepSnapshot()
 			p.reconcile(announced)
-			leaving = p.checkLeaving(leaving)
 			p.saveKeys()
 		case <-p.queried:
 			probeCount = keyringChecks
@@ -312,6 +315,10 @@ func (p *Pool) announce(announced map[string]Status, e Event) {
 		announced[e.Member.Name] = e.Member.Status
 		p.filter.setStatus(e.Member)
 	}
+	if e.Kind == Joined && e.Member.Status == StatusLeaving { // serf has kept a leave from before the join
+		p.run(func() { p.sendLeave(e.Member) })
+		signal(p.leaves)
+	}
 	if e.Kind != User {
 		signal(p.changed)
 		p.filter.pace.messagePending()
@@ -324,6 +331,9 @@ func (p *Pool) reconcile(announced map[string]Status) {
 	now := map[string]Status{}
 	for _, m := range p.Members() {
 		now[m.Name] = m.Status
+		if m.Status == StatusLeaving {
+			signal(p.leaves)
+		}
 		// Serf sends no event for a member that is leaving, only when it has left.
 		if was, ok := announced[m.Name]; m.Status == StatusLeaving || ok && was == m.Status {
 			continue

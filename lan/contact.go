@@ -52,10 +52,7 @@ func (l *ServerList) withContacts(servers []Server) []Server {
 		if c == nil {
 			c = &contact{usable: before[sv.ID].Status == gossip.StatusAlive} // no gap until the first call has ended
 			l.contacts[sv.ID] = c
-			select {
-			case l.newContact <- struct{}{}:
-			default: // a signal is already pending
-			}
+			l.wakeContacts()
 		}
 		c.server, c.inPool = sv, true
 		if c.usable {
@@ -76,8 +73,26 @@ func (l *ServerList) withContacts(servers []Server) []Server {
 	return servers
 }
 
+// wakeContacts starts the next pass of KeepContacts at once.
+func (l *ServerList) wakeContacts() {
+	select {
+	case l.wake <- struct{}{}:
+	default: // a signal is already pending
+	}
+}
+
+// anyLeaving reports whether the last Refresh has found a server that is leaving.
+func (l *ServerList) anyLeaving() bool {
+	for _, sv := range l.All() {
+		if sv.Status == gossip.StatusLeaving {
+			return true
+		}
+	}
+	return false
+}
+
 // KeepContacts calls the servers that gossip has lost, until ctx is done. It calls changed when Refresh would
-// return another list.
+// return another list. It also does so while a server is leaving, because the pool sends no event if that server refutes the leave.
 func (l *ServerList) KeepContacts(ctx context.Context, changed func()) {
 	for {
 		due, some := l.dueContacts()
@@ -94,16 +109,16 @@ func (l *ServerList) KeepContacts(ctx context.Context, changed func()) {
 		if ctx.Err() != nil {
 			return
 		}
-		if l.recordContacts(due, answers) {
+		if l.recordContacts(due, answers) || l.anyLeaving() {
 			changed()
 		}
 		var again <-chan time.Time
-		if some {
+		if some || l.anyLeaving() {
 			again = time.After(contactPause)
 		}
 		select {
 		case <-again:
-		case <-l.newContact:
+		case <-l.wake:
 		case <-ctx.Done():
 			return
 		}

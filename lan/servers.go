@@ -39,7 +39,7 @@ type ServerList struct {
 	chooser    *clusterChooser     // nil on servers
 	foreign    map[string]bool     // IDs of servers that belong to other raft clusters
 	contacts   map[string]*contact // by node ID
-	newContact chan struct{}       // signals an addition to contacts
+	wake       chan struct{}       // see wakeContacts
 	contactLog logx.Throttle
 	file       serversFile
 }
@@ -48,7 +48,7 @@ type ServerList struct {
 func NewServerList(pool *Pool, dataDir string, deps ServerListDeps) *ServerList {
 	l := &ServerList{
 		pool: pool, self: pool.cfg.Identity, dataDir: dataDir, deps: deps, log: deps.Logger,
-		contacts: map[string]*contact{}, newContact: make(chan struct{}, 1),
+		contacts: map[string]*contact{}, wake: make(chan struct{}, 1),
 	}
 	if !l.self.Server {
 		l.chooser = newClusterChooser(dataDir, l.log)
@@ -79,6 +79,9 @@ func (l *ServerList) Refresh() (usable []Server, found bool) {
 		if sv.Status == gossip.StatusAlive && (!known || old.Status != sv.Status || old.Addr != sv.Addr) {
 			l.log.Info(l.logText("Adding LAN server", "adding server"), zap.String("server", describe(sv)))
 			found = true
+		}
+		if sv.Status == gossip.StatusLeaving && old.Status != sv.Status {
+			l.wakeContacts()
 		}
 	}
 	for id, sv := range before {

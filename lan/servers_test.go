@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"consul.internal/gossip"
 	"go.uber.org/zap"
 )
 
@@ -59,5 +60,25 @@ func TestServerLostByGossip(t *testing.T) {
 		list, stop = start(l.open(l.config(2, false)))
 		expect("after a leave", list, 0)
 		stop()
+	})
+}
+
+// TestServerRefutesLeave checks that a client agent uses a server again that it has listed as leaving. The pool sends no event for that.
+func TestServerRefutesLeave(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		defer l.net.Close()
+		server, client := l.open(l.config(1, true)), l.open(l.config(2, false, "10.0.0.1"))
+		defer closeAll(t, server, client)
+		l.await(10*time.Second, "the join", allAlive(2, server, client))
+		list := NewServerList(client, "", ServerListDeps{Logger: zap.NewNop()})
+		client.Go(func(ctx context.Context) { list.KeepContacts(ctx, func() { list.Refresh() }) })
+		client.Go(func(context.Context) { _ = client.ForceLeave("n1", false) }) // the status below shows its effect
+		synctest.Wait()
+		list.Refresh()
+		if got := list.All()[uuid(1)].Status; got != gossip.StatusLeaving {
+			t.Fatalf("the server is %s", got)
+		}
+		l.await(5*time.Second, "the server is used again", func() bool { return list.All()[uuid(1)].Status == gossip.StatusAlive })
 	})
 }
