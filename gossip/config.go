@@ -61,6 +61,7 @@ type Config struct {
 	Timers           Timers
 	Encryption       Encryption
 	SnapshotPath     string // optional file that persists the known members across restarts
+	FailedPath       string // optional file that does so for failed members, while no other is alive
 	RejoinAfterLeave bool   // rejoin the snapshot's members even after a graceful leave
 	// ReconnectTimeout is the time after which a failed member is forgotten, unless its tags say
 	// otherwise (TagReconnect).

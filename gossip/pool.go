@@ -65,6 +65,7 @@ type Pool struct {
 	transport *transport
 	keys      *keyring
 	previous  []netip.AddrPort
+	failed    failedFile
 
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
@@ -113,6 +114,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 		joining: make(chan struct{}, 1), changed: make(chan struct{}, 1), queried: make(chan struct{}, 1),
 		requests: make(chan *serf.Query, maxRequests), handlers: deps.Requests,
 		tagging: make(chan struct{}, 1), erased: make(chan Event), leaves: make(chan struct{}, 1),
+		failed: failedFile{path: cfg.FailedPath, due: make(chan struct{}, 1)},
 	}
 	p.filter = newMemberFilter(cfg, deps.Check, deps.Logger)
 	p.filter.receivesReports, p.filter.admit, p.filter.displaces = deps.ReceivesReports, deps.Admit, deps.Displaces
@@ -143,6 +145,12 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	if p.previous, err = prepareSnapshot(p.cfg.SnapshotPath, p.cfg.RejoinAfterLeave); err != nil {
 		return err
 	}
+	failed, unread := p.failed.load()
+	if unread != nil {
+		p.log.Warn(`serf: could not read the failed members from before the restart; this agent may need retry_join or "consul join"`,
+			zap.String("file", p.cfg.FailedPath), zap.Error(unread))
+	}
+	p.previous = append(p.previous, failed...)
 	if p.transport, err = newTransport(ctx, p.network, p.cfg); err != nil {
 		return err
 	}
@@ -181,6 +189,7 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	p.run(p.handleEvents)
 	p.run(p.serveRequests)
 	p.run(p.watchLeaving)
+	p.run(p.keepFailed)
 	p.run(func() { p.queue.deliver(p.ctx) })
 	return nil
 }
@@ -318,6 +327,9 @@ func (p *Pool) announce(announced map[string]Status, e Event) {
 	if e.Kind == Joined && e.Member.Status == StatusLeaving { // serf has kept a leave from before the join
 		p.run(func() { p.sendLeave(e.Member) })
 		signal(p.leaves)
+	}
+	if e.Kind != User && e.Member.Name != p.cfg.Name {
+		signal(p.failed.due)
 	}
 	if e.Kind != User {
 		signal(p.changed)

@@ -40,6 +40,9 @@ func (c Config) Validate() error {
 func (c Config) gossip() gossip.Config {
 	g := c.Gossip
 	g.Name, g.NodeID, g.Label, g.Tags = c.Identity.Name, c.Identity.ID, label, c.Identity.Tags()
+	if g.SnapshotPath != "" {
+		g.FailedPath = g.SnapshotPath + ".failed"
+	}
 	return g
 }
 

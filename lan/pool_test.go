@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -221,6 +222,49 @@ func TestAllMove(t *testing.T) {
 		}
 		closeAll(t, pools...)
 	})
+}
+
+// TestMoveAfterCut restarts the only server at a new address after it has seen its client agent fail. The agent knows only
+// the old address, so the server must find it, unless one of the two has left.
+func TestMoveAfterCut(t *testing.T) {
+	for name, c := range map[string]struct {
+		during func(server *Pool) error
+		want   int
+	}{
+		"failed":          {func(*Pool) error { return nil }, 2},
+		"client has left": {func(p *Pool) error { return p.ForceLeave("n2", false) }, 1},
+		"server has left": {func(p *Pool) error { return NewServerList(p, "", ServerListDeps{}).Forget() }, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLab(t)
+				defer l.net.Close()
+				cfg := l.config(1, true)
+				cfg.Gossip.SnapshotPath = filepath.Join(t.TempDir(), "local.snapshot")
+				server, client := l.open(cfg), l.open(l.config(2, false, "10.0.0.1"))
+				l.await(5*time.Second, "the join", allAlive(2, server, client))
+				l.net.Cut("10.0.0.1", "10.0.0.2")
+				l.await(time.Minute, "the failure", allAlive(1, server, client))
+				if err := c.during(server); err != nil {
+					t.Fatal(err)
+				}
+				for _, addr := range []string{"10.0.0.1:8301", "10.0.0.9:8301"} { // the first restart is still cut off
+					time.Sleep(time.Second)
+					closeAll(t, server)
+					cfg.Gossip.Bind = netip.MustParseAddrPort(addr)
+					server = l.open(cfg)
+				}
+				time.Sleep(5 * time.Second)
+				if !allAlive(c.want, server, client)() {
+					t.Errorf("the server lists %d live members and the client agent %d, want %d", alive(server), alive(client), c.want)
+				}
+				if _, err := os.Stat(cfg.gossip().FailedPath); !errors.Is(err, os.ErrNotExist) {
+					t.Errorf("the file of failed members is left: %v", err)
+				}
+				closeAll(t, server, client)
+			})
+		})
+	}
 }
 
 // TestSnapshotAlone checks that an agent without retry_join finds the pool by its

@@ -83,14 +83,15 @@ func (l *ServerList) saveServers(servers []Server) {
 	}
 }
 
-// Forget removes the file, so that an agent that has left does not return by itself.
+// Forget removes the files of servers and of failed members, so that an agent that has left does not return by itself.
 func (l *ServerList) Forget() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	path := l.file.path
 	l.file.path = ""
+	err := l.pool.ForgetFailed()
 	if path == "" {
-		return nil
+		return err
 	}
-	return durable.Remove(path)
+	return errors.Join(err, durable.Remove(path))
 }
