@@ -133,11 +133,16 @@ func simulate(t *testing.T, plan judge.Plan, trace *memnet.Trace) judge.Counts {
 // keepPlan writes the plan of a failure into a file. The order of goroutines differs from run to run, so the shrinker tries each plan twice.
 func keepPlan(t *testing.T, plan judge.Plan, broken judge.Promise) {
 	fails := func(p judge.Plan) bool {
-		failures := judge.Run(t, judge.Options{Start: startUnbound, Plan: p}).Failures
-		return slices.ContainsFunc(failures, func(f judge.Failure) bool { return f.Promise == broken })
+		for range 2 {
+			failures := judge.Run(t, judge.Options{Start: startUnbound, Plan: p}).Failures
+			if slices.ContainsFunc(failures, func(f judge.Failure) bool { return f.Promise == broken }) {
+				return true
+			}
+		}
+		return false
 	}
 	if *simShrink {
-		plan = judge.Shrink(plan, func(p judge.Plan) bool { return fails(p) || fails(p) })
+		plan = judge.Shrink(plan, fails)
 	}
 	file := filepath.Join(*simOut, strconv.FormatUint(plan.Seed, 10)+".json")
 	if err := errors.Join(os.MkdirAll(*simOut, 0o755), os.WriteFile(file, []byte(plan.String()), 0o644)); err != nil {
