@@ -43,9 +43,16 @@ func (l *ServerList) withContacts(servers []Server) []Server {
 	for _, c := range l.contacts {
 		c.inPool = false
 	}
+	failed := map[string]bool{}
+	for _, sv := range servers {
+		failed[sv.ID] = failed[sv.ID] || sv.Status == gossip.StatusFailed
+	}
 	for i, sv := range servers {
 		if sv.Status != gossip.StatusFailed {
-			delete(l.contacts, sv.ID)
+			// A renamed server may have failed under one name and left under the other. Its contact must not be made anew each time.
+			if !failed[sv.ID] {
+				delete(l.contacts, sv.ID)
+			}
 			continue
 		}
 		c := l.contacts[sv.ID]
