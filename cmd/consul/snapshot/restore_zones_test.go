@@ -86,7 +86,7 @@ func TestUndoSecondaryZone(t *testing.T) {
 	s.run(0, "dns zone delete -yes corp.example")
 	s.run(0, restore, "Changed: 1.")
 	s.run(0, "dns zone status corp.example", "expired", "from a backup")
-	s.run(0, "dns zone detach corp.example", "2 records with the serial 7")
+	s.run(0, "dns zone detach -force corp.example", "2 records with the serial 7")
 	s.run(2, restore, "it was a secondary zone, and is a writable one")
 }
 
