@@ -283,6 +283,33 @@ func TestRestoredHubAwaitsItsSites(t *testing.T) {
 	})
 }
 
+// TestRestoredClusterAwaitsSitesOnce checks that all its servers wait when it forms, and that a later start does not.
+func TestRestoredClusterAwaitsSitesOnce(t *testing.T) {
+	t.Parallel()
+	withLinks(t, "1s1 1s2 1s3 2s1", map[string]string{"2": "1s1"}, func(s *sites) {
+		s.placeEverywhere()
+		hub, archive := []string{"1s1", "1s2", "1s3"}, s.archive("1s1")
+		s.down(hub...)
+		for _, key := range hub {
+			n := s.nodes[key]
+			n.end.Wait()
+			mustSucceed(s.t, os.RemoveAll(n.dir))
+			n.args = slices.DeleteFunc(n.args, func(a string) bool { return strings.HasPrefix(a, "-retry-join-wan") })
+		}
+		s.nodes["1s1"].args = append(s.nodes["1s1"].args, "-restore="+archive)
+		s.between("1", "2", s.net.Cut)
+		s.up(hub...)
+		time.Sleep(5 * time.Second)
+		s.expect("before the site has dialed", "1s1 1s2 1s3", "web.service.dc2", "SERVFAIL")
+		s.between("1", "2", s.net.Heal)
+		time.Sleep(20 * time.Second)
+		s.down("1s2")
+		s.up("1s2")
+		time.Sleep(5 * time.Second)
+		s.expect("after a restart", "1s2", "web.service.dc9", "NXDOMAIN")
+	})
+}
+
 // TestForgottenSiteDialsAgain checks that a site which was forgotten stays out, and that the advice brings it back.
 func TestForgottenSiteDialsAgain(t *testing.T) {
 	t.Parallel()

@@ -180,14 +180,14 @@ func (p *Pools) certain(known bool) (bool, error) {
 }
 
 // Joining reports whether the servers have retry_join_wan or federation.link, but know no remote datacenter yet. A restored
-// hub may still lack some.
+// hub and a new server may still lack some.
 func (p *Pools) Joining() bool {
 	if !p.self.Server {
 		p.known.mu.Lock()
 		defer p.known.mu.Unlock()
 		return p.known.joining
 	}
-	if p.awaitsLinks() {
+	if p.awaitsLinks() || p.isLearning() {
 		return true
 	}
 	if pool := p.wan.Load(); pool != nil {
@@ -208,11 +208,7 @@ func (p *Pools) awaitsLinks() bool {
 	if !p.cfg.AcceptsLinks || !p.inWAN() || age > linksReturn || age > linksReturn/2 && len(p.WANDatacenters()) > 1 {
 		return false
 	}
-	restored := p.self.Restore
-	for _, sv := range p.Servers() {
-		restored = restored || sv.Restore
-	}
-	return restored
+	return p.self.Restore || p.restoring.Load()
 }
 
 // Datacenters returns the known datacenters: the local one first, then the rest by distance.

@@ -103,7 +103,9 @@ type Pools struct {
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 
-	refreshing sync.Mutex // serializes refresh
+	refreshing sync.Mutex  // serializes refresh
+	learning   atomic.Bool // see isLearning
+	restoring  atomic.Bool // this server has seen one that is about to restore an archive into a new cluster
 }
 
 // New creates an agent's gossip pools. Call Use, and then Open to start them.
@@ -139,6 +141,7 @@ func (p *Pools) Open(ctx context.Context) (err error) {
 	cfg := p.cfg.LAN
 	if p.self.Server {
 		cfg.Identity.Cluster = p.deps.ClusterID()
+		p.learning.Store(cfg.Identity.Cluster == "" && p.inWAN())
 	}
 	pool, err := lan.New(cfg, lan.Deps{
 		Requests: p.requests(),
@@ -164,6 +167,9 @@ func (p *Pools) Open(ctx context.Context) (err error) {
 	close(p.routed)
 	p.wg.Go(func() { p.run(ctx, pool) })
 	p.wg.Go(func() { list.KeepContacts(ctx, p.refresh) })
+	if p.learning.Load() {
+		p.wg.Go(func() { p.learnDatacenters(ctx) })
+	}
 	if p.self.Server {
 		p.wg.Go(func() { p.announceCluster(ctx, pool) })
 	} else {

@@ -20,6 +20,9 @@ func (p *Pools) refresh() {
 	var route, others []federation.Server
 	for _, sv := range usable {
 		route = append(route, toRoute(sv))
+		if sv.Restore && sv.Cluster == "" { // the tag stays for as long as that server has the flag
+			p.restoring.Store(true)
+		}
 		if sv.ID != p.self.ID {
 			others = append(others, toRoute(sv))
 		}
