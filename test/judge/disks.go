@@ -204,6 +204,9 @@ func (w *world) startFromBackup(dc model.Datacenter) {
 	}
 	w.must(w.servers(dc)[0], http.MethodGet, "/v1/catalog/nodes?consistent", nil)
 	time.Sleep(restoreGrace)
+	if w.layout.TLS && !several(w.layout) {
+		time.Sleep(restoreGrace) // it waits 20 s for sites that may dial it (docs/failover.md)
+	}
 	for other := range w.layout.datacenters() {
 		// Over a link, a server with a new ID has a new address (docs/federation.md, "Two clusters with one name").
 		if other != dc && w.status(other).mentions("a second cluster is named "+dc.String()) {

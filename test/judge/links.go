@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"consul.internal/gossip"
 	"consul.internal/internal/tlsx"
 )
 
@@ -107,13 +108,21 @@ func (w *world) awaitLinks() {
 	})
 }
 
+const wanMembersPath = "/v1/agent/members?wan=true"
+
+type wanMember struct {
+	Name, Addr string
+	Tags       struct{ ID string }
+	Status     int
+}
+
 // wanAddress returns the address at which others join a server. That of a linked server is a placeholder.
 func (w *world) wanAddress(m *machine) string {
 	if !w.linked(m) {
 		return m.ip
 	}
-	var members []struct{ Name, Addr string }
-	if json.Unmarshal(w.must(m, http.MethodGet, "/v1/agent/members?wan=true", nil), &members) == nil {
+	var members []wanMember
+	if json.Unmarshal(w.must(m, http.MethodGet, wanMembersPath, nil), &members) == nil {
 		for _, member := range members {
 			if member.Name == m.node+"."+m.DC.String() {
 				return fmt.Sprintf("[%s]:%d", member.Addr, wanPort)
@@ -183,4 +192,24 @@ func (w *world) flapLink() {
 	}
 	end()
 	w.sleep(5, 6)
+}
+
+// poolHasServers returns an error unless each server has all others in its WAN pool, alive and with their present IDs.
+func (w *world) poolHasServers() error {
+	servers := w.where(func(m *machine) bool { return m.Server })
+	for _, m := range servers {
+		var members []wanMember
+		w.decode(w.must(m, http.MethodGet, wanMembersPath, nil), &members)
+		for _, other := range servers {
+			if !slices.ContainsFunc(members, func(x wanMember) bool { return x.Tags.ID == other.id() && x.Status == int(gossip.StatusAlive) }) {
+				return fmt.Errorf("the WAN pool of %s lacks %s: %v", m, other, members)
+			}
+		}
+	}
+	w.change(func() {
+		for _, m := range servers {
+			m.pooled = m.disks
+		}
+	})
+	return nil
 }

@@ -52,6 +52,7 @@ func (w *world) settle() {
 	w.judgeLedger(w.collectReports())
 	w.by(Serials, healed+followLimit, w.serialsAreRight)
 	w.by(Addresses, healed+followLimit, w.catalogsHaveMachines)
+	w.by(Addresses, healed+2*followLimit, w.poolHasServers)
 	w.by(Status, healed+2*followLimit, w.statusIsRight)
 	w.change(func() {
 		clear(w.forgotten[:])

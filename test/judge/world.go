@@ -103,6 +103,7 @@ type machine struct {
 	token          string // for DNS; empty on a new server that has none yet
 	starts, resets int
 	disks          int  // number of lost disks; each has taken the node ID with it
+	pooled         int  // that number when the WAN pool was last seen to have the server
 	programDown    bool // nothing reports to the TTL check
 }
 

@@ -13,7 +13,8 @@ func (t *trial) duration() *Violation {
 	unsure := func(x *target) bool {
 		return t.Name.Query && !t.Agents[t.Agent].Server && x.history.some(t.memory.answered, t.Done, empty)
 	}
-	local := len(t.targets) == 1 && t.targets[0].DC == t.own && !unsure(t.targets[0])
+	// A name for all datacenters is not one of the own datacenter (G1), even if there is no other.
+	local := len(t.targets) == 1 && t.targets[0].DC == t.own && t.Name.Mode != Union && t.Name.Mode != Nearest && !unsure(t.targets[0])
 	// A lost datacenter that has answered lately is worth the wait.
 	silent := func(x *target) bool {
 		return x.mustBeLost && holds(t.self.reach[x.DC], unreachable, t.Asked-surely, t.Done)

@@ -150,6 +150,9 @@ func (n network) checks(server, agent int) bool {
 // connects reports whether a server reaches one of another datacenter. If either only dials out, a server of the hub
 // that passes may be between them.
 func (n network) connects(from, to int, passes func(hub int) bool) bool {
+	if n.Agents[from].DC != n.Agents[to].DC && (n.Machines[from].Entering || n.Machines[to].Entering) {
+		return false
+	}
 	if n.Machines[from].Calls.Has(to) {
 		return true
 	}
@@ -163,7 +166,7 @@ func (n network) connects(from, to int, passes func(hub int) bool) bool {
 func (n network) reach(agent int, dc Datacenter) reach {
 	m, own := n.Machines[agent], n.Agents[agent].DC
 	serves := func(s int) bool { // s is a server of the agent's datacenter
-		if n.Rebuilding[own] || n.Rebuilding[dc] || n.Machines[s].Departing {
+		if n.Rebuilding[own] || n.Rebuilding[dc] || n.Machines[s].Departing || n.Machines[s].Entering {
 			return false
 		}
 		if dc == own {

@@ -98,7 +98,9 @@ type Machine struct {
 	Up, Frozen bool
 	// Departing reports that the agent is leaving or has lost its address, so that it takes its own services out.
 	Departing bool
-	Starts    int // number of starts so far
+	// Entering reports that a server's predecessor may still hold its name in the WAN pool (docs/links.md).
+	Entering bool
+	Starts   int // number of starts so far
 	// Resets counts the events at which the agent forgets its names: a new disk or a new DNS token.
 	Resets int
 	// Leads, HasLeader and InContact are raft's view on a server. InContact reports that the server
