@@ -27,3 +27,15 @@ func (d *Daemon) Unbound(ctx context.Context) (dnsserver.Direct, http.Handler, e
 	}
 	return dnsserver.NewDirect(d.dns), api.Handler(), nil
 }
+
+// Subscribers returns how many push sessions for the names of a datacenter this agent serves, and whether it has one itself.
+func (d *Daemon) Subscribers(datacenter string) (served int, subscribes bool) {
+	switch {
+	case datacenter != d.settings.Node.Datacenter:
+		stats, _ := d.views.all.Stats(datacenter) // zero without a mirror
+		return stats.Relayed, stats.Connected
+	case d.views.feed != nil:
+		return d.views.feed.Stats().Sessions, false
+	}
+	return 0, d.views.names.Stats().Connected
+}

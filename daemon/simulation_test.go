@@ -167,5 +167,5 @@ func startUnbound(ctx context.Context, s *configs.Settings, opts daemon.Options)
 		reply, _ := names.Message(query, netip.IPv6Loopback())
 		return reply
 	}
-	return &judge.Agent{Daemon: d, DNS: ask, HTTP: api, Store: d.Store()}, nil
+	return &judge.Agent{Daemon: d, DNS: ask, HTTP: api, Store: d.Store(), Subscribers: d.Subscribers}, nil
 }

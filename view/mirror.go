@@ -162,6 +162,7 @@ type MirrorStats struct {
 	Names     int // names that have an answer
 	Pending   int // names awaiting their first answer
 	Index     int // names in the name index
+	Relayed   int // open sessions of the mirror's Relay
 	Full      FullStats
 	Sessions  uint64
 	Events    uint64
@@ -560,7 +561,7 @@ func (m *Mirror) Stats() MirrorStats {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	st := m.stats
-	st.Connected = m.conn.session.Load() != nil
+	st.Connected, st.Relayed = m.conn.session.Load() != nil, len(m.relaySessions)
 	st.Names, st.Pending, st.Index = len(m.entries)-len(m.pending), len(m.pending), m.index.hashes.len()
 	if e := m.zones.Load(); e != nil && !e.removed {
 		st.Names-- // every agent follows that list

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 )
@@ -24,22 +25,30 @@ func put(r rights, path string, body any) call { return call{r, http.MethodPut, 
 func remove(r rights, path string) call        { return call{r, http.MethodDelete, path, nil} }
 
 // order gives a command, counts it under a name, and writes it into the timeline.
-func (w *world) order(ctx context.Context, name string, m *machine, c call) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, commandLimit)
-	defer cancel()
-	w.note("COMMAND %s at %s: %s", name, m, c.path)
+func (w *world) order(ctx context.Context, name string, m *machine, c call) (reply []byte, err error) {
 	if c.path == promotePath || c.path == snapshotPath {
 		w.noteJump(m.DC)
 	}
-	reply, err := w.send(ctx, m, c)
-	if err != nil {
+	err = w.attempt(ctx, name, m, c.path, func(ctx context.Context) (err error) {
+		reply, err = w.send(ctx, m, c)
+		return err
+	})
+	return reply, err
+}
+
+// attempt is order for a command of any number of requests.
+func (w *world) attempt(ctx context.Context, name string, m *machine, detail string, run func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, commandLimit)
+	defer cancel()
+	w.note("COMMAND %s at %s: %s", name, m, detail)
+	if err := run(ctx); err != nil {
 		w.note("        %s has failed: %s", name, strings.TrimSpace(err.Error()))
 		w.count(&w.counts.Commands, name+", failed")
-		return nil, err
+		return err
 	}
 	w.note("        %s has succeeded", name)
 	w.count(&w.counts.Commands, name)
-	return reply, nil
+	return nil
 }
 
 // insist repeats a command until it succeeds.
@@ -120,6 +129,43 @@ func (w *world) left() undo {
 		<-gone
 		w.start(m)
 	})
+}
+
+// grow shrinks a datacenter to one server, and adds two empty ones during a fault (docs/cluster.md, "From one server to three").
+func (w *world) grow() {
+	w.focus = w.anyLarge() // at the end of the round, each of its servers must be able to lead
+	servers := w.servers(w.focus)
+	w.random.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
+	first := servers[0]
+	leave := func(m *machine) {
+		w.change(func() { m.departing = true })
+		w.insist("leave", m, put(mayControlAgents, "/v1/agent/leave", nil))
+		w.kill(m, false)
+		w.erase(m)
+	}
+	second, third := w.take("server removed", servers[1:2], leave, w.start), w.take("server removed", servers[2:], leave, w.start)
+	w.by(G11, w.now()+recoveryLimit, func() error {
+		if !first.isAlone() {
+			return fmt.Errorf("%s still has raft peers, although they have left", first)
+		}
+		return w.takesWrites(first)
+	})
+	w.sleep(1, 5)
+	if w.random.IntN(2) == 0 { // the manual restarts it for its new configuration
+		w.killed("server", first)()
+	}
+	var end undo
+	for _, step := range slices.Insert([]undo{second, third}, w.random.IntN(3), func() { end = w.anyFault() }) {
+		step()
+		w.sleep(0, pick(w.random, []time.Duration{1, 12})) // a new server gets its vote after 10 s
+	}
+	end()
+}
+
+// isAlone reports whether a running server is the only one in its raft configuration.
+func (m *machine) isAlone() bool {
+	peers, _ := m.agent.Store.Peers() // none if the server has no raft data
+	return len(peers) == 1
 }
 
 func (m *machine) id() string {

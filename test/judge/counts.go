@@ -13,11 +13,12 @@ import (
 
 // The rare branches that a long run must reach.
 const (
-	rareUndone  = "a restore has undone a write"
-	rareLost    = "a write was lost with its last disk"
-	rareSaved   = "a write was saved in a file of uncopied changes"
-	rareRepair  = "a server has repaired its damaged data"
-	rareRefused = "a promotion was refused"
+	rareUndone     = "a restore has undone a write"
+	rarePartUndone = "a partial restore has undone a write"
+	rareLost       = "a write was lost with its last disk"
+	rareSaved      = "a write was saved in a file of uncopied changes"
+	rareRepair     = "a server has repaired its damaged data"
+	rareRefused    = "a promotion was refused"
 )
 
 // Counts says what runs have covered.
@@ -78,7 +79,7 @@ func (c Counts) Unreached() (missing []string) {
 	for _, rule := range model.Rules() {
 		want(string(rule), c.Rules[rule])
 	}
-	for _, branch := range []string{rareUndone, rareLost, rareSaved, rareRepair, rareRefused} {
+	for _, branch := range []string{rareUndone, rarePartUndone, rareLost, rareSaved, rareRepair, rareRefused} {
 		want(branch, c.Rare[branch])
 	}
 	return missing

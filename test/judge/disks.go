@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing/synctest"
 	"time"
 
@@ -149,6 +150,59 @@ func (w *world) damaged() undo {
 	})
 }
 
+// putOneBack copies the disk of one of three servers. The undo starts the server from that copy.
+//
+// The server then votes as if it had never seen the later writes. The operator therefore empties its disk instead, unless both
+// other servers have them (docs/recovery.md, "After a disk was put back").
+func (w *world) putOneBack() undo {
+	m := w.weaken()
+	if m == nil {
+		return nil
+	}
+	save := func(m *machine) {
+		synctest.Wait()
+		w.onDisk(copyDisk(w.dataDir(m), w.dataDir(m)+".earlier"))
+	}
+	return w.take("server's disk copied", []*machine{m}, save, func(m *machine) {
+		w.kill(m, false)
+		m.closing.Wait()
+		if w.peersCatchUp(m) {
+			w.begin("server's disk put back", m.Name, nil)
+			w.rescueReports(m)
+			w.useEarlierDisk(m)
+			w.change(func() { m.resets++ })
+		} else {
+			w.onDisk(os.RemoveAll(w.dataDir(m) + ".earlier"))
+			w.erase(m)
+		}
+		w.start(m)
+	})
+}
+
+// peersCatchUp reports whether the other servers soon have all that was committed until a server was killed.
+func (w *world) peersCatchUp(m *machine) bool {
+	time.Sleep(10 * lanDelay) // its last acknowledgements have arrived
+	w.mu.Lock()
+	index := w.truth[m.DC].index
+	w.mu.Unlock()
+	lags := func(s *machine) bool {
+		agent := w.running(s)
+		return s != m && (agent == nil || agent.Store.Index() < index)
+	}
+	for range 30 {
+		if !slices.ContainsFunc(w.servers(m.DC), lags) {
+			return true
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	return false
+}
+
+func (w *world) useEarlierDisk(m *machine) {
+	w.onDisk(os.RemoveAll(w.dataDir(m)))
+	w.onDisk(os.Rename(w.dataDir(m)+".earlier", w.dataDir(m)))
+}
+
 // backUp saves a snapshot of each datacenter.
 func (w *world) backUp() {
 	for dc := range w.layout.datacenters() {
@@ -240,8 +294,7 @@ func (w *world) putBack() {
 	w.noteLoss(dc)
 	w.closeLedger()
 	for _, m := range servers {
-		w.onDisk(os.RemoveAll(w.dataDir(m)))
-		w.onDisk(os.Rename(w.dataDir(m)+".earlier", w.dataDir(m)))
+		w.useEarlierDisk(m)
 		w.start(m)
 	}
 	w.sleep(3, 10)

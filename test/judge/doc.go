@@ -2,11 +2,11 @@
 // product's promises while operators' commands meet faults.
 //
 // Draw turns a seed into a Plan (plan.go): a layout of one to four datacenters, and rounds of steps. kinds.go lists the steps. They are
-// faults (faults.go, disks.go, hosts.go, links.go, upstreams.go), commands (commands.go) and longer episodes (episodes.go,
-// promotions.go, keyring.go).
+// faults (faults.go, disks.go, hosts.go, links.go, upstreams.go), commands (commands.go, partial.go) and longer episodes
+// (episodes.go, promotions.go, keyring.go).
 //
-// Run follows a plan (rounds.go). Meanwhile writers change objects of many kinds (objects.go, ledger.go). After each round all faults
-// end, and settle.go checks the promises that report.go names.
+// Run follows a plan (rounds.go). Meanwhile writers change objects of many kinds (objects.go, ledger.go), and a name server
+// changes a secondary zone (source.go). After each round all faults end, and settle.go checks the promises that report.go names.
 //
 // In half of the plans the catalogs change too (workload.go, steering.go), and every agent is asked for every form of name (names.go,
 // askers.go). The run records what is true (truth.go), and package model judges the answers by it.

@@ -45,6 +45,7 @@ func kinds() []kind {
 		{"server isolated", fault, 2, hasLarge, (*world).isolated},
 		{"server replaced", fault, 1, hasLarge, (*world).replaced},
 		{"server damaged", fault, 1, hasLarge, (*world).damaged},
+		{"server put back", fault, 1, hasLarge, (*world).putOneBack},
 		{"server moved", fault, 1, unlinked, (*world).movedServer},
 		{"client killed", fault, 1, nil, func(w *world) undo { return w.killed("client", w.anyClient()) }},
 		{"client frozen", fault, 1, nil, func(w *world) undo { return w.frozen("client", w.anyClient()) }},
@@ -68,6 +69,7 @@ func kinds() []kind {
 		{"force-leave", command, 1, nil, whole((*world).forceLeave)},
 		{"reload", command, 1, nil, whole((*world).reload)},
 		{"restore", command, 1, nil, whole((*world).restore)},
+		{"partial restore", command, 2, nil, whole((*world).restorePart)},
 		{"promote", command, 2, several, whole((*world).tryPromotion)},
 		{"flush", command, 1, nil, whole((*world).flush)},
 
@@ -81,6 +83,7 @@ func kinds() []kind {
 		{"link stays broken", episode, 1, linked, whole((*world).breakLink)},
 		{"link flaps", episode, 1, linked, whole((*world).flapLink)},
 		{"server without a DNS token", episode, 1, hasLarge, whole((*world).replaceWithoutToken)},
+		{"servers added", episode, 2, hasLarge, whole((*world).grow)},
 		{"datacenter rebuilt", episode, 2, nil, whole((*world).rebuild)},
 		{"disks put back", episode, 2, nil, whole((*world).putBack)},
 		{"gossip key rotated", episode, 3, encrypted, whole((*world).rotateKey)},
@@ -95,7 +98,7 @@ func kinds() []kind {
 
 // anyFault causes a fault within an episode. It leaves out those that change a machine for good.
 func (w *world) anyFault() undo {
-	lasting := []string{"server replaced", "server damaged", "server moved", "client moved", "agent renamed", "leave"}
+	lasting := []string{"server replaced", "server damaged", "server put back", "server moved", "client moved", "agent renamed", "leave"}
 	for {
 		k := pick(w.random, kinds())
 		if k.class != fault || slices.Contains(lasting, k.name) || k.needs != nil && !k.needs(w.layout) {

@@ -46,6 +46,8 @@ type entry struct {
 	through      *machine
 	acknowledged bool
 	exempt       bool // every disk that held its value is lost
+	mayGoBack    bool // the operator has tried a partial restore that covers it
+	wentBack     bool // such a restore has begun after the write, and has succeeded
 }
 
 // due returns the value that the object must have, as far as the writer knows.
@@ -201,9 +203,13 @@ func (w *world) judgeLedger(reports []report) {
 		now := all[w.holder(e)][e.name]
 		restored := l.restored[e.dc] || e.kind.scope != local && slices.Contains(l.restored[:], true) // it may have been the primary
 		switch {
+		case e.wentBack && now.value != e.settled.value:
+			w.abort(G5, "although a partial restore has succeeded, %q is the value of %s", now.value, e)
 		case now.value == e.due(), e.write != nil && now.value == e.write.value:
 		case now.value == e.settled.value && restored:
 			w.count(&w.counts.Rare, rareUndone)
+		case now.value == e.settled.value && e.mayGoBack: // all other data stay as they are (docs/backup.md, "Undo")
+			w.count(&w.counts.Rare, rarePartUndone)
 		case e.exempt && (now.value == e.settled.value || now.value == ""):
 			w.count(&w.counts.Rare, rareLost)
 		case e.kind.scope == local:

@@ -54,6 +54,7 @@ const (
 type objectKind struct {
 	name    string
 	scope   scope
+	part    string                  // the kind of "consul snapshot restore -only" that has it; optional
 	objects int                     // how many there can be
 	value   func(number int) string // optional; a file of uncopied changes must show it
 	final   bool                    // an object cannot be changed, only deleted
@@ -93,7 +94,7 @@ const blocks = 3
 func objectKinds() []*objectKind {
 	return []*objectKind{
 		{
-			name: "key", objects: 16,
+			name: "key", part: "keys", objects: 16,
 			call: func(x write) call { return x.putOrRemove(mayWriteKeys, "/v1/kv/"+x.name, []byte(x.value)) },
 			read: func(s *state.State, found func(string, stored)) {
 				_, all := s.Keys().List(nil, "")
@@ -118,7 +119,7 @@ func objectKinds() []*objectKind {
 			},
 		},
 		{
-			name: "query", objects: 6, final: true,
+			name: "query", part: "queries", objects: 6, final: true,
 			call: func(x write) call {
 				if x.value == "" {
 					return remove(mayWriteQueries, "/v1/query/"+x.old.id)
@@ -146,7 +147,7 @@ func objectKinds() []*objectKind {
 			},
 		},
 		{
-			name: "entry", scope: global, objects: 24,
+			name: "entry", scope: global, part: "config-entries", objects: 24,
 			call: func(x write) call {
 				if x.value == "" {
 					return remove(mayWriteServices, "/v1/config/service-defaults/"+x.name)
@@ -161,7 +162,7 @@ func objectKinds() []*objectKind {
 			},
 		},
 		{
-			name: "policy", scope: global, objects: 12,
+			name: "policy", scope: global, part: "policies", objects: 12,
 			call: func(x write) call {
 				return x.byID(mayManageACLs, "/v1/acl/policy", object{"Name": x.name, "Description": x.value})
 			},
@@ -173,7 +174,7 @@ func objectKinds() []*objectKind {
 			},
 		},
 		{
-			name: "role", scope: global, objects: 12,
+			name: "role", scope: global, part: "roles", objects: 12,
 			call: func(x write) call {
 				return x.byID(mayManageACLs, "/v1/acl/role", object{"Name": x.name, "Description": x.value})
 			},
@@ -185,7 +186,7 @@ func objectKinds() []*objectKind {
 			},
 		},
 		{
-			name: "token", scope: tokens, objects: 16, final: true,
+			name: "token", scope: tokens, part: "tokens", objects: 16, final: true,
 			call: func(x write) call {
 				if x.value == "" {
 					return remove(mayManageACLs, "/v1/acl/token/"+accessor(x.old.id))
@@ -202,7 +203,7 @@ func objectKinds() []*objectKind {
 			},
 		},
 		{
-			name: "record", scope: zones, objects: 24, read: readRecords,
+			name: "record", scope: zones, part: "dns-zones", objects: 24, read: readRecords,
 			call: func(x write) call {
 				change := object{"Verb": "set", "Name": x.name + "." + ledgerZone, "Type": "TXT", "Data": []string{x.value}}
 				if x.value == "" {
@@ -211,15 +212,15 @@ func objectKinds() []*objectKind {
 				return put(mayWriteRecords, "/v1/dns/zones/"+ledgerZone+"/records", object{"Changes": []object{change}})
 			},
 		},
-		{name: "update", scope: zones, objects: 24, read: readRecords}, // see sendUpdate
+		{name: "update", scope: zones, part: "dns-zones", objects: 24, read: readRecords}, // see sendUpdate
 		{
-			name: "forwarded", scope: zones, objects: 8, value: serverAddress, read: readZones,
+			name: "forwarded", scope: zones, part: "dns-zones", objects: 8, value: serverAddress, read: readZones,
 			call: func(x write) call {
 				return x.putOrRemove(mayOperate, "/v1/dns/zones/"+x.name+zoneSuffix, object{"Forward": object{"Servers": []string{x.value}}})
 			},
 		},
 		{
-			name: "secondary", scope: zones, objects: 2, value: serverAddress, read: readZones,
+			name: "secondary", scope: zones, part: "dns-zones", objects: 2, value: serverAddress, read: readZones,
 			call: func(x write) call {
 				return x.putOrRemove(mayOperate, "/v1/dns/zones/"+x.name+zoneSuffix, object{"Source": object{"Primaries": []string{x.value}}})
 			},

@@ -22,7 +22,7 @@ const (
 	G11         Promise = "G11"         // the cluster recovers by itself
 	G12         Promise = "G12"         // replication never destroys the last copy
 	G13         Promise = "G13"         // other name servers disturb only their own names
-	Leftovers   Promise = "leftovers"   // no session outlives its TTL
+	Leftovers   Promise = "leftovers"   // no session outlives its TTL, and no subscription its agent
 	Revocations Promise = "revocations" // a deleted or blocked token works nowhere
 	OnePrimary  Promise = "one primary" // all agents follow the last promotion
 	Replication Promise = "replication" // all datacenters get the primary's objects

@@ -21,7 +21,14 @@ func (w *world) running(m *machine) *Agent {
 }
 
 // request sends an HTTP request to an agent. A body other than bytes is sent as JSON.
-func request(ctx context.Context, agent *Agent, token, method, path string, body any) *httptest.ResponseRecorder {
+func request(ctx context.Context, agent *Agent, token, method, path string, body any) (reply *httptest.ResponseRecorder) {
+	defer func() {
+		if v := recover(); v == http.ErrAbortHandler { // net/http would cut the connection
+			reply.Code = http.StatusBadGateway
+		} else if v != nil {
+			panic(v)
+		}
+	}()
 	data, raw := body.([]byte)
 	if !raw && body != nil {
 		data, _ = json.Marshal(body) // the bodies are maps of strings and numbers
@@ -29,7 +36,7 @@ func request(ctx context.Context, agent *Agent, token, method, path string, body
 	r := httptest.NewRequestWithContext(ctx, method, "http://127.0.0.1"+path, bytes.NewReader(data))
 	r.RemoteAddr = "127.0.0.1:1"
 	r.Header.Set("X-Consul-Token", token)
-	reply := httptest.NewRecorder()
+	reply = httptest.NewRecorder()
 	agent.HTTP.ServeHTTP(reply, r)
 	return reply
 }

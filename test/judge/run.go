@@ -25,6 +25,8 @@ type Agent struct {
 	DNS   func(query []byte) (reply []byte)
 	HTTP  http.Handler
 	Store *store.Store // nil on a client agent
+	// Subscribers returns how many push sessions for the names of a datacenter the agent serves, and whether it has one itself.
+	Subscribers func(datacenter string) (served int, subscribes bool)
 
 	// crashed is set while a process closes whose disk was taken from an earlier instant. What it does then never happened.
 	crashed atomic.Bool
@@ -114,4 +116,5 @@ func (w *world) run() {
 	}
 	w.by(Leftovers, closed+2*sessionTTL+time.Second, w.noSessions)
 	w.awaitLinks()
+	w.by(Leftovers, w.now()+subscriberLimit, w.noStraySubscribers)
 }

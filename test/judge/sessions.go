@@ -12,6 +12,8 @@ import (
 const (
 	sessionTTL   = 10 * time.Second
 	sessionPause = 6 * time.Second
+	// subscriberLimit is how long a server may take to notice that a subscriber is gone. Its writes time out after 30 s.
+	subscriberLimit = 35 * time.Second
 )
 
 // startSessions creates sessions that nobody renews, while the ledger is open and until ctx is done.
@@ -33,6 +35,29 @@ func (w *world) noSessions() error {
 	for dc := range w.layout.datacenters() {
 		if _, all := w.stateOf(dc).Sessions().List(nil); len(all) > 0 {
 			return fmt.Errorf("%s still has %d sessions that nobody has renewed, such as one of %s", dc, len(all), all[0].Node)
+		}
+	}
+	return nil
+}
+
+// noStraySubscribers returns an error while the servers serve more push sessions for a datacenter than the agents have.
+// Each subscription belongs to such a session, and ends with it.
+func (w *world) noStraySubscribers() error {
+	for dc := range w.layout.datacenters() {
+		var total int
+		var subscribers []*machine
+		byServer := map[string]int{}
+		for _, m := range w.machines {
+			served, subscribes := m.agent.Subscribers(dc.String())
+			if total += served; served > 0 {
+				byServer[m.Name] = served
+			}
+			if subscribes {
+				subscribers = append(subscribers, m)
+			}
+		}
+		if total > len(subscribers) {
+			return fmt.Errorf("the servers have the push sessions %v for the names of %s, but only %v subscribe", byServer, dc, subscribers)
 		}
 	}
 	return nil

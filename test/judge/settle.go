@@ -49,6 +49,7 @@ func (w *world) settle() {
 		healed = w.now()
 	}
 	w.by(Replication, healed+followLimit, w.sameObjects)
+	w.by(Replication, healed+followLimit, w.sourceIsCopied)
 	w.judgeLedger(w.collectReports())
 	w.by(Serials, healed+followLimit, w.serialsAreRight)
 	w.by(Addresses, healed+followLimit, w.catalogsHaveMachines)
@@ -75,6 +76,7 @@ func (w *world) prepareRound() {
 	}
 	w.createLedgerZone()
 	w.forwardPrivateZone()
+	w.copySource()
 	w.await(w.complete)
 	w.await(w.sameObjects)
 	w.await(w.tokensAreRight) // the agents now have the tokens in their caches

@@ -25,6 +25,7 @@ const (
 	recursorIP, firstPrivateIP, secondPrivateIP = "10.9.9.1", "10.9.9.2", "10.9.9.3"
 	forgedIP                                    = "10.6.6.6"
 	outsidePause                                = 2 * time.Second
+	slowDelay                                   = 1500 * time.Millisecond
 )
 
 // conduct is how a name server answers.
@@ -48,7 +49,7 @@ type nameServer struct {
 	conduct atomic.Int32
 }
 
-// startUpstreams runs the name servers until ctx is done, and forwards privateZone to two of them.
+// startUpstreams runs the name servers until ctx is done.
 func (w *world) startUpstreams(ctx context.Context, wg *sync.WaitGroup) {
 	w.upstreams = []*nameServer{{ip: recursorIP}, {ip: firstPrivateIP}, {ip: secondPrivateIP}}
 	for _, s := range w.upstreams {
@@ -72,6 +73,9 @@ func (w *world) startUpstreams(ctx context.Context, wg *sync.WaitGroup) {
 			}
 		})
 	}
+	source := &nameServer{ip: sourceIP}
+	w.upstreams = append(w.upstreams, source)
+	w.startSource(ctx, wg, source)
 }
 
 func (w *world) forwardPrivateZone() {
@@ -81,19 +85,20 @@ func (w *world) forwardPrivateZone() {
 	}
 }
 
+func addressRecord(name, ip string) dns.RR {
+	return &dns.A{Hdr: dns.RR_Header{Name: name, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: 5}, A: net.ParseIP(ip)}
+}
+
 func (s *nameServer) answer(ctx context.Context, query []byte) []byte {
 	var q dns.Msg
 	if q.Unpack(query) != nil {
 		return nil
 	}
-	address := func(name, ip string) dns.RR {
-		return &dns.A{Hdr: dns.RR_Header{Name: name, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: 5}, A: net.ParseIP(ip)}
-	}
 	name, r := q.Question[0].Name, new(dns.Msg).SetReply(&q)
-	r.RecursionAvailable, r.Answer = true, []dns.RR{address(name, s.ip)}
+	r.RecursionAvailable, r.Answer = true, []dns.RR{addressRecord(name, s.ip)}
 	switch conduct(s.conduct.Load()) {
 	case slow:
-		sleep.For(ctx, 1500*time.Millisecond)
+		sleep.For(ctx, slowDelay)
 	case silent:
 		return nil
 	case garbling:
@@ -101,13 +106,13 @@ func (s *nameServer) answer(ctx context.Context, query []byte) []byte {
 	case lying:
 		target := outsideName(0, "public.example.")
 		alias := &dns.CNAME{Hdr: dns.RR_Header{Name: name, Rrtype: dns.TypeCNAME, Class: dns.ClassINET, Ttl: 5}, Target: "lie." + target}
-		r.Answer, r.Extra = []dns.RR{alias, address(alias.Target, forgedIP)}, []dns.RR{address(target, forgedIP)}
+		r.Answer, r.Extra = []dns.RR{alias, addressRecord(alias.Target, forgedIP)}, []dns.RR{addressRecord(target, forgedIP)}
 	}
 	reply, _ := r.Pack() // it has only the query's name, which was packed
 	return reply
 }
 
-// upstreamFails lets a server of privateZone misbehave.
+// upstreamFails lets a server of privateZone or the source of copiedZone misbehave.
 func (w *world) upstreamFails() undo {
 	s, c := pick(w.random, w.upstreams[1:]), pick(w.random, []conduct{slow, silent, garbling, lying})
 	if !s.conduct.CompareAndSwap(int32(honest), int32(c)) {

@@ -77,6 +77,7 @@ type world struct {
 	policies   map[string]*model.Policy  // all that were written, by their number
 	ledger     ledger
 	serials    serials
+	sourced    uint32 // the serial of copiedZone at its source
 	record     model.Record
 	events     []model.Event
 	failures   []Failure
