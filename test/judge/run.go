@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/configs"
@@ -51,8 +50,7 @@ type Result struct {
 	Rounds   int // how many were begun
 }
 
-// Run follows a plan, and judges what happens. It does not fail t, so that a failing plan can be shrunk. Only a goroutine that
-// outlives the agents does, because it keeps fake time from ending.
+// Run follows a plan, and judges what happens. It does not fail t, so that a failing plan can be shrunk.
 func Run(t *testing.T, opts Options) Result {
 	dir, err := os.MkdirTemp("", "simulation")
 	if err != nil {
@@ -60,13 +58,16 @@ func Run(t *testing.T, opts Options) Result {
 	}
 	defer os.RemoveAll(dir)
 	var w *world
-	synctest.Test(t, func(t *testing.T) {
+	left := inFakeTime(t, func(t *testing.T) {
 		w = newWorld(t, opts, dir)
 		defer w.close()
 		var running sync.WaitGroup
 		running.Go(w.run) // a goroutine of its own, which abort can end
 		running.Wait()
 	})
+	if left != "" {
+		w.fail(Failure{Leftovers, "goroutines have outlived the agents:\n" + left})
+	}
 	verdict := model.Judge(&w.record)
 	c := w.counts
 	c.Seeds, c.Time, c.Forms, c.Rules = 1, w.ended, forms(w.record.Answers), verdict.Judged
