@@ -122,7 +122,9 @@ func (w *world) renamed() undo {
 func (w *world) clearFormerNames() {
 	for _, m := range w.machines {
 		for _, node := range m.formerNodes {
-			_, _ = w.order(w.t.Context(), "force-leave", w.servers(m.DC)[0], put(mayOperate, "/v1/agent/force-leave/"+node, nil)) // it may be gone
+			for _, at := range w.all(m.DC) { // an agent that has started since may not know the name
+				_, _ = w.order(w.t.Context(), "force-leave", at, put(mayOperate, "/v1/agent/force-leave/"+node, nil))
+			}
 		}
 	}
 }
