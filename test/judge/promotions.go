@@ -107,6 +107,22 @@ func (w *world) handOver() {
 	w.primary, w.promoted, w.ledger.lossless = to, true, outcome.Handover
 }
 
+// tryIncomplete tries to promote the secondaries that have never copied the DNS zones. Each must refuse, because all others would
+// delete their zones (G12, docs/primary.md).
+func (w *world) tryIncomplete() {
+	for _, dc := range w.secondaries() {
+		if w.zoneless[dc] && w.hasZone(dc) != nil && w.agrees(dc) {
+			w.abort(G12, "%s was promoted without -force, although it has never copied the DNS zones", dc)
+		}
+	}
+}
+
+// agrees tries once to promote a datacenter, and reports whether that has succeeded.
+func (w *world) agrees(dc model.Datacenter) bool {
+	_, err := w.order(w.t.Context(), "promote", w.servers(dc)[0], put(mayPromote, promotePath, nil))
+	return err == nil
+}
+
 // replaceDead promotes a datacenter after the death of the primary, whose last writes were not copied.
 func (w *world) replaceDead() {
 	to := w.successors(1)[0]
@@ -114,6 +130,7 @@ func (w *world) replaceDead() {
 	w.sleep(2, 3)
 	revive := w.killed("datacenter's servers", w.servers(w.primary)...)
 	heal()
+	w.tryIncomplete()
 	w.promote(to)
 	w.repairSoon(revive)
 }
@@ -122,6 +139,7 @@ func (w *world) replaceDead() {
 func (w *world) replaceCutOff() {
 	to := w.successors(1)[0]
 	heal := w.cutOff("datacenter cut off", w.apart(w.all(w.primary)))
+	w.tryIncomplete()
 	w.promote(to)
 	w.repairSoon(heal)
 }
@@ -174,11 +192,7 @@ func (w *world) emptyPrimary() {
 		w.wipeServers(emptied)
 	}
 	w.sleep(4, 6)
-	agrees := func(dc model.Datacenter) bool {
-		_, err := w.order(w.t.Context(), "promote", w.servers(dc)[0], put(mayPromote, promotePath, nil))
-		return err == nil
-	}
-	if i := slices.IndexFunc(candidates, agrees); i >= 0 {
+	if i := slices.IndexFunc(candidates, w.agrees); i >= 0 {
 		w.primary, w.promoted = candidates[i], true
 	}
 	w.sleep(4, 8)
