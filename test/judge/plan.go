@@ -87,13 +87,22 @@ func Draw(seed uint64, rounds int) Plan {
 		if len(episodes) > 0 && r.IntN(3) == 0 {
 			round.Steps = []Step{{Kind: pick(r, episodes).name, Seed: r.Uint32()}}
 		} else {
-			for range 2 + r.IntN(7) {
+			for range drawLength(r) {
 				round.Steps = append(round.Steps, drawStep(r, pick(r, overlapping)))
 			}
 		}
 		p.Rounds = append(p.Rounds, round)
 	}
 	return p
+}
+
+// drawLength returns the number of steps of a round. A short round has begun all of them within a few seconds, so only a long
+// one has faults that hit a command which has been waiting or retrying for some time.
+func drawLength(r *rand.Rand) int {
+	if r.IntN(3) == 0 {
+		return 12 + r.IntN(13)
+	}
+	return 2 + r.IntN(7)
 }
 
 func drawStep(r *rand.Rand, k kind) Step {
