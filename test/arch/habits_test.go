@@ -22,6 +22,7 @@ var bubbles = map[string]bool{
 	"daemon/cluster_facts_test.go":     true, "daemon/cluster_lab_test.go": true, "daemon/same_address_test.go": true,
 	"daemon/answers_drain_test.go": true, "daemon/answers_failover_test.go": true, "daemon/answers_sources_test.go": true,
 	"daemon/links_idle_test.go":  true,
+	"daemon/newcomer_test.go":    true,
 	"daemon/promote_test.go":     true,
 	"daemon/detour_test.go":      true,
 	"daemon/relay_token_test.go": true,
