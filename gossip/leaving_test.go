@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"go.uber.org/zap"
 )
 
 // mergeLeave gives p a state exchange in which a member has left. An exchange is not passed on, so the member gets no
@@ -123,4 +125,32 @@ func TestTagChangesTakeTurns(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestLeaveThatOnlyOthersRemember starts an agent again after its leave. It joins a member that has started since.
+func TestLeaveThatOnlyOthersRemember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		pools := l.cluster(3)
+		old, name := pools[0], pools[1].cfg.Name
+		for i := range 3 { // each change raises its incarnation above that of a new run
+			if err := pools[1].SetTag("n", strconv.Itoa(i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := pools[1].Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		l.close(pools[1])
+		time.Sleep(10 * time.Second)
+		young, returned := l.open(l.config(3)), l.open(l.config(1))
+		defer l.close(old, pools[2], young, returned)
+		l.joins(young, old)
+		retry := Retry{RetryJoin: []string{young.Advertised().String()}}
+		j := NewJoiner(returned, Resolver{}, Search{Self: name, Retry: retry, Thorough: true}, zap.NewNop())
+		if err := j.attempt(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		l.await(time.Second, "the member is alive", func() bool { return status(old, name) == StatusAlive })
+	})
 }
