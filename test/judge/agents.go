@@ -83,7 +83,10 @@ func (w *world) start(m *machine) {
 	if err != nil {
 		w.abort(Simulation, "the configuration of %s is refused: %v", m.Name, err)
 	}
-	m.restore = ""
+	m.restore, m.joins = "", nil
+	for _, s := range w.servers(m.DC) {
+		m.joins = append(m.joins, s.ip)
+	}
 	w.open(m, settings, nil)
 }
 

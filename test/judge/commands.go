@@ -106,10 +106,17 @@ func (w *world) restore() {
 	w.meanwhile("restore", w.anyRunning(dc), put(mayAll, snapshotPath, w.backups[dc]))
 }
 
+// wouldBeLost reports whether m would be the last server to leave, while the retry_join of a client agent has a former address.
+// Only "consul join" would bring them together again (docs/cluster.md, "Leaving and failing").
+func (w *world) wouldBeLost(m *machine) bool {
+	outdated := func(c *machine) bool { return !slices.Contains(c.joins, m.ip) }
+	return m.Server && w.removed[m.DC]+1 >= len(w.servers(m.DC)) && slices.ContainsFunc(w.clients(m.DC), outdated)
+}
+
 // left lets an agent leave. The undo starts it again with its data.
 func (w *world) left() undo {
 	m, gone := w.anyMachine(), make(chan struct{})
-	if m.busy || !w.mayRemove(m) {
+	if m.busy || w.wouldBeLost(m) || !w.mayRemove(m) {
 		return nil
 	}
 	leave := func(m *machine) {

@@ -16,6 +16,9 @@ import (
 // moveLimit is how long a client agent may take to move: the new address must last for four seconds (docs/cluster.md).
 const moveLimit = 10 * time.Second
 
+// restartGrace is how long the leader waits for an agent that has announced its restart (docs/cluster.md, "Restarting").
+const restartGrace = 10 * time.Second
+
 // system returns the host name and the network interface that an agent finds.
 func (m *machine) system() configs.Host {
 	addrs := func() ([]netip.Addr, error) { return []netip.Addr{*m.nic.Load()}, nil }
@@ -38,6 +41,11 @@ func (w *world) newAddress(m *machine) {
 // plugIn connects a machine at the address of its interface.
 func (w *world) plugIn(m *machine) {
 	w.change(func() {
+		for _, other := range w.machines { // the former address resets connections, because memnet lacks TCP's timeout
+			w.net.Heal(m.ip, other.ip)
+			w.net.HealPort(m.ip, other.ip, serverPort)
+			w.net.HealPort(other.ip, m.ip, serverPort)
+		}
 		m.ip = m.nic.Load().String()
 		m.host = w.net.Host(m.ip)
 		for _, other := range w.machines {
@@ -49,7 +57,7 @@ func (w *world) plugIn(m *machine) {
 
 // mayMove lets one machine of a datacenter move in a round. Two that have only each other's old address need an operator.
 func (w *world) mayMove(m *machine) bool {
-	if m.busy || w.moved[m.DC] {
+	if m.busy || w.moved[m.DC] || w.removed[m.DC] >= len(w.servers(m.DC)) {
 		return false
 	}
 	w.moved[m.DC] = true
@@ -109,6 +117,7 @@ func (w *world) renamed() undo {
 	stop := func(m *machine) {
 		if w.random.IntN(2) == 0 {
 			m.agent.AnnounceRestart(w.t.Context())
+			w.change(func() { m.awaited = w.now() + restartGrace })
 		}
 		w.kill(m, false)
 	}

@@ -103,9 +103,11 @@ type machine struct {
 	departing      bool   // the agent is leaving, or has lost its address
 	token          string // for DNS; empty on a new server that has none yet
 	starts, resets int
-	disks          int  // number of lost disks; each has taken the node ID with it
-	pooled         int  // that number when the WAN pool was last seen to have the server
-	programDown    bool // nothing reports to the TTL check
+	awaited        time.Duration // the time until which the leader waits for its restart
+	joins          []string      // the addresses in its retry_join
+	disks          int           // number of lost disks; each has taken the node ID with it
+	pooled         int           // that number when the WAN pool was last seen to have the server
+	programDown    bool          // nothing reports to the TTL check
 }
 
 func newWorld(t *testing.T, opts Options, dir string) *world {

@@ -195,7 +195,7 @@ func (t *trial) currency() *Violation {
 	if t.Name.HTTP && !holds(t.self.hasLeader, true, t.Asked-catchUp, t.Done) {
 		return nil
 	}
-	if len(t.targets) == 0 && t.Stale {
+	if len(t.targets) == 0 && (t.Stale || t.mayLackDatacenters()) {
 		return nil
 	}
 	var v *Violation
@@ -205,6 +205,22 @@ func (t *trial) currency() *Violation {
 		}
 	}
 	return v
+}
+
+// mayLackDatacenters reports whether a server of the agent's datacenter has not reached all others since its start. It may then
+// deny no datacenter, and neither may a client agent that asks it (R1, docs/failover.md).
+func (t *trial) mayLackDatacenters() bool {
+	for s, agent := range t.Agents {
+		if !agent.Server || agent.DC != t.own || t.Agents[t.Agent].Server && s != t.Agent {
+			continue
+		}
+		for dc := range t.datacenters() {
+			if c := &t.agents[s]; c.lastSettled(dc, t.Asked-fresh) < c.starts.at(t.Done).from {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (t *trial) currencyOf(order []*target) *Violation {

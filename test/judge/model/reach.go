@@ -248,6 +248,8 @@ func (n network) presence(agent int) presence {
 			return gossip(agent, s) && gossip(s, l) || subscribed && n.Machines[l].Calls.Has(s)
 		}
 		switch {
+		case m.Awaited:
+			return undecided
 		case !m.Up || m.Frozen:
 			return dead
 		case m.Departing:

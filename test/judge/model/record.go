@@ -98,6 +98,8 @@ type Machine struct {
 	Up, Frozen bool
 	// Departing reports that the agent is leaving or has lost its address, so that it takes its own services out.
 	Departing bool
+	// Awaited reports that the agent has announced a restart, for which its services stay in DNS (docs/cluster.md).
+	Awaited bool
 	// Entering reports that a server's predecessor may still hold its name in the WAN pool (docs/links.md).
 	Entering bool
 	Starts   int // number of starts so far
