@@ -31,11 +31,11 @@ func refused(format string, args ...any) error { return refusal{fmt.Errorf(forma
 
 // connect makes a link to the server at addr. host is the name under which it was found. The Peer is set if a server has
 // proved who it is, also with errLinked.
-func (s *Links) connect(host, addr string) (Peer, error) {
+func (s *Links) connect(host, addr string, limit time.Duration) (Peer, error) {
 	if !s.deps.TLS.Incoming() {
 		return Peer{}, refused("links need TLS, and this server has no certificate: set ca_file, cert_file and key_file in tls.defaults")
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, dialTimeout+handshakeTimeout)
+	ctx, cancel := context.WithTimeout(s.ctx, limit)
 	defer cancel()
 	raw, err := s.dial(ctx, host, addr)
 	if err != nil {

@@ -215,18 +215,22 @@ func (s *Links) dialDue() time.Duration {
 			wait = min(wait, left)
 		} else if !t.busy {
 			t.busy = true
-			s.wg.Go(func() { s.attempt(addr, t) })
+			limit := dialTimeout + handshakeTimeout
+			if !t.made.IsZero() { // what has broken the link may stall this handshake too, and names wait for it (R3)
+				limit = dialTimeout
+			}
+			s.wg.Go(func() { s.attempt(addr, t, limit) })
 		}
 	}
 	return wait
 }
 
 // attempt dials a target once, and sets the time of its next attempt.
-func (s *Links) attempt(addr string, t *target) {
+func (s *Links) attempt(addr string, t *target, limit time.Duration) {
 	for _, e := range s.entries {
 		signal(e.again)
 	}
-	peer, err := s.connect(t.host, addr)
+	peer, err := s.connect(t.host, addr, limit)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer signal(s.wake)

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -305,6 +306,29 @@ func TestUnsteadyLink(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 			site.wantProblem(l.t, "times a minute")
 			hub.wantProblem(l.t, "times a minute")
+		}
+	})
+}
+
+// TestStalledHandshake lets a NAT lose its table twice: once with the link, and once with the handshake of the next one.
+func TestStalledHandshake(t *testing.T) {
+	withLab(t, func(l *lab) {
+		l.start(spec{ip: "10.0.0.1", dc: "hub"})
+		var dials atomic.Int32
+		stalled := make(chan struct{})
+		site := l.start(spec{ip: "10.1.0.1", dc: "site", hubs: []string{hubAddr}, wrap: func(c net.Conn) net.Conn {
+			if dials.Add(1) == 2 {
+				l.net.Strand("10.1.0.1", "10.0.0.1")
+				close(stalled)
+			}
+			return c
+		}})
+		time.Sleep(time.Minute)
+		l.net.Strand("10.1.0.1", "10.0.0.1")
+		<-stalled
+		time.Sleep(3 * time.Second)
+		if site.up() != 1 {
+			l.t.Errorf("the site has %+v", site.status())
 		}
 	})
 }
