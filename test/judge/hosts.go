@@ -134,6 +134,9 @@ func (w *world) clearFormerNames() {
 			for _, at := range w.all(m.DC) { // an agent that has started since may not know the name
 				_, _ = w.order(w.t.Context(), "force-leave", at, put(mayOperate, "/v1/agent/force-leave/"+node, nil))
 			}
+			if m.Server { // as the refusal of "keyring -remove" says
+				_, _ = w.order(w.t.Context(), "force-leave", w.servers(w.primary)[0], put(mayOperate, "/v1/agent/force-leave/"+node+"."+m.DC.String(), nil))
+			}
 		}
 	}
 }
