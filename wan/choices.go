@@ -12,24 +12,9 @@ import (
 	"consul.internal/rpc"
 )
 
-const (
-	// tagChosen lists a server's choices for the datacenters that are disputed. A new server thus has them as soon as it
-	// has the members.
-	tagChosen = "chosen"
-	// sightingLife is how long a rival that is kept out of the pool is reported after its last message.
-	sightingLife = 5 * time.Minute
-	// sightingRenewal is how often the other servers hear of it again.
-	sightingRenewal = time.Minute
-	// maxSightings is the maximum number of such servers.
-	maxSightings = 256
-)
-
-// sighting is a rival that is kept out of the pool, because it would take the name of a chosen server.
-type sighting struct {
-	claim
-	unsent bool // the other servers have not heard of it yet
-	joins  int  // attempts to join it since its cluster was chosen
-}
+// tagChosen lists a server's choices for the datacenters that are disputed. A new server thus has them as soon as it has
+// the members.
+const tagChosen = "chosen"
 
 // choices holds a server's choice for each datacenter. Its methods never call the pool, because memberlist calls some.
 type choices struct {
@@ -39,8 +24,8 @@ type choices struct {
 	mu        sync.Mutex
 	chosen    map[string]choice   // by datacenter; for the own one it is this server's cluster
 	held      map[string]bool     // datacenters whose chosen cluster runs, or may not have been reached yet
-	sightings map[string]sighting // by member name and cluster
-	rivals    map[string][]claim  // live ones, by datacenter
+	sightings map[string]sighting // by claim.key
+	rivals    map[string][]claim  // live or sighted ones, by datacenter
 	disputed  []string            // entries for tagChosen, the most urgent first
 	verdict   announcement        // the other datacenters' choice for the own one, if it is another cluster
 	dirty     bool                // chosen differs from the file
@@ -280,28 +265,4 @@ func (k *choices) admits(s claim) bool {
 	c := k.chosen[s.Datacenter]
 	succeeds := c.heir(s) && (!k.held[s.Datacenter] || c.onLink(s))
 	return s.Level < rpc.FederationLevel || s.Cluster == c.Cluster || !c.clashes(s) || succeeds
-}
-
-// sight records a rival that is kept out, and reports whether that is news. unsent is false if another server has seen it.
-func (k *choices) sight(s claim, unsent bool) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	key := s.Name + " " + s.Cluster
-	old, ok := k.sightings[key]
-	if s.Cluster == "" || !ok && len(k.sightings) >= maxSightings || ok && unsent && time.Since(old.Seen) < sightingRenewal {
-		return false
-	}
-	s.Seen, s.Build, s.pooled = time.Now(), "", gossip.StatusAlive
-	k.sightings[key] = sighting{claim: s, unsent: unsent}
-	return true
-}
-
-// sighted calls visit for each sighting, which it may change.
-func (k *choices) sighted(visit func(s *sighting, chosen choice, held bool)) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for key, s := range k.sightings {
-		visit(&s, k.chosen[s.Datacenter], k.held[s.Datacenter])
-		k.sightings[key] = s
-	}
 }

@@ -3,7 +3,6 @@ package wan
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,16 +18,12 @@ import (
 // This file connects the choices with the pool. It announces them, reports rivals, and lets an operator accept one.
 
 const (
-	// rivalNotice is the name of the gossip event that carries a sighting's claim.
-	rivalNotice = "consul:rival"
 	// firstClusterTick is how often a server looks for its cluster's ID until it has one, and clusterTick how often it
 	// looks for the change that a restore makes.
 	firstClusterTick = 250 * time.Millisecond
 	clusterTick      = 2 * time.Second
 	// patience is how long a server that has started looks for a chosen cluster before it takes a restored one.
 	patience = 10 * time.Second
-	// rivalJoins is how often a server joins a former rival, a second apart. It takes two joins to pass a name on.
-	rivalJoins = 5
 	// maxTags is serf's limit on the size of a member's tags.
 	maxTags = 512
 )
@@ -103,59 +98,6 @@ func (p *Pool) sightNamesake(m gossip.Member) {
 	}
 	if s := toClaim(gossip.ReadAgent(m)); p.choices.get(s.Datacenter).rival(s) {
 		p.sight(s, false)
-	}
-}
-
-func (p *Pool) sight(s claim, unsent bool) {
-	if p.choices.sight(s, unsent) {
-		signal(p.resync) // updates the choices
-	}
-}
-
-func (p *Pool) receiveSighting(payload []byte) {
-	var s claim
-	if json.Unmarshal(payload, &s) == nil && s.valid() && gossip.ValidID(s.Cluster) && p.choices.get(s.Datacenter).rival(s) {
-		p.sight(s, false)
-	}
-}
-
-// followSightings tells the other servers about rivals that are kept out, and joins those that may now enter.
-func (p *Pool) followSightings(ctx context.Context) {
-	var again <-chan time.Time
-	for {
-		select {
-		case <-p.sighted:
-		case <-again:
-			again = nil
-		case <-ctx.Done():
-			return
-		}
-		var unsent []claim
-		var addrs []string
-		p.choices.sighted(func(s *sighting, chosen choice, held bool) {
-			if s.unsent {
-				s.unsent, unsent = false, append(unsent, s.claim)
-			}
-			if again == nil && s.joins < rivalJoins && (s.Cluster == chosen.Cluster || chosen.heir(s.claim) && !held) {
-				s.joins++
-				addrs = append(addrs, s.Addr.String())
-			}
-		})
-		for _, s := range unsent {
-			payload, err := json.Marshal(s)
-			if err == nil {
-				err = p.UserEvent(rivalNotice, payload, false)
-			}
-			if err != nil {
-				p.deps.Logger.Debug("could not tell the other servers about a second cluster", zap.String("server", s.Name), zap.Error(err))
-			}
-		}
-		if len(addrs) > 0 {
-			if _, err := p.Pool.Join(ctx, p.Reachable(ctx, addrs), true); err != nil {
-				p.deps.Logger.Debug("could not join the servers of an accepted cluster", zap.Strings("addresses", addrs), zap.Error(err))
-			}
-			again = time.After(time.Second)
-		}
 	}
 }
 
@@ -234,7 +176,7 @@ type rivalReport struct {
 	text string
 }
 
-// rivalClusters describes the clusters that have live rivals.
+// rivalClusters describes the clusters that have running rivals.
 func (p *Pool) rivalClusters() (out []rivalReport) {
 	k := p.choices
 	k.mu.Lock()
@@ -245,7 +187,7 @@ func (p *Pool) rivalClusters() (out []rivalReport) {
 				`or run "consul federation accept %[1]s" in another datacenter`, k.own, v.Cluster)})
 	}
 	for _, dc := range slices.Sorted(maps.Keys(k.rivals)) {
-		rivals := slices.SortedFunc(slices.Values(k.rivals[dc]), func(a, b claim) int {
+		rivals := slices.SortedFunc(slices.Values(k.running(dc)), func(a, b claim) int {
 			return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name))
 		})
 		for _, s := range slices.CompactFunc(rivals, func(a, b claim) bool { return a.Cluster == b.Cluster }) {
@@ -267,9 +209,13 @@ func (p *Pool) rivalClusters() (out []rivalReport) {
 	return out
 }
 
-// Unused reports whether a cluster runs beside the one that a datacenter's name means here.
+// Unused reports whether a cluster may run beside the one that a datacenter's name means here.
 func (p *Pool) Unused(dc, cluster string) bool {
-	return slices.ContainsFunc(p.rivalClusters(), func(r rivalReport) bool { return r.rivalCluster == rivalCluster{dc, cluster} })
+	k := p.choices
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return dc == k.own && cluster != "" && cluster == k.verdict.Cluster ||
+		slices.ContainsFunc(k.rivals[dc], func(s claim) bool { return s.Cluster == cluster })
 }
 
 // Problems returns a line for each second cluster of a datacenter's name.
@@ -280,10 +226,18 @@ func (p *Pool) Problems() (out []rpc.FederationProblem) {
 	return out
 }
 
+// running returns the rivals of a datacenter that are known to run. The caller holds k.mu.
+func (k *choices) running(dc string) []claim {
+	return slices.DeleteFunc(slices.Clone(k.rivals[dc]), func(s claim) bool {
+		seen, keptOut := k.sightings[s.key()]
+		return keptOut && !seen.runs
+	})
+}
+
 // candidates returns the rivals that AcceptCluster would accept. A cluster that was replaced is none while its successor
 // runs, so that a repeated command changes nothing. The caller holds k.mu.
 func (k *choices) candidates(dc string) []claim {
-	return slices.DeleteFunc(slices.Clone(k.rivals[dc]), func(s claim) bool {
+	return slices.DeleteFunc(k.running(dc), func(s claim) bool {
 		c := k.chosen[dc]
 		return dc == k.own || s.Cluster == c.Replaced && (k.held[dc] || k.awaited(dc))
 	})

@@ -502,3 +502,41 @@ func TestRestoredAfterAccept(t *testing.T) {
 		r.members("restored", 8)
 	})
 }
+
+// The messages of a rival outlive it. Accepting it would replace the running cluster by a dead one.
+func TestStoppedRivalIsNotAccepted(t *testing.T) {
+	withRivalry(t, func(r *rivalry) {
+		r.start(r.clones...)
+		time.Sleep(10 * time.Second)
+		r.want("beside the clone", 2, 1)
+		r.halt(r.clones...)
+		if r.clones[0].name == "" { // the pool has to find its members dead
+			time.Sleep(rumorLife)
+		}
+		time.Sleep(10 * time.Second)
+		r.want("the clone has stopped", 2, 0)
+		if got, err := r.third.AcceptCluster("dc2"); got != clusterID(2) || err != nil {
+			r.t.Errorf("accepted %s, %v", got, err)
+		}
+		r.start(r.clones...)
+		time.Sleep(10 * time.Second)
+		r.want("the clone is back", 2, 1)
+	})
+}
+
+// A rival that answers no probe counts as running when its messages go on.
+func TestRivalBehindFirewall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newChoices(Config{})
+		clone := claim{remoteServer: remoteServer{Name: "n1.dc2", Datacenter: "dc2"}, Cluster: clusterID(9)}
+		k.rivals = map[string][]claim{"dc2": {clone}}
+		for _, want := range []int{0, 0, 1} {
+			k.sight(clone, true)
+			k.noteProbe(clone, false)
+			if got := k.running("dc2"); len(got) != want {
+				t.Errorf("at %v these run: %v", time.Now(), got)
+			}
+			time.Sleep(sightingRenewal)
+		}
+	})
+}
