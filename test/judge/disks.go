@@ -261,13 +261,25 @@ func (w *world) startFromBackup(dc model.Datacenter) {
 	if w.layout.TLS && !several(w.layout) {
 		time.Sleep(restoreGrace) // it waits 20 s for sites that may dial it (docs/failover.md)
 	}
-	for other := range w.layout.datacenters() {
-		// Over a link, a server with a new ID has a new address (docs/federation.md, "Two clusters with one name").
-		if other != dc && w.status(other).mentions("a second cluster is named "+dc.String()) {
-			w.insist("accept", w.servers(other)[0], put(mayOperate, acceptPath+dc.String(), nil))
-		}
+	if w.linked(first) {
+		w.awaitSite(dc)
 	}
 	w.change(func() { w.rebuilding[dc], w.empty[dc] = false, false })
+}
+
+// awaitSite waits until a restored site is in the WAN pool. Its servers have new addresses, so they enter only when the pool lists
+// the former ones as failed (docs/links.md, "Replaced servers"). That needs no command (docs/federation.md, "Two clusters with one
+// name"), but in half of the cases the operator follows a status that suggests one.
+func (w *world) awaitSite(dc model.Datacenter) {
+	if w.random.IntN(2) == 0 {
+		for other := range w.layout.datacenters() {
+			if other != dc && w.status(other).mentions("a second cluster is named "+dc.String()) {
+				w.insist("accept", w.servers(other)[0], put(mayOperate, acceptPath+dc.String(), nil))
+			}
+		}
+	}
+	w.by(Addresses, w.now()+2*followLimit, w.poolHasServers)
+	w.note("        %s is in the WAN pool", dc)
 }
 
 // rebuild destroys all servers of a datacenter, and forms a new cluster from the last backup.
