@@ -74,6 +74,27 @@ func (d *disk) replay(ctx context.Context, known bool) (replayed, error) {
 	return r, err
 }
 
+// markDelay is how long a commit may be unknown to the disk.
+const markDelay = time.Second
+
+// markCommits saves the commit index when no further entry follows that would carry it. Otherwise a server that has crashed
+// would answer without the last writes until it has a leader again.
+func (s *Store) markCommits(n *node, mark *disklog.Mark) {
+	for marked := uint64(0); s.fsm.Wait(marked+1, s.ctx.Done(), n.gone); {
+		marked = s.fsm.Applied()
+		select {
+		case <-time.After(markDelay):
+		case <-n.gone:
+			return
+		case <-s.ctx.Done():
+			return
+		}
+		if err := mark.Commit(marked); err != nil { // the next write of the log reports a broken disk
+			s.logger.Debug("could not save the commit index", zap.Error(err))
+		}
+	}
+}
+
 // restoreNewest restores the newest intact snapshot and returns its index. A corrupt snapshot can be
 // skipped only if the log reaches back to an older snapshot or to the first entry.
 func (d *disk) restoreNewest(first, last uint64, r *replayed) (uint64, error) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
@@ -38,6 +39,27 @@ func TestReplayOfFailedEntries(t *testing.T) {
 		ready(t, s)
 		if got := dump(s.State()); got != want {
 			t.Errorf("replayed %d bytes of text, want %d", len(got), len(want))
+		}
+	})
+}
+
+// TestReplayHasLastWrite checks that a server which was killed in a pause has its last write before it has a leader (R1).
+func TestReplayHasLastWrite(t *testing.T) {
+	dir := t.TempDir()
+	s := open(t, testConfig(dir))
+	ready(t, s)
+	register(t, s, 0)
+	want := dump(s.State())
+	poll := time.NewTicker(markDelay / 20)
+	defer poll.Stop()
+	for end := time.Now().Add(10 * markDelay); s.disk.mark.Get().Committed < s.Index() && time.Now().Before(end); {
+		<-poll.C
+	}
+	kill(t, dir, func(dir string) {
+		cfg := testConfig(dir)
+		cfg.slowElection = true
+		if got := dump(open(t, cfg).State()); got != want {
+			t.Errorf("replayed %q, want %q", got, want)
 		}
 	})
 }

@@ -352,6 +352,8 @@ func (s *Store) runNode(n *node, at resumePoint) {
 	s.tasks.run(func() { s.expediteElection(n, n.deps.rc.HeartbeatTimeout) })
 	if s.disk != nil {
 		s.tasks.run(func() { s.takeSnapshots(n, at.snap.Index) })
+		mark := s.disk.mark
+		s.tasks.run(func() { s.markCommits(n, mark) })
 	}
 	if s.disk != nil && s.deps.Pool != nil {
 		s.tasks.run(func() { s.saveMembers(n) })

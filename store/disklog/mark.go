@@ -23,7 +23,7 @@ import (
 // second fsync would halve the write rate: the pwrite takes about a microsecond, the log's fsync a
 // hundred or more. If the process is killed, the kernel still writes the mark. A power failure may
 // leave an older mark but never a newer one, so it can hide a loss but not raise a false alarm.
-// Before a deliberate truncation of the log, the lowered mark is synced.
+// Before a deliberate truncation of the log, the lowered mark is synced. So is the commit index of the last entries before a pause.
 //
 // Writes alternate between two slots in different sectors, so that one survives a torn write.
 type Mark struct {
@@ -87,6 +87,30 @@ func OpenMark(path string) (m *Mark, found bool, err error) {
 func (m *Mark) Set(acked, committed uint64, sync bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if err := m.write(acked, committed); err != nil || !sync {
+		return err
+	}
+	return m.sync()
+}
+
+// Commit durably raises the committed index, as far as the log reaches. It does not delay Set while it syncs.
+func (m *Mark) Commit(index uint64) error {
+	m.mu.Lock()
+	index = min(index, m.now.Acked)
+	if index <= m.now.Committed {
+		m.mu.Unlock()
+		return nil
+	}
+	err := m.write(m.now.Acked, index)
+	m.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return m.sync()
+}
+
+// write writes the next slot. The caller holds m.mu.
+func (m *Mark) write(acked, committed uint64) error {
 	m.now = Marked{generation: m.now.generation + 1, Acked: acked, Committed: committed}
 	var b [markSize]byte
 	binary.LittleEndian.PutUint64(b[0:], m.now.generation)
@@ -96,10 +120,12 @@ func (m *Mark) Set(acked, committed uint64, sync bool) error {
 	if _, err := m.f.WriteAt(b[:], int64(m.now.generation%2)*markSlot); err != nil {
 		return fmt.Errorf("could not write the highest stored raft log index to %s: %w", m.path, err)
 	}
-	if sync {
-		if err := m.f.Sync(); err != nil {
-			return fmt.Errorf("could not sync %s, which has the highest stored raft log index: %w", m.path, err)
-		}
+	return nil
+}
+
+func (m *Mark) sync() error {
+	if err := m.f.Sync(); err != nil {
+		return fmt.Errorf("could not sync %s, which has the highest stored raft log index: %w", m.path, err)
 	}
 	return nil
 }
