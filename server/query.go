@@ -235,6 +235,10 @@ func (s queryOps) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rp
 		out.Filtered = v.Removed && !v.HidesRemovals() && in.Token != ""
 		return index, nil
 	})
+	if in.Brief && q == nil && fault.Of(err) == fault.NotFound && !s.store.CaughtUp() {
+		// The query may be in the part of the log that this server lacks since its start.
+		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -157,11 +157,15 @@ func (c *Cache) drop(el *list.Element) {
 }
 
 // behind reports whether a is a last known answer that is older than the cached one. A cached answer from another
-// datacenter counts only while that one is not known to have changed.
+// datacenter counts only while that one is not known to have changed. An empty answer also needs a lower index, because a server
+// that has restarted cannot tell the age of its data.
 func (a *Answer) behind(cached *Answer) bool {
 	const slack = time.Second // the same data seem to differ in age by the time that replies take
-	if !a.Stale || len(a.Instances) == 0 || !a.Confirmed.Add(slack).Before(cached.Confirmed) {
+	if !a.Stale || len(a.Instances) == 0 && a.Index >= cached.Index || !a.Confirmed.Add(slack).Before(cached.Confirmed) {
 		return false
+	}
+	if len(a.Reasons) > 0 && a.Reasons[0].Datacenter == cached.Datacenter && a.Index < cached.Index {
+		return true // the query has failed over because the server has missed the local instances
 	}
 	return slices.ContainsFunc(a.Reasons, func(r steer.Reason) bool { return r.Datacenter == cached.Datacenter && !r.Current }) ||
 		a.Datacenter == cached.Datacenter

@@ -15,6 +15,7 @@ import (
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/steer"
 )
 
 // servers execute prepared queries. The result of each is a list of nodes.
@@ -31,6 +32,8 @@ type servers struct {
 	changed chan struct{}
 	calls   int
 	waiting int
+
+	failover bool // the queries have a failover, which finds nothing
 }
 
 func newServers() *servers {
@@ -81,6 +84,10 @@ func (s *servers) fetch(ctx context.Context, ask zone.PreparedQuery, after uint6
 		}
 		a := prepared.Answer{Index: s.index, Lasts: !s.varies, Sorted: s.sorted, Cluster: "lost"}
 		a.Confirmed, a.Stale = time.Now().Add(-s.lag), s.lag > 0
+		a.NeedsFailover = s.failover && ask.NoFailover && list == ""
+		if s.failover && !ask.NoFailover && list == "" {
+			a.Datacenter, a.Reasons = "dc2", []steer.Reason{{Current: true}, {Datacenter: "dc2", Current: true}}
+		}
 		for _, n := range strings.Fields(list) {
 			a.Instances = append(a.Instances, &catalog.Instance{Node: &catalog.Node{Name: n}, Service: &catalog.Service{}})
 		}
@@ -205,7 +212,24 @@ func TestStale(t *testing.T) {
 	}
 }
 
-// TestRefused tests that cached results are not used when the ACL token is refused.
+// TestLaggingServerDeniesNothing checks that the empty result of a server with older data does not replace instances (R1).
+func TestLaggingServerDeniesNothing(t *testing.T) {
+	for _, varies := range []bool{false, true} {
+		for _, failover := range []bool{false, true} {
+			bubble(t, prepared.DefaultConfig(), func(t *testing.T, s *servers, ask func(string) string) {
+				s.set(func() { s.nodes["q"], s.varies, s.failover, s.index = "a", varies, failover, 10 })
+				want(t, "at first", ask("q"), "a")
+				s.set(func() { s.nodes["q"], s.lag, s.index = "", time.Hour, 5 })
+				time.Sleep(hold + time.Second)
+				want(t, "from a server with older data", ask("q"), "stale a")
+				s.set(func() { s.index = 20 })
+				time.Sleep(time.Second)
+				want(t, "from a server with newer data", ask("q"), "stale ")
+			})
+		}
+	}
+}
+
 // TestEmptyResultStays checks that a lagging server does not bring back the instances of a result that has become empty.
 func TestEmptyResultStays(t *testing.T) {
 	for _, varies := range []bool{false, true} {
@@ -223,6 +247,7 @@ func TestEmptyResultStays(t *testing.T) {
 	}
 }
 
+// TestRefused tests that cached results are not used when the ACL token is refused.
 func TestRefused(t *testing.T) {
 	for _, varies := range []bool{false, true} {
 		bubble(t, prepared.DefaultConfig(), func(t *testing.T, s *servers, ask func(string) string) {

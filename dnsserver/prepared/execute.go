@@ -159,6 +159,9 @@ func (c *Cache) fetchInSteps(ctx context.Context, r *run) (Answer, error) {
 	c.mu.Lock()
 	switch e := c.entry(r.key); {
 	case kept || e != nil && e.answer.Datacenter != a.Datacenter:
+	case e != nil && a.behind(&e.answer): // a failover would pass over instances that the server has missed
+		c.mu.Unlock()
+		return Answer{}, fault.Newf(fault.Unavailable, "the server has older data than the cached result of prepared query %q", r.name)
 	case len(a.Instances) > 0 && r.generation == c.generation:
 		e = c.set(r.key, a)
 		c.unwatch(e)

@@ -61,7 +61,7 @@ func (c *Cache) update(e *entry, w *watch, a Answer, err error, asOf time.Time, 
 	switch {
 	case e.watch != w:
 		return false
-	case kept:
+	case kept, err == nil && a.behind(&e.answer):
 	case lost:
 		c.empty(e.key, a)
 	case err == nil:
