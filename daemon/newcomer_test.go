@@ -2,6 +2,7 @@ package daemon_test
 
 import (
 	"os"
+	"strings"
 	"testing"
 	"time"
 )
@@ -17,6 +18,25 @@ func TestNewServerDeniesNoDatacenter(t *testing.T) {
 		for i := 0; i < 50 && !s.t.Failed(); i++ {
 			time.Sleep(100 * time.Millisecond)
 			s.expect("while it joins", "2s3", "web.service.dc3", "SERVFAIL")
+		}
+		s.expect("when it has joined", "2s3", "web.service.dc9", "NXDOMAIN")
+	})
+}
+
+// TestReturningServerDeniesNoDatacenter checks the same for a server that has left, and so has forgotten the other datacenters.
+func TestReturningServerDeniesNoDatacenter(t *testing.T) {
+	t.Parallel()
+	withSites(t, "1s1 2s1 2s2 2s3 3s1", nil, func(s *sites) {
+		s.place("3s1", "web", "10.3.0.1")
+		mustSucceed(s.t, s.leave(s.nodes["2s3"]))
+		s.down("3s1")
+		time.Sleep(time.Minute)
+		s.up("2s3")
+		for i := 0; i < 50 && !s.t.Failed(); i++ {
+			time.Sleep(100 * time.Millisecond)
+			if got, _ := s.ask("2s3", "web.service.any"); strings.HasPrefix(got, "NXDOMAIN") {
+				s.t.Errorf("while it joins, 2s3 answers %q", got)
+			}
 		}
 		s.expect("when it has joined", "2s3", "web.service.dc9", "NXDOMAIN")
 	})

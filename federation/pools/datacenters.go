@@ -193,6 +193,11 @@ func (p *Pools) Joining() bool {
 	if pool := p.wan.Load(); pool != nil {
 		return pool.Joining()
 	}
+	return p.startsWithoutDatacenters()
+}
+
+// startsWithoutDatacenters reports whether this server has retry_join_wan or federation.link, and no remote datacenter on its disk.
+func (p *Pools) startsWithoutDatacenters() bool {
 	dials := p.deps.Paths != nil && p.deps.Paths.Links().Dials()
 	return (len(p.cfg.WAN.RetryJoin) > 0 || dials) && len(p.saved) == 0 && p.inWAN()
 }

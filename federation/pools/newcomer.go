@@ -11,23 +11,28 @@ import (
 
 // A join of the WAN pool brings only the live members. A server with an empty disk therefore learns of a datacenter that is down
 // some seconds later, from the other servers of its own (wan/missing.go). Until then it must not call that datacenter unknown (R1).
+// The same holds for a server that has left, because a leave erases the saved datacenters.
 
 const (
 	// learnLimit ends that doubt if the servers go on to differ, as when only some of them follow a cluster of Consul.
 	learnLimit = time.Minute
 	learnTick  = 250 * time.Millisecond
+	// aloneAfter is how long a server that has left looks for the other servers of its datacenter, which it has forgotten too.
+	aloneAfter = 3 * time.Second
 )
 
-// isLearning reports whether this server is new, and may lack a datacenter that the other servers of its own know.
+// isLearning reports whether this server is new or has left, and may lack a datacenter that the other servers of its own know.
 func (p *Pools) isLearning() bool {
 	return p.learning.Load() && (len(p.otherServers()) > 0 || len(p.WANDatacenters()) > 1)
 }
 
 // learnDatacenters ends isLearning.
-func (p *Pools) learnDatacenters(ctx context.Context) {
+func (p *Pools) learnDatacenters(ctx context.Context, hadCluster bool) {
 	defer p.learning.Store(false)
 	ctx, cancel := context.WithTimeout(ctx, learnLimit)
 	defer cancel()
+	for hadCluster && len(p.Peers()) == 0 && time.Since(p.opened) < aloneAfter && sleep.For(ctx, learnTick) {
+	}
 	for !p.knowsWhatPeersKnow(ctx) && sleep.For(ctx, learnTick) {
 	}
 }

@@ -141,7 +141,7 @@ func (p *Pools) Open(ctx context.Context) (err error) {
 	cfg := p.cfg.LAN
 	if p.self.Server {
 		cfg.Identity.Cluster = p.deps.ClusterID()
-		p.learning.Store(cfg.Identity.Cluster == "" && p.inWAN())
+		p.learning.Store(cfg.Identity.Cluster == "" && p.inWAN() || p.startsWithoutDatacenters())
 	}
 	pool, err := lan.New(cfg, lan.Deps{
 		Requests: p.requests(),
@@ -168,7 +168,7 @@ func (p *Pools) Open(ctx context.Context) (err error) {
 	p.wg.Go(func() { p.run(ctx, pool) })
 	p.wg.Go(func() { list.KeepContacts(ctx, p.refresh) })
 	if p.learning.Load() {
-		p.wg.Go(func() { p.learnDatacenters(ctx) })
+		p.wg.Go(func() { p.learnDatacenters(ctx, cfg.Identity.Cluster != "") })
 	}
 	if p.self.Server {
 		p.wg.Go(func() { p.announceCluster(ctx, pool) })
