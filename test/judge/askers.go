@@ -56,9 +56,9 @@ func between(random *rand.Rand, least, most time.Duration) time.Duration {
 func (w *world) ask(ctx context.Context, m *machine, name *model.Name) {
 	w.mu.Lock()
 	agent, frozen, token := m.agent, m.frozen, m.token
-	undefined := w.empty[m.DC] || len(name.Targets) > 0 && w.empty[name.Targets[0].DC]
+	defined := w.defines(m, name)
 	w.mu.Unlock()
-	if agent == nil || frozen || token == "" || undefined {
+	if agent == nil || frozen || token == "" || !defined {
 		return
 	}
 	a := model.Answer{Agent: m.index, Name: name, Asked: w.now()}
@@ -73,12 +73,18 @@ func (w *world) ask(ctx context.Context, m *machine, name *model.Name) {
 	defer w.mu.Unlock()
 	switch a.Done = w.now(); {
 	case m.agent != agent || m.frozen || m.token != token || ctx.Err() != nil:
+	case err == nil && !w.defines(m, name): // R1 goes by the committed catalog, which has lost the definitions meanwhile
 	case err != nil:
 		text := fmt.Sprintf("at %s the reply of %s for %s is invalid: %v", model.Clock(a.Asked), m.Name, name.Text, err)
 		w.failures = append(w.failures, Failure{Promise(model.G1), text})
 	default:
 		w.record.Answers = append(w.record.Answers, a)
 	}
+}
+
+// defines reports whether the datacenters have the resolvers and prepared queries that give a name its meaning. The caller holds w.mu.
+func (w *world) defines(m *machine, name *model.Name) bool {
+	return !w.empty[m.DC] && (len(name.Targets) == 0 || !w.empty[name.Targets[0].DC])
 }
 
 // dig fills in the answer to a DNS query.

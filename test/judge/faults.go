@@ -55,7 +55,7 @@ func (w *world) frozen(kind string, ms ...*machine) undo {
 	}
 	thaw := func(m *machine) {
 		m.host.Thaw()
-		w.change(func() { m.frozen = false })
+		w.change(func() { m.frozen, m.asleep = false, false })
 	}
 	return w.take(kind+" frozen", ms, freeze, thaw)
 }

@@ -188,6 +188,7 @@ func (w *world) recordScene() {
 func (w *world) observe(m *machine) model.Machine {
 	seen := model.Machine{Up: m.agent != nil, Frozen: m.frozen, Departing: m.departing, Starts: m.starts, Resets: m.resets}
 	seen.Awaited = m.agent == nil && w.now() < m.awaited
+	seen.Asleep, seen.Crashed, seen.Node = m.asleep, m.programDown, m.node
 	seen.Entering = m.Server && w.linked(m) && m.disks != m.pooled && !w.rebuilding[m.DC]
 	for dc := range model.Datacenters {
 		seen.Accepted[dc] = w.truth[w.truth[dc].primary].tokens[m.token] && (!w.copies[dc] || w.truth[dc].tokens[m.token])

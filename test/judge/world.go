@@ -99,7 +99,7 @@ type machine struct {
 	ip             string   // the address in the network, which follows nic
 	host           *memnet.Host
 	agent          *Agent // nil while the agent is down
-	frozen         bool
+	frozen, asleep bool
 	departing      bool   // the agent is leaving, or has lost its address
 	token          string // for DNS; empty on a new server that has none yet
 	starts, resets int

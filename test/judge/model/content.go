@@ -98,7 +98,7 @@ func (t *trial) age(x *target, got addrs) *Violation {
 	case x.settled:
 		return t.wrong(R3, "old instances, although a current server can be reached", x.DC.String())
 	}
-	if shown, ok := t.memory.shown[x.Target]; ok && !x.history.some(shown-fresh, t.Done, same(got)) {
+	if shown, ok := t.kept(x); ok && !x.history.some(shown-fresh, t.Done, same(got)) {
 		return t.wrong(R3, "instances that are older than those of an earlier answer", x.DC.String())
 	}
 	return nil
@@ -238,7 +238,12 @@ func (t *trial) currencyOf(order []*target) *Violation {
 			break
 		}
 	}
+	// A new server may not know all datacenters yet, and then denies no name that could be in one (docs/failover.md).
+	// It marks the answer for all datacenters as stale.
+	open := t.Name.Mode == Nearest || t.Name.Mode == Union
+	unsure := t.Failed && open && !found || !t.Failed && t.Name.Mode == Union
 	switch {
+	case unsure && t.mayLackDatacenters():
 	case !passedLost && t.Failed:
 		return t.wrong(R3, "an error, although a current server can be reached", "")
 	case !passedLost:

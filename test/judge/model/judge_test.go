@@ -139,6 +139,28 @@ func TestJudge(t *testing.T) {
 			s.cut(40)
 			s.says(x, failover, in3)
 		}},
+		{"a server has slept", R2, s1, client, func(s *story, x float64) {
+			s.says(29, failover, in2).Agent = int(x)
+			s.cut(30, int(x))
+			s.Scenes[1].Machines[int(x)].Asleep = true
+			s.cut(31)
+			s.says(32, failover, in3).Agent = int(x)
+		}},
+		{"a crash takes the last result of a query", R3, 20.5, 21.5, func(s *story, x float64) {
+			query := &Name{Text: "query", Query: true, Targets: targets[1:2]}
+			s.says(9, query, in2)
+			s.has(10, dc2, "web", 2)
+			s.says(20, query, ip(dc2, 2))
+			s.cut(x, client)
+			s.Scenes[1].Machines[client].Crashed = true
+			s.cut(25, client)
+			s.says(40, query, in2).Stale = true
+		}},
+		{"all is stale beside a new server", R3, 31, 40, func(s *story, x float64) {
+			s.Scenes[0].Machines[s1].Starts = 0
+			s.cut(30)
+			s.says(x, all, in2, in3).Stale = true
+		}},
 		{"a client without servers keeps its verdict", R2, 20, 29.9, func(s *story, x float64) {
 			s.says(19, failover, in2)
 			s.cut(x, s2)

@@ -9,6 +9,11 @@ func (c *circumstances) mayBeLost(dc Datacenter, at time.Duration) bool {
 	if sp := c.hasServers.at(at); !sp.value {
 		at = min(at, sp.from+fresh+verdictSlack) // the agent keeps its last verdict
 	}
+	// A suspend counts towards the age of the names (docs/cluster.md), so R2 calls their datacenter lost. A client agent has
+	// no servers meanwhile, and keeps its verdict.
+	if c.server && !holds(c.asleep, false, at-lostAfter, at) {
+		return true
+	}
 	// The datacenter counts if it was current for long enough, and has not been out of reach for lostAfter since.
 	run := c.reach[dc].at(at - lostAfter + transit)
 	started := c.starts.at(at).from
@@ -16,7 +21,7 @@ func (c *circumstances) mayBeLost(dc Datacenter, at time.Duration) bool {
 		return true
 	}
 	needed := backAfter + verdictSlack
-	if run.from-started < lostAfter {
+	if run.from-started < lostAfter && (!c.server || holds(c.asleep, false, started, run.from)) {
 		needed = 0 // after a start, a datacenter counts as soon as it is current
 	}
 	end := min(at, run.to)

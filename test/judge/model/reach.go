@@ -39,6 +39,10 @@ type circumstances struct {
 	hasServers series[bool]              // the agent is a running server, or connects to one of its datacenter
 	hasLeader  series[bool]              // the agent connects to the leader of its datacenter
 	accepted   series[bool]              // the token is valid everywhere
+	asleep     series[bool]
+	crashed    series[bool]
+	node       series[string]
+	server     bool
 	starts     series[int]
 	resets     series[int]
 	presence   series[presence]
@@ -51,6 +55,8 @@ func survey(r *Record) []circumstances {
 		c := &all[a]
 		c.hasServers, c.hasLeader, c.accepted = newSeries[bool](), newSeries[bool](), newSeries[bool]()
 		c.starts, c.resets, c.presence, c.primary = newSeries[int](), newSeries[int](), newSeries[presence](), newSeries[reach]()
+		c.asleep, c.crashed, c.node = newSeries[bool](), newSeries[bool](), newSeries[string]()
+		c.server = r.Agents[a].Server
 		for dc := range Datacenters {
 			c.reach[dc], c.setbacks[dc], c.forgotten[dc] = newSeries[reach](), newSeries[int](), newSeries[bool]()
 			c.refused[dc] = newSeries[bool]()
@@ -67,6 +73,9 @@ func survey(r *Record) []circumstances {
 			c.hasServers.put(scene.At, n.anyServer(r.Agents[a].DC, m.Calls.Has), equal)
 			c.hasLeader.put(scene.At, n.anyServer(r.Agents[a].DC, func(l int) bool { return m.Calls.Has(l) && n.leads(l) }), equal)
 			c.accepted.put(scene.At, !slices.Contains(m.Accepted[:r.datacenters()], false), equal)
+			c.asleep.put(scene.At, m.Asleep, equal)
+			c.crashed.put(scene.At, m.Crashed, equal)
+			c.node.put(scene.At, m.Node, equal)
 			c.resets.put(scene.At, m.Resets, equal)
 			c.presence.put(scene.At, n.presence(a), equal)
 			for dc := range Datacenters {

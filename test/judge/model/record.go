@@ -96,6 +96,12 @@ type Standing struct {
 // Machine is the state of an agent in a Scene.
 type Machine struct {
 	Up, Frozen bool
+	// Asleep reports that the machine is suspended. Its own clock counts that as longer than every limit of the rules.
+	Asleep bool
+	// Crashed reports that the agent has ended without saving anything.
+	Crashed bool
+	// Node is the present node name, if that is not Agent.Name.
+	Node string
 	// Departing reports that the agent is leaving or has lost its address, so that it takes its own services out.
 	Departing bool
 	// Awaited reports that the agent has announced a restart, for which its services stay in DNS (docs/cluster.md).

@@ -99,6 +99,7 @@ func (t *trial) calm() bool {
 func (t *trial) play(s *scenarios) (out outcome, used []Rule, possible bool) {
 	first := t.targets[0]
 	d := &division{agent: t.Agents[t.Agent], first: first.Target, spelled: t.Name.Spelled, now: t.Asked}
+	d.agent.Name = cmp.Or(t.self.node.at(t.Done).value, d.agent.Name)
 	if t.Done.Truncate(time.Second) > t.Asked && s.choose(2) == 1 { // drains end at whole seconds
 		d.now = t.Done
 	}
@@ -180,7 +181,8 @@ func (t *trial) deniesFirmly(x *target) bool {
 // variants returns each state of x as it is, as lost, and as older than MaxStale, as far as that is possible.
 func (t *trial) variants(x *target, d *division, states []knowledge) (all []knowledge) {
 	// After a restart, a server cannot tell the age of its log, and a saved name is as old as its last write.
-	ageless := t.self.starts.at(t.Done).from > x.heard
+	// A suspend counts towards MaxStale (docs/cluster.md).
+	ageless := t.self.starts.at(t.Done).from > x.heard || !holds(t.self.asleep, false, x.heard, t.Done)
 	if limit := d.maxStale; limit > 0 && !x.settled && (ageless || t.Done-x.heard+fresh > limit) {
 		all = append(all, knowledge{unknown: true, tooOld: true})
 		since := t.Asked - limit - transit

@@ -73,6 +73,9 @@ func TestSteered(t *testing.T) {
 	later := func(at float64, dc Datacenter, members string, p *Policy, drains ...Drain) func(*story) {
 		return func(s *story) { s.steers(at, dc, members, p, drains...) }
 	}
+	machine := func(change func(*Machine)) func(*story) {
+		return func(s *story) { change(&s.Scenes[len(s.Scenes)-1].Machines[client]) }
+	}
 	type steps = []func(*story)
 	for _, c := range []struct {
 		story        string
@@ -89,6 +92,10 @@ func TestSteered(t *testing.T) {
 		{"own zone", web, steps{is("a+ a+ b+", zone)}, "11 12", "13|11|11 12 13"},
 		{"own zone is down", web, steps{is("a- b+", zone)}, "12", "|11"},
 		{"own node", web, steps{is("a+ a+", &Policy{Prefer: new("node")})}, "11", "12|11 12"},
+		{
+			"own node after a rename", web,
+			steps{is("a+ a+", &Policy{Prefer: new("node")}), machine(func(m *Machine) { m.Node = "other" })}, "12", "11",
+		},
 		{"SpillBelow", web, steps{is("a+ a- b+", spill)}, "11|13|11=65535 13=26214", "11 13|11=65535|11=65535 13=65535"},
 		{"SpillBelow with maintenance", web, steps{is("a+ am b+", spill)}, "11", "13"},
 		{"MinHealthy", web, steps{is("a+ a- b+", &Policy{Prefer: zone.Prefer, MinHealthy: new(5)})}, "11=65535 13=65535", "11=65535"},
@@ -124,6 +131,11 @@ func TestSteered(t *testing.T) {
 		{"LastResort comes after Failover", web, steps{is("a-", resort)}, "21", "11"},
 		{"LastResort in a lost datacenter", remote, steps{later(1, dc2, "a-", resort), cut(30, s2)}, "21 stale", "stale"},
 		{"within MaxStale", remote, steps{later(1, dc2, "a+", limit), said(50, remote, "21"), cut(58, s2)}, "21 stale", "SERVFAIL"},
+		{
+			"MaxStale after a suspend", remote,
+			steps{later(1, dc2, "a+", limit), said(50, remote, "21"), cut(59, client), machine(func(m *Machine) { m.Asleep = true })},
+			"SERVFAIL", "stale",
+		},
 		{"beyond MaxStale", remote, steps{later(1, dc2, "a+", limit), said(50, remote, "21"), cut(54, s2)}, "SERVFAIL", "21 stale|stale"},
 		{
 			"a relay with a later state", remote,

@@ -36,6 +36,8 @@ type memory struct {
 	answered time.Duration
 	// shown has for each target the time of the last answer from it that was not marked as stale.
 	shown map[Target]time.Duration
+	// history has the times of all such answers to a prepared query.
+	history map[Target][]time.Duration
 	// askedSettled has for each target the time of the last query that needed it while it was settled.
 	askedSettled map[Target]time.Duration
 	draw         draw
@@ -64,6 +66,7 @@ func (j *judge) newTrial(a *Answer) *trial {
 	key := asked{a.Agent, t.self.resets.at(a.Done).value, a.Name.Text}
 	if j.memories[key] == nil {
 		j.memories[key] = &memory{answered: always, shown: map[Target]time.Duration{}, askedSettled: map[Target]time.Duration{}}
+		j.memories[key].history = map[Target][]time.Duration{}
 	}
 	t.memory = j.memories[key]
 	for _, of := range a.Name.Targets {
@@ -146,7 +149,26 @@ func (t *trial) remember(right bool) {
 	}
 	if right && t.source != nil && !t.mayBeOld(t.source) {
 		t.memory.shown[t.source.Target] = t.Asked
+		if t.Name.Query {
+			t.memory.history[t.source.Target] = append(t.memory.history[t.source.Target], t.Asked)
+		}
 	}
+}
+
+// kept returns the time of the last current answer from x that the agent cannot have forgotten. A crash takes the results of
+// prepared queries that were not on the disk yet (docs/queries.md). Other names are saved when they change, not when they are asked for.
+func (t *trial) kept(x *target) (time.Duration, bool) {
+	if !t.Name.Query {
+		shown, ok := t.memory.shown[x.Target]
+		return shown, ok
+	}
+	for _, at := range slices.Backward(t.memory.history[x.Target]) {
+		crashes := func(sp span[bool]) bool { return sp.value && sp.from >= at }
+		if !slices.ContainsFunc(t.self.crashed.between(at, min(at+saveLimit, t.Asked)), crashes) {
+			return at, true
+		}
+	}
+	return 0, false
 }
 
 // mayBeOld reports whether the answer may have the last known instances of x instead of the current ones.
