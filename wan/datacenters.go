@@ -96,8 +96,13 @@ func (p *Pool) RTT(name string) time.Duration {
 	return here.DistanceTo(there)
 }
 
-// Joining reports whether this server has retry_join_wan or federation.link, but knows no remote datacenter yet.
+// Joining reports whether this server has retry_join_wan or federation.link, but has yet to learn the remote datacenters.
 func (p *Pool) Joining() bool {
+	// A state exchange is refused while the other side lists a server of this name as alive. Gossip meanwhile brings some
+	// members, but not all.
+	if p.newcomer.Load() && (p.hasHub() || p.isRefused()) {
+		return true
+	}
 	if !p.Searching() && !p.dials() {
 		return false
 	}

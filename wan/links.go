@@ -90,6 +90,7 @@ func (p *Pool) joinOverPaths(ctx context.Context) {
 			for _, l := range links {
 				if !l.Incoming && l.Up() && !slices.Contains(joined, l) && join(l.Peer.Gossip) {
 					joined = append(joined, l)
+					p.newcomer.Store(false)
 				}
 			}
 			again = time.After(rejoinPause)
@@ -103,6 +104,11 @@ func (p *Pool) joinOverPaths(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// hasHub reports whether a link that this server has dialed is up.
+func (p *Pool) hasHub() bool {
+	return p.dials() && slices.ContainsFunc(p.deps.Paths.Links().All(), func(l *link.Link) bool { return !l.Incoming && l.Up() })
 }
 
 func (p *Pool) hasAlive(peer link.Peer) bool {

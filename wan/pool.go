@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/gossip"
@@ -30,6 +31,7 @@ type Pool struct {
 
 	relinked     chan struct{} // signals a change of the links
 	via          string        // the value of gossip.TagVia; used only by joinOverPaths
+	newcomer     atomic.Bool   // this server has started without other datacenters, and has joined none over a link
 	settingPaths sync.Mutex    // serializes setPaths
 
 	choices *choices
@@ -97,6 +99,7 @@ func (p *Pool) Open(ctx context.Context) error {
 		p.deps.Logger.Warn("the saved clusters of the other datacenters are ignored; this server learns them again", zap.Error(err))
 	}
 	p.opened = time.Now()
+	p.newcomer.Store(len(p.known.list(remoteServer.missing)) == 0)
 	if err := p.AgentPool.Open(ctx); err != nil {
 		return err
 	}

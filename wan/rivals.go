@@ -169,6 +169,15 @@ func (p *Pool) isUsurper() bool {
 	return k.verdict.clash || k.verdict.Cluster != "" && namesake
 }
 
+// isRefused reports whether the other datacenters use another cluster, in which another node has this server's name.
+func (p *Pool) isRefused() bool {
+	k := p.choices
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.verdict.Cluster != "" &&
+		slices.ContainsFunc(k.rivals[k.own], func(s claim) bool { return s.Name == p.cfg.name() && s.ID != p.cfg.Identity.ID })
+}
+
 type rivalCluster struct{ datacenter, cluster string }
 
 type rivalReport struct {

@@ -540,3 +540,25 @@ func TestRivalBehindFirewall(t *testing.T) {
 		}
 	})
 }
+
+// A cluster that may not merge with the pool still hears of some members. It must not deny that the others exist.
+func TestRefusedClusterIsJoining(t *testing.T) {
+	withRivalry(t, func(r *rivalry) {
+		r.halt(r.third)
+		time.Sleep(3 * time.Minute) // nobody gossips about dc3 any more
+		r.start(r.clones...)
+		time.Sleep(10 * time.Second)
+		for _, m := range r.clones {
+			if names := m.DatacenterNames(); m.id == "" && m.name != "" && !m.Joining() && !slices.Contains(names, "dc3") {
+				r.t.Errorf("%s takes %v for all datacenters", m.cfg.name(), names)
+			}
+		}
+		if _, err := r.hub.AcceptCluster("dc2"); err != nil {
+			r.t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		if r.clones[0].Joining() {
+			r.t.Error("the accepted cluster is still joining")
+		}
+	})
+}
