@@ -280,6 +280,7 @@ func (w *world) awaitSite(dc model.Datacenter) {
 	}
 	w.by(Addresses, w.now()+2*followLimit, w.poolHasServers)
 	w.note("        %s is in the WAN pool", dc)
+	time.Sleep(restoreGrace) // the other datacenters have only now met the restored cluster
 }
 
 // rebuild destroys all servers of a datacenter, and forms a new cluster from the last backup.
