@@ -1,6 +1,7 @@
 package daemon_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -105,14 +106,15 @@ func readPlan(t *testing.T, file string) judge.Plan {
 
 // simulate follows a plan, and fails t for each broken promise. The trace is optional.
 func simulate(t *testing.T, plan judge.Plan, trace *memnet.Trace) judge.Counts {
-	opts := judge.Options{Start: startUnbound, Plan: plan, Trace: trace}
+	var log bytes.Buffer // a rare failure may not come again
+	opts := judge.Options{Start: startUnbound, Plan: plan, Trace: trace, Log: &log}
 	if *simLog != "" {
 		f, err := os.Create(*simLog)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		opts.Log = f
+		opts.Log, opts.Debug = f, true
 	}
 	watchdog := time.AfterFunc(spinLimit, func() {
 		debug.SetTraceback("all")
@@ -125,13 +127,14 @@ func simulate(t *testing.T, plan judge.Plan, trace *memnet.Trace) judge.Counts {
 	}
 	if len(result.Failures) > 0 && *simOut != "" {
 		plan.Rounds = plan.Rounds[:result.Rounds]
-		keepPlan(t, plan, result.Failures[0].Promise)
+		keepPlan(t, plan, result.Failures[0].Promise, log.Bytes())
 	}
 	return result.Counts
 }
 
-// keepPlan writes the plan of a failure into a file. The order of goroutines differs from run to run, so the shrinker tries each plan twice.
-func keepPlan(t *testing.T, plan judge.Plan, broken judge.Promise) {
+// keepPlan writes the plan and the log of a failure into files. The order of goroutines differs from run to run, so the shrinker
+// tries each plan twice.
+func keepPlan(t *testing.T, plan judge.Plan, broken judge.Promise, log []byte) {
 	fails := func(p judge.Plan) bool {
 		for range 2 {
 			failures := judge.Run(t, judge.Options{Start: startUnbound, Plan: p}).Failures
@@ -144,11 +147,15 @@ func keepPlan(t *testing.T, plan judge.Plan, broken judge.Promise) {
 	if *simShrink {
 		plan = judge.Shrink(plan, fails)
 	}
-	file := filepath.Join(*simOut, strconv.FormatUint(plan.Seed, 10)+".json")
-	if err := errors.Join(os.MkdirAll(*simOut, 0o755), os.WriteFile(file, []byte(plan.String()), 0o644)); err != nil {
+	file := filepath.Join(*simOut, strconv.FormatUint(plan.Seed, 10))
+	err := errors.Join(os.MkdirAll(*simOut, 0o755), os.WriteFile(file+".json", []byte(plan.String()), 0o644))
+	if err == nil && len(log) > 0 {
+		err = os.WriteFile(file+".log", log, 0o644)
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("to repeat it with the agents' logs: make simulate PLAN=%s LOG=agents.log; SHRINK=1 shrinks the plan", file)
+	t.Logf("to repeat it with debug logs: make simulate PLAN=%s.json LOG=agents.log; SHRINK=1 shrinks the plan", file)
 }
 
 func startUnbound(ctx context.Context, s *configs.Settings, opts daemon.Options) (*judge.Agent, error) {

@@ -37,8 +37,9 @@ type Options struct {
 	// reach the DNS and HTTP servers of such an agent.
 	Start func(context.Context, *configs.Settings, daemon.Options) (*Agent, error)
 	Plan  Plan
-	// Log receives the agents' logs, the steps and the writes; optional.
-	Log io.Writer
+	// Log receives the agents' logs and the steps; optional. With Debug, it also gets debug lines and the writes.
+	Log   io.Writer
+	Debug bool
 	// Trace records what is written to the network; optional.
 	Trace *memnet.Trace
 }

@@ -141,9 +141,11 @@ func newWorld(t *testing.T, opts Options, dir string) *world {
 func (w *world) newLogger() *zap.Logger {
 	enc := zap.NewDevelopmentEncoderConfig()
 	enc.EncodeTime = func(at time.Time, out zapcore.PrimitiveArrayEncoder) { out.AppendString(model.Clock(at.Sub(w.began))) }
-	out, level := w.opts.Log, zap.DebugLevel
+	out, level := w.opts.Log, zap.InfoLevel
 	if out == nil {
 		out, level = io.Discard, zap.ErrorLevel
+	} else if w.opts.Debug {
+		level = zap.DebugLevel
 	}
 	return zap.New(zapcore.NewCore(zapcore.NewConsoleEncoder(enc), zapcore.Lock(zapcore.AddSync(out)), level), zap.Hooks(w.countRare))
 }
