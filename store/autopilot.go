@@ -184,10 +184,20 @@ func (r autopilotRaft) AddNonvoter(id raft.ServerID, addr raft.ServerAddress, pr
 	return autopilotFuture{r.Raft.AddNonvoter(id, addr, prev, wait), r}
 }
 
-// AddVoter implements autopilot.Raft.
-func (r autopilotRaft) AddVoter(id raft.ServerID, addr raft.ServerAddress, prev uint64, wait time.Duration) raft.IndexFuture {
-	return autopilotFuture{r.Raft.AddVoter(id, addr, prev, wait), r}
+// AddVoter implements autopilot.Raft. Autopilot decides by a state that is up to a second old. raft's own method would bring back a
+// server that has left since, as a voter that never answers, or give a server its former address.
+func (r autopilotRaft) AddVoter(id raft.ServerID, _ raft.ServerAddress, _ uint64, _ time.Duration) raft.IndexFuture {
+	return outcome{r.s.Members().PromoteServer(r.s.ctx, string(id))}
 }
+
+// outcome is a future that has ended. Autopilot reads only its error.
+type outcome struct{ err error }
+
+// Error implements raft.Future.
+func (o outcome) Error() error { return o.err }
+
+// Index implements raft.IndexFuture.
+func (outcome) Index() uint64 { return 0 }
 
 // DemoteVoter implements autopilot.Raft.
 func (r autopilotRaft) DemoteVoter(id raft.ServerID, prev uint64, wait time.Duration) raft.IndexFuture {

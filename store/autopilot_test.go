@@ -1,9 +1,12 @@
 package store
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"consul.internal/internal/fault"
 )
 
 // TestDeadServerIsReplaced checks that autopilot never leaves fewer voters than expected, and
@@ -91,6 +94,22 @@ func TestAutopilotConfig(t *testing.T) {
 		h, err := s.Autopilot().Health()
 		if err != nil || !h.Healthy || len(h.Servers) != 1 || !h.Servers[0].Healthy || h.Servers[0].NodeStatus != "alive" {
 			t.Errorf("health %+v, %v", h, err)
+		}
+	})
+}
+
+// TestRemovedServerIsNotPromoted lets autopilot promote a server that was removed after it had looked at the cluster.
+func TestRemovedServerIsNotPromoted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t, testConfig(""), testDeps())
+		if err := s.Open(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		defer shut(t, s)
+		ready(t, s)
+		err := autopilotRaft{s.node.Load(), s}.AddVoter("removed", "10.0.0.9:8300", 0, 0).Error()
+		if peers, _ := s.Peers(); !errors.Is(err, fault.NotFound) || len(peers) != 1 {
+			t.Errorf("the promotion ends with %v, and the peers are %v", err, peers)
 		}
 	})
 }
