@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"consul.internal/model/changefeed"
 	"consul.internal/store/disklog"
 )
 
@@ -265,6 +267,55 @@ func TestRepair(t *testing.T) {
 		write(t, path, content)
 		if _, err := l.tryStart(id); !disklog.IsDamage(err) {
 			t.Errorf("a damaged server without others: %v", err)
+		}
+	})
+}
+
+// TestRepairKeepsViews checks that the views of a damaged server do not go back behind what it could still read.
+func TestRepairKeepsViews(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, dir)
+		var mu sync.Mutex
+		var fed []uint64
+		l.feed = func(id string, b changefeed.Batch) {
+			mu.Lock()
+			defer mu.Unlock()
+			if id == "a" {
+				fed = append(fed, b.Index)
+			}
+		}
+		for _, id := range []string{"a", "b", "c"} {
+			l.add(id, 3, false)
+			l.start(id)
+		}
+		l.settled(3, 15*time.Second)
+		for n := range 20 {
+			if err := l.write(n); err != nil {
+				t.Fatal(err)
+			}
+			if l.has("a", n); n == 10 {
+				if err := l.nodes["a"].store.node.Load().Snapshot().Error(); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		time.Sleep(2 * membersInterval)
+		l.stop("a")
+		path := glob(t, filepath.Join(dir, "a"), "wal/*.wal")[0]
+		content := []byte(raw(t, path))
+		content[used(content)*3/4] ^= 4
+		write(t, path, content)
+		mu.Lock()
+		fed = nil
+		mu.Unlock()
+		l.start("a")
+		l.settled(3, time.Minute)
+		l.has("a", 19)
+		mu.Lock()
+		defer mu.Unlock()
+		if len(fed) < 2 || fed[0] == 0 || !slices.IsSorted(fed) {
+			t.Errorf("the views got the indexes %v", fed)
 		}
 	})
 }
