@@ -106,11 +106,14 @@ func (w *world) restore() {
 	w.meanwhile("restore", w.anyRunning(dc), put(mayAll, snapshotPath, w.backups[dc]))
 }
 
-// wouldBeLost reports whether m would be the last server to leave, while the retry_join of a client agent has a former address.
+// wouldBeLost reports whether the leave of m would part a client agent from its last server, whose address its retry_join may lack.
 // Only "consul join" would bring them together again (docs/cluster.md, "Leaving and failing").
 func (w *world) wouldBeLost(m *machine) bool {
+	if !m.Server {
+		return w.moved[m.DC] && len(w.servers(m.DC)) == 1
+	}
 	outdated := func(c *machine) bool { return !slices.Contains(c.joins, m.ip) }
-	return m.Server && w.removed[m.DC]+1 >= len(w.servers(m.DC)) && slices.ContainsFunc(w.clients(m.DC), outdated)
+	return w.removed[m.DC]+1 >= len(w.servers(m.DC)) && slices.ContainsFunc(w.clients(m.DC), outdated)
 }
 
 // left lets an agent leave. The undo starts it again with its data.
@@ -119,6 +122,7 @@ func (w *world) left() undo {
 	if m.busy || w.wouldBeLost(m) || !w.mayRemove(m) {
 		return nil
 	}
+	w.departed[m.DC] = true
 	leave := func(m *machine) {
 		w.change(func() {
 			m.departing = true

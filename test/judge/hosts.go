@@ -55,9 +55,10 @@ func (w *world) plugIn(m *machine) {
 	})
 }
 
-// mayMove lets one machine of a datacenter move in a round. Two that have only each other's old address need an operator.
+// mayMove lets one machine of a datacenter move in a round. Two that have only each other's old address need an operator,
+// and so does an agent that has left while its only server moves (docs/cluster.md).
 func (w *world) mayMove(m *machine) bool {
-	if m.busy || w.moved[m.DC] || w.removed[m.DC] >= len(w.servers(m.DC)) {
+	if m.busy || w.moved[m.DC] || w.removed[m.DC] >= len(w.servers(m.DC)) || w.departed[m.DC] && len(w.servers(m.DC)) == 1 {
 		return false
 	}
 	w.moved[m.DC] = true

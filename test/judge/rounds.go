@@ -24,6 +24,7 @@ func (w *world) play(round Round) {
 	clear(w.weakened[:])
 	clear(w.removed[:])
 	clear(w.moved[:])
+	clear(w.departed[:])
 	var due []repair
 	until := func(at time.Duration) {
 		slices.SortStableFunc(due, func(a, b repair) int { return cmp.Compare(a.at, b.at) })

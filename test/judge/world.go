@@ -51,6 +51,7 @@ type world struct {
 	weakened   [model.Datacenters]bool // a server has lost its data in this round
 	removed    [model.Datacenters]int  // how many servers were told to leave in this round
 	moved      [model.Datacenters]bool // a machine has got another address in this round
+	departed   [model.Datacenters]bool // an agent has left in this round
 	commands   sync.WaitGroup          // those that run in the background
 
 	paused   atomic.Bool  // the workload changes nothing
