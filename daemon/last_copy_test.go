@@ -283,6 +283,37 @@ func TestEmptyPromotedUndoesNoRevocation(t *testing.T) {
 	})
 }
 
+// TestRebuiltFormerPrimarySavesRecords writes a record with an index that the lost cluster has used, and that the new primary has copied.
+func TestRebuiltFormerPrimarySavesRecords(t *testing.T) {
+	withPromotable(t, "1s1 2s1", promotable, func(s *sites) {
+		set := func(record string) {
+			insist(s, "2s1", rpc.ZoneApply, &rpc.ZoneApplyRequest{Target: s.asRoot().Target, Zone: "first.example.",
+				Changes: []dnszone.Change{zones.Change(s.t, "set "+record)}})
+		}
+		for range 2 { // the zone's indexes stay above those of dc2's log, also after a restore there
+			s.restore("1s1", s.archive("1s1"))
+		}
+		s.createZone("1s1", "first")
+		s.promoteWith("2s1", rootToken)
+		archive := s.archive("2s1")
+		for i := range 10 {
+			set(fmt.Sprintf("busy.first.example. A 10.0.1.%d", i))
+		}
+		time.Sleep(time.Minute)
+		s.down("2s1")
+		s.promoteWith("1s1", rootToken)
+		s.sever("1", "2")
+		s.nodes["2s1"].args = append(s.nodes["2s1"].args, "-restore="+archive)
+		s.rebuild("2s1")
+		set("late.first.example. A 10.0.2.1")
+		s.mend("1", "2")
+		s.wantPrimary("2s1", "dc1")
+		if text := s.wantUncopied("2s1", "changed "+string(promotion.Zone)); !strings.Contains(text, "10.0.2.1") {
+			s.t.Errorf("the file lacks the record: %s", text)
+		}
+	})
+}
+
 func TestPrimaryWithEarlierDisk(t *testing.T) {
 	withPromotable(t, "1s1 2s1", promotable, func(s *sites) {
 		primary := s.nodes["1s1"]

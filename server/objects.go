@@ -132,8 +132,8 @@ func (s *Server) ownObjects(kind promotion.Kind) objects {
 	return zoneObjects(nil) // a kind of a later release
 }
 
-// digest describes all objects of this datacenter.
-func (s *Server) digest() promotion.Digest {
+// digest describes all objects of this datacenter. source is the cluster from which they were copied, or "" if that is not known.
+func (s *Server) digest(source string) promotion.Digest {
 	all := map[promotion.Sum]object{}
 	for _, kind := range s.copiedKinds() {
 		maps.Copy(all, s.ownObjects(kind).byKey())
@@ -144,6 +144,9 @@ func (s *Server) digest() promotion.Digest {
 		if z, ok := o.value.(dnszone.Info); ok {
 			sums[zoneIndexKey(z.Name)] = promotion.Sum(z.ModifyIndex)
 		}
+	}
+	if source != "" {
+		sums[sourceKey()] = promotion.SumOf([]byte(source))
 	}
 	return promotion.NewDigest(sums)
 }

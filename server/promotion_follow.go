@@ -174,6 +174,7 @@ func (s *Server) storePromotion(ctx context.Context, h promotion.History, handed
 	if former == own {
 		held = s.dataID()
 	}
+	copiedFrom := s.replica().Cluster
 	if err := s.prepareReplica(ctx, p, handedOver); err != nil {
 		return err
 	}
@@ -181,7 +182,7 @@ func (s *Server) storePromotion(ctx context.Context, h promotion.History, handed
 		switch {
 		case p.Datacenter == own && former == own:
 		case p.Datacenter == own:
-			r.Base, r.Unsaved = s.digest(), false
+			r.Base, r.Unsaved = s.digest(copiedFrom), false
 		case former == own:
 			r.WasPrimary, r.Unsaved, source = true, true, p.DataID
 			if h.Has(r.Last()) { // the winner has copied from this datacenter, so its base is the newer one

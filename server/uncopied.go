@@ -136,10 +136,14 @@ func (s *Server) findUncopied(ctx context.Context, kind promotion.Kind, primary 
 	})
 	// After several promotions the base has the changes of the primaries in between, which look like the reverse ones of ours.
 	uncertain := !asPrimary || len(r.History) > 1 && r.History[len(r.History)-2].Datacenter != s.cfg.Datacenter
+	rebuilt := asPrimary && s.isRebuiltSince(base.Base)
 	for i := range changes {
-		changes[i].Inherited = changes[i].Inherited || uncertain
+		changes[i].Inherited = changes[i].Inherited || uncertain || rebuilt
 	}
-	if asPrimary && len(r.History) > 1 && !uncertain { // the new primary has continued our data
+	switch {
+	case rebuilt:
+		ourBase = promotion.NewDigest(nil)
+	case asPrimary && len(r.History) > 1 && !uncertain: // the new primary has continued our data
 		ourBase = nil
 	}
 	return s.withUncopiedRecords(ctx, changes, base.Base, ourBase)

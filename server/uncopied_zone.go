@@ -30,6 +30,17 @@ func zoneIndexKey(name string) promotion.Sum {
 	return promotion.SumOf([]byte("dns-zone-index " + name))
 }
 
+// sourceKey is the key under which a promotion.Digest has the cluster whose indexes those are.
+func sourceKey() promotion.Sum { return promotion.SumOf([]byte("source-cluster")) }
+
+// isRebuiltSince reports whether this cluster was restored from a backup, and the new primary's base comes from another cluster.
+// The indexes after the backup were then given out twice, so they do not show which records the new primary has copied.
+func (s *Server) isRebuiltSince(base promotion.Digest) bool {
+	c := s.store.State().Cluster()
+	source, known := base.Sums()[sourceKey()]
+	return c.Origin != "" && known && source != promotion.SumOf([]byte(c.ID))
+}
+
 // withUncopiedRecords gives each change that has created or changed a zone its records. It leaves out a zone that only lags.
 // The base is the new primary's. rival is this datacenter's own base if the new primary has not continued its data, and otherwise nil.
 func (s *Server) withUncopiedRecords(ctx context.Context, changes []uncopiedChange, base, rival promotion.Digest) ([]uncopiedChange, error) {
