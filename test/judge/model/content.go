@@ -215,7 +215,8 @@ func (t *trial) mayLackDatacenters() bool {
 			continue
 		}
 		for dc := range t.datacenters() {
-			if c := &t.agents[s]; c.lastSettled(dc, t.Asked-fresh) < c.starts.at(t.Done).from {
+			c := &t.agents[s]
+			if c.lastSettled(dc, t.Asked-fresh) < c.starts.at(t.Done).from || !holds(c.forgotten[dc], false, t.Asked-fresh, t.Done) {
 				return true
 			}
 		}

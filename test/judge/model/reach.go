@@ -85,7 +85,8 @@ func survey(r *Record) []circumstances {
 				if slices.ContainsFunc(former, func(l link) bool { return !slices.Contains(links[a][dc], l) }) {
 					c.setbacks[dc].put(scene.At, i, equal)
 				}
-				c.forgotten[dc].put(scene.At, scene.Forgotten[dc] && dc != r.Agents[a].DC, equal)
+				// A datacenter whose last server has left has forgotten the others too (docs/federation.md).
+				c.forgotten[dc].put(scene.At, (scene.Forgotten[dc] || scene.MayReturn[r.Agents[a].DC]) && dc != r.Agents[a].DC, equal)
 				c.refused[dc].put(scene.At, scene.Forgotten[dc] && !scene.MayReturn[dc] && dc != r.Agents[a].DC, equal)
 			}
 			c.primary.put(scene.At, c.reach[scene.Primary[r.Agents[a].DC]].at(scene.At).value, equal)
