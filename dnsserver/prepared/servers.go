@@ -54,8 +54,9 @@ func (q *Servers) source(datacenter, service string) Source {
 	if service == "" {
 		return s
 	}
-	if svc, _, _ := q.Views.Service(ctx, datacenter, service); svc != nil {
+	if svc, own, _ := q.Views.Service(ctx, datacenter, service); svc != nil {
 		s.Version += svc.Index
+		s.Current = s.Current && !own.Stale // an index that a new session has not confirmed says nothing about changes
 	}
 	return s
 }
