@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -385,16 +386,13 @@ func (p *Pool) reannounce() {
 	if known := p.filter.latest(); known >= p.tags.start() {
 		p.announceStart(known)
 	}
-	var peers []string
-	for _, m := range p.Members() {
-		if m.Status == StatusAlive && m.Name != p.cfg.Name && len(peers) < reannouncePeers {
-			peers = append(peers, m.AddrPort().String())
-		}
-	}
-	if len(peers) > 0 {
-		if _, err := p.serfJoin(peers, true); err != nil && p.ctx.Err() == nil {
-			p.log.Debug("serf: could not announce this node's new address directly", zap.Error(err))
-		}
+	peers := slices.DeleteFunc(p.Members(), func(m Member) bool { return m.Status != StatusAlive || m.Name == p.cfg.Name })
+	for _, m := range peers[:min(len(peers), reannouncePeers)] {
+		p.run(func() { // serf joins one address at a time, so a frozen member would hold up the others
+			if _, err := p.serf.Memberlist().Join([]string{m.AddrPort().String()}); err != nil && p.ctx.Err() == nil {
+				p.log.Debug("serf: could not announce this node's new address directly", zap.Error(err))
+			}
+		})
 	}
 }
 

@@ -406,6 +406,33 @@ func TestMove(t *testing.T) {
 	}
 }
 
+// TestMoveBesideFrozenMember checks that a join which waits for a frozen member does not hold up the new address.
+func TestMoveBesideFrozenMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		pools := l.cluster(3)
+		for i := range 3 { // each change raises the incarnation above that of a new run
+			if err := pools[2].SetTag("n", fmt.Sprint(i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Minute)
+		l.close(pools[2])
+		l.net.Host(ip(2)).Down()
+		l.net.Host(ip(1)).Freeze()
+		cfg := l.config(2)
+		cfg.Bind = netip.MustParseAddrPort("10.9.9.9:8301")
+		p := l.open(cfg)
+		p.run(func() { _, _ = p.serfJoin([]string{ip(0) + ":8301", ip(1) + ":8301"}, true) })
+		l.await(time.Second, "the member knows the new address", func() bool {
+			m, _ := pools[0].Member("n2")
+			return m.AddrPort() == cfg.Bind
+		})
+		l.net.Host(ip(1)).Thaw()
+		l.close(pools[0], pools[1], p)
+	})
+}
+
 // TestMoveClockBack tests a node that moved and whose clock was set back by the restart.
 func TestMoveClockBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
