@@ -244,7 +244,7 @@ func (r *Reconciler) remove(ctx context.Context, m Member, why string) error {
 	if m.ID == r.Self {
 		return nil // a departing leader transfers leadership first and is removed by its successor
 	}
-	if m.Server != nil && r.Cluster != nil && !r.isFormerName(m) {
+	if m.Server != nil && r.Cluster != nil && !r.isFormerName(ctx, m) {
 		if err := r.Cluster.RemoveServer(ctx, m.ID); err != nil && fault.Of(err) != fault.NotFound {
 			return err
 		}

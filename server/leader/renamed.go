@@ -45,7 +45,14 @@ func (r *Reconciler) noteNames(members []Member) {
 	r.mayBeFormer = now
 }
 
-// isFormerName reports whether a member that has left is still in the pool under another name.
-func (r *Reconciler) isFormerName(m Member) bool {
-	return slices.ContainsFunc(r.Members(), func(other Member) bool { return other.ID == m.ID && other.Status != Left })
+// isFormerName reports whether a member that has left is still in the pool under a later name. A name that has failed may be the
+// earlier one, so it counts only if the catalog has it.
+func (r *Reconciler) isFormerName(ctx context.Context, m Member) bool {
+	return slices.ContainsFunc(r.Members(), func(other Member) bool {
+		if other.ID != m.ID || other.Status != Failed {
+			return other.ID == m.ID && other.Status != Left
+		}
+		node, _, err := r.lookup(ctx, other.Name)
+		return err != nil || node != nil && node.ID == m.ID
+	})
 }

@@ -2,6 +2,7 @@ package leader_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,6 +75,31 @@ func TestFormerNameAfterLeave(t *testing.T) {
 			}
 			if got := w.takeTrace(); got != "" {
 				t.Errorf("%s: did %q", name, got)
+			}
+		})
+	}
+}
+
+// TestRenamedServerLeaves checks that a server with a failed name and one that has left stays in raft only if the failed one is its present name.
+func TestRenamedServerLeaves(t *testing.T) {
+	server := func(name string, s leader.Status) leader.Member {
+		return leader.Member{ID: "id", Name: name, Address: "10.0.0.1", Status: s, Server: &leader.ServerInfo{Port: 8300}}
+	}
+	for registered, removed := range map[string]bool{"left": true, "failed": false} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld()
+			w.nodes[registered] = &catalog.Node{ID: "id", Name: registered, Address: "10.0.0.1"}
+			r := &leader.Reconciler{
+				Caller: w, Cluster: w, PoolStarted: time.Now(), Log: zap.NewNop(),
+				Members: func() []leader.Member {
+					return []leader.Member{server("failed", leader.Failed), server("left", leader.Left)}
+				},
+			}
+			if err := r.Reconcile(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if got := w.takeTrace(); strings.Contains(got, "raft - id") != removed {
+				t.Errorf("with the node %q, the leader did %q", registered, got)
 			}
 		})
 	}
