@@ -83,7 +83,8 @@ func (w *world) start(m *machine) {
 	if err != nil {
 		w.abort(Simulation, "the configuration of %s is refused: %v", m.Name, err)
 	}
-	m.restore, m.joins = "", nil
+	m.restore, m.joins, m.awaitsRestart = "", nil, false
+	m.args = w.arguments(m)
 	for _, s := range w.servers(m.DC) {
 		m.joins = append(m.joins, s.ip)
 	}

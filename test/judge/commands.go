@@ -92,7 +92,12 @@ func (w *world) forceLeave() {
 }
 
 func (w *world) reload() {
-	w.meanwhile("reload", w.anyRunning(w.anyDatacenter()), put(mayControlAgents, "/v1/agent/reload", nil))
+	m := w.anyRunning(w.anyDatacenter())
+	if m.busy && !m.Server { // it may be about to move
+		return
+	}
+	m.awaitsRestart = m.awaitsRestart || !slices.Equal(w.arguments(m), m.args)
+	w.meanwhile("reload", m, put(mayControlAgents, "/v1/agent/reload", nil))
 }
 
 func (w *world) flush() {

@@ -82,7 +82,7 @@ func (w *world) movedServer() undo {
 // movedClient gives a running client agent another address, as DHCP does. It can still dial out, but nobody reaches it at the old one.
 func (w *world) movedClient() undo {
 	m := w.anyClient()
-	if !w.mayMove(m) {
+	if m.awaitsRestart || !w.mayMove(m) { // such an agent does not move (docs/cluster.md)
 		return nil
 	}
 	lost, agent, moved := cutsOf(w.machines, []*machine{m}, lanPort), m.agent, make(chan *daemon.Move, 1)

@@ -19,6 +19,9 @@ const (
 	// followLimit is the time within which all agents name one primary, all servers have its objects, and revoked tokens work nowhere.
 	// A leader asks the other datacenters at least every 15 s, and docs/primary.md gives clients 30 s.
 	followLimit = 45 * time.Second
+	// poolLimit is the time within which the WAN pool has all servers. A site cannot ping the servers behind its hub, so it lists
+	// one that was pruned and still runs only after two minutes (gossip/erased.go). No promise depends on that.
+	poolLimit = 3 * followLimit
 )
 
 // settle checks the promises, does what the manual asks of an operator, and prepares the next round.
@@ -53,8 +56,8 @@ func (w *world) settle() {
 	w.judgeLedger(w.collectReports())
 	w.by(Serials, healed+followLimit, w.serialsAreRight)
 	w.by(Addresses, healed+followLimit, w.catalogsHaveMachines)
-	w.by(Addresses, healed+2*followLimit, w.poolHasServers)
-	w.by(Status, healed+2*followLimit, w.statusIsRight)
+	w.by(Addresses, healed+poolLimit, w.poolHasServers)
+	w.by(Status, max(healed+2*followLimit, w.now()+followLimit), w.statusIsRight)
 	w.change(func() {
 		clear(w.forgotten[:])
 		clear(w.mayReturn[:])

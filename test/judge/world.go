@@ -95,6 +95,9 @@ type machine struct {
 	restore string
 	closing sync.WaitGroup
 
+	args          []string // at the last start
+	awaitsRestart bool     // a reload may have left a change for the next one
+
 	node           string   // the present node name
 	formerNodes    []string // earlier ones, which the gossip pools may still have
 	ip             string   // the address in the network, which follows nic
