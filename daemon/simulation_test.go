@@ -29,7 +29,7 @@ var (
 	simSeed   = flag.Uint64("sim.seed", 1, "first seed of TestSimulation")
 	simSeeds  = flag.Uint64("sim.seeds", 2, "number of its seeds")
 	simFor    = flag.Duration("sim.for", 0, "begin new seeds for this time instead")
-	simRounds = flag.Int("sim.rounds", 0, "number of rounds of each seed")
+	simRounds = flag.Uint("sim.rounds", 0, "number of rounds of each seed; 0 means the default")
 	simPlan   = flag.String("sim.plan", "", "follow the plan in this file instead of a seed's")
 	simLog    = flag.String("sim.log", "", "write the agents' logs into this file; for one seed")
 	simOut    = flag.String("sim.out", "", "write the plans of failures into this directory")
@@ -46,6 +46,12 @@ const spinLimit = 15 * time.Minute
 func TestSimulation(t *testing.T) {
 	t.Parallel()
 	harness.Heavy(t)
+	if *simSeeds == 0 || *simFor < 0 {
+		t.Fatal("nothing would run: SEEDS and FOR must be positive")
+	}
+	if *simLog != "" && (*simSeeds > 1 || *simFor > 0) {
+		t.Fatal("LOG is for one SEED or PLAN; a failure of a longer run leaves its log in build/plans")
+	}
 	var mu sync.Mutex
 	var counts judge.Counts
 	var begun atomic.Uint64
@@ -91,7 +97,7 @@ func planOf(t *testing.T, seed uint64) judge.Plan {
 	case *simPlan != "":
 		return readPlan(t, *simPlan)
 	case *simRounds > 0:
-		return judge.Draw(seed, *simRounds)
+		return judge.Draw(seed, int(*simRounds))
 	}
 	return judge.Draw(seed, harness.Size(2, 10))
 }
@@ -155,7 +161,11 @@ func keepPlan(t *testing.T, plan judge.Plan, broken judge.Promise, log []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("to repeat it with debug logs: make simulate PLAN=%s.json LOG=agents.log; SHRINK=1 shrinks the plan", file)
+	next := "SHRINK=1 shrinks the plan"
+	if *simShrink {
+		next = "the log and the report above are from before it was shrunk to:\n" + plan.String()
+	}
+	t.Logf("to repeat it with debug logs: make simulate PLAN=%s.json LOG=build/agents.log; %s", file, next)
 }
 
 func startUnbound(ctx context.Context, s *configs.Settings, opts daemon.Options) (*judge.Agent, error) {

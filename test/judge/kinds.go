@@ -96,6 +96,15 @@ func kinds() []kind {
 	}
 }
 
+func kindNamed(name string) (kind, bool) {
+	for _, k := range kinds() {
+		if k.name == name {
+			return k, true
+		}
+	}
+	return kind{}, false
+}
+
 // anyFault causes a fault within an episode. It leaves out those that change a machine for good.
 func (w *world) anyFault() undo {
 	lasting := []string{"server replaced", "server damaged", "server put back", "server moved", "client moved", "agent renamed", "leave"}

@@ -143,7 +143,10 @@ func ReadPlan(path string) (p Plan, err error) {
 	defer f.Close()
 	d := json.NewDecoder(f)
 	d.DisallowUnknownFields()
-	if err := d.Decode(&p); err != nil {
+	if err = d.Decode(&p); err == nil {
+		err = p.check()
+	}
+	if err != nil {
 		return p, fmt.Errorf("%s: %w", path, err)
 	}
 	return p, nil

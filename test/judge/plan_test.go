@@ -5,7 +5,10 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
+
+	"consul.internal/test/judge/model"
 )
 
 func TestPlansAreData(t *testing.T) {
@@ -43,5 +46,26 @@ func TestShrinkKeepsWhatFails(t *testing.T) {
 	got := Shrink(p, func(p Plan) bool { return has(p, "first") && has(p, "second") })
 	if len(got.Rounds) != 2 || len(got.Rounds[0].Steps) != 1 || !slices.Equal(got.Rounds[1].Steps, []Step{{Kind: "second", After: 12}}) {
 		t.Errorf("the shrunk plan is %s", got)
+	}
+}
+
+func TestWrongPlansAreRefused(t *testing.T) {
+	for want, spoil := range map[string]func(*Plan){
+		"needs 1 or 3":         func(p *Plan) { p.Layout.Servers = []int{1, 2} },
+		"1 to 4 datacenters":   func(p *Plan) { p.Layout.Servers = []int{1, 1, 1, 1, 1} },
+		"need numbers":         func(p *Plan) { p.Layout.Hub = 2 },
+		"needs TLS":            func(p *Plan) { p.Layout.Linked = []model.Datacenter{1} },
+		"Steered needs":        func(p *Plan) { p.Layout.Steered = true },
+		"no Rounds":            func(p *Plan) { p.Rounds = nil },
+		"a Focus from 0 to 1":  func(p *Plan) { p.Rounds[0].Focus = -1 },
+		`unknown step "relod"`: func(p *Plan) { p.Rounds[0].Steps[0].Kind = "relod" },
+		"does not fit":         func(p *Plan) { p.Rounds[0].Steps[0].Kind = "transfer-leader" },
+		"negative time":        func(p *Plan) { p.Rounds[0].Steps[0].Lasts = -1 },
+	} {
+		p := Plan{Layout: Layout{Servers: []int{1, 1}}, Rounds: []Round{{Steps: []Step{{Kind: "reload"}}}}}
+		spoil(&p)
+		if err := p.check(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("the error is %v, want %q", err, want)
+		}
 	}
 }

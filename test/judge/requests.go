@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"time"
 )
 
@@ -47,6 +48,9 @@ func (w *world) operate(ctx context.Context, m *machine, method, path string, bo
 }
 
 func (w *world) send(ctx context.Context, m *machine, c call) ([]byte, error) {
+	if c.rights != mayAll && !slices.Contains(allRights(), c.rights) {
+		w.fail(Failure{Simulation, fmt.Sprintf("no token has the rights %q: add them to allRights", c.rights)})
+	}
 	agent := w.running(m)
 	if agent == nil {
 		return nil, fmt.Errorf("%s does not run", m.Name)

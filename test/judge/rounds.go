@@ -33,18 +33,14 @@ func (w *world) play(round Round) {
 			due[0].end()
 		}
 	}
-	all := kinds()
 	for _, step := range round.Steps {
 		begins := w.now() + milliseconds(step.After)
 		until(begins)
 		time.Sleep(begins - w.now())
-		i := slices.IndexFunc(all, func(k kind) bool { return k.name == step.Kind })
-		if i < 0 || all[i].needs != nil && !all[i].needs(w.layout) {
-			w.abort(Simulation, "the plan has the step %q, which is unknown or does not fit its layout", step.Kind)
-		}
+		k, _ := kindNamed(step.Kind) // ReadPlan has checked it
 		w.random = rand.New(rand.NewPCG(w.opts.Plan.Seed, uint64(step.Seed)))
 		w.counts.Steps[step.Kind]++
-		if end := all[i].run(w); end != nil {
+		if end := k.run(w); end != nil {
 			due = append(due, repair{w.now() + milliseconds(step.Lasts), end})
 		}
 	}

@@ -1,0 +1,51 @@
+package judge
+
+import (
+	"fmt"
+	"slices"
+
+	"consul.internal/test/judge/model"
+)
+
+// check returns an error for a plan that was written wrongly. Such a plan could pass without a test, or blame the product.
+func (p *Plan) check() error {
+	if err := p.Layout.check(); err != nil {
+		return err
+	}
+	if len(p.Rounds) == 0 {
+		return fmt.Errorf("the plan has no Rounds")
+	}
+	for i, r := range p.Rounds {
+		if !p.Layout.has(r.Focus) || len(r.Steps) == 0 {
+			return fmt.Errorf("round %d needs Steps, and a Focus from 0 to %d", i+1, len(p.Layout.Servers)-1)
+		}
+		for _, s := range r.Steps {
+			switch k, known := kindNamed(s.Kind); {
+			case !known:
+				return fmt.Errorf("round %d has the unknown step %q: see test/judge/kinds.go", i+1, s.Kind)
+			case k.needs != nil && !k.needs(&p.Layout):
+				return fmt.Errorf("round %d has the step %q, which does not fit the layout: see test/judge/kinds.go", i+1, s.Kind)
+			case s.After < 0 || s.Lasts < 0:
+				return fmt.Errorf("round %d has the step %q with a negative time", i+1, s.Kind)
+			}
+		}
+	}
+	return nil
+}
+
+func (l *Layout) check() error {
+	unknown := func(dc model.Datacenter) bool { return !l.has(dc) }
+	switch {
+	case len(l.Servers) == 0 || l.datacenters() > model.Datacenters || slices.ContainsFunc(l.Servers, func(n int) bool { return n != 1 && n != 3 }):
+		return fmt.Errorf("the layout has the Servers %v, but needs 1 or 3 for each of 1 to %d datacenters", l.Servers, model.Datacenters)
+	case unknown(l.Hub) || slices.ContainsFunc(slices.Concat(l.Linked, l.Zoneless), unknown):
+		return fmt.Errorf("the layout's Hub, Linked and Zoneless need numbers from 0 to %d", len(l.Servers)-1)
+	case slices.Contains(l.Linked, l.Hub) || linked(l) && !l.TLS:
+		return fmt.Errorf("the layout's Linked needs TLS, and must not have the Hub")
+	case l.Steered && !l.Asked:
+		return fmt.Errorf("the layout's Steered needs Asked")
+	}
+	return nil
+}
+
+func (l *Layout) has(dc model.Datacenter) bool { return dc >= 0 && dc < l.datacenters() }
