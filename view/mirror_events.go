@@ -366,7 +366,7 @@ func (m *Mirror) setValue(e *entry, old, now *value) []*entry {
 		m.uncharge(e)
 	} else {
 		m.lookup.set(e, true)
-		if !same || !e.charged {
+		if !same || !e.charged || old.position.Cluster != now.position.Cluster { // a restart must not take it for a lost cluster's
 			e.charged = true
 			excess = m.deps.Budget.charge(e, now.weight())
 			m.deps.Saved.Put(m.record(now, e.subject))

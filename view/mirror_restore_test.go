@@ -64,6 +64,25 @@ func TestNamesOutliveTheirCluster(t *testing.T) {
 	})
 }
 
+// TestUnchangedNameIsSavedForNewCluster checks that a restart does not keep a name for a lost cluster, if the new one has had it.
+func TestUnchangedNameIsSavedForNewCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lost, next, later := newServer(), emptyCluster(), emptyCluster()
+		lost.apply(50, set("a", "w", "web", ""))
+		next.apply(50, set("a", "w", "web", ""))
+		later.apply(60, setNode("s2", "10.0.0.2"))
+		net, path := newNetwork(lost), filepath.Join(t.TempDir(), "views")
+		saved := func(_ *view.MirrorConfig, d *view.MirrorDeps) { d.Saved = newSaved(t, path) }
+		m := newMirror(t, net, saved)
+		say(m, t, "web")
+		net.replace(next)
+		want(t, "in the new cluster", say(m, t, "web"), "web: a/w")
+		restarted := newMirror(t, newNetwork(later), saved)
+		time.Sleep(time.Second)
+		want(t, "after a restart", say(restarted, t, "web"), "absent")
+	})
+}
+
 // TestNewClusterWithoutRestore checks that names and indexes of a lost cluster do not
 // count forever.
 func TestNewClusterWithoutRestore(t *testing.T) {
