@@ -184,6 +184,17 @@ func (m *machine) isAlone() bool {
 	return len(peers) == 1
 }
 
+// votesAlone reports whether a running server has no other voter.
+func (m *machine) votesAlone() bool {
+	_, servers, _ := m.agent.Store.Members().Servers(context.Background()) // as in isAlone
+	for _, s := range servers {
+		if s.Suffrage.String() == "Voter" && string(s.ID) != m.id() {
+			return false
+		}
+	}
+	return len(servers) > 0
+}
+
 func (m *machine) id() string {
 	return fmt.Sprintf("00000000-0000-4000-8000-%06d%06d", m.disks, m.index+1)
 }

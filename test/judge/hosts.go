@@ -153,7 +153,7 @@ func (w *world) asleep() undo {
 	time.Sleep(100 * time.Millisecond) // what was under way has arrived
 	m.slept.Add(int64(time.Hour))
 	w.change(func() { m.asleep = true })
-	if !m.Server || !m.isAlone() { // a single server needs nobody's confirmation
+	if !m.Server || !m.votesAlone() { // a single voter needs nobody's confirmation
 		a := model.Answer{Name: w.namer(m.DC).in(m.DC, "", model.PresenceService+".service", model.Target{})}
 		if err := dig(m.agent, &a); err != nil || len(a.Addrs) > 0 && !a.Stale {
 			w.abort(Promise(model.R3), "%s has slept for an hour, and answers %s with %v (%v)", m.Name, a.Name.Text, &a, err)

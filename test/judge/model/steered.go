@@ -147,7 +147,7 @@ func (t *trial) play(s *scenarios) (out outcome, used []Rule, possible bool) {
 	}
 	out = d.divide()
 	// A new server may not know all datacenters yet, and then denies no name that could be in one (docs/failover.md).
-	if len(out.pools) == 0 && slices.Contains(d.failover, "nearest") && !t.self.settled(t.own, t.Asked, t.Done) && s.choose(2) == 1 {
+	if len(out.pools) == 0 && slices.Contains(d.failover, "nearest") && (!t.self.settled(t.own, t.Asked, t.Done) || t.mayLackDatacenters()) && s.choose(2) == 1 {
 		out.failed = true
 	}
 	out.cold = t.cold(out)
