@@ -23,7 +23,8 @@ const (
 
 // isLearning reports whether this server is new or has left, and may lack a datacenter that the other servers of its own know.
 func (p *Pools) isLearning() bool {
-	return p.learning.Load() && (len(p.otherServers()) > 0 || len(p.WANDatacenters()) > 1)
+	single := p.self.Bootstrap || p.self.Expect == 1 // it expects no other server that it could ask
+	return p.learning.Load() && (len(p.otherServers()) > 0 || !single && len(p.WANDatacenters()) > 1)
 }
 
 // learnDatacenters ends isLearning.
