@@ -38,7 +38,7 @@ func (p *Pool) Join(ctx context.Context, addrs []string, ignoreOld bool) (int, e
 	}
 	done := make(chan result, 1)
 	if !p.run(func() {
-		n, err := p.serfJoin(there, ignoreOld)
+		n, err := p.joinQuickestFirst(there, ignoreOld)
 		if n == 0 && errors.Is(joinError(err), fault.Denied) && p.adoptConfiguredKey(ctx, there) {
 			n, err = p.serfJoin(there, ignoreOld)
 		}
@@ -55,6 +55,34 @@ func (p *Pool) Join(ctx context.Context, addrs []string, ignoreOld bool) (int, e
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
+}
+
+// joinQuickestFirst joins the agents in the order in which they answer a ping, and the silent ones last. Serf joins one address
+// at a time, and a frozen agent accepts the connection and would hold up the others for the stream timeout.
+func (p *Pool) joinQuickestFirst(addrs []string, ignoreOld bool) (joined int, err error) {
+	if len(addrs) == 1 {
+		return p.serfJoin(addrs, ignoreOld)
+	}
+	pinged := make(chan string, len(addrs))
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for _, addr := range addrs {
+		wg.Go(func() {
+			if at, err := netip.ParseAddrPort(addr); err == nil {
+				_, _ = p.prober.ping("", at) // only the time that it takes matters
+			}
+			pinged <- addr
+		})
+	}
+	for left := len(addrs); left > 0; {
+		batch := []string{<-pinged} // each call of serf's Join costs a broadcast
+		for len(pinged) > 0 {
+			batch = append(batch, <-pinged)
+		}
+		n, failure := p.serfJoin(batch, ignoreOld)
+		left, joined, err = left-len(batch), joined+n, errors.Join(err, failure)
+	}
+	return joined, err
 }
 
 // serfJoin serializes calls to serf's Join. Unlike a wait for serf's own lock, the wait here is

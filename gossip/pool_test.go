@@ -433,6 +433,25 @@ func TestMoveBesideFrozenMember(t *testing.T) {
 	})
 }
 
+// TestJoinBesideFrozenMembers checks that members which accept a connection and stay silent do not hold up the join of another.
+func TestJoinBesideFrozenMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		pools := l.cluster(3)
+		l.net.Host(ip(0)).Freeze()
+		l.net.Host(ip(1)).Freeze()
+		p := l.open(l.config(3))
+		p.run(func() { _, _ = p.Join(t.Context(), []string{ip(0) + ":8301", ip(1) + ":8301", ip(2) + ":8301"}, true) })
+		l.await(time.Second, "the running member knows the new one", func() bool {
+			_, known := pools[2].Member("n3")
+			return known
+		})
+		l.net.Host(ip(0)).Thaw()
+		l.net.Host(ip(1)).Thaw()
+		l.close(append(pools, p)...)
+	})
+}
+
 // TestMoveClockBack tests a node that moved and whose clock was set back by the restart.
 func TestMoveClockBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
