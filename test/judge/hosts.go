@@ -56,12 +56,16 @@ func (w *world) plugIn(m *machine) {
 }
 
 // mayMove lets one machine of a datacenter move in a round. Two that have only each other's old address need an operator,
-// and so does an agent that has left while its only server moves (docs/cluster.md).
+// and so does an agent that has left while its only server moves (docs/cluster.md). The same page lets the pools refuse
+// an agent that has a new name and a new address at once.
 func (w *world) mayMove(m *machine) bool {
-	if m.busy || w.moved[m.DC] || w.removed[m.DC] >= len(w.servers(m.DC)) || w.departed[m.DC] && len(w.servers(m.DC)) == 1 {
+	if m.busy || m.renamedIn == w.rounds {
 		return false
 	}
-	w.moved[m.DC] = true
+	if w.moved[m.DC] || w.removed[m.DC] >= len(w.servers(m.DC)) || w.departed[m.DC] && len(w.servers(m.DC)) == 1 {
+		return false
+	}
+	w.moved[m.DC], m.movedIn = true, w.rounds
 	return true
 }
 
@@ -115,14 +119,19 @@ func (w *world) movedClient() undo {
 
 // renamed restarts an agent with another node name.
 func (w *world) renamed() undo {
+	m := w.anyMachine()
+	if m.movedIn == w.rounds { // see mayMove
+		return nil
+	}
 	stop := func(m *machine) {
+		m.renamedIn = w.rounds
 		if w.random.IntN(2) == 0 {
 			m.agent.AnnounceRestart(w.t.Context())
 			w.change(func() { m.awaited = w.now() + restartGrace })
 		}
 		w.kill(m, false)
 	}
-	return w.take("agent renamed", []*machine{w.anyMachine()}, stop, func(m *machine) {
+	return w.take("agent renamed", []*machine{m}, stop, func(m *machine) {
 		w.change(func() { m.node, m.formerNodes = fmt.Sprintf("%s-%d", m.Name, m.starts), append(m.formerNodes, m.node) })
 		w.start(m)
 	})

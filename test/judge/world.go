@@ -98,6 +98,8 @@ type machine struct {
 	args          []string // at the last start
 	awaitsRestart bool     // a reload may have left a change for the next one
 
+	movedIn, renamedIn int // the last rounds in which it got another address and another name
+
 	node           string   // the present node name
 	formerNodes    []string // earlier ones, which the gossip pools may still have
 	ip             string   // the address in the network, which follows nic
