@@ -1,8 +1,10 @@
 package gossip
 
 import (
+	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -46,4 +48,28 @@ func TestDeletedSnapshot(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestSnapshotFollowsMove moves a member before the pool has seen it fail.
+func TestSnapshotFollowsMove(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		own, other := l.config(0), l.config(1)
+		own.SnapshotPath = filepath.Join(dir, "local.snapshot")
+		p := l.open(own)
+		for _, at := range []netip.AddrPort{other.Bind, netip.MustParseAddrPort("10.9.9.9:8301")} {
+			other.Bind = at
+			member := l.open(other)
+			if _, err := member.Join(t.Context(), []string{own.Bind.String()}, true); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(5 * time.Second)
+			l.close(member)
+		}
+		l.close(p) // serf writes the last line now
+		if known, err := prepareSnapshot(own.SnapshotPath, false); !slices.Contains(known, other.Bind) {
+			t.Errorf("the snapshot has %v (%v), want %v", known, err, other.Bind)
+		}
+	})
 }
