@@ -293,6 +293,9 @@ func (c *connector) read(session *serverSession, s Session, heard *atomic.Int64,
 		if err != nil {
 			return err
 		}
+		if e.Heartbeat {
+			arrived = arrivals.dateHeartbeat(arrived, c.askAfter())
+		}
 		excess, err := c.m.handle(session, e, arrived)
 		forget(excess)
 		if err != nil {
