@@ -202,6 +202,8 @@ torture: build ## work on keys, locks and the catalog under random faults for DU
 # Fake time: it takes as long as the processor needs. The agents' disks are in memory where Linux offers that.
 simulate: ## check the promises of whole agents in fake time, under random commands and faults (SEEDS=50 or FOR=1h, from SEED; ROUNDS=10; PLAN=file; LOG=file; SHRINK=1; REPLAY=1 with TRACE=file)
 	$(if $(TRACE),$(if $(REPLAY),,$(error TRACE needs REPLAY=1)))
+	$(if $(filter-out 1,$(REPLAY) $(SHRINK)),$(error REPLAY and SHRINK take only 1: leave them out otherwise))
+	$(if $(filter 0,$(ROUNDS)),$(error ROUNDS must be positive))
 	@mkdir -p build
 	$(if $(REPLAY),$(GO) run ./test/replay $(BUILD)/replay)
 	$(if $(wildcard /dev/shm),TMPDIR=/dev/shm) GOGC=400 $(GO) test -count=1 -v -timeout 0 \

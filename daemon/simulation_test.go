@@ -70,6 +70,9 @@ func TestSimulation(t *testing.T) {
 		})
 	}
 	workers.Wait()
+	if counts.Seeds == 0 {
+		t.Fatal("no plan has run")
+	}
 	t.Log(counts)
 	if missing := counts.Unreached(); counts.Time >= longRun && len(missing) > 0 {
 		t.Errorf("the run has never reached: %q", missing)

@@ -2,7 +2,9 @@ package judge
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -143,8 +145,13 @@ func ReadPlan(path string) (p Plan, err error) {
 	defer f.Close()
 	d := json.NewDecoder(f)
 	d.DisallowUnknownFields()
-	if err = d.Decode(&p); err == nil {
+	if err = d.Decode(&p); errors.Is(err, io.EOF) {
+		err = errors.New("the file is empty")
+	} else if err == nil {
 		err = p.check()
+		if _, rest := d.Token(); !errors.Is(rest, io.EOF) {
+			err = errors.New("there is text after the plan: check its braces")
+		}
 	}
 	if err != nil {
 		return p, fmt.Errorf("%s: %w", path, err)

@@ -7,6 +7,9 @@ import (
 	"consul.internal/test/judge/model"
 )
 
+// maxMilliseconds limits the times of a step to an hour.
+const maxMilliseconds = 3_600_000
+
 // check returns an error for a plan that was written wrongly. Such a plan could pass without a test, or blame the product.
 func (p *Plan) check() error {
 	if err := p.Layout.check(); err != nil {
@@ -25,8 +28,12 @@ func (p *Plan) check() error {
 				return fmt.Errorf("round %d has the unknown step %q: see test/judge/kinds.go", i+1, s.Kind)
 			case k.needs != nil && !k.needs(&p.Layout):
 				return fmt.Errorf("round %d has the step %q, which does not fit the layout: see test/judge/kinds.go", i+1, s.Kind)
-			case s.After < 0 || s.Lasts < 0:
-				return fmt.Errorf("round %d has the step %q with a negative time", i+1, s.Kind)
+			case min(s.After, s.Lasts) < 0 || max(s.After, s.Lasts) > maxMilliseconds:
+				return fmt.Errorf("round %d has the step %q with a negative time, or one above %d ms", i+1, s.Kind, maxMilliseconds)
+			case k.class == episode && len(r.Steps) > 1:
+				return fmt.Errorf("round %d has the episode %q, which needs a round to itself", i+1, s.Kind)
+			case k.class != fault && s.Lasts > 0:
+				return fmt.Errorf("round %d has the step %q with Lasts, which only a fault can have", i+1, s.Kind)
 			}
 		}
 	}

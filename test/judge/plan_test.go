@@ -61,10 +61,25 @@ func TestWrongPlansAreRefused(t *testing.T) {
 		`unknown step "relod"`: func(p *Plan) { p.Rounds[0].Steps[0].Kind = "relod" },
 		"does not fit":         func(p *Plan) { p.Rounds[0].Steps[0].Kind = "transfer-leader" },
 		"negative time":        func(p *Plan) { p.Rounds[0].Steps[0].Lasts = -1 },
+		"or one above":         func(p *Plan) { p.Rounds[0].Steps[0].After = 1 << 30 },
+		"only a fault":         func(p *Plan) { p.Rounds[0].Steps[0].Lasts = 1 },
+		"a round to itself":    func(p *Plan) { p.Rounds[0].Steps = append(p.Rounds[0].Steps, Step{Kind: "handover"}) },
 	} {
 		p := Plan{Layout: Layout{Servers: []int{1, 1}}, Rounds: []Round{{Steps: []Step{{Kind: "reload"}}}}}
 		spoil(&p)
 		if err := p.check(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("the error is %v, want %q", err, want)
+		}
+	}
+}
+
+func TestPlanFileHasOnePlan(t *testing.T) {
+	for want, text := range map[string]string{"is empty": "", "text after the plan": Draw(1, 1).String() + `,{"Steps":[]}]}`} {
+		file := filepath.Join(t.TempDir(), "plan.json")
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := ReadPlan(file); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("the error is %v, want %q", err, want)
 		}
 	}
