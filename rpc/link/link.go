@@ -19,6 +19,8 @@ const (
 	// minGrace is how long a ping may stay unanswered before the link counts as silent; far servers get three round trips.
 	// A silent link is avoided and dialed again, but stays open until the new one is ready.
 	minGrace = time.Second
+	// maxGrace limits those round trips, because their average includes the pings that have waited for a frozen server.
+	maxGrace = 2 * time.Second
 	// giveUpAfter is how long a ping or a write may take before the link is closed.
 	giveUpAfter = 10 * time.Second
 	// maxStreams is the number of streams that the other end may have open. A few are in constant use.
@@ -69,7 +71,7 @@ func (l *Link) Up() bool { return l.ctx.Err() == nil && l.conn.quiet() < pingAft
 // Age returns the time since the link was made.
 func (l *Link) Age() time.Duration { return time.Since(l.conn.opened) }
 
-func (l *Link) grace() time.Duration { return max(minGrace, 3*l.session.RTT()) }
+func (l *Link) grace() time.Duration { return min(max(minGrace, 3*l.session.RTT()), maxGrace) }
 
 // Open opens a stream. The other end sees it like a new connection to its server port.
 func (l *Link) Open(ctx context.Context) (net.Conn, error) {

@@ -310,6 +310,25 @@ func TestUnsteadyLink(t *testing.T) {
 	})
 }
 
+// TestBreakAfterFrozenHub breaks a link whose last ping has taken seconds.
+func TestBreakAfterFrozenHub(t *testing.T) {
+	withLab(t, func(l *lab) {
+		l.start(spec{ip: "10.0.0.1", dc: "hub"})
+		site := l.start(spec{ip: "10.1.0.1", dc: "site", hubs: []string{hubAddr}})
+		time.Sleep(time.Minute)
+		old := site.All()[0]
+		l.net.Host("10.0.0.1").Freeze()
+		time.Sleep(8 * time.Second)
+		l.net.Host("10.0.0.1").Thaw()
+		time.Sleep(100 * time.Millisecond)
+		l.net.Strand("10.1.0.1", "10.0.0.1")
+		time.Sleep(3 * time.Second)
+		if old.Up() {
+			l.t.Errorf("the link counts as up after %v of silence", old.conn.quiet())
+		}
+	})
+}
+
 // TestStalledHandshake lets a NAT lose its table twice: once with the link, and once with the handshake of the next one.
 func TestStalledHandshake(t *testing.T) {
 	withLab(t, func(l *lab) {
