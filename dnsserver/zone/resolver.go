@@ -22,6 +22,7 @@ func (q query) choose() steer.Choice {
 		Narrow: func(dc string, all []*catalog.Instance) []*catalog.Instance { return q.in(dc).matching(all) },
 		Order:  func(dc string, healthy []*catalog.Instance) { q.in(dc).order(healthy) },
 	}
+	n.LocalUntil, _ = q.ctx.Deadline()
 	if opt.NoPolicies {
 		n.Policy = func(string, *catalog.Policy) *catalog.Policy { return nil }
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
@@ -109,8 +110,15 @@ func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Ru
 	return f
 }
 
-// service is Source without the names that only a drain has kept, once that has ended by this agent's clock.
+// service is Source without the names that only a drain has kept, once that has ended by this agent's clock. It applies LocalUntil.
 func (n *Name) service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error) {
+	if datacenter != "" && !catalog.EqualFold(datacenter, n.Client.Datacenter) {
+		atomic.StoreInt32(&n.left, 1)
+	} else if end, _ := ctx.Deadline(); !n.LocalUntil.IsZero() && end.After(n.LocalUntil) && atomic.LoadInt32(&n.left) == 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, n.LocalUntil)
+		defer cancel()
+	}
 	svc, st, err := n.Source(ctx, datacenter, name)
 	if svc != nil && len(svc.Instances) == 0 && svc.Rules != nil && svc.Rules.Ended(n.Now) {
 		svc = nil

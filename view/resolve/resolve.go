@@ -23,6 +23,9 @@ type Name struct {
 	Datacenter string       // empty unless the name spells out its datacenter
 	Client     steer.Client // its Datacenter is the local one
 	Now        time.Time
+	// LocalUntil ends the lookups of legs and failover targets too, until one has left the local datacenter (G1). Optional.
+	LocalUntil time.Time
+	left       int32 // atomic, and not an atomic.Bool, because an unused Name may be copied
 
 	// Datacenters lists all known datacenters, nearest first. Optional.
 	Datacenters func() []string
