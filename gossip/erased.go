@@ -43,10 +43,10 @@ func (l *liveNodes) NotifyJoin(n *memberlist.Node) {
 func (l *liveNodes) NotifyUpdate(n *memberlist.Node) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	was := l.byName[n.Name]
+	was, known := l.byName[n.Name] // the own node has joined before this delegate was set
 	l.byName[n.Name] = *n
 	l.serf.NotifyUpdate(n)
-	if !was.Addr.Equal(n.Addr) || was.Port != n.Port { // serf's snapshot takes an address only from a join
+	if known && (!was.Addr.Equal(n.Addr) || was.Port != n.Port) { // serf's snapshot takes an address only from a join
 		l.serf.NotifyJoin(n)
 	}
 }

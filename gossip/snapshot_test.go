@@ -58,6 +58,12 @@ func TestSnapshotFollowsMove(t *testing.T) {
 		own, other := l.config(0), l.config(1)
 		own.SnapshotPath = filepath.Join(dir, "local.snapshot")
 		p := l.open(own)
+		if err := p.SetTag("n", "1"); err != nil {
+			t.Fatal(err)
+		}
+		if joins := l.logs[p].FilterMessageSnippet("EventMemberJoin").Len(); joins != 1 {
+			t.Errorf("a member that has only changed a tag has joined %d times", joins)
+		}
 		for _, at := range []netip.AddrPort{other.Bind, netip.MustParseAddrPort("10.9.9.9:8301")} {
 			other.Bind = at
 			member := l.open(other)
