@@ -264,6 +264,8 @@ func (n network) presence(agent int) presence {
 			return dead
 		case m.Departing:
 			return undecided
+		case n.Agents[agent].Server && n.Rebuilding[dc] && !n.HasTokens[dc]:
+			return undecided // R5 keeps an agent in the answers. This is a new node, whose token only the primary can check (docs/acl.md)
 		case n.anyServer(dc, answers):
 			return alive
 		}
