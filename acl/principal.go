@@ -33,7 +33,11 @@ func (b *Principal) Need(r Resource, name string, want Access) error {
 	if b.Allowed(r, name, want) {
 		return nil
 	}
-	return fault.Newf(fault.Denied, "%s", Refusal(b.Accessor, r, name, want))
+	text := Refusal(b.Accessor, r, name, want)
+	if Assumed(b.Rules) {
+		text += " It also stands in for a token that no server could check (acl.down_policy): check the servers and the primary datacenter."
+	}
+	return fault.Newf(fault.Denied, "%s", text)
 }
 
 // Expired reports whether the token has expired.

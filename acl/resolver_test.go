@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -193,6 +194,24 @@ func TestResolverDown(t *testing.T) {
 				want(t, "after", may(t, r, "t"), "yes")
 			})
 		})
+	}
+}
+
+func TestRefusalNamesDownPolicy(t *testing.T) {
+	s := &servers{}
+	r := resolver(t, s, ResolverConfig{TTL: time.Hour})
+	for _, c := range []struct {
+		secret string
+		down   error
+	}{{"t", nil}, {"other", fault.Newf(fault.Unavailable, "no server")}} {
+		s.set(func() { s.err = c.down })
+		b, err := r.Principal(t.Context(), c.secret)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := b.Need(Node, "n", Write); err == nil || strings.Contains(err.Error(), "down_policy") != (c.down != nil) {
+			t.Errorf("the refusal for %q is %v", c.secret, err)
+		}
 	}
 }
 
