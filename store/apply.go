@@ -85,10 +85,11 @@ func (s *Store) applyAtLeast(ctx context.Context, shared uint16, t fsm.Type, bod
 	if err != nil {
 		return nil, 0, err
 	}
-	if n.stopping.Load() {
+	if n.stopping.Load() || !s.writes.TryRLock() {
 		return nil, 0, fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	f := n.Apply(cmd, wait)
+	s.writes.RUnlock()
 	if err := s.await(ctx, n, f); err != nil {
 		return nil, 0, s.classify(err)
 	}

@@ -94,10 +94,6 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 		return err
 	}
 	defer func() { _ = saved.Close() }() // read-only, so a close error is harmless
-	n, err := s.running()
-	if err != nil {
-		return err
-	}
 	fresh := state.New(nil)
 	index, err := s.fsm.ReadImage(saved, fresh)
 	if err != nil {
@@ -131,18 +127,39 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	if fresh.Cluster().ID != s.state.Cluster().ID {
 		index = jumpedIndex(index, saved.Meta)
 	}
+	select {
+	case s.restoring <- struct{}{}:
+		defer func() { <-s.restoring }()
+	case <-ctx.Done():
+		return fault.Newf(fault.Unavailable, "nothing was restored, because another restore is under way: %w", context.Cause(ctx))
+	}
+	if err = s.replaceState(ctx, fresh, index, s.state.ZoneMarks()); err != nil {
+		s.withdrawRestore(ctx)
+	}
+	return err
+}
+
+// replaceState makes st the state of all servers, at an index of at least the given one. The serials of its DNS zones
+// overtake the replaced ones.
+func (s *Store) replaceState(ctx context.Context, st *state.State, index uint64, replaced []dnszone.Mark) error {
+	n, err := s.running()
+	if err != nil {
+		return err
+	}
 	index = max(index, n.LastIndex()+restoreGap) // raft uses a higher index for the restore
-	out, size, err := s.writeImage(fresh, s.state.Cluster(), s.readSharedLevel(), index)
+	out, size, err := s.writeImage(st, s.state.Cluster(), s.readSharedLevel(), index, replaced)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = out.Close() }() // temporary; errors do not matter
+	if err := s.announceRestore(ctx, n, st, index); err != nil {
+		return err
+	}
 	wait := restoreTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline))
 	}
-	meta := &raft.SnapshotMeta{Version: 1, Index: index, Term: saved.Meta.Term, Size: size}
-	if err := n.Restore(meta, out, max(wait, time.Millisecond)); err != nil {
+	if err := n.Restore(&raft.SnapshotMeta{Version: 1, Index: index, Size: size}, out, max(wait, time.Millisecond)); err != nil {
 		return s.classify(err)
 	}
 	return nil
@@ -162,17 +179,23 @@ func (s *Store) isPrimary(c state.Cluster) bool {
 
 // writeImage makes st the state of the cluster with the record into, whose servers share the given level. It encodes st as a
 // snapshot with the given index, and returns a temporary file, rewound to the start.
-func (s *Store) writeImage(st *state.State, into state.Cluster, shared uint16, index uint64) (out *os.File, size int64, err error) {
+func (s *Store) writeImage(st *state.State, into state.Cluster, shared uint16, index uint64,
+	replaced []dnszone.Mark) (out *os.File, size int64, err error) {
 	c := restoredInto(into, st.Cluster(), shared)
 	tx := st.Begin(index)
 	tx.ReplaceCluster(c)
 	if s.isPrimary(c) { // a secondary datacenter gets the primary's serials again
-		if err := tx.JumpSerials(time.Now(), s.state.ZoneMarks(), shared >= fsm.ContinuityLevel); err != nil {
+		if err := tx.JumpSerials(time.Now(), replaced, shared >= fsm.ContinuityLevel); err != nil {
 			tx.Abort()
 			return nil, 0, err
 		}
 	}
 	tx.Commit()
+	return s.encodeState(st, index)
+}
+
+// encodeState returns a temporary file with st as a snapshot of the given index, rewound to the start.
+func (s *Store) encodeState(st *state.State, index uint64) (out *os.File, size int64, err error) {
 	if out, err = tempFile(s.tempDir()); err != nil {
 		return nil, 0, err
 	}

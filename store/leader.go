@@ -176,6 +176,9 @@ func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
 			err = l.writeClusterInfo(ctx)
 		}
 		if err == nil {
+			err = l.s.undoRestore(ctx, n)
+		}
+		if err == nil {
 			l.s.noteLeading(began)
 			return term, true
 		}

@@ -104,7 +104,7 @@ func (s *Store) ignoreSeed(reason string) {
 func (s *Store) installSeed(n *node, from *seed, clusterID string, servers raft.Configuration) error {
 	shared := sharedLevel(CommandLevel, s.cfg.NodeID, servers.Servers, s.deps.pool())
 	index := jumpedIndex(from.index, from.meta)
-	image, size, err := s.writeImage(from.state, state.Cluster{ID: clusterID, Expect: s.cfg.minVoters()}, shared, index)
+	image, size, err := s.writeImage(from.state, state.Cluster{ID: clusterID, Expect: s.cfg.minVoters()}, shared, index, s.state.ZoneMarks())
 	if err != nil {
 		return fmt.Errorf("could not restore %s: %w", s.cfg.Restore, err)
 	}

@@ -46,7 +46,10 @@ func (s *Store) RuleOutRestore(ctx context.Context) error {
 func restoredInto(now, saved state.Cluster, shared uint16) state.Cluster {
 	c := saved
 	c.ID, c.Expect, c.Epoch = now.ID, now.Expect, max(now.Epoch, saved.Epoch)+1
-	c.Origin, c.Source = "", ""
+	c.Origin, c.Source, c.Restoring = "", "", nil
+	if now.Restoring != nil {
+		c.Epoch = max(c.Epoch, now.Restoring.Epoch+1)
+	}
 	if now.Promotion.Last().Compare(saved.Promotion.Last()) >= 0 { // a restore does not undo a promotion
 		c.Promotion = now.Promotion
 	}

@@ -73,6 +73,8 @@ type Store struct {
 	nonCommands *disklog.NonCommands
 	gate        *disklog.Gate
 	saving      chan struct{} // held from taking a snapshot until it is open
+	restoring   chan struct{} // held during a restore
+	writes      sync.RWMutex  // see restoreOwnState
 	emptied     chan struct{} // signals that raft has deleted its whole log
 
 	failed       chan error
@@ -150,7 +152,7 @@ func New(cfg Config, deps Deps) (*Store, error) {
 	s := &Store{
 		cfg: cfg, deps: deps, logger: deps.Logger, state: state.New(deps.Feed),
 		nonCommands: &disklog.NonCommands{}, failed: make(chan error, 1), stopped: make(chan struct{}), gate: disklog.NewGate(deps.Logger),
-		saving: make(chan struct{}, 1), emptied: make(chan struct{}, 1),
+		saving: make(chan struct{}, 1), restoring: make(chan struct{}, 1), emptied: make(chan struct{}, 1),
 	}
 	s.state.KeepHistory(history.New(time.Now))
 	s.ctx, s.cancel = context.WithCancel(context.Background())

@@ -113,6 +113,8 @@ type InitCluster struct {
 	Jumped bool `cbor:",omitempty" level:"8"`
 	// Replica replaces state.Cluster.Replica. Release 0.3.0 skips it.
 	Replica *promotion.Replica `cbor:",omitempty" level:"8"`
+	// Restoring replaces state.Cluster.Restoring. Release 0.3.0 skips it.
+	Restoring *state.Restoring `cbor:",omitempty" level:"8"`
 }
 
 // SetAutopilot is the body of a TypeAutopilot command.
@@ -169,6 +171,9 @@ func newCommands(c codec) map[Type]command {
 			}
 			if in.Replica != nil {
 				tx.SetReplica(*in.Replica)
+			}
+			if in.Restoring != nil {
+				tx.SetRestoring(in.Restoring)
 			}
 			if in.NoRestore {
 				tx.RuleOutRestore()

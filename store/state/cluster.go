@@ -32,6 +32,15 @@ type Cluster struct {
 	DeletedZones *dnszone.Marks `cbor:",omitempty"`
 	// JumpDue is set from this datacenter's promotion until the serials of all DNS zones have jumped.
 	JumpDue bool `cbor:",omitempty"`
+	// Restoring is set from just before a leader restores a snapshot. The restored state does not have it.
+	Restoring *Restoring `cbor:",omitempty"`
+}
+
+// Restoring describes a restored state that some server may have, and may have shown to others.
+type Restoring struct {
+	Epoch, Index uint64
+	Serials      []dnszone.Mark `cbor:",omitempty"`
+	Attempt      int            // 1 for the user's restore; 0 in a command that clears the field
 }
 
 // FirstID returns the ID of the cluster that created the data.
@@ -89,6 +98,15 @@ func (t *Txn) SetSource(id string) {
 func (t *Txn) SetReplica(r promotion.Replica) {
 	c := t.cluster()
 	c.Replica = r
+	t.putCluster(c)
+}
+
+// SetRestoring sets or clears Cluster.Restoring.
+func (t *Txn) SetRestoring(r *Restoring) {
+	c := t.cluster()
+	if c.Restoring = r; r.Attempt == 0 {
+		c.Restoring = nil
+	}
 	t.putCluster(c)
 }
 

@@ -1,0 +1,96 @@
+package store
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/internal/fault"
+	"consul.internal/store/fsm"
+	"consul.internal/store/state"
+)
+
+// raft does not commit a restore before it takes effect. The leader replaces its own state and log, and sends the snapshot afterwards.
+// If it fails in between, the others elect a leader without the restore. The former one then has a higher index than its new
+// leader, and never follows it. Agents and secondary name servers that it has served refuse the lower epoch and serials too.
+//
+// A leader therefore announces each restore in the log. A later leader that finds the announcement in its state does not have the
+// restored one. It restores its own state, with an epoch, an index and serials above the announced ones, which everybody takes.
+
+// maxRestoreAttempts ends a series of leaders that fail at this, as they would if they lacked the memory for it.
+const maxRestoreAttempts = 6
+
+// announceRestore commits the description of a state that is about to be restored. It does nothing while a server runs a release
+// that would drop it.
+func (s *Store) announceRestore(ctx context.Context, n *node, st *state.State, index uint64) error {
+	if s.readSharedLevel() < fsm.ContinuityLevel {
+		return nil
+	}
+	r := &state.Restoring{Epoch: st.Cluster().Epoch, Index: index, Serials: st.ZoneMarks(), Attempt: 1}
+	if former := s.state.Cluster().Restoring; former != nil {
+		r.Attempt += former.Attempt
+	}
+	cmd, err := s.fsm.EncodeAt(fsm.TypeCluster, fsm.InitCluster{Restoring: r}, fsm.ContinuityLevel, 0)
+	if err == nil {
+		err = s.await(ctx, n, n.Apply(cmd, enqueueTimeout)) // restoreOwnState blocks s.apply
+	}
+	if err != nil {
+		return fault.Newf(fault.Unavailable, "nothing was restored, because the servers have not confirmed the start; try again: %v", err)
+	}
+	return nil
+}
+
+// withdrawRestore clears the announcement of a restore that this leader has not begun.
+func (s *Store) withdrawRestore(ctx context.Context) {
+	if s.state.Cluster().Restoring == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	_ = s.clearRestoring(ctx) // otherwise the next leader restores its own state, which changes no data
+}
+
+func (s *Store) clearRestoring(ctx context.Context) error {
+	_, _, err := s.applyAtLeast(ctx, fsm.ContinuityLevel, fsm.TypeCluster, fsm.InitCluster{Restoring: &state.Restoring{}})
+	return err
+}
+
+// undoRestore overrides a restore that a former leader has announced and not completed. A new leader calls it after its barrier.
+func (s *Store) undoRestore(ctx context.Context, n *node) error {
+	lost := s.state.Cluster().Restoring
+	if lost == nil {
+		return nil
+	}
+	s.logger.Warn("the former leader has not completed a restore; the cluster keeps the data from before it: repeat the restore")
+	err := errors.New("several leaders have failed at it")
+	if lost.Attempt < maxRestoreAttempts {
+		err = s.restoreOwnState(ctx, n, lost)
+	}
+	if err == nil || s.clearRestoring(ctx) != nil { // that fails too if this server leads no more
+		return err
+	}
+	s.logger.Error("could not undo an interrupted restore, so the former leader may not follow this one; "+
+		"check this server's memory and disk, and then restore a snapshot", zap.Error(err))
+	return nil
+}
+
+func (s *Store) restoreOwnState(ctx context.Context, n *node, lost *state.Restoring) error {
+	s.writes.Lock() // a write after the copy would be acknowledged, and then lost
+	defer s.writes.Unlock()
+	if err := s.await(ctx, n, n.Barrier(0)); err != nil {
+		return err
+	}
+	image, _, err := s.encodeState(s.state, s.Index())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = image.Close() }() // temporary; errors do not matter
+	own := state.New(nil)
+	if _, err := s.fsm.ReadImage(bufio.NewReaderSize(image, restoreBuffer), own); err != nil {
+		return err
+	}
+	return s.replaceState(ctx, own, lost.Index+restoreGap, lost.Serials)
+}
