@@ -185,14 +185,17 @@ func (m *machine) isAlone() bool {
 }
 
 // votesAlone reports whether a running server has no other voter.
-func (m *machine) votesAlone() bool {
+func (m *machine) votesAlone() bool { return slices.Equal(m.voters(), []string{m.id()}) }
+
+// voters returns the IDs of the voters in the raft configuration of a running server.
+func (m *machine) voters() (ids []string) {
 	_, servers, _ := m.agent.Store.Members().Servers(context.Background()) // as in isAlone
 	for _, s := range servers {
-		if s.Suffrage.String() == "Voter" && string(s.ID) != m.id() {
-			return false
+		if s.Suffrage.String() == "Voter" {
+			ids = append(ids, string(s.ID))
 		}
 	}
-	return len(servers) > 0
+	return ids
 }
 
 func (m *machine) id() string {

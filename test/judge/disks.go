@@ -2,6 +2,7 @@ package judge
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"net/http"
 	"os"
@@ -77,6 +78,16 @@ func (w *world) weaken() *machine {
 	}
 	w.weakened[m.DC] = true
 	return m
+}
+
+// allVote returns an error while a server has no vote. Until then the loss of another one would take the majority that G11 needs.
+func (w *world) allVote() error {
+	for _, m := range w.where(func(m *machine) bool { return m.Server }) {
+		if !slices.Contains(m.voters(), m.id()) {
+			return fmt.Errorf("%s has no vote", m)
+		}
+	}
+	return nil
 }
 
 // mayRemove reports whether the operator may take an agent out of its datacenter, and notes that.

@@ -81,6 +81,7 @@ func (w *world) prepareRound() {
 	w.forwardPrivateZone()
 	w.copySource()
 	w.await(w.complete)
+	w.await(w.allVote)
 	w.await(w.sameObjects)
 	w.await(w.tokensAreRight) // the agents now have the tokens in their caches
 	w.backUp()

@@ -197,7 +197,7 @@ func (w *world) observe(m *machine) model.Machine {
 		return seen
 	}
 	if s := m.agent.Store; s != nil {
-		seen.Leads, seen.HasLeader = s.IsLeader(), s.LeaderID() != ""
+		seen.Leads, seen.HasLeader, seen.Empty = s.IsLeader(), s.LeaderID() != "", s.Index() == 0
 		seen.InContact = seen.HasLeader && s.CaughtUp() && s.LastContact() < contactLimit && s.Index() >= w.due[m.DC]
 	}
 	for _, to := range w.machines {

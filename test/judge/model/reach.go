@@ -139,7 +139,7 @@ func (n network) checks(server, agent int) bool {
 	primary := n.Primary[dc]
 	asks := func(p int) bool { return n.connects(server, p, func(int) bool { return true }) && n.current(p) }
 	switch {
-	case !n.Machines[agent].Accepted[dc]:
+	case !n.Machines[agent].Accepted[dc], n.Machines[server].Empty: // R3 promises nothing through a server that knows no token
 		return false
 	case n.HasTokens[dc]:
 		return true

@@ -108,7 +108,9 @@ type Machine struct {
 	Awaited bool
 	// Entering reports that a server's predecessor may still hold its name in the WAN pool (docs/links.md).
 	Entering bool
-	Starts   int // number of starts so far
+	// Empty reports that a server has not got the state of its cluster yet.
+	Empty  bool
+	Starts int // number of starts so far
 	// Resets counts the events at which the agent forgets its names: a new disk or a new DNS token.
 	Resets int
 	// Leads, HasLeader and InContact are raft's view on a server. InContact reports that the server
