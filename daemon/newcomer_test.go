@@ -1,6 +1,8 @@
 package daemon_test
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
@@ -39,5 +41,25 @@ func TestReturningServerDeniesNoDatacenter(t *testing.T) {
 			}
 		}
 		s.expect("when it has joined", "2s3", "web.service.dc9", "NXDOMAIN")
+	})
+}
+
+// TestEmptyServerRefusesNoToken asks a server with an empty disk while no leader can send it the data. The one that has them must answer.
+func TestEmptyServerRefusesNoToken(t *testing.T) {
+	withPromotable(t, "1s1 1s2 1s3", promotable, func(s *sites) {
+		s.down("1s2", "1s3")
+		time.Sleep(10 * time.Second)
+		mustSucceed(s.t, os.RemoveAll(s.nodes["1s3"].dir))
+		s.up("1s3")
+		time.Sleep(10 * time.Second)
+		_, api, err := s.nodes["1s3"].d.Unbound(s.t.Context())
+		mustSucceed(s.t, err)
+		for path, want := range map[string]string{"/v1/acl/token/self": rootToken, "/v1/catalog/services": `"consul"`} {
+			w := httptest.NewRecorder()
+			api.ServeHTTP(w, httptest.NewRequestWithContext(s.t.Context(), http.MethodGet, "http://localhost"+path+"?stale&token="+rootToken, nil))
+			if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), want) {
+				s.t.Errorf("%s: %d %s", path, w.Code, w.Body)
+			}
+		}
 	})
 }

@@ -222,7 +222,7 @@ func (s *Server) exchangePromotions(ctx context.Context, in *rpc.ExchangeRequest
 	if err := s.verifyLeader(ctx); err != nil {
 		return nil, err
 	}
-	if s.store.AwaitsRestore() || s.dataID() == "" {
+	if s.store.AwaitsData() || s.dataID() == "" {
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	out := new(rpc.ExchangeReply)

@@ -348,7 +348,7 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 	if err := s.checkDatacenter(opts.Target); err != nil {
 		return err
 	}
-	if s.store.AwaitsRestore() {
+	if s.store.AwaitsData() {
 		return fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	anyServer := opts.Cached || s.followed != nil || opts.Consistency == rpc.Stale &&

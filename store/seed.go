@@ -73,10 +73,12 @@ func (c Config) CheckRestore() error {
 	return err
 }
 
-// AwaitsRestore reports whether this server is still empty while some server in its gossip pool has
-// an archive to restore. If so, it must not serve any reads, even stale ones.
-func (s *Store) AwaitsRestore() bool {
-	return s.Index() == 0 && slices.ContainsFunc(s.deps.pool(), func(c Candidate) bool { return c.Restore })
+// AwaitsData reports whether this server is still empty while some server in its gossip pool has an archive to restore, or
+// another one has a cluster. If so, it must not serve any reads, even stale ones, or refuse a token.
+func (s *Store) AwaitsData() bool {
+	return s.Index() == 0 && slices.ContainsFunc(s.deps.pool(), func(c Candidate) bool {
+		return c.Restore || c.ClusterID != "" && c.ID != s.cfg.NodeID
+	})
 }
 
 // openSeed returns the archive to bootstrap from, or nil if this server needs none. last is the

@@ -146,6 +146,8 @@ func (r *Authorizer) Authenticate(ctx context.Context, secret string) (*Identity
 		switch {
 		case token == nil && r.asksPrimary():
 			return r.authenticateAtPrimary(ctx, secret)
+		case token == nil && r.store.AwaitsData():
+			return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 		case token == nil && secret == acl.AnonymousSecret:
 			token = acl.Anonymous()
 		case token == nil && r.awaitsBootstrap(now): // clients match this text

@@ -35,7 +35,7 @@ type Store interface {
 	Save(ctx context.Context, begin func(index uint64) (io.Writer, error)) error
 	ClusterID() string
 	CaughtUp() bool
-	AwaitsRestore() bool
+	AwaitsData() bool
 	Age() time.Duration
 }
 
@@ -142,7 +142,7 @@ func (a *Archiver) backUpIfDue(ctx context.Context) error {
 // current reports whether this server has the cluster's present state.
 func (a *Archiver) current() bool {
 	s := a.deps.Store
-	return s.ClusterID() != "" && s.CaughtUp() && !s.AwaitsRestore() && s.Age() <= maxLag
+	return s.ClusterID() != "" && s.CaughtUp() && !s.AwaitsData() && s.Age() <= maxLag
 }
 
 // noteArchive records the time of an intact archive. It replaces a time in the future, which a wrong clock has left.

@@ -36,7 +36,7 @@ type source struct {
 
 func (s *source) ClusterID() string   { return s.id }
 func (s *source) CaughtUp() bool      { return !s.starting.Load() }
-func (s *source) AwaitsRestore() bool { return s.awaiting.Load() }
+func (s *source) AwaitsData() bool { return s.awaiting.Load() }
 
 func (s *source) Age() time.Duration {
 	if s.behind.Load() {
