@@ -62,6 +62,14 @@ func TestSerialJumpsAfterLostChanges(t *testing.T) {
 		restore(st, without)
 		editZone(t, s, "a.example", datedSOA)
 		wantSerial(t, st, "created after a restore without it", 2039122701)
+
+		// The store of this test has no name for its datacenter.
+		replaced := &promotion.Record{History: promotion.History{{Generation: 1, Datacenter: "dc2"}}, Overrides: []string{""}, Unsaved: true}
+		if err := st.RecordPromotion(t.Context(), replaced, ""); err != nil {
+			t.Fatal(err)
+		}
+		restore(st, with)
+		wantSerial(t, st, "restored as a former primary that has not compared its zones", 2040122701)
 	})
 }
 

@@ -184,7 +184,8 @@ func (s *Store) writeImage(st *state.State, into state.Cluster, shared uint16, i
 	c := restoredInto(into, st.Cluster(), shared)
 	tx := st.Begin(index)
 	tx.ReplaceCluster(c)
-	if s.isPrimary(c) { // a secondary datacenter gets the primary's serials again
+	// A secondary datacenter gets the primary's serials again. A former primary may have yet to ask that one to overtake its own.
+	if s.isPrimary(c) || c.Promotion != nil && c.Promotion.Unsaved {
 		if err := tx.JumpSerials(time.Now(), replaced, shared >= fsm.ContinuityLevel); err != nil {
 			tx.Abort()
 			return nil, 0, err
