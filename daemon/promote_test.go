@@ -680,3 +680,16 @@ func TestPromoteAndRebuildWithoutTheToken(t *testing.T) {
 		s.wantProblem("2s1", "")
 	})
 }
+
+func TestReplicationResumesSoon(t *testing.T) {
+	withPromotable(t, "1s1 2s1", promotable, func(s *sites) {
+		s.down("1s1")
+		time.Sleep(5 * time.Minute)
+		s.up("1s1")
+		token := s.manager("1s1", "after the outage", false)
+		time.Sleep(8 * time.Second)
+		if s.nodes["2s1"].d.Store().State().ACLs(nil).Token(token.AccessorID) == nil {
+			s.t.Error("dc2 lacks the new token")
+		}
+	})
+}

@@ -27,6 +27,8 @@ const (
 	// retryMin and retryMax bound the exponential backoff after a failed request.
 	retryMin = time.Second
 	retryMax = 30 * time.Second
+	// retryAway replaces retryMax while the primary cannot be reached. Such a request costs it nothing, and revocations wait (G12).
+	retryAway = 4 * time.Second
 	// upgradeInterval is how often a secondary that has skipped traffic policies tries them again.
 	upgradeInterval = 5 * time.Second
 )
@@ -97,6 +99,8 @@ func (s *Server) replicate(ctx context.Context, r replication) {
 		pause := sleep.Doubled(failures, retryMin, retryMax)
 		if stopped {
 			pause = sourceInterval
+		} else if errors.Is(err, fault.NoRoute) {
+			pause = min(pause, retryAway)
 		}
 		sleep.For(ctx, sleep.Jitter(pause))
 	}
