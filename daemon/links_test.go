@@ -396,3 +396,18 @@ func TestAdvertisedPort(t *testing.T) {
 		}
 	})
 }
+
+// TestReturnBehindRestartedHub brings a server back whose leave only a third datacenter remembers.
+func TestReturnBehindRestartedHub(t *testing.T) {
+	t.Parallel()
+	withLinks(t, "1s1 2s1 3s1", map[string]string{"3": "1s1"}, func(s *sites) {
+		mustSucceed(s.t, s.leave(s.nodes["3s1"]))
+		time.Sleep(10 * time.Second)
+		s.down("1s1")
+		s.up("1s1")
+		time.Sleep(10 * time.Second)
+		s.up("3s1")
+		time.Sleep(3 * time.Second)
+		s.allAlive("after its return")
+	})
+}

@@ -3,7 +3,6 @@ package gossip
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync/atomic"
@@ -63,7 +62,7 @@ type Search struct {
 	// Incomplete reports whether to keep joining RetryJoin even though other members are alive, for
 	// example because they are all in the local datacenter. Optional.
 	Incomplete func() bool
-	// Thorough adds one exchange to the first join; see joinAnother.
+	// Thorough makes the first join call Pool.ExchangeWithOthers.
 	Thorough bool
 }
 
@@ -222,7 +221,9 @@ func (j *Joiner) attempt(ctx context.Context) error {
 	case !alone:
 		if n > 0 && !j.found {
 			j.log.Info("Join cluster completed. Synced with initial agents", zap.String("cluster", j.Kind), zap.Int("num_agents", n))
-			j.joinAnother(ctx, seen)
+			if j.Thorough {
+				j.pool.ExchangeWithOthers(seen)
+			}
 		}
 		j.began, j.found = time.Time{}, true
 		return nil
@@ -234,23 +235,6 @@ func (j *Joiner) attempt(ctx context.Context) error {
 			zap.Duration("retry_interval", j.RetryInterval), zap.Error(err))
 	}
 	return err
-}
-
-// joinAnother exchanges state with a live member that was not joined. The joined ones may have started after an earlier run of
-// this agent left, so that only others remember the leave. Those ignore this run until it has refuted that, and meanwhile tell
-// the joined ones that it has left.
-func (j *Joiner) joinAnother(ctx context.Context, joined map[netip.AddrPort]bool) {
-	if !j.Thorough {
-		return
-	}
-	others := slices.DeleteFunc(j.pool.Members(), func(m Member) bool {
-		return m.Status != StatusAlive || m.Name == j.Self || joined[m.AddrPort()]
-	})
-	if len(others) > 0 {
-		ctx, cancel := context.WithTimeout(ctx, quickRetry)
-		defer cancel()
-		_, _ = j.pool.Join(ctx, []string{others[rand.N(len(others))].AddrPort().String()}, true) // the regular exchanges do the same later
-	}
 }
 
 // discover returns the hosts reported by the cloud providers.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
@@ -30,8 +31,8 @@ const (
 	keyringChecks = 10
 	// reannounceDelay is the delay before this node announces its new address to the pool.
 	reannounceDelay = 200 * time.Millisecond
-	// reannouncePeers is how many members are told the new address directly; gossip does the rest.
-	reannouncePeers = 3
+	// exchangePeers is how many members ExchangeWithOthers calls; gossip does the rest.
+	exchangePeers = 3
 	// intentTimeout is how long serf keeps a join or leave message about an unknown member.
 	intentTimeout = time.Minute
 	// minQueueDepth is the lower bound for serf's message queue limit. Above 2,048 members, the
@@ -386,11 +387,21 @@ func (p *Pool) reannounce() {
 	if known := p.filter.latest(); known >= p.tags.start() {
 		p.announceStart(known)
 	}
-	peers := slices.DeleteFunc(p.Members(), func(m Member) bool { return m.Status != StatusAlive || m.Name == p.cfg.Name })
-	for _, m := range peers[:min(len(peers), reannouncePeers)] {
+	p.ExchangeWithOthers(nil)
+}
+
+// ExchangeWithOthers starts exchanges of state with some live members, except those at the given addresses. A server calls it after
+// its first join. The joined members may have started after an earlier run of this one left, so that only others remember the leave.
+// Those ignore this run until it has refuted that, and meanwhile tell the joined ones that it has left.
+func (p *Pool) ExchangeWithOthers(except map[netip.AddrPort]bool) {
+	peers := slices.DeleteFunc(p.Members(), func(m Member) bool {
+		return m.Status != StatusAlive || m.Name == p.cfg.Name || except[m.AddrPort()]
+	})
+	rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
+	for _, m := range peers[:min(len(peers), exchangePeers)] {
 		p.run(func() { // serf joins one address at a time, so a frozen member would hold up the others
 			if _, err := p.serf.Memberlist().Join([]string{m.AddrPort().String()}); err != nil && p.ctx.Err() == nil {
-				p.log.Debug("serf: could not announce this node's new address directly", zap.Error(err))
+				p.log.Debug("serf: could not exchange state with a member; the regular exchanges follow", zap.Error(err))
 			}
 		})
 	}

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -65,6 +66,7 @@ func (p *Pool) followLinks(ctx context.Context) {
 func (p *Pool) joinOverPaths(ctx context.Context) {
 	tried := map[netip.AddrPort]time.Time{}
 	var joined []*link.Link
+	var first sync.Once
 	join := func(at netip.AddrPort) bool {
 		if time.Since(tried[at]) < rejoinPause {
 			return false
@@ -89,6 +91,10 @@ func (p *Pool) joinOverPaths(ctx context.Context) {
 			joined = slices.DeleteFunc(joined, func(l *link.Link) bool { return !slices.Contains(links, l) || !p.hasAlive(l.Peer) })
 			for _, l := range links {
 				if !l.Incoming && l.Up() && !slices.Contains(joined, l) && join(l.Peer.Gossip) {
+					first.Do(func() {
+						p.setPaths() // the events of the join may not have been handled yet
+						p.ExchangeWithOthers(map[netip.AddrPort]bool{l.Peer.Gossip: true})
+					})
 					joined = append(joined, l)
 					p.newcomer.Store(false)
 				}

@@ -77,7 +77,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 	p.AgentPool, err = gossip.NewAgentPool(cfg.gossip(), pool,
 		gossip.Resolver{Port: cfg.port(), Lookup: deps.Lookup, Expand: deps.Expand},
 		gossip.Search{
-			Kind: "WAN", Self: cfg.name(), Retry: cfg.Retry, Incomplete: p.isolated,
+			Kind: "WAN", Self: cfg.name(), Retry: cfg.Retry, Incomplete: p.isolated, Thorough: true,
 		})
 	return p, err
 }
