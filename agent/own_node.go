@@ -14,6 +14,7 @@ const nodeLook = 2 * time.Second
 // watchNode triggers a comparison when this node has left the catalog, until ctx is done. The view also lacks a node that the
 // DNS token may not read, so the looks become rarer while the node stays away, and then leave it to the regular comparisons.
 func (s *Syncer) watchNode(ctx context.Context) {
+	var created uint64
 	for misses := 0; ; {
 		pause := sleep.Doubled(misses, nodeLook, s.cfg.SyncInterval)
 		if !sleep.For(ctx, pause) {
@@ -21,7 +22,10 @@ func (s *Syncer) watchNode(ctx context.Context) {
 		}
 		node, known := s.deps.Node(ctx)
 		if known && isAgentsNode(node) {
-			misses = 0
+			if created != 0 && node.CreateIndex != created { // any write of this agent brings a deleted node back, but not its services
+				s.Now()
+			}
+			misses, created = 0, node.CreateIndex
 			continue
 		}
 		misses++

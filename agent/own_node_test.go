@@ -43,3 +43,20 @@ func TestLooksAtOwnNode(t *testing.T) {
 		})
 	}
 }
+
+func TestNodeIsCreatedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began, cfg := time.Now(), testConfig()
+		cfg.SyncInterval = time.Minute
+		s := newSyncer(cfg, Deps{Node: func(context.Context) (*catalog.Node, bool) {
+			index := 1 + uint64(time.Since(began)/time.Minute)
+			return &catalog.Node{Meta: map[string]string{catalog.VersionMetaKey: "1.21.0"}, CreateIndex: index}, true
+		}}.withDefaults())
+		go s.watchNode(t.Context())
+		for _, want := range []int{0, 1} {
+			if time.Sleep(50 * time.Second); len(s.now) != want {
+				t.Errorf("%d comparisons are due after %v, want %d", len(s.now), time.Since(began), want)
+			}
+		}
+	})
+}
