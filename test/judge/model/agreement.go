@@ -21,7 +21,7 @@ type peers struct {
 const reorderLimit = 5 * time.Second
 
 // reference returns the answer that this one must equal, or nil if there is none for now. Distances are estimates that
-// settle slowly after an outage, so the order of the datacenters may change once in a quiet period. Then all agents must follow.
+// settle slowly after an outage, so the order of the datacenters may change once in a quiet period. Then all agents must agree again.
 func (t *trial) reference(key peers, first *Answer) *Answer {
 	if t.Name.Mode != Nearest {
 		return first
@@ -35,8 +35,11 @@ func (t *trial) reference(key peers, first *Answer) *Answer {
 		return nil
 	case t.Asked-moved.Asked <= reorderLimit:
 		return nil
+	case first.Asked <= moved.Asked: // either of the two may have been the agent that lagged
+		t.agreed[key] = t.Answer
+		return nil
 	}
-	return moved
+	return first
 }
 
 // agreement compares an answer with the first one of the same quiet period, by R4. The DNS tokens of all

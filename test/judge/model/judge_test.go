@@ -215,10 +215,12 @@ func TestJudge(t *testing.T) {
 			s.says(x, nearest, in2).Agent = s1
 			s.says(x, nearest, in3)
 			s.says(x+6, nearest, in2).Agent = s1
+			s.says(x+6, nearest, in3)
 		}},
 		{"an agent does not follow a new order", R4, 29, 31, func(s *story, x float64) {
 			s.says(21, nearest, in2).Agent = s1
 			s.says(25, nearest, in3).Agent = s1
+			s.says(x, nearest, in3).Agent = s1
 			s.says(x, nearest, in2)
 		}},
 		{"a live agent is missing", R5, 35, 45, func(s *story, x float64) {
