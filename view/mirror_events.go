@@ -143,12 +143,12 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 func (m *Mirror) noteReply(session *serverSession, e *entry, refused bool) {
 	if !e.asked.IsZero() {
 		sample := time.Since(e.asked)
-		// A server that is starting holds the index back, and one in a secondary datacenter asks the primary before each
-		// refusal. Neither makes it far away: no round trip is longer than the handshake.
-		if e == m.index.entry || refused {
+		if e == m.index.entry { // a server that is starting holds it back, and no round trip is longer than the handshake
 			sample = min(sample, session.handshake)
 		}
-		m.measure(e.asked, sample)
+		if !refused { // a server in a secondary datacenter asks the primary before each refusal
+			m.measure(e.asked, sample)
+		}
 		e.asked = time.Time{}
 	}
 	if session.serves {

@@ -96,7 +96,7 @@ func TestSlowRefusalIsNoDistance(t *testing.T) {
 		s := newServer()
 		s.apply(5, set("a", "w", "web", ""))
 		net := newNetwork(s)
-		m := newMirror(t, net)
+		m := newMirror(t, as(net, view.Peer{Handshake: 500 * time.Millisecond})) // the server was frozen at that time
 		time.Sleep(time.Second)
 		net.count(func() {
 			net.lag = 80 * time.Millisecond
