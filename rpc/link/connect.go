@@ -24,6 +24,8 @@ const (
 // errLinked says that an address leads to a server to which a link is up.
 var errLinked = errors.New("a link to this server exists")
 
+var errStalled = errors.New("the connection was made, but the handshake got no answer: check that this is the server port of a running server")
+
 // refusal is a failure that the next attempt will meet again, unless an operator acts.
 type refusal struct{ error }
 
@@ -49,7 +51,7 @@ func (s *Links) connect(host, addr string, limit time.Duration) (Peer, error) {
 		err = tracked.Admit(tlsx.Peer{TLS: new(c.ConnectionState()), Dialed: s.deps.TLS.ServerName(peer.Datacenter), Link: peer.Datacenter})
 	}
 	if !stop() {
-		err = errors.New("the connection was made, but the handshake got no answer: check that this is the server port of a running server")
+		err = errStalled
 	}
 	if err == nil {
 		err = s.adopt(c, &Link{Peer: peer, Address: addr})

@@ -56,6 +56,8 @@ type target struct {
 	failures int
 	peer     Peer // the server that has answered last
 	problem  string
+	// duplicate and hurried say that the last attempt has led to a server with a link, or may have had too little time.
+	duplicate, hurried bool
 }
 
 // dialer is the state of the outgoing links. The mutex of Links guards it.
@@ -211,12 +213,15 @@ func (s *Links) dialDue() time.Duration {
 			t = &target{host: host}
 			s.targets[addr] = t
 		}
+		if t.duplicate && !s.leads(addr) { // that link has ended, so the long pause has lost its reason
+			t.duplicate, t.next = false, time.Time{}
+		}
 		if left := time.Until(t.next); left > 0 {
 			wait = min(wait, left)
 		} else if !t.busy {
 			t.busy = true
 			limit := dialTimeout + handshakeTimeout
-			if !t.made.IsZero() { // what has broken the link may stall this handshake too, and names wait for it (R3)
+			if t.peer.ID != "" && !t.hurried { // what has broken the link may stall this handshake too, and names wait for it (R3)
 				limit = dialTimeout
 			}
 			s.wg.Go(func() { s.attempt(addr, t, limit) })
@@ -238,6 +243,7 @@ func (s *Links) attempt(addr string, t *target, limit time.Duration) {
 		t.failures = 0
 	}
 	t.busy, t.made, t.problem = false, time.Time{}, ""
+	t.duplicate, t.hurried = errors.Is(err, errLinked), errors.Is(err, errStalled) && limit == dialTimeout
 	t.failures++
 	longest := pauseAlone
 	_, final := errors.AsType[refusal](err)

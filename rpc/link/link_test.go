@@ -329,6 +329,23 @@ func TestBreakAfterFrozenHub(t *testing.T) {
 	})
 }
 
+// TestBreakWhileServerIsMissing breaks the only link. Its address has been tried for another server, as a load balancer would be.
+func TestBreakWhileServerIsMissing(t *testing.T) {
+	withLab(t, func(l *lab) {
+		l.start(spec{ip: "10.0.0.1", dc: "hub", id: "a"})
+		site := l.start(spec{ip: "10.1.0.1", dc: "site", hubs: []string{hubAddr}})
+		time.Sleep(time.Second)
+		site.SetServers([]Server{{Datacenter: "hub", ID: "a", Alive: true}, {Datacenter: "hub", ID: "b", Alive: true}})
+		for range 5 {
+			time.Sleep(time.Minute)
+			l.net.Strand("10.1.0.1", "10.0.0.1")
+			if time.Sleep(3 * time.Second); site.up() != 1 {
+				l.t.Errorf("the site has %+v", site.status())
+			}
+		}
+	})
+}
+
 // TestStalledHandshake lets a NAT lose its table twice: once with the link, and once with the handshake of the next one.
 func TestStalledHandshake(t *testing.T) {
 	withLab(t, func(l *lab) {
