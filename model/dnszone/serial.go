@@ -46,9 +46,9 @@ func Jump(changed int64, now time.Time) uint32 {
 
 // Mark is the last known serial of a zone.
 type Mark struct {
-	Name    string
-	Serial  uint32
-	Changed int64 `cbor:",omitempty"` // as in Head
+	Name    string `cbor:",omitempty" level:"8"`
+	Serial  uint32 `cbor:",omitempty" level:"8"`
+	Changed int64  `cbor:",omitempty" level:"8"` // as in Head
 }
 
 // Mark returns the zone's serial with its time.

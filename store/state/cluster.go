@@ -38,9 +38,11 @@ type Cluster struct {
 
 // Restoring describes a restored state that some server may have, and may have shown to others.
 type Restoring struct {
-	Epoch, Index uint64
-	Serials      []dnszone.Mark `cbor:",omitempty"`
-	Attempt      int            // 1 for the user's restore; 0 in a command that clears the field
+	Epoch   uint64         `cbor:",omitempty" level:"8"`
+	Index   uint64         `cbor:",omitempty" level:"8"`
+	Serials []dnszone.Mark `cbor:",omitempty" level:"8"`
+	// Attempt is 1 for the user's restore, and 0 in a command that clears the field.
+	Attempt int `cbor:",omitempty" level:"8"`
 }
 
 // FirstID returns the ID of the cluster that created the data.
