@@ -115,7 +115,7 @@ func (w *world) open(m *machine, settings *configs.Settings, move *daemon.Move) 
 		w.watchCatalog(m, agent)
 	}
 	w.change(func() {
-		m.agent, m.departing = agent, false
+		m.agent, m.departing, m.announced = agent, false, 0
 		m.starts++
 	})
 }

@@ -16,7 +16,7 @@ import (
 // moveLimit is how long a client agent may take to move: the new address must last for four seconds (docs/cluster.md).
 const moveLimit = 10 * time.Second
 
-// restartGrace is how long the leader waits for an agent that has announced its restart (docs/cluster.md, "Restarting").
+// restartGrace is how long each leader waits for an agent that has announced its restart (docs/cluster.md, "Restarting").
 const restartGrace = 10 * time.Second
 
 // system returns the host name and the network interface that an agent finds.
@@ -127,7 +127,7 @@ func (w *world) renamed() undo {
 		m.renamedIn = w.rounds
 		if w.random.IntN(2) == 0 {
 			m.agent.AnnounceRestart(w.t.Context())
-			w.change(func() { m.awaited = w.now() + restartGrace })
+			w.change(func() { m.announced = w.now() })
 		}
 		w.kill(m, false)
 	}

@@ -174,6 +174,13 @@ func (w *world) recordScene() {
 		scene.Primary[dc] = truth.primary
 	}
 	for _, m := range w.machines {
+		leads := m.agent != nil && m.Server && m.agent.Store.IsLeader()
+		if leads && !m.leads {
+			w.elected[m.DC] = w.now()
+		}
+		m.leads = leads
+	}
+	for _, m := range w.machines {
 		scene.Machines = append(scene.Machines, w.observe(m))
 	}
 	if n := len(w.record.Scenes); n > 0 {
@@ -187,7 +194,7 @@ func (w *world) recordScene() {
 
 func (w *world) observe(m *machine) model.Machine {
 	seen := model.Machine{Up: m.agent != nil, Frozen: m.frozen, Departing: m.departing, Starts: m.starts, Resets: m.resets}
-	seen.Awaited = m.agent == nil && w.now() < m.awaited
+	seen.Awaited = m.agent == nil && m.announced > 0 && w.now() < max(m.announced, w.elected[m.DC])+restartGrace
 	seen.Asleep, seen.Crashed, seen.Node = m.asleep, m.programDown, m.node
 	seen.Entering = m.Server && w.linked(m) && m.disks != m.pooled && !w.rebuilding[m.DC]
 	for dc := range model.Datacenters {

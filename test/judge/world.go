@@ -71,8 +71,9 @@ type world struct {
 	forgotten  [model.Datacenters]bool
 	mayReturn  [model.Datacenters]bool
 	rebuilding [model.Datacenters]bool
-	empty      [model.Datacenters]bool // it has lost the definitions of its names
-	rotations  int                     // of the gossip key
+	empty      [model.Datacenters]bool          // it has lost the definitions of its names
+	elected    [model.Datacenters]time.Duration // when its last leader was first seen
+	rotations  int                              // of the gossip key
 	truth      [model.Datacenters]committed
 	due        [model.Datacenters]uint64 // the indexes that were committed a sceneInterval ago
 	policies   map[string]*model.Policy  // all that were written, by their number
@@ -109,7 +110,8 @@ type machine struct {
 	departing      bool   // the agent is leaving, or has lost its address
 	token          string // for DNS; empty on a new server that has none yet
 	starts, resets int
-	awaited        time.Duration // the time until which the leader waits for its restart
+	announced      time.Duration // when the agent announced the restart that it is in, or 0
+	leads          bool          // in the last scene
 	joins          []string      // the addresses in its retry_join
 	disks          int           // number of lost disks; each has taken the node ID with it
 	pooled         int           // that number when the WAN pool was last seen to have the server
