@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"consul.internal/model/query"
 )
 
 // TestNewServerDeniesNoDatacenter checks that a server with an empty disk does not say NXDOMAIN for a datacenter that is down (R1).
@@ -61,5 +63,16 @@ func TestEmptyServerRefusesNoToken(t *testing.T) {
 				s.t.Errorf("%s: %d %s", path, w.Code, w.Body)
 			}
 		}
+	})
+}
+
+// TestCutOffServerDeniesNoQuery creates a prepared query while one server cannot hear of it (R1).
+func TestCutOffServerDeniesNoQuery(t *testing.T) {
+	t.Parallel()
+	withSites(t, "1s1 1s2 1s3", nil, func(s *sites) {
+		s.sever("1s3", "1")
+		time.Sleep(10 * time.Second)
+		s.prepare("1s1", "later", query.Service{Service: "web"})
+		s.expect("cut off", "1s3", "later.query", "SERVFAIL")
 	})
 }

@@ -235,8 +235,8 @@ func (s queryOps) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rp
 		out.Filtered = v.Removed && !v.HidesRemovals() && in.Token != ""
 		return index, nil
 	})
-	if in.Brief && q == nil && fault.Of(err) == fault.NotFound && !s.store.CaughtUp() {
-		// The query may be in the part of the log that this server lacks since its start.
+	if in.Brief && q == nil && fault.Of(err) == fault.NotFound && (!s.store.CaughtUp() || s.store.Age() > steer.StaleAfter) {
+		// The query may be in the part of the log that this server lacks (R1).
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	if err != nil {

@@ -138,9 +138,12 @@ func (c *Cache) set(k key, a Answer) *entry {
 	return e
 }
 
-// empty drops the entry of a query that has the given result now. It remembers that result, so that a lagging server cannot
+// empty drops the entry of a query that has the given result or error now. It remembers that, so that a lagging server cannot
 // bring the instances back.
-func (c *Cache) empty(k key, a Answer) {
+func (c *Cache) empty(k key, a Answer, err error) {
+	if errors.Is(err, fault.NotFound) { // only a current server says so
+		a.Datacenter, a.Confirmed = c.entry(k).answer.Datacenter, c.cfg.Clock.Now()
+	}
 	c.drop(c.entries[k])
 	if len(c.emptied) >= c.cfg.Names {
 		clear(c.emptied)

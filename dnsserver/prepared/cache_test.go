@@ -243,6 +243,11 @@ func TestEmptyResultStays(t *testing.T) {
 			want(t, "from a lagging server", ask("q"), "stale ")
 			s.set(func() { s.nodes["q"], s.lag = "b", 0 })
 			want(t, "from a current server", ask("q"), "b")
+			s.set(func() { delete(s.nodes, "q") })
+			time.Sleep(time.Second)
+			ask("q")
+			s.set(func() { s.nodes["q"], s.lag = "b", 10*time.Second })
+			want(t, "from a server that has missed the deletion", ask("q"), "stale ")
 		})
 	}
 }

@@ -167,7 +167,7 @@ func (c *Cache) fetchInSteps(ctx context.Context, r *run) (Answer, error) {
 		c.unwatch(e)
 		e.used, r.drained = time.Now(), new(*e)
 	case e != nil:
-		c.drop(c.entries[r.key])
+		c.empty(r.key, a, nil)
 		r.outdates = true
 	}
 	c.mu.Unlock()
@@ -203,8 +203,8 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 	case e != nil && err == nil && a.behind(&e.answer):
 		r.useOld = true
 	case e != nil && gone(a, err):
-		c.empty(r.key, a)
-	case err == nil && a.behind(new(c.emptied[r.key])):
+		c.empty(r.key, a, err)
+	case err == nil && a.Datacenter == c.emptied[r.key].Datacenter && a.behind(new(c.emptied[r.key])):
 		r.result = zone.Result{Service: a.Service, Datacenter: a.Datacenter, Stale: true}
 	case err == nil && !gone(a, err) && r.generation == c.generation: // empty results would let templates fill the cache
 		e = c.set(r.key, a)

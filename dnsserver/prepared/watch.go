@@ -63,7 +63,7 @@ func (c *Cache) update(e *entry, w *watch, a Answer, err error, asOf time.Time, 
 		return false
 	case kept, err == nil && a.behind(&e.answer):
 	case lost:
-		c.empty(e.key, a)
+		c.empty(e.key, a, err)
 	case err == nil:
 		c.set(e.key, a)
 		e.asOf, e.version = asOf, a.witnessed(c.cfg.Clock, version)
