@@ -136,7 +136,7 @@ type RemoteServer struct {
 // cluster gets the chosen one, which the greeting then verifies.
 func (p *Pool) RemoteServers() (out []RemoteServer) {
 	own := p.cfg.Identity.Datacenter
-	for _, m := range p.Members() {
+	for _, m := range withoutFormerNames(p.Members()) {
 		if sv := m.Server; sv != nil && (m.Status == gossip.StatusAlive || m.Status == gossip.StatusFailed) &&
 			sv.Datacenter != own && !p.IsRival(sv) {
 			chosen := p.choices.get(sv.Datacenter)
@@ -154,6 +154,20 @@ func (p *Pool) RemoteServers() (out []RemoteServer) {
 		}
 	}
 	return out
+}
+
+// withoutFormerNames deletes the members that are not alive, and whose server is under another name. They may have an old address.
+func withoutFormerNames(members []gossip.AgentMember) []gossip.AgentMember {
+	type server struct{ datacenter, id string }
+	alive := map[server]bool{}
+	for _, m := range members {
+		if m.Status == gossip.StatusAlive {
+			alive[server{m.Tags["dc"], m.ID}] = true
+		}
+	}
+	return slices.DeleteFunc(members, func(m gossip.AgentMember) bool {
+		return m.Status != gossip.StatusAlive && alive[server{m.Tags["dc"], m.ID}]
+	})
 }
 
 // lastLevel returns RemoteServer.LastLevel for a member that is a server.

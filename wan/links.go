@@ -31,7 +31,7 @@ func (p *Pool) setPaths() {
 	if p.deps.Paths != nil {
 		p.settingPaths.Lock()
 		defer p.settingPaths.Unlock()
-		members := p.Members()
+		members := withoutFormerNames(p.Members())
 		for _, s := range p.entering() {
 			members = append(members, s.member())
 		}

@@ -85,6 +85,24 @@ func (m *machine) dc2() (clusters []int) {
 	return clusters
 }
 
+// TestFormerNameIsNoServer renames a server, and moves it later. The router knows servers by their ID.
+func TestFormerNameIsNoServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		defer l.close()
+		hub := l.boot(&machine{dc: 1, cluster: 1, i: 1})
+		for _, m := range []*machine{{name: "old"}, {name: "new"}, {name: "new", at: "10.2.9.9"}} {
+			m.dc, m.cluster, m.i = 2, 2, 1
+			l.boot(m, ip(1, 1))
+			time.Sleep(3 * time.Minute)
+			if got := hub.RemoteServers(); len(got) != 1 || got[0].Name != m.name+".dc2" || got[0].Failed {
+				t.Errorf("the servers of dc2 are %+v, want %s", got, m.name)
+			}
+			_ = m.Close()
+		}
+	})
+}
+
 // rivalry has dc1 (cluster 1), dc2 (cluster 2, with two servers) and dc3 (cluster 3), and a second dc2 (cluster 9) that is off.
 type rivalry struct {
 	*lab
