@@ -182,6 +182,9 @@ func (s *Store) isPrimary(c state.Cluster) bool {
 func (s *Store) writeImage(st *state.State, into state.Cluster, shared uint16, index uint64,
 	replaced []dnszone.Mark) (out *os.File, size int64, err error) {
 	c := restoredInto(into, st.Cluster(), shared)
+	if c.RestoredAt = 0; shared >= fsm.ContinuityLevel {
+		c.RestoredAt = index + 1
+	}
 	tx := st.Begin(index)
 	tx.ReplaceCluster(c)
 	// A secondary datacenter gets the primary's serials again. A former primary may have yet to ask that one to overtake its own.

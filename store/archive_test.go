@@ -85,6 +85,9 @@ func TestSaveAndRestore(t *testing.T) {
 		if _, ok := s.State().Node("n105"); ok {
 			t.Error("the restore is forgotten after a restart")
 		}
+		if floor := s.State().Restored(); floor < restoreGap {
+			t.Errorf("after a restart reads may report the index %d, so a blocking query from before the restore waits on", floor)
+		}
 	})
 }
 

@@ -32,6 +32,8 @@ type Cluster struct {
 	DeletedZones *dnszone.Marks `cbor:",omitempty"`
 	// JumpDue is set from this datacenter's promotion until the serials of all DNS zones have jumped.
 	JumpDue bool `cbor:",omitempty"`
+	// RestoredAt is State.Restored for servers that start after the last restore. Release 0.3.0 skips it.
+	RestoredAt uint64 `cbor:",omitempty"`
 	// Restoring is set from just before a leader restores a snapshot. The restored state does not have it.
 	Restoring *Restoring `cbor:",omitempty"`
 }

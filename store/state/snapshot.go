@@ -191,7 +191,7 @@ func (r *Restore) Commit(index uint64) error {
 	}
 	r.db.counts.Store(r.count())
 	r.tx.Commit()
-	r.db.restored = r.s.Restored()
+	r.db.restored = max(r.s.Restored(), cluster(r.db.Txn(false)).RestoredAt)
 	if was := r.s.Cluster(); was.ID != "" && was.Epoch != cluster(r.db.Txn(false)).Epoch {
 		r.db.restored = max(r.s.Index(), index) + 1
 	}

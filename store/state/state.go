@@ -65,7 +65,7 @@ func newDatabase() *database {
 func (s *State) Index() uint64 { return s.index.Load() }
 
 // Restored returns the lowest index that a read may report. It is 0 unless a user has restored a
-// snapshot since this server started, and increases with each restore. Restored records keep their
+// snapshot, and increases with each restore. Restored records keep their
 // old indexes, so without this floor a blocking query would miss the restore.
 func (s *State) Restored() uint64 { return s.db.Load().restored }
 
