@@ -34,9 +34,9 @@ type source struct {
 	spoil                      func(archive []byte) ([]byte, error)
 }
 
-func (s *source) ClusterID() string   { return s.id }
-func (s *source) CaughtUp() bool      { return !s.starting.Load() }
-func (s *source) AwaitsData() bool { return s.awaiting.Load() }
+func (s *source) ClusterID() string { return s.id }
+func (s *source) CaughtUp() bool    { return !s.starting.Load() }
+func (s *source) AwaitsData() bool  { return s.awaiting.Load() }
 
 func (s *source) Age() time.Duration {
 	if s.behind.Load() {
