@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -49,8 +50,8 @@ type Log struct {
 
 	readOnly    error // see ReadOnly
 	nonCommands NonCommands
-	peek        shortReads // enabled during the replay
-	truncated   bool       // the log's tail was deleted and not yet rewritten; accessed only by raft's goroutine
+	peek        shortReads  // enabled during the replay
+	truncated   atomic.Bool // the log's tail was deleted and not yet rewritten
 }
 
 // Config configures a Log.
@@ -341,7 +342,7 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 		l.nonCommands.Add(log)
 	}
 	write := l.write
-	if l.truncated {
+	if l.truncated.Load() {
 		write = l.writeRetrying
 	}
 	begun := time.Now()
@@ -356,7 +357,7 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 		return err
 	})
 	if err == nil {
-		l.truncated = false
+		l.truncated.Store(false)
 		l.cfg.Metrics.Timer(metrics.RaftDiskWrite).Since(begun)
 	}
 	return err
@@ -426,6 +427,12 @@ func (l *Log) DeleteRange(first, last uint64) error {
 	if err != nil {
 		return err
 	}
+	if end == 0 { // raft compacts an empty log after a restore, while it stores the next entry, whose mark must stay
+		if l.cfg.Emptied != nil {
+			l.cfg.Emptied()
+		}
+		return nil
+	}
 	if last < end || first > end {
 		return l.write(func(w *wal.WAL) error { return w.DeleteRange(first, last) })
 	}
@@ -447,7 +454,7 @@ func (l *Log) DeleteRange(first, last uint64) error {
 		}
 		return w.DeleteRange(first, last)
 	})
-	l.truncated = err == nil
+	l.truncated.Store(err == nil)
 	if committed := l.committed(); err == nil && first > begin && first <= committed && l.cfg.Truncated != nil {
 		l.cfg.Truncated(first, committed)
 	}
