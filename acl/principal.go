@@ -35,7 +35,7 @@ func (b *Principal) Need(r Resource, name string, want Access) error {
 	}
 	text := Refusal(b.Accessor, r, name, want)
 	if Assumed(b.Rules) {
-		text += " It also stands in for a token that no server could check (acl.down_policy): check the servers and the primary datacenter."
+		text += " It is also used when no server can check a token (acl.down_policy): check the servers and the primary datacenter."
 	}
 	return fault.Newf(fault.Denied, "%s", text)
 }
