@@ -3,6 +3,7 @@ package recurse
 import (
 	"context"
 	"hash/maphash"
+	"slices"
 	"time"
 
 	"github.com/miekg/dns"
@@ -25,9 +26,10 @@ const (
 // spelling records how an upstream treats case. The remote's mutex guards it.
 type spelling struct {
 	lowerUntil time.Time
-	// proven has the hashes of domains in which the upstream has found a name in mixed case. A VPN's resolver may well pass the
-	// internet's names on, and fail only for its own.
+	// proven has the hashes of the latest domains in which the upstream has found a name in mixed case. A VPN's resolver may well
+	// pass the internet's names on, and fail only for its own.
 	proven   [128]uint32
+	oldest   int // index of the next entry of proven to replace
 	rechecks *rate.Limiter
 }
 
@@ -72,7 +74,10 @@ func (u *remote) needsLowerCase() bool {
 func (u *remote) prove(domain uint32) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.spelling.proven[domain%uint32(len(u.spelling.proven))] = domain
+	if s := &u.spelling; !slices.Contains(s.proven[:], domain) {
+		s.proven[s.oldest] = domain
+		s.oldest = (s.oldest + 1) % len(s.proven)
+	}
 }
 
 func (u *remote) mayRecheck(domain uint32) bool {
@@ -82,7 +87,7 @@ func (u *remote) mayRecheck(domain uint32) bool {
 	if s.rechecks == nil {
 		s.rechecks = rate.NewLimiter(rechecksPerSecond, recheckBurst)
 	}
-	return s.proven[domain%uint32(len(s.proven))] != domain && s.rechecks.Allow()
+	return !slices.Contains(s.proven[:], domain) && s.rechecks.Allow()
 }
 
 // useLowerCase turns random case off for an upstream. It logs that the first time.

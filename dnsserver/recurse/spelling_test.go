@@ -75,6 +75,26 @@ func TestRechecksAreFew(t *testing.T) {
 	})
 }
 
+// TestProvenDomainsStay tests that domains do not displace each other while there is room for all.
+func TestProvenDomainsStay(t *testing.T) {
+	w := &network{servers: map[string]server{one: func(network string, q *dns.Msg) []*dns.Msg {
+		if strings.HasPrefix(catalog.Fold(q.Question[0].Name), "www.") {
+			return resolves(network, q)
+		}
+		return says(dns.RcodeNameError, longSOA)(network, q)
+	}}}
+	r := newRecursor(t, w, nil, one)
+	const domains = len(spelling{}.proven)
+	for _, host := range []string{"Www", "Missing"} {
+		for i := range domains {
+			r.Ask(t.Context(), query(fmt.Sprintf("%s.example%d.com.", host, i), dns.TypeA))
+		}
+	}
+	if got := len(w.log()); got != 2*domains {
+		t.Errorf("%d queries for %d names", got, 2*domains)
+	}
+}
+
 // TestFoldedRepliesWithoutTCP tests a server that replies in lower case, and whose TCP port is filtered.
 func TestFoldedRepliesWithoutTCP(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
