@@ -130,6 +130,7 @@ func (w *world) startOutsideAskers(ctx context.Context, wg *sync.WaitGroup) {
 		w.every(ctx, wg, outsidePause, func(r *rand.Rand) {
 			w.mu.Lock()
 			agent, resets, usable := m.agent, m.resets, !m.frozen && !w.rebuilding[m.DC]
+			anonymous := m.token == ""
 			w.mu.Unlock()
 			if agent == nil || !usable {
 				return
@@ -145,6 +146,7 @@ func (w *world) startOutsideAskers(ctx context.Context, wg *sync.WaitGroup) {
 			switch {
 			case strings.Contains(got, forgedIP):
 				wrong = "a server was believed for a name outside its zone"
+			case private && anonymous: // it gets no forwarded zones, because the anonymous token reads no service (docs/resolver.md)
 			case private && got == recursorIP && knows == resets: // one that has never had the zone cannot know it (docs/resolver.md)
 				wrong = "a private name has gone to the recursors"
 			case private && (got == firstPrivateIP || got == secondPrivateIP):
