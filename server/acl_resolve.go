@@ -38,6 +38,8 @@ func (s aclOps) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.AC
 			return nil, err
 		}
 		return resolveReply(*said, in), nil
+	case token == nil && s.store.AwaitsData():
+		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	case token == nil && secret == acl.AnonymousSecret:
 		token = acl.Anonymous()
 	case token == nil, token.Expired(time.Now()), in.FromRemote && token.Local:

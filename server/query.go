@@ -235,8 +235,9 @@ func (s queryOps) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rp
 		out.Filtered = v.Removed && !v.HidesRemovals() && in.Token != ""
 		return index, nil
 	})
-	if in.Brief && q == nil && fault.Of(err) == fault.NotFound && (!s.store.CaughtUp() || s.store.Age() > steer.StaleAfter) {
-		// The query may be in the part of the log that this server lacks (R1).
+	missed := q == nil && fault.Of(err) == fault.NotFound && s.Lags() || fault.Of(err) == fault.Denied && s.MayHaveMissed(as.Token)
+	if in.Brief && missed {
+		// The query or its token may be in the part of the log that this server lacks (R1, G2).
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	if err != nil {

@@ -26,6 +26,8 @@ type Answer struct {
 	Cluster string `cbor:",omitempty"`
 	// Confirmed is when the instances were last known to be current, by Config.Clock.
 	Confirmed time.Time `cbor:"-"`
+	// Lagging is true if the result has not failed over, and its server may lack committed writes.
+	Lagging bool `cbor:"-"`
 	// NeedsFailover is true if the result is empty or drained only because of zone.PreparedQuery.NoFailover.
 	NeedsFailover bool `cbor:"-"`
 	// Unknown lists the datacenters that could not be asked, if no other has an instance.
@@ -142,13 +144,20 @@ func (c *Cache) set(k key, a Answer) *entry {
 // bring the instances back.
 func (c *Cache) empty(k key, a Answer, err error) {
 	if errors.Is(err, fault.NotFound) { // only a current server says so
-		a.Datacenter, a.Confirmed = c.entry(k).answer.Datacenter, c.cfg.Clock.Now()
+		a = c.entry(k).answer
+		a.Index, a.Confirmed = a.Index+1, c.cfg.Clock.Now()
 	}
 	c.drop(c.entries[k])
 	if len(c.emptied) >= c.cfg.Names {
 		clear(c.emptied)
 	}
-	c.emptied[k] = Answer{Result: zone.Result{Datacenter: a.Datacenter}, Confirmed: a.Confirmed}
+	c.emptied[k] = Answer{Result: zone.Result{Datacenter: a.Datacenter}, Confirmed: a.Confirmed, Index: a.Index, Cluster: a.Cluster}
+}
+
+// revives reports whether a has instances that an empty result has replaced since. The caller holds c.mu.
+func (c *Cache) revives(k key, a *Answer) bool {
+	emptied := c.emptied[k]
+	return a.predates(&emptied) || a.Datacenter == emptied.Datacenter && a.behind(&emptied)
 }
 
 func (c *Cache) drop(el *list.Element) {
@@ -159,11 +168,19 @@ func (c *Cache) drop(el *list.Element) {
 	c.markDirty()
 }
 
+// predates reports whether a comes from an earlier state of the query's own datacenter than cached, which may have failed over.
+func (a *Answer) predates(cached *Answer) bool {
+	return a.Lagging && a.Cluster == cached.Cluster && a.Index < cached.Index
+}
+
 // behind reports whether a is a last known answer that is older than the cached one. A cached answer from another
 // datacenter counts only while that one is not known to have changed. An empty answer also needs a lower index, because a server
 // that has restarted cannot tell the age of its data.
 func (a *Answer) behind(cached *Answer) bool {
 	const slack = time.Second // the same data seem to differ in age by the time that replies take
+	if a.predates(cached) {
+		return true
+	}
 	if !a.Stale || len(a.Instances) == 0 && a.Index >= cached.Index || !a.Confirmed.Add(slack).Before(cached.Confirmed) {
 		return false
 	}

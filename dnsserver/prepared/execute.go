@@ -204,7 +204,7 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 		r.useOld = true
 	case e != nil && gone(a, err):
 		c.empty(r.key, a, err)
-	case err == nil && a.Datacenter == c.emptied[r.key].Datacenter && a.behind(new(c.emptied[r.key])):
+	case err == nil && c.revives(r.key, &a):
 		r.result = zone.Result{Service: a.Service, Datacenter: a.Datacenter, Stale: true}
 	case err == nil && !gone(a, err) && r.generation == c.generation: // empty results would let templates fill the cache
 		e = c.set(r.key, a)

@@ -108,7 +108,7 @@ func (q *Servers) fetch(ctx context.Context, ask zone.PreparedQuery, after uint6
 	if q.Mirror != nil {
 		a.Cluster = q.Mirror.Cluster()
 	}
-	a.Candidates = out.Candidates
+	a.Candidates, a.Lagging = out.Candidates, out.Failovers == 0 && out.LastContact > steer.StaleAfter
 	a.TTL, a.HasTTL = out.DNS.Duration()
 	return a, nil
 }

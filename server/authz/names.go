@@ -7,6 +7,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/steer"
 	"consul.internal/view"
 )
 
@@ -54,6 +55,15 @@ func Unchecked(a *acl.Authorizer, rules string) error {
 	return nil
 }
 
+// Lags reports whether this server's state may lack committed writes.
+func (r *Authorizer) Lags() bool { return !r.store.CaughtUp() || r.store.Age() > steer.StaleAfter }
+
+// MayHaveMissed reports whether a secret is unknown here, but may be in the part of the log that this server lacks. An agent drops
+// its names when its token is refused, so it must be sent to another server instead (G2).
+func (r *Authorizer) MayHaveMissed(secret string) bool {
+	return secret != "" && !r.asksPrimary() && r.Lags() && r.store.State().ACLs(nil).TokenBySecret(secret) == nil
+}
+
 // FilterOf returns the filter for a token as the primary datacenter has once resolved it.
 func (r *Authorizer) FilterOf(said *acl.Resolved) (view.Filter, error) {
 	grants := acl.Grants{Policies: said.Policies}
@@ -74,6 +84,9 @@ func (r *Authorizer) MayShare(ctx context.Context, datacenter, own, subscriber s
 	ok, err := r.readsAllIn(ctx, datacenter, subscriber, false)
 	if err != nil && !r.asksPrimary() && r.awaitsBootstrap(r.store.State().ACLs(nil)) {
 		return false, fault.Newf(fault.Unavailable, "this server has no ACL tokens yet: run \"consul acl bootstrap\"")
+	}
+	if err != nil && r.MayHaveMissed(subscriber) {
+		return false, fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	if err != nil {
 		return false, err
