@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"sync"
 
 	"consul.internal/internal/fault"
@@ -120,7 +121,7 @@ func (s *Server) deleteZoneCopy(ctx context.Context, name string) error {
 func (s *Server) copyZone(ctx context.Context, listed dnszone.Info) error {
 	_, have := s.store.State().Zone(nil, listed.Name)
 	if have.Sum() == listed.Sum {
-		return nil
+		return s.copySource(ctx, have, listed)
 	}
 	if err := s.store.RequireLevel(fsm.ZoneLevel); err != nil {
 		return err
@@ -132,6 +133,16 @@ func (s *Server) copyZone(ctx context.Context, listed dnszone.Info) error {
 	if err != nil || p.Sum == have.Sum() {
 		return err
 	}
+	return s.writeZoneCopy(ctx, func() (uint64, error) { return s.store.PatchZone(ctx, p) })
+}
+
+// copySource writes the source and the status of a secondary zone whose fingerprint is already that of the primary. The fingerprint
+// covers them only through the ModifyIndex, which a restored primary can use a second time.
+func (s *Server) copySource(ctx context.Context, have *dnszone.Zone, listed dnszone.Info) error {
+	if listed.Settings.Type() != dnszone.Secondary || have.Settings.Same(listed.Settings) && reflect.DeepEqual(have.Copy, listed.Copy) {
+		return nil
+	}
+	p := &dnszone.Patch{Head: listed.Head, Base: listed.Sum, Sum: listed.Sum}
 	return s.writeZoneCopy(ctx, func() (uint64, error) { return s.store.PatchZone(ctx, p) })
 }
 

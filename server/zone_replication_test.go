@@ -100,6 +100,27 @@ func zoneStatus(s *server.Server) (status server.ReplicationStatus) {
 	return status
 }
 
+// TestSourceIsCopiedDespiteEqualSum gives a copy another source under the same fingerprint, as a restore of the primary can.
+func TestSourceIsCopiedDespiteEqualSum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		primary, theirs := open(t, true, time.Second)
+		copied, ours := secondary(t, primary)
+		settings := &dnszone.Settings{Source: dnszone.Source{Primaries: []string{"127.0.0.9"}}}
+		do(t, primary, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: "a.example.", Create: true, Settings: settings})
+		_, want := theirs.State().Zone(nil, "a.example.")
+		lost := want.PatchFrom(nil)
+		lost.Head.Settings.Source.Primaries = []string{"127.0.0.10:53"}
+		if _, err := ours.PatchZone(t.Context(), lost); err != nil {
+			t.Fatal(err)
+		}
+		background(t, copied.ReplicateConfig)
+		time.Sleep(5 * time.Second)
+		if _, got := ours.State().Zone(nil, "a.example."); !got.Settings.Same(want.Settings) {
+			t.Errorf("the copy has the source %v, want %v", got.Settings.Source, want.Settings.Source)
+		}
+	})
+}
+
 func TestZonesAreCopied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		primary, theirs := open(t, true, time.Second)
