@@ -143,13 +143,15 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 func (m *Mirror) noteReply(session *serverSession, e *entry, refused bool) {
 	if !e.asked.IsZero() {
 		sample := time.Since(e.asked)
-		if e == m.index.entry { // a server that is starting holds it back, and no round trip is longer than the handshake
+		// A server that is starting holds the index back, and one in a secondary datacenter may ask the primary about a new token.
+		// No round trip is longer than the handshake.
+		if e == m.index.entry || !session.accepts {
 			sample = min(sample, session.handshake)
 		}
 		if !refused { // a server in a secondary datacenter asks the primary before each refusal
 			m.measure(e.asked, sample)
 		}
-		e.asked = time.Time{}
+		e.asked, session.accepts = time.Time{}, !refused
 	}
 	if session.serves {
 		return

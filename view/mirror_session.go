@@ -29,6 +29,7 @@ type serverSession struct {
 	handshake time.Duration // how long this server took to accept the session; 0 if unknown
 	doubt     chan struct{} // signals a heartbeat that leaves the names stale; capacity 1
 	serves    bool          // the server has answered an Ask; guarded by the mirror's mu
+	accepts   bool          // the server has accepted the token of an Ask; guarded by the mirror's mu
 	unfit     atomic.Bool   // the server is a relay, and does not share its names with the mirror's token
 	ping      chan struct{} // signals that a heartbeat is wanted now; capacity 1
 	pinged    Position      // the mirror's floor at the last such signal; guarded by the mirror's mu

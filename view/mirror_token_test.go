@@ -117,6 +117,29 @@ func TestSlowRefusalIsNoDistance(t *testing.T) {
 	})
 }
 
+// TestSlowAcceptanceIsNoDistance checks the same for a server that takes long to accept a token which it has refused so far.
+func TestSlowAcceptanceIsNoDistance(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newServer()
+		s.apply(5, set("a", "w", "web", ""))
+		net := newNetwork(s)
+		net.edit = func(e *view.Event) bool {
+			if !e.Heartbeat && e.Subject != svc("web") {
+				e.End, e.Changes, e.Reset, e.Position = view.EndDenied, nil, false, view.Position{}
+			}
+			return true
+		}
+		m := newMirror(t, as(net, view.Peer{Handshake: time.Millisecond}))
+		time.Sleep(time.Second)
+		net.count(func() { net.lag = 80 * time.Millisecond })
+		say(m, t, "web")
+		time.Sleep(time.Second)
+		if m.Far() {
+			t.Error("the server counts as far away")
+		}
+	})
+}
+
 // TestRelayWithoutIndex checks that an agent does not call a datacenter lost because it came to its relay after that relay was
 // refused the index of names.
 func TestRelayWithoutIndex(t *testing.T) {
