@@ -132,7 +132,7 @@ func (c *Catalog) selected(t Target) (found addrs) {
 		}
 	}
 	slices.SortFunc(found, netip.Addr.Compare)
-	return found
+	return slices.Compact(found) // an answer has each record once (RFC 2181, section 5)
 }
 
 func changes(r *Record) series[int] {

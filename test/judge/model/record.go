@@ -65,7 +65,7 @@ type Catalog struct {
 	Batch bool
 }
 
-// Instance is an instance of a service. No two instances have the same address.
+// Instance is an instance of a service. Only a machine with a new name and a new node ID shares its address, with its former self.
 type Instance struct {
 	Addr    netip.Addr
 	Tag     string
