@@ -79,8 +79,19 @@ func (w *world) movedServer() undo {
 		m.closing.Wait()
 		w.newAddress(m)
 		w.plugIn(m)
+		w.change(func() { m.unannounced = w.gossipIsCut(m) })
 		w.start(m)
 	})
+}
+
+// gossipIsCut reports whether a gossip port is blocked from or to a machine. The caller holds w.mu.
+func (w *world) gossipIsCut(m *machine) bool {
+	for c, n := range w.cuts {
+		if n > 0 && (c.from == m || c.to == m) && (c.port == lanPort || c.port == wanPort) {
+			return true
+		}
+	}
+	return false
 }
 
 // movedClient gives a running client agent another address, as DHCP does. It can still dial out, but nobody reaches it at the old one.

@@ -61,6 +61,9 @@ func (w *world) settle() {
 	w.change(func() {
 		clear(w.forgotten[:])
 		clear(w.mayReturn[:])
+		for _, m := range w.machines {
+			m.unannounced = false
+		}
 	})
 	w.paused.Store(false)
 	if len(w.servers(w.focus)) > 1 {

@@ -196,7 +196,7 @@ func (w *world) observe(m *machine) model.Machine {
 	seen := model.Machine{Up: m.agent != nil, Frozen: m.frozen, Departing: m.departing, Starts: m.starts, Resets: m.resets}
 	seen.Awaited = m.agent == nil && m.announced > 0 && w.now() < max(m.announced, w.elected[m.DC])+restartGrace
 	seen.Asleep, seen.Crashed, seen.Node = m.asleep, m.programDown, m.node
-	seen.Entering = m.Server && w.linked(m) && m.disks != m.pooled && !w.rebuilding[m.DC]
+	seen.Entering = m.Server && w.linked(m) && m.disks != m.pooled && !w.rebuilding[m.DC] || m.unannounced
 	for dc := range model.Datacenters {
 		seen.Accepted[dc] = w.truth[w.truth[dc].primary].tokens[m.token] && (!w.copies[dc] || w.truth[dc].tokens[m.token])
 	}

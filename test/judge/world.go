@@ -115,6 +115,7 @@ type machine struct {
 	joins          []string      // the addresses in its retry_join
 	disks          int           // number of lost disks; each has taken the node ID with it
 	pooled         int           // that number when the WAN pool was last seen to have the server
+	unannounced    bool          // the server has moved while its gossip port was blocked
 	programDown    bool          // nothing reports to the TTL check
 }
 

@@ -106,7 +106,8 @@ type Machine struct {
 	Departing bool
 	// Awaited reports that the agent has announced a restart, for which its services stay in DNS (docs/cluster.md).
 	Awaited bool
-	// Entering reports that a server's predecessor may still hold its name in the WAN pool (docs/links.md).
+	// Entering reports that a server's predecessor may still hold its name in the WAN pool (docs/links.md), or that gossip may
+	// not have spread its new address. R3 asks for a server that can be reached, which takes its address.
 	Entering bool
 	// Empty reports that a server has not got the state of its cluster yet.
 	Empty  bool
