@@ -15,17 +15,12 @@ SAMPLES := $(wildcard configs/samples/consul.d/*.hcl)
 
 BUILD   := build
 BINARY  := $(BUILD)/consul
-# These tags leave out code that libraries bring and nothing calls: gRPC's tracing pages, and the YAML of raft-autopilot's mocks.
-SMALL   := grpcnotrace,testify_yaml_fail
-# Commands and web pages gain nothing from inlining, which adds half a megabyte to them.
-COLD    := -gcflags 'consul.internal/cmd/...=-l' -gcflags 'consul.internal/httpapi/ui=-l'
 
 # The date is that of the commit, so that one commit gives one binary.
 REVISION   := $(shell git rev-parse HEAD 2>/dev/null)
 BUILDDATE  := $(shell TZ=UTC git log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd 2>/dev/null)
 VERSIONPKG := consul.internal/internal/version
-# Functions aligned at 16 bytes instead of 32 save a third of a megabyte.
-LDFLAGS := -s -w -funcalign=16 $(if $(REVISION),-X $(VERSIONPKG).Revision=$(REVISION) -X $(VERSIONPKG).BuildDate=$(BUILDDATE))
+LDFLAGS := -s -w $(if $(REVISION),-X $(VERSIONPKG).Revision=$(REVISION) -X $(VERSIONPKG).BuildDate=$(BUILDDATE))
 
 # Everything but make race works without cgo.
 export CGO_ENABLED ?= 0
@@ -58,7 +53,7 @@ help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## build the stripped, static binary build/consul
-	$(GO) build -tags $(SMALL) $(COLD) -ldflags '$(LDFLAGS)' -o $(BINARY) ./cmd/consul
+	$(GO) build -ldflags '$(LDFLAGS)' -o $(BINARY) ./cmd/consul
 
 discover: ## build build/consul-discover for retry_join = ["provider=..."] (a module of its own; some minutes)
 	$(GO) build -C cmd/consul-discover -ldflags '-s -w' -o $(abspath $(BINARY))-discover .

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 
-	"consul.internal/internal/compact"
 	"consul.internal/internal/hclconf"
 )
 
@@ -28,7 +28,7 @@ func Keys() []Key {
 	var out []Key
 	defaults := reflect.ValueOf(defaultFile())
 	walkKeys("", defaults.Type(), defaults, Key{Built: true}, &out)
-	compact.Sort(out, func(a, b Key) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b Key) int { return cmp.Compare(a.Name, b.Name) })
 	return out
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/dnsserver/zone"
-	"consul.internal/internal/compact"
 	"consul.internal/model/catalog"
 	"consul.internal/steer"
 )
@@ -49,14 +48,14 @@ func traceSteering(ctx context.Context, z *zone.Zone, seen *zone.Pinned, name zo
 	}
 	out.Steering.AddService(seen.Datacenter, name.Label) // config entries are the same in all datacenters
 	if len(out.Views) > 0 {                              // legs and failover targets are looked up concurrently
-		compact.SortStable(out.Views[1:], func(a, b ExplainedView) int {
+		slices.SortStableFunc(out.Views[1:], func(a, b ExplainedView) int {
 			return cmp.Or(cmp.Compare(a.Datacenter, b.Datacenter), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
 		})
 		out.Views = slices.Compact(out.Views)
 	}
 	outcomes := z.Outcomes(ctx, name, qtype, seen, r, whole)
 	blameType(out.Steering, outcomes)
-	compact.SortStable(outcomes, func(a, b zone.Outcome) int { return cmp.Compare(b.Share, a.Share) })
+	slices.SortStableFunc(outcomes, func(a, b zone.Outcome) int { return cmp.Compare(b.Share, a.Share) })
 	for _, o := range outcomes[:min(len(outcomes), MaxExplained)] {
 		e := explainedFor(name, o.Instance)
 		e.Given, e.Reason, e.Share, e.Level = o.Given, o.Reason, o.Share, o.Level

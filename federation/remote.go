@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/internal/compact"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc/remote"
 	"consul.internal/view"
@@ -159,7 +158,7 @@ func (r *Router) relayRoutes(dc string) (out, failed []route) {
 	r.mu.Unlock()
 	for _, set := range sets {
 		alive, _ := set.split()
-		compact.SortStable(alive, func(a, b Server) int { return cmp.Compare(a.relayStage(), b.relayStage()) })
+		slices.SortStableFunc(alive, func(a, b Server) int { return cmp.Compare(a.relayStage(), b.relayStage()) })
 		for i, sv := range alive {
 			switch {
 			case sv.Spoke, target != nil && target.trust(sv).Err() != nil:
@@ -180,7 +179,7 @@ func (r *Router) relayRoutes(dc string) (out, failed []route) {
 		}
 		return 1 << 62
 	}
-	compact.SortStable(out, func(a, b route) int { return cmp.Or(cmp.Compare(a.stage, b.stage), cmp.Compare(rank(a), rank(b))) })
+	slices.SortStableFunc(out, func(a, b route) int { return cmp.Or(cmp.Compare(a.stage, b.stage), cmp.Compare(rank(a), rank(b))) })
 	return out, failed
 }
 

@@ -2,12 +2,11 @@ package gossip
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 
 	"go.uber.org/zap"
-
-	"consul.internal/internal/compact"
 )
 
 // AgentPool is a Pool that retries joining until it succeeds and parses its members' tags.
@@ -109,7 +108,7 @@ func (p *AgentPool) Servers() []ServerMember {
 			out = append(out, s)
 		}
 	}
-	compact.Sort(out, func(a, b ServerMember) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b ServerMember) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -12,8 +13,6 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
-
-	"consul.internal/internal/compact"
 )
 
 // Status is the state of a member. The numeric values match Consul's HTTP API.
@@ -125,5 +124,5 @@ func fromNode(n *memberlist.Node, tags map[string]string) Member {
 }
 
 func sortMembers(ms []Member) {
-	compact.Sort(ms, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(ms, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
 }

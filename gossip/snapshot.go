@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/internal/compact"
 	"consul.internal/internal/durable"
 	"go.uber.org/zap"
 )
@@ -94,6 +93,6 @@ func readSnapshot(r io.Reader, rejoinAfterLeave bool) ([]netip.AddrPort, error) 
 		}
 	}
 	known := slices.Collect(maps.Values(alive))
-	compact.Sort(known, netip.AddrPort.Compare)
+	slices.SortFunc(known, netip.AddrPort.Compare)
 	return known, nil
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/internal/compact"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
@@ -62,7 +61,7 @@ func (m *coordinateBuffer) take() (updates []catalog.NodeCoordinate, dropped int
 	for _, c := range m.pending {
 		updates = append(updates, c)
 	}
-	compact.Sort(updates, func(a, b catalog.NodeCoordinate) int {
+	slices.SortFunc(updates, func(a, b catalog.NodeCoordinate) int {
 		return cmp.Or(strings.Compare(a.Node, b.Node), strings.Compare(a.Segment, b.Segment))
 	})
 	dropped = m.dropped
@@ -196,7 +195,7 @@ func sortByDistance[T any](s *Server, opts *rpc.ReadOptions, items []T, node fun
 	for i, item := range items {
 		list[i] = ranked{item, distance(node(item))}
 	}
-	compact.SortStable(list, func(a, b ranked) int { return cmp.Compare(a.distance, b.distance) })
+	slices.SortStableFunc(list, func(a, b ranked) int { return cmp.Compare(a.distance, b.distance) })
 	sorted := make([]T, len(list))
 	for i, p := range list {
 		sorted[i] = p.item

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/internal/compact"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
 	"consul.internal/model/catalog"
@@ -46,7 +45,7 @@ func (s drainOps) preview(ctx context.Context, in *rpc.DrainRequest) (*rpc.Drain
 	order := []catalog.DrainOutcome{
 		catalog.DrainNowhere, catalog.DrainUnknown, catalog.DrainMoves, catalog.DrainPartly, catalog.DrainStays,
 	}
-	compact.SortStable(effects, func(a, b catalog.DrainEffect) int {
+	slices.SortStableFunc(effects, func(a, b catalog.DrainEffect) int {
 		return slices.Index(order, a.Outcome) - slices.Index(order, b.Outcome)
 	})
 	p := catalog.DrainPreview{Datacenter: s.cfg.Datacenter, Affected: len(effects)}
@@ -111,7 +110,7 @@ func (s drainOps) effects(d *catalog.Drain) (list []catalog.DrainEffect) {
 			list = append(list, e)
 		}
 	}
-	compact.Sort(list, func(a, b catalog.DrainEffect) int { return cmp.Or(a.Keeps-b.Keeps, cmp.Compare(a.Service, b.Service)) })
+	slices.SortFunc(list, func(a, b catalog.DrainEffect) int { return cmp.Or(a.Keeps-b.Keeps, cmp.Compare(a.Service, b.Service)) })
 	return list
 }
 

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/internal/compact"
 	"consul.internal/rpc"
 	"consul.internal/view"
 )
@@ -85,7 +84,7 @@ func replicationProblems(dc rpc.DatacenterStatus) []rpc.ReportedProblem {
 
 // mergeProblems sorts the problems, and makes one of those that several servers or links report.
 func mergeProblems(all []rpc.ReportedProblem) (merged []rpc.ReportedProblem) {
-	compact.Sort(all, func(a, b rpc.ReportedProblem) int {
+	slices.SortFunc(all, func(a, b rpc.ReportedProblem) int {
 		return cmp.Or(cmp.Compare(a.Datacenter, b.Datacenter), cmp.Compare(a.Text, b.Text))
 	})
 	for _, p := range all {
@@ -102,7 +101,7 @@ func mergeProblems(all []rpc.ReportedProblem) (merged []rpc.ReportedProblem) {
 }
 
 func sortLinks(links []rpc.ServerLink) {
-	compact.Sort(links, func(a, b rpc.ServerLink) int {
+	slices.SortFunc(links, func(a, b rpc.ServerLink) int {
 		return cmp.Or(cmp.Compare(a.LocalServer, b.LocalServer), cmp.Compare(a.Datacenter, b.Datacenter), cmp.Compare(a.Address, b.Address))
 	})
 }

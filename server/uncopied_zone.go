@@ -3,8 +3,8 @@ package server
 import (
 	"cmp"
 	"context"
+	"slices"
 
-	"consul.internal/internal/compact"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
@@ -101,7 +101,7 @@ func uncopiedSets(ours, theirs *dnszone.Zone, since, copied uint64) []uncopiedSe
 			all = append(all, c)
 		}
 	})
-	compact.Sort(all, func(a, b uncopiedSet) int { // deletions come first, to make room for a CNAME
+	slices.SortFunc(all, func(a, b uncopiedSet) int { // deletions come first, to make room for a CNAME
 		return cmp.Or(cmp.Compare(a.Verb, b.Verb), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Type, b.Type),
 			cmp.Compare(a.Datacenter, b.Datacenter))
 	})

@@ -11,8 +11,6 @@ import (
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
-
-	"consul.internal/internal/compact"
 )
 
 const (
@@ -145,7 +143,7 @@ func (r *rejoin) askPeers(n *node) []rejoinPeer {
 		}
 		peers = append(peers, p)
 	}
-	compact.Sort(peers, func(a, b rejoinPeer) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(peers, func(a, b rejoinPeer) int { return strings.Compare(a.Name, b.Name) })
 	return peers
 }
 

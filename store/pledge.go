@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"consul.internal/internal/compact"
 	"consul.internal/rpc"
 )
 
@@ -97,7 +96,7 @@ type plan struct {
 // coordinate a bootstrap now. Otherwise it returns the reason for waiting.
 func planBootstrap(self string, expect int, seen []Candidate) (p plan, why string) {
 	seen = slices.Clone(seen)
-	compact.Sort(seen, func(a, b Candidate) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(seen, func(a, b Candidate) int { return cmp.Compare(a.ID, b.ID) })
 	seen = slices.CompactFunc(seen, func(a, b Candidate) bool { return a.ID == b.ID })
 	var able []Candidate
 	there := false
@@ -117,7 +116,7 @@ func planBootstrap(self string, expect int, seen []Candidate) (p plan, why strin
 		return plan{}, fmt.Sprintf("%d of %d expected servers have been found", len(able), expect)
 	}
 	// Servers with bootstrap_expect come first: the others were not configured for a bootstrap.
-	compact.SortStable(able, func(a, b Candidate) int {
+	slices.SortStableFunc(able, func(a, b Candidate) int {
 		return cmp.Or(cmp.Compare(btoi(a.Expect == 0), btoi(b.Expect == 0)), cmp.Compare(btoi(b.Restore), btoi(a.Restore)))
 	})
 	if able[0].ID != self {
@@ -129,7 +128,7 @@ func planBootstrap(self string, expect int, seen []Candidate) (p plan, why strin
 			p.set = append(p.set, rpc.Founder{ID: c.ID, Address: c.Address})
 		}
 	}
-	compact.Sort(p.set, func(a, b rpc.Founder) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(p.set, func(a, b rpc.Founder) int { return cmp.Compare(a.ID, b.ID) })
 	return p, ""
 }
 

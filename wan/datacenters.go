@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"consul.internal/gossip"
-	"consul.internal/internal/compact"
 )
 
 // Datacenter summarizes one datacenter's servers in the WAN pool.
@@ -57,7 +56,7 @@ func (p *Pool) Datacenters() []Datacenter {
 		}
 		return d.RTT
 	}
-	compact.Sort(out, func(a, b Datacenter) int {
+	slices.SortFunc(out, func(a, b Datacenter) int {
 		return cmp.Or(-boolCompare(a.Name == own, b.Name == own), cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Name, b.Name))
 	})
 	return out

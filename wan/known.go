@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"consul.internal/gossip"
-	"consul.internal/internal/compact"
 )
 
 const (
@@ -145,7 +144,7 @@ func (k *knownServers) list(match func(remoteServer) bool) (out []remoteServer) 
 			out = append(out, r)
 		}
 	}
-	compact.Sort(out, func(a, b remoteServer) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b remoteServer) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 

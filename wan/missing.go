@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"consul.internal/gossip"
-	"consul.internal/internal/compact"
 	"go.uber.org/zap"
 )
 
@@ -49,7 +48,7 @@ func (p *Pool) Members() []gossip.AgentMember {
 			members = append(members, r.member())
 		}
 	}
-	compact.Sort(members, func(a, b gossip.AgentMember) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(members, func(a, b gossip.AgentMember) int { return strings.Compare(a.Name, b.Name) })
 	return members
 }
 

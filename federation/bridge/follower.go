@@ -9,11 +9,11 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"slices"
 	"sync"
 	"time"
 
 	"consul.internal/internal/client/consulhttp"
-	"consul.internal/internal/compact"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
@@ -289,7 +289,7 @@ func (f *follower) snapshot() snapshot {
 	}
 	out.stale = f.alive.passed() || f.names.due.passed() || stale > manyStale
 	f.mu.Unlock()
-	compact.Sort(out.services, func(a, b serviceState) int { return cmp.Compare(b.read, a.read) })
+	slices.SortFunc(out.services, func(a, b serviceState) int { return cmp.Compare(b.read, a.read) })
 	return out
 }
 

@@ -3,11 +3,11 @@ package connect
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"consul.internal/federation"
-	"consul.internal/internal/compact"
 	"consul.internal/internal/fault"
 	"consul.internal/model/ca"
 	"consul.internal/rpc"
@@ -21,7 +21,7 @@ func (h handlers) authorityStatus(ctx context.Context, token string) ([]ca.Serve
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	servers := h.Servers()
-	compact.Sort(servers, func(a, b federation.Server) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(servers, func(a, b federation.Server) int { return cmp.Compare(a.Name, b.Name) })
 	list, denied := make([]ca.ServerStatus, len(servers)), make([]error, len(servers))
 	var wg sync.WaitGroup
 	for i, sv := range servers {

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"consul.internal/acl"
-	"consul.internal/internal/compact"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/steer"
@@ -98,7 +97,7 @@ func (l *lookup) equal(o lookup) bool {
 // token may read, and the request's token may be allowed more.
 func (h *Handler) doubt(ctx context.Context, q *question, lookups []lookup) error {
 	asked := cmp.Or(q.Datacenter, q.Client.Datacenter)
-	compact.Sort(lookups, func(a, b lookup) int { // the error must not depend on which lookup was first
+	slices.SortFunc(lookups, func(a, b lookup) int { // the error must not depend on which lookup was first
 		return cmp.Or(cmp.Compare(a.datacenter, b.datacenter), cmp.Compare(a.service, b.service))
 	})
 	for _, l := range lookups {

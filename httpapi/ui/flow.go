@@ -12,7 +12,6 @@ import (
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/steered"
-	"consul.internal/internal/compact"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/steer"
@@ -342,7 +341,7 @@ func targetNode(c *call, service string, t *steer.Target, shares map[*catalog.In
 		if d.grouped {
 			leaves = groupByState(leaves)
 		} else {
-			compact.SortStable(leaves, func(a, b *flowNode) int {
+			slices.SortStableFunc(leaves, func(a, b *flowNode) int {
 				return cmp.Compare(summary.Natural(a.Title+" "+a.Role), summary.Natural(b.Title+" "+b.Role))
 			})
 		}

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"consul.internal/internal/compact"
 )
 
 // Limits of a diagram. Its table has what they leave out.
@@ -78,7 +76,7 @@ func (n *flowNode) pruned(targets, zones int) *flowNode {
 // limited copies n and its children. If these are too many, those with the smallest shares are merged into one node.
 func (n *flowNode) limited(most int, noun string) *flowNode {
 	ranked := slices.Clone(n.children)
-	compact.SortStable(ranked, func(a, b *flowNode) int { return int(1e9 * (b.Share - a.Share)) })
+	slices.SortStableFunc(ranked, func(a, b *flowNode) int { return int(1e9 * (b.Share - a.Share)) })
 	if len(ranked) > most {
 		ranked = ranked[:most-1]
 	}

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"consul.internal/acl"
-	"consul.internal/internal/compact"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 )
@@ -116,7 +115,7 @@ func (d *keysData) addFolder(c *call, pg *page, folder string) error {
 	}
 	names := slices.Clone(out.Names)
 	if len(names) <= maxNaturalKeys {
-		compact.Sort(names, naturally)
+		slices.SortFunc(names, naturally)
 	}
 	open, depth := c.openFolders(), strings.Count(folder[len(d.Folder):], "/")
 	for _, folders := range []bool{true, false} {

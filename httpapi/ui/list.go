@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/internal/compact"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
@@ -128,7 +127,7 @@ func (l *layoutData) TagLinks(tags []string) tagLinks {
 func sortRows[T any](c *call, pg *page, rows []T, cell func(row T, column string) string) {
 	pg.order = "name"
 	by, reversed := strings.CutPrefix(c.q.Get("sort"), "-")
-	compact.SortStable(rows, func(a, b T) int {
+	slices.SortStableFunc(rows, func(a, b T) int {
 		if n := naturally(cell(a, by), cell(b, by)); n != 0 {
 			return n
 		}

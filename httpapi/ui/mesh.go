@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/internal/compact"
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
@@ -72,7 +71,7 @@ func mesh(c *call, pg *page) error {
 		}
 		return d.State != "" && d.State != row.Verdict.State
 	})
-	compact.Sort(rows, func(a, b *connection) int {
+	slices.SortFunc(rows, func(a, b *connection) int {
 		return cmp.Or(severity(a.Verdict.State)-severity(b.Verdict.State), a.Compare(b.Link))
 	})
 	d.Rows, d.pager = paginate(c, rows, connectionsPerPage)

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-
-	"consul.internal/internal/compact"
 )
 
 // Sizes in the graph of connections, in pixels.
@@ -60,7 +58,7 @@ func (a *arrow) Denied() bool { return a.Verdict.Text == denied || a.Verdict.Tex
 // graphOf lays out connections in columns. It leaves out those of a service with itself, and returns nil if none is left.
 func graphOf(rows []*connection) *graph {
 	g, rows := new(graph), slices.Clone(rows)
-	compact.Sort(rows, func(a, b *connection) int { return a.Compare(b.Link) }) // so that a failure moves nothing
+	slices.SortFunc(rows, func(a, b *connection) int { return a.Compare(b.Link) }) // so that a failure moves nothing
 	vertexOf := func(name, dc string) *vertex {
 		name = cmp.Or(name, "(unknown)")
 		at := slices.IndexFunc(g.Vertices, func(v *vertex) bool { return v.Name == name && v.Datacenter == dc })
@@ -153,7 +151,7 @@ func (g *graph) place(columns [][]*vertex) {
 				v.Y += caller.Y / len(v.left)
 			}
 		}
-		compact.SortStable(column, func(a, b *vertex) int { return a.Y - b.Y })
+		slices.SortStableFunc(column, func(a, b *vertex) int { return a.Y - b.Y })
 		top := (g.Height - heights[n]) / 2
 		for _, v := range column {
 			v.X, v.Y, top = graphMargin+n*columnStep, top+tall(v)/2, top+tall(v)

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"consul.internal/acl"
-	"consul.internal/internal/compact"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
@@ -101,7 +100,7 @@ func groupCauses(causes []*summary.Cause) (groups []*causeGroup) {
 			o.Since = g.Since
 		}
 	}
-	compact.SortStable(groups, func(a, b *causeGroup) int { return a.Compare(&b.Cause) })
+	slices.SortStableFunc(groups, func(a, b *causeGroup) int { return a.Compare(&b.Cause) })
 	return groups
 }
 

@@ -3,12 +3,12 @@ package ui
 import (
 	"cmp"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 
 	"consul.internal/acl"
 	"consul.internal/dnsserver/zone"
-	"consul.internal/internal/compact"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
 )
@@ -102,7 +102,7 @@ func search(c *call, pg *page) error {
 		}
 	}
 	// Pressing Enter opens the first result, so put exact name or address matches first.
-	compact.SortStable(d.Groups, func(a, b hitGroup) int { return boolFirst(a.exact, b.exact) })
+	slices.SortStableFunc(d.Groups, func(a, b hitGroup) int { return boolFirst(a.exact, b.exact) })
 	return errs[0] // report only the service search's error; ACLs may deny the other searches
 }
 
@@ -126,7 +126,7 @@ func (c *call) rowHits(title, list, q string, out summary.Result) hitGroup {
 		}
 		g.Hits = append(g.Hits, hit{r.Name, note, r.Health.State(), c.link(c.dc, list, r.Name)})
 	}
-	compact.SortStable(g.Hits, func(a, b hit) int {
+	slices.SortStableFunc(g.Hits, func(a, b hit) int {
 		return cmp.Or(boolFirst(a.is(q), b.is(q)), boolFirst(matches(q, a.Name), matches(q, b.Name)), len(a.Name)-len(b.Name))
 	})
 	return g
@@ -160,7 +160,7 @@ func (c *call) findQueries(q string) (hitGroup, error) {
 			g.Hits = append(g.Hits, hit{Name: cmp.Or(p.Name, p.ID), Note: "for " + p.Service.Service, Link: c.link(c.dc, "queries", p.ID)})
 		}
 	}
-	compact.SortStable(g.Hits, func(a, b hit) int { return boolFirst(a.is(q), b.is(q)) })
+	slices.SortStableFunc(g.Hits, func(a, b hit) int { return boolFirst(a.is(q), b.is(q)) })
 	return g, nil
 }
 

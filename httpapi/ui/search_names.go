@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"consul.internal/dnsserver/zone"
-	"consul.internal/internal/compact"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
@@ -56,7 +55,7 @@ func (c *call) findRecords(q string) (hitGroup, error) {
 		g.Hits = g.Hits[:min(len(g.Hits), c.limit(hitsPerKind))]
 	}
 	// The zones of the name come first, because the limits may leave out the last ones.
-	compact.SortStable(list.Zones, func(a, b dnszone.Info) int {
+	slices.SortStableFunc(list.Zones, func(a, b dnszone.Info) int {
 		return cmp.Or(boolFirst(dnszone.Within(name, a.Name), dnszone.Within(name, b.Name)), a.Records-b.Records)
 	})
 	var zones, records, skipped int
@@ -114,7 +113,7 @@ func (c *call) findElsewhere(q, preferred string) (hitGroup, error) {
 		return g, err
 	}
 	others := slices.DeleteFunc(slices.Clone(known.Datacenters), func(dc string) bool { return dc == c.dc })
-	compact.SortStable(others, func(a, b string) int { return boolFirst(a == preferred, b == preferred) })
+	slices.SortStableFunc(others, func(a, b string) int { return boolFirst(a == preferred, b == preferred) })
 	asked := others[:min(len(others), remoteSearches)]
 	found, errs := make([]hitGroup, len(asked)), make([]error, len(asked))
 	var wg sync.WaitGroup
@@ -139,7 +138,7 @@ func (c *call) findElsewhere(q, preferred string) (hitGroup, error) {
 			g.Hits = append(g.Hits, h)
 		}
 	}
-	compact.SortStable(g.Hits, func(a, b hit) int { return boolFirst(a.is(q), b.is(q)) })
+	slices.SortStableFunc(g.Hits, func(a, b hit) int { return boolFirst(a.is(q), b.is(q)) })
 	g.Hits = g.Hits[:min(len(g.Hits), c.limit(hitsPerKind))]
 	if names := few(silent); len(silent) > 0 {
 		g.Gap = "No answer in time from " + strings.Join(names.First, ", ")
@@ -175,6 +174,6 @@ func (c *call) findRemoteServices(q string) (hitGroup, error) {
 			r.Matches, r.Rows = r.Matches+1, append(r.Rows, summary.Row{Name: name})
 		}
 	}
-	compact.Sort(r.Rows, func(a, b summary.Row) int { return catalog.CompareFold(a.Name, b.Name) })
+	slices.SortFunc(r.Rows, func(a, b summary.Row) int { return catalog.CompareFold(a.Name, b.Name) })
 	return c.rowHits("", summary.Services, q, r), nil
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/internal/compact"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
@@ -86,7 +85,7 @@ func servers(c *call, pg *page) error {
 			d.Servers = slices.Collect(maps.Values(d.State.Servers))
 		}
 	}
-	compact.Sort(d.Servers, func(a, b rpc.AutopilotServer) int {
+	slices.SortFunc(d.Servers, func(a, b rpc.AutopilotServer) int {
 		return cmp.Or(boolFirst(a.Leader, b.Leader), boolFirst(a.Voter, b.Voter), cmp.Compare(a.Name, b.Name))
 	})
 	for i := range d.Servers {

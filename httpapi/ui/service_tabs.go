@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/internal/compact"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
@@ -201,7 +200,7 @@ func healthThere(c *call, service string) serviceThere {
 // loadElsewhere asks one page of datacenters at once, and waits at most asideTimeout for them.
 func (d *serviceData) loadElsewhere(c *call, pg *page) {
 	names := slices.DeleteFunc(c.datacenters(c), func(dc string) bool { return dc == c.dc })
-	compact.SortStable(names, func(a, b string) int { return cmp.Compare(summary.Natural(a), summary.Natural(b)) })
+	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(summary.Natural(a), summary.Natural(b)) })
 	names, d.pager = paginate(c, names, instancesPerPage)
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/internal/compact"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
@@ -156,7 +155,7 @@ func readFederation(c *call) *federation {
 	if c.condition.silent(hub) && c.section() == "datacenters" || !slices.Contains(names, hub) {
 		hub = own
 	}
-	compact.Sort(names, func(a, b string) int { return cmp.Compare(summary.Natural(a), summary.Natural(b)) })
+	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(summary.Natural(a), summary.Natural(b)) })
 	for _, name := range names {
 		s := &site{Name: name, Link: c.link(c.dc, "datacenters", name), Here: name == hub, badge: badgeOf(c.condition.of(name))}
 		if name == own {
@@ -191,7 +190,7 @@ func badgeOf(r rpc.RemoteState) badge {
 // worst returns up to n of the sites. It prefers the hub and those in trouble, and keeps their order.
 func (f *federation) worst(n int) []*site {
 	ranked := slices.Clone(f.Sites)
-	compact.SortStable(ranked, func(a, b *site) int { return cmp.Or(boolFirst(a.Here, b.Here), rankOf(a.State)-rankOf(b.State)) })
+	slices.SortStableFunc(ranked, func(a, b *site) int { return cmp.Or(boolFirst(a.Here, b.Here), rankOf(a.State)-rankOf(b.State)) })
 	ranked = ranked[:min(n, len(ranked))]
 	return slices.DeleteFunc(slices.Clone(f.Sites), func(s *site) bool { return !slices.Contains(ranked, s) })
 }
@@ -220,7 +219,7 @@ func (f *federation) inspect(c *call, pg *page, sites []*site) {
 	statuses := map[string]rpc.DatacenterStatus{}
 	if paths != nil {
 		f.Server, f.Links, f.Problems = paths.Server, paths.Links, paths.Problems
-		compact.SortStable(f.Links, func(a, b rpc.ServerLink) int { return boolFirst(!a.Up, !b.Up) })
+		slices.SortStableFunc(f.Links, func(a, b rpc.ServerLink) int { return boolFirst(!a.Up, !b.Up) })
 		for _, dc := range paths.Datacenters {
 			statuses[dc.Datacenter] = dc
 		}
@@ -253,7 +252,7 @@ func (s *site) inspect(c *call, operator bool) {
 		in := &rpc.AutopilotRequest{ReadOptions: c.current()}
 		if out, err := rpc.Call(ctx, c.Caller, rpc.AutopilotState, in); err == nil {
 			s.Members = slices.Collect(maps.Values(out.Servers))
-			compact.Sort(s.Members, func(a, b rpc.AutopilotServer) int { return cmp.Compare(a.Name, b.Name) })
+			slices.SortFunc(s.Members, func(a, b rpc.AutopilotServer) int { return cmp.Compare(a.Name, b.Name) })
 			s.Servers, s.Tolerance = len(s.Members), out.FailureTolerance
 		}
 	}

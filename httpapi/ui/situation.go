@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"consul.internal/acl"
-	"consul.internal/internal/compact"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
@@ -217,6 +216,6 @@ func (s *situation) tiles() []tile {
 		queries.Value, queries.Text = "–", "not known"
 	}
 	all := []tile{quorum, sites, services, drains, queries}
-	compact.SortStable(all, func(a, b tile) int { return rankOf(a.State) - rankOf(b.State) })
+	slices.SortStableFunc(all, func(a, b tile) int { return rankOf(a.State) - rankOf(b.State) })
 	return all
 }

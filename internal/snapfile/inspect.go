@@ -7,9 +7,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
-
-	"consul.internal/internal/compact"
 )
 
 // Tally counts one kind of record.
@@ -142,6 +141,6 @@ func (t tallies) list() ([]Tally, int) {
 		out = append(out, *x)
 		total += x.Sum
 	}
-	compact.Sort(out, func(x, y Tally) int { return cmp.Or(cmp.Compare(y.Sum, x.Sum), strings.Compare(x.Name, y.Name)) })
+	slices.SortFunc(out, func(x, y Tally) int { return cmp.Or(cmp.Compare(y.Sum, x.Sum), strings.Compare(x.Name, y.Name)) })
 	return out, total
 }

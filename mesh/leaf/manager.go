@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/internal/compact"
 	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
 	"consul.internal/model/ca"
@@ -252,7 +251,7 @@ func (m *Manager) Lifetimes() []ca.Lifetime {
 			list = append(list, l)
 		}
 	}
-	compact.Sort(list, func(a, b ca.Lifetime) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name)) })
+	slices.SortFunc(list, func(a, b ca.Lifetime) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name)) })
 	return list
 }
 

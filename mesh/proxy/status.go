@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/internal/compact"
 	"consul.internal/model/catalog"
 )
 
@@ -91,7 +90,7 @@ func (t *traffic) status() (all []PairStatus) {
 		all = append(all, PairStatus{p, c.open.Load(), c.total.Load(), c.failed.Load(),
 			c.sent.Load(), c.received.Load(), *cmp.Or(c.lastError.Load(), new(string)), c.trial.Load(), c.failing.Load()})
 	}
-	compact.Sort(all, func(a, b PairStatus) int {
+	slices.SortFunc(all, func(a, b PairStatus) int {
 		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Destination, b.Destination), cmp.Compare(b.Side, a.Side))
 	})
 	return all

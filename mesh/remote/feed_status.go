@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/internal/compact"
 	"consul.internal/mesh/proxy"
 )
 
@@ -22,7 +21,7 @@ func (f *Feed) connected() (all []client) {
 			all = append(all, *c)
 		}
 	}
-	compact.Sort(all, func(a, b client) int { return b.status.Started.Compare(a.status.Started) })
+	slices.SortFunc(all, func(a, b client) int { return b.status.Started.Compare(a.status.Started) })
 	return all
 }
 

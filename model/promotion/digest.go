@@ -5,8 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
-
-	"consul.internal/internal/compact"
 )
 
 // Sum is a short hash. The zero value means that an object does not exist.
@@ -36,7 +34,7 @@ func NewDigest(sums map[Sum]Sum) Digest {
 	for key, content := range sums {
 		entries = append(entries, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(key)), uint64(content)))
 	}
-	compact.Sort(entries, bytes.Compare)
+	slices.SortFunc(entries, bytes.Compare)
 	return append(make(Digest, digestEntry), slices.Concat(entries...)...) // the zero entry tells an empty set from no digest
 }
 

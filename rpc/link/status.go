@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
-	"consul.internal/internal/compact"
 	"consul.internal/rpc"
 )
 
@@ -152,7 +152,7 @@ func (s *Links) Status(problem func(*Link) string) []rpc.Link {
 			out = append(out, r.Link)
 		}
 	}
-	compact.Sort(out, func(a, b rpc.Link) int {
+	slices.SortFunc(out, func(a, b rpc.Link) int {
 		return cmp.Or(cmp.Compare(a.Datacenter, b.Datacenter), cmp.Compare(a.Server, b.Server), cmp.Compare(a.Address, b.Address))
 	})
 	return out

@@ -9,7 +9,6 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/checks"
-	"consul.internal/internal/compact"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/reconcile"
 	"consul.internal/model/external"
@@ -145,8 +144,8 @@ func (s *Schedule) Status(visible Rights) *rpc.ExternalStatusReply {
 				rpc.ExternalProblem{Node: key.Node, CheckID: key.CheckID, Service: e.check.Service, Error: e.problem.Error()})
 		}
 	}
-	compact.Sort(out.Checkers, func(a, b rpc.ExternalChecker) int { return cmp.Compare(a.Node, b.Node) })
-	compact.Sort(out.Problems, func(a, b rpc.ExternalProblem) int {
+	slices.SortFunc(out.Checkers, func(a, b rpc.ExternalChecker) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(out.Problems, func(a, b rpc.ExternalProblem) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.CheckID, b.CheckID))
 	})
 	out.Problems = out.Problems[:min(len(out.Problems), reconcile.MaxProblems)]

@@ -15,7 +15,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/internal/compact"
 	"consul.internal/internal/snapfile"
 	"consul.internal/model/backup"
 )
@@ -124,7 +123,7 @@ func (a *Archiver) scan(ctx context.Context, wanted func(backup.Archive) bool) (
 		return nil, context.Cause(ctx)
 	}
 	a.verdicts = verdicts
-	compact.SortStable(found, func(x, y backup.Archive) int { return y.Time.Compare(x.Time) })
+	slices.SortStableFunc(found, func(x, y backup.Archive) int { return y.Time.Compare(x.Time) })
 	return found, nil
 }
 

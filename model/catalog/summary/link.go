@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"consul.internal/internal/compact"
 	"consul.internal/model/catalog"
 )
 
@@ -25,7 +24,7 @@ func (c Catalog) links(search string) (all []Link) {
 			}
 		}
 	}
-	compact.Sort(all, Link.Compare)
+	slices.SortFunc(all, Link.Compare)
 	return slices.Compact(all)
 }
 

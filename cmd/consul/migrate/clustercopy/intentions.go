@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"consul.internal/internal/compact"
 	"consul.internal/model/configentry"
 )
 
@@ -35,7 +34,7 @@ func (l *listing) addLegacyIntentions(ctx context.Context, c *Cluster) error {
 	order := func(a, b object, field string) int {
 		return cmp.Compare(strings.ToLower(a.text(field)), strings.ToLower(b.text(field)))
 	}
-	compact.SortStable(all, func(a, b object) int { // of two with the same names, the denial comes first
+	slices.SortStableFunc(all, func(a, b object) int { // of two with the same names, the denial comes first
 		return cmp.Or(order(a, b, "DestinationName"), cmp.Compare(rank(a), rank(b)), order(a, b, "SourceName"), order(b, a, "Action"))
 	})
 	var last object

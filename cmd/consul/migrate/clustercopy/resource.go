@@ -10,8 +10,6 @@ import (
 	"net/url"
 	"slices"
 	"sync/atomic"
-
-	"consul.internal/internal/compact"
 )
 
 // resource describes a Kind with a REST-style API: one path for the list and one per entry.
@@ -43,7 +41,7 @@ func (r resource) list(ctx context.Context, c *Cluster) (*listing, error) {
 	if err := l.get(ctx, c, r.listPath, &all); err != nil {
 		return nil, err
 	}
-	compact.SortStable(all, func(a, b object) int { return cmp.Compare(a.number("CreateIndex"), b.number("CreateIndex")) })
+	slices.SortStableFunc(all, func(a, b object) int { return cmp.Compare(a.number("CreateIndex"), b.number("CreateIndex")) })
 	for _, o := range all {
 		if o != nil {
 			l.entries = append(l.entries, &entry{id: o.text(r.idField), body: o})
