@@ -11,22 +11,22 @@ import (
 
 // Operations on tokens, policies and roles.
 var (
-	ACLBootstrap    = Method[ACLBootstrapRequest, ACLTokenReply]{Name: "ACL.Bootstrap"}
+	ACLBootstrap    = Method[ACLBootstrapRequest, ACLTokenReply]{Name: "ACL.Bootstrap", Where: ByHandler}
 	ACLResolve      = Method[ACLResolveRequest, ACLResolveReply]{Name: "ACL.Resolve", Idempotent: true}
 	ACLLacks        = Method[ACLLacksRequest, ACLLacksReply]{Name: "ACL.Lacks", Idempotent: true}
 	ACLReplication  = Method[ACLReplicationRequest, ACLReplicationReply]{Name: "ACL.Replication", Idempotent: true}
 	ACLPermitted    = Method[ACLPermittedRequest, Empty]{Name: "ACL.Permitted", Idempotent: true}
-	ACLTokenSet     = Method[ACLTokenSetRequest, ACLTokenReply]{Name: "ACL.TokenSet"}
-	ACLTokenClone   = Method[ACLTokenCloneRequest, ACLTokenReply]{Name: "ACL.TokenClone"}
-	ACLTokenDelete  = Method[ACLDeleteRequest, Empty]{Name: "ACL.TokenDelete"}
+	ACLTokenSet     = Method[ACLTokenSetRequest, ACLTokenReply]{Name: "ACL.TokenSet", Where: ByHandler}
+	ACLTokenClone   = Method[ACLTokenCloneRequest, ACLTokenReply]{Name: "ACL.TokenClone", Where: ByHandler}
+	ACLTokenDelete  = Method[ACLDeleteRequest, Empty]{Name: "ACL.TokenDelete", Where: ByHandler}
 	ACLTokenGet     = Method[ACLTokenGetRequest, ACLTokenReply]{Name: "ACL.TokenGet", Idempotent: true}
 	ACLTokenList    = Method[ACLTokenListRequest, ACLTokensReply]{Name: "ACL.TokenList", Idempotent: true}
-	ACLPolicySet    = Method[ACLPolicySetRequest, ACLPolicyReply]{Name: "ACL.PolicySet"}
-	ACLPolicyDelete = Method[ACLDeleteRequest, Empty]{Name: "ACL.PolicyDelete"}
+	ACLPolicySet    = Method[ACLPolicySetRequest, ACLPolicyReply]{Name: "ACL.PolicySet", Where: InPrimary}
+	ACLPolicyDelete = Method[ACLDeleteRequest, Empty]{Name: "ACL.PolicyDelete", Where: InPrimary}
 	ACLPolicyGet    = Method[ACLGetRequest, ACLPolicyReply]{Name: "ACL.PolicyGet", Idempotent: true}
 	ACLPolicyList   = Method[ACLListRequest, ACLPoliciesReply]{Name: "ACL.PolicyList", Idempotent: true}
-	ACLRoleSet      = Method[ACLRoleSetRequest, ACLRoleReply]{Name: "ACL.RoleSet"}
-	ACLRoleDelete   = Method[ACLDeleteRequest, Empty]{Name: "ACL.RoleDelete"}
+	ACLRoleSet      = Method[ACLRoleSetRequest, ACLRoleReply]{Name: "ACL.RoleSet", Where: InPrimary}
+	ACLRoleDelete   = Method[ACLDeleteRequest, Empty]{Name: "ACL.RoleDelete", Where: InPrimary}
 	ACLRoleGet      = Method[ACLGetRequest, ACLRoleReply]{Name: "ACL.RoleGet", Idempotent: true}
 	ACLRoleList     = Method[ACLListRequest, ACLRolesReply]{Name: "ACL.RoleList", Idempotent: true}
 )
@@ -35,8 +35,7 @@ var (
 // such writes, except for writes to local tokens.
 type ACLWrite struct {
 	Target
-	// Forwarded is set when a secondary datacenter forwards the request to its primary.
-	Forwarded bool
+	Forwarding
 	// Restore lets a policy, role or binding rule be created under the ID that the request gives.
 	Restore bool `cbor:",omitempty"`
 }

@@ -7,7 +7,7 @@ import (
 
 // Operations on config entries.
 var (
-	ConfigApply = Method[ConfigApplyRequest, ConfigApplyReply]{Name: "Config.Apply"}
+	ConfigApply = Method[ConfigApplyRequest, ConfigApplyReply]{Name: "Config.Apply", Where: ByHandler}
 	ConfigGet   = Method[ConfigGetRequest, ConfigEntriesReply]{Name: "Config.Get", Idempotent: true}
 	ConfigList  = Method[ConfigListRequest, ConfigEntriesReply]{Name: "Config.List", Idempotent: true}
 )
@@ -21,8 +21,7 @@ type ConfigApplyRequest struct {
 	// CAS, if set, is the ModifyIndex that the entry must currently have. Zero means that the entry
 	// must not exist.
 	CAS *uint64
-	// Forwarded is set when a secondary datacenter forwards the request to its primary.
-	Forwarded bool
+	Forwarding
 	// Restore keeps the IDs of intentions. It needs acl:write.
 	Restore bool `cbor:",omitempty"`
 	// Newer takes the place of Put in a request from Guarded.

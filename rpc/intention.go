@@ -4,7 +4,7 @@ import "consul.internal/model/intention"
 
 // Operations on intentions.
 var (
-	IntentionApply = Method[IntentionApplyRequest, IntentionApplyReply]{Name: "Intention.Apply"}
+	IntentionApply = Method[IntentionApplyRequest, IntentionApplyReply]{Name: "Intention.Apply", Where: ByHandler}
 	IntentionGet   = Method[IntentionGetRequest, IntentionsReply]{Name: "Intention.Get", Idempotent: true}
 	IntentionList  = Method[IntentionListRequest, IntentionsReply]{Name: "Intention.List", Idempotent: true}
 	IntentionCheck = Method[IntentionCheckRequest, IntentionCheckReply]{Name: "Intention.Check", Idempotent: true}
@@ -15,8 +15,7 @@ type IntentionApplyRequest struct {
 	Target
 	Op        intention.Op
 	Intention intention.Intention
-	// Forwarded is set when a secondary datacenter forwards the request to its primary.
-	Forwarded bool
+	Forwarding
 }
 
 // IntentionApplyReply carries the intention's legacy ID, if it has one.

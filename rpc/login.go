@@ -13,8 +13,8 @@ var (
 	ACLBindingDelete = Method[ACLDeleteRequest, Empty]{Name: "ACL.BindingDelete"}
 	ACLBindingGet    = Method[ACLGetRequest, ACLBindingReply]{Name: "ACL.BindingGet", Idempotent: true}
 	ACLBindingList   = Method[ACLBindingListRequest, ACLBindingsReply]{Name: "ACL.BindingList", Idempotent: true}
-	ACLLogin         = Method[ACLLoginRequest, ACLTokenReply]{Name: "ACL.Login"}
-	ACLLogout        = Method[ACLLogoutRequest, Empty]{Name: "ACL.Logout"}
+	ACLLogin         = Method[ACLLoginRequest, ACLTokenReply]{Name: "ACL.Login", Where: ByHandler}
+	ACLLogout        = Method[ACLLogoutRequest, Empty]{Name: "ACL.Logout", Where: ByHandler}
 )
 
 // ACLMethodSetRequest creates an auth method or, with Update, replaces one.

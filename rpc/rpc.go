@@ -13,6 +13,7 @@ type Method[Req, Resp any] struct {
 	Idempotent bool
 	// Takes is the extra time that a healthy server may need beyond the standard call timeouts.
 	Takes time.Duration
+	Where Where
 }
 
 // Caller performs an operation, either locally or on another server. The in and out arguments

@@ -7,17 +7,17 @@ import (
 
 // Operations on TSIG keys, and DNS updates. Writes go to the primary datacenter.
 var (
-	TSIGCreate = Method[TSIGRequest, TSIGReply]{Name: "TSIG.Create"}
-	TSIGDelete = Method[TSIGRequest, TSIGReply]{Name: "TSIG.Delete"}
+	TSIGCreate = Method[TSIGRequest, TSIGReply]{Name: "TSIG.Create", Where: InPrimary}
+	TSIGDelete = Method[TSIGRequest, TSIGReply]{Name: "TSIG.Delete", Where: InPrimary}
 	TSIGList   = Method[TSIGListRequest, TSIGListReply]{Name: "TSIG.List", Idempotent: true}
-	ZoneUpdate = Method[ZoneUpdateRequest, ZoneUpdateReply]{Name: "Zone.Update", Idempotent: true}
+	ZoneUpdate = Method[ZoneUpdateRequest, ZoneUpdateReply]{Name: "Zone.Update", Idempotent: true, Where: InPrimary}
 )
 
 // TSIGRequest creates a key, or deletes the one with its name. The leader chooses the secret unless one is given.
 type TSIGRequest struct {
 	Target
-	Forwarded bool
-	Key       dnszone.TSIGKey
+	Forwarding
+	Key dnszone.TSIGKey
 }
 
 // TSIGReply has a new key with its secret, or a deleted one without it. Key is nil if there was none to delete.
@@ -42,8 +42,8 @@ type TSIGListReply struct {
 // may also be a signed query for an SOA record; see dnszone.UnpackUpdate.
 type ZoneUpdateRequest struct {
 	Target
-	Forwarded bool
-	Message   []byte
+	Forwarding
+	Message []byte
 }
 
 // ZoneUpdateReply has the reply to an UPDATE message.

@@ -9,8 +9,8 @@ import (
 
 // Operations on DNS zones. Writes go to the primary datacenter; each datacenter answers reads from its own copy.
 var (
-	ZoneApply   = Method[ZoneApplyRequest, ZoneApplyReply]{Name: "Zone.Apply", Takes: 30 * time.Second}
-	ZoneDelete  = Method[ZoneDeleteRequest, ZoneApplyReply]{Name: "Zone.Delete"}
+	ZoneApply   = Method[ZoneApplyRequest, ZoneApplyReply]{Name: "Zone.Apply", Takes: 30 * time.Second, Where: InPrimary}
+	ZoneDelete  = Method[ZoneDeleteRequest, ZoneApplyReply]{Name: "Zone.Delete", Where: InPrimary}
 	ZoneList    = Method[ZoneListRequest, ZoneListReply]{Name: "Zone.List", Idempotent: true}
 	ZoneRecords = Method[ZoneRecordsRequest, ZoneRecordsReply]{Name: "Zone.Records", Idempotent: true}
 	ZoneFetch   = Method[ZoneFetchRequest, ZoneFetchReply]{Name: "Zone.Fetch", Idempotent: true}
@@ -19,7 +19,7 @@ var (
 // ZoneApplyRequest changes a DNS zone in one write, or not at all.
 type ZoneApplyRequest struct {
 	Target
-	Forwarded bool
+	Forwarding
 	// Zone is a canonical name. If it is empty, the zone is the closest one above the name of the first change.
 	Zone      string
 	Create    bool              // creates the zone if it does not exist
@@ -51,9 +51,9 @@ type ZoneApplyReply struct {
 // ZoneDeleteRequest deletes a DNS zone with all its records.
 type ZoneDeleteRequest struct {
 	Target
-	Forwarded bool
-	Zone      string
-	CAS       *uint64
+	Forwarding
+	Zone string
+	CAS  *uint64
 }
 
 // ZoneListRequest asks for the DNS zones that the token may read.

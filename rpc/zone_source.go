@@ -9,31 +9,31 @@ import (
 
 // Operations on secondary zones. They go to the primary datacenter.
 var (
-	ZoneAccept = Method[ZoneSourceRequest, ZoneApplyReply]{Name: "Zone.Accept", Takes: 30 * time.Second}
-	ZoneDetach = Method[ZoneSourceRequest, ZoneApplyReply]{Name: "Zone.Detach"}
-	ZoneNotify = Method[ZoneNotifyRequest, ZoneNotifyReply]{Name: "Zone.Notify", Idempotent: true}
+	ZoneAccept = Method[ZoneSourceRequest, ZoneApplyReply]{Name: "Zone.Accept", Takes: 30 * time.Second, Where: InPrimary}
+	ZoneDetach = Method[ZoneSourceRequest, ZoneApplyReply]{Name: "Zone.Detach", Where: InPrimary}
+	ZoneNotify = Method[ZoneNotifyRequest, ZoneNotifyReply]{Name: "Zone.Notify", Idempotent: true, Where: InPrimary}
 )
 
 // ZoneOvertake asks the primary to raise a zone's serial above one that another datacenter has given out.
-var ZoneOvertake = Method[ZoneSourceRequest, ZoneApplyReply]{Name: "Zone.Overtake", Idempotent: true}
+var ZoneOvertake = Method[ZoneSourceRequest, ZoneApplyReply]{Name: "Zone.Overtake", Idempotent: true, Where: InPrimary}
 
 // ZoneSourceRequest accepts the held transfer of a secondary zone, makes the zone writable, or raises a serial.
 type ZoneSourceRequest struct {
 	Target
-	Forwarded bool
-	Zone      string
-	Held      string       // the ID of the transfer to accept
-	Force     bool         // detach a zone whose copy may be behind
-	Above     dnszone.Mark `cbor:",omitzero"` // the serial to overtake
+	Forwarding
+	Zone  string
+	Held  string       // the ID of the transfer to accept
+	Force bool         // detach a zone whose copy may be behind
+	Above dnszone.Mark `cbor:",omitzero"` // the serial to overtake
 }
 
 // ZoneNotifyRequest carries a NOTIFY message (RFC 1996) as it was received. It needs no token, because it only makes the leader
 // ask the zone's primaries earlier.
 type ZoneNotifyRequest struct {
 	Target
-	Forwarded bool
-	Message   []byte
-	From      netip.Addr
+	Forwarding
+	Message []byte
+	From    netip.Addr
 }
 
 // ZoneNotifyReply has the reply to a NOTIFY message.

@@ -87,19 +87,6 @@ func (s aclOps) permitted(_ context.Context, in *rpc.ACLPermittedRequest) (*rpc.
 	return new(rpc.Empty), s.authorize(in.Target, in.Resource, in.Name, in.Access)
 }
 
-// forwardToPrimary forwards a write to the primary datacenter. It returns false if the local
-// datacenter is the primary, in which case the caller must perform the write.
-func forwardToPrimary[Req, Resp any](ctx context.Context, s aclOps,
-	w *rpc.ACLWrite, m rpc.Method[Req, Resp], in *Req) (*Resp, bool, error) {
-	if s.isPrimary() {
-		return nil, false, nil
-	}
-	again := w.Forwarded
-	w.Datacenter, w.Forwarded = s.primary(), true
-	out, err := forwardWrite(ctx, s.Server, w.Target, again, m, in)
-	return out, true, err
-}
-
 // authorizeChange checks that the request is for this datacenter, that its token has acl:write,
 // and that this server is the leader and so can validate against the latest state.
 func (s aclOps) authorizeChange(ctx context.Context, t rpc.Target) error {

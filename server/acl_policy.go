@@ -21,9 +21,6 @@ var (
 )
 
 func (s aclOps) setPolicy(ctx context.Context, in *rpc.ACLPolicySetRequest) (*rpc.ACLPolicyReply, error) {
-	if out, done, err := forwardToPrimary(ctx, s, &in.ACLWrite, rpc.ACLPolicySet, in); done {
-		return out, err
-	}
 	if err := s.authorizeChange(ctx, in.Target); err != nil {
 		return nil, err
 	}
@@ -100,9 +97,6 @@ func (s aclOps) preparePolicy(p *acl.Policy, restore bool) error {
 }
 
 func (s aclOps) deletePolicy(ctx context.Context, in *rpc.ACLDeleteRequest) (*rpc.Empty, error) {
-	if out, done, err := forwardToPrimary(ctx, s, &in.ACLWrite, rpc.ACLPolicyDelete, in); done {
-		return out, err
-	}
 	if err := s.authorizeChange(ctx, in.Target); err != nil {
 		return nil, err
 	}
@@ -142,9 +136,6 @@ func (s aclOps) policies(ctx context.Context, in *rpc.ACLListRequest) (*rpc.ACLP
 }
 
 func (s aclOps) setRole(ctx context.Context, in *rpc.ACLRoleSetRequest) (*rpc.ACLRoleReply, error) {
-	if out, done, err := forwardToPrimary(ctx, s, &in.ACLWrite, rpc.ACLRoleSet, in); done {
-		return out, err
-	}
 	if err := s.authorizeChange(ctx, in.Target); err != nil {
 		return nil, err
 	}
@@ -197,9 +188,6 @@ func (s aclOps) prepareRole(r *acl.Role, restore bool) error {
 }
 
 func (s aclOps) deleteRole(ctx context.Context, in *rpc.ACLDeleteRequest) (*rpc.Empty, error) {
-	if out, done, err := forwardToPrimary(ctx, s, &in.ACLWrite, rpc.ACLRoleDelete, in); done {
-		return out, err
-	}
 	if err := s.authorizeChange(ctx, in.Target); err != nil {
 		return nil, err
 	}

@@ -315,5 +315,5 @@ func TestACLsOfPrimary(t *testing.T) {
 		st.State().ACLs(nil).FindPolicy(p.ID) != nil {
 		t.Error("the policy was written in the wrong datacenter")
 	}
-	denied(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: rpc.ACLWrite{Target: by(master), Forwarded: true}}, fault.Invalid, "primary_datacenter")
+	denied(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: rpc.ACLWrite{Target: by(master), Forwarding: rpc.Forwarding{Forwarded: true}}}, fault.Invalid, "primary_datacenter")
 }

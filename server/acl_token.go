@@ -34,8 +34,8 @@ func (s aclOps) bootstrap(ctx context.Context, in *rpc.ACLBootstrapRequest) (*rp
 			return nil, err
 		}
 	}
-	if out, done, err := forwardToPrimary(ctx, s, &in.ACLWrite, rpc.ACLBootstrap, in); done {
-		return out, err
+	if !s.isPrimary() {
+		return forward(ctx, s.Server, rpc.ACLBootstrap, in)
 	}
 	if err := s.requireACLLeader(ctx, in.Target); err != nil {
 		return nil, err
@@ -97,10 +97,8 @@ func uuid4() (string, error) {
 }
 
 func (s aclOps) setToken(ctx context.Context, in *rpc.ACLTokenSetRequest) (*rpc.ACLTokenReply, error) {
-	if !in.Set.Local {
-		if out, done, err := forwardToPrimary(ctx, s, &in.ACLWrite, rpc.ACLTokenSet, in); done {
-			return out, err
-		}
+	if !in.Set.Local && !s.isPrimary() {
+		return forward(ctx, s.Server, rpc.ACLTokenSet, in)
 	}
 	if err := s.authorizeChange(ctx, in.Target); err != nil {
 		return nil, err
@@ -184,10 +182,8 @@ func prepareTokenUpdate(t *acl.Token, ttl time.Duration, now state.ACLs) error {
 
 func (s aclOps) cloneToken(ctx context.Context, in *rpc.ACLTokenCloneRequest) (*rpc.ACLTokenReply, error) {
 	old := s.store.State().ACLs(nil).Token(in.Accessor)
-	if old == nil || !old.Local {
-		if out, done, err := forwardToPrimary(ctx, s, &in.ACLWrite, rpc.ACLTokenClone, in); done {
-			return out, err
-		}
+	if (old == nil || !old.Local) && !s.isPrimary() {
+		return forward(ctx, s.Server, rpc.ACLTokenClone, in)
 	}
 	if err := s.authorizeChange(ctx, in.Target); err != nil {
 		return nil, err
@@ -218,10 +214,9 @@ func (s aclOps) cloneToken(ctx context.Context, in *rpc.ACLTokenCloneRequest) (*
 func errNoSuchToken() error { return fault.Newf(fault.Denied, "token does not exist: ACL not found") }
 
 func (s aclOps) deleteToken(ctx context.Context, in *rpc.ACLDeleteRequest) (*rpc.Empty, error) {
-	if old := s.store.State().ACLs(nil).Token(in.ID); old == nil || !old.Local {
-		if out, done, err := forwardToPrimary(ctx, s, &in.ACLWrite, rpc.ACLTokenDelete, in); done {
-			return out, s.suggestBlock(err)
-		}
+	if old := s.store.State().ACLs(nil).Token(in.ID); (old == nil || !old.Local) && !s.isPrimary() {
+		out, err := forward(ctx, s.Server, rpc.ACLTokenDelete, in)
+		return out, s.suggestBlock(err)
 	}
 	if err := s.authorizeChange(ctx, in.Target); err != nil {
 		return nil, err

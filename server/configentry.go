@@ -31,9 +31,7 @@ func handleConfigEntries(s *Server, c configOps) {
 func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.ConfigApplyReply, error) {
 	in = in.Unguarded()
 	if s.primary() != s.cfg.Datacenter {
-		there := *in.Guarded()
-		there.Datacenter, there.Forwarded = s.primary(), true
-		out, err := forwardWrite(ctx, s.Server, in.Target, in.Forwarded, rpc.ConfigApply, &there)
+		out, err := forward(ctx, s.Server, rpc.ConfigApply, in.Guarded())
 		if err == nil && out.Done && isPolicy(in.Put) {
 			v, _ := s.Filter(ctx, in.Target)                       // without a filter, the warnings name no agent
 			s.outdatedAgents(&out.Warnings, v, "traffic policies") // the primary knows only its own

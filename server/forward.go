@@ -7,19 +7,39 @@ import (
 	"consul.internal/rpc"
 )
 
-// forwardWrite sends a write that only the primary datacenter performs there. The request has the primary as its target already,
-// and again says that it was forwarded before. Every such write takes this way, because the primary knows nothing of the tokens
+// forward sends a write to the primary datacenter. Every such write takes this way, because the primary knows nothing of the tokens
 // that are blocked here.
-func forwardWrite[In, Out any](ctx context.Context, s *Server, t rpc.Target, again bool, m rpc.Method[In, Out], in *In) (*Out, error) {
-	switch {
-	case again:
+func forward[In, Out any](ctx context.Context, s *Server, m rpc.Method[In, Out], in *In) (*Out, error) {
+	there := *in // the router may repeat the original
+	request, ok := any(&there).(rpc.Forwardable)
+	if !ok {
+		return nil, fault.Newf(fault.Invalid, "bug: the request of %s does not embed rpc.Forwarding; please report this", m.Name)
+	}
+	token, again := rpc.Readdress(request, s.primary())
+	if again {
 		return nil, fault.Newf(fault.Invalid, "ACLs, config entries and DNS zones of datacenter %q are stored in %q: set the same "+
 			"primary_datacenter on all servers; after a promotion, repeat the write or see \"consul federation status\"", s.cfg.Datacenter, s.primary())
-	case s.deps.Remote == nil:
-		return nil, fault.Newf(fault.NoRoute, "No path to datacenter")
 	}
-	if err := s.RefuseBlocked(ctx, t.Token); err != nil {
+	if err := s.RefuseBlocked(ctx, token); err != nil {
 		return nil, err
 	}
-	return rpc.Call(ctx, s.deps.Remote, m, in)
+	return rpc.Call(ctx, s.deps.Remote, m, &there)
+}
+
+// primaryWrite wraps the handler of a write that the primary datacenter performs. A primary that has just started first asks the
+// other datacenters for promotions. A write that overlaps a handover is not acknowledged, because the new primary may have missed it.
+func primaryWrite[In, Out any](s *Server, m rpc.Method[In, Out], write Handler[In, Out]) Handler[In, Out] {
+	return func(ctx context.Context, in *In) (*Out, error) {
+		s.awaitFirstExchange(ctx)
+		was := s.isPrimary()
+		if !was && m.Where == rpc.InPrimary {
+			return forward(ctx, s, m, in)
+		}
+		out, err := write(ctx, in)
+		if err == nil && was && !s.isPrimary() {
+			return nil, fault.Newf(fault.Conflict,
+				"datacenter %s became the primary during the write, and may lack it: check that, and repeat the write", s.primary())
+		}
+		return out, err
+	}
 }

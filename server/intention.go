@@ -47,10 +47,8 @@ func (s intentionOps) apply(ctx context.Context, in *rpc.IntentionApplyRequest) 
 	if err := s.checkMesh(); err != nil {
 		return nil, err
 	}
-	if s.primary() != s.cfg.Datacenter {
-		there := *in
-		there.Datacenter, there.Forwarded = s.primary(), true
-		return forwardWrite(ctx, s.Server, in.Target, in.Forwarded, rpc.IntentionApply, &there)
+	if !s.isPrimary() {
+		return forward(ctx, s.Server, rpc.IntentionApply, in)
 	}
 	if err := s.checkDatacenter(in.Target); err != nil {
 		return nil, err

@@ -197,10 +197,8 @@ func (o *loginOps) newLoginToken(m *acl.AuthMethod, p *acl.Proven) (*acl.Token, 
 // logout deletes the request's own token.
 func (o *loginOps) logout(ctx context.Context, in *rpc.ACLLogoutRequest) (*rpc.Empty, error) {
 	t := o.acls().TokenBySecret(in.Token)
-	if t == nil || !t.Local {
-		if _, done, err := forwardToPrimary(ctx, o.aclOps, &in.ACLWrite, rpc.ACLLogout, in); done {
-			return new(rpc.Empty), err
-		}
+	if (t == nil || !t.Local) && !o.isPrimary() {
+		return forward(ctx, o.Server, rpc.ACLLogout, in)
 	}
 	if err := o.requireACLLeader(ctx, in.Target); err != nil {
 		return nil, err

@@ -161,29 +161,6 @@ func (s *Server) dropUnusedOverrides(ctx context.Context) {
 	})
 }
 
-// guardPrimaryWrites wraps the operations that only the primary performs. A primary that has just started first lets
-// SpreadPromotions ask the other datacenters. A write that overlaps a handover is not acknowledged, because the new primary
-// may have missed it.
-func (s *Server) guardPrimaryWrites() {
-	for _, name := range []string{
-		rpc.ACLBootstrap.Name, rpc.ACLTokenSet.Name, rpc.ACLTokenClone.Name, rpc.ACLTokenDelete.Name, rpc.ACLPolicySet.Name,
-		rpc.ACLPolicyDelete.Name, rpc.ACLRoleSet.Name, rpc.ACLRoleDelete.Name, rpc.ACLLogin.Name, rpc.ACLLogout.Name,
-		rpc.ConfigApply.Name, rpc.IntentionApply.Name, rpc.ZoneApply.Name, rpc.ZoneDelete.Name,
-		rpc.ZoneUpdate.Name, rpc.TSIGCreate.Name, rpc.TSIGDelete.Name, rpc.ZoneAccept.Name, rpc.ZoneDetach.Name, rpc.ZoneOvertake.Name,
-	} {
-		write := s.handlers[name]
-		s.handlers[name] = func(ctx context.Context, in, out any) error {
-			s.awaitFirstExchange(ctx)
-			was := s.isPrimary()
-			if err := write(ctx, in, out); err != nil || !was || s.isPrimary() {
-				return err
-			}
-			return fault.Newf(fault.Conflict,
-				"datacenter %s became the primary during the write, and may lack it: check that, and repeat the write", s.primary())
-		}
-	}
-}
-
 // awaitFirstExchange holds a write at the primary's leader until it has asked the other datacenters once.
 func (s *Server) awaitFirstExchange(ctx context.Context) {
 	asked := s.promotions.asked

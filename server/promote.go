@@ -24,7 +24,6 @@ func handlePromotions(s *Server) {
 	handle(s, rpc.Promote, s.promote)
 	handle(s, rpc.PromotionExchange, s.exchangePromotions)
 	handle(s, rpc.PromotionBase, s.promotionBase)
-	s.guardPrimaryWrites()
 }
 
 // promote makes this datacenter the primary. In the primary it repeats the promotion if another datacenter has refused it,

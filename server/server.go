@@ -224,8 +224,14 @@ func (s *Server) registerHandlers() {
 	s.streams[rpc.SnapshotRestore.Name] = snapshot.restore
 }
 
+// Handler performs an operation.
+type Handler[Req, Resp any] = func(context.Context, *Req) (*Resp, error)
+
 // handle registers fn as the handler of m.
-func handle[Req, Resp any](s *Server, m rpc.Method[Req, Resp], fn func(context.Context, *Req) (*Resp, error)) {
+func handle[Req, Resp any](s *Server, m rpc.Method[Req, Resp], fn Handler[Req, Resp]) {
+	if m.Where != rpc.InTarget {
+		fn = primaryWrite(s, m, fn)
+	}
 	s.handlers[m.Name] = func(ctx context.Context, in, out any) error {
 		req, ok := in.(*Req)
 		if !ok {

@@ -21,22 +21,17 @@ import (
 type tsigOps struct{ *Server }
 
 func handleTSIG(s *Server, t tsigOps) {
-	handle(s, rpc.TSIGCreate, t.atPrimary(rpc.TSIGCreate, t.create))
-	handle(s, rpc.TSIGDelete, t.atPrimary(rpc.TSIGDelete, t.delete))
+	handle(s, rpc.TSIGCreate, t.changeKey(t.create))
+	handle(s, rpc.TSIGDelete, t.changeKey(t.delete))
 	handle(s, rpc.TSIGList, t.list)
 	handle(s, rpc.ZoneUpdate, t.update)
 }
 
 type tsigWrite = func(context.Context, *rpc.TSIGRequest) (*rpc.TSIGReply, error)
 
-// atPrimary returns a handler that calls write at the primary's leader, for a token with acl:write, while no zone changes.
-func (s tsigOps) atPrimary(m rpc.Method[rpc.TSIGRequest, rpc.TSIGReply], write tsigWrite) tsigWrite {
+// changeKey returns a handler that calls write at the primary's leader, for a token with acl:write, while no zone changes.
+func (s tsigOps) changeKey(write tsigWrite) tsigWrite {
 	return func(ctx context.Context, in *rpc.TSIGRequest) (*rpc.TSIGReply, error) {
-		if !s.isPrimary() {
-			there := *in
-			there.Datacenter, there.Forwarded = s.primary(), true
-			return forwardWrite(ctx, s.Server, in.Target, in.Forwarded, m, &there)
-		}
 		if err := s.checkDatacenter(in.Target); err != nil {
 			return nil, err
 		}

@@ -21,9 +21,9 @@ type zoneOps struct{ *Server }
 func handleZones(s *Server, z zoneOps) {
 	handle(s, rpc.ZoneApply, z.apply)
 	handle(s, rpc.ZoneDelete, z.delete)
-	handle(s, rpc.ZoneAccept, z.changeSource(rpc.ZoneAccept, "a held transfer was accepted", z.accept))
-	handle(s, rpc.ZoneDetach, z.changeSource(rpc.ZoneDetach, "a secondary zone was made writable", z.detach))
-	handle(s, rpc.ZoneOvertake, z.changeSource(rpc.ZoneOvertake, "the serial of a DNS zone is above that of an earlier primary", z.overtake))
+	handle(s, rpc.ZoneAccept, z.changeSource("a held transfer was accepted", z.accept))
+	handle(s, rpc.ZoneDetach, z.changeSource("a secondary zone was made writable", z.detach))
+	handle(s, rpc.ZoneOvertake, z.changeSource("the serial of a DNS zone is above that of an earlier primary", z.overtake))
 	handle(s, rpc.ZoneNotify, z.notify)
 	handle(s, rpc.ZoneList, z.list)
 	handle(s, rpc.ZoneRecords, z.records)
@@ -70,11 +70,6 @@ func checkZoneIndex(zone string, z *dnszone.Zone, cas *uint64) error {
 }
 
 func (s zoneOps) apply(ctx context.Context, in *rpc.ZoneApplyRequest) (*rpc.ZoneApplyReply, error) {
-	if s.primary() != s.cfg.Datacenter {
-		there := *in
-		there.Datacenter, there.Forwarded = s.primary(), true
-		return forwardWrite(ctx, s.Server, in.Target, in.Forwarded, rpc.ZoneApply, &there)
-	}
 	if err := s.checkDatacenter(in.Target); err != nil {
 		return nil, err
 	}
@@ -253,11 +248,6 @@ func (s *Server) finishEdit(e *dnszone.Editor) (*dnszone.Patch, *dnszone.Zone, e
 }
 
 func (s zoneOps) delete(ctx context.Context, in *rpc.ZoneDeleteRequest) (*rpc.ZoneApplyReply, error) {
-	if s.primary() != s.cfg.Datacenter {
-		there := *in
-		there.Datacenter, there.Forwarded = s.primary(), true
-		return forwardWrite(ctx, s.Server, in.Target, in.Forwarded, rpc.ZoneDelete, &there)
-	}
 	if err := s.checkDatacenter(in.Target); err != nil {
 		return nil, err
 	}

@@ -106,14 +106,8 @@ func quotedInfo(v *authz.Filter, z *dnszone.Zone) dnszone.Info {
 type sourceChange func(context.Context, *rpc.ZoneSourceRequest, *warning.List) error
 
 // changeSource returns the handler of an operation that needs operator:write at the primary datacenter's leader.
-func (s zoneOps) changeSource(m rpc.Method[rpc.ZoneSourceRequest, rpc.ZoneApplyReply], done string,
-	do sourceChange) func(context.Context, *rpc.ZoneSourceRequest) (*rpc.ZoneApplyReply, error) {
+func (s zoneOps) changeSource(done string, do sourceChange) Handler[rpc.ZoneSourceRequest, rpc.ZoneApplyReply] {
 	return func(ctx context.Context, in *rpc.ZoneSourceRequest) (*rpc.ZoneApplyReply, error) {
-		if !s.isPrimary() {
-			there := *in
-			there.Datacenter, there.Forwarded = s.primary(), true
-			return forwardWrite(ctx, s.Server, in.Target, in.Forwarded, m, &there)
-		}
 		if err := s.checkDatacenter(in.Target); err != nil {
 			return nil, err
 		}
@@ -165,11 +159,6 @@ func (s zoneOps) detach(ctx context.Context, in *rpc.ZoneSourceRequest, warnings
 
 // notify serves rpc.ZoneNotify. Every refusal of a well-formed message is a reply.
 func (s zoneOps) notify(ctx context.Context, in *rpc.ZoneNotifyRequest) (*rpc.ZoneNotifyReply, error) {
-	if !s.isPrimary() {
-		there := *in
-		there.Datacenter, there.Forwarded = s.primary(), true
-		return forwardWrite(ctx, s.Server, in.Target, in.Forwarded, rpc.ZoneNotify, &there)
-	}
 	m := new(dns.Msg)
 	name, ok := dnszone.UnpackNotify(m, in.Message)
 	if !ok {

@@ -22,11 +22,6 @@ const receiptMargin = 60
 
 // update serves rpc.ZoneUpdate. It returns an error only if another attempt may succeed; every refusal is a reply.
 func (s tsigOps) update(ctx context.Context, in *rpc.ZoneUpdateRequest) (*rpc.ZoneUpdateReply, error) {
-	if !s.isPrimary() {
-		there := *in
-		there.Datacenter, there.Forwarded = s.primary(), true
-		return forwardWrite(ctx, s.Server, in.Target, in.Forwarded, rpc.ZoneUpdate, &there)
-	}
 	if len(in.Message) > dns.MaxMsgSize {
 		return nil, fault.Newf(fault.Invalid, "a DNS message cannot have %d bytes", len(in.Message))
 	}

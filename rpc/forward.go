@@ -1,0 +1,35 @@
+package rpc
+
+// Where says which datacenter performs an operation.
+type Where uint8
+
+const (
+	// InTarget means the datacenter that the request names.
+	InTarget Where = iota
+	// InPrimary means the primary datacenter, to which a secondary forwards the request. The request embeds Forwarding.
+	InPrimary
+	// ByHandler is like InPrimary, but the handler forwards the request. It may keep a write of a local token, or add to the reply.
+	ByHandler
+)
+
+// Forwarding is embedded in each request that a secondary datacenter may forward to its primary.
+type Forwarding struct {
+	Forwarded bool // a secondary has done so
+}
+
+// Forwardable is a request that embeds Target and Forwarding.
+type Forwardable interface {
+	target() *Target
+	forwarding() *Forwarding
+}
+
+func (t *Target) target() *Target             { return t }
+func (f *Forwarding) forwarding() *Forwarding { return f }
+
+// Readdress addresses a request to the primary datacenter. It returns the request's token, and whether it was forwarded before.
+func Readdress(in Forwardable, primary string) (token string, again bool) {
+	t, f := in.target(), in.forwarding()
+	again = f.Forwarded
+	t.Datacenter, f.Forwarded = primary, true
+	return t.Token, again
+}
