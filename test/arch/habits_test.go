@@ -31,7 +31,7 @@ var bubbles = map[string]bool{
 
 	"daemon/answers_steering_test.go": true, "daemon/acl_block_test.go": true,
 	"daemon/second_cluster_test.go": true, "daemon/last_copy_test.go": true, "daemon/answers_suspend_test.go": true,
-	"daemon/last_copy_migrate_test.go": true, "daemon/answers_old_server_test.go": true,
+	"daemon/last_copy_migrate_test.go": true, "daemon/answers_old_server_test.go": true, "daemon/answers_lagging_test.go": true,
 }
 
 // TestHabits checks that no file has a construct that the project forbids, such as a
