@@ -62,7 +62,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	d.srv = server.New(cfg, server.Deps{
 		Joining: d.pools.Joining, Leases: leases, Followed: d.views.followed.Status, Peers: d.pools.Peers,
 		Links: d.federationLinks, Problems: d.federationProblems,
-		NodeName: s.Node.Name, RoundTrips: d.pools.RoundTrips, Heartbeat: heartbeats.Beat, LacksHealth: d.reconcileMember,
+		RoundTrips: d.pools.RoundTrips, Heartbeat: heartbeats.Beat, LacksHealth: d.reconcileMember,
 		Store: d.store, Pools: d.pools, Outdated: d.pools.Outdated, Disconnected: connections.Disconnected,
 		Datacenters: d.pools, FollowedFeed: d.views.followed.Feed, Log: log, Primary: primary, RemoteServers: d.remoteServers,
 		Dial: d.dialTCP, Clusters: d.pools, TransfersDomain: func() bool { return d.transfers.On() }, DNSToken: d.tokens.DNS,

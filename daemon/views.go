@@ -77,7 +77,9 @@ func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 	if err := v.newRemote(ctx, d, own, d.mirrorRole().NewBudget()); err != nil {
 		return err
 	}
-	d.srv.Attach(d.router, v.feed, v.all)
+	if err := d.srv.Attach(d.router, v.feed, v.all); err != nil {
+		return err
+	}
 	v.followed.Open(ctx, sources, followed.Deps{
 		Datacenter: s.Node.Datacenter, Store: d.store, FilterFor: d.viewFilter(), WAN: d.pools.WANDatacenters, Log: d.log,
 		Serve: func(c followed.Copy) rpc.Caller { return d.srv.Serve(server.Followed(c)) },

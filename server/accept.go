@@ -38,7 +38,7 @@ func (s *Server) acceptDatacenter(ctx context.Context, in *rpc.AcceptDatacenterR
 		return nil, err
 	}
 	name := strings.ToLower(in.Name)
-	isSource := name == s.primary() && name != s.cfg.Datacenter && s.deps.Remote != nil
+	isSource := name == s.primary() && name != s.cfg.Datacenter
 	if err := s.authorizeAccept(ctx, in.Target, isSource); err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (s *Server) acceptDatacenter(ctx context.Context, in *rpc.AcceptDatacenterR
 	}
 	out := new(rpc.AcceptDatacenterReply)
 	var err error
-	if s.deps.Clusters != nil && name != s.cfg.Datacenter {
+	if name != s.cfg.Datacenter {
 		if out.Cluster, err = s.deps.Clusters.AcceptCluster(name); err != nil {
 			return nil, err
 		}
@@ -81,7 +81,7 @@ func (s *Server) acceptDatacenter(ctx context.Context, in *rpc.AcceptDatacenterR
 // awaitCluster waits until calls to a datacenter reach the given cluster, because a relay learns of the choice by gossip. It
 // returns an error if they still reach another one. The caller finds out by itself if they reach none.
 func (s *Server) awaitCluster(ctx context.Context, datacenter, cluster string) (err error) {
-	if cluster == "" || s.deps.Remote == nil {
+	if cluster == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*primaryTimeout)
@@ -108,9 +108,6 @@ func (s *Server) ruleOutRestore(ctx context.Context, datacenter, token string, i
 	if datacenter == s.cfg.Datacenter {
 		return s.write(ctx, func(ctx context.Context) (uint64, error) { return 0, s.store.RuleOutRestore(ctx) })
 	}
-	if s.deps.Remote == nil {
-		return fault.Newf(fault.NoRoute, "No path to datacenter")
-	}
 	ctx, cancel := context.WithTimeout(ctx, primaryTimeout)
 	defer cancel()
 	in := &rpc.AcceptDatacenterRequest{Target: rpc.Target{Datacenter: datacenter, Token: token}, Name: datacenter}
@@ -133,10 +130,7 @@ func (s *Server) authorizeAccept(ctx context.Context, t rpc.Target, isSource boo
 		return err
 	}
 	t.Datacenter = s.primary()
-	var rebuilt rpc.Caller
-	if s.deps.Clusters != nil {
-		rebuilt = s.deps.Clusters.Successor(t.Datacenter)
-	}
+	rebuilt := s.deps.Clusters.Successor(t.Datacenter)
 	if rebuilt == nil && s.source.isStopped() {
 		rebuilt = s.deps.Remote
 	}

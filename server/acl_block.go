@@ -50,7 +50,7 @@ func (s aclOps) block(ctx context.Context, in *rpc.ACLBlockRequest) (*rpc.ACLBlo
 	case secret != "" && secret == in.Token, strings.EqualFold(accessor, caller.Token.AccessorID):
 		return nil, fault.Newf(fault.Invalid,
 			"a token cannot block itself, because nobody might be left to unblock it: send the request with another token")
-	case secret == "" && s.primary() == s.cfg.Datacenter:
+	case secret == "" && s.isPrimary():
 		return nil, fault.Newf(fault.NotFound, "Cannot find token to block: \"consul acl token list\" shows the IDs")
 	case secret == "" && s.IsSecret(in.Accessor):
 		return nil, fault.Newf(fault.Invalid, "this is the secret of a token: give its accessor ID, which \"consul acl token read -self\" shows")
@@ -73,12 +73,10 @@ func (s aclOps) block(ctx context.Context, in *rpc.ACLBlockRequest) (*rpc.ACLBlo
 		out.Block = stored
 	}
 	out.Block = withoutSecret(out.Block)
-	if s.deps.Outdated != nil {
-		if agents, _ := s.deps.Outdated(fsm.FederationLevel); len(agents) > 0 {
-			v, _ := s.Filter(ctx, in.Target) // without a filter, the warning names no agent
-			out.Warnings.Addf("these client agents run an earlier release, and may accept the token for /v1/agent until they restart: %s",
-				someNodes(v, agents))
-		}
+	if agents, _ := s.deps.Outdated(fsm.FederationLevel); len(agents) > 0 {
+		v, _ := s.Filter(ctx, in.Target) // without a filter, the warning names no agent
+		out.Warnings.Addf("these client agents run an earlier release, and may accept the token for /v1/agent until they restart: %s",
+			someNodes(v, agents))
 	}
 	return out, nil
 }
@@ -203,14 +201,14 @@ func (s *Server) reapBlocks(ctx context.Context) error {
 // asks its primary through s.source, so a primary that has lost its data ends no block.
 func (s *Server) goneTokens(ctx context.Context, blocks []*acl.Block) (map[string]bool, error) {
 	now, gone := s.store.State().ACLs(nil), map[string]bool{}
-	isPrimary := s.primary() == s.cfg.Datacenter
+	isPrimary := s.isPrimary()
 	for _, b := range blocks {
 		switch {
 		case now.Token(b.AccessorID) != nil:
 		case isPrimary && b.Secret == "": // made before a promotion, for a token that only the former primary may have
 		case isPrimary:
 			gone[b.AccessorID] = true
-		case s.deps.Remote != nil:
+		default:
 			in := &rpc.ACLTokenGetRequest{ReadOptions: s.primaryReadOptions(0), Accessor: b.AccessorID}
 			if _, err := rpc.Call(ctx, &s.source, rpc.ACLTokenGet, in); errors.Is(err, fault.Denied) {
 				gone[b.AccessorID] = true

@@ -20,7 +20,7 @@ const (
 // BootstrapACL writes the built-in policies, the anonymous token and the initial management
 // token. It runs on the primary datacenter's leader.
 func (s *Server) BootstrapACL(ctx context.Context) {
-	if !s.cfg.ACL.Enabled || s.primary() != s.cfg.Datacenter {
+	if !s.cfg.ACL.Enabled || !s.isPrimary() {
 		return
 	}
 	for warned := false; ctx.Err() == nil; {

@@ -78,7 +78,7 @@ func newMatrix(t *testing.T) *matrix {
 	m.Server, m.st = openAs(t, true, 20*time.Second, func(c *server.Config, d *server.Deps) {
 		c.ACL = server.ACL{Enabled: true, InitialManagement: master}
 		d.Pools, d.Datacenters = noPools{}, noDatacenters{}
-		d.NodeName, d.DNSToken = "s1", func() string { return "" }
+		c.Node = "s1"
 		dir := view.NewDirectory()
 		dir.SetReady()
 		d.Feed = view.NewFeed(view.DefaultFeedConfig(), view.FeedDeps{

@@ -43,7 +43,7 @@ func (s aclOps) replication(ctx context.Context, in *rpc.ACLReplicationRequest) 
 // ReplicateACL replicates policies, roles and (if configured) global tokens from the primary
 // datacenter until ctx is done. It runs on a secondary datacenter's leader.
 func (s *Server) ReplicateACL(ctx context.Context) {
-	if !s.cfg.ACL.Enabled || s.isPrimary() || s.deps.Remote == nil {
+	if !s.cfg.ACL.Enabled || s.isPrimary() {
 		s.aclReplication.update(func(r *rpc.ACLReplicationReply) { *r = rpc.ACLReplicationReply{} })
 		return
 	}

@@ -26,7 +26,7 @@ const (
 )
 
 func (s aclOps) bootstrap(ctx context.Context, in *rpc.ACLBootstrapRequest) (*rpc.ACLTokenReply, error) {
-	if s.primary() != s.cfg.Datacenter && s.deps.Remote != nil && s.source.expected() != "" {
+	if !s.isPrimary() && s.source.expected() != "" {
 		// This datacenter's tokens are the valid ones while its primary is empty.
 		if err := s.source.verify(ctx); errors.Is(err, fault.Conflict) {
 			return nil, fault.Newf(fault.Denied, "Permission denied: ACL bootstrap no longer allowed in this datacenter: %v", err)

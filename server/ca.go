@@ -126,7 +126,7 @@ func (s caOps) forget(ctx context.Context, in *rpc.ForgetDatacenterRequest) (*rp
 // before the CA does.
 func (s caOps) forgetAtPrimary(ctx context.Context, in *rpc.ForgetDatacenterRequest, fromPool error) error {
 	if fromPool != nil && !errors.Is(fromPool, fault.NotFound) || s.cfg.MeshOff ||
-		s.store.CA() == nil || s.deps.Remote == nil || in.Name == s.primary() {
+		s.store.CA() == nil || in.Name == s.primary() {
 		return fromPool
 	}
 	out, err := rpc.Call(ctx, s.deps.Remote, rpc.CAForget,

@@ -115,7 +115,7 @@ func (s catalogOps) deregisterServices(ctx context.Context, node string) error {
 }
 
 func (s catalogOps) datacenters(context.Context, *rpc.DatacentersRequest) (*rpc.DatacentersReply, error) {
-	out := &rpc.DatacentersReply{Datacenters: s.deps.Datacenters.Datacenters(), Joining: s.joining()}
+	out := &rpc.DatacentersReply{Datacenters: s.deps.Datacenters.Datacenters(), Joining: s.deps.Joining()}
 	if s.promotionRecord() != nil {
 		out.Primary = s.primary()
 	}

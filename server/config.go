@@ -12,7 +12,7 @@ type Config struct {
 	Datacenter string
 	// Domain and AltDomain are those of the DNS server. Domain defaults to "consul".
 	Domain, AltDomain string
-	// Node and DataDir say where a datacenter saves its uncopied changes. DataDir defaults to the temporary directory.
+	// Node is the name of this server. DataDir gets the files of unreplicated changes, and defaults to the temporary directory.
 	Node, DataDir string
 	// PrimaryDatacenter is authoritative for ACLs and config entries. It defaults to Datacenter. A promotion replaces it.
 	PrimaryDatacenter string

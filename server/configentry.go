@@ -30,7 +30,7 @@ func handleConfigEntries(s *Server, c configOps) {
 // apply writes or deletes a config entry in the primary datacenter.
 func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.ConfigApplyReply, error) {
 	in = in.Unguarded()
-	if s.primary() != s.cfg.Datacenter {
+	if !s.isPrimary() {
 		out, err := forward(ctx, s.Server, rpc.ConfigApply, in.Guarded())
 		if err == nil && out.Done && isPolicy(in.Put) {
 			v, _ := s.Filter(ctx, in.Target)                       // without a filter, the warnings name no agent
@@ -133,7 +133,7 @@ func isPolicy(e *configentry.Entry) bool { return e != nil && e.Kind == configen
 func (s configOps) surroundings(v *authz.Filter) configentry.Surroundings {
 	st := s.store.State()
 	return configentry.Surroundings{
-		Datacenters: s.knownDatacenters(), Entries: st.ConfigEntries().Set(), Located: st.Located,
+		Datacenters: s.deps.Datacenters.Datacenters(), Entries: st.ConfigEntries().Set(), Located: st.Located,
 		Registered: func(service string) bool {
 			_, instances := st.CatalogService(nil, service, false)
 			return len(instances) > 0
@@ -158,14 +158,6 @@ func (s configOps) warnings(v *authz.Filter, e *configentry.Entry) warning.List 
 			e.Kind, e.Name)
 	}
 	return list
-}
-
-// knownDatacenters returns the names of all datacenters, or nil if the server has no list of them.
-func (s *Server) knownDatacenters() []string {
-	if s.deps.Datacenters == nil {
-		return nil
-	}
-	return s.deps.Datacenters.Datacenters()
 }
 
 func (s configOps) get(ctx context.Context, in *rpc.ConfigGetRequest) (*rpc.ConfigEntriesReply, error) {

@@ -16,11 +16,7 @@ func (s poolOps) connected(_ context.Context, in *rpc.ConnectedRequest) (*rpc.Co
 	if err := s.checkDatacenter(in.Target); err != nil {
 		return nil, err
 	}
-	out := &rpc.ConnectedReply{Unnamed: int(s.unnamedSessions.Load())}
-	if s.deps.Connected != nil {
-		out.Nodes = s.deps.Connected()
-	}
-	return out, nil
+	return &rpc.ConnectedReply{Unnamed: int(s.unnamedSessions.Load()), Nodes: s.deps.Connected()}, nil
 }
 
 func (s poolOps) disconnected(ctx context.Context, in *rpc.DisconnectedRequest) (*rpc.DisconnectedReply, error) {
@@ -38,7 +34,7 @@ func (s poolOps) disconnected(ctx context.Context, in *rpc.DisconnectedRequest) 
 		return nil, err
 	}
 	out := new(rpc.DisconnectedReply)
-	for _, a := range s.disconnectedAgents() {
+	for _, a := range s.deps.Disconnected() {
 		if v.MayRead(acl.Node, a.Node) {
 			out.Agents = append(out.Agents, a)
 		}
@@ -46,18 +42,11 @@ func (s poolOps) disconnected(ctx context.Context, in *rpc.DisconnectedRequest) 
 	return out, nil
 }
 
-func (s *Server) disconnectedAgents() []rpc.DisconnectedAgent {
-	if s.deps.Disconnected == nil {
-		return nil
-	}
-	return s.deps.Disconnected()
-}
-
 // publishDisconnected makes the leader count and name the agents without a session.
 func (s *Server) publishDisconnected(r *metrics.Registry, dc metrics.Label) {
-	r.OnCollect(func() { r.Gauge(metrics.DisconnectedAgents, dc).Set(float64(len(s.disconnectedAgents()))) })
+	r.OnCollect(func() { r.Gauge(metrics.DisconnectedAgents, dc).Set(float64(len(s.deps.Disconnected()))) })
 	r.GaugeSet(metrics.DisconnectedAgent, func() (out []metrics.Reading) {
-		all := s.disconnectedAgents()
+		all := s.deps.Disconnected()
 		for _, a := range all[:min(len(all), maxDisconnectedSeries)] {
 			out = append(out, metrics.Reading{Labels: []metrics.Label{dc, {Name: "node", Value: a.Node}}, Value: 1})
 		}

@@ -182,7 +182,7 @@ func (s drainOps) strandsMesh(ctx context.Context, d *catalog.Drain, service str
 func (s drainOps) choose(ctx context.Context, service string, d *catalog.Drain, now time.Time, mesh bool) steer.Choice {
 	name := resolve.Name{
 		Service: service, Client: steer.Client{Datacenter: s.cfg.Datacenter}, Now: now,
-		Datacenters: s.knownDatacenters, Joining: s.joining,
+		Datacenters: s.deps.Datacenters.Datacenters, Joining: s.deps.Joining,
 		Source: func(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
 			if dc == "" || catalog.EqualFold(dc, s.cfg.Datacenter) {
 				return s.drained(d, service, mesh), view.State{}, nil
@@ -243,7 +243,7 @@ func (s drainOps) drained(d *catalog.Drain, service string, mesh bool) *view.Ser
 // remoteService looks a service up in this server's views. A refusal makes it unknown, because other agents may have a
 // DNS token that reads it.
 func (s drainOps) remoteService(ctx context.Context, dc, service string, mesh bool) (*view.Service, view.State, error) {
-	if s.deps.Names == nil || ctx.Err() != nil {
+	if ctx.Err() != nil {
 		return nil, view.State{}, fault.Unavailable
 	}
 	lookUp := s.deps.Names.Service

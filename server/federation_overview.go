@@ -33,14 +33,11 @@ func (s *Server) federationOverview(ctx context.Context, in *rpc.FederationOverv
 	var wg sync.WaitGroup
 	unanswered := make([]error, len(out.Datacenters))
 	for i := range out.Datacenters {
-		if dc := &out.Datacenters[i]; s.deps.Remote != nil && dc.Path != rpc.PathNone && isCurrent(dc.State) {
+		if dc := &out.Datacenters[i]; dc.Path != rpc.PathNone && isCurrent(dc.State) {
 			wg.Go(func() { unanswered[i] = s.askDatacenter(ctx, dc) })
 		}
 	}
-	var peers []rpc.Caller
-	if s.deps.Peers != nil {
-		peers = s.deps.Peers()
-	}
+	peers := s.deps.Peers()
 	reports, errs := make([]*rpc.FederationOverviewReply, len(peers)), make([]error, len(peers))
 	for i, peer := range peers {
 		wg.Go(func() {
@@ -96,25 +93,16 @@ func (s *Server) askDatacenter(ctx context.Context, dc *rpc.DatacenterStatus) er
 // localOverview returns what this server knows without asking another.
 func (s *Server) localOverview() *rpc.FederationOverviewReply {
 	out := &rpc.FederationOverviewReply{
-		Server: s.deps.NodeName, Datacenter: s.cfg.Datacenter, Primary: s.primary(),
-		Follows: s.deps.Followed != nil && len(s.deps.Followed()) > 0, Datacenters: []rpc.DatacenterStatus{s.ownStatus()},
+		Server: s.cfg.Node, Datacenter: s.cfg.Datacenter, Primary: s.primary(),
+		Follows: len(s.deps.Followed()) > 0, Datacenters: []rpc.DatacenterStatus{s.ownStatus()},
 	}
-	var problems []rpc.FederationProblem
-	if s.deps.Problems != nil {
-		problems = s.deps.Problems()
-	}
-	var links []rpc.Link
-	if s.deps.Links != nil {
-		links = s.deps.Links()
-	}
+	problems := s.deps.Problems()
+	links := s.deps.Links()
 	for _, l := range links {
 		out.Links = append(out.Links, rpc.ServerLink{Link: l, LocalServer: out.Server})
 		problems = append(problems, linkProblems(l)...)
 	}
-	var estimates map[string]time.Duration
-	if s.deps.RoundTrips != nil {
-		estimates = s.deps.RoundTrips()
-	}
+	estimates := s.deps.RoundTrips()
 	for _, name := range s.federated() {
 		mirror := s.deps.Mirror(name)
 		out.Datacenters = append(out.Datacenters, remoteStatus(name, mirror, links, estimates[name]))
@@ -135,12 +123,9 @@ func (s *Server) localOverview() *rpc.FederationOverviewReply {
 
 // federated returns the remote datacenters without the followed clusters of Consul, sorted.
 func (s *Server) federated() []string {
-	if s.deps.Datacenters == nil || s.deps.Mirror == nil {
-		return nil
-	}
 	names := slices.Sorted(slices.Values(s.deps.Datacenters.Datacenters()))
 	return slices.DeleteFunc(names, func(dc string) bool {
-		return dc == s.cfg.Datacenter || s.deps.FollowedFeed != nil && s.deps.FollowedFeed(dc) != nil
+		return dc == s.cfg.Datacenter || s.deps.FollowedFeed(dc) != nil
 	})
 }
 

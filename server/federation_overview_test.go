@@ -39,15 +39,16 @@ func (k *knownSites) attach(n int, d *server.Deps) {
 func TestOverviewMergesLinksAndProblems(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := func(name string, peers []rpc.Caller, links ...rpc.Link) *server.Server {
-			return openWith(t, func(d *server.Deps) {
+			s, _ := openAs(t, true, 20*time.Second, func(c *server.Config, d *server.Deps) {
 				new(knownSites).attach(100, d)
-				d.NodeName = name
+				c.Node = name
 				d.Peers = func() []rpc.Caller { return peers }
 				d.Links = func() []rpc.Link { return links }
 				d.Problems = func() []rpc.FederationProblem {
 					return []rpc.FederationProblem{{Datacenter: "site007", Text: "a clone"}}
 				}
 			})
+			return s
 		}
 		refused := rpc.Link{Address: "hub:8300", Problem: "another CA"}
 		second := open("s2", nil, refused,

@@ -80,7 +80,7 @@ func (s *Server) catalogState() *state.State {
 func (s poolOps) federationStatus(ctx context.Context, in *rpc.FederationStatusRequest) (*rpc.FederationStatusReply, error) {
 	out := &rpc.FederationStatusReply{Primary: rpc.PrimaryStatus{Datacenter: s.primary(), ReplicationStopped: s.ReplicationStopped()}}
 	return out, s.read(ctx, &rpc.ReadOptions{Target: in.Target}, &out.ReadMeta, func(_ memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		if err := v.Need(acl.Operator, "", acl.Read); err != nil || s.deps.Followed == nil {
+		if err := v.Need(acl.Operator, "", acl.Read); err != nil {
 			return 0, err
 		}
 		out.Followed = s.deps.Followed()

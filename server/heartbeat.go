@@ -18,7 +18,7 @@ func (s catalogOps) heartbeat(ctx context.Context, in *rpc.HeartbeatRequest) (*r
 	if err := s.Authorize(ctx, in.Target, acl.Node, authz.CanonicalNode(s.store.State(), in.Node), acl.Write); err != nil {
 		return nil, err
 	}
-	if n, ok := s.store.State().Node(in.Node); ok && hasMeta(n.Meta, in.Meta) && s.deps.Heartbeat != nil {
+	if n, ok := s.store.State().Node(in.Node); ok && hasMeta(n.Meta, in.Meta) {
 		s.deps.Heartbeat(in.Node, in.Outdated)
 	}
 	return new(rpc.Empty), nil

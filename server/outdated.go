@@ -17,9 +17,6 @@ import (
 // policies and drains. The argument what names the object that was written, such as "the drain".
 func (s *Server) outdatedWarning(to *warning.List, v *authz.Filter, what string) {
 	s.outdatedAgents(to, v, what)
-	if s.deps.Outdated == nil {
-		return
-	}
 	_, datacenters := s.deps.Outdated(fsm.SteeringLevel)
 	if len(datacenters) == 0 {
 		return
@@ -38,9 +35,6 @@ func (s *Server) outdatedAgents(to *warning.List, v *authz.Filter, what string) 
 
 // agentsBelow adds a warning about the client agents that ignore something, because they lack a command level.
 func (s *Server) agentsBelow(to *warning.List, v *authz.Filter, level uint16, what string) {
-	if s.deps.Outdated == nil {
-		return
-	}
 	if agents, _ := s.deps.Outdated(int(level)); len(agents) > 0 {
 		to.Addf("these client agents of %s run an earlier release, and ignore %s until they are upgraded: %s",
 			s.cfg.Datacenter, what, someNodes(v, agents))

@@ -18,9 +18,6 @@ func (s poolOps) ping(_ context.Context, in *rpc.PingRequest) (*rpc.PingReply, e
 		return nil, fault.Newf(fault.Invalid, "the request pings %d nodes; the maximum is %d", len(in.Nodes), rpc.MaxPings)
 	}
 	out := new(rpc.PingReply)
-	if s.deps.Ping == nil {
-		return out, nil
-	}
 	for i, n := range in.Nodes {
 		if heard, ok := s.deps.Ping(n.Name, n.ID); ok {
 			out.Answers = append(out.Answers, rpc.PingAnswer{Node: i, Age: time.Since(heard.At), Synced: heard.Synced})

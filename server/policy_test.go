@@ -11,15 +11,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/raft"
-	"go.uber.org/zap"
-
 	"consul.internal/internal/fault"
 	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/servertest"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
+	"github.com/hashicorp/raft"
+	"go.uber.org/zap"
 )
 
 const webPolicy = `{"Kind":"traffic-policy","Name":"web","Weighted":false,"Failover":[],"Warmup":"30s"}`
@@ -52,8 +52,8 @@ func besideServerOf(t *testing.T, level uint16, as server.Config, deps server.De
 		t.Fatal(err)
 	}
 	old.Store(true)
-	as.RPCHoldTimeout, deps.Store, deps.Log = time.Second, st, zap.NewNop()
-	return server.New(as, deps), st, func() { old.Store(false) }
+	as.RPCHoldTimeout = time.Second
+	return server.New(as, servertest.With(servertest.Deps(st, zap.NewNop()), deps)), st, func() { old.Store(false) }
 }
 
 // background runs a duty of the leader until the test ends.

@@ -142,7 +142,7 @@ func (s *Server) editPromotionRecord(ctx context.Context, edit func(r *promotion
 func (s *Server) dropUnusedOverrides(ctx context.Context) {
 	r, used := s.promotionRecord(), []string{s.configuredPrimary()}
 	unused := func(name string) bool { return !slices.Contains(used, name) }
-	if r == nil || !slices.ContainsFunc(r.Overrides, unused) || s.deps.Peers == nil {
+	if r == nil || !slices.ContainsFunc(r.Overrides, unused) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, primaryTimeout)
@@ -169,7 +169,7 @@ func (s *Server) awaitFirstExchange(ctx context.Context) {
 		return
 	default:
 	}
-	if s.deps.RemoteServers == nil || !s.isPrimary() || !s.store.IsLeader() || len(s.deps.Datacenters.Datacenters()) < 2 {
+	if !s.isPrimary() || !s.store.IsLeader() || len(s.deps.Datacenters.Datacenters()) < 2 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)

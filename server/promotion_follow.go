@@ -42,7 +42,7 @@ func (s *Server) mayPromote(ctx context.Context, secret string) error {
 
 // verifyPromotion checks the promoting token against this datacenter's own tokens. It returns "" if the token is good.
 func (s *Server) verifyPromotion(ctx context.Context, p promotion.Promotion) promotion.Refusal {
-	if s.deps.Clusters != nil && s.deps.Clusters.Unused(p.Datacenter, p.Cluster) {
+	if s.deps.Clusters.Unused(p.Datacenter, p.Cluster) {
 		return promotion.Unused
 	}
 	if !s.cfg.ACL.Enabled {
@@ -98,7 +98,7 @@ func (s *Server) consider(ctx context.Context, h promotion.History, vouched bool
 
 // follow stores the last promotion of h, or returns the reason why it does not.
 func (s *Server) follow(ctx context.Context, h promotion.History) (promotion.Refusal, error) {
-	if h.Last().Datacenter == s.cfg.Datacenter && !s.isPrimary() && s.deps.Remote != nil {
+	if h.Last().Datacenter == s.cfg.Datacenter && !s.isPrimary() {
 		return s.resume(ctx, h)
 	}
 	return "", s.paused(ctx, func() error {

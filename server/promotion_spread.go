@@ -128,10 +128,8 @@ func (s *Server) doubt(datacenter string) {
 // remoteDatacenters returns the servers of the other datacenters, by datacenter.
 func (s *Server) remoteDatacenters() map[string][]RemoteServer {
 	all := map[string][]RemoteServer{}
-	if s.deps.RemoteServers != nil && s.deps.Remote != nil {
-		for _, sv := range s.deps.RemoteServers() {
-			all[sv.Datacenter] = append(all[sv.Datacenter], sv)
-		}
+	for _, sv := range s.deps.RemoteServers() {
+		all[sv.Datacenter] = append(all[sv.Datacenter], sv)
 	}
 	return all
 }

@@ -49,9 +49,6 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 		return nil
 	}
 	plan := q.Service.Failover.Plan(s.cfg.Datacenter, s.deps.Datacenters.Datacenters(), func(dc string) bool {
-		if s.deps.Names == nil {
-			return false
-		}
 		st, _ := s.deps.Names.State(ctx, dc) // the verdict is valid in spite of an error
 		return st.Lost
 	})
@@ -63,7 +60,7 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 			return t
 		}
 	}
-	if s.joining() {
+	if s.deps.Joining() {
 		lookups = append(lookups, view.Unlisted)
 	}
 	limit := failoverTimeout
@@ -88,8 +85,6 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 	}
 	return nil
 }
-
-func (s *Server) joining() bool { return s.deps.Joining != nil && s.deps.Joining() }
 
 // describeFailover writes a choice into the reply. Without an instance, the reply names the last
 // datacenter that has answered.
@@ -120,9 +115,6 @@ func describeFailover(c *steer.Choice, out *rpc.QueryExecuteReply) {
 // request needs, or if the datacenter is not current. Otherwise the datacenter is asked, and the view
 // learns the service meanwhile, for an outage.
 func (s queryOps) targetAt(ctx context.Context, dc string, q *query.Query, in *rpc.QueryExecuteRequest) steer.Target {
-	if s.deps.Names == nil {
-		return s.targetByCall(ctx, dc, q, in, view.State{})
-	}
 	st, err := s.deps.Names.State(ctx, dc)
 	if errors.Is(err, fault.NotFound) {
 		return s.targetByCall(ctx, dc, q, in, st)
@@ -185,9 +177,6 @@ func (s queryOps) targetInView(ctx context.Context, dc string, q *query.Query, i
 
 // targetByCall executes a query in another datacenter, whose view has the state st.
 func (s queryOps) targetByCall(ctx context.Context, dc string, q *query.Query, in *rpc.QueryExecuteRequest, st view.State) steer.Target {
-	if s.deps.Remote == nil {
-		return st.Target(fault.Newf(fault.NoRoute, "No path to datacenter"))
-	}
 	opts := rpc.ReadOptions{Target: rpc.Target{Datacenter: dc, Token: in.Token}, Consistency: in.Consistency, MaxStale: in.MaxStale}
 	if in.Consistency == rpc.Stale && !st.Stale {
 		opts.MaxStale = cmp.Or(opts.MaxStale, steer.StaleAfter) // some server there has a leader

@@ -113,7 +113,7 @@ func (s *Server) Replications() []ReplicationStatus { return s.replications.list
 // ReplicateConfig replicates the primary datacenter's config entries and DNS zones until ctx is done. It runs on
 // the leader and returns immediately in the primary datacenter.
 func (s *Server) ReplicateConfig(ctx context.Context) {
-	if s.primary() == s.cfg.Datacenter || s.deps.Remote == nil {
+	if s.isPrimary() {
 		return
 	}
 	var wg sync.WaitGroup
@@ -232,9 +232,6 @@ func (s *Server) lacksPolicies(out *rpc.ConfigEntriesReply) bool {
 	if out.WithPolicies || slices.ContainsFunc(out.Entries, isPolicy) {
 		return false
 	}
-	if s.deps.Outdated == nil {
-		return true
-	}
 	_, old := s.deps.Outdated(fsm.SteeringLevel)
 	return !slices.Contains(old, s.primary())
 }
@@ -250,7 +247,7 @@ func (s *Server) writeConfigReplica(ctx context.Context, c *fsm.ChangeConfig) er
 // BootstrapConfig creates any missing entries listed in config_entries.bootstrap. It runs on the
 // primary datacenter's leader.
 func (s *Server) BootstrapConfig(ctx context.Context) {
-	if s.primary() != s.cfg.Datacenter {
+	if !s.isPrimary() {
 		return
 	}
 	// Traffic policies come last, because they may have to wait for the upgrade of other servers.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"sync/atomic"
 	"time"
 
@@ -16,14 +15,11 @@ import (
 	"consul.internal/model/history"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
-	"consul.internal/rpc/push"
 	"consul.internal/server/authz"
 	"consul.internal/server/checkers"
 	"consul.internal/server/zonecopy"
 	"consul.internal/store"
-	"consul.internal/view"
 	"github.com/hashicorp/go-memdb"
-	"go.uber.org/zap"
 )
 
 // Server handles RPC operations against the local store.
@@ -63,67 +59,6 @@ type handler func(ctx context.Context, in, out any) error
 
 // streamHandler serves a stream until it ends.
 type streamHandler func(ctx context.Context, c rpc.Stream) error
-
-// Deps holds a Server's dependencies.
-type Deps struct {
-	Store       *store.Store
-	Feed        *view.Feed // pushes changes of the store to views
-	Pools       Pools
-	Datacenters DatacenterPool // other datacenters
-	Clusters    Clusters       // optional
-	Log         *zap.Logger
-	// Remote calls remote datacenters. If it is nil, they are unreachable.
-	Remote rpc.Caller
-	// Peers returns the other running servers of this datacenter; optional.
-	Peers func() []rpc.Caller
-	// Primary resolves tokens that are not replicated from the primary datacenter. It is unused while this
-	// datacenter is the primary, and nil when ACLs are disabled.
-	Primary *acl.Resolver
-	// Names is the in-memory view of remote datacenters' services. If it is nil, prepared query
-	// failover never answers from memory.
-	Names Names
-	// Ping pings the agent of a node, and returns its last answer; see push.Server.Ping. Optional.
-	Ping func(node, nodeID string) (push.Heard, bool)
-	// Connected returns the folded names of the client agents that have a session at this server; optional.
-	Connected func() []string
-	// Disconnected returns the live client agents without a session while this server is the leader; optional.
-	Disconnected func() []rpc.DisconnectedAgent
-	// Outdated returns the client agents and the remote datacenters that are too old for a command level; optional.
-	Outdated func(level int) (agents, datacenters []string)
-	// RemoteServers returns the servers of the other datacenters; optional.
-	RemoteServers func() []RemoteServer
-	// TransfersDomain reports whether dns_config.transfer gives the agent's domain to secondaries; optional.
-	TransfersDomain func() bool
-	// Dial connects to the primary of a secondary zone by TCP.
-	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// Joining reports whether this server has yet to learn which other datacenters exist; optional.
-	Joining func() bool
-	// Leases tracks session TTLs while this server is the leader. If it is nil, every renewal is
-	// accepted.
-	Leases Leases
-	// Heartbeat notes the heartbeat of a node while this server is the leader; optional.
-	Heartbeat func(node string, outdated bool)
-	// LacksHealth is called when an agent has written its node, and the node has no serfHealth check; optional.
-	LacksHealth func(node string)
-	// Followed returns the status of the external Consul datacenters being followed; optional.
-	Followed func() []rpc.FollowedDatacenter
-	// NodeName is this server's name in the overview of the federation.
-	NodeName string
-	// DNSToken returns the token by which this server answers DNS; optional.
-	DNSToken func() string
-	// Mirror returns the status of this server's view of a remote datacenter; optional.
-	Mirror func(datacenter string) view.MirrorStatus
-	// RoundTrips returns the estimated round trips to remote datacenters; optional.
-	RoundTrips func() map[string]time.Duration
-	// Links returns this server's links with other datacenters; optional.
-	Links func() []rpc.Link
-	// Problems returns the faults between datacenters that this server has found; optional.
-	Problems func() []rpc.FederationProblem
-	// FollowedFeed returns the Feed of a followed datacenter, or nil; optional.
-	FollowedFeed func(datacenter string) *view.Feed
-	// Relay opens a session for the names of a remote datacenter; see datacenters.Views.Subscribe. Optional.
-	Relay func(ctx context.Context, datacenter string, limit *view.Detour, wake func()) (view.Subscriber, error)
-}
 
 // New returns a Server that performs operations on deps.Store.
 func New(cfg Config, deps Deps) *Server {

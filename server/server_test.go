@@ -10,6 +10,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/leader"
+	"consul.internal/server/servertest"
 	"consul.internal/store"
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap/zaptest"
@@ -58,7 +59,7 @@ func openAs(t *testing.T, bootstrap bool, hold time.Duration, change func(*serve
 			t.Fatal(err)
 		}
 	}
-	deps := server.Deps{Store: st, Log: log}
+	deps := servertest.Deps(st, log)
 	as := server.Config{
 		Datacenter: "dc1", DataDir: t.TempDir(), RPCHoldTimeout: hold, DefaultQueryTime: time.Minute, MaxQueryTime: time.Minute,
 	}

@@ -86,7 +86,7 @@ func (s sessionOps) renew(ctx context.Context, in *rpc.SessionRequest) (*rpc.Ses
 		}
 	}
 	out := new(rpc.SessionsReply)
-	if session == nil || s.deps.Leases != nil && !s.deps.Leases.Renew(session) {
+	if session == nil || !s.deps.Leases.Renew(session) {
 		return out, nil
 	}
 	// Reread the session, which may have been destroyed during the renewal.

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"consul.internal/acl"
-	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
@@ -18,13 +17,8 @@ func (s *Server) Subscribe(ctx context.Context, r push.Request, wake func()) (vi
 	if r.Datacenter == "" || r.Datacenter == s.cfg.Datacenter {
 		return s.deps.Feed.SubscribeAs(ctx, r.Node, wake)
 	}
-	if s.deps.FollowedFeed != nil {
-		if feed := s.deps.FollowedFeed(r.Datacenter); feed != nil {
-			return feed.Subscribe(ctx, wake)
-		}
-	}
-	if s.deps.Relay == nil {
-		return nil, fault.Newf(fault.NotFound, "no datacenter %q is known here", r.Datacenter)
+	if feed := s.deps.FollowedFeed(r.Datacenter); feed != nil {
+		return feed.Subscribe(ctx, wake)
 	}
 	if r.Hop > 1 {
 		return s.deps.Relay(ctx, r.Datacenter, &r.Limit, wake)

@@ -73,7 +73,7 @@ func (s catalogOps) change(ctx context.Context, c rpc.SyncChange, agentID string
 		return s.deregisterAt(ctx, c.Deregister, agentID)
 	}
 	index, err := s.registerAt(ctx, c.Register, agentID)
-	if err == nil && !c.Register.SkipNodeUpdate && s.deps.LacksHealth != nil {
+	if err == nil && !c.Register.SkipNodeUpdate {
 		if _, ok := s.store.State().Inventory(nil).Check(c.Register.Node.Name, catalog.SerfHealth); !ok {
 			s.deps.LacksHealth(c.Register.Node.Name)
 		}

@@ -11,6 +11,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/servertest"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
 	"github.com/hashicorp/raft"
@@ -54,7 +55,7 @@ func TestLenientRulesBesideEarlierRelease(t *testing.T) {
 	}
 	s := server.New(server.Config{
 		Datacenter: "dc1", RPCHoldTimeout: time.Minute, ACL: server.ACL{Enabled: true, InitialManagement: master},
-	}, server.Deps{Store: st, Log: zap.NewNop()})
+	}, servertest.Deps(st, zap.NewNop()))
 	s.BootstrapACL(t.Context())
 
 	const rules = `operator = "Read" namespace "other" { acl = "write" }`

@@ -20,6 +20,8 @@ import (
 func pausedWrite(t *testing.T, lines ...string) (*server.Server, *store.Store, func() (*rpc.ZoneApplyReply, error)) {
 	pool := &pausingPool{resume: make(chan struct{})}
 	s, st := openAs(t, true, time.Second, func(_ *server.Config, d *server.Deps) { d.Datacenters = pool })
+	background(t, s.SpreadPromotions) // until its first round, each write asks the pool before it takes a lock
+	synctest.Wait()
 	for _, zone := range []string{"corp.consul.", "other.example."} {
 		do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: zone, Create: true})
 	}

@@ -44,7 +44,7 @@ func (s *Server) reserved(name string) bool {
 
 func (s *Server) isDatacenter(name string) bool {
 	same := func(dc string) bool { return catalog.EqualFold(dc, name) }
-	return same(s.cfg.Datacenter) || slices.ContainsFunc(s.knownDatacenters(), same)
+	return same(s.cfg.Datacenter) || slices.ContainsFunc(s.deps.Datacenters.Datacenters(), same)
 }
 
 // inAltDomain reports whether a name is answered by the same name in the agent's domain.

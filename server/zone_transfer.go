@@ -73,7 +73,7 @@ func (s *Server) hasSecondaries(z *dnszone.Zone) bool {
 		return false
 	}
 	if z.Name == s.domain() {
-		return s.deps.TransfersDomain != nil && s.deps.TransfersDomain()
+		return s.deps.TransfersDomain()
 	}
 	_, keys := s.store.State().TSIGKeys(nil)
 	return len(z.Settings.Transfer.Allow) > 0 ||

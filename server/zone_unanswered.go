@@ -134,10 +134,10 @@ func (s *Server) unansweredHere(ctx context.Context, v *authz.Filter, in rpc.Una
 	defer cancel()
 	var peers []rpc.Caller
 	var outdated []string
-	if !in.Local && s.deps.Peers != nil && s.cfg.ACL.Enabled && len(in.Causes) > 0 {
+	if !in.Local && s.cfg.ACL.Enabled && len(in.Causes) > 0 {
 		peers = s.deps.Peers()
 	}
-	if !in.Local && s.deps.Outdated != nil {
+	if !in.Local {
 		outdated, _ = s.deps.Outdated(fsm.ContinuityLevel)
 	}
 	in.Local = true
@@ -191,12 +191,9 @@ func (g *agentGroup) lacks(c rpc.ZoneCause) bool {
 
 // agentGroups returns this server and the client agents that have a session at it.
 func (s *Server) agentGroups(ctx context.Context, v *authz.Filter) (groups []*agentGroup) {
-	if s.deps.Feed == nil || s.deps.DNSToken == nil {
-		return nil
-	}
 	filters := s.deps.Feed.ZoneSubscribers()
 	if own, err := s.NameFilter(ctx, s.deps.DNSToken()); err == nil { // an agent reports a refused token itself
-		filters[s.deps.NodeName] = own
+		filters[s.cfg.Node] = own
 	}
 	nodes := map[string][]string{}
 	for node, f := range filters {

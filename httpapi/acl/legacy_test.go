@@ -15,6 +15,7 @@ import (
 
 	"consul.internal/httpapi"
 	"consul.internal/server"
+	"consul.internal/server/servertest"
 	"consul.internal/store"
 )
 
@@ -147,7 +148,7 @@ func edgeOver(t *testing.T, secret string, on bool) http.Handler {
 	s := server.New(server.Config{
 		Datacenter: "dc1", RPCHoldTimeout: time.Minute, DefaultQueryTime: time.Minute, MaxQueryTime: time.Minute,
 		ACL: server.ACL{Enabled: on, InitialManagement: secret},
-	}, server.Deps{Store: st, Log: log})
+	}, servertest.Deps(st, log))
 	s.BootstrapACL(t.Context())
 	web := httpapi.DefaultConfig()
 	web.Datacenter, web.NodeName = "dc1", "node-a"

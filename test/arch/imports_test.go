@@ -37,7 +37,7 @@ var (
 		{clientCommands, components, "commands use an agent only through the official client"},
 		{[]string{""}, []string{"daemon"}, "only cmd/consul starts an agent"},
 		{[]string{""}, []string{"test/aclmatrix", "test/conformance", "test/judge", "test/cluster", "test/memnet",
-			"test/released", "test/rig", "test/harness", "cmd/consul/commandtest"}, "they serve tests"},
+			"test/released", "test/rig", "test/harness", "cmd/consul/commandtest", "server/servertest"}, "they serve tests"},
 	}
 	// exempt lists packages to which a rule for all packages ("") does not apply.
 	exempt = map[string][]string{

@@ -19,6 +19,7 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/httpapi"
 	"consul.internal/server"
+	"consul.internal/server/servertest"
 	"consul.internal/store"
 )
 
@@ -48,7 +49,7 @@ func agent(t *testing.T, secret string) string {
 	s := server.New(server.Config{
 		Datacenter: "dc1", RPCHoldTimeout: time.Minute, DefaultQueryTime: time.Minute, MaxQueryTime: time.Minute,
 		ACL: server.ACL{Enabled: true, InitialManagement: secret},
-	}, server.Deps{Store: st, Log: log})
+	}, servertest.Deps(st, log))
 	s.BootstrapACL(t.Context())
 	web := httpapi.DefaultConfig()
 	web.Datacenter, web.NodeName, web.ACLs, web.ACLDefaultPolicy = "dc1", "node-a", true, "allow"

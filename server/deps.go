@@ -1,0 +1,105 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"reflect"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/rpc"
+	"consul.internal/rpc/push"
+	"consul.internal/store"
+	"consul.internal/view"
+	"go.uber.org/zap"
+)
+
+// Router reaches other agents. It is implemented by federation.Router.
+type Router interface {
+	rpc.Caller
+	Ping(node, nodeID string) (push.Heard, bool)
+	Connected() []string
+}
+
+// Views has the names of remote datacenters. It is implemented by datacenters.Views.
+type Views interface {
+	Names
+	Status(datacenter string) view.MirrorStatus
+	Subscribe(ctx context.Context, datacenter string, limit *view.Detour, wake func()) (view.Subscriber, error)
+}
+
+// Attach sets Remote, Ping, Connected, Feed, Names, Relay and Mirror in the Deps. The router, the feed and the views need the
+// Server, and so cannot exist before it. Call Attach before any other goroutine uses the Server.
+func (s *Server) Attach(r Router, feed *view.Feed, v Views) error {
+	s.deps.Remote, s.deps.Ping, s.deps.Connected = r, r.Ping, r.Connected
+	s.deps.Feed, s.deps.Names, s.deps.Relay, s.deps.Mirror = feed, v, v.Subscribe, v.Status
+	return s.deps.check()
+}
+
+// Deps are all required, except Primary. Attach sets those that cannot exist before the Server.
+type Deps struct {
+	Store       *store.Store
+	Feed        *view.Feed // pushes changes of the store to views
+	Pools       Pools
+	Datacenters DatacenterPool // other datacenters
+	Clusters    Clusters
+	Log         *zap.Logger
+	// Remote calls remote datacenters.
+	Remote rpc.Caller
+	// Peers returns the other running servers of this datacenter.
+	Peers func() []rpc.Caller
+	// Primary resolves tokens that are not replicated from the primary datacenter. It is unused while this
+	// datacenter is the primary, and nil when ACLs are disabled.
+	Primary *acl.Resolver
+	// Names is the in-memory view of remote datacenters' services.
+	Names Names
+	// Ping pings the agent of a node, and returns its last answer; see push.Server.Ping.
+	Ping func(node, nodeID string) (push.Heard, bool)
+	// Connected returns the folded names of the client agents that have a session at this server.
+	Connected func() []string
+	// Disconnected returns the live client agents without a session while this server is the leader.
+	Disconnected func() []rpc.DisconnectedAgent
+	// Outdated returns the client agents and the remote datacenters that are too old for a command level.
+	Outdated func(level int) (agents, datacenters []string)
+	// RemoteServers returns the servers of the other datacenters.
+	RemoteServers func() []RemoteServer
+	// TransfersDomain reports whether dns_config.transfer gives the agent's domain to secondaries.
+	TransfersDomain func() bool
+	// Dial connects to the primary of a secondary zone by TCP.
+	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// Joining reports whether this server has yet to learn which other datacenters exist.
+	Joining func() bool
+	// Leases tracks session TTLs while this server is the leader.
+	Leases Leases
+	// Heartbeat notes the heartbeat of a node while this server is the leader.
+	Heartbeat func(node string, outdated bool)
+	// LacksHealth is called when an agent has written its node, and the node has no serfHealth check.
+	LacksHealth func(node string)
+	// Followed returns the status of the external Consul datacenters being followed.
+	Followed func() []rpc.FollowedDatacenter
+	// DNSToken returns the token by which this server answers DNS.
+	DNSToken func() string
+	// Mirror returns the status of this server's view of a remote datacenter.
+	Mirror func(datacenter string) view.MirrorStatus
+	// RoundTrips returns the estimated round trips to remote datacenters.
+	RoundTrips func() map[string]time.Duration
+	// Links returns this server's links with other datacenters.
+	Links func() []rpc.Link
+	// Problems returns the faults between datacenters that this server has found.
+	Problems func() []rpc.FederationProblem
+	// FollowedFeed returns the Feed of a followed datacenter, or nil.
+	FollowedFeed func(datacenter string) *view.Feed
+	// Relay opens a session for the names of a remote datacenter; see datacenters.Views.Subscribe.
+	Relay func(ctx context.Context, datacenter string, limit *view.Detour, wake func()) (view.Subscriber, error)
+}
+
+// check returns an error if a dependency is missing, which would otherwise show only when a request needs it.
+func (d *Deps) check() error {
+	for field, value := range reflect.ValueOf(*d).Fields() {
+		if value.IsZero() && field.Name != "Primary" {
+			return fmt.Errorf("bug: server: Deps.%s is required", field.Name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,79 @@
+// Package servertest builds servers for tests.
+package servertest
+
+import (
+	"context"
+	"net"
+	"reflect"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/kv"
+	"consul.internal/rpc"
+	"consul.internal/rpc/push"
+	"consul.internal/server"
+	"consul.internal/store"
+	"consul.internal/view"
+	"go.uber.org/zap"
+)
+
+// Deps returns the dependencies of a server that knows no other agent. A test that uses the gossip pools sets Pools.
+func Deps(st *store.Store, log *zap.Logger) server.Deps {
+	return server.Deps{
+		Store: st, Log: log, Datacenters: alone{}, Clusters: alone{}, Remote: alone{}, Names: alone{}, Leases: alone{},
+		Feed: view.NewFeed(view.DefaultFeedConfig(), view.FeedDeps{}, view.NewDirectory()),
+
+		Peers: none[[]rpc.Caller], Connected: none[[]string], Disconnected: none[[]rpc.DisconnectedAgent],
+		RemoteServers: none[[]server.RemoteServer], TransfersDomain: none[bool], Joining: none[bool], DNSToken: none[string],
+		Followed: none[[]rpc.FollowedDatacenter], RoundTrips: none[map[string]time.Duration],
+		Links: none[[]rpc.Link], Problems: none[[]rpc.FederationProblem],
+
+		Ping:         func(_, _ string) (push.Heard, bool) { return push.Heard{}, false },
+		Outdated:     func(int) (_, _ []string) { return nil, nil },
+		Dial:         func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed },
+		Heartbeat:    func(string, bool) {},
+		LacksHealth:  func(string) {},
+		Mirror:       func(string) view.MirrorStatus { return view.MirrorStatus{} },
+		FollowedFeed: func(string) *view.Feed { return nil },
+		Relay: func(context.Context, string, *view.Detour, func()) (view.Subscriber, error) {
+			return nil, fault.NotFound
+		},
+	}
+}
+
+func none[T any]() (zero T) { return zero }
+
+// alone reaches no other datacenter, and renews every session.
+type alone struct{}
+
+func (alone) Datacenters() []string                { return nil }
+func (alone) ForgetDatacenter(string) error        { return fault.NotFound }
+func (alone) AcceptCluster(string) (string, error) { return "", nil }
+func (alone) Successor(string) rpc.Caller          { return nil }
+func (alone) Unused(_, _ string) bool              { return false }
+func (alone) Renew(*kv.Session) bool               { return true }
+func (alone) Token() string                        { return "" }
+
+func (alone) Call(context.Context, string, any, any) error {
+	return fault.Newf(fault.NoRoute, "No path to datacenter")
+}
+
+func (alone) State(context.Context, string) (view.State, error) { return view.State{}, fault.NotFound }
+
+func (alone) Service(context.Context, string, string) (*view.Service, view.State, error) {
+	return nil, view.State{}, fault.Unavailable
+}
+
+func (a alone) Endpoints(ctx context.Context, datacenter, name string) (*view.Service, view.State, error) {
+	return a.Service(ctx, datacenter, name)
+}
+
+// With returns deps with the fields that are set in other.
+func With(deps, other server.Deps) server.Deps {
+	for field, value := range reflect.ValueOf(other).Fields() {
+		if !value.IsZero() {
+			reflect.ValueOf(&deps).Elem().FieldByIndex(field.Index).Set(value)
+		}
+	}
+	return deps
+}
