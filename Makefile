@@ -1,5 +1,5 @@
 # make run and make test are all that is needed to start with; both want Go and
-# make, and no C compiler. make help lists the rest.
+# make, and no C compiler. make help lists the everyday targets, and make help-all the rest.
 
 GO      ?= go
 PREFIX  ?= /usr
@@ -44,25 +44,27 @@ BENCHTIME ?= 1s
 BENCHCOUNT ?= 6
 REF       ?= HEAD
 
-.PHONY: test-all test-long race-all lint-all
-.PHONY: interop-mesh interop-mesh-traefik bench-mesh
-.PHONY: discover install-discover test-discover test-migrate test-follow
-.PHONY: help build man demo packages test-packages run docs test test-docs test-cluster torture simulate torture-names test-large test-hostile test-upgrade test-backup interop interop-api interop-prometheus interop-keys interop-dns interop-metrics interop-ui conformance race cover fuzz bench bench-dns bench-scale bench-federation bench-compare vulnerabilities lint fix check install uninstall clean
+# No target is a file. make help shows the descriptions after ##, and make help-all also those after ###.
+TARGETS := $(sort $(shell sed -n 's/^\([a-z][a-z0-9-]*\):.*/\1/p' $(MAKEFILE_LIST)))
+.PHONY: $(TARGETS)
 
-help: ## list the targets
-	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+help: ### list the everyday targets
+	@awk -F':.* ## ' '/^[a-z0-9-]+:.* ## /{printf "  %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+
+help-all: ## list all targets: more tests, benchmarks and binaries, and each NAME of make interop
+	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{sub(/^interop-/, "interop NAME=", $$1); printf "  %-26s %s\n", $$1, $$2}' \
+		$(MAKEFILE_LIST) | LC_ALL=C sort
 
 build: ## build the stripped, static binary build/consul
 	$(GO) build -ldflags '$(LDFLAGS)' -o $(BINARY) ./cmd/consul
 
-discover: ## build build/consul-discover for retry_join = ["provider=..."] (a module of its own; some minutes)
+discover: ### build build/consul-discover for retry_join = ["provider=..."] (a module of its own; some minutes)
 	$(GO) build -C cmd/consul-discover -ldflags '-s -w' -o $(abspath $(BINARY))-discover .
 
-.PHONY: kubernetes test-kubernetes
-kubernetes: ## build build/consul-kubernetes, which registers the services of a cluster (a module of its own)
+kubernetes: ### build build/consul-kubernetes, which registers the services of a cluster (a module of its own)
 	$(GO) build -C cmd/consul-kubernetes -ldflags '-s -w' -o $(abspath $(BINARY))-kubernetes .
 
-test-kubernetes: ## run the tests of consul-kubernetes that need no cluster
+test-kubernetes: ### run the tests of consul-kubernetes that need no cluster
 	$(GO) test -C cmd/consul-kubernetes $(TESTFLAGS) .
 
 run: build ## start an agent with the sample services until Ctrl-C
@@ -74,128 +76,123 @@ demo: build ## run two datacenters on loopback until Ctrl-C, and ask a name acro
 packages: build discover kubernetes ## make build/packages/*.deb and *.rpm (VERSION, ARCH)
 	GO=$(GO) scripts/packages.sh $(BINARY) $(BUILD)
 
-test-packages: build discover kubernetes ## install, run, upgrade and purge the package in a Debian root (root; debootstrap fetches some 100 MB)
+test-packages: build discover kubernetes ### install, run, upgrade and purge the package in a Debian root (root; debootstrap fetches some 100 MB)
 	GO=$(GO) scripts/test-packages.sh $(BINARY) $(BUILD)
 
-man: build ## write manual pages and completions for shells into build/manual
+man: build ### write manual pages and completions for shells into build/manual
 	$(BINARY) manual $(BUILD)/manual
 
 docs: ## write the pages in docs/reference out of the code
 	$(GO) test -count=1 -run '^TestReference$$' ./cmd/consul ./internal/metrics -args -write
 
-test: build ## run every package in its short form and name what was skipped (no root; PACKAGES=./store, TESTFLAGS=-count=1)
+test: build ## run every package in its short form and name what was skipped (no root; PACKAGES=./store, TESTFLAGS)
 	$(GOTEST) -short -timeout 15m $(TESTFLAGS) $(PACKAGES)
 
 test-all: ## run test-long, conformance, test-docs and test-cluster (root; half an hour)
 	@$(MAKE) --no-print-directory -j1 test-long conformance test-docs test-cluster
 
-test-long: build ## run every package in its long form (PACKAGES, TESTFLAGS)
+test-long: build ### run every package in its long form (PACKAGES, TESTFLAGS)
 	$(GOTEST) -timeout 30m $(NOT_MANUAL_OR_RECORDED) $(TESTFLAGS) $(PACKAGES)
 
-test-docs: build ## run the commands of README.md and docs/*.md in namespaces (root); says what was skipped
+test-docs: build ### run the commands of README.md and docs/*.md in namespaces (root); says what was skipped
 	$(GOTEST) -count=1 -parallel 6 -run '^Test(Pages|ParsedOnly)$$' ./test/docs
 
-interop: interop-api interop-mesh interop-prometheus interop-metrics interop-keys interop-dns interop-ui ## run all of other people's programs against the agent (root; minutes)
+# make interop NAME=x runs the target interop-x. Without NAME it runs these, which leaves out the long build of Traefik.
+INTEROP_DEFAULT := api mesh prometheus metrics keys dns ui identity nomad vault haproxy \
+	migration steering federation records resolver containers updates external kubernetes
+INTEROP_NAMES := $(patsubst interop-%,%,$(filter interop-%,$(TARGETS)))
+# Only the command line counts, because some systems have the host's name in the environment variable NAME.
+INTEROP_CHOSEN := $(or $(if $(filter command line,$(origin NAME)),$(NAME)),$(INTEROP_DEFAULT))
+INTEROP_UNKNOWN := $(filter-out $(INTEROP_NAMES),$(INTEROP_CHOSEN))
 
-interop-prometheus: build ## run the service discovery of the real Prometheus against the agent (a module of its own)
+interop: $(if $(INTEROP_UNKNOWN),,$(INTEROP_CHOSEN:%=interop-%)) ## run other people's programs against the agent (root; minutes; NAME=dns for one)
+	$(if $(INTEROP_UNKNOWN),$(error unknown NAME "$(INTEROP_UNKNOWN)"; the names are: $(INTEROP_NAMES)))
+
+interop-prometheus: build ### run the service discovery of the real Prometheus against the agent (a module of its own)
 	cd test/interop/prometheus && $(WITH_BINARY) $(GO) test -count=1 ./...
 
-interop-metrics: build ## have Debian's promtool judge alerts and metrics, and its Prometheus scrape and discover (root; installs it on Debian; RUN=regexp)
+interop-metrics: build ### have Debian's promtool judge alerts and metrics, and its Prometheus scrape and discover (root; installs it on Debian; RUN=regexp)
 	@$(WITH_BINARY) GO=$(GO) scripts/interop-metrics.sh '$(RUN)'
 
-interop-keys: build ## run Patroni, python-consul, npm's consul and libkv's election against the agent (root for installing them)
+interop-keys: build ### run Patroni, python-consul, npm's consul and libkv's election against the agent (root for installing them)
 	@$(WITH_BINARY) GO=$(GO) scripts/interop-keys.sh
 
-interop-api: build ## run the official Go client's own tests against the agent (RUN=regexp)
+interop-api: build ### run the official Go client's own tests against the agent (RUN=regexp)
 	@GO=$(GO) scripts/interop-api.sh $(BINARY) '$(or $(RUN),.)'
 
-interop-dns: build ## run dig, drill, kdig, getent, dnsmasq, unbound, BIND, NSD and Knot against the agent (root; installs them on Debian; RUN=regexp)
+interop-dns: build ### run dig, drill, kdig, getent, dnsmasq, unbound, BIND, NSD and Knot against the agent (root; installs them on Debian; RUN=regexp)
 	@$(WITH_BINARY) GO=$(GO) scripts/interop-dns.sh '$(RUN)'
 
-interop-mesh: build ## run PostgreSQL, Redis, HTTP/2, HAProxy and other users through the built-in proxy, with kills (root; installs them on Debian; RUN=regexp)
+interop-mesh: build ### run PostgreSQL, Redis, HTTP/2, HAProxy and other users through the built-in proxy, with kills (root; installs them on Debian; RUN=regexp)
 	@GO=$(GO) scripts/interop-mesh.sh $(BINARY) '$(or $(RUN),.)' 'Speed|Traefik'
 
-interop-mesh-traefik: build ## have Traefik with connectAware connect into the built-in proxy (root; builds Traefik once, which takes long)
+interop-mesh-traefik: build ### have Traefik with connectAware connect into the built-in proxy (root; builds Traefik once, which takes long)
 	@TRAEFIK=$$(GO=$(GO) scripts/traefik.sh) GO=$(GO) scripts/interop-mesh.sh $(BINARY) Traefik
 
-interop-ui: build ## open the web pages in headless Chromium against two datacenters (root; installs it on Debian); screenshots in build/ui
+interop-ui: build ### open the web pages in headless Chromium against two datacenters (root; installs it on Debian); screenshots in build/ui
 	@$(WITH_BINARY) GO=$(GO) scripts/interop-ui.sh
 
-.PHONY: interop-identity interop-traefik interop-vault test-identity
-interop: interop-identity
-
-interop-identity: build ## have OpenSSL, go-spiffe and HAProxy judge the mesh's certificates through a rotation (needs haproxy)
+interop-identity: build ### have OpenSSL, go-spiffe and HAProxy judge the mesh's certificates through a rotation (needs haproxy)
 	@GO=$(GO) scripts/interop-identity.sh rotation $(BINARY)
 
-interop-traefik: build ## have Traefik reach a native service (TRAEFIK=binary; otherwise one long build, which is cached)
+interop-traefik: build ### have Traefik reach a native service (TRAEFIK=binary; otherwise one long build, which is cached)
 	@GO=$(GO) scripts/interop-identity.sh traefik $(BINARY)
 
-.PHONY: interop-nomad interop-haproxy interop-migration interop-steering interop-federation interop-records
-interop: interop-nomad interop-vault interop-haproxy interop-migration interop-steering interop-federation interop-records
 PROGRAMS = $(WITH_BINARY) GO=$(GO) scripts/interop-programs.sh
 
-interop-nomad: build ## have Nomad register, check, deploy, render and run sidecars, also with workload identities (root; NOMAD=binary, RUN=regexp)
+interop-nomad: build ### have Nomad register, check, deploy, render and run sidecars, also with workload identities (root; NOMAD=binary, RUN=regexp)
 	@$(PROGRAMS) nomad '$(RUN)'
 
-interop-vault: build ## have Vault store its data and fail over, and use it as the mesh's authority (root; VAULT=binary, RUN=regexp)
+interop-vault: build ### have Vault store its data and fail over, and use it as the mesh's authority (root; VAULT=binary, RUN=regexp)
 	@$(PROGRAMS) vault '$(RUN)'
 
-interop-haproxy: build ## have HAProxy find 120 instances by DNS (root; RUN=regexp)
+interop-haproxy: build ### have HAProxy find 120 instances by DNS (root; RUN=regexp)
 	@$(PROGRAMS) haproxy '$(RUN)'
 
-interop-steering: build ## count how glibc, Go, Node, dnsmasq and unbound follow weights and splits; zones, Sticky, drains (root; RUN=regexp)
+interop-steering: build ### count how glibc, Go, Node, dnsmasq and unbound follow weights and splits; zones, Sticky, drains (root; RUN=regexp)
 	@$(PROGRAMS) steering '$(RUN)'
 
-interop-records: build ## ask BIND and the product 100,000 random questions about the same DNS zones; an ALIAS through outages (root; RUN=regexp)
+interop-records: build ### ask BIND and the product 100,000 random questions about the same DNS zones; an ALIAS through outages (root; RUN=regexp)
 	@$(PROGRAMS) records '$(RUN)'
 
-.PHONY: interop-resolver
-interop: interop-resolver
-interop-resolver: build ## be a site's only resolver: 20,000 random questions beside BIND; Samba, glibc, DNSSEC, systemd-resolved, a flood (root; RUN=regexp)
+interop-resolver: build ### be a site's only resolver: 20,000 random questions beside BIND; Samba, glibc, DNSSEC, systemd-resolved, a flood (root; RUN=regexp)
 	@$(PROGRAMS) resolver '$(RUN)'
 
-.PHONY: interop-containers
-interop: interop-containers
-interop-containers: build ## register the containers of a real Podman and Docker, and run the image and compose.yaml (root; COMPOSE=binary, RUN=regexp)
+interop-containers: build ### register the containers of a real Podman and Docker, and run the image and compose.yaml (root; COMPOSE=binary, RUN=regexp)
 	@$(PROGRAMS) containers '$(RUN)'
 
-.PHONY: interop-updates
-interop: interop-updates
-interop-updates: build ## send DNS updates with nsupdate, knsupdate, certbot and Kea, compare random ones with BIND, and copy zones from BIND and Knot (root; RUN=regexp)
+interop-updates: build ### send DNS updates with nsupdate, knsupdate, certbot and Kea, compare random ones with BIND, and copy zones from BIND and Knot (root; RUN=regexp)
 	@$(PROGRAMS) updates '$(RUN)'
 
-.PHONY: interop-external
-interop: interop-external
-interop-external: build ## have three checkers run 10,000 external checks beside a PostgreSQL that stops, with kills and cuts (root; RUN=regexp)
+interop-external: build ### have three checkers run 10,000 external checks beside a PostgreSQL that stops, with kills and cuts (root; RUN=regexp)
 	@$(PROGRAMS) external '$(RUN)'
 
-.PHONY: interop-kubernetes
-interop: interop-kubernetes
-interop-kubernetes: build ## run consul-kubernetes against real API servers: 10,000 endpoints, takeovers, outages (root; RUN=regexp)
+interop-kubernetes: build ### run consul-kubernetes against real API servers: 10,000 endpoints, takeovers, outages (root; RUN=regexp)
 	@$(PROGRAMS) kubernetes '$(RUN)'
 
-interop-federation: build ## join datacenters over real networks with faults, such as a path that drops large packets (root; RUN=regexp)
+interop-federation: build ### join datacenters over real networks with faults, such as a path that drops large packets (root; RUN=regexp)
 	@$(PROGRAMS) federation '$(RUN)'
 
-interop-migration: build ## follow docs/migration.md from a real Consul, with Patroni moving over (root; OLD_CONSUL=binary, RUN=regexp)
+interop-migration: build ### follow docs/migration.md from a real Consul, with Patroni moving over (root; OLD_CONSUL=binary, RUN=regexp)
 	@$(PROGRAMS) migration '$(RUN)'
 
-test-identity: ## renew certificates for a year of fake time, under outages and rotations, and for hours without a quorum
+test-identity: ### renew certificates for a year of fake time, under outages and rotations, and for hours without a quorum
 	$(GO) test -count=1 -v -timeout 30m -run '^TestYear$$' ./mesh/authority -args -ca.days=365
 	$(GO) test -count=1 -v -run '^TestLeavesOutliveServers$$' ./daemon -args -identity.full
 
-conformance: build ## run the recorded cases against real agents (ARGS=-only=regexp for some files)
+conformance: build ### run the recorded cases against real agents (ARGS=-only=regexp for some files)
 	$(WITH_BINARY) $(GO) test -count=1 -v -run '^TestRecordedBehaviour$$' ./test/conformance $(if $(ARGS),-args $(ARGS))
 
 test-cluster: build ## run a cluster of real processes under faults (root; FULL=1 for the long form, RUN=regexp, SEED)
 	@$(WITH_BINARY) GO=$(GO) SEED=$(SEED) RUN='$(RUN)' scripts/test-cluster.sh $(FULL)
 
 # Twice that long: three servers, then five. make test-cluster has a short form of it.
-torture: build ## work on keys, locks and the catalog under random faults for DURATION (default 10m), judged by porcupine (root; FAULT='paused leader' for one kind)
+torture: build ### work on keys, locks and the catalog under random faults for DURATION (default 10m), judged by porcupine (root; FAULT='paused leader' for one kind)
 	@$(WITH_BINARY) GO=$(GO) SEED=$(SEED) RUN='^TestTorture$$' TORTURE=$(or $(DURATION),10m) scripts/test-cluster.sh
 
 # Fake time: it takes as long as the processor needs. The agents' disks are in memory where Linux offers that.
-simulate: ## check the promises of whole agents in fake time, under random commands and faults (SEEDS=50 or FOR=1h, from SEED; ROUNDS=10; PLAN=file; LOG=file; SHRINK=1; REPLAY=1 with TRACE=file)
+# It takes SEEDS=50 or FOR=1h, from SEED; ROUNDS=10; PLAN=file; LOG=file; SHRINK=1; REPLAY=1 with TRACE=file.
+simulate: ## run whole agents in fake time under random faults (SEEDS=50, ROUNDS=10; more in CONTRIBUTING.md)
 	$(if $(TRACE),$(if $(REPLAY),,$(error TRACE needs REPLAY=1)))
 	$(if $(filter-out 1,$(REPLAY) $(SHRINK)),$(error REPLAY and SHRINK take only 1: leave them out otherwise))
 	$(if $(filter 0,$(ROUNDS)),$(error ROUNDS must be positive))
@@ -208,33 +205,33 @@ simulate: ## check the promises of whole agents in fake time, under random comma
 		$(if $(PLAN),-sim.plan=$(abspath $(PLAN))) $(if $(LOG),-sim.log=$(abspath $(LOG))) $(if $(SHRINK),-sim.shrink) \
 		$(if $(TRACE),-sim.trace=$(abspath $(TRACE)))
 
-torture-names: simulate
+torture-names: simulate ### another name for simulate
 
-test-hostile: ## besiege a real agent with slow and idle clients, floods, large requests and random names (10,000 connections; some minutes)
+test-hostile: ### besiege a real agent with slow and idle clients, floods, large requests and random names (10,000 connections; some minutes)
 	$(GO) test -count=1 -v -timeout 30m -run '^Test(Hostile|NameFlood)$$' ./daemon -args -hostile.full
 
 # The former release is built out of the history.
-test-upgrade: ## upgrade a cluster of the release FROM (default 7634738) under writes, by the random plans of two SEEDS (SEED=n for one)
+test-upgrade: ### upgrade a cluster of the release FROM (default 7634738) under writes, by the random plans of two SEEDS (SEED=n for one)
 	@mkdir -p $(BUILD)/upgrade && rm -rf $(BUILD)/upgrade/*
 	git archive $(or $(FROM),7634738) | tar -x -C $(BUILD)/upgrade
 	cd $(BUILD)/upgrade && $(GO) build -trimpath -o ../consul-former ./cmd/consul
 	$(GO) test -count=1 -v -timeout 4h -run '^TestRollingUpgrade$$' ./daemon -args -upgrade.from=$(CURDIR)/$(BUILD)/consul-former \
 		-upgrade.seed=$(or $(SEED),0) -upgrade.seeds=$(or $(SEEDS),$(if $(SEED),1,2))
 
-test-backup: ## save and restore SIZE (default 500) MB of keys at a leader, a follower and a client, under writes (some GiB)
+test-backup: ### save and restore SIZE (default 500) MB of keys at a leader, a follower and a client, under writes (some GiB)
 	$(GO) test -count=1 -v -timeout 30m -run '^TestBackup$$' ./daemon -args -backup.size=$(or $(SIZE),500)
 
-test-migrate: ## copy KEYS (default 100000) keys, a token for each hundred and all other kinds between two clusters, with two interruptions
+test-migrate: ### copy KEYS (default 100000) keys, a token for each hundred and all other kinds between two clusters, with two interruptions
 	$(GO) test -count=1 -v -timeout 30m -run '^TestMigrate$$' ./cmd/consul -args -migrate.keys=$(or $(KEYS),100000)
 
-test-follow: ## follow a mock of Consul under changes and outages for DURATION (default 1h) of fake time
+test-follow: ### follow a mock of Consul under changes and outages for DURATION (default 1h) of fake time
 	$(GO) test -count=1 -v -timeout 60m -run '^TestFollowed' ./daemon -args -follow.for=$(or $(DURATION),1h)
 
-test-discover: ## run consul-discover against mocks of EC2 and Kubernetes, in a network namespace (root)
+test-discover: ### run consul-discover against mocks of EC2 and Kubernetes, in a network namespace (root)
 	$(GO) test -C cmd/consul-discover -count=1 -v -exec "unshare -n sh -c 'ip link set lo up && exec \"\$$@\"' -" .
 
 # Fake time: it takes as long as the processor needs.
-test-large: ## put MEMBERS (default 1000) agents into one pool that loses packets for ten virtual minutes (hours, some GiB)
+test-large: ### put MEMBERS (default 1000) agents into one pool that loses packets for ten virtual minutes (hours, some GiB)
 	$(GO) test -count=1 -v -run '^TestExchangeInterval$$' ./gossip -args -gossip.large
 	$(GO) test -count=1 -v -timeout 24h -run '^TestLargePool$$' ./daemon -args -cluster.large=$(or $(MEMBERS),1000)
 
@@ -243,11 +240,11 @@ test-large: ## put MEMBERS (default 1000) agents into one pool that loses packet
 race: build ## run the short form with the race detector (needs a C compiler; PACKAGES, TESTFLAGS)
 	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -short -timeout 30m $(TESTFLAGS) $(PACKAGES)
 
-race-all: ## run the long form and the recorded cases with the race detector, the latter in the agents too (an hour)
+race-all: ### run the long form and the recorded cases with the race detector, the latter in the agents too (an hour)
 	CGO_ENABLED=1 $(MAKE) --no-print-directory test-long TESTFLAGS='-race -timeout 90m'
 	CGO_ENABLED=1 GOFLAGS='$(GOFLAGS) -race' $(MAKE) --no-print-directory conformance BINARY=$(BUILD)/consul-race
 
-cover: ## write build/cover.html and print the coverage of each package
+cover: ### write build/cover.html and print the coverage of each package
 	@mkdir -p $(BUILD)
 	$(GO) test -timeout 30m $(NOT_MANUAL_OR_RECORDED) -coverpkg=./... -coverprofile=$(BUILD)/cover.out ./...
 	$(GO) tool cover -html=$(BUILD)/cover.out -o $(BUILD)/cover.html
@@ -260,31 +257,31 @@ bench: ## run the benchmarks (BENCH=regexp, BENCHTIME, BENCHCOUNT)
 	@mkdir -p $(BUILD)
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem -benchtime $(BENCHTIME) ./... | tee $(BUILD)/bench.txt
 
-bench-dns: build ## measure DNS beside NSD, gdnsd, unbound, dnsmasq and a bare echo: CPU, latency, floods (root for installing them; ROUNDS, NAMES, PARTS)
+bench-dns: build ### measure DNS beside NSD, gdnsd, unbound, dnsmasq and a bare echo: CPU, latency, floods (root for installing them; ROUNDS, NAMES, PARTS)
 	GO=$(GO) scripts/bench-dns.sh $(BINARY)
 
-bench-mesh: build ## measure the built-in proxy beside HAProxy, and how fast denials and checks reach it (root; ROUNDS)
+bench-mesh: build ### measure the built-in proxy beside HAProxy, and how fast denials and checks reach it (root; ROUNDS)
 	@GO=$(GO) scripts/interop-mesh.sh $(BINARY) 'Speed|Push|HundredServices'
 
-bench-scale: build ## measure what AGENTS (default 10000) cost SERVERS (default 3) in CPU and memory, beside 1,000 (root)
+bench-scale: build ### measure what AGENTS (default 10000) cost SERVERS (default 3) in CPU and memory, beside 1,000 (root)
 	GO=$(GO) AGENTS=$(AGENTS) SERVERS=$(SERVERS) scripts/bench-scale.sh $(BINARY)
 
-bench-federation: build ## measure a hub and SITES (default 100) datacenters with links, and check the limits for idle links (root)
+bench-federation: build ### measure a hub and SITES (default 100) datacenters with links, and check the limits for idle links (root)
 	GO=$(GO) SITES=$(SITES) IDLE=$(IDLE) PROFILES=$(PROFILES) scripts/bench-federation.sh $(BINARY)
 
-bench-compare: ## compare the benchmarks of REF (default HEAD) with the working tree
+bench-compare: ### compare the benchmarks of REF (default HEAD) with the working tree
 	GO=$(GO) BENCH='$(BENCH)' BENCHTIME=$(BENCHTIME) BENCHCOUNT=$(BENCHCOUNT) scripts/bench-compare.sh $(REF)
 
-vulnerabilities: ## compare what the binary is made of with Go's database of vulnerabilities (network; VULNDB=url of a copy)
+vulnerabilities: ### compare what the binary is made of with Go's database of vulnerabilities (network; VULNDB=url of a copy)
 	@GO=$(GO) scripts/vulnerabilities.sh
 
-lint: ## run gofmt, go vet and staticcheck on the main module
+lint: ### run gofmt, go vet and staticcheck on the main module
 	@out="$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go' 2>/dev/null || find . -name '*.go'))"; \
 	if [ -n "$$out" ]; then echo "not formatted (make fix):"; echo "$$out"; exit 1; fi
 	$(GO) vet -tags interop ./...
 	$(GO) tool staticcheck -tags interop ./...
 
-lint-all: lint ## also run go vet and staticcheck on the other modules (the first run compiles for many minutes)
+lint-all: lint ### also run go vet and staticcheck on the other modules (the first run compiles for many minutes)
 	GO=$(GO) scripts/lint-modules.sh
 
 fix: ## format and modernise the code
@@ -314,7 +311,7 @@ install: build ## put binary, units, users, directories and samples in place (DE
 	@if [ -z "$(DESTDIR)" ]; then scripts/after-install.sh; \
 	else install -m 0644 systemd/consul-image.tmpfiles $(DESTDIR)$(TMPFILESDIR)/consul-image.conf; fi
 
-install-discover: discover ## put consul-discover beside the binary (DESTDIR, PREFIX)
+install-discover: discover ### put consul-discover beside the binary (DESTDIR, PREFIX)
 	install -D -m 0755 $(BINARY)-discover $(DESTDIR)$(BINDIR)/consul-discover
 
 uninstall: ## remove what install put in place; data and configuration stay

@@ -68,6 +68,9 @@ func judgeCommand(t *testing.T, at string, words []string, known map[string][]st
 			if !strings.Contains(w, "=") && !slices.Contains(targets, w) {
 				t.Errorf("%s: make has no target %s", at, w)
 			}
+			if name, ok := strings.CutPrefix(w, "NAME="); ok && !slices.Contains(targets, "interop-"+name) {
+				t.Errorf("%s: make interop has no NAME %s", at, name)
+			}
 		}
 	case words[0] == "consul":
 		judgeConsul(t, at, words[1:], known)
