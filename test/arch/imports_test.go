@@ -44,7 +44,7 @@ var (
 		"daemon":       {"cmd/consul", "test/judge"},
 		"test/rig":     {"test/cluster"},
 		"test/memnet":  {"test/judge"},
-		"test/harness": {"test/rig", "test/interop/lab"},
+		"test/harness": {"test/rig", "test/interop/lab", "test/summary"},
 	}
 )
 

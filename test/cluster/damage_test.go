@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // flipKinds lists the kinds of files in which TestBitFlips flips a bit. share is the
@@ -38,6 +40,7 @@ const gossipKey = "cGxhaW5seS1ub3QtYS1zZWNyZXQtMDEyMzQ1Njc4OWE="
 // follower repairs the damage, or refuses to start and names the file. In the end all
 // servers hold the same state.
 func TestBitFlips(t *testing.T) {
+	harness.NotInCI(t, "it restarts a server and waits for the cluster after each flip")
 	l := newLab(t, shape{servers: 3, expectAll: true, args: []string{
 		"-encrypt=" + gossipKey,
 		"-hcl=raft_snapshot_threshold = 800", "-hcl=raft_snapshot_interval = \"1s\"", "-hcl=raft_trailing_logs = 100",

@@ -10,6 +10,8 @@
 // The short form runs a few rounds and checks medians; -full runs all rounds and also checks
 // the worst cases. Each test ends by printing a line of measurements prefixed with "lab:".
 //
+// CI runs every test that calls neither harness.Quiet nor harness.NotInCI.
+//
 // There is nothing to import here. These tests are no substitute for ones that can run with
 // a fake clock.
 package cluster

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"consul.internal/test/rig"
 )
 
@@ -40,6 +41,7 @@ func underWrites(t *testing.T, s shape) (l *lab, c *agent, w *writers, end func(
 // TestLeaderKilled checks how long writes fail after a SIGKILL of the leader, with
 // default settings.
 func TestLeaderKilled(t *testing.T) {
+	harness.Quiet(t, "it limits the gap between writes")
 	l, _, w, end := underWrites(t, shape{servers: 3, clients: 1})
 	var gaps []time.Duration
 	for range rounds(3, 20) {
@@ -61,6 +63,7 @@ func (l *lab) jitter(most time.Duration) time.Duration {
 
 // TestFollowerKilled checks that the death of a follower does not interrupt writes.
 func TestFollowerKilled(t *testing.T) {
+	harness.Quiet(t, "it limits the gap between writes")
 	l, _, w, end := underWrites(t, shape{servers: 3, clients: 1})
 	var gaps []time.Duration
 	for range rounds(1, 20) {
@@ -78,6 +81,7 @@ func TestFollowerKilled(t *testing.T) {
 // TestLeaderLeaves checks that a leader which leaves transfers the leadership first,
 // and that its process then ends.
 func TestLeaderLeaves(t *testing.T) {
+	harness.Quiet(t, "it limits the gap between writes")
 	l, _, w, end := underWrites(t, shape{servers: 3, clients: 1, expectAll: true})
 	var gaps, ends []time.Duration
 	for range rounds(2, 20) {
@@ -106,6 +110,7 @@ func TestLeaderLeaves(t *testing.T) {
 // TestLeaderPartitioned checks how long writes fail when the leader's network is cut in
 // one direction or from some of the hosts, or when its process is stopped.
 func TestLeaderPartitioned(t *testing.T) {
+	harness.Quiet(t, "it limits the gap between writes")
 	l, _, w, end := underWrites(t, shape{servers: 3, clients: 1})
 	for _, fault := range []struct {
 		name string
@@ -161,6 +166,7 @@ func TestLeaderPartitioned(t *testing.T) {
 // TestLeaderDiskHangs checks that another server takes over when writes to the leader's
 // disk block.
 func TestLeaderDiskHangs(t *testing.T) {
+	harness.Quiet(t, "it limits the gap between writes")
 	l, _, w, end := underWrites(t, shape{servers: 3, clients: 1, diskMB: 256})
 	hangs := span(12*time.Second, time.Minute)
 	var gaps []time.Duration

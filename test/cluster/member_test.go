@@ -52,6 +52,7 @@ func (l *lab) awaitDNS(limit time.Duration, except *agent, want ...string) (time
 // TestClientDies checks that the instances of a client disappear from the DNS of all
 // agents after the client is killed or leaves.
 func TestClientDies(t *testing.T) {
+	harness.Quiet(t, "it limits the time until DNS shows a change")
 	l := started(t, shape{servers: 3, clients: 3})
 	victim := l.clients[2]
 	var died, left []time.Duration
@@ -144,6 +145,7 @@ func (l *lab) checkFlips(a *agent) {
 // TestLoss checks that with 30 % packet loss between all hosts no check of a live node
 // turns critical, and that local DNS is unaffected.
 func TestLoss(t *testing.T) {
+	harness.Quiet(t, "a stalled agent looks like a failed one")
 	l := started(t, shape{servers: 3, clients: 2})
 	l.backends()
 	c := l.clients[0]
@@ -220,6 +222,7 @@ func (l *lab) terms() uint64 {
 // TestLatency checks that a round trip of 200 ms between all hosts causes no leader
 // election.
 func TestLatency(t *testing.T) {
+	harness.Quiet(t, "a stalled leader causes an election")
 	l := started(t, shape{servers: 3, clients: 1})
 	l.backends()
 	c := l.clients[0]
@@ -249,6 +252,7 @@ func TestLatency(t *testing.T) {
 // TestSlowDisk checks that no election happens while each fsync takes 200 ms longer,
 // first on a follower, then on the leader.
 func TestSlowDisk(t *testing.T) {
+	harness.Quiet(t, "a stalled leader causes an election")
 	l := started(t, shape{servers: 3, clients: 1})
 	l.backends()
 	c := l.clients[0]

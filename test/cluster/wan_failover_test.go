@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"consul.internal/test/rig"
 )
 
@@ -30,6 +31,7 @@ type wanFailover struct {
 
 // TestWANFailover measures how DNS, a prepared query and the mesh leave a lost datacenter.
 func TestWANFailover(t *testing.T) {
+	harness.Quiet(t, "it limits the time of a failover")
 	w := newWANFailover(t)
 	dc2 := w.dcs[1].agents()
 	each := func(do func(*agent)) func() {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/test/harness"
 	"consul.internal/test/rig"
 )
 
@@ -38,6 +39,7 @@ type wanFaults struct {
 // three faults: cuts in one direction, the death of all servers of a datacenter, and
 // their return with new addresses.
 func TestWANFaults(t *testing.T) {
+	harness.Quiet(t, "it limits the time of a recovery")
 	w := &wanFaults{wan: newWAN(t, oceanDelay, withoutFullCopies(), site{servers: 3, clients: 1})}
 	w.run()
 	w.c = w.dcs[0].clients[0]

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/test/harness"
 	"consul.internal/test/rig"
 )
 
@@ -39,6 +40,7 @@ type wanNames struct {
 // takes one round trip, and later ones come from memory. They are stale while the
 // datacenters are cut from each other, and stay fresh when one remote server is frozen.
 func TestWANNames(t *testing.T) {
+	harness.Quiet(t, "it limits the latency of DNS answers")
 	w := &wanNames{wan: newWAN(t, oceanDelay, withoutFullCopies(), site{servers: 3, clients: 1})}
 	w.run()
 	w.c = w.dcs[0].clients[0]

@@ -64,6 +64,7 @@ func unitCommand(t *testing.T, root, name string) []string {
 // TestWANSideBySide checks that two agents of different datacenters run on one machine.
 // Both start with the command of consul@NAME.service and have their own ports.
 func TestWANSideBySide(t *testing.T) {
+	harness.NotInCI(t, "its duration on a shared machine is not known")
 	l := newLab(t, shape{})
 	host, err := l.rig.Host("both")
 	if err != nil {

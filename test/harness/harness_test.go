@@ -50,6 +50,16 @@ func TestMissingProgramFailsOnlyInCI(t *testing.T) {
 	}
 }
 
+func TestQuietSkipsOnlyOnSharedMachine(t *testing.T) {
+	t.Setenv("CI", "true")
+	for shared, want := range map[string]string{"": "passed", "true": "skipped: needs a quiet machine: a limit"} {
+		t.Setenv("SHARED_MACHINE", shared)
+		if got := outcome(t, func(t testing.TB) { Quiet(t, "a limit") }); got != want {
+			t.Errorf("SHARED_MACHINE=%s: %s, want %s", shared, got, want)
+		}
+	}
+}
+
 func TestEventually(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tries := 0

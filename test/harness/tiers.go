@@ -7,14 +7,39 @@ import (
 	"testing"
 )
 
+// LongAttr is the key of the test attribute by which Long tells test/summary that it skipped a test.
+const LongAttr = "long"
+
 // Long skips a test in the short form (go test -short, make test). Prefer Size where a
-// smaller run of the test still proves something.
+// smaller run of the test still proves something. CI runs the skipped tests in a later step.
 func Long(t testing.TB, why string) {
 	t.Helper()
 	if testing.Short() {
+		t.Attr(LongAttr, "true")
 		t.Skip("long, run by make test-all: " + why)
 	}
 }
+
+// Quiet skips a test on a shared machine, such as that of CI. It is for tests that other
+// work on the machine can make fail, because they hold a real time against a tight limit.
+func Quiet(t testing.TB, why string) {
+	t.Helper()
+	if sharedMachine() {
+		t.Skipf("needs a quiet machine: %s", why)
+	}
+}
+
+// NotInCI skips a test on a shared machine for any other reason, such as CI's time limit.
+func NotInCI(t testing.TB, why string) {
+	t.Helper()
+	if sharedMachine() {
+		t.Skipf("not run by CI: %s", why)
+	}
+}
+
+// sharedMachine reports whether SHARED_MACHINE is true, as in .ci/run. The variable CI
+// cannot tell, because make interop sets it on every machine.
+func sharedMachine() bool { return os.Getenv("SHARED_MACHINE") == "true" }
 
 // Heavy skips a test under the race detector, which makes it five to ten times slower. It
 // is for tests that compute much and run no concurrent code that lighter tests miss.

@@ -32,7 +32,9 @@ func TestMisfit(t *testing.T) {
 
 // TestSeedDecides runs testdata/chance with the overlay.
 func TestSeedDecides(t *testing.T) {
-	harness.Long(t, "compiles the standard library again")
+	const why = "compiles the standard library again"
+	harness.NotInCI(t, why)
+	harness.Long(t, why)
 	if version.Lang(runtime.Version()) != release {
 		t.Skipf("the overlay was written for %s", release)
 	}

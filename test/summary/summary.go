@@ -9,32 +9,35 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"consul.internal/test/harness"
 )
 
 // event is a line of "go test -json"; see "go doc test2json".
 type event struct {
-	Action, Package, Test, Output string
+	Action, Package, Test, Output, Key string
 }
 
 var (
 	// progress matches the lines that go test prints only because -json implies -v.
-	progress = regexp.MustCompile(`^(=== (RUN|PAUSE|CONT|NAME) |\s*--- SKIP|PASS\n|\?.*\[no test files\])`)
+	progress = regexp.MustCompile(`^(=== (RUN|PAUSE|CONT|NAME|ATTR) |\s*--- SKIP|PASS\n|\?.*\[no test files\])`)
 	// position matches the file and line in front of a logged message.
 	position = regexp.MustCompile(`^\s*\S+\.go:\d+: `)
 )
 
 // summary collects the results of one run of go test.
 type summary struct {
-	out             io.Writer
+	out, long       io.Writer
 	running         map[string]map[string][]string // output by package and test, until the test ends
 	passed          int
 	failed, skipped []string
 }
 
 // summarize reads events and writes the result of each package, the output of failed
-// tests, and at the end the skipped tests, the failed tests and the counts.
-func summarize(events io.Reader, out io.Writer) error {
-	s := &summary{out: out, running: map[string]map[string][]string{}}
+// tests, and at the end the skipped tests, the failed tests and the counts. It writes
+// a line to long for each test that harness.Long skipped.
+func summarize(events io.Reader, out, long io.Writer) error {
+	s := &summary{out: out, long: long, running: map[string]map[string][]string{}}
 	for decoder := json.NewDecoder(events); ; {
 		var e event
 		err := decoder.Decode(&e)
@@ -61,6 +64,10 @@ func (s *summary) add(e event) {
 	switch e.Action {
 	case "build-output":
 		fmt.Fprint(s.out, e.Output)
+	case "attr":
+		if e.Key == harness.LongAttr {
+			fmt.Fprintln(s.long, e.Package, runPattern(e.Test))
+		}
 	case "output":
 		if !progress.MatchString(e.Output) {
 			tests[e.Test] = append(tests[e.Test], e.Output)
@@ -73,6 +80,11 @@ func (s *summary) add(e event) {
 		}
 		delete(tests, e.Test)
 	}
+}
+
+// runPattern returns the value of go test's flag -run that selects one test or subtest.
+func runPattern(test string) string {
+	return "^" + strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^") + "$"
 }
 
 func (s *summary) endTest(e event, output []string) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"strings"
 	"testing"
 )
@@ -35,14 +36,27 @@ func TestSummarize(t *testing.T) {
 		"failed: b TestBad\nfailed: c\n" +
 		"1 passed, 2 failed, 1 skipped\n"
 	var got strings.Builder
-	if err := summarize(strings.NewReader(events), &got); err != nil || got.String() != want {
+	if err := summarize(strings.NewReader(events), &got, io.Discard); err != nil || got.String() != want {
+		t.Errorf("%v, got:\n%s\nwant:\n%s", err, &got, want)
+	}
+}
+
+func TestLongTestsAreListed(t *testing.T) {
+	const events = `
+{"Action":"attr","Package":"a","Test":"TestYear","Key":"long","Value":"true"}
+{"Action":"attr","Package":"a","Test":"TestOther","Key":"issue","Value":"1"}
+{"Action":"attr","Package":"b","Test":"TestScripts/v1.2","Key":"long","Value":"true"}
+`
+	const want = "a ^TestYear$\nb ^TestScripts$/^v1\\.2$\n"
+	var got strings.Builder
+	if err := summarize(strings.NewReader(events), io.Discard, &got); err != nil || got.String() != want {
 		t.Errorf("%v, got:\n%s\nwant:\n%s", err, &got, want)
 	}
 }
 
 func TestRunReportsFailure(t *testing.T) {
 	for command, fails := range map[string]bool{"true": false, "false": true, "echo no JSON": true} {
-		if err := run(strings.Fields(command)); (err != nil) != fails {
+		if err := run(strings.Fields(command), ""); (err != nil) != fails {
 			t.Errorf("%s: %v", command, err)
 		}
 	}
