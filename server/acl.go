@@ -48,7 +48,6 @@ func handleACLs(s *Server, a aclOps) {
 	handle(s, rpc.ACLBootstrap, a.bootstrap)
 	handle(s, rpc.ACLResolve, a.resolve)
 	handle(s, rpc.ACLLacks, a.lacks)
-	handle(s, rpc.ACLReplication, a.replication)
 	handle(s, rpc.ACLPermitted, a.permitted)
 	handle(s, rpc.ACLTokenSet, a.setToken)
 	handle(s, rpc.ACLTokenClone, a.cloneToken)
@@ -116,7 +115,7 @@ func (s aclOps) requireACLLeader(ctx context.Context, t rpc.Target) error {
 	return s.verifyLeader(ctx)
 }
 
-func (s aclOps) applyACLs(ctx context.Context, c *fsm.ChangeACL) error {
+func (s *Server) applyACLs(ctx context.Context, c *fsm.ChangeACL) error {
 	return s.write(ctx, func(ctx context.Context) (uint64, error) {
 		_, index, err := store.Apply(ctx, s.store, fsm.TypeACL, c)
 		return index, err

@@ -27,7 +27,7 @@ func (c *aclReplicationStatus) update(change func(*rpc.ACLReplicationReply)) {
 	change(&c.reply)
 }
 
-func (s aclOps) replication(ctx context.Context, in *rpc.ACLReplicationRequest) (*rpc.ACLReplicationReply, error) {
+func (s *Server) aclStatus(ctx context.Context, in *rpc.ACLReplicationRequest) (*rpc.ACLReplicationReply, error) {
 	if err := s.checkDatacenter(in.Target); err != nil {
 		return nil, err
 	}
@@ -40,56 +40,31 @@ func (s aclOps) replication(ctx context.Context, in *rpc.ACLReplicationRequest) 
 	return &out, nil
 }
 
-// ReplicateACL replicates policies, roles and (if configured) global tokens from the primary
-// datacenter until ctx is done. It runs on a secondary datacenter's leader.
-func (s *Server) ReplicateACL(ctx context.Context) {
-	if !s.cfg.ACL.Enabled || s.isPrimary() {
-		s.aclReplication.update(func(r *rpc.ACLReplicationReply) { *r = rpc.ACLReplicationReply{} })
-		return
+// resetACLStatus begins the status for the present primary.
+func (s *Server) resetACLStatus() {
+	var fresh rpc.ACLReplicationReply
+	if s.cfg.ACL.Enabled && !s.isPrimary() {
+		fresh = rpc.ACLReplicationReply{Enabled: true, Running: true, SourceDatacenter: s.primary(), ReplicationType: "policies"}
+		if s.replicatesTokens() {
+			fresh.ReplicationType = "tokens"
+		}
 	}
-	a, kind := aclReplicator{s}, "policies"
-	if s.replicatesTokens() {
-		kind = "tokens"
-	}
-	s.aclReplication.update(func(r *rpc.ACLReplicationReply) {
-		*r = rpc.ACLReplicationReply{Enabled: true, Running: true, SourceDatacenter: s.primary(), ReplicationType: kind}
-	})
-	defer s.aclReplication.update(func(r *rpc.ACLReplicationReply) { r.Running = false })
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		s.replicate(ctx, s.aclReplicationOf(promotion.Policy, a.pullPolicies,
-			func(r *rpc.ACLReplicationReply) *uint64 { return &r.ReplicatedIndex }))
-	})
-	wg.Go(func() {
-		s.replicate(ctx, s.aclReplicationOf(promotion.Role, a.pullRoles,
-			func(r *rpc.ACLReplicationReply) *uint64 { return &r.ReplicatedRoleIndex }))
-	})
-	if s.replicatesTokens() {
-		wg.Go(func() {
-			s.replicate(ctx, s.aclReplicationOf(promotion.Token, a.pullTokens,
-				func(r *rpc.ACLReplicationReply) *uint64 { return &r.ReplicatedTokenIndex }))
-		})
-	}
-	wg.Wait()
+	s.aclReplication.update(func(r *rpc.ACLReplicationReply) { *r = fresh })
 }
 
-// aclReplicationOf wraps pull in a replication that records its progress and errors for
-// rpc.ACLReplication.
-func (s *Server) aclReplicationOf(kind promotion.Kind, pull func(context.Context, uint64) (uint64, error),
-	index func(*rpc.ACLReplicationReply) *uint64) replication {
-	return replication{kind, func(ctx context.Context, from uint64) (uint64, error) {
-		at, err := pull(ctx, from)
-		s.aclReplication.update(func(r *rpc.ACLReplicationReply) {
-			now := time.Now().UTC().Truncate(time.Second)
-			if err != nil {
-				r.LastError, r.LastErrorMessage = now, err.Error()
-				return
-			}
-			r.LastSuccess = now
-			*index(r) = at
-		})
-		return at, err
-	}}
+// noteACLStatus records the outcome of a pull, if the kind belongs to the ACLs.
+func (s *Server) noteACLStatus(k kind, index uint64, err error) {
+	if k.aclIndex == nil {
+		return
+	}
+	s.aclReplication.update(func(r *rpc.ACLReplicationReply) {
+		now := time.Now().UTC().Truncate(time.Second)
+		if err != nil {
+			r.LastError, r.LastErrorMessage = now, err.Error()
+			return
+		}
+		r.LastSuccess, *k.aclIndex(r) = now, index
+	})
 }
 
 // primaryReadOptions returns the options for a blocking query that waits for the primary to pass
@@ -106,31 +81,28 @@ const replicationBatch = 100
 
 // writeReplicas applies replicated changes in batches. Deletions go first, so that their names
 // can be reused.
-func writeReplicas[T any](ctx context.Context, s aclReplicator, put []T,
+func writeReplicas[T any](ctx context.Context, s *puller, put []T,
 	gone []string, into func(c *fsm.ChangeACL, put []T, gone []string)) error {
 	for part := range slices.Chunk(gone, replicationBatch) {
 		c := &fsm.ChangeACL{Copied: true}
 		into(c, nil, part)
-		if err := aclOps(s).applyACLs(ctx, c); err != nil {
+		if err := s.applyACLs(ctx, c); err != nil {
 			return err
 		}
 	}
 	for part := range slices.Chunk(put, replicationBatch) {
 		c := &fsm.ChangeACL{Copied: true}
 		into(c, part, nil)
-		if err := aclOps(s).applyACLs(ctx, c); err != nil {
+		if err := s.applyACLs(ctx, c); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// aclReplicator replicates ACL objects from the primary datacenter.
-type aclReplicator struct{ *Server }
+func (s *puller) acls() state.ACLs { return s.store.State().ACLs(nil) }
 
-func (s aclReplicator) acls() state.ACLs { return s.store.State().ACLs(nil) }
-
-func (s aclReplicator) pullPolicies(ctx context.Context, index uint64) (uint64, error) {
+func (s *puller) pullPolicies(ctx context.Context, index uint64) (uint64, error) {
 	out, err := rpc.Call(ctx, &s.source, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: s.primaryReadOptions(index)})
 	if err != nil {
 		return 0, err
@@ -149,7 +121,7 @@ func (s aclReplicator) pullPolicies(ctx context.Context, index uint64) (uint64, 
 	})
 }
 
-func (s aclReplicator) pullRoles(ctx context.Context, index uint64) (uint64, error) {
+func (s *puller) pullRoles(ctx context.Context, index uint64) (uint64, error) {
 	out, err := rpc.Call(ctx, &s.source, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: s.primaryReadOptions(index)})
 	if err != nil {
 		return 0, err
@@ -172,7 +144,7 @@ func (s aclReplicator) pullRoles(ctx context.Context, index uint64) (uint64, err
 
 // pullTokens copies global tokens; local ones stay in their datacenter. It fails if the
 // replication token may not read secrets, because tokens without their secrets are useless.
-func (s aclReplicator) pullTokens(ctx context.Context, index uint64) (uint64, error) {
+func (s *puller) pullTokens(ctx context.Context, index uint64) (uint64, error) {
 	out, err := rpc.Call(ctx, &s.source, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: s.primaryReadOptions(index), Global: true})
 	if err != nil {
 		return 0, err
@@ -205,7 +177,7 @@ const linkWait = time.Second
 
 // waitForLinks waits up to linkWait for complete to return true. Otherwise a token replicated
 // ahead of its policies would briefly be denied access.
-func (s aclReplicator) waitForLinks(ctx context.Context, complete func(state.ACLs) bool) {
+func (s *puller) waitForLinks(ctx context.Context, complete func(state.ACLs) bool) {
 	ctx, cancel := context.WithTimeout(ctx, linkWait)
 	defer cancel()
 	for {

@@ -36,7 +36,7 @@ func TestSwappedNames(t *testing.T) {
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan struct{})
-		go func() { defer close(ended); copied.ReplicateACL(ctx) }()
+		go func() { defer close(ended); copied.Replicate(ctx) }()
 		defer func() { stop(); <-ended }()
 		time.Sleep(time.Second)
 		if st.State().ACLs(nil).PolicyNamed("three") == nil {

@@ -86,7 +86,7 @@ func TestReplicationThroughAnOldServerLosesNothing(t *testing.T) {
 		s, st, upgrade := besideOldServer(t, server.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: relay})
 		upgradePrimary()
 		upgrade()
-		background(t, s.ReplicateConfig)
+		background(t, s.Replicate)
 		has := func(want int, written ...string) {
 			t.Helper()
 			for _, text := range written {
@@ -116,7 +116,7 @@ func TestReplicationKeepsEntriesWaitingOrActive(t *testing.T) {
 		}
 		secondary := func(dc string) (*store.Store, func()) {
 			s, st, upgrade := besideOldServer(t, server.Config{Datacenter: dc, PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
-			background(t, s.ReplicateConfig)
+			background(t, s.Replicate)
 			return st, upgrade
 		}
 		early, upgradeEarly := secondary("dc2")

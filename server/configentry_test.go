@@ -130,7 +130,7 @@ func TestConfigReplication(t *testing.T) {
 		copied, _ := secondary(t, link)
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan struct{})
-		go func() { defer close(ended); copied.ReplicateConfig(ctx) }()
+		go func() { defer close(ended); copied.Replicate(ctx) }()
 
 		apply := func(in *rpc.ConfigApplyRequest) error {
 			_, err := rpc.Call(t.Context(), copied, rpc.ConfigApply, in)

@@ -59,7 +59,7 @@ func TestLimitOnConfigEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openLimited(t, func(*server.Config, *server.Deps) {})
 		secondary := openLimited(t, func(c *server.Config, d *server.Deps) { c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", s })
-		runDuties(t, secondary.ReplicateConfig)
+		runDuties(t, secondary.Replicate)
 		put := func(name string) *rpc.ConfigApplyRequest {
 			return &rpc.ConfigApplyRequest{Put: confEntry("service-defaults", name)}
 		}

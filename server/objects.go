@@ -12,20 +12,8 @@ import (
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/promotion"
+	"consul.internal/store/state"
 )
-
-// allKinds returns every kind of object that secondary datacenters copy.
-func allKinds() promotion.Kinds {
-	return promotion.Kinds{promotion.Token, promotion.Policy, promotion.Role, promotion.ConfigEntry, promotion.Zone, promotion.TSIGKey}
-}
-
-// kindName returns the name of a kind in messages, which is also the name of its replication.
-func kindName(kind promotion.Kind) string {
-	return map[promotion.Kind]string{
-		promotion.Token: "ACL tokens", promotion.Policy: "ACL policies", promotion.Role: "ACL roles",
-		promotion.ConfigEntry: "config entries", promotion.Zone: "DNS zones", promotion.TSIGKey: "TSIG keys",
-	}[kind]
-}
 
 // object is a token, a policy, a role, a config entry, a DNS zone or a TSIG key.
 type object struct {
@@ -102,36 +90,6 @@ func keyObjects(keys []*dnszone.TSIGKey) objects {
 	})
 }
 
-// ownObjects returns this datacenter's objects of one kind.
-func (s *Server) ownObjects(kind promotion.Kind) objects {
-	st := s.store.State()
-	switch kind {
-	case promotion.Token:
-		_, tokens := st.ACLs(nil).Tokens()
-		return tokenObjects(tokens)
-	case promotion.Policy:
-		_, policies := st.ACLs(nil).Policies()
-		return policyObjects(policies)
-	case promotion.Role:
-		_, roles := st.ACLs(nil).Roles()
-		return roleObjects(roles)
-	case promotion.ConfigEntry:
-		_, entries := st.ConfigEntries().List(nil, "")
-		return entryObjects(entries)
-	case promotion.Zone:
-		_, zones := st.Zones(nil)
-		var infos []dnszone.Info
-		for _, z := range zones {
-			infos = append(infos, z.Info())
-		}
-		return zoneObjects(infos)
-	case promotion.TSIGKey:
-		_, keys := st.TSIGKeys(nil)
-		return keyObjects(keys)
-	}
-	return zoneObjects(nil) // a kind of a later release
-}
-
 // digest describes all objects of this datacenter. source is the cluster from which they were copied, or "" if that is not known.
 func (s *Server) digest(source string) promotion.Digest {
 	all := map[promotion.Sum]object{}
@@ -149,4 +107,12 @@ func (s *Server) digest(source string) promotion.Digest {
 		sums[sourceKey()] = promotion.SumOf([]byte(source))
 	}
 	return promotion.NewDigest(sums)
+}
+
+func storedZones(st *state.State) objects {
+	var infos []dnszone.Info
+	for _, z := range rows(st.Zones(nil)) {
+		infos = append(infos, z.Info())
+	}
+	return zoneObjects(infos)
 }

@@ -116,7 +116,7 @@ func TestPolicyReplication(t *testing.T) {
 			t.Errorf("the request of release 0.2.0 lists %s", got)
 		}
 		s, st, upgrade := besideOldServer(t, server.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
-		background(t, s.ReplicateConfig)
+		background(t, s.Replicate)
 		time.Sleep(time.Minute)
 		if got, status := fmt.Sprint(stored(st)), s.Replications(); got != "[mesh/mesh]" || !status[0].Current {
 			t.Errorf("before the upgrade: %s, %+v", got, status)
@@ -194,7 +194,7 @@ func TestEverywhereWaitsForUpgrade(t *testing.T) {
 		do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, policy)})
 
 		s, st, upgrade := besideServerOf(t, fsm.ZoneLevel, server.Config{Datacenter: "dc3", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
-		background(t, s.ReplicateConfig)
+		background(t, s.Replicate)
 		copied := func(st *store.Store) *configentry.Entry {
 			return st.State().ConfigEntries().Set().Get(configentry.KindTrafficPolicy, "*")
 		}

@@ -67,7 +67,7 @@ type pause struct{ stopped, resume chan struct{} }
 // them again after each promotion, so that a replication never carries an index from one primary to the next.
 func (s *Server) RunWithPrimary(ctx context.Context) {
 	duties := []func(context.Context){
-		s.BootstrapConfig, s.ReplicateConfig, s.BootstrapACL, s.ReplicateACL, s.authority.Lead, s.copySecondaries,
+		s.BootstrapConfig, s.BootstrapACL, s.Replicate, s.authority.Lead, s.copySecondaries,
 	}
 	for ctx.Err() == nil {
 		last, epoch := s.promotionsInForce().Last(), s.store.State().Cluster().Epoch

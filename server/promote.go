@@ -21,6 +21,7 @@ const maxGenerationGap = 1000
 
 func handlePromotions(s *Server) {
 	s.promotions.init()
+	handle(s, rpc.ACLReplication, s.aclStatus)
 	handle(s, rpc.Promote, s.promote)
 	handle(s, rpc.PromotionExchange, s.exchangePromotions)
 	handle(s, rpc.PromotionBase, s.promotionBase)
@@ -273,16 +274,11 @@ func (s *Server) copyOnce(ctx context.Context) error {
 	if err := s.source.verify(ctx); err != nil {
 		return err
 	}
-	pulls := []replication{
-		{promotion.ConfigEntry, (&configCopier{Server: s}).pull}, {promotion.Zone, s.pullZones}, {promotion.TSIGKey, s.pullKeys},
-	}
-	if a := (aclReplicator{s}); s.cfg.ACL.Enabled {
-		pulls = append(pulls,
-			replication{promotion.Policy, a.pullPolicies}, replication{promotion.Role, a.pullRoles}, replication{promotion.Token, a.pullTokens})
-	}
+	p, kinds := &puller{Server: s}, s.copied()
+	slices.SortStableFunc(kinds, func(a, b kind) int { return len(a.refersTo) - len(b.refersTo) })
 	var failed error
-	for _, r := range pulls { // a kind that fails must not keep the revocations from a forced promotion
-		_, err := s.pull(context.WithValue(ctx, handoverKey{}, true), r, 0)
+	for _, k := range kinds { // a kind that fails must not keep the revocations from a forced promotion
+		_, err := p.pull(context.WithValue(ctx, handoverKey{}, true), k, 0)
 		failed = cmp.Or(failed, err)
 	}
 	return failed
@@ -320,8 +316,8 @@ func (s *Server) followers(p promotion.Promotion, replies map[string]*rpc.Exchan
 // copies describes this datacenter's copies. It returns nil in the primary.
 func (s *Server) copies() (all []promotion.Copies) {
 	replications := s.Replications()
-	for _, kind := range allKinds() {
-		what := kindName(kind)
+	for _, kind := range s.allKinds() {
+		what := s.kindOf(kind).name
 		if i := slices.IndexFunc(replications, func(r ReplicationStatus) bool { return r.What == what }); i >= 0 {
 			all = append(all, promotion.Copies{What: what, Count: len(s.ownObjects(kind).byKey()), CopyAge: replications[i].age()})
 		}

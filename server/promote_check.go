@@ -65,9 +65,9 @@ func (s *Server) lackedKinds(replies map[string]*rpc.ExchangeReply) (lacked []st
 		}
 		switch {
 		case len(holders) > 0 && (missing.Has(kind) || !held.Has(kind)):
-			lacked = append(lacked, kindName(kind)+" of "+someOf(holders))
+			lacked = append(lacked, s.kindOf(kind).name+" of "+someOf(holders))
 		case missing.Has(kind):
-			lacked = append(lacked, kindName(kind))
+			lacked = append(lacked, s.kindOf(kind).name)
 		}
 	}
 	return lacked

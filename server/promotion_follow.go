@@ -155,10 +155,10 @@ func (s *Server) prepareReplica(ctx context.Context, p promotion.Promotion, hand
 				r.Missing = nil
 			}
 		case wasPrimary:
-			r.Cluster, r.Unsaved, r.Earlier, r.HandedOver = "", allKinds(), promotion.Term{}, nil
+			r.Cluster, r.Unsaved, r.Earlier, r.HandedOver = "", s.allKinds(), promotion.Term{}, nil
 			s.uncopied.begin()
 			if r.Missing = nil; !sameData {
-				r.Missing = allKinds()
+				r.Missing = s.allKinds()
 			}
 		default:
 			s.changePrimary(r, "")

@@ -19,7 +19,7 @@ func (s *Server) resume(ctx context.Context, h promotion.History) (promotion.Ref
 	if rebuilt := c.ID != p.Cluster && c.Origin == ""; rebuilt || s.dataID() != p.DataID {
 		s.promotions.lostData.Store(true)
 		// Giving up the ID keeps the others from looking up tokens in copies that may be outdated.
-		return promotion.NoData, s.editReplica(ctx, func(r *promotion.Replica) { r.Missing = allKinds() })
+		return promotion.NoData, s.editReplica(ctx, func(r *promotion.Replica) { r.Missing = s.allKinds() })
 	}
 	return "", s.paused(ctx, func() error {
 		if !s.isNews(p) {

@@ -88,21 +88,9 @@ func (s *Server) dataID() string {
 	return c.DataID()
 }
 
-// copiedKinds returns the kinds that this datacenter copies while it is a secondary.
-func (s *Server) copiedKinds() promotion.Kinds {
-	kinds := promotion.Kinds{promotion.ConfigEntry, promotion.Zone, promotion.TSIGKey}
-	switch {
-	case !s.cfg.ACL.Enabled:
-		return kinds
-	case !s.replicatesTokens():
-		return kinds.With(promotion.Policy, promotion.Role)
-	}
-	return allKinds()
-}
-
 // missingKinds returns the kinds that this datacenter should have copied, and never has.
 func (s *Server) missingKinds() promotion.Kinds {
-	return s.replica().Missing.Without(allKinds().Without(s.copiedKinds()...)...)
+	return s.replica().Missing.Without(s.allKinds().Without(s.copiedKinds()...)...)
 }
 
 // heldKinds returns the kinds of which this datacenter has objects.

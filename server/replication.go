@@ -33,29 +33,58 @@ const (
 	upgradeInterval = 5 * time.Second
 )
 
-// replication copies one kind of object from the primary to a secondary datacenter.
-type replication struct {
-	kind promotion.Kind
-	// pull asks the primary for changes after index, with a blocking query, and copies them. It
-	// returns the index for the next call.
-	pull func(ctx context.Context, index uint64) (uint64, error)
+// puller copies from one primary, until a promotion or the end of the leadership. Only pullEntries uses its fields.
+type puller struct {
+	*Server
+	partial bool // the last reply came through a server that knows no traffic policies
+	skipped bool // the last pull left out traffic policies, because a server of this datacenter cannot read them
+	// zones is closed and set to nil when the primary has a DNS zone. The reply with the config entries says so, which saves a
+	// federation without zones two blocking queries for each datacenter. It is optional.
+	zones chan struct{}
 }
 
-// pull runs r once, and records whether its kind was ever copied. A refusal shows that the primary may have objects of that kind.
-func (s *Server) pull(ctx context.Context, r replication, index uint64) (uint64, error) {
-	next, err := r.pull(ctx, index)
+// Replicate copies all kinds from the primary datacenter until ctx is done. It runs on the leader, and returns at once in the primary.
+func (s *Server) Replicate(ctx context.Context) {
+	s.resetACLStatus()
+	if s.isPrimary() {
+		return
+	}
+	defer s.aclReplication.update(func(r *rpc.ACLReplicationReply) { r.Running = false })
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { s.source.watch(ctx) })
+	hasZones, primaryHasZones := s.hasZones(), make(chan struct{})
+	p := &puller{Server: s, zones: primaryHasZones}
+	for _, k := range s.copied() {
+		wg.Go(func() {
+			if k.awaitsZone && !hasZones {
+				select {
+				case <-primaryHasZones:
+				case <-ctx.Done():
+					return
+				}
+			}
+			p.replicate(ctx, k)
+		})
+	}
+}
+
+// pull copies a kind once, and records whether it was ever copied.
+func (s *puller) pull(ctx context.Context, k kind, index uint64) (uint64, error) {
+	next, err := k.pull(s, ctx, index)
+	s.noteACLStatus(k, next, err)
 	switch {
 	case err == nil:
-		err = s.noteCopied(ctx, r.kind)
-	case errors.Is(err, fault.Denied) && (r.kind == promotion.ConfigEntry || r.kind == promotion.Zone):
-		err = errors.Join(err, s.noteMissing(ctx, r.kind))
+		err = s.noteCopied(ctx, k.id)
+	case errors.Is(err, fault.Denied) && k.filtered:
+		err = errors.Join(err, s.noteMissing(ctx, k.id))
 	}
 	return next, err
 }
 
-// replicate runs r in a loop, backing off after failures, until ctx is done.
-func (s *Server) replicate(ctx context.Context, r replication) {
-	name := kindName(r.kind)
+// replicate pulls a kind in a loop, backing off after failures, until ctx is done.
+func (s *puller) replicate(ctx context.Context, k kind) {
+	name := k.name
 	log := s.deps.Log.With(zap.String("what", name), zap.String("primary", s.primary()))
 	var index uint64
 	failures, current := 0, false
@@ -65,7 +94,7 @@ func (s *Server) replicate(ctx context.Context, r replication) {
 		began := time.Now()
 		next, err := uint64(0), s.awaitPromoted(ctx)
 		if err == nil {
-			next, err = s.pull(ctx, r, index)
+			next, err = s.pull(ctx, k, index)
 		}
 		if err == nil {
 			if next < index {
@@ -110,30 +139,7 @@ func (s *Server) replicate(ctx context.Context, r replication) {
 // unless this server leads a secondary datacenter.
 func (s *Server) Replications() []ReplicationStatus { return s.replications.list() }
 
-// ReplicateConfig replicates the primary datacenter's config entries and DNS zones until ctx is done. It runs on
-// the leader and returns immediately in the primary datacenter.
-func (s *Server) ReplicateConfig(ctx context.Context) {
-	if s.isPrimary() {
-		return
-	}
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	wg.Go(func() { s.source.watch(ctx) })
-	zones := make(chan struct{})
-	wg.Go(func() { s.replicateZones(ctx, zones) })
-	s.replicate(ctx, replication{promotion.ConfigEntry, (&configCopier{Server: s, zones: zones}).pull})
-}
-
-// configCopier copies the config entries of the primary datacenter.
-type configCopier struct {
-	*Server
-	partial bool // the last reply came through a server that knows no traffic policies
-	skipped bool // the last pull left out traffic policies, because a server of this datacenter cannot read them
-	// zones is closed and set to nil when the primary has a DNS zone. It is optional.
-	zones chan struct{}
-}
-
-func (s *configCopier) pull(ctx context.Context, index uint64) (uint64, error) {
+func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) {
 	in := &rpc.ConfigListRequest{ReadOptions: s.primaryReadOptions(index), WithPolicies: true, AwaitZones: s.zones != nil}
 	if s.skipped || s.partial {
 		in.MaxWait = upgradeInterval

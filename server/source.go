@@ -175,7 +175,7 @@ func (p *source) expect(ctx context.Context, primary *rpc.PrimaryReply) error {
 	if id != p.expected() {
 		err := p.s.editReplica(ctx, func(r *promotion.Replica) {
 			p.s.changePrimary(r, primary.DataCluster)
-			r.Missing = allKinds()
+			r.Missing = p.s.allKinds()
 		})
 		if err != nil {
 			return err

@@ -133,8 +133,7 @@ func (f *federated) lead() {
 	}
 	ctx, cancel := context.WithCancel(f.t.Context())
 	var wg sync.WaitGroup
-	wg.Go(func() { f.secondary.ReplicateACL(ctx) })
-	wg.Go(func() { f.secondary.ReplicateConfig(ctx) })
+	wg.Go(func() { f.secondary.Replicate(ctx) })
 	wg.Go(func() { f.secondary.Authority().Lead(ctx) })
 	f.stop = func() {
 		cancel()
@@ -362,7 +361,7 @@ func TestSecondaryWithoutCopies(t *testing.T) {
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		defer cancel()
-		wg.Go(func() { secondary.ReplicateConfig(ctx) })
+		wg.Go(func() { secondary.Replicate(ctx) })
 		time.Sleep(time.Second)
 		primary.restore(t, saved.save(t))
 		time.Sleep(5 * time.Second)

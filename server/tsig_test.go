@@ -190,7 +190,7 @@ func TestKeysAreCopied(t *testing.T) {
 			c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", link
 			c.ACL.ReplicationToken = func() string { return token.Token.SecretID }
 		})
-		runDuties(t, two.ReplicateConfig)
+		runDuties(t, two.Replicate)
 		want := func(when string, keys ...*dnszone.TSIGKey) {
 			t.Helper()
 			before := len(link.seen)
@@ -237,7 +237,7 @@ func TestFailingZoneHoldsUpNoRevocation(t *testing.T) {
 			c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", brokenZoneLink{one}
 			c.ACL.ReplicationToken = func() string { return master }
 		})
-		runDuties(t, two.ReplicateConfig)
+		runDuties(t, two.Replicate)
 		k := zoneWithKey(t, one)
 		time.Sleep(10 * time.Second)
 		if st.State().TSIGKey(k.Name) == nil {

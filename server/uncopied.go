@@ -78,7 +78,7 @@ func uncopied(ours, theirs map[promotion.Sum]object, ourBase, theirBase promotio
 
 // unsavedKinds returns the kinds that must be saved before they are replaced. Release 0.3.0 lists none for a former primary.
 func (s *Server) unsavedKinds() promotion.Kinds {
-	kinds := s.replica().Unsaved.Without(allKinds().Without(s.copiedKinds()...)...)
+	kinds := s.replica().Unsaved.Without(s.allKinds().Without(s.copiedKinds()...)...)
 	if r := s.promotionRecord(); r != nil && r.Unsaved && len(kinds) == 0 {
 		return s.copiedKinds()
 	}
@@ -98,7 +98,7 @@ func (s *Server) saveUncopied(ctx context.Context, kind promotion.Kind, theirs o
 		err = s.reportUncopied(ctx, kind, changes, asPrimary)
 	}
 	if err != nil {
-		return fmt.Errorf("could not save the %s that the primary %s lacks, so they are not replaced: %w", kindName(kind), s.primary(), err)
+		return fmt.Errorf("could not save the %s that the primary %s lacks, so they are not replaced: %w", s.kindOf(kind).name, s.primary(), err)
 	}
 	return nil
 }
@@ -177,7 +177,7 @@ func (s *Server) reportUncopied(ctx context.Context, kind promotion.Kind, change
 		if asPrimary {
 			message = "this former primary has changes that were never copied"
 		}
-		s.deps.Log.Error(message, zap.String("what", kindName(kind)), zap.String("problem", s.describeSaved(file)))
+		s.deps.Log.Error(message, zap.String("what", s.kindOf(kind).name), zap.String("problem", s.describeSaved(file)))
 	}
 	last := len(unsaved) == 1
 	if asPrimary && (saved != nil || last) {

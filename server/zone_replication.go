@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"sync"
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
@@ -16,22 +15,6 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// replicateZones copies the primary's DNS zones and their TSIG keys until ctx is done. If this datacenter has neither, it begins
-// when inPrimary is closed, so that a federation without zones sends no request for them.
-func (s *Server) replicateZones(ctx context.Context, inPrimary <-chan struct{}) {
-	if !s.hasZones() {
-		select {
-		case <-inPrimary:
-		case <-ctx.Done():
-			return
-		}
-	}
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	wg.Go(func() { s.replicate(ctx, replication{promotion.TSIGKey, s.pullKeys}) })
-	s.replicate(ctx, replication{promotion.Zone, s.pullZones})
-}
-
 // hasZones reports whether this datacenter has a DNS zone or a TSIG key.
 func (s *Server) hasZones() bool {
 	_, zones := s.store.State().Zones(nil)
@@ -39,7 +22,7 @@ func (s *Server) hasZones() bool {
 	return len(zones)+len(keys) > 0
 }
 
-// noteNoZones does the bookkeeping of replicateZones while neither this datacenter nor the primary has a zone.
+// noteNoZones does the bookkeeping of pullZones and pullKeys while neither this datacenter nor the primary has a zone.
 func (s *Server) noteNoZones(ctx context.Context) error {
 	return cmp.Or(s.saveUncopied(ctx, promotion.Zone, zoneObjects(nil)), s.saveUncopied(ctx, promotion.TSIGKey, keyObjects(nil)),
 		s.noteCopied(ctx, promotion.Zone, promotion.TSIGKey))

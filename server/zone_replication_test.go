@@ -113,7 +113,7 @@ func TestSourceIsCopiedDespiteEqualSum(t *testing.T) {
 		if _, err := ours.PatchZone(t.Context(), lost); err != nil {
 			t.Fatal(err)
 		}
-		background(t, copied.ReplicateConfig)
+		background(t, copied.Replicate)
 		time.Sleep(5 * time.Second)
 		if _, got := ours.State().Zone(nil, "a.example."); !got.Settings.Same(want.Settings) {
 			t.Errorf("the copy has the source %v, want %v", got.Settings.Source, want.Settings.Source)
@@ -126,7 +126,7 @@ func TestZonesAreCopied(t *testing.T) {
 		primary, theirs := open(t, true, time.Second)
 		link := &zoneLink{to: primary}
 		copied, ours := secondary(t, link)
-		background(t, copied.ReplicateConfig)
+		background(t, copied.Replicate)
 		same := func(after time.Duration, n int) {
 			t.Helper()
 			time.Sleep(after)
@@ -209,7 +209,7 @@ func TestHiddenZonesAreNotDeleted(t *testing.T) {
 			c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", primary
 			c.ACL.ReplicationToken = func() string { return secret }
 		})
-		background(t, copied.ReplicateConfig)
+		background(t, copied.Replicate)
 		editZone(t, primary, "a.example")
 		editZone(t, primary, "b.example")
 		grant("")
