@@ -20,7 +20,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/version"
 	"consul.internal/mesh/authority"
-	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/view"
 )
@@ -93,11 +93,11 @@ func TestDefaults(t *testing.T) {
 			Requests:       RequestLimits{Mode: "disabled", ReadRate: -1, WriteRate: -1, SourceReadRate: -1, SourceWriteRate: -1},
 			KVMaxValueSize: 512 << 10, TxnMaxReqLen: 512 << 10},
 		Connect: Connect{Enabled: true},
-		Operations: server.Config{
+		Operations: backend.Config{
 			CA: authority.Config{Domain: "consul."}, Domain: "consul.", Datacenter: "dc1", PrimaryDatacenter: "dc1",
 			RPCHoldTimeout: 7 * time.Second, SessionTTLMin: 10 * time.Second,
 			SessionGrace:     10 * time.Second,
-			DefaultQueryTime: 5 * time.Minute, MaxQueryTime: 10 * time.Minute, ACL: server.ACL{DefaultAllow: true, DownPolicy: "extend-cache"},
+			DefaultQueryTime: 5 * time.Minute, MaxQueryTime: 10 * time.Minute, ACL: backend.ACL{DefaultAllow: true, DownPolicy: "extend-cache"},
 		},
 		Leaving:    Leaving{OnTerminate: true, DrainTime: 5 * time.Second},
 		Joining:    Joining{LAN: gossip.Retry{RetryInterval: 30 * time.Second}, WAN: gossip.Retry{RetryInterval: 30 * time.Second}},

@@ -13,7 +13,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 	"consul.internal/model/kv"
-	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/store"
 	"github.com/hashicorp/go-uuid"
 )
@@ -289,16 +289,16 @@ func (r *resolver) raft(s *Settings) store.Config {
 }
 
 // operations builds the configuration for a server's RPC handlers.
-func (r *resolver) operations(s *Settings) server.Config {
+func (r *resolver) operations(s *Settings) backend.Config {
 	f := r.f
-	c := server.Config{
+	c := backend.Config{
 		Domain: value(f.Domain), AltDomain: value(f.AltDomain),
 		Datacenter: s.Node.Datacenter, PrimaryDatacenter: s.Node.PrimaryDatacenter,
 		ConfigEntries:  r.configEntries(s.Server.Enabled && s.Node.PrimaryDatacenter == s.Node.Datacenter),
 		RPCHoldTimeout: value(f.Performance.RPCHoldTimeout), SessionTTLMin: value(f.SessionTTLMin),
 		DefaultQueryTime: value(f.DefaultQueryTime), MaxQueryTime: value(f.MaxQueryTime), SessionGrace: value(f.SessionGrace),
 		MeshOff: !s.Connect.Enabled, CA: r.authority(s), DefaultIntention: value(f.DefaultIntention),
-		ACL: server.ACL{
+		ACL: backend.ACL{
 			Enabled: s.ACL.Enabled, DefaultAllow: s.ACL.DefaultAllow(), KeyListPolicy: s.ACL.KeyListPolicy,
 			DownPolicy: s.ACL.DownPolicy, InitialManagement: s.ACL.Tokens.InitialManagement, TokenReplication: s.ACL.TokenReplication,
 		},

@@ -15,7 +15,7 @@ import (
 	"consul.internal/internal/hclconf"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
-	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/store/archiver"
 )
@@ -29,7 +29,7 @@ type Settings struct {
 	Server     Server
 	Raft       store.Config
 	Snapshots  archiver.Config
-	Operations server.Config // configures a server's RPC handlers
+	Operations backend.Config // configures a server's RPC handlers
 	Agent      agent.Config
 	Containers containers.Config
 	Paths      Paths

@@ -9,7 +9,8 @@ import (
 	"consul.internal/agent/guard"
 	"consul.internal/agent/tokens"
 	"consul.internal/configs"
-	"consul.internal/server"
+	"consul.internal/server/aclops"
+	"consul.internal/server/replication"
 )
 
 // agentTokens returns the agent's configured tokens. enabled is whether ACLs were on at startup.
@@ -50,8 +51,8 @@ func (d *Daemon) primaryTokens() (*acl.Resolver, error) {
 	if s.ACL.TokenReplication || s.Node.PrimaryDatacenter == s.Node.Datacenter {
 		cfg.TTL, cfg.DownPolicy = min(cfg.TTL, replicatedSoon), acl.DownDeny
 	}
-	primary := server.TokenSource(func() *server.Server { return d.srv })
-	return acl.NewResolver(cfg, server.AskPrimary(primary, d.primary))
+	primary := replication.TokenSource(func() *replication.Replicator { return d.srv.Replicator })
+	return acl.NewResolver(cfg, aclops.AskPrimary(primary, d.primary))
 }
 
 // setDefaultPolicy applies acl.default_policy on reload. It does nothing if s disables ACLs: they

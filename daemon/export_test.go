@@ -51,10 +51,12 @@ func (d *Daemon) ReloadUnchanged() error { return d.Reload(d.latest.Load()) }
 func (d *Daemon) Primary() string { return process{d}.Self().Config["PrimaryDatacenter"].(string) }
 
 // ReplicationStopped reports whether the primary holds other data.
-func (d *Daemon) ReplicationStopped() bool { return d.srv.ReplicationStopped() }
+func (d *Daemon) ReplicationStopped() bool { return d.srv.Replicator.ReplicationStopped() }
 
 // PromotionProblems returns the server's problems with promotions.
-func (d *Daemon) PromotionProblems() []rpc.FederationProblem { return d.srv.PromotionProblems() }
+func (d *Daemon) PromotionProblems() []rpc.FederationProblem {
+	return d.srv.Replicator.PromotionProblems()
+}
 
 // FederationProblems returns the faults between datacenters that this server reports.
 func (d *Daemon) FederationProblems() []rpc.FederationProblem { return d.federationProblems() }

@@ -16,7 +16,7 @@ func (d *Daemon) federationLinks() []rpc.Link {
 // answers from memory, and is open before the server takes calls.
 func (d *Daemon) federationProblems() []rpc.FederationProblem {
 	var all []rpc.FederationProblem
-	all = append(all, d.srv.PromotionProblems()...)
+	all = append(all, d.srv.Replicator.PromotionProblems()...)
 	all = append(all, d.mux.PacketProblems()...)
 	all = append(all, d.pools.Problems()...)
 	return all

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"consul.internal/server"
+	"consul.internal/server/backend"
 )
 
 // primary returns the primary datacenter from memory. A client agent hears of a promotion with the list of datacenters.
@@ -24,14 +24,14 @@ func (d *Daemon) currentPrimary(ctx context.Context) string {
 // spreadPromotions is a duty of the leader. It begins when the WAN pool has the saved servers.
 func (d *Daemon) spreadPromotions(ctx context.Context) {
 	if d.pools.Routed(ctx) {
-		d.srv.SpreadPromotions(ctx)
+		d.srv.Replicator.SpreadPromotions(ctx)
 	}
 }
 
-func (d *Daemon) remoteServers() (all []server.RemoteServer) {
+func (d *Daemon) remoteServers() (all []backend.RemoteServer) {
 	if pool := d.pools.WAN(); pool != nil {
 		for _, sv := range pool.RemoteServers() {
-			all = append(all, server.RemoteServer{
+			all = append(all, backend.RemoteServer{
 				ID: sv.ID, Name: sv.Name, Datacenter: sv.Datacenter, Level: sv.Level, LastLevel: sv.LastLevel, Failed: sv.Failed,
 			})
 		}

@@ -14,6 +14,7 @@ import (
 	"consul.internal/model/changefeed"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/aclops"
 	"consul.internal/server/leader"
 	"consul.internal/store"
 	"consul.internal/store/archiver"
@@ -52,7 +53,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	cfg := s.Operations
 	cfg.Node, cfg.DataDir = s.Node.Name, s.Paths.DataDir
 	cfg.ACL.WouldDeny = d.dryRun.Report
-	cfg.ACL.TakeReset = func() uint64 { return server.TakeReset(s.Paths.DataDir, d.log) }
+	cfg.ACL.TakeReset = func() uint64 { return aclops.TakeReset(s.Paths.DataDir, d.log) }
 	cfg.ACL.ReplicationToken = func() string { return d.tokens.Get(tokens.Replication) }
 	primary, err := d.primaryTokens()
 	if err != nil {
@@ -120,11 +121,11 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	d.store.RunLeader(d.spreadPromotions)
 	d.store.RunLeader(d.srv.EnableVirtual)
 	d.store.RunLeader(d.srv.AdoptNodes)
-	d.store.RunLeader(d.srv.EndDrains)
-	d.store.RunLeader(d.srv.JumpSerials)
+	d.store.RunLeader(d.srv.Drains.EndDrains)
+	d.store.RunLeader(d.srv.Zones.JumpSerials)
 	d.store.RunLeader(d.srv.RunCheckers)
-	d.store.RunLeader(d.srv.ReapTokens)
-	d.store.RunLeader(d.srv.ReapBlocks)
+	d.store.RunLeader(d.srv.ACLs.ReapTokens)
+	d.store.RunLeader(d.srv.ACLs.ReapBlocks)
 	d.store.RunLeader(func(context.Context) { d.local.SyncNow() })
 	// Open DNS before the store, so that names resolve while the raft log is still being replayed.
 	d.views.dir.SetReplaying(true)

@@ -13,7 +13,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
-	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/steer"
 	"consul.internal/view"
 	"consul.internal/view/datacenters"
@@ -82,7 +82,7 @@ func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 	}
 	v.followed.Open(ctx, sources, followed.Deps{
 		Datacenter: s.Node.Datacenter, Store: d.store, FilterFor: d.viewFilter(), WAN: d.pools.WANDatacenters, Log: d.log,
-		Serve: func(c followed.Copy) rpc.Caller { return d.srv.Serve(server.Followed(c)) },
+		Serve: func(c followed.Copy) rpc.Caller { return d.srv.Serve(backend.Followed(c)) },
 	})
 	d.store.RunLeader(v.followed.Lead)
 	d.onClose("followed datacenters", v.followed.Close)

@@ -81,7 +81,7 @@ func TestBlockLifetime(t *testing.T) {
 			var wg sync.WaitGroup
 			defer wg.Wait()
 			defer cancel()
-			wg.Go(func() { f.secondary.ReapBlocks(ctx) })
+			wg.Go(func() { f.secondary.ACLs.ReapBlocks(ctx) })
 			want := func(when string, blocked, gone bool) {
 				t.Helper()
 				time.Sleep(2 * time.Minute)
@@ -133,7 +133,7 @@ func TestBlockInFormerSecondary(t *testing.T) {
 		do(t, next, rpc.ACLTokenDelete, &rpc.ACLDeleteRequest{ACLWrite: writing(master), ID: f.token.AccessorID})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		next.ReapBlocks(ctx)
+		next.ACLs.ReapBlocks(ctx)
 		all := do(t, next, rpc.ACLBlockList, &rpc.ACLListRequest{ReadOptions: asking(master)}).Blocks
 		if len(all) != 2 {
 			t.Fatalf("%d blocks are left", len(all))

@@ -8,7 +8,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
-	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
 )
@@ -30,7 +30,7 @@ func TestBootstrapInFormerSecondary(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var reset uint64
-			s, st := openWithACLs(t, func(c *server.Config) {
+			s, st := openWithACLs(t, func(c *backend.Config) {
 				c.ACL.InitialManagement, c.ACL.TakeReset = "", func() uint64 { return reset }
 			})
 			tt.token.AccessorID, tt.token.SecretID = "copy", master

@@ -16,6 +16,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/test/aclmatrix"
 	"consul.internal/test/harness"
@@ -75,8 +76,8 @@ type matrix struct {
 
 func newMatrix(t *testing.T) *matrix {
 	m := &matrix{t: t}
-	m.Server, m.st = openAs(t, true, 20*time.Second, func(c *server.Config, d *server.Deps) {
-		c.ACL = server.ACL{Enabled: true, InitialManagement: master}
+	m.Server, m.st = openAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
+		c.ACL = backend.ACL{Enabled: true, InitialManagement: master}
 		d.Pools, d.Datacenters = noPools{}, noDatacenters{}
 		c.Node = "s1"
 		dir := view.NewDirectory()
@@ -89,7 +90,7 @@ func newMatrix(t *testing.T) *matrix {
 			{Op: changefeed.NodeSet, Node: n1()}, {Op: changefeed.InstanceSet, Instance: &catalog.Instance{Node: n1(), Service: web()}},
 		}})
 	})
-	m.BootstrapACL(t.Context())
+	m.ACLs.BootstrapACL(t.Context())
 	return m
 }
 

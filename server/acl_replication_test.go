@@ -9,18 +9,19 @@ import (
 	"consul.internal/acl"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 )
 
 // TestSwappedNames checks the replication of policies and roles that exchange their names.
 func TestSwappedNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		guarded := func(c *server.Config) {
-			c.ACL = server.ACL{Enabled: true, InitialManagement: master, ReplicationToken: func() string { return master }}
+		guarded := func(c *backend.Config) {
+			c.ACL = backend.ACL{Enabled: true, InitialManagement: master, ReplicationToken: func() string { return master }}
 		}
-		primary, _ := openAs(t, true, time.Second, func(c *server.Config, _ *server.Deps) { guarded(c) })
-		primary.BootstrapACL(t.Context())
+		primary, _ := openAs(t, true, time.Second, func(c *backend.Config, _ *server.Deps) { guarded(c) })
+		primary.ACLs.BootstrapACL(t.Context())
 		link := &cutCaller{Caller: primary}
-		copied, st := openAs(t, true, time.Second, func(c *server.Config, d *server.Deps) {
+		copied, st := openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
 			guarded(c)
 			c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", link
 		})
@@ -36,7 +37,7 @@ func TestSwappedNames(t *testing.T) {
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan struct{})
-		go func() { defer close(ended); copied.Replicate(ctx) }()
+		go func() { defer close(ended); copied.Replicator.Replicate(ctx) }()
 		defer func() { stop(); <-ended }()
 		time.Sleep(time.Second)
 		if st.State().ACLs(nil).PolicyNamed("three") == nil {

@@ -12,6 +12,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/store"
 )
 
@@ -19,13 +20,13 @@ const master = "aaaaaaaa-0000-0000-0000-00000000000a"
 
 // openWithACLs opens a server with ACLs after its leader has written the builtin policies and
 // tokens.
-func openWithACLs(t *testing.T, change func(*server.Config)) (*server.Server, *store.Store) {
+func openWithACLs(t *testing.T, change func(*backend.Config)) (*server.Server, *store.Store) {
 	t.Helper()
-	s, st := openAs(t, true, 20*time.Second, func(c *server.Config, _ *server.Deps) {
-		c.ACL = server.ACL{Enabled: true, InitialManagement: master}
+	s, st := openAs(t, true, 20*time.Second, func(c *backend.Config, _ *server.Deps) {
+		c.ACL = backend.ACL{Enabled: true, InitialManagement: master}
 		change(c)
 	})
-	s.BootstrapACL(t.Context())
+	s.ACLs.BootstrapACL(t.Context())
 	return s, st
 }
 
@@ -58,7 +59,7 @@ func policy(t *testing.T, s rpc.Caller, name, rules string) *acl.Policy {
 }
 
 func TestFirstTokens(t *testing.T) {
-	s, st := openWithACLs(t, func(*server.Config) {})
+	s, st := openWithACLs(t, func(*backend.Config) {})
 	all := do(t, s, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: asking(master)}).Tokens
 	if len(all) != 2 || all[0].AccessorID != acl.AnonymousID && all[1].AccessorID != acl.AnonymousID {
 		t.Errorf("tokens: %+v", all)
@@ -67,7 +68,7 @@ func TestFirstTokens(t *testing.T) {
 		t.Errorf("%d policies", n)
 	}
 	before := st.State().Index()
-	s.BootstrapACL(t.Context())
+	s.ACLs.BootstrapACL(t.Context())
 	if st.State().Index() != before {
 		t.Error("an existing record was written again")
 	}
@@ -82,8 +83,8 @@ func TestFirstTokens(t *testing.T) {
 // TestInitialTokenInTime checks that a client which uses the initial management token as soon
 // as there is a leader waits for that token, while other secrets are refused at once.
 func TestInitialTokenInTime(t *testing.T) {
-	s, _ := openAs(t, true, 20*time.Second, func(c *server.Config, _ *server.Deps) {
-		c.ACL = server.ACL{Enabled: true, InitialManagement: master}
+	s, _ := openAs(t, true, 20*time.Second, func(c *backend.Config, _ *server.Deps) {
+		c.ACL = backend.ACL{Enabled: true, InitialManagement: master}
 	})
 	denied(t, s, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: asking("another")}, fault.Denied, "must be bootstrapped")
 	listed := make(chan error)
@@ -91,7 +92,7 @@ func TestInitialTokenInTime(t *testing.T) {
 		_, err := rpc.Call(t.Context(), s, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: asking(master)})
 		listed <- err
 	}()
-	s.BootstrapACL(t.Context())
+	s.ACLs.BootstrapACL(t.Context())
 	if err := <-listed; err != nil {
 		t.Errorf("the initial management token was refused: %v", err)
 	}
@@ -99,7 +100,7 @@ func TestInitialTokenInTime(t *testing.T) {
 
 func TestBootstrapOnceAndAgain(t *testing.T) {
 	reset := uint64(0)
-	s, st := openWithACLs(t, func(c *server.Config) {
+	s, st := openWithACLs(t, func(c *backend.Config) {
 		c.ACL.InitialManagement = ""
 		c.ACL.TakeReset = func() uint64 { return reset }
 	})
@@ -117,7 +118,7 @@ func TestBootstrapOnceAndAgain(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	s, _ := openWithACLs(t, func(*server.Config) {})
+	s, _ := openWithACLs(t, func(*backend.Config) {})
 	reader := policy(t, s, "reader", `acl = "read"`)
 	token := do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: acl.Token{Policies: []acl.Link{{Name: "reader"}}}}).Token
 	anonymous := "anonymous token lacks permission 'acl:read'. The anonymous token is used implicitly when a request does not specify a token."
@@ -148,7 +149,7 @@ func TestRefusals(t *testing.T) {
 // TestTokenRevokedDuringBlockingQuery checks that a blocking query returns with an error when
 // its token loses its rights.
 func TestTokenRevokedDuringBlockingQuery(t *testing.T) {
-	s, _ := openWithACLs(t, func(*server.Config) {})
+	s, _ := openWithACLs(t, func(*backend.Config) {})
 	policy(t, s, "reader", `acl = "read"`)
 	token := do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: acl.Token{Policies: []acl.Link{{Name: "reader"}}}}).Token
 	in := &rpc.ACLListRequest{ReadOptions: asking(token.SecretID)}
@@ -165,7 +166,7 @@ func TestTokenRevokedDuringBlockingQuery(t *testing.T) {
 }
 
 func TestTokenRules(t *testing.T) {
-	s, _ := openWithACLs(t, func(*server.Config) {})
+	s, _ := openWithACLs(t, func(*backend.Config) {})
 	policy(t, s, "p", "")
 	soon := time.Now().Add(time.Second)
 	for text, in := range map[string]rpc.ACLTokenSetRequest{
@@ -217,7 +218,7 @@ func TestTokenRules(t *testing.T) {
 }
 
 func TestPoliciesAndRoles(t *testing.T) {
-	s, _ := openWithACLs(t, func(*server.Config) {})
+	s, _ := openWithACLs(t, func(*backend.Config) {})
 	p := policy(t, s, "p", `key_prefix "" { policy = "read" }`)
 	for text, set := range map[string]acl.Policy{
 		`A Policy with Name "p" already exists`: {Name: "p"},
@@ -270,11 +271,11 @@ func TestPoliciesAndRoles(t *testing.T) {
 // after.
 func TestTokenExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, st := openWithACLs(t, func(*server.Config) {})
+		s, st := openWithACLs(t, func(*backend.Config) {})
 		token := do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), TTL: time.Minute}).Token
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
-		go func() { defer close(ended); s.ReapTokens(ctx) }()
+		go func() { defer close(ended); s.ACLs.ReapTokens(ctx) }()
 		time.Sleep(58 * time.Second)
 		do(t, s, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: asking(token.SecretID)})
 		time.Sleep(2 * time.Second)
@@ -294,8 +295,8 @@ func TestACLsOff(t *testing.T) {
 	denied(t, s, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{}, fault.Denied, "ACL support disabled")
 	denied(t, s, rpc.ACLPolicyList, &rpc.ACLListRequest{}, fault.Denied, "ACL support disabled")
 	before := st.State().Index()
-	s.BootstrapACL(t.Context())
-	s.ReapTokens(t.Context())
+	s.ACLs.BootstrapACL(t.Context())
+	s.ACLs.ReapTokens(t.Context())
 	if st.State().Index() != before {
 		t.Error("something was written")
 	}
@@ -304,12 +305,12 @@ func TestACLsOff(t *testing.T) {
 // TestACLsOfPrimary checks that a secondary datacenter forwards changes of global ACLs to the
 // primary, and performs those of local ones.
 func TestACLsOfPrimary(t *testing.T) {
-	primary, _ := openWithACLs(t, func(*server.Config) {})
-	s, st := openAs(t, true, 20*time.Second, func(c *server.Config, d *server.Deps) {
+	primary, _ := openWithACLs(t, func(*backend.Config) {})
+	s, st := openAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
 		c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", primary
-		c.ACL = server.ACL{Enabled: true, InitialManagement: master}
+		c.ACL = backend.ACL{Enabled: true, InitialManagement: master}
 	})
-	s.BootstrapACL(t.Context())
+	s.ACLs.BootstrapACL(t.Context())
 	p := policy(t, s, "p", "")
 	if do(t, primary, rpc.ACLPolicyGet, &rpc.ACLGetRequest{ReadOptions: asking(master), ID: p.ID}).Policy == nil ||
 		st.State().ACLs(nil).FindPolicy(p.ID) != nil {

@@ -14,6 +14,7 @@ import (
 	"consul.internal/model/ca"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
+	"consul.internal/server/backend"
 	"github.com/hashicorp/go-memdb"
 )
 
@@ -21,29 +22,29 @@ import (
 type caOps struct{ *Server }
 
 func handleCA(s *Server) {
-	cfg := s.cfg.CA
-	cfg.Disabled, cfg.Datacenter, cfg.Primary = s.cfg.MeshOff, s.cfg.Datacenter, s.primary
+	cfg := s.Config.CA
+	cfg.Disabled, cfg.Datacenter, cfg.Primary = s.Config.MeshOff, s.Config.Datacenter, s.Primary
 	s.authority = authority.New(cfg,
-		authority.Deps{Store: s.store, Remote: &s.source, Peers: s.deps.Peers, ReplicationToken: s.replicationToken,
-			Datacenters: func() []string { return slices.Collect(maps.Keys(s.remoteDatacenters())) }, Log: s.deps.Log})
+		authority.Deps{Store: s.Store, Remote: s.Replicator.Source(), Peers: s.Peers, ReplicationToken: s.Replicator.ReplicationToken,
+			Datacenters: func() []string { return slices.Collect(maps.Keys(s.RemoteDatacenters())) }, Log: s.Log})
 	c := caOps{s}
-	handle(s, rpc.CARoots, c.roots)
-	handle(s, rpc.CASign, c.sign)
-	handle(s, rpc.CAConfigGet, c.getConfig)
-	handle(s, rpc.CAConfigSet, c.setConfig)
-	handle(s, rpc.CASecondary, c.secondary)
-	handle(s, rpc.CAForget, c.forget)
-	handle(s, rpc.CAStatus, c.status)
+	backend.Handle(s.Backend, rpc.CARoots, c.roots)
+	backend.Handle(s.Backend, rpc.CASign, c.sign)
+	backend.Handle(s.Backend, rpc.CAConfigGet, c.getConfig)
+	backend.Handle(s.Backend, rpc.CAConfigSet, c.setConfig)
+	backend.Handle(s.Backend, rpc.CASecondary, c.secondary)
+	backend.Handle(s.Backend, rpc.CAForget, c.forget)
+	backend.Handle(s.Backend, rpc.CAStatus, c.status)
 }
 
 // Authority returns the mesh's certificate authority.
 func (s *Server) Authority() *authority.Authority { return s.authority }
 
 func (s caOps) check(t rpc.Target) error {
-	if s.cfg.MeshOff {
+	if s.Config.MeshOff {
 		return ca.Disabled()
 	}
-	return s.checkDatacenter(t)
+	return s.CheckDatacenter(t)
 }
 
 // checkOperator authorizes a change to the CA, which requires operator:write.
@@ -64,8 +65,8 @@ func (s caOps) roots(ctx context.Context, in *rpc.CARootsRequest) (*rpc.CARootsR
 		return nil, err
 	}
 	out := new(rpc.CARootsReply)
-	return out, s.watch(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (uint64, error) {
-		out.Roots, out.Now = s.store.State().CA(ws).Clone().Roots, time.Now()
+	return out, s.Watch(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (uint64, error) {
+		out.Roots, out.Now = s.Store.State().CA(ws).Clone().Roots, time.Now()
 		return out.Roots.Index, nil
 	})
 }
@@ -87,14 +88,14 @@ func (s caOps) getConfig(ctx context.Context, in *rpc.ReadOptions) (*rpc.CAConfi
 		return nil, err
 	}
 	out := new(rpc.CAConfigReply)
-	return out, s.read(ctx, in, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+	return out, s.Read(ctx, in, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		if err := v.Need(acl.Operator, "", acl.Write); err != nil {
 			return 0, err
 		}
 		if err := s.authority.Ensure(ctx); err != nil {
 			return 0, err
 		}
-		out.Config = s.store.State().CA(ws).Clone().Config.Shown()
+		out.Config = s.Store.State().CA(ws).Clone().Config.Shown()
 		return out.Config.ModifyIndex, nil
 	})
 }
@@ -125,17 +126,17 @@ func (s caOps) forget(ctx context.Context, in *rpc.ForgetDatacenterRequest) (*rp
 // from the WAN pool. NotFound is tolerated, since the pool drops dead datacenters on its own long
 // before the CA does.
 func (s caOps) forgetAtPrimary(ctx context.Context, in *rpc.ForgetDatacenterRequest, fromPool error) error {
-	if fromPool != nil && !errors.Is(fromPool, fault.NotFound) || s.cfg.MeshOff ||
-		s.store.CA() == nil || in.Name == s.primary() {
+	if fromPool != nil && !errors.Is(fromPool, fault.NotFound) || s.Config.MeshOff ||
+		s.Store.CA() == nil || in.Name == s.Primary() {
 		return fromPool
 	}
-	out, err := rpc.Call(ctx, s.deps.Remote, rpc.CAForget,
-		&rpc.ForgetDatacenterRequest{Target: rpc.Target{Datacenter: s.primary(), Token: in.Token}, Name: in.Name})
+	out, err := rpc.Call(ctx, s.Remote, rpc.CAForget,
+		&rpc.ForgetDatacenterRequest{Target: rpc.Target{Datacenter: s.Primary(), Token: in.Token}, Name: in.Name})
 	switch {
 	case err != nil:
 		return fmt.Errorf(
 			"datacenter %q is not in the WAN pool now, but the certificate authority in %s may still keep roots for it; "+
-				"repeat the command there: %v", in.Name, s.primary(), err)
+				"repeat the command there: %v", in.Name, s.Primary(), err)
 	case out.Known:
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
+	"consul.internal/server/backend"
 	"github.com/hashicorp/go-memdb"
 )
 
@@ -20,14 +21,14 @@ func (s catalogOps) register(ctx context.Context, in *rpc.RegisterRequest) (*rpc
 
 // registerAt performs a registration and returns the index of its log entry. For agentID, see checkOwner.
 func (s catalogOps) registerAt(ctx context.Context, in *rpc.RegisterRequest, agentID string) (uint64, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return 0, err
 	}
 	own := in.Registration // copy, because the caller may reuse its request
 	reg := &own
 	if in.Node != nil {
 		node := *in.Node
-		node.Datacenter = s.cfg.Datacenter
+		node.Datacenter = s.Config.Datacenter
 		reg.Node = &node
 	}
 	if err := reg.Validate(); err != nil {
@@ -46,7 +47,7 @@ func (s catalogOps) registerAt(ctx context.Context, in *rpc.RegisterRequest, age
 	if reg.Service != nil && reg.Service.MeshService() != "" {
 		s.prepareVirtual(ctx)
 	}
-	return s.writeAt(ctx, func(ctx context.Context) (uint64, error) { return s.store.Register(ctx, reg) })
+	return s.WriteAt(ctx, func(ctx context.Context) (uint64, error) { return s.Store.Register(ctx, reg) })
 }
 
 func (s catalogOps) deregister(ctx context.Context, in *rpc.DeregisterRequest) (*rpc.Empty, error) {
@@ -56,7 +57,7 @@ func (s catalogOps) deregister(ctx context.Context, in *rpc.DeregisterRequest) (
 
 // deregisterAt performs a deregistration and returns the index of its log entry. For agentID, see checkOwner.
 func (s catalogOps) deregisterAt(ctx context.Context, in *rpc.DeregisterRequest, agentID string) (uint64, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return 0, err
 	}
 	dereg := &in.Deregistration
@@ -78,7 +79,7 @@ func (s catalogOps) deregisterAt(ctx context.Context, in *rpc.DeregisterRequest,
 			return 0, err
 		}
 	}
-	return s.writeAt(ctx, func(ctx context.Context) (uint64, error) { return s.store.Deregister(ctx, dereg) })
+	return s.WriteAt(ctx, func(ctx context.Context) (uint64, error) { return s.Store.Deregister(ctx, dereg) })
 }
 
 const (
@@ -92,7 +93,7 @@ const (
 // deregisterServices deregisters the services of a node one by one until nodeBatch are left, so
 // that other writes are not blocked by one large log entry.
 func (s catalogOps) deregisterServices(ctx context.Context, node string) error {
-	_, _, services := s.catalogState().NodeServices(nil, node)
+	_, _, services := s.CatalogState().NodeServices(nil, node)
 	if len(services) <= nodeBatch {
 		return nil
 	}
@@ -101,8 +102,8 @@ func (s catalogOps) deregisterServices(ctx context.Context, node string) error {
 		var wg sync.WaitGroup
 		for i, svc := range part {
 			wg.Go(func() {
-				errs[i] = s.write(ctx, func(ctx context.Context) (uint64, error) {
-					return s.store.Deregister(ctx, &catalog.Deregistration{Node: node, ServiceID: svc.ID})
+				errs[i] = s.Write(ctx, func(ctx context.Context) (uint64, error) {
+					return s.Store.Deregister(ctx, &catalog.Deregistration{Node: node, ServiceID: svc.ID})
 				})
 			})
 		}
@@ -115,9 +116,9 @@ func (s catalogOps) deregisterServices(ctx context.Context, node string) error {
 }
 
 func (s catalogOps) datacenters(context.Context, *rpc.DatacentersRequest) (*rpc.DatacentersReply, error) {
-	out := &rpc.DatacentersReply{Datacenters: s.deps.Datacenters.Datacenters(), Joining: s.deps.Joining()}
-	if s.promotionRecord() != nil {
-		out.Primary = s.primary()
+	out := &rpc.DatacentersReply{Datacenters: s.Datacenters(), Joining: s.Joining()}
+	if s.PromotionRecord() != nil {
+		out.Primary = s.Primary()
 	}
 	return out, nil
 }
@@ -128,14 +129,14 @@ func (s catalogOps) nodes(ctx context.Context, in *rpc.NodesRequest) (*rpc.Nodes
 		return nil, err
 	}
 	out := new(rpc.NodesReply)
-	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		index, nodes := s.catalogState().Nodes(ws)
+	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		index, nodes := s.CatalogState().Nodes(ws)
 		nodes = authz.Readable(v, nodes, v.Node) // apply ACLs first, or the filter expression could reveal hidden nodes
 		if len(in.NodeMeta) > 0 {
-			nodes = keep(nodes, func(n *catalog.Node) bool { return hasMeta(n.Meta, in.NodeMeta) })
+			nodes = backend.Keep(nodes, func(n *catalog.Node) bool { return backend.HasMeta(n.Meta, in.NodeMeta) })
 		}
 		nodes, err = filter.Slice(f, nodes)
-		out.Nodes = sortByDistance(s.Server, &in.ReadOptions, nodes, nodeName)
+		out.Nodes = backend.SortByDistance(s.Backend, &in.ReadOptions, nodes, nodeName)
 		return index, err
 	})
 	return out, err
@@ -147,13 +148,13 @@ func (s catalogOps) services(ctx context.Context, in *rpc.ServicesRequest) (*rpc
 		return nil, err
 	}
 	out := new(rpc.ServicesReply)
-	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		if in.Filter == "" && len(in.NodeMeta) == 0 && v.Under(acl.Node, "", acl.Read) {
-			index, out.Services = s.catalogState().Services(ws)
+			index, out.Services = s.CatalogState().Services(ws)
 			out.Services = authz.Services(v, out.Services)
 			return index, nil
 		}
-		index, instances := s.catalogState().Inventory(ws).Instances()
+		index, instances := s.CatalogState().Inventory(ws).Instances()
 		if instances, err = selectInstances(authz.Readable(v, instances, v.Instance), &in.ReadOptions, nil, f); err != nil {
 			return 0, err
 		}
@@ -165,22 +166,22 @@ func (s catalogOps) services(ctx context.Context, in *rpc.ServicesRequest) (*rpc
 
 func (s catalogOps) service(ctx context.Context, in *rpc.ServiceRequest) (*rpc.InstancesReply, error) {
 	if in.Service == "" {
-		return nil, required("service name")
+		return nil, backend.Required("service name")
 	}
 	f, err := filter.New[*catalog.ServiceNode](in.Filter)
 	if err != nil {
 		return nil, err
 	}
 	out := new(rpc.InstancesReply)
-	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		index, instances := s.catalogState().CatalogService(ws, in.Service, in.Connect)
+	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		index, instances := s.CatalogState().CatalogService(ws, in.Service, in.Connect)
 		if in.Central {
 			c := centralConfig{s: s.Server, ws: ws, index: index}
 			instances = c.instances(instances)
 			index = c.index
 		}
 		instances, err = selectInstances(authz.Readable(v, instances, v.Instance), &in.ReadOptions, in.Tags, f)
-		out.Instances = sortByDistance(s.Server, &in.ReadOptions, instances, nodeOfInstance)
+		out.Instances = backend.SortByDistance(s.Backend, &in.ReadOptions, instances, backend.NodeOfInstance)
 		return index, err
 	})
 	return out, err
@@ -191,7 +192,7 @@ func selectInstances(instances []*catalog.Instance, opts *rpc.ReadOptions, tags 
 	f *filter.Filter[*catalog.ServiceNode]) ([]*catalog.Instance, error) {
 	var kept []*catalog.Instance
 	for _, i := range instances {
-		if !hasMeta(i.Node.Meta, opts.NodeMeta) || !hasTags(i, tags) {
+		if !backend.HasMeta(i.Node.Meta, opts.NodeMeta) || !hasTags(i, tags) {
 			continue
 		}
 		if f != nil {
@@ -214,15 +215,15 @@ func hasTags(i *catalog.Instance, tags []string) bool {
 
 func (s catalogOps) node(ctx context.Context, in *rpc.NodeRequest) (*rpc.NodeReply, error) {
 	if in.Node == "" {
-		return nil, required("node")
+		return nil, backend.Required("node")
 	}
 	f, err := filter.New[*catalog.Service](in.Filter)
 	if err != nil {
 		return nil, err
 	}
 	out := new(rpc.NodeReply)
-	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		index, node, services := s.catalogState().NodeServices(ws, in.Node)
+	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		index, node, services := s.CatalogState().NodeServices(ws, in.Node)
 		out.Node, out.Services = nil, nil
 		if node != nil && !v.Node(node) {
 			v.Removed = true
@@ -239,15 +240,4 @@ func (s catalogOps) node(ctx context.Context, in *rpc.NodeRequest) (*rpc.NodeRep
 		return index, err
 	})
 	return out, err
-}
-
-// keep returns the items that satisfy pass. It allocates a new slice, because the input is shared.
-func keep[T any](items []T, pass func(T) bool) []T {
-	var kept []T
-	for _, v := range items {
-		if pass(v) {
-			kept = append(kept, v)
-		}
-	}
-	return kept
 }

@@ -15,7 +15,7 @@ type centralConfig struct {
 }
 
 func (c *centralConfig) entry(kind, name string) *configentry.Entry {
-	index, e := c.s.store.State().ConfigEntries().Get(c.ws, kind, name)
+	index, e := c.s.Store.State().ConfigEntries().Get(c.ws, kind, name)
 	c.index = max(c.index, index)
 	return e
 }

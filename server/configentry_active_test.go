@@ -12,6 +12,7 @@ import (
 	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/store"
 )
 
@@ -30,7 +31,7 @@ func routing(st *store.Store) string {
 
 func TestEntriesActOnceWrittenAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg := server.Config{Datacenter: "dc1", ConfigEntries: []*configentry.Entry{entry(t, webBalancer)}}
+		cfg := backend.Config{Datacenter: "dc1", ConfigEntries: []*configentry.Entry{entry(t, webBalancer)}}
 		s, st, upgrade := besideOldServer(t, cfg, server.Deps{})
 		tcp := &rpc.ConfigApplyRequest{Put: entry(t, strings.Replace(webSplitter, "web", "db", 1))}
 		if _, err := rpc.Call(t.Context(), s, rpc.ConfigApply, tcp); err == nil {
@@ -48,7 +49,7 @@ func TestEntriesActOnceWrittenAgain(t *testing.T) {
 		}
 		writeAll(true)
 		upgrade()
-		s.BootstrapConfig(t.Context())
+		s.Entries.BootstrapConfig(t.Context())
 		if got := routing(st); got != noRouting || st.State().HasPolicies() {
 			t.Errorf("the upgrade has started %s", got)
 		}
@@ -81,12 +82,12 @@ func (r *oldRelay) Call(ctx context.Context, method string, in, out any) error {
 
 func TestReplicationThroughAnOldServerLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		primary, _, upgradePrimary := besideOldServer(t, server.Config{Datacenter: "dc1"}, server.Deps{})
+		primary, _, upgradePrimary := besideOldServer(t, backend.Config{Datacenter: "dc1"}, server.Deps{})
 		relay := &oldRelay{Caller: primary}
-		s, st, upgrade := besideOldServer(t, server.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: relay})
+		s, st, upgrade := besideOldServer(t, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: relay})
 		upgradePrimary()
 		upgrade()
-		background(t, s.Replicate)
+		background(t, s.Replicator.Replicate)
 		has := func(want int, written ...string) {
 			t.Helper()
 			for _, text := range written {
@@ -108,15 +109,15 @@ func TestReplicationThroughAnOldServerLosesNothing(t *testing.T) {
 
 func TestReplicationKeepsEntriesWaitingOrActive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		primary, _, upgradePrimary := besideOldServer(t, server.Config{Datacenter: "dc1"}, server.Deps{})
+		primary, _, upgradePrimary := besideOldServer(t, backend.Config{Datacenter: "dc1"}, server.Deps{})
 		writeAll := func() {
 			for _, text := range []string{httpForAll, webSplitter, webBalancer} {
 				do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, text)})
 			}
 		}
 		secondary := func(dc string) (*store.Store, func()) {
-			s, st, upgrade := besideOldServer(t, server.Config{Datacenter: dc, PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
-			background(t, s.Replicate)
+			s, st, upgrade := besideOldServer(t, backend.Config{Datacenter: dc, PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
+			background(t, s.Replicator.Replicate)
 			return st, upgrade
 		}
 		early, upgradeEarly := secondary("dc2")

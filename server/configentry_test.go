@@ -17,6 +17,7 @@ import (
 	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/store"
 )
 
@@ -89,7 +90,7 @@ func TestConfigEntries(t *testing.T) {
 // secondary opens a server whose primary datacenter is another server.
 func secondary(t *testing.T, primary rpc.Caller) (*server.Server, *store.Store) {
 	t.Helper()
-	return openAs(t, true, time.Second, func(c *server.Config, d *server.Deps) {
+	return openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
 		c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", primary
 	})
 }
@@ -130,7 +131,7 @@ func TestConfigReplication(t *testing.T) {
 		copied, _ := secondary(t, link)
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan struct{})
-		go func() { defer close(ended); copied.Replicate(ctx) }()
+		go func() { defer close(ended); copied.Replicator.Replicate(ctx) }()
 
 		apply := func(in *rpc.ConfigApplyRequest) error {
 			_, err := rpc.Call(t.Context(), copied, rpc.ConfigApply, in)
@@ -158,7 +159,7 @@ func TestConfigReplication(t *testing.T) {
 			t.Errorf("a write while cut off: %v", err)
 		}
 		time.Sleep(5 * time.Minute)
-		if c := copied.Replications(); len(c) != 1 || c[0].Current || c[0].Error == "" || c[0].Lag(time.Now()) < 4*time.Minute {
+		if c := copied.Replicator.Replications(); len(c) != 1 || c[0].Current || c[0].Error == "" || c[0].Lag(time.Now()) < 4*time.Minute {
 			t.Errorf("cut off it says %+v", c)
 		}
 		if got := names(t, copied, ""); got != all {
@@ -169,17 +170,17 @@ func TestConfigReplication(t *testing.T) {
 		if got := names(t, copied, ""); got != "service-defaults/web service-router/web" {
 			t.Errorf("after the cut it has %s", got)
 		}
-		if c := copied.Replications(); len(c) != 1 || c[0].What != "config entries" || !c[0].Current ||
+		if c := copied.Replicator.Replications(); len(c) != 1 || c[0].What != "config entries" || !c[0].Current ||
 			c[0].Error != "" || c[0].Index == 0 || c[0].Lag(time.Now()) > time.Second {
 			t.Errorf("up to date it says %+v", c)
 		}
 		time.Sleep(time.Hour) // nothing is new
-		if c := copied.Replications(); len(c) != 1 || !c[0].Current || c[0].Lag(time.Now()) > 10*time.Second {
+		if c := copied.Replicator.Replications(); len(c) != 1 || !c[0].Current || c[0].Lag(time.Now()) > 10*time.Second {
 			t.Errorf("an hour later: %+v", c)
 		}
 		stop()
 		<-ended
-		if c := copied.Replications(); len(c) != 0 {
+		if c := copied.Replicator.Replications(); len(c) != 0 {
 			t.Errorf("after the leadership: %+v", c)
 		}
 		// A datacenter that considers a secondary the primary gets an error.
@@ -198,14 +199,14 @@ func TestConfigBootstrap(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s, _ := openAs(t, true, time.Second, func(c *server.Config, _ *server.Deps) {
+	s, _ := openAs(t, true, time.Second, func(c *backend.Config, _ *server.Deps) {
 		c.ConfigEntries = []*configentry.Entry{first, bad, second}
 	})
 	if _, err := rpc.Call(t.Context(), s, rpc.ConfigApply,
 		&rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"service-defaults","Name":"web","Protocol":"http"}`)}); err != nil {
 		t.Fatal(err)
 	}
-	s.BootstrapConfig(t.Context())
+	s.Entries.BootstrapConfig(t.Context())
 	out, err := rpc.Call(t.Context(), s, rpc.ConfigList, &rpc.ConfigListRequest{})
 	if err != nil {
 		t.Fatal(err)

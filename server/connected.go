@@ -13,17 +13,17 @@ const maxDisconnectedSeries = 100
 
 // connected tells the leader which agents have a session at this server.
 func (s poolOps) connected(_ context.Context, in *rpc.ConnectedRequest) (*rpc.ConnectedReply, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	return &rpc.ConnectedReply{Unnamed: int(s.unnamedSessions.Load()), Nodes: s.deps.Connected()}, nil
 }
 
 func (s poolOps) disconnected(ctx context.Context, in *rpc.DisconnectedRequest) (*rpc.DisconnectedReply, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
-	if !s.store.IsLeader() {
+	if !s.Store.IsLeader() {
 		return nil, s.notLeader()
 	}
 	v, err := s.Filter(ctx, in.Target)

@@ -13,6 +13,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
+	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/store/state"
 	"github.com/hashicorp/go-memdb"
@@ -79,7 +80,7 @@ func (s *Server) WriteCoordinates(ctx context.Context) {
 		select {
 		case <-tick.C:
 			if err := s.flushCoordinates(ctx); err != nil && ctx.Err() == nil {
-				s.deps.Log.Warn("failed to write network coordinates; agents will report them again", zap.Error(err))
+				s.Log.Warn("failed to write network coordinates; agents will report them again", zap.Error(err))
 			}
 		case <-ctx.Done():
 			return
@@ -90,13 +91,13 @@ func (s *Server) WriteCoordinates(ctx context.Context) {
 func (s *Server) flushCoordinates(ctx context.Context) error {
 	updates, dropped := s.coordinates.take()
 	if dropped > 0 {
-		s.deps.Log.Warn("Discarded coordinate updates: too many at once; agents will report them again",
+		s.Log.Warn("Discarded coordinate updates: too many at once; agents will report them again",
 			zap.Int("number_discarded", dropped))
 	}
 	// Skip unchanged coordinates: most nodes do not move.
-	updates = slices.DeleteFunc(updates, func(c catalog.NodeCoordinate) bool { return coordinateUnchanged(s.store.State(), c) })
+	updates = slices.DeleteFunc(updates, func(c catalog.NodeCoordinate) bool { return coordinateUnchanged(s.Store.State(), c) })
 	for batch := range slices.Chunk(updates, coordinateBatch) {
-		err := s.write(ctx, func(ctx context.Context) (uint64, error) { return 0, store.UpdateCoordinates(ctx, s.store, batch) })
+		err := s.Write(ctx, func(ctx context.Context) (uint64, error) { return 0, store.UpdateCoordinates(ctx, s.Store, batch) })
 		if err != nil {
 			return err
 		}
@@ -112,7 +113,7 @@ func coordinateUnchanged(now *state.State, c catalog.NodeCoordinate) bool {
 // update buffers the coordinate that an agent reports. Only the leader accepts it. A node that
 // is not in the catalog is ignored, as it may just have been removed.
 func (s coordinateOps) update(ctx context.Context, in *rpc.CoordinateUpdateRequest) (*rpc.Empty, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	if err := in.Coord.Validate(); err != nil {
@@ -122,17 +123,17 @@ func (s coordinateOps) update(ctx context.Context, in *rpc.CoordinateUpdateReque
 		return nil, fault.Newf(fault.Invalid,
 			"invalid network segment %q: the coordinate's Segment can have at most %d bytes, and no NUL", in.Segment, maxSegment)
 	}
-	if err := s.AuthorizeWrite(ctx, in.Target, acl.Node, authz.CanonicalNode(s.store.State(), in.Node)); err != nil {
+	if err := s.AuthorizeWrite(ctx, in.Target, acl.Node, authz.CanonicalNode(s.Store.State(), in.Node)); err != nil {
 		return nil, err
 	}
 	switch {
-	case s.store.IsLeader():
-	case s.store.LeaderID() == "":
+	case s.Store.IsLeader():
+	case s.Store.LeaderID() == "":
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	default:
 		return nil, fault.Newf(fault.NotLeader, "this server is not the leader, which stores network coordinates; try again")
 	}
-	if n, ok := s.store.State().Node(in.Node); ok && catalog.EqualFold(n.Name, in.Node) {
+	if n, ok := s.Store.State().Node(in.Node); ok && catalog.EqualFold(n.Name, in.Node) {
 		s.coordinates.add(in.NodeCoordinate)
 	}
 	return new(rpc.Empty), nil
@@ -143,25 +144,25 @@ const maxSegment = 63
 
 func (s coordinateOps) nodes(ctx context.Context, in *rpc.CoordinateNodesRequest) (*rpc.CoordinatesReply, error) {
 	return s.list(ctx, &in.ReadOptions, func(ws memdb.WatchSet, _ *authz.Filter) (uint64, []*catalog.NodeCoordinate, error) {
-		index, all := s.store.State().Coordinates(ws)
+		index, all := s.Store.State().Coordinates(ws)
 		return index, all, nil
 	})
 }
 
 func (s coordinateOps) node(ctx context.Context, in *rpc.CoordinateNodeRequest) (*rpc.CoordinatesReply, error) {
 	if in.Node == "" {
-		return nil, required("node")
+		return nil, backend.Required("node")
 	}
 	return s.list(ctx, &in.ReadOptions, func(ws memdb.WatchSet, v *authz.Filter) (uint64, []*catalog.NodeCoordinate, error) {
-		index, all := s.store.State().NodeCoordinates(ws, in.Node)
-		return index, all, v.Need(acl.Node, authz.CanonicalNode(s.store.State(), in.Node), acl.Read)
+		index, all := s.Store.State().NodeCoordinates(ws, in.Node)
+		return index, all, v.Need(acl.Node, authz.CanonicalNode(s.Store.State(), in.Node), acl.Read)
 	})
 }
 
 func (s coordinateOps) list(ctx context.Context, opts *rpc.ReadOptions,
 	run func(memdb.WatchSet, *authz.Filter) (uint64, []*catalog.NodeCoordinate, error)) (*rpc.CoordinatesReply, error) {
 	out := new(rpc.CoordinatesReply)
-	err := s.read(ctx, opts, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	err := s.Read(ctx, opts, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		index, all, err := run(ws, v)
 		out.Coordinates = authz.Readable(v, all, func(c *catalog.NodeCoordinate) bool { return v.MayRead(acl.Node, c.Node) })
 		return index, err
@@ -170,39 +171,11 @@ func (s coordinateOps) list(ctx context.Context, opts *rpc.ReadOptions,
 }
 
 func (s coordinateOps) datacenters(_ context.Context, in *rpc.CoordinateDatacentersRequest) (*rpc.CoordinateDatacentersReply, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	return &rpc.CoordinateDatacentersReply{Datacenters: s.deps.Pools.Coordinates()}, nil
 }
 
-// sortByDistance returns items sorted by the round-trip time from the node opts.Near. Items
-// without coordinates come last, and the sort is stable. The given slice is not changed,
-// because it may be shared.
-func sortByDistance[T any](s *Server, opts *rpc.ReadOptions, items []T, node func(T) string) []T {
-	if opts.Near == "" || len(items) < 2 {
-		return items
-	}
-	distance := s.store.State().Distances(opts.Near)
-	if distance == nil {
-		return items
-	}
-	type ranked struct {
-		item     T
-		distance float64
-	}
-	list := make([]ranked, len(items))
-	for i, item := range items {
-		list[i] = ranked{item, distance(node(item))}
-	}
-	slices.SortStableFunc(list, func(a, b ranked) int { return cmp.Compare(a.distance, b.distance) })
-	sorted := make([]T, len(list))
-	for i, p := range list {
-		sorted[i] = p.item
-	}
-	return sorted
-}
-
-func nodeOfInstance(i *catalog.Instance) string { return i.Node.Name }
-func nodeOfCheck(c *catalog.Check) string       { return c.Node }
-func nodeName(n *catalog.Node) string           { return n.Name }
+func nodeOfCheck(c *catalog.Check) string { return c.Node }
+func nodeName(n *catalog.Node) string     { return n.Name }

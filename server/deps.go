@@ -10,6 +10,8 @@ import (
 	"consul.internal/acl"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
+	"consul.internal/server/backend"
+	"consul.internal/server/replication"
 	"consul.internal/store"
 	"consul.internal/view"
 	"go.uber.org/zap"
@@ -24,7 +26,7 @@ type Router interface {
 
 // Views has the names of remote datacenters. It is implemented by datacenters.Views.
 type Views interface {
-	Names
+	backend.Names
 	Status(datacenter string) view.MirrorStatus
 	Subscribe(ctx context.Context, datacenter string, limit *view.Detour, wake func()) (view.Subscriber, error)
 }
@@ -32,6 +34,7 @@ type Views interface {
 // Attach sets Remote, Ping, Connected, Feed, Names, Relay and Mirror in the Deps. The router, the feed and the views need the
 // Server, and so cannot exist before it. Call Attach before any other goroutine uses the Server.
 func (s *Server) Attach(r Router, feed *view.Feed, v Views) error {
+	s.Remote, s.Names = r, v
 	s.deps.Remote, s.deps.Ping, s.deps.Connected = r, r.Ping, r.Connected
 	s.deps.Feed, s.deps.Names, s.deps.Relay, s.deps.Mirror = feed, v, v.Subscribe, v.Status
 	return s.deps.check()
@@ -43,7 +46,7 @@ type Deps struct {
 	Feed        *view.Feed // pushes changes of the store to views
 	Pools       Pools
 	Datacenters DatacenterPool // other datacenters
-	Clusters    Clusters
+	Clusters    replication.Clusters
 	Log         *zap.Logger
 	// Remote calls remote datacenters.
 	Remote rpc.Caller
@@ -53,7 +56,7 @@ type Deps struct {
 	// datacenter is the primary, and nil when ACLs are disabled.
 	Primary *acl.Resolver
 	// Names is the in-memory view of remote datacenters' services.
-	Names Names
+	Names backend.Names
 	// Ping pings the agent of a node, and returns its last answer; see push.Server.Ping.
 	Ping func(node, nodeID string) (push.Heard, bool)
 	// Connected returns the folded names of the client agents that have a session at this server.
@@ -63,7 +66,7 @@ type Deps struct {
 	// Outdated returns the client agents and the remote datacenters that are too old for a command level.
 	Outdated func(level int) (agents, datacenters []string)
 	// RemoteServers returns the servers of the other datacenters.
-	RemoteServers func() []RemoteServer
+	RemoteServers func() []backend.RemoteServer
 	// TransfersDomain reports whether dns_config.transfer gives the agent's domain to secondaries.
 	TransfersDomain func() bool
 	// Dial connects to the primary of a secondary zone by TCP.

@@ -2,5 +2,6 @@
 // reads the replicated state or proposes changes to it, and holds blocking queries until their
 // results change.
 //
-// Server implements rpc.Caller for an agent in server mode. It does no network I/O itself.
+// Server implements rpc.Caller for an agent in server mode. It does no network I/O itself. This package has the handlers of the
+// catalog, the KV store and the cluster. It assembles the others from the packages below it, which all build on package backend.
 package server

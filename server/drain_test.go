@@ -19,6 +19,7 @@ import (
 	"consul.internal/model/definition"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/view"
 )
 
@@ -93,7 +94,7 @@ func TestDrainEndsOrIsCancelled(t *testing.T) {
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		defer stop()
-		wg.Go(func() { s.EndDrains(ctx) })
+		wg.Go(func() { s.Drains.EndDrains(ctx) })
 		start := func(lasts time.Duration) *catalog.Drain {
 			return do(t, s, rpc.DrainStart, &rpc.DrainRequest{Order: catalog.DrainOrder{Zone: "b", For: lasts}}).Drain
 		}
@@ -148,7 +149,7 @@ func TestDrainRefusalsAndWarnings(t *testing.T) {
 }
 
 // remoteNames has a healthy instance of every service in dc2, and refuses dc3. Lookups in dc4 never end.
-type remoteNames struct{ server.Names }
+type remoteNames struct{ backend.Names }
 
 func (remoteNames) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
 	switch dc {
@@ -265,7 +266,7 @@ func TestDrainPreviewHidesServices(t *testing.T) {
 
 func TestDrainWaitsForUpgrade(t *testing.T) {
 	outdated := func(int) (agents, datacenters []string) { return []string{"c1"}, nil }
-	s, _, upgrade := besideOldServer(t, server.Config{Datacenter: "dc1"}, server.Deps{Outdated: outdated})
+	s, _, upgrade := besideOldServer(t, backend.Config{Datacenter: "dc1"}, server.Deps{Outdated: outdated})
 	denied(t, s, rpc.DrainPreview, drainOfZone(nil, ""), fault.Conflict, "upgrade all servers first")
 	denied(t, s, rpc.DrainStart, drainOfZone(nil, ""), fault.Conflict, "upgrade all servers first")
 	upgrade()

@@ -16,7 +16,7 @@ type eventOps struct{ *Server }
 
 // fire sends an event to the LAN pool. It needs no leader.
 func (s eventOps) fire(ctx context.Context, in *rpc.EventFireRequest) (*rpc.EventFireReply, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	if err := s.Authorize(ctx, in.Target, acl.Event, in.Event.Name, acl.Write); err != nil {

@@ -9,6 +9,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
+	"consul.internal/server/backend"
 	"consul.internal/server/checkers"
 )
 
@@ -16,10 +17,10 @@ import (
 type externalOps struct{ *Server }
 
 func handleExternal(s *Server) {
-	s.checkers = &checkers.Duty{Store: s.store, Log: s.deps.Log}
-	handle(s, rpc.ExternalTake, externalOps{s}.take)
-	handle(s, rpc.ExternalReport, externalOps{s}.report)
-	handle(s, rpc.ExternalStatus, externalOps{s}.status)
+	s.checkers = &checkers.Duty{Store: s.Store, Log: s.Log}
+	backend.Handle(s.Backend, rpc.ExternalTake, externalOps{s}.take)
+	backend.Handle(s.Backend, rpc.ExternalReport, externalOps{s}.report)
+	backend.Handle(s.Backend, rpc.ExternalStatus, externalOps{s}.status)
 }
 
 // RunCheckers hands external checks to checkers. It is a duty of the leader.
@@ -28,7 +29,7 @@ func (s *Server) RunCheckers(ctx context.Context) { s.checkers.Run(ctx) }
 // schedule returns the leader's schedule and the token's rights, if these include the given one.
 func (s externalOps) schedule(ctx context.Context, t rpc.Target, what acl.Resource, name string,
 	want acl.Access) (*checkers.Schedule, *authz.Filter, error) {
-	if err := s.checkDatacenter(t); err != nil {
+	if err := s.CheckDatacenter(t); err != nil {
 		return nil, nil, err
 	}
 	v, err := s.ChangeAuthorizer(ctx, t)
@@ -44,9 +45,9 @@ func (s externalOps) schedule(ctx context.Context, t rpc.Target, what acl.Resour
 
 // checker is schedule for the calls of a checker. It returns the checker's name as the catalog spells it.
 func (s externalOps) checker(ctx context.Context, t rpc.Target, node string) (*checkers.Schedule, *authz.Filter, string, error) {
-	node = authz.CanonicalNode(s.store.State(), node)
+	node = authz.CanonicalNode(s.Store.State(), node)
 	schedule, v, err := s.schedule(ctx, t, acl.Node, node, acl.Write)
-	if _, isAgent := s.store.State().Inventory(nil).Check(node, catalog.SerfHealth); err == nil && !isAgent {
+	if _, isAgent := s.Store.State().Inventory(nil).Check(node, catalog.SerfHealth); err == nil && !isAgent {
 		err = fault.Newf(fault.Conflict, "the catalog has no agent %.100q yet, so it cannot be a checker: see \"consul members\"", node)
 	}
 	return schedule, v, node, err

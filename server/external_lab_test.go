@@ -16,6 +16,7 @@ import (
 	"consul.internal/model/external"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/store"
 )
 
@@ -65,10 +66,10 @@ func withCheckers(t *testing.T, names []string, test func(t *testing.T, l *exter
 			t: t, logs: logs, endTerm: func() {},
 			checkers: map[string]*checker.Checker{}, conditions: map[string]condition{}, runs: map[string]int{},
 		}
-		l.Server, l.st = openAs(t, true, time.Second, func(c *server.Config, d *server.Deps) {
-			c.ACL, d.Log = server.ACL{Enabled: true, InitialManagement: master}, zap.New(core)
+		l.Server, l.st = openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
+			c.ACL, d.Log = backend.ACL{Enabled: true, InitialManagement: master}, zap.New(core)
 		})
-		l.BootstrapACL(t.Context())
+		l.ACLs.BootstrapACL(t.Context())
 		l.newTerm()
 		defer func() {
 			for name := range l.checkers {

@@ -17,7 +17,7 @@ import (
 // federationOverview answers from this server's memory. It adds what the other servers of the datacenter and the
 // reachable datacenters say within rpc.OverviewWait.
 func (s *Server) federationOverview(ctx context.Context, in *rpc.FederationOverviewRequest) (*rpc.FederationOverviewReply, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	if err := s.Authorize(ctx, in.Target, acl.Operator, "", acl.Read); err != nil {
@@ -37,7 +37,7 @@ func (s *Server) federationOverview(ctx context.Context, in *rpc.FederationOverv
 			wg.Go(func() { unanswered[i] = s.askDatacenter(ctx, dc) })
 		}
 	}
-	peers := s.deps.Peers()
+	peers := s.Peers()
 	reports, errs := make([]*rpc.FederationOverviewReply, len(peers)), make([]error, len(peers))
 	for i, peer := range peers {
 		wg.Go(func() {
@@ -47,7 +47,7 @@ func (s *Server) federationOverview(ctx context.Context, in *rpc.FederationOverv
 	wg.Wait()
 	for i, report := range reports {
 		if errs[i] != nil {
-			out.Notes = append(out.Notes, fmt.Sprintf("the links and problems of a server of %s are missing: %v", s.cfg.Datacenter, errs[i]))
+			out.Notes = append(out.Notes, fmt.Sprintf("the links and problems of a server of %s are missing: %v", s.Config.Datacenter, errs[i]))
 			continue
 		}
 		out.Links, out.Problems = append(out.Links, report.Links...), append(out.Problems, report.Problems...)
@@ -73,7 +73,7 @@ func isCurrent(state rpc.DatacenterState) bool {
 // token, so the operator's token stays in this datacenter.
 func (s *Server) askDatacenter(ctx context.Context, dc *rpc.DatacenterStatus) error {
 	to := rpc.ReadOptions{Target: rpc.Target{Datacenter: dc.Datacenter}, Consistency: rpc.Consistent}
-	leader, err := rpc.Call(ctx, s.deps.Remote, rpc.StatusPrimary, &rpc.PrimaryRequest{ReadOptions: to})
+	leader, err := rpc.Call(ctx, s.Remote, rpc.StatusPrimary, &rpc.PrimaryRequest{ReadOptions: to})
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (s *Server) askDatacenter(ctx context.Context, dc *rpc.DatacenterStatus) er
 	// The first call has opened the connection, and any server answers this one by itself.
 	to.Consistency = rpc.Stale
 	began := time.Now()
-	if _, err := rpc.Call(ctx, s.deps.Remote, rpc.StatusPrimary, &rpc.PrimaryRequest{ReadOptions: to}); err == nil {
+	if _, err := rpc.Call(ctx, s.Remote, rpc.StatusPrimary, &rpc.PrimaryRequest{ReadOptions: to}); err == nil {
 		dc.RTT = new(time.Since(began))
 	}
 	return nil
@@ -93,7 +93,7 @@ func (s *Server) askDatacenter(ctx context.Context, dc *rpc.DatacenterStatus) er
 // localOverview returns what this server knows without asking another.
 func (s *Server) localOverview() *rpc.FederationOverviewReply {
 	out := &rpc.FederationOverviewReply{
-		Server: s.cfg.Node, Datacenter: s.cfg.Datacenter, Primary: s.primary(),
+		Server: s.Config.Node, Datacenter: s.Config.Datacenter, Primary: s.Primary(),
 		Follows: len(s.deps.Followed()) > 0, Datacenters: []rpc.DatacenterStatus{s.ownStatus()},
 	}
 	problems := s.deps.Problems()
@@ -123,16 +123,16 @@ func (s *Server) localOverview() *rpc.FederationOverviewReply {
 
 // federated returns the remote datacenters without the followed clusters of Consul, sorted.
 func (s *Server) federated() []string {
-	names := slices.Sorted(slices.Values(s.deps.Datacenters.Datacenters()))
+	names := slices.Sorted(slices.Values(s.Datacenters()))
 	return slices.DeleteFunc(names, func(dc string) bool {
-		return dc == s.cfg.Datacenter || s.deps.FollowedFeed(dc) != nil
+		return dc == s.Config.Datacenter || s.deps.FollowedFeed(dc) != nil
 	})
 }
 
 func (s *Server) ownStatus() rpc.DatacenterStatus {
-	own := rpc.DatacenterStatus{Datacenter: s.cfg.Datacenter, State: rpc.StateOK, Path: rpc.PathLocal, Primary: s.primary()}
-	age := s.store.Age()
-	if s.store.LeaderID() == "" || age > steer.StaleAfter {
+	own := rpc.DatacenterStatus{Datacenter: s.Config.Datacenter, State: rpc.StateOK, Path: rpc.PathLocal, Primary: s.Primary()}
+	age := s.Store.Age()
+	if s.Store.LeaderID() == "" || age > steer.StaleAfter {
 		own.State = rpc.StateNoLeader
 	}
 	if age < store.UnknownAge {
@@ -171,21 +171,4 @@ func remoteStatus(name string, m view.MirrorStatus, links []rpc.Link, rtt time.D
 		dc.RTT = &rtt
 	}
 	return dc
-}
-
-// replicationSummary sums up the replications of this server. It returns nil unless it leads a secondary datacenter.
-func (s *Server) replicationSummary() *rpc.Replication {
-	all := s.Replications()
-	if len(all) == 0 {
-		return nil
-	}
-	sum := &rpc.Replication{Stopped: s.ReplicationStopped()}
-	for _, r := range all {
-		sum.Lag = max(sum.Lag, r.Lag(time.Now()))
-		if r.Error != "" {
-			sum.Failing = append(sum.Failing, r.What)
-		}
-	}
-	slices.Sort(sum.Failing)
-	return sum
 }

@@ -12,6 +12,7 @@ import (
 	"consul.internal/internal/metrics"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/view"
 )
 
@@ -39,7 +40,7 @@ func (k *knownSites) attach(n int, d *server.Deps) {
 func TestOverviewMergesLinksAndProblems(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := func(name string, peers []rpc.Caller, links ...rpc.Link) *server.Server {
-			s, _ := openAs(t, true, 20*time.Second, func(c *server.Config, d *server.Deps) {
+			s, _ := openAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
 				new(knownSites).attach(100, d)
 				c.Node = name
 				d.Peers = func() []rpc.Caller { return peers }
@@ -149,8 +150,8 @@ func TestLossyRelayIsNamed(t *testing.T) {
 			d.Mirror = func(string) view.MirrorStatus {
 				return view.MirrorStatus{Heard: true, Connected: true, Lossy: true, Via: view.Via{Server: "old", Datacenter: "site000"}}
 			}
-			d.RemoteServers = func() []server.RemoteServer {
-				return []server.RemoteServer{{Datacenter: "site000", Level: 3}, {Datacenter: "site001", Level: rpc.FederationLevel}}
+			d.RemoteServers = func() []backend.RemoteServer {
+				return []backend.RemoteServer{{Datacenter: "site000", Level: 3}, {Datacenter: "site001", Level: rpc.FederationLevel}}
 			}
 			d.Outdated = func(int) (agents, datacenters []string) { return nil, []string{"site000"} }
 		})

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"consul.internal/rpc"
+	"consul.internal/server/backend"
 	"consul.internal/view"
 )
 
@@ -54,7 +55,7 @@ func tokenProblems(dc string, m view.MirrorStatus) []rpc.FederationProblem {
 
 // lossProblems returns the problem of a remote datacenter whose drains and traffic policies are lost on the way.
 func (s *Server) lossProblems(dc string, m view.MirrorStatus) []rpc.FederationProblem {
-	if !m.Lossy || slices.ContainsFunc(s.remoteDatacenters()[dc], RemoteServer.outdated) { // such a datacenter has none
+	if !m.Lossy || slices.ContainsFunc(s.RemoteDatacenters()[dc], backend.RemoteServer.LacksPromotions) { // such a datacenter has none
 		return nil
 	}
 	return []rpc.FederationProblem{{Datacenter: dc, Text: fmt.Sprintf(

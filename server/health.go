@@ -7,20 +7,21 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
+	"consul.internal/server/backend"
 	"github.com/hashicorp/go-memdb"
 )
 
 func (s healthOps) service(ctx context.Context, in *rpc.ServiceRequest) (*rpc.InstancesReply, error) {
 	if in.Service == "" {
-		return nil, required("service name")
+		return nil, backend.Required("service name")
 	}
 	f, err := filter.New[*catalog.Instance](in.Filter)
 	if err != nil {
 		return nil, err
 	}
 	out := new(rpc.InstancesReply)
-	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		index, instances := s.catalogState().ServiceInstances(ws, in.Service, in.Connect)
+	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		index, instances := s.CatalogState().ServiceInstances(ws, in.Service, in.Connect)
 		if in.Ingress {
 			instances = nil // ingress gateways are not supported
 		}
@@ -30,7 +31,7 @@ func (s healthOps) service(ctx context.Context, in *rpc.ServiceRequest) (*rpc.In
 			index = c.index
 		}
 		instances, err = choose(in, f, authz.Readable(v, instances, v.Instance))
-		out.Instances = sortByDistance(s.Server, &in.ReadOptions, instances, nodeOfInstance)
+		out.Instances = backend.SortByDistance(s.Backend, &in.ReadOptions, instances, backend.NodeOfInstance)
 		return index, err
 	})
 	return out, err
@@ -46,33 +47,33 @@ func Choose(in *rpc.ServiceRequest, instances []*catalog.Instance) ([]*catalog.I
 }
 
 func choose(in *rpc.ServiceRequest, f *filter.Filter[*catalog.Instance], instances []*catalog.Instance) ([]*catalog.Instance, error) {
-	instances = keep(instances, func(i *catalog.Instance) bool {
-		return hasMeta(i.Node.Meta, in.NodeMeta) && hasTags(i, in.Tags) && (!in.Passing || i.Status() == catalog.Passing)
+	instances = backend.Keep(instances, func(i *catalog.Instance) bool {
+		return backend.HasMeta(i.Node.Meta, in.NodeMeta) && hasTags(i, in.Tags) && (!in.Passing || i.Status() == catalog.Passing)
 	})
 	return filter.Slice(f, instances)
 }
 
 func (s healthOps) node(ctx context.Context, in *rpc.NodeRequest) (*rpc.ChecksReply, error) {
 	if in.Node == "" {
-		return nil, required("node")
+		return nil, backend.Required("node")
 	}
 	return s.list(ctx, &in.ReadOptions, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
-		return s.catalogState().NodeChecks(ws, in.Node)
+		return s.CatalogState().NodeChecks(ws, in.Node)
 	})
 }
 
 func (s healthOps) checks(ctx context.Context, in *rpc.ChecksRequest) (*rpc.ChecksReply, error) {
 	if in.Service == "" {
-		return nil, required("service name")
+		return nil, backend.Required("service name")
 	}
 	return s.list(ctx, &in.ReadOptions, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
-		return s.catalogState().ServiceChecks(ws, in.Service)
+		return s.CatalogState().ServiceChecks(ws, in.Service)
 	})
 }
 
 func (s healthOps) state(ctx context.Context, in *rpc.StateRequest) (*rpc.ChecksReply, error) {
 	return s.list(ctx, &in.ReadOptions, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
-		return s.catalogState().ChecksInState(ws, in.State)
+		return s.CatalogState().ChecksInState(ws, in.State)
 	})
 }
 
@@ -84,19 +85,19 @@ func (s healthOps) list(ctx context.Context, opts *rpc.ReadOptions,
 		return nil, err
 	}
 	out := new(rpc.ChecksReply)
-	err = s.read(ctx, opts, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+	err = s.Read(ctx, opts, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, checks := run(ws)
 		checks = authz.Readable(v, checks, v.Check)
 		if len(opts.NodeMeta) > 0 {
-			nodesIndex, _ := s.catalogState().Nodes(ws) // the result also depends on the nodes' metadata
+			nodesIndex, _ := s.CatalogState().Nodes(ws) // the result also depends on the nodes' metadata
 			index = max(index, nodesIndex)
-			checks = keep(checks, func(c *catalog.Check) bool {
-				n, ok := s.catalogState().Node(c.Node)
-				return ok && hasMeta(n.Meta, opts.NodeMeta)
+			checks = backend.Keep(checks, func(c *catalog.Check) bool {
+				n, ok := s.CatalogState().Node(c.Node)
+				return ok && backend.HasMeta(n.Meta, opts.NodeMeta)
 			})
 		}
 		checks, err = filter.Slice(f, checks)
-		out.Checks = sortByDistance(s.Server, opts, checks, nodeOfCheck)
+		out.Checks = backend.SortByDistance(s.Backend, opts, checks, nodeOfCheck)
 		return index, err
 	})
 	return out, err

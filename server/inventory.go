@@ -8,6 +8,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
+	"consul.internal/server/backend"
 	"github.com/hashicorp/go-memdb"
 )
 
@@ -17,14 +18,14 @@ func (s catalogOps) inventory(ctx context.Context, in *rpc.NodeRequest) (*rpc.In
 		return nil, err
 	}
 	out := new(rpc.InventoryReply)
-	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		index, all := s.catalogState().Inventory(ws).Nodes(in.Node)
+	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		index, all := s.CatalogState().Inventory(ws).Nodes(in.Node)
 		all = authz.Readable(v, all, func(i *catalog.Inventory) bool { return v.Node(i.Node) })
 		for _, i := range all { // the items were built for this read, so they are safe to modify
 			i.Services = authz.Readable(v, i.Services, func(svc *catalog.Service) bool { return v.MayRead(acl.Service, svc.Name) })
 			i.Checks = authz.Readable(v, i.Checks, v.Check)
 		}
-		out.Nodes, err = filter.Slice(f, keep(all, func(i *catalog.Inventory) bool { return hasMeta(i.Meta, in.NodeMeta) }))
+		out.Nodes, err = filter.Slice(f, backend.Keep(all, func(i *catalog.Inventory) bool { return backend.HasMeta(i.Meta, in.NodeMeta) }))
 		return index, err
 	})
 	return out, err

@@ -9,6 +9,7 @@ import (
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
+	"consul.internal/server/backend"
 	"github.com/hashicorp/go-memdb"
 )
 
@@ -20,27 +21,27 @@ type (
 
 func handleKeys(s *Server) {
 	entries, txns, sessions, events := kvOps{s}, txnOps{s}, sessionOps{s}, eventOps{s}
-	handle(s, rpc.KeyApply, entries.apply)
-	handle(s, rpc.KeyGet, entries.get)
-	handle(s, rpc.KeyList, entries.list)
-	handle(s, rpc.KeyNames, entries.names)
-	handle(s, rpc.TxnApply, txns.apply)
-	handle(s, rpc.TxnRead, txns.read)
-	handle(s, rpc.SessionCreate, sessions.create)
-	handle(s, rpc.SessionDestroy, sessions.destroy)
-	handle(s, rpc.SessionRenew, sessions.renew)
-	handle(s, rpc.SessionGet, sessions.get)
-	handle(s, rpc.SessionList, sessions.list)
-	handle(s, rpc.EventFire, events.fire)
+	backend.Handle(s.Backend, rpc.KeyApply, entries.apply)
+	backend.Handle(s.Backend, rpc.KeyGet, entries.get)
+	backend.Handle(s.Backend, rpc.KeyList, entries.list)
+	backend.Handle(s.Backend, rpc.KeyNames, entries.names)
+	backend.Handle(s.Backend, rpc.TxnApply, txns.apply)
+	backend.Handle(s.Backend, rpc.TxnRead, txns.read)
+	backend.Handle(s.Backend, rpc.SessionCreate, sessions.create)
+	backend.Handle(s.Backend, rpc.SessionDestroy, sessions.destroy)
+	backend.Handle(s.Backend, rpc.SessionRenew, sessions.renew)
+	backend.Handle(s.Backend, rpc.SessionGet, sessions.get)
+	backend.Handle(s.Backend, rpc.SessionList, sessions.list)
+	backend.Handle(s.Backend, rpc.EventFire, events.fire)
 }
 
 // withWriteTimeout returns a context that times out after RPCHoldTimeout.
 func (s *Server) withWriteTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, s.cfg.RPCHoldTimeout)
+	return context.WithTimeout(ctx, s.Config.RPCHoldTimeout)
 }
 
 func (s kvOps) apply(ctx context.Context, in *rpc.KeyApplyRequest) (*rpc.KeyApplyReply, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	if failed := kv.ValidateOps([]kv.Op{{KV: &in.KeyOp}}); len(failed) > 0 {
@@ -56,13 +57,13 @@ func (s kvOps) apply(ctx context.Context, in *rpc.KeyApplyRequest) (*rpc.KeyAppl
 	if err != nil {
 		return nil, err
 	}
-	if in.Verb == kv.DeleteTree && s.store.IsLeader() {
+	if in.Verb == kv.DeleteTree && s.Store.IsLeader() {
 		// Continue when the client disconnects, so that the tree is not half deleted.
-		return &rpc.KeyApplyReply{Done: true}, s.store.DeleteTree(context.WithoutCancel(ctx), in.Key, s.withWriteTimeout)
+		return &rpc.KeyApplyReply{Done: true}, s.Store.DeleteTree(context.WithoutCancel(ctx), in.Key, s.withWriteTimeout)
 	}
 	ctx, cancel := s.withWriteTimeout(ctx)
 	defer cancel()
-	done, err := s.store.ChangeKey(ctx, &in.KeyOp)
+	done, err := s.Store.ChangeKey(ctx, &in.KeyOp)
 	if err != nil {
 		return nil, err
 	}
@@ -71,8 +72,8 @@ func (s kvOps) apply(ctx context.Context, in *rpc.KeyApplyRequest) (*rpc.KeyAppl
 
 func (s kvOps) get(ctx context.Context, in *rpc.KeyGetRequest) (*rpc.EntriesReply, error) {
 	out := new(rpc.EntriesReply)
-	err := s.Server.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		index, e := s.store.State().Keys().Get(ws, in.Key)
+	err := s.Server.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		index, e := s.Store.State().Keys().Get(ws, in.Key)
 		if err := v.Need(acl.Key, in.Key, acl.Read); err != nil {
 			return 0, err
 		}
@@ -87,11 +88,11 @@ func (s kvOps) get(ctx context.Context, in *rpc.KeyGetRequest) (*rpc.EntriesRepl
 
 func (s kvOps) list(ctx context.Context, in *rpc.KeyListRequest) (*rpc.EntriesReply, error) {
 	out := new(rpc.EntriesReply)
-	err := s.Server.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	err := s.Server.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		if err := s.NewChangeAuthorizer(v).List(in.Prefix); err != nil {
 			return 0, err
 		}
-		index, out.Entries = s.store.State().Keys().List(ws, in.Prefix)
+		index, out.Entries = s.Store.State().Keys().List(ws, in.Prefix)
 		out.Entries = authz.Readable(v, out.Entries, func(e *kv.Entry) bool { return v.MayRead(acl.Key, e.Key) })
 		return index, nil
 	})
@@ -100,11 +101,11 @@ func (s kvOps) list(ctx context.Context, in *rpc.KeyListRequest) (*rpc.EntriesRe
 
 func (s kvOps) names(ctx context.Context, in *rpc.KeyListRequest) (*rpc.KeyNamesReply, error) {
 	out := new(rpc.KeyNamesReply)
-	err := s.Server.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	err := s.Server.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		if err := s.NewChangeAuthorizer(v).List(in.Prefix); err != nil {
 			return 0, err
 		}
-		all := s.store.State().Keys()
+		all := s.Store.State().Keys()
 		if v.Under(acl.Key, in.Prefix, acl.Read) {
 			index, out.Names = all.Names(ws, in.Prefix, in.Separator)
 			return index, nil
@@ -126,14 +127,14 @@ func (s txnOps) prepare(ops []kv.Op) error {
 	}
 	for i := range ops {
 		if n := ops[i].Node; n != nil {
-			n.Node.Datacenter = s.cfg.Datacenter
+			n.Node.Datacenter = s.Config.Datacenter
 		}
 	}
 	return nil
 }
 
 func (s txnOps) apply(ctx context.Context, in *rpc.TxnRequest) (*rpc.TxnReply, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	if err := s.prepare(in.Ops); err != nil {
@@ -146,11 +147,11 @@ func (s txnOps) apply(ctx context.Context, in *rpc.TxnRequest) (*rpc.TxnReply, e
 	ops, failed := v.Ops(in.Ops)
 	if len(failed) > 0 || len(kv.ValidateOps(ops)) > 0 {
 		// A transaction that cannot succeed is not written to the log. Try collects all its errors.
-		return &rpc.TxnReply{Errors: s.store.State().Keys().Try(ops, failed)}, nil
+		return &rpc.TxnReply{Errors: s.Store.State().Keys().Try(ops, failed)}, nil
 	}
 	ctx, cancel := s.withWriteTimeout(ctx)
 	defer cancel()
-	results, err := s.store.Transact(ctx, ops)
+	results, err := s.Store.Transact(ctx, ops)
 	if failed, ok := errors.AsType[kv.Failed](err); ok {
 		return &rpc.TxnReply{Errors: failed}, nil
 	}
@@ -169,13 +170,13 @@ func (s txnOps) read(ctx context.Context, in *rpc.TxnReadRequest) (*rpc.TxnReply
 	}
 	in.MinIndex = 0 // transactions never block
 	out := new(rpc.TxnReply)
-	err := s.Server.read(ctx, &in.ReadOptions, &out.ReadMeta, func(_ memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	err := s.Server.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(_ memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		ops, failed := s.NewChangeAuthorizer(v).Ops(in.Ops)
 		if len(failed) > 0 {
-			out.Errors = s.store.State().Keys().Try(ops, failed)
+			out.Errors = s.Store.State().Keys().Try(ops, failed)
 			return 0, nil
 		}
-		out.Results, err = s.store.State().Keys().Read(ops)
+		out.Results, err = s.Store.State().Keys().Read(ops)
 		out.Results = authz.Readable(v, out.Results, v.Result)
 		if failed, ok := errors.AsType[kv.Failed](err); ok {
 			out.Errors, err = failed, nil

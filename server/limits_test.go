@@ -13,10 +13,11 @@ import (
 	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 )
 
-func openLimited(t *testing.T, change func(*server.Config, *server.Deps)) (s site) {
-	s.Server, s.st = openAs(t, true, time.Second, func(c *server.Config, d *server.Deps) {
+func openLimited(t *testing.T, change func(*backend.Config, *server.Deps)) (s site) {
+	s.Server, s.st = openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
 		c.MaxObjects = 2
 		change(c, d)
 	})
@@ -32,7 +33,7 @@ func wantFull[Req, Resp any](t *testing.T, s rpc.Caller, op rpc.Method[Req, Resp
 
 func TestLimitOnQueries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := openLimited(t, func(*server.Config, *server.Deps) {})
+		s := openLimited(t, func(*backend.Config, *server.Deps) {})
 		request := func(op rpc.QueryOp, id, session string) *rpc.QueryApplyRequest {
 			return &rpc.QueryApplyRequest{Op: op, Query: &query.Query{ID: id, Session: session, Service: query.Service{Service: "web"}}}
 		}
@@ -57,9 +58,9 @@ func TestLimitOnQueries(t *testing.T) {
 
 func TestLimitOnConfigEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := openLimited(t, func(*server.Config, *server.Deps) {})
-		secondary := openLimited(t, func(c *server.Config, d *server.Deps) { c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", s })
-		runDuties(t, secondary.Replicate)
+		s := openLimited(t, func(*backend.Config, *server.Deps) {})
+		secondary := openLimited(t, func(c *backend.Config, d *server.Deps) { c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", s })
+		runDuties(t, secondary.Replicator.Replicate)
 		put := func(name string) *rpc.ConfigApplyRequest {
 			return &rpc.ConfigApplyRequest{Put: confEntry("service-defaults", name)}
 		}

@@ -9,38 +9,39 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/rpc"
+	"consul.internal/server/replication"
 )
 
 // PublishMetrics registers the metrics of raft, of the state and of replication, which are computed at collection time.
 func (s *Server) PublishMetrics(r *metrics.Registry) {
 	r.Counter("raft.verify_leader") // register now, so that it reads 0 before first use, as in earlier releases
 	r.Timer(metrics.RPCConsistentRead)
-	dc := metrics.Label{Name: "datacenter", Value: s.cfg.Datacenter}
+	dc := metrics.Label{Name: "datacenter", Value: s.Config.Datacenter}
 	r.OnCollect(func() { s.publishRaft(r) })
 	r.OnCollect(func() { s.publishCatalog(r, dc) })
 	r.OnCollect(func() { s.publishDrains(r, dc) })
 	r.OnCollect(func() { s.publishExternal(r) })
-	r.OnCollect(func() { s.publishSecondaries(r, dc) })
+	r.OnCollect(func() { s.Zones.PublishSecondaries(r, dc) })
 	r.OnCollect(s.keyCount(r, dc))
 	s.publishHealth(r, dc)
 	s.publishDisconnected(r, dc)
 	federation := &federationGauges{r: r, labeled: map[string]bool{}}
 	r.OnCollect(func() { federation.publish(s.localOverview()) })
-	r.OnCollect(func() { r.Gauge(metrics.ReplicationStopped).SetBool(s.ReplicationStopped()) })
+	r.OnCollect(func() { r.Gauge(metrics.ReplicationStopped).SetBool(s.Replicator.ReplicationStopped()) })
 	r.OnCollect(func() {
-		if !s.isPrimary() || s.promotionRecord() != nil { // a promoted datacenter must reset its lag
-			collectCopies(r, s.Replications())
+		if !s.IsPrimary() || s.PromotionRecord() != nil { // a promoted datacenter must reset its lag
+			collectCopies(r, s.Replicator.Replications())
 		}
 	})
 }
 
 func (s *Server) publishRaft(r *metrics.Registry) {
-	leads, f := s.store.IsLeader(), s.store.RaftStatus()
+	leads, f := s.Store.IsLeader(), s.Store.RaftStatus()
 	r.Gauge(metrics.ServerIsLeader).SetBool(leads)
 	r.Gauge(metrics.ServerLeaderKnown).SetBool(f.LeaderKnown)
 	differing := 0.0
 	if leads {
-		differing = float64(s.store.Comparer().Diverged())
+		differing = float64(s.Store.Comparer().Diverged())
 	}
 	r.Gauge(metrics.StateDiffering).Set(differing)
 	r.Gauge(metrics.RaftAppliedIndex).Set(float64(f.Applied))
@@ -48,7 +49,7 @@ func (s *Server) publishRaft(r *metrics.Registry) {
 	r.Gauge(metrics.RaftPeers).Set(float64(f.Peers))
 	r.Gauge(metrics.RaftDiskHung).SetBool(f.Hung)
 	healthy, spare := r.Gauge(metrics.AutopilotHealthy), r.Gauge(metrics.AutopilotTolerance)
-	if h, err := s.store.Autopilot().Health(); err == nil {
+	if h, err := s.Store.Autopilot().Health(); err == nil {
 		healthy.SetBool(h.Healthy)
 		spare.Set(float64(h.FailureTolerance))
 	} else { // autopilot health is known only on the leader
@@ -58,7 +59,7 @@ func (s *Server) publishRaft(r *metrics.Registry) {
 }
 
 func (s *Server) publishCatalog(r *metrics.Registry, dc metrics.Label) {
-	_, counts := s.store.State().Counts(nil)
+	_, counts := s.Store.State().Counts(nil)
 	u := rpc.UsageOf(counts)
 	r.Gauge(metrics.StateNodes, dc).Set(float64(u.Nodes))
 	r.Gauge(metrics.StateServices, dc).Set(float64(u.Services))
@@ -67,7 +68,7 @@ func (s *Server) publishCatalog(r *metrics.Registry, dc metrics.Label) {
 	for kind, n := range u.ConnectServiceInstances {
 		r.Gauge(metrics.StateConnect, dc, metrics.Label{Name: "kind", Value: kind}).Set(float64(n))
 	}
-	_, entries := s.store.State().ConfigEntries().List(nil, "")
+	_, entries := s.Store.State().ConfigEntries().List(nil, "")
 	kinds := map[string]int{}
 	for _, kind := range configentry.Kinds() {
 		kinds[kind] = 0
@@ -81,7 +82,7 @@ func (s *Server) publishCatalog(r *metrics.Registry, dc metrics.Label) {
 }
 
 func (s *Server) publishDrains(r *metrics.Registry, dc metrics.Label) {
-	_, all := s.store.State().Drains(nil)
+	_, all := s.Store.State().Drains(nil)
 	active := catalog.ActiveDrains(all, time.Now())
 	r.Gauge(metrics.DrainsActive, dc).Set(float64(len(active)))
 	if next := r.Gauge(metrics.DrainsNextEnd, dc); len(active) > 0 {
@@ -97,21 +98,21 @@ func (s *Server) keyCount(r *metrics.Registry, dc metrics.Label) func() {
 	var counted time.Time
 	var at uint64
 	return func() {
-		now, index := time.Now(), s.store.Index()
+		now, index := time.Now(), s.Store.Index()
 		if now.Sub(counted) < metrics.Interval || index == at && !counted.IsZero() {
 			return
 		}
 		counted, at = now, index
-		r.Gauge(metrics.StateKeys, dc).Set(float64(s.store.State().Keys().Count()))
+		r.Gauge(metrics.StateKeys, dc).Set(float64(s.Store.State().Keys().Count()))
 	}
 }
 
 // collectCopies publishes the state of the replication from the primary datacenter.
-func collectCopies(r *metrics.Registry, copies []ReplicationStatus) {
+func collectCopies(r *metrics.Registry, copies []replication.ReplicationStatus) {
 	for _, what := range metrics.Replicated() {
-		var c ReplicationStatus
+		var c replication.ReplicationStatus
 		lag := time.Duration(0)
-		if i := slices.IndexFunc(copies, func(c ReplicationStatus) bool {
+		if i := slices.IndexFunc(copies, func(c replication.ReplicationStatus) bool {
 			return strings.ReplaceAll(strings.ToLower(c.What), " ", "-") == what
 		}); i >= 0 {
 			c = copies[i]

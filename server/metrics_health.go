@@ -13,11 +13,11 @@ const maxReported = 2500
 func (s *Server) publishHealth(r *metrics.Registry, dc metrics.Label) {
 	r.GaugeSet(metrics.HealthInstances, func() []metrics.Reading {
 		omitted := r.Gauge(metrics.HealthOmitted, dc)
-		if !s.store.IsLeader() {
+		if !s.Store.IsLeader() {
 			omitted.Unset()
 			return nil
 		}
-		all := s.store.State().Summary().Services
+		all := s.Store.State().Summary().Services
 		omitted.Set(float64(max(0, len(all)-maxReported)))
 		return healthReadings(all, dc, maxReported)
 	})

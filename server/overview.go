@@ -32,11 +32,11 @@ func (o *overviewCache) get(s *state.State, seen state.OverviewFilter) *catalog.
 
 func (s catalogOps) overview(ctx context.Context, in *rpc.OverviewRequest) (*rpc.OverviewReply, error) {
 	out := new(rpc.OverviewReply)
-	err := s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		if err := v.Need(acl.Operator, "", acl.Read); err != nil {
 			return 0, err
 		}
-		now := s.catalogState()
+		now := s.CatalogState()
 		index := now.OverviewIndex(ws)
 		seen := state.OverviewFilter{Node: v.Node, Check: v.Check, Service: func(name string) bool { return v.MayRead(acl.Service, name) }}
 		if v.Under(acl.Node, "", acl.Read) && v.Under(acl.Service, "", acl.Read) {

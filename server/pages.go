@@ -13,6 +13,7 @@ import (
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
+	"consul.internal/server/backend"
 	"github.com/hashicorp/go-memdb"
 )
 
@@ -20,16 +21,15 @@ import (
 const previewBytes = 80
 
 func handlePages(s *Server) {
-	handle(s, rpc.CatalogSummary, catalogOps{s}.summary)
-	handle(s, rpc.HistoryList, s.history)
-	handle(s, rpc.KeyFind, kvOps{s}.find)
-	handle(s, rpc.StatusPrimary, s.primaryStatus)
+	backend.Handle(s.Backend, rpc.CatalogSummary, catalogOps{s}.summary)
+	backend.Handle(s.Backend, rpc.HistoryList, s.history)
+	backend.Handle(s.Backend, rpc.KeyFind, kvOps{s}.find)
 }
 
 func (s catalogOps) summary(ctx context.Context, in *rpc.SummaryRequest) (*rpc.SummaryReply, error) {
 	out := new(rpc.SummaryReply)
-	return out, s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		now := s.catalogState()
+	return out, s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		now := s.CatalogState()
 		index := now.OverviewIndex(ws)
 		if in.Query.List == "" {
 			return index, nil
@@ -66,8 +66,8 @@ func (s *Server) history(ctx context.Context, in *rpc.HistoryRequest) (*rpc.Hist
 	out := &rpc.HistoryReply{Now: time.Now()}
 	opts := in.ReadOptions
 	opts.MinIndex = 0
-	return out, s.read(ctx, &opts, &out.ReadMeta, func(_ memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		log := s.store.State().History()
+	return out, s.Read(ctx, &opts, &out.ReadMeta, func(_ memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		log := s.Store.State().History()
 		out.Moments = nil
 		for _, index := range in.Indexes[:min(len(in.Indexes), rpc.MaxListed)] {
 			out.Moments = append(out.Moments, log.When(index))
@@ -77,7 +77,7 @@ func (s *Server) history(ctx context.Context, in *rpc.HistoryRequest) (*rpc.Hist
 		}
 		hosts := map[string]bool{}
 		if in.Service != "" {
-			_, instances := s.store.State().CatalogService(nil, in.Service, false)
+			_, instances := s.Store.State().CatalogService(nil, in.Service, false)
 			for _, i := range instances {
 				hosts[i.Node.Name] = hosts[i.Node.Name] || v.Instance(i)
 			}
@@ -130,7 +130,7 @@ func (s kvOps) countBelow(names []string, v *authz.Filter) map[string]int {
 		if seen > maxCounted || !strings.HasSuffix(folder, "/") || s.NewChangeAuthorizer(v).List(folder) != nil {
 			continue
 		}
-		_, below := s.store.State().Keys().List(nil, folder)
+		_, below := s.Store.State().Keys().List(nil, folder)
 		counts[folder], seen = 0, seen+len(below)
 		for _, e := range below {
 			if !strings.HasSuffix(e.Key, "/") && v.MayRead(acl.Key, e.Key) {
@@ -144,8 +144,8 @@ func (s kvOps) countBelow(names []string, v *authz.Filter) map[string]int {
 func (s kvOps) find(ctx context.Context, in *rpc.KeyFindRequest) (*rpc.KeyFindReply, error) {
 	out := new(rpc.KeyFindReply)
 	search := strings.ToLower(in.Search)
-	return out, s.Server.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
-		keys := s.store.State().Keys()
+	return out, s.Server.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+		keys := s.Store.State().Keys()
 		var entries []*kv.Entry
 		if len(in.Keys) == 0 {
 			if err := s.NewChangeAuthorizer(v).List(in.Prefix); err != nil {

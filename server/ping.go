@@ -11,7 +11,7 @@ import (
 
 // ping tells the leader which agents answer at this server.
 func (s poolOps) ping(_ context.Context, in *rpc.PingRequest) (*rpc.PingReply, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	if len(in.Nodes) > rpc.MaxPings {

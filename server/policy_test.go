@@ -15,6 +15,7 @@ import (
 	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/server/servertest"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
@@ -25,13 +26,13 @@ import (
 const webPolicy = `{"Kind":"traffic-policy","Name":"web","Weighted":false,"Failover":[],"Warmup":"30s"}`
 
 // besideOldServer opens a server whose gossip pool has a server of release 0.2.0, until upgrade is called.
-func besideOldServer(t *testing.T, as server.Config, deps server.Deps) (s *server.Server, st *store.Store, upgrade func()) {
+func besideOldServer(t *testing.T, as backend.Config, deps server.Deps) (s *server.Server, st *store.Store, upgrade func()) {
 	t.Helper()
 	return besideServerOf(t, fsm.MeshLevel, as, deps)
 }
 
 // besideServerOf is besideOldServer for any command level.
-func besideServerOf(t *testing.T, level uint16, as server.Config, deps server.Deps) (s *server.Server, st *store.Store, upgrade func()) {
+func besideServerOf(t *testing.T, level uint16, as backend.Config, deps server.Deps) (s *server.Server, st *store.Store, upgrade func()) {
 	t.Helper()
 	cfg := store.DefaultConfig()
 	cfg.NodeID, cfg.Bootstrap = "aaaaaaaa-1111-1111-1111-111111111111", true
@@ -73,7 +74,7 @@ func stored(st *store.Store) (names []string) {
 
 func TestPolicyWaitsForUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg := server.Config{Datacenter: "dc1"}
+		cfg := backend.Config{Datacenter: "dc1"}
 		for _, text := range []string{
 			`{"Kind":"traffic-policy","Name":"a","Split":[{"Weight":1,"Service":"b"}]}`,
 			`{"Kind":"traffic-policy","Name":"b","Split":[{"Weight":1,"Service":"a"}]}`, `{"Kind":"mesh","Name":"mesh"}`,
@@ -84,7 +85,7 @@ func TestPolicyWaitsForUpgrade(t *testing.T) {
 			return []string{"c1", "c2", "c3", "c4", "c5"}, []string{"dc2"}
 		}
 		s, st, upgrade := besideOldServer(t, cfg, server.Deps{Outdated: outdated})
-		background(t, s.BootstrapConfig)
+		background(t, s.Entries.BootstrapConfig)
 		write := &rpc.ConfigApplyRequest{Put: entry(t, webPolicy)}
 		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, write)
 		if !errors.Is(err, fault.Conflict) || !strings.Contains(err.Error(), "upgrade all servers first") {
@@ -115,10 +116,10 @@ func TestPolicyReplication(t *testing.T) {
 		if got := names(t, primary, ""); got != "mesh/mesh" {
 			t.Errorf("the request of release 0.2.0 lists %s", got)
 		}
-		s, st, upgrade := besideOldServer(t, server.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
-		background(t, s.Replicate)
+		s, st, upgrade := besideOldServer(t, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
+		background(t, s.Replicator.Replicate)
 		time.Sleep(time.Minute)
-		if got, status := fmt.Sprint(stored(st)), s.Replications(); got != "[mesh/mesh]" || !status[0].Current {
+		if got, status := fmt.Sprint(stored(st)), s.Replicator.Replications(); got != "[mesh/mesh]" || !status[0].Current {
 			t.Errorf("before the upgrade: %s, %+v", got, status)
 		}
 		upgrade()
@@ -180,10 +181,10 @@ func TestEverywhereWaitsForUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var remote atomic.Int64
 		remote.Store(fsm.ZoneLevel)
-		primary, original, upgrade := besideServerOf(t, fsm.ZoneLevel, server.Config{Datacenter: "dc1"}, server.Deps{
+		primary, original, upgrade := besideServerOf(t, fsm.ZoneLevel, backend.Config{Datacenter: "dc1"}, server.Deps{
 			Remote: new(zoneLink), Datacenters: threeDatacenters{},
-			RemoteServers: func() []server.RemoteServer {
-				return []server.RemoteServer{{Name: "s.dc2", Datacenter: "dc2", Level: int(remote.Load())}}
+			RemoteServers: func() []backend.RemoteServer {
+				return []backend.RemoteServer{{Name: "s.dc2", Datacenter: "dc2", Level: int(remote.Load())}}
 			},
 		})
 		wantRefusal(t, primary, policy, fault.Conflict, "server old runs an earlier release")
@@ -193,12 +194,12 @@ func TestEverywhereWaitsForUpgrade(t *testing.T) {
 		wantRefusal(t, primary, strings.Replace(policy, "*", "web", 1), fault.Invalid, `only in the policy "*"`)
 		do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, policy)})
 
-		s, st, upgrade := besideServerOf(t, fsm.ZoneLevel, server.Config{Datacenter: "dc3", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
-		background(t, s.Replicate)
+		s, st, upgrade := besideServerOf(t, fsm.ZoneLevel, backend.Config{Datacenter: "dc3", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
+		background(t, s.Replicator.Replicate)
 		copied := func(st *store.Store) *configentry.Entry {
 			return st.State().ConfigEntries().Set().Get(configentry.KindTrafficPolicy, "*")
 		}
-		if time.Sleep(time.Minute); !copied(st).Leads() || copied(st).Everywhere() || !s.Replications()[0].Current {
+		if time.Sleep(time.Minute); !copied(st).Leads() || copied(st).Everywhere() || !s.Replicator.Replications()[0].Current {
 			t.Errorf("a datacenter that has joined with an old server has %+v", copied(st))
 		}
 		upgrade()
@@ -210,7 +211,7 @@ func TestEverywhereWaitsForUpgrade(t *testing.T) {
 
 func TestDrainBesideOldServerWarns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _, upgrade := besideServerOf(t, fsm.ZoneLevel, server.Config{Datacenter: "dc1"}, server.Deps{})
+		s, _, upgrade := besideServerOf(t, fsm.ZoneLevel, backend.Config{Datacenter: "dc1"}, server.Deps{})
 		placeInZones(t, s, "web", "b")
 		wantWarning := func(fields, want string) {
 			t.Helper()
@@ -244,7 +245,7 @@ func (r release3) Call(ctx context.Context, method string, in, out any) error {
 func TestOldPrimaryDoesNotDropEverywhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		primary, st := open(t, true, time.Second)
-		s, _, _ := besideServerOf(t, fsm.Level, server.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: release3{primary}})
+		s, _, _ := besideServerOf(t, fsm.Level, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: release3{primary}})
 		in := &rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"traffic-policy","Name":"*","Failover":["dc2"],"Everywhere":true}`)}
 		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, in)
 		if !strings.Contains(fmt.Sprint(configentry.ExplainOldServer(err)), "before 0.4.0") || stored(st) != nil {

@@ -7,6 +7,7 @@ import (
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
+	"consul.internal/server/backend"
 	"github.com/hashicorp/go-memdb"
 )
 
@@ -35,7 +36,7 @@ type DatacenterPool interface {
 
 func (s poolOps) forget(ctx context.Context, in *rpc.ForgetDatacenterRequest) (*rpc.Empty, error) {
 	if in.Name == "" {
-		return nil, required("datacenter")
+		return nil, backend.Required("datacenter")
 	}
 	if err := s.Authorize(ctx, in.Target, acl.Operator, "", acl.Write); err != nil {
 		return nil, err
@@ -44,7 +45,7 @@ func (s poolOps) forget(ctx context.Context, in *rpc.ForgetDatacenterRequest) (*
 }
 
 func (s poolOps) keyring(ctx context.Context, in *rpc.KeyringRequest) (*rpc.KeyringReply, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	want := acl.Write
@@ -58,7 +59,7 @@ func (s poolOps) keyring(ctx context.Context, in *rpc.KeyringRequest) (*rpc.Keyr
 }
 
 func (s poolOps) forceLeave(ctx context.Context, in *rpc.ForceLeaveRequest) (*rpc.Empty, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	if err := s.Authorize(ctx, in.Target, acl.Operator, "", acl.Write); err != nil {
@@ -68,7 +69,7 @@ func (s poolOps) forceLeave(ctx context.Context, in *rpc.ForceLeaveRequest) (*rp
 }
 
 func (s poolOps) flushDNS(ctx context.Context, in *rpc.FlushDNSRequest) (*rpc.FlushDNSReply, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	if err := s.Authorize(ctx, in.Target, acl.Operator, "", acl.Write); err != nil {
@@ -83,12 +84,12 @@ func (s poolOps) flushDNS(ctx context.Context, in *rpc.FlushDNSRequest) (*rpc.Fl
 
 func (s catalogOps) usage(ctx context.Context, in *rpc.UsageRequest) (*rpc.UsageReply, error) {
 	out := new(rpc.UsageReply)
-	err := s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		if err := v.Need(acl.Operator, "", acl.Read); err != nil {
 			return 0, err
 		}
-		index, counts := s.store.State().Counts(ws)
-		out.Usage = map[string]rpc.Usage{s.cfg.Datacenter: rpc.UsageOf(counts)}
+		index, counts := s.Store.State().Counts(ws)
+		out.Usage = map[string]rpc.Usage{s.Config.Datacenter: rpc.UsageOf(counts)}
 		return index, nil
 	})
 	return out, err

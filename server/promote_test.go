@@ -14,6 +14,7 @@ import (
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 )
 
 // countingLink leads to one other datacenter, and counts the exchanges of promotions.
@@ -38,14 +39,14 @@ type promotionPair struct {
 }
 
 // newPromotionPair starts no duties. The secondary also knows the given servers.
-func newPromotionPair(t *testing.T, more ...server.RemoteServer) *promotionPair {
+func newPromotionPair(t *testing.T, more ...backend.RemoteServer) *promotionPair {
 	p := new(promotionPair)
-	open := func(own, other string, link *countingLink, more ...server.RemoteServer) *server.Server {
-		s, _ := openAs(t, true, 5*time.Second, func(c *server.Config, d *server.Deps) {
+	open := func(own, other string, link *countingLink, more ...backend.RemoteServer) *server.Server {
+		s, _ := openAs(t, true, 5*time.Second, func(c *backend.Config, d *server.Deps) {
 			c.Datacenter, c.PrimaryDatacenter, c.DataDir = own, "dc1", t.TempDir()
 			d.Remote, d.Datacenters = link, threeDatacenters{}
-			d.RemoteServers = func() []server.RemoteServer {
-				return append([]server.RemoteServer{{ID: other, Name: "s." + other, Datacenter: other, Level: rpc.FederationLevel}}, more...)
+			d.RemoteServers = func() []backend.RemoteServer {
+				return append([]backend.RemoteServer{{ID: other, Name: "s." + other, Datacenter: other, Level: rpc.FederationLevel}}, more...)
 			}
 		})
 		return s
@@ -66,7 +67,7 @@ func runDuties(t *testing.T, duties ...func(context.Context)) {
 func TestPromotionsAreRarelyExchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPromotionPair(t)
-		runDuties(t, p.one.RunWithPrimary, p.one.SpreadPromotions, p.two.RunWithPrimary, p.two.SpreadPromotions)
+		runDuties(t, p.one.RunWithPrimary, p.one.Replicator.SpreadPromotions, p.two.RunWithPrimary, p.two.Replicator.SpreadPromotions)
 		time.Sleep(5 * time.Second)
 		if out := do(t, p.two, rpc.Promote, &rpc.PromoteRequest{}); !out.Promoted || !out.Handover || p.one.Primary() != "dc2" {
 			t.Fatalf("%+v", out)
@@ -91,7 +92,7 @@ func TestStartedPrimaryAsksBeforeItWrites(t *testing.T) {
 		promoted := promotion.History{{Generation: 1, Datacenter: "dc2", Replaces: []string{"dc1"}, DataID: data, Cluster: cluster}}
 		do(t, p.two, rpc.PromotionExchange, &rpc.ExchangeRequest{History: promoted})
 		p.toTwo.delay = time.Second
-		runDuties(t, p.one.RunWithPrimary, p.one.SpreadPromotions)
+		runDuties(t, p.one.RunWithPrimary, p.one.Replicator.SpreadPromotions)
 		do(t, p.one, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, keptEntry)})
 		if got := do(t, p.two, rpc.ConfigList, &rpc.ConfigListRequest{}).Entries; len(got) != 1 {
 			t.Errorf("the write has not gone to the new primary, which has %v", got)
@@ -101,13 +102,13 @@ func TestStartedPrimaryAsksBeforeItWrites(t *testing.T) {
 
 func TestEarlierReleaseBlocksPromotion(t *testing.T) {
 	for name, tt := range map[string]struct {
-		server  server.RemoteServer
+		server  backend.RemoteServer
 		blocked bool
 	}{
-		"alive":             {server.RemoteServer{Level: 3}, true},
-		"failed":            {server.RemoteServer{Level: 5, Failed: true}, true},
-		"without a level":   {server.RemoteServer{}, true},
-		"known from a file": {server.RemoteServer{Failed: true}, false},
+		"alive":             {backend.RemoteServer{Level: 3}, true},
+		"failed":            {backend.RemoteServer{Level: 5, Failed: true}, true},
+		"without a level":   {backend.RemoteServer{}, true},
+		"known from a file": {backend.RemoteServer{Failed: true}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

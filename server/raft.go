@@ -11,26 +11,26 @@ import (
 
 // pledge answers a server that wants to bootstrap a cluster with this one.
 func (s raftOps) pledge(ctx context.Context, in *rpc.PledgeRequest) (*rpc.PledgeReply, error) {
-	return s.store.Bootstrapper().Answer(ctx, in)
+	return s.Store.Bootstrapper().Answer(ctx, in)
 }
 
 func (s raftOps) stats(_ context.Context, in *rpc.RaftStatsRequest) (*rpc.RaftStatsReply, error) {
-	out, err := s.store.Members().Stats()
+	out, err := s.Store.Members().Stats()
 	if err != nil {
 		return nil, err
 	}
-	out.HasID = s.store.HasID(in.ID)
+	out.HasID = s.Store.HasID(in.ID)
 	return out, nil
 }
 
 // demote turns a server with corrupt data into a non-voter, so that it can repair itself.
 func (s raftOps) demote(ctx context.Context, in *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) {
-	return s.store.Members().DemoteDamaged(ctx, in)
+	return s.Store.Members().DemoteDamaged(ctx, in)
 }
 
 // sum returns the checksum of this server's state at a checkpoint.
 func (s raftOps) sum(ctx context.Context, in *rpc.RaftSumRequest) (*rpc.RaftSumReply, error) {
-	return s.store.Comparer().Answer(ctx, in)
+	return s.Store.Comparer().Answer(ctx, in)
 }
 
 // compare checks whether all servers have the same state checksum.
@@ -38,13 +38,13 @@ func (s raftOps) compare(ctx context.Context, in *rpc.RaftCompareRequest) (*rpc.
 	if err := s.authorizeOperator(ctx, in.Target, acl.Read); err != nil {
 		return nil, err
 	}
-	return s.store.Comparer().Compare(ctx)
+	return s.Store.Comparer().Compare(ctx)
 }
 
 // leave removes the calling server from the raft cluster. It succeeds even if the server is not
 // a member.
 func (s raftOps) leave(ctx context.Context, in *rpc.RaftPeerRequest) (*rpc.Empty, error) {
-	err := s.store.Members().RemoveServer(ctx, in.ID)
+	err := s.Store.Members().RemoveServer(ctx, in.ID)
 	if err != nil && fault.Of(err) != fault.NotFound {
 		return nil, err
 	}
@@ -60,21 +60,21 @@ func (s raftOps) configuration(ctx context.Context, in *rpc.RaftConfigurationReq
 	if err := s.authorizeOperator(ctx, in.Target, acl.Read); err != nil {
 		return nil, err
 	}
-	return s.store.Members().Configuration(ctx)
+	return s.Store.Members().Configuration(ctx)
 }
 
 func (s raftOps) removePeer(ctx context.Context, in *rpc.RaftPeerRequest) (*rpc.Empty, error) {
 	if err := s.authorizeOperator(ctx, in.Target, acl.Write); err != nil {
 		return nil, err
 	}
-	return new(rpc.Empty), s.store.Members().RemovePeer(ctx, in.ID, in.Address)
+	return new(rpc.Empty), s.Store.Members().RemovePeer(ctx, in.ID, in.Address)
 }
 
 func (s raftOps) transferLeader(ctx context.Context, in *rpc.RaftPeerRequest) (*rpc.RaftTransferReply, error) {
 	if err := s.authorizeOperator(ctx, in.Target, acl.Write); err != nil {
 		return nil, err
 	}
-	if err := s.store.Members().TransferLeadership(ctx, in.ID); err != nil {
+	if err := s.Store.Members().TransferLeadership(ctx, in.ID); err != nil {
 		return nil, err
 	}
 	return &rpc.RaftTransferReply{Success: true}, nil
@@ -87,7 +87,7 @@ func (s autopilotOps) get(ctx context.Context, in *rpc.AutopilotRequest) (*catal
 	if err := s.authorizeOperator(ctx, in.Target, acl.Read); err != nil {
 		return nil, err
 	}
-	c := s.store.Autopilot().Config()
+	c := s.Store.Autopilot().Config()
 	return &c, nil
 }
 
@@ -95,7 +95,7 @@ func (s autopilotOps) set(ctx context.Context, in *rpc.AutopilotSetRequest) (*rp
 	if err := s.authorizeOperator(ctx, in.Target, acl.Write); err != nil {
 		return nil, err
 	}
-	set, err := s.store.Autopilot().SetConfig(ctx, in.Config, in.CAS)
+	set, err := s.Store.Autopilot().SetConfig(ctx, in.Config, in.CAS)
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +109,7 @@ func (s autopilotOps) health(ctx context.Context, in *rpc.AutopilotRequest) (*rp
 	if err := s.authorizeOperator(ctx, in.Target, acl.Read); err != nil {
 		return nil, err
 	}
-	return s.store.Autopilot().Health()
+	return s.Store.Autopilot().Health()
 }
 
 func (s autopilotOps) state(ctx context.Context, in *rpc.AutopilotRequest) (*rpc.AutopilotStateReply, error) {
@@ -119,13 +119,13 @@ func (s autopilotOps) state(ctx context.Context, in *rpc.AutopilotRequest) (*rpc
 	if err := s.authorizeOperator(ctx, in.Target, acl.Read); err != nil {
 		return nil, err
 	}
-	return s.store.Autopilot().State()
+	return s.Store.Autopilot().State()
 }
 
 // authorizeOperator returns an error if a request is for another datacenter or its token lacks
 // the operator permission.
 func (s *Server) authorizeOperator(ctx context.Context, t rpc.Target, want acl.Access) error {
-	if err := s.checkDatacenter(t); err != nil {
+	if err := s.CheckDatacenter(t); err != nil {
 		return err
 	}
 	if want == acl.Write {
@@ -138,7 +138,7 @@ func (s *Server) authorizeOperator(ctx context.Context, t rpc.Target, want acl.A
 // leader may answer, unless the request allows stale data.
 func (s *Server) checkConsistency(ctx context.Context, opts *rpc.ReadOptions) error {
 	if opts.Consistency == rpc.Stale {
-		return s.checkDatacenter(opts.Target)
+		return s.CheckDatacenter(opts.Target)
 	}
 	return s.requireLeader(ctx, opts.Target)
 }
@@ -146,8 +146,8 @@ func (s *Server) checkConsistency(ctx context.Context, opts *rpc.ReadOptions) er
 // requireLeader returns an error unless the request is for this datacenter and a quorum confirms
 // that this server is the leader.
 func (s *Server) requireLeader(ctx context.Context, t rpc.Target) error {
-	if err := s.checkDatacenter(t); err != nil {
+	if err := s.CheckDatacenter(t); err != nil {
 		return err
 	}
-	return s.verifyLeader(ctx)
+	return s.VerifyLeader(ctx)
 }

@@ -7,6 +7,7 @@ import (
 	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog"
 	"consul.internal/model/kv"
+	"consul.internal/server/backend"
 	"go.uber.org/zap"
 )
 
@@ -14,13 +15,13 @@ import (
 // count as remote, and get their WAN addresses in answers. It runs on the leader, and returns when no such node is left.
 func (s *Server) AdoptNodes(ctx context.Context) {
 	for warned := false; ctx.Err() == nil; warned = true {
-		_, all := s.store.State().Nodes(nil)
+		_, all := s.Store.State().Nodes(nil)
 		var ops []kv.Op
 		var former string
 		for _, n := range all {
-			if n.Datacenter != "" && !catalog.EqualFold(n.Datacenter, s.cfg.Datacenter) {
+			if n.Datacenter != "" && !catalog.EqualFold(n.Datacenter, s.Config.Datacenter) {
 				op := &kv.NodeOp{Verb: kv.CAS, Node: *n}
-				former, op.Node.Datacenter = n.Datacenter, s.cfg.Datacenter
+				former, op.Node.Datacenter = n.Datacenter, s.Config.Datacenter
 				ops = append(ops, kv.Op{Node: op})
 			}
 		}
@@ -28,15 +29,15 @@ func (s *Server) AdoptNodes(ctx context.Context) {
 			return
 		}
 		if !warned {
-			s.deps.Log.Warn("this datacenter has been renamed; tokens, policies and certificates for the former name do not work here. "+
+			s.Log.Warn("this datacenter has been renamed; tokens, policies and certificates for the former name do not work here. "+
 				"Follow docs/rename.md, or set \"datacenter\" back if this is a mistake",
-				zap.String("former", former), zap.String("datacenter", s.cfg.Datacenter))
+				zap.String("former", former), zap.String("datacenter", s.Config.Datacenter))
 		}
 		for part := range slices.Chunk(ops, kv.MaxOps) {
-			if _, err := s.store.Transact(ctx, part); err != nil { // a node has changed meanwhile, or the leadership has ended
-				s.deps.Log.Debug("could not give nodes the new name of their datacenter; retrying", zap.Error(err))
+			if _, err := s.Store.Transact(ctx, part); err != nil { // a node has changed meanwhile, or the leadership has ended
+				s.Log.Debug("could not give nodes the new name of their datacenter; retrying", zap.Error(err))
 			}
 		}
-		sleep.For(ctx, retryMin)
+		sleep.For(ctx, backend.RetryMin)
 	}
 }

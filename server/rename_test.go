@@ -13,6 +13,7 @@ import (
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/server/servertest"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
@@ -29,7 +30,7 @@ func TestRenamedDatacenter(t *testing.T) {
 			do(t, former, rpc.CatalogRegister, in)
 		}
 		core, logs := observer.New(zap.WarnLevel)
-		cfg := server.Config{Datacenter: "east", RPCHoldTimeout: time.Second, MaxQueryTime: time.Minute}
+		cfg := backend.Config{Datacenter: "east", RPCHoldTimeout: time.Second, MaxQueryTime: time.Minute}
 		renamed := server.New(cfg, servertest.Deps(st, zap.New(core)))
 		renamed.AdoptNodes(t.Context())
 		index := st.Index()
@@ -57,7 +58,7 @@ func TestRestoreAfterRenaming(t *testing.T) {
 	if err := st.Save(t.Context(), func(uint64) (io.Writer, error) { return &archive, nil }); err != nil {
 		t.Fatal(err)
 	}
-	cfg := server.Config{Datacenter: "east", RPCHoldTimeout: time.Minute, MaxQueryTime: time.Minute}
+	cfg := backend.Config{Datacenter: "east", RPCHoldTimeout: time.Minute, MaxQueryTime: time.Minute}
 	renamed := server.New(cfg, servertest.Deps(st, zap.NewNop()))
 	near, far := rpc.Pipe(t.Context())
 	var serving sync.WaitGroup

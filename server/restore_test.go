@@ -11,6 +11,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/server/servertest"
 	"consul.internal/store"
 )
@@ -28,7 +29,7 @@ func TestNoStaleReadsBeforeRestore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := server.New(server.Config{Datacenter: "dc1", RPCHoldTimeout: time.Hour}, servertest.Deps(st, zap.NewNop()))
+		s := server.New(backend.Config{Datacenter: "dc1", RPCHoldTimeout: time.Hour}, servertest.Deps(st, zap.NewNop()))
 		_, err = rpc.Call(t.Context(), s, rpc.QueryExecute, &rpc.QueryExecuteRequest{Query: "q", ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale}})
 		if !errors.Is(err, want) {
 			t.Errorf("restore %v: %v", restore, err)

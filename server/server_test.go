@@ -9,6 +9,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/server/leader"
 	"consul.internal/server/servertest"
 	"consul.internal/store"
@@ -31,11 +32,11 @@ func openWith(t *testing.T, change func(*server.Deps)) *server.Server {
 
 func openDeps(t *testing.T, bootstrap bool, hold time.Duration, change func(*server.Deps)) (*server.Server, *store.Store) {
 	t.Helper()
-	return openAs(t, bootstrap, hold, func(_ *server.Config, d *server.Deps) { change(d) })
+	return openAs(t, bootstrap, hold, func(_ *backend.Config, d *server.Deps) { change(d) })
 }
 
 // openAs is openWith with a changed configuration.
-func openAs(t *testing.T, bootstrap bool, hold time.Duration, change func(*server.Config, *server.Deps)) (*server.Server, *store.Store) {
+func openAs(t *testing.T, bootstrap bool, hold time.Duration, change func(*backend.Config, *server.Deps)) (*server.Server, *store.Store) {
 	t.Helper()
 	cfg := store.DefaultConfig()
 	cfg.NodeID, cfg.Bootstrap = "aaaaaaaa-1111-1111-1111-111111111111", bootstrap
@@ -60,7 +61,7 @@ func openAs(t *testing.T, bootstrap bool, hold time.Duration, change func(*serve
 		}
 	}
 	deps := servertest.Deps(st, log)
-	as := server.Config{
+	as := backend.Config{
 		Datacenter: "dc1", DataDir: t.TempDir(), RPCHoldTimeout: hold, DefaultQueryTime: time.Minute, MaxQueryTime: time.Minute,
 	}
 	change(&as, &deps)

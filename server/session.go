@@ -8,6 +8,7 @@ import (
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
+	"consul.internal/server/backend"
 	"github.com/hashicorp/go-memdb"
 	"github.com/hashicorp/go-uuid"
 )
@@ -22,14 +23,14 @@ type Leases interface {
 type sessionOps struct{ *Server }
 
 func (s sessionOps) create(ctx context.Context, in *rpc.SessionCreateRequest) (*rpc.SessionCreateReply, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	session := in.Session
-	if err := s.AuthorizeWrite(ctx, in.Target, acl.Session, authz.CanonicalNode(s.store.State(), session.Node)); err != nil {
+	if err := s.AuthorizeWrite(ctx, in.Target, acl.Session, authz.CanonicalNode(s.Store.State(), session.Node)); err != nil {
 		return nil, err
 	}
-	if err := session.Validate(s.cfg.SessionTTLMin); err != nil {
+	if err := session.Validate(s.Config.SessionTTLMin); err != nil {
 		return nil, err
 	}
 	id, err := uuid.GenerateUUID()
@@ -39,33 +40,33 @@ func (s sessionOps) create(ctx context.Context, in *rpc.SessionCreateRequest) (*
 	session.ID = id
 	ctx, cancel := s.withWriteTimeout(ctx)
 	defer cancel()
-	return &rpc.SessionCreateReply{ID: id}, s.store.CreateSession(ctx, &session)
+	return &rpc.SessionCreateReply{ID: id}, s.Store.CreateSession(ctx, &session)
 }
 
 func (s sessionOps) destroy(ctx context.Context, in *rpc.SessionRequest) (*rpc.Empty, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	if in.ID == "" {
-		return nil, required("ID")
+		return nil, backend.Required("ID")
 	}
 	v, err := s.ChangeAuthorizer(ctx, in.Target)
 	if err != nil {
 		return nil, err
 	}
-	old, err := lookUp(ctx, s.Server, func() *kv.Session {
-		_, session := s.store.State().Sessions().Get(nil, in.ID)
+	old, err := backend.LookUp(ctx, s.Backend, func() *kv.Session {
+		_, session := s.Store.State().Sessions().Get(nil, in.ID)
 		return session
 	})
 	if err != nil || old == nil { // a session that does not exist needs no right, so it must not reach the log
 		return new(rpc.Empty), err
 	}
-	if err := v.Need(acl.Session, authz.CanonicalNode(s.store.State(), old.Node), acl.Write); err != nil {
+	if err := v.Need(acl.Session, authz.CanonicalNode(s.Store.State(), old.Node), acl.Write); err != nil {
 		return nil, err
 	}
 	ctx, cancel := s.withWriteTimeout(ctx)
 	defer cancel()
-	return new(rpc.Empty), s.store.DestroySessions(ctx, in.ID)
+	return new(rpc.Empty), s.Store.DestroySessions(ctx, in.ID)
 }
 
 // renew restarts a session's TTL. It first confirms leadership with a quorum, because a newer
@@ -74,7 +75,7 @@ func (s sessionOps) renew(ctx context.Context, in *rpc.SessionRequest) (*rpc.Ses
 	if err := s.requireLeader(ctx, in.Target); err != nil {
 		return nil, err
 	}
-	sessions := s.store.State().Sessions()
+	sessions := s.Store.State().Sessions()
 	v, err := s.Filter(ctx, in.Target)
 	if err != nil {
 		return nil, err
@@ -98,8 +99,8 @@ func (s sessionOps) renew(ctx context.Context, in *rpc.SessionRequest) (*rpc.Ses
 
 func (s sessionOps) get(ctx context.Context, in *rpc.SessionGetRequest) (*rpc.SessionsReply, error) {
 	out := new(rpc.SessionsReply)
-	err := s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		index, session := s.store.State().Sessions().Get(ws, in.ID)
+	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		index, session := s.Store.State().Sessions().Get(ws, in.ID)
 		out.Sessions = nil
 		if session != nil {
 			out.Sessions = authz.Readable(v, []*kv.Session{session}, v.Session)
@@ -111,11 +112,11 @@ func (s sessionOps) get(ctx context.Context, in *rpc.SessionGetRequest) (*rpc.Se
 
 func (s sessionOps) list(ctx context.Context, in *rpc.SessionListRequest) (*rpc.SessionsReply, error) {
 	out := new(rpc.SessionsReply)
-	err := s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		if in.Node == "" {
-			index, out.Sessions = s.store.State().Sessions().List(ws)
+			index, out.Sessions = s.Store.State().Sessions().List(ws)
 		} else {
-			index, out.Sessions = s.store.State().Sessions().OfNode(ws, in.Node)
+			index, out.Sessions = s.Store.State().Sessions().OfNode(ws, in.Node)
 		}
 		out.Sessions = authz.Readable(v, out.Sessions, v.Session)
 		return index, nil

@@ -9,6 +9,7 @@ import (
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 )
 
 // TestSessionTTLMin checks the shortest TTL, configured and by default.
@@ -18,7 +19,7 @@ func TestSessionTTLMin(t *testing.T) {
 		time.Second: {"999ms", "1s"},
 		time.Hour:   {"59m", "60m"},
 	} {
-		s, st := openAs(t, true, 20*time.Second, func(c *server.Config, _ *server.Deps) { c.SessionTTLMin = least })
+		s, st := openAs(t, true, 20*time.Second, func(c *backend.Config, _ *server.Deps) { c.SessionTTLMin = least })
 		if _, err := rpc.Call(t.Context(), s, rpc.CatalogRegister, register("web", 80)); err != nil {
 			t.Fatal(err)
 		}

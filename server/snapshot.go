@@ -38,9 +38,9 @@ func (s snapshotOps) write(ctx context.Context, ask *rpc.SnapshotRequest, out *p
 	if err := s.Authorize(ctx, ask.Target, acl.ACL, "", acl.Write); err != nil {
 		return err
 	}
-	return s.store.Save(ctx, func(index uint64) (io.Writer, error) {
+	return s.Store.Save(ctx, func(index uint64) (io.Writer, error) {
 		out.meta = rpc.ReadMeta{
-			Index: index, KnownLeader: s.store.LeaderAddr() != "", LastContact: s.store.Age(), Consistency: opts.Consistency,
+			Index: index, KnownLeader: s.Store.LeaderAddr() != "", LastContact: s.Store.Age(), Consistency: opts.Consistency,
 		}
 		return out, nil
 	})
@@ -99,11 +99,11 @@ func (s snapshotOps) read(ctx context.Context, target rpc.Target, r io.Reader) e
 	if err := s.Authorize(ctx, target, acl.ACL, "", acl.Write); err != nil {
 		return err
 	}
-	if err := s.store.Restore(ctx, r); err != nil {
+	if err := s.Store.Restore(ctx, r); err != nil {
 		return err
 	}
 	// The archive may be older than a renaming. If the leadership ends meanwhile, the next leader adopts the nodes.
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.RPCHoldTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.Config.RPCHoldTimeout)
 	defer cancel()
 	s.AdoptNodes(ctx)
 	return nil

@@ -18,6 +18,9 @@ import (
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/aclops"
+	"consul.internal/server/backend"
+	"consul.internal/server/replication"
 	"consul.internal/store"
 )
 
@@ -89,10 +92,10 @@ type threeDatacenters struct{ noDatacenters }
 func (threeDatacenters) Datacenters() []string { return []string{"dc1", "dc2", "dc3"} }
 
 func openPrimary(t *testing.T, secret string) site {
-	s, st := openAs(t, true, time.Second, func(c *server.Config, d *server.Deps) {
-		c.ACL, d.Datacenters = server.ACL{Enabled: true, InitialManagement: secret}, threeDatacenters{}
+	s, st := openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
+		c.ACL, d.Datacenters = backend.ACL{Enabled: true, InitialManagement: secret}, threeDatacenters{}
 	})
-	s.BootstrapACL(t.Context())
+	s.ACLs.BootstrapACL(t.Context())
 	return site{s, st}
 }
 
@@ -107,13 +110,13 @@ func federate(t *testing.T, earlier, copyTokens bool, changes ...func(*federated
 	set := acl.Token{Policies: []acl.Link{{ID: p.ID}}}
 	f.token = do(t, f.first, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: set}).Token
 	do(t, f.first, rpc.ConfigApply, &rpc.ConfigApplyRequest{Target: by(master), Put: entry(t, keptEntry)})
-	tokens := server.AskPrimary(server.TokenSource(func() *server.Server { return f.secondary.Server }), func() string { return "dc1" })
+	tokens := aclops.AskPrimary(replication.TokenSource(func() *replication.Replicator { return f.secondary.Server.Replicator }), func() string { return "dc1" })
 	resolver, err := acl.NewResolver(acl.ResolverConfig{Datacenter: "dc2", TTL: time.Second, DownPolicy: acl.DownExtend}, tokens)
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.secondary.Server, f.secondary.st = openAs(t, true, time.Second, func(c *server.Config, d *server.Deps) {
-		c.ACL = server.ACL{Enabled: true, TokenReplication: copyTokens, ReplicationToken: func() string { return master }}
+	f.secondary.Server, f.secondary.st = openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
+		c.ACL = backend.ACL{Enabled: true, TokenReplication: copyTokens, ReplicationToken: func() string { return master }}
 		c.Datacenter, c.PrimaryDatacenter, c.DataDir = "dc2", "dc1", f.dir
 		d.Remote, d.Primary, d.Datacenters = &f.link, resolver, threeDatacenters{}
 	})
@@ -133,7 +136,7 @@ func (f *federated) lead() {
 	}
 	ctx, cancel := context.WithCancel(f.t.Context())
 	var wg sync.WaitGroup
-	wg.Go(func() { f.secondary.Replicate(ctx) })
+	wg.Go(func() { f.secondary.Replicator.Replicate(ctx) })
 	wg.Go(func() { f.secondary.Authority().Lead(ctx) })
 	f.stop = func() {
 		cancel()
@@ -155,7 +158,7 @@ func (f *federated) want(when string, copies, stopped bool) {
 			f.t.Errorf("%s: the secondary has the %s: %v", when, what, has)
 		}
 	}
-	if got := f.secondary.ReplicationStopped(); got != stopped {
+	if got := f.secondary.Replicator.ReplicationStopped(); got != stopped {
 		f.t.Errorf("%s: replication is stopped: %v", when, got)
 	}
 }
@@ -354,14 +357,14 @@ func TestSecondaryWithoutCopies(t *testing.T) {
 		do(t, saved, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, keptEntry)})
 		primary.Server, primary.st = open(t, true, time.Second)
 		link.connect(primary, false)
-		secondary, st := openAs(t, true, time.Second, func(c *server.Config, d *server.Deps) {
+		secondary, st := openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
 			c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", &link
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		defer cancel()
-		wg.Go(func() { secondary.Replicate(ctx) })
+		wg.Go(func() { secondary.Replicator.Replicate(ctx) })
 		time.Sleep(time.Second)
 		primary.restore(t, saved.save(t))
 		time.Sleep(5 * time.Second)
@@ -373,7 +376,7 @@ func TestSecondaryWithoutCopies(t *testing.T) {
 
 func (f *federated) wantProblems(want ...string) {
 	f.t.Helper()
-	all := f.secondary.PromotionProblems()
+	all := f.secondary.Replicator.PromotionProblems()
 	if !slices.EqualFunc(all, want, func(p rpc.FederationProblem, text string) bool { return strings.Contains(p.Text, text) }) {
 		f.t.Errorf("the problems are %v, want %q", all, want)
 	}

@@ -8,10 +8,10 @@ import (
 )
 
 func (s statusOps) leader(_ context.Context, in *rpc.StatusRequest) (*rpc.LeaderReply, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
-	out := &rpc.LeaderReply{Leader: s.store.LeaderAddr(), ID: s.store.LeaderID()}
+	out := &rpc.LeaderReply{Leader: s.Store.LeaderAddr(), ID: s.Store.LeaderID()}
 	if in.Awaited && out.ID == "" {
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	}
@@ -26,10 +26,10 @@ func (s statusOps) leader(_ context.Context, in *rpc.StatusRequest) (*rpc.Leader
 }
 
 func (s statusOps) peers(_ context.Context, in *rpc.StatusRequest) (*rpc.PeersReply, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
-	peers, err := s.store.Peers()
+	peers, err := s.Store.Peers()
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,7 @@ import (
 // datacenter's names, from the copy of a followed Consul, or by the relay of a remote datacenter.
 func (s *Server) Subscribe(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
 	ctx = acl.Hurry(ctx) // a DNS query waits for each new subscription
-	if r.Datacenter == "" || r.Datacenter == s.cfg.Datacenter {
+	if r.Datacenter == "" || r.Datacenter == s.Config.Datacenter {
 		return s.deps.Feed.SubscribeAs(ctx, r.Node, wake)
 	}
 	if feed := s.deps.FollowedFeed(r.Datacenter); feed != nil {

@@ -14,14 +14,14 @@ import (
 // sync applies one agent's pending changes. Changes in the same phase are proposed concurrently,
 // so that raft can batch them into a single log write.
 func (s catalogOps) sync(ctx context.Context, in *rpc.SyncRequest) (*rpc.SyncReply, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	if len(in.Changes) > rpc.MaxSyncChanges {
 		return nil, fault.Newf(fault.Invalid, "the request has %d changes of services and checks; the maximum is %d",
 			len(in.Changes), rpc.MaxSyncChanges)
 	}
-	if !s.store.IsLeader() {
+	if !s.Store.IsLeader() {
 		return nil, s.notLeader()
 	}
 	var phases [syncPhases][]int
@@ -74,7 +74,7 @@ func (s catalogOps) change(ctx context.Context, c rpc.SyncChange, agentID string
 	}
 	index, err := s.registerAt(ctx, c.Register, agentID)
 	if err == nil && !c.Register.SkipNodeUpdate {
-		if _, ok := s.store.State().Inventory(nil).Check(c.Register.Node.Name, catalog.SerfHealth); !ok {
+		if _, ok := s.Store.State().Inventory(nil).Check(c.Register.Node.Name, catalog.SerfHealth); !ok {
 			s.deps.LacksHealth(c.Register.Node.Name)
 		}
 	}
@@ -97,7 +97,7 @@ func (s catalogOps) checkOwner(node, agentID string) error {
 	if agentID == "" {
 		return nil
 	}
-	if n, ok := s.store.State().Node(node); ok && n.ID != "" && !strings.EqualFold(n.ID, agentID) {
+	if n, ok := s.Store.State().Node(node); ok && n.ID != "" && !strings.EqualFold(n.ID, agentID) {
 		return fault.Newf(fault.Conflict,
 			"node name %q belongs to a node with another ID than this agent's: choose another node_name, or stop that node", node)
 	}
@@ -129,7 +129,7 @@ func syncReply(indexes []uint64, errs []error) (*rpc.SyncReply, error) {
 
 // notLeader returns a NotLeader error, or a NoLeader error if no leader is known.
 func (s *Server) notLeader() error {
-	if s.store.LeaderID() == "" {
+	if s.Store.LeaderID() == "" {
 		return fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	return fault.Newf(fault.NotLeader, "this server is not the leader, which must handle this request; try again")

@@ -17,6 +17,7 @@ import (
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/test/zones"
 )
 
@@ -178,7 +179,7 @@ func (l callLog) Call(ctx context.Context, method string, in, out any) error {
 
 func TestKeysAreCopied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, _ := openWithACLs(t, func(*server.Config) {})
+		one, _ := openWithACLs(t, func(*backend.Config) {})
 		grant := func(id, access string) *acl.Policy {
 			p := acl.Policy{ID: id, Name: "copy", Rules: fmt.Sprintf(`acl = %q dns_zone "" { policy = "read" }`, access)}
 			return do(t, one, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: writing(master), Set: p}).Policy
@@ -186,11 +187,11 @@ func TestKeysAreCopied(t *testing.T) {
 		id := grant("", "write").ID
 		token := do(t, one, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: acl.Token{Policies: []acl.Link{{ID: id}}}})
 		link := callLog{one, rpc.TSIGList.Name, make(chan struct{}, 100)}
-		two, st := openAs(t, true, 5*time.Second, func(c *server.Config, d *server.Deps) {
+		two, st := openAs(t, true, 5*time.Second, func(c *backend.Config, d *server.Deps) {
 			c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", link
 			c.ACL.ReplicationToken = func() string { return token.Token.SecretID }
 		})
-		runDuties(t, two.Replicate)
+		runDuties(t, two.Replicator.Replicate)
 		want := func(when string, keys ...*dnszone.TSIGKey) {
 			t.Helper()
 			before := len(link.seen)
@@ -232,12 +233,12 @@ func (l brokenZoneLink) Call(ctx context.Context, method string, in, out any) er
 
 func TestFailingZoneHoldsUpNoRevocation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, _ := openWithACLs(t, func(*server.Config) {})
-		two, st := openAs(t, true, 5*time.Second, func(c *server.Config, d *server.Deps) {
+		one, _ := openWithACLs(t, func(*backend.Config) {})
+		two, st := openAs(t, true, 5*time.Second, func(c *backend.Config, d *server.Deps) {
 			c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", brokenZoneLink{one}
 			c.ACL.ReplicationToken = func() string { return master }
 		})
-		runDuties(t, two.Replicate)
+		runDuties(t, two.Replicator.Replicate)
 		k := zoneWithKey(t, one)
 		time.Sleep(10 * time.Second)
 		if st.State().TSIGKey(k.Name) == nil {
@@ -256,9 +257,9 @@ func TestFailingZoneHoldsUpNoRevocation(t *testing.T) {
 // TestRightsComeBeforeTheZoneLock checks that a request without the right does not queue for the turn to write zones.
 func TestRightsComeBeforeTheZoneLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := openWithACLs(t, func(*server.Config) {})
+		s, _ := openWithACLs(t, func(*backend.Config) {})
 		zoneWithKey(t, s)
-		unlock, err := s.LockZones(t.Context())
+		unlock, err := s.Zones.LockZones(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

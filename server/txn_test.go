@@ -12,13 +12,13 @@ import (
 	"consul.internal/model/kv"
 	"consul.internal/model/query"
 	"consul.internal/rpc"
-	"consul.internal/server"
+	"consul.internal/server/backend"
 )
 
 // TestTransactionErrors checks that a failed transaction returns the errors of all failed
 // operations, and that results leave out what the token may not read.
 func TestTransactionErrors(t *testing.T) {
-	s, st := openWithACLs(t, func(c *server.Config) {})
+	s, st := openWithACLs(t, func(c *backend.Config) {})
 	policy(t, s, "a", `key_prefix "a/" { policy = "write" }`)
 	token := do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: acl.Token{Policies: []acl.Link{{Name: "a"}}}}).Token.SecretID
 	key := func(verb kv.Verb, name string) kv.Op { return kv.Op{KV: &kv.KeyOp{Verb: verb, Key: name}} }

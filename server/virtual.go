@@ -25,16 +25,16 @@ const (
 
 // changeVirtual applies c through raft. Any change, even an empty one, enables virtual addresses.
 func (s *Server) changeVirtual(ctx context.Context, c *fsm.ChangeVirtual) (out state.ManualResult, err error) {
-	if err := s.checkMesh(); err != nil {
+	if err := s.CheckMesh(); err != nil {
 		return out, err
 	}
-	if on, _ := s.store.State().Virtual(nil); !on {
-		if err := s.store.RequireLevel(fsm.MeshLevel); err != nil {
+	if on, _ := s.Store.State().Virtual(nil); !on {
+		if err := s.Store.RequireLevel(fsm.MeshLevel); err != nil {
 			return out, err
 		}
 	}
-	err = s.write(ctx, func(ctx context.Context) (uint64, error) {
-		result, index, err := store.Apply(ctx, s.store, fsm.TypeVirtual, c)
+	err = s.Write(ctx, func(ctx context.Context) (uint64, error) {
+		result, index, err := store.Apply(ctx, s.Store, fsm.TypeVirtual, c)
 		out, _ = result.(state.ManualResult)
 		return index, err
 	})
@@ -44,7 +44,7 @@ func (s *Server) changeVirtual(ctx context.Context, c *fsm.ChangeVirtual) (out s
 // prepareVirtual turns virtual addresses on before the first registration that needs one. If that
 // fails, as during an upgrade, EnableVirtual does it later.
 func (s *Server) prepareVirtual(ctx context.Context) {
-	if on, _ := s.store.State().Virtual(nil); !on {
+	if on, _ := s.Store.State().Virtual(nil); !on {
 		_, _ = s.changeVirtual(ctx, new(fsm.ChangeVirtual))
 	}
 }
@@ -53,22 +53,22 @@ func (s *Server) prepareVirtual(ctx context.Context) {
 // registered while some servers ran an older release. If there are no such services it writes
 // nothing, so the older release can still read the cluster's data.
 func (s *Server) EnableVirtual(ctx context.Context) {
-	for logged := false; ctx.Err() == nil && s.checkMesh() == nil; {
+	for logged := false; ctx.Err() == nil && s.CheckMesh() == nil; {
 		ws := memdb.NewWatchSet()
-		if _, needed := s.store.State().Virtual(ws); !needed {
+		if _, needed := s.Store.State().Virtual(ws); !needed {
 			_ = ws.WatchCtx(ctx) // keep watching: a restore may disable virtual addresses again
 			continue
 		}
 		if _, err := s.changeVirtual(ctx, new(fsm.ChangeVirtual)); err != nil && sleep.For(ctx, upgradePause) && !logged {
 			logged = true
-			s.deps.Log.Warn("could not assign virtual addresses to the services of the mesh; "+
+			s.Log.Warn("could not assign virtual addresses to the services of the mesh; "+
 				"retrying, and built-in proxies refuse connections meanwhile", zap.Error(err))
 		}
 	}
 }
 
 func (s catalogOps) assignVirtual(ctx context.Context, in *rpc.AssignVirtualRequest) (*rpc.AssignVirtualReply, error) {
-	if err := s.checkDatacenter(in.Target); err != nil {
+	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	if err := s.AuthorizeWrite(ctx, in.Target, acl.Mesh, ""); err != nil {

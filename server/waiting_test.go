@@ -10,7 +10,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
-	"consul.internal/server"
+	"consul.internal/server/backend"
 )
 
 // TestRestoreWakesQueries checks that blocking queries return after a restore, although the
@@ -54,7 +54,7 @@ func TestRestoreWakesQueries(t *testing.T) {
 // change, and not when those of others do.
 func TestRightsWakeQueries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := openWithACLs(t, func(*server.Config) {})
+		s, _ := openWithACLs(t, func(*backend.Config) {})
 		p := policy(t, s, "mine", `key_prefix "a/" { policy = "read" }`)
 		others := policy(t, s, "others", `key_prefix "a/" { policy = "read" }`)
 		token := do(t, s, rpc.ACLTokenSet,

@@ -11,6 +11,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/server/servertest"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
@@ -53,10 +54,10 @@ func TestLenientRulesBesideEarlierRelease(t *testing.T) {
 	if err := st.Ready(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	s := server.New(server.Config{
-		Datacenter: "dc1", RPCHoldTimeout: time.Minute, ACL: server.ACL{Enabled: true, InitialManagement: master},
+	s := server.New(backend.Config{
+		Datacenter: "dc1", RPCHoldTimeout: time.Minute, ACL: backend.ACL{Enabled: true, InitialManagement: master},
 	}, servertest.Deps(st, zap.NewNop()))
-	s.BootstrapACL(t.Context())
+	s.ACLs.BootstrapACL(t.Context())
 
 	const rules = `operator = "Read" namespace "other" { acl = "write" }`
 	in := &rpc.ACLPolicySetRequest{ACLWrite: writing(master), Set: acl.Policy{Name: "p", Rules: rules}}

@@ -13,14 +13,15 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/store"
 )
 
 // pausedWrite begins a write to the zone corp.consul, and stops it while the leader computes it. The result continues it.
 func pausedWrite(t *testing.T, lines ...string) (*server.Server, *store.Store, func() (*rpc.ZoneApplyReply, error)) {
 	pool := &pausingPool{resume: make(chan struct{})}
-	s, st := openAs(t, true, time.Second, func(_ *server.Config, d *server.Deps) { d.Datacenters = pool })
-	background(t, s.SpreadPromotions) // until its first round, each write asks the pool before it takes a lock
+	s, st := openAs(t, true, time.Second, func(_ *backend.Config, d *server.Deps) { d.Datacenters = pool })
+	background(t, s.Replicator.SpreadPromotions) // until its first round, each write asks the pool before it takes a lock
 	synctest.Wait()
 	for _, zone := range []string{"corp.consul.", "other.example."} {
 		do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: zone, Create: true})

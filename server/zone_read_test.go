@@ -14,11 +14,12 @@ import (
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 )
 
 func TestRelease3GetsNoZoneThatLooksEmpty(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := openAs(t, true, time.Second, func(_ *server.Config, d *server.Deps) {
+		s, _ := openAs(t, true, time.Second, func(_ *backend.Config, d *server.Deps) {
 			d.Dial = func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed }
 		})
 		do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: corpZone, Create: true})

@@ -19,6 +19,8 @@ import (
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
+	"consul.internal/server/replication"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
 	"consul.internal/test/zones"
@@ -91,8 +93,8 @@ func (l *zoneLink) take() [3]int {
 	return [3]int{l.lists, l.listed, l.sets}
 }
 
-func zoneStatus(s *server.Server) (status server.ReplicationStatus) {
-	for _, r := range s.Replications() {
+func zoneStatus(s *server.Server) (status replication.ReplicationStatus) {
+	for _, r := range s.Replicator.Replications() {
 		if r.What == "DNS zones" {
 			status = r
 		}
@@ -113,7 +115,7 @@ func TestSourceIsCopiedDespiteEqualSum(t *testing.T) {
 		if _, err := ours.PatchZone(t.Context(), lost); err != nil {
 			t.Fatal(err)
 		}
-		background(t, copied.Replicate)
+		background(t, copied.Replicator.Replicate)
 		time.Sleep(5 * time.Second)
 		if _, got := ours.State().Zone(nil, "a.example."); !got.Settings.Same(want.Settings) {
 			t.Errorf("the copy has the source %v, want %v", got.Settings.Source, want.Settings.Source)
@@ -126,7 +128,7 @@ func TestZonesAreCopied(t *testing.T) {
 		primary, theirs := open(t, true, time.Second)
 		link := &zoneLink{to: primary}
 		copied, ours := secondary(t, link)
-		background(t, copied.Replicate)
+		background(t, copied.Replicator.Replicate)
 		same := func(after time.Duration, n int) {
 			t.Helper()
 			time.Sleep(after)
@@ -165,7 +167,7 @@ func TestZonesAreCopied(t *testing.T) {
 		empty, _ := open(t, true, time.Second)
 		link.lead(empty)
 		time.Sleep(5 * time.Minute)
-		if len(zoneSums(ours)) != 1 || !copied.ReplicationStopped() {
+		if len(zoneSums(ours)) != 1 || !copied.Replicator.ReplicationStopped() {
 			t.Errorf("with an empty primary the copies are %v", zoneSums(ours))
 		}
 	})
@@ -173,11 +175,11 @@ func TestZonesAreCopied(t *testing.T) {
 
 // openGuarded opens dc1 under the default policy deny.
 func openGuarded(t *testing.T, change func(*server.Deps)) (*server.Server, *store.Store) {
-	s, st := openAs(t, true, time.Second, func(c *server.Config, d *server.Deps) {
+	s, st := openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
 		c.ACL.Enabled, c.ACL.InitialManagement = true, zonesRoot
 		change(d)
 	})
-	background(t, s.BootstrapACL)
+	background(t, s.ACLs.BootstrapACL)
 	time.Sleep(5 * time.Second)
 	return s, st
 }
@@ -205,11 +207,11 @@ func TestHiddenZonesAreNotDeleted(t *testing.T) {
 		in := &rpc.ACLTokenSetRequest{Set: acl.Token{Policies: []acl.Link{{ID: id}}}}
 		in.Token = zonesRoot
 		secret := do(t, primary, rpc.ACLTokenSet, in).Token.SecretID
-		copied, ours := openAs(t, true, time.Second, func(c *server.Config, d *server.Deps) {
+		copied, ours := openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
 			c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", primary
 			c.ACL.ReplicationToken = func() string { return secret }
 		})
-		background(t, copied.Replicate)
+		background(t, copied.Replicator.Replicate)
 		editZone(t, primary, "a.example")
 		editZone(t, primary, "b.example")
 		grant("")
@@ -233,21 +235,21 @@ func TestHiddenZonesAreNotDeleted(t *testing.T) {
 
 func TestZonesWaitForAllDatacenters(t *testing.T) {
 	for name, tt := range map[string]struct {
-		remote  server.RemoteServer
+		remote  backend.RemoteServer
 		refused bool
 	}{
-		"alive":                 {server.RemoteServer{Level: 3}, true},
-		"failed":                {server.RemoteServer{Level: 3, Failed: true}, true},
-		"saved":                 {server.RemoteServer{LastLevel: 3, Failed: true}, true},
-		"saved without a level": {server.RemoteServer{Failed: true}, true},
-		"upgraded and down":     {server.RemoteServer{LastLevel: fsm.ZoneLevel, Failed: true}, false},
+		"alive":                 {backend.RemoteServer{Level: 3}, true},
+		"failed":                {backend.RemoteServer{Level: 3, Failed: true}, true},
+		"saved":                 {backend.RemoteServer{LastLevel: 3, Failed: true}, true},
+		"saved without a level": {backend.RemoteServer{Failed: true}, true},
+		"upgraded and down":     {backend.RemoteServer{LastLevel: fsm.ZoneLevel, Failed: true}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				tt.remote.Name, tt.remote.Datacenter = "s.dc2", "dc2"
 				s, _ := openGuarded(t, func(d *server.Deps) {
 					d.Remote, d.Datacenters = new(zoneLink), threeDatacenters{}
-					d.RemoteServers = func() []server.RemoteServer { return []server.RemoteServer{tt.remote} }
+					d.RemoteServers = func() []backend.RemoteServer { return []backend.RemoteServer{tt.remote} }
 				})
 				_, errRule := setPolicy(t, s, "", `dns_zone "" { policy = "read" }`)
 				in := &rpc.ZoneApplyRequest{Target: rpc.Target{Token: zonesRoot}, Zone: "a.example.", Create: true}
@@ -266,10 +268,10 @@ func TestUncopiedRecordsAreSaved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, toOne, toTwo := t.TempDir(), new(zoneLink), new(zoneLink)
 		start := func(own, other string, link *zoneLink) (*server.Server, *store.Store) {
-			return openAs(t, true, 5*time.Second, func(c *server.Config, d *server.Deps) {
+			return openAs(t, true, 5*time.Second, func(c *backend.Config, d *server.Deps) {
 				c.Datacenter, c.PrimaryDatacenter, c.DataDir, d.Remote, d.Datacenters = own, "dc1", dir, link, threeDatacenters{}
-				d.RemoteServers = func() []server.RemoteServer {
-					return []server.RemoteServer{{ID: other, Name: "s." + other, Datacenter: other, Level: fsm.ZoneLevel}}
+				d.RemoteServers = func() []backend.RemoteServer {
+					return []backend.RemoteServer{{ID: other, Name: "s." + other, Datacenter: other, Level: fsm.ZoneLevel}}
 				}
 			})
 		}
@@ -277,7 +279,7 @@ func TestUncopiedRecordsAreSaved(t *testing.T) {
 		two, second := start("dc2", "dc1", toOne)
 		toOne.lead(one)
 		toTwo.lead(two)
-		runDuties(t, one.RunWithPrimary, one.SpreadPromotions, two.RunWithPrimary, two.SpreadPromotions)
+		runDuties(t, one.RunWithPrimary, one.Replicator.SpreadPromotions, two.RunWithPrimary, two.Replicator.SpreadPromotions)
 		editZone(t, one, "a.example", "set kept.a.example A 10.0.0.1", "set old.a.example A 10.0.0.2")
 		editZone(t, one, "gone.example")
 		editZone(t, one, "theirs.example")

@@ -11,6 +11,7 @@ import (
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
 )
@@ -78,7 +79,7 @@ func TestSerialJumpsAtPromotion(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			primary, _ := open(t, true, time.Second)
 			link := &zoneLink{to: primary}
-			cfg := server.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}
+			cfg := backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}
 			s, st, _ := besideServerOf(t, level, cfg, server.Deps{Remote: link, Datacenters: threeDatacenters{}})
 			background(t, s.RunWithPrimary)
 			editZone(t, primary, "a.example", datedSOA)
@@ -112,7 +113,7 @@ func TestJumpOutlivesTheLeader(t *testing.T) {
 		editZone(t, s, "a.example", "set a.example TXT text")
 		wantSerial(t, st, "after a write", datedSerial+1_000_001)
 		promote()
-		background(t, s.JumpSerials)
+		background(t, s.Zones.JumpSerials)
 		time.Sleep(time.Minute)
 		wantSerial(t, st, "without a write", datedSerial+2_000_001)
 	})

@@ -15,6 +15,7 @@ import (
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/test/zones"
 )
@@ -102,7 +103,7 @@ func unlessConflict(err error) error {
 // withCorpZone runs a test in fake time, on a server without ACLs that has the zone corp.example and the service web.
 func withCorpZone(t *testing.T, test func(t *testing.T, s *server.Server, st *store.Store)) {
 	synctest.Test(t, func(t *testing.T) {
-		s, st := openAs(t, true, time.Second, func(c *server.Config, _ *server.Deps) { c.AltDomain = "alt.example" })
+		s, st := openAs(t, true, time.Second, func(c *backend.Config, _ *server.Deps) { c.AltDomain = "alt.example" })
 		do(t, s, rpc.CatalogRegister, register("web", 80))
 		do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: corpZone, Create: true})
 		test(t, s, st)

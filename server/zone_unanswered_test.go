@@ -11,6 +11,7 @@ import (
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 )
 
 // earlierServer knows no operation.
@@ -20,8 +21,8 @@ func (earlierServer) Call(context.Context, string, any, any) error { return faul
 
 func TestUnansweredWithEarlierRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := openAs(t, true, 20*time.Second, func(c *server.Config, d *server.Deps) {
-			c.ACL = server.ACL{Enabled: true, DefaultAllow: true}
+		s, _ := openAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
+			c.ACL = backend.ACL{Enabled: true, DefaultAllow: true}
 			d.Outdated = func(int) (_, _ []string) { return []string{"old"}, nil }
 			d.Peers = func() []rpc.Caller { return []rpc.Caller{earlierServer{}} }
 		})

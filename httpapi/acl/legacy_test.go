@@ -15,6 +15,7 @@ import (
 
 	"consul.internal/httpapi"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/server/servertest"
 	"consul.internal/store"
 )
@@ -145,11 +146,11 @@ func edgeOver(t *testing.T, secret string, on bool) http.Handler {
 			t.Error(err)
 		}
 	})
-	s := server.New(server.Config{
+	s := server.New(backend.Config{
 		Datacenter: "dc1", RPCHoldTimeout: time.Minute, DefaultQueryTime: time.Minute, MaxQueryTime: time.Minute,
-		ACL: server.ACL{Enabled: on, InitialManagement: secret},
+		ACL: backend.ACL{Enabled: on, InitialManagement: secret},
 	}, servertest.Deps(st, log))
-	s.BootstrapACL(t.Context())
+	s.ACLs.BootstrapACL(t.Context())
 	web := httpapi.DefaultConfig()
 	web.Datacenter, web.NodeName = "dc1", "node-a"
 	web.ACLs, web.ACLDefaultPolicy, web.ACLDownPolicy = on, "deny", "extend-cache"

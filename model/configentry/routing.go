@@ -143,3 +143,6 @@ func (w *inspector) overruled(s Set) {
 		w.addf(wins, "LoadBalancer", "Sticky")
 	}
 }
+
+// IsPolicy reports whether e, which may be nil, is a traffic policy.
+func (e *Entry) IsPolicy() bool { return e != nil && e.Kind == KindTrafficPolicy }

@@ -12,6 +12,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/view"
 	"go.uber.org/zap"
@@ -24,7 +25,7 @@ func Deps(st *store.Store, log *zap.Logger) server.Deps {
 		Feed: view.NewFeed(view.DefaultFeedConfig(), view.FeedDeps{}, view.NewDirectory()),
 
 		Peers: none[[]rpc.Caller], Connected: none[[]string], Disconnected: none[[]rpc.DisconnectedAgent],
-		RemoteServers: none[[]server.RemoteServer], TransfersDomain: none[bool], Joining: none[bool], DNSToken: none[string],
+		RemoteServers: none[[]backend.RemoteServer], TransfersDomain: none[bool], Joining: none[bool], DNSToken: none[string],
 		Followed: none[[]rpc.FollowedDatacenter], RoundTrips: none[map[string]time.Duration],
 		Links: none[[]rpc.Link], Problems: none[[]rpc.FederationProblem],
 

@@ -19,6 +19,7 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/httpapi"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/server/servertest"
 	"consul.internal/store"
 )
@@ -46,11 +47,11 @@ func agent(t *testing.T, secret string) string {
 			t.Error(err)
 		}
 	})
-	s := server.New(server.Config{
+	s := server.New(backend.Config{
 		Datacenter: "dc1", RPCHoldTimeout: time.Minute, DefaultQueryTime: time.Minute, MaxQueryTime: time.Minute,
-		ACL: server.ACL{Enabled: true, InitialManagement: secret},
+		ACL: backend.ACL{Enabled: true, InitialManagement: secret},
 	}, servertest.Deps(st, log))
-	s.BootstrapACL(t.Context())
+	s.ACLs.BootstrapACL(t.Context())
 	web := httpapi.DefaultConfig()
 	web.Datacenter, web.NodeName, web.ACLs, web.ACLDefaultPolicy = "dc1", "node-a", true, "allow"
 	h, err := httpapi.New(web, httpapi.Deps{Caller: s, Log: log})

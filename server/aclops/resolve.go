@@ -1,0 +1,95 @@
+package aclops
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"consul.internal/server/backend"
+	"github.com/hashicorp/go-memdb"
+)
+
+// resolve looks up a token's policies for an agent or for a server in a remote datacenter. Any
+// server can answer, so that agents can authorize requests without a leader.
+func (s *Ops) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.ACLResolveReply, error) {
+	if !s.Config.ACL.Enabled {
+		return nil, fault.Newf(fault.Unavailable, "ACLs are enabled on the agent, but not on its servers: set acl.enabled on all of them")
+	}
+	if err := s.CheckDatacenter(in.Target); err != nil {
+		return nil, err
+	}
+	secret := in.Token
+	if secret == "" {
+		secret = acl.AnonymousSecret
+	}
+	if err := s.Blocked(secret); err != nil && !in.FromRemote { // a block holds in its own datacenter only
+		return nil, err
+	}
+	now := s.Store.State().ACLs(nil)
+	token := now.TokenBySecret(secret)
+	switch {
+	case token == nil && s.deps.Primary != nil && !s.IsPrimary() && !in.FromRemote:
+		said, err := s.deps.Primary.Resolved(ctx, secret)
+		if err := cmp.Or(s.Blocked(secret), err); err != nil { // the reply may have revealed a blocked accessor ID
+			return nil, err
+		}
+		return resolveReply(*said, in), nil
+	case token == nil && s.Store.AwaitsData():
+		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
+	case token == nil && secret == acl.AnonymousSecret:
+		token = acl.Anonymous()
+	case token == nil, token.Expired(time.Now()), in.FromRemote && token.Local:
+		return nil, fault.Newf(fault.NotFound, "ACL not found")
+	}
+	policies := token.Grants(now).Policies
+	said := acl.Resolved{Accessor: token.AccessorID, Ends: token.ExpirationTime, Policies: policies, Global: !token.Local}
+	return resolveReply(said, in), nil
+}
+
+// resolveReply gives a caller of release 0.2.0 policies that it can parse.
+func resolveReply(said acl.Resolved, in *rpc.ACLResolveRequest) *rpc.ACLResolveReply {
+	if !in.Verbatim {
+		said.Policies = slices.Clone(said.Policies)
+		for i, p := range said.Policies {
+			said.Policies[i] = p.Portable()
+		}
+	}
+	return &rpc.ACLResolveReply{Resolved: said}
+}
+
+// lacks returns the permissions that the request's token does not have. It is a read, so that
+// the server which answers the caller's other reads applies its default policy. The reply
+// depends on rules alone and does not reveal which names exist.
+func (s *Ops) lacks(ctx context.Context, in *rpc.ACLLacksRequest) (*rpc.ACLLacksReply, error) {
+	if len(in.Permissions) > acl.MaxQuestion || slices.ContainsFunc(in.Permissions, func(p acl.Permission) bool { return !p.Valid() }) {
+		return nil, fault.Newf(fault.Invalid,
+			"the query for a token's missing ACL permissions must list at most %d, each with a known resource, access and scope",
+			acl.MaxQuestion)
+	}
+	out := new(rpc.ACLLacksReply)
+	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(_ memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		out.Permissions = v.Lacks(in.Permissions...)
+		return 0, nil
+	})
+	return out, err
+}
+
+// AskPrimary returns a function that resolves tokens at the primary datacenter.
+func AskPrimary(remote rpc.Caller, primary func() string) acl.Ask {
+	return func(ctx context.Context, secret string) (*acl.Resolved, error) {
+		ctx, cancel := context.WithTimeout(ctx, backend.PrimaryTimeout)
+		defer cancel()
+		out, err := rpc.Call(ctx, remote, rpc.ACLResolve, &rpc.ACLResolveRequest{
+			Target: rpc.Target{Datacenter: primary(), Token: secret}, FromRemote: true, Verbatim: true,
+		})
+		if err != nil {
+			return nil, err
+		}
+		return &out.Resolved, nil
+	}
+}

@@ -1,0 +1,83 @@
+// Package backend has what all handlers of a server share: the table of operations, reads with their consistency and blocking,
+// writes, and forwarding to the primary datacenter.
+package backend
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/model/kv"
+	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"consul.internal/store"
+	"consul.internal/view"
+	"go.uber.org/zap"
+)
+
+// Backend performs the operations that Handle has registered.
+type Backend struct {
+	*authz.Authorizer // authorizes each request by its token
+	Deps
+	Config Config
+	// Followed is nil unless the Backend answers for a followed datacenter; see Following.
+	Followed *Followed
+
+	guard    Guard
+	handlers map[string]handler
+}
+
+// Deps are all required. server.Deps describes them.
+type Deps struct {
+	Store         *store.Store
+	Log           *zap.Logger
+	Remote        rpc.Caller
+	Names         Names
+	Peers         func() []rpc.Caller
+	Datacenters   func() []string
+	RemoteServers func() []RemoteServer
+	Outdated      func(level int) (agents, datacenters []string)
+	Joining       func() bool
+}
+
+// Guard keeps requests from a datacenter that may not be the primary which they mean. Package replication implements it.
+type Guard interface {
+	// CheckData returns an error if a request is meant for other data than this datacenter holds.
+	CheckData(rpc.Target) error
+	// AwaitFirstExchange holds a write until the other datacenters have been asked for promotions.
+	AwaitFirstExchange(context.Context)
+}
+
+// New returns a Backend without handlers. primary resolves the tokens that are not replicated, and is nil if ACLs are disabled.
+func New(cfg Config, deps Deps, primary *acl.Resolver) *Backend {
+	cfg.SessionTTLMin = cmp.Or(cfg.SessionTTLMin, kv.MinTTL)
+	s := &Backend{Config: cfg, Deps: deps, handlers: map[string]handler{}}
+	s.Authorizer = authz.New(authz.Config{
+		Enabled: cfg.ACL.Enabled, Datacenter: cfg.Datacenter, Initial: cfg.ACL.InitialManagement, WouldDeny: cfg.ACL.WouldDeny,
+		Options: acl.Options{DefaultAllow: cfg.ACL.DefaultAllow, KeyListPolicy: cfg.ACL.KeyListPolicy}, IsPrimary: s.IsPrimary,
+	}, deps.Store, primary)
+	return s
+}
+
+// SetGuard must be called before the first request.
+func (s *Backend) SetGuard(g Guard) { s.guard = g }
+
+// Following returns a Backend without handlers that reads the catalog of f.
+func (s *Backend) Following(f Followed) *Backend {
+	there := *s
+	there.Config.Datacenter, there.Followed, there.handlers = f.Datacenter, &f, map[string]handler{}
+	return &there
+}
+
+// Names looks up remote datacenters' services in an in-memory view, like zone.Source.
+type Names interface {
+	Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
+	Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error)
+	State(ctx context.Context, datacenter string) (view.State, error)
+	// Token returns the ACL token with which the view is read.
+	Token() string
+}
+
+// RetryMin is the first pause of a leader task after a failure.
+const RetryMin = time.Second

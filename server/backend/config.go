@@ -1,0 +1,71 @@
+package backend
+
+import (
+	"context"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/mesh/authority"
+	"consul.internal/model/configentry"
+)
+
+// Config configures a Server.
+type Config struct {
+	Datacenter string
+	// Domain and AltDomain are those of the DNS server. Domain defaults to "consul".
+	Domain, AltDomain string
+	// Node is the name of this server. DataDir gets the files of unreplicated changes, and defaults to the temporary directory.
+	Node, DataDir string
+	// PrimaryDatacenter is authoritative for ACLs and config entries. It defaults to Datacenter. A promotion replaces it.
+	PrimaryDatacenter string
+	// ConfigEntries are created by the leader of the primary datacenter if they do not exist.
+	ConfigEntries []*configentry.Entry
+	// MeshOff makes the server reject all service mesh operations.
+	MeshOff bool
+	// DefaultIntention (default_intention_policy) is "allow" or "deny" for connections that match
+	// no intention. If it is empty, the ACL default policy applies.
+	DefaultIntention string
+	// RPCHoldTimeout limits how long a write waits for a quorum. Callers use the same limit when
+	// waiting for a leader.
+	RPCHoldTimeout time.Duration
+	// DefaultQueryTime and MaxQueryTime are the default and maximum wait times for blocking queries.
+	DefaultQueryTime time.Duration
+	MaxQueryTime     time.Duration
+	// SessionTTLMin is the shortest TTL that a new session may have; 0 means kv.MinTTL.
+	// Existing sessions keep their TTL.
+	SessionTTLMin time.Duration
+	// SessionGrace is how long the sessions of a silent node last; 0 ends them when it is marked critical.
+	SessionGrace time.Duration
+	// MaxObjects is the number of prepared queries, and of config entries, at which requests can add no more; 0 means 100,000.
+	MaxObjects int
+	// ACL configures access control; the zero value permits everything.
+	ACL ACL
+	// CA configures the mesh's certificate authority. Its Disabled, Datacenter and Primary fields
+	// are overwritten with the settings above.
+	CA authority.Config
+}
+
+const (
+	// jitterFraction adds a random delay of up to 1/16 to a blocking query's wait, so that queries
+	// that start together do not time out together.
+	jitterFraction = 16
+)
+
+// ACL configures access control.
+type ACL struct {
+	Enabled      bool
+	DefaultAllow bool // initial default policy; SetDefault changes it
+	// WouldDeny is optional. It is called for permissions granted only because of DefaultAllow.
+	WouldDeny     func(ctx context.Context, accessor string, p acl.Permission)
+	KeyListPolicy bool   // listing keys needs the "list" permission
+	DownPolicy    string // for display only
+	// InitialManagement is the secret of a management token to create; optional.
+	InitialManagement string
+	// TokenReplication makes a secondary datacenter replicate the primary's global tokens.
+	TokenReplication bool
+	// ReplicationToken returns the token used for replication requests to the primary.
+	ReplicationToken func() string
+	// TakeReset reads and deletes the reset file, which an operator writes to allow another
+	// bootstrap. It returns the index in the file, or 0 if there is no file.
+	TakeReset func() uint64
+}

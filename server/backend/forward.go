@@ -1,0 +1,45 @@
+package backend
+
+import (
+	"context"
+
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+)
+
+// Forward sends a write to the primary datacenter. Every such write takes this way, because the primary knows nothing of the tokens
+// that are blocked here.
+func Forward[In, Out any](ctx context.Context, s *Backend, m rpc.Method[In, Out], in *In) (*Out, error) {
+	there := *in // the router may repeat the original
+	request, ok := any(&there).(rpc.Forwardable)
+	if !ok {
+		return nil, fault.Newf(fault.Invalid, "bug: the request of %s does not embed rpc.Forwarding; please report this", m.Name)
+	}
+	token, again := rpc.Readdress(request, s.Primary())
+	if again {
+		return nil, fault.Newf(fault.Invalid, "ACLs, config entries and DNS zones of datacenter %q are stored in %q: set the same "+
+			"primary_datacenter on all servers; after a promotion, repeat the write or see \"consul federation status\"", s.Config.Datacenter, s.Primary())
+	}
+	if err := s.RefuseBlocked(ctx, token); err != nil {
+		return nil, err
+	}
+	return rpc.Call(ctx, s.Remote, m, &there)
+}
+
+// primaryWrite wraps the handler of a write that the primary datacenter performs. A primary that has just started first asks the
+// other datacenters for promotions. A write that overlaps a handover is not acknowledged, because the new primary may have missed it.
+func primaryWrite[In, Out any](s *Backend, m rpc.Method[In, Out], write Handler[In, Out]) Handler[In, Out] {
+	return func(ctx context.Context, in *In) (*Out, error) {
+		s.guard.AwaitFirstExchange(ctx)
+		was := s.IsPrimary()
+		if !was && m.Where == rpc.InPrimary {
+			return Forward(ctx, s, m, in)
+		}
+		out, err := write(ctx, in)
+		if err == nil && was && !s.IsPrimary() {
+			return nil, fault.Newf(fault.Conflict,
+				"datacenter %s became the primary during the write, and may lack it: check that, and repeat the write", s.Primary())
+		}
+		return out, err
+	}
+}

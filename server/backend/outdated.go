@@ -1,0 +1,124 @@
+package backend
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"consul.internal/internal/fault"
+	"consul.internal/internal/warning"
+	"consul.internal/model/configentry"
+	"consul.internal/model/dnszone"
+	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"consul.internal/store/fsm"
+)
+
+// OutdatedWarning adds warnings about the client agents and the remote datacenters that are too old to obey traffic
+// policies and drains. The argument what names the object that was written, such as "the drain".
+func (s *Backend) OutdatedWarning(to *warning.List, v *authz.Filter, what string) {
+	s.OutdatedAgents(to, v, what)
+	_, datacenters := s.Outdated(fsm.SteeringLevel)
+	if len(datacenters) == 0 {
+		return
+	}
+	to.Addf("these datacenters have servers of an earlier release, and ignore %s until they are upgraded: %s", what, SomeOf(datacenters))
+	if len(s.RemoteDatacenters()) > len(datacenters) {
+		to.Addf("an upgraded datacenter ignores %s too while such a server is its only relay to %s: "+
+			`"consul federation status" there says so`, what, s.Config.Datacenter)
+	}
+}
+
+// OutdatedAgents is the part of OutdatedWarning that concerns this datacenter.
+func (s *Backend) OutdatedAgents(to *warning.List, v *authz.Filter, what string) {
+	s.AgentsBelow(to, v, fsm.SteeringLevel, what)
+}
+
+// AgentsBelow adds a warning about the client agents that ignore something, because they lack a command level.
+func (s *Backend) AgentsBelow(to *warning.List, v *authz.Filter, level uint16, what string) {
+	if agents, _ := s.Outdated(int(level)); len(agents) > 0 {
+		to.Addf("these client agents of %s run an earlier release, and ignore %s until they are upgraded: %s",
+			s.Config.Datacenter, what, SomeNodes(v, agents))
+	}
+}
+
+// SomeOf lists the first names, and counts the rest.
+func SomeOf(names []string) string { return firstOf(names, len(names)) }
+
+// SomeNodes is like SomeOf, but only counts the nodes that may not be read.
+func SomeNodes(v *authz.Filter, names []string) string {
+	if quoted := v.QuotedNodes(names); len(quoted) > 0 {
+		return firstOf(quoted, len(names))
+	}
+	return fmt.Sprintf("%d that the token may not read", len(names))
+}
+
+func firstOf(names []string, total int) string {
+	names = names[:min(len(names), 3)]
+	if len(names) == total {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), total-len(names))
+}
+
+// RequireZoneLevel returns an error until the servers of all datacenters know DNS zones. The argument names what is refused.
+// A server that is down counts with the level that it had last.
+func (s *Backend) RequireZoneLevel(what string) error {
+	return s.RequireLevelOfAll(fsm.ZoneLevel, "0.3.0", what)
+}
+
+// RequireEverywhere returns an error until the servers of all datacenters know forwarded and secondary zones.
+func (s *Backend) RequireEverywhere(t dnszone.ZoneType) error {
+	return s.RequireLevelOfAll(fsm.ContinuityLevel, "0.4.0", string(t)+" zones")
+}
+
+// AdmitEverywhere returns an error if an entry, which may be nil, has Everywhere and a server of any datacenter would drop that field.
+func (s *Backend) AdmitEverywhere(e *configentry.Entry) error {
+	if !e.Everywhere() {
+		return nil
+	}
+	return s.RequireLevelOfAll(fsm.ContinuityLevel, "0.4.0", "traffic policies with Everywhere")
+}
+
+// RequireLevelOfAll returns an error until the servers of all datacenters have the command level of a release.
+func (s *Backend) RequireLevelOfAll(level uint16, release, what string) error {
+	if err := s.Store.RequireLevel(level); err != nil {
+		return fmt.Errorf("%s need release %s on all servers: %w", what, release, err)
+	}
+	var outdated []string
+	for _, servers := range s.RemoteDatacenters() {
+		for _, sv := range servers {
+			if max(sv.Level, sv.LastLevel) < int(level) {
+				outdated = append(outdated, sv.Name)
+			}
+		}
+	}
+	if len(outdated) == 0 {
+		return nil
+	}
+	slices.Sort(outdated)
+	return fault.Newf(fault.Conflict, "%s need release %s on the servers of all datacenters: upgrade %s first, "+
+		"or remove those that are gone for good with \"consul force-leave -wan\"", what, release, SomeOf(outdated))
+}
+
+// RemoteServer is a server of another datacenter, as the WAN pool knows it.
+type RemoteServer struct {
+	ID, Name, Datacenter string
+	Level                int // 0 if unknown
+	LastLevel            int // Level, or the saved level of a server that has been down since this one started
+	Failed               bool
+}
+
+// LacksPromotions reports whether the server is known to run a release without promotions.
+func (sv RemoteServer) LacksPromotions() bool {
+	return sv.Level < rpc.FederationLevel && (sv.Level > 0 || !sv.Failed)
+}
+
+// RemoteDatacenters returns the servers of the other datacenters, by datacenter.
+func (s *Backend) RemoteDatacenters() map[string][]RemoteServer {
+	all := map[string][]RemoteServer{}
+	for _, sv := range s.RemoteServers() {
+		all[sv.Datacenter] = append(all[sv.Datacenter], sv)
+	}
+	return all
+}

@@ -1,0 +1,151 @@
+package backend
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"consul.internal/store/state"
+	"github.com/hashicorp/go-memdb"
+)
+
+// Read is like watch, but also gives the callback a Filter for the request's token. A blocking
+// query returns early if the token's permissions change, because its result may then differ.
+func (s *Backend) Read(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.ReadMeta,
+	run func(ws memdb.WatchSet, v *authz.Filter) (uint64, error)) error {
+	var rights *string // fingerprint of the token's rules when the read began
+	var changed uint64 // state index at which a change to the rules was observed
+	return s.Watch(ctx, opts, meta, func(ws memdb.WatchSet) (uint64, error) {
+		at := s.Store.State().Index()
+		v, err := s.Filter(ctx, opts.Target)
+		if err != nil {
+			return 0, err
+		}
+		if rights == nil {
+			rights = &v.Rules
+		} else if *rights != v.Rules {
+			changed = at
+		}
+		index, err := run(ws, v)
+		meta.Filtered = v.Removed && !v.HidesRemovals()
+		return max(index, changed), err
+	})
+}
+
+// Watch executes a read with the consistency that opts requests. The run callback must add what it
+// reads to ws and return its result's index. For a blocking query, watch reruns the callback on
+// every change to that data, until the index exceeds opts.MinIndex or the wait time elapses.
+//
+// A default-consistency read is valid if the leader still holds its lease afterwards. Without a
+// lease, a quorum must confirm leadership before the read.
+func (s *Backend) Watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.ReadMeta, run func(ws memdb.WatchSet) (uint64, error)) error {
+	if err := s.CheckDatacenter(opts.Target); err != nil {
+		return err
+	}
+	if s.Store.AwaitsData() {
+		return fault.Newf(fault.NoLeader, "No cluster leader")
+	}
+	anyServer := opts.Cached || s.Followed != nil || opts.Consistency == rpc.Stale &&
+		(opts.MaxStale == 0 || s.Store.Age() <= opts.MaxStale)
+	confirmed := anyServer
+	if !anyServer && (opts.Consistency == rpc.Consistent || !s.Store.HasLease()) {
+		if err := s.VerifyLeader(ctx); err != nil {
+			return err
+		}
+		confirmed = true
+	}
+	wait := waiter{max: s.maxWait(opts)}
+	defer wait.stop()
+	policy := s.DefaultChanged()
+	for {
+		var ws memdb.WatchSet // a nil set records nothing
+		if opts.MinIndex > 0 {
+			ws = memdb.NewWatchSet()
+		}
+		otherPolicy := policy != s.DefaultChanged() // a new default policy can change the result without changing the index
+		if s.Config.ACL.Enabled {
+			s.Store.State().ACLs(ws).Stamp() // wake the query when ACLs change
+			ws.Add(policy)
+		}
+		restored := s.Store.State().Restored()
+		if err := s.guard.CheckData(opts.Target); err != nil { // a restore may have ended the wait
+			return err
+		}
+		index, err := run(ws)
+		if restored != s.Store.State().Restored() {
+			continue // run may have read the state from before the restore
+		}
+		if !confirmed && !s.Store.HasLease() { // the lease was lost during the read
+			if err := s.VerifyLeader(ctx); err != nil {
+				return err
+			}
+			confirmed = true
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		confirmed = anyServer
+		meta.Index = max(index, restored, 1)
+		// A secondary must not wait with an index of another cluster, or with one from before a disk was put back.
+		setBack := opts.DataID != "" && !anyServer && (opts.MinIndex > max(s.Store.Index(), meta.Index) ||
+			opts.IndexOf != "" && opts.IndexOf != s.Store.State().Cluster().ID)
+		if opts.MinIndex == 0 || meta.Index > opts.MinIndex || otherPolicy || setBack {
+			break
+		}
+		if wait.wait(ctx, ws) {
+			continue
+		}
+		if ctx.Err() != nil {
+			return fault.With(fault.Unavailable, context.Cause(ctx))
+		}
+		meta.NotModified = true
+		break
+	}
+	meta.Consistency, meta.DataChecked = opts.Consistency, opts.DataID != ""
+	if meta.DataChecked {
+		meta.DataCluster = s.Store.State().Cluster().ID
+	}
+	if meta.DataChecked && !anyServer {
+		meta.DataIndex = s.Store.Index()
+	}
+	meta.KnownLeader = s.Store.LeaderAddr() != ""
+	meta.LastContact = s.Store.Age()
+	if s.Followed != nil {
+		meta.Consistency, meta.LastContact = rpc.Stale, s.Followed.Silence()
+		meta.KnownLeader = meta.LastContact == 0
+	}
+	return nil
+}
+
+func (s *Backend) maxWait(opts *rpc.ReadOptions) time.Duration {
+	if opts.MinIndex == 0 {
+		return s.Config.MaxQueryTime // not a blocking query; unused
+	}
+	wait := opts.MaxWait
+	if wait <= 0 {
+		wait = s.Config.DefaultQueryTime
+	}
+	wait = min(wait, s.Config.MaxQueryTime)
+	return wait + rand.N(wait/jitterFraction+1)
+}
+
+// Followed is this server's replica of an external Consul datacenter's catalog.
+type Followed struct {
+	Datacenter string
+	State      *state.State
+	Loaded     func() bool
+	// Silence returns how stale the replica is, or 0 if it is up to date.
+	Silence func() time.Duration
+}
+
+// CatalogState returns the state to use for catalog reads: the followed replica or the local store.
+func (s *Backend) CatalogState() *state.State {
+	if s.Followed != nil {
+		return s.Followed.State
+	}
+	return s.Store.State()
+}

@@ -1,0 +1,54 @@
+package backend
+
+import (
+	"context"
+
+	"consul.internal/internal/fault"
+	"consul.internal/store"
+	"consul.internal/store/fsm"
+)
+
+// Write applies a change and waits up to RPCHoldTimeout for its raft log entry. It does not wait
+// for a leader to be elected.
+func (s *Backend) Write(ctx context.Context, apply func(context.Context) (uint64, error)) error {
+	_, err := s.WriteAt(ctx, apply)
+	return err
+}
+
+// WriteAt is like write but also returns the index of the log entry.
+func (s *Backend) WriteAt(ctx context.Context, apply func(context.Context) (uint64, error)) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.Config.RPCHoldTimeout)
+	defer cancel()
+	return apply(ctx)
+}
+
+// VerifyLeader returns an error unless a quorum confirms within RPCHoldTimeout that this server
+// is the leader.
+func (s *Backend) VerifyLeader(ctx context.Context) error {
+	bounded, cancel := context.WithTimeout(ctx, s.Config.RPCHoldTimeout)
+	defer cancel()
+	err := s.Store.VerifyLeader(bounded)
+	if err != nil && ctx.Err() != nil {
+		return fault.With(fault.Unavailable, context.Cause(ctx))
+	}
+	return err
+}
+
+// LookUp returns the object that a write is about, or nil. Before it returns nil, it makes sure that this server has applied
+// all writes, which a follower and a new leader may not have.
+func LookUp[T any](ctx context.Context, s *Backend, get func() *T) (*T, error) {
+	if found := get(); found != nil {
+		return found, nil
+	}
+	if err := s.VerifyLeader(ctx); err != nil {
+		return nil, err
+	}
+	return get(), nil
+}
+
+func (s *Backend) ApplyACLs(ctx context.Context, c *fsm.ChangeACL) error {
+	return s.Write(ctx, func(ctx context.Context) (uint64, error) {
+		_, index, err := store.Apply(ctx, s.Store, fsm.TypeACL, c)
+		return index, err
+	})
+}

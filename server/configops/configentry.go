@@ -1,0 +1,217 @@
+package configops
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/filter"
+	"consul.internal/internal/warning"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/intention"
+	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"consul.internal/server/backend"
+	"consul.internal/store"
+	"consul.internal/store/fsm"
+	"github.com/hashicorp/go-memdb"
+)
+
+// apply writes or deletes a config entry in the primary datacenter.
+func (s *Ops) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.ConfigApplyReply, error) {
+	in = in.Unguarded()
+	if !s.IsPrimary() {
+		out, err := backend.Forward(ctx, s.Backend, rpc.ConfigApply, in.Guarded())
+		if err == nil && out.Done && in.Put.IsPolicy() {
+			v, _ := s.Filter(ctx, in.Target)                       // without a filter, the warnings name no agent
+			s.OutdatedAgents(&out.Warnings, v, "traffic policies") // the primary knows only its own
+			if in.Put.Everywhere() {
+				s.AgentsBelow(&out.Warnings, v, fsm.ContinuityLevel, "Everywhere")
+			}
+		}
+		return out, err
+	}
+	if err := s.CheckDatacenter(in.Target); err != nil {
+		return nil, err
+	}
+	change := &fsm.ChangeConfig{Put: in.Put, CAS: in.CAS}
+	if in.Restore {
+		if err := s.AuthorizeWrite(ctx, in.Target, acl.ACL, ""); err != nil {
+			return nil, err
+		}
+	}
+	if in.Put != nil {
+		if body := in.Put.Body.ServiceIntentions; body != nil && !in.Restore {
+			body.DropIDs() // a user-supplied ID could collide with another destination's intention
+		}
+		if err := in.Put.Prepare(); err != nil {
+			return nil, err
+		}
+	} else {
+		if err := configentry.CheckKind(in.Kind); err != nil {
+			return nil, err
+		}
+		if in.Name == "" {
+			return nil, fault.Newf(fault.NotFound, "Must provide both a kind and name to delete")
+		}
+		change.Kind, change.Name = in.Kind, in.Name
+	}
+	kind, name := change.Kind, change.Name
+	if in.Put != nil {
+		kind, name = in.Put.Kind, in.Put.Name
+	}
+	take := authz.ConfigWrite(kind, name)
+	if err := s.AuthorizeWrite(ctx, in.Target, take.Resource, take.Name); err != nil {
+		return nil, err
+	}
+	v, err := s.Filter(ctx, in.Target)
+	if err == nil && in.Put != nil {
+		err = v.NeedTargets(in.Put)
+	}
+	if err != nil {
+		return nil, err
+	}
+	out, err := s.change(ctx, v, in, change, kind, name)
+	return out, v.Conceal(err)
+}
+
+// change checks an authorized change of the named entry against the others, and writes it.
+func (s *Ops) change(ctx context.Context, v *authz.Filter, in *rpc.ConfigApplyRequest, change *fsm.ChangeConfig,
+	kind, name string) (*rpc.ConfigApplyReply, error) {
+	if slices.Contains(configentry.ChainKinds(), kind) { // two writes must not each add a part of a loop, or of a chain that is too long
+		if err := s.LockAsLeader(ctx, s.chainLock, "resolvers, splitters and traffic policies"); err != nil {
+			return nil, err
+		}
+		defer func() { <-s.chainLock }()
+	}
+	if err := configentry.Admit(s.Store.State().ConfigEntries().Set(), kind, name, in.Put); err != nil {
+		return nil, cmp.Or(s.VerifyLeader(ctx), err) // a follower's entries may be outdated
+	}
+	nesting, err := configentry.AdmitNesting(s.Store.State().ConfigEntries().Set(), kind, name, s.activated(in.Put), v.QuotesService)
+	if err != nil && !in.Restore {
+		return nil, cmp.Or(s.VerifyLeader(ctx), err)
+	}
+	if err := intention.AdmitTrial(in.Put, time.Now()); err != nil {
+		return nil, err
+	}
+	if err := s.AdmitEverywhere(in.Put); err != nil {
+		return nil, cmp.Or(s.VerifyLeader(ctx), err)
+	}
+	_, replaced := s.Store.State().ConfigEntries().Get(nil, kind, name)
+	if in.Put != nil && replaced == nil && !in.Restore {
+		if err := s.CheckRoom(ctx, "config entries", s.Store.State().ConfigEntries().Count()); err != nil {
+			return nil, err
+		}
+	}
+	out := new(rpc.ConfigApplyReply)
+	return out, s.Write(ctx, func(ctx context.Context) (_ uint64, err error) {
+		change.Put = s.activated(in.Put)
+		out.Done, err = store.ChangeConfig(ctx, s.Store, change)
+		switch {
+		case out.Done && in.Put != nil:
+			out.Warnings = slices.Concat(intention.TrialWarnings(replaced, in.Put, time.Now()), nesting, s.warnings(v, change.Put))
+		case out.Done:
+			out.Warnings = slices.Concat(intention.TrialWarnings(replaced, nil, time.Now()), nesting,
+				configentry.DeletionWarnings(s.surroundings(v), kind, name))
+		}
+		return 0, err
+	})
+}
+
+func (s *Ops) surroundings(v *authz.Filter) configentry.Surroundings {
+	st := s.Store.State()
+	return configentry.Surroundings{
+		Datacenters: s.Datacenters(), Entries: st.ConfigEntries().Set(), Located: st.Located,
+		Registered: func(service string) bool {
+			_, instances := st.CatalogService(nil, service, false)
+			return len(instances) > 0
+		},
+		Hidden: func(service string) bool { return service != catalog.AllServices && !v.QuotesService(service) },
+	}
+}
+
+// warnings returns what has no effect in an entry that was just written.
+func (s *Ops) warnings(v *authz.Filter, e *configentry.Entry) warning.List {
+	list := e.WarningsIn(s.surroundings(v))
+	if e.IsPolicy() {
+		s.OutdatedWarning(&list, v, "traffic policies")
+	}
+	switch {
+	case e.Everywhere():
+		s.AgentsBelow(&list, v, fsm.ContinuityLevel, "Everywhere")
+	case e.Active:
+		s.OutdatedWarning(&list, v, "splitters, PrioritizeByLocality and LoadBalancer")
+	case e.Waits():
+		list.Addf("%s %.100q does not yet split, place or balance connections: write it again when all servers run release 0.3.0",
+			e.Kind, e.Name)
+	}
+	return list
+}
+
+func (s *Ops) get(ctx context.Context, in *rpc.ConfigGetRequest) (*rpc.ConfigEntriesReply, error) {
+	if err := configentry.CheckKind(in.Kind); err != nil {
+		return nil, err
+	}
+	out := new(rpc.ConfigEntriesReply)
+	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		index, e := s.Store.State().ConfigEntries().Get(ws, in.Kind, in.Name)
+		if take := authz.ConfigRead(in.Kind, in.Name); !v.Has(take) {
+			return 0, v.Need(take.Resource, take.Name, acl.Read)
+		}
+		if e == nil {
+			return 0, fault.Newf(fault.NotFound, "Config entry not found for %q / %q", in.Kind, in.Name)
+		}
+		out.Entries = []*configentry.Entry{e}
+		return index, nil
+	})
+	return out, err
+}
+
+func (s *Ops) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.ConfigEntriesReply, error) {
+	if in.Kind != "" {
+		if err := configentry.CheckKind(in.Kind); err != nil {
+			return nil, err
+		}
+	}
+	wanted, err := filter.New[*configentry.Entry](in.Filter)
+	if err != nil {
+		return nil, err
+	}
+	out := &rpc.ConfigEntriesReply{WithPolicies: in.WithPolicies}
+	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+		index, out.Entries = s.Store.State().ConfigEntries().List(ws, in.Kind)
+		if in.AwaitZones {
+			changed, zones := s.Store.State().Zones(ws)
+			if out.HasZones = len(zones) > 0; out.HasZones {
+				index = max(index, changed)
+			}
+		}
+		if in.Kind == "" && !in.WithPolicies {
+			out.Entries = slices.DeleteFunc(out.Entries, (*configentry.Entry).IsPolicy)
+		}
+		out.Entries = authz.Readable(v, out.Entries, v.Entry)
+		out.Entries, err = filter.Slice(wanted, out.Entries)
+		if in.Kind == "" && v.Removed {
+			// Fail rather than return a partial list: replication would delete the hidden entries.
+			return 0, fault.Newf(fault.Denied,
+				"Permission denied: the token may not see all config entries; "+
+					"it needs service:read and intentions:read for all services, mesh:read and operator:read")
+		}
+		return index, err
+	})
+	return out, err
+}
+
+// activated returns a copy of e that is Active if e has settings for connections and all servers can store the mark.
+func (s *Ops) activated(e *configentry.Entry) *configentry.Entry {
+	if e == nil {
+		return nil
+	}
+	out := *e
+	out.Active = e.Routes() && s.Store.CanWritePolicies() == nil
+	return &out
+}

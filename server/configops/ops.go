@@ -1,0 +1,23 @@
+// Package configops serves config entries and intentions.
+package configops
+
+import (
+	"consul.internal/rpc"
+	"consul.internal/server/backend"
+)
+
+// Ops has the handlers and the leader task of config entries.
+type Ops struct {
+	*backend.Backend
+	chainLock backend.Lock // held while an entry of configentry.ChainKinds is checked and written
+}
+
+// New registers the handlers at b.
+func New(b *backend.Backend) *Ops {
+	s := &Ops{Backend: b, chainLock: backend.NewLock()}
+	backend.Handle(b, rpc.ConfigApply, s.apply)
+	backend.Handle(b, rpc.ConfigGet, s.get)
+	backend.Handle(b, rpc.ConfigList, s.list)
+	handleIntentions(s)
+	return s
+}

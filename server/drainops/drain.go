@@ -1,0 +1,173 @@
+package drainops
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/internal/warning"
+	"consul.internal/model/catalog"
+	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"consul.internal/server/backend"
+	"consul.internal/store/fsm"
+	"github.com/hashicorp/go-memdb"
+	"github.com/hashicorp/go-uuid"
+	"go.uber.org/zap"
+)
+
+// authorize returns an error unless this server leads the target and the token may change its drains.
+func (s *Ops) authorize(ctx context.Context, t rpc.Target) error {
+	if err := s.CheckDatacenter(t); err != nil {
+		return err
+	}
+	if err := s.VerifyLeader(ctx); err != nil {
+		return err
+	}
+	return s.AuthorizeWrite(ctx, t, acl.Operator, "")
+}
+
+// admit makes the checks that a start and its preview share. It returns the drain without an ID.
+func (s *Ops) admit(ctx context.Context, in *rpc.DrainRequest) (*catalog.Drain, error) {
+	if err := s.authorize(ctx, in.Target); err != nil {
+		return nil, err
+	}
+	if err := in.Order.Validate(); err != nil {
+		return nil, err
+	}
+	if err := s.Store.RequireLevel(fsm.SteeringLevel); err != nil {
+		return nil, err
+	}
+	if _, all := s.Store.State().Drains(nil); len(all) >= catalog.MaxDrains {
+		return nil, catalog.TooManyDrains()
+	}
+	return in.Order.At(time.Now()), nil
+}
+
+func (s *Ops) start(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainReply, error) {
+	d, err := s.admit(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	if d.ID, err = uuid.GenerateUUID(); err != nil {
+		return nil, fault.With(fault.Unavailable, err)
+	}
+	if err := s.Write(ctx, func(ctx context.Context) (uint64, error) { return s.Store.StartDrain(ctx, d) }); err != nil {
+		return nil, err
+	}
+	s.logDrain("a drain has started", d)
+	v, _ := s.Filter(ctx, in.Target) // without a filter, the warnings name no agent
+	return &rpc.DrainReply{Drain: d, Warnings: s.warnings(v, d)}, nil
+}
+
+// warnings names what keeps a drain from having an effect now.
+func (s *Ops) warnings(v *authz.Filter, d *catalog.Drain) (list warning.List) {
+	if !s.Store.State().InheritsNames(d) { // otherwise its instances were stopped under an earlier drain
+		list = s.unmatched(d)
+	}
+	s.OutdatedWarning(&list, v, "drains")
+	return list
+}
+
+// unmatched names the parts of a drain's selection that match no instance.
+func (s *Ops) unmatched(d *catalog.Drain) (list warning.List) {
+	const later = "check the spelling; the drain applies to instances that match later"
+	st := s.Store.State()
+	_, nodes := st.Nodes(nil)
+	_, ofService := st.CatalogService(nil, d.Service, false)
+	if d.Service != "" && len(ofService) == 0 {
+		list.Addf("drain: Service %q has no instance in datacenter %s: %s", d.Service, s.Config.Datacenter, later)
+	}
+	if len(d.NodeMeta) > 0 && !slices.ContainsFunc(nodes, func(n *catalog.Node) bool { return backend.HasMeta(n.Meta, d.NodeMeta) }) {
+		list.Addf("drain: no node of datacenter %s matches NodeMeta: %s", s.Config.Datacenter, later)
+	}
+	if d.Zone != "" && !s.coversInstance(&catalog.Drain{Zone: d.Zone}) {
+		list.Addf("drain: Zone %q has no instance in datacenter %s: %s", d.Zone, s.Config.Datacenter, later)
+	}
+	if list == nil && !s.coversInstance(d) {
+		list.Addf("drain: datacenter %s has no instance of %s: %s", s.Config.Datacenter, d.Selection(), later)
+	}
+	return list
+}
+
+// coversInstance reports whether d applies to a registered instance.
+func (s *Ops) coversInstance(d *catalog.Drain) bool {
+	_, names := s.Store.State().Services(nil)
+	for name := range names {
+		if !d.Affects(name) {
+			continue
+		}
+		if _, all := s.Store.State().CatalogService(nil, name, false); slices.ContainsFunc(all, d.Covers) {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *Ops) cancel(ctx context.Context, in *rpc.DrainCancelRequest) (*rpc.DrainReply, error) {
+	if err := s.authorize(ctx, in.Target); err != nil {
+		return nil, err
+	}
+	d, err := s.endDrain(ctx, in.ID, "a drain was cancelled")
+	return &rpc.DrainReply{Drain: d}, err
+}
+
+// endDrain deletes a drain and logs the message. It returns nil if no drain has the ID.
+func (s *Ops) endDrain(ctx context.Context, id, message string) (d *catalog.Drain, err error) {
+	err = s.Write(ctx, func(ctx context.Context) (_ uint64, err error) {
+		d, err = s.Store.EndDrain(ctx, id)
+		return 0, err
+	})
+	if d != nil {
+		s.logDrain(message, d)
+	}
+	return d, err
+}
+
+func (s *Ops) logDrain(message string, d *catalog.Drain) {
+	s.Log.Info(message, zap.String("id", d.ID), zap.String("drains", d.Selection()),
+		zap.String("until", d.Until.UTC().Format(time.RFC3339)), zap.String("reason", d.Reason))
+}
+
+func (s *Ops) list(ctx context.Context, in *rpc.DrainListRequest) (*rpc.DrainListReply, error) {
+	out := new(rpc.DrainListReply)
+	return out, s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		if err := v.Need(acl.Operator, "", acl.Read); err != nil {
+			return 0, err
+		}
+		index, all := s.Store.State().Drains(ws)
+		out.Drains = catalog.ActiveDrains(all, time.Now())
+		return index, nil
+	})
+}
+
+// drainRecheck is the longest that EndDrains sleeps while there is a drain. A timer does not notice when the clock is set.
+const drainRecheck = time.Minute
+
+// EndDrains deletes the drains that have ended, until ctx is done. It runs on the leader, and has no timer without a drain.
+func (s *Ops) EndDrains(ctx context.Context) {
+	for warned := false; ctx.Err() == nil; {
+		ws := memdb.NewWatchSet()
+		_, all := s.Store.State().Drains(ws)
+		if len(all) == 0 {
+			_ = ws.WatchCtx(ctx) // the loop checks ctx
+			continue
+		}
+		next := slices.MinFunc(all, func(a, b *catalog.Drain) int { return a.Until.Compare(b.Until) })
+		if left := time.Until(next.Until); left > 0 {
+			timed, cancel := context.WithTimeout(ctx, min(left, drainRecheck))
+			_ = ws.WatchCtx(timed) // recheck after either a change or the timeout
+			cancel()
+			continue
+		}
+		_, err := s.endDrain(ctx, next.ID, "a drain has ended")
+		if err != nil && sleep.For(ctx, backend.RetryMin) && !warned {
+			s.Log.Warn("could not delete a drain that has ended; retrying, and agents ignore it meanwhile",
+				zap.String("id", next.ID), zap.Error(err))
+		}
+		warned = err != nil
+	}
+}

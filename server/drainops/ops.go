@@ -1,0 +1,20 @@
+// Package drainops starts, previews and ends drains.
+package drainops
+
+import (
+	"consul.internal/rpc"
+	"consul.internal/server/backend"
+)
+
+// Ops has the handlers and the leader task of drains.
+type Ops struct{ *backend.Backend }
+
+// New registers the handlers at b.
+func New(b *backend.Backend) *Ops {
+	s := &Ops{Backend: b}
+	backend.Handle(b, rpc.DrainPreview, s.preview)
+	backend.Handle(b, rpc.DrainStart, s.start)
+	backend.Handle(b, rpc.DrainCancel, s.cancel)
+	backend.Handle(b, rpc.DrainList, s.list)
+	return s
+}

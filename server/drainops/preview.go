@@ -1,0 +1,258 @@
+package drainops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/warning"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/definition"
+	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"consul.internal/steer"
+	"consul.internal/store/fsm"
+	"consul.internal/view"
+	"consul.internal/view/resolve"
+)
+
+const (
+	// maxPreviewed limits the services that a preview lists. Its totals count all.
+	maxPreviewed = 500
+	// previewTimeout bounds all of a preview's lookups in remote datacenters. It is below rpc.DrainPreview.Takes.
+	previewTimeout = 2 * time.Second
+	// previewWorkers is the number of services whose targets are looked up at once.
+	previewWorkers = 64
+)
+
+func (s *Ops) preview(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainPreviewReply, error) {
+	d, err := s.admit(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	v, err := s.Filter(ctx, in.Target)
+	if err != nil {
+		return nil, err
+	}
+	effects := s.effects(d)
+	s.followAll(ctx, v, d, effects)
+	order := []catalog.DrainOutcome{
+		catalog.DrainNowhere, catalog.DrainUnknown, catalog.DrainMoves, catalog.DrainPartly, catalog.DrainStays,
+	}
+	slices.SortStableFunc(effects, func(a, b catalog.DrainEffect) int {
+		return slices.Index(order, a.Outcome) - slices.Index(order, b.Outcome)
+	})
+	p := catalog.DrainPreview{Datacenter: s.Config.Datacenter, Affected: len(effects)}
+	for _, e := range effects {
+		switch e.Outcome {
+		case catalog.DrainNowhere:
+			p.Nowhere++
+		case catalog.DrainUnknown:
+			p.Unknown++
+		}
+		if len(p.Services) < maxPreviewed && v.MayRead(acl.Service, e.Service) {
+			p.Services = append(p.Services, e)
+		}
+	}
+	warnings := s.warnings(v, d)
+	s.warnOfVanishing(&warnings, effects)
+	return &rpc.DrainPreviewReply{Preview: p, Warnings: warnings}, nil
+}
+
+// warnOfVanishing warns if a name that the drain empties has only the Failover of "*", which needs an instance or the drain.
+func (s *Ops) warnOfVanishing(to *warning.List, effects []catalog.DrainEffect) {
+	entries := s.Store.State().ConfigEntries().Set()
+	vanishes := func(e catalog.DrainEffect) bool {
+		p, resolver := configentry.PolicyOf(entries.Get, e.Service), entries.Get(configentry.KindServiceResolver, e.Service)
+		return e.Keeps == 0 && p != nil && p.DefaultFailover && !p.Own && !p.Everywhere && (resolver == nil || !resolver.AffectsDNS())
+	}
+	switch {
+	case !slices.ContainsFunc(effects, vanishes):
+	case s.Store.RequireLevel(fsm.ContinuityLevel) != nil:
+		to.Addf("drain: the names of services whose agents are stopped will vanish at once, because a server of %s runs an earlier "+
+			"release; upgrade it and start the drain again after the upgrade, before you stop agents, "+
+			"or give these services a traffic-policy of their own", s.Config.Datacenter)
+	default:
+		to.Addf("drain: the names of services whose agents are stopped will vanish when the drain ends; " +
+			`to keep them, set Everywhere = true in the traffic-policy "*"`)
+	}
+}
+
+// effects counts the healthy instances of each service that loses one to d. Those that keep the fewest come first.
+// Sidecars are left out, because the mesh follows the drains of their service.
+func (s *Ops) effects(d *catalog.Drain) (list []catalog.DrainEffect) {
+	st := s.Store.State()
+	_, stored := st.Drains(nil)
+	active := catalog.ActiveDrains(stored, time.Now())
+	_, names := st.Services(nil)
+	for name := range names {
+		if !d.Affects(name) {
+			continue
+		}
+		e := catalog.DrainEffect{Service: name}
+		_, instances := st.ServiceInstances(nil, name, false)
+		for _, i := range instances {
+			switch {
+			case steer.HealthOf(i, false) != steer.Healthy, i.Service.Kind == definition.KindProxy && d.Service == "":
+			case d.Covers(i):
+				e.Loses++
+			case !slices.ContainsFunc(active, func(other *catalog.Drain) bool { return other.Affects(name) && other.Covers(i) }):
+				e.Keeps++
+			}
+		}
+		if e.Loses > 0 {
+			list = append(list, e)
+		}
+	}
+	slices.SortFunc(list, func(a, b catalog.DrainEffect) int { return cmp.Or(a.Keeps-b.Keeps, cmp.Compare(a.Service, b.Service)) })
+	return list
+}
+
+// followAll sets the outcome of each effect.
+func (s *Ops) followAll(ctx context.Context, v *authz.Filter, d *catalog.Drain, effects []catalog.DrainEffect) {
+	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	slots := make(chan struct{}, previewWorkers)
+	for i := range effects {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			if s.follow(ctx, v, d, &effects[i]); s.strandsMesh(ctx, d, effects[i].Service) {
+				effects[i].Outcome, effects[i].MovesTo = catalog.DrainNowhere, nil
+			}
+		})
+	}
+}
+
+// follow sets the outcome of e: it compares how DNS resolves the service's name before and during the drain.
+func (s *Ops) follow(ctx context.Context, v *authz.Filter, d *catalog.Drain, e *catalog.DrainEffect) {
+	var before steer.Choice
+	var wg sync.WaitGroup
+	wg.Go(func() { before = s.choose(ctx, e.Service, nil, d.Since, false) }) // a slow target must not use up the time of the other lookup
+	c := s.choose(ctx, e.Service, d, d.Since, false)
+	wg.Wait()
+	own := func(t steer.Target) bool {
+		return catalog.EqualFold(t.Service, e.Service) && catalog.EqualFold(t.Datacenter, s.Config.Datacenter)
+	}
+	healthy := c.Resort == steer.ResortNone && len(c.Used) > 0
+	switch {
+	case healthy && slices.ContainsFunc(c.Used, own):
+		const rounding = 1e-9
+		was, is := targetShares(&before), targetShares(&c)
+		gains := func(t steer.Target) bool { return is[targetName(t)] > was[targetName(t)]+rounding }
+		keeps := func(t steer.Target) bool { return !gains(t) || own(t) && t.Subset == "" }
+		e.MovesTo = targetNames(v, slices.DeleteFunc(slices.Clone(c.Used), keeps))
+		switch {
+		case len(e.MovesTo) == 0:
+			e.Outcome = catalog.DrainStays
+		case slices.ContainsFunc(c.Used, func(t steer.Target) bool { return own(t) && keeps(t) }):
+			e.Outcome = catalog.DrainPartly
+		default:
+			e.Outcome = catalog.DrainMoves
+		}
+	case healthy:
+		e.Outcome, e.MovesTo = catalog.DrainMoves, targetNames(v, c.Used)
+	case slices.ContainsFunc(c.Targets, func(t steer.Target) bool { return t.State == steer.Unknown && !t.Lost }):
+		e.Outcome = catalog.DrainUnknown
+	default:
+		e.Outcome = catalog.DrainNowhere
+	}
+}
+
+// strandsMesh reports whether a service's splitter, which DNS does not know, leaves connections with the instances that d drains.
+func (s *Ops) strandsMesh(ctx context.Context, d *catalog.Drain, service string) bool {
+	if r := s.Store.State().Mesh(service).Routing; r == nil || len(r.Split) == 0 {
+		return false
+	}
+	c := s.choose(ctx, service, d, d.Since, true)
+	return slices.ContainsFunc(c.Shares(true), func(share steer.Share) bool {
+		return catalog.EqualFold(share.Target.Datacenter, s.Config.Datacenter) && d.Affects(share.Target.Service) && d.Covers(share.Instance)
+	})
+}
+
+// choose resolves the name of a service as DNS or the mesh would after the start of d, which may be nil.
+func (s *Ops) choose(ctx context.Context, service string, d *catalog.Drain, now time.Time, mesh bool) steer.Choice {
+	name := resolve.Name{
+		Service: service, Client: steer.Client{Datacenter: s.Config.Datacenter}, Now: now,
+		Datacenters: s.Datacenters, Joining: s.Joining,
+		Source: func(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
+			if dc == "" || catalog.EqualFold(dc, s.Config.Datacenter) {
+				return s.drained(d, service, mesh), view.State{}, nil
+			}
+			return s.remoteService(ctx, dc, service, mesh)
+		},
+	}
+	return name.Route(ctx, ctx).Choose(ctx)
+}
+
+// targetShares returns each target's part of the traffic, by targetName.
+func targetShares(c *steer.Choice) map[string]float64 {
+	shares := map[string]float64{}
+	for _, l := range c.Levels {
+		shares[targetName(c.Targets[l.Target])] += l.Share
+	}
+	return shares
+}
+
+func targetName(t steer.Target) string {
+	if t.Subset != "" {
+		return t.Service + " (subset " + t.Subset + ") in " + t.Datacenter
+	}
+	return t.Service + " in " + t.Datacenter
+}
+
+// targetNames returns the distinct names of the targets.
+func targetNames(v *authz.Filter, targets []steer.Target) (names []string) {
+	for _, t := range targets {
+		if !v.QuotesService(t.Service) {
+			t.Service, t.Subset = "a service that the token may not read", ""
+		}
+		if name := targetName(t); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// drained returns a local service as the views will have it after the start of d, which may be nil.
+func (s *Ops) drained(d *catalog.Drain, service string, mesh bool) *view.Service {
+	st := s.Store.State()
+	withDrain := func(rules *catalog.Resolver) *catalog.Resolver {
+		if rules = cmp.Or(rules, &catalog.Resolver{Service: service}); d != nil && d.Affects(service) {
+			rules.Drains = append(rules.Drains, d)
+		}
+		return rules
+	}
+	_, instances := st.ServiceInstances(nil, service, mesh)
+	if mesh {
+		m := st.Mesh(service)
+		m.Resolver = withDrain(m.Resolver)
+		return view.NewEndpoints(service, instances, m)
+	}
+	return &view.Service{Name: service, Instances: instances, Rules: view.NewRules(withDrain(st.Rules(service)))}
+}
+
+// remoteService looks a service up in this server's views. A refusal makes it unknown, because other agents may have a
+// DNS token that reads it.
+func (s *Ops) remoteService(ctx context.Context, dc, service string, mesh bool) (*view.Service, view.State, error) {
+	if ctx.Err() != nil {
+		return nil, view.State{}, fault.Unavailable
+	}
+	lookUp := s.Names.Service
+	if mesh {
+		lookUp = s.Names.Endpoints
+	}
+	svc, st, err := lookUp(ctx, dc, service)
+	if errors.Is(err, fault.Denied) {
+		err = fault.Unavailable
+	}
+	return svc, st, err
+}

@@ -1,0 +1,144 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/rpc"
+	"consul.internal/server/backend"
+	"go.uber.org/zap"
+)
+
+// Clusters chooses between clusters that have the same datacenter name.
+type Clusters interface {
+	// AcceptCluster uses the second cluster of a remote datacenter's name, if there is one, in place of the known one.
+	// It returns the ID of the cluster in use, or "" if that is not known.
+	AcceptCluster(datacenter string) (string, error)
+	// Successor returns a Caller for that second cluster. It returns nil if there is none, or if the known one runs.
+	Successor(datacenter string) rpc.Caller
+	// Unused reports whether a cluster is a running second cluster of a datacenter's name.
+	Unused(datacenter, cluster string) bool
+}
+
+// acceptDatacenter accepts the present data of a datacenter that was rebuilt on purpose. If it is
+// the primary, its data replace this datacenter's copies. If it was promoted, this datacenter follows it.
+func (s *Replicator) acceptDatacenter(ctx context.Context, in *rpc.AcceptDatacenterRequest) (*rpc.AcceptDatacenterReply, error) {
+	if err := s.CheckDatacenter(in.Target); err != nil {
+		return nil, err
+	}
+	if in.Name == "" {
+		return nil, backend.Required("datacenter")
+	}
+	if err := s.VerifyLeader(ctx); err != nil {
+		return nil, err
+	}
+	name := strings.ToLower(in.Name)
+	isSource := name == s.Primary() && name != s.Config.Datacenter
+	if err := s.authorizeAccept(ctx, in.Target, isSource); err != nil {
+		return nil, err
+	}
+	if !isSource && !slices.Contains(s.Datacenters(), name) {
+		return nil, fault.Newf(fault.NotFound, "no datacenter %.80q is known: \"consul catalog datacenters\" lists them", in.Name)
+	}
+	if follows, err := s.acceptPromotion(ctx, name, in.Token); follows || err != nil {
+		return &rpc.AcceptDatacenterReply{Follows: follows}, err
+	}
+	if name == s.Primary() && !s.source.isStopped() { // accepting other data says nothing about earlier files
+		if err := s.dismissSaved(ctx); err != nil {
+			return nil, err
+		}
+	}
+	out := new(rpc.AcceptDatacenterReply)
+	var err error
+	if name != s.Config.Datacenter {
+		if out.Cluster, err = s.deps.Clusters.AcceptCluster(name); err != nil {
+			return nil, err
+		}
+		if err := s.awaitCluster(ctx, name, out.Cluster); err != nil {
+			return nil, err
+		}
+	}
+	if isSource {
+		if out.Replicates, err = s.source.accept(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.ruleOutRestore(ctx, name, in.Token, isSource); err != nil {
+		out.NamesKept = err.Error()
+	}
+	if out.Replicates {
+		s.Log.Warn("an operator accepted the data of the primary datacenter; they replace this datacenter's copies",
+			zap.String("primary", name))
+	}
+	return out, nil
+}
+
+// awaitCluster waits until calls to a datacenter reach the given cluster, because a relay learns of the choice by gossip. It
+// returns an error if they still reach another one. The caller finds out by itself if they reach none.
+func (s *Replicator) awaitCluster(ctx context.Context, datacenter, cluster string) (err error) {
+	if cluster == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*backend.PrimaryTimeout)
+	defer cancel()
+	const pause = 200 * time.Millisecond
+	for {
+		out, failed := rpc.Call(ctx, s.Remote, rpc.RaftStats, &rpc.RaftStatsRequest{Target: rpc.Target{Datacenter: datacenter}})
+		if failed == nil && out.ClusterID == cluster {
+			return nil
+		}
+		if failed == nil {
+			err = fault.Newf(fault.Conflict, "cluster %s is accepted, but calls to %s still reach cluster %q; repeat the command",
+				cluster, datacenter, out.ClusterID)
+		}
+		if !sleep.For(ctx, pause) {
+			return err
+		}
+	}
+}
+
+// ruleOutRestore has the datacenter itself record that no restore will come. All agents that follow its names, in any
+// datacenter, learn it from there. A rebuilt primary may not know the caller's token, but must know the replication token.
+func (s *Replicator) ruleOutRestore(ctx context.Context, datacenter, token string, isSource bool) error {
+	if datacenter == s.Config.Datacenter {
+		return s.Write(ctx, func(ctx context.Context) (uint64, error) { return 0, s.Store.RuleOutRestore(ctx) })
+	}
+	ctx, cancel := context.WithTimeout(ctx, backend.PrimaryTimeout)
+	defer cancel()
+	in := &rpc.AcceptDatacenterRequest{Target: rpc.Target{Datacenter: datacenter, Token: token}, Name: datacenter}
+	out, err := rpc.Call(ctx, s.Remote, rpc.AcceptDatacenter, in)
+	if isSource && errors.Is(err, fault.Denied) && s.ReplicationToken() != "" {
+		in.Token = s.ReplicationToken()
+		out, err = rpc.Call(ctx, s.Remote, rpc.AcceptDatacenter, in)
+	}
+	if err == nil && out.NamesKept != "" {
+		return errors.New(out.NamesKept)
+	}
+	return err
+}
+
+// authorizeAccept checks for operator:write. Without token replication a datacenter may know no
+// token at all while replication is stopped, so a token of the rebuilt primary can accept it.
+func (s *Replicator) authorizeAccept(ctx context.Context, t rpc.Target, isSource bool) error {
+	err := s.Authorize(ctx, t, acl.Operator, "", acl.Write)
+	if err == nil || !isSource || s.replicatesTokens() || t.Token == "" {
+		return err
+	}
+	t.Datacenter = s.Primary()
+	rebuilt := s.deps.Clusters.Successor(t.Datacenter)
+	if rebuilt == nil && s.source.isStopped() {
+		rebuilt = s.Remote
+	}
+	if rebuilt == nil {
+		return err
+	}
+	there := &rpc.ACLPermittedRequest{Target: t, Resource: acl.Operator, Access: acl.Write}
+	_, err = rpc.Call(ctx, rebuilt, rpc.ACLPermitted, there)
+	return err
+}

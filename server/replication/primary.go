@@ -1,0 +1,157 @@
+package replication
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/promotion"
+	"consul.internal/rpc"
+	"consul.internal/server/backend"
+	"github.com/hashicorp/go-memdb"
+)
+
+// replicatesTokens reports whether this datacenter copies the global tokens while it is a secondary.
+func (s *Replicator) replicatesTokens() bool {
+	r := s.PromotionRecord()
+	return s.Config.ACL.TokenReplication || r != nil && r.WasPrimary
+}
+
+// ReplicationToken returns the secret for requests to the primary. A former primary has no replication token in its
+// files. It uses the promoting token until it gets one, because the new primary has proved that it knows that secret.
+func (s *Replicator) ReplicationToken() string {
+	if secret := s.agentReplicationToken(); secret != "" {
+		return secret
+	}
+	if h := s.PromotionsInForce(); h != nil && s.PromotionRecord().WasPrimary {
+		return s.promotingSecret(h.Last())
+	}
+	return ""
+}
+
+// agentReplicationToken returns acl.tokens.replication.
+func (s *Replicator) agentReplicationToken() string {
+	if s.Config.ACL.ReplicationToken == nil {
+		return ""
+	}
+	return s.Config.ACL.ReplicationToken()
+}
+
+// pause is a request to RunWithPrimary to stop its duties.
+type pause struct{ stopped, resume chan struct{} }
+
+// RunWithPrimary runs the leader's duties that depend on which datacenter is the primary, until ctx is done. It starts
+// them again after each promotion, so that a replication never carries an index from one primary to the next.
+func (s *Replicator) RunWithPrimary(ctx context.Context, duties ...func(context.Context)) {
+	for ctx.Err() == nil {
+		last, epoch := s.PromotionsInForce().Last(), s.Store.State().Cluster().Epoch
+		running, stop := context.WithCancel(ctx)
+		var wg sync.WaitGroup
+		for _, duty := range duties {
+			wg.Go(func() { duty(running) })
+		}
+		wg.Go(func() {
+			s.awaitRestart(running, last, epoch)
+			stop()
+		})
+		select {
+		case <-running.Done():
+			wg.Wait()
+		case p := <-s.promotions.pauses:
+			stop()
+			wg.Wait()
+			close(p.stopped)
+			<-p.resume
+		}
+		stop()
+	}
+}
+
+// awaitRestart blocks until the promotion in force is not last, or ctx is done. A restore can bring one without a pause. It also
+// ends at each restore in a secondary, whose replications would otherwise wait for the primary's next change.
+func (s *Replicator) awaitRestart(ctx context.Context, last promotion.Promotion, epoch uint64) {
+	for {
+		ws := memdb.NewWatchSet()
+		other := s.Store.State().Promotion(ws).InForce(s.ConfiguredPrimary()).Last().Compare(last) != 0
+		if other || !s.IsPrimary() && s.Store.State().Cluster().Epoch != epoch || ws.WatchCtx(ctx) != nil {
+			return
+		}
+	}
+}
+
+// paused calls do while the duties of RunWithPrimary are stopped, so that no copy of the former primary is written after
+// a promotion. Calls run one at a time.
+func (s *Replicator) paused(ctx context.Context, do func() error) error {
+	p := pause{make(chan struct{}), make(chan struct{})}
+	defer close(p.resume)
+	wait := time.NewTimer(s.Config.RPCHoldTimeout)
+	defer wait.Stop()
+	select {
+	case s.promotions.pauses <- p:
+	case <-wait.C:
+		return fault.Newf(fault.Unavailable, "another promotion is in progress, or this server is no longer the leader; try again")
+	case <-ctx.Done():
+		return fault.With(fault.Unavailable, context.Cause(ctx))
+	}
+	<-p.stopped
+	return do()
+}
+
+// editPromotionRecord stores a changed copy of the record. The edit returns the ID of the data to copy from now on, or "".
+func (s *Replicator) editPromotionRecord(ctx context.Context, edit func(r *promotion.Record) (source string)) error {
+	done, err := s.promotions.editing.Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	var next promotion.Record
+	if r := s.PromotionRecord(); r != nil {
+		next = *r
+	}
+	source := edit(&next)
+	return s.Write(ctx, func(ctx context.Context) (uint64, error) { return 0, s.deps.Zones.RecordPromotion(ctx, &next, source) })
+}
+
+// dropUnusedOverrides removes from the record those values of primary_datacenter that no server's files have.
+func (s *Replicator) dropUnusedOverrides(ctx context.Context) {
+	r, used := s.PromotionRecord(), []string{s.ConfiguredPrimary()}
+	unused := func(name string) bool { return !slices.Contains(used, name) }
+	if r == nil || !slices.ContainsFunc(r.Overrides, unused) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, backend.PrimaryTimeout)
+	defer cancel()
+	for _, peer := range s.Peers() {
+		if out, err := rpc.Call(ctx, peer, rpc.StatusPrimary, &rpc.PrimaryRequest{}); err == nil {
+			used = append(used, out.Configured)
+		}
+	}
+	if members, err := s.Store.Peers(); err != nil || len(used) < len(members) || !slices.ContainsFunc(r.Overrides, unused) {
+		return
+	}
+	_ = s.editPromotionRecord(ctx, func(r *promotion.Record) string { // the caller tries again
+		r.Overrides = slices.DeleteFunc(slices.Clone(r.Overrides), unused)
+		return ""
+	})
+}
+
+// AwaitFirstExchange holds a write at the primary's leader until it has asked the other datacenters once.
+func (s *Replicator) AwaitFirstExchange(ctx context.Context) {
+	asked := s.promotions.asked
+	select {
+	case <-asked:
+		return
+	default:
+	}
+	if !s.IsPrimary() || !s.Store.IsLeader() || len(s.Datacenters()) < 2 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	defer cancel()
+	select {
+	case <-asked:
+	case <-ctx.Done():
+	}
+}

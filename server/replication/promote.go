@@ -1,0 +1,335 @@
+package replication
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/model/promotion"
+	"consul.internal/rpc"
+	"consul.internal/server/backend"
+	"consul.internal/store/fsm"
+)
+
+// maxGenerationGap limits how far a promotion's generation follows the unproved word of another datacenter.
+const maxGenerationGap = 1000
+
+// promote makes this datacenter the primary. In the primary it repeats the promotion if another datacenter has refused it,
+// or overrules the promotion of another datacenter that this one has refused.
+func (s *Replicator) promote(ctx context.Context, in *rpc.PromoteRequest) (*promotion.Outcome, error) {
+	if err := s.CheckDatacenter(in.Target); err != nil {
+		return nil, err
+	}
+	if err := s.VerifyLeader(ctx); err != nil {
+		return nil, err
+	}
+	token, err := s.promotingToken(ctx, in.Token)
+	if err != nil {
+		return nil, err
+	}
+	own, before := s.Config.Datacenter, s.PromotionRecord().Last()
+	out := &promotion.Outcome{Datacenter: own, Former: s.Primary(), Copies: s.copies()}
+	if out.Former == own && s.PromotionsInForce() == nil && !s.promotions.refusesAny() {
+		return out, nil
+	}
+	if err := s.checkReleases(out); err != nil {
+		return nil, err
+	}
+	trial := s.newPromotion(token, before.Generation+1, true)
+	replies := s.exchangeWith(ctx, slices.Collect(maps.Keys(s.RemoteDatacenters())), &trial)
+	if now := s.PromotionRecord().Last(); now.Compare(before) != 0 {
+		return nil, fault.Newf(fault.Conflict,
+			"datacenter %s has just learned that %s was promoted; repeat the command", own, now.Datacenter)
+	}
+	if err := s.planPromotion(out, token, replies, in); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(s.checkCopies(ctx, out, replies, in.Force), s.warnOfRights(ctx, out, token)); err != nil {
+		return nil, err
+	}
+	out.Others = s.followers(trial, replies, out.Handover)
+	if in.DryRun || !out.Needed {
+		return out, nil
+	}
+	generation := trial.Generation
+	for _, reply := range replies {
+		if reply.Generation >= generation && reply.Generation-before.Generation < maxGenerationGap {
+			generation = reply.Generation + 1
+		}
+	}
+	p := s.newPromotion(token, generation, false)
+	// A caller that hangs up must not leave a former primary without its successor.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rpc.Promote.Takes)
+	defer cancel()
+	if err := s.paused(ctx, func() error { return s.takeOver(ctx, before, p, replies[out.Former], out, in.Force) }); err != nil {
+		return nil, err
+	}
+	out.Promoted = true
+	out.Others = s.followers(p, s.exchangeWith(ctx, slices.Collect(maps.Keys(replies)), nil), out.Handover)
+	return out, nil
+}
+
+// promotingToken returns the token with a secret if it may promote this datacenter. It returns nil without ACLs.
+func (s *Replicator) promotingToken(ctx context.Context, secret string) (*acl.Token, error) {
+	if !s.Config.ACL.Enabled {
+		return nil, nil
+	}
+	if !s.IsPrimary() && !s.replicatesTokens() {
+		return nil, fault.Newf(fault.Conflict, "datacenter %s cannot be promoted, because it has no copies of the tokens: "+
+			"promote one that has acl.enable_token_replication", s.Config.Datacenter)
+	}
+	if err := s.mayPromote(ctx, secret); err != nil {
+		return nil, err
+	}
+	if secret == "" {
+		secret = acl.AnonymousSecret
+	}
+	token := s.Store.State().ACLs(nil).TokenBySecret(secret)
+	switch {
+	case token == nil:
+		return nil, fault.Newf(fault.Conflict, "the token was not copied to datacenter %s: use one that was", s.Config.Datacenter)
+	case token.Local:
+		return nil, fault.Newf(fault.Denied,
+			"Permission denied: the token is local to datacenter %s, so no other one can verify it: use a global token", s.Config.Datacenter)
+	}
+	return token, nil
+}
+
+// checkReleases returns an error if a server of any datacenter cannot follow a promotion.
+func (s *Replicator) checkReleases(out *promotion.Outcome) error {
+	if err := s.Store.RequireLevel(fsm.FederationLevel); err != nil {
+		return fmt.Errorf("datacenter %s cannot be promoted: %w", s.Config.Datacenter, err)
+	}
+	var outdated, unknown []string
+	for _, servers := range s.RemoteDatacenters() {
+		for _, sv := range servers {
+			if sv.LacksPromotions() {
+				outdated = append(outdated, sv.Name)
+			} else if sv.Level == 0 {
+				unknown = append(unknown, sv.Name)
+			}
+		}
+	}
+	slices.Sort(outdated)
+	slices.Sort(unknown)
+	if len(outdated) > 0 {
+		return fault.Newf(fault.Conflict, "datacenter %s cannot be promoted, because these servers run an earlier release that "+
+			"would not follow: %s; upgrade them, or remove those that are gone for good with \"consul force-leave -wan\"",
+			s.Config.Datacenter, backend.SomeOf(outdated))
+	}
+	if len(unknown) > 0 {
+		out.Warnings = append(out.Warnings,
+			"the release of these failed servers is not known, and release 0.2.0 does not follow a promotion: "+backend.SomeOf(unknown))
+	}
+	return nil
+}
+
+// newPromotion returns a promotion of this datacenter, signed by token unless that is nil.
+func (s *Replicator) newPromotion(token *acl.Token, generation uint64, trial bool) promotion.Promotion {
+	p := promotion.Promotion{
+		Generation: generation, Time: time.Now().UnixMilli(), Datacenter: s.Config.Datacenter, DataID: s.promotedData(), Trial: trial,
+		Cluster:  s.Store.State().Cluster().ID,
+		Replaces: s.PromotionsInForce().Replaced(s.Config.Datacenter, s.ConfiguredPrimary(), s.Primary()),
+	}
+	if token != nil {
+		p.Accessor = token.AccessorID
+		p.Proof = p.Sign(token.SecretID)
+	}
+	return p
+}
+
+// promotedData returns the ID of the data with which this datacenter would be promoted. A secondary that has copied only some
+// kinds keeps the ID, so that the others follow a forced promotion.
+func (s *Replicator) promotedData() string {
+	if s.IsPrimary() || len(s.missingKinds()) == len(s.copiedKinds()) {
+		return s.dataID()
+	}
+	return s.Store.State().Cluster().DataID()
+}
+
+// exchangeWith calls exchange for some datacenters at once, and returns the replies of those that answer.
+func (s *Replicator) exchangeWith(ctx context.Context, datacenters []string, trial *promotion.Promotion) map[string]*rpc.ExchangeReply {
+	replies := map[string]*rpc.ExchangeReply{}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, name := range datacenters {
+		wg.Go(func() {
+			if out, err := s.exchange(ctx, name, trial); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				replies[name] = out
+			}
+		})
+	}
+	wg.Wait()
+	return replies
+}
+
+// planPromotion decides from the replies to a trial whether a promotion is needed, and whether it is a handover. It returns
+// an error if the promotion would lose data needlessly.
+func (s *Replicator) planPromotion(out *promotion.Outcome, token *acl.Token,
+	replies map[string]*rpc.ExchangeReply, in *rpc.PromoteRequest) error {
+	if token != nil && token.ExpirationTime != nil {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("the token expires at %s; a datacenter that returns later cannot verify it",
+			token.ExpirationTime.UTC().Format(time.RFC3339)))
+	}
+	if out.Former == out.Datacenter {
+		last := s.PromotionsInForce().Last()
+		for _, reply := range replies {
+			out.Needed = out.Needed || reply.Primary != out.Datacenter && (last.Names(reply.Primary) || reply.History != nil)
+		}
+		return nil
+	}
+	out.Needed = true
+	former := replies[out.Former]
+	var obstacle string
+	unused := slices.ContainsFunc(slices.Collect(maps.Values(replies)), func(r *rpc.ExchangeReply) bool { return r.Refusal == promotion.Unused })
+	switch {
+	case unused:
+		obstacle = "the other datacenters know another cluster under its name, and do not use this one"
+	case s.source.Expected() == "":
+		obstacle = "it has never copied from the primary " + out.Former
+	case former == nil || former.DataID != s.source.Expected() || former.Primary != out.Former: // lost, or rebuilt without its data
+		if in.Handover {
+			obstacle = fmt.Sprintf("the primary %s does not answer with its data, so it cannot hand over", out.Former)
+		}
+	case former.Refusal != "":
+		obstacle = fmt.Sprintf("the primary %s answers and would not follow: %s", out.Former, former.Refusal.Reason())
+	default:
+		out.Handover = true
+	}
+	if obstacle == "" {
+		return nil
+	}
+	return obstruct(out, obstacle, in.Force)
+}
+
+// obstruct returns the error for an obstacle to a promotion. With force it adds a warning instead.
+func obstruct(out *promotion.Outcome, obstacle string, force bool) error {
+	if !force {
+		return fault.Newf(fault.Conflict,
+			"datacenter %s was not promoted, because %s; correct that, or use -force", out.Datacenter, obstacle)
+	}
+	out.Handover, out.Warnings = false, append(out.Warnings, obstacle)
+	return nil
+}
+
+// takeOver stores the promotion p, which succeeds before. In a handover the former primary follows first. It takes no writes
+// from then on, so the last copy is complete. former is its reply to the trial. The caller has paused the duties.
+func (s *Replicator) takeOver(ctx context.Context, before, p promotion.Promotion, former *rpc.ExchangeReply,
+	out *promotion.Outcome, force bool) error {
+	if now := s.PromotionRecord().Last(); now.Compare(before) != 0 {
+		return fault.Newf(fault.Conflict, "datacenter %s was promoted meanwhile; see \"consul federation status\"", now.Datacenter)
+	}
+	h := s.PromotionsInForce().With(p)
+	if out.Handover {
+		if err := s.copyOnce(ctx); err != nil {
+			obstacle := fmt.Sprintf("the primary %s answers, and copying from it fails: %v", out.Former, err)
+			if err := obstruct(out, obstacle, force); err != nil {
+				return err
+			}
+		}
+	}
+	if !out.Handover {
+		return s.storePromotion(ctx, h, nil)
+	}
+	reply, err := s.sendPromotions(ctx, out.Former, &rpc.ExchangeRequest{History: h})
+	if err == nil && reply.Primary != p.Datacenter {
+		return fault.Newf(fault.Conflict, "datacenter %s was not promoted, because %s did not follow and has %.80q as its primary; "+
+			"repeat the command", p.Datacenter, out.Former, reply.Primary)
+	}
+	if err == nil {
+		err = s.copyOnce(ctx)
+	}
+	if err != nil { // the former primary may have followed, so going back could leave no primary
+		out.Handover = false
+		out.Warnings = append(out.Warnings, fmt.Sprintf("%s stopped answering during the handover, and saves what was not copied: %v",
+			out.Former, err))
+		return s.storePromotion(ctx, h, nil)
+	}
+	terms := former.HandedOver[max(0, len(former.HandedOver)-promotion.MaxHistory+1):]
+	if cluster := s.replica().Cluster; cluster != "" {
+		terms = append(terms, promotion.Term{Cluster: cluster, Promoted: s.PromotionsInForce().Last().Time})
+	}
+	return s.storePromotion(ctx, h, terms)
+}
+
+// copyOnce copies everything from the primary, even if that has just handed over. The caller has paused the duties.
+func (s *Replicator) copyOnce(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, rpc.Promote.Takes/4)
+	defer cancel()
+	if err := s.source.Verify(ctx); err != nil {
+		return err
+	}
+	p, kinds := &puller{Replicator: s}, s.copied()
+	slices.SortStableFunc(kinds, func(a, b kind) int { return len(a.refersTo) - len(b.refersTo) })
+	var failed error
+	for _, k := range kinds { // a kind that fails must not keep the revocations from a forced promotion
+		_, err := p.pull(context.WithValue(ctx, handoverKey{}, true), k, 0)
+		failed = cmp.Or(failed, err)
+	}
+	return failed
+}
+
+// handoverKey marks the context of copyOnce.
+type handoverKey struct{}
+
+// followers describes the other datacenters by their replies to p.
+func (s *Replicator) followers(p promotion.Promotion, replies map[string]*rpc.ExchangeReply, handover bool) (all []promotion.Follower) {
+	for _, name := range slices.Sorted(maps.Keys(s.RemoteDatacenters())) {
+		f := promotion.Follower{Datacenter: name}
+		reply := replies[name]
+		if reply != nil {
+			f.Answers, f.Copies = true, reply.Copies
+		}
+		switch {
+		case reply == nil:
+		case reply.Primary == p.Datacenter:
+			f.Follows = true
+		case !p.Names(reply.Primary) && reply.History == nil:
+			f.Reason = fmt.Sprintf("its primary is %.80q", reply.Primary)
+		case reply.Refusal == "" && !p.Trial:
+			f.Reason = fmt.Sprintf("it follows the later promotion of %.80q", reply.Primary)
+		case reply.Refusal == "", handover && reply.Refusal != promotion.Outdated: // the former primary vouches
+			f.Follows = true
+		default:
+			f.Reason = reply.Refusal.Reason()
+		}
+		all = append(all, f)
+	}
+	return all
+}
+
+// copies describes this datacenter's copies. It returns nil in the primary.
+func (s *Replicator) copies() (all []promotion.Copies) {
+	replications := s.Replications()
+	for _, kind := range s.allKinds() {
+		what := s.kindOf(kind).name
+		if i := slices.IndexFunc(replications, func(r ReplicationStatus) bool { return r.What == what }); i >= 0 {
+			all = append(all, promotion.Copies{What: what, Count: len(s.ownObjects(kind).byKey()), CopyAge: replications[i].age()})
+		}
+	}
+	return all
+}
+
+// age returns the time since the primary last answered. The copies may be newer, because it answers only after a change,
+// or after primaryWait.
+func (c ReplicationStatus) age() promotion.CopyAge {
+	return promotion.CopyAge{Age: time.Since(c.At), AtLeast: c.Index == 0}
+}
+
+// oldestCopies returns the age of this datacenter's oldest copies, or nil in the primary.
+func (s *Replicator) oldestCopies() (oldest *promotion.CopyAge) {
+	for _, r := range s.Replications() {
+		if age := r.age(); oldest == nil || age.Age > oldest.Age {
+			oldest = &age
+		}
+	}
+	return oldest
+}

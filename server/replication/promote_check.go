@@ -1,0 +1,99 @@
+package replication
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"consul.internal/acl"
+	"consul.internal/model/promotion"
+	"consul.internal/rpc"
+	"consul.internal/server/backend"
+)
+
+// checkCopies returns an error if a promotion would delete a kind of object everywhere, because this datacenter has never copied
+// it. A primary that hands over is asked for that kind first.
+func (s *Replicator) checkCopies(ctx context.Context, out *promotion.Outcome, replies map[string]*rpc.ExchangeReply, force bool) error {
+	if out.Former == out.Datacenter {
+		return nil
+	}
+	warnOfSilence(out, replies)
+	if len(s.lackedKinds(replies)) == 0 {
+		return nil
+	}
+	var cause string
+	if out.Handover {
+		err := s.paused(ctx, func() error { return s.copyOnce(ctx) })
+		if err == nil {
+			return nil
+		}
+		cause = fmt.Sprintf(" (%v)", err)
+	}
+	lacked := s.lackedKinds(replies)
+	if len(lacked) == 0 { // takeOver tries the other kinds again
+		return nil
+	}
+	obstacle := fmt.Sprintf("it has never copied the %s%s, and the datacenters that follow it would delete theirs",
+		strings.Join(lacked, ", the "), cause)
+	return obstruct(out, obstacle, force)
+}
+
+// warnOfSilence names the secondaries that have not said which kinds they hold.
+func warnOfSilence(out *promotion.Outcome, replies map[string]*rpc.ExchangeReply) {
+	var silent []string
+	for _, name := range slices.Sorted(maps.Keys(replies)) {
+		if r := replies[name]; r.Source == "" && r.Primary == out.Former && name != out.Former {
+			silent = append(silent, name)
+		}
+	}
+	if len(silent) > 0 && !out.Handover {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("release 0.3.0 leads or relays for %s, so objects that %s lacks may be "+
+			"deleted there without a file; save a snapshot there first", backend.SomeOf(silent), out.Datacenter))
+	}
+}
+
+// lackedKinds describes the kinds that this datacenter has never copied, with the datacenters that have them.
+func (s *Replicator) lackedKinds(replies map[string]*rpc.ExchangeReply) (lacked []string) {
+	missing, held := s.missingKinds(), s.heldKinds()
+	for _, kind := range s.copiedKinds() {
+		var holders []string
+		for _, name := range slices.Sorted(maps.Keys(replies)) {
+			if r := replies[name]; r.Primary == s.Primary() && r.Source == s.source.Expected() && r.Held.Has(kind) {
+				holders = append(holders, name)
+			}
+		}
+		switch {
+		case len(holders) > 0 && (missing.Has(kind) || !held.Has(kind)):
+			lacked = append(lacked, s.kindOf(kind).name+" of "+backend.SomeOf(holders))
+		case missing.Has(kind):
+			lacked = append(lacked, s.kindOf(kind).name)
+		}
+	}
+	return lacked
+}
+
+// warnOfRights names the rights of a replication token that the promoting token lacks. A former primary copies with it until
+// it has a replication token.
+func (s *Replicator) warnOfRights(ctx context.Context, out *promotion.Outcome, token *acl.Token) error {
+	if token == nil || out.Former == out.Datacenter {
+		return nil
+	}
+	v, err := s.Filter(ctx, rpc.Target{Token: token.SecretID})
+	if err != nil {
+		return err
+	}
+	var lacks []string
+	for _, r := range []acl.Resource{acl.Service, acl.Intention, acl.DNSZone} {
+		if !v.Under(r, "", acl.Read) {
+			lacks = append(lacks, acl.Permission{Resource: r, Access: acl.Read}.Kind())
+		}
+	}
+	if len(lacks) > 0 {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("the token lacks %s for all names, so %s cannot copy all config entries and "+
+			"DNS zones with it; unless its servers have a replication token, run on each: consul acl set-agent-token replication SECRET",
+			strings.Join(lacks, ", "), out.Former))
+	}
+	return nil
+}

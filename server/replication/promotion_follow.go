@@ -1,0 +1,307 @@
+package replication
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/model/promotion"
+	"consul.internal/rpc"
+	"consul.internal/store/fsm"
+	"go.uber.org/zap"
+)
+
+// promotingSecret returns the secret that made a promotion's proof, or "" if this datacenter has no such global token.
+// A primary that was rebuilt from its files has its initial token under another accessor.
+func (s *Replicator) promotingSecret(p promotion.Promotion) string {
+	now := s.Store.State().ACLs(nil)
+	for _, t := range []*acl.Token{now.Token(p.Accessor), now.TokenBySecret(s.Config.ACL.InitialManagement)} {
+		if t != nil && !t.Local && !t.Expired(time.Now()) && p.SignedBy(t.SecretID, p.Proof) {
+			return t.SecretID
+		}
+	}
+	return ""
+}
+
+// mayPromote returns an error unless a token has the rights for a promotion in this datacenter.
+func (s *Replicator) mayPromote(ctx context.Context, secret string) error {
+	v, err := s.Filter(ctx, rpc.Target{Token: secret})
+	if err != nil {
+		return err
+	}
+	if err := v.Need(acl.ACL, "", acl.Write); err != nil {
+		return err
+	}
+	return v.Need(acl.Operator, "", acl.Write)
+}
+
+// verifyPromotion checks the promoting token against this datacenter's own tokens. It returns "" if the token is good.
+func (s *Replicator) verifyPromotion(ctx context.Context, p promotion.Promotion) promotion.Refusal {
+	if s.deps.Clusters.Unused(p.Datacenter, p.Cluster) {
+		return promotion.Unused
+	}
+	if !s.Config.ACL.Enabled {
+		return ""
+	}
+	if !s.IsPrimary() && !s.replicatesTokens() {
+		return promotion.NoCopies
+	}
+	secret := s.promotingSecret(p)
+	if secret == "" {
+		return promotion.NoToken
+	}
+	if s.mayPromote(ctx, secret) != nil {
+		return promotion.NoRights
+	}
+	return ""
+}
+
+// concerns reports whether a promotion is about this datacenter's primary. Joined datacenters may have different ones.
+func (s *Replicator) concerns(p promotion.Promotion) bool {
+	return p.Names(s.Primary()) || slices.ContainsFunc(s.PromotionsInForce().Last().Replaces, p.Names)
+}
+
+// isNews reports whether a promotion concerns this datacenter, and wins over the one that it has followed last.
+func (s *Replicator) isNews(p promotion.Promotion) bool {
+	return p.Compare(s.PromotionRecord().Last()) > 0 && s.concerns(p)
+}
+
+// consider follows the newest promotion of h that it can verify, or the last one if that is vouched for. It returns the
+// reason why it does not follow the last one. An earlier one still helps: that primary can vouch for its successor.
+func (s *Replicator) consider(ctx context.Context, h promotion.History, vouched bool) (refusal promotion.Refusal, err error) {
+	for i, p := range slices.Backward(h) {
+		if !s.isNews(p) {
+			break
+		}
+		var why promotion.Refusal
+		if !vouched {
+			why = s.verifyPromotion(ctx, p)
+		}
+		if why == "" && s.Store.RequireLevel(fsm.FederationLevel) != nil {
+			return promotion.Outdated, nil
+		}
+		if why == "" {
+			why, err = s.follow(ctx, h[:i+1])
+			return cmp.Or(refusal, why), err
+		}
+		if refusal == "" {
+			refusal = why
+		}
+	}
+	return refusal, nil
+}
+
+// follow stores the last promotion of h, or returns the reason why it does not.
+func (s *Replicator) follow(ctx context.Context, h promotion.History) (promotion.Refusal, error) {
+	if h.Last().Datacenter == s.Config.Datacenter && !s.IsPrimary() {
+		return s.resume(ctx, h)
+	}
+	return "", s.paused(ctx, func() error {
+		if !s.isNews(h.Last()) {
+			return nil
+		}
+		return s.storePromotion(ctx, h, nil)
+	})
+}
+
+// awaitPromoted returns an error until this datacenter may copy from a promoted one, which must have finished its handover.
+func (s *Replicator) awaitPromoted(ctx context.Context) error {
+	p, memory := s.PromotionsInForce().Last(), &s.promotions
+	ready := func() bool {
+		memory.mu.Lock()
+		defer memory.mu.Unlock()
+		return p.Generation == 0 || memory.confirmed.Compare(p) == 0
+	}
+	if ready() {
+		return nil
+	}
+	done, err := memory.asking.Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	if ready() {
+		return nil
+	}
+	in := &rpc.PrimaryRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: p.Datacenter}, Consistency: rpc.Consistent}}
+	out, err := rpc.Call(ctx, s.Remote, rpc.StatusPrimary, in)
+	if err != nil {
+		return err
+	}
+	if out.Datacenter != p.Datacenter {
+		return fault.Newf(fault.Unavailable, "the promoted datacenter %s still has %.80q as its primary", p.Datacenter, out.Datacenter)
+	}
+	memory.mu.Lock()
+	defer memory.mu.Unlock()
+	memory.confirmed = p
+	return nil
+}
+
+// prepareReplica changes the description of the copies for the promotion p. That comes before p is stored, because a crash in
+// between must not leave a secondary that replaces its copies without saving them.
+func (s *Replicator) prepareReplica(ctx context.Context, p promotion.Promotion, handedOver []promotion.Term) error {
+	promoted, wasPrimary, sameData := p.Datacenter == s.Config.Datacenter, s.IsPrimary(), p.DataID == s.dataID()
+	return s.editReplica(ctx, func(r *promotion.Replica) {
+		switch {
+		case promoted && wasPrimary:
+		case promoted:
+			r.Unsaved, r.Earlier, r.HandedOver = nil, promotion.Term{}, handedOver
+			if p.DataID == s.source.Expected() {
+				r.Missing = nil
+			}
+		case wasPrimary:
+			r.Cluster, r.Unsaved, r.Earlier, r.HandedOver = "", s.allKinds(), promotion.Term{}, nil
+			s.uncopied.begin()
+			if r.Missing = nil; !sameData {
+				r.Missing = s.allKinds()
+			}
+		default:
+			s.changePrimary(r, "")
+		}
+	})
+}
+
+// storePromotion makes the last promotion of h the one in force. If that promotes this datacenter, handedOver has the terms of
+// which it has got every change. The caller has paused the duties.
+func (s *Replicator) storePromotion(ctx context.Context, h promotion.History, handedOver []promotion.Term) error {
+	p, own, former := h.Last(), s.Config.Datacenter, s.Primary()
+	held := cmp.Or(s.source.Expected(), s.dataID())
+	if former == own {
+		held = s.dataID()
+	}
+	copiedFrom := s.replica().Cluster
+	if err := s.prepareReplica(ctx, p, handedOver); err != nil {
+		return err
+	}
+	err := s.editPromotionRecord(ctx, func(r *promotion.Record) (source string) {
+		switch {
+		case p.Datacenter == own && former == own:
+		case p.Datacenter == own:
+			r.Base, r.Unsaved = s.digest(copiedFrom), false
+		case former == own:
+			r.WasPrimary, r.Unsaved, source = true, true, p.DataID
+			if h.Has(r.Last()) { // the winner has copied from this datacenter, so its base is the newer one
+				r.Base = nil
+			}
+		}
+		r.Overrides = h.Replaced(p.Datacenter, slices.Concat(r.Overrides, []string{former, s.ConfiguredPrimary()})...)
+		r.History, r.HeldData = h, held
+		return source
+	})
+	if err != nil {
+		return err
+	}
+	s.promotions.lostData.Store(false)
+	s.promotions.wake()
+	s.Log.Warn("a promotion has changed the primary datacenter", zap.String("primary", p.Datacenter), zap.String("former", former),
+		zap.Uint64("generation", p.Generation), zap.String("accessor", p.Accessor))
+	if former == own && p.Datacenter != own && s.Config.ACL.Enabled && s.agentReplicationToken() == "" {
+		s.Log.Warn("this former primary has no replication token, and uses the promoting token while that is valid; " +
+			"on each server, run: consul acl set-agent-token replication SECRET")
+	}
+	return nil
+}
+
+// exchangePromotions serves rpc.PromotionExchange.
+func (s *Replicator) exchangePromotions(ctx context.Context, in *rpc.ExchangeRequest) (*rpc.ExchangeReply, error) {
+	if err := s.CheckDatacenter(in.Target); err != nil {
+		return nil, err
+	}
+	err := in.History.Validate()
+	if err == nil && in.Trial != nil {
+		err = in.Trial.Validate()
+	}
+	if err != nil {
+		return nil, fault.With(fault.Invalid, err)
+	}
+	if err := s.VerifyLeader(ctx); err != nil {
+		return nil, err
+	}
+	if s.Store.AwaitsData() || s.dataID() == "" {
+		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
+	}
+	out := new(rpc.ExchangeReply)
+	if out.Refusal, err = s.consider(ctx, in.History, false); err != nil {
+		return nil, err
+	}
+	if out.Refusal != "" {
+		s.doubt(in.History.Last().Datacenter)
+	}
+	if in.Trial != nil {
+		out.Held, out.Source = s.heldKinds(), cmp.Or(s.source.Expected(), s.dataID())
+		out.HandedOver = s.replica().HandedOver
+		if out.Refusal = s.verifyPromotion(ctx, *in.Trial); out.Refusal == "" {
+			out.Copies = s.oldestCopies()
+		}
+	}
+	r, h := s.PromotionRecord(), s.PromotionsInForce()
+	out.Primary, out.DataID, out.Generation = s.Primary(), s.dataID(), r.Last().Generation
+	out.Unsaved, out.Uncopied = !s.IsPrimary() && len(s.unsavedKinds()) > 0, len(s.savedFiles()) > 0
+	if h != nil {
+		out.HeldData = r.HeldData
+	}
+	if h.Last().Compare(in.History.Last()) > 0 {
+		out.History, out.Witnessed = h, s.witness(h.Last(), in.Witness)
+	}
+	return out, nil
+}
+
+// witness returns the proof of p for the global token with the given fingerprint, or nil.
+func (s *Replicator) witness(p promotion.Promotion, fingerprint []byte) []byte {
+	if len(fingerprint) == 0 {
+		return nil
+	}
+	_, tokens := s.Store.State().ACLs(nil).Tokens()
+	for _, t := range tokens {
+		if !t.Local && bytes.Equal(promotion.Fingerprint(t.SecretID), fingerprint) {
+			p.Accessor = "" // so that the result is not the proof of a promotion by this token
+			return p.Sign(t.SecretID)
+		}
+	}
+	return nil
+}
+
+// witnessSecret returns the replication token of a secondary that has not copied any token yet, and otherwise "". That
+// token may write ACLs, and is the only one against which such a datacenter can verify a promotion.
+func (s *Replicator) witnessSecret() string {
+	if !s.Config.ACL.Enabled || !s.Config.ACL.TokenReplication || s.IsPrimary() || s.Store.State().ACLs(nil).Token(acl.AnonymousID) != nil {
+		return ""
+	}
+	return s.ReplicationToken()
+}
+
+// vouches reports whether the reply of a datacenter is reason enough to follow its last promotion. This datacenter's own
+// primary may name its successor, since it could as well hand out a token that passes verifyPromotion.
+func (s *Replicator) vouches(datacenter string, out *rpc.ExchangeReply) bool {
+	if want := s.source.Expected(); datacenter == s.Primary() && (want == "" || want == out.HeldData) {
+		return true
+	}
+	p := out.History.Last()
+	p.Accessor = ""
+	return p.SignedBy(s.witnessSecret(), out.Witnessed)
+}
+
+// acceptPromotion follows the promotion of a datacenter on an operator's word, and reports whether there was one to follow.
+// The operator needs the rights of a promotion, because the new primary controls all tokens.
+func (s *Replicator) acceptPromotion(ctx context.Context, datacenter, secret string) (bool, error) {
+	if datacenter == s.Config.Datacenter || !s.promotions.refuses(datacenter) {
+		return false, nil
+	}
+	out, err := s.sendPromotions(ctx, datacenter, &rpc.ExchangeRequest{})
+	if err != nil {
+		return false, fmt.Errorf("could not ask datacenter %s for its promotion; repeat the command: %v", datacenter, err)
+	}
+	if p := out.History.Last(); p.Datacenter != datacenter || !s.isNews(p) {
+		return false, nil
+	}
+	if err := cmp.Or(s.mayPromote(ctx, secret), s.Store.RequireLevel(fsm.FederationLevel)); err != nil {
+		return false, err
+	}
+	_, err = s.follow(ctx, out.History) // only a promotion of this datacenter can still be refused
+	return true, err
+}

@@ -1,0 +1,314 @@
+package replication
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"consul.internal/internal/sleep"
+	"consul.internal/model/promotion"
+	"consul.internal/rpc"
+	"consul.internal/server/backend"
+	"go.uber.org/zap"
+)
+
+const (
+	// exchangeTimeout is how long a leader waits for another datacenter's leader. It allows for an election there.
+	exchangeTimeout = 3 * time.Second
+	// exchangeTick is how often a leader looks for datacenters with which an exchange is due.
+	exchangeTick = 2 * time.Second
+	// exchangeRetry is the longest pause after an exchange that failed, or that left the two datacenters in disagreement.
+	exchangeRetry = 15 * time.Second
+	// exchangeIdle is the pause between exchanges with a datacenter that agrees and whose servers stay the same.
+	exchangeIdle = 10 * time.Minute
+)
+
+// promotions is a server's memory about promotions.
+type promotions struct {
+	pauses   chan pause    // see paused
+	editing  backend.Lock  // of editPromotionRecord
+	asking   backend.Lock  // of awaitPromoted
+	due      chan struct{} // wakes SpreadPromotions
+	asked    chan struct{} // closed after this process's first round of exchanges
+	hasAsked func()        // closes asked
+
+	lostData atomic.Bool // this leader has refused its datacenter's own promotion
+
+	mu        sync.Mutex
+	peers     map[string]*peer    // by datacenter; empty unless this server is the leader
+	confirmed promotion.Promotion // see awaitPromoted
+}
+
+// peer is what the leader knows from its exchanges with another datacenter.
+type peer struct {
+	servers  string // the IDs of its live servers at the last exchange
+	next     time.Time
+	failures int  // exchanges in a row without an agreement
+	doubted  bool // it is said to be promoted, and this datacenter could not verify that
+
+	reply   *rpc.ExchangeReply // the last one; nil if there is none since the last promotion
+	refusal promotion.Refusal  // why this datacenter does not follow the last promotion of reply
+}
+
+func (p *promotions) init() {
+	p.editing, p.asking, p.due = backend.NewLock(), backend.NewLock(), make(chan struct{}, 1)
+	p.pauses, p.asked = make(chan pause), make(chan struct{})
+	p.hasAsked = sync.OnceFunc(func() { close(p.asked) })
+	p.peers = map[string]*peer{}
+}
+
+func (p *promotions) wake() {
+	select {
+	case p.due <- struct{}{}:
+	default:
+	}
+}
+
+// reset forgets the exchanges so far.
+func (p *promotions) reset() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	clear(p.peers)
+}
+
+// refuses reports whether this datacenter has heard of the promotion of another one, and does not follow it.
+func (p *promotions) refuses(datacenter string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for name, o := range p.peers {
+		if name == datacenter && o.doubted || o.refusal != "" && o.reply.Primary == datacenter {
+			return true
+		}
+	}
+	return false
+}
+
+// refusesAny is like refuses, for any datacenter.
+func (p *promotions) refusesAny() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(slices.Collect(maps.Values(p.peers)), func(o *peer) bool { return o.refusal != "" })
+}
+
+// doubt makes the leader ask a datacenter about its promotion, and the own primary too. Anybody can send a promotion, so
+// only the replies to the leader's own calls are reported.
+func (s *Replicator) doubt(datacenter string) {
+	p := &s.promotions
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if o := p.peers[datacenter]; o != nil && !o.doubted {
+		o.doubted = true
+		if own := p.peers[s.Primary()]; own != nil && own.failures == 0 {
+			own.next = time.Time{}
+		}
+		if o.failures == 0 {
+			o.next = time.Time{}
+		}
+	}
+}
+
+// SpreadPromotions exchanges promotions with other datacenters until ctx is done. It runs on the leader.
+//
+// A present or former primary talks to all datacenters. A secondary talks to its primary, to a datacenter whose promotion
+// it could not verify, and to a random one while its replication fails. Datacenters that agree are silent until their
+// servers change.
+func (s *Replicator) SpreadPromotions(ctx context.Context) {
+	p := &s.promotions
+	defer func() { // the next leader may change all this
+		p.reset()
+		p.lostData.Store(false)
+		s.replicaMemory.set(nil)
+		s.uncopied.begin()
+	}()
+	var last promotion.Promotion
+	var search peer // paces the random exchanges
+	var tidied time.Time
+	tick := time.NewTicker(exchangeTick)
+	defer tick.Stop()
+	for ctx.Err() == nil {
+		if now := s.PromotionsInForce().Last(); now.Compare(last) != 0 {
+			last = now
+			p.reset()
+		}
+		var wg sync.WaitGroup
+		for _, datacenter := range s.dueExchanges(&search) {
+			wg.Go(func() { _, _ = s.exchange(ctx, datacenter, nil) }) // a failure makes it due again
+		}
+		wg.Wait()
+		p.hasAsked()
+		if time.Since(tidied) >= exchangeRetry {
+			s.dropUnusedOverrides(ctx)
+			tidied = time.Now()
+		}
+		select {
+		case <-tick.C:
+		case <-p.due:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// dueExchanges returns the datacenters to talk to now.
+func (s *Replicator) dueExchanges(search *peer) (due []string) {
+	remote, primary, now := s.RemoteDatacenters(), s.Primary(), time.Now()
+	toAll := s.IsPrimary() || s.PromotionsInForce().Last().Names(s.Config.Datacenter)
+	p := &s.promotions
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.peers, func(name string, _ *peer) bool { return remote[name] == nil })
+	var others []string
+	for name, servers := range remote {
+		if !slices.ContainsFunc(servers, func(sv backend.RemoteServer) bool { return !sv.LacksPromotions() }) {
+			continue
+		}
+		var alive []string
+		for _, sv := range servers {
+			if !sv.Failed {
+				alive = append(alive, sv.ID)
+			}
+		}
+		slices.Sort(alive)
+		o := p.peer(name)
+		if ids := strings.Join(alive, " "); ids != o.servers {
+			o.servers, o.next, o.failures = ids, time.Time{}, 0
+		}
+		switch wanted := toAll || name == primary || o.doubted || o.refusal != ""; {
+		case wanted && !now.Before(o.next):
+			due = append(due, name)
+		case len(alive) > 0:
+			others = append(others, name)
+		}
+	}
+	switch failing := slices.ContainsFunc(s.Replications(), func(r ReplicationStatus) bool { return r.Error != "" }); {
+	case !failing:
+		*search = peer{}
+	case len(others) > 0 && !now.Before(search.next):
+		search.retry()
+		due = append(due, others[rand.N(len(others))])
+	}
+	return due
+}
+
+// peer returns the entry of a datacenter. The caller holds p.mu.
+func (p *promotions) peer(datacenter string) *peer {
+	if p.peers[datacenter] == nil {
+		p.peers[datacenter] = new(peer)
+	}
+	return p.peers[datacenter]
+}
+
+func (o *peer) retry() {
+	o.failures++
+	o.next = time.Now().Add(sleep.Doubled(o.failures, time.Second, exchangeRetry))
+}
+
+// sendPromotions calls the leader of another datacenter.
+func (s *Replicator) sendPromotions(ctx context.Context, datacenter string, in *rpc.ExchangeRequest) (*rpc.ExchangeReply, error) {
+	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	defer cancel()
+	in.Datacenter = datacenter
+	out, err := rpc.Call(ctx, s.Remote, rpc.PromotionExchange, in)
+	if err != nil {
+		return nil, err
+	}
+	return out, out.History.Validate()
+}
+
+// exchange tells a datacenter of the promotions in force, considers those of its reply, and notes the outcome.
+func (s *Replicator) exchange(ctx context.Context, datacenter string, trial *promotion.Promotion) (*rpc.ExchangeReply, error) {
+	in := &rpc.ExchangeRequest{History: s.PromotionsInForce(), Trial: trial}
+	if secret := s.witnessSecret(); secret != "" {
+		in.Witness = promotion.Fingerprint(secret)
+	}
+	var refusal promotion.Refusal
+	out, err := s.sendPromotions(ctx, datacenter, in)
+	if err == nil {
+		refusal, err = s.consider(ctx, out.History, s.vouches(datacenter, out))
+	}
+	if trial == nil && s.PromotionsInForce().Last().Compare(in.History.Last()) == 0 {
+		s.noteExchange(datacenter, out, refusal, err)
+	}
+	return out, err
+}
+
+// noteExchange schedules the next exchange with a datacenter, and logs a new problem.
+func (s *Replicator) noteExchange(datacenter string, out *rpc.ExchangeReply, refusal promotion.Refusal, err error) {
+	p := &s.promotions
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	o := p.peer(datacenter)
+	if err != nil {
+		o.retry()
+		// The datacenter is down. Its return makes an exchange due, and each try costs the links two seconds of calls.
+		if o.servers == "" && o.failures > 1 && datacenter != s.Primary() && !o.doubted {
+			o.next = time.Now().Add(sleep.Jitter(exchangeIdle))
+		}
+		return
+	}
+	before := s.peerProblem(datacenter, o)
+	o.reply, o.refusal, o.doubted = out, refusal, false
+	problem := s.peerProblem(datacenter, o)
+	if problem != before && problem.Text != "" {
+		s.Log.Error("a promotion needs an operator",
+			zap.String("datacenter", problem.Datacenter), zap.String("problem", problem.Text))
+	}
+	if problem.Text != "" || out.Unsaved && s.IsPrimary() {
+		o.retry()
+		return
+	}
+	o.failures, o.next = 0, time.Now().Add(sleep.Jitter(exchangeIdle))
+}
+
+// peerProblem returns what is wrong between this datacenter and another one, or the zero value.
+func (s *Replicator) peerProblem(datacenter string, o *peer) (problem rpc.FederationProblem) {
+	own := s.Config.Datacenter
+	switch {
+	case o.reply == nil:
+	case o.refusal != "" && o.reply.History.Last().Datacenter == own:
+		return lostDataProblem(own)
+	case o.reply.Refusal != "" && datacenter == s.Primary() && o.reply.Primary != datacenter:
+		return lostDataProblem(datacenter)
+	case o.refusal != "":
+		promoted := o.reply.History.Last().Datacenter
+		return rpc.FederationProblem{Datacenter: promoted, Text: fmt.Sprintf(
+			"%[1]s was promoted, and %[2]s does not follow it: %[3]s; "+
+				"if the promotion is right, run in %[2]s: consul federation accept %[1]s; otherwise run in %[4]s: consul federation promote",
+			promoted, own, o.refusal.Reason(), s.Primary())}
+	case !s.IsPrimary():
+	case o.reply.Refusal != "":
+		return rpc.FederationProblem{Datacenter: datacenter, Text: fmt.Sprintf(
+			"%[1]s does not follow the promotion of %[2]s: %[3]s; run in %[1]s: consul federation accept %[2]s",
+			datacenter, own, o.reply.Refusal.Reason())}
+	case o.reply.Uncopied && o.reply.Primary == own:
+		return rpc.FederationProblem{Datacenter: datacenter, Text: fmt.Sprintf(
+			"%[1]s has saved changes that %[2]s has never copied; \"consul federation status\" in %[1]s names the file",
+			datacenter, own)}
+	}
+	return problem
+}
+
+// PromotionProblems returns the faults after a change of the primary that an operator must correct. Only the leader knows those of
+// other datacenters.
+func (s *Replicator) PromotionProblems() (all []rpc.FederationProblem) {
+	for _, saved := range s.savedFiles() {
+		all = append(all, rpc.FederationProblem{Datacenter: s.Primary(), Text: s.describeSaved(saved)})
+	}
+	if problem := s.uncopiedFileProblem(); problem != "" {
+		all = append(all, rpc.FederationProblem{Datacenter: s.Primary(), Text: problem})
+	}
+	p := &s.promotions
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(p.peers)) {
+		if problem := s.peerProblem(name, p.peers[name]); problem.Text != "" && !slices.Contains(all, problem) {
+			all = append(all, problem)
+		}
+	}
+	return all
+}

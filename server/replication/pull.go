@@ -1,0 +1,132 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/rpc"
+	"consul.internal/server/backend"
+	"go.uber.org/zap"
+)
+
+const (
+	// replicationInterval is the minimum time between requests to the primary, so that a burst of
+	// changes is fetched as a batch.
+	replicationInterval = 200 * time.Millisecond
+	// retryMax bounds the exponential backoff after a failed request.
+	retryMax = 30 * time.Second
+	// retryAway replaces retryMax while the primary cannot be reached. Such a request costs it nothing, and revocations wait (G12).
+	retryAway = 4 * time.Second
+	// upgradeInterval is how often a secondary that has skipped traffic policies tries them again.
+	upgradeInterval = 5 * time.Second
+)
+
+// puller copies from one primary, until a promotion or the end of the leadership. Only pullEntries uses its fields.
+type puller struct {
+	*Replicator
+	partial bool // the last reply came through a server that knows no traffic policies
+	skipped bool // the last pull left out traffic policies, because a server of this datacenter cannot read them
+	// zones is closed and set to nil when the primary has a DNS zone. The reply with the config entries says so, which saves a
+	// federation without zones two blocking queries for each datacenter. It is optional.
+	zones chan struct{}
+}
+
+// Replicate copies all kinds from the primary datacenter until ctx is done. It runs on the leader, and returns at once in the primary.
+func (s *Replicator) Replicate(ctx context.Context) {
+	s.resetACLStatus()
+	if s.IsPrimary() {
+		return
+	}
+	defer s.aclReplication.update(func(r *rpc.ACLReplicationReply) { r.Running = false })
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { s.source.watch(ctx) })
+	hasZones, primaryHasZones := s.deps.Zones.HasZones(), make(chan struct{})
+	p := &puller{Replicator: s, zones: primaryHasZones}
+	for _, k := range s.copied() {
+		wg.Go(func() {
+			if k.awaitsZone && !hasZones {
+				select {
+				case <-primaryHasZones:
+				case <-ctx.Done():
+					return
+				}
+			}
+			p.replicate(ctx, k)
+		})
+	}
+}
+
+// pull copies a kind once, and records whether it was ever copied.
+func (s *puller) pull(ctx context.Context, k kind, index uint64) (uint64, error) {
+	next, err := k.pull(s, ctx, index)
+	s.noteACLStatus(k, next, err)
+	switch {
+	case err == nil:
+		err = s.noteCopied(ctx, k.id)
+	case errors.Is(err, fault.Denied) && k.filtered:
+		err = errors.Join(err, s.noteMissing(ctx, k.id))
+	}
+	return next, err
+}
+
+// replicate pulls a kind in a loop, backing off after failures, until ctx is done.
+func (s *puller) replicate(ctx context.Context, k kind) {
+	name := k.name
+	log := s.Log.With(zap.String("what", name), zap.String("primary", s.Primary()))
+	var index uint64
+	failures, current := 0, false
+	s.replications.update(name, func(*ReplicationStatus) {})
+	defer s.replications.remove(name)
+	for ctx.Err() == nil {
+		began := time.Now()
+		next, err := uint64(0), s.awaitPromoted(ctx)
+		if err == nil {
+			next, err = s.pull(ctx, k, index)
+		}
+		if err == nil {
+			if next < index {
+				next = 0 // the primary was restored or replaced: copy everything again
+			}
+			index, failures = next, 0
+			s.replications.update(name, func(c *ReplicationStatus) { c.Index, c.Current, c.At, c.Error = index, true, time.Now(), "" })
+			if !current {
+				log.Info("replication from the primary datacenter is up to date", zap.Uint64("index", index))
+				current = true
+			}
+			select {
+			case <-time.After(replicationInterval - time.Since(began)):
+			case <-ctx.Done():
+			}
+			continue
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		index = 0                       // the primary may return with lower indexes, and the next request must not wait for this one
+		stopped := s.source.isStopped() // the source logs that
+		if failures == 0 && !stopped {
+			log.Warn("replication from the primary datacenter failed; "+
+				"retrying, and this datacenter uses its last copy meanwhile. "+
+				"If it persists, check \"consul members -wan\" and acl.tokens.replication", zap.Error(err))
+		}
+		failures++
+		current = false
+		s.replications.update(name, func(c *ReplicationStatus) { c.Current, c.Error = false, err.Error() })
+		pause := sleep.Doubled(failures, backend.RetryMin, retryMax)
+		if stopped {
+			pause = sourceInterval
+		} else if errors.Is(err, fault.NoRoute) {
+			pause = min(pause, retryAway)
+		}
+		sleep.For(ctx, sleep.Jitter(pause))
+	}
+}
+
+// Replications returns the status of each replication from the primary datacenter. It is empty
+// unless this server leads a secondary datacenter.
+func (s *Replicator) Replications() []ReplicationStatus { return s.replications.list() }

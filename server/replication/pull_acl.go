@@ -1,0 +1,187 @@
+package replication
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/model/promotion"
+	"consul.internal/rpc"
+	"consul.internal/server/backend"
+	"consul.internal/store/fsm"
+	"consul.internal/store/state"
+	"github.com/hashicorp/go-memdb"
+)
+
+// aclReplicationStatus tracks ACL replication progress while this server is the leader.
+type aclReplicationStatus struct {
+	mu    sync.Mutex
+	reply rpc.ACLReplicationReply
+}
+
+func (c *aclReplicationStatus) update(change func(*rpc.ACLReplicationReply)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change(&c.reply)
+}
+
+func (s *Replicator) aclStatus(ctx context.Context, in *rpc.ACLReplicationRequest) (*rpc.ACLReplicationReply, error) {
+	if err := s.CheckDatacenter(in.Target); err != nil {
+		return nil, err
+	}
+	if err := s.VerifyLeader(ctx); err != nil {
+		return nil, err
+	}
+	s.aclReplication.mu.Lock()
+	defer s.aclReplication.mu.Unlock()
+	out := s.aclReplication.reply
+	return &out, nil
+}
+
+// resetACLStatus begins the status for the present primary.
+func (s *Replicator) resetACLStatus() {
+	var fresh rpc.ACLReplicationReply
+	if s.Config.ACL.Enabled && !s.IsPrimary() {
+		fresh = rpc.ACLReplicationReply{Enabled: true, Running: true, SourceDatacenter: s.Primary(), ReplicationType: "policies"}
+		if s.replicatesTokens() {
+			fresh.ReplicationType = "tokens"
+		}
+	}
+	s.aclReplication.update(func(r *rpc.ACLReplicationReply) { *r = fresh })
+}
+
+// noteACLStatus records the outcome of a pull, if the kind belongs to the ACLs.
+func (s *Replicator) noteACLStatus(k kind, index uint64, err error) {
+	if k.aclIndex == nil {
+		return
+	}
+	s.aclReplication.update(func(r *rpc.ACLReplicationReply) {
+		now := time.Now().UTC().Truncate(time.Second)
+		if err != nil {
+			r.LastError, r.LastErrorMessage = now, err.Error()
+			return
+		}
+		r.LastSuccess, *k.aclIndex(r) = now, index
+	})
+}
+
+// replicationBatch is the maximum number of replicated objects per raft log entry.
+const replicationBatch = 100
+
+// writeReplicas applies replicated changes in batches. Deletions go first, so that their names
+// can be reused.
+func writeReplicas[T any](ctx context.Context, s *puller, put []T,
+	gone []string, into func(c *fsm.ChangeACL, put []T, gone []string)) error {
+	for part := range slices.Chunk(gone, replicationBatch) {
+		c := &fsm.ChangeACL{Copied: true}
+		into(c, nil, part)
+		if err := s.ApplyACLs(ctx, c); err != nil {
+			return err
+		}
+	}
+	for part := range slices.Chunk(put, replicationBatch) {
+		c := &fsm.ChangeACL{Copied: true}
+		into(c, part, nil)
+		if err := s.ApplyACLs(ctx, c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *puller) acls() state.ACLs { return s.Store.State().ACLs(nil) }
+
+func (s *puller) pullPolicies(ctx context.Context, index uint64) (uint64, error) {
+	out, err := rpc.Call(ctx, &s.source, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: s.PrimaryReadOptions(index)})
+	if err != nil {
+		return 0, err
+	}
+	if err := s.saveUncopied(ctx, promotion.Policy, policyObjects(out.Policies)); err != nil {
+		return 0, err
+	}
+	_, have := s.acls().Policies()
+	put, gone := diff(have, out.Policies, func(p *acl.Policy) string { return p.ID },
+		func(a, b *acl.Policy) bool { return string(a.Hash) == string(b.Hash) })
+	put = freeNames(have, put, func(p *acl.Policy) string { return p.ID }, func(p *acl.Policy) *string { return &p.Name },
+		// clearing the hash forces another copy if replication is interrupted here
+		func(p *acl.Policy) *acl.Policy { c := *p; c.Hash = nil; return &c })
+	return out.Index, writeReplicas(ctx, s, put, gone, func(c *fsm.ChangeACL, put []*acl.Policy, gone []string) {
+		c.Policies, c.DeletePolicies = put, gone
+	})
+}
+
+func (s *puller) pullRoles(ctx context.Context, index uint64) (uint64, error) {
+	out, err := rpc.Call(ctx, &s.source, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: s.PrimaryReadOptions(index)})
+	if err != nil {
+		return 0, err
+	}
+	if err := s.saveUncopied(ctx, promotion.Role, roleObjects(out.Roles)); err != nil {
+		return 0, err
+	}
+	_, have := s.acls().Roles()
+	put, gone := diff(have, out.Roles, func(r *acl.Role) string { return r.ID },
+		func(a, b *acl.Role) bool { return string(a.Hash) == string(b.Hash) })
+	put = freeNames(have, put, func(r *acl.Role) string { return r.ID }, func(r *acl.Role) *string { return &r.Name },
+		func(r *acl.Role) *acl.Role { c := *r; c.Hash = nil; return &c })
+	s.waitForLinks(ctx, func(now state.ACLs) bool {
+		return !slices.ContainsFunc(put, func(r *acl.Role) bool { return hasMissingLink(now, r.Policies, nil) })
+	})
+	return out.Index, writeReplicas(ctx, s, put, gone, func(c *fsm.ChangeACL, put []*acl.Role, gone []string) {
+		c.Roles, c.DeleteRoles = put, gone
+	})
+}
+
+// pullTokens copies global tokens; local ones stay in their datacenter. It fails if the
+// replication token may not read secrets, because tokens without their secrets are useless.
+func (s *puller) pullTokens(ctx context.Context, index uint64) (uint64, error) {
+	out, err := rpc.Call(ctx, &s.source, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: s.PrimaryReadOptions(index), Global: true})
+	if err != nil {
+		return 0, err
+	}
+	global := func(tokens []*acl.Token) []*acl.Token {
+		return slices.DeleteFunc(slices.Clone(tokens), func(t *acl.Token) bool { return t.Local })
+	}
+	want := global(out.Tokens)
+	if slices.ContainsFunc(want, func(t *acl.Token) bool { return t.SecretID == backend.HiddenSecret }) {
+		return 0, fault.Newf(fault.Denied,
+			"the replication token may not read the secrets of tokens: give the token in acl.tokens.replication the permission acl:write")
+	}
+	if err := s.saveUncopied(ctx, promotion.Token, tokenObjects(want)); err != nil {
+		return 0, err
+	}
+	_, have := s.acls().Tokens()
+	put, gone := diff(global(have), want, func(t *acl.Token) string { return t.AccessorID },
+		func(a, b *acl.Token) bool { return string(a.Hash) == string(b.Hash) && a.SecretID == b.SecretID })
+	s.waitForLinks(ctx, func(now state.ACLs) bool {
+		return !slices.ContainsFunc(put, func(t *acl.Token) bool { return hasMissingLink(now, t.Policies, t.Roles) })
+	})
+	return out.Index, writeReplicas(ctx, s, put, gone, func(c *fsm.ChangeACL, put []*acl.Token, gone []string) {
+		c.Tokens, c.DeleteTokens = put, gone
+	})
+}
+
+// linkWait bounds the wait for linked policies and roles. They normally replicate at about the
+// same time, but never arrive if the primary has deleted them.
+const linkWait = time.Second
+
+// waitForLinks waits up to linkWait for complete to return true. Otherwise a token replicated
+// ahead of its policies would briefly be denied access.
+func (s *puller) waitForLinks(ctx context.Context, complete func(state.ACLs) bool) {
+	ctx, cancel := context.WithTimeout(ctx, linkWait)
+	defer cancel()
+	for {
+		ws := memdb.NewWatchSet()
+		if complete(s.Store.State().ACLs(ws)) || ws.WatchCtx(ctx) != nil {
+			return
+		}
+	}
+}
+
+// hasMissingLink reports whether any linked policy or role is missing from the given state.
+func hasMissingLink(now state.ACLs, policies, roles []acl.Link) bool {
+	return slices.ContainsFunc(policies, func(l acl.Link) bool { return now.FindPolicy(l.ID) == nil }) ||
+		slices.ContainsFunc(roles, func(l acl.Link) bool { return now.FindRole(l.ID) == nil })
+}

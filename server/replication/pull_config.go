@@ -1,0 +1,126 @@
+package replication
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/configentry"
+	"consul.internal/model/promotion"
+	"consul.internal/rpc"
+	"consul.internal/store"
+	"consul.internal/store/fsm"
+	"go.uber.org/zap"
+)
+
+func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) {
+	in := &rpc.ConfigListRequest{ReadOptions: s.PrimaryReadOptions(index), WithPolicies: true, AwaitZones: s.zones != nil}
+	if s.skipped || s.partial {
+		in.MaxWait = upgradeInterval
+	}
+	out, err := rpc.Call(ctx, &s.source, rpc.ConfigList, in)
+	if err != nil {
+		return 0, err
+	}
+	if out.HasZones && s.zones != nil {
+		close(s.zones)
+		s.zones = nil
+	}
+	if s.zones != nil && !s.deps.Zones.HasZones() {
+		if err := s.noteNoZones(ctx); err != nil {
+			return 0, err
+		}
+	}
+	// Write only entries that differ, and delete those that the primary does not have.
+	_, have := s.Store.State().ConfigEntries().List(nil, "")
+	gone := map[[2]string]bool{}
+	known := map[[2]string]*configentry.Entry{}
+	partial := s.lacksPolicies(out)
+	if partial && !s.partial {
+		s.Log.Warn("config entries come from the primary datacenter through a server of an older release, so the copies of "+
+			"traffic policies stay as they are; upgrade the datacenters on the way", zap.String("primary", s.Primary()))
+	}
+	s.partial = partial
+	kept := slices.DeleteFunc(slices.Clone(have), func(e *configentry.Entry) bool { return !partial || !e.IsPolicy() })
+	if err := s.saveUncopied(ctx, promotion.ConfigEntry, entryObjects(append(kept, out.Entries...))); err != nil {
+		return 0, err
+	}
+	for _, e := range have {
+		if !partial || !e.IsPolicy() {
+			gone[[2]string{e.Kind, e.Name}] = true
+		}
+		known[[2]string{e.Kind, e.Name}] = e
+	}
+	var tooOld error
+	for _, e := range out.Entries {
+		key := [2]string{e.Kind, e.Name}
+		delete(gone, key)
+		if partial && known[key].IsActive() && e.Routes() { // that server has dropped the mark too
+			marked := *e
+			marked.Active, e = true, &marked
+		}
+		if e.Active && !known[key].IsActive() {
+			if err := s.Store.CanWritePolicies(); err != nil {
+				waiting := *e
+				waiting.Active = false
+				e, tooOld = &waiting, err
+			}
+		}
+		if e.Everywhere() && !known[key].Everywhere() {
+			if err := s.Store.RequireLevel(fsm.ContinuityLevel); err != nil {
+				e, tooOld = e.WithoutEverywhere(), err
+			}
+		}
+		if old := known[key]; old != nil && old.Same(e) {
+			continue
+		}
+		if e.IsPolicy() {
+			if err := s.Store.CanWritePolicies(); err != nil {
+				tooOld = err
+				continue
+			}
+		}
+		own, err := e.Clone() // e may be shared
+		if err == nil {
+			err = own.Prepare()
+		}
+		if err != nil {
+			return 0, fault.Newf(fault.Invalid, "config entry %s/%s: %w", e.Kind, e.Name, err)
+		}
+		own.Active = e.Active
+		if err := s.writeConfigReplica(ctx, &fsm.ChangeConfig{Put: own}); err != nil {
+			return 0, err
+		}
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(gone), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
+		if err := s.writeConfigReplica(ctx, &fsm.ChangeConfig{Kind: key[0], Name: key[1]}); err != nil {
+			return 0, err
+		}
+	}
+	if tooOld != nil && !s.skipped {
+		s.Log.Warn("traffic policies are not copied from the primary datacenter yet; the other config entries are, "+
+			"but splitters, PrioritizeByLocality and LoadBalancer wait",
+			zap.String("primary", s.Primary()), zap.Error(tooOld))
+	}
+	s.skipped = tooOld != nil
+	return out.Index, nil
+}
+
+// lacksPolicies reports whether a server between here and the primary datacenter has left out the traffic policies. A primary
+// of an older release has none.
+func (s *Replicator) lacksPolicies(out *rpc.ConfigEntriesReply) bool {
+	if out.WithPolicies || slices.ContainsFunc(out.Entries, (*configentry.Entry).IsPolicy) {
+		return false
+	}
+	_, old := s.Outdated(fsm.SteeringLevel)
+	return !slices.Contains(old, s.Primary())
+}
+
+func (s *Replicator) writeConfigReplica(ctx context.Context, c *fsm.ChangeConfig) error {
+	c.Copied = true
+	return s.Write(ctx, func(ctx context.Context) (uint64, error) {
+		_, err := store.ChangeConfig(ctx, s.Store, c)
+		return 0, err
+	})
+}

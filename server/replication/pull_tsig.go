@@ -1,0 +1,82 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/model/dnszone"
+	"consul.internal/model/promotion"
+	"consul.internal/rpc"
+	"consul.internal/store/fsm"
+	"go.uber.org/zap"
+)
+
+// keyWarningInterval is how often a secondary datacenter says that it may not copy the TSIG keys.
+const keyWarningInterval = time.Hour
+
+// pullKeys copies the primary's TSIG keys. They have a replication of their own, so that no zone holds up a revocation.
+func (s *Replicator) pullKeys(ctx context.Context, index uint64) (uint64, error) {
+	keys, next, err := s.primaryKeys(ctx, index)
+	if err != nil {
+		return 0, err
+	}
+	if err := s.saveUncopied(ctx, promotion.TSIGKey, keyObjects(keys)); err != nil {
+		return 0, err
+	}
+	_, have := s.Store.State().TSIGKeys(nil)
+	put, gone := diff(have, keys, func(k *dnszone.TSIGKey) string { return k.Name }, (*dnszone.TSIGKey).Same)
+	for _, name := range gone {
+		if err := s.deps.Zones.ChangeTSIG(ctx, &fsm.ChangeTSIG{Delete: name}); err != nil {
+			return 0, err
+		}
+	}
+	for _, k := range put {
+		if err := s.deps.Zones.ChangeTSIG(ctx, &fsm.ChangeTSIG{Put: k}); err != nil {
+			return 0, err
+		}
+	}
+	return next, nil
+}
+
+// primaryKeys returns the keys that this datacenter should have, and the index for the next call. It waits for a change after
+// index. If the replication token may not read the secrets, the copies stay only while the list of zones has their sum. Any of
+// them may have been revoked otherwise.
+func (s *Replicator) primaryKeys(ctx context.Context, index uint64) ([]*dnszone.TSIGKey, uint64, error) {
+	out, err := rpc.Call(ctx, &s.source, rpc.TSIGList, &rpc.TSIGListRequest{ReadOptions: s.PrimaryReadOptions(index), Secrets: true})
+	switch {
+	case errors.Is(err, fault.NotFound) && !s.deps.Zones.HasZones(): // the primary has gone back to release 0.2.0
+		if index > 0 {
+			sleep.For(ctx, primaryWait)
+		}
+		return nil, 1, nil
+	case errors.Is(err, fault.Denied):
+	case err != nil:
+		return nil, 0, err
+	case !slices.ContainsFunc(out.Keys, func(k *dnszone.TSIGKey) bool { return k.Secret == "" }):
+		return out.Keys, out.Index, nil
+	default:
+		s.warnOfKeys()
+		return nil, out.Index, nil
+	}
+	zones, err := s.primaryZones(ctx, index)
+	if err != nil {
+		return nil, 0, err
+	}
+	if _, have := s.Store.State().TSIGKeys(nil); dnszone.SumOfKeys(have) == zones.KeySum {
+		return have, zones.Index, nil
+	}
+	s.warnOfKeys()
+	return nil, zones.Index, nil
+}
+
+func (s *Replicator) warnOfKeys() {
+	if s.keyWarning.Allow(keyWarningInterval) {
+		s.Log.Warn("TSIG keys are not copied from the primary datacenter, so they permit no transfers here, and a promotion "+
+			"would lose them: give the token in acl.tokens.replication the permission acl:write",
+			zap.String("primary", s.Primary()))
+	}
+}

@@ -1,0 +1,106 @@
+package replication
+
+import (
+	"context"
+	"reflect"
+	"sync"
+
+	"consul.internal/model/promotion"
+	"consul.internal/server/backend"
+)
+
+// replicaMemory holds the leader's promotion.Replica while some servers are too old to store it.
+type replicaMemory struct {
+	editing backend.Lock
+
+	mu       sync.Mutex
+	unstored *promotion.Replica
+}
+
+func (m *replicaMemory) get() *promotion.Replica {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.unstored
+}
+
+func (m *replicaMemory) set(r *promotion.Replica) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.unstored = r
+}
+
+// replica returns what this datacenter knows about its copies.
+func (s *Replicator) replica() promotion.Replica {
+	if r := s.replicaMemory.get(); r != nil {
+		return *r
+	}
+	return s.Store.State().Cluster().Replica
+}
+
+// editReplica stores a changed copy of the record. It writes nothing if the stored record is the same.
+func (s *Replicator) editReplica(ctx context.Context, edit func(r *promotion.Replica)) error {
+	done, err := s.replicaMemory.editing.Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	next := s.replica()
+	edit(&next)
+	stored := reflect.DeepEqual(next, s.Store.State().Cluster().Replica)
+	if !stored {
+		err = s.Write(ctx, func(ctx context.Context) (_ uint64, err error) {
+			stored, err = s.Store.RecordReplica(ctx, &next)
+			return 0, err
+		})
+	}
+	switch {
+	case err != nil:
+		return err
+	case stored:
+		s.replicaMemory.set(nil)
+	default:
+		s.replicaMemory.set(&next)
+	}
+	return nil
+}
+
+// dataID identifies the data that this datacenter holds. A secondary claims the ID of its primary's data only when it has copied
+// every kind. It could otherwise become a primary from which the others copy the absence of their objects.
+func (s *Replicator) dataID() string {
+	c := s.Store.State().Cluster()
+	if len(s.missingKinds()) > 0 {
+		return c.FirstID()
+	}
+	return c.DataID()
+}
+
+// missingKinds returns the kinds that this datacenter should have copied, and never has.
+func (s *Replicator) missingKinds() promotion.Kinds {
+	return s.replica().Missing.Without(s.allKinds().Without(s.copiedKinds()...)...)
+}
+
+// heldKinds returns the kinds of which this datacenter has objects.
+func (s *Replicator) heldKinds() (held promotion.Kinds) {
+	for _, kind := range s.copiedKinds() {
+		if !s.ownObjects(kind).empty() {
+			held = append(held, kind)
+		}
+	}
+	return held
+}
+
+// noteCopied records that the given kinds are as in the primary.
+func (s *Replicator) noteCopied(ctx context.Context, kinds ...promotion.Kind) error {
+	if missing := s.replica().Missing; len(missing.Without(kinds...)) == len(missing) && s.replicaMemory.get() == nil {
+		return nil
+	}
+	return s.editReplica(ctx, func(r *promotion.Replica) { r.Missing = r.Missing.Without(kinds...) })
+}
+
+// noteMissing records that the primary has objects of a kind, if this datacenter has none.
+func (s *Replicator) noteMissing(ctx context.Context, kind promotion.Kind) error {
+	if s.replica().Missing.Has(kind) || !s.ownObjects(kind).empty() {
+		return nil
+	}
+	return s.editReplica(ctx, func(r *promotion.Replica) { r.Missing = r.Missing.With(kind) })
+}

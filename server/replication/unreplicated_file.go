@@ -1,0 +1,131 @@
+package replication
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"consul.internal/internal/durable"
+	"consul.internal/model/promotion"
+	"consul.internal/server/backend"
+)
+
+// uncopiedFile is the file to which this leader adds each kind's uncopied changes. Each change of the primary begins a new one.
+type uncopiedFile struct {
+	writing backend.Lock
+
+	mu      sync.Mutex
+	path    string
+	changes []uncopiedChange
+	failure error // of the last write
+}
+
+// begin makes the next changes go to a new file.
+func (f *uncopiedFile) begin() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.path, f.changes, f.failure = "", nil, nil
+}
+
+// writeUncopied puts the changes of one kind into a private file. The caller has taken the turn of s.uncopied.
+func (s *Replicator) writeUncopied(changes []uncopiedChange, asPrimary bool) (promotion.Saved, error) {
+	f, now := &s.uncopied, time.Now().UTC()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.path == "" {
+		f.path = s.newUncopiedPath(now)
+	}
+	others := slices.DeleteFunc(slices.Clone(f.changes), func(c uncopiedChange) bool { return c.Kind == changes[0].Kind })
+	all := append(others, changes...)
+	slices.SortFunc(all, func(a, b uncopiedChange) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID)) })
+	saved := promotion.Saved{Node: s.Config.Node, File: f.path, Changes: len(all), Copies: !asPrimary}
+	for _, c := range all {
+		if c.Change == deleted {
+			saved.Deletions++
+		}
+	}
+	text, err := json.MarshalIndent(struct {
+		Datacenter, Primary string
+		Saved               time.Time
+		Changes             []uncopiedChange
+	}{s.Config.Datacenter, s.Primary(), now.Truncate(time.Second), all}, "", "  ")
+	if err == nil {
+		err = durable.WriteFile(f.path, append(text, '\n'))
+	}
+	if f.failure = err; err == nil {
+		f.changes = all
+	}
+	return saved, err
+}
+
+// uncopiedFileProblem describes a file that cannot be written, or returns "".
+func (s *Replicator) uncopiedFileProblem() string {
+	f := &s.uncopied
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.failure == nil {
+		return ""
+	}
+	return fmt.Sprintf("replication waits, also that of revocations, because server %s cannot save the objects that the primary lacks: "+
+		"%v; make its data_dir writable", s.Config.Node, f.failure)
+}
+
+// newUncopiedPath returns the path of a file that does not exist.
+func (s *Replicator) newUncopiedPath(now time.Time) string {
+	for ; ; now = now.Add(time.Second) {
+		name := fmt.Sprintf("uncopied-changes-%s-%d-%s.json",
+			s.Config.Datacenter, s.PromotionRecord().Last().Generation, now.Format("20060102T150405Z"))
+		path := filepath.Join(cmp.Or(s.Config.DataDir, os.TempDir()), name)
+		if _, err := os.Lstat(path); err != nil {
+			return path
+		}
+	}
+}
+
+// savedFiles returns the files that are reported. A former primary also names its file in the record of promotions, where
+// release 0.3.0 looks for it.
+func (s *Replicator) savedFiles() []promotion.Saved {
+	all := s.replica().Saved
+	if r := s.PromotionRecord(); r != nil && r.Saved != nil && !slices.ContainsFunc(all, r.Saved.SameFile) {
+		return slices.Concat(all, []promotion.Saved{*r.Saved})
+	}
+	return all
+}
+
+func (s *Replicator) describeSaved(saved promotion.Saved) string {
+	const remedy = "server %[3]s has them in %[4]s, where those marked Inherited may be outdated; " +
+		"repeat those that you need, then run in %[1]s: consul federation accept %[5]s"
+	text := "changes of the former primary %[1]s were never copied and are undone (%[2]s); " + remedy
+	count := fmt.Sprintf("%d, of which %d are deletions or revocations", saved.Changes, saved.Deletions)
+	if saved.Copies {
+		text = "%[1]s has replaced or deleted copies that differed from its new or rebuilt primary (%[2]s); " + remedy
+		count = fmt.Sprintf("%d, which may be newer or older", saved.Changes)
+	}
+	return fmt.Sprintf(text, s.Config.Datacenter, count, saved.Node, saved.File, s.Primary())
+}
+
+// dismissSaved ends the reports of uncopied changes. The files stay.
+func (s *Replicator) dismissSaved(ctx context.Context) error {
+	done, err := s.uncopied.writing.Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	s.uncopied.begin() // the operator may delete the file
+	if err := s.editReplica(ctx, func(r *promotion.Replica) { r.Saved = nil }); err != nil {
+		return err
+	}
+	if r := s.PromotionRecord(); r == nil || r.Saved == nil {
+		return nil
+	}
+	return s.editPromotionRecord(ctx, func(r *promotion.Record) string {
+		r.Saved = nil
+		return ""
+	})
+}

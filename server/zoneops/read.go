@@ -1,0 +1,84 @@
+package zoneops
+
+import (
+	"context"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/model/dnszone"
+	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"github.com/hashicorp/go-memdb"
+)
+
+func (s *Ops) list(ctx context.Context, in *rpc.ZoneListRequest) (*rpc.ZoneListReply, error) {
+	out := new(rpc.ZoneListReply)
+	return out, s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		index, all := s.Store.State().Zones(ws)
+		out.Zones, out.Sum = nil, 0
+		for _, z := range authz.Readable(v, all, func(z *dnszone.Zone) bool { return v.MayRead(acl.DNSZone, dnszone.Display(z.Name)) }) {
+			out.Sum += z.Sum()
+			if z.ModifyIndex > in.Since && (in.KnowsTypes || in.Complete || z.Info().Description().RefuseRead() == nil) {
+				out.Zones = append(out.Zones, z.Info())
+			}
+		}
+		if in.Complete && v.Removed {
+			return 0, fault.Newf(fault.Denied, `Permission denied: the token may not see all DNS zones; it needs dns_zone "" { policy = "read" }`)
+		}
+		if in.Complete {
+			changed, keys := s.Store.State().TSIGKeys(ws)
+			index, out.KeySum = max(index, changed), dnszone.SumOfKeys(keys)
+		}
+		return index, nil
+	})
+}
+
+func (s *Ops) records(ctx context.Context, in *rpc.ZoneRecordsRequest) (*rpc.ZoneRecordsReply, error) {
+	out := new(rpc.ZoneRecordsReply)
+	return out, s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		index, _ := s.Store.State().Zone(ws, in.Zone)
+		name, z := s.zoneFor(in.Zone, in.Name)
+		if z == nil && in.Zone == "" && name != "" { // the agent's domain, before its first record
+			out.Zone, out.Sets = dnszone.Info{}, nil
+			return index, v.Need(acl.DNSZone, dnszone.Display(name), acl.Read)
+		}
+		if err := needZone(v, name, in.Name, z, acl.Read); err != nil {
+			return 0, err
+		}
+		out.Zone, out.Sets = z.Info(), z.At(in.Name)
+		if !in.KnowsTypes && out.Zone.Description().RefuseRead() != nil {
+			return 0, fault.Newf(fault.Conflict, "DNS zone %s is a %s zone, which this agent would show as an empty one: "+
+				"upgrade the agent to release 0.4.0, or ask another one", dnszone.Display(name), z.Settings.Type())
+		}
+		return index, nil
+	})
+}
+
+// fetchedParts is how many parts of a patch one reply has.
+const fetchedParts = 8
+
+func (s *Ops) fetch(ctx context.Context, in *rpc.ZoneFetchRequest) (*rpc.ZoneFetchReply, error) {
+	out := new(rpc.ZoneFetchReply)
+	var z *dnszone.Zone
+	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+		index, z = s.Store.State().Zone(ws, in.Zone)
+		return index, needZone(v, in.Zone, "", z, acl.Read)
+	})
+	if err != nil {
+		return nil, err
+	}
+	have := z.Version(in.Have)
+	if in.Want != 0 {
+		z = z.Version(in.Want)
+	}
+	var parts []*dnszone.Patch
+	if z != nil && (in.Part == 0 || have.Sum() == in.Have) {
+		parts = z.PatchFrom(have).Parts()
+	}
+	if in.Part < 0 || in.Part >= len(parts) {
+		return nil, fault.Newf(fault.Conflict, "DNS zone %s has changed much while it was read; try again", dnszone.Display(in.Zone))
+	}
+	end := min(in.Part+fetchedParts, len(parts))
+	out.Parts, out.More = parts[in.Part:end], end < len(parts)
+	return out, nil
+}

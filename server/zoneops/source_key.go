@@ -1,0 +1,87 @@
+package zoneops
+
+import (
+	"context"
+	"slices"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/dnszone"
+	"consul.internal/rpc"
+	"consul.internal/store/fsm"
+	"go.uber.org/zap"
+)
+
+// This file stores the TSIG keys that come with the settings of secondary zones. Such a key belongs to no zone, so it permits
+// nothing here, and operator:write suffices. It lasts while a zone uses it.
+
+// configure gives an editor the settings of a request, which may be nil.
+func (s *Ops) configure(e *dnszone.Editor, in *rpc.ZoneApplyRequest) error {
+	if in.Settings == nil {
+		return nil
+	}
+	settings := *in.Settings
+	if in.SourceKey != nil {
+		k, err := in.SourceKey.ForSource()
+		if err != nil {
+			return err
+		}
+		if settings.Source.Key = k.Name; !k.SameSecret(s.Store.State().TSIGKey(k.Name)) {
+			e.Touch()
+		}
+	}
+	e.Configure(settings)
+	return nil
+}
+
+// putSourceKey stores the key, which may be nil, of a zone that is about to be written. The caller has the turn to write zones.
+func (s *Ops) putSourceKey(ctx context.Context, given *dnszone.TSIGKey, z *dnszone.Zone) error {
+	if given == nil {
+		return nil
+	}
+	k, err := given.ForSource()
+	if err != nil {
+		return err
+	}
+	st, name := s.Store.State(), dnszone.Display(k.Name)
+	_, zones := st.Zones(nil)
+	_, keys := st.TSIGKeys(nil)
+	unrelated := func(o *dnszone.Zone) bool { // a new secret is meant for all zones of the same source, and for no others
+		shared := func(primary string) bool { return slices.Contains(z.Settings.Source.Primaries, primary) }
+		return o.Name != z.Name && o.Settings.Source.Key == k.Name && !slices.ContainsFunc(o.Settings.Source.Primaries, shared)
+	}
+	sharing := func(o *dnszone.Zone) bool { return o.Name != z.Name && o.Settings.Source.Key == k.Name }
+	switch old, created := st.TSIGKey(k.Name), s.storedZone(z.Name) == nil; {
+	case k.SameSecret(old):
+		return nil
+	case old == nil && len(keys) >= dnszone.MaxKeys:
+		return errTooManyKeys(name)
+	case old == nil:
+	case old.Zone != "", slices.ContainsFunc(zones, unrelated), created && slices.ContainsFunc(zones, sharing):
+		return fault.Newf(fault.Conflict, "TSIG key %s exists with another secret or algorithm, and other DNS zones use it: "+
+			"check the key's file, or give the key another name", name)
+	}
+	return s.ChangeTSIG(ctx, &fsm.ChangeTSIG{Put: k})
+}
+
+// dropUnusedKeys deletes the keys of sources that no zone has any more. The caller has the turn to write zones.
+func (s *Ops) dropUnusedKeys(ctx context.Context) {
+	_, keys := s.Store.State().TSIGKeys(nil)
+	for _, k := range keys {
+		if k.Zone != "" || s.zoneWithSourceKey(k.Name) != nil {
+			continue
+		}
+		if err := s.ChangeTSIG(ctx, &fsm.ChangeTSIG{Delete: k.Name}); err != nil {
+			s.Log.Warn(`could not delete a TSIG key that no DNS zone uses; run "consul dns key delete"`,
+				zap.String("key", dnszone.Display(k.Name)), zap.Error(err))
+		}
+	}
+}
+
+// zoneWithSourceKey returns the first secondary zone that uses a key, or nil.
+func (s *Ops) zoneWithSourceKey(name string) *dnszone.Zone {
+	_, zones := s.Store.State().Zones(nil)
+	if i := slices.IndexFunc(zones, func(z *dnszone.Zone) bool { return z.Settings.Source.Key == name }); i >= 0 {
+		return zones[i]
+	}
+	return nil
+}
