@@ -123,8 +123,7 @@ func (s catalogAPI) nodes(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := edge.Read(w, r, s.deps.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: opts},
-		func(o *rpc.NodesReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := edge.Read(w, r, s.deps.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: opts})
 	if err != nil {
 		return nil, err
 	}
@@ -136,8 +135,7 @@ func (s catalogAPI) services(w http.ResponseWriter, r *http.Request) (any, error
 	if err != nil {
 		return nil, err
 	}
-	out, err := edge.Read(w, r, s.deps.Caller, rpc.CatalogServices, &rpc.ServicesRequest{ReadOptions: opts},
-		func(o *rpc.ServicesReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := edge.Read(w, r, s.deps.Caller, rpc.CatalogServices, &rpc.ServicesRequest{ReadOptions: opts})
 	if err != nil {
 		return nil, err
 	}
@@ -178,8 +176,7 @@ func (s catalogAPI) instances(w http.ResponseWriter, r *http.Request, set func(*
 		return nil, err
 	}
 	set(in)
-	out, err := edge.Read(w, r, s.deps.Caller, rpc.CatalogService, in,
-		func(o *rpc.InstancesReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := edge.Read(w, r, s.deps.Caller, rpc.CatalogService, in)
 	if err != nil {
 		return nil, err
 	}
@@ -201,8 +198,7 @@ func (s catalogAPI) gatewayServices(w http.ResponseWriter, r *http.Request) (any
 		return nil, err
 	}
 	in.Ingress = true
-	if _, err := edge.Read(w, r, s.deps.Caller, rpc.CatalogService, in,
-		func(o *rpc.InstancesReply) *rpc.ReadMeta { return &o.ReadMeta }); err != nil {
+	if _, err := edge.Read(w, r, s.deps.Caller, rpc.CatalogService, in); err != nil {
 		return nil, err
 	}
 	return []struct{}{}, nil
@@ -218,8 +214,7 @@ func (s catalogAPI) readNode(w http.ResponseWriter, r *http.Request) (*rpc.NodeR
 		return nil, err
 	}
 	return edge.Read(w, r, s.deps.Caller, rpc.CatalogNode,
-		&rpc.NodeRequest{ReadOptions: opts, Node: name, Central: r.URL.Query().Has(mergeCentral)},
-		func(o *rpc.NodeReply) *rpc.ReadMeta { return &o.ReadMeta })
+		&rpc.NodeRequest{ReadOptions: opts, Node: name, Central: r.URL.Query().Has(mergeCentral)})
 }
 
 func (s catalogAPI) node(w http.ResponseWriter, r *http.Request) (any, error) {

@@ -79,14 +79,14 @@ func (a configHandlers) below(w http.ResponseWriter, r *http.Request) (any, erro
 	}
 	if !both {
 		in := &rpc.ConfigListRequest{ReadOptions: opts, Kind: kind, WithPolicies: true}
-		out, err := edge.Read(w, r, a.Caller, rpc.ConfigList, in, meta)
+		out, err := edge.Read(w, r, a.Caller, rpc.ConfigList, in)
 		if err != nil {
 			return nil, configentry.ExplainOldServer(err)
 		}
 		omitConsistency(w)
 		return edge.List(out.Entries), nil
 	}
-	out, err := edge.Read(w, r, a.Caller, rpc.ConfigGet, &rpc.ConfigGetRequest{ReadOptions: opts, Kind: kind, Name: name}, meta)
+	out, err := edge.Read(w, r, a.Caller, rpc.ConfigGet, &rpc.ConfigGetRequest{ReadOptions: opts, Kind: kind, Name: name})
 	if errors.Is(err, fault.NotFound) {
 		return nil, edge.Failed(http.StatusNotFound, err.Error())
 	}
@@ -103,14 +103,12 @@ func (a configHandlers) waiting(w http.ResponseWriter, r *http.Request) (any, er
 	if err != nil {
 		return nil, err
 	}
-	out, err := edge.Read(w, r, a.Caller, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: opts, Kind: r.PathValue("item")}, meta)
+	out, err := edge.Read(w, r, a.Caller, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: opts, Kind: r.PathValue("item")})
 	if err != nil {
 		return nil, err
 	}
 	return edge.List(slices.DeleteFunc(slices.Clone(out.Entries), func(e *configentry.Entry) bool { return !e.Waits() })), nil
 }
-
-func meta(out *rpc.ConfigEntriesReply) *rpc.ReadMeta { return &out.ReadMeta }
 
 // omitConsistency removes a header that Consul does not send for these endpoints.
 func omitConsistency(w http.ResponseWriter) { w.Header().Del("X-Consul-Effective-Consistency") }

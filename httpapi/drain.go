@@ -141,8 +141,7 @@ func (s operatorAPI) drains(w http.ResponseWriter, r *http.Request) (any, error)
 		return nil, err
 	}
 	opts.Datacenter = catalog.Fold(opts.Datacenter)
-	out, err := edge.Read(w, r, s.deps.Caller, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: opts},
-		func(o *rpc.DrainListReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := edge.Read(w, r, s.deps.Caller, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: opts})
 	if err != nil {
 		return nil, s.drainError(r, err)
 	}

@@ -41,8 +41,7 @@ func (s healthAPI) instances(w http.ResponseWriter, r *http.Request, set func(*r
 	case steered:
 		return s.deps.Steered.Serve(w, r, s.Base, in)
 	}
-	out, err := edge.Read(w, r, s.deps.Caller, rpc.HealthService, in,
-		func(o *rpc.InstancesReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := edge.Read(w, r, s.deps.Caller, rpc.HealthService, in)
 	if err != nil {
 		return nil, err
 	}
@@ -67,15 +66,13 @@ func presentInstances(t edge.Translator, list []*catalog.Instance) []*catalog.In
 	return instances
 }
 
-func checksMeta(o *rpc.ChecksReply) *rpc.ReadMeta { return &o.ReadMeta }
-
 func (s healthAPI) checks(w http.ResponseWriter, r *http.Request) (any, error) {
 	in, err := s.serviceRequest(r)
 	if err != nil {
 		return nil, err
 	}
 	out, err := edge.Read(w, r, s.deps.Caller, rpc.HealthChecks,
-		&rpc.ChecksRequest{ReadOptions: in.ReadOptions, Service: in.Service}, checksMeta)
+		&rpc.ChecksRequest{ReadOptions: in.ReadOptions, Service: in.Service})
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +88,7 @@ func (s healthAPI) node(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := edge.Read(w, r, s.deps.Caller, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: opts, Node: name}, checksMeta)
+	out, err := edge.Read(w, r, s.deps.Caller, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: opts, Node: name})
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +105,7 @@ func (s healthAPI) state(w http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, err
 	}
 	out, err := edge.Read(w, r, s.deps.Caller, rpc.HealthState,
-		&rpc.StateRequest{ReadOptions: opts, State: catalog.Status(state)}, checksMeta)
+		&rpc.StateRequest{ReadOptions: opts, State: catalog.Status(state)})
 	if err != nil {
 		return nil, err
 	}

@@ -33,8 +33,7 @@ func (a inventoryHandlers) read(w http.ResponseWriter, r *http.Request, node str
 	if err != nil {
 		return nil, err
 	}
-	out, err := edge.Read(w, r, a.Caller, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: opts, Node: node},
-		func(o *rpc.InventoryReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := edge.Read(w, r, a.Caller, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: opts, Node: node})
 	if err != nil {
 		return nil, err
 	}

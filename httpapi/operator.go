@@ -73,8 +73,7 @@ func (s operatorAPI) usage(w http.ResponseWriter, r *http.Request) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	out, err := edge.Read(w, r, s.deps.Caller, rpc.OperatorUsage, &rpc.UsageRequest{ReadOptions: opts, Global: global},
-		func(o *rpc.UsageReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := edge.Read(w, r, s.deps.Caller, rpc.OperatorUsage, &rpc.UsageRequest{ReadOptions: opts, Global: global})
 	if err != nil {
 		return nil, err
 	}

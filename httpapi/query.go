@@ -35,7 +35,7 @@ func (s queryAPI) general(w http.ResponseWriter, r *http.Request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		out, err := edge.Read(w, r, s.deps.Caller, rpc.QueryList, &rpc.QueryListRequest{ReadOptions: opts}, queriesMeta)
+		out, err := edge.Read(w, r, s.deps.Caller, rpc.QueryList, &rpc.QueryListRequest{ReadOptions: opts})
 		if err != nil {
 			return nil, err
 		}
@@ -53,8 +53,6 @@ func (s queryAPI) general(w http.ResponseWriter, r *http.Request) (any, error) {
 	return struct{ ID string }{out.ID}, nil
 }
 
-func queriesMeta(o *rpc.QueriesReply) *rpc.ReadMeta { return &o.ReadMeta }
-
 // specific reads, updates or deletes the prepared query whose ID is in the path.
 func (s queryAPI) specific(w http.ResponseWriter, r *http.Request) (any, error) {
 	id, err := edge.Item(r, "Missing query ID")
@@ -66,7 +64,7 @@ func (s queryAPI) specific(w http.ResponseWriter, r *http.Request) (any, error) 
 		if err != nil {
 			return nil, err
 		}
-		out, err := edge.Read(w, r, s.deps.Caller, rpc.QueryGet, &rpc.QueryGetRequest{ReadOptions: opts, ID: id}, queriesMeta)
+		out, err := edge.Read(w, r, s.deps.Caller, rpc.QueryGet, &rpc.QueryGetRequest{ReadOptions: opts, ID: id})
 		if err != nil {
 			return nil, s.missing(err)
 		}
@@ -143,8 +141,7 @@ func (s queryAPI) explain(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := edge.Read(w, r, s.deps.Caller, rpc.QueryExplain, in,
-		func(o *rpc.QueryExplainReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := edge.Read(w, r, s.deps.Caller, rpc.QueryExplain, in)
 	if err != nil {
 		return nil, s.missing(err)
 	}
@@ -160,8 +157,7 @@ func (s queryAPI) execute(w http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, err
 	}
 	in.Steers = true
-	out, err := edge.Read(w, r, s.deps.Caller, rpc.QueryExecute, in,
-		func(o *rpc.QueryExecuteReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := edge.Read(w, r, s.deps.Caller, rpc.QueryExecute, in)
 	if err != nil {
 		return nil, s.missing(err)
 	}

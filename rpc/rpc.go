@@ -120,5 +120,8 @@ type ReadMeta struct {
 	DataIndex   uint64 `cbor:",omitempty" json:"-"`
 }
 
+// Meta returns m, so that generic code can reach the ReadMeta that a reply embeds.
+func (m *ReadMeta) Meta() *ReadMeta { return m }
+
 // Empty is a request or reply without content.
 type Empty struct{}

@@ -38,8 +38,7 @@ func (a handlers) block(w http.ResponseWriter, r *http.Request) (any, error) {
 
 func (a handlers) blocks(w http.ResponseWriter, r *http.Request) (any, error) {
 	out, err := read(a, w, r, rpc.ACLBlockList,
-		func(o rpc.ReadOptions) *rpc.ACLListRequest { return &rpc.ACLListRequest{ReadOptions: o} },
-		func(o *rpc.ACLBlocksReply) *rpc.ReadMeta { return &o.ReadMeta })
+		func(o rpc.ReadOptions) *rpc.ACLListRequest { return &rpc.ACLListRequest{ReadOptions: o} })
 	if err != nil {
 		return nil, err
 	}

@@ -277,7 +277,7 @@ func (a legacyHandlers) list(w http.ResponseWriter, r *http.Request) (any, error
 	}
 	out, err := read(a.handlers, w, r, rpc.ACLTokenList, func(o rpc.ReadOptions) *rpc.ACLTokenListRequest {
 		return &rpc.ACLTokenListRequest{ReadOptions: o}
-	}, func(o *rpc.ACLTokensReply) *rpc.ReadMeta { return &o.ReadMeta })
+	})
 	if err != nil {
 		return nil, err
 	}

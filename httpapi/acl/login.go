@@ -27,7 +27,7 @@ type methodStub struct {
 func (a logins) methods(w http.ResponseWriter, r *http.Request) (any, error) {
 	out, err := read(a.handlers, w, r, rpc.ACLMethodList, func(o rpc.ReadOptions) *rpc.ACLListRequest {
 		return &rpc.ACLListRequest{ReadOptions: o}
-	}, func(o *rpc.ACLMethodsReply) *rpc.ReadMeta { return &o.ReadMeta })
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func (a logins) method(w http.ResponseWriter, r *http.Request) (any, error) {
 	case http.MethodGet:
 		out, err := read(a.handlers, w, r, rpc.ACLMethodGet, func(o rpc.ReadOptions) *rpc.ACLGetRequest {
 			return &rpc.ACLGetRequest{ReadOptions: o, Name: name}
-		}, func(o *rpc.ACLMethodReply) *rpc.ReadMeta { return &o.ReadMeta })
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -90,7 +90,7 @@ func (a logins) method(w http.ResponseWriter, r *http.Request) (any, error) {
 func (a logins) bindings(w http.ResponseWriter, r *http.Request) (any, error) {
 	out, err := read(a.handlers, w, r, rpc.ACLBindingList, func(o rpc.ReadOptions) *rpc.ACLBindingListRequest {
 		return &rpc.ACLBindingListRequest{ReadOptions: o, AuthMethod: r.URL.Query().Get("authmethod")}
-	}, func(o *rpc.ACLBindingsReply) *rpc.ReadMeta { return &o.ReadMeta })
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +129,7 @@ func (a logins) binding(w http.ResponseWriter, r *http.Request) (any, error) {
 	case http.MethodGet:
 		out, err := read(a.handlers, w, r, rpc.ACLBindingGet, func(o rpc.ReadOptions) *rpc.ACLGetRequest {
 			return &rpc.ACLGetRequest{ReadOptions: o, ID: id}
-		}, func(o *rpc.ACLBindingReply) *rpc.ReadMeta { return &o.ReadMeta })
+		})
 		if err != nil {
 			return nil, err
 		}

@@ -23,7 +23,7 @@ type policyStub struct {
 func (a handlers) policies(w http.ResponseWriter, r *http.Request) (any, error) {
 	out, err := read(a, w, r, rpc.ACLPolicyList, func(o rpc.ReadOptions) *rpc.ACLListRequest {
 		return &rpc.ACLListRequest{ReadOptions: o}
-	}, func(o *rpc.ACLPoliciesReply) *rpc.ReadMeta { return &o.ReadMeta })
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func (a handlers) createPolicy(w http.ResponseWriter, r *http.Request) (any, err
 func (a handlers) showPolicy(w http.ResponseWriter, r *http.Request, id, name string) (any, error) {
 	out, err := read(a, w, r, rpc.ACLPolicyGet, func(o rpc.ReadOptions) *rpc.ACLGetRequest {
 		return &rpc.ACLGetRequest{ReadOptions: o, ID: id, Name: name}
-	}, func(o *rpc.ACLPolicyReply) *rpc.ReadMeta { return &o.ReadMeta })
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 func (a handlers) roles(w http.ResponseWriter, r *http.Request) (any, error) {
 	out, err := read(a, w, r, rpc.ACLRoleList, func(o rpc.ReadOptions) *rpc.ACLListRequest {
 		return &rpc.ACLListRequest{ReadOptions: o, Policy: r.URL.Query().Get("policy")}
-	}, func(o *rpc.ACLRolesReply) *rpc.ReadMeta { return &o.ReadMeta })
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func (a handlers) createRole(_ http.ResponseWriter, r *http.Request) (any, error
 func (a handlers) showRole(w http.ResponseWriter, r *http.Request, id, name string) (any, error) {
 	out, err := read(a, w, r, rpc.ACLRoleGet, func(o rpc.ReadOptions) *rpc.ACLGetRequest {
 		return &rpc.ACLGetRequest{ReadOptions: o, ID: id, Name: name}
-	}, func(o *rpc.ACLRoleReply) *rpc.ReadMeta { return &o.ReadMeta })
+	})
 	if err != nil {
 		return nil, err
 	}

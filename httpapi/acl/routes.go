@@ -76,13 +76,13 @@ func failed(err error) error {
 
 // read performs a read RPC and sets the query metadata headers. Like Consul, it omits
 // X-Consul-Effective-Consistency.
-func read[Req, Resp any](a handlers, w http.ResponseWriter, r *http.Request, m rpc.Method[Req, Resp],
-	fill func(rpc.ReadOptions) *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
+func read[Req, Resp any, P edge.Reply[Resp]](a handlers, w http.ResponseWriter, r *http.Request, m rpc.Method[Req, Resp],
+	fill func(rpc.ReadOptions) *Req) (*Resp, error) {
 	opts, err := a.ReadOptions(r)
 	if err != nil {
 		return nil, err
 	}
-	out, err := edge.Read(w, r, a.Caller, m, fill(opts), meta)
+	out, err := edge.Read[Req, Resp, P](w, r, a.Caller, m, fill(opts))
 	if err != nil {
 		if errors.Is(err, fault.NotFound) {
 			return nil, edge.Failed(http.StatusNotFound, err.Error())

@@ -65,7 +65,7 @@ func (a handlers) tokens(w http.ResponseWriter, r *http.Request) (any, error) {
 	out, err := read(a, w, r, rpc.ACLTokenList, func(o rpc.ReadOptions) *rpc.ACLTokenListRequest {
 		return &rpc.ACLTokenListRequest{ReadOptions: o, Policy: q.Get("policy"), Role: q.Get("role"),
 			AuthMethod: q.Get("authmethod"), ServiceName: q.Get("servicename")}
-	}, func(o *rpc.ACLTokensReply) *rpc.ReadMeta { return &o.ReadMeta })
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func (a handlers) show(w http.ResponseWriter, r *http.Request, accessor string) 
 	}
 	out, err := read(a, w, r, rpc.ACLTokenGet, func(o rpc.ReadOptions) *rpc.ACLTokenGetRequest {
 		return &rpc.ACLTokenGetRequest{ReadOptions: o, Accessor: accessor, Expanded: whole}
-	}, func(o *rpc.ACLTokenReply) *rpc.ReadMeta { return &o.ReadMeta })
+	})
 	if err != nil {
 		return nil, err
 	}

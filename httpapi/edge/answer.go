@@ -124,13 +124,19 @@ func List[T any](items []T) []T {
 	return items
 }
 
+// Reply is a pointer to the reply of a read RPC. The compiler infers it from the method.
+type Reply[Resp any] interface {
+	*Resp
+	Meta() *rpc.ReadMeta
+}
+
 // Read calls the read RPC m and sets the response headers from the reply's metadata.
-func Read[Req, Resp any](w http.ResponseWriter, r *http.Request, c rpc.Caller,
-	m rpc.Method[Req, Resp], in *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
+func Read[Req, Resp any, P Reply[Resp]](w http.ResponseWriter, r *http.Request, c rpc.Caller,
+	m rpc.Method[Req, Resp], in *Req) (*Resp, error) {
 	out, err := rpc.Call(r.Context(), c, m, in)
 	if err != nil {
 		return nil, Remote(err)
 	}
-	SetMeta(w, r, meta(out))
+	SetMeta(w, r, P(out).Meta())
 	return out, nil
 }

@@ -6,10 +6,11 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/hashicorp/go-uuid"
+
 	"consul.internal/httpapi/edge"
 	"consul.internal/model/intention"
 	"consul.internal/rpc"
-	"github.com/hashicorp/go-uuid"
 )
 
 // Routes returns the routes for managing and evaluating intentions. The authorize route calls onTrial for each denied
@@ -61,8 +62,6 @@ func localName(parameter, text string) (string, error) {
 	return name, err
 }
 
-func meta(out *rpc.IntentionsReply) *rpc.ReadMeta { return &out.ReadMeta }
-
 func (a handlers) apply(r *http.Request, op intention.Op, i intention.Intention) (*rpc.IntentionApplyReply, error) {
 	out, err := rpc.Call(r.Context(), a.Caller, rpc.IntentionApply,
 		&rpc.IntentionApplyRequest{Target: edge.Target(r), Op: op, Intention: i})
@@ -82,7 +81,7 @@ func (a handlers) all(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := edge.Read(w, r, a.Caller, rpc.IntentionList, &rpc.IntentionListRequest{ReadOptions: opts}, meta)
+	out, err := edge.Read(w, r, a.Caller, rpc.IntentionList, &rpc.IntentionListRequest{ReadOptions: opts})
 	if err != nil {
 		return nil, err
 	}
@@ -185,7 +184,7 @@ func (a handlers) match(w http.ResponseWriter, r *http.Request) (any, error) {
 		}
 		*names = append(*names, name)
 	}
-	out, err := edge.Read(w, r, a.Caller, rpc.IntentionList, in, meta)
+	out, err := edge.Read(w, r, a.Caller, rpc.IntentionList, in)
 	if err != nil {
 		return nil, err
 	}

@@ -33,8 +33,6 @@ func (s keyAPI) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 	}
 }
 
-func entriesMeta(o *rpc.EntriesReply) *rpc.ReadMeta { return &o.ReadMeta }
-
 func (s keyAPI) get(w http.ResponseWriter, r *http.Request, key string) (any, error) {
 	opts, err := s.ReadOptions(r)
 	if err != nil {
@@ -45,9 +43,9 @@ func (s keyAPI) get(w http.ResponseWriter, r *http.Request, key string) (any, er
 	}
 	var out *rpc.EntriesReply
 	if edge.Has(r, "recurse") {
-		out, err = read(s.Base, w, r, rpc.KeyList, &rpc.KeyListRequest{ReadOptions: opts, Prefix: key}, entriesMeta)
+		out, err = read(s.Base, w, r, rpc.KeyList, &rpc.KeyListRequest{ReadOptions: opts, Prefix: key})
 	} else {
-		out, err = read(s.Base, w, r, rpc.KeyGet, &rpc.KeyGetRequest{ReadOptions: opts, Key: key}, entriesMeta)
+		out, err = read(s.Base, w, r, rpc.KeyGet, &rpc.KeyGetRequest{ReadOptions: opts, Key: key})
 	}
 	if err != nil {
 		return nil, err
@@ -65,7 +63,7 @@ func (s keyAPI) get(w http.ResponseWriter, r *http.Request, key string) (any, er
 }
 
 func (s keyAPI) names(w http.ResponseWriter, r *http.Request, in *rpc.KeyListRequest) (any, error) {
-	out, err := read(s.Base, w, r, rpc.KeyNames, in, func(o *rpc.KeyNamesReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := read(s.Base, w, r, rpc.KeyNames, in)
 	if err != nil {
 		return nil, err
 	}

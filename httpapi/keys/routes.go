@@ -36,9 +36,9 @@ func Routes(b *edge.Base, events Events) []edge.Route {
 
 // read performs a read RPC and sets the query metadata headers. Like Consul, it omits
 // X-Consul-Effective-Consistency.
-func read[Req, Resp any](b *edge.Base, w http.ResponseWriter, r *http.Request,
-	m rpc.Method[Req, Resp], in *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
-	out, err := edge.Read(w, r, b.Caller, m, in, meta)
+func read[Req, Resp any, P edge.Reply[Resp]](b *edge.Base, w http.ResponseWriter, r *http.Request,
+	m rpc.Method[Req, Resp], in *Req) (*Resp, error) {
+	out, err := edge.Read[Req, Resp, P](w, r, b.Caller, m, in)
 	w.Header().Del("X-Consul-Effective-Consistency")
 	return out, err
 }

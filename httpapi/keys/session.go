@@ -117,8 +117,6 @@ func (s sessionAPI) renew(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return out.Sessions, nil
 }
 
-func sessionsMeta(o *rpc.SessionsReply) *rpc.ReadMeta { return &o.ReadMeta }
-
 func (s sessionAPI) info(w http.ResponseWriter, r *http.Request) (any, error) {
 	id, err := edge.Item(r, "Missing session")
 	if err != nil {
@@ -128,7 +126,7 @@ func (s sessionAPI) info(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := read(s.Base, w, r, rpc.SessionGet, &rpc.SessionGetRequest{ReadOptions: opts, ID: id}, sessionsMeta)
+	out, err := read(s.Base, w, r, rpc.SessionGet, &rpc.SessionGetRequest{ReadOptions: opts, ID: id})
 	if err != nil {
 		return nil, err
 	}
@@ -152,7 +150,7 @@ func (s sessionAPI) sessions(w http.ResponseWriter, r *http.Request, node string
 	if err != nil {
 		return nil, err
 	}
-	out, err := read(s.Base, w, r, rpc.SessionList, &rpc.SessionListRequest{ReadOptions: opts, Node: node}, sessionsMeta)
+	out, err := read(s.Base, w, r, rpc.SessionList, &rpc.SessionListRequest{ReadOptions: opts, Node: node})
 	if err != nil {
 		return nil, err
 	}

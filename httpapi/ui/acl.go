@@ -68,10 +68,6 @@ func tokenRow(t *acl.Token) aclRow {
 	return row
 }
 
-func tokensMeta(o *rpc.ACLTokensReply) *rpc.ReadMeta     { return &o.ReadMeta }
-func policiesMeta(o *rpc.ACLPoliciesReply) *rpc.ReadMeta { return &o.ReadMeta }
-func rolesMeta(o *rpc.ACLRolesReply) *rpc.ReadMeta       { return &o.ReadMeta }
-
 // accessSections returns the tabs of the ACL section.
 func accessSections() []section {
 	return []section{{"acls/tokens", "Tokens"}, {"acls/policies", "Policies"}, {"acls/roles", "Roles"}, {"acls/tester", "Tester"}}
@@ -84,7 +80,7 @@ func accessRows(c *call, pg *page, kind string) ([]aclRow, error) {
 	var all []aclRow
 	switch kind {
 	case "tokens":
-		out, err := readLive(c, pg, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: c.options()}, tokensMeta)
+		out, err := readLive(c, pg, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: c.options()})
 		if err != nil {
 			return nil, err
 		}
@@ -92,7 +88,7 @@ func accessRows(c *call, pg *page, kind string) ([]aclRow, error) {
 			all = append(all, tokenRow(t))
 		}
 	case "policies":
-		out, err := readLive(c, pg, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: c.options()}, policiesMeta)
+		out, err := readLive(c, pg, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: c.options()})
 		if err != nil {
 			return nil, err
 		}
@@ -100,7 +96,7 @@ func accessRows(c *call, pg *page, kind string) ([]aclRow, error) {
 			all = append(all, aclRow{ID: p.ID, Name: p.Name, Description: p.Description, Links: p.Datacenters})
 		}
 	case "roles":
-		out, err := readLive(c, pg, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: c.options()}, rolesMeta)
+		out, err := readLive(c, pg, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: c.options()})
 		if err != nil {
 			return nil, err
 		}
@@ -168,8 +164,7 @@ func accessItem(c *call, pg *page) error {
 	opts := c.options()
 	switch d.Kind {
 	case "tokens":
-		out, err := readLive(c, pg, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: opts, Accessor: id},
-			func(o *rpc.ACLTokenReply) *rpc.ReadMeta { return &o.ReadMeta })
+		out, err := readLive(c, pg, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: opts, Accessor: id})
 		if err != nil {
 			return err
 		}
@@ -182,8 +177,7 @@ func accessItem(c *call, pg *page) error {
 		d.Rights, err = readRights(c, pg, d.Token)
 		return err
 	case "policies":
-		out, err := readLive(c, pg, rpc.ACLPolicyGet, &rpc.ACLGetRequest{ReadOptions: opts, ID: id},
-			func(o *rpc.ACLPolicyReply) *rpc.ReadMeta { return &o.ReadMeta })
+		out, err := readLive(c, pg, rpc.ACLPolicyGet, &rpc.ACLGetRequest{ReadOptions: opts, ID: id})
 		if err != nil {
 			return err
 		}
@@ -192,8 +186,7 @@ func accessItem(c *call, pg *page) error {
 		}
 		d.Rules, pg.Title = shorten(d.Policy.Rules, c.limit(maxShownText)), d.Policy.Name
 	case "roles":
-		out, err := readLive(c, pg, rpc.ACLRoleGet, &rpc.ACLGetRequest{ReadOptions: opts, ID: id},
-			func(o *rpc.ACLRoleReply) *rpc.ReadMeta { return &o.ReadMeta })
+		out, err := readLive(c, pg, rpc.ACLRoleGet, &rpc.ACLGetRequest{ReadOptions: opts, ID: id})
 		if err != nil {
 			return err
 		}

@@ -75,8 +75,7 @@ func zoneOf(l *catalog.Locality) string {
 // readDrains lists the active drains. For a service, it lists those that cover one of its instances.
 func readDrains(c *call, pg *page, service string, instances []*catalog.Instance) *drainsSection {
 	s := &drainsSection{DC: c.dc, Service: service, Back: c.r.URL.EscapedPath()}
-	out, err := readLive(c, pg, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: c.options()},
-		func(o *rpc.DrainListReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := readLive(c, pg, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: c.options()})
 	if err != nil {
 		switch p, _ := problemOf(err); {
 		case p.Denied:

@@ -16,14 +16,12 @@ type entriesData struct {
 	Total int
 }
 
-func entriesMeta(o *rpc.ConfigEntriesReply) *rpc.ReadMeta { return &o.ReadMeta }
-
 // entries loads the list of config entries.
 func entries(c *call, pg *page) error {
 	pg.Title = "Config entries"
 	d := &entriesData{filters: filtersOf(c)}
 	pg.Data = d
-	out, err := readLive(c, pg, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: c.options(), WithPolicies: true}, entriesMeta)
+	out, err := readLive(c, pg, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: c.options(), WithPolicies: true})
 	if err != nil {
 		return err
 	}
@@ -67,7 +65,7 @@ func entry(c *call, pg *page) error {
 	if name == "" {
 		return missing("The address must have the kind and the name of a config entry.")
 	}
-	out, err := readLive(c, pg, rpc.ConfigGet, &rpc.ConfigGetRequest{ReadOptions: c.options(), Kind: kind, Name: name}, entriesMeta)
+	out, err := readLive(c, pg, rpc.ConfigGet, &rpc.ConfigGetRequest{ReadOptions: c.options(), Kind: kind, Name: name})
 	if err != nil {
 		return err
 	}

@@ -22,8 +22,7 @@ type intentionsData struct {
 }
 
 func readIntentions(c *call, pg *page) ([]*intention.Intention, error) {
-	out, err := readLive(c, pg, rpc.IntentionList, &rpc.IntentionListRequest{ReadOptions: c.options()},
-		func(o *rpc.IntentionsReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := readLive(c, pg, rpc.IntentionList, &rpc.IntentionListRequest{ReadOptions: c.options()})
 	if err != nil {
 		return nil, err
 	}

@@ -88,13 +88,13 @@ func notice(c *call) string {
 
 // readCurrent reads from the leader, so that a page shows what was just written. If that
 // fails, it reads from any server.
-func readCurrent[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
+func readCurrent[Req, Resp any, P edge.Reply[Resp]](c *call, pg *page, m rpc.Method[Req, Resp], in *Req) (*Resp, error) {
 	opts := rpc.ReadOf(in)
 	if c.lacksLeader() {
-		return readLive(c, pg, m, in, meta)
+		return readLive[Req, Resp, P](c, pg, m, in)
 	}
 	opts.Consistency = rpc.Default
-	out, err := readLive(c, pg, m, in, meta)
+	out, err := readLive[Req, Resp, P](c, pg, m, in)
 	if err == nil {
 		return out, nil
 	}
@@ -102,7 +102,7 @@ func readCurrent[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in *
 		return nil, err
 	}
 	opts.Consistency = rpc.Stale
-	return readLive(c, pg, m, in, meta)
+	return readLive[Req, Resp, P](c, pg, m, in)
 }
 
 type keyData struct {
@@ -122,8 +122,7 @@ func key(c *call, pg *page) error {
 	if c.q.Has("edit") && c.q.Get("key") == "" {
 		return missing("The address must have the name of a key.")
 	}
-	out, err := readCurrent(c, pg, rpc.KeyGet, &rpc.KeyGetRequest{ReadOptions: c.options(), Key: name},
-		func(o *rpc.EntriesReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := readCurrent(c, pg, rpc.KeyGet, &rpc.KeyGetRequest{ReadOptions: c.options(), Key: name})
 	if err != nil {
 		return err
 	}

@@ -108,8 +108,7 @@ func (c *call) openFolders() []string {
 }
 
 func (d *keysData) addFolder(c *call, pg *page, folder string) error {
-	out, err := readCurrent(c, pg, rpc.KeyNames, &rpc.KeyListRequest{ReadOptions: c.options(), Prefix: folder, Separator: "/"},
-		func(o *rpc.KeyNamesReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := readCurrent(c, pg, rpc.KeyNames, &rpc.KeyListRequest{ReadOptions: c.options(), Prefix: folder, Separator: "/"})
 	if err != nil {
 		return err
 	}
@@ -138,7 +137,7 @@ func (d *keysData) addFolder(c *call, pg *page, folder string) error {
 
 func (d *keysData) addMatches(c *call, pg *page, folder string) error {
 	out, err := readLive(c, pg, rpc.KeyFind,
-		&rpc.KeyFindRequest{ReadOptions: c.options(), Prefix: folder, Search: strings.TrimSpace(d.Search)}, foundMeta)
+		&rpc.KeyFindRequest{ReadOptions: c.options(), Prefix: folder, Search: strings.TrimSpace(d.Search)})
 	if errors.Is(err, fault.NotFound) {
 		return d.addFolder(c, pg, folder) // older servers do not implement KeyFind
 	} else if err != nil {

@@ -171,8 +171,7 @@ func summarize(c *call, pg *page, q summary.Query) (summary.Result, error) {
 	if !errors.Is(err, fault.NotFound) {
 		return summary.Result{}, err
 	}
-	all, err := readLive(c, pg, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: c.options()},
-		func(o *rpc.InventoryReply) *rpc.ReadMeta { return &o.ReadMeta })
+	all, err := readLive(c, pg, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: c.options()})
 	if err != nil {
 		return summary.Result{}, err
 	}

@@ -16,12 +16,12 @@ import (
 type watch func(ctx context.Context) error
 
 // readLive performs a read RPC and adds a watch so that pg updates when the result changes.
-func readLive[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
+func readLive[Req, Resp any, P edge.Reply[Resp]](c *call, pg *page, m rpc.Method[Req, Resp], in *Req) (*Resp, error) {
 	out, err := rpc.Call(c.r.Context(), c.Caller, m, in)
 	if err != nil {
 		return nil, err
 	}
-	addWatch(c, pg, m, *in, meta(out))
+	addWatch(c, pg, m, *in, P(out).Meta())
 	return out, nil
 }
 

@@ -11,8 +11,6 @@ import (
 	"consul.internal/rpc"
 )
 
-func checksMeta(o *rpc.ChecksReply) *rpc.ReadMeta { return &o.ReadMeta }
-
 // nodes loads the list of nodes with their health.
 func nodes(c *call, pg *page) error {
 	pg.Title = "Nodes"
@@ -59,15 +57,14 @@ type nodeService struct {
 func node(c *call, pg *page) error {
 	name := c.part(1)
 	pg.Title, pg.samePath = name, []string{"nodes"}
-	out, err := readLive(c, pg, rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: c.options(), Node: name},
-		func(o *rpc.NodeReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := readLive(c, pg, rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: c.options(), Node: name})
 	if err != nil {
 		return err
 	}
 	if out.Node == nil {
 		return missing("This node is not registered in " + c.dc + ", or your token may not read it.")
 	}
-	checks, err := readLive(c, pg, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: c.options(), Node: name}, checksMeta)
+	checks, err := readLive(c, pg, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: c.options(), Node: name})
 	if err != nil {
 		return err
 	}
@@ -98,7 +95,7 @@ func node(c *call, pg *page) error {
 		}
 		d.Services = append(d.Services, row)
 	}
-	sessions, err := readLive(c, pg, rpc.SessionList, &rpc.SessionListRequest{ReadOptions: c.options(), Node: name}, sessionsMeta)
+	sessions, err := readLive(c, pg, rpc.SessionList, &rpc.SessionListRequest{ReadOptions: c.options(), Node: name})
 	if err == nil { // without session:read, the page omits sessions
 		d.Sessions = sessions.Sessions[:min(len(sessions.Sessions), c.limit(metaShown))]
 		d.More = len(sessions.Sessions) - len(d.Sessions)

@@ -18,14 +18,12 @@ type queriesData struct {
 	Total int
 }
 
-func queriesMeta(o *rpc.QueriesReply) *rpc.ReadMeta { return &o.ReadMeta }
-
 // queries loads the list of prepared queries.
 func queries(c *call, pg *page) error {
 	pg.Title = "Prepared queries"
 	d := &queriesData{filters: filtersOf(c)}
 	pg.Data = d
-	out, err := readLive(c, pg, rpc.QueryList, &rpc.QueryListRequest{ReadOptions: c.options()}, queriesMeta)
+	out, err := readLive(c, pg, rpc.QueryList, &rpc.QueryListRequest{ReadOptions: c.options()})
 	if err != nil {
 		return err
 	}
@@ -61,7 +59,7 @@ type queryData struct {
 func preparedQuery(c *call, pg *page) error {
 	id := c.part(1)
 	pg.Title, pg.samePath = id, []string{"queries"}
-	out, err := readLive(c, pg, rpc.QueryGet, &rpc.QueryGetRequest{ReadOptions: c.options(), ID: id}, queriesMeta)
+	out, err := readLive(c, pg, rpc.QueryGet, &rpc.QueryGetRequest{ReadOptions: c.options(), ID: id})
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
-	"consul.internal/rpc"
 )
 
 // health counts checks or instances by state.
@@ -54,8 +53,6 @@ func filtersOf(c *call) filters {
 	}
 	return f
 }
-
-func instancesMeta(o *rpc.InstancesReply) *rpc.ReadMeta { return &o.ReadMeta }
 
 // services loads the list of services with their health.
 func services(c *call, pg *page) error {

@@ -64,7 +64,7 @@ func service(c *call, pg *page) error {
 		d.Tab, pg.samePath = c.part(2), c.at[:3]
 	}
 	pg.Data = d
-	out, err := readLive(c, pg, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: c.options(), Service: name}, instancesMeta)
+	out, err := readLive(c, pg, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: c.options(), Service: name})
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ type instanceData struct {
 func instance(c *call, pg *page, name string) error {
 	node, id := c.part(3), c.part(4)
 	pg.Title, pg.template, pg.samePath = id, "instance", c.at[:2]
-	out, err := readLive(c, pg, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: c.options(), Service: name}, instancesMeta)
+	out, err := readLive(c, pg, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: c.options(), Service: name})
 	if err != nil {
 		return err
 	}

@@ -127,7 +127,7 @@ func (l *peerList) add(row peerRow, most int) {
 func peersOf(c *call, pg *page, name string) (*servicePeers, error) {
 	p, most := new(servicePeers), c.limit(instancesPerPage)
 	endpoints := &rpc.ServiceRequest{ReadOptions: c.options(), Service: name, Connect: true}
-	out, err := readLive(c, pg, rpc.HealthService, endpoints, instancesMeta)
+	out, err := readLive(c, pg, rpc.HealthService, endpoints)
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +158,7 @@ func peersOf(c *call, pg *page, name string) (*servicePeers, error) {
 		}
 	}
 	in := &rpc.IntentionListRequest{ReadOptions: c.options(), Sources: []string{name}, Destinations: []string{name}}
-	if all, err := readLive(c, pg, rpc.IntentionList, in, func(o *rpc.IntentionsReply) *rpc.ReadMeta { return &o.ReadMeta }); err == nil {
+	if all, err := readLive(c, pg, rpc.IntentionList, in); err == nil {
 		p.Intentions = all.Intentions[:min(len(all.Intentions), most)]
 		p.MoreIntentions = len(all.Intentions) - len(p.Intentions)
 	} else {

@@ -23,9 +23,6 @@ type sessionsData struct {
 	Partial bool // some locks may be missing
 }
 
-func sessionsMeta(o *rpc.SessionsReply) *rpc.ReadMeta { return &o.ReadMeta }
-func foundMeta(o *rpc.KeyFindReply) *rpc.ReadMeta     { return &o.ReadMeta }
-
 func (c *call) sessionLink(id string) string {
 	return c.link(c.dc, "sessions") + "?q=" + url.QueryEscape(id)
 }
@@ -35,12 +32,12 @@ func sessions(c *call, pg *page) error {
 	pg.Title = "Locks and sessions"
 	d := &sessionsData{filters: filtersOf(c), Partial: true}
 	pg.Data = d
-	out, err := readLive(c, pg, rpc.SessionList, &rpc.SessionListRequest{ReadOptions: c.options()}, sessionsMeta)
+	out, err := readLive(c, pg, rpc.SessionList, &rpc.SessionListRequest{ReadOptions: c.options()})
 	if err != nil {
 		return err
 	}
 	held := map[string][]string{}
-	if locks, err := readLive(c, pg, rpc.KeyFind, &rpc.KeyFindRequest{ReadOptions: c.options(), Locked: true}, foundMeta); err == nil {
+	if locks, err := readLive(c, pg, rpc.KeyFind, &rpc.KeyFindRequest{ReadOptions: c.options(), Locked: true}); err == nil {
 		d.Partial = locks.Matches > len(locks.Keys)
 		for _, k := range locks.Keys {
 			held[k.Session] = append(held[k.Session], k.Key)

@@ -20,11 +20,11 @@ func (g grantIndex) FindRole(id string) *acl.Role     { return g.roles[id] }
 
 func readGrants(c *call, pg *page) (grantIndex, error) {
 	g := grantIndex{map[string]*acl.Policy{}, map[string]*acl.Role{}}
-	policies, err := readLive(c, pg, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: c.options()}, policiesMeta)
+	policies, err := readLive(c, pg, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: c.options()})
 	if err != nil {
 		return g, err
 	}
-	roles, err := readLive(c, pg, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: c.options()}, rolesMeta)
+	roles, err := readLive(c, pg, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: c.options()})
 	if err != nil {
 		return g, err
 	}
@@ -136,7 +136,7 @@ func tester(c *call, pg *page) (err error) {
 	if d.Question, err = questionOf(c); err != nil {
 		return err
 	}
-	tokens, err := readLive(c, pg, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: c.options()}, tokensMeta)
+	tokens, err := readLive(c, pg, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: c.options()})
 	if err != nil || !d.Question.Asked {
 		return err
 	}

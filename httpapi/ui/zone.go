@@ -33,8 +33,7 @@ func zones(c *call, pg *page) error {
 	pg.Title = "DNS zones"
 	d := &zonesData{filters: filtersOf(c), Domain: c.domain()}
 	pg.Data = d
-	out, err := readLive(c, pg, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: c.options(), KnowsTypes: true},
-		func(o *rpc.ZoneListReply) *rpc.ReadMeta { return &o.ReadMeta })
+	out, err := readLive(c, pg, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: c.options(), KnowsTypes: true})
 	if d.Earlier = errors.Is(err, fault.NotFound); d.Earlier {
 		pg.interval = liveWait
 		return nil
@@ -86,8 +85,7 @@ func dnsZone(c *call, pg *page) error {
 		return missing("This page does not exist.")
 	}
 	pg.Title, pg.samePath = dnszone.Display(name), c.at
-	head, err := readLive(c, pg, rpc.ZoneRecords, &rpc.ZoneRecordsRequest{ReadOptions: c.options(), Zone: name, KnowsTypes: true},
-		func(o *rpc.ZoneRecordsReply) *rpc.ReadMeta { return &o.ReadMeta })
+	head, err := readLive(c, pg, rpc.ZoneRecords, &rpc.ZoneRecordsRequest{ReadOptions: c.options(), Zone: name, KnowsTypes: true})
 	if errors.Is(err, fault.NotFound) {
 		return missing("This DNS zone does not exist.")
 	}
