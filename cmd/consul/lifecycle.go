@@ -20,13 +20,12 @@ func reloadCommand(a *command.App) *command.Command {
 		"Makes the agent read its configuration files again and apply what can change\nwithout a restart. "+
 			"Prints the keys that have changed, and those that need a restart.\nIf the files contain an error, "+
 			"it is printed and nothing changes.").WithClient(false)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		var result struct{ Changed, NeedRestart []string }
 		client.AddHeader("Accept", "application/json")
 		// A bare io.EOF means an empty response from an older agent; a wrapped one, a lost connection.
 		if _, err := client.Raw().Write("/v1/agent/reload", nil, &result, nil); err != nil && err != io.EOF {
-			c.Fail("Error reloading the agent's configuration: %s", err)
-			return 1
+			return command.Failure("Error reloading the agent's configuration: %s", err)
 		}
 		c.Say("Configuration reload triggered")
 		if len(result.Changed) > 0 {
@@ -35,7 +34,7 @@ func reloadCommand(a *command.App) *command.Command {
 		if len(result.NeedRestart) > 0 {
 			c.Say("Needs a restart of the agent: %s", strings.Join(result.NeedRestart, ", "))
 		}
-		return 0
+		return nil
 	})
 }
 
@@ -43,34 +42,33 @@ func leaveCommand(a *command.App) *command.Command {
 	c := a.New("consul leave [options]", "Makes the agent leave the cluster and stop",
 		"Makes the agent leave gracefully: its services disappear from DNS and the catalog,\nthe other members list it as "+
 			"left rather than failed, and its process exits.").WithClient(false)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		var result struct{ Unheard bool }
 		client.AddHeader("Accept", "application/json")
 		if _, err := client.Raw().Write("/v1/agent/leave", nil, &result, nil); err != nil && err != io.EOF { // see reloadCommand
-			c.Fail("Error leaving the cluster: %s", err)
-			return 1
+			return command.Failure("Error leaving the cluster: %s", err)
 		}
 		if result.Unheard {
 			c.Say("The agent has stopped, but no server heard that it left. Its services leave DNS when a\n" +
 				"leader finds it silent. Its node stays in the catalog as critical for reconnect_timeout.")
-			return 0
+			return nil
 		}
 		c.Say("Graceful leave complete")
-		return 0
+		return nil
 	})
 }
 
 func keygenCommand(a *command.App) *command.Command {
 	c := a.New("consul keygen", "Generates a key for gossip encryption",
 		"Prints a new random key for the encrypt setting of all agents.")
-	c.Do = func(args []string) int {
-		if !c.NoArguments(args) {
-			return 1
+	c.Do = func(args []string) error {
+		if err := command.NoArguments(args); err != nil {
+			return err
 		}
 		key := make([]byte, gossipKeyBytes)
 		_, _ = rand.Read(key) // never fails, see crypto/rand
 		c.Say("%s", base64.StdEncoding.EncodeToString(key))
-		return 0
+		return nil
 	}
 	return c
 }

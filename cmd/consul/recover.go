@@ -28,16 +28,15 @@ the current and new server lists and asks for confirmation.
 		"Name, ID or address (IP:port) of a remaining server, this one included. May be repeated. Default: only this server.")
 	yes := c.Flags.Bool("yes", false, "Do not ask for confirmation.")
 	dry := c.Flags.Bool("dry-run", false, "Show the lists and change nothing.")
-	c.Do = func(args []string) int {
-		if !c.NoArguments(args) {
-			return 1
+	c.Do = func(args []string) error {
+		if err := command.NoArguments(args); err != nil {
+			return err
 		}
 		if *dir == "" {
 			return c.UsageError("Missing -data-dir")
 		}
-		fail := func(err error) int {
-			c.Fail("Error recovering the cluster: %s", err)
-			return 1
+		fail := func(err error) error {
+			return command.Failure("Error recovering the cluster: %s", err)
 		}
 		r, err := store.OpenRecovery(*dir)
 		if err != nil {
@@ -53,9 +52,9 @@ the current and new server lists and asks for confirmation.
 		switch {
 		case *dry:
 			c.Say("Dry run: nothing was changed")
-			return 0
+			return nil
 		case !*yes && !c.Confirm("Are all servers that the new list leaves out lost for good?"):
-			return 1
+			return command.Exit(1)
 		}
 		if err := r.Write(next); err != nil {
 			return fail(err)
@@ -65,7 +64,7 @@ the current and new server lists and asks for confirmation.
 			c.Say("Run the same command on the other servers of the new list, then start all of them.")
 		}
 		c.Say("Empty the data directory of every server that is left out before it starts again.")
-		return 0
+		return nil
 	}
 	return c
 }

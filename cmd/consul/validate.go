@@ -14,10 +14,9 @@ func validateCommand(a *command.App) *command.Command {
 			"the configuration is valid; 1: it is not.")
 	quiet := c.Flags.Bool("quiet", false, "Print nothing if the configuration is valid.")
 	format := c.Flags.String("config-format", "", "Parse every file as this format, whatever its extension: hcl or json.")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		if len(args) == 0 {
-			c.Fail("Must specify at least one config file or directory")
-			return 1
+			return command.Failure("Must specify at least one config file or directory")
 		}
 		settings, warnings, err := configs.Validate(args, *format, configs.SystemHost())
 		if err == nil {
@@ -26,8 +25,7 @@ func validateCommand(a *command.App) *command.Command {
 			warnings = append(warnings, more...)
 		}
 		if err != nil {
-			c.Fail("Config validation failed: %v", err)
-			return 1
+			return command.Failure("Config validation failed: %v", err)
 		}
 		for _, w := range warnings {
 			c.Fail("%s", w)
@@ -35,7 +33,7 @@ func validateCommand(a *command.App) *command.Command {
 		if !*quiet {
 			c.Say("Configuration is valid!")
 		}
-		return 0
+		return nil
 	}
 	return c
 }

@@ -32,9 +32,9 @@ func versionCommand(a *command.App) *command.Command {
 	c := a.New("consul version [options]", "Prints the version",
 		"Prints the version of this binary and the protocol versions that it understands.")
 	format := c.Flags.String("format", "pretty", "Output format: pretty or json.")
-	c.Do = func(args []string) int {
-		if !c.NoArguments(args) {
-			return 1
+	c.Do = func(args []string) error {
+		if err := command.NoArguments(args); err != nil {
+			return err
 		}
 		switch *format {
 		case "pretty":
@@ -48,10 +48,9 @@ func versionCommand(a *command.App) *command.Command {
 			v.RPC.Default, v.RPC.Min, v.RPC.Max = protocolDefault, protocolMin, protocolMax
 			return c.JSON(v, "    ")
 		default:
-			c.Fail("Unknown format: %s", *format)
-			return 1
+			return command.Failure("Unknown format: %s", *format)
 		}
-		return 0
+		return nil
 	}
 	return c
 }

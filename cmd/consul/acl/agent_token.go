@@ -36,28 +36,27 @@ Run it against that agent, with a token that has acl:write and agent:write. Run 
 after adding a service to the files: the token is kept and its policy is rewritten.
 
     $ consul acl agent-token web-1`).WithClient(false)
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		if len(args) != 1 {
 			return c.UsageError(fmt.Sprintf("Expected 1 argument (NODE), got %d", len(args)))
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		agent, err := reviewAgent(client)
 		if err != nil {
-			return failed(c, "Failed to ask the agent for its tokens", err)
+			return command.Failure("Failed to ask the agent for its tokens: %v", err)
 		}
 		if !strings.EqualFold(agent.Node, args[0]) {
-			c.Fail("This is the agent of %q, not of %q; nothing was changed. "+
+			return command.Failure("This is the agent of %q, not of %q; nothing was changed. "+
 				"Run the command on that machine, or give its agent's address with -http-addr.", agent.Node, args[0])
-			return 1
 		}
 		token, err := equip(client, agent)
 		if err != nil {
-			c.Fail("Failed to give %q its token: %v\nThe command needs acl:write and agent:write, and can be repeated safely.",
+			return command.Failure("Failed to give %q its token: %v\nThe command needs acl:write and agent:write, "+
+				"and can be repeated safely.",
 				agent.Node, err)
-			return 1
 		}
 		return reportAgentToken(c, client, agent, token)
 	}
@@ -191,7 +190,7 @@ func awaitRights(client *api.Client, token *api.ACLToken, needs []acl.Permission
 }
 
 // reportAgentToken prints the result, and what the operator still has to do.
-func reportAgentToken(c *command.Command, client *api.Client, before *acl.Review, token *api.ACLToken) int {
+func reportAgentToken(c *command.Command, client *api.Client, before *acl.Review, token *api.ACLToken) error {
 	c.Say("The agent %q uses the token with AccessorID %s for DNS and for:", before.Node, token.AccessorID)
 	for _, p := range writesOf(before) {
 		c.Say("    %s %q", p.Resource, p.Name)
@@ -211,12 +210,12 @@ func reportAgentToken(c *command.Command, client *api.Client, before *acl.Review
 	}
 	after, err := reviewAgent(client)
 	if err != nil {
-		return failed(c, "The token is set, but could not be checked; run consul doctor", err)
+		return command.Failure("The token is set, but could not be checked; run consul doctor: %v", err)
 	}
 	for _, duty := range after.Duties {
 		if duty.Refused || len(duty.Lacks) > 0 {
 			c.Fail("Warning: %s. To mend it, %s.", duty.Problem(), duty.Remedy(after.Node))
 		}
 	}
-	return 0
+	return nil
 }

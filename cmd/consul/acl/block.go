@@ -1,7 +1,6 @@
 package acl
 
 import (
-	"fmt"
 	"net/url"
 	"time"
 
@@ -22,12 +21,12 @@ func tokenBlock(a *command.App) *command.Command {
 	var description *string
 	return tokenCommand(a, "block", "Stops a token in one datacenter, even without the primary", func(c *command.Command) {
 		description = c.Flags.String("description", "", "Why the token is blocked.")
-	}, func(c *command.Command, client *api.Client, id string) int {
+	}, func(c *command.Command, client *api.Client, id string) error {
 		if _, err := client.Raw().Write(blockPath(id), map[string]string{"Description": *description}, nil, c.Write()); err != nil {
-			return failed(c, fmt.Sprintf("Error blocking token %q", id), err)
+			return command.Failure("Error blocking token %q: %v", id, err)
 		}
 		c.Say("Token %q is blocked in this datacenter. It works in the others until you delete it.", id)
-		return 0
+		return nil
 	})
 }
 
@@ -35,7 +34,7 @@ func tokenUnblock(a *command.App) *command.Command {
 	c := a.New("consul acl token unblock [options]", "Lets a blocked token work again",
 		"Ends the block of a token in one datacenter.").WithClient(true)
 	id := c.Flags.String("accessor-id", "", "Accessor ID of the token, or a unique prefix of it.")
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if *id == "" {
 			return c.UsageError("Must specify the -accessor-id parameter")
 		}
@@ -46,14 +45,14 @@ func tokenUnblock(a *command.App) *command.Command {
 				of, err = idByPrefix("blocked token", of, all, func(b *acl.Block) string { return b.AccessorID })
 			}
 			if err != nil {
-				return failed(c, "Error determining token ID", err)
+				return command.Failure("Error determining token ID: %v", err)
 			}
 		}
 		if _, err := client.Raw().Delete(blockPath(of), c.Query()); err != nil {
-			return failed(c, fmt.Sprintf("Error unblocking token %q", of), err)
+			return command.Failure("Error unblocking token %q: %v", of, err)
 		}
 		c.Say("Token %q is no longer blocked", of)
-		return 0
+		return nil
 	})
 }
 
@@ -61,10 +60,10 @@ func tokenBlocks(a *command.App) *command.Command {
 	c := a.New("consul acl token blocks [options]", "Lists blocked tokens",
 		"Lists the tokens that are blocked in one datacenter.").WithClient(true)
 	f := formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		all, err := listBlocks(c, client)
 		if err != nil {
-			return failed(c, "Failed to retrieve the blocked tokens", err)
+			return command.Failure("Failed to retrieve the blocked tokens: %v", err)
 		}
 		return f.print(all, func() {
 			if len(all) == 0 {

@@ -19,22 +19,15 @@ func formatFlag(c *command.Command) outputFormat {
 }
 
 // print prints v as JSON, or calls text to print it.
-func (f outputFormat) print(v any, text func()) int {
+func (f outputFormat) print(v any, text func()) error {
 	switch *f.name {
 	case "json":
 		return f.c.JSON(v, "    ")
 	case "pretty":
 		text()
-		return 0
+		return nil
 	}
-	f.c.Fail("Invalid format %q: use pretty or json", *f.name)
-	return 1
-}
-
-// failed prints an error and returns the exit code.
-func failed(c *command.Command, what string, err error) int {
-	c.Fail("%s: %v", what, err)
-	return 1
+	return command.Failure("Invalid format %q: use pretty or json", *f.name)
 }
 
 // readValue returns the value of a flag: v itself, the content of the file for @FILE, or

@@ -25,15 +25,14 @@ token's secret to a file.
 	kind := c.Flags.String("type", "", "Type of the auth method. Optional.")
 	var meta command.List
 	c.Flags.Var(&meta, "meta", "KEY=VALUE that is added to the description of the token. May be given more than once.")
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		switch {
 		case len(c.Flags.Args()) > 0:
 			return c.UsageError("Should have no non-flag arguments.")
 		case *method == "":
 			return c.UsageError("Missing required '-method' flag")
 		case *kind != "" && *kind != "jwt" && *kind != "kubernetes":
-			c.Fail("Logging in by %q is not part of this version: use a method of type jwt or kubernetes", *kind)
-			return 1
+			return command.Failure("Logging in by %q is not part of this version: use a method of type jwt or kubernetes", *kind)
 		case *sink == "":
 			return c.UsageError("Missing required '-token-sink-file' flag")
 		case *bearer == "":
@@ -43,28 +42,25 @@ token's secret to a file.
 		for _, m := range meta {
 			key, value, ok := strings.Cut(m, "=")
 			if !ok || key == "" {
-				c.Fail("Malformed -meta argument: %q: want KEY=VALUE", m)
-				return 1
+				return command.Failure("Malformed -meta argument: %q: want KEY=VALUE", m)
 			}
 			in.Meta[key] = value
 		}
 		text, err := hclconf.ReadFile(*bearer)
 		if err != nil {
-			c.Fail("%v", err)
-			return 1
+			return err
 		}
 		if in.BearerToken = strings.TrimSpace(string(text)); in.BearerToken == "" {
-			c.Fail("No bearer token found in %s: write the JWT or the service account token into that file", *bearer)
-			return 1
+			return command.Failure("No bearer token found in %s: write the JWT or the service account token into that file", *bearer)
 		}
 		t, _, err := client.ACL().Login(in, c.Write())
 		if err != nil {
-			return failed(c, "Error logging in", err)
+			return command.Failure("Error logging in: %v", err)
 		}
 		if err := durable.WriteFile(*sink, []byte(t.SecretID)); err != nil {
-			return failed(c, "Error writing token to file sink", err)
+			return command.Failure("Error writing token to file sink: %v", err)
 		}
-		return 0
+		return nil
 	})
 }
 
@@ -73,14 +69,14 @@ func logoutCommand(a *command.App) *command.Command {
 		`Deletes the token that the command itself uses, if "consul login" created it.
 
     $ consul logout -token-file consul.token`).WithClient(true)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if len(c.Flags.Args()) > 0 {
 			return c.UsageError("Should have no non-flag arguments.")
 		}
 		if _, err := client.ACL().Logout(c.Write()); err != nil {
-			return failed(c, "Error destroying token", err)
+			return command.Failure("Error destroying token: %v", err)
 		}
-		return 0
+		return nil
 	})
 }
 
@@ -109,24 +105,24 @@ KIND is one of:
                  for services and checks in configuration files without a token
 
     $ consul acl set-agent-token agent c4d0f8df-3aba-4ab6-a7a0-35b760dc29a1`).WithClient(true)
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		const kindAndSecret = 2
 		if len(args) != kindAndSecret {
 			return c.UsageError(fmt.Sprintf("Expected %d arguments (KIND and SECRET), got %d", kindAndSecret, len(args)))
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		set := agentTokens(client.Agent())[args[0]]
 		if set == nil {
 			return c.UsageError(fmt.Sprintf("Unknown token type %q", args[0]))
 		}
 		if _, err := set(args[1], c.Write()); err != nil {
-			return failed(c, fmt.Sprintf("Failed to set ACL token %q", args[0]), err)
+			return command.Failure("Failed to set ACL token %q: %v", args[0], err)
 		}
 		c.Say("ACL token %q set successfully", args[0])
-		return 0
+		return nil
 	}
 	return c
 }

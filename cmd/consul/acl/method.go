@@ -135,7 +135,7 @@ func methodCreate(a *command.App) *command.Command {
 	kind := c.Flags.String("type", "", "Type of the auth method: jwt or kubernetes.")
 	meta := c.Flags.Bool("meta", false, "Also print the indexes.")
 	f := formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		switch {
 		case *kind == "":
 			return c.UsageError("Missing required '-type' flag")
@@ -144,12 +144,11 @@ func methodCreate(a *command.App) *command.Command {
 		}
 		m := &api.ACLAuthMethod{Name: *flags.name, Type: *kind}
 		if err := flags.apply(c, m); err != nil {
-			c.Fail("%v", err)
-			return 1
+			return err
 		}
 		made, _, err := client.ACL().AuthMethodCreate(m, c.Write())
 		if err != nil {
-			return failed(c, "Failed to create new auth method", err)
+			return command.Failure("Failed to create new auth method: %v", err)
 		}
 		return f.print(made, printMethod(c, made, *meta))
 	})
@@ -172,14 +171,13 @@ func methodRead(a *command.App) *command.Command {
 	name := c.Flags.String("name", "", "Name of the auth method.")
 	meta := c.Flags.Bool("meta", false, "Also print the indexes.")
 	f := formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if *name == "" {
 			return c.UsageError("Must specify the -name parameter")
 		}
 		m, err := findMethod(client, c, *name)
 		if err != nil {
-			c.Fail("%v", err)
-			return 1
+			return err
 		}
 		return f.print(m, printMethod(c, m, *meta))
 	})
@@ -192,25 +190,23 @@ func methodUpdate(a *command.App) *command.Command {
 	replace := c.Flags.Bool("no-merge", false, "Reset any field that is not given as a flag.")
 	meta := c.Flags.Bool("meta", false, "Also print the indexes.")
 	f := formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if *flags.name == "" {
 			return c.UsageError("Cannot update an auth method without specifying the -name parameter")
 		}
 		m, err := findMethod(client, c, *flags.name)
 		if err != nil {
-			c.Fail("%v", err)
-			return 1
+			return err
 		}
 		if *replace {
 			m = &api.ACLAuthMethod{Name: m.Name, Type: m.Type}
 		}
 		if err := flags.apply(c, m); err != nil {
-			c.Fail("%v", err)
-			return 1
+			return err
 		}
 		changed, _, err := client.ACL().AuthMethodUpdate(m, c.Write())
 		if err != nil {
-			return failed(c, fmt.Sprintf("Error updating auth method %q", m.Name), err)
+			return command.Failure("Error updating auth method %q: %v", m.Name, err)
 		}
 		return f.print(changed, printMethod(c, changed, *meta))
 	})
@@ -220,15 +216,15 @@ func methodDelete(a *command.App) *command.Command {
 	c := a.New("consul acl auth-method delete -name NAME [options]", "Deletes an auth method",
 		"Deletes an auth method, its binding rules and all tokens that it created.").WithClient(true)
 	name := c.Flags.String("name", "", "Name of the auth method.")
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if *name == "" {
 			return c.UsageError("Must specify the -name parameter")
 		}
 		if _, err := client.ACL().AuthMethodDelete(*name, c.Write()); err != nil {
-			return failed(c, fmt.Sprintf("Error deleting auth method %q", *name), err)
+			return command.Failure("Error deleting auth method %q: %v", *name, err)
 		}
 		c.Say("Auth method %q deleted successfully", *name)
-		return 0
+		return nil
 	})
 }
 
@@ -236,10 +232,10 @@ func methodList(a *command.App) *command.Command {
 	c := a.New("consul acl auth-method list [options]", "Lists auth methods", "Lists all auth methods.").WithClient(true)
 	meta := c.Flags.Bool("meta", false, "Also print the indexes.")
 	f := formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		all, _, err := client.ACL().AuthMethodList(c.Query())
 		if err != nil {
-			return failed(c, "Failed to retrieve the auth method list", err)
+			return command.Failure("Failed to retrieve the auth method list: %v", err)
 		}
 		return f.print(all, func() {
 			for _, m := range all {
@@ -319,7 +315,7 @@ func (f *ruleFlags) apply(r *api.ACLBindingRule) error {
 	return nil
 }
 
-func (f *ruleFlags) print(c *command.Command, r *api.ACLBindingRule) int {
+func (f *ruleFlags) print(c *command.Command, r *api.ACLBindingRule) error {
 	return f.form.print(r, func() {
 		c.Say("ID:           %s", r.ID)
 		printRule(c, "", r, *f.meta)
@@ -334,7 +330,7 @@ func ruleCreate(a *command.App) *command.Command {
         -bind-name '${value.app}' -selector 'value.stage == prod'`).WithClient(true)
 	method := c.Flags.String("method", "", "Name of the auth method.")
 	f := newRuleFlags(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		switch {
 		case *method == "":
 			return c.UsageError("Missing required '-method' flag")
@@ -347,7 +343,7 @@ func ruleCreate(a *command.App) *command.Command {
 			r, _, err = client.ACL().BindingRuleCreate(r, c.Write())
 		}
 		if err != nil {
-			return failed(c, "Failed to create new binding rule", err)
+			return command.Failure("Failed to create new binding rule: %v", err)
 		}
 		return f.print(c, r)
 	})
@@ -371,20 +367,19 @@ func findRule(client *api.Client, c *command.Command, id string) (*api.ACLBindin
 
 // ruleCommand returns a command that passes the binding rule selected by -id to the do callback.
 func ruleCommand(a *command.App, verb, what string, flags func(*command.Command),
-	do func(*command.Command, *api.Client, *api.ACLBindingRule) int) *command.Command {
+	do func(*command.Command, *api.Client, *api.ACLBindingRule) error) *command.Command {
 	c := a.New("consul acl binding-rule "+verb+" -id ID [options]", what, what+".\nA unique prefix of the ID is enough.").WithClient(true)
 	id := c.Flags.String("id", "", "ID of the binding rule, or a unique prefix of it.")
 	if flags != nil {
 		flags(c)
 	}
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if *id == "" {
 			return c.UsageError("Must specify the -id parameter")
 		}
 		r, err := findRule(client, c, *id)
 		if err != nil {
-			c.Fail("%v", err)
-			return 1
+			return err
 		}
 		return do(c, client, r)
 	})
@@ -394,7 +389,7 @@ func ruleRead(a *command.App) *command.Command {
 	f := new(ruleFlags)
 	return ruleCommand(a, "read", "Shows a binding rule", func(c *command.Command) {
 		f.meta, f.form = c.Flags.Bool("meta", false, "Also print the indexes."), formatFlag(c)
-	}, func(c *command.Command, _ *api.Client, r *api.ACLBindingRule) int { return f.print(c, r) })
+	}, func(c *command.Command, _ *api.Client, r *api.ACLBindingRule) error { return f.print(c, r) })
 }
 
 func ruleUpdate(a *command.App) *command.Command {
@@ -403,7 +398,7 @@ func ruleUpdate(a *command.App) *command.Command {
 	return ruleCommand(a, "update", "Changes a binding rule", func(c *command.Command) {
 		f = newRuleFlags(c)
 		replace = c.Flags.Bool("no-merge", false, "Reset any field that is not given as a flag.")
-	}, func(c *command.Command, client *api.Client, r *api.ACLBindingRule) int {
+	}, func(c *command.Command, client *api.Client, r *api.ACLBindingRule) error {
 		if *replace {
 			r = &api.ACLBindingRule{ID: r.ID, AuthMethod: r.AuthMethod, BindType: api.BindingRuleBindTypeService}
 		}
@@ -412,19 +407,19 @@ func ruleUpdate(a *command.App) *command.Command {
 			r, _, err = client.ACL().BindingRuleUpdate(r, c.Write())
 		}
 		if err != nil {
-			return failed(c, "Error updating binding rule", err)
+			return command.Failure("Error updating binding rule: %v", err)
 		}
 		return f.print(c, r)
 	})
 }
 
 func ruleDelete(a *command.App) *command.Command {
-	return ruleCommand(a, "delete", "Deletes a binding rule", nil, func(c *command.Command, client *api.Client, r *api.ACLBindingRule) int {
+	return ruleCommand(a, "delete", "Deletes a binding rule", nil, func(c *command.Command, client *api.Client, r *api.ACLBindingRule) error {
 		if _, err := client.ACL().BindingRuleDelete(r.ID, c.Write()); err != nil {
-			return failed(c, fmt.Sprintf("Error deleting binding rule %q", r.ID), err)
+			return command.Failure("Error deleting binding rule %q: %v", r.ID, err)
 		}
 		c.Say("Binding rule %q deleted successfully", r.ID)
-		return 0
+		return nil
 	})
 }
 
@@ -434,10 +429,10 @@ func ruleList(a *command.App) *command.Command {
 	method := c.Flags.String("method", "", "Only binding rules of this auth method.")
 	meta := c.Flags.Bool("meta", false, "Also print the indexes.")
 	f := formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		all, _, err := client.ACL().BindingRuleList(*method, c.Query())
 		if err != nil {
-			return failed(c, "Failed to retrieve the binding rule list", err)
+			return command.Failure("Failed to retrieve the binding rule list: %v", err)
 		}
 		return f.print(all, func() {
 			for _, r := range all {

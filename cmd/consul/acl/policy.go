@@ -27,18 +27,18 @@ func policyCreate(a *command.App) *command.Command {
 	c.Flags.StringVar(&p.Description, "description", "", "Description.")
 	c.Flags.Var(&dcs, "valid-datacenter", "Datacenter in which the policy applies. May be given more than once. Default: all.")
 	rules, f := c.Flags.String("rules", "", "Rules as text, @FILE, or - for standard input."), formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if p.Name == "" {
 			return c.UsageError("Missing required '-name' flag")
 		}
 		var err error
 		if p.Rules, err = readRules(c, *rules); err != nil {
-			return failed(c, "Error loading rules", err)
+			return command.Failure("Error loading rules: %v", err)
 		}
 		p.Datacenters = dcs
 		made, _, err := client.ACL().PolicyCreate(p, c.Write())
 		if err != nil {
-			return failed(c, "Failed to create new policy", fmt.Errorf("%w%s", err, command.FileHint(*rules)))
+			return command.Failure("Failed to create new policy: %v", fmt.Errorf("%w%s", err, command.FileHint(*rules)))
 		}
 		return f.print(made, printPolicy(c, made))
 	})
@@ -67,7 +67,7 @@ func policyID(client *api.Client, c *command.Command, id, name string) (string, 
 // policyCommand returns a command that resolves -id or -name to a policy ID and passes it to the
 // do callback.
 func policyCommand(a *command.App, verb, what string, flags func(*command.Command),
-	do func(*command.Command, *api.Client, string) int) *command.Command {
+	do func(*command.Command, *api.Client, string) error) *command.Command {
 	c := a.New("consul acl policy "+verb+" [options]", what,
 		what+".\nSelect it by -id (a unique prefix is enough) or by -name.").WithClient(true)
 	id := c.Flags.String("id", "", "ID of the policy, or a unique prefix of it.")
@@ -76,10 +76,10 @@ func policyCommand(a *command.App, verb, what string, flags func(*command.Comman
 	if flags != nil {
 		flags(c)
 	}
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		of, err := policyID(client, c, *id, *name)
 		if err != nil {
-			return failed(c, "Error determining policy ID", err)
+			return command.Failure("Error determining policy ID: %v", err)
 		}
 		return do(c, client, of)
 	})
@@ -88,32 +88,32 @@ func policyCommand(a *command.App, verb, what string, flags func(*command.Comman
 func policyRead(a *command.App) *command.Command {
 	var f outputFormat
 	return policyCommand(a, "read", "Shows a policy", func(c *command.Command) { f = formatFlag(c) },
-		func(c *command.Command, client *api.Client, id string) int {
+		func(c *command.Command, client *api.Client, id string) error {
 			p, _, err := client.ACL().PolicyRead(id, c.Query())
 			if err != nil {
-				return failed(c, fmt.Sprintf("Error reading policy %q", id), err)
+				return command.Failure("Error reading policy %q: %v", id, err)
 			}
 			return f.print(p, printPolicy(c, p))
 		})
 }
 
 func policyDelete(a *command.App) *command.Command {
-	return policyCommand(a, "delete", "Deletes a policy", nil, func(c *command.Command, client *api.Client, id string) int {
+	return policyCommand(a, "delete", "Deletes a policy", nil, func(c *command.Command, client *api.Client, id string) error {
 		if _, err := client.ACL().PolicyDelete(id, c.Write()); err != nil {
-			return failed(c, fmt.Sprintf("Error deleting policy %q", id), err)
+			return command.Failure("Error deleting policy %q: %v", id, err)
 		}
 		c.Say("Policy %q deleted successfully", id)
-		return 0
+		return nil
 	})
 }
 
 func policyList(a *command.App) *command.Command {
 	c := a.New("consul acl policy list [options]", "Lists policies", "Lists all policies.").WithClient(true)
 	f := formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		all, _, err := client.ACL().PolicyList(c.Query())
 		if err != nil {
-			return failed(c, "Failed to retrieve the policy list", err)
+			return command.Failure("Failed to retrieve the policy list: %v", err)
 		}
 		return f.print(all, func() {
 			for _, p := range all {
@@ -133,17 +133,17 @@ func policyUpdate(a *command.App) *command.Command {
 	c.Flags.Var(&dcs, "valid-datacenter", "Datacenter in which the policy applies. May be given more than once; replaces the list.")
 	description := c.Flags.String("description", "", "Description.")
 	rules, f := c.Flags.String("rules", "", "Rules as text, @FILE, or - for standard input."), formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		of, err := policyID(client, c, *id, *name)
 		if err != nil {
-			return failed(c, "Error determining policy ID", err)
+			return command.Failure("Error determining policy ID: %v", err)
 		}
 		p, _, err := client.ACL().PolicyRead(of, c.Query())
 		if err == nil && *rules != "" {
 			p.Rules, err = readRules(c, *rules)
 		}
 		if err != nil {
-			return failed(c, "Error when retrieving current policy", err)
+			return command.Failure("Error when retrieving current policy: %v", err)
 		}
 		if *name != "" {
 			p.Name = *name
@@ -156,7 +156,7 @@ func policyUpdate(a *command.App) *command.Command {
 		}
 		changed, _, err := client.ACL().PolicyUpdate(p, c.Write())
 		if err != nil {
-			return failed(c, fmt.Sprintf("Error updating policy %q", of), fmt.Errorf("%w%s", err, command.FileHint(*rules)))
+			return command.Failure("Error updating policy %q: %v", of, fmt.Errorf("%w%s", err, command.FileHint(*rules)))
 		}
 		return f.print(changed, printPolicy(c, changed))
 	})

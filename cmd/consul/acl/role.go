@@ -23,18 +23,17 @@ func roleCreate(a *command.App) *command.Command {
 	name := c.Flags.String("name", "", "Name of the role.")
 	description := c.Flags.String("description", "", "Description.")
 	g, f := grantFlags(c, false), formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if *name == "" {
 			return c.UsageError("Missing required '-name' flag")
 		}
 		if g.empty() {
-			c.Fail("Cannot create a role without specifying -policy-name, -policy-id, -service-identity, -node-identity, " +
+			return command.Failure("Cannot create a role without specifying -policy-name, -policy-id, -service-identity, -node-identity, " +
 				"-templated-policy-file or -templated-policy at least once")
-			return 1
 		}
 		t, err := g.token(client, c)
 		if err != nil {
-			return failed(c, "Failed to create new role", err)
+			return command.Failure("Failed to create new role: %v", err)
 		}
 		r := &api.ACLRole{
 			Name: *name, Description: *description, Policies: t.Policies, ServiceIdentities: t.ServiceIdentities,
@@ -42,7 +41,7 @@ func roleCreate(a *command.App) *command.Command {
 		}
 		made, _, err := client.ACL().RoleCreate(r, c.Write())
 		if err != nil {
-			return failed(c, "Failed to create new role", err)
+			return command.Failure("Failed to create new role: %v", err)
 		}
 		return f.print(made, printRole(c, made))
 	})
@@ -77,7 +76,7 @@ func findRole(client *api.Client, c *command.Command, id, name string) (*api.ACL
 // roleCommand returns a command that passes the role selected by -id or -name to the do callback.
 // If both flags are given, -name is the role's new name.
 func roleCommand(a *command.App, verb, what string, flags func(*command.Command),
-	do func(*command.Command, *api.Client, *api.ACLRole) int) *command.Command {
+	do func(*command.Command, *api.Client, *api.ACLRole) error) *command.Command {
 	c := a.New("consul acl role "+verb+" [options]", what,
 		what+".\nSelect it by -id (a unique prefix is enough) or by -name.").WithClient(true)
 	id := c.Flags.String("id", "", "ID of the role, or a unique prefix of it.")
@@ -88,11 +87,10 @@ func roleCommand(a *command.App, verb, what string, flags func(*command.Command)
 	if flags != nil {
 		flags(c)
 	}
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		r, err := findRole(client, c, *id, *name)
 		if err != nil {
-			c.Fail("%v", err)
-			return 1
+			return err
 		}
 		if *id != "" && *name != "" {
 			r.Name = *name // only "update" accepts both
@@ -104,16 +102,16 @@ func roleCommand(a *command.App, verb, what string, flags func(*command.Command)
 func roleRead(a *command.App) *command.Command {
 	var f outputFormat
 	return roleCommand(a, "read", "Shows a role", func(c *command.Command) { f = formatFlag(c) },
-		func(c *command.Command, _ *api.Client, r *api.ACLRole) int { return f.print(r, printRole(c, r)) })
+		func(c *command.Command, _ *api.Client, r *api.ACLRole) error { return f.print(r, printRole(c, r)) })
 }
 
 func roleDelete(a *command.App) *command.Command {
-	return roleCommand(a, "delete", "Deletes a role", nil, func(c *command.Command, client *api.Client, r *api.ACLRole) int {
+	return roleCommand(a, "delete", "Deletes a role", nil, func(c *command.Command, client *api.Client, r *api.ACLRole) error {
 		if _, err := client.ACL().RoleDelete(r.ID, c.Write()); err != nil {
-			return failed(c, fmt.Sprintf("Error deleting role %q", r.ID), err)
+			return command.Failure("Error deleting role %q: %v", r.ID, err)
 		}
 		c.Say("Role %q deleted successfully", r.ID)
-		return 0
+		return nil
 	})
 }
 
@@ -126,10 +124,10 @@ func roleUpdate(a *command.App) *command.Command {
 		description = c.Flags.String("description", "", "Description.")
 		replace = c.Flags.Bool("no-merge", false, "Replace the role's policies and identities instead of adding to them.")
 		g, f = grantFlags(c, false), formatFlag(c)
-	}, func(c *command.Command, client *api.Client, r *api.ACLRole) int {
+	}, func(c *command.Command, client *api.Client, r *api.ACLRole) error {
 		more, err := g.token(client, c)
 		if err != nil {
-			return failed(c, "Error updating role", err)
+			return command.Failure("Error updating role: %v", err)
 		}
 		if *description != "" {
 			r.Description = *description
@@ -143,7 +141,7 @@ func roleUpdate(a *command.App) *command.Command {
 		r.TemplatedPolicies = append(r.TemplatedPolicies, more.TemplatedPolicies...)
 		changed, _, err := client.ACL().RoleUpdate(r, c.Write())
 		if err != nil {
-			return failed(c, fmt.Sprintf("Error updating role %q", r.ID), err)
+			return command.Failure("Error updating role %q: %v", r.ID, err)
 		}
 		return f.print(changed, printRole(c, changed))
 	})
@@ -152,10 +150,10 @@ func roleUpdate(a *command.App) *command.Command {
 func roleList(a *command.App) *command.Command {
 	c := a.New("consul acl role list [options]", "Lists roles", "Lists all roles.").WithClient(true)
 	f := formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		all, _, err := client.ACL().RoleList(c.Query())
 		if err != nil {
-			return failed(c, "Failed to retrieve the role list", err)
+			return command.Failure("Failed to retrieve the role list: %v", err)
 		}
 		return f.print(all, func() {
 			for _, r := range all {

@@ -25,10 +25,10 @@ func templateList(a *command.App) *command.Command {
 	c := a.New("consul acl templated-policy list [options]", "Lists templated policies",
 		"Lists the names of all templated policies.").WithClient(true)
 	f := formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		all, _, err := client.ACL().TemplatedPolicyList(c.Query())
 		if err != nil {
-			return failed(c, "Failed to retrieve the templated policies list", err)
+			return command.Failure("Failed to retrieve the templated policies list: %v", err)
 		}
 		return f.print(all, func() {
 			for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -43,7 +43,7 @@ func templateRead(a *command.App) *command.Command {
 		"Shows a templated policy", "Shows a templated policy.").WithClient(true)
 	name := c.Flags.String("name", "", "Name of the templated policy.")
 	f := formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if *name == "" {
 			return c.UsageError("Must specify the -name parameter")
 		}
@@ -52,7 +52,7 @@ func templateRead(a *command.App) *command.Command {
 			err = fmt.Errorf("there is no templated policy named %q: \"consul acl templated-policy list\" shows them", *name)
 		}
 		if err != nil {
-			return failed(c, fmt.Sprintf("Error reading templated policy %q", *name), err)
+			return command.Failure("Error reading templated policy %q: %v", *name, err)
 		}
 		return f.print(t, func() { printTemplate(c, t) })
 	})
@@ -70,17 +70,17 @@ func templatePreview(a *command.App) *command.Command {
 	file := c.Flags.String("file", "", "File with a templated policy and its variables, instead of -name and -var.")
 	c.Exclusive("name", "file")
 	f := formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if *name == "" && *file == "" {
 			return c.UsageError("Cannot preview a templated policy without specifying either -name or -file")
 		}
 		t, err := g.previewPolicy(*name, *file)
 		if err != nil {
-			return failed(c, "Failed to generate the templated policy preview", err)
+			return command.Failure("Failed to generate the templated policy preview: %v", err)
 		}
 		p, _, err := client.ACL().TemplatedPolicyPreview(t, c.Write())
 		if err != nil {
-			return failed(c, "Failed to generate the templated policy preview", err)
+			return command.Failure("Failed to generate the templated policy preview: %v", err)
 		}
 		return f.print(p, printPolicy(c, p))
 	})

@@ -2,7 +2,6 @@ package acl
 
 import (
 	"cmp"
-	"fmt"
 
 	"github.com/hashicorp/consul/api"
 
@@ -48,10 +47,10 @@ func bootstrapCommand(a *command.App) *command.Command {
 	c := a.New("consul acl bootstrap [options]", "Creates the first token",
 		`Creates the first management token, which has all permissions. This works only once.`).WithClient(true)
 	f := formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		t, _, err := client.ACL().Bootstrap()
 		if err != nil {
-			return failed(c, "Failed ACL bootstrapping", err)
+			return command.Failure("Failed ACL bootstrapping: %v", err)
 		}
 		return f.print(t, printToken(c, t, false))
 	})
@@ -69,21 +68,20 @@ func tokenCreate(a *command.App) *command.Command {
 	c.Flags.BoolVar(&t.Local, "local", false, "Make the token valid in this datacenter only.")
 	ttl := c.Flags.Duration("expires-ttl", 0, "Lifetime of the token, such as 8h.")
 	g, meta, f := grantFlags(c, true), metaFlag(c), formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if g.empty() {
-			c.Fail("Cannot create a token without specifying -policy-name, -policy-id, -role-name, -role-id, " +
+			return command.Failure("Cannot create a token without specifying -policy-name, -policy-id, -role-name, -role-id, " +
 				"-service-identity, -node-identity, -templated-policy-file or -templated-policy at least once")
-			return 1
 		}
 		r, err := g.token(client, c)
 		if err != nil {
-			return failed(c, "Failed to create new token", err)
+			return command.Failure("Failed to create new token: %v", err)
 		}
 		replaceGrants(t, r)
 		t.ExpirationTTL = *ttl
 		made, _, err := client.ACL().TokenCreate(t, c.Write())
 		if err != nil {
-			return failed(c, "Failed to create new token", err)
+			return command.Failure("Failed to create new token: %v", err)
 		}
 		return f.print(made, printToken(c, made, *meta))
 	})
@@ -92,7 +90,7 @@ func tokenCreate(a *command.App) *command.Command {
 // tokenCommand returns a command that resolves -accessor-id to a full accessor ID and passes it to
 // the do callback. With -self, it passes "".
 func tokenCommand(a *command.App, verb, what string, flags func(*command.Command),
-	do func(*command.Command, *api.Client, string) int) *command.Command {
+	do func(*command.Command, *api.Client, string) error) *command.Command {
 	about := what + ".\nA unique prefix of the accessor ID is enough; \"anonymous\" selects the token used\nfor requests that supply none."
 	if verb == "block" {
 		about = what + ".\nThe block lasts until \"consul acl token unblock\", or until a day after the token is deleted."
@@ -112,7 +110,7 @@ func tokenCommand(a *command.App, verb, what string, flags func(*command.Command
 	if flags != nil {
 		flags(c)
 	}
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if *self {
 			return do(c, client, "")
 		}
@@ -129,7 +127,7 @@ func tokenCommand(a *command.App, verb, what string, flags func(*command.Command
 				of, err = idByPrefix("token", of, all, func(t *api.ACLTokenListEntry) string { return t.AccessorID })
 			}
 			if err != nil {
-				return failed(c, "Error determining token ID", err)
+				return command.Failure("Error determining token ID: %v", err)
 			}
 		}
 		return do(c, client, of)
@@ -142,11 +140,11 @@ func tokenRead(a *command.App) *command.Command {
 	return tokenCommand(a, "read", "Shows a token", func(c *command.Command) {
 		expanded = c.Flags.Bool("expanded", false, "Also show the rules of its policies and roles.")
 		meta, f = metaFlag(c), formatFlag(c)
-	}, func(c *command.Command, client *api.Client, id string) int {
+	}, func(c *command.Command, client *api.Client, id string) error {
 		if *expanded {
 			x, _, err := client.ACL().TokenReadExpanded(cmp.Or(id, "self"), c.Query())
 			if err != nil {
-				return failed(c, fmt.Sprintf("Error reading token %q", id), err)
+				return command.Failure("Error reading token %q: %v", id, err)
 			}
 			return f.print(x, printExpandedToken(c, x, *meta))
 		}
@@ -158,19 +156,19 @@ func tokenRead(a *command.App) *command.Command {
 			t, _, err = client.ACL().TokenRead(id, c.Query())
 		}
 		if err != nil {
-			return failed(c, fmt.Sprintf("Error reading token %q", id), err)
+			return command.Failure("Error reading token %q: %v", id, err)
 		}
 		return f.print(t, printToken(c, t, *meta))
 	})
 }
 
 func tokenDelete(a *command.App) *command.Command {
-	return tokenCommand(a, "delete", "Deletes a token", nil, func(c *command.Command, client *api.Client, id string) int {
+	return tokenCommand(a, "delete", "Deletes a token", nil, func(c *command.Command, client *api.Client, id string) error {
 		if _, err := client.ACL().TokenDelete(id, c.Write()); err != nil {
-			return failed(c, fmt.Sprintf("Error deleting token %q", id), err)
+			return command.Failure("Error deleting token %q: %v", id, err)
 		}
 		c.Say("Token %q deleted successfully", id)
-		return 0
+		return nil
 	})
 }
 
@@ -181,10 +179,10 @@ func tokenClone(a *command.App) *command.Command {
 	return tokenCommand(a, "clone", "Creates a copy of a token with a new secret", func(c *command.Command) {
 		description = c.Flags.String("description", "", "Description. Default: the original token's description.")
 		meta, f = metaFlag(c), formatFlag(c)
-	}, func(c *command.Command, client *api.Client, id string) int {
+	}, func(c *command.Command, client *api.Client, id string) error {
 		t, _, err := client.ACL().TokenClone(id, *description, c.Write())
 		if err != nil {
-			return failed(c, "Error cloning token", err)
+			return command.Failure("Error cloning token: %v", err)
 		}
 		return f.print(t, func() {
 			c.Say("Token cloned successfully.")
@@ -196,10 +194,10 @@ func tokenClone(a *command.App) *command.Command {
 func tokenList(a *command.App) *command.Command {
 	c := a.New("consul acl token list [options]", "Lists tokens", "Lists all tokens.").WithClient(true)
 	meta, f := metaFlag(c), formatFlag(c)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		all, _, err := client.ACL().TokenList(c.Query())
 		if err != nil {
-			return failed(c, "Failed to retrieve the token list", err)
+			return command.Failure("Failed to retrieve the token list: %v", err)
 		}
 		return f.print(all, func() {
 			for i, t := range all {

@@ -2,7 +2,6 @@ package acl
 
 import (
 	"errors"
-	"fmt"
 	"reflect"
 	"slices"
 
@@ -116,20 +115,20 @@ func tokenUpdate(a *command.App) *command.Command {
 		c.Flags.Var(&by.replace.templates, "replace-templated-policy", "Same as -templated-policy.")
 		c.Flags.StringVar(&by.replace.templateFile, "replace-templated-policy-file", "", "Same as -templated-policy-file.")
 		meta, f = metaFlag(c), formatFlag(c)
-	}, func(c *command.Command, client *api.Client, id string) int {
+	}, func(c *command.Command, client *api.Client, id string) error {
 		t, _, err := client.ACL().TokenRead(id, c.Query())
 		if err != nil {
-			return failed(c, "Error when retrieving current token", err)
+			return command.Failure("Error when retrieving current token: %v", err)
 		}
 		if err := by.apply(t, client, c); err != nil {
-			return failed(c, "Failed to update token", err)
+			return command.Failure("Failed to update token: %v", err)
 		}
 		if *description != "" {
 			t.Description = *description
 		}
 		changed, _, err := client.ACL().TokenUpdate(t, c.Write())
 		if err != nil {
-			return failed(c, fmt.Sprintf("Failed to update token %s", id), err)
+			return command.Failure("Failed to update token %s: %v", id, err)
 		}
 		return f.print(changed, printToken(c, changed, *meta))
 	})

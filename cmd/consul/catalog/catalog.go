@@ -27,18 +27,17 @@ that an agent has just registered may appear a moment later.
 func catalogDatacentersCommand(a *command.App) *command.Command {
 	c := a.New("consul catalog datacenters [options]", "Lists the known datacenters",
 		"Lists all known datacenters, nearest first.").WithClient(true)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		names, err := client.Catalog().Datacenters()
 		if err != nil {
-			c.Fail("Error listing datacenters: %s", err)
-			return 1
+			return command.Failure("Error listing datacenters: %s", err)
 		}
 		var rows [][]string
 		for _, name := range names {
 			rows = append(rows, []string{name})
 		}
 		c.Table(rows)
-		return 0
+		return nil
 	})
 }
 
@@ -51,20 +50,19 @@ func catalogNodesCommand(a *command.App) *command.Command {
 	filter := c.Flags.String("filter", "", "Filter expression, such as Meta.os == \"linux\".")
 	var meta command.Map
 	c.Flags.Var(&meta, "node-meta", "Only nodes with this metadata, key=value. May be repeated.")
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		q := c.Query()
 		q.Near, q.NodeMeta, q.Filter = *near, meta, *filter
 		nodes, err := listNodes(client, *service, q)
 		if err != nil {
-			c.Fail("Error listing nodes: %s", err)
-			return 1
+			return command.Failure("Error listing nodes: %s", err)
 		}
 		if len(nodes) == 0 {
 			c.Fail("No nodes match the given query - try expanding your search.")
-			return 0
+			return nil
 		}
 		c.Table(nodeRows(nodes, *detailed))
-		return 0
+		return nil
 	})
 }
 
@@ -123,17 +121,16 @@ func catalogServicesCommand(a *command.App) *command.Command {
 	filter := c.Flags.String("filter", "", "Filter expression, such as ServiceName == \"web\".")
 	var meta command.Map
 	c.Flags.Var(&meta, "node-meta", "Only services on nodes with this metadata, key=value. May be repeated.")
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		q := c.Query()
 		q.NodeMeta, q.Filter = meta, *filter
 		services, err := listServices(client, *node, q)
 		if err != nil {
-			c.Fail("Error listing services: %s", err)
-			return 1
+			return command.Failure("Error listing services: %s", err)
 		}
 		if len(services) == 0 {
 			c.Fail("No services match the given query - try expanding your search.")
-			return 0
+			return nil
 		}
 		var rows [][]string
 		for _, name := range slices.Sorted(maps.Keys(services)) {
@@ -144,7 +141,7 @@ func catalogServicesCommand(a *command.App) *command.Command {
 			rows = append(rows, row)
 		}
 		c.Table(rows)
-		return 0
+		return nil
 	})
 }
 

@@ -2,7 +2,6 @@ package command
 
 import (
 	"os"
-	"strings"
 
 	"github.com/hashicorp/consul/api"
 
@@ -50,13 +49,12 @@ func (c *Command) WithClient(read bool) *Command {
 	return c
 }
 
-// Open returns an API client. Flags take precedence over the environment. On failure it
-// prints the error and returns false.
-func (c *Command) Open() (*api.Client, bool) { return c.OpenWith(api.DefaultConfig()) }
+// Open returns an API client. Flags take precedence over the environment.
+func (c *Command) Open() (*api.Client, error) { return c.OpenWith(api.DefaultConfig()) }
 
 // OpenWith is like Open but applies the flags to cfg, so that the caller can inspect the resulting
 // address, token and transport.
-func (c *Command) OpenWith(cfg *api.Config) (*api.Client, bool) {
+func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 	for _, o := range []struct {
 		to   *string
 		from string
@@ -74,8 +72,7 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, bool) {
 	if c.client.token == "" && cfg.TokenFile != "" {
 		var err error
 		if cfg.Token, err = hclconf.ReadToken(cfg.TokenFile); err != nil {
-			c.Fail("Error connecting to Consul agent: Error loading token file %s : %s", cfg.TokenFile, err)
-			return nil, false
+			return nil, Failure("Error connecting to Consul agent: Error loading token file %s : %s", cfg.TokenFile, err)
 		}
 	}
 	// The library would read the token file again, and let the environment's take precedence over -token.
@@ -99,12 +96,11 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, bool) {
 	}
 	client, err := api.NewClient(cfg)
 	if err != nil {
-		c.Fail("Error connecting to Consul agent: %s", err)
-		return nil, false
+		return nil, Failure("Error connecting to Consul agent: %s", err)
 	}
 	cfg.HttpClient.Transport = &warningPrinter{RoundTripper: cfg.HttpClient.Transport, app: c.App}
 	c.idle = append(c.idle, cfg.Transport)
-	return client, true
+	return client, nil
 }
 
 // unsetEnv removes an environment variable and returns a function that restores it, so that child
@@ -126,11 +122,4 @@ func (c *Command) Query() *api.QueryOptions {
 // Write returns write options based on the -datacenter flag.
 func (c *Command) Write() *api.WriteOptions {
 	return &api.WriteOptions{Datacenter: c.client.datacenter}
-}
-
-// AdviseNoLeader prints what to do next if err says that there is no leader.
-func (c *Command) AdviseNoLeader(err error) {
-	if strings.Contains(err.Error(), "No cluster leader") {
-		c.Fail(`Without a leader, "consul operator raft list-peers -stale" shows the servers. docs/recovery.md has the next steps.`)
-	}
 }

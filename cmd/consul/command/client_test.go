@@ -26,11 +26,11 @@ func TestConnectionEnds(t *testing.T) {
 	s.Start()
 	defer s.Close()
 	a := &App{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard}
-	c := a.New("consul leader", "", "").WithClient(false).DoWithClient(func(client *api.Client) int {
+	c := a.New("consul leader", "", "").WithClient(false).DoWithClient(func(client *api.Client) error {
 		if _, err := client.Status().Leader(); err != nil {
 			t.Error(err)
 		}
-		return 0
+		return nil
 	})
 	if code := c.Run([]string{"-http-addr=" + s.URL}); code != 0 {
 		t.Fatalf("exit %d", code)

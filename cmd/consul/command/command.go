@@ -19,11 +19,11 @@ type App struct {
 }
 
 // Command is a subcommand of the consul CLI. Its Do function receives the positional arguments
-// and returns the exit code.
+// and returns an error, which Run prints; see Failure and Exit.
 type Command struct {
 	*App
 	Flags *flag.FlagSet
-	Do    func(args []string) int
+	Do    func(args []string) error
 	// Raw is optional and replaces Do. It receives all arguments, with the flags
 	// unparsed.
 	Raw func(args []string) int
@@ -61,7 +61,7 @@ func (a *App) New(usage, synopsis, about string) *Command {
 func (a *App) Parent(usage, synopsis, about string) *Command {
 	c := a.New(usage, synopsis, about)
 	c.listFlags = false
-	c.Do = func([]string) int { return cli.RunResultHelp }
+	c.Do = func([]string) error { return Exit(cli.RunResultHelp) }
 	return c
 }
 
@@ -92,7 +92,7 @@ func (c *Command) Run(args []string) int {
 			t.CloseIdleConnections() // the process may run more commands
 		}
 	}()
-	return c.Do(c.Flags.Args())
+	return c.Report(c.Do(c.Flags.Args()))
 }
 
 // AutocompleteArgs returns the shell completer for positional arguments. It suggests file names
@@ -120,46 +120,41 @@ func (c *Command) AutocompleteFlags() complete.Flags {
 	return flags
 }
 
-// NoArguments prints an error and returns false if there are arguments after the flags.
-func (c *Command) NoArguments(args []string) bool {
+// NoArguments returns an error if there are arguments after the flags.
+func NoArguments(args []string) error {
 	if len(args) > 0 {
-		c.Fail("Too many arguments (expected 0, got %d)", len(args))
-		return false
+		return Failure("Too many arguments (expected 0, got %d)", len(args))
 	}
-	return true
+	return nil
 }
 
-// FileArgument returns the single argument FILE. It prints an error and returns false if
-// there is not exactly one.
-func (c *Command) FileArgument(args []string) (string, bool) {
+// FileArgument returns the single argument FILE, or an error if there is not exactly one.
+func FileArgument(args []string) (string, error) {
 	switch len(args) {
 	case 0:
-		c.Fail("Missing FILE argument")
-		return "", false
+		return "", Failure("Missing FILE argument")
 	case 1:
-		return args[0], true
+		return args[0], nil
 	}
-	c.Fail("Too many arguments (expected 1, got %d)", len(args))
-	return "", false
+	return "", Failure("Too many arguments (expected 1, got %d)", len(args))
 }
 
 // DoWithClient sets Do for a command that calls an agent and takes no arguments.
-func (c *Command) DoWithClient(do func(*api.Client) int) *Command {
-	c.Do = func(args []string) int {
-		if !c.NoArguments(args) {
-			return 1
+func (c *Command) DoWithClient(do func(*api.Client) error) *Command {
+	c.Do = func(args []string) error {
+		if err := NoArguments(args); err != nil {
+			return err
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		return do(client)
 	}
 	return c
 }
 
-// UsageError prints text and the help, and returns the exit code 1.
-func (c *Command) UsageError(text string) int {
-	c.Fail("%s\n\n%s", text, Lines(c.Help()))
-	return 1
+// UsageError returns an error that shows text and the help.
+func (c *Command) UsageError(text string) error {
+	return Failure("%s\n\n%s", text, Lines(c.Help()))
 }

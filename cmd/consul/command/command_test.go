@@ -25,11 +25,11 @@ func TestFlagsBeforeEnvironment(t *testing.T) {
 		want string
 	}{{nil, "of-file"}, {[]string{"-token=of-flag"}, "of-flag"}, {nil, "of-file"}} {
 		cmd := (&App{}).New("consul leave", "", "").WithClient(false)
-		if cmd.DoWithClient(func(client *api.Client) int {
+		if cmd.DoWithClient(func(client *api.Client) error {
 			if err := client.Agent().Leave(); err != nil {
 				t.Error(err)
 			}
-			return 0
+			return nil
 		}).Run(c.args) != 0 || got != c.want {
 			t.Errorf("%q: token %q, want %q", c.args, got, c.want)
 		}

@@ -39,13 +39,13 @@ func TestClientFiles(t *testing.T) {
 		t.Setenv(api.HTTPTokenFileEnvName, tt.env)
 		var out strings.Builder
 		a := &App{Out: &out, Err: &out}
-		a.New("consul leader", "", "").WithClient(true).DoWithClient(func(client *api.Client) int {
+		a.New("consul leader", "", "").WithClient(true).DoWithClient(func(client *api.Client) error {
 			answer, err := client.Status().Leader()
 			if err != nil {
 				t.Error(err)
 			}
 			a.Say("%s", answer)
-			return 0
+			return nil
 		}).Run([]string{"-http-addr=" + s.URL, "-ca-file=ca", tt.flag})
 		if !strings.Contains(out.String(), tt.want) || os.Getenv(api.HTTPTokenFileEnvName) != tt.env {
 			t.Errorf("%+v: %s", tt, &out)

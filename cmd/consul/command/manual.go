@@ -20,7 +20,7 @@ func (a *App) ManualCommand(set func() Set, version string) *Command {
 	c := a.New("consul "+Manual+" DIRECTORY", "Writes manual pages and completions",
 		"Writes a manual page (section 1) for each command, generated from its help, and\ncompletion scripts for bash, "+
 			"zsh and fish into a directory.")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		if len(args) != 1 {
 			return c.UsageError("One directory must be specified.")
 		}
@@ -37,11 +37,10 @@ func (a *App) ManualCommand(set func() Set, version string) *Command {
 				err = os.WriteFile(path, []byte(files[name]), 0o644)
 			}
 			if err != nil {
-				c.Fail("Error writing the manual: %s", err)
-				return 1
+				return Failure("Error writing the manual: %s", err)
 			}
 		}
-		return 0
+		return nil
 	}
 	return c
 }

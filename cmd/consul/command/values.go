@@ -60,15 +60,14 @@ func (c *Command) JSONFormat() *bool {
 	return asJSON
 }
 
-// JSON prints a value as indented JSON and returns the exit code.
-func (c *Command) JSON(v any, indent string) int {
+// JSON prints a value as indented JSON.
+func (c *Command) JSON(v any, indent string) error {
 	out, err := json.MarshalIndent(v, "", indent)
 	if err != nil {
-		c.Fail("Error formatting the command's output: %s", err)
-		return 1
+		return Failure("Error formatting the command's output: %s", err)
 	}
 	c.Say("%s", Lines(out))
-	return 0
+	return nil
 }
 
 // ByteSize formats n bytes in human-readable form, using powers of 1024.

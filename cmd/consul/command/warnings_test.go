@@ -19,11 +19,11 @@ func TestWarningsOfResponses(t *testing.T) {
 	defer s.Close()
 	var errs strings.Builder
 	a := &App{In: strings.NewReader(""), Out: io.Discard, Err: &errs}
-	c := a.New("consul register", "", "").WithClient(false).DoWithClient(func(client *api.Client) int {
+	c := a.New("consul register", "", "").WithClient(false).DoWithClient(func(client *api.Client) error {
 		if err := client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "web"}); err != nil {
 			t.Error(err)
 		}
-		return 0
+		return nil
 	})
 	if code := c.Run([]string{"-http-addr=" + s.URL}); code != 0 || errs.String() != "Warning: one\nWarning: 100% two\n" {
 		t.Errorf("exit %d, standard error %q", code, &errs)

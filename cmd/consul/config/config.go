@@ -71,24 +71,21 @@ for "-", from standard input.
 	cas := c.Flags.Bool("cas", false, "Write only if the entry was last written at -modify-index.")
 	index := c.Flags.Uint64("modify-index", 0, "Expected ModifyIndex for -cas; 0: write only if the entry does not exist.")
 	c.Requires("modify-index", "cas")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		if len(args) != 1 {
-			c.Fail("Must provide exactly one positional argument to specify the config entry to write")
-			return 1
+			return command.Failure("Must provide exactly one positional argument to specify the config entry to write")
 		}
 		text, err := load(c, args[0])
 		if err != nil {
-			c.Fail("Failed to load data: %v", err)
-			return 1
+			return command.Failure("Failed to load data: %v", err)
 		}
 		e, err := parse(args[0], text)
 		if err != nil {
-			c.Fail("Failed to decode config entry input: %v", err)
-			return 1
+			return command.Failure("Failed to decode config entry input: %v", err)
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		done := false
 		if *cas {
@@ -102,14 +99,13 @@ for "-", from standard input.
 		}
 		switch {
 		case err != nil:
-			c.Fail("Error writing config entry %s/%s: %v", e.Kind, name, err)
-			return 1
+			return command.Failure("Error writing config entry %s/%s: %v", e.Kind, name, err)
 		case !done:
-			c.Fail("Config entry not written: the ModifyIndex of %s/%s is not %d; read the entry again", e.Kind, name, *index)
-			return 1
+			return command.Failure("Config entry not written: the ModifyIndex of %s/%s is not %d; read the entry again",
+				e.Kind, name, *index)
 		}
 		c.Say("Config entry written: %s/%s", e.Kind, name)
-		return 0
+		return nil
 	}
 	return c
 }
@@ -124,16 +120,14 @@ func newEntryFlags(c *command.Command) *entryFlags {
 	return f
 }
 
-func (f *entryFlags) check(c *command.Command) bool {
+func (f *entryFlags) check() error {
 	switch {
 	case f.kind == "":
-		c.Fail("Must specify the -kind parameter")
+		return command.Failure("Must specify the -kind parameter")
 	case f.name == "":
-		c.Fail("Must specify the -name parameter")
-	default:
-		return true
+		return command.Failure("Must specify the -name parameter")
 	}
-	return false
+	return nil
 }
 
 func readCommand(a *command.App) *command.Command {
@@ -142,21 +136,20 @@ func readCommand(a *command.App) *command.Command {
 
     $ consul config read -kind proxy-defaults -name global`).WithClient(true)
 	f := newEntryFlags(c)
-	c.Do = func(args []string) int {
-		if !c.NoArguments(args) {
-			return 1
+	c.Do = func(args []string) error {
+		if err := command.NoArguments(args); err != nil {
+			return err
 		}
-		if !f.check(c) {
-			return 1
+		if err := f.check(); err != nil {
+			return err
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		e, err := get(client, f.kind, f.name, c.Query())
 		if err != nil {
-			c.Fail("Error reading config entry %s/%s: %v", f.kind, f.name, err)
-			return 1
+			return command.Failure("Error reading config entry %s/%s: %v", f.kind, f.name, err)
 		}
 		return c.JSON(e, "    ")
 	}
@@ -169,27 +162,25 @@ func listCommand(a *command.App) *command.Command {
 
     $ consul config list -kind service-defaults`).WithClient(true)
 	kind := c.Flags.String("kind", "", "Kind of the config entries.")
-	c.Do = func(args []string) int {
-		if !c.NoArguments(args) {
-			return 1
+	c.Do = func(args []string) error {
+		if err := command.NoArguments(args); err != nil {
+			return err
 		}
 		if *kind == "" {
-			c.Fail("Must specify the -kind parameter")
-			return 1
+			return command.Failure("Must specify the -kind parameter")
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		entries, err := list(client, *kind, c.Query())
 		if err != nil {
-			c.Fail("Error listing config entries for kind %q: %v", *kind, err)
-			return 1
+			return command.Failure("Error listing config entries for kind %q: %v", *kind, err)
 		}
 		for _, e := range entries {
 			c.Say("%s", e.GetName())
 		}
-		return 0
+		return nil
 	}
 	return c
 }
@@ -205,43 +196,39 @@ Deleting an entry that does not exist is not an error.
 	file := c.Flags.String("filename", "", "File with the definition of the config entry, instead of -kind and -name.")
 	cas := c.Flags.Bool("cas", false, "Delete only if the entry was last written at -modify-index.")
 	index := c.Flags.Uint64("modify-index", 0, "Expected ModifyIndex for -cas.")
-	c.Do = func(args []string) int {
-		if !c.NoArguments(args) {
-			return 1
+	c.Do = func(args []string) error {
+		if err := command.NoArguments(args); err != nil {
+			return err
 		}
 		if *file != "" {
 			if f.kind != "" || f.name != "" {
-				c.Fail("-filename cannot be given together with -kind or -name")
-				return 1
+				return command.Failure("-filename cannot be given together with -kind or -name")
 			}
 			text, err := load(c, *file)
 			if err != nil {
-				c.Fail("Failed to load data: %v", err)
-				return 1
+				return command.Failure("Failed to load data: %v", err)
 			}
 			e, err := parse(*file, text)
 			if err != nil {
-				c.Fail("Failed to decode config entry input: %v", err)
-				return 1
+				return command.Failure("Failed to decode config entry input: %v", err)
 			}
 			f.kind, f.name = e.Kind, e.Name
 			if e.Kind == configentry.KindMesh {
 				f.name = configentry.MeshName
 			}
 		}
-		switch {
-		case !f.check(c):
-			return 1
-		case *cas && *index == 0:
-			c.Fail("Must specify a -modify-index greater than 0 with -cas")
-			return 1
-		case !*cas && *index != 0:
-			c.Fail("Cannot specify -modify-index without -cas")
-			return 1
+		if err := f.check(); err != nil {
+			return err
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		switch {
+		case *cas && *index == 0:
+			return command.Failure("Must specify a -modify-index greater than 0 with -cas")
+		case !*cas && *index != 0:
+			return command.Failure("Cannot specify -modify-index without -cas")
+		}
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		done, err := true, error(nil)
 		if *cas {
@@ -251,14 +238,13 @@ Deleting an entry that does not exist is not an error.
 		}
 		switch {
 		case err != nil:
-			c.Fail("Error deleting config entry %s/%s: %v", f.kind, f.name, err)
-			return 1
+			return command.Failure("Error deleting config entry %s/%s: %v", f.kind, f.name, err)
 		case !done:
-			c.Fail("Config entry not deleted: %s/%s: its ModifyIndex is not that of -modify-index; read the entry again", f.kind, f.name)
-			return 1
+			return command.Failure("Config entry not deleted: %s/%s: its ModifyIndex is not that of -modify-index; read the entry again",
+				f.kind, f.name)
 		}
 		c.Say("Config entry deleted: %s/%s", f.kind, f.name)
-		return 0
+		return nil
 	}
 	return c
 }

@@ -31,15 +31,14 @@ func getConfigCommand(a *command.App) *command.Command {
 	c := a.New("consul connect ca get-config [options]", "Prints the configuration of the certificate authority",
 		`Prints the configuration as JSON. Keys and tokens are shown as "hidden", which
 tells set-config to keep the stored value.`).WithClient(true)
-	c.Do = func([]string) int { // arguments are ignored, as in Consul
-		client, ok := c.Open()
-		if !ok {
-			return 1
+	c.Do = func([]string) error { // arguments are ignored, as in Consul
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		config, _, err := client.Connect().CAGetConfig(c.Query())
 		if err != nil {
-			c.Fail("Error querying CA configuration: %s", err)
-			return 1
+			return command.Failure("Error querying CA configuration: %s", err)
 		}
 		return c.JSON(config, "\t")
 	}
@@ -55,31 +54,27 @@ Changing the provider, key, root certificate or RootGeneration rotates the root.
 	file := c.Flags.String("config-file", "", "JSON file with Provider and Config, as get-config prints it.")
 	force := c.Flags.Bool("force-without-cross-signing", false,
 		"Rotate without having the current root cross-sign the new one. Connections fail until both sides have the new one.")
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if *file == "" {
-			c.Fail("The -config-file flag is required")
-			return 1
+			return command.Failure("The -config-file flag is required")
 		}
 		data, err := hclconf.ReadFile(*file)
 		if err != nil {
-			c.Fail("Error reading config file: %s", err)
-			return 1
+			return command.Failure("Error reading config file: %s", err)
 		}
 		var config api.CAConfig
 		dec := json.NewDecoder(bytes.NewReader(data))
 		dec.DisallowUnknownFields() // a misspelled "Config" would reset everything, and might rotate the root
 		if err := cmp.Or(hclconf.CheckJSON(*file, data), dec.Decode(&config)); err != nil {
-			c.Fail("Error parsing config file: %s", err)
-			return 1
+			return command.Failure("Error parsing config file: %s", err)
 		}
 		// Ignore the file's value: get-config prints the one used for the last change, and that must
 		// not force the next rotation.
 		config.ForceWithoutCrossSigning = *force
 		if _, err := client.Connect().CASetConfig(&config, c.Write()); err != nil {
-			c.Fail("Error setting CA configuration: %s", err)
-			return 1
+			return command.Failure("Error setting CA configuration: %s", err)
 		}
 		c.Say("Configuration updated!")
-		return 0
+		return nil
 	})
 }

@@ -92,9 +92,9 @@ it before you share it.
 	c.Flags.StringVar(&b.output, "output", "",
 		"Path of the archive, without .tar.gz. Default: consul-debug-<time> in the working directory.")
 	c.Flags.BoolVar(&b.archive, "archive", true, "Write a .tar.gz archive instead of a directory.")
-	c.Do = func(args []string) int {
-		if !c.NoArguments(args) {
-			return 1
+	c.Do = func(args []string) error {
+		if err := command.NoArguments(args); err != nil {
+			return err
 		}
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
@@ -151,23 +151,20 @@ func (b *bundle) checkAgent() error {
 
 func (b *bundle) wants(target string) bool { return slices.Contains(b.capture, target) }
 
-// record writes the bundle and returns the exit code.
-func (b *bundle) record(ctx context.Context) int {
-	var ok bool
-	if b.client, ok = b.Open(); !ok {
-		return 1
+// record writes the bundle.
+func (b *bundle) record(ctx context.Context) error {
+	var err error
+	if b.client, err = b.Open(); err != nil {
+		return err
 	}
 	if err := b.prepare(); err != nil {
-		b.Fail("Capture validation failed: %s", err)
-		return 1
+		return command.Failure("Capture validation failed: %s", err)
 	}
 	if err := b.checkAgent(); err != nil {
-		b.Fail("Capture validation failed: %s", err)
-		return 1
+		return command.Failure("Capture validation failed: %s", err)
 	}
 	if err := os.Mkdir(b.output, 0o700); err != nil { // other users must not read it
-		b.Fail("Capture validation failed: could not create the output directory: %s", err)
-		return 1
+		return command.Failure("Capture validation failed: could not create the output directory: %s", err)
 	}
 	result := b.output
 	if b.archive {
@@ -184,24 +181,23 @@ func (b *bundle) record(ctx context.Context) int {
 	return b.finish(result)
 }
 
-// finish writes the index and the archive, and returns the exit code.
-func (b *bundle) finish(result string) int {
+// finish writes the index and the archive. It fails if a capture has failed.
+func (b *bundle) finish(result string) error {
 	b.save("index.json", index{
 		AgentVersion: b.version, Interval: b.interval.String(), Duration: b.duration.String(), Targets: b.capture, Errors: b.problems,
 	})
 	if b.archive {
 		if err := archiveDirectory(b.output); err != nil {
-			b.Fail("Archive creation failed: %s. The captured data is in %s", err, b.output)
-			return 1
+			return command.Failure("Archive creation failed: %s. The captured data is in %s", err, b.output)
 		}
 		b.Say("Saved debug archive: %s", result)
 	} else {
 		b.Say("Saved debug directory: %s", result)
 	}
 	if len(b.problems) > 0 {
-		return 1
+		return command.Exit(1)
 	}
-	return 0
+	return nil
 }
 
 // recordError prints an error and adds it to the index. The recording continues.

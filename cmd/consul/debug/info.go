@@ -12,16 +12,15 @@ import (
 func infoCommand(a *command.App) *command.Command {
 	c := a.New("consul info [options]", "Shows statistics of the agent",
 		"Prints statistics of the agent: build, services and checks, raft, gossip, runtime.").WithClient(false)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		self, err := client.Agent().Self()
 		if err != nil {
-			c.Fail("Error reading the agent's information: %s", err)
-			return 1
+			return command.Failure("Error reading the agent's information: %s", err)
 		}
 		stats, ok := self["Stats"]
 		if !ok {
-			c.Fail("The agent's reply has no Stats, which this command shows; is -http-addr the address of a Consul agent?")
-			return 1
+			return command.Failure("The agent's reply has no Stats, which this command shows; " +
+				"is -http-addr the address of a Consul agent?")
 		}
 		for _, group := range slices.Sorted(maps.Keys(stats)) {
 			values, ok := stats[group].(map[string]any)
@@ -33,6 +32,6 @@ func infoCommand(a *command.App) *command.Command {
 				c.Say("\t%s = %v", k, values[k])
 			}
 		}
-		return 0
+		return nil
 	})
 }

@@ -17,25 +17,24 @@ func monitorCommand(a *command.App) *command.Command {
 level may be more verbose than the agent's own.`).WithClient(false)
 	level := c.Flags.String("log-level", "INFO", "Lowest level to print: trace, debug, info, warn or error.")
 	json := c.Flags.Bool("log-json", false, "Print lines as JSON objects.")
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		lines, err := streamLog(ctx, client, *level, *json)
 		if err != nil {
-			c.Fail("Error starting monitor: %s", err)
-			return 1
+			return command.Failure("Error starting monitor: %s", err)
 		}
 		for {
 			select {
 			case <-ctx.Done():
-				return 0
+				return nil
 			case line, ok := <-lines:
 				if ctx.Err() != nil {
-					return 0
+					return nil
 				}
 				if !ok || line == "" {
-					c.Fail("Remote side ended the monitor! The agent has probably stopped: check that it runs, and repeat the command.")
-					return 1
+					return command.Failure("Remote side ended the monitor! The agent has probably stopped: check that it runs, " +
+						"and repeat the command.")
 				}
 				c.Say("%s", line)
 			}

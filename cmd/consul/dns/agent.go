@@ -25,12 +25,11 @@ type agent struct {
 // withAgent sets what a command does. It takes from least to most arguments, or any number above least if most is -1. An error is
 // printed after "Error " and the words in doing.
 func withAgent(c *command.Command, doing string, least, most int, do func(agent, []string) error) *command.Command {
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		for _, arg := range args {
 			name, _, _ := strings.Cut(strings.TrimLeft(arg, "-"), "=")
 			if strings.HasPrefix(arg, "-") && c.Flags.Lookup(name) != nil {
-				c.Fail("Error! -%s comes after an argument: put all options first", name)
-				return 1
+				return command.Failure("Error! -%s comes after an argument: put all options first", name)
 			}
 		}
 		if len(args) < least {
@@ -40,20 +39,19 @@ func withAgent(c *command.Command, doing string, least, most int, do func(agent,
 			return c.UsageError(fmt.Sprintf("Too many arguments (expected %d, got %d)", most, len(args)))
 		}
 		cfg := api.DefaultConfig()
-		client, ok := c.OpenWith(cfg)
-		if !ok {
-			return 1
+		client, err := c.OpenWith(cfg)
+		if err != nil {
+			return err
 		}
 		cfg.HttpClient.Transport = withParameters{cfg.HttpClient.Transport}
-		err := do(agent{c, client.Raw()}, args)
-		if err == nil {
-			return 0
+		err = do(agent{c, client.Raw()}, args)
+		switch {
+		case err == nil:
+			return nil
+		case errors.Is(err, errDeclined):
+			return command.Exit(1)
 		}
-		if !errors.Is(err, errDeclined) {
-			c.Fail("Error %s: %s", doing, err)
-			c.AdviseNoLeader(err)
-		}
-		return 1
+		return command.AdviseNoLeader(command.Failure("Error %s: %s", doing, err))
 	}
 	return c
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,11 +70,11 @@ Exit code 0: no fault; 1: at least one.`).WithClient(false)
 	c.Flags.Func("config-file", "Configuration file. May be repeated.", file)
 	data := c.Flags.String("data-dir", "", "The agent's data directory, if the configuration does not set it.")
 	format := c.Flags.String("format", "pretty", "Output format: pretty or json.")
-	c.Do = func(args []string) int {
-		switch {
-		case !c.NoArguments(args):
-			return 1
-		case *format != "pretty" && *format != "json":
+	c.Do = func(args []string) error {
+		if err := command.NoArguments(args); err != nil {
+			return err
+		}
+		if *format != "pretty" && *format != "json" {
 			return c.UsageError("-format must be pretty or json.")
 		}
 		unnamed := len(in.Files) == 0
@@ -88,9 +89,9 @@ Exit code 0: no fault; 1: at least one.`).WithClient(false)
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), runTimeout)
 		defer cancel()
-		found, ok := runChecks(ctx, c, m, in, unnamed)
-		if !ok {
-			return 1
+		found, err := runChecks(ctx, c, m, in, unnamed)
+		if err != nil {
+			return err
 		}
 		return report(c, found, *format)
 	}
@@ -127,24 +128,26 @@ func (p *checker) fault(check, cure, format string, args ...any) {
 	p.found = append(p.found, Finding{check, Fault, fmt.Sprintf(format, args...), cure})
 }
 
-// runChecks runs all checks. unnamed says that the user has not named the files of in. It prints an
-// error and returns false if it cannot create the API client.
-func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.Input, unnamed bool) ([]Finding, bool) {
+// runChecks runs all checks. unnamed says that the user has not named the files of in. It fails
+// only if it cannot create the API client.
+func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.Input, unnamed bool) ([]Finding, error) {
 	p := &checker{machine: m}
 	if unnamed {
-		var ok bool
-		if p.client, ok = c.Open(); !ok {
-			return nil, false
+		var err error
+		if p.client, err = c.Open(); err != nil {
+			return nil, err
 		}
 	}
 	if !unnamed || p.takeRunning(ctx) {
 		p.readFiles(in)
 	}
 	if p.Settings == nil {
-		return p.found, true
+		return p.found, nil
 	}
-	if !p.fromAgent && !p.connect(c) {
-		return nil, false
+	if !p.fromAgent {
+		if err := p.connect(c); err != nil {
+			return nil, err
+		}
 	}
 	for _, look := range []func(context.Context){
 		p.agent, p.leader, p.membership, p.addresses, p.ports, p.clock, p.limits, p.joining, p.data, p.backups,
@@ -156,7 +159,7 @@ func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.I
 	} {
 		look(ctx)
 	}
-	return p.found, true
+	return p.found, nil
 }
 
 // readFiles sets p.Settings, unless the configuration has errors.
@@ -197,17 +200,16 @@ func (p *checker) configuration(warnings []string) {
 
 // connect creates the API client. The address is the configured one, unless a flag or the
 // environment sets it.
-func (p *checker) connect(c *command.Command) bool {
+func (p *checker) connect(c *command.Command) error {
 	addr := c.Flags.Lookup("http-addr")
 	if addr.Value.String() == "" && os.Getenv(api.HTTPAddrEnvName) == "" && len(p.Addresses.HTTP) > 0 {
 		if err := addr.Value.Set(reachable(p.Addresses.HTTP[0]).String()); err != nil {
-			c.Fail("Error connecting to Consul agent: %s", err)
-			return false
+			return command.Failure("Error connecting to Consul agent: %s", err)
 		}
 	}
-	var ok bool
-	p.client, ok = c.Open()
-	return ok
+	var err error
+	p.client, err = c.Open()
+	return err
 }
 
 // agent reads the running agent's configuration and members. A stopped agent is not a fault,
@@ -273,8 +275,8 @@ func (p *checker) ownsData(self map[string]map[string]any) bool {
 	return err == nil && self["Config"]["NodeID"] == strings.TrimSpace(string(id))
 }
 
-// report prints the findings and returns the exit code.
-func report(c *command.Command, found []Finding, format string) int {
+// report prints the findings. The exit code is 1 if one is a fault.
+func report(c *command.Command, found []Finding, format string) error {
 	code := 0
 	count := map[Level]int{}
 	for _, f := range found {
@@ -284,7 +286,7 @@ func report(c *command.Command, found []Finding, format string) int {
 		code = 1
 	}
 	if format == "json" {
-		return max(code, c.JSON(found, "    "))
+		return cmp.Or(c.JSON(found, "    "), command.Exit(code))
 	}
 	for _, f := range found {
 		below := func(text string) command.Lines { return command.Lines(strings.ReplaceAll(text, "\n", "\n           ")) }
@@ -294,5 +296,5 @@ func report(c *command.Command, found []Finding, format string) int {
 		}
 	}
 	c.Say("%d ok, %d advice, %d faults", count[OK], count[Advice], count[Fault])
-	return code
+	return command.Exit(code)
 }

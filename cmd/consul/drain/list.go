@@ -81,22 +81,21 @@ It needs operator:read.
 Exit code 0: the list is complete; 1: an error; 2: a datacenter did not answer.`).WithClient(true)
 	c.Flags.Lookup("datacenter").Usage = "Datacenter to query. Default: all."
 	asJSON := c.JSONFormat()
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		all, failed, err := readAll(c, client)
 		if err != nil {
-			c.Fail("Error listing the drains: %s", err)
-			return 1
+			return command.Failure("Error listing the drains: %s", err)
 		}
-		code := 2 * min(failed, 1)
+		exit := command.Exit(2 * min(failed, 1))
 		switch {
 		case *asJSON:
-			return cmp.Or(c.JSON(all, "    "), code)
+			return cmp.Or(c.JSON(all, "    "), exit)
 		case len(all) == 0 && failed > 0:
 			c.Say("No active drain was found in the datacenters that answer.")
-			return code
+			return exit
 		case len(all) == 0:
 			c.Say("No active drain was found.")
-			return code
+			return exit
 		}
 		rows := [][]string{{"ID", "Datacenter", "Drains", "Ends", "Left", "Reason"}}
 		for _, d := range all {
@@ -105,7 +104,7 @@ Exit code 0: the list is complete; 1: an error; 2: a datacenter did not answer.`
 				[]string{d.ID, d.Datacenter, d.Selection(), d.Until.UTC().Format(time.RFC3339), left.String(), cmp.Or(d.Reason, "-")})
 		}
 		c.Table(rows)
-		return code
+		return exit
 	})
 }
 
@@ -114,19 +113,18 @@ func cancelCommand(a *command.App) *command.Command {
 		`Ends a drain, so that its instances return to the answers. The beginning of the ID is
 enough if it is unique. It needs operator:write.`).WithClient(true)
 	c.Flags.Lookup("datacenter").Usage = "Datacenter of the drain. Default: all are searched."
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		if len(args) != 1 || args[0] == "" {
 			return c.UsageError("The ID of one drain must be specified.")
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		if err := cancel(c, client, args[0]); err != nil {
-			c.Fail("Error cancelling drain %s: %s", args[0], err)
-			return 1
+			return command.Failure("Error cancelling drain %s: %s", args[0], err)
 		}
-		return 0
+		return nil
 	}
 	return c
 }

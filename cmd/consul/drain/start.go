@@ -43,32 +43,29 @@ with nowhere to go is still answered with its drained instances.
 	c.Flags.Var(&lasts, "for", "How long the drain lasts, at most 72h. Required.")
 	c.Flags.StringVar(&o.Reason, "reason", "", "Text that \"consul drain list\" shows.")
 	dry := c.Flags.Bool("dry-run", false, "Show the effects and start nothing.")
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		o.Zone, o.Service = zone.text, service.text
 		o.WholeDatacenter = o.Zone == "" && len(o.NodeMeta) == 0
 		if err := check(c, &o, dc.text, lasts.text); err != nil {
-			c.Fail("Error! %s", err)
-			return 1
+			return command.Failure("Error! %s", err)
 		}
 		body := order{DrainOrder: o, For: o.For.String(), DryRun: true}
 		var preview catalog.DrainPreview
 		if _, err := client.Raw().Write("/v1/drain", body, &preview, &api.WriteOptions{Datacenter: dc.text}); err != nil {
-			c.Fail("Error starting the drain: %s", explained(err))
-			return 1
+			return command.Failure("Error starting the drain: %s", explained(err))
 		}
 		showPreview(c, o.At(time.Now()), &preview)
 		if *dry {
 			c.Say("This was a dry run. No drain was started.")
-			return 0
+			return nil
 		}
 		body.DryRun = false
 		var d catalog.Drain
 		if _, err := client.Raw().Write("/v1/drain", body, &d, &api.WriteOptions{Datacenter: dc.text}); err != nil {
-			c.Fail("Error starting the drain: %s", err)
-			return 1
+			return command.Failure("Error starting the drain: %s", err)
 		}
 		c.Say("Drain %s has started, and ends at %s.", d.ID, d.Until.UTC().Format(time.RFC3339))
-		return 0
+		return nil
 	})
 }
 

@@ -21,20 +21,17 @@ func nodeFilterFlags(c *command.Command) *nodeFilter {
 	return s
 }
 
-// check validates the expressions. It prints an error and returns false if one is
-// invalid.
-func (s *nodeFilter) check(c *command.Command) bool {
+// check validates the expressions.
+func (s *nodeFilter) check() error {
 	for _, x := range []struct{ name, text string }{{"node", s.node}, {"service", s.service}, {"tag", s.tag}} {
 		if _, err := regexp.Compile(x.text); err != nil {
-			c.Fail("Failed to compile %s filter regexp: %s", x.name, err)
-			return false
+			return command.Failure("Failed to compile %s filter regexp: %s", x.name, err)
 		}
 	}
 	if s.tag != "" && s.service == "" {
-		c.Fail("Cannot provide tag filter without service filter.")
-		return false
+		return command.Failure("Cannot provide tag filter without service filter.")
 	}
-	return true
+	return nil
 }
 
 func eventCommand(a *command.App) *command.Command {
@@ -47,12 +44,12 @@ not guaranteed, and the payload must be short.
     $ consul event -name=rotate -service=web -tag=canary`).WithClient(true)
 	name := c.Flags.String("name", "", "Name of the event.")
 	filter := nodeFilterFlags(c)
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		if *name == "" {
 			return c.UsageError("Event name must be specified")
 		}
-		if !filter.check(c) {
-			return 1
+		if err := filter.check(); err != nil {
+			return err
 		}
 		var payload []byte
 		switch len(args) {
@@ -62,19 +59,18 @@ not guaranteed, and the payload must be short.
 		default:
 			return c.UsageError("Too many command line arguments.")
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		id, _, err := client.Event().Fire(&api.UserEvent{
 			Name: *name, Payload: payload, NodeFilter: filter.node, ServiceFilter: filter.service, TagFilter: filter.tag,
 		}, c.Write())
 		if err != nil {
-			c.Fail("Error firing event: %s", err)
-			return 1
+			return command.Failure("Error firing event: %s", err)
 		}
 		c.Say("Event ID: %s", id)
-		return 0
+		return nil
 	}
 	return c
 }

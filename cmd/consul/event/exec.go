@@ -64,25 +64,23 @@ of the job by gossip, so a node may miss it.
 		"Time to let the job replicate to all servers before the agents are notified.")
 	c.Flags.BoolVar(&x.verbose, "verbose", false, "Print the progress of the job.")
 	shell := c.Flags.Bool("shell", true, "Run the program in a shell.")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		job, err := x.job(args, *shell)
 		if err != nil {
-			c.Fail("%s", err)
-			return 1
+			return err
 		}
-		switch {
-		case job == nil:
+		if job == nil {
 			return c.UsageError("Must specify a command to execute")
-		case !x.filter.check(c):
-			return 1
 		}
-		var ok bool
-		if x.client, ok = c.Open(); !ok {
-			return 1
+		if err := x.filter.check(); err != nil {
+			return err
+		}
+		if x.client, err = c.Open(); err != nil {
+			return err
 		}
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
-		return x.run(ctx, job)
+		return command.Exit(x.run(ctx, job))
 	}
 	return c
 }
@@ -112,7 +110,7 @@ func (x *execution) job(args []string, shell bool) (*remoteexec.Job, error) {
 	return job, nil
 }
 
-// run executes the job on the nodes and returns the exit code.
+// run executes the job on the nodes and returns the exit code. It prints errors at once, because the cleanup may wait or fail too.
 func (x *execution) run(ctx context.Context, job *remoteexec.Job) (code int) {
 	if err := x.open(ctx); err != nil {
 		x.Fail("Failed to create session for the job: %s", err)

@@ -91,7 +91,7 @@ With -top it lists the names that clients queried most in the last 10 to 20 minu
 	c.Flags.StringVar(&assumed.Client, "from-addr", "", "Explain for the client with this IP address, by client_localities and Sticky.")
 	policy := c.Flags.String("policy", "",
 		"Explain as if the traffic-policy in this file (HCL or JSON; - for standard input) were written.")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		assumes := assumed != whatIf{} || *policy != ""
 		if assumes && (*most != 0 || namesConnection(args)) {
 			return c.UsageError("-from-zone, -from-region, -from-addr and -policy need a DNS name, such as web.service.consul.")
@@ -102,20 +102,18 @@ With -top it lists the names that clients queried most in the last 10 to 20 minu
 		if len(args) != 1 && len(args) != 2 {
 			return c.UsageError("Expected a name and optionally a type, or two services.")
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		if namesConnection(args) {
 			return intention.Explain(c, client, args)
 		}
 		var e explanation
-		var err error
 		assumed.Name, assumed.Type = args[0], strings.ToUpper(cmp.Or(strings.Join(args[1:], ""), "A"))
 		if *policy != "" {
 			if assumed.Policy, err = config.Read(c, *policy); err != nil {
-				c.Fail("Error reading the policy: %s", err)
-				return 1
+				return command.Failure("Error reading the policy: %s", err)
 			}
 		}
 		if assumes {
@@ -124,11 +122,10 @@ With -top it lists the names that clients queried most in the last 10 to 20 minu
 			_, err = client.Raw().Query(explainPath+"/"+url.PathEscape(assumed.Name)+"/"+assumed.Type, &e, &api.QueryOptions{})
 		}
 		if err != nil {
-			c.Fail("Error explaining the DNS query for %s: %s", args[0], err)
-			return 1
+			return command.Failure("Error explaining the DNS query for %s: %s", args[0], err)
 		}
 		printExplanation(c, &e)
-		return 0
+		return nil
 	}
 	return c
 }
@@ -230,13 +227,13 @@ func yesOrNo(yes bool) string {
 }
 
 // showTop prints the n most queried names.
-func showTop(c *command.Command, n int, args []string) int {
+func showTop(c *command.Command, n int, args []string) error {
 	if len(args) != 0 || n < 0 {
 		return c.UsageError("-top takes a number above 0 and no name.")
 	}
-	client, ok := c.Open()
-	if !ok {
-		return 1
+	client, err := c.Open()
+	if err != nil {
+		return err
 	}
 	var top struct {
 		Seconds   float64
@@ -247,12 +244,11 @@ func showTop(c *command.Command, n int, args []string) int {
 		}
 	}
 	if _, err := client.Raw().Query(fmt.Sprintf("/v1/internal/dns/top/%d", n), &top, &api.QueryOptions{}); err != nil {
-		c.Fail("Error reading the most queried names: %s", err)
-		return 1
+		return command.Failure("Error reading the most queried names: %s", err)
 	}
 	c.Say("%d queries in %.1f seconds", top.Questions, top.Seconds)
 	if len(top.Names) == 0 {
-		return 0
+		return nil
 	}
 	c.Say("")
 	table := [][]string{{"Name", "Type", "Questions", "Share", "Last status"}}
@@ -265,5 +261,5 @@ func showTop(c *command.Command, n int, args []string) int {
 			[]string{v.Name, v.Type, count, fmt.Sprintf("%.1f%%", 100*float64(v.Questions)/float64(top.Questions)), v.Status})
 	}
 	c.Table(table)
-	return 0
+	return nil
 }

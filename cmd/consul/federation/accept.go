@@ -22,13 +22,13 @@ copies, so run "consul snapshot save" first.
 After a promotion, accepting the new primary makes this datacenter follow it without
 verifying the promoting token; that needs acl:write too. It also ends the report of
 changes that were never copied.`).WithClient(true)
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		if len(args) != 1 {
 			return c.UsageError("The name of one datacenter must be specified.")
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		var out struct {
 			Replicates bool
@@ -37,12 +37,11 @@ changes that were never copied.`).WithClient(true)
 			Follows    bool
 		}
 		if _, err := client.Raw().Write("/v1/operator/federation/accept/"+url.PathEscape(args[0]), nil, &out, nil); err != nil {
-			c.Fail("Error accepting datacenter %s: %s", args[0], err)
-			return 1
+			return command.Failure("Error accepting datacenter %s: %s", args[0], err)
 		}
 		if out.Follows {
 			c.Say("Datacenter %s is the primary of this one now.", args[0])
-			return 0
+			return nil
 		}
 		if out.Cluster != "" {
 			c.Say("Datacenter %s is the cluster %s.", args[0], out.Cluster)
@@ -54,11 +53,11 @@ changes that were never copied.`).WithClient(true)
 			c.Say("Replication continues, and replaces the copies of the former data.")
 		}
 		if out.NamesKept != "" {
-			c.Fail("Error telling datacenter %s, whose former names are therefore still answered; repeat the command: %s",
+			return command.Failure("Error telling datacenter %s, whose former names are therefore still answered; repeat the command: "+
+				"%s",
 				args[0], out.NamesKept)
-			return 1
 		}
-		return 0
+		return nil
 	}
 	return c
 }

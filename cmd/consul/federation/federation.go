@@ -22,20 +22,19 @@ datacenter's DNS names stop resolving.
 
 Stop or disconnect the datacenter's servers first. To add the datacenter again, join
 one of its servers: consul join -wan ADDRESS.`).WithClient(true)
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		if len(args) != 1 {
 			return c.UsageError("The name of one datacenter must be specified.")
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		if _, err := client.Raw().Write("/v1/operator/federation/forget/"+url.PathEscape(args[0]), nil, nil, nil); err != nil {
-			c.Fail("Error removing datacenter %s: %s", args[0], err)
-			return 1
+			return command.Failure("Error removing datacenter %s: %s", args[0], err)
 		}
 		c.Say("Datacenter %s is removed.", args[0])
-		return 0
+		return nil
 	}
 	return c
 }

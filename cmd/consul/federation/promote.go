@@ -6,9 +6,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
 	"consul.internal/cmd/consul/command"
 	"consul.internal/model/promotion"
-	"github.com/hashicorp/consul/api"
 )
 
 func federationPromoteCommand(a *command.App) *command.Command {
@@ -25,38 +26,36 @@ and have acl:write and operator:write. Keep that token until all datacenters fol
 	dryRun := c.Flags.Bool("dry-run", false, "Only show what the promotion would do.")
 	yes := c.Flags.Bool("yes", false, "Do not ask for confirmation.")
 	force := c.Flags.Bool("force", false, "Promote although the primary answers and cannot hand over, or some of its objects were never copied.")
-	return c.DoWithClient(func(client *api.Client) int {
-		promote := func(dryRun, handover bool) (out promotion.Outcome, ok bool) {
+	return c.DoWithClient(func(client *api.Client) error {
+		promote := func(dryRun, handover bool) (out promotion.Outcome, err error) {
 			in := struct{ DryRun, Force, Handover bool }{dryRun, *force, handover}
-			_, err := client.Raw().Write("/v1/operator/federation/promote", in, &out, c.Write())
-			if err != nil {
-				c.Fail("Error promoting the datacenter: %s", err)
+			if _, err := client.Raw().Write("/v1/operator/federation/promote", in, &out, c.Write()); err != nil {
+				return out, command.Failure("Error promoting the datacenter: %s", err)
 			}
-			return out, err == nil
+			return out, nil
 		}
-		plan, ok := promote(true, false)
+		plan, err := promote(true, false)
 		switch {
-		case !ok:
-			return 1
+		case err != nil:
+			return err
 		case !plan.Needed:
 			c.Say("Datacenter %s is the primary already.", plan.Datacenter)
-			return 0
+			return nil
 		}
 		printPlan(c, &plan)
 		switch {
 		case *dryRun:
 			c.Say("Dry run: nothing was changed.")
-			return 0
+			return nil
 		case !*yes && !c.Confirm(fmt.Sprintf("Make %s the primary?", plan.Datacenter)):
-			c.Fail("The promotion was not confirmed, and nothing was changed. In a script, use -yes.")
-			return 1
+			return command.Failure("The promotion was not confirmed, and nothing was changed. In a script, use -yes.")
 		}
-		done, ok := promote(false, plan.Handover)
-		if !ok {
-			return 1
+		done, err := promote(false, plan.Handover)
+		if err != nil {
+			return err
 		}
 		printOutcome(c, &plan, &done)
-		return 0
+		return nil
 	})
 }
 

@@ -41,12 +41,11 @@ The datacenters of Consul that the servers follow come first, as the leader sees
 the address in use, the nodes, services and instances that are read, the instances
 that are published, and any problems.
 Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).WithClient(true)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		var o overview
 		_, err := client.Raw().Query("/v1/operator/federation/status", &o, c.Query())
 		if status, _ := errors.AsType[api.StatusError](err); err != nil && status.Code != http.StatusNotFound {
-			c.Fail("Error reading the state of the federation: %s", err)
-			return 1
+			return command.Failure("Error reading the state of the federation: %s", err)
 		}
 		followed, followedErr := readFollowed(c, client, &o)
 		code := showFollowed(c, followed)
@@ -59,13 +58,12 @@ Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).Wi
 			code = max(code, showOverview(c, &o))
 		}
 		if followedErr != nil {
-			c.Fail("Error reading the followed datacenters: %s", followedErr)
-			return 1
+			return command.Failure("Error reading the followed datacenters: %s", followedErr)
 		}
 		if len(followed) == 0 {
 			c.Say("No datacenter of Consul is followed.")
 		}
-		return code
+		return command.Exit(code)
 	})
 }
 

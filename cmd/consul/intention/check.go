@@ -29,15 +29,14 @@ func checkCommand(a *command.App) *command.Command {
 1 if they are denied, and 2 after an error. "consul explain SRC DST" gives the reason.
 If DST is on trial, a second line says so. The first line and the exit code tell what
 applies after the trial.`).WithClient(true)
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		names, err := serviceNames(args)
 		if err != nil {
-			c.Fail("Error: %s", err)
-			return 2
+			return command.WithCode(2, command.Failure("Error: %s", err))
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 2
+		client, err := c.Open()
+		if err != nil {
+			return command.WithCode(2, err)
 		}
 		// The public endpoint ignores default_intention_policy, so it is only a fallback for Consul agents.
 		d, err := decide(c, client, names)
@@ -45,17 +44,16 @@ applies after the trial.`).WithClient(true)
 			d.Allowed, _, err = client.Connect().IntentionCheck(&api.IntentionCheck{Source: names[0], Destination: names[1]}, c.Query())
 		}
 		if err != nil {
-			c.Fail("Error checking whether intentions allow the connection: %s", err)
-			return 2
+			return command.WithCode(2, command.Failure("Error checking whether intentions allow the connection: %s", err))
 		}
 		c.Say("%s", verdict(d.Allowed))
 		if d.TrialUntil != nil {
 			c.Say("On trial: denied connections to %s are let through until %s.", names[1], intention.Trial{Until: *d.TrialUntil})
 		}
 		if !d.Allowed {
-			return 1
+			return command.Exit(1)
 		}
-		return 0
+		return nil
 	}
 	return c
 }

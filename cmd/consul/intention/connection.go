@@ -13,13 +13,12 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Explain prints where connections from args[0] to args[1] go, and which intentions decide them. It returns the exit code.
-func Explain(c *command.Command, client *api.Client, args []string) int {
+// Explain prints where connections from args[0] to args[1] go, and which intentions decide them.
+func Explain(c *command.Command, client *api.Client, args []string) error {
 	const failed = "Error explaining which intention applies to the connection: %s"
 	names, err := serviceNames(args)
 	if err != nil {
-		c.Fail(failed, err)
-		return 1
+		return command.Failure(failed, err)
 	}
 	route := routeOf(c, client, names)
 	offline := route != nil && route.Stale
@@ -41,8 +40,7 @@ func Explain(c *command.Command, client *api.Client, args []string) int {
 			case err == nil:
 				t.Decision = &d
 			case !offline && len(targets) == 1:
-				c.Fail(failed, err)
-				return 1
+				return command.Failure(failed, err)
 			}
 		}
 		explainDecision(c, pair, names[0], t)
@@ -59,7 +57,7 @@ func Explain(c *command.Command, client *api.Client, args []string) int {
 		explainShares(c, names[1], nil)
 	}
 	explainProxy(c, client, names[0], names[1])
-	return 0
+	return nil
 }
 
 // explainDecision prints the intentions that decide connections from source to a target.

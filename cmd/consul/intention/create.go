@@ -27,7 +27,7 @@ for all services. With -file the arguments are JSON files with one intention eac
 	c.Flags.Var(&meta, "meta", "Metadata of the intention, as key=value. May be repeated.")
 	c.Exclusive("allow", "deny")
 	c.Exclusive("file", "deny")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		var all []*api.Intention
 		var err error
 		if *files {
@@ -36,20 +36,18 @@ for all services. With -file the arguments are JSON files with one intention eac
 			all, err = fromArguments(args, *deny, meta)
 		}
 		if err != nil {
-			c.Fail("Error: %s", err)
-			return 1
+			return command.Failure("Error: %s", err)
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		for _, i := range all {
 			if err := create(c, client.Connect(), i, *replace); err != nil {
-				c.Fail("Error creating intention %q: %s", i, err)
-				return 1
+				return command.Failure("Error creating intention %q: %s", i, err)
 			}
 		}
-		return 0
+		return nil
 	}
 	return c
 }

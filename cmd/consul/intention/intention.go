@@ -35,10 +35,9 @@ func parentCommand(a *command.App) *command.Command {
 }
 
 // openForOne checks that args is either an ID or a source and destination, then opens a client.
-func openForOne(c *command.Command, args []string) (*api.Client, bool) {
+func openForOne(c *command.Command, args []string) (*api.Client, error) {
 	if len(args) != 1 && len(args) != 2 {
-		c.Fail("Error: command requires exactly 1 or 2 arguments: an ID, or source and destination")
-		return nil, false
+		return nil, command.Failure("Error: command requires exactly 1 or 2 arguments: an ID, or source and destination")
 	}
 	return c.Open()
 }
@@ -46,13 +45,12 @@ func openForOne(c *command.Command, args []string) (*api.Client, bool) {
 func getCommand(a *command.App) *command.Command {
 	c := a.New("consul intention get [options] SRC DST", "Shows an intention",
 		`Shows the intention with this source and destination. A single argument is an ID.`).WithClient(true)
-	c.Do = func(args []string) int {
-		client, ok := openForOne(c, args)
-		if !ok {
-			return 1
+	c.Do = func(args []string) error {
+		client, err := openForOne(c, args)
+		if err != nil {
+			return err
 		}
 		var i *api.Intention
-		var err error
 		wanted := fmt.Sprintf("ID %q", args[0])
 		if len(args) == 1 {
 			//lint:ignore SA1019 only the older endpoints have IDs
@@ -63,18 +61,16 @@ func getCommand(a *command.App) *command.Command {
 		}
 		switch {
 		case err != nil:
-			c.Fail("Error reading the intention: %s", err)
-			return 1
+			return command.Failure("Error reading the intention: %s", err)
 		case i == nil:
-			c.Fail("Intention not found with %s", wanted)
-			return 1
+			return command.Failure("Intention not found with %s", wanted)
 		}
 		return show(c, i)
 	}
 	return c
 }
 
-func show(c *command.Command, i *api.Intention) int {
+func show(c *command.Command, i *api.Intention) error {
 	rows := slices.DeleteFunc([][]string{
 		{"Source:", sourceOf(i)}, {"Destination:", i.DestinationString()},
 		{"Action:", string(i.Action)}, {"ID:", i.ID}, {"Description:", i.Description},
@@ -84,7 +80,7 @@ func show(c *command.Command, i *api.Intention) int {
 	}
 	c.Table(append(rows, []string{"Created At:", i.CreatedAt.UTC().Format(time.RFC850)}))
 	if len(i.Permissions) == 0 {
-		return 0
+		return nil
 	}
 	c.Say("Permissions:")
 	return c.JSON(i.Permissions, "  ")
@@ -101,12 +97,11 @@ func sourceOf(i *api.Intention) string {
 func deleteCommand(a *command.App) *command.Command {
 	c := a.New("consul intention delete [options] SRC DST", "Deletes an intention",
 		`Deletes the intention with this source and destination. A single argument is an ID.`).WithClient(true)
-	c.Do = func(args []string) int {
-		client, ok := openForOne(c, args)
-		if !ok {
-			return 1
+	c.Do = func(args []string) error {
+		client, err := openForOne(c, args)
+		if err != nil {
+			return err
 		}
-		var err error
 		if len(args) == 1 {
 			//lint:ignore SA1019 only the older endpoints have IDs
 			_, err = client.Connect().IntentionDelete(args[0], c.Write())
@@ -114,11 +109,10 @@ func deleteCommand(a *command.App) *command.Command {
 			_, err = client.Connect().IntentionDeleteExact(args[0], args[1], c.Write())
 		}
 		if err != nil {
-			c.Fail("Error deleting the intention: %s", err)
-			return 1
+			return command.Failure("Error deleting the intention: %s", err)
 		}
 		c.Say("Intention deleted.")
-		return 0
+		return nil
 	}
 	return c
 }
@@ -126,26 +120,24 @@ func deleteCommand(a *command.App) *command.Command {
 func listCommand(a *command.App) *command.Command {
 	c := a.New("consul intention list [options]", "Lists all intentions",
 		`Lists the intentions, highest precedence first. The exit code is 2 if there are none.`).WithClient(true)
-	c.Do = func([]string) int {
-		client, ok := c.Open()
-		if !ok {
-			return 1
+	c.Do = func([]string) error {
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		all, _, err := client.Connect().Intentions(c.Query())
 		if err != nil {
-			c.Fail("Error listing the intentions: %s", err)
-			return 1
+			return command.Failure("Error listing the intentions: %s", err)
 		}
 		if len(all) == 0 {
-			c.Fail("There are no intentions.")
-			return 2
+			return command.WithCode(2, command.Failure("There are no intentions."))
 		}
 		rows := [][]string{{"ID", "Source", "Action", "Destination", "Precedence"}}
 		for _, i := range all {
 			rows = append(rows, []string{i.ID, sourceOf(i), string(i.Action), i.DestinationString(), fmt.Sprint(i.Precedence)})
 		}
 		c.Table(rows)
-		return 0
+		return nil
 	}
 	return c
 }
@@ -157,14 +149,13 @@ which they are evaluated.`).WithClient(true)
 	source := c.Flags.Bool("source", false, "The service is the source.")
 	c.Flags.Bool("destination", false, "The service is the destination. This is the default.")
 	c.Exclusive("source", "destination")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		if len(args) != 1 {
-			c.Fail("Error: command requires exactly one argument: src or dst")
-			return 1
+			return command.Failure("Error: command requires exactly one argument: src or dst")
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		match := &api.IntentionMatch{By: api.IntentionMatchDestination, Names: args}
 		if *source {
@@ -172,13 +163,12 @@ which they are evaluated.`).WithClient(true)
 		}
 		found, _, err := client.Connect().IntentionMatch(match, c.Query())
 		if err != nil {
-			c.Fail("Error matching the intentions: %s", err)
-			return 1
+			return command.Failure("Error matching the intentions: %s", err)
 		}
 		for _, i := range found[args[0]] {
 			c.Say("%s", i)
 		}
-		return 0
+		return nil
 	}
 	return c
 }

@@ -31,8 +31,9 @@ type share struct {
 // sharesOf returns how the agent divides the connections to a service.
 func sharesOf(c *command.Command, service string) (shares []share, err error) {
 	cfg := api.DefaultConfig()
-	client, ok := c.OpenWith(cfg)
-	if !ok {
+	client, err := c.OpenWith(cfg)
+	if err != nil {
+		c.Report(err) // the explanation goes on without the shares
 		return nil, nil
 	}
 	cfg.HttpClient.Transport = steeredTransport{cfg.HttpClient.Transport}

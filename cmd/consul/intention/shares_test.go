@@ -29,10 +29,10 @@ func TestSharesAreShown(t *testing.T) {
 		}))
 		var out bytes.Buffer
 		c := (&command.App{Out: &out, Err: &out}).New("consul test", "", "").WithClient(true)
-		c.Do = func([]string) int {
+		c.Do = func([]string) error {
 			client, _ := c.Open()
 			explainInstances(c, client, "db", true)
-			return 0
+			return nil
 		}
 		c.Run([]string{"-http-addr=" + agent.URL})
 		agent.Close()

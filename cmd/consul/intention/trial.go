@@ -26,20 +26,19 @@ The token needs intentions:write for DST. Without arguments the command lists th
 	length := c.Flags.Duration("for", 0, "Start a trial that ends after this time, at most 168h. It replaces a running one.")
 	end := c.Flags.Bool("end", false, "End the trial now.")
 	c.Exclusive("for", "end")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		changes := *end || *length != 0
 		if changes && len(args) != 1 || !changes && len(args) != 0 {
 			return c.UsageError("Error: give -for or -end and then one destination, or nothing to list the trials")
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		if !changes {
 			return listTrials(c, client)
 		}
 		var trial intention.Trial
-		var err error
 		if *end {
 			_, err = client.Raw().Delete(trialPath+args[0], c.Query())
 		} else {
@@ -47,11 +46,9 @@ The token needs intentions:write for DST. Without arguments the command lists th
 		}
 		switch status, _ := errors.AsType[api.StatusError](err); {
 		case status.Code == http.StatusNotFound:
-			c.Fail("Error changing the trial of %s: the agent runs a release without trials; upgrade it first", args[0])
-			return 1
+			return command.Failure("Error changing the trial of %s: the agent runs a release without trials; upgrade it first", args[0])
 		case err != nil:
-			c.Fail("Error changing the trial of %s: %s", args[0], err)
-			return 1
+			return command.Failure("Error changing the trial of %s: %s", args[0], err)
 		case *end:
 			c.Say("The intentions of %s are enforced.", args[0])
 		default:
@@ -61,16 +58,15 @@ The token needs intentions:write for DST. Without arguments the command lists th
 					"their intentions decide: put those on trial.", args[0])
 			}
 		}
-		return 0
+		return nil
 	}
 	return c
 }
 
-func listTrials(c *command.Command, client *api.Client) int {
+func listTrials(c *command.Command, client *api.Client) error {
 	var entries []*configentry.Entry
 	if _, err := client.Raw().Query("/v1/config/"+configentry.KindServiceIntentions, &entries, c.Query()); err != nil {
-		c.Fail("Error listing the trials: %s", err)
-		return 1
+		return command.Failure("Error listing the trials: %s", err)
 	}
 	rows, now := [][]string{{"Destination", "Until", "Left"}}, time.Now()
 	for _, e := range entries {
@@ -80,8 +76,8 @@ func listTrials(c *command.Command, client *api.Client) int {
 	}
 	if len(rows) == 1 {
 		c.Say("No service whose intentions the token may read is on trial.")
-		return 0
+		return nil
 	}
 	c.Table(rows)
-	return 0
+	return nil
 }

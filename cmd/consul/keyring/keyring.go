@@ -32,28 +32,27 @@ encrypt to the new key in every agent's configuration.`).WithClient(false)
 	remove := c.Flags.String("remove", "", "Remove this key from all members. It must not be in use.")
 	relay := c.Flags.Int("relay-factor", 0, "Number of other members that also relay each response, 0 to 5.")
 	local := c.Flags.Bool("local-only", false, "List only the pool of the agent's datacenter.")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		actions := 0
 		for _, given := range []bool{*list, *listPrimary, *install != "", *use != "", *remove != ""} {
 			if given {
 				actions++
 			}
 		}
+		if err := command.NoArguments(args); err != nil {
+			return err
+		}
 		switch {
-		case !c.NoArguments(args):
-			return 1
 		case actions != 1:
 			return c.UsageError("Exactly one of -list, -list-primary, -install, -use and -remove must be specified.")
 		case *relay < 0 || *relay > maxRelay:
-			c.Fail("Error parsing relay factor: %d is not in the range 0 to %d", *relay, maxRelay)
-			return 1
+			return command.Failure("Error parsing relay factor: %d is not in the range 0 to %d", *relay, maxRelay)
 		case *local && !*list && !*listPrimary:
-			c.Fail("Error: -local-only can only be used with -list and -list-primary")
-			return 1
+			return command.Failure("Error: -local-only can only be used with -list and -list-primary")
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		w := &api.WriteOptions{RelayFactor: uint8(*relay)}
 		switch op := client.Operator(); {
@@ -70,22 +69,20 @@ encrypt to the new key in every agent's configuration.`).WithClient(false)
 	return c
 }
 
-func keyringChange(c *command.Command, doing string, change func(string, *api.WriteOptions) error, key string, w *api.WriteOptions) int {
+func keyringChange(c *command.Command, doing string, change func(string, *api.WriteOptions) error, key string, w *api.WriteOptions) error {
 	c.Say("==> %s", doing)
 	if err := change(key, w); err != nil {
-		c.Fail("error: %s", err)
-		return 1
+		return command.Failure("error: %s", err)
 	}
 	c.Say("==> Done!")
-	return 0
+	return nil
 }
 
-func keyringList(c *command.Command, op *api.Operator, q *api.QueryOptions, primary bool) int {
+func keyringList(c *command.Command, op *api.Operator, q *api.QueryOptions, primary bool) error {
 	c.Say("==> Gathering installed encryption keys...")
 	pools, err := op.KeyringList(q)
 	if err != nil {
-		c.Fail("error: %s", err)
-		return 1
+		return command.Failure("error: %s", err)
 	}
 	c.Say("==> Done!")
 	for _, p := range pools {
@@ -108,5 +105,5 @@ func keyringList(c *command.Command, op *api.Operator, q *api.QueryOptions, prim
 			c.Say("  %s [%d/%d]", key, keys[key], p.NumNodes)
 		}
 	}
-	return 0
+	return nil
 }

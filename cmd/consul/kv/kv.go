@@ -25,18 +25,16 @@ func kvCommand(a *command.App) *command.Command {
 
 // keyArgument returns the KEY argument with any leading slash removed. If prefix is true, the
 // argument is optional, and "" selects all keys.
-func keyArgument(c *command.Command, args []string, prefix bool) (string, bool) {
+func keyArgument(args []string, prefix bool) (string, error) {
 	switch {
 	case len(args) > 1:
-		c.Fail("Error! Too many arguments (expected 1, got %d)", len(args))
-		return "", false
+		return "", command.Failure("Error! Too many arguments (expected 1, got %d)", len(args))
 	case len(args) == 0 && prefix:
-		return "", true
+		return "", nil
 	case len(args) == 0 || args[0] == "" && !prefix:
-		c.Fail("Error! Missing KEY argument")
-		return "", false
+		return "", command.Failure("Error! Missing KEY argument")
 	}
-	return strings.TrimPrefix(args[0], "/"), true
+	return strings.TrimPrefix(args[0], "/"), nil
 }
 
 // readData returns arg, the content of the file for @FILE, or standard input for "-".
@@ -77,14 +75,14 @@ exist, the exit code is 1.
 	c.Exclusive("keys", "base64")
 	c.Exclusive("recurse", "separator")
 	c.Requires("separator", "keys")
-	c.Do = func(args []string) int {
-		key, ok := keyArgument(c, args, *keys || *recurse)
-		if !ok {
-			return 1
+	c.Do = func(args []string) error {
+		key, err := keyArgument(args, *keys || *recurse)
+		if err != nil {
+			return err
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		switch {
 		case *keys && *recurse:
@@ -105,21 +103,21 @@ type getter struct {
 	base64, detailed bool
 }
 
-func (g *getter) names(client *api.Client, prefix, separator string) int {
+func (g *getter) names(client *api.Client, prefix, separator string) error {
 	names, _, err := client.KV().Keys(prefix, separator, g.Query())
 	if err != nil {
-		return g.failed(err)
+		return queryFailure(err)
 	}
 	for _, n := range names {
 		g.Data("%s", n)
 	}
-	return 0
+	return nil
 }
 
-func (g *getter) list(client *api.Client, prefix string) int {
+func (g *getter) list(client *api.Client, prefix string) error {
 	pairs, _, err := client.KV().List(prefix, g.Query())
 	if err != nil {
-		return g.failed(err)
+		return queryFailure(err)
 	}
 	for i, p := range pairs {
 		if !g.detailed {
@@ -131,28 +129,26 @@ func (g *getter) list(client *api.Client, prefix string) int {
 		}
 		g.details(p, g.value(p))
 	}
-	return 0
+	return nil
 }
 
-func (g *getter) get(client *api.Client, key string) int {
+func (g *getter) get(client *api.Client, key string) error {
 	p, _, err := client.KV().Get(key, g.Query())
 	switch {
 	case err != nil:
-		return g.failed(err)
+		return queryFailure(err)
 	case p == nil:
-		g.Fail("Error! No key exists at: %s", key)
-		return 1
+		return command.Failure("Error! No key exists at: %s", key)
 	case g.detailed:
 		g.details(p, command.Lines(g.value(p)))
 	default:
 		g.Data("%s", command.Lines(g.value(p)))
 	}
-	return 0
+	return nil
 }
 
-func (g *getter) failed(err error) int {
-	g.Fail("Error querying Consul agent: %s", err)
-	return 1
+func queryFailure(err error) error {
+	return command.Failure("Error querying Consul agent: %s", err)
 }
 
 func (g *getter) value(p *api.KVPair) string {
@@ -209,31 +205,28 @@ type putter struct {
 	session                       string
 }
 
-func (p *putter) run(args []string) int {
+func (p *putter) run(args []string) error {
 	pair, err := p.pair(args)
 	if err != nil {
-		p.Fail("Error! %s", err)
-		return 1
+		return command.Failure("Error! %s", err)
 	}
 	if p.index != 0 && !p.cas {
 		p.Fail("Warning: -modify-index has no effect without -cas") // not an error, because existing scripts pass it
 	}
-	client, ok := p.Open()
-	if !ok {
-		return 1
+	client, err := p.Open()
+	if err != nil {
+		return err
 	}
 	write, done, refused := p.writer(client.KV(), pair)
-	ok, err = write()
+	ok, err := write()
 	switch {
 	case err != nil:
-		p.Fail("Error! Failed writing data: %s", err)
-		return 1
+		return command.Failure("Error! Failed writing data: %s", err)
 	case !ok:
-		p.Fail("Error! %s", refused)
-		return 1
+		return command.Failure("Error! %s", refused)
 	}
 	p.Say("Success! %s: %s", done, pair.Key)
-	return 0
+	return nil
 }
 
 // pair validates the arguments and flags and builds the key-value pair to write.
@@ -305,32 +298,29 @@ exist is not an error.
 	cas := c.Flags.Bool("cas", false, "Delete only if the key has not changed since -modify-index.")
 	index := c.Flags.Uint64("modify-index", 0, "With -cas: the expected ModifyIndex of the key, above 0.")
 	recurse := c.Flags.Bool("recurse", false, "Delete all keys that begin with KEY_OR_PREFIX.")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		// The prefix is required, even if it is "", so that nobody deletes all keys by mistake.
-		key, ok := keyArgument(c, args, *recurse && len(args) > 0)
+		key, err := keyArgument(args, *recurse && len(args) > 0)
 		switch {
-		case !ok:
-			return 1
+		case err != nil:
+			return err
 		case *cas && *recurse:
-			c.Fail("Cannot specify both -cas and -recurse.")
-			return 1
+			return command.Failure("Cannot specify both -cas and -recurse.")
 		case !*cas && *index != 0:
-			c.Fail("Cannot specify -modify-index without -cas.")
-			return 1
+			return command.Failure("Cannot specify -modify-index without -cas.")
 		case *cas && *index == 0:
-			c.Fail("Cannot delete a key that does not exist. Provide a -modify-index greater than 0.")
-			return 1
+			return command.Failure("Cannot delete a key that does not exist. Provide a -modify-index greater than 0.")
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		return deleteKey(c, client.KV(), &api.KVPair{Key: key, ModifyIndex: *index}, *cas, *recurse)
 	}
 	return c
 }
 
-func deleteKey(c *command.Command, kv *api.KV, p *api.KVPair, cas, recurse bool) int {
+func deleteKey(c *command.Command, kv *api.KV, p *api.KVPair, cas, recurse bool) error {
 	var err error
 	deleted, what := true, "key"
 	switch {
@@ -344,12 +334,10 @@ func deleteKey(c *command.Command, kv *api.KV, p *api.KVPair, cas, recurse bool)
 	}
 	switch {
 	case err != nil:
-		c.Fail("Error! Failed deleting %s %s: %s", what, p.Key, err)
-		return 1
+		return command.Failure("Error! Failed deleting %s %s: %s", what, p.Key, err)
 	case !deleted:
-		c.Fail("Error! Did not delete key %s: CAS failed", p.Key)
-		return 1
+		return command.Failure("Error! Did not delete key %s: CAS failed", p.Key)
 	}
 	c.Say("Success! Deleted %s: %s", what, p.Key)
-	return 0
+	return nil
 }

@@ -22,19 +22,18 @@ func kvExportCommand(a *command.App) *command.Command {
 "consul kv import".
 
     $ consul kv export vault/ > vault.json`).WithClient(true)
-	c.Do = func(args []string) int {
-		prefix, ok := keyArgument(c, args, true)
-		if !ok {
-			return 1
+	c.Do = func(args []string) error {
+		prefix, err := keyArgument(args, true)
+		if err != nil {
+			return err
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		pairs, _, err := client.KV().List(prefix, c.Query())
 		if err != nil {
-			c.Fail("Error querying Consul agent: %s", err)
-			return 1
+			return command.Failure("Error querying Consul agent: %s", err)
 		}
 		list := make([]entry, len(pairs))
 		for i, p := range pairs {
@@ -57,19 +56,16 @@ The import is not atomic: if the agent refuses a key, the earlier ones are kept.
     $ consul kv import @vault.json
     $ consul kv export vault/ | consul kv import -http-addr=other:8500 -`).WithClient(true)
 	prefix := c.Flags.String("prefix", "", "Prefix to add to the name of each key.")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		switch {
 		case len(args) == 0:
-			c.Fail("Error! Missing DATA argument: give the JSON of \"consul kv export\", @FILE, or - for stdin")
-			return 1
+			return command.Failure("Error! Missing DATA argument: give the JSON of \"consul kv export\", @FILE, or - for stdin")
 		case len(args) > 1:
-			c.Fail("Error! Too many arguments (expected 1, got %d)", len(args))
-			return 1
+			return command.Failure("Error! Too many arguments (expected 1, got %d)", len(args))
 		}
 		text, err := readData(c, args[0])
 		if err != nil {
-			c.Fail("Error! %s", err)
-			return 1
+			return command.Failure("Error! %s", err)
 		}
 		name, file := strings.CutPrefix(args[0], "@")
 		if !file {
@@ -77,21 +73,19 @@ The import is not atomic: if the agent refuses a key, the earlier ones are kept.
 		}
 		list, err := parseExport(name, text, strings.TrimPrefix(*prefix, "/"), func(text string) { c.Fail("Warning: %s", text) })
 		if err != nil {
-			c.Fail("Cannot unmarshal data: %s%s", err, command.FileHint(args[0]))
-			return 1
+			return command.Failure("Cannot unmarshal data: %s%s", err, command.FileHint(args[0]))
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		for _, e := range list {
 			if err := put(client, c.Write(), &api.KVPair{Key: e.Key, Flags: e.Flags, Value: e.Value}); err != nil {
-				c.Fail("Error! Failed writing data for key %s: %s", e.Key, err)
-				return 1
+				return command.Failure("Error! Failed writing data for key %s: %s", e.Key, err)
 			}
 			c.Say("Imported: %s", e.Key)
 		}
-		return 0
+		return nil
 	}
 	return c
 }

@@ -60,27 +60,24 @@ killed, so is the program.
 	c.Flags.BoolVar(&l.verbose, "verbose", false, "Print the state of the lock.")
 	c.Flags.BoolVar(&l.stdin, "pass-stdin", false, "Let the program read standard input.")
 	c.Flags.BoolVar(&l.code, "child-exit-code", false, "Exit with 2 if the program fails. Otherwise its exit code is ignored.")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		switch {
 		case len(args) < 2:
 			return c.UsageError("Key prefix and child command must be specified")
 		case l.limit <= 0:
-			c.Fail("Lock holder limit must be positive: set -n to 1 or more")
-			return 1
+			return command.Failure("Lock holder limit must be positive: set -n to 1 or more")
 		case l.timeout < 0 || l.try < 0:
-			c.Fail("-timeout and -try must not be negative; 0 waits for the lock without a limit")
-			return 1
+			return command.Failure("-timeout and -try must not be negative; 0 waits for the lock without a limit")
 		case l.retries < 0:
-			c.Fail("-monitor-retry must not be negative")
-			return 1
+			return command.Failure("-monitor-retry must not be negative")
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
 		defer stop()
-		return l.run(ctx, client, strings.Trim(args[0], "/"), args[1:])
+		return command.Exit(l.run(ctx, client, strings.Trim(args[0], "/"), args[1:]))
 	}
 	return c
 }
@@ -143,6 +140,8 @@ func (l *locker) lock(client *api.Client, prefix, session string) (*heldLock, er
 	return &heldLock{fmt.Sprintf("semaphore at %s, limit %d", prefix, l.limit), s.Acquire, s.Release, s.Destroy, api.ErrSemaphoreInUse}, nil
 }
 
+// run holds the lock while the program runs, and returns the exit code. It prints errors at once, because the cleanup may
+// wait or fail too.
 func (l *locker) run(ctx context.Context, client *api.Client, prefix string, args []string) int {
 	session, end, err := l.session(client, prefix, args)
 	if err != nil {

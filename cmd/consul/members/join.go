@@ -11,13 +11,13 @@ func joinCommand(a *command.App) *command.Command {
 		"Makes a running agent join a cluster through the given addresses. One member\nthat answers is enough. "+
 			"To join at every start, set retry_join in the configuration.").WithClient(false)
 	wan := c.Flags.Bool("wan", false, "Join the WAN pool, which connects datacenters. The agent must be a server.")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		if len(args) == 0 {
 			return c.UsageError("At least one address to join must be specified.")
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		joined := 0
 		for _, addr := range args {
@@ -28,11 +28,10 @@ func joinCommand(a *command.App) *command.Command {
 			joined++
 		}
 		if joined == 0 {
-			c.Fail("Failed to join any nodes.")
-			return 1
+			return command.Failure("Failed to join any nodes.")
 		}
 		c.Say("Successfully joined cluster by contacting %d nodes.", joined)
-		return 0
+		return nil
 	}
 	return c
 }
@@ -45,19 +44,18 @@ removed from the raft cluster. A member that is alive joins again by itself.
 If the agent is a server, NAME.DATACENTER selects a server of another datacenter.`).WithClient(false)
 	prune := c.Flags.Bool("prune", false, "Also remove the member from the list of members, even if it has already left.")
 	wan := c.Flags.Bool("wan", false, "Apply to the WAN pool only.")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		if len(args) != 1 {
 			return c.UsageError("A single node name must be specified to force leave.")
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		if err := client.Agent().ForceLeaveOptions(args[0], api.ForceLeaveOpts{Prune: *prune, WAN: *wan}, nil); err != nil {
-			c.Fail("Error force leaving: %s", err)
-			return 1
+			return command.Failure("Error force leaving: %s", err)
 		}
-		return 0
+		return nil
 	}
 	return c
 }

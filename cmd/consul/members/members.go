@@ -26,31 +26,29 @@ func membersCommand(a *command.App) *command.Command {
 	status := c.Flags.String("status", ".*", "Only members whose status matches this regular expression.")
 	segment := c.Flags.String("segment", api.AllSegments, "Only members of this network segment.")
 	filter := c.Flags.String("filter", "", "Filter expression, such as Name == \"web1\".")
-	c.Do = func(args []string) int {
-		if !c.NoArguments(args) {
-			return 1
+	c.Do = func(args []string) error {
+		if err := command.NoArguments(args); err != nil {
+			return err
 		}
 		match, err := regexp.Compile(*status)
 		if err != nil {
-			c.Fail("Failed to compile status regexp: %v", err)
-			return 1
+			return command.Failure("Failed to compile status regexp: %v", err)
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		members, err := client.Agent().MembersOpts(api.MembersOpts{WAN: *wan, Segment: *segment, Filter: *filter})
 		if err != nil {
-			c.Fail("Error retrieving members: %s", err)
-			return 1
+			return command.Failure("Error retrieving members: %s", err)
 		}
 		rows := memberRows(members, match, *detailed)
 		if len(rows) < 2 {
-			return noMembers
+			return command.Exit(noMembers)
 		}
 		c.Table(rows)
 		c.WarnOfClusters(client)
-		return 0
+		return nil
 	}
 	return c
 }

@@ -13,34 +13,31 @@ func rttCommand(a *command.App) *command.Command {
 		`Estimates the network's round-trip time between two nodes from their gossip
 coordinates. The second node is the agent's own by default.`).WithClient(false)
 	wan := c.Flags.Bool("wan", false, "The nodes are servers of any datacenter, written as NODE.DATACENTER.")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		if len(args) != 1 && len(args) != 2 {
 			return c.UsageError("One or two node names must be specified")
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		if len(args) == 1 {
-			own, ok := agentNodeName(c, client, *wan)
-			if !ok {
-				return 1
+			own, err := agentNodeName(client, *wan)
+			if err != nil {
+				return err
 			}
 			args = []string{args[0], own}
 		}
 		coords, kind, err := coordinates(client, *wan)
 		if err != nil {
-			c.Fail("Error reading the network coordinates of the nodes: %s", err)
-			return 1
+			return command.Failure("Error reading the network coordinates of the nodes: %s", err)
 		}
 		for _, name := range args {
 			switch {
 			case *wan && !strings.Contains(name, "."):
-				c.Fail("Node names must be specified as <node name>.<datacenter> with -wan, but %q is not", name)
-				return 1
+				return command.Failure("Node names must be specified as <node name>.<datacenter> with -wan, but %q is not", name)
 			case len(coords[name]) == 0:
-				c.Fail("Could not find a coordinate for node %q", name)
-				return 1
+				return command.Failure("Could not find a coordinate for node %q", name)
 			}
 		}
 		for area, x := range coords[args[0]] {
@@ -50,28 +47,26 @@ coordinates. The second node is the agent's own by default.`).WithClient(false)
 			}
 			ms := x.Coord.DistanceTo(y.Coord).Seconds() * 1000
 			c.Say("Estimated %s <-> %s rtt: %.3f ms (using %s coordinates)", args[0], args[1], ms, kind)
-			return 0
+			return nil
 		}
-		c.Fail("Could not find a common coordinate for nodes %q and %q: "+
+		return command.Failure("Could not find a common coordinate for nodes %q and %q: "+
 			"they are in different network segments, or their coordinates are incompatible", args[0], args[1])
-		return 1
 	}
 	return c
 }
 
 // agentNodeName returns the agent's node name, suffixed with its datacenter if wan is true.
-func agentNodeName(c *command.Command, client *api.Client, wan bool) (string, bool) {
+func agentNodeName(client *api.Client, wan bool) (string, error) {
 	self, err := client.Agent().Self()
 	if err != nil {
-		c.Fail("Unable to look up the agent's info: %s", err)
-		return "", false
+		return "", command.Failure("Unable to look up the agent's info: %s", err)
 	}
 	name, _ := self["Config"]["NodeName"].(string)
 	if wan {
 		dc, _ := self["Config"]["Datacenter"].(string)
 		name += "." + dc
 	}
-	return name, true
+	return name, nil
 }
 
 // coordinates returns the coordinates of all nodes by name and area. Only coordinates in

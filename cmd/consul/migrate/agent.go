@@ -48,17 +48,16 @@ could not be converted.`)
 	for _, name := range []string{"new-ca-file", "new-client-cert", "new-client-key", "new-tls-server-name"} {
 		c.Requires(name, "new-http-addr")
 	}
-	c.Do = func(args []string) int {
-		if !c.NoArguments(args) {
-			return 1
+	c.Do = func(args []string) error {
+		if err := command.NoArguments(args); err != nil {
+			return err
 		}
 		if len(o.Config) == 0 {
 			o.Config = []string{"/etc/consul.d"}
 		}
 		r, err := convert(o, address, tls)
 		if err != nil {
-			c.Fail("Error converting the agent: %s", err)
-			return 1
+			return command.Failure("Error converting the agent: %s", err)
 		}
 		c.Table([][]string{
 			{"Node " + r.Node, "Services", "Checks"},
@@ -77,9 +76,9 @@ could not be converted.`)
 			c.Say("Wrote %s and %s. Stop the old agent, then start: consul agent -config-dir=%[1]s", o.NewConfigDir, o.NewDataDir)
 		}
 		if len(r.Lost) > 0 {
-			return 2
+			return command.Exit(2)
 		}
-		return 0
+		return nil
 	}
 	return c
 }

@@ -74,13 +74,13 @@ not be copied, or changed during the copy.`).WithClient(false)
 	c.Flags.StringVar(&m.tls.KeyFile, "source-client-key", "", "Private key file for -source-client-cert.")
 	c.Flags.StringVar(&m.tls.ServerName, "source-tls-server-name", "", "Name expected in the source's certificate.")
 	c.Requires("prune", "only", "prefix")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		if len(args) != 1 {
 			return c.UsageError("The address of one agent of the source must be specified, after all options.")
 		}
 		cfg := api.DefaultConfig()
-		if _, ok := c.OpenWith(cfg); !ok {
-			return 1
+		if _, err := c.OpenWith(cfg); err != nil {
+			return err
 		}
 		m.to = m.cluster("destination", clientOf(cfg))
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -88,15 +88,13 @@ not be copied, or changed during the copy.`).WithClient(false)
 		same, err := m.start(ctx, args[0])
 		switch {
 		case ctx.Err() != nil:
-			c.Fail("Interrupted. Repeat the command to copy the rest.")
-			return 1
+			return command.Failure("Interrupted. Repeat the command to copy the rest.")
 		case err != nil:
-			c.Fail("Error copying the data to the new cluster: %s", err)
-			return 1
+			return command.Failure("Error copying the data to the new cluster: %s", err)
 		case !same:
-			return 2
+			return command.Exit(2)
 		}
-		return 0
+		return nil
 	}
 	return c
 }

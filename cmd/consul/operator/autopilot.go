@@ -23,12 +23,10 @@ ones.
 func autopilotGetCommand(a *command.App) *command.Command {
 	c := a.New("consul operator autopilot get-config [options]", "Shows autopilot's configuration",
 		"Shows the settings that control how the leader promotes new servers and removes dead ones.").WithClient(true)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		conf, err := client.Operator().AutopilotGetConfiguration(c.Query())
 		if err != nil {
-			c.Fail("Error querying Autopilot configuration: %s", err)
-			c.AdviseNoLeader(err)
-			return 1
+			return command.AdviseNoLeader(command.Failure("Error querying Autopilot configuration: %s", err))
 		}
 		c.Say("CleanupDeadServers = %v", conf.CleanupDeadServers)
 		c.Say("LastContactThreshold = %v", conf.LastContactThreshold.String())
@@ -38,7 +36,7 @@ func autopilotGetCommand(a *command.App) *command.Command {
 		c.Say("RedundancyZoneTag = %q", conf.RedundancyZoneTag)
 		c.Say("DisableUpgradeMigration = %v", conf.DisableUpgradeMigration)
 		c.Say("UpgradeVersionTag = %q", conf.UpgradeVersionTag)
-		return 0
+		return nil
 	})
 }
 
@@ -55,14 +53,12 @@ func autopilotSetCommand(a *command.App) *command.Command {
 	migration := c.Flags.Bool("disable-upgrade-migration", false, "Accepted for compatibility; has no effect.")
 	zone := c.Flags.String("redundancy-zone-tag", "", "Accepted for compatibility; has no effect.")
 	upgrade := c.Flags.String("upgrade-version-tag", "", "Accepted for compatibility; has no effect.")
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		q := c.Query()
 		q.AllowStale = false // the result is written back
 		conf, err := client.Operator().AutopilotGetConfiguration(q)
 		if err != nil {
-			c.Fail("Error querying Autopilot configuration: %s", err)
-			c.AdviseNoLeader(err)
-			return 1
+			return command.AdviseNoLeader(command.Failure("Error querying Autopilot configuration: %s", err))
 		}
 		c.Flags.Visit(func(f *flag.Flag) {
 			switch f.Name {
@@ -86,15 +82,14 @@ func autopilotSetCommand(a *command.App) *command.Command {
 		})
 		done, err := client.Operator().AutopilotCASConfiguration(conf, c.Write())
 		if err != nil {
-			c.Fail("Error setting Autopilot configuration: %s", err)
-			return 1
+			return command.Failure("Error setting Autopilot configuration: %s", err)
 		}
 		if !done {
-			c.Fail("The Autopilot configuration was not updated, because another request changed it meanwhile; repeat the command")
-			return 1
+			return command.Failure("The Autopilot configuration was not updated, because another request changed it meanwhile; " +
+				"repeat the command")
 		}
 		c.Say("Configuration updated!")
-		return 0
+		return nil
 	})
 }
 
@@ -103,23 +98,20 @@ func autopilotStateCommand(a *command.App) *command.Command {
 		"Shows which servers are healthy and which are voters, as the leader sees them, "+
 			"and\nhow many may fail before the cluster does.").WithClient(true)
 	format := c.Flags.String("format", "pretty", "Output format: pretty or json.")
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if *format != "pretty" && *format != "json" {
-			c.Fail("Invalid format: %s, use pretty or json", *format)
-			return 1
+			return command.Failure("Invalid format: %s, use pretty or json", *format)
 		}
 		state, err := client.Operator().AutopilotState(c.Query())
 		if err != nil {
-			c.Fail("Error querying Autopilot state: %s", err)
-			c.AdviseNoLeader(err)
-			return 1
+			return command.AdviseNoLeader(command.Failure("Error querying Autopilot state: %s", err))
 		}
 		defer c.WarnOfClusters(client)
 		if *format == "json" {
 			return c.JSON(state, "    ")
 		}
 		printAutopilot(c, state)
-		return 0
+		return nil
 	})
 }
 

@@ -31,12 +31,10 @@ func raftListPeersCommand(a *command.App) *command.Command {
 	c := a.New("consul operator raft list-peers [options]", "Lists the servers of the raft cluster",
 		"Lists the servers of the raft cluster, which of them is the leader, and how far the\nothers are behind. "+
 			"If there is no leader, use -stale.").WithClient(true)
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		conf, err := client.Operator().RaftGetConfiguration(c.Query())
 		if err != nil {
-			c.Fail("Error getting peers: Failed to retrieve raft configuration: %v", err)
-			c.AdviseNoLeader(err)
-			return 1
+			return command.AdviseNoLeader(command.Failure("Error getting peers: Failed to retrieve raft configuration: %v", err))
 		}
 		defer c.WarnOfClusters(client)
 		var leader uint64
@@ -74,7 +72,7 @@ func raftListPeersCommand(a *command.App) *command.Command {
 			c.Fail("The cluster has no leader, so the State column shows each server's status in the gossip pool. " +
 				"docs/recovery.md has the next steps.")
 		}
-		return 0
+		return nil
 	})
 }
 
@@ -91,7 +89,7 @@ func raftRemovePeerCommand(a *command.App) *command.Command {
 members" still lists it, use "consul force-leave" instead.`).WithClient(true)
 	address := c.Flags.String("address", "", "Address (IP:port) of the server, as list-peers shows it.")
 	id := c.Flags.String("id", "", "ID of the server.")
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		w := c.Write()
 		var err error
 		kind, name := "address", *address
@@ -107,12 +105,10 @@ members" still lists it, use "consul force-leave" instead.`).WithClient(true)
 			err = client.Operator().RaftRemovePeerByID(*id, w)
 		}
 		if err != nil {
-			c.Fail("Error removing peer: %v", err)
-			c.AdviseNoLeader(err)
-			return 1
+			return command.AdviseNoLeader(command.Failure("Error removing peer: %v", err))
 		}
 		c.Say("Removed peer with %s %q", kind, name)
-		return 0
+		return nil
 	})
 }
 
@@ -120,18 +116,16 @@ func raftTransferLeaderCommand(a *command.App) *command.Command {
 	c := a.New("consul operator raft transfer-leader [options]", "Makes another server the leader",
 		"Transfers leadership to the server given by -id, or else to one that is up to date.").WithClient(true)
 	id := c.Flags.String("id", "", "ID of the new leader.")
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		out, err := client.Operator().RaftLeaderTransfer(*id, c.Query())
 		if err == nil && !out.Success {
 			err = fmt.Errorf("because the leader refused to transfer leadership: check the -id and the servers' health")
 		}
 		if err != nil {
-			c.Fail("Error transfering leadership: Failed to transfer leadership %v", err)
-			c.AdviseNoLeader(err)
-			return 1
+			return command.AdviseNoLeader(command.Failure("Error transfering leadership: Failed to transfer leadership %v", err))
 		}
 		c.Say("Success")
-		return 0
+		return nil
 	})
 }
 
@@ -146,17 +140,15 @@ func usageInstancesCommand(a *command.App) *command.Command {
 	all := c.Flags.Bool("all-datacenters", false, "Show all datacenters, not only the agent's.")
 	billable := c.Flags.Bool("billable", false, "Only ordinary services, excluding mesh components and the consul service.")
 	connect := c.Flags.Bool("connect", false, "Only service mesh instances.")
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if *billable && *connect {
-			c.Fail("Cannot specify both -billable and -connect")
-			return 1
+			return command.Failure("Cannot specify both -billable and -connect")
 		}
 		q := c.Query()
 		q.Global = *all
 		usage, _, err := client.Operator().Usage(q)
 		if err != nil {
-			c.Fail("Error reading the numbers of nodes and services: %s", err)
-			return 1
+			return command.Failure("Error reading the numbers of nodes and services: %s", err)
 		}
 		if !*connect {
 			billableUsage(c, usage.Usage)
@@ -171,7 +163,7 @@ func usageInstancesCommand(a *command.App) *command.Command {
 			}
 			connectUsage(c, usage.Usage)
 		}
-		return 0
+		return nil
 	})
 }
 

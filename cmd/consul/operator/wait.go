@@ -42,10 +42,9 @@ and service:read.`).WithClient(false)
 	servers := c.Flags.Uint("servers", 0, "Minimum number of voters. Default: the servers' bootstrap_expect.")
 	services := c.Flags.Bool("services", false, "Also wait until all of this agent's services are in the catalog with no critical checks. "+
 		"Services in maintenance may be critical.")
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if *timeout < 0 {
-			c.Fail("-timeout is %s: it must not be negative", *timeout)
-			return 1
+			return command.Failure("-timeout is %s: it must not be negative", *timeout)
 		}
 		o := observer{client: client, voters: int(*servers), services: *services}
 		return waitHealthy(c.App, *timeout, o.observe)
@@ -59,9 +58,9 @@ type observation struct {
 	denied  bool     // the token was refused
 }
 
-// waitHealthy polls until the cluster has been healthy for waitSteady, and returns the exit code.
+// waitHealthy polls until the cluster has been healthy for waitSteady.
 // If the cluster is healthy when the timeout expires, it is allowed to complete that period.
-func waitHealthy(a *command.App, timeout time.Duration, observe func(context.Context) observation) int {
+func waitHealthy(a *command.App, timeout time.Duration, observe func(context.Context) observation) error {
 	deadline := time.Now().Add(timeout)
 	var last observation
 	var since time.Time // when the observation last changed
@@ -84,16 +83,14 @@ func waitHealthy(a *command.App, timeout time.Duration, observe func(context.Con
 		switch {
 		case steady && missing == "":
 			a.Say("Cluster is healthy: %s", now.summary)
-			return 0
+			return nil
 		case steady && now.denied: // fail only on a steady denial: a new leader may still be creating the token
-			a.Fail("Error: the token was refused, so the cluster's health cannot be read. " +
+			return command.Failure("Error: the token was refused, so the cluster's health cannot be read. " +
 				"Give an ACL token with the permissions that -h lists, by -token-file or CONSUL_HTTP_TOKEN")
-			return 1
 		case timeout > 0 && time.Now().After(deadline) && (missing != "" || since.After(deadline.Add(waitSteady))):
-			a.Fail("Cluster is not healthy after %s: %s\nRestart no other server. "+
+			return command.Failure("Cluster is not healthy after %s: %s\nRestart no other server. "+
 				"\"consul doctor\" and docs/recovery.md help to find the cause.",
 				timeout, cmp.Or(missing, "the leader keeps changing"))
-			return 1
 		}
 		time.Sleep(waitInterval)
 	}

@@ -36,10 +36,11 @@ func TestWaitHealthy(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
 			began := time.Now()
-			code := waitHealthy(&command.App{Out: &out, Err: &out}, tt.timeout, func(context.Context) observation {
+			app := &command.App{Out: &out, Err: &out}
+			err := waitHealthy(app, tt.timeout, func(context.Context) observation {
 				return tt.seconds[min(int(time.Since(began)/time.Second), len(tt.seconds)-1)]
 			})
-			if code != tt.code || !strings.Contains(out.String(), tt.want) {
+			if code := app.Report(err); code != tt.code || !strings.Contains(out.String(), tt.want) {
 				t.Errorf("%s: exit %d\n%s", tt.name, code, &out)
 			}
 		})

@@ -30,19 +30,18 @@ NAME.query.consul.
 // queryAction sets c.Do for a subcommand that takes n arguments. The doing parameter describes the
 // action in error messages, such as "creating the query".
 func queryAction(c *command.Command, n int, doing string, do func(*api.Client, []string) error) *command.Command {
-	c.WithClient(true).Do = func(args []string) int {
+	c.WithClient(true).Do = func(args []string) error {
 		if len(args) != n {
 			return c.UsageError(fmt.Sprintf("Wrong number of arguments (expected %d, got %d)", n, len(args)))
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		if err := do(client, args); err != nil {
-			c.Fail("Error %s: %s", doing, err)
-			return 1
+			return command.Failure("Error %s: %s", doing, err)
 		}
-		return 0
+		return nil
 	}
 	return c
 }

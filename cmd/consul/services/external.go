@@ -29,38 +29,35 @@ type externalRegistration struct {
 }
 
 // registerExternal registers the services of the files in the catalog. It checks all files before it writes.
-func registerExternal(c *command.Command, files []string, probe bool) int {
+func registerExternal(c *command.Command, files []string, probe bool) error {
 	set, err := fileServices(files)
 	if err != nil {
-		c.Fail("%s", err)
-		return 1
+		return err
 	}
 	if len(set.Checks) > 0 {
-		c.Fail("Error: the check %q is outside of a service: move it into its service block", cmp.Or(set.Checks[0].ID, set.Checks[0].Name))
-		return 1
+		return command.Failure("Error: the check %q is outside of a service: move it into its service block",
+			cmp.Or(set.Checks[0].ID, set.Checks[0].Name))
 	}
 	all := make([]*externalRegistration, len(set.Services))
 	for i := range set.Services {
 		if all[i], err = externalOf(&set.Services[i], probe); err != nil {
-			c.Fail("Error: service %q: %s", set.Services[i].Name, err)
-			return 1
+			return command.Failure("Error: service %q: %s", set.Services[i].Name, err)
 		}
 	}
-	client, ok := c.Open()
-	if !ok {
-		return 1
+	client, err := c.Open()
+	if err != nil {
+		return err
 	}
 	for i, r := range all {
 		if err := r.write(client, set.Services[i].Token); err != nil {
-			c.Fail("Error registering service %q: %s", r.Service.Name, err)
-			return 1
+			return command.Failure("Error registering service %q: %s", r.Service.Name, err)
 		}
 		c.Say("Registered service: %s", r.Service.Name)
 		if len(r.Checks) == 0 {
 			c.Fail("Warning: the service %q has no check, so it stays in DNS when it is down.", r.Service.Name)
 		}
 	}
-	return 0
+	return nil
 }
 
 func externalOf(d *definition.Service, probe bool) (*externalRegistration, error) {

@@ -28,23 +28,21 @@ after a restart. With neither -enable nor -disable, lists what is in maintenance
 	disable := c.Flags.Bool("disable", false, "Disable maintenance mode for the node, or for -service.")
 	reason := c.Flags.String("reason", "", "Reason, which appears in the notes of the maintenance check. Only with -enable.")
 	service := c.Flags.String("service", "", "ID of a service of this agent, instead of the node.")
-	c.Do = func(args []string) int {
-		switch {
-		case !c.NoArguments(args):
-			return 1
-		case *enable && *disable:
-			c.Fail("Only one of -enable or -disable may be provided")
-			return 1
-		case *reason != "" && !*enable:
-			c.Fail("-reason can only be given with -enable")
-			return 1
-		case *service != "" && !*enable && !*disable:
-			c.Fail("-service requires either -enable or -disable")
-			return 1
+	c.Do = func(args []string) error {
+		if err := command.NoArguments(args); err != nil {
+			return err
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		switch {
+		case *enable && *disable:
+			return command.Failure("Only one of -enable or -disable may be provided")
+		case *reason != "" && !*enable:
+			return command.Failure("-reason can only be given with -enable")
+		case *service != "" && !*enable && !*disable:
+			return command.Failure("-service requires either -enable or -disable")
+		}
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		if !*enable && !*disable {
 			return listMaintenance(c, client)
@@ -54,7 +52,7 @@ after a restart. With neither -enable nor -disable, lists what is in maintenance
 	return c
 }
 
-func setMaintenance(c *command.Command, client *api.Client, enable bool, service, reason string) int {
+func setMaintenance(c *command.Command, client *api.Client, enable bool, service, reason string) error {
 	agent, state, verb := client.Agent(), "disabled", "disabling"
 	if enable {
 		state, verb = "enabled", "enabling"
@@ -76,27 +74,24 @@ func setMaintenance(c *command.Command, client *api.Client, enable bool, service
 	}
 	switch {
 	case err != nil:
-		c.Fail("Error %s %s maintenance: %s", verb, what, err)
-		return 1
+		return command.Failure("Error %s %s maintenance: %s", verb, what, err)
 	case service != "":
 		c.Say("Service maintenance is now %s for %q", state, service)
 	default:
 		c.Say("Node maintenance is now %s", state)
 	}
-	return 0
+	return nil
 }
 
 // listMaintenance prints the node and the services that are in maintenance.
-func listMaintenance(c *command.Command, client *api.Client) int {
+func listMaintenance(c *command.Command, client *api.Client) error {
 	name, err := client.Agent().NodeName()
 	if err != nil {
-		c.Fail("Error querying Consul agent: %s", err)
-		return 1
+		return command.Failure("Error querying Consul agent: %s", err)
 	}
 	checks, err := client.Agent().Checks()
 	if err != nil {
-		c.Fail("Error reading the agent's checks: %s", err)
-		return 1
+		return command.Failure("Error reading the agent's checks: %s", err)
 	}
 	between := ""
 	if check, ok := checks[nodeMaintenance]; ok {
@@ -109,5 +104,5 @@ func listMaintenance(c *command.Command, client *api.Client) int {
 			between = "\n"
 		}
 	}
-	return 0
+	return nil
 }

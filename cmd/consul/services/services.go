@@ -54,31 +54,29 @@ func servicesRegisterCommand(a *command.App) *command.Command {
 		"Agents with external_checks.enabled run their checks.")
 	probe := c.Flags.Bool("probe", false, "With -external: also have the service's address pinged.")
 	c.Requires("probe", "external")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		switch {
 		case *external && (f.any() || len(args) == 0):
-			c.Fail("-external takes its services from files: name at least one, and leave out the flags that describe a service.")
-			return 1
+			return command.Failure("-external takes its services from files: name at least one, " +
+				"and leave out the flags that describe a service.")
 		case *external:
 			return registerExternal(c, args, *probe)
 		}
 		services, err := f.registrations(args)
 		if err != nil {
-			c.Fail("%s", err)
-			return 1
+			return err
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		for _, s := range services {
 			if err := client.Agent().ServiceRegister(s); err != nil {
-				c.Fail("Error registering service %q: %s", s.Name, err)
-				return 1
+				return command.Failure("Error registering service %q: %s", s.Name, err)
 			}
 			c.Say("Registered service: %s", s.Name)
 		}
-		return 0
+		return nil
 	}
 	return c
 }
@@ -165,18 +163,16 @@ func servicesDeregisterCommand(a *command.App) *command.Command {
 		"Deregisters the service with the given ID, or the services in definition files, from the\nagent.").WithClient(false)
 	id := c.Flags.String("id", "", "ID of the service.")
 	external := c.Flags.Bool("external", false, "Deregister services that were registered with -external, and their nodes.")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		type target struct{ id, name string }
 		var targets []target
 		switch {
 		case len(args) > 0 && *id != "":
-			c.Fail("Service deregistration requires arguments or -id, not both.")
-			return 1
+			return command.Failure("Service deregistration requires arguments or -id, not both.")
 		case len(args) > 0:
 			services, err := fileRegistrations(args)
 			if err != nil {
-				c.Fail("%s", err)
-				return 1
+				return err
 			}
 			for _, s := range services {
 				targets = append(targets, target{cmp.Or(s.ID, s.Name), s.Name})
@@ -184,12 +180,11 @@ func servicesDeregisterCommand(a *command.App) *command.Command {
 		case *id != "":
 			targets = []target{{*id, ""}}
 		default:
-			c.Fail("Service deregistration requires at least one argument or -id.")
-			return 1
+			return command.Failure("Service deregistration requires at least one argument or -id.")
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		deregister := client.Agent().ServiceDeregister
 		if *external {
@@ -197,12 +192,11 @@ func servicesDeregisterCommand(a *command.App) *command.Command {
 		}
 		for _, t := range targets {
 			if err := deregister(t.id); err != nil {
-				c.Fail("Error deregistering service %q: %s", cmp.Or(t.name, t.id), err)
-				return 1
+				return command.Failure("Error deregistering service %q: %s", cmp.Or(t.name, t.id), err)
 			}
 			c.Say("Deregistered service: %s", t.id)
 		}
-		return 0
+		return nil
 	}
 	return c
 }

@@ -24,19 +24,17 @@ FILE may also be the state.bin of an unpacked snapshot, with meta.json beside it
 	c.Requires("kvdepth", "kvdetails")
 	c.Requires("kvfilter", "kvdetails")
 	format := c.Flags.String("format", "pretty", "Output format: pretty or json.")
-	c.Do = func(args []string) int {
-		file, ok := c.FileArgument(args)
-		if !ok {
-			return 1
+	c.Do = func(args []string) error {
+		file, err := command.FileArgument(args)
+		if err != nil {
+			return err
 		}
 		if f := strings.ToLower(*format); f != "pretty" && f != "json" {
-			c.Fail("Unknown format: %s", *format)
-			return 1
+			return command.Failure("Unknown format: %s", *format)
 		}
 		f, err := os.Open(file)
 		if err != nil {
-			c.Fail("Error opening snapshot file: %s", err)
-			return 1
+			return command.Failure("Error opening snapshot file: %s", err)
 		}
 		defer func() { _ = f.Close() }() // opened read-only
 		var keys *snapfile.Keys
@@ -45,14 +43,13 @@ FILE may also be the state.bin of an unpacked snapshot, with meta.json beside it
 		}
 		in, err := snapfile.Inspect(f, keys)
 		if err != nil {
-			c.Fail("Error reading snapshot: %s", err)
-			return 1
+			return command.Failure("Error reading snapshot: %s", err)
 		}
 		if strings.EqualFold(*format, "json") {
 			return c.JSON(in, "   ")
 		}
 		printInspection(c, in, *details)
-		return 0
+		return nil
 	}
 	return c
 }
@@ -61,15 +58,14 @@ func snapshotDecodeCommand(a *command.App) *command.Command {
 	c := a.New("consul snapshot decode FILE", "Prints all records of a snapshot",
 		`Verifies a snapshot and prints one JSON object per line: first its metadata, then
 every record with its type. The output contains secrets.`)
-	c.Do = func(args []string) int {
-		file, ok := c.FileArgument(args)
-		if !ok {
-			return 1
+	c.Do = func(args []string) error {
+		file, err := command.FileArgument(args)
+		if err != nil {
+			return err
 		}
 		f, err := os.Open(file)
 		if err != nil {
-			c.Fail("Error opening snapshot file: %s", err)
-			return 1
+			return command.Failure("Error opening snapshot file: %s", err)
 		}
 		defer func() { _ = f.Close() }() // opened read-only
 		out := bufio.NewWriter(c.Out)
@@ -79,10 +75,9 @@ every record with its type. The output contains secrets.`)
 			return enc.Encode(map[string]any{"Type": kind, "Data": data})
 		})
 		if err = errors.Join(err, out.Flush()); err != nil {
-			c.Fail("Error decoding snapshot: %s", err)
-			return 1
+			return command.Failure("Error decoding snapshot: %s", err)
 		}
-		return 0
+		return nil
 	}
 	return c
 }

@@ -23,7 +23,7 @@ read the files.
     $ consul snapshot list
     $ sudo -E consul snapshot restore FILE`).WithClient(false)
 	format := c.Flags.String("format", "pretty", "Output format: pretty or json.")
-	return c.DoWithClient(func(client *api.Client) int {
+	return c.DoWithClient(func(client *api.Client) error {
 		if *format != "pretty" && *format != "json" {
 			return c.UsageError("-format must be pretty or json.")
 		}
@@ -32,14 +32,13 @@ read the files.
 			if status, _ := errors.AsType[api.StatusError](err); status.Code == http.StatusNotFound {
 				err = errors.New("this agent makes no automatic backups: upgrade it to release 0.3.0 or later")
 			}
-			c.Fail("Error listing snapshots: %s", err)
-			return 1
+			return command.Failure("Error listing snapshots: %s", err)
 		}
 		if *format == "json" {
 			return c.JSON(list, "    ")
 		}
 		printList(c, &list)
-		return 0
+		return nil
 	})
 }
 

@@ -48,23 +48,22 @@ Exit code 2 then means that some entries are blocked.`).WithClient(true)
 	c.Flags.BoolVar(&r.noBackup, "no-backup", false, "Do not back up the current state.")
 	r.addPartFlags()
 	c.Exclusive("backup", "no-backup")
-	c.Do = func(args []string) int {
-		file, ok := c.FileArgument(args)
-		if !ok {
-			return 1
+	c.Do = func(args []string) error {
+		file, err := command.FileArgument(args)
+		if err != nil {
+			return err
 		}
 		kinds, err := r.kinds()
 		if err != nil {
 			return c.UsageError(err.Error())
 		}
 		cfg := api.DefaultConfig()
-		if r.agent, ok = c.OpenWith(cfg); !ok {
-			return 1
+		if r.agent, err = c.OpenWith(cfg); err != nil {
+			return err
 		}
 		f, err := os.Open(file)
 		if err != nil {
-			c.Fail("Error opening snapshot file: %s", err)
-			return 1
+			return command.Failure("Error opening snapshot file: %s", err)
 		}
 		defer func() { _ = f.Close() }() // opened read-only
 		if len(kinds) > 0 {
@@ -74,14 +73,13 @@ Exit code 2 then means that some entries are blocked.`).WithClient(true)
 		}
 		switch {
 		case err == nil:
-			return 0
+			return nil
 		case errors.Is(err, errIncomplete):
-			return 2
-		case !errors.Is(err, errDeclined):
-			c.Fail("Error restoring snapshot: %s", err)
-			c.AdviseNoLeader(err)
+			return command.Exit(2)
+		case errors.Is(err, errDeclined):
+			return command.Exit(1)
 		}
-		return 1
+		return command.AdviseNoLeader(command.Failure("Error restoring snapshot: %s", err))
 	}
 	return c
 }

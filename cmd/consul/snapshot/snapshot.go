@@ -29,36 +29,33 @@ func snapshotSaveCommand(a *command.App) *command.Command {
 		"Saves the servers' state in a file. The file appears only after the snapshot has\nbeen verified.").WithClient(true)
 	appended := c.Flags.String("append-filename", "",
 		"Values to add to the file name, before the extension: any of version,dc,node,status (leader or follower).")
-	c.Do = func(args []string) int {
-		file, ok := c.FileArgument(args)
-		if !ok {
-			return 1
+	c.Do = func(args []string) error {
+		file, err := command.FileArgument(args)
+		if err != nil {
+			return err
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		if *appended != "" {
 			parts, err := nameParts(client, strings.Split(*appended, ","))
 			if err != nil {
-				c.Fail("Error naming snapshot file: %s", err)
-				return 1
+				return command.Failure("Error naming snapshot file: %s", err)
 			}
 			ext := filepath.Ext(file)
 			file = strings.TrimSuffix(file, ext) + "-" + strings.Join(parts, "-") + ext
 		}
 		archive, meta, err := client.Snapshot().Save(c.Query())
 		if err != nil {
-			c.Fail("Error saving snapshot: %s", err)
-			return 1
+			return command.Failure("Error saving snapshot: %s", err)
 		}
 		err = saveSnapshot(archive, file)
 		if err = errors.Join(err, archive.Close()); err != nil {
-			c.Fail("%s", err)
-			return 1
+			return err
 		}
 		c.Say("Saved and verified snapshot to index %d", meta.LastIndex)
-		return 0
+		return nil
 	}
 	return c
 }

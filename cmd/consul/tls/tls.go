@@ -1,6 +1,7 @@
 package tls
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -60,19 +61,17 @@ func tlsCACreateCommand(a *command.App) *command.Command {
 			"This cannot be changed later, so include the names that clients use for HTTPS.")
 	var more command.List
 	c.Flags.Var(&more, "additional-name-constraint", "Additional domain for -name-constraint. May be repeated.")
-	c.Do = func(args []string) int {
-		if !c.NoArguments(args) || !daysAndDomain(c, *days, *domain) {
-			return 1
+	c.Do = func(args []string) error {
+		if err := cmp.Or(command.NoArguments(args), daysAndDomain(*days, *domain)); err != nil {
+			return err
 		}
 		if len(more) > 0 && !*constrain {
-			c.Fail("-additional-name-constraint requires -name-constraint")
-			return 1
+			return command.Failure("-additional-name-constraint requires -name-constraint")
 		}
 		certFile, keyFile := *domain+"-agent-ca.pem", *domain+"-agent-ca-key.pem"
 		for _, f := range []string{certFile, keyFile} {
 			if exists(f) {
-				c.Fail("%s already exists.", f)
-				return 1
+				return command.Failure("%s already exists.", f)
 			}
 		}
 		from := time.Now().Add(-backdate)
@@ -81,8 +80,7 @@ func tlsCACreateCommand(a *command.App) *command.Command {
 			NotBefore: from, NotAfter: time.Now().AddDate(0, 0, *days),
 		})
 		if err != nil {
-			c.Fail("Error creating CA: %v", err)
-			return 1
+			return command.Failure("Error creating CA: %v", err)
 		}
 		return savePair(c, certFile, keyFile, pair)
 	}
@@ -108,9 +106,9 @@ func tlsCertCreateCommand(a *command.App) *command.Command {
 	var names, ips command.List
 	c.Flags.Var(&names, "additional-dnsname", "Additional DNS name, besides localhost. May be repeated.")
 	c.Flags.Var(&ips, "additional-ipaddress", "Additional IP address, besides 127.0.0.1 (which is omitted with -cli). May be repeated.")
-	c.Do = func(args []string) int {
-		if !c.NoArguments(args) {
-			return 1
+	c.Do = func(args []string) error {
+		if err := command.NoArguments(args); err != nil {
+			return err
 		}
 		var roles []tlsx.Role
 		if *server {
@@ -123,8 +121,7 @@ func tlsCertCreateCommand(a *command.App) *command.Command {
 			roles = append(roles, tlsx.CLI)
 		}
 		if len(roles) != 1 {
-			c.Fail("Please provide either -server, -client, or -cli")
-			return 1
+			return command.Failure("Please provide either -server, -client, or -cli")
 		}
 		r.Role = roles[0]
 		return createCert(c, r, names, ips, *ca, *key, *days)
@@ -132,17 +129,15 @@ func tlsCertCreateCommand(a *command.App) *command.Command {
 	return c
 }
 
-func createCert(c *command.Command, r tlsx.Request, names, ips []string, ca, key string, days int) int {
+func createCert(c *command.Command, r tlsx.Request, names, ips []string, ca, key string, days int) error {
 	if r.Node != "" && r.Role != tlsx.Server {
-		c.Fail("-node requires -server")
-		return 1
+		return command.Failure("-node requires -server")
 	}
-	if !daysAndDomain(c, days, r.Domain) {
-		return 1
+	if err := daysAndDomain(days, r.Domain); err != nil {
+		return err
 	}
 	if !isLabel(r.Datacenter) || r.Node != "" && !isLabel(r.Node) {
-		c.Fail("-dc and -node must be names without dots, slashes and spaces")
-		return 1
+		return command.Failure("-dc and -node must be names without dots, slashes and spaces")
 	}
 	for _, n := range names {
 		if n = strings.TrimSpace(n); n != "" {
@@ -152,8 +147,7 @@ func createCert(c *command.Command, r tlsx.Request, names, ips []string, ca, key
 	for _, text := range ips {
 		ip := net.ParseIP(strings.TrimSpace(text))
 		if ip == nil {
-			c.Fail("-additional-ipaddress %q is not an IP address", text)
-			return 1
+			return command.Failure("-additional-ipaddress %q is not an IP address", text)
 		}
 		r.IPs = append(r.IPs, ip)
 	}
@@ -164,15 +158,14 @@ func createCert(c *command.Command, r tlsx.Request, names, ips []string, ca, key
 	if key == "" {
 		key = r.Domain + "-agent-ca-key.pem"
 	}
-	authority, ok := readAuthority(c, ca, key)
-	if !ok {
-		return 1
+	authority, err := readAuthority(ca, key)
+	if err != nil {
+		return err
 	}
 	r.NotBefore, r.NotAfter = time.Now().Add(-backdate), time.Now().AddDate(0, 0, days)
 	pair, err := authority.Mint(r)
 	if err != nil {
-		c.Fail("Error creating certificate: %v", err)
-		return 1
+		return command.Failure("Error creating certificate: %v", err)
 	}
 	if r.Role == tlsx.Server {
 		c.Say(serverWarning)
@@ -182,36 +175,31 @@ func createCert(c *command.Command, r tlsx.Request, names, ips []string, ca, key
 	return savePair(c, certFile, keyFile, pair)
 }
 
-func readAuthority(c *command.Command, ca, key string) (*tlsx.Authority, bool) {
+func readAuthority(ca, key string) (*tlsx.Authority, error) {
 	certPEM, err := hclconf.ReadPEM(ca)
 	if err != nil {
-		c.Fail("Error reading CA: %v", err)
-		return nil, false
+		return nil, command.Failure("Error reading CA: %v", err)
 	}
 	keyPEM, err := hclconf.ReadPEM(key)
 	if err != nil {
-		c.Fail("Error reading CA key: %v", err)
-		return nil, false
+		return nil, command.Failure("Error reading CA key: %v", err)
 	}
 	a, err := tlsx.ReadAuthority(tlsx.Pair{Cert: certPEM, Key: keyPEM})
 	if err != nil {
-		c.Fail("Error loading the CA from %s and %s: %v", ca, key, err)
-		return nil, false
+		return nil, command.Failure("Error loading the CA from %s and %s: %v", ca, key, err)
 	}
-	return a, true
+	return a, nil
 }
 
 // daysAndDomain validates -days and -domain.
-func daysAndDomain(c *command.Command, days int, domain string) bool {
+func daysAndDomain(days int, domain string) error {
 	switch {
 	case days <= 0:
-		c.Fail("-days must be more than 0")
+		return command.Failure("-days must be more than 0")
 	case domain == "" || strings.ContainsAny(domain, "/ ") || strings.HasPrefix(domain, "."):
-		c.Fail("-domain %q is not a domain such as consul or example.com", domain)
-	default:
-		return true
+		return command.Failure("-domain %q is not a domain such as consul or example.com", domain)
 	}
-	return false
+	return nil
 }
 
 func isLabel(s string) bool { return s != "" && !strings.ContainsAny(s, "./ ") }
@@ -233,22 +221,20 @@ func freeNames(base string) (certFile, keyFile string) {
 
 // savePair writes a certificate and its key, or neither. Other users can never read the
 // key file, not even briefly.
-func savePair(c *command.Command, certFile, keyFile string, p tlsx.Pair) int {
+func savePair(c *command.Command, certFile, keyFile string, p tlsx.Pair) error {
 	if err := durable.WriteFile(keyFile, p.Key); err != nil {
-		c.Fail("Error saving %s: %v", keyFile, err)
-		return 1
+		return command.Failure("Error saving %s: %v", keyFile, err)
 	}
 	err := durable.WriteFile(certFile, p.Cert)
 	if err == nil {
 		err = os.Chmod(certFile, certificateMode)
 	}
 	if err != nil {
-		c.Fail("Error saving %s: %v", certFile, errors.Join(err, durable.Remove(keyFile)))
-		return 1
+		return command.Failure("Error saving %s: %v", certFile, errors.Join(err, durable.Remove(keyFile)))
 	}
 	c.Say("==> Saved %s", certFile)
 	c.Say("==> Saved %s", keyFile)
-	return 0
+	return nil
 }
 
 // serverWarning is printed to standard output verbatim, because the conformance cases match it.

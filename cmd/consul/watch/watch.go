@@ -38,25 +38,22 @@ CONSUL_INDEX. Without a program the command prints the current data and exits.
 	c.Flags.StringVar(&q.Name, "name", "", "Only events with this name. For type event.")
 	c.Flags.StringVar(&q.Filter, "filter", "", "Filter expression. For types services, nodes, service and checks.")
 	shell := c.Flags.Bool("shell", true, "Run the program in a shell: $SHELL, or /bin/sh.")
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		if q.Type == "" {
 			return c.UsageError("Watch type must be specified")
 		}
 		if !slices.Contains(watch.Types(), q.Type) {
-			c.Fail("Unsupported watch type: %s; it must be one of %s", q.Type, strings.Join(watch.Types(), ", "))
-			return 1
+			return command.Failure("Unsupported watch type: %s; it must be one of %s", q.Type, strings.Join(watch.Types(), ", "))
 		}
 		if strings.HasPrefix(q.Type, "connect_") && len(args) == 0 {
-			c.Fail("Type %s needs a program to run: this command does not print certificates and keys", q.Type)
-			return 1
+			return command.Failure("Type %s needs a program to run: this command does not print certificates and keys", q.Type)
 		}
 		if err := q.Check(); err != nil {
-			c.Fail("%s", err)
-			return 1
+			return err
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		q.Stale = c.Query().AllowStale
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -72,25 +69,24 @@ CONSUL_INDEX. Without a program the command prints the current data and exits.
 // errShown ends a watch after its first result.
 var errShown = errors.New("shown")
 
-func showOnce(ctx context.Context, c *command.Command, client *api.Client, q watch.Query) int {
-	code := 0
+func showOnce(ctx context.Context, c *command.Command, client *api.Client, q watch.Query) error {
+	var printErr error
 	err := watch.Run(ctx, client, q, watch.Calls{
 		Changed: func(_ context.Context, _ uint64, value any) error {
-			code = c.JSON(value, "    ")
+			printErr = c.JSON(value, "    ")
 			return errShown
 		},
 		Failed: func(err error, _ time.Duration) error { return err },
 	})
 	if err != nil && !errors.Is(err, errShown) {
-		c.Fail("Error querying Consul agent: %s", err)
-		return 1
+		return command.Failure("Error querying Consul agent: %s", err)
 	}
-	return code
+	return printErr
 }
 
 // handle runs the handler program on every change until ctx is done. It gives up if the program
 // fails, or if the first request cannot reach the agent, which suggests a wrong address.
-func handle(ctx context.Context, c *command.Command, client *api.Client, q watch.Query, args []string) int {
+func handle(ctx context.Context, c *command.Command, client *api.Client, q watch.Query, args []string) error {
 	program := &watch.Program{Args: args, Out: c.Out, Err: c.Err}
 	began := false
 	err := watch.Run(ctx, client, q, watch.Calls{
@@ -116,13 +112,11 @@ func handle(ctx context.Context, c *command.Command, client *api.Client, q watch
 	})
 	switch _, handler := errors.AsType[*handlerError](err); {
 	case handler:
-		c.Fail("Error executing handler: %s", err)
-		return 1
+		return command.Failure("Error executing handler: %s", err)
 	case err != nil:
-		c.Fail("Error querying Consul agent: %s", err)
-		return 1
+		return command.Failure("Error querying Consul agent: %s", err)
 	}
-	return 0
+	return nil
 }
 
 // handlerError distinguishes a failure of the handler program from an agent error.

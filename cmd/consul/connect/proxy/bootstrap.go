@@ -38,24 +38,21 @@ agent has connect.nomad_sidecars = true, the command prints the file from which
 		c.Flags.String(name, "", "Accepted because Nomad passes it; it has no effect.")
 	}
 	c.Flags.Usage = func() { c.Fail(noEnvoy) } // after one of Envoy's other flags
-	c.Do = func(args []string) int {
+	c.Do = func(args []string) error {
 		if !*prints || b.ProxyID == "" || *gateway != "" || len(args) > 0 {
-			c.Fail(noEnvoy)
-			return 1
+			return command.Failure(noEnvoy)
 		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
+		client, err := c.Open()
+		if err != nil {
+			return err
 		}
 		// The service's token cannot read the agent's settings, so the registration tells.
 		var got struct{ RunByNomad bool }
 		if _, err := client.Raw().Query("/v1/agent/service/"+b.ProxyID, &got, nil); err != nil {
-			c.Fail("Error reading the sidecar %s from the agent: %s\n%s", b.ProxyID, err, noEnvoy)
-			return 1
+			return command.Failure("Error reading the sidecar %s from the agent: %s\n%s", b.ProxyID, err, noEnvoy)
 		}
 		if !got.RunByNomad {
-			c.Fail(noEnvoy)
-			return 1
+			return command.Failure(noEnvoy)
 		}
 		return c.JSON(b, "  ")
 	}

@@ -52,18 +52,17 @@ the sidecar of a service with connect.unit or connect.user.
 	for _, other := range []string{"service", "proxy-id", "sidecar-for"} {
 		c.Exclusive("bootstrap-file", other)
 	}
-	c.Do = func(args []string) int {
-		if !c.NoArguments(args) {
-			return 1
+	c.Do = func(args []string) error {
+		if err := command.NoArguments(args); err != nil {
+			return err
 		}
 		cfg := api.DefaultConfig()
 		if err := o.readBootstrap(cfg); err != nil {
-			c.Fail("==> Error preparing configuration: %s", err)
-			return 1
+			return command.Failure("==> Error preparing configuration: %s", err)
 		}
-		client, ok := c.OpenWith(cfg)
-		if !ok {
-			return 1
+		client, err := c.OpenWith(cfg)
+		if err != nil {
+			return err
 		}
 		cfg.HttpClient.Transport = steering{cfg.HttpClient.Transport}
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -72,16 +71,14 @@ the sidecar of a service with connect.unit or connect.user.
 		c.Say("==> Consul Connect proxy starting...")
 		p := &process{options: o, client: client}
 		if err := p.configure(ctx); err != nil {
-			c.Fail("==> Error preparing configuration: %s", err)
-			return 1
+			return command.Failure("==> Error preparing configuration: %s", err)
 		}
 		p.describe(c)
 		if err := p.run(ctx, c); err != nil {
-			c.Fail("==> Error running the proxy: %s", err)
-			return 1
+			return command.Failure("==> Error running the proxy: %s", err)
 		}
 		c.Say("Consul Connect proxy shutdown")
-		return 0
+		return nil
 	}
 	return c
 }

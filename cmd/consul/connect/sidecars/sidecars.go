@@ -39,28 +39,26 @@ with its last connection. On SIGTERM open connections get five seconds.
 	c.Flags.StringVar(&cfg.Handover, "handover-socket", "",
 		`The socket at which a new process finds the running one. The default is that of -socket with ".handover" appended.`)
 	asJSON := c.Flags.Bool("log-json", false, "Writes the log as JSON. Its level is the agent's.")
-	c.Do = func(args []string) int {
-		if !c.NoArguments(args) {
-			return command.MistakeCode()
+	c.Do = func(args []string) error {
+		if err := command.NoArguments(args); err != nil {
+			return command.WithCode(command.MistakeCode(), err)
 		}
 		cfg.Handover = cmp.Or(cfg.Handover, cfg.Agent+".handover")
 		if err := cfg.Validate(); err != nil {
-			c.Fail("Error running the proxy: %s", err)
-			return command.MistakeCode()
+			return command.WithCode(command.MistakeCode(), command.Failure("Error running the proxy: %s", err))
 		}
 		log, err := logx.New(logx.Config{JSON: *asJSON, Name: "proxy"}, c.Out)
 		if err == nil {
 			defer log.Close()
 			if os.Getenv(workerVariable) == "" {
-				return supervise(log.Logger)
+				return command.Exit(supervise(log.Logger))
 			}
 			err = work(cfg, log)
 		}
 		if err != nil {
-			c.Fail("Error running the proxy: %s", err)
-			return 1
+			return command.Failure("Error running the proxy: %s", err)
 		}
-		return 0
+		return nil
 	}
 	return c
 }

@@ -1,0 +1,59 @@
+package command
+
+import (
+	"fmt"
+	"strings"
+)
+
+// failure is an error that holds all that a command ends with.
+type failure struct {
+	text string // already escaped; empty if there is nothing to print
+	code int
+}
+
+func (f failure) Error() string { return f.text }
+
+// Failure returns an error that ends a command with a message and the exit code 1. It escapes each argument as Fail does,
+// which is no longer possible after fmt.Errorf has joined them. The message is complete, so return the error unwrapped.
+func Failure(format string, args ...any) error {
+	return failure{fmt.Sprintf(format, escapeAll(args)...), 1}
+}
+
+// Exit returns an error that ends a command with an exit code and no message. It returns nil for the code 0.
+func Exit(code int) error {
+	if code == 0 {
+		return nil
+	}
+	return failure{code: code}
+}
+
+// WithCode returns an error with the message of err and another exit code.
+func WithCode(code int, err error) error { return failure{failureOf(err).text, code} }
+
+// AdviseNoLeader adds a line with the next steps to err if it says that there is no leader.
+func AdviseNoLeader(err error) error {
+	f := failureOf(err)
+	if strings.Contains(f.text, "No cluster leader") {
+		f.text += "\n" + `Without a leader, "consul operator raft list-peers -stale" shows the servers. docs/recovery.md has the next steps.`
+	}
+	return f
+}
+
+func failureOf(err error) failure {
+	if f, ok := err.(failure); ok { // errors.As would drop the text of a wrapper
+		return f
+	}
+	return failure{fmt.Sprint(escaped{err}), 1}
+}
+
+// Report prints the error of a command to standard error and returns the exit code, which is 0 for nil.
+func (a *App) Report(err error) int {
+	if err == nil {
+		return 0
+	}
+	f := failureOf(err)
+	if f.text != "" {
+		a.Fail("%s", Lines(f.text))
+	}
+	return f.code
+}
