@@ -66,7 +66,7 @@ after adding a service to the files: the token is kept and its policy is rewritt
 func reviewAgent(client *api.Client) (*acl.Review, error) {
 	review := new(acl.Review)
 	_, err := client.Raw().Query("/v1/internal/acl/agent", review, nil)
-	switch status, _ := errors.AsType[api.StatusError](err); status.Code {
+	switch command.HTTPStatus(err) {
 	case http.StatusUnauthorized:
 		err = errors.New("ACLs are off at this agent: set acl.enabled and restart it, see docs/acl.md")
 	case http.StatusNotFound:
@@ -172,7 +172,7 @@ func awaitRights(client *api.Client, token *api.ACLToken, needs []acl.Permission
 	for start := time.Now(); ; time.Sleep(replicationWait / 100) {
 		var lacks []acl.Permission
 		_, err := client.Raw().Write("/v1/internal/acl/lacks", question, &lacks, &api.WriteOptions{Token: token.SecretID})
-		if status, _ := errors.AsType[api.StatusError](err); status.Code == http.StatusNotFound {
+		if command.HTTPStatus(err) == http.StatusNotFound {
 			return errors.New("a server runs an earlier release: upgrade the servers first")
 		}
 		if len(lacks) > 0 {

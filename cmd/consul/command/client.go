@@ -1,6 +1,7 @@
 package command
 
 import (
+	"errors"
 	"os"
 
 	"github.com/hashicorp/consul/api"
@@ -122,4 +123,10 @@ func (c *Command) Query() *api.QueryOptions {
 // Write returns write options based on the -datacenter flag.
 func (c *Command) Write() *api.WriteOptions {
 	return &api.WriteOptions{Datacenter: c.client.datacenter}
+}
+
+// HTTPStatus returns the status with which an agent has refused a request, or 0 for any other error.
+func HTTPStatus(err error) int {
+	status, _ := errors.AsType[api.StatusError](err)
+	return status.Code
 }

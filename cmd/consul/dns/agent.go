@@ -107,7 +107,7 @@ func (a agent) refusalOf(err error) error {
 		q := a.c.Query()
 		q.AllowStale = true // release 0.3.0 passes on the 404 of an older leader
 		_, err := a.raw.Query(zonesPath, new([]dnszone.Description), q)
-		if again, _ := errors.AsType[api.StatusError](err); again.Code == http.StatusNotFound {
+		if command.HTTPStatus(err) == http.StatusNotFound {
 			return errors.New("the agent runs a release without DNS zones: upgrade it, or name another one with -http-addr")
 		}
 	}

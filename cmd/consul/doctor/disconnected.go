@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/hashicorp/consul/api"
-
 	"consul.internal/rpc"
 )
 
@@ -19,7 +17,7 @@ func (p *checker) disconnectedAgents(ctx context.Context) {
 		return
 	}
 	var out rpc.DisconnectedReply
-	_, err := p.client.Raw().Query("/v1/operator/disconnected-agents", &out, new(api.QueryOptions).WithContext(ctx))
+	err := p.get(ctx, "/v1/operator/disconnected-agents", &out)
 	if err != nil || len(out.Agents) == 0 {
 		return // after an error, the token lacks operator:read, or the release has no such list
 	}

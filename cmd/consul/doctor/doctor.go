@@ -246,11 +246,17 @@ func (p *checker) agent(ctx context.Context) {
 	}
 }
 
+// get reads an endpoint of the agent, with the default options, and decodes its JSON into out.
+func (p *checker) get(ctx context.Context, path string, out any) error {
+	_, err := p.client.Raw().Query(path, out, new(api.QueryOptions).WithContext(ctx))
+	return err
+}
+
 // describe returns the agent's answer to /v1/agent/self.
 func (p *checker) describe(ctx context.Context) (self map[string]map[string]any, err error) {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
-	_, err = p.client.Raw().Query("/v1/agent/self", &self, new(api.QueryOptions).WithContext(ctx))
+	err = p.get(ctx, "/v1/agent/self", &self)
 	return self, err
 }
 

@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/hashicorp/consul/api"
-
 	"consul.internal/model/catalog"
 )
 
@@ -15,7 +13,7 @@ func (p *checker) drains(ctx context.Context) {
 		return
 	}
 	var active []*catalog.Drain
-	if _, err := p.client.Raw().Query("/v1/drains", &active, new(api.QueryOptions).WithContext(ctx)); err != nil {
+	if err := p.get(ctx, "/v1/drains", &active); err != nil {
 		return // the token lacks operator:read, or the release has no drains
 	}
 	for _, d := range active {

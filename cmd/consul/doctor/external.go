@@ -3,8 +3,6 @@ package doctor
 import (
 	"context"
 
-	"github.com/hashicorp/consul/api"
-
 	"consul.internal/model/external"
 	"consul.internal/rpc"
 )
@@ -15,7 +13,7 @@ func (p *checker) externalChecks(ctx context.Context) {
 		return
 	}
 	var s rpc.ExternalStatusReply
-	if _, err := p.client.Raw().Query("/v1/operator/external-checks", &s, new(api.QueryOptions).WithContext(ctx)); err != nil {
+	if err := p.get(ctx, "/v1/operator/external-checks", &s); err != nil {
 		return // the token lacks operator:read, or the release has no checkers
 	}
 	const topic = "external"

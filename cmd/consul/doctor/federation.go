@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/cmd/consul/command"
 	"consul.internal/rpc"
 )
 
@@ -21,7 +21,7 @@ func (p *checker) federation(ctx context.Context) {
 	o, err := p.overviewOf(ctx, "")
 	if err != nil {
 		federated := slices.ContainsFunc(p.wan, func(m *api.AgentMember) bool { return m.Tags["dc"] != p.Node.Datacenter })
-		if status, _ := errors.AsType[api.StatusError](err); federated && status.Code != http.StatusNotFound { // 404 is release 0.2.0
+		if federated && command.HTTPStatus(err) != http.StatusNotFound { // 404 is release 0.2.0
 			p.advise("wan", "set a token that has operator:read", "could not ask a server about the other datacenters: %v", err)
 		}
 		return

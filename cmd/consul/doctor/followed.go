@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hashicorp/consul/api"
-
 	"consul.internal/federation/bridge"
 	"consul.internal/gossip/cloudjoin"
 	"consul.internal/internal/client/consulhttp"
@@ -39,7 +37,7 @@ func (p *checker) followed(ctx context.Context) {
 		return
 	}
 	var all []rpc.FollowedDatacenter
-	if _, err := p.client.Raw().Query("/v1/operator/federation", &all, new(api.QueryOptions).WithContext(ctx)); err != nil {
+	if err := p.get(ctx, "/v1/operator/federation", &all); err != nil {
 		p.advise("federation", "set a token that has operator:read", "could not ask the leader about the followed datacenters: %v", err)
 		return
 	}

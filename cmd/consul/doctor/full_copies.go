@@ -4,8 +4,6 @@ import (
 	"context"
 	"strings"
 
-	"github.com/hashicorp/consul/api"
-
 	"consul.internal/view"
 	"consul.internal/view/datacenters"
 )
@@ -16,7 +14,7 @@ func (p *checker) fullCopies(ctx context.Context) {
 		return
 	}
 	var copies []datacenters.FullCopy
-	if _, err := p.client.Raw().Query("/v1/agent/full-copies", &copies, new(api.QueryOptions).WithContext(ctx)); err != nil {
+	if err := p.get(ctx, "/v1/agent/full-copies", &copies); err != nil {
 		return // the release has none
 	}
 	byState := map[view.FullState][]string{}

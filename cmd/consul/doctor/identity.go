@@ -22,7 +22,7 @@ func (p *checker) identity(ctx context.Context) {
 		return
 	}
 	var status ca.Status
-	_, err := p.client.Raw().Query("/v1/internal/connect/ca/status", &status, new(api.QueryOptions).WithContext(ctx))
+	err := p.get(ctx, "/v1/internal/connect/ca/status", &status)
 	switch refusal, _ := errors.AsType[api.StatusError](err); {
 	case err == nil:
 		p.judgeIdentity(status, time.Now())

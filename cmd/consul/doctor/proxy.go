@@ -3,8 +3,6 @@ package doctor
 import (
 	"context"
 
-	"github.com/hashicorp/consul/api"
-
 	"consul.internal/mesh/proxy"
 )
 
@@ -14,7 +12,7 @@ func (p *checker) builtinProxy(ctx context.Context) {
 		return
 	}
 	var status *proxy.Status
-	if _, err := p.client.Raw().Query("/v1/internal/connect/proxy", &status, new(api.QueryOptions).WithContext(ctx)); err != nil {
+	if err := p.get(ctx, "/v1/internal/connect/proxy", &status); err != nil {
 		p.advise("proxy", "give a token with agent:read", "the built-in proxy was not checked: %v", err)
 		return
 	}

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
 )
 
@@ -19,7 +18,7 @@ func (p *checker) remoteNames(ctx context.Context) {
 		return
 	}
 	var all []string
-	if _, err := p.client.Raw().Query("/v1/catalog/datacenters", &all, new(api.QueryOptions).WithContext(ctx)); err != nil {
+	if err := p.get(ctx, "/v1/catalog/datacenters", &all); err != nil {
 		return // other checks report an agent or a server that does not answer
 	}
 	remote := slices.DeleteFunc(all, func(dc string) bool { return dc == p.Node.Datacenter })

@@ -3,8 +3,6 @@ package doctor
 import (
 	"context"
 
-	"github.com/hashicorp/consul/api"
-
 	"consul.internal/rpc"
 )
 
@@ -14,7 +12,7 @@ func (p *checker) replication(ctx context.Context) {
 		return
 	}
 	var primary rpc.PrimaryStatus
-	_, err := p.client.Raw().Query("/v1/operator/federation/primary", &primary, new(api.QueryOptions).WithContext(ctx))
+	err := p.get(ctx, "/v1/operator/federation/primary", &primary)
 	switch {
 	case err != nil && p.Node.PrimaryDatacenter != p.Node.Datacenter:
 		p.advise("replication", "set a token that has operator:read",

@@ -3,8 +3,6 @@ package doctor
 import (
 	"context"
 
-	"github.com/hashicorp/consul/api"
-
 	"consul.internal/agent/sources"
 )
 
@@ -14,7 +12,7 @@ func (p *checker) sources(ctx context.Context) {
 		return
 	}
 	var all []sources.Source
-	if _, err := p.client.Raw().Query("/v1/agent/sources", &all, new(api.QueryOptions).WithContext(ctx)); err != nil {
+	if err := p.get(ctx, "/v1/agent/sources", &all); err != nil {
 		return // the release has none
 	}
 	for _, s := range all {

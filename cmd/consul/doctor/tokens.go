@@ -2,12 +2,10 @@ package doctor
 
 import (
 	"context"
-	"errors"
 	"net/http"
 
-	"github.com/hashicorp/consul/api"
-
 	"consul.internal/acl"
+	"consul.internal/cmd/consul/command"
 )
 
 // tokens checks that the agent's own tokens have the permissions they need.
@@ -16,8 +14,8 @@ func (p *checker) tokens(ctx context.Context) {
 		return
 	}
 	var review acl.Review
-	if _, err := p.client.Raw().Query("/v1/internal/acl/agent", &review, new(api.QueryOptions).WithContext(ctx)); err != nil {
-		switch status, _ := errors.AsType[api.StatusError](err); status.Code {
+	if err := p.get(ctx, "/v1/internal/acl/agent", &review); err != nil {
+		switch command.HTTPStatus(err) {
 		case http.StatusNotFound:
 			p.advise("tokens", "restart the agent with this release", "not checked: the agent runs an earlier release")
 		case http.StatusUnauthorized:

@@ -2,12 +2,10 @@ package doctor
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"strings"
 
-	"github.com/hashicorp/consul/api"
-
+	"consul.internal/cmd/consul/command"
 	"consul.internal/internal/version"
 	"consul.internal/rpc"
 )
@@ -21,8 +19,8 @@ func (p *checker) unansweredZones(ctx context.Context) {
 		return
 	}
 	var out rpc.UnansweredReply
-	_, err := p.client.Raw().Query("/v1/internal/dns/unanswered", &out, new(api.QueryOptions).WithContext(ctx))
-	if status, _ := errors.AsType[api.StatusError](err); status.Code == http.StatusNotFound {
+	err := p.get(ctx, "/v1/internal/dns/unanswered", &out)
+	if command.HTTPStatus(err) == http.StatusNotFound {
 		if release, _ := p.self["Config"]["Version"].(string); version.IsRelease3(release) {
 			p.advise("zones", "upgrade the agent, or run this command at another one",
 				"the agent runs release 0.3.0, so it does not forward zones, and forwarded and secondary zones are not checked")

@@ -2,12 +2,10 @@ package doctor
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"strings"
 
-	"github.com/hashicorp/consul/api"
-
+	"consul.internal/cmd/consul/command"
 	"consul.internal/dnsserver/recurse"
 )
 
@@ -18,8 +16,8 @@ func (p *checker) upstreams(ctx context.Context) {
 		return
 	}
 	var all []recurse.Status
-	if _, err := p.client.Raw().Query("/v1/internal/dns/upstreams/probe", &all, new(api.QueryOptions).WithContext(ctx)); err != nil {
-		if status, ok := errors.AsType[api.StatusError](err); !ok || status.Code != http.StatusNotFound { // an older release, or DNS is off
+	if err := p.get(ctx, "/v1/internal/dns/upstreams/probe", &all); err != nil {
+		if command.HTTPStatus(err) != http.StatusNotFound { // an older release, or DNS is off
 			p.advise(check, "run consul doctor again", "the agent could not probe its upstream DNS servers: %v", err)
 		}
 		return

@@ -71,7 +71,7 @@ with nowhere to go is still answered with its drained instances.
 
 // explained replaces the error of an agent that does not have the endpoint.
 func explained(err error) error {
-	if status, _ := errors.AsType[api.StatusError](err); status.Code == http.StatusNotFound {
+	if command.HTTPStatus(err) == http.StatusNotFound {
 		return errors.New("the agent runs a release without drains: upgrade it, or name another one with -http-addr")
 	}
 	return err

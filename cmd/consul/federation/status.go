@@ -1,7 +1,6 @@
 package federation
 
 import (
-	"errors"
 	"net/http"
 	"strings"
 	"time"
@@ -44,7 +43,7 @@ Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).Wi
 	return c.DoWithClient(func(client *api.Client) error {
 		var o overview
 		_, err := client.Raw().Query("/v1/operator/federation/status", &o, c.Query())
-		if status, _ := errors.AsType[api.StatusError](err); err != nil && status.Code != http.StatusNotFound {
+		if err != nil && command.HTTPStatus(err) != http.StatusNotFound {
 			return command.Failure("Error reading the state of the federation: %s", err)
 		}
 		followed, followedErr := readFollowed(c, client, &o)

@@ -1,7 +1,6 @@
 package intention
 
 import (
-	"errors"
 	"net/http"
 
 	"github.com/hashicorp/consul/api"
@@ -40,7 +39,7 @@ applies after the trial.`).WithClient(true)
 		}
 		// The public endpoint ignores default_intention_policy, so it is only a fallback for Consul agents.
 		d, err := decide(c, client, names)
-		if status, ok := errors.AsType[api.StatusError](err); ok && status.Code == http.StatusNotFound {
+		if command.HTTPStatus(err) == http.StatusNotFound {
 			d.Allowed, _, err = client.Connect().IntentionCheck(&api.IntentionCheck{Source: names[0], Destination: names[1]}, c.Query())
 		}
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/cmd/consul/command"
 	"consul.internal/model/catalog"
 	"consul.internal/steer"
 )
@@ -58,7 +59,7 @@ func (s *source) shares(ctx context.Context, datacenter, service string) []steer
 	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if list == nil || statusOf(s.watches[key].err) != 0 {
+	if list == nil || command.HTTPStatus(s.watches[key].err) != 0 {
 		return nil
 	}
 	return *list

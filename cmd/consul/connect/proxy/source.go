@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"net/http"
 	"slices"
 	"sync"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/cmd/consul/command"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/mesh/proxy"
@@ -84,7 +84,7 @@ func (s *source) run(w *watch, fetch func(*api.QueryOptions) (any, *api.QueryMet
 		q.WaitIndex, w.err = 0, err
 		if err == nil {
 			w.value, q.WaitIndex, pause = v, max(meta.LastIndex, 1), answerPause
-		} else if statusOf(err) == http.StatusForbidden {
+		} else if command.HTTPStatus(err) == http.StatusForbidden {
 			w.value = nil
 		}
 		s.mu.Unlock()
@@ -94,11 +94,6 @@ func (s *source) run(w *watch, fetch func(*api.QueryOptions) (any, *api.QueryMet
 			return
 		}
 	}
-}
-
-func statusOf(err error) int {
-	e, _ := errors.AsType[api.StatusError](err)
-	return e.Code
 }
 
 // Identity implements proxy.Source.
@@ -220,7 +215,7 @@ func (s *source) Query(ctx context.Context, datacenter, name, _ string) (proxy.R
 	}
 	_, err := s.client.Raw().Query("/v1/query/"+name+"/execute", &out,
 		(&api.QueryOptions{Datacenter: datacenter, AllowStale: true, Connect: true}).WithContext(ctx))
-	if status := statusOf(err); status == http.StatusNotFound || status == http.StatusForbidden {
+	if status := command.HTTPStatus(err); status == http.StatusNotFound || status == http.StatusForbidden {
 		err = fault.With(fault.NotFound, err)
 	}
 	return proxy.Result{Datacenter: out.Datacenter, Service: out.Service, Instances: out.Nodes}, err
