@@ -207,12 +207,10 @@ func ExpectData(in any, id string) {
 	}
 }
 
-func (m *ReadMeta) readMeta() *ReadMeta { return m }
-
 // DataChecked returns the ReadMeta of a reply that has DataChecked set, and otherwise nil.
 func DataChecked(out any) *ReadMeta {
-	if m, ok := out.(interface{ readMeta() *ReadMeta }); ok && m.readMeta().DataChecked {
-		return m.readMeta()
+	if m, ok := out.(interface{ Meta() *ReadMeta }); ok && m.Meta().DataChecked {
+		return m.Meta()
 	}
 	return nil
 }
