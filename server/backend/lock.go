@@ -6,16 +6,16 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// LockAsLeader takes the turn to write something, and makes sure that this server has applied all writes.
-func (s *Backend) LockAsLeader(ctx context.Context, turn chan struct{}, what string) error {
+// LockAsLeader takes the lock to write something, and makes sure that this server has applied all writes.
+func (s *Backend) LockAsLeader(ctx context.Context, lock Lock, what string) error {
 	select {
-	case turn <- struct{}{}:
+	case lock <- struct{}{}:
 	case <-ctx.Done():
 		return fault.Newf(fault.Unavailable, "other writes to %s take too long; try again: %w", what, context.Cause(ctx))
 	}
 	err := s.VerifyLeader(ctx)
 	if err != nil {
-		<-turn
+		<-lock
 	}
 	return err
 }
@@ -27,7 +27,7 @@ type Lock chan struct{}
 // NewLock returns a Lock that is free.
 func NewLock() Lock { return make(Lock, 1) }
 
-// Acquire waits for the turn. The caller calls done afterwards.
+// Acquire waits for the lock. The caller calls done afterwards.
 func (t Lock) Acquire(ctx context.Context) (done func(), err error) {
 	select {
 	case t <- struct{}{}:

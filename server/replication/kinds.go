@@ -16,7 +16,7 @@ type kind struct {
 	name string // in messages, in the status and in the names of metrics
 	// stored returns this datacenter's objects.
 	stored func(*state.State) objects
-	// pull asks the primary for changes after index, with a blocking query, and copies them. It calls saveUncopied before it
+	// pull asks the primary for changes after index, with a blocking query, and copies them. It calls saveUnreplicated before it
 	// writes. It returns the index for the next call.
 	pull func(p *puller, ctx context.Context, index uint64) (uint64, error)
 

@@ -39,18 +39,18 @@ func (s *Replicator) agentReplicationToken() string {
 	return s.Config.ACL.ReplicationToken()
 }
 
-// pause is a request to RunWithPrimary to stop its duties.
+// pause is a request to RunWithPrimary to stop its tasks.
 type pause struct{ stopped, resume chan struct{} }
 
-// RunWithPrimary runs the leader's duties that depend on which datacenter is the primary, until ctx is done. It starts
+// RunWithPrimary runs the leader's tasks that depend on which datacenter is the primary, until ctx is done. It starts
 // them again after each promotion, so that a replication never carries an index from one primary to the next.
-func (s *Replicator) RunWithPrimary(ctx context.Context, duties ...func(context.Context)) {
+func (s *Replicator) RunWithPrimary(ctx context.Context, tasks ...func(context.Context)) {
 	for ctx.Err() == nil {
 		last, epoch := s.PromotionsInForce().Last(), s.Store.State().Cluster().Epoch
 		running, stop := context.WithCancel(ctx)
 		var wg sync.WaitGroup
-		for _, duty := range duties {
-			wg.Go(func() { duty(running) })
+		for _, task := range tasks {
+			wg.Go(func() { task(running) })
 		}
 		wg.Go(func() {
 			s.awaitRestart(running, last, epoch)
@@ -81,7 +81,7 @@ func (s *Replicator) awaitRestart(ctx context.Context, last promotion.Promotion,
 	}
 }
 
-// paused calls do while the duties of RunWithPrimary are stopped, so that no copy of the former primary is written after
+// paused calls do while the tasks of RunWithPrimary are stopped, so that no copy of the former primary is written after
 // a promotion. Calls run one at a time.
 func (s *Replicator) paused(ctx context.Context, do func() error) error {
 	p := pause{make(chan struct{}), make(chan struct{})}

@@ -221,7 +221,7 @@ func obstruct(out *promotion.Outcome, obstacle string, force bool) error {
 }
 
 // takeOver stores the promotion p, which succeeds before. In a handover the former primary follows first. It takes no writes
-// from then on, so the last copy is complete. former is its reply to the trial. The caller has paused the duties.
+// from then on, so the last copy is complete. former is its reply to the trial. The caller has paused the tasks.
 func (s *Replicator) takeOver(ctx context.Context, before, p promotion.Promotion, former *rpc.ExchangeReply,
 	out *promotion.Outcome, force bool) error {
 	if now := s.PromotionRecord().Last(); now.Compare(before) != 0 {
@@ -260,7 +260,7 @@ func (s *Replicator) takeOver(ctx context.Context, before, p promotion.Promotion
 	return s.storePromotion(ctx, h, terms)
 }
 
-// copyOnce copies everything from the primary, even if that has just handed over. The caller has paused the duties.
+// copyOnce copies everything from the primary, even if that has just handed over. The caller has paused the tasks.
 func (s *Replicator) copyOnce(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, rpc.Promote.Takes/4)
 	defer cancel()

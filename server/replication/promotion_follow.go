@@ -156,7 +156,7 @@ func (s *Replicator) prepareReplica(ctx context.Context, p promotion.Promotion, 
 			}
 		case wasPrimary:
 			r.Cluster, r.Unsaved, r.Earlier, r.HandedOver = "", s.allKinds(), promotion.Term{}, nil
-			s.uncopied.begin()
+			s.unreplicated.begin()
 			if r.Missing = nil; !sameData {
 				r.Missing = s.allKinds()
 			}
@@ -167,7 +167,7 @@ func (s *Replicator) prepareReplica(ctx context.Context, p promotion.Promotion, 
 }
 
 // storePromotion makes the last promotion of h the one in force. If that promotes this datacenter, handedOver has the terms of
-// which it has got every change. The caller has paused the duties.
+// which it has got every change. The caller has paused the tasks.
 func (s *Replicator) storePromotion(ctx context.Context, h promotion.History, handedOver []promotion.Term) error {
 	p, own, former := h.Last(), s.Config.Datacenter, s.Primary()
 	held := cmp.Or(s.source.Expected(), s.dataID())

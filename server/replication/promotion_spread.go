@@ -124,7 +124,7 @@ func (s *Replicator) SpreadPromotions(ctx context.Context) {
 		p.reset()
 		p.lostData.Store(false)
 		s.replicaMemory.set(nil)
-		s.uncopied.begin()
+		s.unreplicated.begin()
 	}()
 	var last promotion.Promotion
 	var search peer // paces the random exchanges
@@ -299,7 +299,7 @@ func (s *Replicator) PromotionProblems() (all []rpc.FederationProblem) {
 	for _, saved := range s.savedFiles() {
 		all = append(all, rpc.FederationProblem{Datacenter: s.Primary(), Text: s.describeSaved(saved)})
 	}
-	if problem := s.uncopiedFileProblem(); problem != "" {
+	if problem := s.unreplicatedFileProblem(); problem != "" {
 		all = append(all, rpc.FederationProblem{Datacenter: s.Primary(), Text: problem})
 	}
 	p := &s.promotions

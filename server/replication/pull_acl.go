@@ -99,7 +99,7 @@ func (s *puller) pullPolicies(ctx context.Context, index uint64) (uint64, error)
 	if err != nil {
 		return 0, err
 	}
-	if err := s.saveUncopied(ctx, promotion.Policy, policyObjects(out.Policies)); err != nil {
+	if err := s.saveUnreplicated(ctx, promotion.Policy, policyObjects(out.Policies)); err != nil {
 		return 0, err
 	}
 	_, have := s.acls().Policies()
@@ -118,7 +118,7 @@ func (s *puller) pullRoles(ctx context.Context, index uint64) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := s.saveUncopied(ctx, promotion.Role, roleObjects(out.Roles)); err != nil {
+	if err := s.saveUnreplicated(ctx, promotion.Role, roleObjects(out.Roles)); err != nil {
 		return 0, err
 	}
 	_, have := s.acls().Roles()
@@ -149,7 +149,7 @@ func (s *puller) pullTokens(ctx context.Context, index uint64) (uint64, error) {
 		return 0, fault.Newf(fault.Denied,
 			"the replication token may not read the secrets of tokens: give the token in acl.tokens.replication the permission acl:write")
 	}
-	if err := s.saveUncopied(ctx, promotion.Token, tokenObjects(want)); err != nil {
+	if err := s.saveUnreplicated(ctx, promotion.Token, tokenObjects(want)); err != nil {
 		return 0, err
 	}
 	_, have := s.acls().Tokens()

@@ -43,7 +43,7 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 	}
 	s.partial = partial
 	kept := slices.DeleteFunc(slices.Clone(have), func(e *configentry.Entry) bool { return !partial || !e.IsPolicy() })
-	if err := s.saveUncopied(ctx, promotion.ConfigEntry, entryObjects(append(kept, out.Entries...))); err != nil {
+	if err := s.saveUnreplicated(ctx, promotion.ConfigEntry, entryObjects(append(kept, out.Entries...))); err != nil {
 		return 0, err
 	}
 	for _, e := range have {

@@ -24,7 +24,7 @@ func (s *Replicator) pullKeys(ctx context.Context, index uint64) (uint64, error)
 	if err != nil {
 		return 0, err
 	}
-	if err := s.saveUncopied(ctx, promotion.TSIGKey, keyObjects(keys)); err != nil {
+	if err := s.saveUnreplicated(ctx, promotion.TSIGKey, keyObjects(keys)); err != nil {
 		return 0, err
 	}
 	_, have := s.Store.State().TSIGKeys(nil)

@@ -17,7 +17,7 @@ import (
 
 // noteNoZones does the bookkeeping of pullZones and pullKeys while neither this datacenter nor the primary has a zone.
 func (s *Replicator) noteNoZones(ctx context.Context) error {
-	return cmp.Or(s.saveUncopied(ctx, promotion.Zone, zoneObjects(nil)), s.saveUncopied(ctx, promotion.TSIGKey, keyObjects(nil)),
+	return cmp.Or(s.saveUnreplicated(ctx, promotion.Zone, zoneObjects(nil)), s.saveUnreplicated(ctx, promotion.TSIGKey, keyObjects(nil)),
 		s.noteCopied(ctx, promotion.Zone, promotion.TSIGKey))
 }
 
@@ -40,7 +40,7 @@ func (s *Replicator) pullZones(ctx context.Context, index uint64) (uint64, error
 	if index > 0 && s.unsavedKinds().Has(promotion.Zone) { // saving needs the whole list
 		return s.pullZones(ctx, 0)
 	}
-	if err := s.saveUncopied(ctx, promotion.Zone, zoneObjects(out.Zones)); err != nil {
+	if err := s.saveUnreplicated(ctx, promotion.Zone, zoneObjects(out.Zones)); err != nil {
 		return 0, err
 	}
 	_, all := s.Store.State().Zones(nil)

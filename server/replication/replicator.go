@@ -26,7 +26,7 @@ type Replicator struct {
 	replications   replicationStatuses
 	aclReplication aclReplicationStatus
 	replicaMemory  replicaMemory
-	uncopied       uncopiedFile
+	unreplicated   unreplicatedFile
 	promotions     promotions
 	keyWarning     logx.Throttle // see warnOfKeys
 }
@@ -41,7 +41,7 @@ type Deps struct {
 func New(b *backend.Backend, deps Deps) *Replicator {
 	s := &Replicator{Backend: b, deps: deps}
 	s.source.s, s.source.deciding = s, backend.NewLock()
-	s.replicaMemory.editing, s.uncopied.writing = backend.NewLock(), backend.NewLock()
+	s.replicaMemory.editing, s.unreplicated.writing = backend.NewLock(), backend.NewLock()
 	s.promotions.init()
 	b.SetGuard(s)
 	backend.Handle(b, rpc.StatusPrimary, s.primaryStatus)

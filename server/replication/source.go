@@ -167,7 +167,7 @@ func (p *Source) accept(ctx context.Context) (bool, error) {
 	return was != "" && was != primary.DataID, p.expect(ctx, primary)
 }
 
-// expect makes the data of the primary the expected ones, if this server is the leader. The caller has taken the turn.
+// expect makes the data of the primary the expected ones, if this server is the leader. The caller holds the lock.
 func (p *Source) expect(ctx context.Context, primary *rpc.PrimaryReply) error {
 	id := primary.DataID
 	if id == "" || !p.s.Store.IsLeader() {

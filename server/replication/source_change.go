@@ -99,5 +99,5 @@ func (s *Replicator) changePrimary(r *promotion.Replica, cluster string) {
 		held = held.With(s.unsavedKinds()...)
 	}
 	r.Change(cluster, held, s.PromotionsInForce().Last())
-	s.uncopied.begin()
+	s.unreplicated.begin()
 }

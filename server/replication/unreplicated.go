@@ -36,8 +36,8 @@ func (s *Replicator) promotionBase(ctx context.Context, in *rpc.ReadOptions) (*r
 	})
 }
 
-// uncopiedChange is an entry in a file of uncopied changes.
-type uncopiedChange struct {
+// unreplicatedChange is an entry in a file of unreplicated changes.
+type unreplicatedChange struct {
 	Kind   promotion.Kind
 	ID     string
 	Change string // "created", "changed" or "deleted", compared with the new primary
@@ -52,9 +52,9 @@ const (
 	deleted = "deleted"
 )
 
-// uncopied returns the changes in ours that theirs lacks. The bases have the objects with which each side was promoted,
+// unreplicated returns the changes in ours that theirs lacks. The bases have the objects with which each side was promoted,
 // and may be nil. An object that is still as in their base was not changed here: the difference comes from the new primary.
-func uncopied(ours, theirs map[promotion.Sum]object, ourBase, theirBase promotion.Digest) (changes []uncopiedChange) {
+func unreplicated(ours, theirs map[promotion.Sum]object, ourBase, theirBase promotion.Digest) (changes []unreplicatedChange) {
 	both := maps.Clone(theirs)
 	maps.Copy(both, ours)
 	if sums := theirBase.Sums(); sums != nil {
@@ -71,7 +71,7 @@ func uncopied(ours, theirs map[promotion.Sum]object, ourBase, theirBase promotio
 		case theirs[key].content == 0:
 			change = "created"
 		}
-		changes = append(changes, uncopiedChange{o.kind, o.id, change, o.value, inherited != nil && inherited[key] == ours[key].content})
+		changes = append(changes, unreplicatedChange{o.kind, o.id, change, o.value, inherited != nil && inherited[key] == ours[key].content})
 	}
 	return changes
 }
@@ -85,17 +85,17 @@ func (s *Replicator) unsavedKinds() promotion.Kinds {
 	return kinds
 }
 
-// saveUncopied saves the objects of an unsaved kind that differ from theirs, the primary's. A replication calls it
+// saveUnreplicated saves the objects of an unsaved kind that differ from theirs, the primary's. A replication calls it
 // after each reply, and before it writes.
-func (s *Replicator) saveUncopied(ctx context.Context, kind promotion.Kind, theirs objects) error {
+func (s *Replicator) saveUnreplicated(ctx context.Context, kind promotion.Kind, theirs objects) error {
 	if !s.unsavedKinds().Has(kind) {
 		return nil
 	}
 	r := s.PromotionRecord()
 	asPrimary := r != nil && r.Unsaved
-	changes, err := s.findUncopied(ctx, kind, theirs, asPrimary)
+	changes, err := s.findUnreplicated(ctx, kind, theirs, asPrimary)
 	if err == nil {
-		err = s.reportUncopied(ctx, kind, changes, asPrimary)
+		err = s.reportUnreplicated(ctx, kind, changes, asPrimary)
 	}
 	if err != nil {
 		return fmt.Errorf("could not save the %s that the primary %s lacks, so they are not replaced: %w", s.kindOf(kind).name, s.Primary(), err)
@@ -103,11 +103,11 @@ func (s *Replicator) saveUncopied(ctx context.Context, kind promotion.Kind, thei
 	return nil
 }
 
-// findUncopied returns the differences of one kind that are worth saving. Those of a former primary are its own writes, and
+// findUnreplicated returns the differences of one kind that are worth saving. Those of a former primary are its own writes, and
 // those of a secondary are copies.
-func (s *Replicator) findUncopied(ctx context.Context, kind promotion.Kind, primary objects, asPrimary bool) ([]uncopiedChange, error) {
+func (s *Replicator) findUnreplicated(ctx context.Context, kind promotion.Kind, primary objects, asPrimary bool) ([]unreplicatedChange, error) {
 	ours, theirs, r := s.ownObjects(kind).byKey(), primary.byKey(), s.PromotionRecord()
-	if len(uncopied(ours, theirs, nil, nil)) == 0 {
+	if len(unreplicated(ours, theirs, nil, nil)) == 0 {
 		return nil, nil
 	}
 	base := new(rpc.PromotionBaseReply)
@@ -128,7 +128,7 @@ func (s *Replicator) findUncopied(ctx context.Context, kind promotion.Kind, prim
 	if asPrimary {
 		ourBase = r.Base
 	}
-	changes := slices.DeleteFunc(uncopied(ours, theirs, ourBase, base.Base), func(c uncopiedChange) bool {
+	changes := slices.DeleteFunc(unreplicated(ours, theirs, ourBase, base.Base), func(c unreplicatedChange) bool {
 		if c.Change == deleted { // only a primary deletes, and a rebuilt one never had the objects that it lacks
 			return !asPrimary || !sameData
 		}
@@ -146,18 +146,18 @@ func (s *Replicator) findUncopied(ctx context.Context, kind promotion.Kind, prim
 	case asPrimary && len(r.History) > 1 && !uncertain: // the new primary has continued our data
 		ourBase = nil
 	}
-	return s.withUncopiedRecords(ctx, changes, base.Base, ourBase)
+	return s.withUnreplicatedRecords(ctx, changes, base.Base, ourBase)
 }
 
 // isBuiltin reports whether a change concerns a token that every primary creates by itself.
-func (s *Replicator) isBuiltin(c uncopiedChange) bool {
+func (s *Replicator) isBuiltin(c unreplicatedChange) bool {
 	t, ok := c.Object.(*acl.Token)
 	return ok && (t.SecretID == s.Config.ACL.InitialManagement || t.AccessorID == acl.AnonymousID && len(t.Policies)+len(t.Roles) == 0)
 }
 
-// reportUncopied writes the changes of a kind to the file, if there are any, and notes that the kind is saved.
-func (s *Replicator) reportUncopied(ctx context.Context, kind promotion.Kind, changes []uncopiedChange, asPrimary bool) error {
-	done, err := s.uncopied.writing.Acquire(ctx)
+// reportUnreplicated writes the changes of a kind to the file, if there are any, and notes that the kind is saved.
+func (s *Replicator) reportUnreplicated(ctx context.Context, kind promotion.Kind, changes []unreplicatedChange, asPrimary bool) error {
+	done, err := s.unreplicated.writing.Acquire(ctx)
 	if err != nil {
 		return err
 	}
@@ -168,7 +168,7 @@ func (s *Replicator) reportUncopied(ctx context.Context, kind promotion.Kind, ch
 	}
 	var saved *promotion.Saved
 	if len(changes) > 0 {
-		file, err := s.writeUncopied(changes, asPrimary)
+		file, err := s.writeUnreplicated(changes, asPrimary)
 		if err != nil {
 			return err
 		}
@@ -193,7 +193,7 @@ func (s *Replicator) reportUncopied(ctx context.Context, kind promotion.Kind, ch
 		}
 	}
 	if last {
-		s.uncopied.begin()
+		s.unreplicated.begin()
 	}
 	return s.editReplica(ctx, func(r *promotion.Replica) {
 		r.Unsaved = r.Unsaved.With(unsaved...).Without(kind)

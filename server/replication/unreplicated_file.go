@@ -16,34 +16,34 @@ import (
 	"consul.internal/server/backend"
 )
 
-// uncopiedFile is the file to which this leader adds each kind's uncopied changes. Each change of the primary begins a new one.
-type uncopiedFile struct {
+// unreplicatedFile is the file to which this leader adds each kind's unreplicated changes. Each change of the primary begins a new one.
+type unreplicatedFile struct {
 	writing backend.Lock
 
 	mu      sync.Mutex
 	path    string
-	changes []uncopiedChange
+	changes []unreplicatedChange
 	failure error // of the last write
 }
 
 // begin makes the next changes go to a new file.
-func (f *uncopiedFile) begin() {
+func (f *unreplicatedFile) begin() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.path, f.changes, f.failure = "", nil, nil
 }
 
-// writeUncopied puts the changes of one kind into a private file. The caller has taken the turn of s.uncopied.
-func (s *Replicator) writeUncopied(changes []uncopiedChange, asPrimary bool) (promotion.Saved, error) {
-	f, now := &s.uncopied, time.Now().UTC()
+// writeUnreplicated puts the changes of one kind into a private file. The caller holds the lock of s.unreplicated.
+func (s *Replicator) writeUnreplicated(changes []unreplicatedChange, asPrimary bool) (promotion.Saved, error) {
+	f, now := &s.unreplicated, time.Now().UTC()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.path == "" {
-		f.path = s.newUncopiedPath(now)
+		f.path = s.newUnreplicatedPath(now)
 	}
-	others := slices.DeleteFunc(slices.Clone(f.changes), func(c uncopiedChange) bool { return c.Kind == changes[0].Kind })
+	others := slices.DeleteFunc(slices.Clone(f.changes), func(c unreplicatedChange) bool { return c.Kind == changes[0].Kind })
 	all := append(others, changes...)
-	slices.SortFunc(all, func(a, b uncopiedChange) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(all, func(a, b unreplicatedChange) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID)) })
 	saved := promotion.Saved{Node: s.Config.Node, File: f.path, Changes: len(all), Copies: !asPrimary}
 	for _, c := range all {
 		if c.Change == deleted {
@@ -53,7 +53,7 @@ func (s *Replicator) writeUncopied(changes []uncopiedChange, asPrimary bool) (pr
 	text, err := json.MarshalIndent(struct {
 		Datacenter, Primary string
 		Saved               time.Time
-		Changes             []uncopiedChange
+		Changes             []unreplicatedChange
 	}{s.Config.Datacenter, s.Primary(), now.Truncate(time.Second), all}, "", "  ")
 	if err == nil {
 		err = durable.WriteFile(f.path, append(text, '\n'))
@@ -64,9 +64,9 @@ func (s *Replicator) writeUncopied(changes []uncopiedChange, asPrimary bool) (pr
 	return saved, err
 }
 
-// uncopiedFileProblem describes a file that cannot be written, or returns "".
-func (s *Replicator) uncopiedFileProblem() string {
-	f := &s.uncopied
+// unreplicatedFileProblem describes a file that cannot be written, or returns "".
+func (s *Replicator) unreplicatedFileProblem() string {
+	f := &s.unreplicated
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.failure == nil {
@@ -76,8 +76,8 @@ func (s *Replicator) uncopiedFileProblem() string {
 		"%v; make its data_dir writable", s.Config.Node, f.failure)
 }
 
-// newUncopiedPath returns the path of a file that does not exist.
-func (s *Replicator) newUncopiedPath(now time.Time) string {
+// newUnreplicatedPath returns the path of a file that does not exist.
+func (s *Replicator) newUnreplicatedPath(now time.Time) string {
 	for ; ; now = now.Add(time.Second) {
 		name := fmt.Sprintf("uncopied-changes-%s-%d-%s.json",
 			s.Config.Datacenter, s.PromotionRecord().Last().Generation, now.Format("20060102T150405Z"))
@@ -110,14 +110,14 @@ func (s *Replicator) describeSaved(saved promotion.Saved) string {
 	return fmt.Sprintf(text, s.Config.Datacenter, count, saved.Node, saved.File, s.Primary())
 }
 
-// dismissSaved ends the reports of uncopied changes. The files stay.
+// dismissSaved ends the reports of unreplicated changes. The files stay.
 func (s *Replicator) dismissSaved(ctx context.Context) error {
-	done, err := s.uncopied.writing.Acquire(ctx)
+	done, err := s.unreplicated.writing.Acquire(ctx)
 	if err != nil {
 		return err
 	}
 	defer done()
-	s.uncopied.begin() // the operator may delete the file
+	s.unreplicated.begin() // the operator may delete the file
 	if err := s.editReplica(ctx, func(r *promotion.Replica) { r.Saved = nil }); err != nil {
 		return err
 	}

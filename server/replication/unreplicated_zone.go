@@ -13,14 +13,14 @@ import (
 	"go.uber.org/zap"
 )
 
-// uncopiedZone is a DNS zone in a file of uncopied changes.
-type uncopiedZone struct {
+// unreplicatedZone is a DNS zone in a file of unreplicated changes.
+type unreplicatedZone struct {
 	Settings dnszone.Settings
-	Changes  []uncopiedSet // those that were made after the new primary's last copy
+	Changes  []unreplicatedSet // those that were made after the new primary's last copy
 }
 
-// uncopiedSet has the form of a change in the HTTP API.
-type uncopiedSet struct {
+// unreplicatedSet has the form of a change in the HTTP API.
+type unreplicatedSet struct {
 	Verb       dnszone.Verb
 	Name, Type string
 	TTL        uint32   `json:",omitempty"`
@@ -44,10 +44,10 @@ func (s *Replicator) isRebuiltSince(base promotion.Digest) bool {
 	return c.Origin != "" && known && source != promotion.SumOf([]byte(c.ID))
 }
 
-// withUncopiedRecords gives each change that has created or changed a zone its records. It leaves out a zone that only lags.
+// withUnreplicatedRecords gives each change that has created or changed a zone its records. It leaves out a zone that only lags.
 // The base is the new primary's. rival is this datacenter's own base if the new primary has not continued its data, and otherwise nil.
-func (s *Replicator) withUncopiedRecords(ctx context.Context, changes []uncopiedChange, base, rival promotion.Digest) ([]uncopiedChange, error) {
-	var all []uncopiedChange
+func (s *Replicator) withUnreplicatedRecords(ctx context.Context, changes []unreplicatedChange, base, rival promotion.Digest) ([]unreplicatedChange, error) {
+	var all []unreplicatedChange
 	sums, rivalSums := base.Sums(), rival.Sums()
 	for _, c := range changes {
 		info, ok := c.Object.(dnszone.Info)
@@ -77,25 +77,25 @@ func (s *Replicator) withUncopiedRecords(ctx context.Context, changes []uncopied
 		if rival != nil { // the new primary's copy may have a higher index than our own writes
 			since = min(copied, uint64(rivalSums[zoneIndexKey(info.Name)]))
 		}
-		sets := uncopiedSets(ours, theirs, since, copied)
+		sets := unreplicatedSets(ours, theirs, since, copied)
 		if ours.Settings.Type() == dnszone.Secondary && theirs != nil { // the new primary gets them from the source
-			sets = []uncopiedSet{}
+			sets = []unreplicatedSet{}
 		}
 		if theirs == nil || len(sets) > 0 || !ours.Settings.Same(theirs.Settings) {
-			c.Object = uncopiedZone{ours.Settings, sets}
+			c.Object = unreplicatedZone{ours.Settings, sets}
 			all = append(all, c)
 		}
 	}
 	return all, nil
 }
 
-// uncopiedSets returns what was written to ours after the index since, and what it lacks of theirs at the index copied. Each side has
+// unreplicatedSets returns what was written to ours after the index since, and what it lacks of theirs at the index copied. Each side has
 // given its later writes a higher index.
-func uncopiedSets(ours, theirs *dnszone.Zone, since, copied uint64) []uncopiedSet {
-	all := []uncopiedSet{}
+func unreplicatedSets(ours, theirs *dnszone.Zone, since, copied uint64) []unreplicatedSet {
+	all := []unreplicatedSet{}
 	ours.Changes(theirs, func(was, now *dnszone.Set) {
 		set := cmp.Or(now, was)
-		c := uncopiedSet{Verb: dnszone.VerbDelete, Name: set.Name, Type: set.Type.String(), Datacenter: set.Datacenter}
+		c := unreplicatedSet{Verb: dnszone.VerbDelete, Name: set.Name, Type: set.Type.String(), Datacenter: set.Datacenter}
 		if now != nil {
 			c.Verb, c.TTL, c.Data = dnszone.VerbSet, now.TTL, ours.Texts(now)
 		}
@@ -104,7 +104,7 @@ func uncopiedSets(ours, theirs *dnszone.Zone, since, copied uint64) []uncopiedSe
 			all = append(all, c)
 		}
 	})
-	slices.SortFunc(all, func(a, b uncopiedSet) int { // deletions come first, to make room for a CNAME
+	slices.SortFunc(all, func(a, b unreplicatedSet) int { // deletions come first, to make room for a CNAME
 		return cmp.Or(cmp.Compare(a.Verb, b.Verb), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Type, b.Type),
 			cmp.Compare(a.Datacenter, b.Datacenter))
 	})

@@ -3,6 +3,8 @@ package zoneops
 import (
 	"context"
 	"sync"
+
+	"consul.internal/server/backend"
 )
 
 // This file orders the writes to DNS zones. A write is computed from its zone as it is, under lockZone. It is committed under
@@ -15,12 +17,12 @@ type zoneLocks struct {
 }
 
 type zoneLock struct {
-	turn  chan struct{}
+	lock  backend.Lock
 	users int
 }
 
-// use returns the turn of a zone, which stays the same until done is called.
-func (all *zoneLocks) use(name string) (turn chan struct{}, done func()) {
+// use returns the lock of a zone, which stays the same until done is called.
+func (all *zoneLocks) use(name string) (lock backend.Lock, done func()) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.byName == nil {
@@ -28,11 +30,11 @@ func (all *zoneLocks) use(name string) (turn chan struct{}, done func()) {
 	}
 	l := all.byName[name]
 	if l == nil {
-		l = &zoneLock{turn: make(chan struct{}, 1)}
+		l = &zoneLock{lock: backend.NewLock()}
 		all.byName[name] = l
 	}
 	l.users++
-	return l.turn, func() {
+	return l.lock, func() {
 		all.mu.Lock()
 		defer all.mu.Unlock()
 		if l.users--; l.users == 0 {
@@ -41,20 +43,20 @@ func (all *zoneLocks) use(name string) (turn chan struct{}, done func()) {
 	}
 }
 
-// lockZone waits for the turn to compute a write to one DNS zone. A caller that needs LockZones too must call it afterwards.
+// lockZone waits for the lock to compute a write to one DNS zone. A caller that needs LockZones too must call it afterwards.
 func (s *Ops) lockZone(ctx context.Context, name string) (unlock func(), err error) {
-	turn, done := s.zoneLocks.use(name)
-	if err := s.LockAsLeader(ctx, turn, "DNS zones"); err != nil {
+	lock, done := s.zoneLocks.use(name)
+	if err := s.LockAsLeader(ctx, lock, "DNS zones"); err != nil {
 		done()
 		return nil, err
 	}
 	return func() {
-		<-turn
+		<-lock
 		done()
 	}, nil
 }
 
-// LockZones waits for the turn to commit a write to any DNS zone.
+// LockZones waits for the lock to commit a write to any DNS zone.
 func (s *Ops) LockZones(ctx context.Context) (unlock func(), err error) {
 	if err := s.LockAsLeader(ctx, s.commitLock, "DNS zones"); err != nil {
 		return nil, err

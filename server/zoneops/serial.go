@@ -32,7 +32,7 @@ func (s *Ops) RecordPromotion(ctx context.Context, r *promotion.Record, source s
 	return nil
 }
 
-// jumpIfDue raises the serials of the DNS zones if a promotion or a recovery has left that to do. The caller has the turn to write
+// jumpIfDue raises the serials of the DNS zones if a promotion or a recovery has left that to do. The caller holds the lock to write
 // zones. A secondary datacenter keeps the primary's serials.
 func (s *Ops) jumpIfDue(ctx context.Context) error {
 	if !s.Store.JumpDue(nil) {

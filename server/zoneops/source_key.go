@@ -33,7 +33,7 @@ func (s *Ops) configure(e *dnszone.Editor, in *rpc.ZoneApplyRequest) error {
 	return nil
 }
 
-// putSourceKey stores the key, which may be nil, of a zone that is about to be written. The caller has the turn to write zones.
+// putSourceKey stores the key, which may be nil, of a zone that is about to be written. The caller holds the lock to write zones.
 func (s *Ops) putSourceKey(ctx context.Context, given *dnszone.TSIGKey, z *dnszone.Zone) error {
 	if given == nil {
 		return nil
@@ -63,7 +63,7 @@ func (s *Ops) putSourceKey(ctx context.Context, given *dnszone.TSIGKey, z *dnszo
 	return s.ChangeTSIG(ctx, &fsm.ChangeTSIG{Put: k})
 }
 
-// dropUnusedKeys deletes the keys of sources that no zone has any more. The caller has the turn to write zones.
+// dropUnusedKeys deletes the keys of sources that no zone has any more. The caller holds the lock to write zones.
 func (s *Ops) dropUnusedKeys(ctx context.Context) {
 	_, keys := s.Store.State().TSIGKeys(nil)
 	for _, k := range keys {
