@@ -11,7 +11,7 @@ import (
 	"consul.internal/gossip"
 	"consul.internal/internal/version"
 	"consul.internal/lan"
-	"consul.internal/store"
+	"consul.internal/model/capability"
 	"consul.internal/wan"
 )
 
@@ -33,7 +33,7 @@ func lanConfig(s *configs.Settings, nodeID string) lan.Config {
 		ReadReplica: s.Server.ReadReplica, Reconnect: s.Gossip.AdvertiseReconnect, Extra: map[string]string{lan.TagPings: "1"},
 	}
 	if s.Server.Enabled {
-		cfg.Identity.Level = store.CommandLevel
+		cfg.Identity.Level = capability.Latest
 		cfg.Identity.WANPort = int(s.Addresses.SerfWAN.Port())
 		if at := s.Addresses.SerfWAN.Addr(); !at.IsUnspecified() && at != s.Addresses.AdvertiseLAN {
 			cfg.Identity.WANAddr = at

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"math"
 	"net/netip"
 	"sync"
 
@@ -181,7 +180,7 @@ func (d *Daemon) raftCandidates() []store.Candidate {
 		out = append(out, store.Candidate{
 			ID: sv.ID, Name: sv.Name, Address: sv.Addr.String(), Expect: sv.Expect, Version: sv.Build,
 			Status: sv.Status.String(), ClusterID: sv.Cluster, NonVoter: sv.NonVoter,
-			Level: uint16(min(max(sv.Level, 0), math.MaxUint16)), Restore: sv.Restore,
+			Level: sv.Level, Restore: sv.Restore,
 		})
 	}
 	return out

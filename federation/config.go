@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"consul.internal/model/capability"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
@@ -18,11 +19,11 @@ type Server struct {
 	Name       string
 	Addr       string // RPC address as host:port
 	Datacenter string
-	RTT        time.Duration // estimated round-trip time; 0 if unknown
-	Failed     bool          // the WAN pool reports the server as failed; remote servers only
-	Level      int           // the level of log commands in the server's gossip tags; 0 if unknown
-	Indirect   bool          // a remote server to which a connection must be forwarded by others
-	Spoke      bool          // a remote server that has dialed this datacenter, and reaches others only through it
+	RTT        time.Duration    // estimated round-trip time; 0 if unknown
+	Failed     bool             // the WAN pool reports the server as failed; remote servers only
+	Level      capability.Level // the level of log commands in the server's gossip tags; 0 if unknown
+	Indirect   bool             // a remote server to which a connection must be forwarded by others
+	Spoke      bool             // a remote server that has dialed this datacenter, and reaches others only through it
 	// Contested says that a second cluster has the name of the server's datacenter. A relay of release 0.2.0 may use that one.
 	Contested bool
 	Greeted   bool   // a remote server that knows the greeting of package wire

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/rpc"
+	"consul.internal/model/capability"
 )
 
 func TestOldRelaysComeLast(t *testing.T) {
@@ -16,7 +16,7 @@ func TestOldRelaysComeLast(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	const old, recent = 3, rpc.FederationLevel
+	const old, recent = 3, capability.Federation
 	r.SetServers([]Server{
 		{ID: "own", Datacenter: "dc1", Level: recent},
 		{ID: "target", Datacenter: "dc2", Level: recent},

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"consul.internal/federation"
+	"consul.internal/model/capability"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 )
@@ -16,11 +17,11 @@ func TestSessionFallsBackForOldServersOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		defer c.close(t)
-		at := func(level int) *federation.Router {
+		at := func(level capability.Level) *federation.Router {
 			c.client.SetServers([]federation.Server{{ID: "id-0", Name: "s0", Addr: addr(0) + ":8300", Datacenter: "dc1", Level: level}})
 			return c.client
 		}
-		for _, level := range []int{0, 2, 3, 4} {
+		for _, level := range []capability.Level{0, 2, 3, 4} {
 			if _, err := at(level).Session(t.Context(), "dc1"); !errors.Is(err, push.ErrUnanswered) {
 				t.Errorf("a server of level %d: %v, want the error of push", level, err)
 			}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net/netip"
 	"regexp"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 )
 
 // Values of the "role" tag.
@@ -42,12 +44,12 @@ type Identity struct {
 	ServerPort  int  // port for RPC and raft
 	Bootstrap   bool
 	Expect      int
-	Restore     bool   // has an archive to bootstrap from
-	ReadReplica bool   // never votes
-	Level       int    // highest supported level of log commands; 0 means unknown
-	Cluster     string // ID of the raft cluster; "" before the bootstrap
-	Origin      string // ID of the cluster that created the data, if they were restored into another one
-	WANPort     int    // WAN gossip port; 0 if the server is not in the WAN pool
+	Restore     bool             // has an archive to bootstrap from
+	ReadReplica bool             // never votes
+	Level       capability.Level // highest supported level of log commands; 0 means unknown
+	Cluster     string           // ID of the raft cluster; "" before the bootstrap
+	Origin      string           // ID of the cluster that created the data, if they were restored into another one
+	WANPort     int              // WAN gossip port; 0 if the server is not in the WAN pool
 	// WANAddr is the server's WAN gossip address, if it differs from the LAN address. The other
 	// servers in the datacenter use it together with WANPort.
 	WANAddr netip.Addr
@@ -116,7 +118,7 @@ func (i Identity) Tags() map[string]string {
 		tags["read_replica"] = "1"
 	}
 	if i.Level > 0 {
-		tags["level"] = strconv.Itoa(i.Level)
+		tags["level"] = strconv.Itoa(int(i.Level))
 	}
 	if i.Cluster != "" {
 		tags[TagCluster] = i.Cluster
@@ -146,7 +148,7 @@ type ServerMember struct {
 	NonVoter   bool
 	Build      string
 	RaftVsn    int
-	Level      int
+	Level      capability.Level
 	Cluster    string
 	Origin     string
 	WAN        netip.AddrPort // WAN gossip address; the port is 0 if the server is not in the WAN pool
@@ -213,7 +215,9 @@ func ParseServer(m Member) (ServerMember, error) {
 	}
 	s.Expect, errs[0] = number(m.Tags, "expect", 0, maxExpect)
 	s.RaftVsn, errs[1] = number(m.Tags, "raft_vsn", 0, 255)
-	s.Level, errs[2] = number(m.Tags, "level", 0, 1<<30)
+	var level int
+	level, errs[2] = number(m.Tags, "level", 0, 1<<30)
+	s.Level = capability.Level(min(level, math.MaxUint16))
 	if err := errors.Join(errs[:]...); err != nil {
 		return ServerMember{}, fault.Newf(fault.Invalid, "server %q: %w", m.Name, err)
 	}

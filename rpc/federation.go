@@ -2,10 +2,6 @@ package rpc
 
 import "time"
 
-// FederationLevel is the lowest level in a server's gossip tags that promises the protocols for real networks: links,
-// gossip over the server port, the greeting that names a datacenter, and shared heartbeats.
-const FederationLevel = 6
-
 // Link describes a connection that a server keeps with a server of another datacenter, or tries to make.
 type Link struct {
 	Address    string // the address that is dialed, or from which the other server has dialed

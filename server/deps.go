@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/model/capability"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/server/backend"
@@ -64,7 +65,7 @@ type Deps struct {
 	// Disconnected returns the live client agents without a session while this server is the leader.
 	Disconnected func() []rpc.DisconnectedAgent
 	// Outdated returns the client agents and the remote datacenters that are too old for a command level.
-	Outdated func(level int) (agents, datacenters []string)
+	Outdated func(level capability.Level) (agents, datacenters []string)
 	// RemoteServers returns the servers of the other datacenters.
 	RemoteServers func() []backend.RemoteServer
 	// TransfersDomain reports whether dns_config.transfer gives the agent's domain to secondaries.

@@ -15,6 +15,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 	"consul.internal/rpc"
@@ -265,7 +266,7 @@ func TestDrainPreviewHidesServices(t *testing.T) {
 }
 
 func TestDrainWaitsForUpgrade(t *testing.T) {
-	outdated := func(int) (agents, datacenters []string) { return []string{"c1"}, nil }
+	outdated := func(capability.Level) (agents, datacenters []string) { return []string{"c1"}, nil }
 	s, _, upgrade := besideOldServer(t, backend.Config{Datacenter: "dc1"}, server.Deps{Outdated: outdated})
 	denied(t, s, rpc.DrainPreview, drainOfZone(nil, ""), fault.Conflict, "upgrade all servers first")
 	denied(t, s, rpc.DrainStart, drainOfZone(nil, ""), fault.Conflict, "upgrade all servers first")

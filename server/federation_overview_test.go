@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"consul.internal/internal/metrics"
+	"consul.internal/model/capability"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
@@ -151,9 +152,9 @@ func TestLossyRelayIsNamed(t *testing.T) {
 				return view.MirrorStatus{Heard: true, Connected: true, Lossy: true, Via: view.Via{Server: "old", Datacenter: "site000"}}
 			}
 			d.RemoteServers = func() []backend.RemoteServer {
-				return []backend.RemoteServer{{Datacenter: "site000", Level: 3}, {Datacenter: "site001", Level: rpc.FederationLevel}}
+				return []backend.RemoteServer{{Datacenter: "site000", Level: 3}, {Datacenter: "site001", Level: capability.Federation}}
 			}
-			d.Outdated = func(int) (agents, datacenters []string) { return nil, []string{"site000"} }
+			d.Outdated = func(capability.Level) (agents, datacenters []string) { return nil, []string{"site000"} }
 		})
 		problems := do(t, s, rpc.FederationOverview, &rpc.FederationOverviewRequest{Local: true}).Problems
 		const want = "site001: changes of its drains and traffic policies do not arrive here, and those that were learned earlier " +

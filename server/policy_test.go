@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
 	"consul.internal/server/servertest"
 	"consul.internal/store"
-	"consul.internal/store/fsm"
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 )
@@ -28,11 +28,11 @@ const webPolicy = `{"Kind":"traffic-policy","Name":"web","Weighted":false,"Failo
 // besideOldServer opens a server whose gossip pool has a server of release 0.2.0, until upgrade is called.
 func besideOldServer(t *testing.T, as backend.Config, deps server.Deps) (s *server.Server, st *store.Store, upgrade func()) {
 	t.Helper()
-	return besideServerOf(t, fsm.MeshLevel, as, deps)
+	return besideServerOf(t, capability.Mesh, as, deps)
 }
 
 // besideServerOf is besideOldServer for any command level.
-func besideServerOf(t *testing.T, level uint16, as backend.Config, deps server.Deps) (s *server.Server, st *store.Store, upgrade func()) {
+func besideServerOf(t *testing.T, level capability.Level, as backend.Config, deps server.Deps) (s *server.Server, st *store.Store, upgrade func()) {
 	t.Helper()
 	cfg := store.DefaultConfig()
 	cfg.NodeID, cfg.Bootstrap = "aaaaaaaa-1111-1111-1111-111111111111", true
@@ -81,7 +81,7 @@ func TestPolicyWaitsForUpgrade(t *testing.T) {
 		} {
 			cfg.ConfigEntries = append(cfg.ConfigEntries, entry(t, text))
 		}
-		outdated := func(int) (agents, datacenters []string) {
+		outdated := func(capability.Level) (agents, datacenters []string) {
 			return []string{"c1", "c2", "c3", "c4", "c5"}, []string{"dc2"}
 		}
 		s, st, upgrade := besideOldServer(t, cfg, server.Deps{Outdated: outdated})
@@ -180,21 +180,21 @@ func TestEverywhereWaitsForUpgrade(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		var remote atomic.Int64
-		remote.Store(fsm.ZoneLevel)
-		primary, original, upgrade := besideServerOf(t, fsm.ZoneLevel, backend.Config{Datacenter: "dc1"}, server.Deps{
+		remote.Store(int64(capability.Zones))
+		primary, original, upgrade := besideServerOf(t, capability.Zones, backend.Config{Datacenter: "dc1"}, server.Deps{
 			Remote: new(zoneLink), Datacenters: threeDatacenters{},
 			RemoteServers: func() []backend.RemoteServer {
-				return []backend.RemoteServer{{Name: "s.dc2", Datacenter: "dc2", Level: int(remote.Load())}}
+				return []backend.RemoteServer{{Name: "s.dc2", Datacenter: "dc2", Level: capability.Level(remote.Load())}}
 			},
 		})
 		wantRefusal(t, primary, policy, fault.Conflict, "server old runs an earlier release")
 		upgrade()
 		wantRefusal(t, primary, policy, fault.Conflict, "upgrade s.dc2 first")
-		remote.Store(fsm.Level)
+		remote.Store(int64(capability.Latest))
 		wantRefusal(t, primary, strings.Replace(policy, "*", "web", 1), fault.Invalid, `only in the policy "*"`)
 		do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, policy)})
 
-		s, st, upgrade := besideServerOf(t, fsm.ZoneLevel, backend.Config{Datacenter: "dc3", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
+		s, st, upgrade := besideServerOf(t, capability.Zones, backend.Config{Datacenter: "dc3", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
 		background(t, s.Replicator.Replicate)
 		copied := func(st *store.Store) *configentry.Entry {
 			return st.State().ConfigEntries().Set().Get(configentry.KindTrafficPolicy, "*")
@@ -211,7 +211,7 @@ func TestEverywhereWaitsForUpgrade(t *testing.T) {
 
 func TestDrainBesideOldServerWarns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _, upgrade := besideServerOf(t, fsm.ZoneLevel, backend.Config{Datacenter: "dc1"}, server.Deps{})
+		s, _, upgrade := besideServerOf(t, capability.Zones, backend.Config{Datacenter: "dc1"}, server.Deps{})
 		placeInZones(t, s, "web", "b")
 		wantWarning := func(fields, want string) {
 			t.Helper()
@@ -245,7 +245,7 @@ func (r release3) Call(ctx context.Context, method string, in, out any) error {
 func TestOldPrimaryDoesNotDropEverywhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		primary, st := open(t, true, time.Second)
-		s, _, _ := besideServerOf(t, fsm.Level, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: release3{primary}})
+		s, _, _ := besideServerOf(t, capability.Latest, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: release3{primary}})
 		in := &rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"traffic-policy","Name":"*","Failover":["dc2"],"Everywhere":true}`)}
 		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, in)
 		if !strings.Contains(fmt.Sprint(configentry.ExplainOldServer(err)), "before 0.4.0") || stored(st) != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/server"
@@ -46,7 +47,7 @@ func newPromotionPair(t *testing.T, more ...backend.RemoteServer) *promotionPair
 			c.Datacenter, c.PrimaryDatacenter, c.DataDir = own, "dc1", t.TempDir()
 			d.Remote, d.Datacenters = link, threeDatacenters{}
 			d.RemoteServers = func() []backend.RemoteServer {
-				return append([]backend.RemoteServer{{ID: other, Name: "s." + other, Datacenter: other, Level: rpc.FederationLevel}}, more...)
+				return append([]backend.RemoteServer{{ID: other, Name: "s." + other, Datacenter: other, Level: capability.Federation}}, more...)
 			}
 		})
 		return s

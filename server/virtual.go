@@ -8,6 +8,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/capability"
 	"consul.internal/rpc"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
@@ -29,7 +30,7 @@ func (s *Server) changeVirtual(ctx context.Context, c *fsm.ChangeVirtual) (out s
 		return out, err
 	}
 	if on, _ := s.Store.State().Virtual(nil); !on {
-		if err := s.Store.RequireLevel(fsm.MeshLevel); err != nil {
+		if err := s.Store.RequireLevel(capability.Mesh); err != nil {
 			return out, err
 		}
 	}

@@ -16,13 +16,13 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
 	"consul.internal/server/replication"
 	"consul.internal/store"
-	"consul.internal/store/fsm"
 	"consul.internal/test/zones"
 )
 
@@ -242,7 +242,7 @@ func TestZonesWaitForAllDatacenters(t *testing.T) {
 		"failed":                {backend.RemoteServer{Level: 3, Failed: true}, true},
 		"saved":                 {backend.RemoteServer{LastLevel: 3, Failed: true}, true},
 		"saved without a level": {backend.RemoteServer{Failed: true}, true},
-		"upgraded and down":     {backend.RemoteServer{LastLevel: fsm.ZoneLevel, Failed: true}, false},
+		"upgraded and down":     {backend.RemoteServer{LastLevel: capability.Zones, Failed: true}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -271,7 +271,7 @@ func TestUncopiedRecordsAreSaved(t *testing.T) {
 			return openAs(t, true, 5*time.Second, func(c *backend.Config, d *server.Deps) {
 				c.Datacenter, c.PrimaryDatacenter, c.DataDir, d.Remote, d.Datacenters = own, "dc1", dir, link, threeDatacenters{}
 				d.RemoteServers = func() []backend.RemoteServer {
-					return []backend.RemoteServer{{ID: other, Name: "s." + other, Datacenter: other, Level: fsm.ZoneLevel}}
+					return []backend.RemoteServer{{ID: other, Name: "s." + other, Datacenter: other, Level: capability.Zones}}
 				}
 			})
 		}

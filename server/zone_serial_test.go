@@ -7,13 +7,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
 	"consul.internal/store"
-	"consul.internal/store/fsm"
 )
 
 // datedSerial is far ahead of the fake clock, so that the clock cannot help.
@@ -75,7 +75,7 @@ func TestSerialJumpsAfterLostChanges(t *testing.T) {
 }
 
 func TestSerialJumpsAtPromotion(t *testing.T) {
-	for _, level := range []uint16{fsm.ZoneLevel, fsm.Level} {
+	for _, level := range []capability.Level{capability.Zones, capability.Latest} {
 		synctest.Test(t, func(t *testing.T) {
 			primary, _ := open(t, true, time.Second)
 			link := &zoneLink{to: primary}
@@ -87,7 +87,7 @@ func TestSerialJumpsAtPromotion(t *testing.T) {
 			link.lead(nil)
 			_, copied := st.State().Zone(nil, "a.example.")
 			do(t, s, rpc.Promote, &rpc.PromoteRequest{Force: true})
-			if level == fsm.Level {
+			if level == capability.Latest {
 				wantSerial(t, st, "promoted", datedSerial+1_000_060)
 				return
 			}

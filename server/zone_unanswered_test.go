@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server"
@@ -23,7 +24,7 @@ func TestUnansweredWithEarlierRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _ := openAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
 			c.ACL = backend.ACL{Enabled: true, DefaultAllow: true}
-			d.Outdated = func(int) (_, _ []string) { return []string{"old"}, nil }
+			d.Outdated = func(capability.Level) (_, _ []string) { return []string{"old"}, nil }
 			d.Peers = func() []rpc.Caller { return []rpc.Caller{earlierServer{}} }
 		})
 		forward := &dnszone.Settings{Forward: dnszone.Forward{Servers: []string{"127.0.0.1:5300"}}}

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/history"
 	"consul.internal/store/fsm"
@@ -20,7 +21,7 @@ const enqueueTimeout = 10 * time.Second
 
 // Register registers a node, a service and checks. It returns the index of the log entry.
 func (s *Store) Register(ctx context.Context, r *catalog.Registration) (uint64, error) {
-	if len(r.Grace) > 0 && s.RequireLevel(fsm.OutageLevel) != nil {
+	if len(r.Grace) > 0 && s.RequireLevel(capability.Outage) != nil {
 		plain := *r
 		plain.Grace = nil // a server of an earlier release would end the sessions, so all must
 		r = &plain
@@ -46,11 +47,11 @@ func Apply(ctx context.Context, s *Store, t fsm.Type, body any) (any, uint64, er
 // result and index. It works only on the leader; other servers return fault.NotLeader or
 // fault.NoLeader. With fault.Unknown the command may or may not be applied later.
 func (s *Store) apply(ctx context.Context, t fsm.Type, body any) (any, uint64, error) {
-	return s.applyAtLeast(ctx, fsm.FirstLevel, t, body)
+	return s.applyAtLeast(ctx, capability.First, t, body)
 }
 
 // applyAtLeast is like apply, but assumes that all servers have the given level. The stored data must need that level already.
-func (s *Store) applyAtLeast(ctx context.Context, shared uint16, t fsm.Type, body any) (any, uint64, error) {
+func (s *Store) applyAtLeast(ctx context.Context, shared capability.Level, t fsm.Type, body any) (any, uint64, error) {
 	if !s.IsLeader() {
 		return nil, 0, s.notLeader()
 	}
@@ -104,20 +105,16 @@ func (s *Store) applyAtLeast(ctx context.Context, shared uint16, t fsm.Type, bod
 // HasID reports whether id is this server's node ID.
 func (s *Store) HasID(id string) bool { return id == s.cfg.NodeID }
 
-// CommandLevel is the highest log command level that this release supports. Servers advertise it in
-// the gossip pool.
-const CommandLevel = fsm.Level
-
 // levelTTL is how long the shared level is cached.
 const levelTTL = time.Second
 
 type cachedLevel struct {
-	level uint16
+	level capability.Level
 	until time.Time
 }
 
 // sharedLevel returns the highest command level that all servers support. The result is cached.
-func (s *Store) sharedLevel() uint16 {
+func (s *Store) sharedLevel() capability.Level {
 	now := time.Now()
 	if l := s.level.Load(); l != nil && now.Before(l.until) {
 		return l.level
@@ -127,26 +124,26 @@ func (s *Store) sharedLevel() uint16 {
 	return l.level
 }
 
-func (s *Store) readSharedLevel() uint16 {
+func (s *Store) readSharedLevel() capability.Level {
 	n := s.node.Load()
 	if n == nil || s.deps.Pool == nil {
-		return CommandLevel
+		return capability.Latest
 	}
 	f := n.GetConfiguration() // answered from memory
 	if f.Error() != nil {
-		return CommandLevel
+		return capability.Latest
 	}
-	return sharedLevel(CommandLevel, s.cfg.NodeID, f.Configuration().Servers, s.deps.Pool())
+	return sharedLevel(capability.Latest, s.cfg.NodeID, f.Configuration().Servers, s.deps.Pool())
 }
 
 // sharedLevel returns the highest command level that all cluster members support, given the local
 // server's level and ID. Members missing from the gossip pool are ignored, because they would block
 // new commands forever.
-func sharedLevel(own uint16, self string, members []raft.Server, pool []Candidate) uint16 {
+func sharedLevel(own capability.Level, self string, members []raft.Server, pool []Candidate) capability.Level {
 	for _, c := range pool {
 		in := slices.ContainsFunc(members, func(sv raft.Server) bool { return string(sv.ID) == c.ID })
 		if in && c.ID != self && c.Status != "left" {
-			own = min(own, max(c.Level, fsm.FirstLevel))
+			own = min(own, max(c.Level, capability.First))
 		}
 	}
 	return own

@@ -13,8 +13,8 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/snapfile"
+	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
-	"consul.internal/store/fsm"
 	"consul.internal/store/state"
 )
 
@@ -100,27 +100,27 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 		return fault.With(fault.Invalid, err)
 	}
 	if fresh.Snapshot().HasEverywhere() {
-		if err := s.RequireLevel(fsm.ContinuityLevel); err != nil {
+		if err := s.RequireLevel(capability.Continuity); err != nil {
 			return err
 		}
 	}
 	if fresh.Snapshot().HasZones() {
-		if err := s.RequireLevel(fsm.ZoneLevel); err != nil {
+		if err := s.RequireLevel(capability.Zones); err != nil {
 			return err
 		}
 	}
 	if fresh.Snapshot().HasBlocks() || fresh.Promotion(nil) != nil && s.state.Promotion(nil) == nil {
-		if err := s.RequireLevel(fsm.FederationLevel); err != nil {
+		if err := s.RequireLevel(capability.Federation); err != nil {
 			return err
 		}
 	}
 	if fresh.Snapshot().HasSteering() {
-		if err := s.RequireLevel(fsm.SteeringLevel); err != nil {
+		if err := s.RequireLevel(capability.Steering); err != nil {
 			return err
 		}
 	}
 	if fresh.Snapshot().HasMesh() && s.CA() == nil {
-		if err := s.RequireLevel(fsm.MeshLevel); err != nil {
+		if err := s.RequireLevel(capability.Mesh); err != nil {
 			return err
 		}
 	}
@@ -179,17 +179,17 @@ func (s *Store) isPrimary(c state.Cluster) bool {
 
 // writeImage makes st the state of the cluster with the record into, whose servers share the given level. It encodes st as a
 // snapshot with the given index, and returns a temporary file, rewound to the start.
-func (s *Store) writeImage(st *state.State, into state.Cluster, shared uint16, index uint64,
+func (s *Store) writeImage(st *state.State, into state.Cluster, shared capability.Level, index uint64,
 	replaced []dnszone.Mark) (out *os.File, size int64, err error) {
 	c := restoredInto(into, st.Cluster(), shared)
-	if c.RestoredAt = 0; shared >= fsm.ContinuityLevel {
+	if c.RestoredAt = 0; shared >= capability.Continuity {
 		c.RestoredAt = index + 1
 	}
 	tx := st.Begin(index)
 	tx.ReplaceCluster(c)
 	// A secondary datacenter gets the primary's serials again. A former primary may have yet to ask that one to overtake its own.
 	if s.isPrimary(c) || c.Promotion != nil && c.Promotion.Unsaved {
-		if err := tx.JumpSerials(time.Now(), replaced, shared >= fsm.ContinuityLevel); err != nil {
+		if err := tx.JumpSerials(time.Now(), replaced, shared >= capability.Continuity); err != nil {
 			tx.Abort()
 			return nil, 0, err
 		}

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 
+	"consul.internal/model/capability"
 	"consul.internal/store/fsm"
 )
 
@@ -10,10 +11,10 @@ import (
 // because it cannot read a stored block either. The caller must therefore mark or delete only blocks that exist.
 func (s *Store) ChangeBlock(ctx context.Context, c *fsm.ChangeBlock) (uint64, error) {
 	if c.Put != nil {
-		if err := s.RequireLevel(fsm.FederationLevel); err != nil {
+		if err := s.RequireLevel(capability.Federation); err != nil {
 			return 0, err
 		}
 	}
-	_, index, err := s.applyAtLeast(ctx, fsm.FederationLevel, fsm.TypeBlock, c)
+	_, index, err := s.applyAtLeast(ctx, capability.Federation, fsm.TypeBlock, c)
 	return index, err
 }

@@ -7,6 +7,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/store/fsm"
 )
 
@@ -14,11 +15,11 @@ import (
 func TestBlockBesideOldServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, setLevel := withDeadMember(t)
-		setLevel(fsm.FederationLevel)
+		setLevel(capability.Federation)
 		if _, err := s.ChangeBlock(t.Context(), &fsm.ChangeBlock{Put: &acl.Block{AccessorID: "a"}}); err != nil {
 			t.Fatal(err)
 		}
-		setLevel(fsm.MeshLevel)
+		setLevel(capability.Mesh)
 		if _, err := s.ChangeBlock(t.Context(), &fsm.ChangeBlock{Put: &acl.Block{AccessorID: "b"}}); !errors.Is(err, fault.Conflict) {
 			t.Errorf("a new block: %v", err)
 		}

@@ -10,6 +10,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/version"
 	"consul.internal/model/ca"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/store/fsm"
 )
@@ -31,7 +32,7 @@ func (s *Store) CanWriteCA(ctx context.Context) error {
 	if err := s.VerifyLeader(ctx); err != nil || s.CA() != nil {
 		return err
 	}
-	return s.RequireLevel(fsm.MeshLevel)
+	return s.RequireLevel(capability.Mesh)
 }
 
 // WriteCA replaces the stored CA state with next, provided that their indexes match (check-and-set).
@@ -53,7 +54,7 @@ func (s *Store) CaughtUp() bool {
 // RequireLevel returns an error unless every server is known to support the given command level.
 // Unlike the check made on each write, it also fails if neither the gossip pool nor the catalog has
 // a member's release. Call it before the first write that needs the level.
-func (s *Store) RequireLevel(level uint16) error {
+func (s *Store) RequireLevel(level capability.Level) error {
 	n, err := s.running()
 	if err != nil || s.deps.Pool == nil {
 		return err
@@ -71,37 +72,37 @@ func (s *Store) RequireLevel(level uint16) error {
 	return requireLevel(level, s.cfg.NodeID, members, pool)
 }
 
-// continuityOr returns fsm.ContinuityLevel if all servers are known to have it, and else the given level.
-func (s *Store) continuityOr(level uint16) uint16 {
-	if s.RequireLevel(fsm.ContinuityLevel) == nil {
-		return fsm.ContinuityLevel
+// continuityOr returns capability.Continuity if all servers are known to have it, and else the given level.
+func (s *Store) continuityOr(level capability.Level) capability.Level {
+	if s.RequireLevel(capability.Continuity) == nil {
+		return capability.Continuity
 	}
 	return level
 }
 
 // registeredLevel returns a command level that a server had at least when it was last alive, or 0. A restarted server's
 // gossip pool lacks the dead servers, but the catalog still has their versions.
-func (s *Store) registeredLevel(id string) uint16 {
+func (s *Store) registeredLevel(id string) capability.Level {
 	_, servers := s.state.CatalogService(nil, catalog.ServiceConsul, false)
 	for _, i := range servers {
 		switch reported := i.Service.Meta["version"]; {
 		case i.Node.ID != id || i.Service.ID != catalog.ServiceConsul || !version.NamesRelease(reported):
 		case version.IsRelease3(reported):
-			return fsm.ZoneLevel
+			return capability.Zones
 		default: // release 0.4.0 or a later one
-			return fsm.ContinuityLevel
+			return capability.Continuity
 		}
 	}
 	return 0
 }
 
-func requireLevel(level uint16, self string, members []raft.Server, pool []Candidate) error {
+func requireLevel(level capability.Level, self string, members []raft.Server, pool []Candidate) error {
 	for _, c := range pool {
 		member := slices.ContainsFunc(members, func(sv raft.Server) bool { return string(sv.ID) == c.ID })
 		if c.ID != self && c.Level < level && (member || c.Status == "alive") {
 			return fault.Newf(fault.Conflict,
 				"server %s runs an earlier release, which cannot read the new data: upgrade all servers first "+
-					"(needs level %d, it has %d)", c.Name, level, max(c.Level, fsm.FirstLevel))
+					"(needs level %d, it has %d)", c.Name, level, max(c.Level, capability.First))
 		}
 	}
 	for _, sv := range members {

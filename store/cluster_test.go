@@ -16,9 +16,9 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
+	"consul.internal/model/capability"
 	"consul.internal/model/changefeed"
 	"consul.internal/rpc"
-	"consul.internal/store/fsm"
 	"consul.internal/test/harness"
 )
 
@@ -215,7 +215,7 @@ func (l *lab) seen(from string) []Candidate {
 	var out []Candidate
 	for _, n := range l.nodes {
 		c := Candidate{
-			ID: n.id, Name: n.id, Address: n.addr, Expect: n.cfg.Expect, Status: "failed", Version: "1", Level: CommandLevel, Restore: n.cfg.Restore != "",
+			ID: n.id, Name: n.id, Address: n.addr, Expect: n.cfg.Expect, Status: "failed", Version: "1", Level: capability.Latest, Restore: n.cfg.Restore != "",
 		}
 		if n.store != nil && (n.id == from || !n.cut && !l.nodes[from].cut) {
 			c.Status, c.ClusterID = "alive", n.store.ClusterID()
@@ -593,13 +593,13 @@ func TestSharedLevel(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		pool []Candidate
-		want uint16
+		want capability.Level
 	}{
 		{"alone", nil, 5},
 		{"newer than this one", []Candidate{{ID: "b", Level: 7}}, 5},
 		{"older", []Candidate{{ID: "b", Level: 4}, {ID: "c", Level: 5}}, 4},
 		{"one that will have a vote is older", []Candidate{{ID: "b", Level: 5}, {ID: "c", Level: 2}}, 2},
-		{"not told", []Candidate{{ID: "b"}}, fsm.FirstLevel},
+		{"not told", []Candidate{{ID: "b"}}, capability.First},
 		{"failed, and will be back", []Candidate{{ID: "b", Level: 3, Status: "failed"}}, 3},
 		{"left", []Candidate{{ID: "b", Level: 3, Status: "left"}}, 5},
 		{"no member of the cluster", []Candidate{{ID: "d", Level: 1}}, 5},

@@ -4,19 +4,20 @@ import (
 	"context"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/store/fsm"
 )
 
 // ChangeConfig writes or deletes a config entry. done is false if a check-and-set condition failed.
 func ChangeConfig(ctx context.Context, s *Store, c *fsm.ChangeConfig) (done bool, err error) {
-	if s.IsLeader() && s.fsm.LevelFor(fsm.TypeConfig, c) >= fsm.SteeringLevel {
+	if s.IsLeader() && s.fsm.LevelFor(fsm.TypeConfig, c) >= capability.Steering {
 		if err := s.CanWritePolicies(); err != nil {
 			return false, err
 		}
 	}
 	if s.IsLeader() && c.Put.Everywhere() {
 		s.level.Store(nil) // as in CanWritePolicies
-		if err := s.RequireLevel(fsm.ContinuityLevel); err != nil {
+		if err := s.RequireLevel(capability.Continuity); err != nil {
 			return false, err
 		}
 	}
@@ -35,9 +36,9 @@ func ChangeConfig(ctx context.Context, s *Store, c *fsm.ChangeConfig) (done bool
 // CanWritePolicies returns an error unless all servers can read traffic policies. Once a policy is stored, a server that
 // is missing from the gossip pool does not block further ones.
 func (s *Store) CanWritePolicies() error {
-	if s.state.HasPolicies() && s.sharedLevel() >= fsm.SteeringLevel {
+	if s.state.HasPolicies() && s.sharedLevel() >= capability.Steering {
 		return nil
 	}
 	s.level.Store(nil) // the cached level may date from before the last server's upgrade
-	return s.RequireLevel(fsm.SteeringLevel)
+	return s.RequireLevel(capability.Steering)
 }

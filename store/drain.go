@@ -4,14 +4,15 @@ import (
 	"context"
 	"slices"
 
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/store/fsm"
 )
 
 // StartDrain stores a drain. It returns the index of the log entry.
 func (s *Store) StartDrain(ctx context.Context, d *catalog.Drain) (uint64, error) {
-	level := s.continuityOr(fsm.FirstLevel)
-	_, index, err := s.applyAtLeast(ctx, level, fsm.TypeDrain, &fsm.ChangeDrain{Start: d, KeepNames: level == fsm.ContinuityLevel})
+	level := s.continuityOr(capability.First)
+	_, index, err := s.applyAtLeast(ctx, level, fsm.TypeDrain, &fsm.ChangeDrain{Start: d, KeepNames: level == capability.Continuity})
 	return index, err
 }
 
@@ -22,7 +23,7 @@ func (s *Store) EndDrain(ctx context.Context, id string) (*catalog.Drain, error)
 	if !slices.ContainsFunc(all, func(d *catalog.Drain) bool { return d.ID == id }) {
 		return nil, nil // without a log entry, which servers of an earlier release could not apply
 	}
-	result, _, err := s.applyAtLeast(ctx, fsm.SteeringLevel, fsm.TypeDrain, &fsm.ChangeDrain{End: id})
+	result, _, err := s.applyAtLeast(ctx, capability.Steering, fsm.TypeDrain, &fsm.ChangeDrain{End: id})
 	d, _ := result.(*catalog.Drain)
 	return d, err
 }

@@ -11,15 +11,15 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/version"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
-	"consul.internal/store/fsm"
 )
 
 const otherID = "bbbbbbbb-1111-1111-1111-111111111111"
 
 // withDeadMember opens a leader whose raft configuration has the unreachable server otherID. The gossip pool has that
 // server only after setLevel.
-func withDeadMember(t *testing.T) (s *Store, setLevel func(uint16)) {
+func withDeadMember(t *testing.T) (s *Store, setLevel func(capability.Level)) {
 	t.Helper()
 	cfg := DefaultConfig()
 	cfg.NodeID, cfg.Bootstrap = "aaaaaaaa-1111-1111-1111-111111111111", true
@@ -38,7 +38,7 @@ func withDeadMember(t *testing.T) (s *Store, setLevel func(uint16)) {
 	if err := (Members{s}).AddServer(t.Context(), otherID, "127.0.0.2:8300", false); err != nil {
 		t.Fatal(err)
 	}
-	return s, func(level uint16) {
+	return s, func(level capability.Level) {
 		pool.Store(&[]Candidate{{ID: otherID, Name: "b", Status: "failed", Level: level}})
 		s.level.Store(nil)
 	}
@@ -62,18 +62,18 @@ func TestLevelOfServerOutsideThePool(t *testing.T) {
 			}); err != nil {
 				t.Fatal(err)
 			}
-			if err := s.RequireLevel(fsm.SteeringLevel); (err == nil) != tt.want {
+			if err := s.RequireLevel(capability.Steering); (err == nil) != tt.want {
 				t.Errorf("%+v: %v", tt, err)
 			}
-			if tt.version != version.Version && s.RequireLevel(fsm.ContinuityLevel) == nil {
+			if tt.version != version.Version && s.RequireLevel(capability.Continuity) == nil {
 				t.Errorf("%+v has the level of release 0.4.0", tt)
 			}
 		}
-		if err := s.RequireLevel(fsm.Level); err != nil {
+		if err := s.RequireLevel(capability.Latest); err != nil {
 			t.Errorf("this release does not have its own level: %v", err)
 		}
-		setLevel(fsm.MeshLevel)
-		if s.RequireLevel(fsm.SteeringLevel) == nil {
+		setLevel(capability.Mesh)
+		if s.RequireLevel(capability.Steering) == nil {
 			t.Error("the catalog overrules the gossip pool")
 		}
 	})
@@ -85,7 +85,7 @@ func TestDrainEndsBesideOldServer(t *testing.T) {
 		if _, err := s.StartDrain(t.Context(), &catalog.Drain{ID: "x", Zone: "b", Until: time.Now().Add(time.Hour)}); err != nil {
 			t.Fatal(err)
 		}
-		setLevel(fsm.MeshLevel)
+		setLevel(capability.Mesh)
 		if d, err := s.EndDrain(t.Context(), "x"); d == nil || err != nil {
 			t.Errorf("ended %v: %v", d, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"
 )
@@ -26,14 +27,14 @@ const maxRestoreAttempts = 6
 // announceRestore commits the description of a state that is about to be restored. It does nothing while a server runs a release
 // that would drop it.
 func (s *Store) announceRestore(ctx context.Context, n *node, st *state.State, index uint64) error {
-	if s.readSharedLevel() < fsm.ContinuityLevel {
+	if s.readSharedLevel() < capability.Continuity {
 		return nil
 	}
 	r := &state.Restoring{Epoch: st.Cluster().Epoch, Index: index, Serials: st.ZoneMarks(), Attempt: 1}
 	if former := s.state.Cluster().Restoring; former != nil {
 		r.Attempt += former.Attempt
 	}
-	cmd, err := s.fsm.EncodeAt(fsm.TypeCluster, fsm.InitCluster{Restoring: r}, fsm.ContinuityLevel, 0)
+	cmd, err := s.fsm.EncodeAt(fsm.TypeCluster, fsm.InitCluster{Restoring: r}, capability.Continuity, 0)
 	if err == nil {
 		err = s.await(ctx, n, n.Apply(cmd, enqueueTimeout)) // restoreOwnState blocks s.apply
 	}
@@ -54,7 +55,7 @@ func (s *Store) withdrawRestore(ctx context.Context) {
 }
 
 func (s *Store) clearRestoring(ctx context.Context) error {
-	_, _, err := s.applyAtLeast(ctx, fsm.ContinuityLevel, fsm.TypeCluster, fsm.InitCluster{Restoring: &state.Restoring{}})
+	_, _, err := s.applyAtLeast(ctx, capability.Continuity, fsm.TypeCluster, fsm.InitCluster{Restoring: &state.Restoring{}})
 	return err
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"consul.internal/store/fsm"
+	"consul.internal/model/capability"
 )
 
 // Leader lease durations at multiplier 1. They are shorter than the heartbeat timeout, so that they
@@ -242,7 +242,7 @@ func (l *lease) voters() (all int, others, known []raft.ServerID) {
 			continue
 		}
 		others = append(others, sv.ID)
-		keeps := func(c Candidate) bool { return c.ID == string(sv.ID) && c.Level >= fsm.LeaseLevel }
+		keeps := func(c Candidate) bool { return c.ID == string(sv.ID) && c.Level >= capability.Lease }
 		if l.s.deps.Pool == nil || slices.ContainsFunc(pool, keeps) {
 			known = append(known, sv.ID)
 		}

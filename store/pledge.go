@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"consul.internal/model/capability"
 	"consul.internal/rpc"
 )
 
@@ -39,9 +40,9 @@ type Candidate struct {
 	ClusterID string
 	Version   string
 	Meta      map[string]string
-	// Level is the highest command level that the server supports (its CommandLevel). It is 0 if the
+	// Level is the highest command level that the server supports (its capability.Latest). It is 0 if the
 	// server does not advertise one, which is treated as 1.
-	Level uint16
+	Level capability.Level
 	// Status is "alive", "failed" or "left".
 	Status string
 	// NonVoter servers never vote (read_replica).

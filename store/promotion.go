@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 
+	"consul.internal/model/capability"
 	"consul.internal/model/promotion"
 	"consul.internal/store/fsm"
 )
@@ -17,8 +18,8 @@ func (s *Store) RecordPromotion(ctx context.Context, r *promotion.Record, source
 // RecordOwnPromotion is RecordPromotion for the promoted datacenter, whose DNS zones may lack the former primary's last changes. It
 // makes JumpDue true on all servers, or only on this one while a server runs release 0.3.0.
 func (s *Store) RecordOwnPromotion(ctx context.Context, r *promotion.Record, source string) error {
-	level := s.continuityOr(fsm.FirstLevel)
-	c := &fsm.SetPromotion{Record: *r, Source: source, JumpDue: level == fsm.ContinuityLevel}
+	level := s.continuityOr(capability.First)
+	c := &fsm.SetPromotion{Record: *r, Source: source, JumpDue: level == capability.Continuity}
 	if !c.JumpDue {
 		s.jumpDue.Store(true)
 	}

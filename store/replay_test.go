@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/store/disklog"
 	"consul.internal/store/fsm"
@@ -94,9 +95,9 @@ func TestTenThousandEntries(t *testing.T) {
 	for n := 0; n < more; n += batch {
 		entries := make([]*raft.Log, batch)
 		for i := range entries {
-			cmd, err := s.fsm.Encode(fsm.TypeAutopilot, fsm.SetAutopilot{Config: catalog.Autopilot{MaxTrailingLogs: uint64(n + i)}}, fsm.Level)
+			cmd, err := s.fsm.Encode(fsm.TypeAutopilot, fsm.SetAutopilot{Config: catalog.Autopilot{MaxTrailingLogs: uint64(n + i)}}, capability.Latest)
 			if (n+i)%20 == 0 { // of registrations alone the test would be slow
-				cmd, err = s.fsm.Encode(fsm.TypeRegister, registration(100+n+i), fsm.Level)
+				cmd, err = s.fsm.Encode(fsm.TypeRegister, registration(100+n+i), capability.Latest)
 			}
 			if err != nil {
 				t.Fatal(err)

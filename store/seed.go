@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/snapfile"
+	"consul.internal/model/capability"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"
 )
@@ -104,7 +105,7 @@ func (s *Store) ignoreSeed(reason string) {
 // installSeed bootstraps an unused raft node from an archive, by delivering it a synthetic
 // InstallSnapshot request that names no leader.
 func (s *Store) installSeed(n *node, from *seed, clusterID string, servers raft.Configuration) error {
-	shared := sharedLevel(CommandLevel, s.cfg.NodeID, servers.Servers, s.deps.pool())
+	shared := sharedLevel(capability.Latest, s.cfg.NodeID, servers.Servers, s.deps.pool())
 	index := jumpedIndex(from.index, from.meta)
 	image, size, err := s.writeImage(from.state, state.Cluster{ID: clusterID, Expect: s.cfg.minVoters()}, shared, index, s.state.ZoneMarks())
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/promotion"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"
@@ -12,7 +13,7 @@ import (
 // RecordSource stores the ID of the data that this datacenter copies from its primary. It stores
 // nothing and returns false while a server runs a release that would drop the ID.
 func (s *Store) RecordSource(ctx context.Context, id string) (bool, error) {
-	if s.sharedLevel() < fsm.OutageLevel {
+	if s.sharedLevel() < capability.Outage {
 		return false, nil
 	}
 	_, _, err := s.apply(ctx, fsm.TypeCluster, fsm.InitCluster{Source: id})
@@ -22,7 +23,7 @@ func (s *Store) RecordSource(ctx context.Context, id string) (bool, error) {
 // RecordReplica stores the description of this datacenter's copies. It stores nothing and returns false while a server runs a
 // release that would drop it.
 func (s *Store) RecordReplica(ctx context.Context, r *promotion.Replica) (bool, error) {
-	if s.sharedLevel() < fsm.ContinuityLevel {
+	if s.sharedLevel() < capability.Continuity {
 		return false, nil
 	}
 	_, _, err := s.apply(ctx, fsm.TypeCluster, fsm.InitCluster{Replica: r})
@@ -34,7 +35,7 @@ func (s *Store) RuleOutRestore(ctx context.Context) error {
 	switch {
 	case s.State().Cluster().Epoch > 0:
 		return nil
-	case s.sharedLevel() < fsm.OutageLevel:
+	case s.sharedLevel() < capability.Outage:
 		return fault.Newf(fault.Conflict, "some servers of the datacenter run an earlier release; upgrade them first")
 	}
 	_, _, err := s.apply(ctx, fsm.TypeCluster, fsm.InitCluster{NoRestore: true})
@@ -43,7 +44,7 @@ func (s *Store) RuleOutRestore(ctx context.Context) error {
 
 // restoredInto returns the record of the cluster now after it has restored an archive with the
 // record saved. The data keep their ID, unless a server below the shared level would drop it.
-func restoredInto(now, saved state.Cluster, shared uint16) state.Cluster {
+func restoredInto(now, saved state.Cluster, shared capability.Level) state.Cluster {
 	c := saved
 	c.ID, c.Expect, c.Epoch = now.ID, now.Expect, max(now.Epoch, saved.Epoch)+1
 	c.Origin, c.Source, c.Restoring = "", "", nil
@@ -53,10 +54,10 @@ func restoredInto(now, saved state.Cluster, shared uint16) state.Cluster {
 	if now.Promotion.Last().Compare(saved.Promotion.Last()) >= 0 { // a restore does not undo a promotion
 		c.Promotion = now.Promotion
 	}
-	if shared < fsm.ContinuityLevel {
+	if shared < capability.Continuity {
 		c.Replica = promotion.Replica{}
 	}
-	if shared < fsm.OutageLevel {
+	if shared < capability.Outage {
 		return c
 	}
 	if origin := saved.FirstID(); origin != now.ID {

@@ -25,6 +25,7 @@ import (
 
 	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/store/disklog"
 	"consul.internal/store/fsm"
@@ -456,9 +457,9 @@ func TestFileModes(t *testing.T) {
 
 func TestUnknownCommandStops(t *testing.T) {
 	for name, env := range map[string]map[string]any{
-		"type":  {"t": 9999, "l": fsm.Level, "b": map[string]any{}},
-		"level": {"t": fsm.TypeRegister, "l": fsm.Level + 1, "b": map[string]any{}},
-		"body":  {"t": fsm.TypeRegister, "l": fsm.Level, "b": 1},
+		"type":  {"t": 9999, "l": capability.Latest, "b": map[string]any{}},
+		"level": {"t": fsm.TypeRegister, "l": capability.Latest + 1, "b": map[string]any{}},
+		"body":  {"t": fsm.TypeRegister, "l": capability.Latest, "b": 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
+	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/store/fsm"
 )
@@ -22,14 +23,14 @@ func (s *Store) PatchZone(ctx context.Context, p *dnszone.Patch) (index uint64, 
 
 // UpdateZone is like PatchZone, and stores the receipt of an UPDATE message in the same log entry. Either may be nil.
 func (s *Store) UpdateZone(ctx context.Context, p *dnszone.Patch, r *dnszone.Receipt) (index uint64, err error) {
-	least := uint16(fsm.ZoneLevel)
+	least := capability.Zones
 	if p != nil && p.Head.Settings.Type() != dnszone.Writable { // Trim would make it a writable one
-		least = fsm.ContinuityLevel
+		least = capability.Continuity
 	}
 	if err := s.RequireLevel(least); err != nil {
 		return 0, err
 	}
-	level, parts := s.continuityOr(fsm.ZoneLevel), []*dnszone.Patch{nil}
+	level, parts := s.continuityOr(capability.Zones), []*dnszone.Patch{nil}
 	if p != nil {
 		parts = p.Parts()
 	}
@@ -46,8 +47,8 @@ func (s *Store) UpdateZone(ctx context.Context, p *dnszone.Patch, r *dnszone.Rec
 // DeleteZone deletes a DNS zone. A server of an earlier release does not prevent it, because that server cannot read the zone
 // either. The caller must therefore delete only zones that exist.
 func (s *Store) DeleteZone(ctx context.Context, name string) (uint64, error) {
-	level := s.continuityOr(fsm.ZoneLevel)
-	return s.changeZone(ctx, level, &fsm.ChangeZone{Delete: name, Remember: level == fsm.ContinuityLevel})
+	level := s.continuityOr(capability.Zones)
+	return s.changeZone(ctx, level, &fsm.ChangeZone{Delete: name, Remember: level == capability.Continuity})
 }
 
 // JumpDue reports whether the DNS zones may have lost changes to a promotion or a recovery, and EndJump has not been called since.
@@ -61,7 +62,7 @@ func (s *Store) EndJump(ctx context.Context) error {
 	if s.state.JumpDue(nil) {
 		ctx, cancel := context.WithTimeout(ctx, zonePartTimeout)
 		defer cancel()
-		if _, _, err := s.applyAtLeast(ctx, fsm.ContinuityLevel, fsm.TypeCluster, fsm.InitCluster{Jumped: true}); err != nil {
+		if _, _, err := s.applyAtLeast(ctx, capability.Continuity, fsm.TypeCluster, fsm.InitCluster{Jumped: true}); err != nil {
 			return err
 		}
 	}
@@ -76,7 +77,7 @@ func (s *Store) EndJump(ctx context.Context) error {
 // must not write any zone meanwhile.
 func (s *Store) JumpSerials(ctx context.Context, now time.Time) error {
 	_, all := s.state.Zones(nil)
-	level := s.continuityOr(fsm.ZoneLevel)
+	level := s.continuityOr(capability.Zones)
 	for _, z := range all {
 		if z.Settings.Type() == dnszone.Secondary {
 			continue
@@ -90,8 +91,8 @@ func (s *Store) JumpSerials(ctx context.Context, now time.Time) error {
 }
 
 // changeZone writes a command at the given level. It may modify the command's patch.
-func (s *Store) changeZone(ctx context.Context, level uint16, c *fsm.ChangeZone) (uint64, error) {
-	if c.Patch != nil && level < fsm.ContinuityLevel {
+func (s *Store) changeZone(ctx context.Context, level capability.Level, c *fsm.ChangeZone) (uint64, error) {
+	if c.Patch != nil && level < capability.Continuity {
 		c.Patch.Head.Changed = 0 // no user has written it, so this is not worth the warning of Trim
 	}
 	ctx, cancel := context.WithTimeout(ctx, zonePartTimeout)
@@ -102,9 +103,9 @@ func (s *Store) changeZone(ctx context.Context, level uint16, c *fsm.ChangeZone)
 
 // ChangeTSIG writes or deletes a TSIG key. As with DeleteZone, the caller must delete only keys that exist.
 func (s *Store) ChangeTSIG(ctx context.Context, c *fsm.ChangeTSIG) (uint64, error) {
-	level := uint16(fsm.ZoneLevel)
+	level := capability.Zones
 	if c.Put != nil && len(c.Put.MoreZones) > 0 {
-		level = fsm.ContinuityLevel
+		level = capability.Continuity
 	}
 	if c.Put != nil {
 		if err := s.RequireLevel(level); err != nil {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"consul.internal/gossip"
-	"consul.internal/rpc"
+	"consul.internal/model/capability"
 )
 
 // Two raft clusters may have the same datacenter name, for example after a template was cloned. Each server chooses one
@@ -122,7 +122,7 @@ func (c choice) running(servers []claim) bool {
 func (c choice) decide(servers []claim, patient bool) choice {
 	if c.Cluster == "" {
 		// A server of release 0.2.0 names no cluster, so a rival could be the only one that does.
-		old := slices.ContainsFunc(servers, func(s claim) bool { return s.Level < rpc.FederationLevel })
+		old := slices.ContainsFunc(servers, func(s claim) bool { return s.Level < capability.Federation })
 		if s, ok := largest(servers, func(s claim) bool { return s.Cluster != "" }); ok && !old {
 			return choice{Cluster: s.Cluster, Origin: s.origin(), Rank: cmp.Or(c.Rank, -time.Now().UnixMilli())}
 		}

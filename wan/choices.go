@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"consul.internal/gossip"
-	"consul.internal/rpc"
+	"consul.internal/model/capability"
 )
 
 // tagChosen lists a server's choices for the datacenters that are disputed. A new server thus has them as soon as it has
@@ -264,5 +264,5 @@ func (k *choices) admits(s claim) bool {
 	defer k.mu.Unlock()
 	c := k.chosen[s.Datacenter]
 	succeeds := c.heir(s) && (!k.held[s.Datacenter] || c.onLink(s))
-	return s.Level < rpc.FederationLevel || s.Cluster == c.Cluster || !c.clashes(s) || succeeds
+	return s.Level < capability.Federation || s.Cluster == c.Cluster || !c.clashes(s) || succeeds
 }

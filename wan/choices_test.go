@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"consul.internal/rpc"
+	"consul.internal/model/capability"
 )
 
 // TestAdmitsHeirOnLink has a linked site that is rebuilt before the pool has noticed the death of its server.
@@ -24,7 +24,7 @@ func TestAdmitsHeirOnLink(t *testing.T) {
 		{"restored, on another link", "old", "", other, false},
 		{"restored, at an advertised port", "old", "copy.example.com:8300", linked, false},
 	} {
-		s := remoteServer{Name: "s1.dc2", Datacenter: "dc2", Addr: c.addr, Reach: c.reach, Level: rpc.FederationLevel}
+		s := remoteServer{Name: "s1.dc2", Datacenter: "dc2", Addr: c.addr, Reach: c.reach, Level: capability.Federation}
 		if got := k.admits(claim{s, "new", c.origin}); got != c.want {
 			t.Errorf("a server that is %s is admitted: %t", c.what, got)
 		}

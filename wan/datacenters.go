@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/gossip"
+	"consul.internal/model/capability"
 )
 
 // Datacenter summarizes one datacenter's servers in the WAN pool.
@@ -125,7 +126,7 @@ type RemoteServer struct {
 	RTT    time.Duration // 0 if unknown
 	Failed bool
 	// LastLevel is Level, or the saved level of a server that gossip has not seen since the start.
-	LastLevel int
+	LastLevel capability.Level
 	// Indirect, Spoke and Contested are as in federation.Server.
 	Indirect, Spoke, Contested bool
 }
@@ -170,7 +171,7 @@ func withoutFormerNames(members []gossip.AgentMember) []gossip.AgentMember {
 }
 
 // lastLevel returns RemoteServer.LastLevel for a member that is a server.
-func (p *Pool) lastLevel(m gossip.AgentMember) int {
+func (p *Pool) lastLevel(m gossip.AgentMember) capability.Level {
 	saved, _ := p.known.get(m.Name)
 	return cmp.Or(m.Server.Level, saved.Level)
 }

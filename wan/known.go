@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/gossip"
+	"consul.internal/model/capability"
 )
 
 const (
@@ -21,12 +22,12 @@ const (
 // remoteServer is what is remembered of a server in another datacenter. It fits into a gossip event.
 type remoteServer struct {
 	Name, ID, Datacenter, Build string
-	Addr                        netip.AddrPort // for gossip
-	Port                        uint16         // for calls
-	Seen                        time.Time      // when it was last alive, or when it left
-	Reach                       string         `json:",omitempty"` // see gossip.TagReach
-	Left                        bool           `json:",omitempty"`
-	Level                       int            `json:",omitempty"` // when it was last seen; it may have changed since
+	Addr                        netip.AddrPort   // for gossip
+	Port                        uint16           // for calls
+	Seen                        time.Time        // when it was last alive, or when it left
+	Reach                       string           `json:",omitempty"` // see gossip.TagReach
+	Left                        bool             `json:",omitempty"`
+	Level                       capability.Level `json:",omitempty"` // when it was last seen; it may have changed since
 
 	pooled gossip.Status // its last status in the pool; StatusNone if the pool has not had it since the start
 }

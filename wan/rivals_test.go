@@ -15,7 +15,7 @@ import (
 
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
-	"consul.internal/rpc"
+	"consul.internal/model/capability"
 	"consul.internal/test/harness"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
@@ -53,7 +53,7 @@ func (l *lab) boot(m *machine, join ...string) *machine {
 	core, logs := observer.New(zap.WarnLevel)
 	deps := Deps{Logger: zap.New(core), Network: l.net.Host(c.Gossip.Bind.Addr().String())}
 	if !m.old {
-		c.Identity.Level = rpc.FederationLevel
+		c.Identity.Level = capability.Federation
 		deps.Cluster = func() (id, origin string) {
 			if n := m.origin.Load(); n > 0 {
 				origin = clusterID(int(n))
@@ -451,7 +451,7 @@ func TestDamagedChoicesAndTags(t *testing.T) {
 // A restored cluster is used however the known one was chosen, also while dc3 still announces the known one.
 func TestRestoredAfterReplacement(t *testing.T) {
 	server := func(cluster, origin int) []claim {
-		s := remoteServer{Name: "n1.dc2", Addr: netip.MustParseAddrPort("10.2.0.1:8302"), Level: rpc.FederationLevel}
+		s := remoteServer{Name: "n1.dc2", Addr: netip.MustParseAddrPort("10.2.0.1:8302"), Level: capability.Federation}
 		s.pooled = gossip.StatusAlive
 		return []claim{{s, clusterID(cluster), clusterID(origin)}}
 	}

@@ -6,11 +6,12 @@ import (
 	"consul.internal/gossip"
 	"consul.internal/internal/version"
 	"consul.internal/lan"
+	"consul.internal/model/capability"
 )
 
 // Outdated returns the live client agents of this datacenter whose release lacks a command level, and the remote datacenters in
 // which a live server is below it. Both lists are sorted.
-func (p *Pools) Outdated(level int) (agents, datacenters []string) {
+func (p *Pools) Outdated(level capability.Level) (agents, datacenters []string) {
 	if pool := p.LAN(); pool != nil {
 		agents = outdatedClients(pool.Members(), level)
 	}
@@ -24,7 +25,7 @@ func (p *Pools) Outdated(level int) (agents, datacenters []string) {
 }
 
 // outdatedClients goes by lan.TagPings, which release 0.3.0 introduced, and by the build. Client agents advertise no command level.
-func outdatedClients(members []gossip.AgentMember, level int) (names []string) {
+func outdatedClients(members []gossip.AgentMember, level capability.Level) (names []string) {
 	const levelOfRelease3 = 7
 	for _, m := range members {
 		old := m.Tags[lan.TagPings] == "" || level > levelOfRelease3 && version.IsRelease3(m.Tags["build"])

@@ -10,6 +10,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/capability"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
 	"consul.internal/store/fsm"
@@ -74,7 +75,7 @@ func (s *Ops) block(ctx context.Context, in *rpc.ACLBlockRequest) (*rpc.ACLBlock
 		out.Block = stored
 	}
 	out.Block = withoutSecret(out.Block)
-	if agents, _ := s.Outdated(fsm.FederationLevel); len(agents) > 0 {
+	if agents, _ := s.Outdated(capability.Federation); len(agents) > 0 {
 		v, _ := s.Filter(ctx, in.Target) // without a filter, the warning names no agent
 		out.Warnings.Addf("these client agents run an earlier release, and may accept the token for /v1/agent until they restart: %s",
 			backend.SomeNodes(v, agents))

@@ -9,6 +9,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
+	"consul.internal/model/capability"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
 	"consul.internal/store/fsm"
@@ -52,7 +53,7 @@ func (s *Ops) admitRules(p *acl.Policy) (warnings warning.List, err error) {
 		}
 	}
 	if rules.Lenient {
-		err = s.Store.RequireLevel(fsm.LenientRulesLevel)
+		err = s.Store.RequireLevel(capability.LenientRules)
 	}
 	if fault.Of(err) == fault.Conflict {
 		return nil, fault.Newf(fault.Conflict, "a server may run a release before 0.3.0, which cannot parse the rules of policy %q: "+

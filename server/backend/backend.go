@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/model/capability"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
@@ -37,7 +38,7 @@ type Deps struct {
 	Peers         func() []rpc.Caller
 	Datacenters   func() []string
 	RemoteServers func() []RemoteServer
-	Outdated      func(level int) (agents, datacenters []string)
+	Outdated      func(level capability.Level) (agents, datacenters []string)
 	Joining       func() bool
 }
 

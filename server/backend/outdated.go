@@ -7,18 +7,17 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
+	"consul.internal/model/capability"
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
-	"consul.internal/rpc"
 	"consul.internal/server/authz"
-	"consul.internal/store/fsm"
 )
 
 // OutdatedWarning adds warnings about the client agents and the remote datacenters that are too old to obey traffic
 // policies and drains. The argument what names the object that was written, such as "the drain".
 func (s *Backend) OutdatedWarning(to *warning.List, v *authz.Filter, what string) {
 	s.OutdatedAgents(to, v, what)
-	_, datacenters := s.Outdated(fsm.SteeringLevel)
+	_, datacenters := s.Outdated(capability.Steering)
 	if len(datacenters) == 0 {
 		return
 	}
@@ -31,12 +30,12 @@ func (s *Backend) OutdatedWarning(to *warning.List, v *authz.Filter, what string
 
 // OutdatedAgents is the part of OutdatedWarning that concerns this datacenter.
 func (s *Backend) OutdatedAgents(to *warning.List, v *authz.Filter, what string) {
-	s.AgentsBelow(to, v, fsm.SteeringLevel, what)
+	s.AgentsBelow(to, v, capability.Steering, what)
 }
 
 // AgentsBelow adds a warning about the client agents that ignore something, because they lack a command level.
-func (s *Backend) AgentsBelow(to *warning.List, v *authz.Filter, level uint16, what string) {
-	if agents, _ := s.Outdated(int(level)); len(agents) > 0 {
+func (s *Backend) AgentsBelow(to *warning.List, v *authz.Filter, level capability.Level, what string) {
+	if agents, _ := s.Outdated(level); len(agents) > 0 {
 		to.Addf("these client agents of %s run an earlier release, and ignore %s until they are upgraded: %s",
 			s.Config.Datacenter, what, SomeNodes(v, agents))
 	}
@@ -64,12 +63,12 @@ func firstOf(names []string, total int) string {
 // RequireZoneLevel returns an error until the servers of all datacenters know DNS zones. The argument names what is refused.
 // A server that is down counts with the level that it had last.
 func (s *Backend) RequireZoneLevel(what string) error {
-	return s.RequireLevelOfAll(fsm.ZoneLevel, "0.3.0", what)
+	return s.RequireLevelOfAll(capability.Zones, what)
 }
 
 // RequireEverywhere returns an error until the servers of all datacenters know forwarded and secondary zones.
 func (s *Backend) RequireEverywhere(t dnszone.ZoneType) error {
-	return s.RequireLevelOfAll(fsm.ContinuityLevel, "0.4.0", string(t)+" zones")
+	return s.RequireLevelOfAll(capability.Continuity, string(t)+" zones")
 }
 
 // AdmitEverywhere returns an error if an entry, which may be nil, has Everywhere and a server of any datacenter would drop that field.
@@ -77,18 +76,19 @@ func (s *Backend) AdmitEverywhere(e *configentry.Entry) error {
 	if !e.Everywhere() {
 		return nil
 	}
-	return s.RequireLevelOfAll(fsm.ContinuityLevel, "0.4.0", "traffic policies with Everywhere")
+	return s.RequireLevelOfAll(capability.Continuity, "traffic policies with Everywhere")
 }
 
 // RequireLevelOfAll returns an error until the servers of all datacenters have the command level of a release.
-func (s *Backend) RequireLevelOfAll(level uint16, release, what string) error {
+func (s *Backend) RequireLevelOfAll(level capability.Level, what string) error {
+	release := level.Release()
 	if err := s.Store.RequireLevel(level); err != nil {
 		return fmt.Errorf("%s need release %s on all servers: %w", what, release, err)
 	}
 	var outdated []string
 	for _, servers := range s.RemoteDatacenters() {
 		for _, sv := range servers {
-			if max(sv.Level, sv.LastLevel) < int(level) {
+			if max(sv.Level, sv.LastLevel) < level {
 				outdated = append(outdated, sv.Name)
 			}
 		}
@@ -104,14 +104,14 @@ func (s *Backend) RequireLevelOfAll(level uint16, release, what string) error {
 // RemoteServer is a server of another datacenter, as the WAN pool knows it.
 type RemoteServer struct {
 	ID, Name, Datacenter string
-	Level                int // 0 if unknown
-	LastLevel            int // Level, or the saved level of a server that has been down since this one started
+	Level                capability.Level // 0 if unknown
+	LastLevel            capability.Level // Level, or the saved level of a server that has been down since this one started
 	Failed               bool
 }
 
 // LacksPromotions reports whether the server is known to run a release without promotions.
 func (sv RemoteServer) LacksPromotions() bool {
-	return sv.Level < rpc.FederationLevel && (sv.Level > 0 || !sv.Failed)
+	return sv.Level < capability.Federation && (sv.Level > 0 || !sv.Failed)
 }
 
 // RemoteDatacenters returns the servers of the other datacenters, by datacenter.

@@ -10,6 +10,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/filter"
 	"consul.internal/internal/warning"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/intention"
@@ -30,7 +31,7 @@ func (s *Ops) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.Confi
 			v, _ := s.Filter(ctx, in.Target)                       // without a filter, the warnings name no agent
 			s.OutdatedAgents(&out.Warnings, v, "traffic policies") // the primary knows only its own
 			if in.Put.Everywhere() {
-				s.AgentsBelow(&out.Warnings, v, fsm.ContinuityLevel, "Everywhere")
+				s.AgentsBelow(&out.Warnings, v, capability.Continuity, "Everywhere")
 			}
 		}
 		return out, err
@@ -142,7 +143,7 @@ func (s *Ops) warnings(v *authz.Filter, e *configentry.Entry) warning.List {
 	}
 	switch {
 	case e.Everywhere():
-		s.AgentsBelow(&list, v, fsm.ContinuityLevel, "Everywhere")
+		s.AgentsBelow(&list, v, capability.Continuity, "Everywhere")
 	case e.Active:
 		s.OutdatedWarning(&list, v, "splitters, PrioritizeByLocality and LoadBalancer")
 	case e.Waits():

@@ -9,11 +9,11 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/internal/warning"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/server/backend"
-	"consul.internal/store/fsm"
 	"github.com/hashicorp/go-memdb"
 	"github.com/hashicorp/go-uuid"
 	"go.uber.org/zap"
@@ -38,7 +38,7 @@ func (s *Ops) admit(ctx context.Context, in *rpc.DrainRequest) (*catalog.Drain, 
 	if err := in.Order.Validate(); err != nil {
 		return nil, err
 	}
-	if err := s.Store.RequireLevel(fsm.SteeringLevel); err != nil {
+	if err := s.Store.RequireLevel(capability.Steering); err != nil {
 		return nil, err
 	}
 	if _, all := s.Store.State().Drains(nil); len(all) >= catalog.MaxDrains {

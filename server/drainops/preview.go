@@ -11,13 +11,13 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/definition"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/steer"
-	"consul.internal/store/fsm"
 	"consul.internal/view"
 	"consul.internal/view/resolve"
 )
@@ -74,7 +74,7 @@ func (s *Ops) warnOfVanishing(to *warning.List, effects []catalog.DrainEffect) {
 	}
 	switch {
 	case !slices.ContainsFunc(effects, vanishes):
-	case s.Store.RequireLevel(fsm.ContinuityLevel) != nil:
+	case s.Store.RequireLevel(capability.Continuity) != nil:
 		to.Addf("drain: the names of services whose agents are stopped will vanish at once, because a server of %s runs an earlier "+
 			"release; upgrade it and start the drain again after the upgrade, before you stop agents, "+
 			"or give these services a traffic-policy of their own", s.Config.Datacenter)

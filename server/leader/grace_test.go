@@ -9,11 +9,11 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/kv"
 	"consul.internal/server/leader"
 	"consul.internal/store"
-	"consul.internal/store/fsm"
 )
 
 // mark writes a check of the node n1.
@@ -115,7 +115,7 @@ func TestGrace(t *testing.T) {
 
 // TestNoGraceDuringAnUpgrade checks that sessions end at once while a server of an earlier release would end them.
 func TestNoGraceDuringAnUpgrade(t *testing.T) {
-	for level, lasts := range map[uint16]bool{fsm.OutageLevel - 1: false, fsm.OutageLevel: true} {
+	for level, lasts := range map[capability.Level]bool{capability.Outage - 1: false, capability.Outage: true} {
 		synctest.Test(t, func(t *testing.T) {
 			var joined atomic.Bool
 			k := newKeeper(t, func(d *store.Deps) {

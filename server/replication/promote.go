@@ -11,10 +11,10 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
-	"consul.internal/store/fsm"
 )
 
 // maxGenerationGap limits how far a promotion's generation follows the unproved word of another datacenter.
@@ -103,7 +103,7 @@ func (s *Replicator) promotingToken(ctx context.Context, secret string) (*acl.To
 
 // checkReleases returns an error if a server of any datacenter cannot follow a promotion.
 func (s *Replicator) checkReleases(out *promotion.Outcome) error {
-	if err := s.Store.RequireLevel(fsm.FederationLevel); err != nil {
+	if err := s.Store.RequireLevel(capability.Federation); err != nil {
 		return fmt.Errorf("datacenter %s cannot be promoted: %w", s.Config.Datacenter, err)
 	}
 	var outdated, unknown []string

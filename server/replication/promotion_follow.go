@@ -10,9 +10,9 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
-	"consul.internal/store/fsm"
 	"go.uber.org/zap"
 )
 
@@ -82,7 +82,7 @@ func (s *Replicator) consider(ctx context.Context, h promotion.History, vouched 
 		if !vouched {
 			why = s.verifyPromotion(ctx, p)
 		}
-		if why == "" && s.Store.RequireLevel(fsm.FederationLevel) != nil {
+		if why == "" && s.Store.RequireLevel(capability.Federation) != nil {
 			return promotion.Outdated, nil
 		}
 		if why == "" {
@@ -299,7 +299,7 @@ func (s *Replicator) acceptPromotion(ctx context.Context, datacenter, secret str
 	if p := out.History.Last(); p.Datacenter != datacenter || !s.isNews(p) {
 		return false, nil
 	}
-	if err := cmp.Or(s.mayPromote(ctx, secret), s.Store.RequireLevel(fsm.FederationLevel)); err != nil {
+	if err := cmp.Or(s.mayPromote(ctx, secret), s.Store.RequireLevel(capability.Federation)); err != nil {
 		return false, err
 	}
 	_, err = s.follow(ctx, out.History) // only a promotion of this datacenter can still be refused

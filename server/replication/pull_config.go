@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/configentry"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
@@ -68,7 +69,7 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 			}
 		}
 		if e.Everywhere() && !known[key].Everywhere() {
-			if err := s.Store.RequireLevel(fsm.ContinuityLevel); err != nil {
+			if err := s.Store.RequireLevel(capability.Continuity); err != nil {
 				e, tooOld = e.WithoutEverywhere(), err
 			}
 		}
@@ -113,7 +114,7 @@ func (s *Replicator) lacksPolicies(out *rpc.ConfigEntriesReply) bool {
 	if out.WithPolicies || slices.ContainsFunc(out.Entries, (*configentry.Entry).IsPolicy) {
 		return false
 	}
-	_, old := s.Outdated(fsm.SteeringLevel)
+	_, old := s.Outdated(capability.Steering)
 	return !slices.Contains(old, s.Primary())
 }
 

@@ -9,10 +9,10 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
-	"consul.internal/store/fsm"
 )
 
 // noteNoZones does the bookkeeping of pullZones and pullKeys while neither this datacenter nor the primary has a zone.
@@ -99,7 +99,7 @@ func (s *Replicator) copyZone(ctx context.Context, listed dnszone.Info) error {
 	if have.Sum() == listed.Sum {
 		return s.copySource(ctx, have, listed)
 	}
-	if err := s.Store.RequireLevel(fsm.ZoneLevel); err != nil {
+	if err := s.Store.RequireLevel(capability.Zones); err != nil {
 		return err
 	}
 	p, _, err := rpc.FetchZone(ctx, &s.source, s.PrimaryReadOptions(0), listed.Name, have)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
@@ -30,7 +31,7 @@ func Deps(st *store.Store, log *zap.Logger) server.Deps {
 		Links: none[[]rpc.Link], Problems: none[[]rpc.FederationProblem],
 
 		Ping:         func(_, _ string) (push.Heard, bool) { return push.Heard{}, false },
-		Outdated:     func(int) (_, _ []string) { return nil, nil },
+		Outdated:     func(capability.Level) (_, _ []string) { return nil, nil },
 		Dial:         func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed },
 		Heartbeat:    func(string, bool) {},
 		LacksHealth:  func(string) {},

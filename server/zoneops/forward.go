@@ -8,10 +8,10 @@ import (
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
+	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/upstream"
 	"consul.internal/server/authz"
-	"consul.internal/store/fsm"
 )
 
 // admitSettings returns an error if a zone must not have the settings. Editor.Finish checks their syntax.
@@ -53,5 +53,5 @@ func (s *Ops) warnOfForward(list *warning.List, v *authz.Filter, z *dnszone.Zone
 	if encrypted && plain {
 		list.Addf("some servers of the zone are encrypted and others are not, so its names may travel as plain text")
 	}
-	s.AgentsBelow(list, v, fsm.ContinuityLevel, "forwarded zones")
+	s.AgentsBelow(list, v, capability.Continuity, "forwarded zones")
 }

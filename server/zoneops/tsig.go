@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
@@ -60,7 +61,7 @@ func (s *Ops) createKey(ctx context.Context, in *rpc.TSIGRequest) (*rpc.TSIGRepl
 		return nil, errTooManyKeys(name)
 	}
 	if len(k.MoreZones) > 0 {
-		if err := s.RequireLevelOfAll(fsm.ContinuityLevel, "0.4.0", "TSIG keys of several DNS zones"); err != nil {
+		if err := s.RequireLevelOfAll(capability.Continuity, "TSIG keys of several DNS zones"); err != nil {
 			return nil, err
 		}
 	}

@@ -13,11 +13,11 @@ import (
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
+	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/server/backend"
-	"consul.internal/store/fsm"
 	"consul.internal/view"
 )
 
@@ -139,7 +139,7 @@ func (s *Ops) unansweredHere(ctx context.Context, v *authz.Filter, in rpc.Unansw
 		peers = s.Peers()
 	}
 	if !in.Local {
-		outdated, _ = s.Outdated(fsm.ContinuityLevel)
+		outdated, _ = s.Outdated(capability.Continuity)
 	}
 	in.Local = true
 	replies := make([]*rpc.UnansweredReply, len(peers)+1)

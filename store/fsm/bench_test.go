@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"testing"
 
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/store/state"
 	"consul.internal/view"
@@ -76,7 +77,7 @@ func BenchmarkMemory(b *testing.B) {
 			if i < checks {
 				r.Checks = []*catalog.Check{{CheckID: "c-" + r.Service.ID, Name: "alive", ServiceID: r.Service.ID, Status: catalog.Passing}}
 			}
-			cmd, err := f.Encode(TypeRegister, r, Level)
+			cmd, err := f.Encode(TypeRegister, r, capability.Latest)
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/store/state"
 )
 
@@ -20,13 +21,13 @@ func TestBlocks(t *testing.T) {
 		t.Fatal(err)
 	}
 	apply := func(c ChangeBlock) error {
-		data, err := f.Encode(TypeBlock, &c, Level)
+		data, err := f.Encode(TypeBlock, &c, capability.Latest)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return f.Apply(&raft.Log{Index: f.Applied() + 1, Data: data}).(Result).Err
 	}
-	if _, err := f.Encode(TypeBlock, &ChangeBlock{Delete: "0"}, FederationLevel-1); err == nil {
+	if _, err := f.Encode(TypeBlock, &ChangeBlock{Delete: "0"}, capability.Federation-1); err == nil {
 		t.Error("the command was written for servers that do not know it")
 	}
 	for n := range acl.MaxBlocks + 1 {
@@ -54,14 +55,14 @@ func TestBlocks(t *testing.T) {
 		t.Errorf("the restored block of a secret: %+v", b)
 	}
 	for n := range acl.MaxBlocks {
-		if level := imageLevel(st.Snapshot()); level != FederationLevel {
+		if level := imageLevel(st.Snapshot()); level != capability.Federation {
 			t.Fatalf("a snapshot with blocks has level %d", level)
 		}
 		if err := apply(ChangeBlock{Delete: strconv.Itoa(n)}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if level := imageLevel(st.Snapshot()); level != FirstLevel {
+	if level := imageLevel(st.Snapshot()); level != capability.First {
 		t.Errorf("a snapshot without blocks has level %d", level)
 	}
 }

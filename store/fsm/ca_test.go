@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"consul.internal/model/ca"
+	"consul.internal/model/capability"
 	"consul.internal/store/state"
 )
 
@@ -24,10 +25,10 @@ func TestAuthorityInSnapshots(t *testing.T) {
 		Config: ca.Config{Config: map[string]any{"a": 1.5, "b": map[string]any{"c": 1}}},
 		Roots:  ca.Roots{ActiveRootID: "r", Roots: []ca.Root{{ID: "r", NotAfter: time.Now(), LeafTTL: time.Hour}}},
 	}
-	if _, err := f.Encode(TypeCA, next, MeshLevel-1); err == nil || imageLevel(st.Snapshot()) != FirstLevel {
+	if _, err := f.Encode(TypeCA, next, capability.Mesh-1); err == nil || imageLevel(st.Snapshot()) != capability.First {
 		t.Error("earlier releases would get what they cannot read")
 	}
-	cmd, err := f.Encode(TypeCA, next, Level)
+	cmd, err := f.Encode(TypeCA, next, capability.Latest)
 	if err = errors.Join(err, f.Apply(&raft.Log{Index: 5, Data: cmd}).(Result).Err); err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +44,7 @@ func TestAuthorityInSnapshots(t *testing.T) {
 		t.Fatal(err)
 	}
 	roots := restored.CA(nil).Roots
-	if r := roots.Active(); before.Whole != after.Whole || imageLevel(st.Snapshot()) != MeshLevel ||
+	if r := roots.Active(); before.Whole != after.Whole || imageLevel(st.Snapshot()) != capability.Mesh ||
 		roots.Index != 5 || r.LeafTTL != time.Hour || !r.RetireAt.IsZero() {
 		t.Errorf("restored %+v, with checksum %s instead of %s", roots, after.Whole, before.Whole)
 	}

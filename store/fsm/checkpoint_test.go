@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/query"
 	"consul.internal/store/state"
@@ -91,7 +92,7 @@ func TestSums(t *testing.T) {
 		})
 		for n := range 300 {
 			typ, body := randomCommand(r, n)
-			cmd, err := one.Encode(typ, body, Level)
+			cmd, err := one.Encode(typ, body, capability.Latest)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -139,7 +140,7 @@ func TestSums(t *testing.T) {
 			}
 		}
 
-		cmd, err := one.Encode(TypeRegister, registration(int(seed)), Level)
+		cmd, err := one.Encode(TypeRegister, registration(int(seed)), capability.Latest)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/ca"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/promotion"
 	"consul.internal/model/query"
@@ -42,52 +43,15 @@ const (
 	TypeTSIG        Type = 23 // TSIG keys of DNS zones
 )
 
-// Level is the highest command level that this release supports. It is incremented by each release
-// that adds a command, a command field, or a guarantee that servers rely on from each other.
-//
-// A server stops at a command with a higher level, because it cannot know what it would miss. A
-// leader therefore writes no command above the level that all servers share, and omits newer fields
-// (see Trim).
-const Level = 8
-
-// ContinuityLevel is the command level that introduced the jumps of zones' serials, the names that drains keep, the field
-// Everywhere of traffic policies, and a secondary's description of its copies.
-const ContinuityLevel = 8
-
-// ZoneLevel is the command level that introduced DNS zones and the ACL rule for them.
-const ZoneLevel = 7
-
-// FederationLevel is the command level that introduced promotions and blocked tokens.
-const FederationLevel = 6
-
-// SteeringLevel is the command level that introduced traffic policies, drains and the stamps of Warmup.
-const SteeringLevel = 5
-
-// OutageLevel is the command level that introduced the ID of the replicated data and the grace of sessions.
-const OutageLevel = 4
-
-// LenientRulesLevel is the first level at which servers parse all ACL rules that Consul accepts. It adds no commands.
-const LenientRulesLevel = 4
-
-// MeshLevel is the command level that introduced the service mesh's commands and tables.
-const MeshLevel = 3
-
-// LeaseLevel is the first level at which followers withhold their votes as leader leases require. It
-// adds no commands.
-const LeaseLevel = 2
-
-// FirstLevel is the baseline command level, which every release supports.
-const FirstLevel = 1
-
 // maxCommand limits the size of an encoded command. The largest request is a 512 KiB transaction.
 const maxCommand = 4 << 20
 
 // envelope is the log encoding of a command: CBOR (RFC 8949) with named fields.
 type envelope[Body any] struct {
-	Type  Type   `cbor:"t"`
-	Level uint16 `cbor:"l"`
-	Body  Body   `cbor:"b"`
-	Time  int64  `cbor:"n,omitempty"` // see EncodeAt
+	Type  Type             `cbor:"t"`
+	Level capability.Level `cbor:"l"`
+	Body  Body             `cbor:"b"`
+	Time  int64            `cbor:"n,omitempty"` // see EncodeAt
 }
 
 // rawBody is an undecoded body. Unlike cbor.RawMessage it does not copy the bytes of the
@@ -148,7 +112,7 @@ type apply func(*state.Txn) (any, error)
 
 // command describes how to decode and apply one command type.
 type command struct {
-	level  uint16 // level that introduced the command
+	level  capability.Level // level that introduced the command
 	body   reflect.Type
 	decode func([]byte) (apply, error)
 	// plain means that the body has no nested values, so Encode need not check that it decodes.
@@ -165,7 +129,7 @@ func (c command) asPlain() command {
 func newCommands(c codec) map[Type]command {
 	all := keyCommands(c)
 	maps.Copy(all, map[Type]command{
-		TypeCluster: newCommand(FirstLevel, c, func(tx *state.Txn, in *InitCluster) (any, error) {
+		TypeCluster: newCommand(capability.First, c, func(tx *state.Txn, in *InitCluster) (any, error) {
 			if in.Source != "" {
 				tx.SetSource(in.Source)
 			}
@@ -183,37 +147,37 @@ func newCommands(c codec) map[Type]command {
 			}
 			return tx.InitCluster(in.ID, in.Expect), nil
 		}),
-		TypeAutopilot: newCommand(FirstLevel, c, func(tx *state.Txn, in *SetAutopilot) (any, error) {
+		TypeAutopilot: newCommand(capability.First, c, func(tx *state.Txn, in *SetAutopilot) (any, error) {
 			return tx.SetAutopilot(in.Config, in.CAS), nil
 		}),
-		TypeCoordinates: newCommand(FirstLevel, c, func(tx *state.Txn, in *UpdateCoordinates) (any, error) {
+		TypeCoordinates: newCommand(capability.First, c, func(tx *state.Txn, in *UpdateCoordinates) (any, error) {
 			state.Coordinates{Txn: tx}.Update(in.Nodes)
 			return nil, nil
 		}),
-		TypeQuery: newCommand(FirstLevel, c, func(tx *state.Txn, in *ChangeQuery) (any, error) {
+		TypeQuery: newCommand(capability.First, c, func(tx *state.Txn, in *ChangeQuery) (any, error) {
 			return in.apply(tx)
 		}),
-		TypeConfig: newCommand(FirstLevel, c, func(tx *state.Txn, in *ChangeConfig) (any, error) {
+		TypeConfig: newCommand(capability.First, c, func(tx *state.Txn, in *ChangeConfig) (any, error) {
 			return in.apply(tx)
 		}),
-		TypeACL: newCommand(FirstLevel, c, func(tx *state.Txn, in *ChangeACL) (any, error) {
+		TypeACL: newCommand(capability.First, c, func(tx *state.Txn, in *ChangeACL) (any, error) {
 			return nil, in.apply(tx)
 		}),
-		TypeLogin: newCommand(FirstLevel, c, func(tx *state.Txn, in *ChangeLogin) (any, error) {
+		TypeLogin: newCommand(capability.First, c, func(tx *state.Txn, in *ChangeLogin) (any, error) {
 			return nil, in.apply(tx)
 		}),
-		TypeCA:         newCommand(MeshLevel, c, func(tx *state.Txn, in *ca.State) (any, error) { return nil, tx.SetCA(in) }),
-		TypeVirtual:    newCommand(MeshLevel, c, applyVirtual),
-		TypeBlock:      newCommand(FederationLevel, c, applyBlock),
-		TypeZone:       newCommand(ZoneLevel, c, applyZone),
-		TypeTSIG:       newCommand(ZoneLevel, c, applyTSIG),
-		TypeDrain:      newCommand(SteeringLevel, c, applyDrain),
-		TypePromotion:  newCommand(FederationLevel, c, applyPromotion),
-		TypeCheckpoint: newCommand(FirstLevel, c, func(_ *state.Txn, in *Checkpoint) (any, error) { return *in, nil }),
-		TypeRegister: newCommand(FirstLevel, c, func(tx *state.Txn, in *catalog.Registration) (any, error) {
+		TypeCA:         newCommand(capability.Mesh, c, func(tx *state.Txn, in *ca.State) (any, error) { return nil, tx.SetCA(in) }),
+		TypeVirtual:    newCommand(capability.Mesh, c, applyVirtual),
+		TypeBlock:      newCommand(capability.Federation, c, applyBlock),
+		TypeZone:       newCommand(capability.Zones, c, applyZone),
+		TypeTSIG:       newCommand(capability.Zones, c, applyTSIG),
+		TypeDrain:      newCommand(capability.Steering, c, applyDrain),
+		TypePromotion:  newCommand(capability.Federation, c, applyPromotion),
+		TypeCheckpoint: newCommand(capability.First, c, func(_ *state.Txn, in *Checkpoint) (any, error) { return *in, nil }),
+		TypeRegister: newCommand(capability.First, c, func(tx *state.Txn, in *catalog.Registration) (any, error) {
 			return nil, tx.EnsureRegistration(in)
 		}),
-		TypeDeregister: newCommand(FirstLevel, c, func(tx *state.Txn, in *catalog.Deregistration) (any, error) {
+		TypeDeregister: newCommand(capability.First, c, func(tx *state.Txn, in *catalog.Deregistration) (any, error) {
 			return nil, tx.Deregister(in)
 		}),
 	})
@@ -221,7 +185,7 @@ func newCommands(c codec) map[Type]command {
 }
 
 // newCommand defines a command that was introduced at the given level and is applied by calling do.
-func newCommand[T any](level uint16, c codec, do func(*state.Txn, *T) (any, error)) command {
+func newCommand[T any](level capability.Level, c codec, do func(*state.Txn, *T) (any, error)) command {
 	return command{level: level, body: reflect.TypeFor[T](), decode: func(body []byte) (apply, error) {
 		in := new(T)
 		if err := c.dec.Unmarshal(body, in); err != nil {
@@ -260,17 +224,17 @@ func newCodec(nesting int) (codec, error) {
 
 // Encode encodes a command for the log. It rejects a command whose level is above shared, or that
 // fails to decode, because a server stops at an entry it cannot apply.
-func (f *FSM) Encode(t Type, body any, shared uint16) ([]byte, error) {
+func (f *FSM) Encode(t Type, body any, shared capability.Level) ([]byte, error) {
 	return f.EncodeAt(t, body, shared, 0)
 }
 
 // EncodeAt is like Encode, and adds the leader's time in Unix milliseconds for the stamps of Warmup. It leaves out a
-// time of 0, and any time below SteeringLevel.
-func (f *FSM) EncodeAt(t Type, body any, shared uint16, now int64) ([]byte, error) {
+// time of 0, and any time below capability.Steering.
+func (f *FSM) EncodeAt(t Type, body any, shared capability.Level, now int64) ([]byte, error) {
 	known := f.commands[t]
 	env := envelope[any]{Type: t, Level: f.LevelFor(t, body), Body: body}
-	if now != 0 && shared >= SteeringLevel {
-		env.Time, env.Level = now, max(env.Level, SteeringLevel)
+	if now != 0 && shared >= capability.Steering {
+		env.Time, env.Level = now, max(env.Level, capability.Steering)
 	}
 	if env.Level > shared {
 		return nil, fault.Newf(fault.Unavailable,
@@ -300,10 +264,10 @@ func (f *FSM) decode(data []byte) (apply, error) {
 	if err := f.codec.dec.Unmarshal(data, &env); err != nil {
 		return nil, fmt.Errorf("the command in the raft log entry cannot be decoded: %w", err)
 	}
-	if env.Level > Level {
+	if env.Level > capability.Latest {
 		return nil, fmt.Errorf(
 			"the raft log entry needs a newer version: its command has level %d, this version knows levels up to %d; "+
-				"upgrade this server", env.Level, Level)
+				"upgrade this server", env.Level, capability.Latest)
 	}
 	known, ok := f.commands[env.Type]
 	if !ok {

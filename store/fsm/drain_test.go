@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/store/state"
 )
@@ -21,7 +22,7 @@ func TestDrains(t *testing.T) {
 		t.Fatal(err)
 	}
 	apply := func(c ChangeDrain) Result {
-		data, err := f.Encode(TypeDrain, &c, Level)
+		data, err := f.Encode(TypeDrain, &c, capability.Latest)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -32,7 +33,7 @@ func TestDrains(t *testing.T) {
 			ID: strconv.Itoa(n), Zone: "b", NodeMeta: map[string]string{"rack": "7"}, Since: time.Unix(1000, 0), Until: time.Unix(2000, 0),
 		}
 	}
-	if _, err := f.Encode(TypeDrain, &ChangeDrain{Start: drain(0)}, SteeringLevel-1); err == nil {
+	if _, err := f.Encode(TypeDrain, &ChangeDrain{Start: drain(0)}, capability.Steering-1); err == nil {
 		t.Error("a drain was written for servers that do not know it")
 	}
 	for n := range catalog.MaxDrains + 1 {
@@ -57,14 +58,14 @@ func TestDrains(t *testing.T) {
 	}
 
 	for n := range catalog.MaxDrains {
-		if level := imageLevel(st.Snapshot()); level != SteeringLevel {
+		if level := imageLevel(st.Snapshot()); level != capability.Steering {
 			t.Fatalf("a snapshot with drains has level %d", level)
 		}
 		if d := apply(ChangeDrain{End: drain(n).ID}).Value.(*catalog.Drain); d.ID != drain(n).ID {
 			t.Fatalf("ended %s instead of %d", d.ID, n)
 		}
 	}
-	if d := apply(ChangeDrain{End: "0"}).Value.(*catalog.Drain); d != nil || imageLevel(st.Snapshot()) != FirstLevel {
+	if d := apply(ChangeDrain{End: "0"}).Value.(*catalog.Drain); d != nil || imageLevel(st.Snapshot()) != capability.First {
 		t.Errorf("after the last drain: ended %v, level %d", d, imageLevel(st.Snapshot()))
 	}
 }

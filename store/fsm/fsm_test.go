@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/store/state"
 )
@@ -63,16 +64,16 @@ func deref(v any) any {
 func TestLevels(t *testing.T) {
 	f := newFSM(t, state.New(nil))
 	for _, c := range []struct {
-		shared uint16
+		shared capability.Level
 		want   error
-	}{{Level, nil}, {Level + 1, nil}, {FirstLevel - 1, fault.Unavailable}} {
+	}{{capability.Latest, nil}, {capability.Latest + 1, nil}, {capability.First - 1, fault.Unavailable}} {
 		if _, err := f.Encode(TypeRegister, registration(1), c.shared); !errors.Is(err, c.want) {
 			t.Errorf("servers share level %d: %v, want %v", c.shared, err, c.want)
 		}
 	}
 	for typ, c := range f.commands {
-		if c.level < FirstLevel || c.level > Level {
-			t.Errorf("command %d has level %d, known are %d to %d", typ, c.level, FirstLevel, Level)
+		if c.level < capability.First || c.level > capability.Latest {
+			t.Errorf("command %d has level %d, known are %d to %d", typ, c.level, capability.First, capability.Latest)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"consul.internal/internal/snapfile"
+	"consul.internal/model/capability"
 	"consul.internal/store/state"
 )
 
@@ -47,7 +48,7 @@ func FuzzImage(f *testing.F) {
 // FuzzCommand checks that random bytes in the log are refused without a panic.
 func FuzzCommand(f *testing.F) {
 	m := newFSM(f, state.New(nil))
-	cmd, err := m.Encode(TypeRegister, registration(1), Level)
+	cmd, err := m.Encode(TypeRegister, registration(1), capability.Latest)
 	if err != nil {
 		f.Fatal(err)
 	}

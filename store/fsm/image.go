@@ -10,6 +10,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"consul.internal/internal/snapfile"
+	"consul.internal/model/capability"
 	"consul.internal/store/state"
 )
 
@@ -22,23 +23,23 @@ type image struct{ codec codec }
 // imageLevel returns the level that a server needs to read snap. The level rises only if snap
 // contains data that older releases cannot read, so that older followers can accept snapshots from
 // a newer leader during an upgrade.
-func imageLevel(snap *state.Snapshot) uint16 {
+func imageLevel(snap *state.Snapshot) capability.Level {
 	if snap.HasEverywhere() {
-		return ContinuityLevel
+		return capability.Continuity
 	}
 	if snap.HasZones() {
-		return ZoneLevel
+		return capability.Zones
 	}
 	if snap.Cluster().Promotion != nil || snap.HasBlocks() {
-		return FederationLevel
+		return capability.Federation
 	}
 	if snap.HasSteering() {
-		return SteeringLevel
+		return capability.Steering
 	}
 	if snap.HasMesh() {
-		return MeshLevel
+		return capability.Mesh
 	}
-	return FirstLevel
+	return capability.First
 }
 
 // write encodes snap, the state as of the given log index, to w.
@@ -47,7 +48,7 @@ func (im image) write(w io.Writer, snap *state.Snapshot, index uint64) error {
 	enc := im.codec.enc.NewEncoder(out)
 	cluster := snap.Cluster()
 	err := enc.Encode(snapfile.Header{
-		Magic: snapfile.StateMagic, Format: snapfile.StateFormat, Level: imageLevel(snap),
+		Magic: snapfile.StateMagic, Format: snapfile.StateFormat, Level: uint16(imageLevel(snap)),
 		ClusterID: cluster.ID, Epoch: cluster.Epoch, Index: index,
 	})
 	if err != nil {
@@ -89,10 +90,10 @@ func (im image) read(r io.Reader, st *state.State) (index uint64, err error) {
 	switch {
 	case head.Magic != snapfile.StateMagic:
 		return 0, errors.New("the data are not a snapshot of this program: use an archive of its \"consul snapshot save\"")
-	case head.Format != snapfile.StateFormat, head.Level > Level:
+	case head.Format != snapfile.StateFormat, capability.Level(head.Level) > capability.Latest:
 		return 0, fmt.Errorf(
 			"the snapshot is of a newer version: it has format %d and level %d, this version knows format %d and level %d; "+
-				"upgrade this server", head.Format, head.Level, snapfile.StateFormat, Level)
+				"upgrade this server", head.Format, head.Level, snapfile.StateFormat, capability.Latest)
 	}
 	restore := st.Restore()
 	if err := im.readRecords(dec, restore); err != nil {

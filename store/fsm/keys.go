@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/kv"
 	"consul.internal/store/state"
 )
@@ -73,14 +74,14 @@ func changeKey(tx *state.Txn, op *kv.KeyOp) (ok any, err error) {
 // keyCommands returns the KV and session commands.
 func keyCommands(c codec) map[Type]command {
 	return map[Type]command{
-		TypeKey: newCommand(FirstLevel, c, changeKey).asPlain(),
-		TypeSession: newCommand(FirstLevel, c, func(tx *state.Txn, in *ChangeSession) (any, error) {
+		TypeKey: newCommand(capability.First, c, changeKey).asPlain(),
+		TypeSession: newCommand(capability.First, c, func(tx *state.Txn, in *ChangeSession) (any, error) {
 			return nil, in.apply(tx)
 		}),
-		TypeTxn: newCommand(FirstLevel, c, func(tx *state.Txn, in *Transaction) (any, error) {
+		TypeTxn: newCommand(capability.First, c, func(tx *state.Txn, in *Transaction) (any, error) {
 			return state.Operations{Txn: tx}.Apply(in.Ops)
 		}),
-		TypeCleanup: newCommand(FirstLevel, c, func(tx *state.Txn, in *Cleanup) (any, error) {
+		TypeCleanup: newCommand(capability.First, c, func(tx *state.Txn, in *Cleanup) (any, error) {
 			in.apply(tx)
 			return nil, nil
 		}),

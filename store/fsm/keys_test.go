@@ -6,6 +6,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"consul.internal/model/capability"
 	"consul.internal/model/kv"
 	"consul.internal/store/state"
 )
@@ -22,7 +23,7 @@ func TestPlainCommands(t *testing.T) {
 		{Verb: kv.DeleteTree},
 		{Verb: kv.Set, Key: "large", Value: bytes.Repeat([]byte{0xff}, 512<<10)},
 	} {
-		cmd, err := f.Encode(TypeKey, op, Level)
+		cmd, err := f.Encode(TypeKey, op, capability.Latest)
 		if err != nil {
 			t.Fatalf("%q: %v", op.Key, err)
 		}
@@ -55,11 +56,11 @@ func TestEnvelope(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want, err := f.codec.enc.Marshal(envelope[cbor.RawMessage]{Type: typ, Level: FirstLevel, Body: raw})
+		want, err := f.codec.enc.Marshal(envelope[cbor.RawMessage]{Type: typ, Level: capability.First, Body: raw})
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := f.Encode(typ, body, Level)
+		got, err := f.Encode(typ, body, capability.Latest)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -77,7 +78,7 @@ func BenchmarkKeyCommand(b *testing.B) {
 	b.ReportAllocs()
 	index := uint64(0)
 	for b.Loop() {
-		cmd, err := f.Encode(TypeKey, op, Level)
+		cmd, err := f.Encode(TypeKey, op, capability.Latest)
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -1,17 +1,20 @@
 package fsm
 
-import "consul.internal/model/configentry"
+import (
+	"consul.internal/model/capability"
+	"consul.internal/model/configentry"
+)
 
 // LevelFor returns the level that a server needs to apply a command. A traffic policy or an active entry raises the level
 // of its whole command, so that Encode refuses one that Trim has emptied.
-func (f *FSM) LevelFor(t Type, body any) uint16 {
+func (f *FSM) LevelFor(t Type, body any) capability.Level {
 	c, ok := body.(*ChangeConfig)
 	switch {
 	case !ok || c.Put == nil:
 	case c.Put.Everywhere():
-		return ContinuityLevel
+		return capability.Continuity
 	case c.Put.Kind == configentry.KindTrafficPolicy || c.Put.Active:
-		return SteeringLevel
+		return capability.Steering
 	}
 	return f.commands[t].level
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/store/state"
@@ -23,13 +24,13 @@ func TestPolicyNeedsItsLevel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	trimmed, _, err := f.Trim(&ChangeConfig{Put: e}, SteeringLevel-1)
-	if _, refused := f.Encode(TypeConfig, trimmed, SteeringLevel-1); err != nil || refused == nil {
+	trimmed, _, err := f.Trim(&ChangeConfig{Put: e}, capability.Steering-1)
+	if _, refused := f.Encode(TypeConfig, trimmed, capability.Steering-1); err != nil || refused == nil {
 		t.Errorf("an earlier release would get a policy without fields (%v)", err)
 	}
-	apply := func(index uint64, c *ChangeConfig, want uint16) {
+	apply := func(index uint64, c *ChangeConfig, want capability.Level) {
 		t.Helper()
-		cmd, err := f.Encode(TypeConfig, c, Level)
+		cmd, err := f.Encode(TypeConfig, c, capability.Latest)
 		if err = errors.Join(err, f.Apply(&raft.Log{Index: index, Data: cmd}).(Result).Err); err != nil {
 			t.Fatal(err)
 		}
@@ -37,7 +38,7 @@ func TestPolicyNeedsItsLevel(t *testing.T) {
 			t.Errorf("after index %d a snapshot has level %d, want %d", index, got, want)
 		}
 	}
-	apply(5, &ChangeConfig{Put: e}, SteeringLevel)
+	apply(5, &ChangeConfig{Put: e}, capability.Steering)
 	var image bytes.Buffer
 	errWrite := f.WriteImage(&image, st.Snapshot(), 5)
 	_, errRead := f.ReadImage(&image, restored)
@@ -45,7 +46,7 @@ func TestPolicyNeedsItsLevel(t *testing.T) {
 	if err := errors.Join(errWrite, errRead); err != nil || !reflect.DeepEqual(got.Body, e.Body) {
 		t.Errorf("restored %+v, %v", got, err)
 	}
-	apply(6, &ChangeConfig{Kind: e.Kind, Name: e.Name}, FirstLevel)
+	apply(6, &ChangeConfig{Kind: e.Kind, Name: e.Name}, capability.First)
 }
 
 func TestTimeIsLeftOutForEarlierReleases(t *testing.T) {
@@ -54,9 +55,9 @@ func TestTimeIsLeftOutForEarlierReleases(t *testing.T) {
 		t.Fatal(err)
 	}
 	body := &catalog.Deregistration{Node: "n1"}
-	plain, errPlain := f.Encode(TypeDeregister, body, Level)
-	old, errOld := f.EncodeAt(TypeDeregister, body, SteeringLevel-1, 7)
-	timed, errTimed := f.EncodeAt(TypeDeregister, body, SteeringLevel, 7)
+	plain, errPlain := f.Encode(TypeDeregister, body, capability.Latest)
+	old, errOld := f.EncodeAt(TypeDeregister, body, capability.Steering-1, 7)
+	timed, errTimed := f.EncodeAt(TypeDeregister, body, capability.Steering, 7)
 	if err := errors.Join(errPlain, errOld, errTimed); err != nil || !bytes.Equal(plain, old) || bytes.Equal(plain, timed) {
 		t.Errorf("without a time %x, for an earlier release %x, with a time %x: %v", plain, old, timed, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"consul.internal/acl"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/store/state"
@@ -90,7 +91,7 @@ func TestApplyTogether(t *testing.T) {
 						Checks: []*catalog.Check{{CheckID: "lost", ServiceID: "nosuch"}},
 					}
 				}
-				cmd, err := a.Encode(kind, body, Level)
+				cmd, err := a.Encode(kind, body, capability.Latest)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -139,7 +140,7 @@ func TestBootstrapOnce(t *testing.T) {
 		f := newFSM(t, st)
 		var logs []*raft.Log
 		for i, id := range secrets {
-			cmd, err := f.Encode(TypeACL, &ChangeACL{Bootstrap: &acl.Token{AccessorID: id, SecretID: id}}, Level)
+			cmd, err := f.Encode(TypeACL, &ChangeACL{Bootstrap: &acl.Token{AccessorID: id, SecretID: id}}, capability.Latest)
 			if err != nil {
 				t.Fatal(err)
 			}

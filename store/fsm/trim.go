@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"strconv"
 	"sync"
+
+	"consul.internal/model/capability"
 )
 
 // When a release adds a field to a command body, the field declares its level in a struct tag, such
@@ -11,11 +13,11 @@ import (
 // them such a field would make their state diverge.
 
 // NewestField returns the highest level of any field in the body of command type t.
-func (f *FSM) NewestField(t Type) uint16 { return f.trimmer.of(f.commands[t].body).level }
+func (f *FSM) NewestField(t Type) capability.Level { return f.trimmer.of(f.commands[t].body).level }
 
 // Trim returns a copy of body with the fields above the shared level cleared, and the names of the
 // cleared fields. If no such field is set, it returns body itself.
-func (f *FSM) Trim(body any, shared uint16) (trimmed any, left []string, err error) {
+func (f *FSM) Trim(body any, shared capability.Level) (trimmed any, left []string, err error) {
 	v := reflect.ValueOf(body)
 	f.trimmer.clear(v, shared, false, &left)
 	if len(left) == 0 {
@@ -43,7 +45,7 @@ type trimmer struct{ plans sync.Map } // reflect.Type to *plan
 
 // plan lists a type's level-tagged fields.
 type plan struct {
-	level  uint16 // highest level in the type, including nested types; at least FirstLevel
+	level  capability.Level // highest level in the type, including nested types; at least capability.First
 	fields []leveledField
 }
 
@@ -51,7 +53,7 @@ type plan struct {
 type leveledField struct {
 	index int
 	name  string
-	level uint16 // the field's own level, ignoring nested types
+	level capability.Level // the field's own level, ignoring nested types
 }
 
 func (t *trimmer) of(typ reflect.Type) *plan { return t.plan(typ, map[reflect.Type]bool{}) }
@@ -63,7 +65,7 @@ func (t *trimmer) plan(typ reflect.Type, above map[reflect.Type]bool) *plan {
 	if known, ok := t.plans.Load(typ); ok {
 		return known.(*plan)
 	}
-	p := &plan{level: FirstLevel}
+	p := &plan{level: capability.First}
 	if typ.Kind() != reflect.Struct || above[typ] {
 		return p
 	}
@@ -73,14 +75,14 @@ func (t *trimmer) plan(typ reflect.Type, above map[reflect.Type]bool) *plan {
 		if !field.IsExported() {
 			continue
 		}
-		own := uint64(FirstLevel)
+		own := uint64(capability.First)
 		if tag, ok := field.Tag.Lookup("level"); ok {
 			own, _ = strconv.ParseUint(tag, 10, 16) // a test verifies all tags
 		}
 		below := t.plan(field.Type, above)
-		if own > FirstLevel || below.level > FirstLevel {
-			p.fields = append(p.fields, leveledField{i, field.Name, uint16(own)})
-			p.level = max(p.level, uint16(own), below.level)
+		if capability.Level(own) > capability.First || below.level > capability.First {
+			p.fields = append(p.fields, leveledField{i, field.Name, capability.Level(own)})
+			p.level = max(p.level, capability.Level(own), below.level)
 		}
 	}
 	delete(above, typ)
@@ -92,7 +94,7 @@ func (t *trimmer) plan(typ reflect.Type, above map[reflect.Type]bool) *plan {
 
 // clear finds the non-zero fields of v above the shared level and appends their names to *left. If
 // empty is true, it also zeroes them.
-func (t *trimmer) clear(v reflect.Value, shared uint16, empty bool, left *[]string) {
+func (t *trimmer) clear(v reflect.Value, shared capability.Level, empty bool, left *[]string) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
 		if !v.IsNil() {

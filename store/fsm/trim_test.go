@@ -10,6 +10,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"consul.internal/model/capability"
 	"consul.internal/store/state"
 )
 
@@ -34,7 +35,7 @@ func TestTrim(t *testing.T) {
 	full := func() *trimOuter {
 		return &trimOuter{Name: "n", One: &trimInner{"a", region}, Many: []trimInner{{Old: "b"}, {"c", region}}, Newer: 7}
 	}
-	for shared, want := range map[uint16]*trimOuter{
+	for shared, want := range map[capability.Level]*trimOuter{
 		1: {Name: "n", One: &trimInner{Old: "a"}, Many: []trimInner{{Old: "b"}, {Old: "c"}}},
 		2: {Name: "n", One: &trimInner{Old: "a"}, Many: []trimInner{{Old: "b"}, {Old: "c"}}, Newer: 7},
 		3: full(),
@@ -44,7 +45,7 @@ func TestTrim(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("level %d: %+v, %v", shared, got, err)
 		}
-		if wantLeft := map[uint16]int{1: 3, 2: 2}[shared]; len(left) != wantLeft {
+		if wantLeft := map[capability.Level]int{1: 3, 2: 2}[shared]; len(left) != wantLeft {
 			t.Errorf("level %d: left out %q", shared, left)
 		}
 		if !reflect.DeepEqual(in, full()) {
@@ -78,7 +79,7 @@ func TestNewFieldsHaveLevels(t *testing.T) {
 	var now []string
 	seen := map[reflect.Type]bool{}
 	for _, command := range commands {
-		if command.level > FirstLevel {
+		if command.level > capability.First {
 			continue // servers of level 1 never see it
 		}
 		fieldsOf(command.body, "", seen, func(path string, f reflect.StructField) {
@@ -86,9 +87,9 @@ func TestNewFieldsHaveLevels(t *testing.T) {
 				now = append(now, path)
 				return
 			}
-			var level uint16
-			if _, err := fmt.Sscan(f.Tag.Get("level"), &level); err != nil || level <= FirstLevel || level > Level {
-				t.Errorf("%s: level %q, want %d to %d", path, f.Tag.Get("level"), FirstLevel+1, Level)
+			var level capability.Level
+			if _, err := fmt.Sscan(f.Tag.Get("level"), &level); err != nil || level <= capability.First || level > capability.Latest {
+				t.Errorf("%s: level %q, want %d to %d", path, f.Tag.Get("level"), capability.First+1, capability.Latest)
 			}
 			empty, err := cbor.Marshal(reflect.New(reflect.StructOf([]reflect.StructField{{Name: f.Name, Type: f.Type, Tag: f.Tag}})).Interface())
 			if err != nil || len(empty) != 1 {
@@ -98,7 +99,7 @@ func TestNewFieldsHaveLevels(t *testing.T) {
 	}
 	for _, path := range now {
 		if !slices.Contains(released, path) {
-			t.Errorf(`%s is new: add the tag level:"%d" and omitempty`, path, Level)
+			t.Errorf(`%s is new: add the tag level:"%d" and omitempty`, path, capability.Latest)
 		}
 	}
 	for _, path := range released {

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
 	"consul.internal/store/state"
@@ -24,7 +25,7 @@ func TestZoneInParts(t *testing.T) {
 	}
 	apply := func(c ChangeZone) error {
 		t.Helper()
-		data, err := f.Encode(TypeZone, &c, Level)
+		data, err := f.Encode(TypeZone, &c, capability.Latest)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,7 +45,7 @@ func TestZoneInParts(t *testing.T) {
 	}
 	z := zones.New(t, "corp.example", dnszone.Settings{FallThrough: true}, zones.Hosts("corp.example", 6000)...)
 	parts := z.PatchFrom(nil).Parts()
-	if _, err := f.Encode(TypeZone, &ChangeZone{Delete: z.Name}, ZoneLevel-1); err == nil || len(parts) != 2 {
+	if _, err := f.Encode(TypeZone, &ChangeZone{Delete: z.Name}, capability.Zones-1); err == nil || len(parts) != 2 {
 		t.Fatalf("written for servers that do not know zones: %v; %d parts", err, len(parts))
 	}
 	other := zones.New(t, "corp.example", dnszone.Settings{})
@@ -68,7 +69,7 @@ func TestZoneInParts(t *testing.T) {
 		if errors.Is(err, fault.Conflict) != step.refused || got.Sum() != step.want.Sum() || got != nil && fed[0].Document.Zone != got {
 			t.Fatalf("step %d: %v, and the sum %d instead of %d", i, err, got.Sum(), step.want.Sum())
 		}
-		if level := imageLevel(st.Snapshot()); (level == ZoneLevel) != (got != nil || step.change.More) {
+		if level := imageLevel(st.Snapshot()); (level == capability.Zones) != (got != nil || step.change.More) {
 			t.Errorf("step %d: the snapshot has level %d", i, level)
 		}
 	}

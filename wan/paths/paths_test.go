@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/gossip"
-	"consul.internal/rpc"
+	"consul.internal/model/capability"
 	"consul.internal/rpc/link"
 	"consul.internal/rpc/wire"
 	"consul.internal/test/memnet"
@@ -50,7 +50,7 @@ func TestStrangerIsNotForwarded(t *testing.T) {
 		for i, addr := range []netip.Addr{netip.MustParseAddr("10.0.0.2"), gossip.Placeholder("dc2", "any")} {
 			id := gossip.Identity{
 				ID: fmt.Sprintf("00000000-0000-4000-8000-%012d", i), Datacenter: "dc2", Server: true, ServerPort: 8300,
-				Level: rpc.FederationLevel, Extra: map[string]string{gossip.TagReach: "10.0.0.2:22"},
+				Level: capability.Federation, Extra: map[string]string{gossip.TagReach: "10.0.0.2:22"},
 			}
 			members = append(members, gossip.ReadAgent(gossip.Member{ID: id.ID, Addr: addr, Port: 8302, Tags: id.Tags(), Status: gossip.StatusAlive}))
 		}

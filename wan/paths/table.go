@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"consul.internal/gossip"
-	"consul.internal/rpc"
+	"consul.internal/model/capability"
 	"consul.internal/rpc/link"
 )
 
@@ -45,7 +45,7 @@ func (p *Paths) SetMembers(pool []gossip.AgentMember, own []gossip.ServerMember,
 		}
 		one := &member{
 			gossip: m.AddrPort(), datacenter: sv.Datacenter, port: sv.Reach, via: sv.Via,
-			alive: m.Status == gossip.StatusAlive, tunnels: sv.Level >= rpc.FederationLevel, rival: rival(sv),
+			alive: m.Status == gossip.StatusAlive, tunnels: sv.Level >= capability.Federation, rival: rival(sv),
 		}
 		if !gossip.IsPlaceholder(m.Addr) {
 			one.port = sv.Addr.String()
