@@ -23,6 +23,7 @@ import (
 	"consul.internal/federation"
 	"consul.internal/federation/callmetrics"
 	"consul.internal/federation/pools"
+	"consul.internal/generic"
 	"consul.internal/httpapi"
 	"consul.internal/internal/audit"
 	"consul.internal/internal/boottime"
@@ -59,6 +60,8 @@ type Options struct {
 	Host configs.Host
 	// Move is the error with which the earlier agent of this process has ended; optional.
 	Move *Move
+	// TestKinds are stored and served beside generic.Kinds.
+	TestKinds []generic.Kind
 }
 
 // Info holds the facts about an agent that are available before Open.

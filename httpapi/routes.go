@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 
+	"consul.internal/generic"
 	"consul.internal/httpapi/acl"
 	"consul.internal/httpapi/connect"
 	"consul.internal/httpapi/dns"
@@ -12,6 +13,7 @@ import (
 	"consul.internal/httpapi/keys"
 	"consul.internal/httpapi/machine"
 	"consul.internal/httpapi/metricsproxy"
+	"consul.internal/httpapi/objects"
 	"consul.internal/httpapi/records"
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/catalog"
@@ -119,7 +121,7 @@ func (s *Server) routes() []edge.Route {
 		connect.Routes(s.Base, s.deps.Connect, grd.operatorRead),
 		intentions.Routes(s.Base, proxy.TrialRecorder(s.deps.Log, s.deps.Metrics)),
 		inventoryRoutes(s.Base, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS),
-		records.Routes(s.Base, s.deps.OwnDNS))
+		records.Routes(s.Base, s.deps.OwnDNS), objects.Routes(s.Base, slices.Concat(generic.Kinds(), s.deps.TestKinds)))
 }
 
 // Routes returns all routes, including the debug endpoints and the web UI.

@@ -18,6 +18,7 @@ import (
 	"consul.internal/agent"
 	"consul.internal/agent/sources"
 	"consul.internal/agent/tokens"
+	"consul.internal/generic"
 	"consul.internal/httpapi/connect"
 	"consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
@@ -80,6 +81,8 @@ type Deps struct {
 	Place steer.Client
 	// Connect provides the agent's service mesh certificates.
 	Connect connect.Deps
+	// TestKinds are served beside generic.Kinds.
+	TestKinds []generic.Kind
 }
 
 // Server serves the HTTP API of an agent.

@@ -103,6 +103,8 @@ func All() Contract {
 		TSIGCreate.Operation(),
 		TSIGDelete.Operation(),
 		TSIGList.Operation(),
+		ObjectApply.Operation(),
+		ObjectList.Operation(),
 		DrainCancel.Operation(),
 		DrainList.Operation(),
 		ExternalTake.Operation(),

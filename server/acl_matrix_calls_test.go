@@ -130,7 +130,7 @@ func look[Req, Resp any](op rpc.Method[Req, Resp], in func(m *matrix, secret str
 
 func (m *matrix) calls() map[string]call {
 	all := map[string]call{}
-	for _, some := range []map[string]call{catalogCalls(), keyCalls(), pageCalls(), sessionCalls(), tsigCalls(),
+	for _, some := range []map[string]call{catalogCalls(), keyCalls(), pageCalls(), sessionCalls(), tsigCalls(), objectCalls(),
 		queryCalls(), configCalls(), intentionCalls(), operatorCalls(), caCalls(), drainCalls(), zoneCalls(), aclCalls(), streamCalls(),
 		externalCalls()} {
 		for name, c := range some {

@@ -20,6 +20,7 @@ import (
 	"consul.internal/store"
 	"consul.internal/test/aclmatrix"
 	"consul.internal/test/harness"
+	"consul.internal/test/notes"
 	"consul.internal/view"
 )
 
@@ -79,7 +80,7 @@ func newMatrix(t *testing.T) *matrix {
 	m.Server, m.st = openAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
 		c.ACL = backend.ACL{Enabled: true, InitialManagement: master}
 		d.Pools, d.Datacenters = noPools{}, noDatacenters{}
-		c.Node = "s1"
+		c.Node, c.Kinds = "s1", notes.Kinds()
 		dir := view.NewDirectory()
 		dir.SetReady()
 		d.Feed = view.NewFeed(view.DefaultFeedConfig(), view.FeedDeps{

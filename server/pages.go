@@ -110,6 +110,9 @@ func (s *Server) mayReadChange(v *authz.Filter, c *history.Change) bool {
 		return v.MayRead(acl.Session, c.Node)
 	case history.Config:
 		return v.Has(authz.ConfigRead(c.ID, c.Name))
+	case history.Object:
+		k, err := s.genericKind(c.ID)
+		return err == nil && v.Authorizer.Allowed(k.Rights, "", k.ReadAccess())
 	case history.Drain:
 		return v.MayRead(acl.Operator, "")
 	case history.Query:

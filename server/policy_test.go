@@ -251,7 +251,7 @@ func TestOldPrimaryDoesNotDropEverywhere(t *testing.T) {
 		if !strings.Contains(fmt.Sprint(configentry.ExplainOldServer(err)), "before 0.4.0") || stored(st) != nil {
 			t.Errorf("got %v, and the primary has %v", err, stored(st))
 		}
-		if do(t, primary, rpc.ConfigApply, in.Guarded()); !st.State().Snapshot().HasEverywhere() {
+		if do(t, primary, rpc.ConfigApply, in.Guarded()); st.State().Snapshot().Level() != capability.Continuity {
 			t.Error("this release does not take the guarded request")
 		}
 	})

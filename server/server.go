@@ -129,6 +129,8 @@ func (s *Server) registerHandlers() {
 	backend.Handle(s.Backend, rpc.AutopilotSet, autopilot.set)
 	backend.Handle(s.Backend, rpc.AutopilotHealth, autopilot.health)
 	backend.Handle(s.Backend, rpc.AutopilotState, autopilot.state)
+	backend.Handle(s.Backend, rpc.ObjectApply, s.applyObject)
+	backend.Handle(s.Backend, rpc.ObjectList, s.listObjects)
 	handleExternal(s)
 	handleKeys(s)
 	handlePages(s)

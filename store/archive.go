@@ -99,28 +99,12 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	if err != nil {
 		return fault.With(fault.Invalid, err)
 	}
-	if fresh.Snapshot().HasEverywhere() {
-		if err := s.RequireLevel(capability.Continuity); err != nil {
-			return err
-		}
+	level := fresh.Snapshot().Level()
+	if fresh.Promotion(nil) != nil && s.state.Promotion(nil) == nil {
+		level = max(level, capability.Federation)
 	}
-	if fresh.Snapshot().HasZones() {
-		if err := s.RequireLevel(capability.Zones); err != nil {
-			return err
-		}
-	}
-	if fresh.Snapshot().HasBlocks() || fresh.Promotion(nil) != nil && s.state.Promotion(nil) == nil {
-		if err := s.RequireLevel(capability.Federation); err != nil {
-			return err
-		}
-	}
-	if fresh.Snapshot().HasSteering() {
-		if err := s.RequireLevel(capability.Steering); err != nil {
-			return err
-		}
-	}
-	if fresh.Snapshot().HasMesh() && s.CA() == nil {
-		if err := s.RequireLevel(capability.Mesh); err != nil {
+	if level > capability.Mesh || level == capability.Mesh && s.CA() == nil {
+		if err := s.RequireLevel(level); err != nil {
 			return err
 		}
 	}

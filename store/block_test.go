@@ -23,7 +23,7 @@ func TestBlockBesideOldServer(t *testing.T) {
 		if _, err := s.ChangeBlock(t.Context(), &fsm.ChangeBlock{Put: &acl.Block{AccessorID: "b"}}); !errors.Is(err, fault.Conflict) {
 			t.Errorf("a new block: %v", err)
 		}
-		if _, err := s.ChangeBlock(t.Context(), &fsm.ChangeBlock{Delete: "a"}); err != nil || s.state.Snapshot().HasBlocks() {
+		if _, err := s.ChangeBlock(t.Context(), &fsm.ChangeBlock{Delete: "a"}); err != nil || s.state.Snapshot().Level() != capability.First {
 			t.Errorf("the end of a block: %v", err)
 		}
 	})

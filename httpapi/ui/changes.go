@@ -94,7 +94,7 @@ func changes(c *call, pg *page) error {
 
 // changeLink returns the URL of the changed object's page, or "" if the object was deleted or has no page.
 func (c *call) changeLink(change *history.Change) string {
-	if change.Verb == history.Deleted || change.Kind == history.Drain {
+	if change.Verb == history.Deleted || change.Kind == history.Drain || change.Kind == history.Object {
 		return ""
 	}
 	switch change.Kind {

@@ -27,6 +27,7 @@ const (
 	Token    Kind = "token"
 	Policy   Kind = "policy"
 	Role     Kind = "role"
+	Object   Kind = "object" // of a generic kind
 )
 
 // Values of Change.Verb.
@@ -44,7 +45,7 @@ type Change struct {
 	Index uint64
 	Kind  Kind
 	Verb  string
-	ID    string // the object's ID, or a config entry's kind
+	ID    string // the object's ID, or the kind of a config entry or an Object
 	Name  string
 	// Node and Service name the node and service that the object belongs to, if any.
 	Node, Service string

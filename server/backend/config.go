@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/generic"
 	"consul.internal/mesh/authority"
 	"consul.internal/model/configentry"
 )
@@ -20,6 +21,8 @@ type Config struct {
 	PrimaryDatacenter string
 	// ConfigEntries are created by the leader of the primary datacenter if they do not exist.
 	ConfigEntries []*configentry.Entry
+	// Kinds are the generic kinds of objects that the server stores.
+	Kinds []generic.Kind
 	// MeshOff makes the server reject all service mesh operations.
 	MeshOff bool
 	// DefaultIntention (default_intention_policy) is "allow" or "deny" for connections that match

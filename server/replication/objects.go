@@ -15,7 +15,7 @@ import (
 	"consul.internal/store/state"
 )
 
-// object is a token, a policy, a role, a config entry, a DNS zone or a TSIG key.
+// object is a replicated object of any kind.
 type object struct {
 	kind    promotion.Kind
 	id      string

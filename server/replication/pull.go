@@ -21,7 +21,7 @@ const (
 	retryMax = 30 * time.Second
 	// retryAway replaces retryMax while the primary cannot be reached. Such a request costs it nothing, and revocations wait (G12).
 	retryAway = 4 * time.Second
-	// upgradeInterval is how often a secondary that has skipped traffic policies tries them again.
+	// upgradeInterval is how often a secondary that has skipped objects because of an earlier release tries them again.
 	upgradeInterval = 5 * time.Second
 )
 

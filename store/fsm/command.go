@@ -41,6 +41,7 @@ const (
 	TypeBlock       Type = 21 // blocked tokens
 	TypeZone        Type = 22 // DNS zones and their records
 	TypeTSIG        Type = 23 // TSIG keys of DNS zones
+	TypeObject      Type = 24 // objects of generic kinds
 )
 
 // maxCommand limits the size of an encoded command. The largest request is a 512 KiB transaction.
@@ -171,6 +172,7 @@ func newCommands(c codec) map[Type]command {
 		TypeBlock:      newCommand(capability.Federation, c, applyBlock),
 		TypeZone:       newCommand(capability.Zones, c, applyZone),
 		TypeTSIG:       newCommand(capability.Zones, c, applyTSIG),
+		TypeObject:     newCommand(capability.Continuity, c, applyObject),
 		TypeDrain:      newCommand(capability.Steering, c, applyDrain),
 		TypePromotion:  newCommand(capability.Federation, c, applyPromotion),
 		TypeCheckpoint: newCommand(capability.First, c, func(_ *state.Txn, in *Checkpoint) (any, error) { return *in, nil }),

@@ -24,22 +24,10 @@ type image struct{ codec codec }
 // contains data that older releases cannot read, so that older followers can accept snapshots from
 // a newer leader during an upgrade.
 func imageLevel(snap *state.Snapshot) capability.Level {
-	if snap.HasEverywhere() {
-		return capability.Continuity
+	if snap.Cluster().Promotion != nil {
+		return max(snap.Level(), capability.Federation)
 	}
-	if snap.HasZones() {
-		return capability.Zones
-	}
-	if snap.Cluster().Promotion != nil || snap.HasBlocks() {
-		return capability.Federation
-	}
-	if snap.HasSteering() {
-		return capability.Steering
-	}
-	if snap.HasMesh() {
-		return capability.Mesh
-	}
-	return capability.First
+	return snap.Level()
 }
 
 // write encodes snap, the state as of the given log index, to w.

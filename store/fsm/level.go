@@ -8,6 +8,9 @@ import (
 // LevelFor returns the level that a server needs to apply a command. A traffic policy or an active entry raises the level
 // of its whole command, so that Encode refuses one that Trim has emptied.
 func (f *FSM) LevelFor(t Type, body any) capability.Level {
+	if c, ok := body.(*ChangeObject); ok {
+		return max(f.commands[t].level, c.Object.Level)
+	}
 	c, ok := body.(*ChangeConfig)
 	switch {
 	case !ok || c.Put == nil:

@@ -8,12 +8,14 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 )
 
 const tableBlocks = "acl-blocks"
 
 func blockTable() table {
 	return table{
+		level:  capability.Federation,
 		record: func() any { return new(acl.Block) },
 		schema: &memdb.TableSchema{Name: tableBlocks, Indexes: indexSchemas(
 			newIndex(primary, true, func(b *acl.Block) (string, bool) { return idKey(b.AccessorID), true }),
@@ -36,12 +38,6 @@ func (r ACLs) BlockBySecret(secret string) *acl.Block {
 
 // Blocks returns the index of the last change to a block, and all blocks, sorted by accessor ID.
 func (r ACLs) Blocks() (uint64, []*acl.Block) { return allOf[*acl.Block](r, tableBlocks) }
-
-// HasBlocks reports whether the snapshot contains a blocked token, which release 0.2.0 cannot read.
-func (s *Snapshot) HasBlocks() bool {
-	_, some := first[*acl.Block](s.tx, tableBlocks, primary+"_prefix", "")
-	return some
-}
 
 // PutBlock creates or replaces a validated block. It refuses one from a blocked token, so that two operators who
 // block each other at the same time cannot both succeed.

@@ -5,13 +5,14 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/ca"
+	"consul.internal/model/capability"
 )
 
 const tableCA = "connect-ca"
 
 func caTable() table {
 	return table{
-		mesh:   true,
+		level:  capability.Mesh,
 		record: func() any { return new(ca.State) },
 		schema: &memdb.TableSchema{Name: tableCA, Indexes: indexSchemas(
 			newIndex(primary, true, func(*ca.State) (string, bool) { return "the", true }), // a single record
@@ -35,15 +36,4 @@ func (t *Txn) SetCA(next *ca.State) error {
 	}
 	t.put(tableCA, "the", next.At(t.index))
 	return nil
-}
-
-// HasMesh reports whether the snapshot contains service mesh records, which older releases cannot
-// read.
-func (s *Snapshot) HasMesh() bool {
-	for _, t := range tables() {
-		if _, some := first[any](s.tx, t.schema.Name, primary+"_prefix", ""); some && t.mesh {
-			return true
-		}
-	}
-	return false
 }

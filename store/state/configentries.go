@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 )
@@ -19,7 +20,8 @@ const (
 
 func configTable() table {
 	return table{
-		record: func() any { return new(configentry.Entry) },
+		rowLevel: configLevel,
+		record:   func() any { return new(configentry.Entry) },
 		schema: &memdb.TableSchema{Name: tableConfig, Indexes: indexSchemas(
 			newIndex(primary, true, func(e *configentry.Entry) (string, bool) { return configKey(e.Kind, e.Name), true }),
 		)},
@@ -73,13 +75,17 @@ func (c currentEntries) List(kind string) iter.Seq[*configentry.Entry] {
 // HasPolicies reports whether there is a traffic policy or an active entry, which release 0.2.0 cannot read.
 func (s *State) HasPolicies() bool { return hasPolicies(s.read(nil)) }
 
-// HasSteering reports whether the snapshot contains a drain, or what HasPolicies looks for. Release 0.2.0 cannot read them.
-func (s *Snapshot) HasSteering() bool { return hasPolicies(s.tx) || s.HasDrains() }
-
-// HasEverywhere reports whether the policy "*" in the snapshot has Everywhere, which release 0.3.0 would ignore.
-func (s *Snapshot) HasEverywhere() bool {
-	e, _ := first[*configentry.Entry](s.tx, tableConfig, primary, configKey(configentry.KindTrafficPolicy, catalog.AllServices))
-	return e.Everywhere()
+// configLevel returns the level of the config entries. Release 0.2.0 cannot read what HasPolicies looks for, and 0.3.0 would ignore
+// Everywhere.
+func configLevel(tx *memdb.Txn) capability.Level {
+	all, _ := first[*configentry.Entry](tx, tableConfig, primary, configKey(configentry.KindTrafficPolicy, catalog.AllServices))
+	switch {
+	case all.Everywhere():
+		return capability.Continuity
+	case hasPolicies(tx):
+		return capability.Steering
+	}
+	return capability.First
 }
 
 func hasPolicies(tx *memdb.Txn) bool {

@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 )
 
@@ -16,6 +17,7 @@ const (
 
 func drainTable() table {
 	return table{
+		level:  capability.Steering,
 		record: func() any { return &drainRow{Drain: new(catalog.Drain)} },
 		schema: &memdb.TableSchema{Name: tableDrains, Indexes: indexSchemas(
 			newIndex(primary, true, func(d *drainRow) (string, bool) { return joinKey(d.ID), true }),
@@ -39,9 +41,6 @@ func allDrains(tx *memdb.Txn) (all []*catalog.Drain) {
 func drainRows(tx *memdb.Txn) []*drainRow {
 	return slices.Collect(withPrefix[*drainRow](tx, tableDrains, primary, ""))
 }
-
-// HasDrains reports whether the snapshot contains a drain, which release 0.2.0 cannot read.
-func (s *Snapshot) HasDrains() bool { return len(allDrains(s.tx)) > 0 }
 
 // StartDrain stores a validated drain with a new ID. See drainRow for keepNames.
 func (t *Txn) StartDrain(d *catalog.Drain, keepNames bool) error {

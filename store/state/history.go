@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"consul.internal/acl"
+	"consul.internal/generic"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/history"
@@ -27,7 +28,7 @@ func (t *Txn) recordHistory() {
 	for table, written := range t.written {
 		switch table {
 		case tableNodes, tableServices, tableChecks, tableKeys, tableSessions,
-			tableConfig, tableQueries, tableDrains, tableTokens, tablePolicies, tableRoles:
+			tableConfig, tableQueries, tableDrains, tableTokens, tablePolicies, tableRoles, tableObjects:
 			for key, after := range written {
 				before, _ := first[any](t.base, table, primary, key)
 				c, listed := describe(exported(before), exported(after))
@@ -63,6 +64,8 @@ func modifyIndex(rec any) uint64 {
 	case *acl.Policy:
 		return r.ModifyIndex
 	case *acl.Role:
+		return r.ModifyIndex
+	case *generic.Object:
 		return r.ModifyIndex
 	}
 	return 0
@@ -131,6 +134,8 @@ func describe(before, after any) (history.Change, bool) {
 		c.Kind, c.ID, c.Name = history.Policy, r.ID, r.Name
 	case *acl.Role:
 		c.Kind, c.ID, c.Name = history.Role, r.ID, r.Name
+	case *generic.Object:
+		c.Kind, c.ID, c.Name, c.Detail = history.Object, r.Kind, r.Name, r.Kind
 	default:
 		return c, false
 	}

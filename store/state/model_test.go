@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/acl"
+	"consul.internal/generic"
 	"consul.internal/model/ca"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
@@ -371,6 +372,7 @@ func TestEveryTableIsSaved(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := f.do(func(tx *Txn) error {
+		tx.ChangeObject(generic.Object{Kind: "notes", Name: "n", Value: []byte("{}")}, nil)
 		tx.PutTSIGKey(&dnszone.TSIGKey{Name: "k.", Zone: "corp.example."})
 		tx.AddReceipt(&dnszone.Receipt{Message: []byte("m")})
 		return nil

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"strings"
 
+	"consul.internal/model/capability"
 	"github.com/hashicorp/go-memdb"
 )
 
@@ -12,7 +13,10 @@ import (
 type table struct {
 	schema *memdb.TableSchema
 	record func() any // returns a pointer to an empty record
-	mesh   bool       // unknown to releases that predate the service mesh
+	// level is what a server needs to read any row; 0 if every release can.
+	level capability.Level
+	// rowLevel returns the highest level that some rows need because of their content; optional.
+	rowLevel func(*memdb.Txn) capability.Level
 }
 
 // tables returns all tables in snapshot order. Derived tables are saved too, so that a restore
@@ -41,6 +45,7 @@ func tables() []table {
 		zonePartTable(),
 		tsigTable(),
 		receiptTable(),
+		objectTable(),
 		sessionTable(), // DNS does not depend on this or later tables; see afterCatalog
 		keyTable(),
 		tombstoneTable(),
@@ -55,6 +60,20 @@ func Tables() []string {
 		names = append(names, t.schema.Name)
 	}
 	return names
+}
+
+// Level returns what a server needs to read the rows of the snapshot, apart from a promotion in the cluster's record.
+func (s *Snapshot) Level() capability.Level {
+	level := capability.First
+	for _, t := range tables() {
+		if _, some := first[any](s.tx, t.schema.Name, primary+"_prefix", ""); some {
+			level = max(level, t.level)
+		}
+		if t.rowLevel != nil {
+			level = max(level, t.rowLevel(s.tx))
+		}
+	}
+	return level
 }
 
 func schema() *memdb.DBSchema {

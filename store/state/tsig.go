@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
+	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 )
 
@@ -17,6 +18,7 @@ const (
 
 func tsigTable() table {
 	return table{
+		level:  capability.Zones,
 		record: func() any { return new(dnszone.TSIGKey) },
 		schema: &memdb.TableSchema{Name: tableTSIG, Indexes: indexSchemas(
 			newIndex(primary, true, func(k *dnszone.TSIGKey) (string, bool) { return joinKey(k.Name), true }),
@@ -82,6 +84,7 @@ func (r *receiptRow) key() string { return fmt.Sprintf("%016x", r.Number) }
 
 func receiptTable() table {
 	return table{
+		level:  capability.Zones,
 		record: func() any { return new(receiptRow) },
 		schema: &memdb.TableSchema{Name: tableReceipts, Indexes: indexSchemas(
 			newIndex(primary, true, func(r *receiptRow) (string, bool) { return r.key(), true }),

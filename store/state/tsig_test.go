@@ -3,6 +3,7 @@ package state
 import (
 	"testing"
 
+	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/test/zones"
 )
@@ -31,7 +32,7 @@ func TestKeysGoWithTheirZone(t *testing.T) {
 	if f.Receipt([]byte("b.example.")) == nil {
 		t.Error("the receipt of the other zone is gone")
 	}
-	if f.write(t, func(tx *Txn) { tx.DeleteZone("b.example.") }); f.Snapshot().HasZones() {
+	if f.write(t, func(tx *Txn) { tx.DeleteZone("b.example.") }); f.Snapshot().Level() != capability.First {
 		t.Error("something is left after the last zone")
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 )
@@ -29,7 +30,7 @@ const (
 
 func virtualTable() table {
 	return table{
-		mesh:   true,
+		level:  capability.Mesh,
 		record: func() any { return new(virtualRow) },
 		schema: &memdb.TableSchema{Name: tableVirtual, Indexes: indexSchemas(
 			newIndex(primary, true, func(r *virtualRow) (string, bool) { return nameKey(r.Service), true }),

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"testing"
 
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/configentry"
@@ -68,7 +69,7 @@ func TestVirtual(t *testing.T) {
 		}
 		tx.Commit()
 		all := s.AllChanges()
-		if on := step >= 100; s.Snapshot().HasMesh() != on || !reflect.DeepEqual(fed, meshData(map[string]changefeed.Change{}, all)) {
+		if on := step >= 100; (s.Snapshot().Level() == capability.Mesh) != on || !reflect.DeepEqual(fed, meshData(map[string]changefeed.Change{}, all)) {
 			t.Fatalf("step %d: the feed differs from the state, or the snapshot has the wrong level", step)
 		}
 		for _, c := range all {

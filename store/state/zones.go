@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
 )
@@ -20,6 +21,7 @@ const (
 // zoneTable has one row for each zone, which the views share. A snapshot has the parts of its patch instead.
 func zoneTable() table {
 	return table{
+		level:  capability.Zones,
 		record: func() any { return new(dnszone.Patch) },
 		schema: &memdb.TableSchema{Name: tableZones, Indexes: indexSchemas(
 			newIndex(primary, true, func(z *dnszone.Zone) (string, bool) { return joinKey(z.Name), true }),
@@ -37,6 +39,7 @@ func (p *zonePart) key() string { return joinKey(fmt.Sprintf("%08d", p.Number)) 
 
 func zonePartTable() table {
 	return table{
+		level:  capability.Zones,
 		record: func() any { return new(zonePart) },
 		schema: &memdb.TableSchema{Name: tableZoneParts, Indexes: indexSchemas(
 			newIndex(primary, true, func(p *zonePart) (string, bool) { return p.key(), true }),
@@ -59,14 +62,6 @@ func (s *State) Zone(ws memdb.WatchSet, name string) (uint64, *dnszone.Zone) {
 
 func allZones(tx *memdb.Txn) []*dnszone.Zone {
 	return slices.Collect(withPrefix[*dnszone.Zone](tx, tableZones, primary, ""))
-}
-
-// HasZones reports whether the snapshot contains a DNS zone or what belongs to one, which release 0.2.0 cannot read.
-func (s *Snapshot) HasZones() bool {
-	return slices.ContainsFunc([]string{tableZones, tableZoneParts, tableTSIG, tableReceipts}, func(table string) bool {
-		_, some := first[any](s.tx, table, primary+"_prefix", "")
-		return some
-	})
 }
 
 // PatchZone takes the part of a patch with the given number, counted from 0. The patch is applied with the part for which more is

@@ -24,6 +24,7 @@ var bubbles = map[string]bool{
 	"daemon/links_idle_test.go":  true,
 	"daemon/newcomer_test.go":    true,
 	"daemon/promote_test.go":     true,
+	"daemon/generic_test.go":     true,
 	"daemon/detour_test.go":      true,
 	"daemon/relay_token_test.go": true,
 

@@ -12,6 +12,7 @@ import (
 
 	"consul.internal/cmd/consul/migrate/clustercopy"
 	"consul.internal/internal/client/consulhttp"
+	"consul.internal/test/notes"
 )
 
 // This file has "consul snapshot restore -only" (docs/backup.md, "Undo"). The command handles signals, which fake time does not
@@ -77,7 +78,7 @@ func (p partialRestore) run(ctx context.Context, t agentTransport, backup []byte
 	if r.Present, err = clustercopy.ReadArchive(bytes.NewReader(present), allKeys); err != nil {
 		return err
 	}
-	kinds := clustercopy.RestoreKinds()
+	kinds := append(clustercopy.RestoreKinds(), clustercopy.GenericKinds(notes.Kinds())...)
 	plan, err := r.Compare(ctx, kinds[slices.IndexFunc(kinds, func(k clustercopy.Kind) bool { return k.Name == p.only })])
 	if err != nil {
 		return err

@@ -181,6 +181,7 @@ func printComparison(a *command.App, archive, present snapfile.Summary) {
 		{"queries", "Prepared queries"}, {"config-entries", "Config entries"}, {snapfile.TableZones, "DNS zones"},
 		{"acl-tokens", "ACL tokens"}, {"acl-policies", "ACL policies"},
 		{"acl-roles", "ACL roles"}, {"acl-auth-methods", "ACL auth methods"}, {"acl-binding-rules", "ACL binding rules"},
+		{"objects", "Other objects"},
 	} {
 		if then, now := archive.Counts[t.table], present.Counts[t.table]; then+now > 0 {
 			rows = append(rows, []string{t.title, strconv.Itoa(then), strconv.Itoa(now)})

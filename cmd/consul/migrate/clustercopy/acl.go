@@ -25,7 +25,7 @@ func always(object) bool { return true }
 
 func policies() Kind {
 	capitals := regexp.MustCompile(`\b(service|node|agent|session)(_prefix)?\W+"[^"]*\p{Lu}`)
-	return resource{name: "policies", listPath: "/v1/acl/policies", path: "/v1/acl/policy",
+	return resource{name: "policies", replicated: true, listPath: "/v1/acl/policies", path: "/v1/acl/policy",
 		idField: "ID", brief: always, describe: func(c *Cluster, e *entry) {
 			if !acl.IsBuiltin(e.id) {
 				byName(c, e)
@@ -37,7 +37,7 @@ func policies() Kind {
 }
 
 func roles() Kind {
-	return resource{name: "roles", listPath: "/v1/acl/roles", path: "/v1/acl/role", idField: "ID", describe: func(c *Cluster, e *entry) {
+	return resource{name: "roles", replicated: true, listPath: "/v1/acl/roles", path: "/v1/acl/role", idField: "ID", describe: func(c *Cluster, e *entry) {
 		byName(c, e)
 		linkByName(e.body)
 	}}.kind()
@@ -79,7 +79,7 @@ func bindingRules() Kind {
 // an initial_management token give it different accessor IDs.
 func tokens() Kind {
 	return resource{
-		name: "tokens", listPath: "/v1/acl/tokens", path: "/v1/acl/token", idField: "AccessorID", describe: describeToken,
+		name: "tokens", replicated: true, listPath: "/v1/acl/tokens", path: "/v1/acl/token", idField: "AccessorID", describe: describeToken,
 		brief: func(o object) bool { return o.text("SecretID") == "" }, // older Consul versions omit secrets from the list
 	}.kind()
 }

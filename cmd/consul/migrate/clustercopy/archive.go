@@ -66,6 +66,8 @@ func (a *Archive) add(rec snapfile.Record, wanted func(string) bool) error {
 		}
 	case snapfile.TableZones:
 		return a.addZonePart(rec)
+	case "objects":
+		return a.addObject(rec)
 	case "acl-policies":
 		return addRow(a, "policies", rec, func(p *acl.Policy, e *entry) {
 			if !acl.IsBuiltin(p.ID) {

@@ -15,7 +15,7 @@ import (
 
 func configEntries() Kind {
 	return Kind{
-		Name: "config-entries", list: listConfigEntries, ordered: true, overwrites: true,
+		Name: "config-entries", list: listConfigEntries, ordered: true, overwrites: true, replicated: true,
 		path: func(e *entry) string { return "/v1/config/" + e.id },
 		put: func(ctx context.Context, to *Cluster, e, _ *entry) error {
 			return to.write(ctx, http.MethodPut, "/v1/config", e.body)

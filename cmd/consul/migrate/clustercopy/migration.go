@@ -51,15 +51,10 @@ func (m *Migration) Prepare(ctx context.Context) (err error) {
 // recordAt returns the cluster that has the record of k. What all datacenters share is recorded in the
 // primary, so that the migration of a secondary knows what was deleted since the migration of the primary.
 func (m *Migration) recordAt(k Kind) *Cluster {
-	if k.shared() {
+	if k.replicated {
 		return m.primary
 	}
 	return m.To
-}
-
-// shared reports whether the primary datacenter replicates the kind to the others.
-func (k Kind) shared() bool {
-	return slices.Contains([]string{policies().Name, roles().Name, tokens().Name, configEntries().Name}, k.Name)
 }
 
 // Compare returns the plan for one kind, in which the destination's own changes are conflicts.

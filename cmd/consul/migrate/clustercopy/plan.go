@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"consul.internal/generic"
 	"consul.internal/internal/client/consulhttp"
 	"consul.internal/model/dnszone"
 )
@@ -34,11 +35,14 @@ type Kind struct {
 	// ordered forces sequential writes, for entries that depend on each other or are matched by
 	// creation order.
 	ordered bool
+	// replicated is set if the primary datacenter stores the entries, and the others copy them.
+	replicated bool
 }
 
 // Kinds returns all kinds in dependency order: each depends only on earlier ones.
 func Kinds() []Kind {
-	return []Kind{policies(), roles(), authMethods(), bindingRules(), tokens(), configEntries(), queries(), externalNodes(), keys()}
+	own := []Kind{policies(), roles(), authMethods(), bindingRules(), tokens(), configEntries(), queries(), externalNodes(), keys()}
+	return append(own, GenericKinds(generic.Kinds())...)
 }
 
 // entry is one item read from a cluster, such as a policy, a service or a key.

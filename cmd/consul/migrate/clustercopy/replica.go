@@ -19,7 +19,7 @@ const (
 // AwaitReplica waits until a secondary datacenter has the primary's entries of the named kind. Such entries are
 // read here but written there, so a comparison would otherwise miss the latest changes, its own included.
 func AwaitReplica(ctx context.Context, c *Cluster, kind string) {
-	at := slices.IndexFunc(Kinds(), func(k Kind) bool { return k.Name == kind && k.shared() })
+	at := slices.IndexFunc(Kinds(), func(k Kind) bool { return k.Name == kind && k.replicated })
 	if at < 0 {
 		return
 	}

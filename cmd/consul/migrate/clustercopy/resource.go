@@ -23,11 +23,12 @@ type resource struct {
 	// Entries left without a key are ignored.
 	describe func(*Cluster, *entry)
 	// numbered allows duplicate keys, which are then distinguished by creation order.
-	numbered bool
+	numbered   bool
+	replicated bool // see Kind
 }
 
 func (r resource) kind() Kind {
-	return Kind{Name: r.name, list: r.list, put: r.put, ordered: r.numbered, path: r.pathOf,
+	return Kind{Name: r.name, list: r.list, put: r.put, ordered: r.numbered, path: r.pathOf, replicated: r.replicated,
 		remove: func(ctx context.Context, to *Cluster, e *entry) error {
 			return to.write(ctx, http.MethodDelete, r.pathOf(e), nil)
 		}}

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"consul.internal/acl"
+	"consul.internal/generic"
 	"consul.internal/internal/client/consulhttp"
 )
 
@@ -26,7 +27,7 @@ type Restore struct {
 
 // RestoreKinds returns the kinds that a Restore can bring back, in dependency order.
 func RestoreKinds() []Kind {
-	return []Kind{
+	return append([]Kind{
 		byID("policies", "/v1/acl/policy"), byID("roles", "/v1/acl/role"), createdApart("auth-methods", "/v1/acl/auth-method"),
 		byID("binding-rules", "/v1/acl/binding-rule"), createdApart("tokens", "/v1/acl/token"),
 		{
@@ -38,7 +39,7 @@ func RestoreKinds() []Kind {
 		byID("queries", "/v1/query"),
 		{Name: zonesKind, ordered: true, put: restoreZone, remove: pruneZone},
 		{Name: "keys", put: restoreKey, putMany: restoreKeys, remove: pruneKey},
-	}
+	}, GenericKinds(generic.Kinds())...)
 }
 
 // byID returns a Kind whose entries are written under their ID, whether or not they exist. It is

@@ -73,7 +73,7 @@ func ownPolicies(ctx context.Context, c *Cluster) (ids []string, err error) {
 // incomplete returns why the source may lack entries of k that its primary datacenter has, or "".
 func (a sourceAccess) incomplete(k Kind) string {
 	switch r := a.replication; {
-	case !r.Enabled || !k.shared():
+	case !r.Enabled || !k.replicated:
 	case !r.Running || r.ReplicatedIndex == 0:
 		return "the source is a secondary datacenter whose replication does not run"
 	case k.Name == tokens().Name && r.ReplicationType != "tokens":

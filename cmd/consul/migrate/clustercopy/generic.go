@@ -1,0 +1,39 @@
+package clustercopy
+
+import (
+	"context"
+	"net/http"
+
+	"consul.internal/generic"
+	"consul.internal/internal/client/consulhttp"
+	"consul.internal/internal/snapfile"
+)
+
+// GenericKinds returns the Kinds that migrate and restore the objects of generic kinds.
+func GenericKinds(kinds []generic.Kind) (all []Kind) {
+	for _, g := range kinds {
+		r := resource{name: g.Name, listPath: g.Path(), path: g.Path(), idField: "Name", describe: byName}
+		k := r.kind()
+		k.replicated, k.overwrites = !g.Local, true
+		k.list = func(ctx context.Context, c *Cluster) (*listing, error) {
+			l, err := r.list(ctx, c)
+			if consulhttp.Status(err).Code == http.StatusNotFound { // Consul, or an earlier release
+				return &listing{absent: true}, nil
+			}
+			return l, err
+		}
+		k.put = func(ctx context.Context, to *Cluster, e, _ *entry) error {
+			return to.write(ctx, http.MethodPut, r.pathOf(e), e.body.child("Value"))
+		}
+		all = append(all, k)
+	}
+	return all
+}
+
+func (a *Archive) addObject(rec snapfile.Record) error {
+	var o generic.Object
+	if err := rec.Decode(&o); err != nil {
+		return err
+	}
+	return addRow(a, o.Kind, rec, func(_ *generic.Object, e *entry) { e.id, e.name = o.Name, o.Name })
+}

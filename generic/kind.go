@@ -1,0 +1,101 @@
+// Package generic declares the kinds of objects that need no code of their own in the servers.
+//
+// One table, one log command, two calls and one HTTP resource serve all of them. Replication, promotion, the files of unreplicated
+// changes, the history, a partial restore and a migration loop over Kinds.
+package generic
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+	"regexp"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
+)
+
+// These limits let all objects of a kind fit into one reply.
+const (
+	MaxObjects = 10_000
+	MaxValue   = 4 << 10 // bytes of JSON
+)
+
+// Kind declares a kind of object.
+type Kind struct {
+	// Name is a plural in lower case, such as "notes". It is the HTTP resource below /v1, and the argument of -only. It is stored.
+	Name string
+	// Level is that of the release which brings the kind. No object is written before all servers that would hold it have that level.
+	Level capability.Level
+	// Local keeps the objects in their datacenter. Otherwise the primary stores them, and all others copy them.
+	Local bool
+	// Rights is a resource without names, such as acl.Operator. The replication token must be able to read the objects.
+	Rights acl.Resource
+	// Secret makes a read need the right to write.
+	Secret bool
+	// New returns a pointer to an empty value.
+	New func() Value
+}
+
+// Value is the content of an object. It is stored as JSON, so never rename a field.
+type Value interface {
+	// Validate returns an error that names the wrong field. It may normalize the value.
+	Validate() error
+}
+
+// Object is a stored value of any kind. It is immutable.
+type Object struct {
+	Kind                     string           `cbor:"Kind" json:"-"`
+	Level                    capability.Level `cbor:"Level" json:"-"` // of its kind; the store does not know the kinds
+	Name                     string
+	Value                    json.RawMessage
+	CreateIndex, ModifyIndex uint64
+}
+
+// Path returns the path of the kind's HTTP resource.
+func (k Kind) Path() string { return "/v1/" + k.Name }
+
+// ReadAccess returns the access to Rights that a read needs.
+func (k Kind) ReadAccess() acl.Access {
+	if k.Secret {
+		return acl.Write
+	}
+	return acl.Read
+}
+
+var nameForm = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,127}$`)
+
+// Parse validates a name and the JSON of a value. Equal values get the same bytes.
+func (k Kind) Parse(name string, text []byte) (*Object, error) {
+	if !nameForm.MatchString(name) {
+		return nil, fault.Newf(fault.Invalid, `%s: the name %.140q is not valid: use up to 128 lower-case letters, digits, ".", "_" and "-", `+
+			"and begin with a letter or a digit", k.Name, name)
+	}
+	value, err := k.normalize(text)
+	if err != nil {
+		return nil, fault.Newf(fault.Invalid, "%s: the value of %s is not valid: %w", k.Name, name, err)
+	}
+	if len(value) > MaxValue {
+		return nil, fault.Newf(fault.Invalid, "%s: the value of %s has %d bytes, and the limit is %d", k.Name, name, len(value), MaxValue)
+	}
+	return &Object{Kind: k.Name, Level: k.Level, Name: name, Value: value}, nil
+}
+
+func (k Kind) normalize(text []byte) ([]byte, error) {
+	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
+		return nil, errors.New("give a JSON object")
+	}
+	value, dec := k.New(), json.NewDecoder(bytes.NewReader(text))
+	dec.DisallowUnknownFields()
+	if err := dec.Decode(value); err != nil {
+		return nil, err
+	}
+	if _, err := dec.Token(); err != io.EOF {
+		return nil, errors.New("there is text after the JSON object")
+	}
+	if err := value.Validate(); err != nil {
+		return nil, err
+	}
+	return json.Marshal(value)
+}

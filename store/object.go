@@ -1,0 +1,20 @@
+package store
+
+import (
+	"context"
+
+	"consul.internal/store/fsm"
+)
+
+// ChangeObject writes or deletes an object of a generic kind, and reports whether its CAS has held. As with DeleteZone, the caller
+// must delete only objects that exist.
+func (s *Store) ChangeObject(ctx context.Context, c *fsm.ChangeObject) (bool, error) {
+	if len(c.Object.Value) > 0 {
+		if err := s.RequireLevel(c.Object.Level); err != nil {
+			return false, err
+		}
+	}
+	result, _, err := s.applyAtLeast(ctx, c.Object.Level, fsm.TypeObject, c)
+	done, _ := result.(bool)
+	return done, err
+}
