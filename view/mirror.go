@@ -16,7 +16,6 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/model/catalog"
-	"consul.internal/model/changefeed"
 	"consul.internal/steer"
 )
 
@@ -178,49 +177,6 @@ type lookup struct {
 	addrs    table[netip.Addr, entry]
 	others   table[Subject, entry] // endpoints and documents
 }
-
-// content is what a subject holds. At most one field is set. Unchanged content keeps its pointer.
-type content struct {
-	service  *Service // also for endpoints
-	node     *Node
-	address  *Address
-	document *changefeed.Document
-}
-
-// value is the latest content of a subject. It is immutable.
-type value struct {
-	content
-	position Position
-	changed  uint64         // index of the last change known to this mirror
-	asOf     time.Time      // when the value was last known to be current, by MirrorDeps.Clock
-	learned  time.Time      // Record.Learned, if the value is from disk
-	session  *serverSession // session that keeps the value current, or nil
-	earlier  time.Time      // asOf of the session's last heartbeat before the value
-}
-
-// newValue returns a value without content that has just arrived in session, which may be nil.
-func newValue(t Position, session *serverSession, asOf time.Time) *value {
-	v := &value{position: t, changed: t.Index, asOf: asOf, session: session}
-	if b := v.beat(); b != nil {
-		v.earlier = b.asOf
-	}
-	return v
-}
-
-// beat returns the latest heartbeat that confirms v, or nil. One from before v does not: a relay that has lost its
-// source sends last known answers, which may be older than its last heartbeat. Nor does one from another cluster.
-func (v *value) beat() *heartbeat {
-	if v.session == nil {
-		return nil
-	}
-	if b := v.session.beat.Load(); b != nil && b.asOf.After(v.earlier) && v.position.mayFollow(b.position) {
-		return b
-	}
-	return nil
-}
-
-// absent reports whether the name does not exist.
-func (v *value) absent() bool { return v.content == content{} }
 
 // entry is a Mirror's state for one subject. Fields used by lock-free readers are atomic.
 type entry struct {
@@ -503,57 +459,6 @@ func (e *entry) touch(now time.Time) {
 // stateAt reports how fresh v is, given the result of time.Now.
 func (m *Mirror) stateAt(v *value, now time.Time) State {
 	return v.state(m.deps.Clock.At(now), m.cfg.StaleAfter)
-}
-
-// state reports how fresh v is at a time of MirrorDeps.Clock. The last heartbeat of v's session counts as a
-// confirmation, even after that session has ended.
-func (v *value) state(now time.Time, limit time.Duration) State {
-	age := max(0, now.Sub(v.confirmed()))
-	if !v.learned.IsZero() { // the wall clock may have been behind at the start
-		age = max(age, time.Since(v.learned))
-	}
-	st := State{Index: v.position.Index, Age: age, Stale: age > limit}
-	if v.session != nil {
-		st.Session, st.From = v.session.id, v.session.peer
-	}
-	if b := v.beat(); b != nil && (v.position == (Position{}) || b.position.sameLife(v.position)) {
-		st.Index = max(st.Index, b.position.Index)
-	}
-	return st
-}
-
-// confirmed returns when v was last known to be current.
-func (v *value) confirmed() time.Time {
-	if b := v.beat(); b != nil {
-		return later(v.asOf, b.asOf)
-	}
-	return v.asOf
-}
-
-// lastKnown returns a value without content or session that has the position and the age of v.
-func (v *value) lastKnown() *value {
-	known := newValue(v.resume(), nil, v.confirmed())
-	known.learned = v.learned
-	return known
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
-
-// resume returns the position from which a subscription can continue.
-func (v *value) resume() Position {
-	if v == nil {
-		return Position{}
-	}
-	t := v.position
-	if b := v.beat(); b != nil && b.position.sameLife(t) {
-		t.Index = max(t.Index, b.position.Index)
-	}
-	return t
 }
 
 // Stats returns a snapshot of the mirror's connection state, sizes and counters.

@@ -2,8 +2,6 @@ package view
 
 import (
 	"cmp"
-	"reflect"
-	"slices"
 	"time"
 
 	"consul.internal/internal/fault"
@@ -387,104 +385,4 @@ func (m *Mirror) uncharge(e *entry) {
 		m.deps.Budget.release(e)
 		m.deps.Saved.Drop(m.cfg.Datacenter, e.subject, false)
 	}
-}
-
-// next returns the result of applying e to v. Unchanged content keeps its pointer, so that
-// readers can detect changes by comparing pointers.
-func (v *value) next(e *Event, session *serverSession, asOf time.Time) *value {
-	now := newValue(e.Position, session, asOf)
-	if v == nil {
-		v = &value{changed: e.Position.Index}
-	}
-	if !e.Reset && len(e.Changes) == 0 {
-		now.content, now.changed = v.content, v.changed
-		return now
-	}
-	switch e.Subject.Kind {
-	case KindService, KindEndpoints:
-		now.service = v.service.next(e)
-	case KindNode:
-		for _, c := range e.Changes {
-			now.node = nil
-			if c.Op == changefeed.NodeSet {
-				now.node = &Node{Node: c.Node, Index: e.Position.Index}
-			}
-		}
-		if now.node != nil && v.node != nil && reflect.DeepEqual(now.node.Node, v.node.Node) {
-			now.node = v.node
-		}
-	case KindAddress:
-		was := v.address
-		if was == nil {
-			was = &Address{}
-		}
-		a := &Address{
-			Nodes:    nextList(was.Nodes, e, func(c changefeed.Change) *catalog.Node { return c.Node }, nodeKey),
-			Services: nextList(was.Services, e, instanceOf, instanceKey),
-		}
-		if slices.Equal(a.Nodes, was.Nodes) && slices.Equal(a.Services, was.Services) {
-			a = v.address
-		}
-		if a != nil && len(a.Nodes)+len(a.Services) > 0 {
-			now.address = a
-		}
-	default:
-		now.document = nextDocument(v.document, e)
-	}
-	if now.content == v.content {
-		now.changed = v.changed
-	}
-	return now
-}
-
-// nextList returns the result of applying e to a list. Unchanged members keep their pointers.
-func nextList[T any](old []*T, e *Event, of func(changefeed.Change) *T, keyOf func(*T) key) []*T {
-	known := make(map[key]*T, len(old))
-	if e.Reset {
-		for _, t := range old {
-			known[keyOf(t)] = t
-		}
-		old = nil
-	}
-	ed := edits[T]{}
-	for _, c := range e.Changes {
-		t := of(c)
-		if t == nil {
-			continue
-		}
-		k := keyOf(t)
-		if c.Op != changefeed.InstanceSet && c.Op != changefeed.NodeSet {
-			ed[k] = nil
-			continue
-		}
-		if was := known[k]; was != nil && (was == t || reflect.DeepEqual(was, t)) {
-			t = was
-		}
-		ed[k] = t
-	}
-	return merge(old, ed, keyOf)
-}
-
-// changes returns the changes needed to build v's content from scratch.
-func (v *value) changes() []changefeed.Change {
-	switch {
-	case v.service != nil:
-		return v.service.changes()
-	case v.node != nil:
-		return []changefeed.Change{{Op: changefeed.NodeSet, Node: v.node.Node}}
-	case v.document != nil:
-		return documentChanges(v.document)
-	default:
-		return v.address.changes()
-	}
-}
-
-// weight estimates the memory used by v, in bytes.
-func (v *value) weight() int {
-	const overhead = 512 // the entry, its name and its map entries
-	n := overhead
-	for _, c := range v.changes() {
-		n += weigh(c)
-	}
-	return n
 }

@@ -93,17 +93,6 @@ func (m *Mirror) AwaitsRestore(cluster string) bool {
 	return cluster != "" && (unknown || cluster != m.history.position.Cluster && time.Now().Before(m.history.until))
 }
 
-// sessionCluster returns the cluster of the current session, or "". Like noteAccepted and awaitsToken it takes no
-// lock, so the mirrors of other datacenters may call it.
-func (m *Mirror) sessionCluster() string {
-	if session := m.conn.session.Load(); session != nil {
-		if b := session.beat.Load(); b != nil {
-			return b.position.Cluster
-		}
-	}
-	return ""
-}
-
 // noteAccepted records that a cluster has accepted the token.
 func (m *Mirror) noteAccepted(cluster string) {
 	if known := m.acceptedBy.Load(); cluster != "" && (known == nil || *known != cluster) {

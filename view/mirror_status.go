@@ -52,6 +52,3 @@ func (m *Mirror) Status() MirrorStatus {
 	}
 	return st
 }
-
-// behind reports whether the servers have older data than the mirror has seen. The caller holds m.mu.
-func (m *Mirror) behind() bool { return m.awaited != Position{} }

@@ -88,12 +88,6 @@ func (m *Mirror) noteUnserved(session *serverSession, why string) {
 	m.unserved, m.unservedAt = err, time.Now()
 }
 
-// isNarrow reports whether the relay of the active session denies the mirror's token, although it is valid.
-func (m *Mirror) isNarrow() bool {
-	session := m.conn.session.Load()
-	return session != nil && session.unfit.Load()
-}
-
 // tokenRetry is how often a server asks a remote datacenter whether it still refuses the token.
 const tokenRetry = 5 * time.Second
 

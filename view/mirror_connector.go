@@ -1,0 +1,279 @@
+package view
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+)
+
+// connector keeps a mirror connected to a server and sends its Asks. The mirror's mu
+// guards its fields.
+type connector struct {
+	m       *Mirror
+	session atomic.Pointer[serverSession] // nil while there is no session
+	held    *heldSession                  // set only while session is nil
+	outbox  []*entry                      // entries whose subscription must be started or ended
+	single  map[*entry]struct{}           // entries with a one-off (unreserved) subscription in this session
+	delayed []*entry                      // entries waiting for a one-off slot; see maxSingle
+	send    chan struct{}                 // signals that outbox is not empty; capacity 1
+	seq     uint64
+	heard   bool         // whether the last session received any event; used only by run
+	better  Opener       // the server for the next session, if a search has found one; used only by run
+	silent  atomic.Int32 // short sessions that timed out since the last healthy one; written only by run
+}
+
+// firstPause is the initial backoff after losing a session. It is too short for users to notice,
+// but staggers the reconnects when a server dies.
+const firstPause = 50 * time.Millisecond
+
+// maxLater caps the retry delay that a server can request. Agents add up to 100% jitter, so that
+// agents refused at the same time do not all retry at once.
+const maxLater = 5 * time.Second
+
+// pausePerMember scales the random backoff with the datacenter's size, limiting all agents
+// combined to about 1,000 failed attempts per second.
+const pausePerMember = 2 * time.Millisecond
+
+const (
+	// shortSession is the session age below which a timeout raises silenceLimit. If an older session
+	// times out, the server has probably died.
+	shortSession = 10 * time.Second
+	// longSession is the session age at which silenceLimit is reset.
+	longSession = time.Minute
+	// punctualBeats is the number of consecutive on-time heartbeats that reset silenceLimit. They
+	// show that the earlier silence was an outage rather than a lossy link.
+	punctualBeats = 15
+)
+
+var (
+	errSilent  = fault.Newf(fault.Unavailable, "the server has been silent for three heartbeats or more; this agent tries another one")
+	errConnect = fault.Newf(fault.Unavailable, "no server accepted this agent's catalog subscriptions in time; retrying")
+)
+
+// run keeps a session open, reconnecting with backoff, until the mirror is closed.
+func (c *connector) run() {
+	failures := 0
+	for c.m.life.Err() == nil {
+		began := time.Now()
+		c.heard = false
+		err := c.runSession()
+		if c.m.life.Err() != nil {
+			return
+		}
+		lived := time.Since(began)
+		if c.succeeded(err, lived) || c.better != nil {
+			failures = 0
+		}
+		failures++
+		c.recordEnd(err, lived)
+		c.m.judgeEnd(err)
+		c.m.deps.Logger.Debug("the session for subscriptions ended", zap.String("datacenter", c.m.cfg.Datacenter), zap.Error(err))
+		wait := c.backoff(failures)
+		if later, ok := errors.AsType[*LaterError](err); ok && later.After > 0 {
+			after := min(later.After, maxLater)
+			wait = max(wait, after+rand.N(after))
+		}
+		select {
+		case <-c.m.life.Done():
+		case <-time.After(wait):
+		}
+	}
+}
+
+// succeeded reports whether a session worked for long enough to reset the backoff. An overloaded
+// server accepts sessions and soon falls silent, so one that ends in silence must have lasted longer.
+func (c *connector) succeeded(err error, lived time.Duration) bool {
+	if errors.Is(err, errSilent) && lived < c.herdTime() {
+		return false
+	}
+	return c.heard && lived > 2*c.m.cfg.RetryMax
+}
+
+// backoff returns the pause after the given number of consecutive failed sessions. It doubles up to
+// RetryMax. Agents that lose their servers fail at the same moments, so from the third failure on
+// they spread evenly over herdTime: a burst of reconnects could keep the servers from recovering.
+func (c *connector) backoff(failures int) time.Duration {
+	pause := sleep.Backoff(failures, firstPause, c.m.cfg.RetryMax)
+	switch failures {
+	case 1:
+		return pause
+	case 2:
+		return max(pause, rand.N(c.herdTime()/10+1))
+	}
+	return max(pause, rand.N(c.herdTime()+1))
+}
+
+// herdTime returns how long all agents of the datacenter may take to reconnect.
+func (c *connector) herdTime() time.Duration {
+	if c.m.deps.Members == nil {
+		return 0
+	}
+	return time.Duration(c.m.deps.Members()) * pausePerMember
+}
+
+// recordEnd counts sessions that received events but soon timed out. Repeated occurrences point
+// to a lossy network rather than a bad server: with a third of packets lost, TCP often stalls
+// for a second, and reconnecting on every stall would keep the names from ever arriving. By
+// contrast, a partition or a hung server delivers nothing at all.
+func (c *connector) recordEnd(err error, lived time.Duration) {
+	if c.heard && lived < shortSession && errors.Is(err, errSilent) {
+		c.silent.Add(1)
+	}
+}
+
+// askAfter returns how long a server may be silent before the mirror requests a heartbeat.
+func (c *connector) askAfter() time.Duration {
+	return c.m.cfg.Heartbeat + min(c.m.cfg.Heartbeat, lateAsk)
+}
+
+// silenceLimit returns how long a server may be silent before the mirror switches servers: one
+// heartbeat interval plus the lesser of two more intervals and lateEnd. The limit grows up to
+// fourfold on a lossy network (see recordEnd).
+func (c *connector) silenceLimit() time.Duration {
+	limit := c.m.cfg.Heartbeat + min(2*c.m.cfg.Heartbeat, lateEnd)
+	return min(limit<<min(c.silent.Load(), 2), maxSilence)
+}
+
+const (
+	// lateAsk is how late a heartbeat may be before the mirror asks for one.
+	lateAsk = 250 * time.Millisecond
+	// lateEnd is how late a heartbeat may be before the mirror switches servers. With one-second
+	// heartbeats, the new server can answer before names turn stale.
+	lateEnd = 600 * time.Millisecond
+	// maxSilence caps silenceLimit.
+	maxSilence = 3 * time.Second
+)
+
+// runSession opens a session and serves it until it ends.
+func (c *connector) runSession() error {
+	ctx, cancel := context.WithCancelCause(c.m.life)
+	defer cancel(nil)
+	limit := time.AfterFunc(c.m.cfg.Connect, func() { cancel(errConnect) })
+	began := c.m.deps.Clock.Now()
+	s, err := c.open(ctx)
+	opened := c.m.deps.Clock.Now()
+	if late := !limit.Stop() || opened.Sub(began) > c.m.cfg.Connect; late && err == nil { // no timer notices a suspend
+		err = errors.Join(errConnect, s.Close())
+	}
+	if err != nil {
+		return err
+	}
+	session := c.attach(s.Peer())
+	var heard atomic.Int64 // time of the last event, in Unix nanoseconds
+	var wg sync.WaitGroup
+	wg.Go(func() { cancel(c.read(session, s, &heard, arrivals{last: opened})) })
+	wg.Go(func() { cancel(c.write(ctx, session, s)) })
+	if others := s.Peer().Others; others != nil {
+		wg.Go(func() {
+			if c.better = c.search(ctx, session, others); c.better != nil {
+				cancel(errBetter)
+			}
+		})
+	}
+	c.watch(ctx, cancel, s, &heard)
+	cerr := s.Close()
+	wg.Wait()
+	c.detach()
+	return errors.Join(context.Cause(ctx), cerr)
+}
+
+// open opens a session at the server that a search has found, or else where the Source chooses.
+func (c *connector) open(ctx context.Context) (Session, error) {
+	if better := c.better; better != nil {
+		c.better = nil
+		return better(ctx)
+	}
+	return c.m.deps.Source.Session(ctx, c.m.cfg.Datacenter)
+}
+
+// watch requests a heartbeat when the server goes quiet, and ends the session if none arrives.
+func (c *connector) watch(ctx context.Context, cancel context.CancelCauseFunc, s Session, heard *atomic.Int64) {
+	began := time.Now()
+	last, late := began, began
+	asked := false
+	t := time.NewTimer(c.askAfter())
+	defer t.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.C:
+		}
+		if at := time.Unix(0, heard.Load()); at.After(last) {
+			if asked {
+				late = at
+			}
+			last, asked, c.heard = at, false, true
+			if last.Sub(began) > longSession || last.Sub(late) > punctualBeats*c.m.cfg.Heartbeat {
+				c.silent.Store(0)
+			}
+		}
+		switch silence := time.Since(last); {
+		case asked:
+			cancel(errSilent)
+			return
+		case silence < c.askAfter():
+			t.Reset(sleep.Aligned(c.askAfter() - silence))
+		default:
+			asked = true
+			_ = s.Ping() // if the ping fails, the session ends anyway
+			// Forward the latest heartbeat to relay subscribers before switching servers, or their names
+			// would turn stale prematurely.
+			c.m.mu.Lock()
+			c.m.relayHeartbeat(true)
+			c.m.mu.Unlock()
+			// Give the server the full time to respond even if the ping went out late: an overloaded agent
+			// may simply not have read the heartbeat yet.
+			t.Reset(c.silenceLimit() - c.askAfter())
+		}
+	}
+}
+
+func (c *connector) read(session *serverSession, s Session, heard *atomic.Int64, arrivals arrivals) error {
+	for {
+		e, err := s.Recv()
+		if err != nil {
+			return err
+		}
+		heard.Store(time.Now().UnixNano())
+		arrived, err := arrivals.date(c.m.deps.Clock.Now(), c.silenceLimit(), c.m.cfg.StaleAfter)
+		if err != nil {
+			return err
+		}
+		if e.Heartbeat {
+			arrived = arrivals.dateHeartbeat(arrived, c.askAfter())
+		}
+		excess, err := c.m.handle(session, e, arrived)
+		forget(excess)
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (c *connector) write(ctx context.Context, session *serverSession, s Session) error {
+	for {
+		a, ok := c.nextAsk()
+		if ok {
+			if err := s.Send(a); err != nil {
+				return err
+			}
+			continue
+		}
+		select {
+		case <-c.send:
+		case <-session.ping:
+			_ = s.Ping() // if the ping fails, the session ends anyway
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
