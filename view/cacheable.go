@@ -115,7 +115,7 @@ func (m *Mirror) Validity(datacenter string) Validity {
 	st := m.freshnessAt(now)
 	v := Validity{
 		Index: st.Index, Touch: m.cfg.Idle / touchesPerIdle, Stale: st.Stale,
-		names: m.cache.names.Load(), lost: m.lostAt(now), age: st.Age, staleAfter: m.cfg.StaleAfter, lostAfter: m.cfg.LostAfter,
+		names: m.cache.names.Load(), lost: m.judge.lostAt(now), age: st.Age, staleAfter: m.cfg.StaleAfter, lostAfter: m.cfg.LostAfter,
 	}
 	if session == nil {
 		return v
@@ -136,7 +136,6 @@ type cacheHints struct {
 	mentioned *nameSet                // hashes of names known from events to exist, even if not yet in the name index
 	absence   atomic.Pointer[absence] // nil without a name index
 	names     atomic.Uint64           // counts the changes of absence and of its hashes
-	judge     atomic.Pointer[judge]   // copy of the mirror's judge; nil for the own datacenter
 	listeners listeners               // guarded by the mirror's mu
 }
 

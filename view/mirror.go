@@ -227,6 +227,7 @@ func NewMirror(cfg MirrorConfig, deps MirrorDeps) (*Mirror, error) {
 		entries: map[Subject]*entry{}, pending: map[*entry]struct{}{}, relaySessions: map[*relaySession]struct{}{},
 	}
 	m.confirm.limit, m.confirm.pause = cfg.Confirm, cfg.ConfirmPause
+	m.judge = newJudge(cfg, deps, m.wakePending)
 	m.cache.mentioned = newNameSet()
 	m.conn.m, m.conn.send, m.conn.single = m, make(chan struct{}, 1), map[*entry]struct{}{}
 	m.life, m.end = context.WithCancel(context.Background())
@@ -249,7 +250,7 @@ func (m *Mirror) Open(context.Context) error {
 		return fault.Newf(fault.Invalid, "bug: the view.Mirror of datacenter %s is already open", m.cfg.Datacenter)
 	}
 	m.opened, m.open = true, true
-	m.openVerdict()
+	m.judge.open(m.deps.Verdict)
 	excess := m.load()
 	m.noteAccepted(m.floor.Cluster)
 	m.followZones()

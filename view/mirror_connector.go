@@ -74,7 +74,7 @@ func (c *connector) run() {
 		}
 		failures++
 		c.recordEnd(err, lived)
-		c.m.judgeEnd(err)
+		c.m.sessionEnded(err)
 		c.m.deps.Logger.Debug("the session for subscriptions ended", zap.String("datacenter", c.m.cfg.Datacenter), zap.Error(err))
 		wait := c.backoff(failures)
 		if later, ok := errors.AsType[*LaterError](err); ok && later.After > 0 {

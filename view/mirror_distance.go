@@ -47,7 +47,7 @@ func (m *Mirror) measure(asked time.Time, sample time.Duration) {
 func (m *Mirror) waitUntil(e *entry, began time.Time) time.Time {
 	now := time.Now()
 	at := m.deps.Clock.At(now)
-	v := m.verdict(at)
+	v := m.judge.verdict(at)
 	switch {
 	case !v.Lost || v.Current(at):
 		return began.Add(max(m.cfg.Wait, m.distance.allowance()))

@@ -392,7 +392,7 @@ func (m *Mirror) subscribe(e *entry) {
 		m.warnLimit()
 	}
 	now, session := time.Now(), m.conn.session.Load()
-	e.hurried = m.cfg.Relayed && session != nil && session.full && m.verdict(m.deps.Clock.At(now)).Lost
+	e.hurried = m.cfg.Relayed && session != nil && session.full && m.judge.verdict(m.deps.Clock.At(now)).Lost
 	e.renewed.Store(now.UnixNano())
 	e.subscribed.Store(true)
 	m.conn.enqueue(e)
@@ -448,5 +448,12 @@ func forget(excess []*entry) {
 			m.remove(e, nil)
 		}
 		m.mu.Unlock()
+	}
+}
+
+// wakePending makes the lookups of new names check their deadlines, because they wait less for a lost datacenter.
+func (m *Mirror) wakePending() {
+	for e := range m.pending {
+		e.wake()
 	}
 }

@@ -56,7 +56,7 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 	}
 	asOf := arrived.Add(-max(0, e.LeaderAge))
 	if e.Heartbeat {
-		m.judgeHeartbeat(session, e.Position, asOf)
+		m.judge.noteHeartbeat(m.confirms(session, e.Position), asOf)
 		m.handleHeartbeat(session, e.Position, e.LeaderAge, asOf)
 		if m.conn.doubts(session) {
 			signal(session.doubt)
@@ -157,7 +157,7 @@ func (m *Mirror) noteReply(session *serverSession, e *entry, refused bool) {
 	session.serves, m.unserved = true, nil
 	m.planFull(0)
 	if b := session.beat.Load(); b != nil {
-		m.judgeHeartbeat(session, b.position, b.asOf)
+		m.judge.noteHeartbeat(m.confirms(session, b.position), b.asOf)
 		m.relayHeartbeat(true)
 	}
 }

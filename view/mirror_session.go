@@ -2,6 +2,7 @@ package view
 
 import (
 	"cmp"
+	"errors"
 	"math/rand/v2"
 	"time"
 )
@@ -125,4 +126,14 @@ func (c *connector) measures(e *entry) bool {
 		return false
 	}
 	return e == c.m.index.entry || e != c.m.reach.entry && e.value.Load() == nil
+}
+
+// sessionEnded records why a session has ended or could not be opened.
+func (m *Mirror) sessionEnded(err error) {
+	if errors.Is(err, ErrRemoved) && m.deps.Removed != nil {
+		m.deps.Removed(m.cfg.Datacenter)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.judge.noteEnd(err)
 }

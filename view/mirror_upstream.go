@@ -57,6 +57,12 @@ func (m *Mirror) isNarrow() bool {
 // behind reports whether the servers have older data than the mirror has seen. The caller holds m.mu.
 func (m *Mirror) behind() bool { return m.awaited != Position{} }
 
+// confirms reports whether a heartbeat confirms the datacenter, which it does only in a session that serves names. One
+// without a position comes from a relay that has lost its source.
+func (m *Mirror) confirms(session *serverSession, t Position) bool {
+	return t != Position{} && session.serves && !m.behind()
+}
+
 // catchUp asks the server for a heartbeat if it has sent changes since its last one. Only a heartbeat shows that the other
 // names are as new, and the next regular one may come later than a DNS query waits. The caller holds the mirror's mu.
 func (c *connector) catchUp() {

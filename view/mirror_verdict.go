@@ -2,117 +2,133 @@ package view
 
 import (
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/steer"
 )
 
-// judge keeps the verdict on a mirror's datacenter. The mirror's mu guards it.
+// judge keeps the verdict on a mirror's datacenter. The caller holds the mirror's mu, except for lostAt.
 type judge struct {
+	published atomic.Pointer[judgement] // a copy for lostAt; nil for the own datacenter
+
+	datacenter string
+	lostAfter  time.Duration // see MirrorConfig.LostAfter
+	relayed    bool          // see MirrorConfig.Relayed
+	heartbeat  time.Duration
+	clock      boottime.Clock
+	log        *zap.Logger
+	onLost     func()
+	onChange   func(datacenter string, v steer.Verdict) // see MirrorDeps.Judged
+
+	judgement
+	reported bool // the verdict that was last logged and passed to onChange
+}
+
+// judgement is the state from which the verdict at any later time follows.
+type judgement struct {
 	steer.Verdict
-	heard    time.Time // when a server last said how the datacenter is doing
-	reported bool      // the verdict that was last logged and passed to MirrorDeps.Judged
+	heard time.Time // when a server last said how the datacenter is doing
 }
 
-// openVerdict starts from the verdict of the agent's last run.
-func (m *Mirror) openVerdict() {
-	m.judge.Verdict, m.judge.reported = m.deps.Verdict, m.deps.Verdict.Lost
-	m.judge.LastCurrent = m.deps.Clock.FromWall(m.judge.LastCurrent)
-	if !m.judge.Lost {
-		m.judge.Excuse(m.deps.Clock.Now().Add(-steer.StaleAfter))
-	}
-	m.publishJudge()
-}
-
-// advance brings j up to date.
-func (j *judge) advance(now time.Time, cfg *MirrorConfig) {
-	blind := cfg.Relayed && now.Sub(j.heard) > cfg.Heartbeat+lateEnd
-	j.Advance(now, cfg.LostAfter, blind)
-}
-
-// publishJudge copies the judge for lostAt, if it has changed. The caller holds m.mu.
-func (m *Mirror) publishJudge() {
-	if known := m.cache.judge.Load(); m.cfg.LostAfter != 0 && (known == nil || *known != m.judge) {
-		m.cache.judge.Store(new(m.judge))
+func newJudge(cfg MirrorConfig, deps MirrorDeps, onLost func()) judge {
+	return judge{
+		datacenter: cfg.Datacenter, lostAfter: cfg.LostAfter, relayed: cfg.Relayed, heartbeat: cfg.Heartbeat,
+		clock: deps.Clock, log: deps.Logger, onLost: onLost, onChange: deps.Judged,
 	}
 }
 
-// lostAt reports whether verdict would call the datacenter lost. It takes no lock.
-func (m *Mirror) lostAt(now time.Time) bool {
-	known := m.cache.judge.Load()
+// open starts from the verdict of the agent's last run.
+func (j *judge) open(saved steer.Verdict) {
+	j.Verdict, j.reported = saved, saved.Lost
+	j.LastCurrent = j.clock.FromWall(j.LastCurrent)
+	if !j.Lost {
+		j.Excuse(j.clock.Now().Add(-steer.StaleAfter))
+	}
+	j.publish()
+}
+
+// advance brings v up to date.
+func (j *judge) advance(v *judgement, now time.Time) {
+	blind := j.relayed && now.Sub(v.heard) > j.heartbeat+lateEnd
+	v.Advance(now, j.lostAfter, blind)
+}
+
+// publish copies the judgement for lostAt, if it has changed.
+func (j *judge) publish() {
+	if known := j.published.Load(); j.lostAfter != 0 && (known == nil || *known != j.judgement) {
+		j.published.Store(new(j.judgement))
+	}
+}
+
+// lostAt reports whether verdict would call the datacenter lost. It needs no lock.
+func (j *judge) lostAt(now time.Time) bool {
+	known := j.published.Load()
 	if known == nil {
 		return false
 	}
-	j := *known
-	j.advance(now, &m.cfg)
-	return j.Lost
+	v := *known
+	j.advance(&v, now)
+	return v.Lost
 }
 
-// verdict returns the verdict at a time of MirrorDeps.Clock. It needs no timer, because nobody sees it without advancing it. The caller
-// holds m.mu.
-func (m *Mirror) verdict(now time.Time) *steer.Verdict {
-	j := &m.judge
-	if m.cfg.LostAfter == 0 {
+// verdict returns the verdict at a time of MirrorDeps.Clock. It needs no timer, because nobody sees it without advancing it.
+func (j *judge) verdict(now time.Time) *steer.Verdict {
+	if j.lostAfter == 0 {
 		return &j.Verdict
 	}
-	j.advance(now, &m.cfg)
-	m.publishJudge()
+	j.advance(&j.judgement, now)
+	j.publish()
 	if j.Lost == j.reported {
 		return &j.Verdict
 	}
 	j.reported = j.Lost
 	if j.Lost {
-		m.deps.Logger.Warn("a datacenter is lost: its names are stale, and failover passes over it; check it with \"consul members -wan\"",
-			zap.String("datacenter", m.cfg.Datacenter))
-		for e := range m.pending {
-			e.wake() // lookups wait less for a lost datacenter
-		}
+		j.log.Warn("a datacenter is lost: its names are stale, and failover passes over it; check it with \"consul members -wan\"",
+			zap.String("datacenter", j.datacenter))
+		j.onLost()
 	} else {
-		m.deps.Logger.Info("a lost datacenter is current again and counts for failover", zap.String("datacenter", m.cfg.Datacenter))
+		j.log.Info("a lost datacenter is current again and counts for failover", zap.String("datacenter", j.datacenter))
 	}
-	if m.deps.Judged != nil {
-		m.deps.Judged(m.cfg.Datacenter, steer.Verdict{Lost: j.Lost, LastCurrent: m.deps.Clock.Wall(j.Since())})
+	if j.onChange != nil {
+		j.onChange(j.datacenter, steer.Verdict{Lost: j.Lost, LastCurrent: j.clock.Wall(j.Since())})
 	}
 	return &j.Verdict
 }
 
-// judgeHeartbeat updates the verdict. A heartbeat confirms the datacenter only in a session that serves names. One
-// without a position comes from a relay that has lost its source, and tells for how long. The caller holds m.mu.
-func (m *Mirror) judgeHeartbeat(session *serverSession, t Position, asOf time.Time) {
-	now := m.deps.Clock.Now()
-	v := m.verdict(now)
+// noteHeartbeat updates the verdict. A relay's heartbeat that does not confirm the datacenter tells for how long that
+// has been silent.
+func (j *judge) noteHeartbeat(confirms bool, asOf time.Time) {
+	now := j.clock.Now()
+	v := j.verdict(now)
 	switch {
-	case t != Position{} && session.serves && !m.behind():
+	case confirms:
 		v.Confirm(now, asOf)
-		if m.cfg.Relayed {
+		if j.relayed {
 			v.Excuse(time.Time{})
 		}
-	case m.cfg.Relayed:
+	case j.relayed:
 		v.Excuse(asOf)
 	}
-	m.judge.heard = now
-	m.verdict(now)
+	j.heard = now
+	j.verdict(now)
 }
 
-// judgeEnd updates the verdict after a session has ended or could not be opened. A server that does not know the
+// noteEnd updates the verdict after a session has ended or could not be opened. A server that does not know the
 // datacenter shows that the silence is not this agent's.
-func (m *Mirror) judgeEnd(err error) {
-	if errors.Is(err, ErrRemoved) && m.deps.Removed != nil {
-		m.deps.Removed(m.cfg.Datacenter)
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	now := m.deps.Clock.Now()
-	if m.cfg.Relayed && errors.Is(err, fault.NotFound) {
-		if now.Sub(m.judge.heard) > maxSilence && !m.judge.Lost {
-			m.judge.Excuse(now.Add(-steer.StaleAfter)) // the server may just have started
+func (j *judge) noteEnd(err error) {
+	now := j.clock.Now()
+	if j.relayed && errors.Is(err, fault.NotFound) {
+		if now.Sub(j.heard) > maxSilence && !j.Lost {
+			j.Excuse(now.Add(-steer.StaleAfter)) // the server may just have started
 		}
-		m.judge.heard = now
+		j.heard = now
 	}
-	m.verdict(now)
+	j.verdict(now)
 }
 
 // judged adds the verdict to the state of v, which may be nil. A name that is left from a former cluster is lost
@@ -123,7 +139,7 @@ func (m *Mirror) judged(st State, v *value) State {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	verdict := m.verdict(m.deps.Clock.Now())
+	verdict := m.judge.verdict(m.deps.Clock.Now())
 	st.Lost, st.LastCurrent = verdict.Lost, verdict.LastCurrent
 	if st.LastCurrent.IsZero() { // this agent has only its server's word
 		st.LastCurrent = verdict.Since()

@@ -154,7 +154,7 @@ func (s *relaySession) noteSent(e Event) {
 func (s *relaySession) heartbeat(now time.Time) *pendingBeat {
 	session := s.m.conn.session.Load()
 	if session == nil || !session.serves || s.unconfirmed > 0 || session.beat.Load() == nil {
-		return &pendingBeat{age: max(0, now.Sub(s.m.verdict(now).Since()))}
+		return &pendingBeat{age: max(0, now.Sub(s.m.judge.verdict(now).Since()))}
 	}
 	b := session.beat.Load()
 	if s.server && b.position.before(s.newest) { // the subscriber may be catching up
