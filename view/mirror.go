@@ -121,10 +121,9 @@ type Mirror struct {
 	sweepWanted chan struct{} // requests a sweep; capacity 1
 	far         atomic.Bool   // see Far
 
-	acceptedBy atomic.Pointer[string] // ID of the cluster that last accepted the token
-	last       atomic.Pointer[value]  // latest confirmation from a server, or nil if there is none yet; written under mu
-	zones      atomic.Pointer[entry]  // of the list of DNS zones, or nil
-	listed     atomic.Pointer[value]  // the last value of such an entry, or nil
+	last   atomic.Pointer[value] // latest confirmation from a server, or nil if there is none yet; written under mu
+	zones  atomic.Pointer[entry] // of the list of DNS zones, or nil
+	listed atomic.Pointer[value] // the last value of such an entry, or nil
 
 	mu            sync.Mutex // guards the fields below and all entries
 	entries       map[Subject]*entry
@@ -132,7 +131,7 @@ type Mirror struct {
 	index         nameIndex
 	full          fullCopy
 	reach         reach
-	history       history
+	restore       restoreWindow
 	judge         judge
 	distance      distance
 	unshared      time.Time // when a Relay last refused a subscriber because of the mirror's own token
@@ -252,7 +251,7 @@ func (m *Mirror) Open(context.Context) error {
 	m.opened, m.open = true, true
 	m.judge.open(m.deps.Verdict)
 	excess := m.load()
-	m.noteAccepted(m.floor.Cluster)
+	m.restore.noteAccepted(m.floor.Cluster)
 	m.followZones()
 	m.hadZones = true
 	m.keepZones()

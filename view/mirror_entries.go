@@ -42,7 +42,7 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 			return absent, nil
 		}
 	}
-	if e := m.entries[s]; !s.Kind.isZone() && m.index.lacks(hash, e) && !m.mustKeep(e) && m.dropAbsent(e) {
+	if e := m.entries[s]; !s.Kind.isZone() && m.index.lacks(hash, e) && !m.restore.mustKeep(e) && m.dropAbsent(e) {
 		m.full.outdate(s, m.index.absent)
 		now := time.Now()
 		if m.conn.session.Load() == nil || !m.confirm.mayAsk(hash, now) || IsNoWait(ctx) {

@@ -90,7 +90,7 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 		return nil, m.handleEnd(session, en, e)
 	}
 	own := cmp.Or(m.deps.Own, m)
-	own.noteAccepted(own.sessionCluster())
+	own.restore.noteAccepted(own.sessionCluster())
 	whole, err := en.join(e, m.deps.Budget.cfg.Bytes)
 	if err != nil {
 		m.stats.Dropped++
@@ -122,7 +122,7 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 		asOf = later(asOf, old.confirmed())
 	}
 	now := cmp.Or(en.actual, old).next(whole, session, asOf)
-	if now.lacks(old) && m.mustKeep(en) {
+	if now.lacks(old) && m.restore.mustKeep(en) {
 		en.actual = now
 		m.keep(en)
 		return nil, nil
@@ -204,11 +204,12 @@ func (m *Mirror) handleEnd(session *serverSession, e *entry, why Event) error {
 			m.loseIndex()
 			return nil
 		}
-		if why.Refused == RefusedToken && m.inherited(e) {
+		if why.Refused == RefusedToken && m.restore.inherited(e) {
 			m.keep(e) // a new cluster lacks the token, but has not revoked it
 			return err
 		}
-		if why.Refused == RefusedToken && e.value.Load() != nil && m.deps.Own != nil && m.deps.Own.awaitsToken() {
+		own := m.deps.Own
+		if why.Refused == RefusedToken && e.value.Load() != nil && own != nil && own.restore.awaitsToken(own.sessionCluster()) {
 			return err // likewise for the servers that relay the name, which becomes stale
 		}
 		e.seq = 0 // the server has ended the subscription

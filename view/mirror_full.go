@@ -228,7 +228,7 @@ func (m *Mirror) planFull(pause time.Duration) {
 	}
 	f.due = time.Now().Add(pause + rand.N(fullSpread*m.conn.herdTime()+1))
 	if f.former.Load() {
-		f.due = later(f.due, m.history.until)
+		f.due = later(f.due, m.restore.until)
 	}
 	signal(f.wake)
 }
@@ -236,7 +236,7 @@ func (m *Mirror) planFull(pause time.Duration) {
 // noteFullHistory keeps the copy of a former cluster for as long as the mirror keeps its other names.
 func (m *Mirror) noteFullHistory() {
 	f := &m.full
-	former := f.proof != nil && f.proof.position.Cluster != m.history.position.Cluster
+	former := f.proof != nil && f.proof.position.Cluster != m.restore.position.Cluster
 	if f.former.Swap(former) || former {
 		m.stopFull(FullWaiting)
 		m.planFull(0)

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -20,45 +21,48 @@ const (
 
 var errKept = fault.Newf(fault.Unavailable, "the remote datacenter is a new cluster that lacks names of the former one; subscribe again")
 
-// history is the cluster and epoch of the latest event. The mirror's mu guards it.
-type history struct {
-	position Position
+// restoreWindow decides for how long the names of a former cluster outlive it. The window opens when an event shows a new
+// cluster. It closes soon after that cluster has restored a snapshot, at once when the operator accepts it as it is, and
+// otherwise after restoreWait. The mirror's mu guards all fields except acceptedBy.
+type restoreWindow struct {
+	position Position  // has the cluster and the epoch of the latest event
 	until    time.Time // when to stop serving names inherited from a previous cluster
 	kept     bool      // whether any inherited entry is being served
+
+	acceptedBy atomic.Pointer[string] // ID of the cluster that last accepted the token
 }
 
-// noteHistory records the cluster and epoch of an event. mu is held.
-func (m *Mirror) noteHistory(t Position) {
-	h := &m.history
-	if t == (Position{}) || t.sameLife(h.position) {
-		return
+// note records the cluster and the epoch of an event. It reports whether they are new, and whether they replace others.
+func (w *restoreWindow) note(t Position) (changed, replaced bool) {
+	if t == (Position{}) || t.sameLife(w.position) {
+		return false, false
 	}
-	replaced := h.position != Position{}
-	h.position, h.until = t, time.Now().Add(restoreWait)
+	replaced = w.position != Position{}
+	w.position, w.until = t, time.Now().Add(restoreWait)
 	switch {
 	case t.Epoch == changefeed.EpochAccepted:
-		h.until = time.Now()
+		w.until = time.Now()
 	case t.Epoch > 0:
-		h.until = time.Now().Add(resyncWait)
+		w.until = time.Now().Add(resyncWait)
 	}
-	m.noteFullHistory()
-	if !replaced {
-		return
-	}
-	m.reach.reached, m.reach.wanted = 0, 0 // indexes restart in a new cluster or epoch
-	if m.deps.Replaced != nil {
-		m.deps.Replaced()
-	}
+	return true, replaced
 }
 
-// inherited reports whether e, which may be nil, holds content from a previous cluster. The
-// caller holds m.mu.
-func (m *Mirror) inherited(e *entry) bool {
+// isFormer reports whether the servers are known to be another cluster than the given one.
+func (w *restoreWindow) isFormer(cluster string) bool {
+	return w.position.Cluster != "" && cluster != w.position.Cluster
+}
+
+// isOpen reports whether the servers may still get the data of a former cluster.
+func (w *restoreWindow) isOpen() bool { return time.Now().Before(w.until) }
+
+// inherited reports whether e, which may be nil, holds content from a previous cluster.
+func (w *restoreWindow) inherited(e *entry) bool {
 	if e == nil {
 		return false
 	}
 	v := e.value.Load()
-	return v != nil && !v.absent() && m.history.position.Cluster != "" && v.position.Cluster != m.history.position.Cluster
+	return v != nil && !v.absent() && w.isFormer(v.position.Cluster)
 }
 
 // lacks reports whether v has nothing of what old has. The resolver alone does not count, because a new cluster copies it
@@ -71,16 +75,46 @@ func (v *value) lacks(old *value) bool {
 }
 
 // mustKeep reports whether to keep serving e even if the servers do not know its name, because
-// they replaced a lost cluster and may not have its data yet. The caller holds m.mu.
-func (m *Mirror) mustKeep(e *entry) bool {
-	return m.inherited(e) && time.Now().Before(m.history.until)
+// they replaced a lost cluster and may not have its data yet.
+func (w *restoreWindow) mustKeep(e *entry) bool {
+	return w.inherited(e) && w.isOpen()
+}
+
+// noteAccepted records that a cluster has accepted the token. Like awaitsToken it needs no lock, so the mirrors of other
+// datacenters may call it.
+func (w *restoreWindow) noteAccepted(cluster string) {
+	if known := w.acceptedBy.Load(); cluster != "" && (known == nil || *known != cluster) {
+		w.acceptedBy.Store(new(cluster))
+	}
+}
+
+// awaitsToken reports whether the servers may have replaced the cluster that last accepted the token. Their refusal
+// is then no revocation.
+func (w *restoreWindow) awaitsToken(sessionCluster string) bool {
+	accepted := w.acceptedBy.Load()
+	return accepted != nil && *accepted != sessionCluster
+}
+
+// noteHistory tells the parts of the mirror when an event is of a new cluster or epoch. The caller holds m.mu.
+func (m *Mirror) noteHistory(t Position) {
+	changed, replaced := m.restore.note(t)
+	if changed {
+		m.noteFullHistory()
+	}
+	if !replaced {
+		return
+	}
+	m.reach.reached, m.reach.wanted = 0, 0 // indexes restart in a new cluster or epoch
+	if m.deps.Replaced != nil {
+		m.deps.Replaced()
+	}
 }
 
 // Cluster returns the servers' raft cluster ID, or "" if no server has been reached yet.
 func (m *Mirror) Cluster() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.history.position.Cluster
+	return m.restore.position.Cluster
 }
 
 // AwaitsRestore reports whether the servers may have replaced the given cluster without restoring
@@ -90,27 +124,13 @@ func (m *Mirror) AwaitsRestore(cluster string) bool {
 	defer m.mu.Unlock()
 	session := m.conn.session.Load()
 	unknown := session == nil || session.beat.Load() == nil
-	return cluster != "" && (unknown || cluster != m.history.position.Cluster && time.Now().Before(m.history.until))
-}
-
-// noteAccepted records that a cluster has accepted the token.
-func (m *Mirror) noteAccepted(cluster string) {
-	if known := m.acceptedBy.Load(); cluster != "" && (known == nil || *known != cluster) {
-		m.acceptedBy.Store(new(cluster))
-	}
-}
-
-// awaitsToken reports whether the servers may have replaced the cluster that last accepted the token. Their refusal
-// is then no revocation.
-func (m *Mirror) awaitsToken() bool {
-	accepted := m.acceptedBy.Load()
-	return accepted != nil && *accepted != m.sessionCluster()
+	return cluster != "" && (unknown || cluster != m.restore.position.Cluster && m.restore.isOpen())
 }
 
 // keep serves an inherited entry's stale value to the lookups waiting on it. The caller holds m.mu.
 func (m *Mirror) keep(e *entry) {
-	if !m.history.kept {
-		m.history.kept = true
+	if !m.restore.kept {
+		m.restore.kept = true
 		m.sweepSoon()
 		m.deps.Logger.Warn(
 			"the servers are a new cluster that lacks services or nodes of the former one; they are answered as stale for now. "+
@@ -131,13 +151,13 @@ func (m *Mirror) keep(e *entry) {
 // sweepKept resubscribes to inherited entries once their grace period has expired. The caller
 // holds m.mu.
 func (m *Mirror) sweepKept(now time.Time) {
-	if !m.history.kept || now.Before(m.history.until) {
+	if !m.restore.kept || now.Before(m.restore.until) {
 		return
 	}
-	m.history.kept = false
+	m.restore.kept = false
 	for _, e := range m.entries {
-		if m.inherited(e) && e.subscribed.Load() {
-			m.history.kept = true // keep sweeping until the server answers
+		if m.restore.inherited(e) && e.subscribed.Load() {
+			m.restore.kept = true // keep sweeping until the server answers
 			m.conn.resubscribe(e)
 		}
 	}

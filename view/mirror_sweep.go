@@ -19,7 +19,7 @@ func (m *Mirror) sweep() {
 			m.mu.Lock()
 			m.sweepPending(now)
 			m.sweepKept(now)
-			if len(m.pending) > 0 || m.history.kept {
+			if len(m.pending) > 0 || m.restore.kept {
 				m.sweepSoon()
 			}
 			m.mu.Unlock()

@@ -144,7 +144,7 @@ func (m *Mirror) judged(st State, v *value) State {
 	if st.LastCurrent.IsZero() { // this agent has only its server's word
 		st.LastCurrent = verdict.Since()
 	}
-	if v != nil && v.position.Cluster != m.history.position.Cluster && m.history.position.Cluster != "" {
+	if v != nil && m.restore.isFormer(v.position.Cluster) {
 		st.Lost, st.LastCurrent = st.Lost || st.Age >= steer.StaleAfter+m.cfg.LostAfter, m.deps.Clock.Now().Add(-st.Age)
 	}
 	return st

@@ -234,7 +234,7 @@ func (m *Mirror) keepZones() {
 	}
 	m.hadZones = len(listed) > 0
 	for s, e := range m.entries {
-		if s.Kind == KindZone && !listed[s.Name] && !m.mustKeep(e) {
+		if s.Kind == KindZone && !listed[s.Name] && !m.restore.mustKeep(e) {
 			m.remove(e, nil)
 		}
 	}
