@@ -111,7 +111,7 @@ func (m *Mirror) Validity(datacenter string) Validity {
 	if m.own(datacenter) != nil {
 		return Validity{}
 	}
-	session, now := m.conn.session.Load(), m.deps.Clock.Now()
+	session, now := m.upstream.session.Load(), m.deps.Clock.Now()
 	st := m.freshnessAt(now)
 	v := Validity{
 		Index: st.Index, Touch: m.cfg.Idle / touchesPerIdle, Stale: st.Stale,
@@ -151,7 +151,7 @@ type absence struct {
 // Lacks implements Cacheable.
 func (m *Mirror) Lacks(datacenter string, k Kind, name []byte) bool {
 	a := m.cache.absence.Load()
-	if a == nil || a.proof.session == nil || a.proof.session != m.conn.session.Load() || m.own(datacenter) != nil || m.full.former.Load() {
+	if a == nil || a.proof.session == nil || a.proof.session != m.upstream.session.Load() || m.own(datacenter) != nil || m.full.former.Load() {
 		return false
 	}
 	hash, now := hashOf(k, name), time.Now()

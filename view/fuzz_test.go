@@ -41,7 +41,7 @@ func FuzzEvent(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, one, two []byte) {
 		m := bareMirror(t)
-		session := m.conn.attach(Peer{})
+		session := m.attach(Peer{})
 		for i, s := range []Subject{Subject{KindService, "web"}, {KindNode, "n"}, {KindAddress, "192.0.2.1"}} {
 			e := m.add(s)
 			e.subscribed.Store(true)

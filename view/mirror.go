@@ -108,15 +108,16 @@ type MirrorDeps struct {
 // subscribing through a Source, and serves the last known answers while disconnected. Its lookup
 // methods match those of Local.
 type Mirror struct {
-	cfg  MirrorConfig
+	cfg  MirrorConfig // never changes; upstream has the current Secret
 	deps MirrorDeps
 	life context.Context // canceled by Close
 	end  context.CancelFunc
 	wg   sync.WaitGroup
 
-	lookup lookup
-	conn   connector
-	cache  cacheHints
+	lookup    lookup
+	upstream  upstream
+	connector connector
+	cache     cacheHints
 
 	sweepWanted chan struct{} // requests a sweep; capacity 1
 	far         atomic.Bool   // see Far
@@ -137,9 +138,7 @@ type Mirror struct {
 	unshared      time.Time // when a Relay last refused a subscriber because of the mirror's own token
 	unserved      error     // why the last server could not serve the token; nil once a server has served it
 	unservedAt    time.Time
-	floor         Position // highest position seen from any server; see entry.floor
-	awaited       Position // the floor when a server with a leader stayed behind it; zero once a server has reached it
-	rightsVersion uint64   // incremented by each Relay.Reauthorize call
+	rightsVersion uint64 // incremented by each Relay.Reauthorize call
 	open          bool
 	opened        bool
 	stats         MirrorStats
@@ -186,6 +185,7 @@ type entry struct {
 	renewed    atomic.Int64          // when the subscription began, in Unix nanoseconds
 	used       atomic.Int64          // last lookup, in Unix seconds
 
+	builtin  bool          // the entry of the name index or of reach, which needs no subscription slot
 	reserved bool          // holds a subscription slot in the budget; if false, unsubscribes after the first answer
 	removed  bool          // no longer in the mirror
 	charged  bool          // counts against the budget's name and byte limits, and is saved to disk
@@ -228,11 +228,15 @@ func NewMirror(cfg MirrorConfig, deps MirrorDeps) (*Mirror, error) {
 	m.confirm.limit, m.confirm.pause = cfg.Confirm, cfg.ConfirmPause
 	m.judge = newJudge(cfg, deps, m.wakePending)
 	m.cache.mentioned = newNameSet()
-	m.conn.m, m.conn.send, m.conn.single = m, make(chan struct{}, 1), map[*entry]struct{}{}
+	m.upstream = newUpstream(cfg.Secret)
+	m.connector = connector{
+		cfg: &m.cfg, source: deps.Source, members: deps.Members, clock: deps.Clock, log: deps.Logger,
+		handler: m, send: m.upstream.send,
+	}
 	m.life, m.end = context.WithCancel(context.Background())
-	m.index.entry = &entry{mirror: m, subject: Subject{Kind: KindIndex}}
+	m.index.entry = &entry{mirror: m, subject: Subject{Kind: KindIndex}, builtin: true}
 	m.index.entry.subscribed.Store(true)
-	m.reach = reach{entry: &entry{mirror: m, subject: probeSubject()}, changed: make(chan struct{})}
+	m.reach = reach{entry: &entry{mirror: m, subject: probeSubject(), builtin: true}, changed: make(chan struct{})}
 	m.full.state, m.full.wake = FullWaiting, make(chan struct{}, 1)
 	m.full.names, m.full.relayed = map[Subject]*fullName{}, map[*relaySubscription]struct{}{}
 	if deps.Full == nil {
@@ -251,13 +255,13 @@ func (m *Mirror) Open(context.Context) error {
 	m.opened, m.open = true, true
 	m.judge.open(m.deps.Verdict)
 	excess := m.load()
-	m.restore.noteAccepted(m.floor.Cluster)
+	m.restore.noteAccepted(m.upstream.floor.Cluster)
 	m.followZones()
 	m.hadZones = true
 	m.keepZones()
 	m.mu.Unlock()
 	forget(excess)
-	m.wg.Go(m.conn.run)
+	m.wg.Go(func() { m.connector.run(m.life) })
 	m.wg.Go(m.sweep)
 	if m.deps.Full != nil {
 		m.wg.Go(m.keepFull)
@@ -317,12 +321,12 @@ func (m *Mirror) dateLoaded(v *value) {
 func (m *Mirror) noteLoaded(v *value) {
 	if last := m.last.Load(); last == nil || v.asOf.After(last.asOf) {
 		m.last.Store(v)
-		if v.position.Cluster != m.floor.Cluster {
-			m.floor = v.position
+		if v.position.Cluster != m.upstream.floor.Cluster {
+			m.upstream.floor = v.position
 		}
 	}
-	if v.position.Cluster == m.floor.Cluster {
-		m.floor.raise(v.position)
+	if v.position.Cluster == m.upstream.floor.Cluster {
+		m.upstream.floor.raise(v.position)
 	}
 }
 
@@ -416,7 +420,7 @@ func (m *Mirror) freshness() State { return m.freshnessAt(m.deps.Clock.Now()) }
 
 // freshnessAt is freshness at a time of MirrorDeps.Clock.
 func (m *Mirror) freshnessAt(now time.Time) State {
-	if session := m.conn.session.Load(); session != nil && session.beat.Load() != nil {
+	if session := m.upstream.session.Load(); session != nil && session.beat.Load() != nil {
 		h := value{session: session}
 		return h.state(now, m.cfg.StaleAfter)
 	}
@@ -466,7 +470,7 @@ func (m *Mirror) Stats() MirrorStats {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	st := m.stats
-	st.Connected, st.Relayed = m.conn.session.Load() != nil, len(m.relaySessions)
+	st.Connected, st.Relayed = m.upstream.connected(), len(m.relaySessions)
 	st.Names, st.Pending, st.Index = len(m.entries)-len(m.pending), len(m.pending), m.index.hashes.len()
 	if e := m.zones.Load(); e != nil && !e.removed {
 		st.Names-- // every agent follows that list

@@ -10,24 +10,36 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 )
 
-// connector keeps a mirror connected to a server and sends its Asks. The mirror's mu
-// guards its fields.
+// connector keeps a session open: it connects with backoff, passes events and Asks, ends a silent session, and searches
+// for a better server. It knows nothing of names, and takes no lock.
 type connector struct {
-	m       *Mirror
-	session atomic.Pointer[serverSession] // nil while there is no session
-	held    *heldSession                  // set only while session is nil
-	outbox  []*entry                      // entries whose subscription must be started or ended
-	single  map[*entry]struct{}           // entries with a one-off (unreserved) subscription in this session
-	delayed []*entry                      // entries waiting for a one-off slot; see maxSingle
-	send    chan struct{}                 // signals that outbox is not empty; capacity 1
-	seq     uint64
-	heard   bool         // whether the last session received any event; used only by run
-	better  Opener       // the server for the next session, if a search has found one; used only by run
-	silent  atomic.Int32 // short sessions that timed out since the last healthy one; written only by run
+	cfg     *MirrorConfig
+	source  Source
+	members func() int // see MirrorDeps.Members
+	clock   boottime.Clock
+	log     *zap.Logger
+	handler sessionHandler
+	send    <-chan struct{} // signals that the handler has an Ask
+
+	heard  bool         // whether the last session received any event; used only by run
+	better Opener       // the server for the next session, if a search has found one; used only by run
+	silent atomic.Int32 // short sessions that timed out since the last healthy one; written only by run
+}
+
+// sessionHandler is what a connector needs of a Mirror. Each method takes the mirror's mu.
+type sessionHandler interface {
+	attach(Peer) *serverSession
+	handle(session *serverSession, e Event, arrived time.Time) (excess []*entry, err error)
+	nextAsk() (Ask, bool)
+	probeAsk() Ask
+	heartbeatOverdue()
+	detach()
+	sessionEnded(error)
 }
 
 // firstPause is the initial backoff after losing a session. It is too short for users to notice,
@@ -58,14 +70,14 @@ var (
 	errConnect = fault.Newf(fault.Unavailable, "no server accepted this agent's catalog subscriptions in time; retrying")
 )
 
-// run keeps a session open, reconnecting with backoff, until the mirror is closed.
-func (c *connector) run() {
+// run keeps a session open, reconnecting with backoff, until ctx is done.
+func (c *connector) run(ctx context.Context) {
 	failures := 0
-	for c.m.life.Err() == nil {
+	for ctx.Err() == nil {
 		began := time.Now()
 		c.heard = false
-		err := c.runSession()
-		if c.m.life.Err() != nil {
+		err := c.runSession(ctx)
+		if ctx.Err() != nil {
 			return
 		}
 		lived := time.Since(began)
@@ -74,15 +86,15 @@ func (c *connector) run() {
 		}
 		failures++
 		c.recordEnd(err, lived)
-		c.m.sessionEnded(err)
-		c.m.deps.Logger.Debug("the session for subscriptions ended", zap.String("datacenter", c.m.cfg.Datacenter), zap.Error(err))
+		c.handler.sessionEnded(err)
+		c.log.Debug("the session for subscriptions ended", zap.String("datacenter", c.cfg.Datacenter), zap.Error(err))
 		wait := c.backoff(failures)
 		if later, ok := errors.AsType[*LaterError](err); ok && later.After > 0 {
 			after := min(later.After, maxLater)
 			wait = max(wait, after+rand.N(after))
 		}
 		select {
-		case <-c.m.life.Done():
+		case <-ctx.Done():
 		case <-time.After(wait):
 		}
 	}
@@ -94,14 +106,14 @@ func (c *connector) succeeded(err error, lived time.Duration) bool {
 	if errors.Is(err, errSilent) && lived < c.herdTime() {
 		return false
 	}
-	return c.heard && lived > 2*c.m.cfg.RetryMax
+	return c.heard && lived > 2*c.cfg.RetryMax
 }
 
 // backoff returns the pause after the given number of consecutive failed sessions. It doubles up to
 // RetryMax. Agents that lose their servers fail at the same moments, so from the third failure on
 // they spread evenly over herdTime: a burst of reconnects could keep the servers from recovering.
 func (c *connector) backoff(failures int) time.Duration {
-	pause := sleep.Backoff(failures, firstPause, c.m.cfg.RetryMax)
+	pause := sleep.Backoff(failures, firstPause, c.cfg.RetryMax)
 	switch failures {
 	case 1:
 		return pause
@@ -113,10 +125,10 @@ func (c *connector) backoff(failures int) time.Duration {
 
 // herdTime returns how long all agents of the datacenter may take to reconnect.
 func (c *connector) herdTime() time.Duration {
-	if c.m.deps.Members == nil {
+	if c.members == nil {
 		return 0
 	}
-	return time.Duration(c.m.deps.Members()) * pausePerMember
+	return time.Duration(c.members()) * pausePerMember
 }
 
 // recordEnd counts sessions that received events but soon timed out. Repeated occurrences point
@@ -131,14 +143,14 @@ func (c *connector) recordEnd(err error, lived time.Duration) {
 
 // askAfter returns how long a server may be silent before the mirror requests a heartbeat.
 func (c *connector) askAfter() time.Duration {
-	return c.m.cfg.Heartbeat + min(c.m.cfg.Heartbeat, lateAsk)
+	return c.cfg.Heartbeat + min(c.cfg.Heartbeat, lateAsk)
 }
 
 // silenceLimit returns how long a server may be silent before the mirror switches servers: one
 // heartbeat interval plus the lesser of two more intervals and lateEnd. The limit grows up to
 // fourfold on a lossy network (see recordEnd).
 func (c *connector) silenceLimit() time.Duration {
-	limit := c.m.cfg.Heartbeat + min(2*c.m.cfg.Heartbeat, lateEnd)
+	limit := c.cfg.Heartbeat + min(2*c.cfg.Heartbeat, lateEnd)
 	return min(limit<<min(c.silent.Load(), 2), maxSilence)
 }
 
@@ -153,20 +165,20 @@ const (
 )
 
 // runSession opens a session and serves it until it ends.
-func (c *connector) runSession() error {
-	ctx, cancel := context.WithCancelCause(c.m.life)
+func (c *connector) runSession(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	limit := time.AfterFunc(c.m.cfg.Connect, func() { cancel(errConnect) })
-	began := c.m.deps.Clock.Now()
+	limit := time.AfterFunc(c.cfg.Connect, func() { cancel(errConnect) })
+	began := c.clock.Now()
 	s, err := c.open(ctx)
-	opened := c.m.deps.Clock.Now()
-	if late := !limit.Stop() || opened.Sub(began) > c.m.cfg.Connect; late && err == nil { // no timer notices a suspend
+	opened := c.clock.Now()
+	if late := !limit.Stop() || opened.Sub(began) > c.cfg.Connect; late && err == nil { // no timer notices a suspend
 		err = errors.Join(errConnect, s.Close())
 	}
 	if err != nil {
 		return err
 	}
-	session := c.attach(s.Peer())
+	session := c.handler.attach(s.Peer())
 	var heard atomic.Int64 // time of the last event, in Unix nanoseconds
 	var wg sync.WaitGroup
 	wg.Go(func() { cancel(c.read(session, s, &heard, arrivals{last: opened})) })
@@ -181,7 +193,7 @@ func (c *connector) runSession() error {
 	c.watch(ctx, cancel, s, &heard)
 	cerr := s.Close()
 	wg.Wait()
-	c.detach()
+	c.handler.detach()
 	return errors.Join(context.Cause(ctx), cerr)
 }
 
@@ -191,7 +203,7 @@ func (c *connector) open(ctx context.Context) (Session, error) {
 		c.better = nil
 		return better(ctx)
 	}
-	return c.m.deps.Source.Session(ctx, c.m.cfg.Datacenter)
+	return c.source.Session(ctx, c.cfg.Datacenter)
 }
 
 // watch requests a heartbeat when the server goes quiet, and ends the session if none arrives.
@@ -212,7 +224,7 @@ func (c *connector) watch(ctx context.Context, cancel context.CancelCauseFunc, s
 				late = at
 			}
 			last, asked, c.heard = at, false, true
-			if last.Sub(began) > longSession || last.Sub(late) > punctualBeats*c.m.cfg.Heartbeat {
+			if last.Sub(began) > longSession || last.Sub(late) > punctualBeats*c.cfg.Heartbeat {
 				c.silent.Store(0)
 			}
 		}
@@ -225,11 +237,7 @@ func (c *connector) watch(ctx context.Context, cancel context.CancelCauseFunc, s
 		default:
 			asked = true
 			_ = s.Ping() // if the ping fails, the session ends anyway
-			// Forward the latest heartbeat to relay subscribers before switching servers, or their names
-			// would turn stale prematurely.
-			c.m.mu.Lock()
-			c.m.relayHeartbeat(true)
-			c.m.mu.Unlock()
+			c.handler.heartbeatOverdue()
 			// Give the server the full time to respond even if the ping went out late: an overloaded agent
 			// may simply not have read the heartbeat yet.
 			t.Reset(c.silenceLimit() - c.askAfter())
@@ -244,14 +252,14 @@ func (c *connector) read(session *serverSession, s Session, heard *atomic.Int64,
 			return err
 		}
 		heard.Store(time.Now().UnixNano())
-		arrived, err := arrivals.date(c.m.deps.Clock.Now(), c.silenceLimit(), c.m.cfg.StaleAfter)
+		arrived, err := arrivals.date(c.clock.Now(), c.silenceLimit(), c.cfg.StaleAfter)
 		if err != nil {
 			return err
 		}
 		if e.Heartbeat {
 			arrived = arrivals.dateHeartbeat(arrived, c.askAfter())
 		}
-		excess, err := c.m.handle(session, e, arrived)
+		excess, err := c.handler.handle(session, e, arrived)
 		forget(excess)
 		if err != nil {
 			return err
@@ -261,7 +269,7 @@ func (c *connector) read(session *serverSession, s Session, heard *atomic.Int64,
 
 func (c *connector) write(ctx context.Context, session *serverSession, s Session) error {
 	for {
-		a, ok := c.nextAsk()
+		a, ok := c.handler.nextAsk()
 		if ok {
 			if err := s.Send(a); err != nil {
 				return err

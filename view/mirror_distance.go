@@ -51,7 +51,7 @@ func (m *Mirror) waitUntil(e *entry, began time.Time) time.Time {
 	switch {
 	case !v.Lost || v.Current(at):
 		return began.Add(max(m.cfg.Wait, m.distance.allowance()))
-	case m.conn.session.Load() == nil, !m.cfg.Relayed && !m.conn.session.Load().serves:
+	case !m.upstream.connected(), !m.cfg.Relayed && !m.upstream.serving():
 		return began
 	case e.hurried && e.value.Load() == nil:
 		return e.since.Add(hurriedWait)

@@ -37,7 +37,7 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 	if m.full.former.Load() && m.copied(s) != nil {
 		return m.fetch(ctx, s) // the name index of the new cluster does not count yet
 	}
-	if m.conn.session.Load() == nil && m.entries[s] == nil {
+	if !m.upstream.connected() && m.entries[s] == nil {
 		if absent := m.knownAbsent(s); absent != nil {
 			return absent, nil
 		}
@@ -45,7 +45,7 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 	if e := m.entries[s]; !s.Kind.isZone() && m.index.lacks(hash, e) && !m.restore.mustKeep(e) && m.dropAbsent(e) {
 		m.full.outdate(s, m.index.absent)
 		now := time.Now()
-		if m.conn.session.Load() == nil || !m.confirm.mayAsk(hash, now) || IsNoWait(ctx) {
+		if !m.upstream.connected() || !m.confirm.mayAsk(hash, now) || IsNoWait(ctx) {
 			return m.index.absent, nil
 		}
 		m.confirm.note(hash, now)
@@ -67,14 +67,14 @@ func (m *Mirror) fetch(ctx context.Context, s Subject) (*value, error) {
 		return nil, err
 	}
 	old := e.value.Load()
-	if old != nil && m.conn.session.Load() == nil {
+	if old != nil && !m.upstream.connected() {
 		if old.absent() {
 			m.settle(e)
 		}
 		return old, nil // without a session there is nothing to wait for
 	}
 	began := time.Now()
-	answered := func(v *value) bool { return v != old || m.conn.current(v) }
+	answered := func(v *value) bool { return v != old || m.upstream.current(v) }
 	if IsNoWait(ctx) && (old == nil || !answered(old)) && began.Before(m.waitUntil(e, began)) {
 		m.settle(e)
 		return nil, ErrWouldWait
@@ -119,8 +119,8 @@ func (m *Mirror) WaitService(ctx context.Context, name string, min uint64) (*Ser
 	}()
 	old := e.value.Load()
 	v := old
-	if old == nil || m.conn.session.Load() != nil {
-		if v, err = m.await(ctx, e, time.Now(), func(v *value) bool { return v != old || m.conn.current(v) }); err != nil {
+	if old == nil || m.upstream.connected() {
+		if v, err = m.await(ctx, e, time.Now(), func(v *value) bool { return v != old || m.upstream.current(v) }); err != nil {
 			return nil, State{}, err
 		}
 	}
@@ -185,7 +185,7 @@ func (m *Mirror) want(s Subject) (*entry, error) {
 	}
 	e.touch(time.Now())
 	m.subscribe(e)
-	if m.conn.session.Load() == nil || m.full.former.Load() {
+	if !m.upstream.connected() || m.full.former.Load() {
 		m.recall(e)
 	}
 	return e, nil
@@ -243,7 +243,7 @@ func (m *Mirror) errLate(s Subject) error {
 		return m.unserved
 	case m.judge.Lost:
 		return m.errUnknown(s, "that datacenter is lost")
-	case m.conn.session.Load() == nil:
+	case !m.upstream.connected():
 		return m.errUnknown(s, "no server can be reached that serves it")
 	}
 	return m.errUnknown(s, "no server has answered in time")
@@ -391,11 +391,11 @@ func (m *Mirror) subscribe(e *entry) {
 	if !e.reserved {
 		m.warnLimit()
 	}
-	now, session := time.Now(), m.conn.session.Load()
+	now, session := time.Now(), m.upstream.session.Load()
 	e.hurried = m.cfg.Relayed && session != nil && session.full && m.judge.verdict(m.deps.Clock.At(now)).Lost
 	e.renewed.Store(now.UnixNano())
 	e.subscribed.Store(true)
-	m.conn.enqueue(e)
+	m.upstream.enqueue(e)
 }
 
 // replaceable returns a predicate that reports whether an entry's subscription slot may be taken
@@ -429,7 +429,7 @@ func (m *Mirror) unsubscribe(e *entry) {
 	}
 	if e.seq != 0 {
 		e.seq, e.stop, e.parts, e.actual = 0, true, nil, nil
-		m.conn.enqueue(e)
+		m.upstream.enqueue(e)
 	}
 	if v := e.value.Load(); v != nil && v.session != nil {
 		still := *v

@@ -47,18 +47,18 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.stats.Events++
-	if m.conn.held != nil {
+	if m.upstream.held != nil {
 		return nil, m.handleHeld(e)
 	}
 	m.noteHistory(e.Position)
-	if e.Position != (Position{}) && !e.Position.before(m.awaited) {
-		m.awaited = Position{}
+	if e.Position != (Position{}) && !e.Position.before(m.upstream.awaited) {
+		m.upstream.awaited = Position{}
 	}
 	asOf := arrived.Add(-max(0, e.LeaderAge))
 	if e.Heartbeat {
-		m.judge.noteHeartbeat(m.confirms(session, e.Position), asOf)
+		m.judge.noteHeartbeat(m.upstream.confirms(session, e.Position), asOf)
 		m.handleHeartbeat(session, e.Position, e.LeaderAge, asOf)
-		if m.conn.doubts(session) {
+		if m.connector.doubts(session) {
 			signal(session.doubt)
 		}
 		return nil, nil
@@ -71,7 +71,7 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 		en = m.index.entry
 	}
 	if m.reach.answers(e) {
-		return nil, m.handleReach(e)
+		return nil, m.reach.handle(&m.upstream, e)
 	}
 	if en == nil || en.seq == 0 || en.seq != e.Seq {
 		return nil, nil // the event belongs to a superseded Ask
@@ -84,13 +84,13 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 	if e.End != EndUnavailable {
 		m.noteReply(session, en, e.End != "")
 	} else if b := session.beat.Load(); e.Refused == "" && b != nil && b.hasLeader && b.position.before(en.floor) {
-		m.awaited = en.floor
+		m.upstream.awaited = en.floor
 	}
 	if e.End != "" {
 		return nil, m.handleEnd(session, en, e)
 	}
 	own := cmp.Or(m.deps.Own, m)
-	own.restore.noteAccepted(own.sessionCluster())
+	own.restore.noteAccepted(own.upstream.cluster())
 	whole, err := en.join(e, m.deps.Budget.cfg.Bytes)
 	if err != nil {
 		m.stats.Dropped++
@@ -113,9 +113,9 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 		return nil, fault.Newf(fault.Unavailable,
 			"the server has an older state of %s than this agent, which tries another server", e.Subject)
 	}
-	m.floor.raise(whole.Position)
-	if m.index.refused || m.isNarrow() { // the token is accepted now
-		m.conn.resubscribe(m.index.entry)
+	m.upstream.floor.raise(whole.Position)
+	if m.index.refused || m.upstream.isNarrow() { // the token is accepted now
+		m.upstream.resubscribe(m.index.entry)
 		m.endRefusal(session)
 	}
 	if old != nil && old.position.sameLife(whole.Position) { // the server's state is no older than this one, whatever it knows of its age
@@ -157,7 +157,7 @@ func (m *Mirror) noteReply(session *serverSession, e *entry, refused bool) {
 	session.serves, m.unserved = true, nil
 	m.planFull(0)
 	if b := session.beat.Load(); b != nil {
-		m.judge.noteHeartbeat(m.confirms(session, b.position), b.asOf)
+		m.judge.noteHeartbeat(m.upstream.confirms(session, b.position), b.asOf)
 		m.relayHeartbeat(true)
 	}
 }
@@ -176,25 +176,25 @@ func (m *Mirror) handleHeartbeat(session *serverSession, t Position, leaderAge t
 	}
 	first := session.beat.Load() == nil
 	session.beat.Store(&heartbeat{t, asOf, leaderAge < LeaderSilence})
-	if !m.behind() && (session.serves || !t.before(m.floor)) {
+	if !m.upstream.behind() && (session.serves || !t.before(m.upstream.floor)) {
 		m.last.Store(&value{position: t, asOf: asOf})
 	}
 	if m.deps.Members != nil && !m.cfg.Relayed {
 		m.confirm.disabled.Store(m.deps.Members() <= nameBurst)
 	}
-	m.floor.raise(t)
+	m.upstream.floor.raise(t)
 	m.relayHeartbeat(first)
 	if time.Since(m.zonesAsked) >= zonesRetry {
 		m.followZones()
 	}
 	m.retryToken()
 	if first {
-		m.askReach()
+		m.reach.ask(&m.upstream)
 	}
 }
 
 func (m *Mirror) handleEnd(session *serverSession, e *entry, why Event) error {
-	m.conn.ended(e)
+	m.upstream.ended(e)
 	session.unfit.Store(session.detour.Relays > 0 && why.End == EndDenied && why.Refused == RefusedOther)
 	switch why.End {
 	case EndDenied:
@@ -209,7 +209,7 @@ func (m *Mirror) handleEnd(session *serverSession, e *entry, why Event) error {
 			return err
 		}
 		own := m.deps.Own
-		if why.Refused == RefusedToken && e.value.Load() != nil && own != nil && own.restore.awaitsToken(own.sessionCluster()) {
+		if why.Refused == RefusedToken && e.value.Load() != nil && own != nil && own.restore.awaitsToken(own.upstream.cluster()) {
 			return err // likewise for the servers that relay the name, which becomes stale
 		}
 		e.seq = 0 // the server has ended the subscription
@@ -232,7 +232,7 @@ func (m *Mirror) handleEnd(session *serverSession, e *entry, why Event) error {
 		if why.Refused != "" { // the fault is the server's, so the known names stay
 			m.noteUnserved(session, why.Refused)
 			if session.detour.Relays > 0 {
-				m.conn.hold(session)
+				m.hold(session)
 				return nil
 			}
 		}
@@ -332,14 +332,14 @@ func (m *Mirror) handleIndex(session *serverSession, e *Event, asOf time.Time) e
 		m.publishAbsence()
 		x.entry.subscribed.Store(false)
 		x.entry.seq, x.entry.stop = 0, true
-		m.conn.enqueue(x.entry)
+		m.upstream.enqueue(x.entry)
 		m.relayNames(true, nil, nil)
 		return nil
 	}
 	x.absent = newValue(e.Position, session, asOf)
 	m.last.Store(x.absent)
 	m.publishAbsence()
-	m.floor.raise(e.Position)
+	m.upstream.floor.raise(e.Position)
 	m.relayNames(e.Reset, e.Added, e.Removed)
 	return nil
 }

@@ -223,10 +223,10 @@ func (m *Mirror) loadInTurn() {
 // they wait. The caller holds m.mu, as in all functions below.
 func (m *Mirror) planFull(pause time.Duration) {
 	f := &m.full
-	if session := m.conn.session.Load(); m.deps.Full == nil || session == nil || !session.serves {
+	if m.deps.Full == nil || !m.upstream.serving() {
 		return
 	}
-	f.due = time.Now().Add(pause + rand.N(fullSpread*m.conn.herdTime()+1))
+	f.due = time.Now().Add(pause + rand.N(fullSpread*m.connector.herdTime()+1))
 	if f.former.Load() {
 		f.due = later(f.due, m.restore.until)
 	}
@@ -245,7 +245,7 @@ func (m *Mirror) noteFullHistory() {
 
 // askFull subscribes, if that is still due.
 func (m *Mirror) askFull() {
-	f, session := &m.full, m.conn.session.Load()
+	f, session := &m.full, m.upstream.session.Load()
 	if f.due.IsZero() || time.Now().Before(f.due) {
 		return
 	}
@@ -255,9 +255,8 @@ func (m *Mirror) askFull() {
 		m.dropFull(FullOldServer) // nobody would tell it of changes and of lost rights
 		return
 	}
-	m.conn.seq++
-	f.seq = m.conn.seq
-	a := Ask{Subject: fullSubject(), From: m.floor, Whole: true, Secret: m.cfg.Secret, Seq: f.seq, Server: m.deps.Full.server}
+	f.seq = m.upstream.nextSeq()
+	a := Ask{Subject: fullSubject(), From: m.upstream.floor, Whole: true, Secret: m.upstream.secret, Seq: f.seq, Server: m.deps.Full.server}
 	if len(f.names) > 0 {
 		a.Sums = slices.Clone(f.sums[:])
 	}
@@ -267,7 +266,7 @@ func (m *Mirror) askFull() {
 
 func (m *Mirror) sendFull(a Ask) {
 	m.full.asks = append(m.full.asks, a)
-	signal(m.conn.send)
+	signal(m.upstream.send)
 }
 
 // nextAsk returns an Ask that waits to be sent.
@@ -297,7 +296,7 @@ func (m *Mirror) setFullState(state FullState) {
 func (m *Mirror) stopFull(state FullState) {
 	f := &m.full
 	f.asks = nil
-	if f.seq != 0 && m.conn.session.Load() != nil {
+	if f.seq != 0 && m.upstream.connected() {
 		m.sendFull(Ask{Subject: fullSubject(), Stop: true})
 	}
 	f.seq, f.due, f.doubtful, f.large.parts, f.expected = 0, time.Time{}, nil, nil, 0
@@ -382,7 +381,7 @@ func (m *Mirror) handleFull(session *serverSession, e Event, asOf time.Time) err
 		old = n.value
 	}
 	delete(f.doubtful, e.Subject)
-	m.floor.raise(whole.Position)
+	m.upstream.floor.raise(whole.Position)
 	m.changeFull(e.Subject, old.next(whole, nil, asOf), false)
 	m.reserveFull(max(f.bytes, f.expected))
 	return nil
@@ -444,7 +443,7 @@ func (m *Mirror) handleProgress(session *serverSession, e Event, asOf time.Time)
 		}
 		f.proof, f.whole = newValue(e.Position, session, asOf), f.versions
 		f.doubtful, f.seen, f.expected, f.failures = nil, nil, 0, 0
-		m.floor.raise(e.Position)
+		m.upstream.floor.raise(e.Position)
 		m.reserveFull(f.bytes)
 		m.saveProof()
 		if f.dropped {

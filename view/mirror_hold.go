@@ -24,31 +24,31 @@ type heldSession struct {
 	seq   uint64    // of the last Ask
 }
 
-// path returns the active or the held session, or nil. The caller holds the mirror's mu.
-func (c *connector) path() *serverSession {
-	if c.held != nil {
-		return c.held.serverSession
+// path returns the active or the held session, or nil.
+func (u *upstream) path() *serverSession {
+	if u.held != nil {
+		return u.held.serverSession
 	}
-	return c.session.Load()
+	return u.session.Load()
 }
 
-// hold turns the active session into a held one. The caller holds the mirror's mu.
-func (c *connector) hold(session *serverSession) {
-	c.deactivate()
-	c.held = &heldSession{serverSession: session, asked: time.Now()}
+// hold turns the active session into a held one. The caller holds m.mu.
+func (m *Mirror) hold(session *serverSession) {
+	m.deactivate()
+	m.upstream.held = &heldSession{serverSession: session, asked: time.Now()}
 	session.unfit.Store(true)
 	signal(session.doubt)
 }
 
 // handleHeld handles an event of the held session. An error ends the session. The caller holds m.mu.
 func (m *Mirror) handleHeld(e Event) error {
-	h := m.conn.held
+	h := m.upstream.held
 	switch {
 	case e.Heartbeat:
 		signal(h.doubt)
 		if time.Since(h.asked) >= heldRetry {
 			h.asked, h.due = time.Now(), true
-			signal(m.conn.send)
+			signal(m.upstream.send)
 		}
 	case h.seq == 0 || e.Seq != h.seq: // left from the time when the session was active
 	case e.End != EndUnavailable:
@@ -59,13 +59,12 @@ func (m *Mirror) handleHeld(e Event) error {
 	return nil
 }
 
-// nextHeldAsk returns the Ask of the held session, if one is due. The caller holds the mirror's mu.
-func (c *connector) nextHeldAsk() (Ask, bool) {
-	h := c.held
+// nextHeldAsk returns the Ask of the held session, if one is due.
+func (u *upstream) nextHeldAsk() (Ask, bool) {
+	h := u.held
 	if !h.due {
 		return Ask{}, false
 	}
-	c.seq++
-	h.due, h.seq = false, c.seq
-	return Ask{Subject: Subject{Kind: KindIndex}, Whole: true, Secret: c.m.cfg.Secret, Seq: h.seq}, true
+	h.due, h.seq = false, u.nextSeq()
+	return Ask{Subject: Subject{Kind: KindIndex}, Whole: true, Secret: u.secret, Seq: h.seq}, true
 }

@@ -109,7 +109,7 @@ func (m *Mirror) knownAbsent(s Subject) *value {
 // server confirms it, because it shares its memory with the copy.
 func (m *Mirror) recall(e *entry) {
 	old := e.value.Load()
-	if m.deps.Full == nil || e.removed || old != nil && m.conn.current(old) {
+	if m.deps.Full == nil || e.removed || old != nil && m.upstream.current(old) {
 		return
 	}
 	v := m.copied(e.subject)

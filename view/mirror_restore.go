@@ -122,7 +122,7 @@ func (m *Mirror) Cluster() string {
 func (m *Mirror) AwaitsRestore(cluster string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	session := m.conn.session.Load()
+	session := m.upstream.session.Load()
 	unknown := session == nil || session.beat.Load() == nil
 	return cluster != "" && (unknown || cluster != m.restore.position.Cluster && m.restore.isOpen())
 }
@@ -158,7 +158,7 @@ func (m *Mirror) sweepKept(now time.Time) {
 	for _, e := range m.entries {
 		if m.restore.inherited(e) && e.subscribed.Load() {
 			m.restore.kept = true // keep sweeping until the server answers
-			m.conn.resubscribe(e)
+			m.upstream.resubscribe(e)
 		}
 	}
 }

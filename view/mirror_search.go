@@ -88,7 +88,7 @@ func (c *connector) doubts(session *serverSession) bool {
 		return true
 	}
 	if b := session.beat.Load(); b != nil {
-		return c.m.deps.Clock.Since(b.asOf) > c.m.cfg.StaleAfter
+		return c.clock.Since(b.asOf) > c.cfg.StaleAfter
 	}
 	return time.Since(session.opened) > c.askAfter()
 }
@@ -127,10 +127,7 @@ func (c *connector) isCurrent(ctx context.Context, open Opener) bool {
 		return false
 	}
 	defer s.Close() // the outcome does not depend on it
-	c.m.mu.Lock()
-	ask := Ask{Subject: probeSubject(), From: c.m.floor, Whole: true, Secret: c.m.cfg.Secret, Seq: 1}
-	c.m.mu.Unlock()
-	if s.Send(ask) != nil {
+	if s.Send(c.handler.probeAsk()) != nil {
 		return false
 	}
 	for {

@@ -31,16 +31,16 @@ const unsharedFor = 15 * time.Second
 func (m *Mirror) Status() MirrorStatus {
 	fresh := m.freshness()
 	m.mu.Lock()
-	refused, behind := m.unserved, m.awaited.Index
+	refused, behind := m.unserved, m.upstream.awaited.Index
 	if time.Since(m.unservedAt) >= unsharedFor {
 		refused = nil
 	}
-	if m.isNarrow() {
+	if m.upstream.isNarrow() {
 		refused = ErrNarrowToken
 	}
-	session, held := m.conn.path(), m.conn.held != nil
+	session, held := m.upstream.path(), m.upstream.held != nil
 	invalid, unshared := m.index.refused, time.Since(m.unshared) < unsharedFor
-	if last := m.last.Load(); last != nil && m.behind() { // the session's heartbeats confirm none of the names
+	if last := m.last.Load(); last != nil && m.upstream.behind() { // the session's heartbeats confirm none of the names
 		fresh = m.stateAt(last, time.Now())
 	}
 	m.mu.Unlock()

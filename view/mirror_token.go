@@ -62,7 +62,7 @@ func (m *Mirror) refused(s Subject, why string) error {
 	case RefusedToken:
 	case RefusedOther:
 		err = ErrOtherToken
-		if m.isNarrow() {
+		if m.upstream.isNarrow() {
 			err = ErrNarrowToken
 		}
 	default:
@@ -94,8 +94,8 @@ const tokenRetry = 5 * time.Second
 // retryToken asks for the name index again, so that a server's MirrorStatus learns without a lookup when its token has become
 // valid. mu is held.
 func (m *Mirror) retryToken() {
-	if x := &m.index; (x.refused || m.isNarrow()) && m.cfg.MayShare != nil && x.entry.seq == 0 && time.Since(x.refusedAt) >= tokenRetry {
-		m.conn.resubscribe(x.entry)
+	if x := &m.index; (x.refused || m.upstream.isNarrow()) && m.cfg.MayShare != nil && x.entry.seq == 0 && time.Since(x.refusedAt) >= tokenRetry {
+		m.upstream.resubscribe(x.entry)
 	}
 }
 
@@ -128,10 +128,10 @@ func endFor(failed error) Event {
 func (m *Mirror) SetSecret(secret string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if secret == m.cfg.Secret {
+	if secret == m.upstream.secret {
 		return false
 	}
-	m.cfg.Secret, m.unshared, m.index.refused = secret, time.Time{}, false
+	m.upstream.secret, m.unshared, m.index.refused = secret, time.Time{}, false
 	for _, e := range m.entries {
 		m.keepLastZone(e)
 		m.remove(e, nil)
@@ -140,7 +140,7 @@ func (m *Mirror) SetSecret(secret string) bool {
 	m.last.Store(nil)
 	m.forgetFull()
 	m.planFull(0)
-	m.conn.resubscribe(m.index.entry)
+	m.upstream.resubscribe(m.index.entry)
 	m.followZones()
 	m.publishAbsence()
 	return true

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 )
@@ -31,16 +32,63 @@ type heartbeat struct {
 	hasLeader bool // the server has heard from a leader recently
 }
 
+// upstream is what a mirror knows of its servers: the session, the Asks that wait for it, and the positions seen so far.
+// Mirror describes its states. The mirror's mu guards it, but session may be read without.
+type upstream struct {
+	session atomic.Pointer[serverSession] // the active session, or nil
+	held    *heldSession                  // set only while session is nil
+	outbox  []*entry                      // entries whose subscription must be started or ended
+	single  map[*entry]struct{}           // entries with a one-off (unreserved) subscription in this session
+	delayed []*entry                      // entries waiting for a one-off slot; see maxSingle
+	send    chan struct{}                 // signals that there is an Ask to send; capacity 1
+	seq     uint64
+	secret  string   // the ACL token of all Asks
+	floor   Position // highest position seen from any server; see entry.floor
+	awaited Position // the floor when a server with a leader stayed behind it; zero once a server has reached it
+}
+
+func newUpstream(secret string) upstream {
+	return upstream{secret: secret, send: make(chan struct{}, 1), single: map[*entry]struct{}{}}
+}
+
+// activate makes a new session with peer the active one.
+func (u *upstream) activate(peer Peer) *serverSession {
+	session := &serverSession{
+		detour: peer.Detour(), peer: peer.Description, handshake: peer.Handshake, opened: time.Now(), doubt: make(chan struct{}, 1),
+		via: peer.Via, ping: make(chan struct{}, 1),
+	}
+	session.id, session.full, session.zones = rand.Uint64()|1, peer.Full, peer.Zones
+	u.outbox, u.delayed = nil, nil
+	clear(u.single)
+	u.session.Store(session)
+	return session
+}
+
+// deactivate discards the Asks of the active session, and returns that session.
+func (u *upstream) deactivate() *serverSession {
+	ended := u.session.Swap(nil)
+	u.outbox, u.delayed = nil, nil
+	return ended
+}
+
+// connected reports whether there is an active session.
+func (u *upstream) connected() bool { return u.session.Load() != nil }
+
+// serving reports whether there is an active session whose server has answered an Ask.
+func (u *upstream) serving() bool {
+	session := u.session.Load()
+	return session != nil && session.serves
+}
+
 // current reports whether v is kept up to date by the active session.
-func (c *connector) current(v *value) bool {
-	session := c.session.Load()
+func (u *upstream) current(v *value) bool {
+	session := u.session.Load()
 	return session != nil && v.session == session
 }
 
-// sessionCluster returns the cluster of the current session, or "". Like noteAccepted and awaitsToken it takes no
-// lock, so the mirrors of other datacenters may call it.
-func (m *Mirror) sessionCluster() string {
-	if session := m.conn.session.Load(); session != nil {
+// cluster returns the cluster of the current session, or "". It needs no lock, so the mirrors of other datacenters may call it.
+func (u *upstream) cluster() string {
+	if session := u.session.Load(); session != nil {
 		if b := session.beat.Load(); b != nil {
 			return b.position.Cluster
 		}
@@ -49,48 +97,86 @@ func (m *Mirror) sessionCluster() string {
 }
 
 // isNarrow reports whether the relay of the active session denies the mirror's token, although it is valid.
-func (m *Mirror) isNarrow() bool {
-	session := m.conn.session.Load()
+func (u *upstream) isNarrow() bool {
+	session := u.session.Load()
 	return session != nil && session.unfit.Load()
 }
 
-// behind reports whether the servers have older data than the mirror has seen. The caller holds m.mu.
-func (m *Mirror) behind() bool { return m.awaited != Position{} }
+// behind reports whether the servers have older data than the mirror has seen.
+func (u *upstream) behind() bool { return u.awaited != Position{} }
 
 // confirms reports whether a heartbeat confirms the datacenter, which it does only in a session that serves names. One
 // without a position comes from a relay that has lost its source.
-func (m *Mirror) confirms(session *serverSession, t Position) bool {
-	return t != Position{} && session.serves && !m.behind()
+func (u *upstream) confirms(session *serverSession, t Position) bool {
+	return t != Position{} && session.serves && !u.behind()
 }
 
 // catchUp asks the server for a heartbeat if it has sent changes since its last one. Only a heartbeat shows that the other
-// names are as new, and the next regular one may come later than a DNS query waits. The caller holds the mirror's mu.
-func (c *connector) catchUp() {
-	session := c.session.Load()
-	if session == nil || session.pinged == c.m.floor {
+// names are as new, and the next regular one may come later than a DNS query waits.
+func (u *upstream) catchUp() {
+	session := u.session.Load()
+	if session == nil || session.pinged == u.floor {
 		return
 	}
-	if b := session.beat.Load(); b != nil && b.position.before(c.m.floor) {
-		session.pinged = c.m.floor
+	if b := session.beat.Load(); b != nil && b.position.before(u.floor) {
+		session.pinged = u.floor
 		signal(session.ping)
 	}
 }
 
-func (c *connector) resubscribe(e *entry) {
+func (u *upstream) resubscribe(e *entry) {
 	e.seq, e.stop, e.queued, e.parts, e.actual = 0, false, false, nil, nil
 	if e.subscribed.Load() {
-		c.enqueue(e)
+		u.enqueue(e)
 	}
 }
 
 // enqueue queues an entry whose subscription must be started or ended.
-func (c *connector) enqueue(e *entry) {
-	if c.session.Load() == nil || e.queued {
+func (u *upstream) enqueue(e *entry) {
+	if !u.connected() || e.queued {
 		return // the next session subscribes to all entries
 	}
 	e.queued = true
-	c.outbox = append(c.outbox, e)
-	signal(c.send)
+	u.outbox = append(u.outbox, e)
+	signal(u.send)
+}
+
+// dequeue returns the next entry whose subscription must be started or stopped, or nil. One to be started has its new seq.
+func (u *upstream) dequeue() (next *entry, stop bool) {
+	for len(u.outbox) > 0 {
+		e := u.outbox[0]
+		u.outbox[0] = nil
+		u.outbox = u.outbox[1:]
+		e.queued = false
+		subscribed := e.subscribed.Load()
+		if e.subject.Kind.isZone() && !u.session.Load().zones {
+			continue // the server would end the session
+		}
+		if subscribed && e.seq == 0 && !u.mayAsk(e) {
+			e.queued = true
+			u.delayed = append(u.delayed, e)
+			if !e.stop {
+				continue
+			}
+			subscribed = false // ends the subscription at the server
+		}
+		switch {
+		case subscribed && e.seq == 0: // replaces an earlier subscription too
+			e.seq, e.stop, e.asked, e.floor = u.nextSeq(), false, time.Time{}, u.floor
+			return e, false
+		case !subscribed && e.stop:
+			e.stop = false
+			u.ended(e)
+			return e, true
+		}
+	}
+	return nil, false
+}
+
+// nextSeq returns the sequence number for a new Ask.
+func (u *upstream) nextSeq() uint64 {
+	u.seq++
+	return u.seq
 }
 
 // maxSingle limits concurrent one-off (unreserved) subscriptions. It fits within the 512
@@ -98,33 +184,32 @@ func (c *connector) enqueue(e *entry) {
 const maxSingle = 400
 
 // mayAsk reports whether an Ask for e may be sent now. An unreserved entry must first claim one
-// of the maxSingle one-off slots. The caller holds the mirror's mu.
-func (c *connector) mayAsk(e *entry) bool {
-	if e.reserved || e == c.m.index.entry || e == c.m.reach.entry {
-		c.ended(e) // release any one-off slot that e held earlier
+// of the maxSingle one-off slots.
+func (u *upstream) mayAsk(e *entry) bool {
+	if e.reserved || e.builtin {
+		u.ended(e) // release any one-off slot that e held earlier
 		return true
 	}
-	if _, again := c.single[e]; !again && len(c.single) >= maxSingle {
+	if _, again := u.single[e]; !again && len(u.single) >= maxSingle {
 		return false
 	}
-	c.single[e] = struct{}{}
+	u.single[e] = struct{}{}
 	return true
 }
 
-// ended releases e's one-off slot, if any, and queues the next entry waiting for a slot. The
-// caller holds the mirror's mu.
-func (c *connector) ended(e *entry) {
-	if _, single := c.single[e]; !single {
+// ended releases e's one-off slot, if any, and queues the next entry waiting for a slot.
+func (u *upstream) ended(e *entry) {
+	if _, single := u.single[e]; !single {
 		return
 	}
-	delete(c.single, e)
-	for len(c.delayed) > 0 {
-		next := c.delayed[0]
-		c.delayed[0] = nil
-		c.delayed = c.delayed[1:]
+	delete(u.single, e)
+	for len(u.delayed) > 0 {
+		next := u.delayed[0]
+		u.delayed[0] = nil
+		u.delayed = u.delayed[1:]
 		next.queued = false
 		if next.subscribed.Load() || next.stop {
-			c.enqueue(next)
+			u.enqueue(next)
 			return
 		}
 	}

@@ -53,7 +53,7 @@ func (m *Mirror) WaitIndex(ctx context.Context, index uint64) error {
 	defer func() { m.reach.waiters-- }()
 	for m.reach.reached < index {
 		m.reach.wanted = max(m.reach.wanted, index)
-		m.askReach()
+		m.reach.ask(&m.upstream)
 		changed := m.reach.changed
 		m.mu.Unlock()
 		var err error
@@ -72,23 +72,21 @@ func (m *Mirror) WaitIndex(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// askReach sends a probe for the highest index that any caller is waiting for. It does nothing
+// ask sends a probe for the highest index that any caller is waiting for. It does nothing
 // while a probe is outstanding, or until the session's first heartbeat has supplied the epoch.
-// The caller holds m.mu.
-func (m *Mirror) askReach() {
-	r, session := &m.reach, m.conn.session.Load()
+func (r *reach) ask(u *upstream) {
+	session := u.session.Load()
 	if r.waiters == 0 || r.wanted <= r.reached || r.entry.subscribed.Load() || session == nil || session.beat.Load() == nil {
 		return
 	}
 	r.asked, r.entry.seq = r.wanted, 0
 	r.entry.subscribed.Store(true)
-	m.conn.enqueue(r.entry)
+	u.enqueue(r.entry)
 }
 
-// handleReach processes the reply to a probe. Returning an error ends the session, so that
-// another server is tried. The caller holds m.mu.
-func (m *Mirror) handleReach(e Event) error {
-	r := &m.reach
+// handle processes the reply to a probe. Returning an error ends the session, so that
+// another server is tried.
+func (r *reach) handle(u *upstream, e Event) error {
 	r.restart()
 	if e.End == EndUnavailable {
 		if now := time.Now(); now.Sub(r.left) > leaveAgain {
@@ -101,7 +99,7 @@ func (m *Mirror) handleReach(e Event) error {
 		close(r.changed)
 		r.changed = make(chan struct{})
 	}
-	m.askReach()
+	r.ask(u)
 	return nil
 }
 
@@ -112,7 +110,7 @@ const leaveAgain = 10 * time.Second
 // HasLeader reports whether the connected server has heard from a leader recently. Servers report
 // changes to this immediately.
 func (m *Mirror) HasLeader() bool {
-	session := m.conn.session.Load()
+	session := m.upstream.session.Load()
 	if session == nil {
 		return false
 	}

@@ -40,7 +40,7 @@ func (r *Relay) Subscribe(ctx context.Context, limit *Detour, wake func()) (Subs
 	s.wake, s.ended = wake, make(chan struct{})
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	switch session := m.conn.path(); {
+	switch session := m.upstream.path(); {
 	case m.life.Err() != nil, m.opened && !m.open:
 		return nil, errFeedClosed
 	case s.server && session == nil:
@@ -81,7 +81,7 @@ const maxIndexChanges = 4096
 // relayEntry notifies e's relay subscribers that it may have changed.
 func (m *Mirror) relayEntry(e *entry) {
 	for sub := range e.relayed {
-		sub.confirmed(m.conn.current(e.value.Load()))
+		sub.confirmed(m.upstream.current(e.value.Load()))
 		sub.session.mark(sub)
 	}
 }
@@ -158,7 +158,7 @@ func (m *Mirror) relayNames(reset bool, added, removed []uint64) {
 			_ = s.end(m.indexEnd(sub)) // see endRelayed
 			continue
 		}
-		sub.confirmed(m.conn.current(m.index.absent))
+		sub.confirmed(m.upstream.current(m.index.absent))
 		n := &sub.index
 		if reset || len(n.added)+len(n.removed)+len(added)+len(removed) > maxIndexChanges {
 			*n = indexChanges{reset: true}
@@ -172,7 +172,7 @@ func (m *Mirror) relayNames(reset bool, added, removed []uint64) {
 // indexEnded reports whether the mirror has no index and waits for none. The caller holds m.mu.
 func (m *Mirror) indexEnded() bool {
 	e := m.index.entry
-	return !e.subscribed.Load() || m.index.absent == nil && m.conn.session.Load() != nil && e.seq == 0 && !e.queued
+	return !e.subscribed.Load() || m.index.absent == nil && m.upstream.connected() && e.seq == 0 && !e.queued
 }
 
 // indexEnd returns the event that tells a subscriber why the relay has no index.
@@ -180,7 +180,7 @@ func (m *Mirror) indexEnd(sub *relaySubscription) Event {
 	switch {
 	case m.index.refused:
 		return m.endOf(sub, endFor(ErrNoToken))
-	case m.isNarrow():
+	case m.upstream.isNarrow():
 		return m.endOf(sub, endFor(ErrOtherToken))
 	}
 	return m.endOf(sub, Event{End: EndLimit})

@@ -152,13 +152,13 @@ func (s *relaySession) noteSent(e Event) {
 // server serves the mirror or any subscription is unconfirmed. Such a heartbeat shows that this
 // server is alive, and for how long the datacenter has been silent.
 func (s *relaySession) heartbeat(now time.Time) *pendingBeat {
-	session := s.m.conn.session.Load()
+	session := s.m.upstream.session.Load()
 	if session == nil || !session.serves || s.unconfirmed > 0 || session.beat.Load() == nil {
 		return &pendingBeat{age: max(0, now.Sub(s.m.judge.verdict(now).Since()))}
 	}
 	b := session.beat.Load()
 	if s.server && b.position.before(s.newest) { // the subscriber may be catching up
-		s.m.conn.catchUp()
+		s.m.upstream.catchUp()
 	}
 	return &pendingBeat{position: b.position, age: max(0, now.Sub(b.asOf))}
 }
@@ -174,8 +174,8 @@ func (s *relaySession) current(sub *relaySubscription, now time.Time) *value {
 	if v == nil {
 		return nil
 	}
-	connected := m.conn.session.Load() != nil
-	if connected && !m.conn.current(v) {
+	connected := m.upstream.connected()
+	if connected && !m.upstream.current(v) {
 		return nil // the active session will soon confirm or replace v
 	}
 	if sub.answered || !v.resume().before(sub.from) || sub.entry == nil && sub.whole {
@@ -184,7 +184,7 @@ func (s *relaySession) current(sub *relaySubscription, now time.Time) *value {
 	if !connected {
 		return nil
 	}
-	m.conn.catchUp()
+	m.upstream.catchUp()
 	if sub.deadline.IsZero() {
 		sub.deadline = now.Add(s.cfg.Hold)
 	}
@@ -267,7 +267,7 @@ func (x *nameIndex) everyName() []uint64 {
 // its own subscribers, and two heartbeat intervals in a row are longer than a DNS query waits.
 // If this mirror has a relay itself, servers get every heartbeat at once, so that a longer chain does not make the names older.
 func (m *Mirror) relayHeartbeat(first bool) {
-	session := m.conn.session.Load()
+	session := m.upstream.session.Load()
 	chained := session != nil && session.detour.Relays > 0
 	for s := range m.relaySessions {
 		if s.deferred {

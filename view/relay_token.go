@@ -13,22 +13,22 @@ var ErrServerToken = errors.New("this server's DNS token cannot read the names o
 // refusal returns the event that rejects a relay subscriber's ACL token, or nil if the token is
 // accepted. The caller holds m.mu, which is released while the token is resolved.
 func (m *Mirror) refusal(ctx context.Context, secret string) *Event {
-	if m.cfg.CheckSecret && m.cfg.Blocked != nil && secret == m.cfg.Secret { // the remote datacenter still accepts it
+	if m.cfg.CheckSecret && m.cfg.Blocked != nil && secret == m.upstream.secret { // the remote datacenter still accepts it
 		if err := m.cfg.Blocked(secret); err != nil {
 			return new(endWithoutFilter(err))
 		}
 	}
-	for m.cfg.CheckSecret && secret != m.cfg.Secret {
+	for m.cfg.CheckSecret && secret != m.upstream.secret {
 		other := &Event{End: EndDenied, Refused: RefusedOther}
 		if m.cfg.MayShare == nil {
 			return other
 		}
-		own, rights := m.cfg.Secret, m.rightsVersion
+		own, rights := m.upstream.secret, m.rightsVersion
 		m.mu.Unlock()
 		ok, err := m.cfg.MayShare(ctx, m.cfg.Datacenter, own, secret)
 		m.mu.Lock()
 		switch {
-		case own != m.cfg.Secret || rights != m.rightsVersion: // the token or ACLs changed while unlocked; retry
+		case own != m.upstream.secret || rights != m.rightsVersion: // the token or ACLs changed while unlocked; retry
 		case errors.Is(err, ErrServerToken):
 			m.unshared = time.Now()
 			return &Event{End: EndUnavailable, Refused: RefusedOther}
@@ -45,7 +45,7 @@ func (m *Mirror) refusal(ctx context.Context, secret string) *Event {
 
 // hasOtherToken reports whether a refusal of the mirror's token says nothing about that of sub.
 func (m *Mirror) hasOtherToken(sub *relaySubscription) bool {
-	return m.cfg.CheckSecret && sub.secret != m.cfg.Secret
+	return m.cfg.CheckSecret && sub.secret != m.upstream.secret
 }
 
 // endOf returns the event that ends sub because the mirror's own subscription has ended. A subscriber with another token keeps

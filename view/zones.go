@@ -175,7 +175,7 @@ func (m *Mirror) Zones(ctx context.Context) *dnszone.List {
 		return nil
 	}
 	v := e.value.Load()
-	if session := m.conn.session.Load(); v == nil && session != nil && session.zones && e.subscribed.Load() {
+	if session := m.upstream.session.Load(); v == nil && session != nil && session.zones && e.subscribed.Load() {
 		v, _ = m.query(ctx, e.subject) // nil on error
 	}
 	if v = cmp.Or(v, m.listed.Load()); v == nil {
