@@ -237,11 +237,10 @@ func NewMirror(cfg MirrorConfig, deps MirrorDeps) (*Mirror, error) {
 	m.index.entry = &entry{mirror: m, subject: Subject{Kind: KindIndex}, builtin: true}
 	m.index.entry.subscribed.Store(true)
 	m.reach = reach{entry: &entry{mirror: m, subject: probeSubject(), builtin: true}, changed: make(chan struct{})}
-	m.full.state, m.full.wake = FullWaiting, make(chan struct{}, 1)
-	m.full.names, m.full.relayed = map[Subject]*fullName{}, map[*relaySubscription]struct{}{}
-	if deps.Full == nil {
-		m.full.state = FullOff
-	}
+	m.full = newFullCopy(fullDeps{
+		datacenter: cfg.Datacenter, budget: deps.Full, upstream: &m.upstream, restore: &m.restore,
+		herdTime: m.connector.herdTime, clock: deps.Clock, log: deps.Logger,
+	})
 	return m, nil
 }
 
@@ -264,7 +263,7 @@ func (m *Mirror) Open(context.Context) error {
 	m.wg.Go(func() { m.connector.run(m.life) })
 	m.wg.Go(m.sweep)
 	if m.deps.Full != nil {
-		m.wg.Go(m.keepFull)
+		m.wg.Go(func() { m.full.run(m.life, &m.mu) })
 	}
 	return nil
 }
@@ -303,7 +302,9 @@ func (m *Mirror) load() (excess []*entry) {
 		excess = append(excess, m.deps.Budget.charge(e, v.weight())...)
 	}
 	if m.deps.Full != nil {
-		m.loadFull()
+		if complete := m.full.load(m.dateLoaded); complete != nil {
+			m.noteLoaded(complete)
+		}
 	}
 	return excess
 }

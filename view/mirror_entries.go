@@ -34,7 +34,7 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 			return e.value.Load(), nil
 		}
 	}
-	if m.full.former.Load() && m.copied(s) != nil {
+	if m.full.former.Load() && m.full.lastKnown(s, &m.index) != nil {
 		return m.fetch(ctx, s) // the name index of the new cluster does not count yet
 	}
 	if !m.upstream.connected() && m.entries[s] == nil {
@@ -166,7 +166,7 @@ func (m *Mirror) Forget() {
 	}
 	m.index.hashes, m.index.absent = nil, nil
 	m.last.Store(nil)
-	m.forgetFull()
+	m.full.forget()
 	m.publishAbsence()
 }
 

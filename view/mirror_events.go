@@ -64,7 +64,7 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 		return nil, nil
 	}
 	if e.Seq != 0 && e.Seq == m.full.seq {
-		return nil, m.handleFull(session, e, asOf)
+		return nil, m.full.handle(session, e, asOf)
 	}
 	en := m.entries[e.Subject]
 	if e.Subject.Kind == KindIndex {
@@ -155,7 +155,7 @@ func (m *Mirror) noteReply(session *serverSession, e *entry, refused bool) {
 		return
 	}
 	session.serves, m.unserved = true, nil
-	m.planFull(0)
+	m.full.plan(0)
 	if b := session.beat.Load(); b != nil {
 		m.judge.noteHeartbeat(m.upstream.confirms(session, b.position), b.asOf)
 		m.relayHeartbeat(true)
@@ -370,7 +370,7 @@ func (m *Mirror) setValue(e *entry, old, now *value) []*entry {
 		if !same || !e.charged || old.position.Cluster != now.position.Cluster { // a restart must not take it for a lost cluster's
 			e.charged = true
 			excess = m.deps.Budget.charge(e, now.weight())
-			m.deps.Saved.Put(m.record(now, e.subject))
+			m.deps.Saved.Put(now.record(m.cfg.Datacenter, e.subject, m.deps.Clock))
 		}
 	}
 	e.wake()

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"context"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 )
@@ -56,8 +58,10 @@ type FullStats struct {
 }
 
 // fullCopy is a mirror's copy of all names; see full.go. Lookups use it only when no server answers them; see
-// mirror_recall.go. The mirror's mu guards it.
+// mirror_recall.go. The mirror's mu guards it, and the caller holds that unless a method says otherwise.
 type fullCopy struct {
+	fullDeps
+
 	state    FullState
 	names    map[Subject]*fullName
 	sums     [fullBuckets]uint64
@@ -83,6 +87,28 @@ type fullCopy struct {
 	wake     chan struct{} // signals a change of due or of the state; capacity 1
 }
 
+// fullDeps is what a fullCopy needs of its mirror.
+type fullDeps struct {
+	datacenter string
+	budget     *FullBudget // nil if the agent keeps no full copies
+	upstream   *upstream
+	restore    *restoreWindow       // only read
+	herdTime   func() time.Duration // see connector.herdTime
+	clock      boottime.Clock
+	log        *zap.Logger
+}
+
+func newFullCopy(deps fullDeps) fullCopy {
+	state := FullWaiting
+	if deps.budget == nil {
+		state = FullOff
+	}
+	return fullCopy{
+		fullDeps: deps, state: state, wake: make(chan struct{}, 1),
+		names: map[Subject]*fullName{}, relayed: map[*relaySubscription]struct{}{},
+	}
+}
+
 // fullName is one name of a full copy.
 type fullName struct {
 	*value
@@ -101,8 +127,8 @@ const (
 	// fullReturnFirst and fullReturnMax bound the backoff for a copy that has outgrown the budget, which is often for a short time.
 	fullReturnFirst = 5 * time.Second
 	fullReturnMax   = 10 * time.Minute
-	// fullTurn is how long a mirror that is loading makes others wait.
-	fullTurn = 10 * time.Second
+	// fullSlotTime is how long a mirror that is loading makes others wait.
+	fullSlotTime = 10 * time.Second
 )
 
 func (f *fullCopy) content(s Subject) content {
@@ -141,132 +167,130 @@ func (f *fullCopy) set(s Subject, v *value) {
 	f.versions += n.version(s)
 }
 
-// loadFull reads the saved copy. It is complete only if the versions of its names add up to the saved sum. The caller holds m.mu.
-func (m *Mirror) loadFull() {
-	f := &m.full
+// load reads the saved copy. It is complete only if the versions of its names add up to the saved sum.
+// The result says when the copy was complete, also if it no longer fits into the budget, or is nil.
+func (f *fullCopy) load(date func(*value)) (complete *value) {
 	var proof *Record
-	for _, r := range m.deps.Full.saved.Load(m.cfg.Datacenter) {
+	for _, r := range f.budget.saved.Load(f.datacenter) {
 		if r.Subject.Kind == KindFull {
 			proof = &r
 		} else if v := r.value(); v != nil && r.Subject.Kind.inFull() {
-			scrubDefinitions(m.deps.Full.saved, r, v)
-			m.dateLoaded(v)
+			scrubDefinitions(f.budget.saved, r, v)
+			date(v)
 			f.set(r.Subject, v)
 		}
 	}
 	if proof != nil && proof.Changed == f.versions {
 		f.proof, f.whole = newValue(proof.Position, nil, proof.Learned), proof.Changed
-		m.dateLoaded(f.proof)
-		m.noteLoaded(f.proof)
+		date(f.proof)
+		complete = f.proof
 	}
-	if !m.deps.Full.resize(&f.reserved, f.bytes) {
-		m.dropFull(FullMemory)
+	if !f.budget.resize(&f.reserved, f.bytes) {
+		f.drop(FullMemory)
 	}
+	return complete
 }
 
 // saveProof saves when the copy was complete.
-func (m *Mirror) saveProof() {
-	if f := &m.full; f.proof != nil {
-		m.deps.Full.saved.Put(Record{
-			Datacenter: m.cfg.Datacenter, Subject: fullSubject(), Position: f.proof.resume(), Changed: f.whole,
-			Learned: m.deps.Clock.Wall(f.proof.confirmed()),
+func (f *fullCopy) saveProof() {
+	if f.proof != nil {
+		f.budget.saved.Put(Record{
+			Datacenter: f.datacenter, Subject: fullSubject(), Position: f.proof.resume(), Changed: f.whole,
+			Learned: f.clock.Wall(f.proof.confirmed()),
 		})
 	}
 }
 
-// keepFull subscribes to the full copy whenever that is due, until Close.
-func (m *Mirror) keepFull() {
-	f := &m.full
+// run subscribes to the full copy whenever that is due, until ctx is done. It takes mu, which is the mirror's.
+func (f *fullCopy) run(ctx context.Context, mu sync.Locker) {
 	for {
-		m.mu.Lock()
+		mu.Lock()
 		var due <-chan time.Time
 		if !f.due.IsZero() {
 			due = time.After(time.Until(f.due))
 		}
-		m.mu.Unlock()
+		mu.Unlock()
 		select {
-		case <-m.life.Done():
+		case <-ctx.Done():
 			return
 		case <-f.wake:
 		case <-due:
-			m.loadInTurn()
+			f.subscribeInSlot(ctx, mu)
 		}
 	}
 }
 
-// loadInTurn subscribes when few other mirrors are loading, and returns when the next one may.
-func (m *Mirror) loadInTurn() {
+// subscribeInSlot subscribes when few other mirrors are loading, and returns when the next one may. It takes mu.
+func (f *fullCopy) subscribeInSlot(ctx context.Context, mu sync.Locker) {
 	select {
-	case m.deps.Full.loading <- struct{}{}:
-		defer func() { <-m.deps.Full.loading }()
-	case <-m.life.Done():
+	case f.budget.loading <- struct{}{}:
+		defer func() { <-f.budget.loading }()
+	case <-ctx.Done():
 		return
 	}
-	over := time.After(fullTurn)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.askFull()
-	for waits := true; waits && m.full.state == FullLoading; {
-		m.mu.Unlock()
+	over := time.After(fullSlotTime)
+	mu.Lock()
+	defer mu.Unlock()
+	f.subscribe()
+	for waits := true; waits && f.state == FullLoading; {
+		mu.Unlock()
 		select {
-		case <-m.full.wake:
+		case <-f.wake:
 		case <-over:
 			waits = false
-		case <-m.life.Done():
+		case <-ctx.Done():
 			waits = false
 		}
-		m.mu.Lock()
+		mu.Lock()
 	}
 }
 
-// planFull schedules a subscription after the given pause, if the session serves names. The more agents there are, the longer
-// they wait. The caller holds m.mu, as in all functions below.
-func (m *Mirror) planFull(pause time.Duration) {
-	f := &m.full
-	if m.deps.Full == nil || !m.upstream.serving() {
+// plan schedules a subscription after the given pause, if the session serves names. The more agents there are, the longer
+// they wait.
+func (f *fullCopy) plan(pause time.Duration) {
+	if f.budget == nil || !f.upstream.serving() {
 		return
 	}
-	f.due = time.Now().Add(pause + rand.N(fullSpread*m.connector.herdTime()+1))
+	f.due = time.Now().Add(pause + rand.N(fullSpread*f.herdTime()+1))
 	if f.former.Load() {
-		f.due = later(f.due, m.restore.until)
+		f.due = later(f.due, f.restore.until)
 	}
 	signal(f.wake)
 }
 
-// noteFullHistory keeps the copy of a former cluster for as long as the mirror keeps its other names.
-func (m *Mirror) noteFullHistory() {
-	f := &m.full
-	former := f.proof != nil && f.proof.position.Cluster != m.restore.position.Cluster
+// noteHistory keeps the copy of a former cluster for as long as the mirror keeps its other names.
+func (f *fullCopy) noteHistory() {
+	former := f.proof != nil && f.proof.position.Cluster != f.restore.position.Cluster
 	if f.former.Swap(former) || former {
-		m.stopFull(FullWaiting)
-		m.planFull(0)
+		f.stop(FullWaiting)
+		f.plan(0)
 	}
 }
 
-// askFull subscribes, if that is still due.
-func (m *Mirror) askFull() {
-	f, session := &m.full, m.upstream.session.Load()
+// subscribe subscribes, if that is still due.
+func (f *fullCopy) subscribe() {
+	session := f.upstream.session.Load()
 	if f.due.IsZero() || time.Now().Before(f.due) {
 		return
 	}
 	f.due = time.Time{}
 	f.former.Store(false)
 	if !session.full {
-		m.dropFull(FullOldServer) // nobody would tell it of changes and of lost rights
+		f.drop(FullOldServer) // nobody would tell it of changes and of lost rights
 		return
 	}
-	f.seq = m.upstream.nextSeq()
-	a := Ask{Subject: fullSubject(), From: m.upstream.floor, Whole: true, Secret: m.upstream.secret, Seq: f.seq, Server: m.deps.Full.server}
+	f.seq = f.upstream.nextSeq()
+	a := Ask{Subject: fullSubject(), From: f.upstream.floor, Whole: true, Secret: f.upstream.secret, Seq: f.seq, Server: f.budget.server}
 	if len(f.names) > 0 {
 		a.Sums = slices.Clone(f.sums[:])
 	}
-	m.sendFull(a)
-	m.setFullState(FullLoading)
+	f.send(a)
+	f.setState(FullLoading)
 }
 
-func (m *Mirror) sendFull(a Ask) {
-	m.full.asks = append(m.full.asks, a)
-	signal(m.upstream.send)
+func (f *fullCopy) send(a Ask) {
+	f.asks = append(f.asks, a)
+	signal(f.upstream.send)
 }
 
 // nextAsk returns an Ask that waits to be sent.
@@ -278,101 +302,97 @@ func (f *fullCopy) nextAsk() (a Ask, ok bool) {
 	return a, true
 }
 
-// setFullState sets the state. Heartbeats confirm the copy only while it is FullCurrent.
-func (m *Mirror) setFullState(state FullState) {
-	f := &m.full
+// setState sets the state. Heartbeats confirm the copy only while it is FullCurrent.
+func (f *fullCopy) setState(state FullState) {
 	if state != FullCurrent && f.proof != nil && f.proof.session != nil {
 		f.proof = f.proof.lastKnown()
-		m.saveProof()
+		f.saveProof()
 	}
 	if state != f.state {
 		f.state = state
 		signal(f.wake)
 	}
-	m.relayFullState()
+	f.relayState()
 }
 
-// stopFull ends the subscription, and keeps the copy.
-func (m *Mirror) stopFull(state FullState) {
-	f := &m.full
+// stop ends the subscription, and keeps the copy.
+func (f *fullCopy) stop(state FullState) {
 	f.asks = nil
-	if f.seq != 0 && m.upstream.connected() {
-		m.sendFull(Ask{Subject: fullSubject(), Stop: true})
+	if f.seq != 0 && f.upstream.connected() {
+		f.send(Ask{Subject: fullSubject(), Stop: true})
 	}
 	f.seq, f.due, f.doubtful, f.large.parts, f.expected = 0, time.Time{}, nil, nil, 0
-	m.deps.Full.resize(&f.reserved, min(f.reserved, f.bytes))
-	m.setFullState(state)
+	f.budget.resize(&f.reserved, min(f.reserved, f.bytes))
+	f.setState(state)
 }
 
-// dropFull deletes the copy from memory and disk.
-func (m *Mirror) dropFull(why FullState) {
-	f := &m.full
+// drop deletes the copy from memory and disk.
+func (f *fullCopy) drop(why FullState) {
 	if why.Refusal() && len(f.names) > 0 && !f.dropped {
 		f.dropped = true
-		m.deps.Logger.Warn("the full copy of a datacenter is dropped, so names that are not in use will not be answered during an outage; "+
-			"\"consul doctor\" names the remedy", zap.String("datacenter", m.cfg.Datacenter), zap.String("reason", string(why)))
+		f.log.Warn("the full copy of a datacenter is dropped, so names that are not in use will not be answered during an outage; "+
+			"\"consul doctor\" names the remedy", zap.String("datacenter", f.datacenter), zap.String("reason", string(why)))
 	}
 	for s := range f.names {
-		m.deps.Full.saved.Drop(m.cfg.Datacenter, s, false)
+		f.budget.saved.Drop(f.datacenter, s, false)
 	}
 	if len(f.names) > 0 || f.proof != nil {
-		m.deps.Full.saved.Drop(m.cfg.Datacenter, fullSubject(), true)
+		f.budget.saved.Drop(f.datacenter, fullSubject(), true)
 	}
 	f.names, f.sums, f.proof, f.derived, f.doubtful = map[Subject]*fullName{}, [fullBuckets]uint64{}, nil, nil, nil
 	f.seen, f.versions, f.dotted, f.bytes, f.expected = nil, 0, 0, 0, 0
 	f.former.Store(false)
-	m.deps.Full.resize(&f.reserved, 0)
-	m.setFullState(why)
+	f.budget.resize(&f.reserved, 0)
+	f.setState(why)
 }
 
-// forgetFull ends the subscription and deletes the copy, after the token has changed or the datacenter was removed.
-func (m *Mirror) forgetFull() {
-	if m.deps.Full != nil {
-		m.stopFull(FullToken) // the subscribers of a Relay drop their copies too
-		m.dropFull(FullWaiting)
-		m.full.failures = 0
+// forget ends the subscription and deletes the copy, after the token has changed or the datacenter was removed.
+func (f *fullCopy) forget() {
+	if f.budget != nil {
+		f.stop(FullToken) // the subscribers of a Relay drop their copies too
+		f.drop(FullWaiting)
+		f.failures = 0
 	}
 }
 
-// detachFull keeps the copy as it is when a session has ended.
-func (m *Mirror) detachFull() {
-	switch state := m.full.state; {
-	case m.deps.Full == nil:
+// detach keeps the copy as it is when a session has ended.
+func (f *fullCopy) detach() {
+	switch state := f.state; {
+	case f.budget == nil:
 	case state.Refusal():
-		m.stopFull(state)
+		f.stop(state)
 	default:
-		m.stopFull(FullWaiting)
+		f.stop(FullWaiting)
 	}
 }
 
-// retryFull ends the subscription, and plans the next one with backoff.
-func (m *Mirror) retryFull(state FullState, longest time.Duration) {
-	m.full.failures++
-	m.stopFull(state)
-	m.planFull(sleep.Backoff(m.full.failures, firstPause, longest))
+// retry ends the subscription, and plans the next one with backoff.
+func (f *fullCopy) retry(state FullState, longest time.Duration) {
+	f.failures++
+	f.stop(state)
+	f.plan(sleep.Backoff(f.failures, firstPause, longest))
 }
 
 var errFullEvent = fault.Newf(fault.Invalid, "the server sent an invalid update of the copy of all names; this agent tries another server")
 
-// handleFull applies an event of the subscription. An error ends the session.
-func (m *Mirror) handleFull(session *serverSession, e Event, asOf time.Time) error {
-	f := &m.full
+// handle applies an event of the subscription. An error ends the session.
+func (f *fullCopy) handle(session *serverSession, e Event, asOf time.Time) error {
 	switch {
 	case e.End == EndDenied:
-		m.dropFull(FullToken)
-		m.retryFull(FullToken, fullTokenRetry)
+		f.drop(FullToken)
+		f.retry(FullToken, fullTokenRetry)
 		return nil
 	case e.End != "", e.Full != nil && e.Full.State == FullAgain:
 		f.seq = 0
-		m.retryFull(FullWaiting, fullRetryMax)
+		f.retry(FullWaiting, fullRetryMax)
 		return nil
 	case e.Full != nil:
-		m.handleProgress(session, e, asOf)
+		f.handleProgress(session, e, asOf)
 		return nil
 	case !e.Subject.Kind.inFull() || !e.Subject.Valid() || f.large.parts != nil && f.large.parts.Subject != e.Subject:
 		return errFullEvent
 	}
-	whole, err := f.large.join(e, m.deps.Full.limit)
+	whole, err := f.large.join(e, f.budget.limit)
 	if err != nil || whole == nil {
 		return err
 	}
@@ -381,77 +401,77 @@ func (m *Mirror) handleFull(session *serverSession, e Event, asOf time.Time) err
 		old = n.value
 	}
 	delete(f.doubtful, e.Subject)
-	m.upstream.floor.raise(whole.Position)
-	m.changeFull(e.Subject, old.next(whole, nil, asOf), false)
-	m.reserveFull(max(f.bytes, f.expected))
+	f.upstream.floor.raise(whole.Position)
+	f.change(e.Subject, old.next(whole, nil, asOf), false)
+	f.reserve(max(f.bytes, f.expected))
 	return nil
 }
 
-// changeFull replaces or deletes a name in memory and on disk.
-func (m *Mirror) changeFull(s Subject, now *value, scrub bool) {
-	m.relayFullChange(s, m.full.content(s), now.content)
-	m.full.set(s, now)
+// change replaces or deletes a name in memory and on disk.
+func (f *fullCopy) change(s Subject, now *value, scrub bool) {
+	f.relayChange(s, f.content(s), now.content)
+	f.set(s, now)
 	if now.absent() {
-		m.deps.Full.saved.Drop(m.cfg.Datacenter, s, scrub)
+		f.budget.saved.Drop(f.datacenter, s, scrub)
 	} else {
-		m.deps.Full.saved.Put(m.record(now, s))
+		f.budget.saved.Put(now.record(f.datacenter, s, f.clock))
 	}
 }
 
-// reserveFull reserves memory for the copy. If there is none, it gives the copy up and reports false.
-func (m *Mirror) reserveFull(bytes int) bool {
-	if m.deps.Full.resize(&m.full.reserved, bytes) {
+// reserve reserves memory for the copy. If there is none, it gives the copy up and reports false.
+func (f *fullCopy) reserve(bytes int) bool {
+	if f.budget.resize(&f.reserved, bytes) {
 		return true
 	}
-	m.dropFull(FullMemory)
-	m.stopFull(FullMemory)
+	f.drop(FullMemory)
+	f.stop(FullMemory)
 	pause := sleep.Jitter(fullMemoryRetry)
-	if m.full.dropped {
-		m.full.failures++
-		pause = sleep.Backoff(m.full.failures, fullReturnFirst, fullReturnMax)
+	if f.dropped {
+		f.failures++
+		pause = sleep.Backoff(f.failures, fullReturnFirst, fullReturnMax)
 	}
-	m.planFull(pause)
+	f.plan(pause)
 	return false
 }
 
-func (m *Mirror) handleProgress(session *serverSession, e Event, asOf time.Time) {
-	f, p := &m.full, e.Full
+func (f *fullCopy) handleProgress(session *serverSession, e Event, asOf time.Time) {
+	p := e.Full
 	if p.State.Refusal() {
 		why := FullNoRelay
 		if p.State == FullNames || p.State == FullPushes {
 			why = p.State
 		}
-		m.dropFull(why)
+		f.drop(why)
 		return
 	}
 	if len(p.Differ) > 0 {
-		f.expected = min(max(0, p.Bytes), m.deps.Full.limit+1)
+		f.expected = min(max(0, p.Bytes), f.budget.limit+1)
 		if f.proof == nil {
 			f.expected += f.expected / 8 // a copy that barely fits would soon be dropped again
 		}
-		if !m.reserveFull(max(f.bytes, f.expected)) {
+		if !f.reserve(max(f.bytes, f.expected)) {
 			return
 		}
 		f.doubt(p.Differ)
 	}
 	switch {
 	case p.State == FullLoading && len(f.asks) == 0:
-		m.sendFull(Ask{Subject: fullSubject(), Seq: f.seq, More: true})
+		f.send(Ask{Subject: fullSubject(), Seq: f.seq, More: true})
 	case p.State == FullCurrent:
 		for s := range f.doubtful {
-			m.changeFull(s, new(value), true) // the token may have lost the right to read it
+			f.change(s, new(value), true) // the token may have lost the right to read it
 		}
 		f.proof, f.whole = newValue(e.Position, session, asOf), f.versions
 		f.doubtful, f.seen, f.expected, f.failures = nil, nil, 0, 0
-		m.upstream.floor.raise(e.Position)
-		m.reserveFull(f.bytes)
-		m.saveProof()
+		f.upstream.floor.raise(e.Position)
+		f.reserve(f.bytes)
+		f.saveProof()
 		if f.dropped {
 			f.dropped = false
-			m.deps.Logger.Info("the full copy of a datacenter is current again", zap.String("datacenter", m.cfg.Datacenter))
+			f.log.Info("the full copy of a datacenter is current again", zap.String("datacenter", f.datacenter))
 		}
 	}
-	m.setFullState(p.State)
+	f.setState(p.State)
 }
 
 // doubt notes the names in the given buckets. Those that the server does not send no longer exist.

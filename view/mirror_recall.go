@@ -55,19 +55,18 @@ func (f *fullCopy) derive() *derivedNames {
 	return d
 }
 
-// copied returns what the full copy knows of a subject, which may be that it does not exist. It returns nil if the copy cannot
+// lastKnown returns what the full copy knows of a subject, which may be that it does not exist. It returns nil if the copy cannot
 // tell, or if lookups may have seen something newer.
-func (m *Mirror) copied(s Subject) *value {
-	v := m.full.value(s)
+func (f *fullCopy) lastKnown(s Subject, x *nameIndex) *value {
+	v := f.value(s)
 	if v == nil {
 		return nil
 	}
-	x := &m.index
-	seen, outdated := m.full.seen[s]
+	seen, outdated := f.seen[s]
 	switch listed := x.hashes.has(s.hash()); {
 	case outdated && (seen.Cluster != v.position.Cluster || v.position.before(seen)):
-	case m.full.names[s] == nil && v.position.before(x.dropped):
-	case v.absent() && (listed || m.full.former.Load()):
+	case f.names[s] == nil && v.position.before(x.dropped):
+	case v.absent() && (listed || f.former.Load()):
 	case !v.absent() && !listed && x.absent != nil && v.position.before(x.absent.resume()):
 	default:
 		return v
@@ -99,7 +98,7 @@ func (f *fullCopy) value(s Subject) (v *value) {
 // knownAbsent returns the proof that a name without an entry does not exist, or nil. There is none for a remote datacenter,
 // which may have registered the name since it was cut off.
 func (m *Mirror) knownAbsent(s Subject) *value {
-	if v := m.copied(s); v != nil && v.absent() && m.cfg.LostAfter == 0 {
+	if v := m.full.lastKnown(s, &m.index); v != nil && v.absent() && m.cfg.LostAfter == 0 {
 		return v
 	}
 	return nil
@@ -112,7 +111,7 @@ func (m *Mirror) recall(e *entry) {
 	if m.deps.Full == nil || e.removed || old != nil && m.upstream.current(old) {
 		return
 	}
-	v := m.copied(e.subject)
+	v := m.full.lastKnown(e.subject, &m.index)
 	switch {
 	case v == nil, old != nil && !old.resume().before(v.position):
 		return
@@ -132,7 +131,7 @@ func (m *Mirror) recall(e *entry) {
 		m.cache.mentioned.add(e.subject.hash())
 	}
 	if e.charged {
-		m.deps.Saved.Put(m.record(v, e.subject))
+		m.deps.Saved.Put(v.record(m.cfg.Datacenter, e.subject, m.deps.Clock))
 	}
 	e.wake()
 	m.relayEntry(e)

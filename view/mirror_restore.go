@@ -99,7 +99,7 @@ func (w *restoreWindow) awaitsToken(sessionCluster string) bool {
 func (m *Mirror) noteHistory(t Position) {
 	changed, replaced := m.restore.note(t)
 	if changed {
-		m.noteFullHistory()
+		m.full.noteHistory()
 	}
 	if !replaced {
 		return

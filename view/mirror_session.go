@@ -51,7 +51,7 @@ func (m *Mirror) detach() {
 // deactivate leaves the mirror without an active session. The caller holds m.mu.
 func (m *Mirror) deactivate() {
 	ended := m.upstream.deactivate()
-	m.detachFull()
+	m.full.detach()
 	m.recallAll(ended)
 	m.relaySessionLost()
 }

@@ -103,7 +103,7 @@ func (m *Mirror) retryToken() {
 func (m *Mirror) endRefusal(session *serverSession) {
 	narrow := session.unfit.Swap(false)
 	if (m.index.refused || narrow) && m.full.state == FullToken {
-		m.planFull(0)
+		m.full.plan(0)
 	}
 	m.index.refused = false
 }
@@ -138,8 +138,8 @@ func (m *Mirror) SetSecret(secret string) bool {
 	}
 	m.index.hashes, m.index.absent = nil, nil
 	m.last.Store(nil)
-	m.forgetFull()
-	m.planFull(0)
+	m.full.forget()
+	m.full.plan(0)
 	m.upstream.resubscribe(m.index.entry)
 	m.followZones()
 	m.publishAbsence()

@@ -3,6 +3,7 @@ package view
 import (
 	"time"
 
+	"consul.internal/internal/boottime"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
 )
@@ -69,10 +70,10 @@ func (r *Record) value() *value {
 }
 
 // record converts v to its persistent form.
-func (m *Mirror) record(v *value, s Subject) Record {
+func (v *value) record(datacenter string, s Subject, clock boottime.Clock) Record {
 	r := Record{
-		Datacenter: m.cfg.Datacenter, Subject: s, Position: v.position, Changed: v.changed,
-		Learned: m.deps.Clock.Wall(v.asOf), Zone: zoneOf(v.document),
+		Datacenter: datacenter, Subject: s, Position: v.position, Changed: v.changed,
+		Learned: clock.Wall(v.asOf), Zone: zoneOf(v.document),
 	}
 	if r.Zone == nil {
 		r.Changes = v.changes()

@@ -141,7 +141,7 @@ func (e *entry) endRelayed(why Event) {
 	for sub := range e.relayed {
 		s := sub.session
 		s.drop(sub)
-		_ = s.end(e.mirror.endOf(sub, why)) // if the outbox is full, the missing heartbeats end the session
+		_ = s.end(sub.endEvent(why)) // if the outbox is full, the missing heartbeats end the session
 	}
 }
 
@@ -179,11 +179,11 @@ func (m *Mirror) indexEnded() bool {
 func (m *Mirror) indexEnd(sub *relaySubscription) Event {
 	switch {
 	case m.index.refused:
-		return m.endOf(sub, endFor(ErrNoToken))
+		return sub.endEvent(endFor(ErrNoToken))
 	case m.upstream.isNarrow():
-		return m.endOf(sub, endFor(ErrOtherToken))
+		return sub.endEvent(endFor(ErrOtherToken))
 	}
-	return m.endOf(sub, Event{End: EndLimit})
+	return sub.endEvent(Event{End: EndLimit})
 }
 
 // add merges in newer changes. The latest change to each name wins.

@@ -11,7 +11,7 @@ func (s *relaySession) startFull(sub *relaySubscription, a Ask) error {
 	sub.full, sub.answered = new(fullSender), true
 	switch {
 	case f.state.Refusal():
-		sub.full.stop(s.m.fullRefusal(sub))
+		sub.full.stop(f.refusalFor(sub))
 	case f.state != FullCurrent:
 		sub.full.stop(FullWaiting)
 	case f.proof.resume().before(a.From):
@@ -31,9 +31,9 @@ func (s *relaySession) startFull(sub *relaySubscription, a Ask) error {
 	return nil
 }
 
-// fullRefusal returns what sub is told while the mirror is refused a copy. A subscriber whose token is not at fault keeps its own.
-func (m *Mirror) fullRefusal(sub *relaySubscription) FullState {
-	if m.full.state == FullToken && m.hasOtherToken(sub) {
+// refusalFor returns what sub is told while the mirror is refused a copy. A subscriber whose token is not at fault keeps its own.
+func (f *fullCopy) refusalFor(sub *relaySubscription) FullState {
+	if f.state == FullToken && sub.hasOtherToken() {
 		return FullWaiting
 	}
 	return FullNoRelay
@@ -47,23 +47,23 @@ func (s *relaySession) continueFull(a Ask) {
 	}
 }
 
-// relayFullChange records a change of the mirror's copy. It is sent when the copy is current again.
-func (m *Mirror) relayFullChange(subject Subject, old, now content) {
-	for sub := range m.full.relayed {
+// relayChange records a change of the mirror's copy. It is sent when the copy is current again.
+func (f *fullCopy) relayChange(subject Subject, old, now content) {
+	for sub := range f.relayed {
 		if sub.sending {
 			sub.full.note(subject, &old, now)
 		}
 	}
 }
 
-// relayFullState tells the subscribers of the mirror's copy about its state.
-func (m *Mirror) relayFullState() {
-	for sub := range m.full.relayed {
+// relayState tells the subscribers of the mirror's copy about its state.
+func (f *fullCopy) relayState() {
+	for sub := range f.relayed {
 		s := sub.session
-		switch state := m.full.state; {
-		case state.Refusal() && sub.full.sent != m.fullRefusal(sub):
+		switch state := f.state; {
+		case state.Refusal() && sub.full.sent != f.refusalFor(sub):
 			sub.sending = false
-			sub.full.stop(m.fullRefusal(sub))
+			sub.full.stop(f.refusalFor(sub))
 			s.mark(sub)
 		case sub.sending:
 			s.mark(sub)

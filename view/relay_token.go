@@ -44,14 +44,15 @@ func (m *Mirror) refusal(ctx context.Context, secret string) *Event {
 }
 
 // hasOtherToken reports whether a refusal of the mirror's token says nothing about that of sub.
-func (m *Mirror) hasOtherToken(sub *relaySubscription) bool {
+func (sub *relaySubscription) hasOtherToken() bool {
+	m := sub.session.m
 	return m.cfg.CheckSecret && sub.secret != m.upstream.secret
 }
 
-// endOf returns the event that ends sub because the mirror's own subscription has ended. A subscriber with another token keeps
+// endEvent returns the event that ends sub because the mirror's own subscription has ended. A subscriber with another token keeps
 // its names if the mirror's token was refused.
-func (m *Mirror) endOf(sub *relaySubscription, why Event) Event {
-	if why.End == EndDenied && why.Refused != "" && m.hasOtherToken(sub) {
+func (sub *relaySubscription) endEvent(why Event) Event {
+	if why.End == EndDenied && why.Refused != "" && sub.hasOtherToken() {
 		why = Event{End: EndUnavailable, Refused: RefusedOther}
 	}
 	why.Subject, why.Seq = sub.subject, sub.seq
