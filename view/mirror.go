@@ -107,6 +107,27 @@ type MirrorDeps struct {
 // Mirror caches the names that callers have looked up in one datacenter. It keeps them current by
 // subscribing through a Source, and serves the last known answers while disconnected. Its lookup
 // methods match those of Local.
+//
+// Between Open and Close (see phase), the connector opens one session after the other. Each takes upstream through
+// these states, and can end in any of them:
+//
+//   - Disconnected: there is no session. A lookup gets the last known answer, from its entry or from the full copy.
+//   - Connected: a session is active, and all names are subscribed to again. Its heartbeats confirm only the values
+//     that have arrived in it, so the others go on aging.
+//   - Serving: connected, and the server has answered an Ask. Only now do heartbeats confirm the datacenter for the
+//     judge and for a Relay's subscribers, and only now does the full copy subscribe.
+//   - Held: a relay refuses the names because of a token. The session stays open as the path of calls, but for names
+//     the mirror is disconnected. The session ends when the relay serves again; see mirror_hold.go.
+//
+// Four more states outlast a session:
+//
+//   - Stale: nothing has confirmed a value for MirrorConfig.StaleAfter. Lookups compute that from its age.
+//   - Lost: a remote datacenter has been stale for MirrorConfig.LostAfter, and failover passes over it; see judge.
+//   - Behind: the servers have a leader, but older data than the mirror has seen. Their heartbeats do not confirm the
+//     datacenter; see upstream.awaited.
+//   - Awaiting a restore: the servers are a new cluster, and names that it lacks stay as stale; see restoreWindow.
+//
+// The full copy has its own FullState. All parts share mu, because one event changes several of them together.
 type Mirror struct {
 	cfg  MirrorConfig // never changes; upstream has the current Secret
 	deps MirrorDeps
@@ -126,7 +147,7 @@ type Mirror struct {
 	zones  atomic.Pointer[entry] // of the list of DNS zones, or nil
 	listed atomic.Pointer[value] // the last value of such an entry, or nil
 
-	mu            sync.Mutex // guards the fields below and all entries
+	mu            sync.Mutex // guards the fields below, upstream and all entries
 	entries       map[Subject]*entry
 	pending       map[*entry]struct{} // entries awaiting their first answer
 	index         nameIndex
@@ -139,8 +160,7 @@ type Mirror struct {
 	unserved      error     // why the last server could not serve the token; nil once a server has served it
 	unservedAt    time.Time
 	rightsVersion uint64 // incremented by each Relay.Reauthorize call
-	open          bool
-	opened        bool
+	phase         phase
 	stats         MirrorStats
 	limitLog      logx.Throttle
 	unservedLog   logx.Throttle
@@ -151,6 +171,15 @@ type Mirror struct {
 	lastZones     sync.Map // see LastZone
 	hadZones      bool     // there may be entries of DNS zones
 }
+
+// phase says how far a Mirror is in its life cycle.
+type phase uint8
+
+const (
+	phaseNew    phase = iota // a Relay already accepts sessions
+	phaseOpen                // the only phase in which lookups add names
+	phaseClosed              // known names are still answered
+)
 
 // MirrorStats is a snapshot of a Mirror's state. Sessions and the fields after it are cumulative
 // counters.
@@ -247,11 +276,11 @@ func NewMirror(cfg MirrorConfig, deps MirrorDeps) (*Mirror, error) {
 // Open loads the saved names and starts connecting to a server in the background.
 func (m *Mirror) Open(context.Context) error {
 	m.mu.Lock()
-	if m.opened {
+	if m.phase != phaseNew {
 		m.mu.Unlock()
 		return fault.Newf(fault.Invalid, "bug: the view.Mirror of datacenter %s is already open", m.cfg.Datacenter)
 	}
-	m.opened, m.open = true, true
+	m.phase = phaseOpen
 	m.judge.open(m.deps.Verdict)
 	excess := m.load()
 	m.restore.noteAccepted(m.upstream.floor.Cluster)
@@ -271,7 +300,9 @@ func (m *Mirror) Open(context.Context) error {
 // Close ends the session and unblocks waiting lookups. Cached names can still be looked up.
 func (m *Mirror) Close() error {
 	m.mu.Lock()
-	m.open = false
+	if m.phase == phaseOpen {
+		m.phase = phaseClosed
+	}
 	relayed := slices.Collect(maps.Keys(m.relaySessions))
 	m.mu.Unlock()
 	m.end()

@@ -174,7 +174,7 @@ func (m *Mirror) Forget() {
 func (m *Mirror) want(s Subject) (*entry, error) {
 	e := m.entries[s]
 	if e == nil {
-		if !m.open {
+		if m.phase != phaseOpen {
 			return nil, m.errUnknown(s, "the agent is starting or shutting down")
 		}
 		if len(m.pending) >= m.cfg.Pending && !m.dropPending() {

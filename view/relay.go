@@ -41,7 +41,7 @@ func (r *Relay) Subscribe(ctx context.Context, limit *Detour, wake func()) (Subs
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch session := m.upstream.path(); {
-	case m.life.Err() != nil, m.opened && !m.open:
+	case m.life.Err() != nil, m.phase == phaseClosed:
 		return nil, errFeedClosed
 	case s.server && session == nil:
 		return nil, errNotDirect
