@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/internal/fault"
 	"consul.internal/model/changefeed"
 )
 
@@ -29,7 +28,6 @@ type feedSubscription struct {
 	subscription
 	session *feedSession
 	ended   bool
-	secret  string
 	filter  Filter
 	revised bool // the filter has changed since the last event
 	service *Service
@@ -37,8 +35,7 @@ type feedSubscription struct {
 	sent    any    // the version that was sent last; see change.to
 	index   uint64 // position up to which name index changes have been sent
 
-	full   *fullSender // for KindFull
-	server bool        // Ask.Server
+	server bool // Ask.Server
 }
 
 // Send starts, replaces or stops a subscription, as the Ask requests.
@@ -56,7 +53,7 @@ func (s *feedSession) Send(a Ask) error {
 		return s.cause()
 	}
 	if !a.Subject.Valid() {
-		return fault.Newf(fault.Invalid, "an agent subscribed to %.100q, which is not a valid service, node or address", a.Subject.String())
+		return errInvalidSubject(a.Subject)
 	}
 	if a.More {
 		s.continueFull(a)
@@ -79,10 +76,7 @@ func (s *feedSession) Send(a Ask) error {
 	if len(s.subscriptions) >= f.cfg.Subjects {
 		return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})
 	}
-	sub := &feedSubscription{
-		subscription: subscription{subject: a.Subject, seq: a.Seq, from: a.From, whole: a.Whole, sum: a.Sum},
-		session:      s, secret: a.Secret, filter: filter,
-	}
+	sub := &feedSubscription{subscription: newSubscription(a), session: s, filter: filter}
 	s.subscriptions[a.Subject] = sub
 	if f.subscriptions[a.Subject] == nil {
 		f.subscriptions[a.Subject] = map[*feedSubscription]struct{}{}
@@ -189,16 +183,8 @@ func (s *feedSession) Next(beat bool) (e Event, ok bool, again time.Time, err er
 	if beat {
 		s.markNames() // a heartbeat implies that the name index is current too
 	}
-	for {
-		if e, ok := s.due(now, beat, s.heartbeat); ok {
-			return e, true, time.Time{}, nil
-		}
-		beat = false // due has queued the heartbeat
-		sub, ok := s.take()
-		if !ok {
-			break
-		}
-		s.parts = s.events(sub)
+	if e, ok := s.next(now, beat, s.heartbeat, s.events); ok {
+		return e, true, time.Time{}, nil
 	}
 	for _, sub := range s.waiting {
 		if again.IsZero() || sub.deadline.Before(again) {
@@ -454,9 +440,6 @@ func (s *feedSession) cause() error {
 }
 
 var errSessionClosed = errors.New("the agent's stream of catalog updates is closed")
-
-// Done implements Subscriber.
-func (s *feedSession) Done() <-chan struct{} { return s.ended }
 
 // Refused implements Subscriber. It returns an error after the Feed was closed.
 func (s *feedSession) Refused() error {

@@ -11,12 +11,22 @@ import (
 type subscription struct {
 	subject  Subject
 	seq      uint64
-	from     Position  // the subscriber's starting position; used until the first event is sent
-	sum      uint64    // Ask.Sum; used until the first event is sent
-	deadline time.Time // when to stop waiting for this server to catch up with the subscriber
-	whole    bool      // the subscriber has no content, so its position is only a lower bound
-	answered bool      // the first event has been sent
+	secret   string
+	full     *fullSender // for KindFull
+	from     Position    // the subscriber's starting position; used until the first event is sent
+	sum      uint64      // Ask.Sum; used until the first event is sent
+	deadline time.Time   // when to stop waiting for this server to catch up with the subscriber
+	whole    bool        // the subscriber has no content, so its position is only a lower bound
+	answered bool        // the first event has been sent
 	queued   bool
+}
+
+func newSubscription(a Ask) subscription {
+	return subscription{subject: a.Subject, seq: a.Seq, secret: a.Secret, from: a.From, whole: a.Whole, sum: a.Sum}
+}
+
+func errInvalidSubject(s Subject) error {
+	return fault.Newf(fault.Invalid, "an agent subscribed to %.100q, which is not a valid service, node or address", s.String())
 }
 
 func (t *subscription) base() *subscription { return t }
@@ -50,6 +60,9 @@ type outbox[T interface {
 	beat    *pendingBeat
 	beatNow bool // send a heartbeat without waiting for the next interval
 }
+
+// Done implements Subscriber.
+func (o *outbox[T]) Done() <-chan struct{} { return o.ended }
 
 // mark queues a subject whose content may have changed.
 func (o *outbox[T]) mark(t T) {
@@ -87,6 +100,22 @@ func (o *outbox[T]) end(e Event) error {
 	o.ends = append(o.ends, e)
 	o.wake()
 	return nil
+}
+
+// next returns the next event, if there is one. It calls events for one marked subject after the other, until one has
+// something to send. See due for beat and pulse.
+func (o *outbox[T]) next(now time.Time, beat bool, pulse func(time.Time) *pendingBeat, events func(T) []Event) (Event, bool) {
+	for {
+		if e, ok := o.due(now, beat, pulse); ok {
+			return e, true
+		}
+		beat = false // due has queued the heartbeat
+		t, ok := o.take()
+		if !ok {
+			return Event{}, false
+		}
+		o.parts = events(t)
+	}
 }
 
 // due returns the next event that takes priority over marked subjects: a subscription end, part

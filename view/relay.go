@@ -59,12 +59,10 @@ func (r *Relay) Subscribe(ctx context.Context, limit *Detour, wake func()) (Subs
 type relaySubscription struct {
 	subscription
 	session     *relaySession
-	secret      string
 	entry       *entry // nil for the name index and for KindFull
 	unconfirmed bool   // answered earlier, but not reconfirmed since the mirror reconnected
 	last        *value
 	index       indexChanges // unsent changes to the name index
-	full        *fullSender  // for KindFull
 	sending     bool         // for KindFull: changes are noted
 }
 

@@ -40,7 +40,7 @@ func (s *relaySession) Send(a Ask) error {
 		return s.cause()
 	}
 	if !a.Subject.Valid() {
-		return fault.Newf(fault.Invalid, "an agent subscribed to %.100q, which is not a valid service, node or address", a.Subject.String())
+		return errInvalidSubject(a.Subject)
 	}
 	if a.More {
 		s.continueFull(a)
@@ -62,10 +62,7 @@ func (s *relaySession) Send(a Ask) error {
 	if len(s.subscriptions) >= s.cfg.Subjects {
 		return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})
 	}
-	sub := &relaySubscription{
-		subscription: subscription{subject: a.Subject, seq: a.Seq, from: a.From, whole: a.Whole, sum: a.Sum},
-		session:      s, secret: a.Secret,
-	}
+	sub := &relaySubscription{subscription: newSubscription(a), session: s}
 	if a.Subject.Kind == KindFull {
 		return s.startFull(sub, a)
 	}
@@ -123,19 +120,15 @@ func (s *relaySession) Next(beat bool) (e Event, ok bool, again time.Time, err e
 		return Event{}, false, time.Time{}, s.cause()
 	}
 	now := m.deps.Clock.Now()
-	for {
-		if e, ok := s.due(now, beat, s.heartbeat); ok {
-			s.noteSent(e)
-			return e, true, time.Time{}, nil
-		}
-		beat = false // due has queued the heartbeat
-		sub, ok := s.take()
-		if !ok {
-			return Event{}, false, time.Time{}, nil
-		}
-		s.parts = s.events(sub, now)
+	e, ok = s.next(now, beat, s.heartbeat, func(sub *relaySubscription) []Event {
+		events := s.events(sub, now)
 		s.deferred = s.deferred || !sub.answered
+		return events
+	})
+	if ok {
+		s.noteSent(e)
 	}
+	return e, ok, time.Time{}, nil
 }
 
 func (s *relaySession) noteSent(e Event) {
@@ -297,9 +290,6 @@ func (s *relaySession) cause() error {
 	}
 	return errSessionClosed
 }
-
-// Done implements Subscriber.
-func (s *relaySession) Done() <-chan struct{} { return s.ended }
 
 // Refused implements Subscriber.
 func (s *relaySession) Refused() error {
