@@ -118,11 +118,11 @@ func (u *update) change(c changefeed.Change) {
 			u.setRules(EndpointsSubject(m.Service), nil)
 		}
 	case changefeed.DocumentSet:
-		if sound(c) {
+		if validChange(c) {
 			u.documents[documentSubject(c.Document)] = c.Document
 		}
 	case changefeed.DocumentGone:
-		if sound(c) {
+		if validChange(c) {
 			u.documents[documentSubject(c.Document)] = nil
 		}
 	}

@@ -183,7 +183,7 @@ type touched struct {
 func (f *Feed) touch(b changefeed.Batch) *touched {
 	t := &touched{present: map[Subject]bool{}}
 	for _, c := range b.Changes {
-		if !sound(c) {
+		if !validChange(c) {
 			continue
 		}
 		switch c.Op {

@@ -366,13 +366,13 @@ func (s *feedSession) mustForget(sub *feedSubscription) bool {
 // position belongs to another history.
 func (s *feedSession) resumes(sub *feedSubscription) bool {
 	// With ACL filtering, the old content may omit names that have since become readable.
-	return s.feed.deps.FilterFor == nil && !sub.whole && sub.sum == 0 && sub.from.Cluster != "" &&
+	return s.feed.deps.FilterFor == nil && !sub.complete && sub.sum == 0 && sub.from.Cluster != "" &&
 		sub.from.sameLife(s.feed.life) && sub.from.Index >= s.feed.ring.floor
 }
 
 // hasSum reports whether a subscriber has sent the fingerprint of content from this epoch.
 func (s *feedSession) hasSum(sub *feedSubscription) bool {
-	return sub.sum != 0 && !sub.whole && sub.from.sameLife(s.feed.life)
+	return sub.sum != 0 && !sub.complete && sub.from.sameLife(s.feed.life)
 }
 
 // upToDate reports whether a reconnecting subscriber already has the change at the given index.

@@ -218,7 +218,7 @@ type entry struct {
 	reserved bool          // holds a subscription slot in the budget; if false, unsubscribes after the first answer
 	removed  bool          // no longer in the mirror
 	charged  bool          // counts against the budget's name and byte limits, and is saved to disk
-	hurried  bool          // the datacenter is lost, and the relay has yet to say whether it knows the name
+	noWait   bool          // the datacenter is lost, and the relay has yet to say whether it knows the name
 	queued   bool          // in the outbox
 	stop     bool          // the server still has a subscription that must be ended
 	seq      uint64        // sequence number of the entry's Ask in this session; 0 if none was sent

@@ -6,8 +6,8 @@ const (
 	// maxWait is the longest wait for a name that is not in memory. It is just under the 500 ms that a DNS
 	// query may take, leaving slack for a busy machine.
 	maxWait = 450 * time.Millisecond
-	// hurriedWait is the longest wait for a relay to answer a name of a lost datacenter, or to say that it cannot.
-	hurriedWait = 250 * time.Millisecond
+	// noWaitTimeout is the longest wait for a relay to answer a name of a lost datacenter, or to say that it cannot.
+	noWaitTimeout = 250 * time.Millisecond
 	// waitSlack is added to the round trips that a lookup waits for.
 	waitSlack = 10 * time.Millisecond
 )
@@ -53,8 +53,8 @@ func (m *Mirror) waitUntil(e *entry, began time.Time) time.Time {
 		return began.Add(max(m.cfg.Wait, m.distance.allowance()))
 	case !m.upstream.connected(), !m.cfg.Relayed && !m.upstream.serving():
 		return began
-	case e.hurried && e.value.Load() == nil:
-		return e.since.Add(hurriedWait)
+	case e.noWait && e.value.Load() == nil:
+		return e.since.Add(noWaitTimeout)
 	case e.value.Load() == nil:
 		return e.since.Add(m.distance.allowance())
 	}

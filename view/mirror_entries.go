@@ -392,7 +392,7 @@ func (m *Mirror) subscribe(e *entry) {
 		m.warnLimit()
 	}
 	now, session := time.Now(), m.upstream.session.Load()
-	e.hurried = m.cfg.Relayed && session != nil && session.full && m.judge.verdict(m.deps.Clock.At(now)).Lost
+	e.noWait = m.cfg.Relayed && session != nil && session.full && m.judge.verdict(m.deps.Clock.At(now)).Lost
 	e.renewed.Store(now.UnixNano())
 	e.subscribed.Store(true)
 	m.upstream.enqueue(e)

@@ -76,7 +76,7 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 	if en == nil || en.seq == 0 || en.seq != e.Seq {
 		return nil, nil // the event belongs to a superseded Ask
 	}
-	en.hurried = false
+	en.noWait = false
 	if e.Unknown {
 		en.wake()
 		return nil, nil
@@ -91,37 +91,37 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 	}
 	own := cmp.Or(m.deps.Own, m)
 	own.restore.noteAccepted(own.upstream.cluster())
-	whole, err := en.join(e, m.deps.Budget.cfg.Bytes)
+	complete, err := en.join(e, m.deps.Budget.cfg.Bytes)
 	if err != nil {
 		m.stats.Dropped++
 	}
-	if err != nil || whole == nil {
+	if err != nil || complete == nil {
 		return nil, err
 	}
 	if en == m.index.entry {
 		m.endRefusal(session)
-		return nil, m.handleIndex(session, whole, asOf)
+		return nil, m.handleIndex(session, complete, asOf)
 	}
 	if e.Subject.Kind == KindZone {
-		if whole, err = m.patch(en, cmp.Or(en.actual, en.value.Load()), whole); whole == nil {
+		if complete, err = m.patch(en, cmp.Or(en.actual, en.value.Load()), complete); complete == nil {
 			return nil, err
 		}
 	}
 	old := en.value.Load()
-	if old == nil && whole.Position.before(en.floor) || old != nil && whole.Position.before(old.resume()) {
+	if old == nil && complete.Position.before(en.floor) || old != nil && complete.Position.before(old.resume()) {
 		m.stats.Dropped++
 		return nil, fault.Newf(fault.Unavailable,
 			"the server has an older state of %s than this agent, which tries another server", e.Subject)
 	}
-	m.upstream.floor.raise(whole.Position)
+	m.upstream.floor.raise(complete.Position)
 	if m.index.refused || m.upstream.isNarrow() { // the token is accepted now
 		m.upstream.resubscribe(m.index.entry)
 		m.endRefusal(session)
 	}
-	if old != nil && old.position.sameLife(whole.Position) { // the server's state is no older than this one, whatever it knows of its age
+	if old != nil && old.position.sameLife(complete.Position) { // the server's state is no older than this one, whatever it knows of its age
 		asOf = later(asOf, old.confirmed())
 	}
-	now := cmp.Or(en.actual, old).next(whole, session, asOf)
+	now := cmp.Or(en.actual, old).next(complete, session, asOf)
 	if now.lacks(old) && m.restore.mustKeep(en) {
 		en.actual = now
 		m.keep(en)
@@ -254,7 +254,7 @@ func (m *Mirror) loseIndex() {
 func (en *entry) join(e Event, limit int) (*Event, error) {
 	weight := 8 * (len(e.Added) + len(e.Removed))
 	for _, c := range e.Changes {
-		if !sound(c) || !belongs(c, e.Subject) {
+		if !validChange(c) || !belongs(c, e.Subject) {
 			return nil, fault.Newf(fault.Invalid, "the server sent an invalid change of %s; this agent tries another server", e.Subject)
 		}
 		weight += weigh(c)
@@ -282,7 +282,7 @@ func (en *entry) join(e Event, limit int) (*Event, error) {
 	return p, nil
 }
 
-// belongs reports whether a sound change belongs to a subject.
+// belongs reports whether a valid change belongs to a subject.
 func belongs(c changefeed.Change, s Subject) bool {
 	switch s.Kind {
 	case KindService:

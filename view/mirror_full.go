@@ -66,7 +66,7 @@ type fullCopy struct {
 	names    map[Subject]*fullName
 	sums     [fullBuckets]uint64
 	proof    *value // says when the copy was last complete, or is nil; it has a session while the state is FullCurrent
-	whole    uint64 // versions at proof
+	complete uint64 // versions at proof
 	versions uint64 // sum of the versions of all names
 	derived  *derivedNames
 	seen     map[Subject]Position // lookups have seen the name at this position, so an older copy must not answer
@@ -181,7 +181,7 @@ func (f *fullCopy) load(date func(*value)) (complete *value) {
 		}
 	}
 	if proof != nil && proof.Changed == f.versions {
-		f.proof, f.whole = newValue(proof.Position, nil, proof.Learned), proof.Changed
+		f.proof, f.complete = newValue(proof.Position, nil, proof.Learned), proof.Changed
 		date(f.proof)
 		complete = f.proof
 	}
@@ -195,7 +195,7 @@ func (f *fullCopy) load(date func(*value)) (complete *value) {
 func (f *fullCopy) saveProof() {
 	if f.proof != nil {
 		f.budget.saved.Put(Record{
-			Datacenter: f.datacenter, Subject: fullSubject(), Position: f.proof.resume(), Changed: f.whole,
+			Datacenter: f.datacenter, Subject: fullSubject(), Position: f.proof.resume(), Changed: f.complete,
 			Learned: f.clock.Wall(f.proof.confirmed()),
 		})
 	}
@@ -392,8 +392,8 @@ func (f *fullCopy) handle(session *serverSession, e Event, asOf time.Time) error
 	case !e.Subject.Kind.inFull() || !e.Subject.Valid() || f.large.parts != nil && f.large.parts.Subject != e.Subject:
 		return errFullEvent
 	}
-	whole, err := f.large.join(e, f.budget.limit)
-	if err != nil || whole == nil {
+	complete, err := f.large.join(e, f.budget.limit)
+	if err != nil || complete == nil {
 		return err
 	}
 	var old *value
@@ -401,8 +401,8 @@ func (f *fullCopy) handle(session *serverSession, e Event, asOf time.Time) error
 		old = n.value
 	}
 	delete(f.doubtful, e.Subject)
-	f.upstream.floor.raise(whole.Position)
-	f.change(e.Subject, old.next(whole, nil, asOf), false)
+	f.upstream.floor.raise(complete.Position)
+	f.change(e.Subject, old.next(complete, nil, asOf), false)
 	f.reserve(max(f.bytes, f.expected))
 	return nil
 }
@@ -461,7 +461,7 @@ func (f *fullCopy) handleProgress(session *serverSession, e Event, asOf time.Tim
 		for s := range f.doubtful {
 			f.change(s, new(value), true) // the token may have lost the right to read it
 		}
-		f.proof, f.whole = newValue(e.Position, session, asOf), f.versions
+		f.proof, f.complete = newValue(e.Position, session, asOf), f.versions
 		f.doubtful, f.seen, f.expected, f.failures = nil, nil, 0, 0
 		f.upstream.floor.raise(e.Position)
 		f.reserve(f.bytes)

@@ -86,7 +86,7 @@ func (f *fullCopy) value(s Subject) (v *value) {
 			v.learned = n.learned
 		}
 		v.content, v.changed = n.content, n.changed
-	case v != nil && s.Kind == KindAddress && f.versions == f.whole: // half a transfer could give a state that never existed
+	case v != nil && s.Kind == KindAddress && f.versions == f.complete: // half a transfer could give a state that never existed
 		a, _ := parseAddr(s.Name) // the subject is valid
 		v.address = f.derive().addrs[a]
 	case !s.Kind.inFull():

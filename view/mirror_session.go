@@ -73,7 +73,7 @@ func (m *Mirror) nextAsk() (Ask, bool) {
 	if m.measures(e) {
 		e.asked = time.Now()
 	}
-	a := Ask{Subject: e.subject, Secret: m.upstream.secret, Seq: e.seq, Hurry: e.hurried}
+	a := Ask{Subject: e.subject, Secret: m.upstream.secret, Seq: e.seq, Hurry: e.noWait}
 	switch e {
 	case m.reach.entry:
 		a.From, a.Whole = m.reach.from(m.upstream.session.Load()), true

@@ -16,13 +16,13 @@ type subscription struct {
 	from     Position    // the subscriber's starting position; used until the first event is sent
 	sum      uint64      // Ask.Sum; used until the first event is sent
 	deadline time.Time   // when to stop waiting for this server to catch up with the subscriber
-	whole    bool        // the subscriber has no content, so its position is only a lower bound
+	complete bool        // the subscriber has no content, so it needs all of it and its position is only a lower bound
 	answered bool        // the first event has been sent
 	queued   bool
 }
 
 func newSubscription(a Ask) subscription {
-	return subscription{subject: a.Subject, seq: a.Seq, secret: a.Secret, from: a.From, whole: a.Whole, sum: a.Sum}
+	return subscription{subject: a.Subject, seq: a.Seq, secret: a.Secret, from: a.From, complete: a.Whole, sum: a.Sum}
 }
 
 func errInvalidSubject(s Subject) error {

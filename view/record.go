@@ -42,7 +42,7 @@ func (r *Record) Sound() bool {
 		return false
 	}
 	for _, c := range r.Changes {
-		if !sound(c) || !belongs(c, r.Subject) || !c.Op.Sets() {
+		if !validChange(c) || !belongs(c, r.Subject) || !c.Op.Sets() {
 			return false
 		}
 	}

@@ -171,7 +171,7 @@ func (s *relaySession) current(sub *relaySubscription, now time.Time) *value {
 	if connected && !m.upstream.current(v) {
 		return nil // the active session will soon confirm or replace v
 	}
-	if sub.answered || !v.resume().before(sub.from) || sub.entry == nil && sub.whole {
+	if sub.answered || !v.resume().before(sub.from) || sub.entry == nil && sub.complete {
 		return v
 	}
 	if !connected {
@@ -208,7 +208,7 @@ func (s *relaySession) events(sub *relaySubscription, now time.Time) []Event {
 	}
 	same := last != nil && last.content == v.content
 	switch {
-	case first && !sub.whole && sub.sum != 0 && sub.from.sameLife(v.position) && sub.sum == sub.entry.sumOf(v.service):
+	case first && !sub.complete && sub.sum != 0 && sub.from.sameLife(v.position) && sub.sum == sub.entry.sumOf(v.service):
 		e.Changes = v.service.unchanged()
 	case !first && same && last.position.sameLife(v.position):
 		return nil // unchanged; heartbeats keep the subscriber's copy fresh

@@ -269,9 +269,9 @@ type LaterError struct {
 func (e *LaterError) Error() string { return e.Err.Error() }
 func (e *LaterError) Unwrap() error { return e.Err }
 
-// sound reports whether every pointer that readers dereference is non-nil in c, which may come
+// validChange reports whether every pointer that readers dereference is non-nil in c, which may come
 // from another process.
-func sound(c changefeed.Change) bool {
+func validChange(c changefeed.Change) bool {
 	switch c.Op {
 	case changefeed.NodeSet, changefeed.NodeGone:
 		return c.Node != nil

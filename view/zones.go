@@ -123,7 +123,7 @@ func PatchChanges(p *dnszone.Patch) (changes []changefeed.Change) {
 	return changes
 }
 
-// Patched returns a zone, which may be nil, after sound changes of its subject. It is the inverse of PatchChanges.
+// Patched returns a zone, which may be nil, after valid changes of its subject. It is the inverse of PatchChanges.
 func Patched(z *dnszone.Zone, changes []changefeed.Change) (*dnszone.Zone, error) {
 	if len(changes) == 0 {
 		return nil, nil
