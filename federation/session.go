@@ -141,7 +141,7 @@ func (s trackedSession) Close() error {
 	if s.link.route.relay {
 		s.link.r.relayHistory.removeSource(s.link)
 	}
-	return s.link.close(s.Session, push.Responsive(s.Session))
+	return s.link.close(s.Session, s.Responsive())
 }
 
 func (s trackedSession) Peer() view.Peer {

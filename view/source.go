@@ -231,8 +231,14 @@ type Session interface {
 	// Ping asks for a heartbeat now. It does nothing if the transport cannot ask.
 	Ping() error
 	Peer() Peer
+	// Responsive reports whether the session is on a shared connection whose heartbeats arrive. The end of such a session
+	// says nothing about the server's other sessions.
+	Responsive() bool
 	Close() error
 }
+
+// Responsive reports false, because the connection of a stream has no heartbeats.
+func (streamSession) Responsive() bool { return false }
 
 // Peer describes the server at the other end of a Session. What the transport does not know is zero.
 type Peer struct {

@@ -84,6 +84,9 @@ func (p *polled) Ping() error { return nil }
 
 func (p *polled) Peer() Peer { return Peer{Full: true, Zones: true} }
 
+// Responsive reports false, because there is no connection.
+func (p *polled) Responsive() bool { return false }
+
 // sessionOf converts p to a Session, avoiding a typed nil when err is non-nil.
 func sessionOf(p *polled, err error) (Session, error) {
 	if err != nil {

@@ -157,6 +157,9 @@ func (s *Session) Ping() error { return s.write(make([]byte, lengthSize)) }
 // Peer returns what the handshake has shown. Only the dialer knows the rest.
 func (s *Session) Peer() view.Peer { return view.Peer{Full: s.full, Zones: s.zones} }
 
+// Responsive reports false, because the session has its own connection.
+func (s *Session) Responsive() bool { return false }
+
 // Recv waits for the next event.
 func (s *Session) Recv() (view.Event, error) {
 	data, err := s.readAnsweringPings()

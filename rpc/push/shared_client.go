@@ -376,14 +376,9 @@ func (s *sharedSession) close(why error) {
 	}
 }
 
-// Responsive reports whether s is on a shared connection whose heartbeats arrive. The end of such a session says nothing
-// about the server's other sessions.
-func Responsive(s view.Session) bool {
-	shared, ok := s.(*sharedSession)
-	if !ok {
-		return false
-	}
-	shared.client.mu.Lock()
-	defer shared.client.mu.Unlock()
-	return shared.client.responsive()
+// Responsive reports whether the heartbeats of the shared connection arrive.
+func (s *sharedSession) Responsive() bool {
+	s.client.mu.Lock()
+	defer s.client.mu.Unlock()
+	return s.client.responsive()
 }

@@ -348,7 +348,7 @@ func TestSessionsEndAlone(t *testing.T) {
 		a, b := h.subscribe(0), h.subscribe(1)
 		ended, other := h.follow(a), h.follow(b)
 		h.sites[0].feed.Close()
-		if err := ended.after(interval).err; !errors.Is(err, fault.Unavailable) || !push.Responsive(a) || other.after(0).err != nil {
+		if err := ended.after(interval).err; !errors.Is(err, fault.Unavailable) || !a.Responsive() || other.after(0).err != nil {
 			t.Errorf("after the end of one session: %v, and %v for the other", err, other.after(0).err)
 		}
 		b.Close()
@@ -370,7 +370,7 @@ func TestSilentConnectionIsReplaced(t *testing.T) {
 		s := h.subscribe(0)
 		old := h.follow(s)
 		h.cut.Store(1)
-		if old.after(time.Second); push.Responsive(s) {
+		if old.after(time.Second); s.Responsive() {
 			t.Error("a silent connection is responsive")
 		}
 		if h.follow(h.subscribe(1)).after(interval).index != 1 || old.after(0).err == nil {

@@ -11,12 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.uber.org/zap/zaptest"
+
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/view"
 	"consul.internal/view/datacenters"
-	"go.uber.org/zap/zaptest"
 )
 
 // remote is a remote datacenter.
@@ -49,6 +50,8 @@ func position() view.Position { return view.Position{Cluster: "c", Epoch: 1, Ind
 func (s *session) Ping() error { return nil }
 
 func (s *session) Peer() view.Peer { return view.Peer{} }
+
+func (s *session) Responsive() bool { return false }
 
 func (s *session) Send(a view.Ask) error {
 	if a.Subject.Kind == view.KindIndex && len(s.r.services) == 0 {
