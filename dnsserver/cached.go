@@ -10,7 +10,6 @@ import (
 
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/recurse"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
 	"consul.internal/view"
@@ -110,7 +109,7 @@ func (s *Server) followZones() {
 	var known map[string]dnszone.Listed
 	for {
 		pending := r.zones.Load()
-		list := zone.RecordsOf(s.deps.Source).Zones(s.fast.noWait)
+		list := s.deps.Source.Zones(s.fast.noWait)
 		var retry <-chan time.Time
 		if list.Unknown() { // nothing reports the end of a replay
 			retry = time.After(time.Second)

@@ -117,7 +117,7 @@ func (x *resolution) addSource(ctx context.Context, src zone.Source, s *Explaine
 		return
 	}
 	s.Source, s.Zone = dnszone.FromWritable, dnszone.Display(apex)
-	if z, _, _ := zone.RecordsOf(src).Zone(ctx, apex, apex); z != nil { // a.Err has the error
+	if z, _, _ := src.Zone(ctx, apex, apex); z != nil { // a.Err has the error
 		s.Source = dnszone.StepSource(z.Settings.Type())
 	}
 }

@@ -11,20 +11,20 @@ import (
 	"consul.internal/view"
 )
 
-// Zones implements zone.Records.
+// Zones implements zone.Source.
 func (r *recorder) Zones(ctx context.Context) *dnszone.List {
 	r.dependOn(&r.seen, view.ZonesSubject())
-	return zone.RecordsOf(r.Source).Zones(ctx)
+	return r.Source.Zones(ctx)
 }
 
-// Zone implements zone.Records. A change of one record thus leaves the answers for the zone's other names valid.
+// Zone implements zone.Source. A change of one record thus leaves the answers for the zone's other names valid.
 func (r *recorder) Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error) {
 	r.dependOn(&r.seen, view.RecordSubject(name))
 	r.dependOn(&r.serials, view.SerialSubject(apex))
 	lookups, found := r.lookups, r.found // these describe the catalog
 	defer func() { r.lookups, r.found = lookups, found }()
 	z, st, err := record(r, "", view.ZoneSubject(apex), func() (*dnszone.Zone, view.State, error) {
-		return zone.RecordsOf(r.Source).Zone(ctx, apex, name)
+		return r.Source.Zone(ctx, apex, name)
 	})
 	if z != nil && z.Settings.Type() == dnszone.Secondary && !st.Stale { // no event announces the expiry
 		r.mu.Lock()

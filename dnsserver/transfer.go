@@ -12,7 +12,6 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/dnsserver/transfer"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/metrics"
 	"consul.internal/model/dnszone"
 )
@@ -81,7 +80,7 @@ func (s *Server) refuseTransfer(m *dns.Msg, req []byte, from client) *dns.Msg {
 	ctx, cancel := context.WithTimeout(s.ctx, cfg.Limits.RemoteTimeout)
 	defer cancel()
 	name, domain := dns.CanonicalName(m.Question[0].Name), dns.CanonicalName(strings.TrimPrefix(cfg.Domain, "."))
-	if transfer.ZoneAround(zone.RecordsOf(s.deps.Source).Zones(ctx), name, domain) == "" {
+	if transfer.ZoneAround(s.deps.Source.Zones(ctx), name, domain) == "" {
 		return nil
 	}
 	if s.transferLog.Allow(time.Minute) {

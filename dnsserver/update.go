@@ -15,7 +15,6 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/dnsserver/limit"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/audit"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
@@ -78,7 +77,7 @@ func (s *Server) updatable() *dnszone.List {
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, s.live.Load().cfg.Limits.RemoteTimeout)
 	defer cancel()
-	return zone.RecordsOf(s.deps.Source).Zones(ctx)
+	return s.deps.Source.Zones(ctx)
 }
 
 // beginsUpdate reports whether the next message of a connection is an update that may be forwarded.
@@ -194,7 +193,7 @@ func (s *Server) awaitZone(apex string, index uint64) {
 	ctx, cancel := context.WithTimeout(s.ctx, updateWait)
 	defer cancel()
 	for n := 1; ctx.Err() == nil; n++ {
-		if z, _, _ := zone.RecordsOf(s.deps.Source).Zone(ctx, apex, apex); z != nil && z.ModifyIndex >= index {
+		if z, _, _ := s.deps.Source.Zone(ctx, apex, apex); z != nil && z.ModifyIndex >= index {
 			return
 		}
 		sleep.For(ctx, sleep.Doubled(n, time.Millisecond, 20*time.Millisecond))

@@ -168,7 +168,7 @@ type Mirror struct {
 	relaySessions map[*relaySession]struct{} // sessions of the mirror's Relay
 	eager         map[*entry]bool            // DNS zones that are pinned by keepZones
 	zonesAsked    time.Time
-	lastZones     sync.Map // see LastZone
+	lastZones     sync.Map // see lastZone
 	hadZones      bool     // there may be entries of DNS zones
 }
 

@@ -3,6 +3,7 @@ package view
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"consul.internal/internal/fault"
@@ -75,13 +76,48 @@ func (l *Local) Zones(context.Context) *dnszone.List {
 	return readable
 }
 
-// LastZone returns a DNS zone whatever the token's rights are, or nil. It tells which names of a zone that falls through are public.
-func (l *Local) LastZone(apex string) *dnszone.Zone {
+// Zone returns the DNS zone with the given apex, or nil. All its names come together. While the token is refused, it returns
+// the last copy with the error.
+func (l *Local) Zone(ctx context.Context, apex, _ string) (*dnszone.Zone, State, error) {
+	return lookupZone(ctx, l, apex)
+}
+
+// Zone is like Local.Zone, and subscribes to the zone if necessary.
+func (m *Mirror) Zone(ctx context.Context, apex, _ string) (*dnszone.Zone, State, error) {
+	return lookupZone(ctx, m, apex)
+}
+
+// zoneView is a Local or a Mirror.
+type zoneView interface {
+	Document(ctx context.Context, datacenter string, s Subject) (*changefeed.Document, State, error)
+	lastZone(apex string) *dnszone.Zone
+}
+
+func lookupZone(ctx context.Context, v zoneView, apex string) (*dnszone.Zone, State, error) {
+	d, st, err := v.Document(ctx, "", ZoneSubject(apex))
+	if errors.Is(err, ErrNoRights) {
+		if last := v.lastZone(apex); last != nil && !last.Empty() {
+			return last, st, err
+		}
+	}
+	if d == nil || d.Zone == nil {
+		return nil, st, err
+	}
+	expired, unready := d.Zone.Readiness()
+	if unready != nil {
+		return nil, st, unready
+	}
+	st.Stale = st.Stale || expired
+	return d.Zone, st, err
+}
+
+// lastZone returns a DNS zone whatever the token's rights are, or nil. It tells which names of a zone that falls through are public.
+func (l *Local) lastZone(apex string) *dnszone.Zone {
 	return zoneOf(l.dir.documents.load(ZoneSubject(apex)))
 }
 
-// LastZone returns the copy of a zone that falls through which the mirror had when it lost its token, or nil.
-func (m *Mirror) LastZone(apex string) *dnszone.Zone {
+// lastZone returns the copy of a zone that falls through which the mirror had when it lost its token, or nil.
+func (m *Mirror) lastZone(apex string) *dnszone.Zone {
 	z, _ := m.lastZones.Load(apex)
 	last, _ := z.(*dnszone.Zone)
 	return last

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/dnsserver/zone"
 	"consul.internal/model/catalog"
+	"consul.internal/model/dnszone"
 	"consul.internal/view"
 )
 
@@ -92,6 +93,9 @@ func (r trackingSource) Service(ctx context.Context, datacenter, name string) (*
 	svc, st, err := r.Local.Service(ctx, datacenter, name)
 	return withLastingDrains(svc), st, err
 }
+
+// Zones returns nil, because the builder makes only the records of the catalog.
+func (trackingSource) Zones(context.Context) *dnszone.List { return nil }
 
 // withLastingDrains returns svc with drains that do not end by the clock. A serial must have the same records on all
 // servers at all times, so a drain lasts until the leader deletes it. Drains of the whole datacenter are left out, because

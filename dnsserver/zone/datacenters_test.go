@@ -11,6 +11,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/dnszone"
 	"consul.internal/view"
 )
 
@@ -76,6 +77,12 @@ func (p planet) State(ctx context.Context, dc string) (view.State, error) {
 func (p planet) Below(ctx context.Context, dc, name string) bool {
 	l, err := p.in(dc)
 	return err == nil && l.Below(ctx, "", name)
+}
+
+func (planet) Zones(context.Context) *dnszone.List { return nil }
+
+func (planet) Zone(context.Context, string, string) (*dnszone.Zone, view.State, error) {
+	return nil, view.State{}, nil
 }
 
 func localOf(dc string, instances ...*catalog.Instance) *view.Local {

@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"consul.internal/model/catalog"
-	"consul.internal/model/dnszone"
 	"consul.internal/view"
 )
 
@@ -54,12 +53,4 @@ func (p *Pinned) Found(dc, name string) *view.Service {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.services[p.key(dc, name)].service
-}
-
-// Zones implements Records.
-func (p *Pinned) Zones(ctx context.Context) *dnszone.List { return RecordsOf(p.Source).Zones(ctx) }
-
-// Zone implements Records.
-func (p *Pinned) Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error) {
-	return RecordsOf(p.Source).Zone(ctx, apex, name)
 }

@@ -16,31 +16,6 @@ import (
 
 // This file decides whether a name is answered from a user's DNS zone, by the catalog, or by other servers.
 
-// Records provides the users' DNS zones. A Source that has them implements it.
-type Records interface {
-	// Zones returns the zones that are known to exist, or nil.
-	Zones(ctx context.Context) *dnszone.List
-	// Zone returns the zone with an apex, or nil, for a lookup of one name in it. With view.ErrNoRights it may return the last
-	// copy, which must not be answered from.
-	Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error)
-}
-
-type noRecords struct{}
-
-func (noRecords) Zones(context.Context) *dnszone.List { return nil }
-
-func (noRecords) Zone(context.Context, string, string) (*dnszone.Zone, view.State, error) {
-	return nil, view.State{}, nil
-}
-
-// RecordsOf returns the Records of a source, which has no zones unless it implements them.
-func RecordsOf(src Source) Records {
-	if r, ok := src.(Records); ok {
-		return r
-	}
-	return noRecords{}
-}
-
 // Own describes an answer from a user's DNS zone.
 type Own struct {
 	Zone  string        // the apex
@@ -93,7 +68,7 @@ func (q *query) find() (*found, error) {
 			return nil, nil
 		}
 	}
-	zones := RecordsOf(q.z.src).Zones(q.ctx)
+	zones := q.z.src.Zones(q.ctx)
 	if zones.Unknown() && (!inDomain || !q.z.isDatacenter(labels[len(labels)-1])) {
 		return nil, &ZoneError{Err: view.ErrNotReady}
 	}
@@ -148,7 +123,7 @@ func (z *Zone) isDatacenter(label string) bool {
 }
 
 func (q *query) findIn(listed dnszone.Listed, name string) (*found, error) {
-	z, st, err := RecordsOf(q.z.src).Zone(q.ctx, listed.Name, name)
+	z, st, err := q.z.src.Zone(q.ctx, listed.Name, name)
 	if errors.Is(err, fault.Denied) || z == nil && err == nil { // the list is about to change
 		return nil, nil
 	}

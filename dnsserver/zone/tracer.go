@@ -91,12 +91,9 @@ func (w *Tracer) noteService(dc, shown string, v *view.Service, st view.State, e
 	}
 }
 
-// Zones implements Records.
-func (w *Tracer) Zones(ctx context.Context) *dnszone.List { return RecordsOf(w.Source).Zones(ctx) }
-
-// Zone implements Records.
+// Zone implements Source.
 func (w *Tracer) Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error) {
-	z, st, err := RecordsOf(w.Source).Zone(ctx, apex, name)
+	z, st, err := w.Source.Zone(ctx, apex, name)
 	w.note(LookupZone, "", dnszone.Display(apex), st, err)
 	return z, st, err
 }

@@ -102,7 +102,7 @@ func (z *Zone) viaOf(listed dnszone.Listed, inFile bool) *Via {
 
 // Forwarded returns the forwarded zones that have servers on this agent.
 func (z *Zone) Forwarded(ctx context.Context) (all []Via) {
-	zones, seen := RecordsOf(z.src).Zones(ctx), map[string]bool{}
+	zones, seen := z.src.Zones(ctx), map[string]bool{}
 	for _, list := range []*dnszone.List{z.forwarded, zones} {
 		if list == nil {
 			continue
@@ -173,5 +173,5 @@ func (z *Zone) AnswerAlone(ctx context.Context, name Name, qtype uint16) (Reply,
 
 // ZoneOf returns the zone that is closest to a name, and whether it is in the agent's configuration.
 func (z *Zone) ZoneOf(ctx context.Context, name string) (_ dnszone.Listed, inFile, ok bool) {
-	return z.closest(RecordsOf(z.src).Zones(ctx), catalog.Fold(name))
+	return z.closest(z.src.Zones(ctx), catalog.Fold(name))
 }

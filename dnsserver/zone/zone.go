@@ -31,6 +31,11 @@ type Source interface {
 	State(ctx context.Context, datacenter string) (view.State, error)
 	// Below reports whether any node name ends in "."+name. The name must be case-folded.
 	Below(ctx context.Context, datacenter, name string) bool
+	// Zones returns the users' DNS zones that are known to exist, or nil.
+	Zones(ctx context.Context) *dnszone.List
+	// Zone returns the zone with an apex, or nil, for a lookup of one name in it. With view.ErrNoRights it may return the last
+	// copy, which must not be answered from.
+	Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error)
 }
 
 // Shuffle shuffles n elements, like rand.Shuffle.

@@ -16,6 +16,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/dnszone"
 	"consul.internal/view"
 )
 
@@ -224,6 +225,8 @@ func (s *source) Node(context.Context, string, string) (*view.Node, view.State, 
 func (s *source) Address(context.Context, string, netip.Addr) (*view.Address, view.State, error) {
 	return nil, s.state, s.err
 }
+
+func (s *source) Zones(context.Context) *dnszone.List { return nil }
 
 func (s *source) State(_ context.Context, dc string) (view.State, error) {
 	if dc == "" {

@@ -19,6 +19,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/definition"
+	"consul.internal/model/dnszone"
 	"consul.internal/steer"
 	"consul.internal/view"
 )
@@ -35,6 +36,8 @@ type world struct {
 func newWorld(p *catalog.Policy) *world {
 	return &world{instances: map[[2]string][]*catalog.Instance{}, drains: map[string][]*catalog.Drain{}, policy: p}
 }
+
+func (w *world) Zones(context.Context) *dnszone.List { return nil }
 
 func (w *world) add(dc, service, zone string, weight int, status catalog.Status) *catalog.Instance {
 	w.count++

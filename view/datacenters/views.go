@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
 	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
@@ -18,7 +20,6 @@ import (
 	"consul.internal/model/dnszone"
 	"consul.internal/steer"
 	"consul.internal/view"
-	"go.uber.org/zap"
 )
 
 // Config controls how Views mirrors remote datacenters.
@@ -44,7 +45,7 @@ type Own interface {
 	State(ctx context.Context, datacenter string) (view.State, error)
 	Below(ctx context.Context, datacenter, name string) bool
 	Zones(ctx context.Context) *dnszone.List
-	LastZone(apex string) *dnszone.Zone
+	Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error)
 }
 
 // Deps are the dependencies of Views.
