@@ -151,7 +151,8 @@ type absence struct {
 // Lacks implements Cacheable.
 func (m *Mirror) Lacks(datacenter string, k Kind, name []byte) bool {
 	a := m.cache.absence.Load()
-	if a == nil || a.proof.session == nil || a.proof.session != m.upstream.session.Load() || m.own(datacenter) != nil || m.full.former.Load() {
+	if a == nil || a.proof.session == nil || a.proof.session != m.upstream.session.Load() ||
+		m.own(datacenter) != nil || m.full.former.Load() {
 		return false
 	}
 	hash, now := hashOf(k, name), time.Now()

@@ -118,7 +118,8 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 		m.upstream.resubscribe(m.index.entry)
 		m.endRefusal(session)
 	}
-	if old != nil && old.position.sameLife(complete.Position) { // the server's state is no older than this one, whatever it knows of its age
+	if old != nil && old.position.sameLife(complete.Position) {
+		// The server's state is no older than this one, whatever it knows of its age.
 		asOf = later(asOf, old.confirmed())
 	}
 	now := cmp.Or(en.actual, old).next(complete, session, asOf)

@@ -94,7 +94,8 @@ const tokenRetry = 5 * time.Second
 // retryToken asks for the name index again, so that a server's MirrorStatus learns without a lookup when its token has become
 // valid. mu is held.
 func (m *Mirror) retryToken() {
-	if x := &m.index; (x.refused || m.upstream.isNarrow()) && m.cfg.MayShare != nil && x.entry.seq == 0 && time.Since(x.refusedAt) >= tokenRetry {
+	x := &m.index
+	if (x.refused || m.upstream.isNarrow()) && m.cfg.MayShare != nil && x.entry.seq == 0 && time.Since(x.refusedAt) >= tokenRetry {
 		m.upstream.resubscribe(x.entry)
 	}
 }
