@@ -29,8 +29,8 @@ type call struct {
 	shrink int
 	// afterWrite sends reads to the leader, so that the page reflects a form just submitted.
 	afterWrite bool
-	// condition is read before the page is loaded.
-	condition *condition
+	// availability is read before the page is loaded.
+	availability *availability
 }
 
 // limit scales the given length down by c.shrink, to a minimum of 1.
@@ -117,7 +117,7 @@ type page struct {
 	order    string        // default sort column when ?sort is absent
 	waited   time.Duration // load time spent idle, excluded from the render cost
 	times    map[uint64]history.Moment
-	// recheck waits until the condition of the federation changes.
+	// recheck waits until the availability of the federation changes.
 	recheck watch
 }
 

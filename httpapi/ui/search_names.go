@@ -118,7 +118,7 @@ func (c *call) findElsewhere(q, preferred string) (hitGroup, error) {
 	found, errs := make([]hitGroup, len(asked)), make([]error, len(asked))
 	var wg sync.WaitGroup
 	for i, dc := range asked {
-		if c.condition.silent(dc) { // waiting for it would delay every search of an outage
+		if c.availability.silent(dc) { // waiting for it would delay every search of an outage
 			errs[i] = fault.Unavailable
 			continue
 		}

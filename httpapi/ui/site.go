@@ -147,20 +147,20 @@ type federation struct {
 	Denied   bool   // the token may not read the paths
 }
 
-// readFederation returns the datacenters with the states that the condition has. The hub is the datacenter of the address.
+// readFederation returns the datacenters with the states that the availability has. The hub is the datacenter of the address.
 // If that is silent, the Datacenters pages show the view of the agent's datacenter.
 func readFederation(c *call) *federation {
 	f, own := new(federation), c.Settings().Datacenter
 	hub, names := c.dc, c.datacenters(c)
-	if c.condition.silent(hub) && c.section() == "datacenters" || !slices.Contains(names, hub) {
+	if c.availability.silent(hub) && c.section() == "datacenters" || !slices.Contains(names, hub) {
 		hub = own
 	}
 	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(summary.Natural(a), summary.Natural(b)) })
 	for _, name := range names {
-		s := &site{Name: name, Link: c.link(c.dc, "datacenters", name), Here: name == hub, badge: badgeOf(c.condition.of(name))}
+		s := &site{Name: name, Link: c.link(c.dc, "datacenters", name), Here: name == hub, badge: badgeOf(c.availability.of(name))}
 		if name == own {
 			s.badge = badge{healthy, "up"}
-			if c.condition.leaderless {
+			if c.availability.leaderless {
 				s.badge = badge{broken, noQuorum}
 			}
 		}
@@ -204,13 +204,13 @@ func (f *federation) inspect(c *call, pg *page, sites []*site) {
 	operator := c.allowed(acl.Operator, "", acl.Read)
 	var wg sync.WaitGroup
 	for _, s := range sites {
-		if !c.condition.silent(s.Name) {
+		if !c.availability.silent(s.Name) {
 			wg.Go(func() { s.inspect(c.with(ctx).in(s.Name), operator) })
 		}
 	}
 	var paths *rpc.FederationOverviewReply
 	if f.Denied = !operator; operator && len(f.Sites) > 1 {
-		longer, cancel := context.WithTimeout(c.r.Context(), rpc.OverviewWait+conditionTimeout)
+		longer, cancel := context.WithTimeout(c.r.Context(), rpc.OverviewWait+availabilityTimeout)
 		defer cancel()
 		paths, _ = rpc.Call(longer, c.Caller, rpc.FederationOverview, &rpc.FederationOverviewRequest{Target: c.in(f.Hub.Name).target()})
 	}

@@ -205,7 +205,7 @@ func (a *app) page(c *call) (any, error) {
 // draw renders a page. It shortens the lists until the page is small enough.
 func (c *call) draw() (_ *drawing, err error) {
 	d := &drawing{began: time.Now()}
-	c.condition = c.readCondition(c.r.Context())
+	c.availability = c.readAvailability(c.r.Context())
 	waited := time.Since(d.began)
 	for c.shrink = 1; ; c.shrink *= 2 {
 		d.page = c.load()
@@ -230,7 +230,7 @@ func (c *call) show(pg *page) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.condition = c.readCondition(c.r.Context())
+	c.availability = c.readAvailability(c.r.Context())
 	if err := c.addAlarm(pg); err != nil {
 		return nil, err
 	}

@@ -12,29 +12,29 @@ import (
 	"consul.internal/rpc"
 )
 
-// conditionTimeout is how long a page waits for the condition.
-const conditionTimeout = time.Second
+// availabilityTimeout is how long a page waits for the availability.
+const availabilityTimeout = time.Second
 
-// condition is what every page knows about the quorum and the other datacenters. A server of the agent's own datacenter answers
+// availability is what every page knows about the quorum and the other datacenters. A server of the agent's own datacenter answers
 // from memory, so that a dead datacenter costs no time.
-type condition struct {
+type availability struct {
 	answered   bool
 	leaderless bool
 	remote     []rpc.RemoteState // empty from a server of an earlier release
 }
 
-func (a *app) readCondition(ctx context.Context) *condition {
-	ctx, cancel := context.WithTimeout(ctx, conditionTimeout)
+func (a *app) readAvailability(ctx context.Context) *availability {
+	ctx, cancel := context.WithTimeout(ctx, availabilityTimeout)
 	defer cancel()
 	out, err := rpc.Call(ctx, a.Caller, rpc.StatusLeader, &rpc.StatusRequest{Remote: true})
 	if err != nil {
-		return new(condition)
+		return new(availability)
 	}
-	return &condition{answered: true, leaderless: out.Leader == "", remote: out.Remote}
+	return &availability{answered: true, leaderless: out.Leader == "", remote: out.Remote}
 }
 
 // of returns the state of a remote datacenter. Its State is "" if that is not known.
-func (k *condition) of(dc string) rpc.RemoteState {
+func (k *availability) of(dc string) rpc.RemoteState {
 	if i := slices.IndexFunc(k.remote, func(r rpc.RemoteState) bool { return r.Datacenter == dc }); i >= 0 {
 		return k.remote[i]
 	}
@@ -42,20 +42,20 @@ func (k *condition) of(dc string) rpc.RemoteState {
 }
 
 // silent reports whether a remote datacenter is lost, and none of its servers answers.
-func (k *condition) silent(dc string) bool {
+func (k *availability) silent(dc string) bool {
 	r := k.of(dc)
 	return r.State == rpc.StateLost && !r.Connected
 }
 
 // lacksLeader reports whether a read from the leader of the page's datacenter would only wait.
 func (c *call) lacksLeader() bool {
-	k := c.condition
+	k := c.availability
 	return k != nil && (k.leaderless && c.dc == c.Settings().Datacenter || k.of(c.dc).State == rpc.StateLost)
 }
 
 // patience returns the context for loading a page. A datacenter that is known to be silent gets only a short try.
 func (c *call) patience() (context.Context, context.CancelFunc) {
-	if c.condition.silent(c.dc) && c.section() != "datacenters" {
+	if c.availability.silent(c.dc) && c.section() != "datacenters" {
 		return context.WithTimeout(c.r.Context(), probeTimeout)
 	}
 	return context.WithCancel(c.r.Context())
@@ -65,12 +65,12 @@ func (c *call) patience() (context.Context, context.CancelFunc) {
 func (c *call) explainOutage(p *problem) {
 	own := c.Settings().Datacenter
 	switch {
-	case c.condition == nil: // an editor has failed
-	case !c.condition.answered:
+	case c.availability == nil: // an editor has failed
+	case !c.availability.answered:
 		p.Title = "Not reachable"
 		p.Text = "No server of " + own + " answers this agent. DNS goes on with the last known names. " +
 			"Start the servers again; if they are lost for good, follow docs/recovery.md."
-	case c.condition.silent(c.dc):
+	case c.availability.silent(c.dc):
 		p.Title = "Not reachable"
 		p.Text = "No server of " + shorten(c.dc, shortText) + " answers. Check its servers, and the network between it and " + own + "."
 	}
@@ -86,7 +86,7 @@ type alarm struct {
 
 // addAlarm renders the banners of pg, and makes it update when they change.
 func (c *call) addAlarm(pg *page) error {
-	k, d := c.condition, alarm{Own: c.Settings().Datacenter, AtLinks: c.section() == "datacenters" && len(c.at) == 1}
+	k, d := c.availability, alarm{Own: c.Settings().Datacenter, AtLinks: c.section() == "datacenters" && len(c.at) == 1}
 	if !pg.headline || pg.Problem != nil {
 		if k.leaderless {
 			d.NoQuorum = []string{d.Own}
@@ -113,7 +113,8 @@ func (c *call) addAlarm(pg *page) error {
 			if ctx.Err() != nil {
 				return nil
 			}
-			if now := a.readCondition(ctx); now.answered != k.answered || now.leaderless != k.leaderless || !slices.Equal(now.remote, k.remote) {
+			now := a.readAvailability(ctx)
+			if now.answered != k.answered || now.leaderless != k.leaderless || !slices.Equal(now.remote, k.remote) {
 				return nil
 			}
 		}
