@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"consul.internal/internal/metrics"
-	"consul.internal/rpc"
+	"consul.internal/model/condition"
 )
 
 // maxLabeled is how many datacenters get series of their own. Their five gauges then fill a third of the registry.
@@ -17,9 +17,11 @@ type federationGauges struct {
 	labeled map[string]bool // the datacenters that have series
 }
 
-func (g *federationGauges) publish(o *rpc.FederationOverviewReply) {
-	states := map[rpc.DatacenterState]int{rpc.StateOK: 0, rpc.StateStale: 0, rpc.StateLost: 0, rpc.StateRecovering: 0}
-	remote := map[string]rpc.DatacenterStatus{}
+func (g *federationGauges) publish(o *condition.Overview) {
+	states := map[condition.State]int{
+		condition.StateOK: 0, condition.StateStale: 0, condition.StateLost: 0, condition.StateRecovering: 0,
+	}
+	remote := map[string]condition.Datacenter{}
 	g.label(o.Primary)
 	for _, dc := range o.Datacenters[1:] {
 		states[dc.State]++
@@ -38,7 +40,9 @@ func (g *federationGauges) publish(o *rpc.FederationOverviewReply) {
 	g.r.Gauge(metrics.FederationLinks, metrics.Label{Name: "state", Value: "up"}).Set(float64(up))
 	g.r.Gauge(metrics.FederationLinks, metrics.Label{Name: "state", Value: "down"}).Set(float64(len(o.Links) - up))
 	g.r.Gauge(metrics.FederationProblems).Set(float64(len(o.Problems)))
-	paths := []rpc.DatacenterPath{rpc.PathNone, rpc.PathDirect, rpc.PathLink, rpc.PathRelayed, rpc.PathForwarded} // by the value of the gauge
+	paths := []condition.Path{ // by the value of the gauge
+		condition.PathNone, condition.PathDirect, condition.PathLink, condition.PathRelayed, condition.PathForwarded,
+	}
 	for name := range g.labeled {
 		dc, known := remote[name]
 		set := func(metric string, present bool, value float64) {

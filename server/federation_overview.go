@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/model/condition"
 	"consul.internal/rpc"
 	"consul.internal/steer"
 	"consul.internal/store"
@@ -16,7 +17,7 @@ import (
 
 // federationOverview answers from this server's memory. It adds what the other servers of the datacenter and the
 // reachable datacenters say within rpc.OverviewWait.
-func (s *Server) federationOverview(ctx context.Context, in *rpc.FederationOverviewRequest) (*rpc.FederationOverviewReply, error) {
+func (s *Server) federationOverview(ctx context.Context, in *rpc.FederationOverviewRequest) (*condition.Overview, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
@@ -33,12 +34,12 @@ func (s *Server) federationOverview(ctx context.Context, in *rpc.FederationOverv
 	var wg sync.WaitGroup
 	unanswered := make([]error, len(out.Datacenters))
 	for i := range out.Datacenters {
-		if dc := &out.Datacenters[i]; dc.Path != rpc.PathNone && isCurrent(dc.State) {
+		if dc := &out.Datacenters[i]; dc.Path != condition.PathNone && isCurrent(dc.State) {
 			wg.Go(func() { unanswered[i] = s.askDatacenter(ctx, dc) })
 		}
 	}
 	peers := s.Peers()
-	reports, errs := make([]*rpc.FederationOverviewReply, len(peers)), make([]error, len(peers))
+	reports, errs := make([]*condition.Overview, len(peers)), make([]error, len(peers))
 	for i, peer := range peers {
 		wg.Go(func() {
 			reports[i], errs[i] = rpc.Call(ctx, peer, rpc.FederationOverview, &rpc.FederationOverviewRequest{Target: in.Target, Local: true})
@@ -65,20 +66,20 @@ func (s *Server) federationOverview(ctx context.Context, in *rpc.FederationOverv
 	return out, nil
 }
 
-func isCurrent(state rpc.DatacenterState) bool {
-	return state == rpc.StateOK || state == rpc.StateRecovering
+func isCurrent(state condition.State) bool {
+	return state == condition.StateOK || state == condition.StateRecovering
 }
 
 // askDatacenter adds what the leader of dc knows of its replication, and measures the round trip. The calls need no
 // token, so the operator's token stays in this datacenter.
-func (s *Server) askDatacenter(ctx context.Context, dc *rpc.DatacenterStatus) error {
+func (s *Server) askDatacenter(ctx context.Context, dc *condition.Datacenter) error {
 	to := rpc.ReadOptions{Target: rpc.Target{Datacenter: dc.Datacenter}, Consistency: rpc.Consistent}
 	leader, err := rpc.Call(ctx, s.Remote, rpc.StatusPrimary, &rpc.PrimaryRequest{ReadOptions: to})
 	if err != nil {
 		return err
 	}
 	dc.Primary, dc.Replication = leader.Datacenter, leader.Replication
-	if dc.Path == rpc.PathLocal {
+	if dc.Path == condition.PathLocal {
 		return nil
 	}
 	// The first call has opened the connection, and any server answers this one by itself.
@@ -91,15 +92,15 @@ func (s *Server) askDatacenter(ctx context.Context, dc *rpc.DatacenterStatus) er
 }
 
 // localOverview returns what this server knows without asking another.
-func (s *Server) localOverview() *rpc.FederationOverviewReply {
-	out := &rpc.FederationOverviewReply{
+func (s *Server) localOverview() *condition.Overview {
+	out := &condition.Overview{
 		Server: s.Config.Node, Datacenter: s.Config.Datacenter, Primary: s.Primary(),
-		Follows: len(s.deps.Followed()) > 0, Datacenters: []rpc.DatacenterStatus{s.ownStatus()},
+		Follows: len(s.deps.Followed()) > 0, Datacenters: []condition.Datacenter{s.ownStatus()},
 	}
 	problems := s.deps.Problems()
 	links := s.deps.Links()
 	for _, l := range links {
-		out.Links = append(out.Links, rpc.ServerLink{Link: l, LocalServer: out.Server})
+		out.Links = append(out.Links, condition.ServerLink{Link: l, LocalServer: out.Server})
 		problems = append(problems, linkProblems(l)...)
 	}
 	estimates := s.deps.RoundTrips()
@@ -109,13 +110,13 @@ func (s *Server) localOverview() *rpc.FederationOverviewReply {
 		problems = append(problems, tokenProblems(name, mirror)...)
 		problems = append(problems, s.lossProblems(name, mirror)...)
 		if mirror.Behind != 0 && mirror.Stale {
-			problems = append(problems, rpc.FederationProblem{Datacenter: name, Text: fmt.Sprintf(
+			problems = append(problems, condition.FederationProblem{Datacenter: name, Text: fmt.Sprintf(
 				"its data are older than what this server has seen, as after a restored disk. Its names stay stale until its raft index "+
 					"reaches %d. To end that now, run \"consul snapshot save\" and \"consul snapshot restore\" there", mirror.Behind)})
 		}
 	}
 	for _, p := range problems {
-		out.Problems = append(out.Problems, rpc.ReportedProblem{FederationProblem: p, Servers: []string{out.Server}})
+		out.Problems = append(out.Problems, condition.ReportedProblem{FederationProblem: p, Servers: []string{out.Server}})
 	}
 	out.Problems = mergeProblems(out.Problems)
 	return out
@@ -129,11 +130,11 @@ func (s *Server) federated() []string {
 	})
 }
 
-func (s *Server) ownStatus() rpc.DatacenterStatus {
-	own := rpc.DatacenterStatus{Datacenter: s.Config.Datacenter, State: rpc.StateOK, Path: rpc.PathLocal, Primary: s.Primary()}
+func (s *Server) ownStatus() condition.Datacenter {
+	own := condition.Datacenter{Datacenter: s.Config.Datacenter, State: condition.StateOK, Path: condition.PathLocal, Primary: s.Primary()}
 	age := s.Store.Age()
 	if s.Store.LeaderID() == "" || age > steer.StaleAfter {
-		own.State = rpc.StateNoLeader
+		own.State = condition.StateNoLeader
 	}
 	if age < store.UnknownAge {
 		own.NamesAge = &age
@@ -142,30 +143,30 @@ func (s *Server) ownStatus() rpc.DatacenterStatus {
 }
 
 // remoteStatus describes a remote datacenter by its mirror, this server's links, and gossip's estimate of the round trip.
-func remoteStatus(name string, m view.MirrorStatus, links []rpc.Link, rtt time.Duration) rpc.DatacenterStatus {
-	dc := rpc.DatacenterStatus{Datacenter: name, State: rpc.StateOK, Path: rpc.PathNone}
+func remoteStatus(name string, m view.MirrorStatus, links []condition.Link, rtt time.Duration) condition.Datacenter {
+	dc := condition.Datacenter{Datacenter: name, State: condition.StateOK, Path: condition.PathNone}
 	switch {
 	case m.Lost && (m.Stale || m.Refused != nil):
-		dc.State = rpc.StateLost
+		dc.State = condition.StateLost
 	case m.Lost:
-		dc.State = rpc.StateRecovering
+		dc.State = condition.StateRecovering
 	case m.Stale:
-		dc.State = rpc.StateStale
+		dc.State = condition.StateStale
 	}
 	if m.Heard {
 		dc.NamesAge = &m.Age
 	}
-	switch i := slices.IndexFunc(links, func(l rpc.Link) bool { return l.Up && l.Datacenter == name }); {
+	switch i := slices.IndexFunc(links, func(l condition.Link) bool { return l.Up && l.Datacenter == name }); {
 	case i >= 0:
-		dc.Path, rtt = rpc.PathLink, links[i].RTT
+		dc.Path, rtt = condition.PathLink, links[i].RTT
 	case !m.Connected:
 		return dc
 	case m.Via.Forwarded:
-		dc.Path = rpc.PathForwarded
+		dc.Path = condition.PathForwarded
 	case m.Via != view.Via{}:
-		dc.Path, dc.ViaDatacenter, dc.ViaServer = rpc.PathRelayed, m.Via.Datacenter, m.Via.Server
+		dc.Path, dc.ViaDatacenter, dc.ViaServer = condition.PathRelayed, m.Via.Datacenter, m.Via.Server
 	default:
-		dc.Path = rpc.PathDirect
+		dc.Path = condition.PathDirect
 	}
 	if rtt > 0 {
 		dc.RTT = &rtt

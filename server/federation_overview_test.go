@@ -77,7 +77,7 @@ func TestOverviewMergesLinksAndProblems(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("got\n%s", strings.Join(got, "\n"))
 		}
-		if sites := out.Datacenters[1:]; sites[2].Path != rpc.PathLink || *sites[2].RTT != time.Millisecond || sites[3].Path != rpc.PathDirect {
+		if sites := out.Datacenters[1:]; sites[2].Path != "link" || *sites[2].RTT != time.Millisecond || sites[3].Path != "direct" {
 			t.Errorf("%+v", sites[2:4])
 		}
 		if !slices.ContainsFunc(out.Notes, func(n string) bool { return strings.Contains(n, "a server of dc1 are missing") }) {

@@ -8,13 +8,13 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/rpc"
+	"consul.internal/model/condition"
 	"consul.internal/server/backend"
 	"consul.internal/view"
 )
 
 // linkProblems returns the problem of a link that is down or has one.
-func linkProblems(l rpc.Link) []rpc.FederationProblem {
+func linkProblems(l condition.Link) []condition.FederationProblem {
 	if l.Up && l.Problem == "" {
 		return nil
 	}
@@ -29,11 +29,11 @@ func linkProblems(l rpc.Link) []rpc.FederationProblem {
 		which += " is down"
 	}
 	cause := cmp.Or(l.Problem, "check the server at its other end")
-	return []rpc.FederationProblem{{Datacenter: l.Datacenter, Text: which + ": " + cause}}
+	return []condition.FederationProblem{{Datacenter: l.Datacenter, Text: which + ": " + cause}}
 }
 
 // tokenProblems returns the problem of a remote datacenter whose names are refused because of a server's DNS token.
-func tokenProblems(dc string, m view.MirrorStatus) []rpc.FederationProblem {
+func tokenProblems(dc string, m view.MirrorStatus) []condition.FederationProblem {
 	const remedy = `: run "consul acl agent-token" at that server, or correct its acl.tokens.dns`
 	var text string
 	switch {
@@ -50,15 +50,15 @@ func tokenProblems(dc string, m view.MirrorStatus) []rpc.FederationProblem {
 	default:
 		return nil
 	}
-	return []rpc.FederationProblem{{Datacenter: dc, Text: text}}
+	return []condition.FederationProblem{{Datacenter: dc, Text: text}}
 }
 
 // lossProblems returns the problem of a remote datacenter whose drains and traffic policies are lost on the way.
-func (s *Server) lossProblems(dc string, m view.MirrorStatus) []rpc.FederationProblem {
+func (s *Server) lossProblems(dc string, m view.MirrorStatus) []condition.FederationProblem {
 	if !m.Lossy || slices.ContainsFunc(s.RemoteDatacenters()[dc], backend.RemoteServer.LacksPromotions) { // such a datacenter has none
 		return nil
 	}
-	return []rpc.FederationProblem{{Datacenter: dc, Text: fmt.Sprintf(
+	return []condition.FederationProblem{{Datacenter: dc, Text: fmt.Sprintf(
 		"changes of its drains and traffic policies do not arrive here, and those that were learned earlier may stay in effect, "+
 			"because its names come through server %s of %s, which drops them "+
 			"or gets them from a server that does: upgrade the servers of release 0.2.0, or open another path to %s",
@@ -66,7 +66,7 @@ func (s *Server) lossProblems(dc string, m view.MirrorStatus) []rpc.FederationPr
 }
 
 // replicationProblems returns the problem of a secondary datacenter whose replication fails or is stopped.
-func replicationProblems(dc rpc.DatacenterStatus) []rpc.ReportedProblem {
+func replicationProblems(dc condition.Datacenter) []condition.ReportedProblem {
 	var text string
 	switch r := dc.Replication; {
 	case r == nil:
@@ -80,12 +80,12 @@ func replicationProblems(dc rpc.DatacenterStatus) []rpc.ReportedProblem {
 	default:
 		return nil
 	}
-	return []rpc.ReportedProblem{{FederationProblem: rpc.FederationProblem{Datacenter: dc.Datacenter, Text: text}}}
+	return []condition.ReportedProblem{{FederationProblem: condition.FederationProblem{Datacenter: dc.Datacenter, Text: text}}}
 }
 
 // mergeProblems sorts the problems, and makes one of those that several servers or links report.
-func mergeProblems(all []rpc.ReportedProblem) (merged []rpc.ReportedProblem) {
-	slices.SortFunc(all, func(a, b rpc.ReportedProblem) int {
+func mergeProblems(all []condition.ReportedProblem) (merged []condition.ReportedProblem) {
+	slices.SortFunc(all, func(a, b condition.ReportedProblem) int {
 		return cmp.Or(cmp.Compare(a.Datacenter, b.Datacenter), cmp.Compare(a.Text, b.Text))
 	})
 	for _, p := range all {
@@ -101,8 +101,8 @@ func mergeProblems(all []rpc.ReportedProblem) (merged []rpc.ReportedProblem) {
 	return merged
 }
 
-func sortLinks(links []rpc.ServerLink) {
-	slices.SortFunc(links, func(a, b rpc.ServerLink) int {
+func sortLinks(links []condition.ServerLink) {
+	slices.SortFunc(links, func(a, b condition.ServerLink) int {
 		return cmp.Or(cmp.Compare(a.LocalServer, b.LocalServer), cmp.Compare(a.Datacenter, b.Datacenter), cmp.Compare(a.Address, b.Address))
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog/summary"
+	"consul.internal/model/condition"
 	"consul.internal/rpc"
 )
 
@@ -44,13 +45,13 @@ func (k *availability) of(dc string) rpc.RemoteState {
 // silent reports whether a remote datacenter is lost, and none of its servers answers.
 func (k *availability) silent(dc string) bool {
 	r := k.of(dc)
-	return r.State == rpc.StateLost && !r.Connected
+	return r.State == condition.StateLost && !r.Connected
 }
 
 // lacksLeader reports whether a read from the leader of the page's datacenter would only wait.
 func (c *call) lacksLeader() bool {
 	k := c.availability
-	return k != nil && (k.leaderless && c.dc == c.Settings().Datacenter || k.of(c.dc).State == rpc.StateLost)
+	return k != nil && (k.leaderless && c.dc == c.Settings().Datacenter || k.of(c.dc).State == condition.StateLost)
 }
 
 // patience returns the context for loading a page. A datacenter that is known to be silent gets only a short try.
@@ -96,7 +97,7 @@ func (c *call) addAlarm(pg *page) error {
 		}
 		var lost []string
 		for _, r := range k.remote {
-			if r.State == rpc.StateLost && !slices.Contains(d.NoQuorum, r.Datacenter) {
+			if r.State == condition.StateLost && !slices.Contains(d.NoQuorum, r.Datacenter) {
 				lost = append(lost, r.Datacenter)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/condition"
 	"consul.internal/rpc"
 )
 
@@ -41,7 +42,7 @@ type curve struct {
 
 // linkLists is the data of the template "links".
 type linkLists struct {
-	Rows                    []rpc.ServerLink
+	Rows                    []condition.ServerLink
 	Faults                  []string
 	MoreLinks, MoreProblems int
 }

@@ -15,6 +15,7 @@ import (
 	"consul.internal/dnsserver/observe"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
+	"consul.internal/model/condition"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 )
@@ -69,7 +70,7 @@ func (w *namesWorld) Call(ctx context.Context, method string, in, out any) error
 	case *rpc.LeaderReply:
 		out.Leader = "here"
 		if w.lost {
-			out.Remote = []rpc.RemoteState{{Datacenter: "dead0", State: rpc.StateLost}}
+			out.Remote = []rpc.RemoteState{{Datacenter: "dead0", State: condition.StateLost}}
 		}
 	case *rpc.ZoneListReply:
 		out.Zones = []dnszone.Info{w.zone.Info()}

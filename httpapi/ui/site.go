@@ -12,6 +12,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog/summary"
+	"consul.internal/model/condition"
 	"consul.internal/rpc"
 )
 
@@ -68,7 +69,7 @@ type site struct {
 	Tolerance     int                   // how many of the Members may fail
 	Services      *serviceCounts        // nil if not known
 	Wire          wire
-	Status        rpc.DatacenterStatus
+	Status        condition.Datacenter
 }
 
 // Unhealthy returns the names of the servers that autopilot finds unhealthy.
@@ -141,8 +142,8 @@ func countServices(c *call) *serviceCounts {
 type federation struct {
 	Hub      *site
 	Sites    []*site // all, in the natural order of their names
-	Links    []rpc.ServerLink
-	Problems []rpc.ReportedProblem
+	Links    []condition.ServerLink
+	Problems []condition.ReportedProblem
 	Server   string // the server that reported the paths; "" if none did
 	Denied   bool   // the token may not read the paths
 }
@@ -177,9 +178,9 @@ func badgeOf(r rpc.RemoteState) badge {
 	switch {
 	case r.State == "":
 		return badge{}
-	case r.State == rpc.StateOK:
+	case r.State == condition.StateOK:
 		return badge{healthy, "up"}
-	case r.State != rpc.StateLost:
+	case r.State != condition.StateLost:
 		return badge{degraded, string(r.State)}
 	case r.Connected:
 		return badge{broken, "lost"}
@@ -208,7 +209,7 @@ func (f *federation) inspect(c *call, pg *page, sites []*site) {
 			wg.Go(func() { s.inspect(c.with(ctx).in(s.Name), operator) })
 		}
 	}
-	var paths *rpc.FederationOverviewReply
+	var paths *condition.Overview
 	if f.Denied = !operator; operator && len(f.Sites) > 1 {
 		longer, cancel := context.WithTimeout(c.r.Context(), rpc.OverviewWait+availabilityTimeout)
 		defer cancel()
@@ -216,10 +217,10 @@ func (f *federation) inspect(c *call, pg *page, sites []*site) {
 	}
 	wg.Wait()
 	pg.waited += time.Since(began)
-	statuses := map[string]rpc.DatacenterStatus{}
+	statuses := map[string]condition.Datacenter{}
 	if paths != nil {
 		f.Server, f.Links, f.Problems = paths.Server, paths.Links, paths.Problems
-		slices.SortStableFunc(f.Links, func(a, b rpc.ServerLink) int { return boolFirst(!a.Up, !b.Up) })
+		slices.SortStableFunc(f.Links, func(a, b condition.ServerLink) int { return boolFirst(!a.Up, !b.Up) })
 		for _, dc := range paths.Datacenters {
 			statuses[dc.Datacenter] = dc
 		}
@@ -271,20 +272,20 @@ func (f *federation) wireTo(s *site) wire {
 		}
 	}
 	switch path := s.Status.Path; {
-	case path == rpc.PathNone, path == "" && s.Silent():
+	case path == condition.PathNone, path == "" && s.Silent():
 		return wire{State: broken, Path: "lost"}
 	case path == "" && s.State == "":
 		return wire{State: unknown, Path: "unknown"}
 	case path == "":
 		w.Path = "up"
-	case path == rpc.PathRelayed && (s.Status.ViaDatacenter == f.Hub.Name || s.Status.ViaDatacenter == s.Name):
+	case path == condition.PathRelayed && (s.Status.ViaDatacenter == f.Hub.Name || s.Status.ViaDatacenter == s.Name):
 		// No third datacenter is involved.
-		if w.Path = string(rpc.PathDirect); down < all {
-			w.Path = string(rpc.PathLink)
+		if w.Path = string(condition.PathDirect); down < all {
+			w.Path = string(condition.PathLink)
 		}
-	case path == rpc.PathRelayed:
+	case path == condition.PathRelayed:
 		w.Path, w.Relayed = "relayed by "+s.Status.ViaDatacenter, true
-	case path == rpc.PathForwarded:
+	case path == condition.PathForwarded:
 		w.Relayed = true
 	}
 	if down > 0 {

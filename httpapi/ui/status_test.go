@@ -15,6 +15,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
+	"consul.internal/model/condition"
 	"consul.internal/rpc"
 )
 
@@ -26,14 +27,16 @@ func federated(n int, prefix string) *world {
 			if i == 1 {
 				name = "dc1"
 			}
-			dc := rpc.DatacenterStatus{Datacenter: name, State: rpc.StateOK, Path: rpc.PathDirect, RTT: new(time.Duration(i) * 3 * time.Millisecond)}
+			dc := condition.Datacenter{
+				Datacenter: name, State: condition.StateOK, Path: condition.PathDirect, RTT: new(time.Duration(i) * 3 * time.Millisecond),
+			}
 			switch i {
 			case 3:
-				dc.Path = rpc.PathLink
+				dc.Path = condition.PathLink
 			case 5:
-				dc.Path, dc.ViaDatacenter = rpc.PathRelayed, prefix+"2"
+				dc.Path, dc.ViaDatacenter = condition.PathRelayed, prefix+"2"
 			case 7:
-				dc.State, dc.Path, dc.RTT = rpc.StateLost, rpc.PathNone, nil
+				dc.State, dc.Path, dc.RTT = condition.StateLost, condition.PathNone, nil
 			}
 			switch out := reply.(type) {
 			case *rpc.DatacentersReply:
@@ -44,14 +47,16 @@ func federated(n int, prefix string) *world {
 				}
 			case *rpc.AutopilotStateReply:
 				out.Servers = map[string]rpc.AutopilotServer{"a": {Healthy: true}, "b": {Healthy: true}, "c": {Healthy: true}}
-			case *rpc.FederationOverviewReply:
+			case *condition.Overview:
 				out.Server, out.Primary, out.Datacenters = "server-1", "dc1", append(out.Datacenters, dc)
 				if i == 3 {
-					out.Links = []rpc.ServerLink{
-						{LocalServer: "server-1", Link: rpc.Link{Datacenter: name, Server: "hub-1", Address: "192.0.2.1:8300", Up: true, RTT: *dc.RTT}},
-						{LocalServer: "server-1", Link: rpc.Link{Datacenter: name, Server: "hub-2", Address: "192.0.2.2:8300"}},
+					out.Links = []condition.ServerLink{
+						{LocalServer: "server-1", Link: condition.Link{Datacenter: name, Server: "hub-1", Address: "192.0.2.1:8300", Up: true, RTT: *dc.RTT}},
+						{LocalServer: "server-1", Link: condition.Link{Datacenter: name, Server: "hub-2", Address: "192.0.2.2:8300"}},
 					}
-					out.Problems = []rpc.ReportedProblem{{FederationProblem: rpc.FederationProblem{Datacenter: name, Text: "the link is down"}}}
+					out.Problems = []condition.ReportedProblem{
+						{FederationProblem: condition.FederationProblem{Datacenter: name, Text: "the link is down"}},
+					}
 				}
 			}
 		}
@@ -146,7 +151,7 @@ func TestAlarmWakesLivePage(t *testing.T) {
 		dies := time.Now().Add(10 * time.Second)
 		h := serve(t, &world{many: 1, name: "web", edit: func(reply any) error {
 			if out, ok := reply.(*rpc.LeaderReply); ok && time.Now().After(dies) {
-				out.Remote = []rpc.RemoteState{{Datacenter: "dc2", State: rpc.StateLost}}
+				out.Remote = []rpc.RemoteState{{Datacenter: "dc2", State: condition.StateLost}}
 			}
 			return nil
 		}}, false, Config{})
@@ -214,7 +219,7 @@ func TestOnlyThirdDatacenterRelays(t *testing.T) {
 		"dc3": {healthy, "relayed by dc3", true, time.Second},
 	} {
 		f := &federation{Hub: &site{Name: "dc1"}}
-		to := &site{Name: "dc2", Status: rpc.DatacenterStatus{Path: rpc.PathRelayed, ViaDatacenter: via, RTT: new(time.Second)}}
+		to := &site{Name: "dc2", Status: condition.Datacenter{Path: condition.PathRelayed, ViaDatacenter: via, RTT: new(time.Second)}}
 		if got := f.wireTo(to); got != want {
 			t.Errorf("through a server of %s: got %+v, want %+v", via, got, want)
 		}

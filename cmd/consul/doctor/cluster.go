@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/gossip"
-	"consul.internal/rpc"
+	"consul.internal/model/condition"
 )
 
 const (
@@ -253,11 +253,11 @@ func (p *checker) checkReturnPath(ctx context.Context, dc string, relayed bool, 
 		if measured, err = p.measuredBy(ctx, dc); err != nil {
 			return true
 		}
-		var there *rpc.FederationOverviewReply
+		var there *condition.Overview
 		there, unasked = p.overviewOf(ctx, dc)
 		back := statusOf(there, p.Node.Datacenter)
 		relayedBack = isRelayed(back)
-		if back.Path == rpc.PathNone { // probes may pass a firewall that stops connections
+		if back.Path == condition.PathNone { // probes may pass a firewall that stops connections
 			return false
 		}
 		return measured || relayedBack || relayed && (unasked != nil || isCurrent(back))

@@ -15,7 +15,7 @@ import (
 
 	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
-	"consul.internal/rpc"
+	"consul.internal/model/condition"
 )
 
 const (
@@ -108,7 +108,7 @@ type checker struct {
 	wan     []*api.AgentMember // only if this agent is a server
 	found   []Finding
 
-	overview *rpc.FederationOverviewReply // nil if no server has given it
+	overview *condition.Overview // nil if no server has given it
 
 	fromAgent bool // the settings are the running agent's, without its secrets
 	answers   bool // an agent responded, even if only to deny access

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
-	"consul.internal/rpc"
+	"consul.internal/model/condition"
 )
 
 // federation reports the remote datacenters whose names are not current, and the problems that the servers have found.
@@ -30,10 +30,10 @@ func (p *checker) federation(ctx context.Context) {
 	before := len(p.found)
 	for _, dc := range o.Datacenters {
 		switch {
-		case dc.State == rpc.StateRecovering:
+		case dc.State == condition.StateRecovering:
 			p.advise("wan", "wait ten seconds; if it is lost again, check the path to it",
 				"%s is back, and failover still passes over it", dc.Datacenter)
-		case dc.State == rpc.StateStale, dc.State == rpc.StateLost:
+		case dc.State == condition.StateStale, dc.State == condition.StateLost:
 			age := "have never been current"
 			if dc.NamesAge != nil {
 				age = "are " + dc.NamesAge.Round(time.Second).String() + " old"
@@ -52,8 +52,8 @@ func (p *checker) federation(ctx context.Context) {
 }
 
 // overviewOf returns the federation as a server of dc sees it. An empty dc is the agent's own.
-func (p *checker) overviewOf(ctx context.Context, dc string) (*rpc.FederationOverviewReply, error) {
-	o := new(rpc.FederationOverviewReply)
+func (p *checker) overviewOf(ctx context.Context, dc string) (*condition.Overview, error) {
+	o := new(condition.Overview)
 	if _, err := p.client.Raw().Query("/v1/operator/federation/status", o, (&api.QueryOptions{Datacenter: dc}).WithContext(ctx)); err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func (p *checker) overviewOf(ctx context.Context, dc string) (*rpc.FederationOve
 }
 
 // statusOf returns the line of an overview for dc. It is empty if the overview is nil or lacks dc.
-func statusOf(o *rpc.FederationOverviewReply, dc string) rpc.DatacenterStatus {
+func statusOf(o *condition.Overview, dc string) condition.Datacenter {
 	if o != nil {
 		for _, d := range o.Datacenters {
 			if d.Datacenter == dc {
@@ -69,15 +69,15 @@ func statusOf(o *rpc.FederationOverviewReply, dc string) rpc.DatacenterStatus {
 			}
 		}
 	}
-	return rpc.DatacenterStatus{}
+	return condition.Datacenter{}
 }
 
 // isCurrent reports whether the names of a datacenter are current.
-func isCurrent(d rpc.DatacenterStatus) bool {
-	return d.State == rpc.StateOK || d.State == rpc.StateRecovering
+func isCurrent(d condition.Datacenter) bool {
+	return d.State == condition.StateOK || d.State == condition.StateRecovering
 }
 
 // isRelayed reports whether current names of a datacenter arrive through another server.
-func isRelayed(d rpc.DatacenterStatus) bool {
-	return isCurrent(d) && (d.Path == rpc.PathRelayed || d.Path == rpc.PathForwarded)
+func isRelayed(d condition.Datacenter) bool {
+	return isCurrent(d) && (d.Path == condition.PathRelayed || d.Path == condition.PathForwarded)
 }
