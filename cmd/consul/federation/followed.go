@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/model/condition"
 )
 
 // followedDatacenter is an item of GET /v1/operator/federation.
@@ -19,9 +20,9 @@ type followedDatacenter struct {
 }
 
 // readFollowed asks the leader for the followed datacenters. It does not wait for a leader that the overview has missed.
-func readFollowed(c *command.Command, client *api.Client, o *overview) (all []followedDatacenter, err error) {
+func readFollowed(c *command.Command, client *api.Client, o *condition.Overview) (all []followedDatacenter, err error) {
 	switch {
-	case len(o.Datacenters) == 0 || o.Datacenters[0].State != "no leader":
+	case len(o.Datacenters) == 0 || o.Datacenters[0].State != condition.StateNoLeader:
 		_, err = client.Raw().Query("/v1/operator/federation", &all, c.Query())
 	case o.Follows:
 		err = errors.New("only the leader knows their state, and there is none")

@@ -2,32 +2,13 @@ package federation
 
 import (
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/model/condition"
 )
-
-// overview is what the command reads of GET /v1/operator/federation/status.
-type overview struct {
-	Server, Datacenter, Primary string
-	Follows                     bool
-	Datacenters                 []datacenter // the own one first
-	Notes                       []string
-	Problems                    []struct {
-		Datacenter, Text string
-		Servers          []string
-	}
-}
-
-type datacenter struct {
-	Datacenter, State, Primary     string
-	Path, ViaServer, ViaDatacenter string
-	RTT, NamesAge                  *time.Duration
-	Replication                    *struct{ Lag time.Duration }
-}
 
 func federationStatusCommand(a *command.App) *command.Command {
 	c := a.New("consul federation status [options]", "Shows the state of all datacenters",
@@ -41,7 +22,7 @@ the address in use, the nodes, services and instances that are read, the instanc
 that are published, and any problems.
 Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).WithClient(true)
 	return c.DoWithClient(func(client *api.Client) error {
-		var o overview
+		var o condition.Overview
 		_, err := client.Raw().Query("/v1/operator/federation/status", &o, c.Query())
 		if err != nil && command.HTTPStatus(err) != http.StatusNotFound {
 			return command.Failure("Error reading the state of the federation: %s", err)
@@ -67,18 +48,18 @@ Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).Wi
 }
 
 // showOverview prints the datacenters and their problems, and returns the exit code.
-func showOverview(c *command.Command, o *overview) (code int) {
+func showOverview(c *command.Command, o *condition.Overview) (code int) {
 	rows := [][]string{{"Datacenter", "State", "Role", "Path", "Round trip", "Age of names", "Replication lag"}}
 	for _, dc := range o.Datacenters {
-		if dc.State != "ok" {
+		if dc.State != condition.StateOK {
 			code = 2
 		}
-		path := dc.Path
+		path := string(dc.Path)
 		if dc.ViaServer != "" {
 			path = "through " + dc.ViaServer + "." + dc.ViaDatacenter
 		}
 		rows = append(rows, []string{
-			dc.Datacenter, dc.State, role(dc, o.Primary), path,
+			dc.Datacenter, string(dc.State), role(dc, o.Primary), path,
 			rounded(dc.RTT, 100*time.Microsecond), rounded(dc.NamesAge, 100*time.Millisecond), lag(dc, o.Primary),
 		})
 	}
@@ -88,19 +69,13 @@ func showOverview(c *command.Command, o *overview) (code int) {
 		c.Say("note: %s", note)
 	}
 	for _, p := range o.Problems {
-		if p.Datacenter != "" {
-			p.Text = p.Datacenter + ": " + p.Text
-		}
-		if len(p.Servers) > 0 {
-			p.Text += " (found by " + strings.Join(p.Servers, ", ") + ")"
-		}
-		c.Say("%s", p.Text)
+		c.Say("%s", p)
 		code = 2
 	}
 	return code
 }
 
-func role(dc datacenter, primary string) string {
+func role(dc condition.Datacenter, primary string) string {
 	switch {
 	case dc.Primary == "" && dc.Datacenter != primary:
 		return "?"
@@ -114,7 +89,7 @@ func role(dc datacenter, primary string) string {
 	return "secondary of " + dc.Primary
 }
 
-func lag(dc datacenter, primary string) string {
+func lag(dc condition.Datacenter, primary string) string {
 	switch {
 	case dc.Replication != nil:
 		return dc.Replication.Lag.Round(time.Second).String()
