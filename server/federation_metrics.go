@@ -53,7 +53,7 @@ func (g *federationGauges) publish(o *condition.Overview) {
 			}
 		}
 		current := 0.0
-		if isCurrent(dc.State) {
+		if dc.State.Current() {
 			current = 1
 		}
 		set(metrics.FederationPrimary, name == o.Primary, 1)

@@ -34,7 +34,7 @@ func (s *Server) federationOverview(ctx context.Context, in *rpc.FederationOverv
 	var wg sync.WaitGroup
 	unanswered := make([]error, len(out.Datacenters))
 	for i := range out.Datacenters {
-		if dc := &out.Datacenters[i]; dc.Path != condition.PathNone && isCurrent(dc.State) {
+		if dc := &out.Datacenters[i]; dc.Path != condition.PathNone && dc.State.Current() {
 			wg.Go(func() { unanswered[i] = s.askDatacenter(ctx, dc) })
 		}
 	}
@@ -64,10 +64,6 @@ func (s *Server) federationOverview(ctx context.Context, in *rpc.FederationOverv
 	slices.Sort(out.Notes)
 	out.Notes = slices.Compact(out.Notes)
 	return out, nil
-}
-
-func isCurrent(state condition.State) bool {
-	return state == condition.StateOK || state == condition.StateRecovering
 }
 
 // askDatacenter adds what the leader of dc knows of its replication, and measures the round trip. The calls need no

@@ -44,6 +44,11 @@ const (
 	StateNoLeader   State = "no leader"  // only for the own datacenter
 )
 
+// Current reports whether the datacenter's names are current.
+func (s State) Current() bool {
+	return s == StateOK || s == StateRecovering
+}
+
 // Path says how a server gets the names of a datacenter.
 type Path string
 

@@ -260,7 +260,7 @@ func (p *checker) checkReturnPath(ctx context.Context, dc string, relayed bool, 
 		if back.Path == condition.PathNone { // probes may pass a firewall that stops connections
 			return false
 		}
-		return measured || relayedBack || relayed && (unasked != nil || isCurrent(back))
+		return measured || relayedBack || relayed && (unasked != nil || back.State.Current())
 	})
 	switch {
 	case err != nil:

@@ -72,12 +72,7 @@ func statusOf(o *condition.Overview, dc string) condition.Datacenter {
 	return condition.Datacenter{}
 }
 
-// isCurrent reports whether the names of a datacenter are current.
-func isCurrent(d condition.Datacenter) bool {
-	return d.State == condition.StateOK || d.State == condition.StateRecovering
-}
-
 // isRelayed reports whether current names of a datacenter arrive through another server.
 func isRelayed(d condition.Datacenter) bool {
-	return isCurrent(d) && (d.Path == condition.PathRelayed || d.Path == condition.PathForwarded)
+	return d.State.Current() && (d.Path == condition.PathRelayed || d.Path == condition.PathForwarded)
 }
