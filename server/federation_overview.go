@@ -105,11 +105,7 @@ func (s *Server) localOverview() *condition.Overview {
 		out.Datacenters = append(out.Datacenters, remoteStatus(name, mirror, links, estimates[name]))
 		problems = append(problems, tokenProblems(name, mirror)...)
 		problems = append(problems, s.lossProblems(name, mirror)...)
-		if mirror.Behind != 0 && mirror.Stale {
-			problems = append(problems, condition.FederationProblem{Datacenter: name, Text: fmt.Sprintf(
-				"its data are older than what this server has seen, as after a restored disk. Its names stay stale until its raft index "+
-					"reaches %d. To end that now, run \"consul snapshot save\" and \"consul snapshot restore\" there", mirror.Behind)})
-		}
+		problems = append(problems, olderDataProblems(name, mirror)...)
 	}
 	for _, p := range problems {
 		out.Problems = append(out.Problems, condition.ReportedProblem{FederationProblem: p, Servers: []string{out.Server}})

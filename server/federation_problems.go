@@ -65,6 +65,16 @@ func (s *Server) lossProblems(dc string, m view.MirrorStatus) []condition.Federa
 		m.Via.Server, m.Via.Datacenter, dc)}}
 }
 
+// olderDataProblems returns the problem of a remote datacenter that has returned with older data.
+func olderDataProblems(dc string, m view.MirrorStatus) []condition.FederationProblem {
+	if m.Behind == 0 || !m.Stale {
+		return nil
+	}
+	return []condition.FederationProblem{{Datacenter: dc, Text: fmt.Sprintf(
+		"its data are older than what this server has seen, as after a restored disk. Its names stay stale until its raft index "+
+			"reaches %d. To end that now, run \"consul snapshot save\" and \"consul snapshot restore\" there", m.Behind)}}
+}
+
 // replicationProblems returns the problem of a secondary datacenter whose replication fails or is stopped.
 func replicationProblems(dc condition.Datacenter) []condition.ReportedProblem {
 	var text string
