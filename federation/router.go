@@ -32,6 +32,7 @@ type Router struct {
 	sets         map[string]*serverSet // keyed by datacenter; always includes the local one
 	relaySets    []*serverSet          // those with a server that may be a relay; behind a hub, they are few
 	relayHistory relayHistory
+	unsupported  map[string]bool // node IDs that warnUnsupported has logged
 
 	unprobed   []Server        // new remote servers that have not been pinged yet
 	probing    map[string]bool // node IDs with a ping in progress
@@ -122,6 +123,7 @@ func (r *Router) SetServers(servers []Server) {
 	r.hub.Store(slices.ContainsFunc(servers, func(sv Server) bool { return sv.Spoke }))
 	var replaced []Server
 	r.mu.Lock()
+	r.warnUnsupported(servers)
 	for dc, set := range r.sets {
 		list, ok := byDC[dc]
 		if set.replacedBy(list) {

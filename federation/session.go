@@ -13,9 +13,6 @@ import (
 	"consul.internal/view"
 )
 
-// levelWithoutPush is the Server.Level of release 0.1.0, which serves subscriptions by gRPC only.
-const levelWithoutPush = 1
-
 // key identifies the server to push.Pool. A server that has moved needs a new connection.
 func (sv Server) key() string { return sv.ID + " " + sv.Addr }
 
@@ -67,8 +64,8 @@ func (r *Router) openSession(ctx context.Context, w route) (view.Session, error)
 	return trackedSession{s, l, w.set.subscribed(w.server.ID), r.token()}, nil
 }
 
-// sessionAt opens a session by push. It uses gRPC only for a server that gossip shows to be of
-// release 0.1.0, and that does not answer: the server may have been upgraded since.
+// sessionAt opens a session at one server. It also tries a server of an unsupported release, which may have been upgraded
+// since gossip saw it.
 func (r *Router) sessionAt(ctx context.Context, sv Server, limit view.Detour) (view.Session, error) {
 	s, err := r.pushSession(ctx, sv, limit)
 	switch {
@@ -76,14 +73,10 @@ func (r *Router) sessionAt(ctx context.Context, sv Server, limit view.Detour) (v
 		return s, nil
 	case !errors.Is(err, push.ErrUnanswered):
 		return nil, err
-	case sv.Level != levelWithoutPush:
-		return nil, fault.With(fault.Unavailable, &remote.LostError{Addr: sv.Addr, Err: err})
+	case sv.isUnsupported():
+		err = errUnsupported
 	}
-	stream, err := r.streamAt(ctx, sv, rpc.ViewSubscribe.Name)
-	if err != nil {
-		return nil, err
-	}
-	return view.NewStreamSession(stream), nil
+	return nil, fault.With(fault.Unavailable, &remote.LostError{Addr: sv.Addr, Err: err})
 }
 
 // pushSession opens a client agent's session on a connection of its own. The sessions of a server share one.

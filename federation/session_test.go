@@ -2,18 +2,21 @@ package federation_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"consul.internal/federation"
 	"consul.internal/model/capability"
-	"consul.internal/rpc"
 	"consul.internal/rpc/push"
+	"consul.internal/rpc/remote"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 )
 
-// TestSessionFallsBackForOldServersOnly has a server that closes each connection for push.
-func TestSessionFallsBackForOldServersOnly(t *testing.T) {
+// TestUnansweredSession has a server that closes each connection for push.
+func TestUnansweredSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		defer c.close(t)
@@ -26,16 +29,27 @@ func TestSessionFallsBackForOldServersOnly(t *testing.T) {
 				t.Errorf("a server of level %d: %v, want the error of push", level, err)
 			}
 		}
-		s, err := at(1).Session(t.Context(), "dc1")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer s.Close()
-		if peer := s.Peer(); !strings.Contains(peer.Description, "s0") || peer.Relayed || len(peer.Others()) != 0 {
-			t.Errorf("the peer is %+v", peer)
-		}
-		if _, err := s.Recv(); err == nil || !strings.Contains(err.Error(), rpc.ViewSubscribe.Name) {
-			t.Errorf("a server of release 0.1.0: %v, want its answer to the gRPC stream", err)
+		_, err := at(capability.First).Session(t.Context(), "dc1")
+		if !remote.Lost(err) || !strings.Contains(err.Error(), upgradeAdvice) {
+			t.Errorf("a server of release 0.1.0: %v, want the advice to upgrade", err)
 		}
 	})
+}
+
+const upgradeAdvice = "upgrade it to 0.2.0 or 0.3.0 first"
+
+func TestUnsupportedServerIsLoggedOnce(t *testing.T) {
+	core, logs := observer.New(zap.WarnLevel)
+	r, err := federation.New(federation.Config{Datacenter: "dc1"}, federation.Deps{Logger: zap.New(core)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	for _, level := range []capability.Level{0, capability.First, capability.First, capability.Mesh, capability.Latest} {
+		r.SetServers([]federation.Server{{ID: "id-0", Name: "s0", Datacenter: "dc1", Level: level}})
+	}
+	lines := logs.FilterField(zap.String("server", "s0")).All()
+	if len(lines) != 1 || !strings.Contains(fmt.Sprint(lines[0].ContextMap()), upgradeAdvice) {
+		t.Errorf("the log has %v, want one line with the advice to upgrade", lines)
+	}
 }

@@ -316,6 +316,19 @@ func (p *pipe) Recv(into any) error {
 
 func (p *pipe) Close() error { p.once.Do(func() { close(p.mine) }); return nil }
 
+// pipeSession subscribes over a stream, as an agent of release 0.2.0 does.
+type pipeSession struct{ *pipe }
+
+func (s pipeSession) Send(a view.Ask) error { return s.pipe.Send(a) }
+func (s pipeSession) Ping() error           { return nil }
+func (s pipeSession) Peer() view.Peer       { return view.Peer{} }
+
+func (s pipeSession) Recv() (view.Event, error) {
+	var e view.Event
+	err := s.pipe.Recv(&e)
+	return e, err
+}
+
 func TestServe(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newServer()
@@ -323,7 +336,7 @@ func TestServe(t *testing.T) {
 		here, there := newPipe()
 		served := make(chan error, 1)
 		go func() { served <- view.ServeStream(t.Context(), there, s.feed.Subscribe) }()
-		ses := view.NewStreamSession(here)
+		ses := pipeSession{here}
 		if err := ses.Send(view.Ask{Subject: svc("web")}); err != nil {
 			t.Fatal(err)
 		}
@@ -341,7 +354,7 @@ func TestServe(t *testing.T) {
 		if err := <-served; !isUnavailable(err) {
 			t.Errorf("the end of the feed: %v", err)
 		}
-		if _, err := view.NewStreamSession(here).Recv(); !isUnavailable(err) || !errors.Is(err, io.EOF) {
+		if _, err := (pipeSession{here}).Recv(); !errors.Is(err, io.EOF) {
 			t.Errorf("the subscriber got %v", err)
 		}
 	})

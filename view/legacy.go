@@ -178,11 +178,3 @@ func sendLegacy(c Stream, e Event) error {
 	old.Subject, old.Changes = ToLegacy(e.Subject, e.Changes)
 	return c.Send(old)
 }
-
-func recvLegacy(c Stream) (Event, error) {
-	var old legacyEvent
-	err := c.Recv(&old)
-	e := old.Event
-	e.Subject, e.Changes = FromLegacy(old.Subject, old.Changes)
-	return e, err
-}

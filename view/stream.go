@@ -5,8 +5,6 @@ import (
 	"errors"
 	"io"
 	"sync"
-
-	"consul.internal/internal/fault"
 )
 
 // Stream sends and receives values. Recv returns io.EOF after the other side has closed
@@ -18,7 +16,7 @@ type Stream interface {
 }
 
 // ServeStream serves a session over c until either side ends it, and closes c. The subscribe function opens the
-// session, as Feed.Subscribe does.
+// session, as Feed.Subscribe does. Only earlier releases have the other side; see rpc.ViewSubscribe.
 func ServeStream(ctx context.Context, c Stream, subscribe func(ctx context.Context, wake func()) (Subscriber, error)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -70,31 +68,3 @@ func ServeStream(ctx context.Context, c Stream, subscribe func(ctx context.Conte
 	}
 	return errors.Join(err, cerr)
 }
-
-// NewStreamSession returns the client side of a session whose peer is running ServeStream.
-func NewStreamSession(c Stream) Session { return streamSession{c} }
-
-type streamSession struct{ stream Stream }
-
-func (s streamSession) Send(a Ask) error {
-	a.Subject = a.Subject.ToLegacy()
-	return s.stream.Send(a)
-}
-
-func (s streamSession) Recv() (Event, error) {
-	e, err := recvLegacy(s.stream)
-	if err != nil {
-		if errors.Is(err, io.EOF) {
-			err = fault.Newf(fault.Unavailable, "the server ended the stream of catalog updates: %w", err)
-		}
-		return Event{}, err
-	}
-	return e, nil
-}
-
-// Ping does nothing, because a stream has no message for it.
-func (s streamSession) Ping() error { return nil }
-
-func (s streamSession) Peer() Peer { return Peer{} }
-
-func (s streamSession) Close() error { return s.stream.Close() }
