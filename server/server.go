@@ -16,6 +16,7 @@ import (
 	"consul.internal/server/replication"
 	"consul.internal/server/zoneops"
 	"consul.internal/view"
+	"golang.org/x/time/rate"
 )
 
 // Server handles RPC operations against the local store.
@@ -35,6 +36,7 @@ type Server struct {
 	checkers    *checkers.Duty
 	// unnamedSessions counts the open sessions of subscribeByStream.
 	unnamedSessions atomic.Int64
+	streamWarning   rate.Sometimes
 }
 
 // streamHandler serves a stream until it ends.
@@ -135,6 +137,7 @@ func (s *Server) registerHandlers() {
 	handleKeys(s)
 	handlePages(s)
 	handleCA(s)
+	s.streamWarning.Interval = streamWarningEvery
 	s.streams[rpc.ViewSubscribe.Name] = s.subscribeByStream
 	s.streams[rpc.SnapshotSave.Name] = snapshot.save
 	s.streams[rpc.SnapshotRestore.Name] = snapshot.restore

@@ -2,12 +2,14 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"consul.internal/acl"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
 	"consul.internal/view"
+	"go.uber.org/zap"
 )
 
 // Subscribe opens another agent's session, whether it comes by push or by gRPC. The session is served from this
@@ -26,8 +28,17 @@ func (s *Server) Subscribe(ctx context.Context, r push.Request, wake func()) (vi
 	return s.deps.Relay(ctx, r.Datacenter, nil, wake)
 }
 
-// subscribeByStream serves the session of an agent that uses gRPC for it.
+// streamWarningEvery is the shortest time between two warnings about sessions by gRPC.
+const streamWarningEvery = time.Minute
+
+// subscribeByStream serves the session of an agent that uses gRPC for it. The stream does not name the agent's release, so
+// refusing 0.1.0 would also refuse the fallback of 0.2.0.
 func (s *Server) subscribeByStream(ctx context.Context, c rpc.Stream) error {
+	s.streamWarning.Do(func() {
+		s.Log.Warn("an agent subscribes with the protocol of release 0.1.0, which is no longer supported: "+
+			"upgrade it to 0.2.0 or 0.3.0 first, and then to this release. If it runs 0.2.0, its usual connection has failed",
+			zap.Stringer("from", rpc.SourceFrom(ctx)))
+	})
 	r := push.Request{Datacenter: rpc.DatacenterFrom(ctx), Hop: remote.Hop(ctx)}
 	s.unnamedSessions.Add(1)
 	defer s.unnamedSessions.Add(-1)
