@@ -7,7 +7,7 @@
 //
 // A client agent sends calls for a remote datacenter to its local servers. A server sends them
 // to the nearest responsive server in that datacenter or, failing that, relays them through
-// another server.
+// another server. The first comment of routes.go explains that choice.
 //
 // The caller supplies the server list through SetServers. The package neither discovers servers
 // nor executes operations.

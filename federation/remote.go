@@ -1,17 +1,12 @@
 package federation
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"maps"
-	"slices"
-	"sync"
 	"time"
 
 	"consul.internal/internal/fault"
 	"consul.internal/rpc/remote"
-	"consul.internal/view"
 	"go.uber.org/zap"
 )
 
@@ -36,151 +31,6 @@ func errUnreachable(dc string, cause error) error {
 // errNoServer returns the error for a datacenter to which there is no route.
 func errNoServer(dc string) error {
 	return fault.Newf(fault.Unavailable, "no server of datacenter %s can be reached: check them with \"consul members -wan\"", dc)
-}
-
-// route is a server that a call for a remote datacenter can be sent to.
-type route struct {
-	server Server
-	set    *serverSet
-	relay  bool // the server is outside the target datacenter and forwards the call
-	stage  stage
-	limit  view.Detour // for the relay's own detour; sessions only
-}
-
-// routes lists the ways to reach dc, in order of preference: its responsive servers, relays, its servers
-// behind a hub, its unresponsive servers, and relays that recently failed to reach it. The hop argument counts the
-// servers that the call has passed through; only the first server may choose among relays. A later one may use the
-// relay at which it has its session, also while that relay refuses it the names.
-func (r *Router) routes(dc string, hop int) ([]route, error) {
-	set := r.serversOf(dc)
-	if set == nil || r.deps.Local == nil {
-		return nil, errNoPath()
-	}
-	var out []route
-	alive, silent := set.split()
-	for _, sv := range alive {
-		out = append(out, route{server: sv, set: set})
-	}
-	var indirect []route
-	for _, sv := range set.indirect() {
-		indirect = append(indirect, route{server: sv, set: set, stage: stageDoubtful})
-	}
-	if hop > 1 {
-		if source, ok := r.relayHistory.source(dc); ok && hop < remote.MaxHop {
-			out = append(out, source)
-		}
-		return append(out, indirect...), nil
-	}
-	relays, barred := r.relayRoutes(dc)
-	out = slices.Concat(out, relays, indirect)
-	for _, sv := range silent {
-		out = append(out, route{server: sv, set: set, stage: stageDoubtful})
-	}
-	return append(out, barred...), nil // last resort: the failure may have been temporary
-}
-
-// relayHistory records which servers could forward calls and which could not.
-type relayHistory struct {
-	mu      sync.Mutex
-	last    map[string]string               // ID of the last working relay, by datacenter
-	failed  map[string]map[string]time.Time // time of the last failure, by datacenter and relay ID
-	unfit   map[string]time.Time            // by datacenter: when a relay last showed that it has the names, but cannot pass them on
-	denied  map[string]denial               // by datacenter
-	sources []*link                         // the open sessions that relays have accepted
-}
-
-// markUnfit records that a relay cannot pass on the names of a datacenter that is up.
-func (r *relayHistory) markUnfit(dc string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.unfit[dc] = time.Now()
-}
-
-// denial says when a relay last refused to share the names of a datacenter with a token of this server.
-type denial struct {
-	token string
-	at    time.Time
-}
-
-func (r *relayHistory) markDenied(dc, token string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.denied[dc] = denial{token, time.Now()}
-}
-
-func (r *relayHistory) isDenied(dc, token string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	d, marked := r.denied[dc]
-	return marked && d.token == token && time.Since(d.at) < coolDown
-}
-
-// forget deletes the history of a datacenter.
-func (r *relayHistory) forget(dc string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.last, dc)
-	delete(r.failed, dc)
-	delete(r.unfit, dc)
-	delete(r.denied, dc)
-}
-
-func (r *relayHistory) isUnfit(dc string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	at, marked := r.unfit[dc]
-	return marked && time.Since(at) < coolDown
-}
-
-// markFailed records that a server could not forward a call.
-func (r *relayHistory) markFailed(dc, id string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.last[dc] == id {
-		delete(r.last, dc)
-	}
-	if r.failed[dc] == nil {
-		r.failed[dc] = map[string]time.Time{}
-	}
-	maps.DeleteFunc(r.failed[dc], func(_ string, at time.Time) bool { return time.Since(at) >= coolDown })
-	r.failed[dc][id] = time.Now()
-}
-
-// relayRoutes lists candidate relays for dc: the last one that worked, then remote servers by
-// distance, then local servers. Those of release 0.2.0 come after all others, because they drop what they do not know.
-// Relays that recently failed to reach dc are returned separately.
-func (r *Router) relayRoutes(dc string) (out, failed []route) {
-	last, barred := r.relayHistory.state(dc)
-	r.mu.Lock()
-	target := r.sets[dc]
-	behindHub := target != nil && len(target.indirect()) > 0
-	sets := slices.DeleteFunc(slices.Clone(r.relaySets), func(set *serverSet) bool { return set == target })
-	r.mu.Unlock()
-	for _, set := range sets {
-		alive, _ := set.split()
-		slices.SortStableFunc(alive, func(a, b Server) int { return cmp.Compare(a.relayStage(), b.relayStage()) })
-		for i, sv := range alive {
-			switch {
-			case sv.Spoke, target != nil && target.trust(sv).Err() != nil:
-			case barred[sv.ID]:
-				failed = append(failed, route{server: sv, set: set, relay: true, stage: stageDoubtful})
-			// Two per datacenter suffice, since its servers share the same connectivity. Each server of a hub has its own links.
-			case i < 2 || sv.ID == last || behindHub:
-				out = append(out, route{server: sv, set: set, relay: true, stage: sv.relayStage()})
-			}
-		}
-	}
-	rank := func(w route) int {
-		switch {
-		case w.server.ID == last:
-			return 0
-		case w.set.remote:
-			return 1 + int(distance(w.server)) // prefer remote relays: local servers usually share this server's outage
-		}
-		return 1 << 62
-	}
-	slices.SortStableFunc(out, func(a, b route) int { return cmp.Or(cmp.Compare(a.stage, b.stage), cmp.Compare(rank(a), rank(b))) })
-	return out, failed
 }
 
 // callRemote tries each route to dc in turn until the call succeeds or fails permanently.
@@ -215,29 +65,6 @@ func (r *Router) callRemote(ctx context.Context, dc string, t *task, hop int) er
 		err = failed
 	}
 	return err
-}
-
-// relayHop is the hop count on calls sent to relays. The receiver may forward such a call only
-// to the target datacenter, or along the chain of its sessions, which prevents loops.
-const relayHop = 2
-
-// state returns the last relay that worked for a datacenter, and those that recently failed.
-func (r *relayHistory) state(dc string) (last string, barred map[string]bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	barred = map[string]bool{}
-	for id, at := range r.failed[dc] {
-		barred[id] = time.Since(at) < coolDown
-	}
-	return r.last[dc], barred
-}
-
-// markWorking records that a relay has forwarded a call or names.
-func (r *relayHistory) markWorking(dc, id string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.last[dc] = id
-	delete(r.failed[dc], id)
 }
 
 // forwardRemote forwards a call from another agent to a remote datacenter. It does not wait for

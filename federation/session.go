@@ -32,25 +32,12 @@ func (r *Router) Session(ctx context.Context, datacenter string) (view.Session, 
 	return r.sessionOver(ctx, datacenter, routes)
 }
 
-// mayForwardNames reports whether a session may use a connection that a hub forwards. Such a connection has a heartbeat of its
-// own, and stays. A relay that is only waiting for the datacenter is therefore no reason for one: after each outage, all sites
-// would connect to all others. A hub needs no reason, because its spokes are not relays.
-func (r *Router) mayForwardNames(dc string) bool {
-	return r.hub.Load() || r.relayHistory.isUnfit(dc) || r.relayHistory.isDenied(dc, r.token())
-}
-
 // token returns the agent's DNS token, or "" without ACLs.
 func (r *Router) token() string {
 	if r.deps.Token == nil {
 		return ""
 	}
 	return r.deps.Token()
-}
-
-// isBehindHub reports whether a hub can forward a connection to a live server of the datacenter.
-func (r *Router) isBehindHub(dc string) bool {
-	set := r.serversOf(dc)
-	return set != nil && len(set.indirect()) > 0
 }
 
 func (r *Router) openSession(ctx context.Context, w route) (view.Session, error) {

@@ -9,6 +9,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"
+	"consul.internal/view"
 )
 
 // Stream opens a stream to a server in the datacenter named in ctx, or in the local datacenter by
@@ -45,7 +46,7 @@ func openIn[S any](ctx context.Context, r *Router, datacenter string, open func(
 			return none, fault.With(fault.Unavailable, context.Cause(ctx))
 		}
 		opened, failed := open(ctx, route{server: sv, set: set})
-		if failed == nil || errors.Is(failed, fault.Conflict) { // no other server would decide otherwise
+		if failed == nil || errors.Is(failed, view.ErrRemoved) { // no other server would decide otherwise
 			return opened, failed
 		}
 		if !errors.Is(err, fault.NotFound) { // a server's answer says more than the silence of the next
@@ -80,15 +81,6 @@ func openRemote[S any](ctx context.Context, r *Router, dc string, open func(cont
 // onward returns ctx with the hop count for the next server on a route to a remote datacenter.
 func (w route) onward(ctx context.Context) context.Context {
 	return remote.WithHop(ctx, w.nextHop(remote.Hop(ctx)))
-}
-
-// nextHop returns the hop count for w's server. After any chain of relays, a server of the remote datacenter may still
-// forward to its leader.
-func (w route) nextHop(hop int) int {
-	if w.relay {
-		return max(hop+1, relayHop)
-	}
-	return min(hop+1, remote.MaxHop-1)
 }
 
 // connect opens a stream or a session at one server by calling dial. It gives up after firstTry.
