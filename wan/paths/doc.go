@@ -1,4 +1,5 @@
 // Package paths decides how a server reaches another server of the WAN pool: directly, over a link, or forwarded by a hub.
+// Which server gets a call or a session is the decision of federation.Router.
 //
 // Gossip needs UDP and TCP at a port of its own. Where that is not possible, it travels to the server port instead, or over
 // a link: to a server with a placeholder address (gossip.Placeholder), from a server that only dials out, and to a server

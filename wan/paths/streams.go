@@ -29,7 +29,8 @@ const (
 
 var errNoPath = fault.Newf(fault.Unavailable, "no link leads to that server: see \"consul federation status\"")
 
-// Route is wire.Deps.Route. It returns neither a connection nor an error if addr is to be dialed.
+// Route is wire.Deps.Route. It connects to the server that federation.Router has chosen: over a link, or through a hub if that
+// server is not Direct. It returns neither a connection nor an error if addr is to be dialed.
 func (p *Paths) Route(ctx context.Context, datacenter, addr string) (net.Conn, error) {
 	m := p.table.Load().byPlace[place{datacenter, addr}]
 	if m == nil || datacenter == p.cfg.Datacenter {
@@ -38,7 +39,7 @@ func (p *Paths) Route(ctx context.Context, datacenter, addr string) (net.Conn, e
 	if l := p.linkTo(m); l != nil {
 		return l.Open(ctx)
 	}
-	if m.port != "" && !p.deps.Links.Dials() {
+	if p.mayDial(m) {
 		return nil, nil
 	}
 	p.mu.Lock()

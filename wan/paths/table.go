@@ -104,7 +104,7 @@ func (p *Paths) hops(to netip.AddrPort) (ways []hop, plain bool) {
 	switch own := m != nil && m.datacenter == p.cfg.Datacenter && !m.rival; {
 	case !placeholder && (m == nil || own || !p.deps.Links.Dials()):
 		return nil, true
-	case own && m.port != "", m != nil && m.port != "" && !p.deps.Links.Dials():
+	case own && m.port != "", m != nil && p.mayDial(m):
 		return []hop{m.hop()}, false
 	case own:
 	case p.deps.Links.Dials():
@@ -162,8 +162,12 @@ func (p *Paths) hubsOf(t *table, m *member, depth int) (ways []hop) {
 // over a link, or at that server's own address.
 func (p *Paths) Direct(sv gossip.ServerMember) bool {
 	m := p.table.Load().byPlace[place{sv.Datacenter, sv.Address()}]
-	return m == nil || p.linkTo(m) != nil || m.port != "" && !p.deps.Links.Dials()
+	return m == nil || p.linkTo(m) != nil || p.mayDial(m)
 }
+
+// mayDial reports whether this server dials the server port of m, which is of another datacenter. A server that has a hub
+// uses only its links.
+func (p *Paths) mayDial(m *member) bool { return m.port != "" && !p.deps.Links.Dials() }
 
 // linkTo returns the link whose other end has proved that it is of the datacenter of m, or nil.
 func (p *Paths) linkTo(m *member) *link.Link {
