@@ -359,3 +359,5 @@ func TestServe(t *testing.T) {
 		}
 	})
 }
+
+func (pipeSession) Responsive() bool { return false }

@@ -237,9 +237,6 @@ type Session interface {
 	Close() error
 }
 
-// Responsive reports false, because the connection of a stream has no heartbeats.
-func (streamSession) Responsive() bool { return false }
-
 // Peer describes the server at the other end of a Session. What the transport does not know is zero.
 type Peer struct {
 	Description string        // for people
