@@ -9,6 +9,7 @@ import (
 	"consul.internal/httpapi/edge"
 	"consul.internal/lan"
 	"consul.internal/mesh/leaf"
+	"consul.internal/model/condition"
 	"consul.internal/rpc"
 	"consul.internal/store"
 	"consul.internal/view"
@@ -54,12 +55,12 @@ func (d *Daemon) Primary() string { return process{d}.Self().Config["PrimaryData
 func (d *Daemon) ReplicationStopped() bool { return d.srv.Replicator.ReplicationStopped() }
 
 // PromotionProblems returns the server's problems with promotions.
-func (d *Daemon) PromotionProblems() []rpc.FederationProblem {
+func (d *Daemon) PromotionProblems() []condition.FederationProblem {
 	return d.srv.Replicator.PromotionProblems()
 }
 
 // FederationProblems returns the faults between datacenters that this server reports.
-func (d *Daemon) FederationProblems() []rpc.FederationProblem { return d.federationProblems() }
+func (d *Daemon) FederationProblems() []condition.FederationProblem { return d.federationProblems() }
 
 // OpenOrder returns the names of the components in the order of their opening. They close in the reverse order.
 func (d *Daemon) OpenOrder() (names []string) {

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/model/condition"
 	"consul.internal/rpc"
 )
 
 // overview returns the state of the federation at an agent, and a summary such as "dc1 ok local, dc2 lost none". It fails
 // the test unless the answer comes within the given fake time.
-func (s *sites) overview(key string, within time.Duration) (*rpc.FederationOverviewReply, string) {
+func (s *sites) overview(key string, within time.Duration) (*condition.Overview, string) {
 	s.t.Helper()
 	began := time.Now()
 	in := &rpc.FederationOverviewRequest{Target: rpc.Target{Token: s.token}}
@@ -30,7 +31,7 @@ func (s *sites) overview(key string, within time.Duration) (*rpc.FederationOverv
 func TestFederationOverview(t *testing.T) {
 	t.Parallel()
 	withSites(t, "1s1 1c1 2s1 3s1", func(string) string { return `primary_datacenter = "dc1"` }, func(s *sites) {
-		want := func(when, key, summary string) *rpc.FederationOverviewReply {
+		want := func(when, key, summary string) *condition.Overview {
 			s.t.Helper()
 			out, got := s.overview(key, 500*time.Millisecond)
 			if got != summary || out.Primary != "dc1" {

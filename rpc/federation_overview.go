@@ -7,7 +7,7 @@ import (
 )
 
 // FederationOverview describes all datacenters as one server sees them. It needs no leader.
-var FederationOverview = Method[FederationOverviewRequest, FederationOverviewReply]{
+var FederationOverview = Method[FederationOverviewRequest, condition.Overview]{
 	Name: "Operator.FederationOverview", Idempotent: true, Takes: 2 * OverviewWait,
 }
 
@@ -20,12 +20,3 @@ type FederationOverviewRequest struct {
 	// Local asks only for the links and the problems of the answering server, which then calls no other.
 	Local bool
 }
-
-// The reply and its parts are declared in condition, because commands read them and may not import this package.
-type (
-	FederationOverviewReply = condition.Overview
-	FederationProblem       = condition.FederationProblem
-	DatacenterState         = condition.State
-	Link                    = condition.Link
-	Replication             = condition.Replication
-)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"consul.internal/model/catalog/summary"
+	"consul.internal/model/condition"
 	"consul.internal/model/history"
 )
 
@@ -88,7 +89,7 @@ type PrimaryReply struct {
 	// DataID identifies the data of the answering datacenter. Only a consistent read has it.
 	DataID string `cbor:",omitempty"`
 	// Replication is set if the answering server leads a secondary datacenter.
-	Replication *Replication `cbor:",omitempty" json:"-"`
+	Replication *condition.Replication `cbor:",omitempty" json:"-"`
 	// Configured is the primary that the answering server's files name.
 	Configured string `cbor:",omitempty"`
 }

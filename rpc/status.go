@@ -1,5 +1,7 @@
 package rpc
 
+import "consul.internal/model/condition"
+
 // Raft status operations, which any server can answer.
 var (
 	StatusLeader = Method[StatusRequest, LeaderReply]{Name: "Status.Leader", Idempotent: true}
@@ -27,7 +29,7 @@ type LeaderReply struct {
 // RemoteState says whether a server has current names of another datacenter.
 type RemoteState struct {
 	Datacenter string
-	State      DatacenterState
+	State      condition.State
 	Connected  bool // a server there answers
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/model/capability"
+	"consul.internal/model/condition"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/server/backend"
@@ -89,9 +90,9 @@ type Deps struct {
 	// RoundTrips returns the estimated round trips to remote datacenters.
 	RoundTrips func() map[string]time.Duration
 	// Links returns this server's links with other datacenters.
-	Links func() []rpc.Link
+	Links func() []condition.Link
 	// Problems returns the faults between datacenters that this server has found.
-	Problems func() []rpc.FederationProblem
+	Problems func() []condition.FederationProblem
 	// FollowedFeed returns the Feed of a followed datacenter, or nil.
 	FollowedFeed func(datacenter string) *view.Feed
 	// Relay opens a session for the names of a remote datacenter; see datacenters.Views.Subscribe.

@@ -34,11 +34,11 @@ func externalCalls() map[string]call {
 	}
 }
 
-// condition is how a target or the network of a checker behaves.
-type condition int
+// targetState is how a target or the network of a checker behaves.
+type targetState int
 
 const (
-	working condition = iota
+	working targetState = iota
 	rejecting
 	dropping
 	disallowed // of a checker: its list of networks lacks all targets
@@ -54,8 +54,8 @@ type externalLab struct {
 	checkers map[string]*checker.Checker
 
 	mu         sync.Mutex
-	conditions map[string]condition // by target or checker
-	runs       map[string]int       // likewise
+	conditions map[string]targetState // by target or checker
+	runs       map[string]int         // likewise
 }
 
 // withCheckers runs a test in fake time, after the checkers have found the leader.
@@ -64,7 +64,7 @@ func withCheckers(t *testing.T, names []string, test func(t *testing.T, l *exter
 		core, logs := observer.New(zap.WarnLevel)
 		l := &externalLab{
 			t: t, logs: logs, endTerm: func() {},
-			checkers: map[string]*checker.Checker{}, conditions: map[string]condition{}, runs: map[string]int{},
+			checkers: map[string]*checker.Checker{}, conditions: map[string]targetState{}, runs: map[string]int{},
 		}
 		l.Server, l.st = openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
 			c.ACL, d.Log = backend.ACL{Enabled: true, InitialManagement: master}, zap.New(core)
@@ -141,7 +141,7 @@ func (l *externalLab) probe(ctx context.Context, name string, task *external.Tas
 	return external.Result{Status: catalog.Critical, Output: fmt.Sprint("failed from port ", count)}
 }
 
-func (l *externalLab) set(state condition, names ...string) {
+func (l *externalLab) set(state targetState, names ...string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, name := range names {

@@ -233,7 +233,7 @@ func TestNodeProbe(t *testing.T) {
 		l.set(disallowed, r.Node.Address)
 		l.write(r)
 		for _, step := range []struct {
-			state condition
+			state targetState
 			want  catalog.Status
 		}{{disallowed, ""}, {working, catalog.Passing}, {rejecting, catalog.Critical}} {
 			l.set(step.state, r.Node.Address)
@@ -246,7 +246,7 @@ func TestNodeProbe(t *testing.T) {
 		time.Sleep(11 * time.Second)
 		r.Node.Address = "10.30.0.9"
 		for _, step := range []struct {
-			state condition
+			state targetState
 			want  catalog.Status
 		}{{disallowed, catalog.Critical}, {working, catalog.Passing}} {
 			l.set(step.state, r.Node.Address)

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/internal/metrics"
 	"consul.internal/model/capability"
+	"consul.internal/model/condition"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
@@ -40,25 +41,25 @@ func (k *knownSites) attach(n int, d *server.Deps) {
 
 func TestOverviewMergesLinksAndProblems(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		open := func(name string, peers []rpc.Caller, links ...rpc.Link) *server.Server {
+		open := func(name string, peers []rpc.Caller, links ...condition.Link) *server.Server {
 			s, _ := openAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
 				new(knownSites).attach(100, d)
 				c.Node = name
 				d.Peers = func() []rpc.Caller { return peers }
-				d.Links = func() []rpc.Link { return links }
-				d.Problems = func() []rpc.FederationProblem {
-					return []rpc.FederationProblem{{Datacenter: "site007", Text: "a clone"}}
+				d.Links = func() []condition.Link { return links }
+				d.Problems = func() []condition.FederationProblem {
+					return []condition.FederationProblem{{Datacenter: "site007", Text: "a clone"}}
 				}
 			})
 			return s
 		}
-		refused := rpc.Link{Address: "hub:8300", Problem: "another CA"}
+		refused := condition.Link{Address: "hub:8300", Problem: "another CA"}
 		second := open("s2", nil, refused,
-			rpc.Link{Address: "192.0.2.1:40001", Incoming: true, Up: true, Datacenter: "site001", Problem: "it drops"},
-			rpc.Link{Address: "192.0.2.1:40002", Incoming: true, Up: true, Datacenter: "site001", Problem: "it drops"})
+			condition.Link{Address: "192.0.2.1:40001", Incoming: true, Up: true, Datacenter: "site001", Problem: "it drops"},
+			condition.Link{Address: "192.0.2.1:40002", Incoming: true, Up: true, Datacenter: "site001", Problem: "it drops"})
 		first := open("s1", []rpc.Caller{second, new(knownSites)}, refused,
-			rpc.Link{Address: "192.0.2.2:8300", Up: true, Datacenter: "site002", RTT: time.Millisecond},
-			rpc.Link{Address: "192.0.2.3:8300", Datacenter: "site003"})
+			condition.Link{Address: "192.0.2.2:8300", Up: true, Datacenter: "site002", RTT: time.Millisecond},
+			condition.Link{Address: "192.0.2.3:8300", Datacenter: "site003"})
 		began := time.Now()
 		out := do(t, first, rpc.FederationOverview, &rpc.FederationOverviewRequest{})
 		if took := time.Since(began); took != rpc.OverviewWait || len(out.Datacenters) != 101 || len(out.Links) != 6 {
@@ -91,8 +92,8 @@ func TestFederationMetrics(t *testing.T) {
 		sites := new(knownSites)
 		s := openWith(t, func(d *server.Deps) {
 			sites.attach(1000, d)
-			d.Links = func() []rpc.Link {
-				return []rpc.Link{{Up: true, Datacenter: "site002", RTT: 250 * time.Millisecond}, {Address: "hub:8300"}}
+			d.Links = func() []condition.Link {
+				return []condition.Link{{Up: true, Datacenter: "site002", RTT: 250 * time.Millisecond}, {Address: "hub:8300"}}
 			}
 			d.Mirror = func(dc string) view.MirrorStatus {
 				if dc == "site001" {

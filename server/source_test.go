@@ -15,6 +15,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/condition"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/server"
@@ -377,7 +378,7 @@ func TestSecondaryWithoutCopies(t *testing.T) {
 func (f *federated) wantProblems(want ...string) {
 	f.t.Helper()
 	all := f.secondary.Replicator.PromotionProblems()
-	if !slices.EqualFunc(all, want, func(p rpc.FederationProblem, text string) bool { return strings.Contains(p.Text, text) }) {
+	if !slices.EqualFunc(all, want, func(p condition.FederationProblem, text string) bool { return strings.Contains(p.Text, text) }) {
 		f.t.Errorf("the problems are %v, want %q", all, want)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/gossip"
-	"consul.internal/rpc"
+	"consul.internal/model/condition"
 	"consul.internal/rpc/link"
 )
 
@@ -139,7 +139,7 @@ func (p *Pool) announceHubs() {
 }
 
 // Links describes this server's links.
-func (p *Pool) Links() []rpc.Link {
+func (p *Pool) Links() []condition.Link {
 	if p.deps.Paths == nil {
 		return nil
 	}

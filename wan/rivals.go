@@ -11,7 +11,7 @@ import (
 
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
-	"consul.internal/rpc"
+	"consul.internal/model/condition"
 	"go.uber.org/zap"
 )
 
@@ -228,9 +228,9 @@ func (p *Pool) Unused(dc, cluster string) bool {
 }
 
 // Problems returns a line for each second cluster of a datacenter's name.
-func (p *Pool) Problems() (out []rpc.FederationProblem) {
+func (p *Pool) Problems() (out []condition.FederationProblem) {
 	for _, r := range p.rivalClusters() {
-		out = append(out, rpc.FederationProblem{Datacenter: r.datacenter, Text: r.text})
+		out = append(out, condition.FederationProblem{Datacenter: r.datacenter, Text: r.text})
 	}
 	return out
 }

@@ -1,11 +1,12 @@
 package pools
 
 import (
+	"consul.internal/model/condition"
 	"consul.internal/rpc"
 )
 
 // Problems returns a line for each second cluster of a datacenter's name.
-func (p *Pools) Problems() []rpc.FederationProblem {
+func (p *Pools) Problems() []condition.FederationProblem {
 	if pool := p.wan.Load(); pool != nil {
 		return pool.Problems()
 	}

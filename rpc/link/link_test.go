@@ -25,7 +25,7 @@ import (
 
 	"consul.internal/gossip"
 	"consul.internal/internal/tlsx"
-	"consul.internal/rpc"
+	"consul.internal/model/condition"
 	"consul.internal/rpc/wire"
 	"consul.internal/test/memnet"
 )
@@ -185,7 +185,7 @@ func (l *lab) pass(c net.Conn, ip, addr string) {
 	_, _ = io.Copy(c, to)
 }
 
-func (sv *server) status() []rpc.Link { return sv.Status(func(*Link) string { return "" }) }
+func (sv *server) status() []condition.Link { return sv.Status(func(*Link) string { return "" }) }
 
 func (sv *server) up() (n int) {
 	for _, l := range sv.status() {

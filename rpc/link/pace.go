@@ -97,7 +97,7 @@ type stream struct {
 // streamOverhead is what a stream takes before it can be counted: four frames to open and close it, its first byte and its header.
 const streamOverhead = 6*(frameHeader+recordOverhead) + 64
 
-// CountAsGossip adds the traffic of c to rpc.Link.Gossip, if c is a stream of a link or wraps one.
+// CountAsGossip adds the traffic of c to condition.Link.Gossip, if c is a stream of a link or wraps one.
 func CountAsGossip(c net.Conn) {
 	switch c := c.(type) {
 	case *stream:

@@ -7,9 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"consul.internal/model/condition"
 	"go.uber.org/zap"
-
-	"consul.internal/rpc"
 )
 
 const (
@@ -34,11 +33,11 @@ type reports struct {
 // losses records the last unsteadyLosses of the links with one server.
 type losses struct {
 	at   []time.Time
-	last rpc.Link
+	last condition.Link
 }
 
 type refusedLink struct {
-	rpc.Link
+	condition.Link
 	at time.Time
 }
 
@@ -66,7 +65,7 @@ func (s *Links) noteRefused(from, datacenter string, err error) {
 	}
 	// The datacenter is only a claim, so it stays out of the field that says whose link this is.
 	problem := fmt.Sprintf("refused a server that names datacenter %s: %s", datacenter, printable(err.Error(), maxText))
-	s.refusals[subject] = refusedLink{rpc.Link{Address: from, Incoming: true, Problem: problem}, time.Now()}
+	s.refusals[subject] = refusedLink{condition.Link{Address: from, Incoming: true, Problem: problem}, time.Now()}
 	s.warn(subject, "refused a link", from, problem)
 }
 
@@ -106,16 +105,16 @@ func (l *Link) fields() []zap.Field {
 	return []zap.Field{zap.String("server", l.Peer.Name), zap.String("datacenter", l.Peer.Datacenter), zap.String("address", l.Address)}
 }
 
-func (l *Link) describe() rpc.Link {
-	return rpc.Link{Address: l.Address, Datacenter: l.Peer.Datacenter, Server: l.Peer.Name, Incoming: l.Incoming}
+func (l *Link) describe() condition.Link {
+	return condition.Link{Address: l.Address, Datacenter: l.Peer.Datacenter, Server: l.Peer.Name, Incoming: l.Incoming}
 }
 
 // Status lists the present links, and those that could not be made or were refused. problem may add a problem to a
 // link that is up.
-func (s *Links) Status(problem func(*Link) string) []rpc.Link {
+func (s *Links) Status(problem func(*Link) string) []condition.Link {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var out []rpc.Link
+	var out []condition.Link
 	listed := map[string]bool{}
 	for k, l := range s.links {
 		row := l.describe()
@@ -139,12 +138,12 @@ func (s *Links) Status(problem func(*Link) string) []rpc.Link {
 	}
 	for addr, t := range s.targets {
 		if t.problem != "" && !listed[addr] && !s.leads(addr) {
-			out = append(out, rpc.Link{Address: addr, Datacenter: t.peer.Datacenter, Server: t.peer.Name, Problem: t.problem})
+			out = append(out, condition.Link{Address: addr, Datacenter: t.peer.Datacenter, Server: t.peer.Name, Problem: t.problem})
 		}
 	}
 	for _, e := range s.entries {
 		if e.problem != "" {
-			out = append(out, rpc.Link{Address: e.text, Problem: e.problem})
+			out = append(out, condition.Link{Address: e.text, Problem: e.problem})
 		}
 	}
 	for _, r := range s.refusals {
@@ -152,7 +151,7 @@ func (s *Links) Status(problem func(*Link) string) []rpc.Link {
 			out = append(out, r.Link)
 		}
 	}
-	slices.SortFunc(out, func(a, b rpc.Link) int {
+	slices.SortFunc(out, func(a, b condition.Link) int {
 		return cmp.Or(cmp.Compare(a.Datacenter, b.Datacenter), cmp.Compare(a.Server, b.Server), cmp.Compare(a.Address, b.Address))
 	})
 	return out

@@ -9,9 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/model/condition"
 	"go.uber.org/zap"
-
-	"consul.internal/rpc"
 )
 
 const (
@@ -228,7 +227,7 @@ func (d *Dialer) measure(p *path) {
 }
 
 // Problems returns a problem for each datacenter or host whose path has a limit. A nil Dialer has none.
-func (d *Dialer) Problems() []rpc.FederationProblem {
+func (d *Dialer) Problems() []condition.FederationProblem {
 	if d == nil {
 		return nil
 	}
@@ -237,7 +236,7 @@ func (d *Dialer) Problems() []rpc.FederationProblem {
 	return d.problems()
 }
 
-func (d *Dialer) problems() (all []rpc.FederationProblem) {
+func (d *Dialer) problems() (all []condition.FederationProblem) {
 	for _, p := range d.paths {
 		if p.size != 0 && !slices.Contains(all, p.problem()) {
 			all = append(all, p.problem())
@@ -246,8 +245,8 @@ func (d *Dialer) problems() (all []rpc.FederationProblem) {
 	return all
 }
 
-func (p *path) problem() rpc.FederationProblem {
-	return rpc.FederationProblem{Datacenter: p.datacenter, Text: fmt.Sprintf(
+func (p *path) problem() condition.FederationProblem {
+	return condition.FederationProblem{Datacenter: p.datacenter, Text: fmt.Sprintf(
 		"the path to %s silently drops packets of more than %d bytes, so this server uses smaller ones: "+
 			"let ICMP \"packet too big\" pass the firewalls, or set the MTU of the route to %[2]d at both ends",
 		cmp.Or(p.datacenter, p.host), p.size)}

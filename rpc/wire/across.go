@@ -4,7 +4,7 @@ import (
 	"context"
 	"net"
 
-	"consul.internal/rpc"
+	"consul.internal/model/condition"
 	"consul.internal/rpc/mtu"
 )
 
@@ -47,4 +47,4 @@ func (m *Mux) DialGossip(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // PacketProblems returns the paths to other datacenters that drop large packets.
-func (m *Mux) PacketProblems() []rpc.FederationProblem { return m.sizes.Problems() }
+func (m *Mux) PacketProblems() []condition.FederationProblem { return m.sizes.Problems() }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"consul.internal/model/condition"
 	"consul.internal/model/promotion"
-	"consul.internal/rpc"
 	"go.uber.org/zap"
 )
 
@@ -37,8 +37,8 @@ func (s *Replicator) resume(ctx context.Context, h promotion.History) (promotion
 func (s *Replicator) hasLostData() bool { return s.promotions.lostData.Load() && !s.IsPrimary() }
 
 // lostDataProblem describes a promoted datacenter that waits for its data.
-func lostDataProblem(promoted string) rpc.FederationProblem {
-	return rpc.FederationProblem{Datacenter: promoted, Text: fmt.Sprintf(
+func lostDataProblem(promoted string) condition.FederationProblem {
+	return condition.FederationProblem{Datacenter: promoted, Text: fmt.Sprintf(
 		"%[1]s was promoted and has lost its data, so no datacenter is the primary; restore a snapshot in %[1]s, "+
 			"or run in the datacenter with the newest copies: consul federation promote", promoted)}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"consul.internal/internal/sleep"
+	"consul.internal/model/condition"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
@@ -266,7 +267,7 @@ func (s *Replicator) noteExchange(datacenter string, out *rpc.ExchangeReply, ref
 }
 
 // peerProblem returns what is wrong between this datacenter and another one, or the zero value.
-func (s *Replicator) peerProblem(datacenter string, o *peer) (problem rpc.FederationProblem) {
+func (s *Replicator) peerProblem(datacenter string, o *peer) (problem condition.FederationProblem) {
 	own := s.Config.Datacenter
 	switch {
 	case o.reply == nil:
@@ -276,17 +277,17 @@ func (s *Replicator) peerProblem(datacenter string, o *peer) (problem rpc.Federa
 		return lostDataProblem(datacenter)
 	case o.refusal != "":
 		promoted := o.reply.History.Last().Datacenter
-		return rpc.FederationProblem{Datacenter: promoted, Text: fmt.Sprintf(
+		return condition.FederationProblem{Datacenter: promoted, Text: fmt.Sprintf(
 			"%[1]s was promoted, and %[2]s does not follow it: %[3]s; "+
 				"if the promotion is right, run in %[2]s: consul federation accept %[1]s; otherwise run in %[4]s: consul federation promote",
 			promoted, own, o.refusal.Reason(), s.Primary())}
 	case !s.IsPrimary():
 	case o.reply.Refusal != "":
-		return rpc.FederationProblem{Datacenter: datacenter, Text: fmt.Sprintf(
+		return condition.FederationProblem{Datacenter: datacenter, Text: fmt.Sprintf(
 			"%[1]s does not follow the promotion of %[2]s: %[3]s; run in %[1]s: consul federation accept %[2]s",
 			datacenter, own, o.reply.Refusal.Reason())}
 	case o.reply.Uncopied && o.reply.Primary == own:
-		return rpc.FederationProblem{Datacenter: datacenter, Text: fmt.Sprintf(
+		return condition.FederationProblem{Datacenter: datacenter, Text: fmt.Sprintf(
 			"%[1]s has saved changes that %[2]s has never copied; \"consul federation status\" in %[1]s names the file",
 			datacenter, own)}
 	}
@@ -295,12 +296,12 @@ func (s *Replicator) peerProblem(datacenter string, o *peer) (problem rpc.Federa
 
 // PromotionProblems returns the faults after a change of the primary that an operator must correct. Only the leader knows those of
 // other datacenters.
-func (s *Replicator) PromotionProblems() (all []rpc.FederationProblem) {
+func (s *Replicator) PromotionProblems() (all []condition.FederationProblem) {
 	for _, saved := range s.savedFiles() {
-		all = append(all, rpc.FederationProblem{Datacenter: s.Primary(), Text: s.describeSaved(saved)})
+		all = append(all, condition.FederationProblem{Datacenter: s.Primary(), Text: s.describeSaved(saved)})
 	}
 	if problem := s.unreplicatedFileProblem(); problem != "" {
-		all = append(all, rpc.FederationProblem{Datacenter: s.Primary(), Text: problem})
+		all = append(all, condition.FederationProblem{Datacenter: s.Primary(), Text: problem})
 	}
 	p := &s.promotions
 	p.mu.Lock()

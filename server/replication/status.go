@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/rpc"
+	"consul.internal/model/condition"
 )
 
 // primaryWait is the wait time for replication's blocking queries. It is shorter than the idle
@@ -69,12 +69,12 @@ func (p *replicationStatuses) list() []ReplicationStatus {
 }
 
 // replicationSummary sums up the replications of this server. It returns nil unless it leads a secondary datacenter.
-func (s *Replicator) replicationSummary() *rpc.Replication {
+func (s *Replicator) replicationSummary() *condition.Replication {
 	all := s.Replications()
 	if len(all) == 0 {
 		return nil
 	}
-	sum := &rpc.Replication{Stopped: s.ReplicationStopped()}
+	sum := &condition.Replication{Stopped: s.ReplicationStopped()}
 	for _, r := range all {
 		sum.Lag = max(sum.Lag, r.Lag(time.Now()))
 		if r.Error != "" {

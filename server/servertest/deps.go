@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/capability"
+	"consul.internal/model/condition"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
@@ -28,7 +29,7 @@ func Deps(st *store.Store, log *zap.Logger) server.Deps {
 		Peers: none[[]rpc.Caller], Connected: none[[]string], Disconnected: none[[]rpc.DisconnectedAgent],
 		RemoteServers: none[[]backend.RemoteServer], TransfersDomain: none[bool], Joining: none[bool], DNSToken: none[string],
 		Followed: none[[]rpc.FollowedDatacenter], RoundTrips: none[map[string]time.Duration],
-		Links: none[[]rpc.Link], Problems: none[[]rpc.FederationProblem],
+		Links: none[[]condition.Link], Problems: none[[]condition.FederationProblem],
 
 		Ping:         func(_, _ string) (push.Heard, bool) { return push.Heard{}, false },
 		Outdated:     func(capability.Level) (_, _ []string) { return nil, nil },

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/rpc"
+	"consul.internal/model/condition"
 	"consul.internal/steer"
 )
 
@@ -128,7 +128,7 @@ func (f *federation) traffic(sites []site, during func()) (mean, most, gossip fl
 	began, before := time.Now(), f.hub.links(f.b)
 	during()
 	after, minutes := f.hub.links(f.b), time.Since(began).Minutes()
-	own := func(l rpc.Link) float64 { return float64(l.Sent+l.Received) - float64(l.Gossip) }
+	own := func(l condition.Link) float64 { return float64(l.Sent+l.Received) - float64(l.Gossip) }
 	for _, s := range sites {
 		was, is := before[s.dc], after[s.dc]
 		if !was.Up || !is.Up || is.Sent < was.Sent {

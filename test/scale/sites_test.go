@@ -13,9 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/model/condition"
 	"github.com/miekg/dns"
-
-	"consul.internal/rpc"
 )
 
 // site is a real agent of a federation.
@@ -104,8 +103,8 @@ func (s site) get(path string) ([]byte, error) {
 }
 
 // links returns the links of a hub by datacenter.
-func (s site) links(b *testing.B) map[string]rpc.Link {
-	var status struct{ Links []rpc.Link }
+func (s site) links(b *testing.B) map[string]condition.Link {
+	var status struct{ Links []condition.Link }
 	data, err := s.get("/v1/operator/federation/status")
 	if err == nil {
 		err = json.Unmarshal(data, &status)
@@ -113,7 +112,7 @@ func (s site) links(b *testing.B) map[string]rpc.Link {
 	if err != nil {
 		b.Fatal(err)
 	}
-	links := map[string]rpc.Link{}
+	links := map[string]condition.Link{}
 	for _, l := range status.Links {
 		links[l.Datacenter] = l
 	}
