@@ -20,6 +20,7 @@ import (
 const (
 	MaxObjects = 10_000
 	MaxValue   = 4 << 10 // bytes of JSON
+	MaxBytes   = 4 << 20 // of all names and values
 )
 
 // Kind declares a kind of object.
@@ -98,4 +99,19 @@ func (k Kind) normalize(text []byte) ([]byte, error) {
 		return nil, err
 	}
 	return json.Marshal(value)
+}
+
+// CheckRoom returns an error if the write of next would exceed a limit of its kind, which has the stored objects.
+func CheckRoom(stored []*Object, next *Object) error {
+	count, size := 1, len(next.Name)+len(next.Value)
+	for _, o := range stored {
+		if o.Name != next.Name {
+			count, size = count+1, size+len(o.Name)+len(o.Value)
+		}
+	}
+	if count > MaxObjects || size > MaxBytes {
+		return fault.Newf(fault.Invalid, "%s: there would be %d objects of %d bytes, and the limits are %d and %d; delete some first",
+			next.Kind, count, size, MaxObjects, MaxBytes)
+	}
+	return nil
 }

@@ -2,6 +2,7 @@ package generic_test
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -49,6 +50,18 @@ func TestParse(t *testing.T) {
 	} {
 		if _, err := k.Parse(tt.name, []byte(tt.value)); !errors.Is(err, fault.Invalid) || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%q, %.40s: %v, want %q", tt.name, tt.value, err, tt.want)
+		}
+	}
+}
+
+func TestCheckRoom(t *testing.T) {
+	for size, room := range map[int]int{10: generic.MaxObjects, generic.MaxValue: generic.MaxBytes / generic.MaxValue} {
+		var all []*generic.Object
+		for i := range room + 1 {
+			all = append(all, &generic.Object{Name: fmt.Sprintf("%05d", i), Value: make([]byte, size-5)})
+		}
+		if replaced, added := generic.CheckRoom(all[:room], all[0]), generic.CheckRoom(all[:room], all[room]); replaced != nil || added == nil {
+			t.Errorf("%d objects of %d bytes: a change gets %v, and one more gets %v", room, size, replaced, added)
 		}
 	}
 }

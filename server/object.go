@@ -47,7 +47,7 @@ func (s *Server) applyObject(ctx context.Context, in *rpc.ObjectApplyRequest) (*
 	}
 	next := &generic.Object{Kind: k.Name, Level: k.Level, Name: in.Name}
 	if !in.Delete {
-		if next, err = s.admitObject(k, in, old == nil); err != nil {
+		if next, err = s.admitObject(k, in); err != nil {
 			return nil, err
 		}
 	}
@@ -59,16 +59,18 @@ func (s *Server) applyObject(ctx context.Context, in *rpc.ObjectApplyRequest) (*
 }
 
 // admitObject returns the object that a request writes, or the reason why it cannot be stored.
-func (s *Server) admitObject(k generic.Kind, in *rpc.ObjectApplyRequest, isNew bool) (*generic.Object, error) {
-	if _, all := s.Store.State().Objects(nil, k.Name); isNew && len(all) >= generic.MaxObjects {
-		return nil, fault.Newf(fault.Invalid, "the limit on %s is %d; delete some first", k.Name, generic.MaxObjects)
-	}
+func (s *Server) admitObject(k generic.Kind, in *rpc.ObjectApplyRequest) (*generic.Object, error) {
 	if !k.Local {
 		if err := s.RequireLevelOfAll(k.Level, k.Name); err != nil {
 			return nil, err
 		}
 	}
-	return k.Parse(in.Name, in.Value)
+	next, err := k.Parse(in.Name, in.Value)
+	if err != nil {
+		return nil, err
+	}
+	_, stored := s.Store.State().Objects(nil, k.Name)
+	return next, generic.CheckRoom(stored, next)
 }
 
 func (s *Server) listObjects(ctx context.Context, in *rpc.ObjectListRequest) (*rpc.ObjectListReply, error) {
