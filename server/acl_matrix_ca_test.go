@@ -7,6 +7,7 @@ import (
 
 	"consul.internal/model/ca"
 	"consul.internal/rpc"
+	"consul.internal/test/servertest"
 )
 
 func caCalls() map[string]call {
@@ -17,23 +18,25 @@ func caCalls() map[string]call {
 			if err != nil {
 				m.t.Fatal(err)
 			}
-			return &rpc.CASignRequest{Target: by(s), CSR: csr, Now: time.Now()}
+			return &rpc.CASignRequest{Target: servertest.By(s), CSR: csr, Now: time.Now()}
 		})
 	}
 	return map[string]call{
-		"CA.Roots":        plain(rpc.CARoots, func(_ *matrix, s string) *rpc.CARootsRequest { return &rpc.CARootsRequest{ReadOptions: asking(s)} }),
+		"CA.Roots": plain(rpc.CARoots, func(_ *matrix, s string) *rpc.CARootsRequest {
+			return &rpc.CARootsRequest{ReadOptions: servertest.Asking(s)}
+		}),
 		"CA.Sign service": sign(ca.ID{Service: "web"}),
 		"CA.Sign agent":   sign(ca.ID{Agent: "n1"}),
-		"CA.ConfigGet":    plain(rpc.CAConfigGet, func(_ *matrix, s string) *rpc.ReadOptions { return new(asking(s)) }),
-		"CA.Status":       plain(rpc.CAStatus, func(_ *matrix, s string) *rpc.Target { return new(by(s)) }),
+		"CA.ConfigGet":    plain(rpc.CAConfigGet, func(_ *matrix, s string) *rpc.ReadOptions { return new(servertest.Asking(s)) }),
+		"CA.Status":       plain(rpc.CAStatus, func(_ *matrix, s string) *rpc.Target { return new(servertest.By(s)) }),
 		"CA.ConfigSet": plain(rpc.CAConfigSet, func(_ *matrix, s string) *rpc.CAConfigRequest {
-			return &rpc.CAConfigRequest{Target: by(s), Config: ca.Config{Provider: ca.Consul}}
+			return &rpc.CAConfigRequest{Target: servertest.By(s), Config: ca.Config{Provider: ca.Consul}}
 		}),
 		"CA.Secondary": plain(rpc.CASecondary, func(_ *matrix, s string) *rpc.CASecondaryRequest {
-			return &rpc.CASecondaryRequest{Target: by(s), Name: "dc2"}
+			return &rpc.CASecondaryRequest{Target: servertest.By(s), Name: "dc2"}
 		}),
 		"CA.Forget": plain(rpc.CAForget, func(_ *matrix, s string) *rpc.ForgetDatacenterRequest {
-			return &rpc.ForgetDatacenterRequest{Target: by(s), Name: "dc2"}
+			return &rpc.ForgetDatacenterRequest{Target: servertest.By(s), Name: "dc2"}
 		}),
 	}
 }

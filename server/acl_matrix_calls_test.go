@@ -17,17 +17,17 @@ import (
 	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"consul.internal/store"
+	"consul.internal/test/servertest"
 	"consul.internal/view"
 )
-
-const n1ID = "aaaaaaaa-2222-2222-2222-222222222222"
 
 // call performs one operation by a token. seen is whether the answer holds what the
 // row speaks of.
 type call = func(m *matrix, secret string) (seen bool, err error)
 
-func n1() *catalog.Node { return &catalog.Node{ID: n1ID, Name: "n1", Address: "10.0.0.1"} }
+func n1() *catalog.Node { return &catalog.Node{ID: servertest.N1ID, Name: "n1", Address: "10.0.0.1"} }
 func n9() *catalog.Node { return &catalog.Node{Name: "n9", Address: "10.0.0.9"} }
+
 func web() *catalog.Service {
 	return &catalog.Service{ID: "web1", Name: "web", Port: 80, Tags: []string{"v1"}}
 }
@@ -37,7 +37,7 @@ func do0[Req, Resp any](t *testing.T, m *matrix, op rpc.Method[Req, Resp], in *R
 	t.Helper()
 	before := m.st.RaftStatus().Last
 	defer func() { m.trusted += m.st.RaftStatus().Last - before }()
-	return do(t, m.TrustedCaller(), op, in)
+	return servertest.Do(t, m.TrustedCaller(), op, in)
 }
 
 // reset restores what a call may have changed.
@@ -62,7 +62,7 @@ func (m *matrix) reset(t *testing.T) {
 	}
 	m.query = m.define(t, m.query, &query.Query{Name: "q", Service: query.Service{Service: "web"}})
 	m.unnamed = m.define(t, m.unnamed, &query.Query{Service: query.Service{Service: "web"}})
-	m.tokened = m.define(t, m.tokened, &query.Query{Service: query.Service{Service: "web"}, Token: master})
+	m.tokened = m.define(t, m.tokened, &query.Query{Service: query.Service{Service: "web"}, Token: servertest.Master})
 	_, all := m.st.State().Queries().List(nil)
 	for _, q := range all {
 		if !slices.Contains([]string{m.query, m.unnamed, m.tokened}, q.ID) {
@@ -142,19 +142,19 @@ func (m *matrix) calls() map[string]call {
 
 func catalogCalls() map[string]call {
 	reg := func(r rpc.RegisterRequest) call {
-		return plain(rpc.CatalogRegister, func(_ *matrix, s string) *rpc.RegisterRequest { r.Target = by(s); in := r; return &in })
+		return plain(rpc.CatalogRegister, func(_ *matrix, s string) *rpc.RegisterRequest { r.Target = servertest.By(s); in := r; return &in })
 	}
 	dereg := func(d rpc.DeregisterRequest) call {
-		return plain(rpc.CatalogDeregister, func(_ *matrix, s string) *rpc.DeregisterRequest { d.Target = by(s); in := d; return &in })
+		return plain(rpc.CatalogDeregister, func(_ *matrix, s string) *rpc.DeregisterRequest { d.Target = servertest.By(s); in := d; return &in })
 	}
 	synced := func(of func(rpc.Target) rpc.SyncChange) call {
 		return func(m *matrix, s string) (bool, error) {
 			// Another change in the same request, with a management token, must not extend the rights.
-			other := rpc.SyncChange{Register: &rpc.RegisterRequest{Target: by(master), Registration: catalog.Registration{Node: n1(), Service: web()}}}
+			other := rpc.SyncChange{Register: &rpc.RegisterRequest{Target: servertest.By(servertest.Master), Registration: catalog.Registration{Node: n1(), Service: web()}}}
 			if s == "" { // TestNoTokenWritesNothing would count that write
-				other = of(by(s))
+				other = of(servertest.By(s))
 			}
-			out, err := rpc.Call(m.t.Context(), m, rpc.CatalogSync, &rpc.SyncRequest{Target: by(master), Changes: []rpc.SyncChange{other, of(by(s))}})
+			out, err := rpc.Call(m.t.Context(), m, rpc.CatalogSync, &rpc.SyncRequest{Target: servertest.By(servertest.Master), Changes: []rpc.SyncChange{other, of(servertest.By(s))}})
 			if err == nil {
 				err = errors.Join(out.Results[0].Err(), out.Results[1].Err())
 			}
@@ -164,10 +164,10 @@ func catalogCalls() map[string]call {
 	moved := n1()
 	moved.Address = "10.0.0.2"
 	service := func(s string) *rpc.ServiceRequest {
-		return &rpc.ServiceRequest{ReadOptions: asking(s), Service: "web"}
+		return &rpc.ServiceRequest{ReadOptions: servertest.Asking(s), Service: "web"}
 	}
 	node := func(_ *matrix, s string) *rpc.NodeRequest {
-		return &rpc.NodeRequest{ReadOptions: asking(s), Node: "n1"}
+		return &rpc.NodeRequest{ReadOptions: servertest.Asking(s), Node: "n1"}
 	}
 	instances := func(_ *matrix, out *rpc.InstancesReply) bool { return len(out.Instances) == 1 }
 	check := func(id string) func(*matrix, *rpc.ChecksReply) bool {
@@ -177,7 +177,7 @@ func catalogCalls() map[string]call {
 	}
 	services := func(filter string) call {
 		return look(rpc.CatalogServices, func(_ *matrix, s string) *rpc.ServicesRequest {
-			in := &rpc.ServicesRequest{ReadOptions: asking(s)}
+			in := &rpc.ServicesRequest{ReadOptions: servertest.Asking(s)}
 			in.Filter = filter
 			return in
 		}, func(_ *matrix, out *rpc.ServicesReply) bool { return out.Services["web"] != nil })
@@ -207,13 +207,13 @@ func catalogCalls() map[string]call {
 			return rpc.SyncChange{Deregister: &rpc.DeregisterRequest{Target: by, Deregistration: catalog.Deregistration{Node: "n1", CheckID: "sc"}}}
 		}),
 		"Catalog.Heartbeat": plain(rpc.CatalogHeartbeat, func(_ *matrix, s string) *rpc.HeartbeatRequest {
-			return &rpc.HeartbeatRequest{Target: by(s), Node: "N1"}
+			return &rpc.HeartbeatRequest{Target: servertest.By(s), Node: "N1"}
 		}),
 		"Catalog.Datacenters": plain(rpc.CatalogDatacenters, func(_ *matrix, s string) *rpc.DatacentersRequest {
-			return &rpc.DatacentersRequest{ReadOptions: asking(s)}
+			return &rpc.DatacentersRequest{ReadOptions: servertest.Asking(s)}
 		}),
 		"Catalog.Nodes": look(rpc.CatalogNodes, func(_ *matrix, s string) *rpc.NodesRequest {
-			return &rpc.NodesRequest{ReadOptions: asking(s)}
+			return &rpc.NodesRequest{ReadOptions: servertest.Asking(s)}
 		}, func(_ *matrix, out *rpc.NodesReply) bool { return len(out.Nodes) == 1 }),
 		"Catalog.Services":        services(""),
 		"Catalog.Services filter": services("ServiceName == web"),
@@ -228,28 +228,28 @@ func catalogCalls() map[string]call {
 			return len(out.Nodes) == 1 && len(out.Nodes[0].Checks) > 0
 		}),
 		"Coordinate.Update": plain(rpc.CoordinateUpdate, func(_ *matrix, s string) *rpc.CoordinateUpdateRequest {
-			return &rpc.CoordinateUpdateRequest{Target: by(s), NodeCoordinate: catalog.NodeCoordinate{Node: "n1", Coord: where}}
+			return &rpc.CoordinateUpdateRequest{Target: servertest.By(s), NodeCoordinate: catalog.NodeCoordinate{Node: "n1", Coord: where}}
 		}),
 		"Coordinate.Nodes": look(rpc.CoordinateNodes, func(_ *matrix, s string) *rpc.CoordinateNodesRequest {
-			return &rpc.CoordinateNodesRequest{ReadOptions: asking(s)}
+			return &rpc.CoordinateNodesRequest{ReadOptions: servertest.Asking(s)}
 		}, func(_ *matrix, out *rpc.CoordinatesReply) bool { return len(out.Coordinates) == 1 }),
 		"Coordinate.Node": plain(rpc.CoordinateNode, func(_ *matrix, s string) *rpc.CoordinateNodeRequest {
-			return &rpc.CoordinateNodeRequest{ReadOptions: asking(s), Node: "n1"}
+			return &rpc.CoordinateNodeRequest{ReadOptions: servertest.Asking(s), Node: "n1"}
 		}),
 		"Coordinate.Datacenters": plain(rpc.CoordinateDatacenters, func(_ *matrix, s string) *rpc.CoordinateDatacentersRequest {
-			return &rpc.CoordinateDatacentersRequest{Target: by(s)}
+			return &rpc.CoordinateDatacentersRequest{Target: servertest.By(s)}
 		}),
 		"Health.Service":            look(rpc.HealthService, func(_ *matrix, s string) *rpc.ServiceRequest { return service(s) }, instances),
 		"Health.Node node check":    look(rpc.HealthNode, node, check("nc")),
 		"Health.Node service check": look(rpc.HealthNode, node, check("sc")),
 		"Health.Checks": look(rpc.HealthChecks, func(_ *matrix, s string) *rpc.ChecksRequest {
-			return &rpc.ChecksRequest{ReadOptions: asking(s), Service: "web"}
+			return &rpc.ChecksRequest{ReadOptions: servertest.Asking(s), Service: "web"}
 		}, check("sc")),
 		"Health.State": look(rpc.HealthState, func(_ *matrix, s string) *rpc.StateRequest {
-			return &rpc.StateRequest{ReadOptions: asking(s), State: catalog.Any}
+			return &rpc.StateRequest{ReadOptions: servertest.Asking(s), State: catalog.Any}
 		}, check("nc")),
-		"Status.Leader": plain(rpc.StatusLeader, func(_ *matrix, s string) *rpc.StatusRequest { return &rpc.StatusRequest{Target: by(s)} }),
-		"Status.Peers":  plain(rpc.StatusPeers, func(_ *matrix, s string) *rpc.StatusRequest { return &rpc.StatusRequest{Target: by(s)} }),
+		"Status.Leader": plain(rpc.StatusLeader, func(_ *matrix, s string) *rpc.StatusRequest { return &rpc.StatusRequest{Target: servertest.By(s)} }),
+		"Status.Peers":  plain(rpc.StatusPeers, func(_ *matrix, s string) *rpc.StatusRequest { return &rpc.StatusRequest{Target: servertest.By(s)} }),
 	}
 }
 
@@ -270,25 +270,27 @@ func keyCalls() map[string]call {
 	apply := func(op kv.KeyOp) call {
 		return plain(rpc.KeyApply, func(m *matrix, s string) *rpc.KeyApplyRequest {
 			op.Session = m.session
-			return &rpc.KeyApplyRequest{Target: by(s), KeyOp: op}
+			return &rpc.KeyApplyRequest{Target: servertest.By(s), KeyOp: op}
 		})
 	}
 	txn := func(ops ...kv.Op) call {
 		return func(m *matrix, s string) (bool, error) {
-			out, err := rpc.Call(m.t.Context(), m, rpc.TxnApply, &rpc.TxnRequest{Target: by(s), Ops: ops})
+			out, err := rpc.Call(m.t.Context(), m, rpc.TxnApply, &rpc.TxnRequest{Target: servertest.By(s), Ops: ops})
 			return false, said(out, err)
 		}
 	}
 	read := func(op kv.Op) call {
 		return func(m *matrix, s string) (bool, error) {
-			out, err := rpc.Call(m.t.Context(), m, rpc.TxnRead, &rpc.TxnReadRequest{ReadOptions: asking(s), Ops: []kv.Op{op}})
+			out, err := rpc.Call(m.t.Context(), m, rpc.TxnRead, &rpc.TxnReadRequest{ReadOptions: servertest.Asking(s), Ops: []kv.Op{op}})
 			if err = said(out, err); err != nil {
 				return false, err
 			}
 			return slices.ContainsFunc(out.Results, func(r kv.Result) bool { return r.KV != nil && r.KV.Key == "k/a" }), nil
 		}
 	}
-	key := func(verb kv.Verb, key string) kv.Op { return kv.Op{KV: &kv.KeyOp{Verb: verb, Key: key, Session: n1ID}} }
+	key := func(verb kv.Verb, key string) kv.Op {
+		return kv.Op{KV: &kv.KeyOp{Verb: verb, Key: key, Session: servertest.N1ID}}
+	}
 	node := func(verb kv.Verb, n catalog.Node) kv.Op { return kv.Op{Node: &kv.NodeOp{Verb: verb, Node: n}} }
 	service := func(verb kv.Verb) kv.Op {
 		return kv.Op{Service: &kv.ServiceOp{Verb: verb, Node: "n1", Service: *web()}}
@@ -297,11 +299,11 @@ func keyCalls() map[string]call {
 		return kv.Op{Check: &kv.CheckOp{Verb: verb, Check: catalog.Check{Node: "n1", CheckID: id, Name: id, ServiceID: service}}}
 	}
 	list := func(_ *matrix, s string) *rpc.KeyListRequest {
-		return &rpc.KeyListRequest{ReadOptions: asking(s), Prefix: "k/"}
+		return &rpc.KeyListRequest{ReadOptions: servertest.Asking(s), Prefix: "k/"}
 	}
 	out := map[string]call{
 		"Key.Get": plain(rpc.KeyGet, func(_ *matrix, s string) *rpc.KeyGetRequest {
-			return &rpc.KeyGetRequest{ReadOptions: asking(s), Key: "k/a"}
+			return &rpc.KeyGetRequest{ReadOptions: servertest.Asking(s), Key: "k/a"}
 		}),
 		"Key.List": look(rpc.KeyList, list, func(_ *matrix, out *rpc.EntriesReply) bool {
 			return slices.ContainsFunc(out.Entries, func(e *kv.Entry) bool { return e.Key == "k/a" })
@@ -324,7 +326,7 @@ func keyCalls() map[string]call {
 		"Txn.Read key check-not-exists": read(key(kv.CheckNotExists, "k/none")),
 		"Txn.Read key get-tree":         read(key(kv.GetTree, "k/")),
 		"Txn.Read node get":             read(node(kv.Get, catalog.Node{Name: "n1"})),
-		"Txn.Read node get by ID":       read(node(kv.Get, catalog.Node{ID: n1ID})),
+		"Txn.Read node get by ID":       read(node(kv.Get, catalog.Node{ID: servertest.N1ID})),
 		"Txn.Read service get":          read(service(kv.Get)),
 		"Txn.Read check get":            read(check(kv.Get, "nc", "")),
 		"Txn.Read service check get":    read(check(kv.Get, "sc", "")),
@@ -340,7 +342,7 @@ func sessionCalls() map[string]call {
 	has := func(m *matrix, out *rpc.SessionsReply) bool { return len(out.Sessions) > 0 }
 	one := func(id string) func(m *matrix, s string) *rpc.SessionRequest {
 		return func(m *matrix, s string) *rpc.SessionRequest {
-			in := &rpc.SessionRequest{Target: by(s), ID: id}
+			in := &rpc.SessionRequest{Target: servertest.By(s), ID: id}
 			if id == "" {
 				in.ID = m.session
 			}
@@ -349,23 +351,23 @@ func sessionCalls() map[string]call {
 	}
 	list := func(node string) call {
 		return look(rpc.SessionList, func(_ *matrix, s string) *rpc.SessionListRequest {
-			return &rpc.SessionListRequest{ReadOptions: asking(s), Node: node}
+			return &rpc.SessionListRequest{ReadOptions: servertest.Asking(s), Node: node}
 		}, has)
 	}
 	return map[string]call{
 		"Session.Create": plain(rpc.SessionCreate, func(_ *matrix, s string) *rpc.SessionCreateRequest {
-			return &rpc.SessionCreateRequest{Target: by(s), Session: kv.Session{Node: "n1"}}
+			return &rpc.SessionCreateRequest{Target: servertest.By(s), Session: kv.Session{Node: "n1"}}
 		}),
 		"Session.Destroy":         plain(rpc.SessionDestroy, one("")),
-		"Session.Destroy unknown": plain(rpc.SessionDestroy, one(n1ID)),
+		"Session.Destroy unknown": plain(rpc.SessionDestroy, one(servertest.N1ID)),
 		"Session.Renew":           plain(rpc.SessionRenew, one("")),
 		"Session.Get": look(rpc.SessionGet, func(m *matrix, s string) *rpc.SessionGetRequest {
-			return &rpc.SessionGetRequest{ReadOptions: asking(s), ID: m.session}
+			return &rpc.SessionGetRequest{ReadOptions: servertest.Asking(s), ID: m.session}
 		}, has),
 		"Session.List all":  list(""),
 		"Session.List node": list("n1"),
 		"Event.Fire": plain(rpc.EventFire, func(_ *matrix, s string) *rpc.EventFireRequest {
-			return &rpc.EventFireRequest{Target: by(s), Event: kv.Event{Name: "e"}}
+			return &rpc.EventFireRequest{Target: servertest.By(s), Event: kv.Event{Name: "e"}}
 		}),
 	}
 }
@@ -379,25 +381,25 @@ func queryCalls() map[string]call {
 			if op != rpc.QueryCreate {
 				in.ID = m.query
 			}
-			return &rpc.QueryApplyRequest{Target: by(s), Op: op, Query: &in}
+			return &rpc.QueryApplyRequest{Target: servertest.By(s), Op: op, Query: &in}
 		})
 	}
 	withoutName := func(op rpc.QueryOp, q func(*matrix) query.Query) call {
 		return plain(rpc.QueryApply, func(m *matrix, s string) *rpc.QueryApplyRequest {
 			in := q(m)
 			in.Service = web
-			return &rpc.QueryApplyRequest{Target: by(s), Op: op, Query: &in}
+			return &rpc.QueryApplyRequest{Target: servertest.By(s), Op: op, Query: &in}
 		})
 	}
 	stored := func(m *matrix) query.Query { return query.Query{ID: m.unnamed} }
 	get := func(id func(*matrix) string) call {
 		return plain(rpc.QueryGet, func(m *matrix, s string) *rpc.QueryGetRequest {
-			return &rpc.QueryGetRequest{ReadOptions: asking(s), ID: id(m)}
+			return &rpc.QueryGetRequest{ReadOptions: servertest.Asking(s), ID: id(m)}
 		})
 	}
 	list := func(id func(*matrix) string) call {
 		return look(rpc.QueryList, func(_ *matrix, s string) *rpc.QueryListRequest {
-			return &rpc.QueryListRequest{ReadOptions: asking(s)}
+			return &rpc.QueryListRequest{ReadOptions: servertest.Asking(s)}
 		}, func(m *matrix, out *rpc.QueriesReply) bool {
 			return slices.ContainsFunc(out.Queries, func(q *query.Query) bool { return q.ID == id(m) })
 		})
@@ -405,7 +407,7 @@ func queryCalls() map[string]call {
 	named, unnamed := func(m *matrix) string { return m.query }, func(m *matrix) string { return m.unnamed }
 	execute := func(id func(*matrix) string) call {
 		return look(rpc.QueryExecute, func(m *matrix, s string) *rpc.QueryExecuteRequest {
-			return &rpc.QueryExecuteRequest{ReadOptions: asking(s), Query: id(m)}
+			return &rpc.QueryExecuteRequest{ReadOptions: servertest.Asking(s), Query: id(m)}
 		}, func(_ *matrix, out *rpc.QueryExecuteReply) bool { return len(out.Instances) == 1 })
 	}
 	return map[string]call{
@@ -415,7 +417,7 @@ func queryCalls() map[string]call {
 		"Query.Apply create in session": withoutName(rpc.QueryCreate, func(m *matrix) query.Query { return query.Query{Session: m.session} }),
 		"Query.Apply update unnamed":    withoutName(rpc.QueryUpdate, stored),
 		"Query.Apply delete unnamed":    withoutName(rpc.QueryDelete, stored),
-		"Query.Apply delete unknown":    withoutName(rpc.QueryDelete, func(*matrix) query.Query { return query.Query{ID: n1ID} }),
+		"Query.Apply delete unknown":    withoutName(rpc.QueryDelete, func(*matrix) query.Query { return query.Query{ID: servertest.N1ID} }),
 		"Query.Apply update":            apply(rpc.QueryUpdate, query.Query{Name: "q"}),
 		"Query.Apply rename":            apply(rpc.QueryUpdate, query.Query{Name: "q9"}),
 		"Query.Apply delete":            apply(rpc.QueryDelete, query.Query{}),
@@ -424,7 +426,7 @@ func queryCalls() map[string]call {
 		"Query.List":                    list(named),
 		"Query.List unnamed":            list(unnamed),
 		"Query.Explain": plain(rpc.QueryExplain, func(_ *matrix, s string) *rpc.QueryExecuteRequest {
-			return &rpc.QueryExecuteRequest{ReadOptions: asking(s), Query: "q"}
+			return &rpc.QueryExecuteRequest{ReadOptions: servertest.Asking(s), Query: "q"}
 		}),
 		"Query.Execute": execute(named),
 		"Query.Execute own token": func(m *matrix, s string) (bool, error) {
@@ -435,7 +437,7 @@ func queryCalls() map[string]call {
 			return seen, err
 		},
 		"Query.ExecuteRemote": look(rpc.QueryExecuteRemote, func(_ *matrix, s string) *rpc.QueryRemoteRequest {
-			return &rpc.QueryRemoteRequest{ReadOptions: asking(s), Query: &query.Query{Service: web}}
+			return &rpc.QueryRemoteRequest{ReadOptions: servertest.Asking(s), Query: &query.Query{Service: web}}
 		}, func(_ *matrix, out *rpc.QueryExecuteReply) bool { return len(out.Instances) == 1 }),
 	}
 }
@@ -443,10 +445,10 @@ func queryCalls() map[string]call {
 func configCalls() map[string]call {
 	out := map[string]call{
 		"Config.Apply default policy": plain(rpc.ConfigApply, func(_ *matrix, s string) *rpc.ConfigApplyRequest {
-			return &rpc.ConfigApplyRequest{Target: by(s), Kind: "traffic-policy", Name: "*"}
+			return &rpc.ConfigApplyRequest{Target: servertest.By(s), Kind: "traffic-policy", Name: "*"}
 		}),
 		"Config.Apply delete": plain(rpc.ConfigApply, func(_ *matrix, s string) *rpc.ConfigApplyRequest {
-			return &rpc.ConfigApplyRequest{Target: by(s), Kind: "service-defaults", Name: "web"}
+			return &rpc.ConfigApplyRequest{Target: servertest.By(s), Kind: "service-defaults", Name: "web"}
 		}),
 	}
 	for name, fields := range map[string]string{
@@ -458,7 +460,7 @@ func configCalls() map[string]call {
 		"split":           `"traffic-policy","Split":[{"Weight":1,"Service":"db"}]`,
 	} {
 		out["Config.Apply "+name] = plain(rpc.ConfigApply, func(m *matrix, s string) *rpc.ConfigApplyRequest {
-			return &rpc.ConfigApplyRequest{Target: by(s), Put: entry(m.t, `{"Name":"web","Kind":`+fields+`}`), CAS: new(uint64(1))}
+			return &rpc.ConfigApplyRequest{Target: servertest.By(s), Put: servertest.Entry(m.t, `{"Name":"web","Kind":`+fields+`}`), CAS: new(uint64(1))}
 		})
 	}
 	for kind, name := range map[string]string{
@@ -466,17 +468,17 @@ func configCalls() map[string]call {
 		"traffic-policy": "web",
 	} {
 		out["Config.Apply "+kind] = plain(rpc.ConfigApply, func(_ *matrix, s string) *rpc.ConfigApplyRequest {
-			return &rpc.ConfigApplyRequest{Target: by(s), Put: confEntry(kind, name)}
+			return &rpc.ConfigApplyRequest{Target: servertest.By(s), Put: confEntry(kind, name)}
 		})
 		if kind == "service-resolver" {
 			continue
 		}
 		out["Config.Get "+kind] = plain(rpc.ConfigGet, func(_ *matrix, s string) *rpc.ConfigGetRequest {
-			return &rpc.ConfigGetRequest{ReadOptions: asking(s), Kind: kind, Name: name}
+			return &rpc.ConfigGetRequest{ReadOptions: servertest.Asking(s), Kind: kind, Name: name}
 		})
 		if kind == "service-defaults" || kind == "proxy-defaults" || kind == "traffic-policy" {
 			out["Config.List "+kind] = look(rpc.ConfigList, func(_ *matrix, s string) *rpc.ConfigListRequest {
-				return &rpc.ConfigListRequest{ReadOptions: asking(s), Kind: kind}
+				return &rpc.ConfigListRequest{ReadOptions: servertest.Asking(s), Kind: kind}
 			}, func(_ *matrix, out *rpc.ConfigEntriesReply) bool { return len(out.Entries) == 1 })
 		}
 	}
@@ -485,143 +487,157 @@ func configCalls() map[string]call {
 
 func operatorCalls() map[string]call {
 	keyring := func(op rpc.KeyringOp) call {
-		return plain(rpc.PoolKeyring, func(_ *matrix, s string) *rpc.KeyringRequest { return &rpc.KeyringRequest{Target: by(s), Op: op} })
+		return plain(rpc.PoolKeyring, func(_ *matrix, s string) *rpc.KeyringRequest {
+			return &rpc.KeyringRequest{Target: servertest.By(s), Op: op}
+		})
 	}
 	pilot := func(_ *matrix, s string) *rpc.AutopilotRequest {
-		return &rpc.AutopilotRequest{ReadOptions: asking(s)}
+		return &rpc.AutopilotRequest{ReadOptions: servertest.Asking(s)}
 	}
 	nobody := func(_ *matrix, s string) *rpc.RaftPeerRequest {
-		return &rpc.RaftPeerRequest{Target: by(s), ID: "nobody"}
+		return &rpc.RaftPeerRequest{Target: servertest.By(s), ID: "nobody"}
 	}
 	return map[string]call{
 		"Pool.Keyring list": keyring(rpc.KeyringList), "Pool.Keyring install": keyring(rpc.KeyringInstall),
 		"Pool.Keyring use": keyring(rpc.KeyringUse), "Pool.Keyring remove": keyring(rpc.KeyringRemove),
 		"Pool.ForceLeave": plain(rpc.PoolForceLeave, func(_ *matrix, s string) *rpc.ForceLeaveRequest {
-			return &rpc.ForceLeaveRequest{Target: by(s), Node: "x"}
+			return &rpc.ForceLeaveRequest{Target: servertest.By(s), Node: "x"}
 		}),
 		"Pool.FlushDNS": plain(rpc.PoolFlushDNS, func(_ *matrix, s string) *rpc.FlushDNSRequest {
-			return &rpc.FlushDNSRequest{Target: by(s), Name: "."}
+			return &rpc.FlushDNSRequest{Target: servertest.By(s), Name: "."}
 		}),
 		"Pool.ForgetDatacenter": plain(rpc.ForgetDatacenter, func(_ *matrix, s string) *rpc.ForgetDatacenterRequest {
-			return &rpc.ForgetDatacenterRequest{Target: by(s), Name: "x"}
+			return &rpc.ForgetDatacenterRequest{Target: servertest.By(s), Name: "x"}
 		}),
 		"Catalog.Overview": plain(rpc.CatalogOverview, func(_ *matrix, s string) *rpc.OverviewRequest {
-			return &rpc.OverviewRequest{ReadOptions: asking(s)}
+			return &rpc.OverviewRequest{ReadOptions: servertest.Asking(s)}
 		}),
-		"Operator.Usage":   plain(rpc.OperatorUsage, func(_ *matrix, s string) *rpc.UsageRequest { return &rpc.UsageRequest{ReadOptions: asking(s)} }),
-		"Operator.Promote": plain(rpc.Promote, func(_ *matrix, s string) *rpc.PromoteRequest { return &rpc.PromoteRequest{Target: by(s)} }),
+		"Operator.Usage": plain(rpc.OperatorUsage, func(_ *matrix, s string) *rpc.UsageRequest {
+			return &rpc.UsageRequest{ReadOptions: servertest.Asking(s)}
+		}),
+		"Operator.Promote": plain(rpc.Promote, func(_ *matrix, s string) *rpc.PromoteRequest { return &rpc.PromoteRequest{Target: servertest.By(s)} }),
 		"Promotion.Exchange": plain(rpc.PromotionExchange, func(_ *matrix, s string) *rpc.ExchangeRequest {
-			return &rpc.ExchangeRequest{Target: by(s)}
+			return &rpc.ExchangeRequest{Target: servertest.By(s)}
 		}),
-		"Promotion.Base": plain(rpc.PromotionBase, func(_ *matrix, s string) *rpc.ReadOptions { return new(asking(s)) }),
+		"Promotion.Base": plain(rpc.PromotionBase, func(_ *matrix, s string) *rpc.ReadOptions { return new(servertest.Asking(s)) }),
 		"Operator.AcceptDatacenter": plain(rpc.AcceptDatacenter, func(_ *matrix, s string) *rpc.AcceptDatacenterRequest {
-			return &rpc.AcceptDatacenterRequest{Target: by(s), Name: "dc1"}
+			return &rpc.AcceptDatacenterRequest{Target: servertest.By(s), Name: "dc1"}
 		}),
 		"Operator.Federation": plain(rpc.FederationStatus, func(_ *matrix, s string) *rpc.FederationStatusRequest {
-			return &rpc.FederationStatusRequest{ReadOptions: asking(s)}
+			return &rpc.FederationStatusRequest{ReadOptions: servertest.Asking(s)}
 		}),
 		"Operator.FederationOverview": plain(rpc.FederationOverview, func(_ *matrix, s string) *rpc.FederationOverviewRequest {
-			return &rpc.FederationOverviewRequest{Target: by(s)}
+			return &rpc.FederationOverviewRequest{Target: servertest.By(s)}
 		}),
 		"Operator.RaftConfiguration": plain(rpc.RaftConfiguration, func(_ *matrix, s string) *rpc.RaftConfigurationRequest {
-			return &rpc.RaftConfigurationRequest{ReadOptions: asking(s)}
+			return &rpc.RaftConfigurationRequest{ReadOptions: servertest.Asking(s)}
 		}),
 		"Operator.RaftRemovePeer":     plain(rpc.RaftRemovePeer, nobody),
 		"Operator.RaftTransferLeader": plain(rpc.RaftTransferLeader, nobody),
 		"Operator.RaftCompare": plain(rpc.RaftCompare,
-			func(_ *matrix, s string) *rpc.RaftCompareRequest { return &rpc.RaftCompareRequest{Target: by(s)} }),
+			func(_ *matrix, s string) *rpc.RaftCompareRequest {
+				return &rpc.RaftCompareRequest{Target: servertest.By(s)}
+			}),
 		"Operator.AutopilotGet": plain(rpc.AutopilotGet, pilot),
 		"Operator.AutopilotSet": plain(rpc.AutopilotSet, func(m *matrix, s string) *rpc.AutopilotSetRequest {
-			return &rpc.AutopilotSetRequest{Target: by(s), Config: m.st.Autopilot().Config()}
+			return &rpc.AutopilotSetRequest{Target: servertest.By(s), Config: m.st.Autopilot().Config()}
 		}),
 		"Operator.AutopilotHealth": plain(rpc.AutopilotHealth, pilot),
 		"Operator.AutopilotState":  plain(rpc.AutopilotState, pilot),
-		"Raft.Pledge":              plain(rpc.RaftPledge, func(_ *matrix, s string) *rpc.PledgeRequest { return &rpc.PledgeRequest{Target: by(s)} }),
-		"Raft.Stats":               plain(rpc.RaftStats, func(_ *matrix, s string) *rpc.RaftStatsRequest { return &rpc.RaftStatsRequest{Target: by(s)} }),
-		"Pool.Ping":                plain(rpc.PoolPing, func(_ *matrix, s string) *rpc.PingRequest { return &rpc.PingRequest{Target: by(s)} }),
+		"Raft.Pledge":              plain(rpc.RaftPledge, func(_ *matrix, s string) *rpc.PledgeRequest { return &rpc.PledgeRequest{Target: servertest.By(s)} }),
+		"Raft.Stats": plain(rpc.RaftStats, func(_ *matrix, s string) *rpc.RaftStatsRequest {
+			return &rpc.RaftStatsRequest{Target: servertest.By(s)}
+		}),
+		"Pool.Ping": plain(rpc.PoolPing, func(_ *matrix, s string) *rpc.PingRequest { return &rpc.PingRequest{Target: servertest.By(s)} }),
 		"Pool.Connected": plain(rpc.PoolConnected, func(_ *matrix, s string) *rpc.ConnectedRequest {
-			return &rpc.ConnectedRequest{Target: by(s)}
+			return &rpc.ConnectedRequest{Target: servertest.By(s)}
 		}),
 		"Operator.Disconnected": plain(rpc.OperatorDisconnected, func(_ *matrix, s string) *rpc.DisconnectedRequest {
-			return &rpc.DisconnectedRequest{Target: by(s)}
+			return &rpc.DisconnectedRequest{Target: servertest.By(s)}
 		}),
 		"Raft.Demote": plain(rpc.RaftDemote, func(_ *matrix, s string) *rpc.RaftDemoteRequest {
-			return &rpc.RaftDemoteRequest{Target: by(s), ID: "nobody"}
+			return &rpc.RaftDemoteRequest{Target: servertest.By(s), ID: "nobody"}
 		}),
 		"Raft.Leave": plain(rpc.RaftLeave, nobody),
-		"Raft.Sum":   plain(rpc.RaftSum, func(_ *matrix, s string) *rpc.RaftSumRequest { return &rpc.RaftSumRequest{Target: by(s)} }),
+		"Raft.Sum":   plain(rpc.RaftSum, func(_ *matrix, s string) *rpc.RaftSumRequest { return &rpc.RaftSumRequest{Target: servertest.By(s)} }),
 	}
 }
 
 func aclCalls() map[string]call {
 	gone := func(_ *matrix, s string) *rpc.ACLDeleteRequest {
-		return &rpc.ACLDeleteRequest{ACLWrite: writing(s), ID: n1ID}
+		return &rpc.ACLDeleteRequest{ACLWrite: servertest.Writing(s), ID: servertest.N1ID}
 	}
 	get := func(_ *matrix, s string) *rpc.ACLGetRequest {
-		return &rpc.ACLGetRequest{ReadOptions: asking(s), ID: acl.ManagementID}
+		return &rpc.ACLGetRequest{ReadOptions: servertest.Asking(s), ID: acl.ManagementID}
 	}
-	list := func(_ *matrix, s string) *rpc.ACLListRequest { return &rpc.ACLListRequest{ReadOptions: asking(s)} }
+	list := func(_ *matrix, s string) *rpc.ACLListRequest {
+		return &rpc.ACLListRequest{ReadOptions: servertest.Asking(s)}
+	}
 	set := func(update bool) call {
 		return plain(rpc.ACLTokenSet, func(_ *matrix, s string) *rpc.ACLTokenSetRequest {
-			in := &rpc.ACLTokenSetRequest{ACLWrite: writing(s), Update: update}
+			in := &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(s), Update: update}
 			if update {
-				in.Set.AccessorID = n1ID
+				in.Set.AccessorID = servertest.N1ID
 			}
 			return in
 		})
 	}
 	token := func(accessor string) call {
 		return plain(rpc.ACLTokenGet, func(_ *matrix, s string) *rpc.ACLTokenGetRequest {
-			return &rpc.ACLTokenGetRequest{ReadOptions: asking(s), Accessor: accessor}
+			return &rpc.ACLTokenGetRequest{ReadOptions: servertest.Asking(s), Accessor: accessor}
 		})
 	}
 	block := func(_ *matrix, s string) *rpc.ACLBlockRequest {
-		return &rpc.ACLBlockRequest{Target: by(s), Accessor: n1ID}
+		return &rpc.ACLBlockRequest{Target: servertest.By(s), Accessor: servertest.N1ID}
 	}
 	return map[string]call{
 		"ACL.Bootstrap": plain(rpc.ACLBootstrap, func(_ *matrix, s string) *rpc.ACLBootstrapRequest {
-			return &rpc.ACLBootstrapRequest{ACLWrite: writing(s)}
+			return &rpc.ACLBootstrapRequest{ACLWrite: servertest.Writing(s)}
 		}),
-		"ACL.Resolve":     plain(rpc.ACLResolve, func(_ *matrix, s string) *rpc.ACLResolveRequest { return &rpc.ACLResolveRequest{Target: by(s)} }),
-		"ACL.Replication": plain(rpc.ACLReplication, func(_ *matrix, s string) *rpc.ACLReplicationRequest { return &rpc.ACLReplicationRequest{Target: by(s)} }),
+		"ACL.Resolve": plain(rpc.ACLResolve, func(_ *matrix, s string) *rpc.ACLResolveRequest {
+			return &rpc.ACLResolveRequest{Target: servertest.By(s)}
+		}),
+		"ACL.Replication": plain(rpc.ACLReplication, func(_ *matrix, s string) *rpc.ACLReplicationRequest {
+			return &rpc.ACLReplicationRequest{Target: servertest.By(s)}
+		}),
 		"ACL.Lacks": plain(rpc.ACLLacks, func(_ *matrix, s string) *rpc.ACLLacksRequest {
-			return &rpc.ACLLacksRequest{ReadOptions: rpc.ReadOptions{Target: by(s)}}
+			return &rpc.ACLLacksRequest{ReadOptions: rpc.ReadOptions{Target: servertest.By(s)}}
 		}),
 		"ACL.Permitted": plain(rpc.ACLPermitted, func(_ *matrix, s string) *rpc.ACLPermittedRequest {
-			return &rpc.ACLPermittedRequest{Target: by(s), Resource: acl.Operator, Access: acl.Write}
+			return &rpc.ACLPermittedRequest{Target: servertest.By(s), Resource: acl.Operator, Access: acl.Write}
 		}),
 		"ACL.TokenSet create": set(false), "ACL.TokenSet update": set(true),
 		"ACL.TokenClone": plain(rpc.ACLTokenClone, func(_ *matrix, s string) *rpc.ACLTokenCloneRequest {
-			return &rpc.ACLTokenCloneRequest{ACLWrite: writing(s), Accessor: n1ID}
+			return &rpc.ACLTokenCloneRequest{ACLWrite: servertest.Writing(s), Accessor: servertest.N1ID}
 		}),
 		"ACL.TokenDelete": plain(rpc.ACLTokenDelete, gone),
 		"ACL.TokenGet":    token(acl.AnonymousID), "ACL.TokenGet self": token(""),
 		"ACL.TokenList": plain(rpc.ACLTokenList, func(_ *matrix, s string) *rpc.ACLTokenListRequest {
-			return &rpc.ACLTokenListRequest{ReadOptions: asking(s)}
+			return &rpc.ACLTokenListRequest{ReadOptions: servertest.Asking(s)}
 		}),
 		"ACL.Block": plain(rpc.ACLBlock, block), "ACL.Unblock": plain(rpc.ACLUnblock, block),
 		"ACL.BlockList": plain(rpc.ACLBlockList, list), "ACL.BlockDigests": plain(rpc.ACLBlockDigests, list),
 		"ACL.PolicySet": plain(rpc.ACLPolicySet, func(_ *matrix, s string) *rpc.ACLPolicySetRequest {
-			return &rpc.ACLPolicySetRequest{ACLWrite: writing(s), Set: acl.Policy{Name: "again"}}
+			return &rpc.ACLPolicySetRequest{ACLWrite: servertest.Writing(s), Set: acl.Policy{Name: "again"}}
 		}),
 		"ACL.PolicyDelete": plain(rpc.ACLPolicyDelete, gone), "ACL.PolicyGet": plain(rpc.ACLPolicyGet, get), "ACL.PolicyList": plain(rpc.ACLPolicyList, list),
 		"ACL.RoleSet": plain(rpc.ACLRoleSet, func(_ *matrix, s string) *rpc.ACLRoleSetRequest {
-			return &rpc.ACLRoleSetRequest{ACLWrite: writing(s), Set: acl.Role{Name: "again"}}
+			return &rpc.ACLRoleSetRequest{ACLWrite: servertest.Writing(s), Set: acl.Role{Name: "again"}}
 		}),
 		"ACL.MethodSet": plain(rpc.ACLMethodSet, func(_ *matrix, s string) *rpc.ACLMethodSetRequest {
-			return &rpc.ACLMethodSetRequest{ACLWrite: writing(s), Set: acl.AuthMethod{Name: "m"}}
+			return &rpc.ACLMethodSetRequest{ACLWrite: servertest.Writing(s), Set: acl.AuthMethod{Name: "m"}}
 		}),
 		"ACL.MethodDelete": plain(rpc.ACLMethodDelete, gone), "ACL.MethodGet": plain(rpc.ACLMethodGet, get), "ACL.MethodList": plain(rpc.ACLMethodList, list),
 		"ACL.BindingSet": plain(rpc.ACLBindingSet, func(_ *matrix, s string) *rpc.ACLBindingSetRequest {
-			return &rpc.ACLBindingSetRequest{ACLWrite: writing(s), Set: acl.BindingRule{AuthMethod: "m"}}
+			return &rpc.ACLBindingSetRequest{ACLWrite: servertest.Writing(s), Set: acl.BindingRule{AuthMethod: "m"}}
 		}),
 		"ACL.BindingDelete": plain(rpc.ACLBindingDelete, gone), "ACL.BindingGet": plain(rpc.ACLBindingGet, get),
 		"ACL.BindingList": plain(rpc.ACLBindingList, func(_ *matrix, s string) *rpc.ACLBindingListRequest {
-			return &rpc.ACLBindingListRequest{ReadOptions: asking(s)}
+			return &rpc.ACLBindingListRequest{ReadOptions: servertest.Asking(s)}
 		}),
 		"ACL.Login": plain(rpc.ACLLogin, func(*matrix, string) *rpc.ACLLoginRequest { return &rpc.ACLLoginRequest{AuthMethod: "m"} }),
 		"ACL.Logout": plain(rpc.ACLLogout, func(_ *matrix, s string) *rpc.ACLLogoutRequest {
-			return &rpc.ACLLogoutRequest{ACLWrite: writing(s)}
+			return &rpc.ACLLogoutRequest{ACLWrite: servertest.Writing(s)}
 		}),
 		"ACL.RoleDelete": plain(rpc.ACLRoleDelete, gone), "ACL.RoleGet": plain(rpc.ACLRoleGet, get), "ACL.RoleList": plain(rpc.ACLRoleList, list),
 	}
@@ -661,10 +677,10 @@ func streamCalls() map[string]call {
 	}
 	return map[string]call{
 		"Snapshot.Save": func(m *matrix, s string) (bool, error) {
-			return false, callStream(m, rpc.SnapshotSave.Name, new(rpc.SnapshotPiece), &rpc.SnapshotRequest{Target: by(s)})
+			return false, callStream(m, rpc.SnapshotSave.Name, new(rpc.SnapshotPiece), &rpc.SnapshotRequest{Target: servertest.By(s)})
 		},
 		"Snapshot.Restore": func(m *matrix, s string) (bool, error) {
-			return false, callStream(m, rpc.SnapshotRestore.Name, new(rpc.SnapshotPiece), &rpc.SnapshotRequest{Target: by(s)},
+			return false, callStream(m, rpc.SnapshotRestore.Name, new(rpc.SnapshotPiece), &rpc.SnapshotRequest{Target: servertest.By(s)},
 				&rpc.SnapshotRequest{SnapshotPiece: rpc.SnapshotPiece{Data: []byte("no archive"), End: true}})
 		},
 		"View.Follow service": follow(view.Subject{Kind: view.KindService, Name: "web"}),

@@ -7,19 +7,20 @@ import (
 	"consul.internal/model/catalog/summary"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
+	"consul.internal/test/servertest"
 )
 
 func pageCalls() map[string]call {
 	rows := func(list, name string, least int) call {
 		return look(rpc.CatalogSummary, func(_ *matrix, s string) *rpc.SummaryRequest {
-			return &rpc.SummaryRequest{ReadOptions: asking(s), Query: summary.Query{List: list, Size: 100}}
+			return &rpc.SummaryRequest{ReadOptions: servertest.Asking(s), Query: summary.Query{List: list, Size: 100}}
 		}, func(_ *matrix, out *rpc.SummaryReply) bool {
 			return slices.ContainsFunc(out.Result.Rows, func(r summary.Row) bool { return r.Name == name && r.Health.All() >= least })
 		})
 	}
 	find := func(keys ...string) call {
 		return look(rpc.KeyFind, func(_ *matrix, s string) *rpc.KeyFindRequest {
-			return &rpc.KeyFindRequest{ReadOptions: asking(s), Keys: keys, Search: "K/A"}
+			return &rpc.KeyFindRequest{ReadOptions: servertest.Asking(s), Keys: keys, Search: "K/A"}
 		}, func(_ *matrix, out *rpc.KeyFindReply) bool {
 			return slices.ContainsFunc(out.Keys, func(k rpc.KeyPreview) bool { return k.Key == "k/a" })
 		})
@@ -31,7 +32,7 @@ func pageCalls() map[string]call {
 		"Key.Find search":           find(),
 		"Key.Find keys":             find("k/a"),
 		"Status.Primary": plain(rpc.StatusPrimary, func(_ *matrix, s string) *rpc.PrimaryRequest {
-			return &rpc.PrimaryRequest{ReadOptions: asking(s)}
+			return &rpc.PrimaryRequest{ReadOptions: servertest.Asking(s)}
 		}),
 	}
 	for kind, is := range map[history.Kind]func(*history.Change) bool{
@@ -45,7 +46,7 @@ func pageCalls() map[string]call {
 		history.Token:    func(*history.Change) bool { return true },
 	} {
 		calls["History.List "+string(kind)] = look(rpc.HistoryList, func(_ *matrix, s string) *rpc.HistoryRequest {
-			return &rpc.HistoryRequest{ReadOptions: asking(s), Kind: kind, Last: time.Hour}
+			return &rpc.HistoryRequest{ReadOptions: servertest.Asking(s), Kind: kind, Last: time.Hour}
 		}, func(_ *matrix, out *rpc.HistoryReply) bool { return slices.ContainsFunc(out.Changes, is) })
 	}
 	return calls

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/rpc"
@@ -21,6 +20,7 @@ import (
 	"consul.internal/test/aclmatrix"
 	"consul.internal/test/harness"
 	"consul.internal/test/notes"
+	"consul.internal/test/servertest"
 	"consul.internal/view"
 )
 
@@ -77,9 +77,9 @@ type matrix struct {
 
 func newMatrix(t *testing.T) *matrix {
 	m := &matrix{t: t}
-	m.Server, m.st = openAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
-		c.ACL = backend.ACL{Enabled: true, InitialManagement: master}
-		d.Pools, d.Datacenters = noPools{}, noDatacenters{}
+	m.Server, m.st = servertest.OpenAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
+		c.ACL = backend.ACL{Enabled: true, InitialManagement: servertest.Master}
+		d.Pools, d.Datacenters = noPools{}, servertest.NoDatacenters{}
 		c.Node, c.Kinds = "s1", notes.Kinds()
 		dir := view.NewDirectory()
 		dir.SetReady()
@@ -100,27 +100,18 @@ type noPools struct{}
 
 func (noPools) Keyring(context.Context, *rpc.KeyringRequest) []rpc.KeyringPool { return nil }
 func (noPools) ForceLeave(context.Context, *rpc.ForceLeaveRequest) error       { return nil }
-func (noPools) Coordinates() []rpc.CoordinateDatacenter                        { return nil }
-func (noPools) Fire(string, []byte) error                                      { return nil }
+
+func (noPools) Coordinates() []rpc.CoordinateDatacenter { return nil }
+func (noPools) Fire(string, []byte) error               { return nil }
 
 func (noPools) FlushDNS(context.Context, string) (*rpc.FlushDNSReply, error) {
 	return new(rpc.FlushDNSReply), nil
 }
 
-type noDatacenters struct{}
-
-func (noDatacenters) Datacenters() []string         { return []string{"dc1"} }
-func (noDatacenters) ForgetDatacenter(string) error { return nil }
-
-// refused reports whether an error is a denied permission.
-func refused(err error) bool {
-	return errors.Is(err, fault.Denied) && strings.Contains(err.Error(), "lacks permission")
-}
-
 // token creates a token with rules and returns its secret.
 func (m *matrix) token(name, rules string) string {
-	p := policy(m.t, m, name, rules)
-	return do(m.t, m, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: acl.Token{Policies: []acl.Link{{ID: p.ID}}}}).Token.SecretID
+	p := servertest.Policy(m.t, m, name, rules)
+	return servertest.Do(m.t, m, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{ID: p.ID}}}}).Token.SecretID
 }
 
 // TestMatrix calls every operation with each single permission, with all that its row names
@@ -156,7 +147,7 @@ func TestMatrix(t *testing.T) {
 				asked++
 				want := b.Suffices(r.takes)
 				passed = passed || want
-				got := !refused(err)
+				got := !servertest.Refused(err)
 				if r.otherwise == "hidden" {
 					if err != nil {
 						t.Errorf("%s: %v", b.name, err)

@@ -17,6 +17,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/store"
+	"consul.internal/test/servertest"
 )
 
 func at(x float64) *catalog.Coordinate {
@@ -44,7 +45,7 @@ func updateCoordinate(t *testing.T, s *server.Server, name string, x float64) {
 // withCoordinateWriter runs WriteCoordinates with fake time.
 func withCoordinateWriter(t *testing.T, do func(*testing.T, *server.Server, *store.Store)) {
 	synctest.Test(t, func(t *testing.T) {
-		s, st := open(t, true, 20*time.Second)
+		s, st := servertest.Open(t, true, 20*time.Second)
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		wg.Go(func() { s.WriteCoordinates(ctx) })
@@ -121,7 +122,7 @@ func TestTooManyCoordinates(t *testing.T) {
 }
 
 func TestCoordinateRefusals(t *testing.T) {
-	s, _ := open(t, true, 20*time.Second)
+	s, _ := servertest.Open(t, true, 20*time.Second)
 	bad := at(1)
 	bad.Height = math.NaN()
 	for name, tt := range map[string]struct {
@@ -142,7 +143,7 @@ func TestCoordinateRefusals(t *testing.T) {
 	if _, err := rpc.Call(t.Context(), s, rpc.CoordinateNode, &rpc.CoordinateNodeRequest{}); !errors.Is(err, fault.Invalid) {
 		t.Errorf("no node: %v", err)
 	}
-	lone, _ := open(t, false, time.Hour)
+	lone, _ := servertest.Open(t, false, time.Hour)
 	in := &rpc.CoordinateUpdateRequest{NodeCoordinate: catalog.NodeCoordinate{Node: "n1", Coord: at(1)}}
 	if _, err := rpc.Call(t.Context(), lone, rpc.CoordinateUpdate, in); !errors.Is(err, fault.NoLeader) {
 		t.Errorf("without a leader: %v", err)
@@ -152,7 +153,7 @@ func TestCoordinateRefusals(t *testing.T) {
 // TestNear checks for each read with Near that it sorts by distance, with unknown nodes last in
 // their former order.
 func TestNear(t *testing.T) {
-	s, st := open(t, true, 20*time.Second)
+	s, st := servertest.Open(t, true, 20*time.Second)
 	ctx := t.Context()
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
 		node(t, s, name, &catalog.Check{CheckID: "alive", Status: catalog.Passing}, &catalog.Check{CheckID: "web", ServiceID: "web", Status: catalog.Passing})

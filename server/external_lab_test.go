@@ -8,9 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
-
 	"consul.internal/agent/checker"
 	"consul.internal/model/catalog"
 	"consul.internal/model/external"
@@ -18,18 +15,21 @@ import (
 	"consul.internal/server"
 	"consul.internal/server/backend"
 	"consul.internal/store"
+	"consul.internal/test/servertest"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 )
 
 func externalCalls() map[string]call {
 	return map[string]call{
 		"External.Take": plain(rpc.ExternalTake, func(_ *matrix, s string) *rpc.ExternalTakeRequest {
-			return &rpc.ExternalTakeRequest{Target: by(s), Node: "n1"}
+			return &rpc.ExternalTakeRequest{Target: servertest.By(s), Node: "n1"}
 		}),
 		"External.Report": plain(rpc.ExternalReport, func(_ *matrix, s string) *rpc.ExternalReportRequest {
-			return &rpc.ExternalReportRequest{Target: by(s), Node: "n1"}
+			return &rpc.ExternalReportRequest{Target: servertest.By(s), Node: "n1"}
 		}),
 		"External.Status": plain(rpc.ExternalStatus, func(_ *matrix, s string) *rpc.ExternalStatusRequest {
-			return &rpc.ExternalStatusRequest{Target: by(s)}
+			return &rpc.ExternalStatusRequest{Target: servertest.By(s)}
 		}),
 	}
 }
@@ -66,8 +66,8 @@ func withCheckers(t *testing.T, names []string, test func(t *testing.T, l *exter
 			t: t, logs: logs, endTerm: func() {},
 			checkers: map[string]*checker.Checker{}, conditions: map[string]targetState{}, runs: map[string]int{},
 		}
-		l.Server, l.st = openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
-			c.ACL, d.Log = backend.ACL{Enabled: true, InitialManagement: master}, zap.New(core)
+		l.Server, l.st = servertest.OpenAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
+			c.ACL, d.Log = backend.ACL{Enabled: true, InitialManagement: servertest.Master}, zap.New(core)
 		})
 		l.ACLs.BootstrapACL(t.Context())
 		l.newTerm()
@@ -78,7 +78,7 @@ func withCheckers(t *testing.T, names []string, test func(t *testing.T, l *exter
 			l.endTerm()
 		}()
 		for _, name := range names {
-			l.start(name, master)
+			l.start(name, servertest.Master)
 		}
 		time.Sleep(15 * time.Second)
 		test(t, l)
@@ -99,7 +99,7 @@ func (l *externalLab) newTerm() {
 
 func (l *externalLab) write(r catalog.Registration) {
 	l.t.Helper()
-	do(l.t, l, rpc.CatalogRegister, &rpc.RegisterRequest{Target: by(master), Registration: r})
+	servertest.Do(l.t, l, rpc.CatalogRegister, &rpc.RegisterRequest{Target: servertest.By(servertest.Master), Registration: r})
 }
 
 func (l *externalLab) start(name, token string) {
@@ -212,5 +212,5 @@ func (l *externalLab) quiet(when string, d time.Duration) {
 }
 
 func (l *externalLab) status() *rpc.ExternalStatusReply {
-	return do(l.t, l, rpc.ExternalStatus, &rpc.ExternalStatusRequest{Target: by(master)})
+	return servertest.Do(l.t, l, rpc.ExternalStatus, &rpc.ExternalStatusRequest{Target: servertest.By(servertest.Master)})
 }

@@ -12,6 +12,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/external"
 	"consul.internal/rpc"
+	"consul.internal/test/servertest"
 )
 
 func threeCheckers() []string { return []string{"a", "b", "c"} }
@@ -91,7 +92,7 @@ func TestLoneCheckerAndNone(t *testing.T) {
 		if s := l.status(); s.Checks != 2 || len(s.Checkers) != 0 {
 			t.Errorf("%+v", s)
 		}
-		l.start("a", master)
+		l.start("a", servertest.Master)
 		time.Sleep(time.Second)
 		l.want("when the checker is back", catalog.Passing, "db0")
 		l.want("when the checker is back", catalog.Critical, "db1")
@@ -111,7 +112,7 @@ func TestBrokenCheckerIsNotAloneAtOnce(t *testing.T) {
 					l.newTerm()
 				}
 				l.quiet("while the other is away", 9*time.Second)
-				l.start("b", master)
+				l.start("b", servertest.Master)
 				l.quiet("when it is back", time.Minute)
 				l.stop("b")
 				time.Sleep(22 * time.Second)
@@ -145,10 +146,10 @@ func TestRecoveryDoesNotWaitForHangingChecker(t *testing.T) {
 
 func TestCheckThatNobodyMayRun(t *testing.T) {
 	withCheckers(t, nil, func(t *testing.T, l *externalLab) {
-		p := policy(t, l, "checker", `node "a" { policy = "write" } node_prefix "" { policy = "read" }
+		p := servertest.Policy(t, l, "checker", `node "a" { policy = "write" } node_prefix "" { policy = "read" }
 			service_prefix "" { policy = "write" } service "secret" { policy = "read" }`)
-		set := &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: acl.Token{Policies: []acl.Link{{ID: p.ID}}}}
-		l.start("a", do(t, l, rpc.ACLTokenSet, set).Token.SecretID)
+		set := &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{ID: p.ID}}}}
+		l.start("a", servertest.Do(t, l, rpc.ACLTokenSet, set).Token.SecretID)
 		l.set(disallowed, "far:1")
 		for _, name := range []string{"db", "secret", "far", "post"} {
 			r := externalService(name)
@@ -173,7 +174,7 @@ func TestCheckThatNobodyMayRun(t *testing.T) {
 		l.set(working, "far:1")
 		time.Sleep(11 * time.Second)
 		l.want("once it is allowed", catalog.Passing, "far")
-		denied(t, l, rpc.ExternalTake, &rpc.ExternalTakeRequest{Target: by(master), Node: "db"}, fault.Conflict, "no agent")
+		servertest.Denied(t, l, rpc.ExternalTake, &rpc.ExternalTakeRequest{Target: servertest.By(servertest.Master), Node: "db"}, fault.Conflict, "no agent")
 	})
 }
 
@@ -201,7 +202,7 @@ func TestLateResultChangesNothing(t *testing.T) {
 		moved := externalService("db0")
 		moved.Checks[0].Definition.TCP = "other:1"
 		l.write(moved)
-		do(t, l, rpc.CatalogDeregister, &rpc.DeregisterRequest{Target: by(master), Deregistration: catalog.Deregistration{Node: "db1", CheckID: "tcp"}})
+		servertest.Do(t, l, rpc.CatalogDeregister, &rpc.DeregisterRequest{Target: servertest.By(servertest.Master), Deregistration: catalog.Deregistration{Node: "db1", CheckID: "tcp"}})
 		time.Sleep(time.Second)
 		l.want("with the new definition", catalog.Passing, "db0")
 		l.quiet("when the old probes end", time.Minute)

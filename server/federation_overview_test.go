@@ -15,6 +15,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
+	"consul.internal/test/servertest"
 	"consul.internal/view"
 )
 
@@ -42,7 +43,7 @@ func (k *knownSites) attach(n int, d *server.Deps) {
 func TestOverviewMergesLinksAndProblems(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := func(name string, peers []rpc.Caller, links ...condition.Link) *server.Server {
-			s, _ := openAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
+			s, _ := servertest.OpenAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
 				new(knownSites).attach(100, d)
 				c.Node = name
 				d.Peers = func() []rpc.Caller { return peers }
@@ -61,7 +62,7 @@ func TestOverviewMergesLinksAndProblems(t *testing.T) {
 			condition.Link{Address: "192.0.2.2:8300", Up: true, Datacenter: "site002", RTT: time.Millisecond},
 			condition.Link{Address: "192.0.2.3:8300", Datacenter: "site003"})
 		began := time.Now()
-		out := do(t, first, rpc.FederationOverview, &rpc.FederationOverviewRequest{})
+		out := servertest.Do(t, first, rpc.FederationOverview, &rpc.FederationOverviewRequest{})
 		if took := time.Since(began); took != rpc.OverviewWait || len(out.Datacenters) != 101 || len(out.Links) != 6 {
 			t.Fatalf("after %v: %d datacenters, %d links", took, len(out.Datacenters), len(out.Links))
 		}
@@ -90,7 +91,7 @@ func TestOverviewMergesLinksAndProblems(t *testing.T) {
 func TestFederationMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sites := new(knownSites)
-		s := openWith(t, func(d *server.Deps) {
+		s := servertest.OpenWith(t, func(d *server.Deps) {
 			sites.attach(1000, d)
 			d.Links = func() []condition.Link {
 				return []condition.Link{{Up: true, Datacenter: "site002", RTT: 250 * time.Millisecond}, {Address: "hub:8300"}}
@@ -131,13 +132,13 @@ func TestFederationMetrics(t *testing.T) {
 
 func TestOverviewNamesOlderData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := openWith(t, func(d *server.Deps) {
+		s := servertest.OpenWith(t, func(d *server.Deps) {
 			new(knownSites).attach(1, d)
 			d.Mirror = func(string) view.MirrorStatus {
 				return view.MirrorStatus{State: view.State{Stale: true, Lost: true, Age: time.Minute}, Heard: true, Behind: 166}
 			}
 		})
-		out := do(t, s, rpc.FederationOverview, &rpc.FederationOverviewRequest{Local: true})
+		out := servertest.Do(t, s, rpc.FederationOverview, &rpc.FederationOverviewRequest{Local: true})
 		if got := fmt.Sprint(out.Problems); !strings.Contains(got, "site000: its data are older") || !strings.Contains(got, "reaches 166") {
 			t.Errorf("problems: %s", got)
 		}
@@ -147,7 +148,7 @@ func TestOverviewNamesOlderData(t *testing.T) {
 // site000 runs release 0.2.0, and relays the names of site001, which does not.
 func TestLossyRelayIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := openWith(t, func(d *server.Deps) {
+		s := servertest.OpenWith(t, func(d *server.Deps) {
 			new(knownSites).attach(2, d)
 			d.Mirror = func(string) view.MirrorStatus {
 				return view.MirrorStatus{Heard: true, Connected: true, Lossy: true, Via: view.Via{Server: "old", Datacenter: "site000"}}
@@ -157,13 +158,13 @@ func TestLossyRelayIsNamed(t *testing.T) {
 			}
 			d.Outdated = func(capability.Level) (agents, datacenters []string) { return nil, []string{"site000"} }
 		})
-		problems := do(t, s, rpc.FederationOverview, &rpc.FederationOverviewRequest{Local: true}).Problems
+		problems := servertest.Do(t, s, rpc.FederationOverview, &rpc.FederationOverviewRequest{Local: true}).Problems
 		const want = "site001: changes of its drains and traffic policies do not arrive here, and those that were learned earlier " +
 			"may stay in effect, because its names come through server old of site000"
 		if len(problems) != 1 || !strings.HasPrefix(problems[0].String(), want) {
 			t.Errorf("problems: %v", problems)
 		}
-		if warnings := fmt.Sprint(do(t, s, rpc.DrainStart, drainOfZone(nil, "")).Warnings); !strings.Contains(warnings, "its only relay") {
+		if warnings := fmt.Sprint(servertest.Do(t, s, rpc.DrainStart, servertest.DrainOfZone("")).Warnings); !strings.Contains(warnings, "its only relay") {
 			t.Errorf("warnings: %s", warnings)
 		}
 	})

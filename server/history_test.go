@@ -10,17 +10,18 @@ import (
 	"consul.internal/model/history"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
+	"consul.internal/test/servertest"
 )
 
 // TestChangesNameTheirTokens writes with several tokens at once, so that log entries share transactions.
 func TestChangesNameTheirTokens(t *testing.T) {
 	m := newMatrix(t)
-	writer := policy(t, m, "writer", `key_prefix "" { policy = "write" }`)
+	writer := servertest.Policy(t, m, "writer", `key_prefix "" { policy = "write" }`)
 	want, secret := map[string]string{}, ""
 	var wg sync.WaitGroup
 	for i := range 8 {
-		in := &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: acl.Token{Policies: []acl.Link{{ID: writer.ID}}}}
-		token := do(t, m, rpc.ACLTokenSet, in).Token
+		in := &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{ID: writer.ID}}}}
+		token := servertest.Do(t, m, rpc.ACLTokenSet, in).Token
 		secret = token.SecretID
 		for j := range 16 {
 			key := fmt.Sprint(i, "/", j)
@@ -35,14 +36,14 @@ func TestChangesNameTheirTokens(t *testing.T) {
 		}
 	}
 	wg.Wait()
-	for _, reader := range []string{secret, master} {
-		changes := do(t, m, rpc.HistoryList, &rpc.HistoryRequest{ReadOptions: asking(reader), Kind: history.Key, Last: time.Hour}).Changes
+	for _, reader := range []string{secret, servertest.Master} {
+		changes := servertest.Do(t, m, rpc.HistoryList, &rpc.HistoryRequest{ReadOptions: servertest.Asking(reader), Kind: history.Key, Last: time.Hour}).Changes
 		if len(changes) != len(want) {
 			t.Errorf("%d changes", len(changes))
 		}
 		for _, c := range changes {
-			if reader == master && c.Accessor != want[c.Name] || reader != master && c.Accessor != "" {
-				t.Errorf("with acl:read %t, %s was made by %q", reader == master, c.Name, c.Accessor)
+			if reader == servertest.Master && c.Accessor != want[c.Name] || reader != servertest.Master && c.Accessor != "" {
+				t.Errorf("with acl:read %t, %s was made by %q", reader == servertest.Master, c.Name, c.Accessor)
 			}
 		}
 	}
@@ -51,18 +52,18 @@ func TestChangesNameTheirTokens(t *testing.T) {
 func TestChangesOfACLsNameTheirTokens(t *testing.T) {
 	m := newMatrix(t)
 	admin := m.token("admin", `acl = "write"`)
-	want := do(t, m, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: asking(admin)}).Token.AccessorID
+	want := servertest.Do(t, m, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: servertest.Asking(admin)}).Token.AccessorID
 	check := func(kind history.Kind, verb string) {
 		t.Helper()
-		c := do(t, m, rpc.HistoryList, &rpc.HistoryRequest{ReadOptions: asking(master), Kind: kind, Last: time.Hour}).Changes[0]
+		c := servertest.Do(t, m, rpc.HistoryList, &rpc.HistoryRequest{ReadOptions: servertest.Asking(servertest.Master), Kind: kind, Last: time.Hour}).Changes[0]
 		if c.Verb != verb || c.Accessor != want {
 			t.Errorf("a %s was %s by %q; want %s by %q", kind, c.Verb, c.Accessor, verb, want)
 		}
 	}
-	do(t, m, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: writing(admin), Set: acl.Policy{Name: "new"}})
+	servertest.Do(t, m, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: servertest.Writing(admin), Set: acl.Policy{Name: "new"}})
 	check(history.Policy, history.Created)
-	token := do(t, m, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(admin)}).Token
+	token := servertest.Do(t, m, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(admin)}).Token
 	check(history.Token, history.Created)
-	do(t, m, rpc.ACLTokenDelete, &rpc.ACLDeleteRequest{ACLWrite: writing(admin), ID: token.AccessorID})
+	servertest.Do(t, m, rpc.ACLTokenDelete, &rpc.ACLDeleteRequest{ACLWrite: servertest.Writing(admin), ID: token.AccessorID})
 	check(history.Token, history.Deleted)
 }

@@ -14,10 +14,11 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
+	"consul.internal/test/servertest"
 )
 
-func openLimited(t *testing.T, change func(*backend.Config, *server.Deps)) (s site) {
-	s.Server, s.st = openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
+func openLimited(t *testing.T, change func(*backend.Config, *server.Deps)) (s servertest.Site) {
+	s.Server, s.St = servertest.OpenAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
 		c.MaxObjects = 2
 		change(c, d)
 	})
@@ -37,20 +38,20 @@ func TestLimitOnQueries(t *testing.T) {
 		request := func(op rpc.QueryOp, id, session string) *rpc.QueryApplyRequest {
 			return &rpc.QueryApplyRequest{Op: op, Query: &query.Query{ID: id, Session: session, Service: query.Service{Service: "web"}}}
 		}
-		do(t, s, rpc.CatalogRegister, register("web", 80))
-		session := do(t, s, rpc.SessionCreate, &rpc.SessionCreateRequest{Session: kv.Session{Node: "n1"}}).ID
-		do(t, s, rpc.QueryApply, request(rpc.QueryCreate, "", session))
-		id := do(t, s, rpc.QueryApply, request(rpc.QueryCreate, "", "")).ID
+		servertest.Do(t, s, rpc.CatalogRegister, servertest.Register("web", 80))
+		session := servertest.Do(t, s, rpc.SessionCreate, &rpc.SessionCreateRequest{Session: kv.Session{Node: "n1"}}).ID
+		servertest.Do(t, s, rpc.QueryApply, request(rpc.QueryCreate, "", session))
+		id := servertest.Do(t, s, rpc.QueryApply, request(rpc.QueryCreate, "", "")).ID
 		wantFull(t, s, rpc.QueryApply, request(rpc.QueryCreate, "", ""))
-		do(t, s, rpc.QueryApply, request(rpc.QueryUpdate, id, ""))
-		do(t, s, rpc.SessionDestroy, &rpc.SessionRequest{ID: session})
-		do(t, s, rpc.QueryApply, request(rpc.QueryCreate, "", ""))
+		servertest.Do(t, s, rpc.QueryApply, request(rpc.QueryUpdate, id, ""))
+		servertest.Do(t, s, rpc.SessionDestroy, &rpc.SessionRequest{ID: session})
+		servertest.Do(t, s, rpc.QueryApply, request(rpc.QueryCreate, "", ""))
 
-		restored := request(rpc.QueryUpdate, n1ID, "")
+		restored := request(rpc.QueryUpdate, servertest.N1ID, "")
 		restored.Restore = true
-		do(t, s, rpc.QueryApply, restored)
-		s.restore(t, s.save(t))
-		if n := s.st.State().Queries().Count(); n != 3 {
+		servertest.Do(t, s, rpc.QueryApply, restored)
+		s.Restore(t, s.Save(t))
+		if n := s.St.State().Queries().Count(); n != 3 {
 			t.Errorf("%d queries after a restore, want 3", n)
 		}
 	})
@@ -60,7 +61,7 @@ func TestLimitOnConfigEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openLimited(t, func(*backend.Config, *server.Deps) {})
 		secondary := openLimited(t, func(c *backend.Config, d *server.Deps) { c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", s })
-		runDuties(t, secondary.Replicator.Replicate)
+		servertest.Background(t, secondary.Replicator.Replicate)
 		put := func(name string) *rpc.ConfigApplyRequest {
 			return &rpc.ConfigApplyRequest{Put: confEntry("service-defaults", name)}
 		}
@@ -68,21 +69,21 @@ func TestLimitOnConfigEntries(t *testing.T) {
 			return &rpc.IntentionApplyRequest{Op: intention.Create,
 				Intention: intention.Intention{SourceName: from, DestinationName: to, Action: intention.Allow}}
 		}
-		do(t, s, rpc.ConfigApply, put("a"))
-		do(t, s, rpc.IntentionApply, allow("a", "b"))
+		servertest.Do(t, s, rpc.ConfigApply, put("a"))
+		servertest.Do(t, s, rpc.IntentionApply, allow("a", "b"))
 		wantFull(t, s, rpc.ConfigApply, put("c"))
 		wantFull(t, s, rpc.IntentionApply, allow("a", "c"))
-		do(t, s, rpc.IntentionApply, allow("c", "b"))
-		do(t, s, rpc.ConfigApply, put("a"))
-		do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Kind: "service-defaults", Name: "a"})
-		do(t, s, rpc.ConfigApply, put("c"))
+		servertest.Do(t, s, rpc.IntentionApply, allow("c", "b"))
+		servertest.Do(t, s, rpc.ConfigApply, put("a"))
+		servertest.Do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Kind: "service-defaults", Name: "a"})
+		servertest.Do(t, s, rpc.ConfigApply, put("c"))
 
 		restored := put("d")
 		restored.Restore = true
-		do(t, s, rpc.ConfigApply, restored)
-		s.restore(t, s.save(t))
+		servertest.Do(t, s, rpc.ConfigApply, restored)
+		s.Restore(t, s.Save(t))
 		time.Sleep(5 * time.Second)
-		if own, copied := s.st.State().ConfigEntries().Count(), secondary.st.State().ConfigEntries().Count(); own != 3 || copied != 3 {
+		if own, copied := s.St.State().ConfigEntries().Count(), secondary.St.State().ConfigEntries().Count(); own != 3 || copied != 3 {
 			t.Errorf("%d entries after a restore and %d copies, want 3", own, copied)
 		}
 	})

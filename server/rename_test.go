@@ -14,7 +14,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
-	"consul.internal/server/servertest"
+	"consul.internal/test/servertest"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 )
@@ -22,12 +22,12 @@ import (
 // TestRenamedDatacenter checks that all nodes get the new name and keep the rest, and that the leader warns once.
 func TestRenamedDatacenter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		former, st := open(t, true, time.Second)
+		former, st := servertest.Open(t, true, time.Second)
 		const nodes = kv.MaxOps + 1
 		for n := range nodes {
-			in := register("web", 80)
+			in := servertest.Register("web", 80)
 			in.Node.Name = "n" + strconv.Itoa(n)
-			do(t, former, rpc.CatalogRegister, in)
+			servertest.Do(t, former, rpc.CatalogRegister, in)
 		}
 		core, logs := observer.New(zap.WarnLevel)
 		cfg := backend.Config{Datacenter: "east", RPCHoldTimeout: time.Second, MaxQueryTime: time.Minute}
@@ -52,8 +52,8 @@ func TestRenamedDatacenter(t *testing.T) {
 
 // TestRestoreAfterRenaming checks that the nodes of an older archive get the new name under the same leader.
 func TestRestoreAfterRenaming(t *testing.T) {
-	former, st := open(t, true, time.Second)
-	do(t, former, rpc.CatalogRegister, register("web", 80))
+	former, st := servertest.Open(t, true, time.Second)
+	servertest.Do(t, former, rpc.CatalogRegister, servertest.Register("web", 80))
 	var archive bytes.Buffer
 	if err := st.Save(t.Context(), func(uint64) (io.Writer, error) { return &archive, nil }); err != nil {
 		t.Fatal(err)

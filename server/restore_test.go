@@ -5,15 +5,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-	"go.uber.org/zap"
-
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
-	"consul.internal/server/servertest"
 	"consul.internal/store"
+	"consul.internal/test/servertest"
+	"github.com/hashicorp/raft"
+	"go.uber.org/zap"
 )
 
 // TestNoStaleReadsBeforeRestore checks that a server does not answer from its empty state while

@@ -8,78 +8,15 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
-	"consul.internal/server"
-	"consul.internal/server/backend"
 	"consul.internal/server/leader"
-	"consul.internal/server/servertest"
-	"consul.internal/store"
-	"github.com/hashicorp/raft"
+	"consul.internal/test/servertest"
 	"go.uber.org/zap/zaptest"
 )
 
-// open returns a server with a store in memory. With bootstrap = false it never has a leader.
-func open(t *testing.T, bootstrap bool, hold time.Duration) (*server.Server, *store.Store) {
-	t.Helper()
-	return openDeps(t, bootstrap, hold, func(*server.Deps) {})
-}
-
-// openWith is open with changed dependencies.
-func openWith(t *testing.T, change func(*server.Deps)) *server.Server {
-	t.Helper()
-	s, _ := openDeps(t, true, 20*time.Second, change)
-	return s
-}
-
-func openDeps(t *testing.T, bootstrap bool, hold time.Duration, change func(*server.Deps)) (*server.Server, *store.Store) {
-	t.Helper()
-	return openAs(t, bootstrap, hold, func(_ *backend.Config, d *server.Deps) { change(d) })
-}
-
-// openAs is openWith with a changed configuration.
-func openAs(t *testing.T, bootstrap bool, hold time.Duration, change func(*backend.Config, *server.Deps)) (*server.Server, *store.Store) {
-	t.Helper()
-	cfg := store.DefaultConfig()
-	cfg.NodeID, cfg.Bootstrap = "aaaaaaaa-1111-1111-1111-111111111111", bootstrap
-	addr, tr := raft.NewInmemTransport("127.0.0.1:8300")
-	tr.Connect(addr, tr)
-	log := zaptest.NewLogger(t)
-	st, err := store.New(cfg, store.Deps{Logger: log, Transport: tr})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := st.Open(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := st.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	if bootstrap {
-		if err := st.Ready(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-	}
-	deps := servertest.Deps(st, log)
-	as := backend.Config{
-		Datacenter: "dc1", DataDir: t.TempDir(), RPCHoldTimeout: hold, DefaultQueryTime: time.Minute, MaxQueryTime: time.Minute,
-	}
-	change(&as, &deps)
-	return server.New(as, deps), st
-}
-
-func register(service string, port int) *rpc.RegisterRequest {
-	return &rpc.RegisterRequest{
-		Registration: catalog.Registration{Node: &catalog.Node{Name: "n1", Address: "10.0.0.1", Meta: map[string]string{"os": "linux"}},
-			Service: &catalog.Service{Name: service, Port: port, Tags: []string{"v1"}},
-			Checks:  []*catalog.Check{{CheckID: service, ServiceID: service, Status: catalog.Warning}}},
-	}
-}
-
 func TestOperations(t *testing.T) {
-	s, _ := open(t, true, 20*time.Second)
+	s, _ := servertest.Open(t, true, 20*time.Second)
 	ctx := t.Context()
-	if _, err := rpc.Call(ctx, s, rpc.CatalogRegister, register("web", 80)); err != nil {
+	if _, err := rpc.Call(ctx, s, rpc.CatalogRegister, servertest.Register("web", 80)); err != nil {
 		t.Fatal(err)
 	}
 	for name, tt := range map[string]struct {
@@ -93,7 +30,7 @@ func TestOperations(t *testing.T) {
 		"wrong reply":       {s.Call(ctx, rpc.CatalogNodes.Name, &rpc.NodesRequest{}, &rpc.Empty{}), fault.Invalid},
 		"bad filter": {s.Call(ctx, rpc.CatalogNodes.Name,
 			&rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Filter: "zz"}}, new(rpc.NodesReply)), fault.Invalid},
-		"port out of range": {s.Call(ctx, rpc.CatalogRegister.Name, register("high", 70000), new(rpc.Empty)), fault.Invalid},
+		"port out of range": {s.Call(ctx, rpc.CatalogRegister.Name, servertest.Register("high", 70000), new(rpc.Empty)), fault.Invalid},
 		"no node":           {s.Call(ctx, rpc.CatalogRegister.Name, &rpc.RegisterRequest{}, new(rpc.Empty)), fault.Invalid},
 	} {
 		if !errors.Is(tt.err, tt.want) {
@@ -134,11 +71,11 @@ func TestOperations(t *testing.T) {
 // TestWithoutLeader checks that operations that need a leader fail at once without one, so that
 // the router can try another server, and that stale reads succeed.
 func TestWithoutLeader(t *testing.T) {
-	s, _ := open(t, false, time.Hour)
+	s, _ := servertest.Open(t, false, time.Hour)
 	if _, err := rpc.Call(t.Context(), s, rpc.CatalogNodes, &rpc.NodesRequest{}); !errors.Is(err, fault.NoLeader) || err.Error() != "No cluster leader" {
 		t.Errorf("read: %v", err)
 	}
-	if _, err := rpc.Call(t.Context(), s, rpc.CatalogRegister, register("web", 80)); !errors.Is(err, fault.NoLeader) {
+	if _, err := rpc.Call(t.Context(), s, rpc.CatalogRegister, servertest.Register("web", 80)); !errors.Is(err, fault.NoLeader) {
 		t.Errorf("write: %v", err)
 	}
 	out, err := rpc.Call(t.Context(), s, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale}})
@@ -150,7 +87,7 @@ func TestWithoutLeader(t *testing.T) {
 // TestReconcile checks that members are registered once, and that the node metadata of their
 // agents stay.
 func TestReconcile(t *testing.T) {
-	s, st := open(t, true, 20*time.Second)
+	s, st := servertest.Open(t, true, 20*time.Second)
 	ctx := t.Context()
 	if _, err := rpc.Call(ctx, s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: catalog.Registration{Node: &catalog.Node{
 		ID: "aaaaaaaa-1111-1111-1111-111111111111", Name: "me", Address: "10.0.0.1", Meta: map[string]string{"k": "v"},

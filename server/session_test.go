@@ -10,6 +10,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
+	"consul.internal/test/servertest"
 )
 
 // TestSessionTTLMin checks the shortest TTL, configured and by default.
@@ -19,8 +20,8 @@ func TestSessionTTLMin(t *testing.T) {
 		time.Second: {"999ms", "1s"},
 		time.Hour:   {"59m", "60m"},
 	} {
-		s, st := openAs(t, true, 20*time.Second, func(c *backend.Config, _ *server.Deps) { c.SessionTTLMin = least })
-		if _, err := rpc.Call(t.Context(), s, rpc.CatalogRegister, register("web", 80)); err != nil {
+		s, st := servertest.OpenAs(t, true, 20*time.Second, func(c *backend.Config, _ *server.Deps) { c.SessionTTLMin = least })
+		if _, err := rpc.Call(t.Context(), s, rpc.CatalogRegister, servertest.Register("web", 80)); err != nil {
 			t.Fatal(err)
 		}
 		create := func(ttl string) error {

@@ -7,13 +7,14 @@ import (
 
 	"consul.internal/internal/snapfile"
 	"consul.internal/rpc"
+	"consul.internal/test/servertest"
 )
 
 // TestSaveSendsIndexFirst checks that the first piece of an archive has its index, which the
 // HTTP API needs for a header.
 func TestSaveSendsIndexFirst(t *testing.T) {
-	s, st := open(t, true, time.Second)
-	if _, err := rpc.Call(t.Context(), s, rpc.CatalogRegister, register("web", 80)); err != nil {
+	s, st := servertest.Open(t, true, time.Second)
+	if _, err := rpc.Call(t.Context(), s, rpc.CatalogRegister, servertest.Register("web", 80)); err != nil {
 		t.Fatal(err)
 	}
 	for _, stale := range []bool{false, true} {

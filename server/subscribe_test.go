@@ -6,6 +6,7 @@ import (
 
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/test/servertest"
 	"consul.internal/view"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
@@ -14,7 +15,7 @@ import (
 // TestSubscriptionByStream checks that the fallback of release 0.2.0 is served, and that the log has the advice for 0.1.0 once.
 func TestSubscriptionByStream(t *testing.T) {
 	core, logs := observer.New(zap.WarnLevel)
-	conn := dialAsClient(t, openWith(t, func(d *server.Deps) {
+	conn := dialAsClient(t, servertest.OpenWith(t, func(d *server.Deps) {
 		dir := view.NewDirectory()
 		dir.SetReady()
 		d.Log = zap.New(core)

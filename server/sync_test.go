@@ -8,6 +8,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
+	"consul.internal/test/servertest"
 )
 
 // TestSyncIntoAnotherNode sends the changes of an agent to a catalog in which a node has its name already.
@@ -24,11 +25,11 @@ func TestSyncIntoAnotherNode(t *testing.T) {
 		{"a dead node, and no write of the node", otherID, catalog.Critical, false, "theirs"},
 		{"a dead node", otherID, catalog.Critical, true, "mine"},
 		{"a node without an ID", "", catalog.Passing, false, "mine"},
-		{"its own node", n1ID, catalog.Passing, false, "mine"},
+		{"its own node", servertest.N1ID, catalog.Passing, false, "mine"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s, st := open(t, true, 20*time.Second)
-			do(t, s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: catalog.Registration{
+			s, st := servertest.Open(t, true, 20*time.Second)
+			servertest.Do(t, s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: catalog.Registration{
 				Node: &catalog.Node{ID: c.holder, Name: "n1", Address: "10.0.0.2"}, Service: &catalog.Service{Name: "theirs"},
 				Checks: []*catalog.Check{{CheckID: catalog.SerfHealth, Name: "health", Status: c.health}},
 			}})
@@ -41,8 +42,8 @@ func TestSyncIntoAnotherNode(t *testing.T) {
 			if c.writesNode {
 				in.Changes = append(in.Changes, rpc.SyncChange{Register: &rpc.RegisterRequest{Registration: catalog.Registration{Node: n1()}}})
 			}
-			do(t, s, rpc.CatalogSync, in) // an agent repeats what was refused
-			for i, r := range do(t, s, rpc.CatalogSync, in).Results {
+			servertest.Do(t, s, rpc.CatalogSync, in) // an agent repeats what was refused
+			for i, r := range servertest.Do(t, s, rpc.CatalogSync, in).Results {
 				if refused := errors.Is(r.Err(), fault.Conflict); refused != (c.want == "theirs") {
 					t.Errorf("change %d: %v", i, r.Err())
 				}

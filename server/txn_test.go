@@ -13,16 +13,17 @@ import (
 	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
+	"consul.internal/test/servertest"
 )
 
 // TestTransactionErrors checks that a failed transaction returns the errors of all failed
 // operations, and that results leave out what the token may not read.
 func TestTransactionErrors(t *testing.T) {
-	s, st := openWithACLs(t, func(c *backend.Config) {})
-	policy(t, s, "a", `key_prefix "a/" { policy = "write" }`)
-	token := do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: acl.Token{Policies: []acl.Link{{Name: "a"}}}}).Token.SecretID
+	s, st := servertest.OpenWithACLs(t, func(c *backend.Config) {})
+	servertest.Policy(t, s, "a", `key_prefix "a/" { policy = "write" }`)
+	token := servertest.Do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{Name: "a"}}}}).Token.SecretID
 	key := func(verb kv.Verb, name string) kv.Op { return kv.Op{KV: &kv.KeyOp{Verb: verb, Key: name}} }
-	do(t, s, rpc.TxnApply, &rpc.TxnRequest{Target: by(master), Ops: []kv.Op{key(kv.Set, "hidden"), key(kv.Set, "a/there")}})
+	servertest.Do(t, s, rpc.TxnApply, &rpc.TxnRequest{Target: servertest.By(servertest.Master), Ops: []kv.Op{key(kv.Set, "hidden"), key(kv.Set, "a/there")}})
 	for name, tt := range map[string]struct {
 		ops     []kv.Op
 		failed  []int
@@ -43,9 +44,9 @@ func TestTransactionErrors(t *testing.T) {
 			before := st.State().Index()
 			var out *rpc.TxnReply
 			if changes := slices.ContainsFunc(tt.ops, func(o kv.Op) bool { return o.Changes() }); changes {
-				out = do(t, s, rpc.TxnApply, &rpc.TxnRequest{Target: by(token), Ops: tt.ops})
+				out = servertest.Do(t, s, rpc.TxnApply, &rpc.TxnRequest{Target: servertest.By(token), Ops: tt.ops})
 			} else {
-				out = do(t, s, rpc.TxnRead, &rpc.TxnReadRequest{ReadOptions: asking(token), Ops: tt.ops})
+				out = servertest.Do(t, s, rpc.TxnRead, &rpc.TxnReadRequest{ReadOptions: servertest.Asking(token), Ops: tt.ops})
 			}
 			var failed []int
 			for _, e := range out.Errors {
@@ -63,15 +64,15 @@ func TestTransactionErrors(t *testing.T) {
 
 // TestQueryOfNoSession checks that a query that is bound to an unknown session is refused.
 func TestQueryOfNoSession(t *testing.T) {
-	s, st := open(t, true, time.Second)
-	do(t, s, rpc.CatalogRegister, register("web", 80))
-	session := do(t, s, rpc.SessionCreate, &rpc.SessionCreateRequest{Session: kv.Session{Node: "n1"}}).ID
+	s, st := servertest.Open(t, true, time.Second)
+	servertest.Do(t, s, rpc.CatalogRegister, servertest.Register("web", 80))
+	session := servertest.Do(t, s, rpc.SessionCreate, &rpc.SessionCreateRequest{Session: kv.Session{Node: "n1"}}).ID
 	q := &query.Query{Name: "q", Session: session, Service: query.Service{Service: "web"}}
-	q.ID = do(t, s, rpc.QueryApply, &rpc.QueryApplyRequest{Op: rpc.QueryCreate, Query: q}).ID
-	do(t, s, rpc.SessionDestroy, &rpc.SessionRequest{ID: session})
+	q.ID = servertest.Do(t, s, rpc.QueryApply, &rpc.QueryApplyRequest{Op: rpc.QueryCreate, Query: q}).ID
+	servertest.Do(t, s, rpc.SessionDestroy, &rpc.SessionRequest{ID: session})
 	other := *q
 	other.ID = ""
-	denied(t, s, rpc.QueryApply, &rpc.QueryApplyRequest{Op: rpc.QueryCreate, Query: &other}, fault.Invalid, "invalid session")
+	servertest.Denied(t, s, rpc.QueryApply, &rpc.QueryApplyRequest{Op: rpc.QueryCreate, Query: &other}, fault.Invalid, "invalid session")
 	if _, all := st.State().Queries().List(nil); len(all) != 0 {
 		t.Errorf("left: %+v", all)
 	}
@@ -80,7 +81,7 @@ func TestQueryOfNoSession(t *testing.T) {
 // TestLargeTreesAreDeletedInBatches checks that no log entry deletes more than a batch of keys,
 // so that other writes do not wait long.
 func TestLargeTreesAreDeletedInBatches(t *testing.T) {
-	s, st := open(t, true, time.Minute)
+	s, st := servertest.Open(t, true, time.Minute)
 	fill := func(n int) {
 		for from := 0; from < n; from += 500 {
 			var ops []kv.Op
@@ -92,11 +93,11 @@ func TestLargeTreesAreDeletedInBatches(t *testing.T) {
 			}
 		}
 	}
-	do(t, s, rpc.KeyApply, &rpc.KeyApplyRequest{KeyOp: kv.KeyOp{Verb: kv.Set, Key: "apple"}})
+	servertest.Do(t, s, rpc.KeyApply, &rpc.KeyApplyRequest{KeyOp: kv.KeyOp{Verb: kv.Set, Key: "apple"}})
 	for _, tt := range []struct{ keys, entries int }{{0, 1}, {500, 1}, {5000, 10}} {
 		fill(tt.keys)
 		before := st.Index()
-		if out := do(t, s, rpc.KeyApply, &rpc.KeyApplyRequest{KeyOp: kv.KeyOp{Verb: kv.DeleteTree, Key: "app/"}}); !out.Done {
+		if out := servertest.Do(t, s, rpc.KeyApply, &rpc.KeyApplyRequest{KeyOp: kv.KeyOp{Verb: kv.DeleteTree, Key: "app/"}}); !out.Done {
 			t.Errorf("%d keys: not done", tt.keys)
 		}
 		if n := st.Index() - before; n != uint64(tt.entries) {
@@ -111,20 +112,20 @@ func TestLargeTreesAreDeletedInBatches(t *testing.T) {
 // TestLargeNodesAreDeregisteredInBatches checks that the services of a large node are
 // deregistered in several log entries.
 func TestLargeNodesAreDeregisteredInBatches(t *testing.T) {
-	s, st := open(t, true, time.Minute)
+	s, st := servertest.Open(t, true, time.Minute)
 	for _, tt := range []struct{ services, entries int }{{1, 1}, {256, 1}, {600, 345}} {
 		var ops []kv.Op
 		for i := range tt.services - 1 { // and the one of register
 			ops = append(ops, kv.Op{Service: &kv.ServiceOp{Verb: kv.Set, Node: "n1", Service: catalog.Service{ID: fmt.Sprint(i), Name: "web"}}})
 		}
-		do(t, s, rpc.CatalogRegister, register("web", 80))
+		servertest.Do(t, s, rpc.CatalogRegister, servertest.Register("web", 80))
 		if len(ops) > 0 {
 			if _, err := st.Transact(t.Context(), ops); err != nil {
 				t.Fatal(err)
 			}
 		}
 		before := st.Index()
-		do(t, s, rpc.CatalogDeregister, &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "n1"}})
+		servertest.Do(t, s, rpc.CatalogDeregister, &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "n1"}})
 		if n := st.Index() - before; n != uint64(tt.entries) {
 			t.Errorf("%d services: deregistered by %d entries, want %d", tt.services, n, tt.entries)
 		}

@@ -11,15 +11,16 @@ import (
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
+	"consul.internal/test/servertest"
 )
 
 // TestRestoreWakesQueries checks that blocking queries return after a restore, although the
 // restored records have old indexes.
 func TestRestoreWakesQueries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, st := open(t, true, time.Second)
+		s, st := servertest.Open(t, true, time.Second)
 		set := func(value string) {
-			do(t, s, rpc.KeyApply, &rpc.KeyApplyRequest{KeyOp: kv.KeyOp{Verb: kv.Set, Key: "k", Value: []byte(value)}})
+			servertest.Do(t, s, rpc.KeyApply, &rpc.KeyApplyRequest{KeyOp: kv.KeyOp{Verb: kv.Set, Key: "k", Value: []byte(value)}})
 		}
 		set("old")
 		var archive bytes.Buffer
@@ -28,7 +29,7 @@ func TestRestoreWakesQueries(t *testing.T) {
 		}
 		set("new")
 		read := func(index uint64) *rpc.EntriesReply {
-			return do(t, s, rpc.KeyGet, &rpc.KeyGetRequest{Key: "k", ReadOptions: rpc.ReadOptions{MinIndex: index}})
+			return servertest.Do(t, s, rpc.KeyGet, &rpc.KeyGetRequest{Key: "k", ReadOptions: rpc.ReadOptions{MinIndex: index}})
 		}
 		at := read(0).Index
 		answers := make(chan *rpc.EntriesReply, 1)
@@ -54,18 +55,18 @@ func TestRestoreWakesQueries(t *testing.T) {
 // change, and not when those of others do.
 func TestRightsWakeQueries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := openWithACLs(t, func(*backend.Config) {})
-		p := policy(t, s, "mine", `key_prefix "a/" { policy = "read" }`)
-		others := policy(t, s, "others", `key_prefix "a/" { policy = "read" }`)
-		token := do(t, s, rpc.ACLTokenSet,
-			&rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: acl.Token{Policies: []acl.Link{{Name: "mine"}}}}).Token.SecretID
+		s, _ := servertest.OpenWithACLs(t, func(*backend.Config) {})
+		p := servertest.Policy(t, s, "mine", `key_prefix "a/" { policy = "read" }`)
+		others := servertest.Policy(t, s, "others", `key_prefix "a/" { policy = "read" }`)
+		token := servertest.Do(t, s, rpc.ACLTokenSet,
+			&rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{Name: "mine"}}}}).Token.SecretID
 		for _, key := range []string{"a/1", "b/1"} {
-			do(t, s, rpc.KeyApply, &rpc.KeyApplyRequest{Target: by(master), KeyOp: kv.KeyOp{Verb: kv.Set, Key: key}})
+			servertest.Do(t, s, rpc.KeyApply, &rpc.KeyApplyRequest{Target: servertest.By(servertest.Master), KeyOp: kv.KeyOp{Verb: kv.Set, Key: key}})
 		}
 		read := func(index uint64) *rpc.EntriesReply {
-			in := &rpc.KeyListRequest{ReadOptions: asking(token)}
+			in := &rpc.KeyListRequest{ReadOptions: servertest.Asking(token)}
 			in.MinIndex = index
-			return do(t, s, rpc.KeyList, in)
+			return servertest.Do(t, s, rpc.KeyList, in)
 		}
 		answers := make(chan *rpc.EntriesReply, 1)
 		at := read(0).Index
@@ -73,7 +74,7 @@ func TestRightsWakeQueries(t *testing.T) {
 		synctest.Wait()
 		change := func(p *acl.Policy) {
 			set := acl.Policy{ID: p.ID, Name: p.Name, Rules: `key_prefix "" { policy = "read" }`}
-			do(t, s, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: writing(master), Set: set})
+			servertest.Do(t, s, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: set})
 			synctest.Wait()
 		}
 		change(others)

@@ -16,8 +16,8 @@ import (
 	"consul.internal/httpapi"
 	"consul.internal/server"
 	"consul.internal/server/backend"
-	"consul.internal/server/servertest"
 	"consul.internal/store"
+	"consul.internal/test/servertest"
 )
 
 // The official client's older calls, as a guide of that time has them.

@@ -37,7 +37,7 @@ var (
 		{clientCommands, components, "commands use an agent only through the official client"},
 		{[]string{""}, []string{"daemon"}, "only cmd/consul starts an agent"},
 		{[]string{""}, []string{"test/aclmatrix", "test/conformance", "test/judge", "test/cluster", "test/memnet",
-			"test/released", "test/rig", "test/harness", "cmd/consul/commandtest", "server/servertest", "test/notes"}, "they serve tests"},
+			"test/released", "test/rig", "test/harness", "cmd/consul/commandtest", "test/servertest", "test/notes"}, "they serve tests"},
 	}
 	// exempt lists packages to which a rule for all packages ("") does not apply.
 	exempt = map[string][]string{
@@ -72,7 +72,7 @@ var libraries = map[string][]string{
 		"cmd/consul/doctor", "dnsserver", "model/dnszone", "server", "scripts", "test/conformance", "test/judge", "test/zones",
 	},
 	"github.com/hashicorp/hcl/v2":   {"internal/hclconf"},
-	"github.com/hashicorp/raft":     {"store"},
+	"github.com/hashicorp/raft":     {"store", "test/servertest"},
 	"github.com/hashicorp/raft-wal": {"store"},
 	"github.com/hashicorp/go-memdb": {"store", "server", "test/judge"},
 	"github.com/hashicorp/go-bexpr": {"internal/filter"},

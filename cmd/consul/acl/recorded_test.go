@@ -20,8 +20,8 @@ import (
 	"consul.internal/httpapi"
 	"consul.internal/server"
 	"consul.internal/server/backend"
-	"consul.internal/server/servertest"
 	"consul.internal/store"
+	"consul.internal/test/servertest"
 )
 
 // agent returns the address of an HTTP API with ACLs.

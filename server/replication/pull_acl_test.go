@@ -1,4 +1,4 @@
-package server_test
+package replication_test
 
 import (
 	"context"
@@ -10,27 +10,28 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
+	"consul.internal/test/servertest"
 )
 
 // TestSwappedNames checks the replication of policies and roles that exchange their names.
 func TestSwappedNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		guarded := func(c *backend.Config) {
-			c.ACL = backend.ACL{Enabled: true, InitialManagement: master, ReplicationToken: func() string { return master }}
+			c.ACL = backend.ACL{Enabled: true, InitialManagement: servertest.Master, ReplicationToken: func() string { return servertest.Master }}
 		}
-		primary, _ := openAs(t, true, time.Second, func(c *backend.Config, _ *server.Deps) { guarded(c) })
+		primary, _ := servertest.OpenAs(t, true, time.Second, func(c *backend.Config, _ *server.Deps) { guarded(c) })
 		primary.ACLs.BootstrapACL(t.Context())
-		link := &cutCaller{Caller: primary}
-		copied, st := openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
+		link := &servertest.CutCaller{Caller: primary}
+		copied, st := servertest.OpenAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
 			guarded(c)
 			c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", link
 		})
 		policies, roles := map[string]*acl.Policy{}, map[string]*acl.Role{}
 		setPolicy := func(p acl.Policy) *acl.Policy {
-			return do(t, primary, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: writing(master), Set: p}).Policy
+			return servertest.Do(t, primary, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: p}).Policy
 		}
 		setRole := func(r acl.Role) *acl.Role {
-			return do(t, primary, rpc.ACLRoleSet, &rpc.ACLRoleSetRequest{ACLWrite: writing(master), Set: r}).Role
+			return servertest.Do(t, primary, rpc.ACLRoleSet, &rpc.ACLRoleSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: r}).Role
 		}
 		for _, name := range []string{"one", "two", "three"} {
 			policies[name], roles[name] = setPolicy(acl.Policy{Name: name}), setRole(acl.Role{Name: name})
@@ -43,7 +44,7 @@ func TestSwappedNames(t *testing.T) {
 		if st.State().ACLs(nil).PolicyNamed("three") == nil {
 			t.Fatal("nothing is copied")
 		}
-		link.down.Store(true)
+		link.Down.Store(true)
 		time.Sleep(time.Second)
 		for _, step := range [][2]string{{"one", "free"}, {"two", "one"}, {"three", "two"}, {"one", "three"}} { // all in a circle
 			p, r := *policies[step[0]], *roles[step[0]]
@@ -51,7 +52,7 @@ func TestSwappedNames(t *testing.T) {
 			setPolicy(p)
 			setRole(r)
 		}
-		link.down.Store(false)
+		link.Down.Store(false)
 		time.Sleep(time.Minute)
 		now := st.State().ACLs(nil)
 		for was, name := range map[string]string{"one": "three", "two": "one", "three": "two"} {
@@ -62,7 +63,7 @@ func TestSwappedNames(t *testing.T) {
 				t.Errorf("role %s is %+v, want %s", was, r, name)
 			}
 		}
-		if out := do(t, copied, rpc.ACLReplication, &rpc.ACLReplicationRequest{Target: rpc.Target{Token: master}}); out.LastSuccess.Before(out.LastError) {
+		if out := servertest.Do(t, copied, rpc.ACLReplication, &rpc.ACLReplicationRequest{Target: rpc.Target{Token: servertest.Master}}); out.LastSuccess.Before(out.LastError) {
 			t.Errorf("it says %+v", out)
 		}
 	})

@@ -1,4 +1,4 @@
-package server_test
+package aclops_test
 
 import (
 	"fmt"
@@ -12,26 +12,26 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
-	"consul.internal/server/servertest"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
+	"consul.internal/test/servertest"
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 )
 
 func TestConfigEntryWarnings(t *testing.T) {
-	s := openPrimary(t, master)
+	s := servertest.OpenPrimary(t, servertest.Master)
 	write := func(text string) *rpc.ConfigApplyRequest {
-		return &rpc.ConfigApplyRequest{Target: by(master), Put: entry(t, text)}
+		return &rpc.ConfigApplyRequest{Target: servertest.By(servertest.Master), Put: servertest.Entry(t, text)}
 	}
-	out := do(t, s, rpc.ConfigApply, write(`{"Kind":"service-resolver","Name":"web","Failover":{"*":{"Datacenters":["dc2","dc9"]}}}`))
+	out := servertest.Do(t, s, rpc.ConfigApply, write(`{"Kind":"service-resolver","Name":"web","Failover":{"*":{"Datacenters":["dc2","dc9"]}}}`))
 	if len(out.Warnings) != 1 || !strings.Contains(string(out.Warnings[0]), `unknown datacenter "dc9"`) {
 		t.Errorf("warnings %q", out.Warnings)
 	}
 	misspelled := write(`{"Kind":"service-defaults","Name":"db","Protocol":"htpp"}`)
-	denied(t, s, rpc.ConfigApply, misspelled, fault.Invalid, "invalid value for protocol")
+	servertest.Denied(t, s, rpc.ConfigApply, misspelled, fault.Invalid, "invalid value for protocol")
 	// The log of an earlier release and replication apply the command without the handler.
-	if done, err := store.ChangeConfig(t.Context(), s.st, &fsm.ChangeConfig{Put: misspelled.Put}); !done || err != nil {
+	if done, err := store.ChangeConfig(t.Context(), s.St, &fsm.ChangeConfig{Put: misspelled.Put}); !done || err != nil {
 		t.Errorf("a stored entry is not applied: %v, %v", done, err)
 	}
 }
@@ -55,25 +55,25 @@ func TestLenientRulesBesideEarlierRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := server.New(backend.Config{
-		Datacenter: "dc1", RPCHoldTimeout: time.Minute, ACL: backend.ACL{Enabled: true, InitialManagement: master},
+		Datacenter: "dc1", RPCHoldTimeout: time.Minute, ACL: backend.ACL{Enabled: true, InitialManagement: servertest.Master},
 	}, servertest.Deps(st, zap.NewNop()))
 	s.ACLs.BootstrapACL(t.Context())
 
 	const rules = `operator = "Read" namespace "other" { acl = "write" }`
-	in := &rpc.ACLPolicySetRequest{ACLWrite: writing(master), Set: acl.Policy{Name: "p", Rules: rules}}
+	in := &rpc.ACLPolicySetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Policy{Name: "p", Rules: rules}}
 	pool.Store(&[]store.Candidate{{ID: "b", Name: "old", Status: "alive", Level: 3}})
-	denied(t, s, rpc.ACLPolicySet, in, fault.Conflict, "upgrade all servers first")
-	policy(t, s, "documented", `operator = "read"`)
+	servertest.Denied(t, s, rpc.ACLPolicySet, in, fault.Conflict, "upgrade all servers first")
+	servertest.Policy(t, s, "documented", `operator = "read"`)
 
 	pool.Store(new([]store.Candidate))
-	out := do(t, s, rpc.ACLPolicySet, in)
+	out := servertest.Do(t, s, rpc.ACLPolicySet, in)
 	if out.Policy.Rules != rules || !strings.Contains(fmt.Sprint(out.Warnings), `policy "p": rules:1:19: "namespace" has no effect`) {
 		t.Errorf("rules %q, warnings %q", out.Policy.Rules, out.Warnings)
 	}
 	set := acl.Token{Policies: []acl.Link{{ID: out.Policy.ID}}}
-	secret := do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: set}).Token.SecretID
-	denied(t, s, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: asking(secret)}, fault.Denied, "Permission denied")
-	sent, err := acl.Parse(do(t, s, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: by(secret)}).Policies[0].Rules)
+	secret := servertest.Do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: set}).Token.SecretID
+	servertest.Denied(t, s, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: servertest.Asking(secret)}, fault.Denied, "Permission denied")
+	sent, err := acl.Parse(servertest.Do(t, s, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: servertest.By(secret)}).Policies[0].Rules)
 	if err != nil || sent.Lenient || !acl.NewAuthorizer(sent, acl.Options{}).Allowed(acl.Operator, "", acl.Read) {
 		t.Errorf("an agent gets %+v, %v", sent, err)
 	}

@@ -1,4 +1,4 @@
-package server_test
+package configops_test
 
 import (
 	"context"
@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,17 +17,8 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
-	"consul.internal/store"
+	"consul.internal/test/servertest"
 )
-
-func entry(t *testing.T, text string) *configentry.Entry {
-	t.Helper()
-	e, err := configentry.DecodeJSON([]byte(text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return e
-}
 
 func names(t *testing.T, s rpc.Caller, dc string) string {
 	t.Helper()
@@ -44,9 +34,9 @@ func names(t *testing.T, s rpc.Caller, dc string) string {
 }
 
 func TestConfigEntries(t *testing.T) {
-	s, _ := open(t, true, time.Second)
+	s, _ := servertest.Open(t, true, time.Second)
 	put := func(text string, cas *uint64) (bool, error) {
-		out, err := rpc.Call(t.Context(), s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, text), CAS: cas})
+		out, err := rpc.Call(t.Context(), s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, text), CAS: cas})
 		if err != nil {
 			return false, err
 		}
@@ -87,34 +77,12 @@ func TestConfigEntries(t *testing.T) {
 	}
 }
 
-// secondary opens a server whose primary datacenter is another server.
-func secondary(t *testing.T, primary rpc.Caller) (*server.Server, *store.Store) {
-	t.Helper()
-	return openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
-		c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", primary
-	})
-}
-
-// cutCaller is a connection that can be cut. Replies are then lost.
-type cutCaller struct {
-	rpc.Caller
-	down atomic.Bool
-}
-
-func (c *cutCaller) Call(ctx context.Context, method string, in, out any) error {
-	err := c.Caller.Call(ctx, method, in, out)
-	if c.down.Load() {
-		return fault.Newf(fault.Unavailable, "the link is cut")
-	}
-	return err
-}
-
 func TestConcurrentWritesKeepTheLimitOfSplits(t *testing.T) {
-	s, st := open(t, true, time.Minute)
+	s, st := servertest.Open(t, true, time.Minute)
 	for round := range 10 {
 		var wg sync.WaitGroup
 		for i := range catalog.MaxNesting + 1 {
-			e := entry(t, fmt.Sprintf(`{"Kind":"traffic-policy","Name":"s%d-%d","Split":[{"Weight":1,"Service":"s%[1]d-%[3]d"}]}`, round, i, i+1))
+			e := servertest.Entry(t, fmt.Sprintf(`{"Kind":"traffic-policy","Name":"s%d-%d","Split":[{"Weight":1,"Service":"s%[1]d-%[3]d"}]}`, round, i, i+1))
 			wg.Go(func() { _, _ = rpc.Call(t.Context(), s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: e}) })
 		}
 		wg.Wait()
@@ -126,9 +94,9 @@ func TestConcurrentWritesKeepTheLimitOfSplits(t *testing.T) {
 
 func TestConfigReplication(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		primary, _ := open(t, true, time.Second)
-		link := &cutCaller{Caller: primary}
-		copied, _ := secondary(t, link)
+		primary, _ := servertest.Open(t, true, time.Second)
+		link := &servertest.CutCaller{Caller: primary}
+		copied, _ := servertest.Secondary(t, link)
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan struct{})
 		go func() { defer close(ended); copied.Replicator.Replicate(ctx) }()
@@ -140,7 +108,7 @@ func TestConfigReplication(t *testing.T) {
 		// Written through the secondary, applied in the primary, and replicated back.
 		for _, text := range []string{`{"Kind":"service-defaults","Name":"web","Protocol":"http"}`,
 			`{"Kind":"service-router","Name":"web"}`, `{"Kind":"mesh"}`} {
-			if err := apply(&rpc.ConfigApplyRequest{Put: entry(t, text)}); err != nil {
+			if err := apply(&rpc.ConfigApplyRequest{Put: servertest.Entry(t, text)}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -153,7 +121,7 @@ func TestConfigReplication(t *testing.T) {
 			t.Fatalf("the secondary has %s", got)
 		}
 		// Without the primary the secondary keeps its copy.
-		link.down.Store(true)
+		link.Down.Store(true)
 		// The primary applies the write, and its reply is lost.
 		if err := apply(&rpc.ConfigApplyRequest{Kind: "mesh", Name: "mesh"}); !errors.Is(err, fault.Unavailable) {
 			t.Errorf("a write while cut off: %v", err)
@@ -165,7 +133,7 @@ func TestConfigReplication(t *testing.T) {
 		if got := names(t, copied, ""); got != all {
 			t.Errorf("cut off it has %s", got)
 		}
-		link.down.Store(false)
+		link.Down.Store(false)
 		time.Sleep(time.Minute)
 		if got := names(t, copied, ""); got != "service-defaults/web service-router/web" {
 			t.Errorf("after the cut it has %s", got)
@@ -191,19 +159,19 @@ func TestConfigReplication(t *testing.T) {
 }
 
 func TestConfigBootstrap(t *testing.T) {
-	first := entry(t, `{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}}`)
-	second := entry(t, `{"Kind":"service-defaults","Name":"web","Protocol":"grpc"}`)
-	bad := entry(t, `{"Kind":"service-splitter","Name":"db","Splits":[{"Weight":100,"ServiceSubset":"none"}]}`)
+	first := servertest.Entry(t, `{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}}`)
+	second := servertest.Entry(t, `{"Kind":"service-defaults","Name":"web","Protocol":"grpc"}`)
+	bad := servertest.Entry(t, `{"Kind":"service-splitter","Name":"db","Splits":[{"Weight":100,"ServiceSubset":"none"}]}`)
 	for _, e := range []*configentry.Entry{first, second, bad} {
 		if err := e.Prepare(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	s, _ := openAs(t, true, time.Second, func(c *backend.Config, _ *server.Deps) {
+	s, _ := servertest.OpenAs(t, true, time.Second, func(c *backend.Config, _ *server.Deps) {
 		c.ConfigEntries = []*configentry.Entry{first, bad, second}
 	})
 	if _, err := rpc.Call(t.Context(), s, rpc.ConfigApply,
-		&rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"service-defaults","Name":"web","Protocol":"http"}`)}); err != nil {
+		&rpc.ConfigApplyRequest{Put: servertest.Entry(t, `{"Kind":"service-defaults","Name":"web","Protocol":"http"}`)}); err != nil {
 		t.Fatal(err)
 	}
 	s.Entries.BootstrapConfig(t.Context())
@@ -226,7 +194,7 @@ func TestConfigBootstrap(t *testing.T) {
 // TestCentralConfig checks that central settings are merged into registered proxies on request,
 // and that a change of them wakes such a blocking query.
 func TestCentralConfig(t *testing.T) {
-	s, _ := open(t, true, time.Second)
+	s, _ := servertest.Open(t, true, time.Second)
 	call := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -241,7 +209,7 @@ func TestCentralConfig(t *testing.T) {
 	call(err)
 	put := func(text string) {
 		t.Helper()
-		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, text)})
+		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, text)})
 		call(err)
 	}
 	put(`{"Kind":"service-defaults","Name":"web","Protocol":"http"}`)

@@ -1,4 +1,4 @@
-package server_test
+package configops_test
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"consul.internal/server"
 	"consul.internal/server/backend"
 	"consul.internal/store"
+	"consul.internal/test/servertest"
 )
 
 const (
@@ -31,17 +32,17 @@ func routing(st *store.Store) string {
 
 func TestEntriesActOnceWrittenAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg := backend.Config{Datacenter: "dc1", ConfigEntries: []*configentry.Entry{entry(t, webBalancer)}}
-		s, st, upgrade := besideOldServer(t, cfg, server.Deps{})
-		tcp := &rpc.ConfigApplyRequest{Put: entry(t, strings.Replace(webSplitter, "web", "db", 1))}
+		cfg := backend.Config{Datacenter: "dc1", ConfigEntries: []*configentry.Entry{servertest.Entry(t, webBalancer)}}
+		s, st, upgrade := servertest.BesideOldServer(t, cfg, server.Deps{})
+		tcp := &rpc.ConfigApplyRequest{Put: servertest.Entry(t, strings.Replace(webSplitter, "web", "db", 1))}
 		if _, err := rpc.Call(t.Context(), s, rpc.ConfigApply, tcp); err == nil {
 			t.Error("a splitter for TCP is taken beside a server that refuses it")
 		}
 		writeAll := func(waits bool) {
 			for _, text := range []string{httpForAll, webSplitter, webBalancer} {
-				e := entry(t, text)
+				e := servertest.Entry(t, text)
 				e.Active = waits // the client has no say
-				warnings := fmt.Sprint(do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: e}).Warnings)
+				warnings := fmt.Sprint(servertest.Do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: e}).Warnings)
 				if strings.Contains(warnings, "write it again") != waits {
 					t.Errorf("%s: %s", text, warnings)
 				}
@@ -82,16 +83,16 @@ func (r *oldRelay) Call(ctx context.Context, method string, in, out any) error {
 
 func TestReplicationThroughAnOldServerLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		primary, _, upgradePrimary := besideOldServer(t, backend.Config{Datacenter: "dc1"}, server.Deps{})
+		primary, _, upgradePrimary := servertest.BesideOldServer(t, backend.Config{Datacenter: "dc1"}, server.Deps{})
 		relay := &oldRelay{Caller: primary}
-		s, st, upgrade := besideOldServer(t, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: relay})
+		s, st, upgrade := servertest.BesideOldServer(t, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: relay})
 		upgradePrimary()
 		upgrade()
-		background(t, s.Replicator.Replicate)
+		servertest.Background(t, s.Replicator.Replicate)
 		has := func(want int, written ...string) {
 			t.Helper()
 			for _, text := range written {
-				do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, text)})
+				servertest.Do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, text)})
 				time.Sleep(time.Second)
 			}
 			time.Sleep(10 * time.Second)
@@ -109,15 +110,15 @@ func TestReplicationThroughAnOldServerLosesNothing(t *testing.T) {
 
 func TestReplicationKeepsEntriesWaitingOrActive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		primary, _, upgradePrimary := besideOldServer(t, backend.Config{Datacenter: "dc1"}, server.Deps{})
+		primary, _, upgradePrimary := servertest.BesideOldServer(t, backend.Config{Datacenter: "dc1"}, server.Deps{})
 		writeAll := func() {
 			for _, text := range []string{httpForAll, webSplitter, webBalancer} {
-				do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, text)})
+				servertest.Do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, text)})
 			}
 		}
 		secondary := func(dc string) (*store.Store, func()) {
-			s, st, upgrade := besideOldServer(t, backend.Config{Datacenter: dc, PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
-			background(t, s.Replicator.Replicate)
+			s, st, upgrade := servertest.BesideOldServer(t, backend.Config{Datacenter: dc, PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
+			servertest.Background(t, s.Replicator.Replicate)
 			return st, upgrade
 		}
 		early, upgradeEarly := secondary("dc2")

@@ -1,10 +1,8 @@
-package server_test
+package replication_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
 	"os"
 	"slices"
 	"strings"
@@ -22,26 +20,20 @@ import (
 	"consul.internal/server/aclops"
 	"consul.internal/server/backend"
 	"consul.internal/server/replication"
-	"consul.internal/store"
+	"consul.internal/test/servertest"
 )
-
-// site is the only server of a datacenter.
-type site struct {
-	*server.Server
-	st *store.Store
-}
 
 // primaryLink connects a secondary to whichever server is the primary at the moment.
 type primaryLink struct {
 	mu      sync.Mutex
-	to      site
+	to      servertest.Site
 	earlier bool // behave like release 0.2.0
 	silent  bool // behave like release 0.3.0; it is set before the first call
 	lost    context.Context
 	lose    context.CancelFunc
 }
 
-func (l *primaryLink) connect(to site, earlier bool) {
+func (l *primaryLink) connect(to servertest.Site, earlier bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.lose != nil {
@@ -73,7 +65,7 @@ func (l *primaryLink) Call(ctx context.Context, method string, in, out any) erro
 		meta.DataCluster, meta.DataIndex = "", 0
 	}
 	if reply, ok := out.(*rpc.RaftStatsReply); ok {
-		reply.ClusterID = to.st.ClusterID()
+		reply.ClusterID = to.St.ClusterID()
 	}
 	return err
 }
@@ -82,44 +74,32 @@ func (l *primaryLink) Call(ctx context.Context, method string, in, out any) erro
 type federated struct {
 	t                *testing.T
 	link             primaryLink
-	first, secondary site
+	first, secondary servertest.Site
 	token            *acl.Token
 	dir              string // the secondary's data_dir
 	stop             func()
 }
 
-type threeDatacenters struct{ noDatacenters }
-
-func (threeDatacenters) Datacenters() []string { return []string{"dc1", "dc2", "dc3"} }
-
-func openPrimary(t *testing.T, secret string) site {
-	s, st := openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
-		c.ACL, d.Datacenters = backend.ACL{Enabled: true, InitialManagement: secret}, threeDatacenters{}
-	})
-	s.ACLs.BootstrapACL(t.Context())
-	return site{s, st}
-}
-
 func federate(t *testing.T, earlier, copyTokens bool, changes ...func(*federated)) *federated {
-	f := &federated{t: t, first: openPrimary(t, master), dir: t.TempDir()}
+	f := &federated{t: t, first: servertest.OpenPrimary(t, servertest.Master), dir: t.TempDir()}
 	for _, change := range changes {
 		change(f)
 	}
 	f.link.connect(f.first, earlier)
-	p := policy(t, f.first, "kept", `operator = "read"`)
-	do(t, f.first, rpc.ACLRoleSet, &rpc.ACLRoleSetRequest{ACLWrite: writing(master), Set: acl.Role{Name: "kept"}})
+	p := servertest.Policy(t, f.first, "kept", `operator = "read"`)
+	servertest.Do(t, f.first, rpc.ACLRoleSet, &rpc.ACLRoleSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Role{Name: "kept"}})
 	set := acl.Token{Policies: []acl.Link{{ID: p.ID}}}
-	f.token = do(t, f.first, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: set}).Token
-	do(t, f.first, rpc.ConfigApply, &rpc.ConfigApplyRequest{Target: by(master), Put: entry(t, keptEntry)})
+	f.token = servertest.Do(t, f.first, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: set}).Token
+	servertest.Do(t, f.first, rpc.ConfigApply, &rpc.ConfigApplyRequest{Target: servertest.By(servertest.Master), Put: servertest.Entry(t, keptEntry)})
 	tokens := aclops.AskPrimary(replication.TokenSource(func() *replication.Replicator { return f.secondary.Server.Replicator }), func() string { return "dc1" })
 	resolver, err := acl.NewResolver(acl.ResolverConfig{Datacenter: "dc2", TTL: time.Second, DownPolicy: acl.DownExtend}, tokens)
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.secondary.Server, f.secondary.st = openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
-		c.ACL = backend.ACL{Enabled: true, TokenReplication: copyTokens, ReplicationToken: func() string { return master }}
+	f.secondary.Server, f.secondary.St = servertest.OpenAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
+		c.ACL = backend.ACL{Enabled: true, TokenReplication: copyTokens, ReplicationToken: func() string { return servertest.Master }}
 		c.Datacenter, c.PrimaryDatacenter, c.DataDir = "dc2", "dc1", f.dir
-		d.Remote, d.Primary, d.Datacenters = &f.link, resolver, threeDatacenters{}
+		d.Remote, d.Primary, d.Datacenters = &f.link, resolver, servertest.ThreeDatacenters{}
 	})
 	f.lead()
 	t.Cleanup(func() {
@@ -149,11 +129,11 @@ func (f *federated) lead() {
 func (f *federated) want(when string, copies, stopped bool) {
 	f.t.Helper()
 	time.Sleep(2 * time.Minute)
-	st := f.secondary.st.State()
+	st := f.secondary.St.State()
 	_, entry := st.ConfigEntries().Get(nil, "service-defaults", "kept")
 	for what, has := range map[string]bool{
 		"policy": st.ACLs(nil).PolicyNamed("kept") != nil, "role": st.ACLs(nil).RoleNamed("kept") != nil, "config entry": entry != nil,
-		"token": f.secondary.Authorize(f.t.Context(), by(f.token.SecretID), acl.Operator, "", acl.Read) == nil,
+		"token": f.secondary.Authorize(f.t.Context(), servertest.By(f.token.SecretID), acl.Operator, "", acl.Read) == nil,
 	} {
 		if has != copies {
 			f.t.Errorf("%s: the secondary has the %s: %v", when, what, has)
@@ -165,32 +145,18 @@ func (f *federated) want(when string, copies, stopped bool) {
 }
 
 // follows checks that a new policy of the primary reaches the secondary.
-func (f *federated) follows(primary site, name string) {
+func (f *federated) follows(primary servertest.Site, name string) {
 	f.t.Helper()
-	policy(f.t, primary, name, "")
+	servertest.Policy(f.t, primary, name, "")
 	time.Sleep(time.Second)
-	if f.secondary.st.State().ACLs(nil).PolicyNamed(name) == nil {
+	if f.secondary.St.State().ACLs(nil).PolicyNamed(name) == nil {
 		f.t.Errorf("policy %s is not copied", name)
 	}
 }
 
 func (f *federated) accept(secret, name string) (bool, error) {
-	out, err := rpc.Call(f.t.Context(), f.secondary, rpc.AcceptDatacenter, &rpc.AcceptDatacenterRequest{Target: by(secret), Name: name})
+	out, err := rpc.Call(f.t.Context(), f.secondary, rpc.AcceptDatacenter, &rpc.AcceptDatacenterRequest{Target: servertest.By(secret), Name: name})
 	return err == nil && out.Replicates, err
-}
-
-func (s site) save(t *testing.T) []byte {
-	var archive bytes.Buffer
-	if err := s.st.Save(t.Context(), func(uint64) (io.Writer, error) { return &archive, nil }); err != nil {
-		t.Fatal(err)
-	}
-	return archive.Bytes()
-}
-
-func (s site) restore(t *testing.T, archive []byte) {
-	if err := s.st.Restore(t.Context(), bytes.NewReader(archive)); err != nil {
-		t.Fatal(err)
-	}
 }
 
 const (
@@ -199,23 +165,23 @@ const (
 )
 
 func TestEmptyPrimaryIsRestored(t *testing.T) {
-	for name, secret := range map[string]string{"same replication token": master, "unknown replication token": otherMaster} {
+	for name, secret := range map[string]string{"same replication token": servertest.Master, "unknown replication token": otherMaster} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := federate(t, false, true)
 				for range 2 { // the second archive is that of a restored cluster
-					archive := f.link.to.save(t)
-					empty := openPrimary(t, secret)
+					archive := f.link.to.Save(t)
+					empty := servertest.OpenPrimary(t, secret)
 					f.link.connect(empty, false)
 					time.Sleep(time.Second)
-					status := do(t, f.secondary, rpc.FederationStatus, &rpc.FederationStatusRequest{ReadOptions: asking(master)})
+					status := servertest.Do(t, f.secondary, rpc.FederationStatus, &rpc.FederationStatusRequest{ReadOptions: servertest.Asking(servertest.Master)})
 					if status.Primary != (rpc.PrimaryStatus{Datacenter: "dc1", ReplicationStopped: true}) {
 						t.Errorf("a second after the loss: %+v", status.Primary)
 					}
 					f.want("empty primary", true, true)
 					f.lead()
 					f.want("next leader", true, true)
-					empty.restore(t, archive)
+					empty.Restore(t, archive)
 					f.want("restored", true, false)
 				}
 				f.follows(f.link.to, "new")
@@ -227,12 +193,12 @@ func TestEmptyPrimaryIsRestored(t *testing.T) {
 func TestEmptyPrimaryIsAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := federate(t, false, true)
-		if replicates, err := f.accept(master, "dc1"); replicates || err != nil {
+		if replicates, err := f.accept(servertest.Master, "dc1"); replicates || err != nil {
 			t.Errorf("accepting the unchanged primary: %v, %v", replicates, err)
 		}
-		empty := openPrimary(t, master)
+		empty := servertest.OpenPrimary(t, servertest.Master)
 		set := acl.Token{SecretID: otherMaster, Policies: []acl.Link{{ID: acl.ManagementID}}}
-		do(t, empty, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: set})
+		servertest.Do(t, empty, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: set})
 		f.link.connect(empty, false)
 		f.want("empty primary", true, true)
 		for _, secret := range []string{"", f.token.SecretID, otherMaster} {
@@ -241,12 +207,12 @@ func TestEmptyPrimaryIsAccepted(t *testing.T) {
 			}
 		}
 		for name, want := range map[string]error{"dc2": nil, "dc3": nil, "dc9": fault.NotFound} {
-			if replicates, err := f.accept(master, name); replicates || !errors.Is(err, want) {
+			if replicates, err := f.accept(servertest.Master, name); replicates || !errors.Is(err, want) {
 				t.Errorf("accepting %s: %v, %v", name, replicates, err)
 			}
 		}
 		f.want("others accepted", true, true)
-		if replicates, err := f.accept(master, "dc1"); !replicates || err != nil {
+		if replicates, err := f.accept(servertest.Master, "dc1"); !replicates || err != nil {
 			t.Fatalf("accepting the empty primary: %v, %v", replicates, err)
 		}
 		f.lead()
@@ -262,13 +228,15 @@ func TestEmptyPrimaryIsAccepted(t *testing.T) {
 func TestEmptyPrimaryWithoutTokenReplication(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := federate(t, false, false)
-		f.link.connect(openPrimary(t, otherMaster), false)
+		f.link.connect(servertest.OpenPrimary(t, otherMaster), false)
 		f.want("empty primary", true, true)
-		authorize := func() error { return f.secondary.Authorize(t.Context(), by(otherMaster), acl.Operator, "", acl.Read) }
+		authorize := func() error {
+			return f.secondary.Authorize(t.Context(), servertest.By(otherMaster), acl.Operator, "", acl.Read)
+		}
 		if authorize() == nil {
 			t.Error("a token of the empty primary is valid")
 		}
-		if _, err := f.accept(master, "dc1"); err == nil {
+		if _, err := f.accept(servertest.Master, "dc1"); err == nil {
 			t.Error("a token that neither datacenter knows may accept")
 		}
 		if replicates, err := f.accept(otherMaster, "dc1"); !replicates || err != nil {
@@ -284,28 +252,30 @@ func TestEmptyPrimaryWithoutTokenReplication(t *testing.T) {
 func TestNoBootstrapThroughSecondary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := federate(t, false, true)
-		denied(t, f.secondary, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{}, fault.Denied, "reset index")
-		empty := openPrimary(t, "")
+		servertest.Denied(t, f.secondary, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{}, fault.Denied, "reset index")
+		empty := servertest.OpenPrimary(t, "")
 		f.link.connect(empty, false)
-		denied(t, f.secondary, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{}, fault.Denied, "no longer allowed in this datacenter")
-		do(t, empty, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{})
+		servertest.Denied(t, f.secondary, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{}, fault.Denied, "no longer allowed in this datacenter")
+		servertest.Do(t, empty, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{})
 	})
 }
 
 func TestEmptyPrimaryKeepsMeshRoots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := federate(t, false, true)
-		domain := func(s site) string { return do(t, s, rpc.CARoots, &rpc.CARootsRequest{Create: true}).Roots.TrustDomain }
+		domain := func(s servertest.Site) string {
+			return servertest.Do(t, s, rpc.CARoots, &rpc.CARootsRequest{Create: true}).Roots.TrustDomain
+		}
 		former := domain(f.first)
 		f.want("with a mesh", true, false)
-		empty := openPrimary(t, master)
+		empty := servertest.OpenPrimary(t, servertest.Master)
 		other := domain(empty)
 		f.link.connect(empty, false)
 		f.want("empty primary", true, true)
 		if got := domain(f.secondary); got != former {
 			t.Errorf("the trust domain is %s, want %s", got, former)
 		}
-		if _, err := f.accept(master, "dc1"); err != nil {
+		if _, err := f.accept(servertest.Master, "dc1"); err != nil {
 			t.Fatal(err)
 		}
 		f.want("accepted", false, false)
@@ -318,17 +288,17 @@ func TestEmptyPrimaryKeepsMeshRoots(t *testing.T) {
 func TestPrimaryOfEarlierRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := federate(t, true, true)
-		before := f.secondary.save(t)
-		restored := openPrimary(t, master)
-		restored.restore(t, f.first.save(t))
+		before := f.secondary.Save(t)
+		restored := servertest.OpenPrimary(t, servertest.Master)
+		restored.Restore(t, f.first.Save(t))
 		f.link.connect(restored, true)
 		f.want("a primary that never had an ID", true, false)
 
 		f.link.connect(f.first, false)
 		time.Sleep(3 * time.Second)
-		f.link.connect(openPrimary(t, master), true)
+		f.link.connect(servertest.OpenPrimary(t, servertest.Master), true)
 		f.want("empty, just after an upgrade", true, true)
-		f.secondary.restore(t, before)
+		f.secondary.Restore(t, before)
 		f.want("the secondary restored an archive without the ID", true, true)
 
 		f.link.connect(f.first, true)
@@ -341,8 +311,8 @@ func TestPrimaryOfEarlierRelease(t *testing.T) {
 func TestPromotedSecondary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := federate(t, false, true)
-		promoted := openPrimary(t, master)
-		promoted.restore(t, f.secondary.save(t))
+		promoted := servertest.OpenPrimary(t, servertest.Master)
+		promoted.Restore(t, f.secondary.Save(t))
 		f.link.connect(promoted, false)
 		f.want("promoted", true, false)
 		f.follows(promoted, "new")
@@ -353,12 +323,12 @@ func TestPromotedSecondary(t *testing.T) {
 func TestSecondaryWithoutCopies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var link primaryLink
-		var saved, primary site
-		saved.Server, saved.st = open(t, true, time.Second)
-		do(t, saved, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, keptEntry)})
-		primary.Server, primary.st = open(t, true, time.Second)
+		var saved, primary servertest.Site
+		saved.Server, saved.St = servertest.Open(t, true, time.Second)
+		servertest.Do(t, saved, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, keptEntry)})
+		primary.Server, primary.St = servertest.Open(t, true, time.Second)
 		link.connect(primary, false)
-		secondary, st := openAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
+		secondary, st := servertest.OpenAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
 			c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", &link
 		})
 		ctx, cancel := context.WithCancel(t.Context())
@@ -367,7 +337,7 @@ func TestSecondaryWithoutCopies(t *testing.T) {
 		defer cancel()
 		wg.Go(func() { secondary.Replicator.Replicate(ctx) })
 		time.Sleep(time.Second)
-		primary.restore(t, saved.save(t))
+		primary.Restore(t, saved.Save(t))
 		time.Sleep(5 * time.Second)
 		if _, entry := st.State().ConfigEntries().Get(nil, "service-defaults", "kept"); entry == nil {
 			t.Error("the restored config entry is not copied")
@@ -385,10 +355,10 @@ func (f *federated) wantProblems(want ...string) {
 
 // rebuildFromOlderSnapshot gives the secondary a policy that the primary lacks from then on.
 func (f *federated) rebuildFromOlderSnapshot() {
-	archive := f.link.to.save(f.t)
+	archive := f.link.to.Save(f.t)
 	f.follows(f.link.to, "later")
-	rebuilt := openPrimary(f.t, master)
-	rebuilt.restore(f.t, archive)
+	rebuilt := servertest.OpenPrimary(f.t, servertest.Master)
+	rebuilt.Restore(f.t, archive)
 	f.link.connect(rebuilt, false)
 	time.Sleep(2 * time.Minute)
 }
@@ -406,17 +376,17 @@ func TestRebuiltPrimaryOfEarlierRelease(t *testing.T) {
 func TestRestoreAfterLeaderForgotTheCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := federate(t, false, true)
-		archive := f.first.save(t)
+		archive := f.first.Save(t)
 		f.follows(f.first, "later")
 		f.stop()
-		if _, err := f.secondary.st.RecordReplica(t.Context(), new(promotion.Replica)); err != nil {
+		if _, err := f.secondary.St.RecordReplica(t.Context(), new(promotion.Replica)); err != nil {
 			t.Fatal(err)
 		}
-		empty := openPrimary(t, master)
+		empty := servertest.OpenPrimary(t, servertest.Master)
 		f.link.connect(empty, false)
 		f.lead()
 		f.want("empty primary", true, true)
-		empty.restore(t, archive)
+		empty.Restore(t, archive)
 		f.want("restored", true, false)
 		f.wantProblems("has replaced or deleted copies")
 	})
@@ -430,7 +400,7 @@ func TestCopiesStayUntilTheyAreSaved(t *testing.T) {
 		}
 		f.rebuildFromOlderSnapshot()
 		f.wantProblems("cannot save the objects")
-		if f.secondary.st.State().ACLs(nil).PolicyNamed("later") == nil {
+		if f.secondary.St.State().ACLs(nil).PolicyNamed("later") == nil {
 			t.Error("the last copy is gone")
 		}
 		if err := errors.Join(os.Remove(f.dir), os.Mkdir(f.dir, 0o700)); err != nil {
@@ -439,9 +409,9 @@ func TestCopiesStayUntilTheyAreSaved(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		f.wantProblems("has replaced or deleted copies")
 
-		f.link.connect(openPrimary(t, master), false)
+		f.link.connect(servertest.OpenPrimary(t, servertest.Master), false)
 		f.want("empty primary", true, true)
-		if _, err := f.accept(master, "dc1"); err != nil {
+		if _, err := f.accept(servertest.Master, "dc1"); err != nil {
 			t.Fatal(err)
 		}
 		f.want("accepted", false, false)
@@ -452,11 +422,11 @@ func TestCopiesStayUntilTheyAreSaved(t *testing.T) {
 // TestLaterIndexDoesNotBlock has a secondary that asks with the index of another cluster. Revocations would wait with it.
 func TestLaterIndexDoesNotBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		primary := openPrimary(t, master)
-		for cluster, index := range map[string]uint64{"": primary.st.Index() + 1, "another": primary.st.Index()} {
-			opts := asking(master)
-			opts.DataID, opts.MinIndex, opts.IndexOf = primary.st.State().Cluster().DataID(), index, cluster
-			if out := do(t, primary, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: opts}); out.NotModified {
+		primary := servertest.OpenPrimary(t, servertest.Master)
+		for cluster, index := range map[string]uint64{"": primary.St.Index() + 1, "another": primary.St.Index()} {
+			opts := servertest.Asking(servertest.Master)
+			opts.DataID, opts.MinIndex, opts.IndexOf = primary.St.State().Cluster().DataID(), index, cluster
+			if out := servertest.Do(t, primary, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: opts}); out.NotModified {
 				t.Errorf("the read with index %d of cluster %q has waited for its time limit", index, cluster)
 			}
 		}

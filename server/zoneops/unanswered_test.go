@@ -1,4 +1,4 @@
-package server_test
+package zoneops_test
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
+	"consul.internal/test/servertest"
 )
 
 // earlierServer knows no operation.
@@ -22,13 +23,13 @@ func (earlierServer) Call(context.Context, string, any, any) error { return faul
 
 func TestUnansweredWithEarlierRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := openAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
+		s, _ := servertest.OpenAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
 			c.ACL = backend.ACL{Enabled: true, DefaultAllow: true}
 			d.Outdated = func(capability.Level) (_, _ []string) { return []string{"old"}, nil }
 			d.Peers = func() []rpc.Caller { return []rpc.Caller{earlierServer{}} }
 		})
 		forward := &dnszone.Settings{Forward: dnszone.Forward{Servers: []string{"127.0.0.1:5300"}}}
-		for zone, settings := range map[string]*dnszone.Settings{"ad.example.": forward, corpZone: nil} {
+		for zone, settings := range map[string]*dnszone.Settings{"ad.example.": forward, servertest.CorpZone: nil} {
 			if _, err := rpc.Call(t.Context(), s.TrustedCaller(), rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: zone, Create: true, Settings: settings}); err != nil {
 				t.Fatal(err)
 			}

@@ -1,4 +1,4 @@
-package server_test
+package queryops_test
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/test/servertest"
 	"consul.internal/view"
 )
 
@@ -82,7 +83,7 @@ func TestFailover(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			tt.there = cmp.Or(tt.there, new(fakeRemote))
-			s := openWith(t, func(d *server.Deps) {
+			s := servertest.OpenWith(t, func(d *server.Deps) {
 				d.Remote, d.Datacenters = tt.there, datacenterPool{datacenters: []string{"dc1", "dc2", "dc3"}}
 				if tt.memory != nil {
 					d.Names = tt.memory
@@ -122,7 +123,7 @@ func TestFailover(t *testing.T) {
 // TestFailoverFrozen checks that a datacenter that does not answer leaves time for the reply.
 func TestFailoverFrozen(t *testing.T) {
 	there := &fakeRemote{frozen: map[string]bool{"dc2": true}, answers: map[string][]*catalog.Instance{"dc3": {remoteInstance("far", catalog.Passing)}}}
-	s := openWith(t, func(d *server.Deps) {
+	s := servertest.OpenWith(t, func(d *server.Deps) {
 		d.Remote, d.Datacenters = there, datacenterPool{datacenters: []string{"dc1", "dc2", "dc3"}}
 	})
 	create(t, s, &query.Query{Name: "q", Service: query.Service{Service: "remote", Failover: query.Failover{NearestN: 2}}})

@@ -1,4 +1,4 @@
-package server_test
+package zoneops_test
 
 import (
 	"bytes"
@@ -10,53 +10,21 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/miekg/dns"
-
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
+	"consul.internal/test/servertest"
 	"consul.internal/test/zones"
+	"github.com/miekg/dns"
 )
-
-func keyRequest(secret, name string) *rpc.TSIGRequest {
-	return &rpc.TSIGRequest{Target: by(secret), Key: dnszone.TSIGKey{Name: name, Zone: "keys.example"}}
-}
-
-func tsigCalls() map[string]call {
-	withKey := func(c call) call {
-		return func(m *matrix, secret string) (bool, error) {
-			do0(m.t, m, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: "keys.example.", Create: true})
-			do0(m.t, m, rpc.TSIGCreate, keyRequest("", "old"))
-			defer do0(m.t, m, rpc.ZoneDelete, &rpc.ZoneDeleteRequest{Zone: "keys.example."})
-			return c(m, secret)
-		}
-	}
-	return map[string]call{
-		"TSIG.Create": withKey(plain(rpc.TSIGCreate, func(_ *matrix, s string) *rpc.TSIGRequest { return keyRequest(s, "new") })),
-		"TSIG.Delete": plain(rpc.TSIGDelete, func(_ *matrix, s string) *rpc.TSIGRequest { return keyRequest(s, "old") }),
-		"TSIG.List": plain(rpc.TSIGList, func(_ *matrix, s string) *rpc.TSIGListRequest {
-			return &rpc.TSIGListRequest{ReadOptions: asking(s)}
-		}),
-		"TSIG.List secrets": withKey(func(m *matrix, s string) (bool, error) {
-			out, err := rpc.Call(m.t.Context(), m, rpc.TSIGList, &rpc.TSIGListRequest{ReadOptions: asking(s), Secrets: true})
-			if refused(err) {
-				return false, nil
-			}
-			return err == nil && slices.ContainsFunc(out.Keys, func(k *dnszone.TSIGKey) bool { return k.Secret != "" }), err
-		}),
-		"Zone.Update": plain(rpc.ZoneUpdate, func(_ *matrix, s string) *rpc.ZoneUpdateRequest {
-			return &rpc.ZoneUpdateRequest{Target: by(s)}
-		}),
-	}
-}
 
 // zoneWithKey creates the zone keys.example, and returns a key for it.
 func zoneWithKey(t *testing.T, s rpc.Caller) *dnszone.TSIGKey {
-	do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Target: by(master), Zone: "keys.example.", Create: true})
-	return do(t, s, rpc.TSIGCreate, keyRequest(master, "Key")).Key
+	servertest.Do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Target: servertest.By(servertest.Master), Zone: "keys.example.", Create: true})
+	return servertest.Do(t, s, rpc.TSIGCreate, servertest.KeyRequest(servertest.Master, "Key")).Key
 }
 
 // signedUpdate is a message with what its sender needs to check the reply.
@@ -77,7 +45,7 @@ func signUpdate(t *testing.T, k *dnszone.TSIGKey, fudge uint16, lines ...string)
 // want sends the message, and checks the code of the reply. That is the TSIG error, if there is one.
 func (u signedUpdate) want(t *testing.T, s rpc.Caller, code int) {
 	t.Helper()
-	out := do(t, s, rpc.ZoneUpdate, &rpc.ZoneUpdateRequest{Message: u.wire})
+	out := servertest.Do(t, s, rpc.ZoneUpdate, &rpc.ZoneUpdateRequest{Message: u.wire})
 	var r dns.Msg
 	if err := r.Unpack(out.Message); err != nil || max(r.Rcode, int(r.IsTsig().Error)) != code || !bytes.Equal(out.Message[:2], u.wire[:2]) {
 		t.Fatalf("want %s, got %v, %v: %s", dns.RcodeToString[code], &r, err, out.Reason)
@@ -88,14 +56,14 @@ func (u signedUpdate) want(t *testing.T, s rpc.Caller, code int) {
 }
 
 func TestTSIGKeys(t *testing.T) {
-	s, _ := open(t, true, 20*time.Second)
-	denied(t, s, rpc.TSIGCreate, keyRequest("", "key"), fault.Invalid, "does not exist")
+	s, _ := servertest.Open(t, true, 20*time.Second)
+	servertest.Denied(t, s, rpc.TSIGCreate, servertest.KeyRequest("", "key"), fault.Invalid, "does not exist")
 	k := zoneWithKey(t, s)
-	denied(t, s, rpc.TSIGCreate, keyRequest("", "key."), fault.Conflict, "exists already")
-	if keys := do(t, s, rpc.TSIGList, &rpc.TSIGListRequest{}).Keys; len(keys) != 1 || !keys[0].Same(k.WithoutSecret()) || len(k.Secret) != 44 {
+	servertest.Denied(t, s, rpc.TSIGCreate, servertest.KeyRequest("", "key."), fault.Conflict, "exists already")
+	if keys := servertest.Do(t, s, rpc.TSIGList, &rpc.TSIGListRequest{}).Keys; len(keys) != 1 || !keys[0].Same(k.WithoutSecret()) || len(k.Secret) != 44 {
 		t.Errorf("created %+v, and listed %+v", k, keys)
 	}
-	if gone := do(t, s, rpc.TSIGDelete, keyRequest("", "KEY")).Key; !k.WithoutSecret().Same(gone) {
+	if gone := servertest.Do(t, s, rpc.TSIGDelete, servertest.KeyRequest("", "KEY")).Key; !k.WithoutSecret().Same(gone) {
 		t.Errorf("deleted %+v", gone)
 	}
 	signUpdate(t, k, 300).want(t, s, dns.RcodeBadKey)
@@ -106,16 +74,16 @@ func TestTSIGKeys(t *testing.T) {
 }
 
 func TestSignedSOAQueryNamesTheZone(t *testing.T) {
-	s, st := open(t, true, 20*time.Second)
+	s, st := servertest.Open(t, true, 20*time.Second)
 	k := zoneWithKey(t, s)
-	do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: "sub.keys.example.", Create: true})
+	servertest.Do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: "sub.keys.example.", Create: true})
 	before := st.State().Index()
 	for name, want := range map[string]string{
 		"Keys.example.": "NOERROR 1 0", "a.b.keys.example.": "NOERROR 0 1", "a.sub.keys.example.": "REFUSED 0 0", "consul.": "REFUSED 0 0",
 	} {
 		m := new(dns.Msg).SetQuestion(name, dns.TypeSOA).SetTsig(k.Name, dns.HmacSHA256, 300, time.Now().Unix())
 		wire, mac, _ := dns.TsigGenerate(m, k.Secret, "", false)
-		out := do(t, s, rpc.ZoneUpdate, &rpc.ZoneUpdateRequest{Message: wire})
+		out := servertest.Do(t, s, rpc.ZoneUpdate, &rpc.ZoneUpdateRequest{Message: wire})
 		err := errors.Join(m.Unpack(out.Message), dns.TsigVerify(out.Message, k.Secret, mac, false))
 		if got := fmt.Sprintln(dns.RcodeToString[m.Rcode], len(m.Answer), len(m.Ns)); err != nil || got != want+"\n" {
 			t.Errorf("%s: %v, %v", name, m, err)
@@ -128,7 +96,7 @@ func TestSignedSOAQueryNamesTheZone(t *testing.T) {
 
 func TestRepeatedUpdateChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, st := open(t, true, 20*time.Second)
+		s, st := servertest.Open(t, true, 20*time.Second)
 		k := zoneWithKey(t, s)
 		early := signUpdate(t, k, 300, "present a.keys.example. A", "add b.keys.example. 5 A 10.0.0.2")
 		add := signUpdate(t, k, 65535, "absent a.keys.example. A", "add a.keys.example. 5 A 10.0.0.1")
@@ -153,9 +121,9 @@ func TestRepeatedUpdateChangesNothing(t *testing.T) {
 }
 
 func TestUpdateKeepsTheRulesOfZones(t *testing.T) {
-	s, st := open(t, true, 20*time.Second)
-	do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: "consul.", Create: true})
-	k := do(t, s, rpc.TSIGCreate, &rpc.TSIGRequest{Key: dnszone.TSIGKey{Name: "k", Zone: "consul"}}).Key
+	s, st := servertest.Open(t, true, 20*time.Second)
+	servertest.Do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: "consul.", Create: true})
+	k := servertest.Do(t, s, rpc.TSIGCreate, &rpc.TSIGRequest{Key: dnszone.TSIGKey{Name: "k", Zone: "consul"}}).Key
 	signUpdate(t, k, 300, "add git.consul. 5 A 10.0.0.1", "add web.service.consul. 5 A 10.0.0.1").want(t, s, dns.RcodeRefused)
 	signUpdate(t, k, 300, "add wiki.consul. 5 A 10.0.0.1").want(t, s, dns.RcodeSuccess)
 	if _, z := st.State().Zone(nil, k.Zone); z.Records() != 1 {
@@ -179,19 +147,19 @@ func (l callLog) Call(ctx context.Context, method string, in, out any) error {
 
 func TestKeysAreCopied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, _ := openWithACLs(t, func(*backend.Config) {})
+		one, _ := servertest.OpenWithACLs(t, func(*backend.Config) {})
 		grant := func(id, access string) *acl.Policy {
 			p := acl.Policy{ID: id, Name: "copy", Rules: fmt.Sprintf(`acl = %q dns_zone "" { policy = "read" }`, access)}
-			return do(t, one, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: writing(master), Set: p}).Policy
+			return servertest.Do(t, one, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: p}).Policy
 		}
 		id := grant("", "write").ID
-		token := do(t, one, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: acl.Token{Policies: []acl.Link{{ID: id}}}})
+		token := servertest.Do(t, one, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{ID: id}}}})
 		link := callLog{one, rpc.TSIGList.Name, make(chan struct{}, 100)}
-		two, st := openAs(t, true, 5*time.Second, func(c *backend.Config, d *server.Deps) {
+		two, st := servertest.OpenAs(t, true, 5*time.Second, func(c *backend.Config, d *server.Deps) {
 			c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", link
 			c.ACL.ReplicationToken = func() string { return token.Token.SecretID }
 		})
-		runDuties(t, two.Replicator.Replicate)
+		servertest.Background(t, two.Replicator.Replicate)
 		want := func(when string, keys ...*dnszone.TSIGKey) {
 			t.Helper()
 			before := len(link.seen)
@@ -201,16 +169,16 @@ func TestKeysAreCopied(t *testing.T) {
 				t.Errorf("%s: %+v after %d requests; want one a minute", when, have, requests)
 			}
 		}
-		do(t, two, rpc.ZoneApply, &rpc.ZoneApplyRequest{Target: by(master), Zone: "keys.example.", Create: true})
+		servertest.Do(t, two, rpc.ZoneApply, &rpc.ZoneApplyRequest{Target: servertest.By(servertest.Master), Zone: "keys.example.", Create: true})
 		want("without keys")
 		k := zoneWithKey(t, two)
 		want("created", k)
-		other := do(t, two, rpc.TSIGCreate, keyRequest(master, "other")).Key
+		other := servertest.Do(t, two, rpc.TSIGCreate, servertest.KeyRequest(servertest.Master, "other")).Key
 		want("another one", k, other)
-		do(t, two, rpc.TSIGDelete, keyRequest(master, "other"))
+		servertest.Do(t, two, rpc.TSIGDelete, servertest.KeyRequest(servertest.Master, "other"))
 		want("deleted", k)
 		grant(id, "read")
-		other = do(t, two, rpc.TSIGCreate, keyRequest(master, "other")).Key
+		other = servertest.Do(t, two, rpc.TSIGCreate, servertest.KeyRequest(servertest.Master, "other")).Key
 		signUpdate(t, other, 300, "add a.keys.example. 5 A 10.0.0.1").want(t, two, dns.RcodeSuccess)
 		want("without the right to secrets")
 		if _, z := st.State().Zone(nil, k.Zone); z.Records() != 1 {
@@ -233,20 +201,20 @@ func (l brokenZoneLink) Call(ctx context.Context, method string, in, out any) er
 
 func TestFailingZoneHoldsUpNoRevocation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, _ := openWithACLs(t, func(*backend.Config) {})
-		two, st := openAs(t, true, 5*time.Second, func(c *backend.Config, d *server.Deps) {
+		one, _ := servertest.OpenWithACLs(t, func(*backend.Config) {})
+		two, st := servertest.OpenAs(t, true, 5*time.Second, func(c *backend.Config, d *server.Deps) {
 			c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", brokenZoneLink{one}
-			c.ACL.ReplicationToken = func() string { return master }
+			c.ACL.ReplicationToken = func() string { return servertest.Master }
 		})
-		runDuties(t, two.Replicator.Replicate)
+		servertest.Background(t, two.Replicator.Replicate)
 		k := zoneWithKey(t, one)
 		time.Sleep(10 * time.Second)
 		if st.State().TSIGKey(k.Name) == nil {
 			t.Fatal("the key is not copied")
 		}
-		do(t, one, rpc.ZoneApply, &rpc.ZoneApplyRequest{Target: by(master), Zone: "broken.example.", Create: true})
+		servertest.Do(t, one, rpc.ZoneApply, &rpc.ZoneApplyRequest{Target: servertest.By(servertest.Master), Zone: "broken.example.", Create: true})
 		time.Sleep(time.Minute)
-		do(t, one, rpc.TSIGDelete, keyRequest(master, k.Name))
+		servertest.Do(t, one, rpc.TSIGDelete, servertest.KeyRequest(servertest.Master, k.Name))
 		time.Sleep(2 * time.Second)
 		if _, z := st.State().Zone(nil, "broken.example."); z != nil || st.State().TSIGKey(k.Name) != nil {
 			t.Errorf("the failing zone is copied: %t; the deleted key is %+v", z != nil, st.State().TSIGKey(k.Name))
@@ -257,7 +225,7 @@ func TestFailingZoneHoldsUpNoRevocation(t *testing.T) {
 // TestRightsComeBeforeTheZoneLock checks that a request without the right does not queue for the turn to write zones.
 func TestRightsComeBeforeTheZoneLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := openWithACLs(t, func(*backend.Config) {})
+		s, _ := servertest.OpenWithACLs(t, func(*backend.Config) {})
 		zoneWithKey(t, s)
 		unlock, err := s.Zones.LockZones(t.Context())
 		if err != nil {
@@ -266,12 +234,12 @@ func TestRightsComeBeforeTheZoneLock(t *testing.T) {
 		defer unlock()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_, errCreate := rpc.Call(ctx, s, rpc.TSIGCreate, keyRequest("", "new"))
-		_, errDelete := rpc.Call(ctx, s, rpc.TSIGDelete, keyRequest("", "Key"))
+		_, errCreate := rpc.Call(ctx, s, rpc.TSIGCreate, servertest.KeyRequest("", "new"))
+		_, errDelete := rpc.Call(ctx, s, rpc.TSIGDelete, servertest.KeyRequest("", "Key"))
 		_, errApply := rpc.Call(ctx, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: "new.example.", Create: true})
 		_, errZone := rpc.Call(ctx, s, rpc.ZoneDelete, &rpc.ZoneDeleteRequest{Zone: "keys.example."})
 		for i, err := range []error{errCreate, errDelete, errApply, errZone} {
-			if !refused(err) {
+			if !servertest.Refused(err) {
 				t.Errorf("request %d: %v", i, err)
 			}
 		}

@@ -1,25 +1,25 @@
-package server_test
+package zoneops_test
 
 import (
 	"fmt"
 	"strings"
 	"testing"
 
-	"github.com/miekg/dns"
-
 	"consul.internal/internal/fault"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/store"
+	"consul.internal/test/servertest"
+	"github.com/miekg/dns"
 )
 
 func TestWarningsOfTargets(t *testing.T) {
 	withCorpZone(t, func(t *testing.T, s *server.Server, _ *store.Store) {
 		for _, zone := range []string{"lab.corp.example.", "10.in-addr.arpa.", "consul."} {
-			do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: zone, Create: true})
+			servertest.Do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: zone, Create: true})
 		}
-		do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: "public.example.", Create: true, Settings: &dnszone.Settings{FallThrough: true}})
+		servertest.Do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: "public.example.", Create: true, Settings: &dnszone.Settings{FallThrough: true}})
 		const dot, cname = "the final dot", "which is a CNAME"
 		for _, c := range [][2]string{
 			{"set ns.@ A 10.0.0.1|set www.@ CNAME ns.@|set db.@ ALIAS web.service.consul|set@dc1 own.@ AAAA ::1", ""},
@@ -46,7 +46,7 @@ func TestWarningsOfTargets(t *testing.T) {
 			{"set public.example NS ns.public.example.public.example", dot},
 		} {
 			lines := strings.NewReplacer("set@", "set@", "@", "corp.example").Replace(c[0])
-			got := do(t, s, rpc.ZoneApply, zoneWrite(t, "", strings.Split(lines, "|")...)).Warnings
+			got := servertest.Do(t, s, rpc.ZoneApply, servertest.ZoneWrite(t, "", strings.Split(lines, "|")...)).Warnings
 			if len(got) != min(len(c[1]), 1) || !strings.Contains(fmt.Sprint(got), c[1]) {
 				t.Errorf("%s: got %q, want %q", c[0], got, c[1])
 			}
@@ -68,12 +68,12 @@ func TestNetworkIsNoZone(t *testing.T) {
 		} {
 			wantZoneRefusal(t, s, st, &rpc.ZoneApplyRequest{Zone: network, Create: true}, fault.Invalid, reverse)
 		}
-		do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: "0/26.2.0.192.in-addr.arpa.", Create: true})
+		servertest.Do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: "0/26.2.0.192.in-addr.arpa.", Create: true})
 
 		const stored = "10.0.0.0/24."
-		do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: stored, Create: true, Restore: true})
-		do(t, s, rpc.ZoneApply, zoneWrite(t, stored, "set a."+stored+" TXT a"))
-		if !do(t, s, rpc.ZoneDelete, &rpc.ZoneDeleteRequest{Zone: stored}).Changed {
+		servertest.Do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: stored, Create: true, Restore: true})
+		servertest.Do(t, s, rpc.ZoneApply, servertest.ZoneWrite(t, stored, "set a."+stored+" TXT a"))
+		if !servertest.Do(t, s, rpc.ZoneDelete, &rpc.ZoneDeleteRequest{Zone: stored}).Changed {
 			t.Error("a stored zone cannot be deleted")
 		}
 	})
@@ -81,12 +81,12 @@ func TestNetworkIsNoZone(t *testing.T) {
 
 func TestUpdateOfChildZone(t *testing.T) {
 	withCorpZone(t, func(t *testing.T, s *server.Server, _ *store.Store) {
-		do(t, s, rpc.ZoneApply, zoneWrite(t, corpZone, "set old.lab.corp.example TXT hidden"))
+		servertest.Do(t, s, rpc.ZoneApply, servertest.ZoneWrite(t, servertest.CorpZone, "set old.lab.corp.example TXT hidden"))
 		for _, zone := range []string{"lab.corp.example.", "deep.lab.corp.example.", "example."} {
-			do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: zone, Create: true})
+			servertest.Do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: zone, Create: true})
 		}
-		in := &rpc.TSIGRequest{Key: dnszone.TSIGKey{Name: "key", Zone: corpZone, Types: []dnszone.Type{dnszone.AnyType}}}
-		k := do(t, s, rpc.TSIGCreate, in).Key
+		in := &rpc.TSIGRequest{Key: dnszone.TSIGKey{Name: "key", Zone: servertest.CorpZone, Types: []dnszone.Type{dnszone.AnyType}}}
+		k := servertest.Do(t, s, rpc.TSIGCreate, in).Key
 		for _, c := range []struct {
 			lines string
 			want  int
@@ -106,7 +106,7 @@ func TestUpdateOfChildZone(t *testing.T) {
 			{"delete ns.lab.@ ANY|delete old.lab.@ TXT", dns.RcodeSuccess},
 		} {
 			t.Log(c.lines)
-			signUpdate(t, k, 300, strings.Split(strings.ReplaceAll(c.lines, "@", corpZone), "|")...).want(t, s, c.want)
+			signUpdate(t, k, 300, strings.Split(strings.ReplaceAll(c.lines, "@", servertest.CorpZone), "|")...).want(t, s, c.want)
 		}
 	})
 }

@@ -71,8 +71,8 @@ func (a alone) Endpoints(ctx context.Context, datacenter, name string) (*view.Se
 	return a.Service(ctx, datacenter, name)
 }
 
-// With returns deps with the fields that are set in other.
-func With(deps, other server.Deps) server.Deps {
+// with returns deps with the fields that are set in other.
+func with(deps, other server.Deps) server.Deps {
 	for field, value := range reflect.ValueOf(other).Fields() {
 		if !value.IsZero() {
 			reflect.ValueOf(&deps).Elem().FieldByIndex(field.Index).Set(value)

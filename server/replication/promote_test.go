@@ -1,10 +1,9 @@
-package server_test
+package replication_test
 
 import (
 	"context"
 	"errors"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -16,6 +15,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
+	"consul.internal/test/servertest"
 )
 
 // countingLink leads to one other datacenter, and counts the exchanges of promotions.
@@ -43,9 +43,9 @@ type promotionPair struct {
 func newPromotionPair(t *testing.T, more ...backend.RemoteServer) *promotionPair {
 	p := new(promotionPair)
 	open := func(own, other string, link *countingLink, more ...backend.RemoteServer) *server.Server {
-		s, _ := openAs(t, true, 5*time.Second, func(c *backend.Config, d *server.Deps) {
+		s, _ := servertest.OpenAs(t, true, 5*time.Second, func(c *backend.Config, d *server.Deps) {
 			c.Datacenter, c.PrimaryDatacenter, c.DataDir = own, "dc1", t.TempDir()
-			d.Remote, d.Datacenters = link, threeDatacenters{}
+			d.Remote, d.Datacenters = link, servertest.ThreeDatacenters{}
 			d.RemoteServers = func() []backend.RemoteServer {
 				return append([]backend.RemoteServer{{ID: other, Name: "s." + other, Datacenter: other, Level: capability.Federation}}, more...)
 			}
@@ -57,20 +57,12 @@ func newPromotionPair(t *testing.T, more ...backend.RemoteServer) *promotionPair
 	return p
 }
 
-func runDuties(t *testing.T, duties ...func(context.Context)) {
-	var wg sync.WaitGroup
-	t.Cleanup(wg.Wait)
-	for _, duty := range duties {
-		wg.Go(func() { duty(t.Context()) })
-	}
-}
-
 func TestPromotionsAreRarelyExchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPromotionPair(t)
-		runDuties(t, p.one.RunWithPrimary, p.one.Replicator.SpreadPromotions, p.two.RunWithPrimary, p.two.Replicator.SpreadPromotions)
+		servertest.Background(t, p.one.RunWithPrimary, p.one.Replicator.SpreadPromotions, p.two.RunWithPrimary, p.two.Replicator.SpreadPromotions)
 		time.Sleep(5 * time.Second)
-		if out := do(t, p.two, rpc.Promote, &rpc.PromoteRequest{}); !out.Promoted || !out.Handover || p.one.Primary() != "dc2" {
+		if out := servertest.Do(t, p.two, rpc.Promote, &rpc.PromoteRequest{}); !out.Promoted || !out.Handover || p.one.Primary() != "dc2" {
 			t.Fatalf("%+v", out)
 		}
 		time.Sleep(time.Minute)
@@ -85,17 +77,17 @@ func TestPromotionsAreRarelyExchanged(t *testing.T) {
 func TestStartedPrimaryAsksBeforeItWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPromotionPair(t)
-		runDuties(t, p.two.RunWithPrimary)
+		servertest.Background(t, p.two.RunWithPrimary)
 		time.Sleep(time.Second)
 		consistent := &rpc.PrimaryRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Consistent}}
-		data := do(t, p.one, rpc.StatusPrimary, consistent).DataID
-		cluster := do(t, p.two, rpc.StatusPrimary, consistent).DataCluster
+		data := servertest.Do(t, p.one, rpc.StatusPrimary, consistent).DataID
+		cluster := servertest.Do(t, p.two, rpc.StatusPrimary, consistent).DataCluster
 		promoted := promotion.History{{Generation: 1, Datacenter: "dc2", Replaces: []string{"dc1"}, DataID: data, Cluster: cluster}}
-		do(t, p.two, rpc.PromotionExchange, &rpc.ExchangeRequest{History: promoted})
+		servertest.Do(t, p.two, rpc.PromotionExchange, &rpc.ExchangeRequest{History: promoted})
 		p.toTwo.delay = time.Second
-		runDuties(t, p.one.RunWithPrimary, p.one.Replicator.SpreadPromotions)
-		do(t, p.one, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, keptEntry)})
-		if got := do(t, p.two, rpc.ConfigList, &rpc.ConfigListRequest{}).Entries; len(got) != 1 {
+		servertest.Background(t, p.one.RunWithPrimary, p.one.Replicator.SpreadPromotions)
+		servertest.Do(t, p.one, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, keptEntry)})
+		if got := servertest.Do(t, p.two, rpc.ConfigList, &rpc.ConfigListRequest{}).Entries; len(got) != 1 {
 			t.Errorf("the write has not gone to the new primary, which has %v", got)
 		}
 	})
@@ -115,7 +107,7 @@ func TestEarlierReleaseBlocksPromotion(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				tt.server.Name, tt.server.Datacenter = "old.dc3", "dc3"
 				p := newPromotionPair(t, tt.server)
-				runDuties(t, p.one.RunWithPrimary, p.two.RunWithPrimary)
+				servertest.Background(t, p.one.RunWithPrimary, p.two.RunWithPrimary)
 				out, err := rpc.Call(t.Context(), p.two, rpc.Promote, &rpc.PromoteRequest{Force: true})
 				if tt.blocked && (err == nil || !strings.Contains(err.Error(), "old.dc3") || p.two.Primary() != "dc1") {
 					t.Errorf("%+v, %v", out, err)
@@ -129,7 +121,7 @@ func TestEarlierReleaseBlocksPromotion(t *testing.T) {
 }
 
 func TestMalformedPromotionIsRefused(t *testing.T) {
-	s, _ := open(t, true, time.Second)
+	s, _ := servertest.Open(t, true, time.Second)
 	good := promotion.Promotion{Generation: 1, Datacenter: "dc2", Replaces: []string{"dc1"}}
 	with := func(change func(*promotion.Promotion)) promotion.History {
 		p := good

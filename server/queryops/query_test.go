@@ -1,4 +1,4 @@
-package server_test
+package queryops_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"consul.internal/server"
+	"consul.internal/test/servertest"
 	"consul.internal/view"
 )
 
@@ -109,7 +110,7 @@ func serve(t *testing.T, s *server.Server, node, addr string, status catalog.Sta
 }
 
 func TestQueryLife(t *testing.T) {
-	s, _ := open(t, true, 20*time.Second)
+	s, _ := servertest.Open(t, true, 20*time.Second)
 	ctx := t.Context()
 	id := create(t, s, &query.Query{Name: "q", Service: query.Service{Service: "web"}, DNS: query.DNS{TTL: "7s"}})
 	got, err := rpc.Call(ctx, s, rpc.QueryGet, &rpc.QueryGetRequest{ID: id})
@@ -156,7 +157,7 @@ func TestQueryLife(t *testing.T) {
 }
 
 func TestQueryExecute(t *testing.T) {
-	s, _ := open(t, true, 20*time.Second)
+	s, _ := servertest.Open(t, true, 20*time.Second)
 	ctx := t.Context()
 	serve(t, s, "n1", "10.0.0.1", catalog.Passing, "a")
 	serve(t, s, "n2", "10.0.0.2", catalog.Warning, "b")
@@ -226,7 +227,7 @@ func TestQueryExecute(t *testing.T) {
 
 // TestQueryShuffles checks that instances are shuffled unless the query sorts by distance.
 func TestQueryShuffles(t *testing.T) {
-	s, _ := open(t, true, 20*time.Second)
+	s, _ := servertest.Open(t, true, 20*time.Second)
 	serve(t, s, "n1", "10.0.0.1", catalog.Passing)
 	serve(t, s, "n2", "10.0.0.2", catalog.Passing)
 	create(t, s, &query.Query{Name: "q", Service: query.Service{Service: "web"}})
@@ -246,7 +247,7 @@ func TestQueryShuffles(t *testing.T) {
 // TestBlockingExecution checks that a blocking execution returns after a change of the
 // instances or of the definition.
 func TestBlockingExecution(t *testing.T) {
-	s, _ := open(t, true, 20*time.Second)
+	s, _ := servertest.Open(t, true, 20*time.Second)
 	serve(t, s, "n1", "10.0.0.1", catalog.Passing)
 	id := create(t, s, &query.Query{Name: "q", Service: query.Service{Service: "web"}})
 	first, err := rpc.Call(t.Context(), s, rpc.QueryExecute, &rpc.QueryExecuteRequest{Query: "q"})
@@ -290,7 +291,7 @@ func TestBlockingExecution(t *testing.T) {
 }
 
 func TestExecuteRemote(t *testing.T) {
-	s, _ := open(t, true, 20*time.Second)
+	s, _ := servertest.Open(t, true, 20*time.Second)
 	serve(t, s, "n1", "10.0.0.1", catalog.Passing)
 	out, err := rpc.Call(t.Context(), s, rpc.QueryExecuteRemote, &rpc.QueryRemoteRequest{
 		Query: &query.Query{Service: query.Service{Service: "web", Failover: query.Failover{NearestN: 3}}, DNS: query.DNS{TTL: "3s"}},

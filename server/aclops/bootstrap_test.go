@@ -1,4 +1,4 @@
-package server_test
+package aclops_test
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
+	"consul.internal/test/servertest"
 )
 
 // TestBootstrapInFormerSecondary checks a primary datacenter that has copied tokens and was never bootstrapped.
@@ -30,10 +31,10 @@ func TestBootstrapInFormerSecondary(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var reset uint64
-			s, st := openWithACLs(t, func(c *backend.Config) {
+			s, st := servertest.OpenWithACLs(t, func(c *backend.Config) {
 				c.ACL.InitialManagement, c.ACL.TakeReset = "", func() uint64 { return reset }
 			})
-			tt.token.AccessorID, tt.token.SecretID = "copy", master
+			tt.token.AccessorID, tt.token.SecretID = "copy", servertest.Master
 			_, index, err := store.Apply(t.Context(), st, fsm.TypeACL, &fsm.ChangeACL{
 				Copied: true, Tokens: []*acl.Token{&tt.token},
 				Policies: []*acl.Policy{{ID: "acls", Name: "acls", Rules: `acl = "write"`}},
@@ -43,11 +44,11 @@ func TestBootstrapInFormerSecondary(t *testing.T) {
 				t.Fatal(err)
 			}
 			if tt.refused {
-				denied(t, s, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{}, fault.Denied, fmt.Sprintf("(reset index: %d)", index))
+				servertest.Denied(t, s, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{}, fault.Denied, fmt.Sprintf("(reset index: %d)", index))
 				reset = index
 			}
-			do(t, s, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{})
-			denied(t, s, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{}, fault.Denied, "no longer allowed")
+			servertest.Do(t, s, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{})
+			servertest.Denied(t, s, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{}, fault.Denied, "no longer allowed")
 		})
 	}
 }

@@ -1,4 +1,4 @@
-package server_test
+package zoneops_test
 
 import (
 	"context"
@@ -15,22 +15,25 @@ import (
 	"consul.internal/server"
 	"consul.internal/server/backend"
 	"consul.internal/store"
+	"consul.internal/test/servertest"
 )
 
 // pausedWrite begins a write to the zone corp.consul, and stops it while the leader computes it. The result continues it.
 func pausedWrite(t *testing.T, lines ...string) (*server.Server, *store.Store, func() (*rpc.ZoneApplyReply, error)) {
 	pool := &pausingPool{resume: make(chan struct{})}
-	s, st := openAs(t, true, time.Second, func(_ *backend.Config, d *server.Deps) { d.Datacenters = pool })
-	background(t, s.Replicator.SpreadPromotions) // until its first round, each write asks the pool before it takes a lock
+	s, st := servertest.OpenAs(t, true, time.Second, func(_ *backend.Config, d *server.Deps) { d.Datacenters = pool })
+	servertest.Background(t, s.Replicator.SpreadPromotions) // until its first round, each write asks the pool before it takes a lock
 	synctest.Wait()
 	for _, zone := range []string{"corp.consul.", "other.example."} {
-		do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: zone, Create: true})
+		servertest.Do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: zone, Create: true})
 	}
 	var wg sync.WaitGroup
 	var out *rpc.ZoneApplyReply
 	var err error
 	pool.armed = true
-	wg.Go(func() { out, err = rpc.Call(t.Context(), s, rpc.ZoneApply, zoneWrite(t, "corp.consul.", lines...)) })
+	wg.Go(func() {
+		out, err = rpc.Call(t.Context(), s, rpc.ZoneApply, servertest.ZoneWrite(t, "corp.consul.", lines...))
+	})
 	synctest.Wait()
 	if pool.armed {
 		t.Fatal("the write has not paused")
@@ -65,11 +68,11 @@ func TestOneZoneDoesNotHoldUpAnother(t *testing.T) {
 		s, st, finish := pausedWrite(t, "set a.corp.consul A 10.0.0.1")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		other, err := rpc.Call(ctx, s, rpc.ZoneApply, zoneWrite(t, "", "set a.other.example A 10.0.0.2"))
+		other, err := rpc.Call(ctx, s, rpc.ZoneApply, servertest.ZoneWrite(t, "", "set a.other.example A 10.0.0.2"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := rpc.Call(ctx, s, rpc.ZoneApply, zoneWrite(t, "", "delete a.corp.consul")); !errors.Is(err, fault.Unavailable) {
+		if _, err := rpc.Call(ctx, s, rpc.ZoneApply, servertest.ZoneWrite(t, "", "delete a.corp.consul")); !errors.Is(err, fault.Unavailable) {
 			t.Errorf("a write to the same zone has not waited: %v", err)
 		}
 		out, err := finish()
@@ -112,10 +115,10 @@ func TestAliasesDoNotScanTheCatalog(t *testing.T) {
 			for i := range 300 {
 				lines = append(lines, fmt.Sprintf("set %s%d.corp.example ALIAS %s", prefix, i, target))
 			}
-			in := zoneWrite(t, corpZone, lines...)
+			in := servertest.ZoneWrite(t, servertest.CorpZone, lines...)
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
-			out := do(t, s, rpc.ZoneApply, in)
+			out := servertest.Do(t, s, rpc.ZoneApply, in)
 			runtime.ReadMemStats(&after)
 			if len(out.Warnings) > 0 {
 				t.Error(out.Warnings)
@@ -124,9 +127,9 @@ func TestAliasesDoNotScanTheCatalog(t *testing.T) {
 		}
 		small := max(cost("a", "N1.node.consul"), cost("b", "Web.service.consul"))
 		for i := range 1000 {
-			in := register("web", 80)
+			in := servertest.Register("web", 80)
 			in.Node.Name = fmt.Sprint("m", i)
-			do(t, s, rpc.CatalogRegister, in)
+			servertest.Do(t, s, rpc.CatalogRegister, in)
 		}
 		for _, target := range []string{"n1.node.consul", "web.service.consul"} {
 			if large := cost(target[:1], target); large > 2*small {

@@ -1,4 +1,4 @@
-package server_test
+package configops_test
 
 import (
 	"bytes"
@@ -15,11 +15,11 @@ import (
 	"consul.internal/cmd/consul/explain"
 	intentioncmd "consul.internal/cmd/consul/intention"
 	"consul.internal/httpapi"
-	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/intention"
 	"consul.internal/rpc"
 	"consul.internal/test/harness"
+	"consul.internal/test/servertest"
 	"github.com/hashicorp/consul/api"
 	"go.uber.org/zap"
 )
@@ -30,14 +30,14 @@ var intentionSets = flag.Int("intention.sets", 500, "random sets of intentions i
 // /authorize with the documented order of precedence.
 func TestIntentionsAgree(t *testing.T) {
 	harness.Heavy(t)
-	s, _ := open(t, true, time.Minute)
+	s, _ := servertest.Open(t, true, time.Minute)
 	apply := func(in *rpc.ConfigApplyRequest) {
 		t.Helper()
 		if _, err := rpc.Call(t.Context(), s, rpc.ConfigApply, in); err != nil {
 			t.Fatal(err)
 		}
 	}
-	apply(&rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}}`)})
+	apply(&rpc.ConfigApplyRequest{Put: servertest.Entry(t, `{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}}`)})
 	cfg := httpapi.DefaultConfig()
 	agent, err := httpapi.New(cfg, httpapi.Deps{Caller: s, Log: zap.NewNop()})
 	if err != nil {
@@ -70,7 +70,7 @@ func TestIntentionsAgree(t *testing.T) {
 			}
 			in := &rpc.ConfigApplyRequest{Kind: configentry.KindServiceIntentions, Name: destination}
 			if len(sources) > 0 {
-				in.Put = entry(t, fmt.Sprintf(`{"Kind":%q,"Name":%q,"Sources":[%s]}`, in.Kind, destination, strings.Join(sources, ",")))
+				in.Put = servertest.Entry(t, fmt.Sprintf(`{"Kind":%q,"Name":%q,"Sources":[%s]}`, in.Kind, destination, strings.Join(sources, ",")))
 			}
 			apply(in)
 		}
@@ -99,7 +99,7 @@ func TestIntentionsAgree(t *testing.T) {
 }
 
 func TestIntentionEdits(t *testing.T) {
-	s, _ := open(t, true, time.Minute)
+	s, _ := servertest.Open(t, true, time.Minute)
 	edit := func(op intention.Op, i intention.Intention) error {
 		_, err := rpc.Call(t.Context(), s, rpc.IntentionApply, &rpc.IntentionApplyRequest{Op: op, Intention: i})
 		return err
@@ -139,39 +139,9 @@ func TestIntentionEdits(t *testing.T) {
 		{`{"Kind":"service-defaults","Name":"api","Protocol":"tcp"}`, `has protocol "tcp"`},
 		{`{"Kind":"service-intentions","Name":"x","Sources":[{"Name":"a","Action":"allow"},{"Name":"A","Action":"deny"}]}`, "more than once"},
 	} {
-		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, c.text)})
+		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, c.text)})
 		if (err == nil) != (c.refusal == "") || !strings.Contains(fmt.Sprint(err), c.refusal) {
 			t.Errorf("%s: %v, want %q", c.text, err, c.refusal)
 		}
-	}
-}
-
-func intentionCalls() map[string]call {
-	list := func(destinations ...string) call {
-		return look(rpc.IntentionList, func(_ *matrix, s string) *rpc.IntentionListRequest {
-			return &rpc.IntentionListRequest{ReadOptions: asking(s), Destinations: destinations}
-		}, func(_ *matrix, out *rpc.IntentionsReply) bool { return len(out.Intentions) == 1 })
-	}
-	return map[string]call{
-		"Intention.Apply put": plain(rpc.IntentionApply, func(_ *matrix, s string) *rpc.IntentionApplyRequest {
-			return &rpc.IntentionApplyRequest{
-				Target: by(s), Op: intention.Put, Intention: intention.Intention{SourceName: "db", DestinationName: "web", Action: "deny"},
-			}
-		}),
-		"Intention.Get exact": plain(rpc.IntentionGet, func(_ *matrix, s string) *rpc.IntentionGetRequest {
-			return &rpc.IntentionGetRequest{ReadOptions: asking(s), Source: "db", Destination: "web"}
-		}),
-		"Catalog.AssignVirtual manual": plain(rpc.CatalogAssignVirtual, func(_ *matrix, s string) *rpc.AssignVirtualRequest {
-			return &rpc.AssignVirtualRequest{Target: by(s), Service: "web"}
-		}),
-		"Catalog.Register proxy": plain(rpc.CatalogRegister, func(_ *matrix, s string) *rpc.RegisterRequest {
-			return &rpc.RegisterRequest{Target: by(s),
-				Registration: catalog.Registration{Node: &catalog.Node{Name: "n1", Address: "10.0.0.1"}, SkipNodeUpdate: true,
-					Service: &catalog.Service{ID: "web1", Name: "web", Kind: "connect-proxy", Proxy: catalog.Proxy{DestinationServiceName: "db"}}}}
-		}),
-		"Intention.List all": list(), "Intention.List match": list("web"),
-		"Intention.Check pair": plain(rpc.IntentionCheck, func(_ *matrix, s string) *rpc.IntentionCheckRequest {
-			return &rpc.IntentionCheckRequest{ReadOptions: asking(s), Source: "db", Destination: "web"}
-		}),
 	}
 }

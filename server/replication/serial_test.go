@@ -1,4 +1,4 @@
-package server_test
+package replication_test
 
 import (
 	"bytes"
@@ -14,6 +14,7 @@ import (
 	"consul.internal/server"
 	"consul.internal/server/backend"
 	"consul.internal/store"
+	"consul.internal/test/servertest"
 )
 
 // datedSerial is far ahead of the fake clock, so that the clock cannot help.
@@ -28,7 +29,7 @@ func wantSerial(t *testing.T, st *store.Store, when string, want uint32) {
 
 func TestSerialJumpsAfterLostChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, st := open(t, true, time.Second)
+		s, st := servertest.Open(t, true, time.Second)
 		save := func() []byte {
 			var b bytes.Buffer
 			if err := st.Save(t.Context(), func(uint64) (io.Writer, error) { return &b, nil }); err != nil {
@@ -42,13 +43,13 @@ func TestSerialJumpsAfterLostChanges(t *testing.T) {
 			}
 		}
 		without := save()
-		editZone(t, s, "a.example", datedSOA)
+		servertest.EditZone(t, s, "a.example", datedSOA)
 		with := save()
 		time.Sleep(100 * time.Second)
-		editZone(t, s, "a.example", "set a.example SOA a. b. 2036122701 1 2 3 4")
+		servertest.EditZone(t, s, "a.example", "set a.example SOA a. b. 2036122701 1 2 3 4")
 		index := st.Index()
 
-		_, rebuilt := open(t, true, time.Second)
+		_, rebuilt := servertest.Open(t, true, time.Second)
 		restore(rebuilt, with)
 		wantSerial(t, rebuilt, "rebuilt", datedSerial+1_000_100)
 		if rebuilt.Index() < index+1_000_000 {
@@ -57,11 +58,11 @@ func TestSerialJumpsAfterLostChanges(t *testing.T) {
 
 		restore(st, with)
 		wantSerial(t, st, "restored", 2037122701)
-		do(t, s, rpc.ZoneDelete, &rpc.ZoneDeleteRequest{Zone: "a.example."})
-		editZone(t, s, "a.example")
+		servertest.Do(t, s, rpc.ZoneDelete, &rpc.ZoneDeleteRequest{Zone: "a.example."})
+		servertest.EditZone(t, s, "a.example")
 		wantSerial(t, st, "created again", 2038122701)
 		restore(st, without)
-		editZone(t, s, "a.example", datedSOA)
+		servertest.EditZone(t, s, "a.example", datedSOA)
 		wantSerial(t, st, "created after a restore without it", 2039122701)
 
 		// The store of this test has no name for its datacenter.
@@ -77,16 +78,16 @@ func TestSerialJumpsAfterLostChanges(t *testing.T) {
 func TestSerialJumpsAtPromotion(t *testing.T) {
 	for _, level := range []capability.Level{capability.Zones, capability.Latest} {
 		synctest.Test(t, func(t *testing.T) {
-			primary, _ := open(t, true, time.Second)
-			link := &zoneLink{to: primary}
+			primary, _ := servertest.Open(t, true, time.Second)
+			link := &servertest.ZoneLink{To: primary}
 			cfg := backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}
-			s, st, _ := besideServerOf(t, level, cfg, server.Deps{Remote: link, Datacenters: threeDatacenters{}})
-			background(t, s.RunWithPrimary)
-			editZone(t, primary, "a.example", datedSOA)
+			s, st, _ := servertest.BesideServerOf(t, level, cfg, server.Deps{Remote: link, Datacenters: servertest.ThreeDatacenters{}})
+			servertest.Background(t, s.RunWithPrimary)
+			servertest.EditZone(t, primary, "a.example", datedSOA)
 			time.Sleep(time.Minute)
-			link.lead(nil)
+			link.Lead(nil)
 			_, copied := st.State().Zone(nil, "a.example.")
-			do(t, s, rpc.Promote, &rpc.PromoteRequest{Force: true})
+			servertest.Do(t, s, rpc.Promote, &rpc.PromoteRequest{Force: true})
 			if level == capability.Latest {
 				wantSerial(t, st, "promoted", datedSerial+1_000_060)
 				return
@@ -102,18 +103,18 @@ func TestSerialJumpsAtPromotion(t *testing.T) {
 // TestJumpOutlivesTheLeader stores a promotion as a leader would that fails right after it.
 func TestJumpOutlivesTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, st := open(t, true, time.Second)
-		editZone(t, s, "a.example", datedSOA)
+		s, st := servertest.Open(t, true, time.Second)
+		servertest.EditZone(t, s, "a.example", datedSOA)
 		promote := func() {
 			if err := st.RecordOwnPromotion(t.Context(), new(promotion.Record), ""); err != nil || !st.State().JumpDue(nil) {
 				t.Fatal(err)
 			}
 		}
 		promote()
-		editZone(t, s, "a.example", "set a.example TXT text")
+		servertest.EditZone(t, s, "a.example", "set a.example TXT text")
 		wantSerial(t, st, "after a write", datedSerial+1_000_001)
 		promote()
-		background(t, s.Zones.JumpSerials)
+		servertest.Background(t, s.Zones.JumpSerials)
 		time.Sleep(time.Minute)
 		wantSerial(t, st, "without a write", datedSerial+2_000_001)
 	})

@@ -1,4 +1,4 @@
-package server_test
+package zoneops_test
 
 import (
 	"fmt"
@@ -9,12 +9,13 @@ import (
 
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
+	"consul.internal/test/servertest"
 	"consul.internal/test/zones"
 )
 
 func TestTransferWarnings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := open(t, true, time.Second)
+		s, _ := servertest.Open(t, true, time.Second)
 		allow, notify := []string{"192.0.2.1"}, []string{"192.0.2.1"}
 		with := func(t dnszone.Transfer) *dnszone.Settings { return &dnszone.Settings{Transfer: t} }
 		for i, step := range []struct {
@@ -37,14 +38,14 @@ func TestTransferWarnings(t *testing.T) {
 			if step.line != "" {
 				in.Changes = append(in.Changes, zones.Change(t, step.line))
 			}
-			got := do(t, s, rpc.ZoneApply, in).Warnings
+			got := servertest.Do(t, s, rpc.ZoneApply, in).Warnings
 			if len(got) != min(len(step.want), 1) || !strings.Contains(fmt.Sprint(got), step.want) {
 				t.Errorf("step %d: %q, want %q", i, got, step.want)
 			}
 		}
 		for zone, want := range map[string]string{"a.example": "secondaries do not get", "b.example": "[]", "consul": "cannot transfer"} {
 			in := &rpc.TSIGRequest{Key: dnszone.TSIGKey{Name: zone, Zone: zone, Transfer: true}}
-			if got := fmt.Sprint(do(t, s, rpc.TSIGCreate, in).Warnings); !strings.Contains(got, want) {
+			if got := fmt.Sprint(servertest.Do(t, s, rpc.TSIGCreate, in).Warnings); !strings.Contains(got, want) {
 				t.Errorf("a key of %s: %s", zone, got)
 			}
 		}
@@ -53,7 +54,7 @@ func TestTransferWarnings(t *testing.T) {
 
 func TestWarningsAboutTheLimitsOfBIND(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := open(t, true, time.Second)
+		s, _ := servertest.Open(t, true, time.Second)
 		allow := &dnszone.Settings{Transfer: dnszone.Transfer{Allow: []string{"192.0.2.1"}}}
 		const addresses, types = "add %s A 10.0.0.%d", `add %s TYPE1%03d \# 1 00`
 		for i, step := range []struct {
@@ -76,7 +77,7 @@ func TestWarningsAboutTheLimitsOfBIND(t *testing.T) {
 			for n := step.from; n <= step.to; n++ {
 				in.Changes = append(in.Changes, zones.Change(t, fmt.Sprintf(step.format, step.name, n)))
 			}
-			got := do(t, s, rpc.ZoneApply, in).Warnings
+			got := servertest.Do(t, s, rpc.ZoneApply, in).Warnings
 			if len(got) != min(len(step.want), 1) || !strings.Contains(fmt.Sprint(got), step.want) {
 				t.Errorf("step %d: %q, want %q", i, got, step.want)
 			}

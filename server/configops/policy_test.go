@@ -1,11 +1,10 @@
-package server_test
+package configops_test
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -17,52 +16,11 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
-	"consul.internal/server/servertest"
 	"consul.internal/store"
-	"github.com/hashicorp/raft"
-	"go.uber.org/zap"
+	"consul.internal/test/servertest"
 )
 
 const webPolicy = `{"Kind":"traffic-policy","Name":"web","Weighted":false,"Failover":[],"Warmup":"30s"}`
-
-// besideOldServer opens a server whose gossip pool has a server of release 0.2.0, until upgrade is called.
-func besideOldServer(t *testing.T, as backend.Config, deps server.Deps) (s *server.Server, st *store.Store, upgrade func()) {
-	t.Helper()
-	return besideServerOf(t, capability.Mesh, as, deps)
-}
-
-// besideServerOf is besideOldServer for any command level.
-func besideServerOf(t *testing.T, level capability.Level, as backend.Config, deps server.Deps) (s *server.Server, st *store.Store, upgrade func()) {
-	t.Helper()
-	cfg := store.DefaultConfig()
-	cfg.NodeID, cfg.Bootstrap = "aaaaaaaa-1111-1111-1111-111111111111", true
-	addr, wire := raft.NewInmemTransport("127.0.0.1:8300")
-	wire.Connect(addr, wire)
-	var old atomic.Bool
-	st, err := store.New(cfg, store.Deps{Logger: zap.NewNop(), Transport: wire, Pool: func() []store.Candidate {
-		if !old.Load() {
-			return nil
-		}
-		return []store.Candidate{{ID: "b", Name: "old", Status: "alive", Level: level}}
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = st.Close() })
-	if err := errors.Join(st.Open(t.Context()), st.Ready(t.Context())); err != nil {
-		t.Fatal(err)
-	}
-	old.Store(true)
-	as.RPCHoldTimeout = time.Second
-	return server.New(as, servertest.With(servertest.Deps(st, zap.NewNop()), deps)), st, func() { old.Store(false) }
-}
-
-// background runs a duty of the leader until the test ends.
-func background(t *testing.T, duty func(context.Context)) {
-	var wg sync.WaitGroup
-	wg.Go(func() { duty(t.Context()) })
-	t.Cleanup(wg.Wait)
-}
 
 func stored(st *store.Store) (names []string) {
 	_, all := st.State().ConfigEntries().List(nil, "")
@@ -79,14 +37,14 @@ func TestPolicyWaitsForUpgrade(t *testing.T) {
 			`{"Kind":"traffic-policy","Name":"a","Split":[{"Weight":1,"Service":"b"}]}`,
 			`{"Kind":"traffic-policy","Name":"b","Split":[{"Weight":1,"Service":"a"}]}`, `{"Kind":"mesh","Name":"mesh"}`,
 		} {
-			cfg.ConfigEntries = append(cfg.ConfigEntries, entry(t, text))
+			cfg.ConfigEntries = append(cfg.ConfigEntries, servertest.Entry(t, text))
 		}
 		outdated := func(capability.Level) (agents, datacenters []string) {
 			return []string{"c1", "c2", "c3", "c4", "c5"}, []string{"dc2"}
 		}
-		s, st, upgrade := besideOldServer(t, cfg, server.Deps{Outdated: outdated})
-		background(t, s.Entries.BootstrapConfig)
-		write := &rpc.ConfigApplyRequest{Put: entry(t, webPolicy)}
+		s, st, upgrade := servertest.BesideOldServer(t, cfg, server.Deps{Outdated: outdated})
+		servertest.Background(t, s.Entries.BootstrapConfig)
+		write := &rpc.ConfigApplyRequest{Put: servertest.Entry(t, webPolicy)}
 		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, write)
 		if !errors.Is(err, fault.Conflict) || !strings.Contains(err.Error(), "upgrade all servers first") {
 			t.Errorf("beside an old server: %v", err)
@@ -96,7 +54,7 @@ func TestPolicyWaitsForUpgrade(t *testing.T) {
 			t.Errorf("before the upgrade: %s", got)
 		}
 		upgrade()
-		warnings := fmt.Sprint(do(t, s, rpc.ConfigApply, write).Warnings)
+		warnings := fmt.Sprint(servertest.Do(t, s, rpc.ConfigApply, write).Warnings)
 		if !strings.Contains(warnings, "upgraded: c1, c2, c3 and 2 more") || !strings.Contains(warnings, "upgraded: dc2") {
 			t.Errorf("warnings: %s", warnings)
 		}
@@ -109,15 +67,15 @@ func TestPolicyWaitsForUpgrade(t *testing.T) {
 
 func TestPolicyReplication(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		primary, original := open(t, true, time.Second)
+		primary, original := servertest.Open(t, true, time.Second)
 		for _, text := range []string{webPolicy, `{"Kind":"mesh"}`} {
-			do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, text)})
+			servertest.Do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, text)})
 		}
 		if got := names(t, primary, ""); got != "mesh/mesh" {
 			t.Errorf("the request of release 0.2.0 lists %s", got)
 		}
-		s, st, upgrade := besideOldServer(t, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
-		background(t, s.Replicator.Replicate)
+		s, st, upgrade := servertest.BesideOldServer(t, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
+		servertest.Background(t, s.Replicator.Replicate)
 		time.Sleep(time.Minute)
 		if got, status := fmt.Sprint(stored(st)), s.Replicator.Replications(); got != "[mesh/mesh]" || !status[0].Current {
 			t.Errorf("before the upgrade: %s, %+v", got, status)
@@ -130,7 +88,7 @@ func TestPolicyReplication(t *testing.T) {
 		if !policy(original).Same(policy(st)) {
 			t.Errorf("after the upgrade: %+v", policy(st))
 		}
-		do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Kind: configentry.KindTrafficPolicy, Name: "web"})
+		servertest.Do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Kind: configentry.KindTrafficPolicy, Name: "web"})
 		time.Sleep(time.Second)
 		if policy(st) != nil {
 			t.Error("the copy outlives the policy")
@@ -140,10 +98,10 @@ func TestPolicyReplication(t *testing.T) {
 
 func TestLeaderStampsInstances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, st := open(t, true, time.Second)
-		do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, webPolicy)})
+		s, st := servertest.Open(t, true, time.Second)
+		servertest.Do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, webPolicy)})
 		for service, want := range map[string]int64{"web": time.Now().UnixMilli(), "db": 0} {
-			do(t, s, rpc.CatalogRegister, register(service, 80))
+			servertest.Do(t, s, rpc.CatalogRegister, servertest.Register(service, 80))
 			if _, list := st.State().ServiceInstances(nil, service, false); list[0].HealthySince != want {
 				t.Errorf("%s has the stamp %d, want %d", service, list[0].HealthySince, want)
 			}
@@ -152,10 +110,10 @@ func TestLeaderStampsInstances(t *testing.T) {
 }
 
 func TestWarningsOfLegs(t *testing.T) {
-	s, st := open(t, true, time.Second)
-	do(t, s, rpc.CatalogRegister, register("api", 80))
-	do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"service-resolver","Name":"web","Subsets":{"v1":{}}}`)})
-	got := do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"traffic-policy","Name":"web","Split":[
+	s, st := servertest.Open(t, true, time.Second)
+	servertest.Do(t, s, rpc.CatalogRegister, servertest.Register("api", 80))
+	servertest.Do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, `{"Kind":"service-resolver","Name":"web","Subsets":{"v1":{}}}`)})
+	got := servertest.Do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, `{"Kind":"traffic-policy","Name":"web","Split":[
 		{"Weight":1,"ServiceSubset":"v1"},{"Weight":0,"Service":"API"},{"Weight":1,"Service":"wbe"}]}`)}).Warnings
 	if len(got) != 1 || !strings.Contains(fmt.Sprint(got), `"wbe" has no instance`) {
 		t.Errorf("after the write: %q", got)
@@ -163,7 +121,7 @@ func TestWarningsOfLegs(t *testing.T) {
 	if got := st.State().ConfigEntries().Set().Get(configentry.KindTrafficPolicy, "web").Warnings(nil); got != nil {
 		t.Errorf("the stored entry has lost its weight of 0: %q", got)
 	}
-	got = do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Kind: configentry.KindServiceResolver, Name: "web"}).Warnings
+	got = servertest.Do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Kind: configentry.KindServiceResolver, Name: "web"}).Warnings
 	if len(got) != 1 || !strings.Contains(fmt.Sprint(got), `has no subset "v1"`) {
 		t.Errorf("after the deletion: %q", got)
 	}
@@ -173,7 +131,7 @@ func TestEverywhereWaitsForUpgrade(t *testing.T) {
 	const policy = `{"Kind":"traffic-policy","Name":"*","Failover":["dc2"],"Everywhere":true}`
 	wantRefusal := func(t *testing.T, s rpc.Caller, text string, kind fault.Kind, want string) {
 		t.Helper()
-		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, text)})
+		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, text)})
 		if !errors.Is(err, kind) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
@@ -181,8 +139,8 @@ func TestEverywhereWaitsForUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var remote atomic.Int64
 		remote.Store(int64(capability.Zones))
-		primary, original, upgrade := besideServerOf(t, capability.Zones, backend.Config{Datacenter: "dc1"}, server.Deps{
-			Remote: new(zoneLink), Datacenters: threeDatacenters{},
+		primary, original, upgrade := servertest.BesideServerOf(t, capability.Zones, backend.Config{Datacenter: "dc1"}, server.Deps{
+			Remote: new(servertest.ZoneLink), Datacenters: servertest.ThreeDatacenters{},
 			RemoteServers: func() []backend.RemoteServer {
 				return []backend.RemoteServer{{Name: "s.dc2", Datacenter: "dc2", Level: capability.Level(remote.Load())}}
 			},
@@ -192,10 +150,10 @@ func TestEverywhereWaitsForUpgrade(t *testing.T) {
 		wantRefusal(t, primary, policy, fault.Conflict, "upgrade s.dc2 first")
 		remote.Store(int64(capability.Latest))
 		wantRefusal(t, primary, strings.Replace(policy, "*", "web", 1), fault.Invalid, `only in the policy "*"`)
-		do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, policy)})
+		servertest.Do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, policy)})
 
-		s, st, upgrade := besideServerOf(t, capability.Zones, backend.Config{Datacenter: "dc3", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
-		background(t, s.Replicator.Replicate)
+		s, st, upgrade := servertest.BesideServerOf(t, capability.Zones, backend.Config{Datacenter: "dc3", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
+		servertest.Background(t, s.Replicator.Replicate)
 		copied := func(st *store.Store) *configentry.Entry {
 			return st.State().ConfigEntries().Set().Get(configentry.KindTrafficPolicy, "*")
 		}
@@ -206,25 +164,6 @@ func TestEverywhereWaitsForUpgrade(t *testing.T) {
 		if time.Sleep(time.Minute); !copied(original).Same(copied(st)) {
 			t.Errorf("after its upgrade it has %+v", copied(st))
 		}
-	})
-}
-
-func TestDrainBesideOldServerWarns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s, _, upgrade := besideServerOf(t, capability.Zones, backend.Config{Datacenter: "dc1"}, server.Deps{})
-		placeInZones(t, s, "web", "b")
-		wantWarning := func(fields, want string) {
-			t.Helper()
-			do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"traffic-policy","Name":"*",`+fields+"}")})
-			if got := fmt.Sprint(do(t, s, rpc.DrainPreview, drainOfZone(nil, "")).Warnings); !strings.Contains(got, want) {
-				t.Errorf("with %s: %s, want %s", fields, got, want)
-			}
-		}
-		wantWarning(`"Failover":["dc2"]`, "will vanish at once")
-		wantWarning(`"Failover":["dc2"]`, "start the drain again after the upgrade")
-		upgrade()
-		wantWarning(`"Failover":["dc2"]`, "will vanish when the drain ends")
-		wantWarning(`"Failover":["dc2"],"Everywhere":true`, "[]")
 	})
 }
 
@@ -244,14 +183,14 @@ func (r release3) Call(ctx context.Context, method string, in, out any) error {
 
 func TestOldPrimaryDoesNotDropEverywhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		primary, st := open(t, true, time.Second)
-		s, _, _ := besideServerOf(t, capability.Latest, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: release3{primary}})
-		in := &rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"traffic-policy","Name":"*","Failover":["dc2"],"Everywhere":true}`)}
+		primary, st := servertest.Open(t, true, time.Second)
+		s, _, _ := servertest.BesideServerOf(t, capability.Latest, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: release3{primary}})
+		in := &rpc.ConfigApplyRequest{Put: servertest.Entry(t, `{"Kind":"traffic-policy","Name":"*","Failover":["dc2"],"Everywhere":true}`)}
 		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, in)
 		if !strings.Contains(fmt.Sprint(configentry.ExplainOldServer(err)), "before 0.4.0") || stored(st) != nil {
 			t.Errorf("got %v, and the primary has %v", err, stored(st))
 		}
-		if do(t, primary, rpc.ConfigApply, in.Guarded()); st.State().Snapshot().Level() != capability.Continuity {
+		if servertest.Do(t, primary, rpc.ConfigApply, in.Guarded()); st.State().Snapshot().Level() != capability.Continuity {
 			t.Error("this release does not take the guarded request")
 		}
 	})

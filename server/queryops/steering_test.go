@@ -1,4 +1,4 @@
-package server_test
+package queryops_test
 
 import (
 	"context"
@@ -16,12 +16,13 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/steer"
+	"consul.internal/test/servertest"
 	"consul.internal/view"
 )
 
 func drainFor(t *testing.T, s rpc.Caller, zone string, lasts time.Duration) {
 	t.Helper()
-	do(t, s, rpc.DrainStart, &rpc.DrainRequest{Order: catalog.DrainOrder{Zone: zone, WholeDatacenter: zone == "", For: lasts}})
+	servertest.Do(t, s, rpc.DrainStart, &rpc.DrainRequest{Order: catalog.DrainOrder{Zone: zone, WholeDatacenter: zone == "", For: lasts}})
 }
 
 func sortedNodes(instances []*catalog.Instance) string {
@@ -39,22 +40,22 @@ func (s secondServer) Call(ctx context.Context, method string, in, out any) erro
 
 func TestQueryObeysDrains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		far, _ := open(t, true, 20*time.Second)
-		s, _ := openDeps(t, true, 20*time.Second, func(d *server.Deps) {
+		far, _ := servertest.Open(t, true, 20*time.Second)
+		s, _ := servertest.OpenDeps(t, true, 20*time.Second, func(d *server.Deps) {
 			d.Remote, d.Datacenters = secondServer{far}, datacenterPool{datacenters: []string{"dc1", "dc2"}}
 		})
-		placeInZones(t, s, "web", "a", "b")
-		placeInZones(t, far, "web", "x", "y")
+		servertest.PlaceInZones(t, s, "web", "a", "b")
+		servertest.PlaceInZones(t, far, "web", "x", "y")
 		create(t, s, &query.Query{Name: "q", Service: query.Service{Service: "web", Failover: query.Failover{NearestN: 1}}})
 		expect := func(in rpc.QueryExecuteRequest, want string) *steer.Candidates {
 			t.Helper()
 			in.Query = "q"
-			old := do(t, s, rpc.QueryExecute, &in)
+			old := servertest.Do(t, s, rpc.QueryExecute, &in)
 			if got := fmt.Sprintf("%s %d: %s", old.Datacenter, old.Failovers, sortedNodes(old.Instances)); got != want || old.Candidates != nil {
 				t.Errorf("release 0.2.0 gets %q and %v, want %q", got, old.Candidates, want)
 			}
 			in.Steers = true
-			out := do(t, s, rpc.QueryExecute, &in)
+			out := servertest.Do(t, s, rpc.QueryExecute, &in)
 			if out.Candidates != nil {
 				dc, drawn := out.Candidates.Draw(steer.Client{}, time.Now(), nil)
 				if got := fmt.Sprintf("%s %d: %s", dc, out.Failovers, sortedNodes(drawn)); got != want {
@@ -93,12 +94,12 @@ func TestFailoverFromTheViewObeysDrains(t *testing.T) {
 		return view.NewEndpoints("web", []*catalog.Instance{remoteInstance(node, catalog.Passing)}, mesh)
 	}
 	memory := &fakeView{services: map[string]*view.Service{"dc2": at("two", &catalog.Drain{Until: time.Now().Add(time.Hour)}), "dc3": at("three")}}
-	s := openWith(t, func(d *server.Deps) {
+	s := servertest.OpenWith(t, func(d *server.Deps) {
 		d.Names, d.Datacenters = memory, datacenterPool{datacenters: []string{"dc1", "dc2", "dc3"}}
 	})
 	for want, nearest := range map[string]int{"two": 1, "three": 2} {
 		create(t, s, &query.Query{Name: want, Service: query.Service{Service: "web", Failover: query.Failover{NearestN: nearest}}})
-		if got := nodeNames(do(t, s, rpc.QueryExecute, &rpc.QueryExecuteRequest{Query: want, Brief: true}).Instances); got != want {
+		if got := nodeNames(servertest.Do(t, s, rpc.QueryExecute, &rpc.QueryExecuteRequest{Query: want, Brief: true}).Instances); got != want {
 			t.Errorf("with NearestN %d: %q, want %q", nearest, got, want)
 		}
 	}
@@ -106,16 +107,16 @@ func TestFailoverFromTheViewObeysDrains(t *testing.T) {
 
 func TestQueryCarriesThePolicy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _ := open(t, true, 20*time.Second)
-		placeInZones(t, s, "web", "a", "b")
+		s, _ := servertest.Open(t, true, 20*time.Second)
+		servertest.PlaceInZones(t, s, "web", "a", "b")
 		down := catalog.Registration{
 			Node:    &catalog.Node{Name: "down", Address: "10.0.0.2", Locality: &catalog.Locality{Region: "r", Zone: "b"}},
 			Service: &catalog.Service{Name: "web"}, Checks: []*catalog.Check{{CheckID: "c", Status: catalog.Critical}},
 		}
-		do(t, s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: down})
+		servertest.Do(t, s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: down})
 		create(t, s, &query.Query{Template: query.Template{Type: query.PrefixMatch}, Service: query.Service{Service: "${name.full}"}})
 		in := &rpc.QueryExecuteRequest{Query: "web", Steers: true, Brief: true}
-		out := do(t, s, rpc.QueryExecute, in)
+		out := servertest.Do(t, s, rpc.QueryExecute, in)
 		after := func(change func()) {
 			t.Helper()
 			in.MinIndex = out.Index
@@ -133,7 +134,7 @@ func TestQueryCarriesThePolicy(t *testing.T) {
 		}
 		write := func(fields string) func() {
 			return func() {
-				do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"traffic-policy","Name":"web",`+fields+`}`)})
+				servertest.Do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, `{"Kind":"traffic-policy","Name":"web",`+fields+`}`)})
 			}
 		}
 		if after(write(`"Split":[{"Weight":1,"Datacenter":"dc2"}],"Failover":["dc2"],"Sticky":true`)); out.Candidates != nil {

@@ -1,0 +1,39 @@
+package server_test
+
+import (
+	"testing"
+
+	"consul.internal/acl"
+	"consul.internal/rpc"
+	"consul.internal/test/servertest"
+)
+
+func drainCalls() map[string]call {
+	return map[string]call{
+		"Drain.Start":   plain(rpc.DrainStart, drainOfZone),
+		"Drain.Preview": plain(rpc.DrainPreview, drainOfZone),
+		"Drain.Cancel": plain(rpc.DrainCancel, func(m *matrix, s string) *rpc.DrainCancelRequest {
+			_, all := m.st.State().Drains(nil)
+			return &rpc.DrainCancelRequest{Target: servertest.By(s), ID: all[0].ID}
+		}),
+		"Drain.List": plain(rpc.DrainList, func(_ *matrix, s string) *rpc.DrainListRequest {
+			return &rpc.DrainListRequest{ReadOptions: servertest.Asking(s)}
+		}),
+	}
+}
+
+func TestDrainPreviewHidesServices(t *testing.T) {
+	m := newMatrix(t)
+	servertest.PlaceInZones(t, m.TrustedCaller(), "web", "b")
+	servertest.PlaceInZones(t, m.TrustedCaller(), "db", "b")
+	rights := servertest.Policy(t, m, "drains", `operator = "write", service "db" { policy = "read" }`)
+	token := servertest.Do(t, m, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{
+		ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{ID: rights.ID}}},
+	}).Token
+	p := servertest.Do(t, m, rpc.DrainPreview, drainOfZone(m, token.SecretID)).Preview
+	if p.Nowhere != 2 || len(p.Services) != 1 || p.Services[0].Service != "db" {
+		t.Errorf("%+v", p)
+	}
+}
+
+func drainOfZone(_ *matrix, secret string) *rpc.DrainRequest { return servertest.DrainOfZone(secret) }

@@ -1,0 +1,249 @@
+package replication_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
+	"consul.internal/model/dnszone"
+	"consul.internal/rpc"
+	"consul.internal/server"
+	"consul.internal/server/backend"
+	"consul.internal/server/replication"
+	"consul.internal/store"
+	"consul.internal/test/servertest"
+	"consul.internal/test/zones"
+)
+
+func zoneStatus(s *server.Server) (status replication.ReplicationStatus) {
+	for _, r := range s.Replicator.Replications() {
+		if r.What == "DNS zones" {
+			status = r
+		}
+	}
+	return status
+}
+
+// TestSourceIsCopiedDespiteEqualSum gives a copy another source under the same fingerprint, as a restore of the primary can.
+func TestSourceIsCopiedDespiteEqualSum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		primary, theirs := servertest.Open(t, true, time.Second)
+		copied, ours := servertest.Secondary(t, primary)
+		settings := &dnszone.Settings{Source: dnszone.Source{Primaries: []string{"127.0.0.9"}}}
+		servertest.Do(t, primary, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: "a.example.", Create: true, Settings: settings})
+		_, want := theirs.State().Zone(nil, "a.example.")
+		lost := want.PatchFrom(nil)
+		lost.Head.Settings.Source.Primaries = []string{"127.0.0.10:53"}
+		if _, err := ours.PatchZone(t.Context(), lost); err != nil {
+			t.Fatal(err)
+		}
+		servertest.Background(t, copied.Replicator.Replicate)
+		time.Sleep(5 * time.Second)
+		if _, got := ours.State().Zone(nil, "a.example."); !got.Settings.Same(want.Settings) {
+			t.Errorf("the copy has the source %v, want %v", got.Settings.Source, want.Settings.Source)
+		}
+	})
+}
+
+func TestZonesAreCopied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		primary, theirs := servertest.Open(t, true, time.Second)
+		link := &servertest.ZoneLink{To: primary}
+		copied, ours := servertest.Secondary(t, link)
+		servertest.Background(t, copied.Replicator.Replicate)
+		same := func(after time.Duration, n int) {
+			t.Helper()
+			time.Sleep(after)
+			if got, want := servertest.ZoneSums(ours), servertest.ZoneSums(theirs); len(got) != n || !slices.Equal(got, want) || !zoneStatus(copied).Current {
+				t.Fatalf("the copies are %v, want %d: %v; %+v", got, n, want, zoneStatus(copied))
+			}
+		}
+		time.Sleep(150 * time.Second)
+		if got := link.Take(); got != [3]int{} || zoneStatus(copied).What != "" {
+			t.Errorf("without zones: %v, %+v", got, zoneStatus(copied))
+		}
+		servertest.EditZone(t, copied, "a.example", zones.Hosts("a.example", 100)...)
+		servertest.EditZone(t, primary, "b.example")
+		same(time.Second, 2)
+
+		link.Take()
+		servertest.EditZone(t, primary, "a.example", "set db.a.example A 10.0.0.1")
+		same(time.Second, 2)
+		time.Sleep(150 * time.Second)
+		if got := link.Take(); got != [3]int{3, 1, 1} {
+			t.Errorf("one change and two idle minutes took %v lists, listed zones and sets", got)
+		}
+		servertest.Do(t, copied, rpc.ZoneDelete, &rpc.ZoneDeleteRequest{Zone: "b.example."})
+		same(time.Second, 1)
+
+		link.Lead(nil)
+		servertest.Do(t, primary, rpc.ZoneDelete, &rpc.ZoneDeleteRequest{Zone: "a.example."})
+		servertest.EditZone(t, primary, "a.example", "set other.a.example A 10.0.0.2")
+		time.Sleep(5 * time.Minute)
+		if c := zoneStatus(copied); c.Current || c.Lag(time.Now()) < 4*time.Minute {
+			t.Errorf("cut off: %+v", c)
+		}
+		link.Lead(primary)
+		same(time.Minute, 1)
+
+		empty, _ := servertest.Open(t, true, time.Second)
+		link.Lead(empty)
+		time.Sleep(5 * time.Minute)
+		if len(servertest.ZoneSums(ours)) != 1 || !copied.Replicator.ReplicationStopped() {
+			t.Errorf("with an empty primary the copies are %v", servertest.ZoneSums(ours))
+		}
+	})
+}
+
+func TestHiddenZonesAreNotDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		primary, theirs := servertest.OpenGuarded(t, func(*server.Deps) {})
+		var id string
+		grant := func(zone string) {
+			t.Helper()
+			out, err := servertest.SetPolicy(t, primary, id, fmt.Sprintf(`dns_zone %q { policy = "read" }`, zone))
+			if err != nil {
+				t.Fatal(err)
+			}
+			id = out.Policy.ID
+			time.Sleep(2 * time.Minute)
+		}
+		grant("a.example")
+		in := &rpc.ACLTokenSetRequest{Set: acl.Token{Policies: []acl.Link{{ID: id}}}}
+		in.Token = servertest.ZonesRoot
+		secret := servertest.Do(t, primary, rpc.ACLTokenSet, in).Token.SecretID
+		copied, ours := servertest.OpenAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
+			c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", primary
+			c.ACL.ReplicationToken = func() string { return secret }
+		})
+		servertest.Background(t, copied.Replicator.Replicate)
+		servertest.EditZone(t, primary, "a.example")
+		servertest.EditZone(t, primary, "b.example")
+		grant("")
+		grant("a.example")
+		if c := zoneStatus(copied); !slices.Equal(servertest.ZoneSums(ours), servertest.ZoneSums(theirs)) || !strings.Contains(c.Error, `needs dns_zone ""`) {
+			t.Errorf("the copies are %v: %+v", servertest.ZoneSums(ours), c)
+		}
+
+		filter, err := primary.NameFilter(t.Context(), secret)
+		if err != nil || !filter.Zone("a.example.") || filter.Zone("b.example.") {
+			t.Errorf("the filter is wrong: %v", err)
+		}
+		for _, verbatim := range []bool{false, true} {
+			out := servertest.Do(t, primary, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: rpc.Target{Token: secret}, Verbatim: verbatim})
+			if strings.Contains(out.Policies[0].Rules, "dns_zone") != verbatim {
+				t.Errorf("verbatim=%v: %s", verbatim, out.Policies[0].Rules)
+			}
+		}
+	})
+}
+
+func TestZonesWaitForAllDatacenters(t *testing.T) {
+	for name, tt := range map[string]struct {
+		remote  backend.RemoteServer
+		refused bool
+	}{
+		"alive":                 {backend.RemoteServer{Level: 3}, true},
+		"failed":                {backend.RemoteServer{Level: 3, Failed: true}, true},
+		"saved":                 {backend.RemoteServer{LastLevel: 3, Failed: true}, true},
+		"saved without a level": {backend.RemoteServer{Failed: true}, true},
+		"upgraded and down":     {backend.RemoteServer{LastLevel: capability.Zones, Failed: true}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				tt.remote.Name, tt.remote.Datacenter = "s.dc2", "dc2"
+				s, _ := servertest.OpenGuarded(t, func(d *server.Deps) {
+					d.Remote, d.Datacenters = new(servertest.ZoneLink), servertest.ThreeDatacenters{}
+					d.RemoteServers = func() []backend.RemoteServer { return []backend.RemoteServer{tt.remote} }
+				})
+				_, errRule := servertest.SetPolicy(t, s, "", `dns_zone "" { policy = "read" }`)
+				in := &rpc.ZoneApplyRequest{Target: rpc.Target{Token: servertest.ZonesRoot}, Zone: "a.example.", Create: true}
+				_, errZone := rpc.Call(t.Context(), s, rpc.ZoneApply, in)
+				for _, err := range []error{errRule, errZone} {
+					if (err != nil) != tt.refused || err != nil && !(errors.Is(err, fault.Conflict) && strings.Contains(err.Error(), "s.dc2")) {
+						t.Error(err)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestUncopiedRecordsAreSaved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, toOne, toTwo := t.TempDir(), new(servertest.ZoneLink), new(servertest.ZoneLink)
+		start := func(own, other string, link *servertest.ZoneLink) (*server.Server, *store.Store) {
+			return servertest.OpenAs(t, true, 5*time.Second, func(c *backend.Config, d *server.Deps) {
+				c.Datacenter, c.PrimaryDatacenter, c.DataDir, d.Remote, d.Datacenters = own, "dc1", dir, link, servertest.ThreeDatacenters{}
+				d.RemoteServers = func() []backend.RemoteServer {
+					return []backend.RemoteServer{{ID: other, Name: "s." + other, Datacenter: other, Level: capability.Zones}}
+				}
+			})
+		}
+		one, first := start("dc1", "dc2", toTwo)
+		two, second := start("dc2", "dc1", toOne)
+		toOne.Lead(one)
+		toTwo.Lead(two)
+		servertest.Background(t, one.RunWithPrimary, one.Replicator.SpreadPromotions, two.RunWithPrimary, two.Replicator.SpreadPromotions)
+		servertest.EditZone(t, one, "a.example", "set kept.a.example A 10.0.0.1", "set old.a.example A 10.0.0.2")
+		servertest.EditZone(t, one, "gone.example")
+		servertest.EditZone(t, one, "theirs.example")
+		time.Sleep(5 * time.Second)
+
+		toOne.Lead(nil)
+		toTwo.Lead(nil)
+		servertest.EditZone(t, one, "a.example", "delete old.a.example", "set@dc2 new.a.example A 10.0.0.3")
+		servertest.EditZone(t, one, "new.example", "set new.example TXT text")
+		servertest.Do(t, one, rpc.ZoneDelete, &rpc.ZoneDeleteRequest{Zone: "gone.example."})
+		time.Sleep(time.Minute)
+		out := servertest.Do(t, two, rpc.Promote, &rpc.PromoteRequest{})
+		if c := out.Copies[len(out.Copies)-2]; c.What != "DNS zones" || c.Count != 3 || c.Age < time.Minute {
+			t.Errorf("the copies are %+v", out.Copies)
+		}
+		servertest.EditZone(t, two, "theirs.example", "set theirs.example A 10.0.0.4")
+		servertest.EditZone(t, two, "a.example", "set kept.a.example A 10.0.0.5", "set theirs.a.example A 10.0.0.6") // not to be undone
+		toOne.Lead(one)
+		toTwo.Lead(two)
+		time.Sleep(10 * time.Minute)
+		if got := servertest.ZoneSums(first); len(got) != 3 || !slices.Equal(got, servertest.ZoneSums(second)) {
+			t.Errorf("the former primary has %v, the new one %v", got, servertest.ZoneSums(second))
+		}
+		files, _ := filepath.Glob(filepath.Join(dir, "uncopied-*"))
+		if len(files) != 1 {
+			t.Fatal(files)
+		}
+		var saved struct {
+			Changes []struct {
+				Kind, ID, Change string
+				Object           struct{ Changes []map[string]any }
+			}
+		}
+		text, _ := os.ReadFile(files[0])
+		want := fmt.Sprintf(`[{dns-zone a.example changed {[map[Name:old.a.example. Type:A Verb:delete] `+
+			`map[Data:[10.0.0.3] Datacenter:dc2 Name:new.a.example. TTL:%d Type:A Verb:set]]}} {dns-zone gone.example deleted {[]}} `+
+			`{dns-zone new.example created {[map[Data:["text"] Name:new.example. TTL:%[1]d Type:TXT Verb:set]]}}]`, dnszone.DefaultTTL)
+		if err := json.Unmarshal(text, &saved); err != nil || fmt.Sprint(saved.Changes) != want {
+			t.Errorf("saved %v, %v", saved.Changes, err)
+		}
+
+		servertest.EditZone(t, two, "a.example", "set last.a.example A 10.0.0.5") // a handover copies it
+		out = servertest.Do(t, one, rpc.Promote, &rpc.PromoteRequest{})
+		if _, z := first.State().Zone(nil, "a.example."); !out.Handover || z.At("last.a.example.") == nil {
+			t.Errorf("after %+v the last record is missing", out)
+		}
+		time.Sleep(time.Minute) // the raised serials are copied back
+		if !slices.Equal(servertest.ZoneSums(first), servertest.ZoneSums(second)) {
+			t.Errorf("the zones are %v and %v", servertest.ZoneSums(first), servertest.ZoneSums(second))
+		}
+	})
+}
