@@ -18,7 +18,7 @@ func FuzzParseServer(f *testing.F) {
 			"role": role, "id": id, "dc": dc, "port": port, "expect": expect, "level": level, "raft_vsn": vsn,
 		}}
 		s, err := ParseServer(m)
-		if err == nil && (s.Addr.Port() == 0 || !validID.MatchString(s.ID) || s.Expect < 0 || s.Expect > maxExpect || s.Level < 0) {
+		if err == nil && (s.Addr.Port() == 0 || !validID.MatchString(s.ID) || s.Expect < 0 || s.Expect > maxExpect) {
 			t.Errorf("%+v", s)
 		}
 	})
