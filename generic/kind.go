@@ -31,7 +31,7 @@ type Kind struct {
 	Level capability.Level
 	// Local keeps the objects in their datacenter. Otherwise the primary stores them, and all others copy them.
 	Local bool
-	// Rights is a resource without names, such as acl.Operator. The replication token must be able to read the objects.
+	// Rights is acl.Operator or acl.ACL, because the tokens that replicate and promote have these.
 	Rights acl.Resource
 	// Secret makes a read need the right to write.
 	Secret bool
@@ -67,11 +67,19 @@ func (k Kind) ReadAccess() acl.Access {
 
 var nameForm = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,127}$`)
 
+// CheckName returns an error unless an object can have the name.
+func (k Kind) CheckName(name string) error {
+	if nameForm.MatchString(name) {
+		return nil
+	}
+	return fault.Newf(fault.Invalid, `%s: the name %.140q is not valid: use up to 128 lower-case letters, digits, ".", "_" and "-", `+
+		"and begin with a letter or a digit", k.Name, name)
+}
+
 // Parse validates a name and the JSON of a value. Equal values get the same bytes.
 func (k Kind) Parse(name string, text []byte) (*Object, error) {
-	if !nameForm.MatchString(name) {
-		return nil, fault.Newf(fault.Invalid, `%s: the name %.140q is not valid: use up to 128 lower-case letters, digits, ".", "_" and "-", `+
-			"and begin with a letter or a digit", k.Name, name)
+	if err := k.CheckName(name); err != nil {
+		return nil, err
 	}
 	value, err := k.normalize(text)
 	if err != nil {
@@ -98,7 +106,11 @@ func (k Kind) normalize(text []byte) ([]byte, error) {
 	if err := value.Validate(); err != nil {
 		return nil, err
 	}
-	return json.Marshal(value)
+	var out bytes.Buffer
+	enc := json.NewEncoder(&out)
+	enc.SetEscapeHTML(false) // the escapes would count towards MaxValue
+	err := enc.Encode(value)
+	return bytes.TrimSpace(out.Bytes()), err
 }
 
 // CheckRoom returns an error if the write of next would exceed a limit of its kind, which has the stored objects.

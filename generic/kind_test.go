@@ -24,8 +24,8 @@ func TestDeclarations(t *testing.T) {
 			t.Errorf("%q: give each kind its own name of lower-case letters and hyphens", k.Name)
 		case k.Level < capability.Continuity || k.Level > capability.Latest:
 			t.Errorf("%s: set Level to that of the release which brings the kind", k.Name)
-		case k.Rights >= acl.Agent || k.New == nil:
-			t.Errorf("%s: set New, and set Rights to a resource without names", k.Name)
+		case k.Rights != acl.Operator && k.Rights != acl.ACL || k.New == nil:
+			t.Errorf("%s: set New, and set Rights to acl.Operator or acl.ACL", k.Name)
 		case i < len(generic.Kinds()) && !k.Local && !slices.Contains(metrics.Replicated(), k.Name):
 			t.Errorf("%s: add it to replicated in internal/metrics/definitions.go", k.Name)
 		}
@@ -35,7 +35,7 @@ func TestDeclarations(t *testing.T) {
 
 func TestParse(t *testing.T) {
 	k := notes.Kinds()[0]
-	if o, err := k.Parse("a.b", []byte(" {\"text\" : \"x\"}\r\n")); err != nil || string(o.Value) != `{"Text":"x"}` || o.Level != k.Level {
+	if o, err := k.Parse("a.b", []byte(" {\"text\" : \"<\"}\r\n")); err != nil || string(o.Value) != `{"Text":"<"}` || o.Level != k.Level {
 		t.Errorf("got %+v, %v", o, err)
 	}
 	for _, tt := range []struct{ name, value, want string }{

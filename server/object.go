@@ -38,9 +38,13 @@ func (s *Server) applyObject(ctx context.Context, in *rpc.ObjectApplyRequest) (*
 	if err := s.AuthorizeWrite(ctx, in.Target, k.Rights, ""); err != nil {
 		return nil, err
 	}
-	if err := s.VerifyLeader(ctx); err != nil {
+	if err := k.CheckName(in.Name); err != nil {
 		return nil, err
 	}
+	if err := s.LockAsLeader(ctx, s.objectLock, k.Name); err != nil {
+		return nil, err
+	}
+	defer func() { <-s.objectLock }()
 	_, old := s.Store.State().Object(nil, k.Name, in.Name)
 	if in.Delete && old == nil {
 		return &rpc.ObjectApplyReply{Done: in.CAS == nil || *in.CAS == 0}, nil
@@ -85,6 +89,13 @@ func (s *Server) listObjects(ctx context.Context, in *rpc.ObjectListRequest) (*r
 		if in.Replicates && len(all) == 0 {
 			return index, nil
 		}
-		return index, v.Need(k.Rights, "", k.ReadAccess())
+		if err := v.Need(k.Rights, "", k.ReadAccess()); err != nil {
+			return 0, err
+		}
+		if s.Replicator.Lacks(k) { // an empty list would make a migration prune them all
+			return 0, fault.Newf(fault.Conflict, `datacenter %s has not copied the %s yet: read them in %s, or see "consul federation status"`,
+				s.Config.Datacenter, k.Name, s.Primary())
+		}
+		return index, nil
 	})
 }

@@ -34,6 +34,7 @@ type Server struct {
 	overviews   overviewCache
 	authority   *authority.Authority
 	checkers    *checkers.Duty
+	objectLock  backend.Lock // held while a generic object is checked against the limits and written
 	// unnamedSessions counts the open sessions of subscribeByStream.
 	unnamedSessions atomic.Int64
 	streamWarning   rate.Sometimes
@@ -58,6 +59,7 @@ func New(cfg backend.Config, deps Deps) *Server {
 	s.Replicator = replication.New(b, replication.Deps{Zones: s.Zones, Clusters: deps.Clusters})
 	s.ACLs = aclops.New(b, aclops.Deps{Replicator: s.Replicator, Primary: deps.Primary})
 	queryops.New(b)
+	s.objectLock = backend.NewLock()
 	s.registerHandlers()
 	return s
 }

@@ -226,7 +226,8 @@ func (s *Ops) goneTokens(ctx context.Context, blocks []*acl.Block) (map[string]b
 		return gone, nil
 	}
 	// The primary denies a missing token as it denies a wrong replication token. Only the list is proof.
-	list, err := rpc.Call(ctx, s.deps.Replicator.Source(), rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: s.deps.Replicator.PrimaryReadOptions(0), Global: true})
+	in := &rpc.ACLTokenListRequest{ReadOptions: s.deps.Replicator.PrimaryReadOptions(0), Global: true}
+	list, err := rpc.Call(ctx, s.deps.Replicator.Source(), rpc.ACLTokenList, in)
 	if err != nil {
 		return nil, err
 	}

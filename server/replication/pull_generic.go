@@ -31,6 +31,11 @@ func (s *Replicator) genericKinds() (all []kind) {
 	return all
 }
 
+// Lacks reports whether this is a secondary datacenter that has never copied a kind of which its primary may have objects.
+func (s *Replicator) Lacks(k generic.Kind) bool {
+	return !k.Local && !s.IsPrimary() && (s.Store.State().Cluster().Source == "" || s.replica().Missing.Has(promotion.Kind(k.Name)))
+}
+
 func genericObjects(all []*generic.Object) objects {
 	return objectsOf(all, func(o *generic.Object) object {
 		return object{promotion.Kind(o.Kind), o.Name, promotion.SumOf(o.Value), o}
@@ -57,12 +62,15 @@ func (s *puller) pullGeneric(ctx context.Context, k generic.Kind, index uint64) 
 		return 0, err
 	}
 	changes, gone := diff(have, out.Objects, func(o *generic.Object) string { return o.Name },
-		func(a, b *generic.Object) bool { return slices.Equal(a.Value, b.Value) })
+		func(a, b *generic.Object) bool {
+			return a.ModifyIndex == b.ModifyIndex && slices.Equal(a.Value, b.Value)
+		})
 	for _, name := range gone {
-		changes = append(changes, &generic.Object{Name: name})
+		changes = append(changes, &generic.Object{Kind: k.Name, Name: name})
 	}
 	for _, o := range slices.Backward(changes) { // a deletion may be a revocation, so it comes first
-		c := &fsm.ChangeObject{Object: generic.Object{Kind: k.Name, Level: k.Level, Name: o.Name, Value: o.Value}}
+		c := &fsm.ChangeObject{Object: *o}
+		c.Object.Level = k.Level
 		err := s.Write(ctx, func(ctx context.Context) (uint64, error) {
 			_, err := s.Store.ChangeObject(ctx, c)
 			return 0, err

@@ -46,7 +46,8 @@ func (s *Replicator) isRebuiltSince(base promotion.Digest) bool {
 
 // withUnreplicatedRecords gives each change that has created or changed a zone its records. It leaves out a zone that only lags.
 // The base is the new primary's. rival is this datacenter's own base if the new primary has not continued its data, and otherwise nil.
-func (s *Replicator) withUnreplicatedRecords(ctx context.Context, changes []unreplicatedChange, base, rival promotion.Digest) ([]unreplicatedChange, error) {
+func (s *Replicator) withUnreplicatedRecords(ctx context.Context, changes []unreplicatedChange,
+	base, rival promotion.Digest) ([]unreplicatedChange, error) {
 	var all []unreplicatedChange
 	sums, rivalSums := base.Sums(), rival.Sums()
 	for _, c := range changes {

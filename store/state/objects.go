@@ -44,6 +44,8 @@ func (s *State) Object(ws memdb.WatchSet, kind, name string) (uint64, *generic.O
 
 // ChangeObject writes an object, or deletes it if it has no value. It reports false if cas is set, and is not the object's
 // ModifyIndex, or 0 for an object that does not exist.
+//
+// A copy keeps the indexes that it brings from the primary, which compares the CAS of a client that has read the copy.
 func (t *Txn) ChangeObject(next generic.Object, cas *uint64) bool {
 	key := joinKey(next.Kind, next.Name)
 	old, exists := get[*generic.Object](t, tableObjects, key)
@@ -53,12 +55,14 @@ func (t *Txn) ChangeObject(next generic.Object, cas *uint64) bool {
 	switch {
 	case cas != nil && *cas != old.ModifyIndex:
 		return false
+	case next.ModifyIndex != 0:
+		t.put(tableObjects, key, &next)
 	case slices.Equal(next.Value, old.Value):
 		return true
 	case len(next.Value) == 0:
 		t.remove(tableObjects, key, old)
 	default:
-		next.CreateIndex, next.ModifyIndex = old.CreateIndex, t.index
+		next.CreateIndex, next.ModifyIndex = old.CreateIndex, max(t.index, old.ModifyIndex+1) // a promoted datacenter may have lower indexes
 		t.put(tableObjects, key, &next)
 	}
 	t.raise(keyObjects(next.Kind))

@@ -2,6 +2,7 @@ package clustercopy
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 
 	"consul.internal/generic"
@@ -12,9 +13,10 @@ import (
 // GenericKinds returns the Kinds that migrate and restore the objects of generic kinds.
 func GenericKinds(kinds []generic.Kind) (all []Kind) {
 	for _, g := range kinds {
-		r := resource{name: g.Name, listPath: g.Path(), path: g.Path(), idField: "Name", describe: byName}
+		r := resource{name: g.Name, listPath: g.Path(), path: g.Path(), idField: "Name", describe: describeObject}
 		k := r.kind()
 		k.replicated, k.overwrites = !g.Local, true
+		k.ordered = true // a write that found no room is repeated after the deletions
 		k.list = func(ctx context.Context, c *Cluster) (*listing, error) {
 			l, err := r.list(ctx, c)
 			if consulhttp.Status(err).Code == http.StatusNotFound { // Consul, or an earlier release
@@ -23,11 +25,19 @@ func GenericKinds(kinds []generic.Kind) (all []Kind) {
 			return l, err
 		}
 		k.put = func(ctx context.Context, to *Cluster, e, _ *entry) error {
-			return to.write(ctx, http.MethodPut, r.pathOf(e), e.body.child("Value"))
+			return to.write(ctx, http.MethodPut, r.pathOf(e), json.RawMessage(e.body.text("Value")))
 		}
 		all = append(all, k)
 	}
 	return all
+}
+
+// describeObject turns the value into one text. Other fields are compared without their zero values, but here these may differ
+// from absent ones.
+func describeObject(_ *Cluster, e *entry) {
+	name := e.body.text("Name")
+	text, _ := json.Marshal(e.body["Value"]) // cannot fail: it was decoded from JSON
+	e.id, e.key, e.name, e.body["Value"] = name, name, name, string(text)
 }
 
 func (a *Archive) addObject(rec snapfile.Record) error {
@@ -35,5 +45,5 @@ func (a *Archive) addObject(rec snapfile.Record) error {
 	if err := rec.Decode(&o); err != nil {
 		return err
 	}
-	return addRow(a, o.Kind, rec, func(_ *generic.Object, e *entry) { e.id, e.name = o.Name, o.Name })
+	return addRow(a, o.Kind, rec, func(_ *generic.Object, e *entry) { describeObject(nil, e) })
 }
