@@ -1,11 +1,15 @@
 package daemon_test
 
 import (
+	"bytes"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
+	"testing"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/cmd/consul/migrate/clustercopy"
 	"consul.internal/internal/client/consulhttp"
 )
@@ -62,4 +66,24 @@ func (s *sites) wantMigrated(from, name string) {
 	if slices.Sort(got); !slices.Equal(got, oneOfEach()) {
 		s.t.Errorf("the migration has copied or named %v, want %v", got, oneOfEach())
 	}
+}
+
+// TestArchiveWithoutAKindPrunesNothing plans "snapshot restore -only=dns-zones -prune" with the archive of a secondary that could not
+// copy the zones.
+func TestArchiveWithoutAKindPrunesNothing(t *testing.T) {
+	withoutZoneRight(t, "1s1 2s1", func(s *sites, _ acl.Policy) {
+		read := func(key string) *clustercopy.Archive {
+			data, err := os.ReadFile(s.archive(key))
+			mustSucceed(s.t, err)
+			a, err := clustercopy.ReadArchive(bytes.NewReader(data), func(string) bool { return false })
+			mustSucceed(s.t, err)
+			return a
+		}
+		r := clustercopy.Restore{Saved: read("2s1"), Present: read("1s1"), Prune: true}
+		p, err := r.Compare(s.t.Context(), clustercopy.Kind{Name: "dns-zones"})
+		mustSucceed(s.t, err)
+		if p.Count(clustercopy.Extra) != 0 || p.Count(clustercopy.Skip) != 1 {
+			s.t.Errorf("%d zones would be deleted, and %d are skipped", p.Count(clustercopy.Extra), p.Count(clustercopy.Skip))
+		}
+	})
 }

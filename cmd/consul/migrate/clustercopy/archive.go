@@ -15,6 +15,7 @@ import (
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/kv"
+	"consul.internal/model/promotion"
 	"consul.internal/model/query"
 )
 
@@ -24,6 +25,7 @@ type Archive struct {
 	ClusterID string
 
 	origin  string                      // the cluster that created the data, if they were restored into another one
+	missing promotion.Kinds             // what a secondary datacenter had never copied from its primary
 	entries map[string][]*entry         // by the name of their kind
 	held    map[*entry]string           // why an entry is neither written, replaced nor deleted
 	zones   map[string][]*dnszone.Patch // the parts of each DNS zone
@@ -47,12 +49,24 @@ func (a *Archive) SameCluster(b *Archive) bool {
 	return a.ClusterID == b.ClusterID || cmp.Or(a.origin, a.ClusterID) == cmp.Or(b.origin, b.ClusterID)
 }
 
+// lacks reports whether the archive is of a secondary datacenter that had never copied one of RestoreKinds. It is false for tokens,
+// because the local ones are complete.
+func (a *Archive) lacks(kind string) bool {
+	stored := map[string]promotion.Kind{
+		"policies": promotion.Policy, "roles": promotion.Role, "config-entries": promotion.ConfigEntry, zonesKind: promotion.Zone,
+	}
+	return a.missing.Has(cmp.Or(stored[kind], promotion.Kind(kind))) // a generic kind has only one name
+}
+
 func (a *Archive) add(rec snapfile.Record, wanted func(string) bool) error {
 	switch rec.Table {
 	case "cluster":
-		var c struct{ Origin string }
+		var c struct {
+			Origin  string
+			Replica promotion.Replica
+		}
 		err := rec.Decode(&c)
-		a.origin = c.Origin
+		a.origin, a.missing = c.Origin, c.Replica.Missing
 		return err
 	case "keys":
 		var k kv.Entry

@@ -124,9 +124,23 @@ func keyByPath(ctx context.Context, to *Cluster, method string, e *entry, index 
 
 // Compare returns the plan for k, which is one of RestoreKinds.
 func (r *Restore) Compare(ctx context.Context, k Kind) (*Plan, error) {
+	compare := r.compareEntries
 	if k.Name == zonesKind {
-		return r.compareZones(k)
+		compare = r.compareZones
 	}
+	p, err := compare(ctx, k)
+	if err != nil || !r.Prune || !r.Saved.lacks(k.Name) {
+		return p, err
+	}
+	for _, c := range p.Changes {
+		if c.Action == Extra {
+			c.Action, c.Detail = Skip, "the archive is of a secondary datacenter that had not copied this kind: use one of the primary"
+		}
+	}
+	return p, nil
+}
+
+func (r *Restore) compareEntries(ctx context.Context, k Kind) (*Plan, error) {
 	saved := new(Cluster)
 	k.list = func(_ context.Context, c *Cluster) (*listing, error) {
 		if c == saved {

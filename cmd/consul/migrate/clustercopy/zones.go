@@ -52,7 +52,7 @@ func zoneEntry(z *dnszone.Zone) *entry {
 	return &entry{key: z.Name, name: dnszone.Display(z.Name), index: z.ModifyIndex, mark: z.Mark()}
 }
 
-func (r *Restore) compareZones(k Kind) (*Plan, error) {
+func (r *Restore) compareZones(_ context.Context, k Kind) (*Plan, error) {
 	p := &Plan{Kind: k, Total: len(r.Saved.zones)}
 	all := maps.Clone(r.Saved.zones)
 	maps.Copy(all, r.Present.zones)
