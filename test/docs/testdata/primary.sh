@@ -23,6 +23,9 @@ on server-1 "$W/start.sh"
 until consul acl token read -self >/dev/null 2>&1; do sleep 0.05; done
 on other,new "$W/start.sh"
 until curl -s 'localhost:8500/v1/acl/replication?dc=dc2' 2>/dev/null | grep -q '"ReplicatedTokenIndex": *[1-9]'; do sleep 0.1; done
+# Each kind retries by itself after the join. A dry run succeeds only when all of them were copied.
+echo "until consul federation promote -dry-run >/dev/null 2>&1; do sleep 0.1; done" >"$W/copied.sh"
+on other "$W/copied.sh"
 # The primary takes one write while it is cut off, and is then lost.
 ip route add blackhole 10.1.0.0/16
 echo 'Kind = "service-defaults" Name = "late"' | consul config write -
