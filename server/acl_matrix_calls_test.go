@@ -150,11 +150,14 @@ func catalogCalls() map[string]call {
 	synced := func(of func(rpc.Target) rpc.SyncChange) call {
 		return func(m *matrix, s string) (bool, error) {
 			// Another change in the same request, with a management token, must not extend the rights.
-			other := rpc.SyncChange{Register: &rpc.RegisterRequest{Target: servertest.By(servertest.Master), Registration: catalog.Registration{Node: n1(), Service: web()}}}
+			other := rpc.SyncChange{Register: &rpc.RegisterRequest{
+				Target: servertest.By(servertest.Master), Registration: catalog.Registration{Node: n1(), Service: web()},
+			}}
 			if s == "" { // TestNoTokenWritesNothing would count that write
 				other = of(servertest.By(s))
 			}
-			out, err := rpc.Call(m.t.Context(), m, rpc.CatalogSync, &rpc.SyncRequest{Target: servertest.By(servertest.Master), Changes: []rpc.SyncChange{other, of(servertest.By(s))}})
+			out, err := rpc.Call(m.t.Context(), m, rpc.CatalogSync,
+				&rpc.SyncRequest{Target: servertest.By(servertest.Master), Changes: []rpc.SyncChange{other, of(servertest.By(s))}})
 			if err == nil {
 				err = errors.Join(out.Results[0].Err(), out.Results[1].Err())
 			}

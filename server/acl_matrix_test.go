@@ -111,7 +111,9 @@ func (noPools) FlushDNS(context.Context, string) (*rpc.FlushDNSReply, error) {
 // token creates a token with rules and returns its secret.
 func (m *matrix) token(name, rules string) string {
 	p := servertest.Policy(m.t, m, name, rules)
-	return servertest.Do(m.t, m, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{ID: p.ID}}}}).Token.SecretID
+	return servertest.Do(m.t, m, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{
+		ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{ID: p.ID}}},
+	}).Token.SecretID
 }
 
 // TestMatrix calls every operation with each single permission, with all that its row names

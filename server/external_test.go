@@ -202,7 +202,9 @@ func TestLateResultChangesNothing(t *testing.T) {
 		moved := externalService("db0")
 		moved.Checks[0].Definition.TCP = "other:1"
 		l.write(moved)
-		servertest.Do(t, l, rpc.CatalogDeregister, &rpc.DeregisterRequest{Target: servertest.By(servertest.Master), Deregistration: catalog.Deregistration{Node: "db1", CheckID: "tcp"}})
+		servertest.Do(t, l, rpc.CatalogDeregister, &rpc.DeregisterRequest{
+			Target: servertest.By(servertest.Master), Deregistration: catalog.Deregistration{Node: "db1", CheckID: "tcp"},
+		})
 		time.Sleep(time.Second)
 		l.want("with the new definition", catalog.Passing, "db0")
 		l.quiet("when the old probes end", time.Minute)

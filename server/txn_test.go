@@ -21,7 +21,9 @@ import (
 func TestTransactionErrors(t *testing.T) {
 	s, st := servertest.OpenWithACLs(t, func(c *backend.Config) {})
 	servertest.Policy(t, s, "a", `key_prefix "a/" { policy = "write" }`)
-	token := servertest.Do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{Name: "a"}}}}).Token.SecretID
+	token := servertest.Do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{
+		ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{Name: "a"}}},
+	}).Token.SecretID
 	key := func(verb kv.Verb, name string) kv.Op { return kv.Op{KV: &kv.KeyOp{Verb: verb, Key: name}} }
 	servertest.Do(t, s, rpc.TxnApply, &rpc.TxnRequest{Target: servertest.By(servertest.Master), Ops: []kv.Op{key(kv.Set, "hidden"), key(kv.Set, "a/there")}})
 	for name, tt := range map[string]struct {

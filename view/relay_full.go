@@ -31,7 +31,7 @@ func (s *relaySession) startFull(sub *relaySubscription, a Ask) error {
 	return nil
 }
 
-// refusalFor returns what sub is told while the mirror is refused a copy. A subscriber whose token is not at fault keeps its own.
+// refusalFor returns the state for sub while the servers refuse the full copy. A subscriber with a good token keeps its copy.
 func (f *fullCopy) refusalFor(sub *relaySubscription) FullState {
 	if f.state == FullToken && sub.hasOtherToken() {
 		return FullWaiting

@@ -35,7 +35,9 @@ func TestFirstTokens(t *testing.T) {
 		in.ACLWrite = servertest.Writing(servertest.Master)
 		servertest.Denied(t, s, rpc.ACLTokenDelete, in, fault.Invalid, "")
 	}
-	servertest.Denied(t, s, rpc.ACLPolicyDelete, &rpc.ACLDeleteRequest{ACLWrite: servertest.Writing(servertest.Master), ID: acl.ManagementID}, fault.Invalid, "builtin global-management")
+	servertest.Denied(t, s, rpc.ACLPolicyDelete, &rpc.ACLDeleteRequest{
+		ACLWrite: servertest.Writing(servertest.Master), ID: acl.ManagementID,
+	}, fault.Invalid, "builtin global-management")
 }
 
 // TestInitialTokenInTime checks that a client which uses the initial management token as soon
@@ -78,7 +80,9 @@ func TestBootstrapOnceAndAgain(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	s, _ := servertest.OpenWithACLs(t, func(*backend.Config) {})
 	reader := servertest.Policy(t, s, "reader", `acl = "read"`)
-	token := servertest.Do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{Name: "reader"}}}}).Token
+	token := servertest.Do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{
+		ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{Name: "reader"}}},
+	}).Token
 	anonymous := "anonymous token lacks permission 'acl:read'. The anonymous token is used implicitly when a request does not specify a token."
 	servertest.Denied(t, s, rpc.ACLTokenList, &rpc.ACLTokenListRequest{}, fault.Denied, anonymous)
 	servertest.Denied(t, s, rpc.ACLRoleList, &rpc.ACLListRequest{}, fault.Denied, anonymous)
@@ -96,8 +100,11 @@ func TestRefusals(t *testing.T) {
 		t.Error("the token cannot read itself")
 	}
 	servertest.Do(t, s, rpc.ACLPolicyDelete, &rpc.ACLDeleteRequest{ACLWrite: servertest.Writing(servertest.Master), ID: reader.ID})
-	servertest.Denied(t, s, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: servertest.Asking(token.SecretID)}, fault.Denied, "lacks permission 'acl:read'")
-	if left := servertest.Do(t, s, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: servertest.Asking(servertest.Master), Accessor: token.AccessorID}); len(left.Token.Policies) != 0 {
+	servertest.Denied(t, s, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: servertest.Asking(token.SecretID)},
+		fault.Denied, "lacks permission 'acl:read'")
+	left := servertest.Do(t, s, rpc.ACLTokenGet,
+		&rpc.ACLTokenGetRequest{ReadOptions: servertest.Asking(servertest.Master), Accessor: token.AccessorID})
+	if len(left.Token.Policies) != 0 {
 		t.Errorf("a link to a deleted policy is returned: %+v", left.Token.Policies)
 	}
 	servertest.Do(t, s, rpc.ACLTokenDelete, &rpc.ACLDeleteRequest{ACLWrite: servertest.Writing(servertest.Master), ID: token.AccessorID})
@@ -109,7 +116,9 @@ func TestRefusals(t *testing.T) {
 func TestTokenRevokedDuringBlockingQuery(t *testing.T) {
 	s, _ := servertest.OpenWithACLs(t, func(*backend.Config) {})
 	servertest.Policy(t, s, "reader", `acl = "read"`)
-	token := servertest.Do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{Name: "reader"}}}}).Token
+	token := servertest.Do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{
+		ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{Name: "reader"}}},
+	}).Token
 	in := &rpc.ACLListRequest{ReadOptions: servertest.Asking(token.SecretID)}
 	in.MinIndex = servertest.Do(t, s, rpc.ACLPolicyList, in).Index
 	ended := make(chan error, 1)
@@ -161,7 +170,8 @@ func TestTokenRules(t *testing.T) {
 		"change expiration time":    {Local: true, ExpirationTime: &soon},
 	} {
 		set.AccessorID = made.AccessorID
-		servertest.Denied(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: set, Update: true}, fault.Invalid, text)
+		servertest.Denied(t, s, rpc.ACLTokenSet,
+			&rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: set, Update: true}, fault.Invalid, text)
 	}
 	changed := servertest.Do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Update: true,
 		Set: acl.Token{AccessorID: made.AccessorID, Description: "e", Local: true}}).Token
@@ -169,7 +179,8 @@ func TestTokenRules(t *testing.T) {
 		changed.CreateIndex != made.CreateIndex || changed.ExpirationTime == nil {
 		t.Errorf("changed: %+v", changed)
 	}
-	twin := servertest.Do(t, s, rpc.ACLTokenClone, &rpc.ACLTokenCloneRequest{ACLWrite: servertest.Writing(servertest.Master), Accessor: made.AccessorID, Description: "twin"}).Token
+	twin := servertest.Do(t, s, rpc.ACLTokenClone,
+		&rpc.ACLTokenCloneRequest{ACLWrite: servertest.Writing(servertest.Master), Accessor: made.AccessorID, Description: "twin"}).Token
 	if twin.SecretID == made.SecretID || twin.AccessorID == made.AccessorID || twin.Description != "twin" || !twin.Local {
 		t.Errorf("twin: %+v", twin)
 	}
@@ -192,17 +203,24 @@ func TestPoliciesAndRoles(t *testing.T) {
 			t.Errorf("%v, want %s", err, text)
 		}
 	}
-	r := servertest.Do(t, s, rpc.ACLRoleSet, &rpc.ACLRoleSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Role{Name: "r", Policies: []acl.Link{{ID: p.ID}}}}).Role
-	servertest.Do(t, s, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Policy{ID: p.ID, Name: "renamed", Rules: p.Rules}})
+	r := servertest.Do(t, s, rpc.ACLRoleSet, &rpc.ACLRoleSetRequest{
+		ACLWrite: servertest.Writing(servertest.Master), Set: acl.Role{Name: "r", Policies: []acl.Link{{ID: p.ID}}},
+	}).Role
+	servertest.Do(t, s, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{
+		ACLWrite: servertest.Writing(servertest.Master), Set: acl.Policy{ID: p.ID, Name: "renamed", Rules: p.Rules},
+	})
 	seen := servertest.Do(t, s, rpc.ACLRoleGet, &rpc.ACLGetRequest{ReadOptions: servertest.Asking(servertest.Master), Name: "R"}).Role
 	if seen.ID != r.ID || seen.Policies[0].Name != "renamed" {
 		t.Errorf("role: %+v", seen)
 	}
-	if of := servertest.Do(t, s, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: servertest.Asking(servertest.Master), Policy: acl.ManagementID}).Roles; len(of) != 0 {
+	of := servertest.Do(t, s, rpc.ACLRoleList,
+		&rpc.ACLListRequest{ReadOptions: servertest.Asking(servertest.Master), Policy: acl.ManagementID}).Roles
+	if len(of) != 0 {
 		t.Errorf("roles of another policy: %+v", of)
 	}
-	token := servertest.Do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Roles: []acl.Link{{Name: "r"}},
-		ServiceIdentities: []acl.ServiceIdentity{{ServiceName: "web"}}}}).Token
+	token := servertest.Do(t, s, rpc.ACLTokenSet,
+		&rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Roles: []acl.Link{{Name: "r"}},
+			ServiceIdentities: []acl.ServiceIdentity{{ServiceName: "web"}}}}).Token
 	got := servertest.Do(t, s, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: servertest.Asking(token.SecretID), Expanded: true})
 	if len(got.Expanded.Policies) != 2 || len(got.Expanded.Roles) != 1 {
 		t.Errorf("expanded: %+v", got.Expanded)
@@ -222,7 +240,8 @@ func TestPoliciesAndRoles(t *testing.T) {
 	servertest.Do(t, s, rpc.ACLRoleDelete, &rpc.ACLDeleteRequest{ACLWrite: servertest.Writing(servertest.Master), ID: r.ID})
 	servertest.Denied(t, s, rpc.ACLPermitted,
 		&rpc.ACLPermittedRequest{Target: servertest.By(token.SecretID), Resource: acl.Key, Name: "x", Access: acl.Read}, fault.Denied, "key:read")
-	servertest.Denied(t, s, rpc.ACLRoleDelete, &rpc.ACLDeleteRequest{ACLWrite: servertest.Writing(servertest.Master), ID: r.ID}, fault.NotFound, "Cannot find role to delete")
+	servertest.Denied(t, s, rpc.ACLRoleDelete, &rpc.ACLDeleteRequest{ACLWrite: servertest.Writing(servertest.Master), ID: r.ID},
+		fault.NotFound, "Cannot find role to delete")
 }
 
 // TestTokenExpires checks that a token stops working when it expires, and is deleted soon
@@ -274,5 +293,7 @@ func TestACLsOfPrimary(t *testing.T) {
 		st.State().ACLs(nil).FindPolicy(p.ID) != nil {
 		t.Error("the policy was written in the wrong datacenter")
 	}
-	servertest.Denied(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: rpc.ACLWrite{Target: servertest.By(servertest.Master), Forwarding: rpc.Forwarding{Forwarded: true}}}, fault.Invalid, "primary_datacenter")
+	servertest.Denied(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{
+		ACLWrite: rpc.ACLWrite{Target: servertest.By(servertest.Master), Forwarding: rpc.Forwarding{Forwarded: true}},
+	}, fault.Invalid, "primary_datacenter")
 }

@@ -184,7 +184,8 @@ func (r release3) Call(ctx context.Context, method string, in, out any) error {
 func TestOldPrimaryDoesNotDropEverywhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		primary, st := servertest.Open(t, true, time.Second)
-		s, _, _ := servertest.BesideServerOf(t, capability.Latest, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: release3{primary}})
+		s, _, _ := servertest.BesideServerOf(t, capability.Latest, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"},
+			server.Deps{Remote: release3{primary}})
 		in := &rpc.ConfigApplyRequest{Put: servertest.Entry(t, `{"Kind":"traffic-policy","Name":"*","Failover":["dc2"],"Everywhere":true}`)}
 		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, in)
 		if !strings.Contains(fmt.Sprint(configentry.ExplainOldServer(err)), "before 0.4.0") || stored(st) != nil {

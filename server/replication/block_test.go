@@ -63,7 +63,8 @@ func TestBlockOfUnseenToken(t *testing.T) {
 				return err
 			},
 		} {
-			token := servertest.Do(t, f.first, rpc.ACLTokenClone, &rpc.ACLTokenCloneRequest{ACLWrite: servertest.Writing(servertest.Master), Accessor: f.token.AccessorID}).Token
+			token := servertest.Do(t, f.first, rpc.ACLTokenClone,
+				&rpc.ACLTokenCloneRequest{ACLWrite: servertest.Writing(servertest.Master), Accessor: f.token.AccessorID}).Token
 			servertest.Do(t, f.secondary, rpc.ACLBlock, blocking(servertest.Master, token.AccessorID))
 			if err := use(token.SecretID); !errors.Is(err, fault.Denied) {
 				t.Errorf("the first use of the token: %v", err)

@@ -63,7 +63,9 @@ func TestSwappedNames(t *testing.T) {
 				t.Errorf("role %s is %+v, want %s", was, r, name)
 			}
 		}
-		if out := servertest.Do(t, copied, rpc.ACLReplication, &rpc.ACLReplicationRequest{Target: rpc.Target{Token: servertest.Master}}); out.LastSuccess.Before(out.LastError) {
+		out := servertest.Do(t, copied, rpc.ACLReplication,
+			&rpc.ACLReplicationRequest{Target: rpc.Target{Token: servertest.Master}})
+		if out.LastSuccess.Before(out.LastError) {
 			t.Errorf("it says %+v", out)
 		}
 	})

@@ -153,7 +153,8 @@ func TestKeysAreCopied(t *testing.T) {
 			return servertest.Do(t, one, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: p}).Policy
 		}
 		id := grant("", "write").ID
-		token := servertest.Do(t, one, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{ID: id}}}})
+		token := servertest.Do(t, one, rpc.ACLTokenSet,
+			&rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Token{Policies: []acl.Link{{ID: id}}}})
 		link := callLog{one, rpc.TSIGList.Name, make(chan struct{}, 100)}
 		two, st := servertest.OpenAs(t, true, 5*time.Second, func(c *backend.Config, d *server.Deps) {
 			c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", link

@@ -237,7 +237,9 @@ func TestFetchZone(t *testing.T) {
 		if _, _, err := rpc.FetchZone(t.Context(), s, rpc.ReadOptions{}, "example.", nil); !errors.Is(err, fault.NotFound) {
 			t.Errorf("missing zone: %v", err)
 		}
-		for _, bad := range []rpc.ZoneFetchRequest{{Zone: servertest.CorpZone, Part: -1}, {Zone: servertest.CorpZone, Part: 1 << 30}, {Zone: servertest.CorpZone, Want: 2}} {
+		for _, bad := range []rpc.ZoneFetchRequest{
+			{Zone: servertest.CorpZone, Part: -1}, {Zone: servertest.CorpZone, Part: 1 << 30}, {Zone: servertest.CorpZone, Want: 2},
+		} {
 			if _, err := rpc.Call(t.Context(), s, rpc.ZoneFetch, &bad); !errors.Is(err, fault.Conflict) {
 				t.Errorf("%+v: %v", bad, err)
 			}

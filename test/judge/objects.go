@@ -244,7 +244,7 @@ func objectKinds() []*objectKind {
 	}
 }
 
-// genericKind returns the entry for one of notes.Kinds. These stand for all generic kinds.
+// genericKind returns the entry for one of notes.Kinds. All generic kinds share the code that these test.
 func genericKind(name, kind string, s scope) *objectKind {
 	return &objectKind{
 		name: name, scope: s, part: kind, objects: 4,

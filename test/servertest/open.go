@@ -84,7 +84,7 @@ func OpenWithACLs(t *testing.T, change func(*backend.Config)) (*server.Server, *
 	return s, st
 }
 
-// OpenGuarded opens dc1 under the default policy deny.
+// OpenGuarded opens dc1 under the default policy deny. Call it in fake time.
 func OpenGuarded(t *testing.T, change func(*server.Deps)) (*server.Server, *store.Store) {
 	s, st := OpenAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
 		c.ACL.Enabled, c.ACL.InitialManagement = true, ZonesRoot

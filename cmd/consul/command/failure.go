@@ -30,7 +30,7 @@ func Exit(code int) error {
 // WithCode returns an error with the message of err and another exit code.
 func WithCode(code int, err error) error { return failure{failureOf(err).text, code} }
 
-// AdviseNoLeader adds a line with the next steps to err if it says that there is no leader.
+// AdviseNoLeader appends the next steps to an error that reports a missing leader.
 func AdviseNoLeader(err error) error {
 	f := failureOf(err)
 	if strings.Contains(f.text, "No cluster leader") {
