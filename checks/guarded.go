@@ -13,20 +13,20 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
-	"consul.internal/model/external"
+	"consul.internal/model/extcheck"
 )
 
 // Guarded runs a task whose author is not trusted, once and within its timeout. Judge is asked for each address before anything
 // is sent to it. The probe presents no client certificate, and its output repeats nothing that the target has sent as data.
-func Guarded(ctx context.Context, task *external.Task, judge func(netip.AddrPort) error) external.Result {
+func Guarded(ctx context.Context, task *extcheck.Task, judge func(netip.AddrPort) error) extcheck.Result {
 	if err := task.Validate(); err != nil {
-		return external.Result{Output: err.Error()}
+		return extcheck.Result{Output: err.Error()}
 	}
 	ctx, cancel := context.WithTimeout(ctx, task.Timeout())
 	defer cancel()
 	g := &guardedDialer{judge: judge}
 	n := network{dial: g.dial, tls: func() *tls.Config { return new(tls.Config) }}
-	var r external.Result
+	var r extcheck.Result
 	switch d := task.Check(); {
 	case task.Ping != "":
 		r.Status, r.Output = pingProbe(task.Ping, n)(ctx)
@@ -45,9 +45,9 @@ func Guarded(ctx context.Context, task *external.Task, judge func(netip.AddrPort
 	case refusal == nil:
 		return r
 	case g.connected.Load(): // the target has answered, so it must not keep its status as if nobody had asked
-		return external.Result{Status: catalog.Critical, Output: "The target redirects to a refused address: " + (*refusal).Error()}
+		return extcheck.Result{Status: catalog.Critical, Output: "The target redirects to a refused address: " + (*refusal).Error()}
 	default:
-		return external.Result{Output: (*refusal).Error()}
+		return extcheck.Result{Output: (*refusal).Error()}
 	}
 }
 
@@ -86,14 +86,14 @@ func (g *guardedDialer) dial(ctx context.Context, network, addr string) (net.Con
 }
 
 // quiet runs a probe whose errors can quote the target, and replaces them.
-func (g *guardedDialer) quiet(ctx context.Context, p probe, failed string) external.Result {
+func (g *guardedDialer) quiet(ctx context.Context, p probe, failed string) extcheck.Result {
 	status, output := p(ctx)
 	if err := g.failure.Load(); status != catalog.Passing && err != nil {
 		output = (*err).Error()
 	} else if status != catalog.Passing {
 		output = failed
 	}
-	return external.Result{Status: status, Output: output}
+	return extcheck.Result{Status: status, Output: output}
 }
 
 // quietHTTP runs an HTTP check, and reports only the code of the response. The errors of net/http can quote a reply, or the

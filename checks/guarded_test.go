@@ -13,10 +13,10 @@ import (
 	"testing"
 
 	"consul.internal/model/catalog"
-	"consul.internal/model/external"
+	"consul.internal/model/extcheck"
 )
 
-// onlyTo replaces external.Guard, which refuses all of loopback.
+// onlyTo replaces extcheck.Guard, which refuses all of loopback.
 func onlyTo(addrs ...net.Addr) func(netip.AddrPort) error {
 	return func(to netip.AddrPort) error {
 		for _, addr := range addrs {
@@ -38,7 +38,7 @@ func TestGuardedSendsNothingToRefusedAddresses(t *testing.T) {
 	defer redirecting.Close()
 	addr := refused.Listener.Addr().String()
 	_, port, _ := net.SplitHostPort(addr)
-	for _, task := range []external.Task{
+	for _, task := range []extcheck.Task{
 		{Ping: "127.0.0.1"},
 		{Definition: catalog.CheckDefinition{TCP: addr}},
 		{Definition: catalog.CheckDefinition{TCP: "localhost:" + port, TCPUseTLS: true}},
@@ -48,15 +48,15 @@ func TestGuardedSendsNothingToRefusedAddresses(t *testing.T) {
 		{Definition: catalog.CheckDefinition{HTTP: refused.URL}},
 		{Definition: catalog.CheckDefinition{HTTP: "https://" + addr}},
 	} {
-		if r := Guarded(t.Context(), &task, onlyTo(redirecting.Listener.Addr())); r != (external.Result{Output: "refused by the test"}) {
+		if r := Guarded(t.Context(), &task, onlyTo(redirecting.Listener.Addr())); r != (extcheck.Result{Output: "refused by the test"}) {
 			t.Errorf("%+v: %+v", task, r)
 		}
 	}
-	redirected := &external.Task{Definition: catalog.CheckDefinition{HTTP: redirecting.URL}}
+	redirected := &extcheck.Task{Definition: catalog.CheckDefinition{HTTP: redirecting.URL}}
 	if r := Guarded(t.Context(), redirected, onlyTo(redirecting.Listener.Addr())); r.Status != catalog.Critical {
 		t.Errorf("a redirect to a refused address: %+v", r)
 	}
-	post := &external.Task{Definition: catalog.CheckDefinition{HTTP: refused.URL, Method: http.MethodPost}}
+	post := &extcheck.Task{Definition: catalog.CheckDefinition{HTTP: refused.URL, Method: http.MethodPost}}
 	if r := Guarded(t.Context(), post, onlyTo(refused.Listener.Addr())); r.Status != "" {
 		t.Errorf("POST: %+v", r)
 	}
@@ -98,7 +98,7 @@ func TestGuardedOutputQuotesNoReply(t *testing.T) {
 		{catalog.CheckDefinition{H2PING: addr.String()}, catalog.Critical},
 		{catalog.CheckDefinition{TCP: addr.String()}, catalog.Passing},
 	} {
-		r := Guarded(t.Context(), &external.Task{Definition: c.d}, onlyTo(addr))
+		r := Guarded(t.Context(), &extcheck.Task{Definition: c.d}, onlyTo(addr))
 		if r.Status != c.want || r.Output == "" || strings.Contains(r.Output, secret) {
 			t.Errorf("%+v: %+v, want %s", c.d, r, c.want)
 		}
@@ -115,7 +115,7 @@ func TestURLStaysSecret(t *testing.T) {
 	}))
 	defer s.Close()
 	for _, credentials := range []string{"monitor:s3cret", "s3cret", "s3cret:", "monitor:a%40s3cret", "monitor:a@s3cret"} {
-		task := &external.Task{Definition: catalog.CheckDefinition{HTTP: "http://" + credentials + "@" + s.Listener.Addr().String() + "/?a=@"}}
+		task := &extcheck.Task{Definition: catalog.CheckDefinition{HTTP: "http://" + credentials + "@" + s.Listener.Addr().String() + "/?a=@"}}
 		r := Guarded(t.Context(), task, onlyTo(s.Listener.Addr()))
 		d := task.Check()
 		_, own := withoutSecrets(d, httpProbe(d, &http.Client{CheckRedirect: redirects(d)}, 100))(t.Context())
@@ -125,7 +125,7 @@ func TestURLStaysSecret(t *testing.T) {
 		}
 	}
 	for _, url := range []string{"http://u:s3cret%zz@db/", "http://u:s3cret/x@db/", "ftp://u:s3cret@db/", "http://db:0/?s3cret", "http://d b/?s3cret"} {
-		r := Guarded(t.Context(), &external.Task{Definition: catalog.CheckDefinition{HTTP: url}}, onlyTo())
+		r := Guarded(t.Context(), &extcheck.Task{Definition: catalog.CheckDefinition{HTTP: url}}, onlyTo())
 		if !strings.Contains(r.Output, "HTTP") || strings.Contains(r.Output, "s3cret") {
 			t.Errorf("%s: %s", url, r.Output)
 		}
@@ -141,7 +141,7 @@ func TestGuardedVerifiesAndPresentsNoCertificate(t *testing.T) {
 	s.TLS = &tls.Config{ClientAuth: tls.RequestClientCert}
 	s.StartTLS()
 	defer s.Close()
-	task := &external.Task{Definition: catalog.CheckDefinition{HTTP: s.URL}}
+	task := &extcheck.Task{Definition: catalog.CheckDefinition{HTTP: s.URL}}
 	if r := Guarded(t.Context(), task, onlyTo(s.Listener.Addr())); r.Status != catalog.Critical || !strings.Contains(r.Output, "certificate") {
 		t.Errorf("with an unknown authority: %+v", r)
 	}
@@ -153,7 +153,7 @@ func TestGuardedVerifiesAndPresentsNoCertificate(t *testing.T) {
 
 func TestGuardedPing(t *testing.T) {
 	allowed := onlyTo(net.UDPAddrFromAddrPort(netip.MustParseAddrPort("127.0.0.1:" + unusedPort)))
-	if r := Guarded(t.Context(), &external.Task{Ping: "127.0.0.1"}, allowed); r.Status != catalog.Passing {
+	if r := Guarded(t.Context(), &extcheck.Task{Ping: "127.0.0.1"}, allowed); r.Status != catalog.Passing {
 		t.Errorf("%+v", r)
 	}
 }

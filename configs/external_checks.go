@@ -4,7 +4,7 @@ import (
 	"net/netip"
 
 	"consul.internal/agent/checker"
-	"consul.internal/model/external"
+	"consul.internal/model/extcheck"
 )
 
 type externalChecksFile struct {
@@ -28,7 +28,7 @@ func (r *resolver) externalChecks() checker.Config {
 		r.warnf("external_checks.token", "external_checks.token has no effect without acl.enabled")
 	}
 	for _, network := range cfg.Allow {
-		if kind := external.AlwaysRefused(network.Addr()); kind != "" && external.AlwaysRefused(lastOf(network)) == kind {
+		if kind := extcheck.AlwaysRefused(network.Addr()); kind != "" && extcheck.AlwaysRefused(lastOf(network)) == kind {
 			r.warnf("external_checks.allow", "%s in external_checks.allow has no effect: checkers never connect to %s", network, kind)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/query"
@@ -135,9 +135,9 @@ func (s *sites) ask(key, name string) (string, time.Duration) {
 			addrs = append(addrs, i.Node.Address)
 		}
 	} else {
-		opt := zone.Options{Execute: d.Execute, Datacenters: d.Datacenters, Far: d.Far, Joining: d.Joining, LocalTimeout: 100 * time.Millisecond}
+		opt := authdns.Options{Execute: d.Execute, Datacenters: d.Datacenters, Far: d.Far, Joining: d.Joining, LocalTimeout: 100 * time.Millisecond}
 		opt.Domain, opt.Datacenter = "consul.", "dc"+key[:1]
-		z := zone.New(opt, d.Names(), func(int, func(i, j int)) {})
+		z := authdns.New(opt, d.Names(), func(int, func(i, j int)) {})
 		ctx, cancel := context.WithTimeout(s.t.Context(), 500*time.Millisecond)
 		defer cancel()
 		if !dns.IsFqdn(name) {

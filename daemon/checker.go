@@ -8,7 +8,7 @@ import (
 	"consul.internal/agent/checker"
 	"consul.internal/checks"
 	"consul.internal/model/catalog"
-	"consul.internal/model/external"
+	"consul.internal/model/extcheck"
 )
 
 // openChecker makes this agent run external checks, if its configuration says so.
@@ -24,8 +24,8 @@ func (d *Daemon) openChecker(life context.Context) error {
 	c := checker.New(checker.Deps{
 		Node: d.settings.Node.Name, Caller: d.caller, Logger: d.log.Named("checker"), Metrics: d.opts.Metrics,
 		Token: func() string { return cmp.Or(d.latest.Load().ExternalChecks.Token, d.tokens.Agent()) },
-		Run: func(ctx context.Context, task *external.Task) external.Result {
-			guard := external.Guard{Allow: d.latest.Load().ExternalChecks.Allow, IsAgent: agents.Has}
+		Run: func(ctx context.Context, task *extcheck.Task) extcheck.Result {
+			guard := extcheck.Guard{Allow: d.latest.Load().ExternalChecks.Allow, IsAgent: agents.Has}
 			return checks.Guarded(ctx, task, guard.Judge)
 		},
 	})

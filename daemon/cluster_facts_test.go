@@ -12,7 +12,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/agent"
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/gossip"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
@@ -25,7 +25,7 @@ const queryTimeout = 100 * time.Millisecond
 // dig resolves a name at an agent as its DNS server does. It returns the response code,
 // "stale" if the answer is marked so, and the types and data of the records.
 func (c *cluster) dig(n *labNode, name string, qtype uint16) string {
-	z := zone.New(zone.Options{Settings: zone.Settings{Domain: "consul.", Datacenter: "dc1"}}, n.d.Names(), func(int, func(i, j int)) {})
+	z := authdns.New(authdns.Options{Settings: authdns.Settings{Domain: "consul.", Datacenter: "dc1"}}, n.d.Names(), func(int, func(i, j int)) {})
 	ctx, cancel := context.WithTimeout(c.t.Context(), queryTimeout)
 	defer cancel()
 	r := z.Answer(ctx, z.Parse(dns.Fqdn(name)), qtype)

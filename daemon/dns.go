@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"consul.internal/dnsserver"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/browse"
 	"consul.internal/dnsserver/distances"
 	"consul.internal/dnsserver/transfer"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/version"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
@@ -33,7 +33,7 @@ func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 	})
 	d.wg.Go(func() { preloader.Run(ctx) })
 	deps.Virtual = preloader.Want
-	deps.Agent = zone.Agent{Node: d.settings.Node.Name, ID: d.nodeID}
+	deps.Agent = authdns.Agent{Node: d.settings.Node.Name, ID: d.nodeID}
 	if l := d.settings.Node.Locality; l != nil {
 		deps.Agent.Locality = *l
 	}

@@ -5,7 +5,7 @@ import (
 
 	"consul.internal/agent"
 	"consul.internal/agent/tokens"
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/httpapi/edge"
 	"consul.internal/lan"
 	"consul.internal/mesh/leaf"
@@ -21,7 +21,7 @@ import (
 // which open real sockets even if the agent runs in an in-memory network.
 
 func (d *Daemon) Caller() rpc.Caller           { return d.caller }
-func (d *Daemon) Names() zone.Source           { return d.views.all }
+func (d *Daemon) Names() authdns.Source        { return d.views.all }
 func (d *Daemon) Mirror() *view.Mirror         { return d.views.names }
 func (d *Daemon) AllViews() *datacenters.Views { return d.views.all }
 func (d *Daemon) Store() *store.Store          { return d.store }
@@ -33,17 +33,17 @@ func (d *Daemon) Pool() *lan.Pool              { return d.pools.LAN() }
 func (d *Daemon) WAN() *wan.Pool               { return d.pools.WAN() }
 
 // Execute runs a prepared query as the DNS server does.
-func (d *Daemon) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Result, error) {
+func (d *Daemon) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns.Result, error) {
 	return d.views.queries.Execute(ctx, ask)
 }
 
 // Datacenters lists the datacenters as the DNS server gets them.
 func (d *Daemon) Datacenters() []string { return d.pools.CurrentDatacenters(d.hasLeader())() }
 
-// Joining reports what zone.Options.Joining does.
+// Joining reports what authdns.Options.Joining does.
 func (d *Daemon) Joining() bool { return d.pools.Joining() }
 
-// Far reports what zone.Options.Far does.
+// Far reports what authdns.Options.Far does.
 func (d *Daemon) Far() bool { return d.views.names != nil && d.views.names.Far() }
 
 func (d *Daemon) ReloadUnchanged() error { return d.Reload(d.latest.Load()) }

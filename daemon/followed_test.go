@@ -16,7 +16,7 @@ import (
 
 	"consul.internal/agent"
 	"consul.internal/configs"
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
@@ -68,7 +68,7 @@ func bothNames(t *testing.T, test func(t *testing.T, dc string)) {
 func (n *labNode) ask(name string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 	defer cancel()
-	z := zone.New(zone.Options{Settings: zone.Settings{Domain: "consul.", Datacenter: "dc1"},
+	z := authdns.New(authdns.Options{Settings: authdns.Settings{Domain: "consul.", Datacenter: "dc1"},
 		Execute: n.d.Execute, Datacenters: n.d.Datacenters}, n.d.Names(), func(int, func(i, j int)) {})
 	r := z.Answer(ctx, z.Parse(name+".consul."), dns.TypeA)
 	var out []string

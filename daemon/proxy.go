@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"consul.internal/mesh/proxy"
-	"consul.internal/mesh/remote"
+	"consul.internal/mesh/proxyprocess"
 	"consul.internal/model/ca"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
@@ -15,8 +15,8 @@ import (
 
 // builtinProxy holds the mesh proxy that runs in the agent's process, or the feed of one that runs in its own.
 type builtinProxy struct {
-	proxy    *proxy.Proxy // nil unless connect.builtin_proxy is set
-	feed     *remote.Feed // nil unless connect.proxy_socket is set
+	proxy    *proxy.Proxy       // nil unless connect.builtin_proxy is set
+	feed     *proxyprocess.Feed // nil unless connect.proxy_socket is set
 	reporter proxy.Reporter
 	draining sync.Once
 }
@@ -39,8 +39,8 @@ func (d *Daemon) openProxy(ctx context.Context) error {
 	cfg.Node, cfg.NodeID, cfg.Locality = s.Node.Name, d.nodeID, s.Node.Locality
 	datacenters := d.pools.CurrentDatacenters(d.hasLeader())
 	if s.Connect.ProxySocket != "" {
-		d.newFeed(source, func() remote.Settings {
-			return remote.Settings{
+		d.newFeed(source, func() proxyprocess.Settings {
+			return proxyprocess.Settings{
 				Config: cfg, LogLevel: int8(d.log.Level()), Default: source.Default(),
 				Datacenters: datacenters(), Known: source.Datacenters(), Joining: d.pools.Joining(),
 			}
@@ -64,8 +64,8 @@ func (d *Daemon) openProxy(ctx context.Context) error {
 }
 
 // newFeed creates the feed for a proxy in another process.
-func (d *Daemon) newFeed(source *proxy.AgentSource, settings func() remote.Settings) {
-	d.feed = remote.NewFeed(d.settings.Connect.ProxySocket, remote.FeedDeps{
+func (d *Daemon) newFeed(source *proxy.AgentSource, settings func() proxyprocess.Settings) {
+	d.feed = proxyprocess.NewFeed(d.settings.Connect.ProxySocket, proxyprocess.FeedDeps{
 		Source: source, Document: d.views.all.Document, Settings: settings, Log: d.log.Named("proxy"), Metrics: d.opts.Metrics,
 		Roots: func(ctx context.Context) (*ca.Roots, error) {
 			roots, err := d.leaves.Roots(ctx, 0)

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/query"
 	"consul.internal/rpc"
@@ -16,7 +16,7 @@ import (
 // digQuery resolves the name of a prepared query as the DNS server does, with the same
 // timeout.
 func (n *labNode) digQuery(t *testing.T, name string) string {
-	z := zone.New(zone.Options{Settings: zone.Settings{Domain: "consul.", Datacenter: "dc1"}, Execute: n.d.Execute}, n.d.Names(), func(int, func(i, j int)) {})
+	z := authdns.New(authdns.Options{Settings: authdns.Settings{Domain: "consul.", Datacenter: "dc1"}, Execute: n.d.Execute}, n.d.Names(), func(int, func(i, j int)) {})
 	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 	defer cancel()
 	r := z.Answer(ctx, z.Parse(dns.Fqdn(name)), dns.TypeA)

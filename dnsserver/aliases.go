@@ -7,7 +7,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 )
 
@@ -23,7 +23,7 @@ const (
 )
 
 // complete adds to a the records of the name at which its CNAME records end, and the addresses of its SRV targets.
-func (s *Server) complete(a *zone.Reply, m *dns.Msg, name zone.Name, opt *dns.OPT, live *live, from client) {
+func (s *Server) complete(a *authdns.Reply, m *dns.Msg, name authdns.Name, opt *dns.OPT, live *live, from client) {
 	switch {
 	case a.Rcode != dns.RcodeSuccess || len(a.Answer) == 0:
 	case a.Own != nil && a.Own.Continue != "":
@@ -36,7 +36,7 @@ func (s *Server) complete(a *zone.Reply, m *dns.Msg, name zone.Name, opt *dns.OP
 }
 
 // failChain turns a into the reply for a chain whose end is not known.
-func failChain(a *zone.Reply, err error) {
+func failChain(a *authdns.Reply, err error) {
 	a.Rcode, a.Answer, a.Ns, a.Extra, a.Err = dns.RcodeServerFailure, nil, nil, nil, err
 }
 
@@ -49,7 +49,7 @@ func addressType(qtype uint16) uint16 {
 }
 
 // continueOwn follows the CNAME records of a user's zone.
-func (s *Server) continueOwn(a *zone.Reply, m *dns.Msg, opt *dns.OPT, live *live, from client) {
+func (s *Server) continueOwn(a *authdns.Reply, m *dns.Msg, opt *dns.OPT, live *live, from client) {
 	x, c := s.resolving(live, m, from), &chain{answer: a.Answer}
 	x.flattens = a.Own.Flatten != ""
 	x.query.DO = opt != nil && opt.Do() && !x.flattens
@@ -64,7 +64,7 @@ func (s *Server) continueOwn(a *zone.Reply, m *dns.Msg, opt *dns.OPT, live *live
 		a.Ns = slices.DeleteFunc(append(c.ns, c.proofs...), func(rr dns.RR) bool { return typeCovered(rr) != dns.TypeSOA && !isProof(rr) })
 	default:
 		at := max(slices.IndexFunc(c.answer, func(rr dns.RR) bool { return isAliasOf(rr, a.Own.Flatten) }), 0)
-		flat := zone.Flattened(c.answer[at:])
+		flat := authdns.Flattened(c.answer[at:])
 		if a.Answer = append(c.answer[:at], flat...); flat == nil {
 			a.Ns = a.Own.Denial // RFC 2308, section 3
 		}
@@ -73,10 +73,10 @@ func (s *Server) continueOwn(a *zone.Reply, m *dns.Msg, opt *dns.OPT, live *live
 
 // resolveHosts looks up the host names of services and nodes. A host name that does not exist leaves its CNAME record alone, as in
 // Consul. The addresses of SRV targets are optional, so their time is limited.
-func (s *Server) resolveHosts(a *zone.Reply, m *dns.Msg, name zone.Name, opt *dns.OPT, live *live, from client) {
+func (s *Server) resolveHosts(a *authdns.Reply, m *dns.Msg, name authdns.Name, opt *dns.OPT, live *live, from client) {
 	limit := maxExternal
 	if opt != nil {
-		limit = zone.RoomTCP(dns.TypeA).Answers
+		limit = authdns.RoomTCP(dns.TypeA).Answers
 	}
 	lookup := func(ctx context.Context, x *resolution, host string, qtype uint16) *chain {
 		c := new(chain)
@@ -84,7 +84,7 @@ func (s *Server) resolveHosts(a *zone.Reply, m *dns.Msg, name zone.Name, opt *dn
 		if x.follow(ctx, c, host, qtype); c.rcode != dns.RcodeSuccess {
 			c.answer = nil
 		}
-		c.answer = c.answer[:min(len(c.answer), max(limit, zone.CountAliases(c.answer)+1))]
+		c.answer = c.answer[:min(len(c.answer), max(limit, authdns.CountAliases(c.answer)+1))]
 		return c
 	}
 	switch qtype := addressType(m.Question[0].Qtype); qtype {
@@ -103,7 +103,7 @@ func (s *Server) resolveHosts(a *zone.Reply, m *dns.Msg, name zone.Name, opt *dn
 			failChain(a, c.err)
 			return
 		}
-		if name.Kind != zone.Node { // all records in a service answer use the service's TTL
+		if name.Kind != authdns.Node { // all records in a service answer use the service's TTL
 			setTTL(c.answer, a.Answer[at].Header().Ttl)
 		}
 		a.Answer, a.Stale = slices.Insert(a.Answer, at+1, c.answer...), a.Stale || c.stale
@@ -125,7 +125,7 @@ func (s *Server) resolveHosts(a *zone.Reply, m *dns.Msg, name zone.Name, opt *dn
 func (s *Server) shuffleGiven(answer []dns.RR, qtype uint16, opt *dns.OPT, live *live, from client) {
 	if !from.tcp {
 		size, _ := s.guards.sizeFor(&live.cfg.Guard, opt, from)
-		answer = answer[:min(len(answer), zone.RoomUDP(size, live.cfg.UDPAnswerLimit).Answers)]
+		answer = answer[:min(len(answer), authdns.RoomUDP(size, live.cfg.UDPAnswerLimit).Answers)]
 	}
 	var at []int
 	for i, rr := range answer {
@@ -137,7 +137,7 @@ func (s *Server) shuffleGiven(answer []dns.RR, qtype uint16, opt *dns.OPT, live 
 }
 
 // resolveTargets looks up the targets of SRV records that have no address in the answer.
-func (s *Server) resolveTargets(r *zone.Reply, live *live, lookup func(host string) []dns.RR) []dns.RR {
+func (s *Server) resolveTargets(r *authdns.Reply, live *live, lookup func(host string) []dns.RR) []dns.RR {
 	var targets []string
 	seen := map[string]bool{}
 	for _, rr := range r.Answer {

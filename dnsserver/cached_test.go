@@ -18,7 +18,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
@@ -249,7 +249,7 @@ func TestCachedPathsAgree(t *testing.T) {
 					got = both.answerSlow(req, make([]byte, udpBuffer), from)
 				}
 				synctest.Wait() // for a refresh
-				room := zone.PlainSize
+				room := authdns.PlainSize
 				if opt := m.IsEdns0(); opt != nil {
 					room = max(room, int(opt.UDPSize()))
 				}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/recurse"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/timeout"
 	"consul.internal/model/catalog"
@@ -67,15 +67,15 @@ func (s *Server) resolving(live *live, m *dns.Msg, from client) *resolution {
 }
 
 // hasServers reports whether a Via names any servers on this agent.
-func (s *Server) hasServers(via zone.Via) bool { return via.Zone != "" || s.recursor.On() }
+func (s *Server) hasServers(via authdns.Via) bool { return via.Zone != "" || s.recursor.On() }
 
 // mayAsk reports whether some servers may be asked for a client.
-func (s *Server) mayAsk(via zone.Via, from client) bool {
+func (s *Server) mayAsk(via authdns.Via, from client) bool {
 	return s.hasServers(via) && s.recursor.Allows(from.addr)
 }
 
 // leaves reports whether a reply of the zone leaves the name to other servers. Without the RD flag, this agent's own answer comes first.
-func leaves(name zone.Name, qtype uint16, a *zone.Reply, rd bool) bool {
+func leaves(name authdns.Name, qtype uint16, a *authdns.Reply, rd bool) bool {
 	if a.Outside {
 		return rd || !answersAlone(name, qtype, a)
 	}
@@ -83,26 +83,26 @@ func leaves(name zone.Name, qtype uint16, a *zone.Reply, rd bool) bool {
 }
 
 // answersAlone reports whether a client that gets no recursion gets this agent's part of a name, if there is one.
-func answersAlone(name zone.Name, qtype uint16, a *zone.Reply) bool {
+func answersAlone(name authdns.Name, qtype uint16, a *authdns.Reply) bool {
 	return a.Shared && (qtype == dns.TypeDS || name.Arpa)
 }
 
 // local returns the zone's reply for a name.
-func (x *resolution) local(ctx context.Context, name zone.Name, qtype uint16) zone.Reply {
+func (x *resolution) local(ctx context.Context, name authdns.Name, qtype uint16) authdns.Reply {
 	limited := timeout.After(ctx, x.live.cfg.Limits.RemoteTimeout)
 	defer limited.Cancel()
 	return x.live.zone.AnswerTo(limited, name, qtype, x.from.addr)
 }
 
-// alone is zone.Zone.AnswerAlone with a time limit.
-func (s *Server) alone(live *live, name zone.Name, qtype uint16) (zone.Reply, bool) {
+// alone is authdns.Zone.AnswerAlone with a time limit.
+func (s *Server) alone(live *live, name authdns.Name, qtype uint16) (authdns.Reply, bool) {
 	ctx := timeout.After(s.ctx, live.cfg.Limits.RemoteTimeout)
 	defer ctx.Cancel()
 	return live.zone.AnswerAlone(ctx, name, qtype)
 }
 
-// elsewhere is zone.Zone.Elsewhere with a time limit.
-func (s *Server) elsewhere(live *live, name string, qtype uint16) (zone.Via, bool) {
+// elsewhere is authdns.Zone.Elsewhere with a time limit.
+func (s *Server) elsewhere(live *live, name string, qtype uint16) (authdns.Via, bool) {
 	ctx := timeout.After(s.ctx, live.cfg.Limits.RemoteTimeout)
 	defer ctx.Cancel()
 	return live.zone.Elsewhere(ctx, live.zone.Parse(name), qtype)
@@ -125,7 +125,7 @@ func (x *resolution) follow(ctx context.Context, c *chain, target string, qtype 
 			x.from.trace.addOwn(x, target, qtype)
 			target = x.take(c, name, qtype, &a)
 		}
-		if zone.CountAliases(c.answer) > dnszone.MaxChain || target != "" && hasAlias(c.answer, target) {
+		if authdns.CountAliases(c.answer) > dnszone.MaxChain || target != "" && hasAlias(c.answer, target) {
 			c.fail(errLongChain)
 		}
 	}
@@ -133,7 +133,7 @@ func (x *resolution) follow(ctx context.Context, c *chain, target string, qtype 
 }
 
 // take adds a reply of the zone to c, and returns the name at which the chain goes on, or "".
-func (x *resolution) take(c *chain, name zone.Name, qtype uint16, a *zone.Reply) (next string) {
+func (x *resolution) take(c *chain, name authdns.Name, qtype uint16, a *authdns.Reply) (next string) {
 	if a.Err != nil {
 		c.fail(a.Err)
 		return ""
@@ -152,7 +152,7 @@ func (x *resolution) take(c *chain, name zone.Name, qtype uint16, a *zone.Reply)
 }
 
 // ask adds the answer of other servers to c, and returns the name at which the chain goes on, or "". a is the zone's reply for the name.
-func (x *resolution) ask(ctx context.Context, c *chain, name zone.Name, qtype uint16, a *zone.Reply) (next string) {
+func (x *resolution) ask(ctx context.Context, c *chain, name authdns.Name, qtype uint16, a *authdns.Reply) (next string) {
 	q := x.query
 	q.Question.Name, q.Question.Qtype, q.Route = name.Owner, qtype, x.route(ctx, a)
 	if x.lookups++; x.lookups > maxLookups {
@@ -196,14 +196,14 @@ func (x *resolution) ask(ctx context.Context, c *chain, name zone.Name, qtype ui
 }
 
 // goesTo reports whether a query for a name would go to some servers.
-func (x *resolution) goesTo(via zone.Via, name string, qtype uint16) bool {
+func (x *resolution) goesTo(via authdns.Via, name string, qtype uint16) bool {
 	other, ok := x.s.elsewhere(x.live, name, qtype)
 	return ok && other.Zone == via.Zone
 }
 
 // believed returns the records of an answer that belong to the chain of a name, and the name at which they end. cut says that this
 // name is for other servers, or for this agent. The name is "" for a loop.
-func (x *resolution) believed(answer []dns.RR, name string, qtype uint16, via zone.Via) (_ []dns.RR, end string, cut bool) {
+func (x *resolution) believed(answer []dns.RR, name string, qtype uint16, via authdns.Via) (_ []dns.RR, end string, cut bool) {
 	names := []string{name}
 	for follows(qtype) && !cut {
 		at := slices.IndexFunc(answer, func(rr dns.RR) bool { return isAliasOf(rr, name) })

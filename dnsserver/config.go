@@ -13,10 +13,10 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/transfer"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 )
@@ -30,8 +30,8 @@ type Config struct {
 	Limits   Limits
 	Transfer transfer.Config // zone transfers to secondaries; requires Deps.Transfer
 
-	zone.Settings `hcl:",inline"`
-	Sort          string `hcl:"sort" doc:"order of a service's instances: random, or near (lowest round-trip time first; local datacenter only)"`
+	authdns.Settings `hcl:",inline"`
+	Sort             string `hcl:"sort" doc:"order of a service's instances: random, or near (lowest round-trip time first; local datacenter only)"`
 
 	EnableTruncate     bool          `hcl:"enable_truncate" doc:"set the TC flag on truncated UDP answers"`
 	UDPAnswerLimit     int           `hcl:"udp_answer_limit" doc:"maximum number of records in a UDP answer without EDNS"`
@@ -41,7 +41,7 @@ type Config struct {
 	Recursion recurse.Config `hcl:",inline"` // for names outside the zone; disabled without upstreams
 	Guard     Guard          `hcl:",inline"`
 	Observe   observe.Config `hcl:",inline"`
-	Chaos     zone.Chaos     `hcl:",inline"`
+	Chaos     authdns.Chaos  `hcl:",inline"`
 }
 
 const (
@@ -50,7 +50,7 @@ const (
 )
 
 // SOA holds the timer values of the SOA record, in seconds.
-type SOA = zone.SOA
+type SOA = authdns.SOA
 
 // Limits bounds the resources that clients can use.
 type Limits struct {
@@ -72,7 +72,7 @@ const connParts = 16
 func DefaultConfig() Config {
 	return Config{
 		Addrs: []string{"127.0.0.1:8600"},
-		Settings: zone.Settings{
+		Settings: authdns.Settings{
 			Domain: "consul.", Datacenter: "dc1", NodeMetaTXT: true, SOA: SOA{Refresh: 3600, Retry: 600, Expire: 86400},
 		},
 		Sort:           sortRandom,
@@ -146,10 +146,10 @@ func (c *Config) Validate() error {
 	if c.MaxStale < 0 {
 		bad("dns_config.max_stale", "dns_config.max_stale: %v is negative; use 0 or more", c.MaxStale)
 	}
-	if err := zone.CheckLocalities(c.ClientLocalities); err != nil {
+	if err := authdns.CheckLocalities(c.ClientLocalities); err != nil {
 		bad("dns_config.client_localities", "dns_config.client_localities: %w", err)
 	}
-	if _, err := zone.New(c.options(), nil, nil).ParseForwardZones(); err != nil {
+	if _, err := authdns.New(c.options(), nil, nil).ParseForwardZones(); err != nil {
 		bad("dns_config.forward_zones", "dns_config.forward_zones: %w", err)
 	}
 	if c.Sort != sortRandom && c.Sort != sortNear {
@@ -187,7 +187,7 @@ func (c *Config) validateNames(bad func(key, format string, args ...any)) {
 	switch {
 	case alt == catalog.Fold(dns.Fqdn(strings.TrimPrefix(c.Domain, "."))):
 		bad("alt_domain", "alt_domain: %q is the same as domain; remove it", c.AltDomain)
-	case zone.IsKeyword(first):
+	case authdns.IsKeyword(first):
 		bad("alt_domain", "alt_domain: %q starts with %q, which is a keyword in DNS names; choose another", c.AltDomain, first)
 	case first == catalog.Fold(c.Datacenter):
 		bad("alt_domain", "alt_domain: %q starts with the name of the datacenter, which makes names below it ambiguous; "+
@@ -219,8 +219,8 @@ func validDatacenter(s string) bool {
 	return s != "" && catalog.ValidDNSLabel("x"+strings.ReplaceAll(s, "_", "-")+"x")
 }
 
-func (c *Config) options() zone.Options {
-	return zone.Options{Settings: c.Settings, Recursors: len(c.Recursion.Upstreams) > 0, LocalTimeout: c.Limits.QueryTimeout}
+func (c *Config) options() authdns.Options {
+	return authdns.Options{Settings: c.Settings, Recursors: len(c.Recursion.Upstreams) > 0, LocalTimeout: c.Limits.QueryTimeout}
 }
 
 // fixed returns an error listing the non-reloadable settings that differ between c and o, if any.

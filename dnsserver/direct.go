@@ -6,8 +6,8 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/observe"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/steer"
 )
 
@@ -25,7 +25,7 @@ func NewDirect(s *Server) Direct { return Direct{s: s} }
 func (d Direct) ClientAt(from netip.Addr) steer.Client { return d.s.live.Load().zone.ClientAt(from) }
 
 // Parse returns what a name means in the agent's domains.
-func (d Direct) Parse(name string) zone.Name { return d.s.live.Load().zone.Parse(dns.Fqdn(name)) }
+func (d Direct) Parse(name string) authdns.Name { return d.s.live.Load().zone.Parse(dns.Fqdn(name)) }
 
 // OnlyPassing returns dns_config.only_passing.
 func (d Direct) OnlyPassing() bool { return d.s.live.Load().cfg.OnlyPassing }

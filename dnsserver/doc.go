@@ -1,6 +1,6 @@
 // Package dnsserver answers DNS queries for the names in the catalog.
 //
-// Server reads and checks messages, package zone builds the records, and a zone.Source provides
+// Server reads and checks messages, package authdns builds the records, and a authdns.Source provides
 // the catalog. Answers come from memory. A query that needs data from another machine fails
 // with SERVFAIL when Limits.QueryTimeout or Limits.RemoteTimeout has passed.
 //

@@ -8,8 +8,8 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/prepared"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/view"
 )
 
@@ -113,7 +113,7 @@ func appendOPT(reply, query []byte) []byte {
 	if !ok {
 		return reply
 	}
-	size := max(binary.BigEndian.Uint16(query[at+2:]), zone.PlainSize)
+	size := max(binary.BigEndian.Uint16(query[at+2:]), authdns.PlainSize)
 	binary.BigEndian.PutUint16(reply[10:], 1)
 	reply = append(reply, 0, 0, byte(dns.TypeOPT))
 	reply = binary.BigEndian.AppendUint16(reply, size)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/steer"
@@ -20,10 +20,10 @@ var errUnsupported = fault.Newf(fault.Invalid, "this DNS answer cannot be cached
 
 // encode packs an answer in the shape that fits it, and verifies the result against the DNS
 // library. The flag literal says that a target is an instance's host name, which keeps its case.
-func (p *packer) encode(name zone.Name, a *zone.Reply, literal bool) (answer fastpath.Answer, ok bool) {
+func (p *packer) encode(name authdns.Name, a *authdns.Reply, literal bool) (answer fastpath.Answer, ok bool) {
 	var err error
 	kind := name.Kind
-	several := kind == zone.Service && len(a.Answer) > 1
+	several := kind == authdns.Service && len(a.Answer) > 1
 	switch {
 	case a.Draw != nil && len(a.Answer) > 0: // a name of RFC 2782 has a draw, but no addresses
 		answer, err = p.drawn(a)
@@ -32,11 +32,11 @@ func (p *packer) encode(name zone.Name, a *zone.Reply, literal bool) (answer fas
 		return nil, false // each reply omits a different set of records
 	case several && p.live.cfg.Sort == sortNear:
 		return nil, false // the order depends on more than the service
-	case kind == zone.Service && !p.fair(a):
+	case kind == authdns.Service && !p.fair(a):
 		return nil, false
-	case kind == zone.Service && p.q.Type == dns.TypeSRV && len(a.Answer) > 0:
+	case kind == authdns.Service && p.q.Type == dns.TypeSRV && len(a.Answer) > 0:
 		answer, err = p.targets(a)
-	case kind == zone.Service && (p.q.Type == dns.TypeA || p.q.Type == dns.TypeAAAA) && p.uniform(a):
+	case kind == authdns.Service && (p.q.Type == dns.TypeA || p.q.Type == dns.TypeAAAA) && p.uniform(a):
 		answer, err = p.addresses(a)
 	case several:
 		return nil, false
@@ -80,7 +80,7 @@ func numbered(addrs []netip.Addr) []int {
 }
 
 // fair reports whether a shuffle of a service's records or instances gives each instance the same chance as the slow path does.
-func (p *packer) fair(a *zone.Reply) bool {
+func (p *packer) fair(a *authdns.Reply) bool {
 	c, srv := &a.Choice, p.q.Type == dns.TypeSRV
 	limited := func(t steer.Target) bool { return len(t.Instances) > p.live.cfg.ARecordLimit }
 	switch {
@@ -99,7 +99,7 @@ func (p *packer) fair(a *zone.Reply) bool {
 }
 
 // instancesOf returns the number of instances that a reply is made from.
-func instancesOf(a *zone.Reply) (n int) {
+func instancesOf(a *authdns.Reply) (n int) {
 	for _, t := range a.Choice.Used {
 		n += len(t.Instances)
 	}
@@ -107,14 +107,14 @@ func instancesOf(a *zone.Reply) (n int) {
 }
 
 // repeatsDomain reports whether the case of the query name affects a reply only in the way that Answer.SetDomain describes.
-func repeatsDomain(name zone.Name, a *zone.Reply, literal bool) bool {
+func repeatsDomain(name authdns.Name, a *authdns.Reply, literal bool) bool {
 	if name.Arpa || a.Own != nil {
 		return false
 	}
 	if len(a.Answer) == 0 {
 		return len(a.Ns) == 1 && len(a.Extra) == 0
 	}
-	return name.Kind == zone.Service && !literal && !slices.ContainsFunc(a.Answer, func(rr dns.RR) bool {
+	return name.Kind == authdns.Service && !literal && !slices.ContainsFunc(a.Answer, func(rr dns.RR) bool {
 		srv, is := rr.(*dns.SRV)
 		return !is || !strings.HasSuffix(srv.Target, "."+name.Zone)
 	})
@@ -124,7 +124,7 @@ func repeatsDomain(name zone.Name, a *zone.Reply, literal bool) bool {
 const sample = 32
 
 // withAnswers returns a copy of the reply with some of its answers, and with their additional records in their order.
-func withAnswers(a *zone.Reply, answers []dns.RR) *zone.Reply {
+func withAnswers(a *authdns.Reply, answers []dns.RR) *authdns.Reply {
 	type set struct {
 		owner string
 		text  bool
@@ -148,12 +148,12 @@ func withAnswers(a *zone.Reply, answers []dns.RR) *zone.Reply {
 }
 
 // uniform reports whether the reply consists solely of answer records of the queried type.
-func (p *packer) uniform(a *zone.Reply) bool {
+func (p *packer) uniform(a *authdns.Reply) bool {
 	return len(a.Answer) > 0 && len(a.Ns) == 0 && len(a.Extra) == 0 &&
 		!slices.ContainsFunc(a.Answer, func(rr dns.RR) bool { return rr.Header().Rrtype != p.q.Type })
 }
 
-func (p *packer) addresses(a *zone.Reply) (fastpath.Answer, error) {
+func (p *packer) addresses(a *authdns.Reply) (fastpath.Answer, error) {
 	out, err := p.addressesOf(a.Answer)
 	if err != nil {
 		return nil, err
@@ -174,10 +174,10 @@ func (p *packer) addressesOf(records []dns.RR) (fastpath.Addresses, error) {
 }
 
 // drawn packs all address replies of a name with a traffic policy.
-func (p *packer) drawn(a *zone.Reply) (fastpath.Answer, error) {
+func (p *packer) drawn(a *authdns.Reply) (fastpath.Answer, error) {
 	d := a.Draw
 	// A nil record is an alias. The slow path draws differently among more instances than fit into a message.
-	if slices.Contains(d.Records, nil) || d.Lottery.Mode() == steer.InOrder || instancesOf(a) > zone.RoomTCP(p.q.Type).Answers {
+	if slices.Contains(d.Records, nil) || d.Lottery.Mode() == steer.InOrder || instancesOf(a) > authdns.RoomTCP(p.q.Type).Answers {
 		return nil, errUnsupported
 	}
 	out := fastpath.Drawn{Lottery: d.Lottery, Largest: cmp.Or(a.Choice.Policy.Traffic.AnswerCount(), len(d.Records))}
@@ -218,8 +218,8 @@ func packPlain(rr dns.RR) ([]byte, error) {
 }
 
 // targets packs an SRV answer that has addresses for all targets.
-func (p *packer) targets(a *zone.Reply) (fastpath.Answer, error) {
-	out := fastpath.Targets{Flags: fastpath.FlagAA, Name: p.q.Name(), MostExtra: zone.MaxExtra}
+func (p *packer) targets(a *authdns.Reply) (fastpath.Answer, error) {
+	out := fastpath.Targets{Flags: fastpath.FlagAA, Name: p.q.Name(), MostExtra: authdns.MaxExtra}
 	groups := map[string]int{"": fastpath.NoGroup} // index in out.Groups, keyed by name
 	folded := map[string]bool{}
 	var wire [256]byte
@@ -273,7 +273,7 @@ func (p *packer) targets(a *zone.Reply) (fastpath.Answer, error) {
 }
 
 // static packs an answer whose records have a fixed order.
-func (p *packer) static(a *zone.Reply) (fastpath.Answer, error) {
+func (p *packer) static(a *authdns.Reply) (fastpath.Answer, error) {
 	for _, rr := range a.Answer {
 		if rr.Header().Rrtype == dns.TypeCNAME {
 			return nil, errUnsupported // the slow path may resolve the CNAME through the recursors
@@ -283,7 +283,7 @@ func (p *packer) static(a *zone.Reply) (fastpath.Answer, error) {
 }
 
 // fixed is static for any records. If ofCatalog is set, each reply gets the catalog's present serial.
-func (p *packer) fixed(a *zone.Reply, ofCatalog bool) (fastpath.Answer, error) {
+func (p *packer) fixed(a *authdns.Reply, ofCatalog bool) (fastpath.Answer, error) {
 	m := p.message(a)
 	size := m.Len()
 	b, err := m.Pack()
@@ -323,7 +323,7 @@ func (p *packer) fixed(a *zone.Reply, ofCatalog bool) (fastpath.Answer, error) {
 
 // ownerOnly reports whether the records repeat no part of the query name, except as their owner. Such an
 // answer is valid however the query name is capitalized.
-func ownerOnly(qname []byte, a *zone.Reply) bool {
+func ownerOnly(qname []byte, a *authdns.Reply) bool {
 	for _, list := range [][]dns.RR{a.Answer, a.Ns, a.Extra} {
 		for _, rr := range list {
 			switch rr.Header().Rrtype {
@@ -347,7 +347,7 @@ func ownerOnly(qname []byte, a *zone.Reply) bool {
 func (p *packer) questionEnd() int { return headerLen + len(p.q.Name()) + 4 }
 
 // message returns the reply as the slow path would build it.
-func (p *packer) message(a *zone.Reply) *dns.Msg {
+func (p *packer) message(a *authdns.Reply) *dns.Msg {
 	m := &dns.Msg{Compress: true, Question: []dns.Question{{Name: p.name, Qtype: p.q.Type, Qclass: dns.ClassINET}}}
 	m.Response, m.Authoritative, m.Rcode = true, true, a.Rcode
 	m.Answer, m.Ns, m.Extra = a.Answer, a.Ns, a.Extra

@@ -10,7 +10,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
@@ -47,7 +47,7 @@ type Explanation struct {
 }
 
 // ExplainedView is an entry of the agent's view that was used for the answer.
-type ExplainedView = zone.Lookup
+type ExplainedView = authdns.Lookup
 
 // ExplainedInstance describes a service instance and why it was included in or omitted from
 // the answer.
@@ -96,7 +96,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	m.SetQuestion(name, t)
 	m.SetEdns0(explainedSize, false)
 	live := *s.live.Load()
-	seen := &zone.Pinned{Source: s.deps.Source, Datacenter: live.cfg.Datacenter}
+	seen := &authdns.Pinned{Source: s.deps.Source, Datacenter: live.cfg.Datacenter}
 	live.zone = live.zone.With(seen, unshuffled).Explaining(d.assumed.Locality, d.assumed.Policy) // keep the explanation deterministic
 	d.assumed.addClient(m.IsEdns0())
 	asked := new(stepTrace)
@@ -118,7 +118,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 			out.Targeted = append(out.Targeted, catalog.Fold(alias.Target))
 		}
 	}
-	if parsed.Kind != zone.Outside {
+	if parsed.Kind != authdns.Outside {
 		out.Datacenter = parsed.Datacenter
 		if !live.zone.Remote(parsed) && out.Datacenter == "" {
 			out.Datacenter = live.cfg.Datacenter
@@ -127,7 +127,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	x := s.resolving(&live, m, client{addr: from.Unmap()})
 	a := x.local(ctx, parsed, t)
 	left := leaves(parsed, t, &a, true) && s.mayAsk(a.Via, x.from)
-	_, zoneFailed := errors.AsType[*zone.ZoneError](a.Err)
+	_, zoneFailed := errors.AsType[*authdns.ZoneError](a.Err)
 	if !left && (a.Own != nil || zoneFailed || len(asked.steps) > 0) {
 		asked.steps = slices.Insert(asked.steps, 0, ExplainedStep{Name: name, Type: out.Type})
 	}
@@ -153,15 +153,15 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	return out, nil
 }
 
-// unshuffled is a zone.Shuffle that keeps the order.
+// unshuffled is a authdns.Shuffle that keeps the order.
 func unshuffled(int, func(i, j int)) {}
 
 // trace repeats the query against a recording source and adds the recorded lookups to out.
-func trace(ctx context.Context, live *live, seen *zone.Pinned, name zone.Name, qtype uint16,
+func trace(ctx context.Context, live *live, seen *authdns.Pinned, name authdns.Name, qtype uint16,
 	from netip.Addr, r *dns.Msg, out *Explanation) {
 	ctx, cancel := context.WithTimeout(ctx, live.cfg.Limits.RemoteTimeout)
 	defer cancel()
-	w := &zone.Tracer{Source: seen, Datacenter: live.cfg.Datacenter}
+	w := &authdns.Tracer{Source: seen, Datacenter: live.cfg.Datacenter}
 	z := live.zone.With(w, unshuffled)
 	a := z.AnswerTo(ctx, name, qtype, from)
 	out.Stale, out.Views = out.Stale || a.Stale, append(out.Views, w.Lookups...)
@@ -181,7 +181,7 @@ func trace(ctx context.Context, live *live, seen *zone.Pinned, name zone.Name, q
 		out.Kind, out.Label, out.Tag, out.Datacenter = name.Kind.String(), name.Label, name.Tag, cmp.Or(name.Datacenter, live.cfg.Datacenter)
 	}
 	out.PortName = name.PortName
-	if name.Kind == zone.Query {
+	if name.Kind == authdns.Query {
 		traceQuery(ctx, z, seen, name, qtype, from, r, &a, out)
 		return
 	}
@@ -194,7 +194,7 @@ func trace(ctx context.Context, live *live, seen *zone.Pinned, name zone.Name, q
 		traceSteering(ctx, z, seen, name, qtype, r, &a, out)
 		return
 	}
-	if name.Kind != zone.Service && !name.IsConnect() || w.FirstService == nil {
+	if name.Kind != authdns.Service && !name.IsConnect() || w.FirstService == nil {
 		return
 	}
 	if name.SelectsID(w.FirstService.Instances) {
@@ -209,8 +209,8 @@ func trace(ctx context.Context, live *live, seen *zone.Pinned, name zone.Name, q
 
 // traceQuery adds the result of a prepared query to out. The whole argument is the untruncated
 // form of the reply r.
-func traceQuery(ctx context.Context, z *zone.Zone, src zone.Source, name zone.Name, qtype uint16,
-	from netip.Addr, r *dns.Msg, whole *zone.Reply, out *Explanation) {
+func traceQuery(ctx context.Context, z *authdns.Zone, src authdns.Source, name authdns.Name, qtype uint16,
+	from netip.Addr, r *dns.Msg, whole *authdns.Reply, out *Explanation) {
 	res, err := z.Prepared(ctx, name, from)
 	instances, datacenter := res.Instances, catalog.Fold(res.Datacenter)
 	out.Targets = res.Reasons
@@ -238,7 +238,7 @@ func traceQuery(ctx context.Context, z *zone.Zone, src zone.Source, name zone.Na
 }
 
 // explainedFor is like ExplainedOf, but has the port that the name asks for.
-func explainedFor(name zone.Name, i *catalog.Instance) ExplainedInstance {
+func explainedFor(name authdns.Name, i *catalog.Instance) ExplainedInstance {
 	e := ExplainedOf(i)
 	e.Port = cmp.Or(i.Service.Ports.Named(name.PortName).Port, e.Port)
 	return e

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/dnszone"
 )
 
@@ -16,7 +16,7 @@ type ExplainedRecord struct {
 	Records []string // all that this datacenter has for that name, such as "ALIAS web.service.consul. (in dc1 only)"
 }
 
-func explainRecord(own *zone.Own) *ExplainedRecord {
+func explainRecord(own *authdns.Own) *ExplainedRecord {
 	names := map[dnszone.Outcome]string{
 		dnszone.Exact: "exact", dnszone.Wildcard: "wildcard", dnszone.Delegated: "delegation", dnszone.Renamed: "dname",
 	}

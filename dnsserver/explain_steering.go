@@ -9,7 +9,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/steer"
 )
@@ -17,7 +17,7 @@ import (
 // Assumption is what an explanation takes for granted in place of the facts. Each field is optional.
 type Assumption struct {
 	Client   netip.Addr        // the client's address, for client_localities and Sticky
-	Locality *catalog.Locality // where the client is; see zone.Zone.Explaining
+	Locality *catalog.Locality // where the client is; see authdns.Zone.Explaining
 	// Policy returns the policy to use in place of the stored one of a service.
 	Policy func(service string, stored *catalog.Policy) *catalog.Policy
 }
@@ -40,8 +40,8 @@ func (a *Assumption) addClient(opt *dns.OPT) {
 }
 
 // traceSteering adds the steps and the shares of a steered name to out. The whole argument is the untruncated form of r.
-func traceSteering(ctx context.Context, z *zone.Zone, seen *zone.Pinned, name zone.Name, qtype uint16,
-	r *dns.Msg, whole *zone.Reply, out *Explanation) {
+func traceSteering(ctx context.Context, z *authdns.Zone, seen *authdns.Pinned, name authdns.Name, qtype uint16,
+	r *dns.Msg, whole *authdns.Reply, out *Explanation) {
 	out.Steering = whole.Choice.Account()
 	if svc := seen.Found(name.Datacenter, name.Label); svc != nil && svc.Rules != nil {
 		out.Steering.Redirect = svc.Rules.Redirect
@@ -55,7 +55,7 @@ func traceSteering(ctx context.Context, z *zone.Zone, seen *zone.Pinned, name zo
 	}
 	outcomes := z.Outcomes(ctx, name, qtype, seen, r, whole)
 	blameType(out.Steering, outcomes)
-	slices.SortStableFunc(outcomes, func(a, b zone.Outcome) int { return cmp.Compare(b.Share, a.Share) })
+	slices.SortStableFunc(outcomes, func(a, b authdns.Outcome) int { return cmp.Compare(b.Share, a.Share) })
 	for _, o := range outcomes[:min(len(outcomes), MaxExplained)] {
 		e := explainedFor(name, o.Instance)
 		e.Given, e.Reason, e.Share, e.Level = o.Given, o.Reason, o.Share, o.Level
@@ -65,12 +65,12 @@ func traceSteering(ctx context.Context, z *zone.Zone, seen *zone.Pinned, name zo
 }
 
 // blameType corrects the reason of a target whose healthy instances all lack the queried type. The choice does not know types.
-func blameType(a *steer.Account, outcomes []zone.Outcome) {
+func blameType(a *steer.Account, outcomes []authdns.Outcome) {
 	for l := range a.Legs {
 		leg := &a.Legs[l]
 		for n := range leg.Targets {
 			t := &leg.Targets[n]
-			answers := func(o zone.Outcome) bool {
+			answers := func(o authdns.Outcome) bool {
 				return o.Healthy && !o.NoRecord && catalog.EqualFold(o.Datacenter, t.Datacenter) &&
 					catalog.EqualFold(o.Instance.Service.Name, t.Service)
 			}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/recurse"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/model/dnszone"
 )
 
@@ -23,7 +23,7 @@ type stepTrace struct {
 }
 
 // add notes a query to other servers.
-func (t *stepTrace) add(x *resolution, q *recurse.Query, via zone.Via, a *recurse.Answer) {
+func (t *stepTrace) add(x *resolution, q *recurse.Query, via authdns.Via, a *recurse.Answer) {
 	if t == nil {
 		return
 	}
@@ -63,12 +63,12 @@ func (t *stepTrace) end(err error) {
 }
 
 // explainSteps completes the steps of a trace. The agent follows the CNAME records of its own zones in one go, so they are asked again.
-func (x *resolution) explainSteps(ctx context.Context, src zone.Source, traced []ExplainedStep) (steps []ExplainedStep) {
+func (x *resolution) explainSteps(ctx context.Context, src authdns.Source, traced []ExplainedStep) (steps []ExplainedStep) {
 	ctx, cancel := context.WithTimeout(ctx, x.live.cfg.Limits.RemoteTimeout)
 	defer cancel()
 	for _, s := range traced {
 		for range dnszone.MaxChain + 1 {
-			w := &zone.Tracer{Source: src}
+			w := &authdns.Tracer{Source: src}
 			name, qtype := x.live.zone.Parse(s.Name), dns.StringToType[s.Type]
 			a := x.live.zone.With(w, unshuffled).AnswerTo(ctx, name, qtype, x.from.addr)
 			if !s.Asked() && leaves(name, qtype, &a, true) && len(steps) > 0 {
@@ -92,7 +92,7 @@ func (x *resolution) explainSteps(ctx context.Context, src zone.Source, traced [
 }
 
 // addSource names the zone of a step, for which the agent itself has the reply a.
-func (x *resolution) addSource(ctx context.Context, src zone.Source, s *ExplainedStep, a *zone.Reply) {
+func (x *resolution) addSource(ctx context.Context, src authdns.Source, s *ExplainedStep, a *authdns.Reply) {
 	listed, inFile, inZone := x.live.zone.ZoneOf(ctx, s.Name)
 	if s.Asked() {
 		switch {
@@ -108,9 +108,9 @@ func (x *resolution) addSource(ctx context.Context, src zone.Source, s *Explaine
 	apex := ""
 	if a.Own != nil {
 		apex = a.Own.Zone
-	} else if failed, ok := errors.AsType[*zone.ZoneError](a.Err); ok {
+	} else if failed, ok := errors.AsType[*authdns.ZoneError](a.Err); ok {
 		apex = failed.Zone
-	} else if inZone && listed.Forward == nil && x.live.zone.Parse(s.Name).Kind == zone.Outside {
+	} else if inZone && listed.Forward == nil && x.live.zone.Parse(s.Name).Kind == authdns.Outside {
 		apex = listed.Name
 	}
 	if apex == "" {

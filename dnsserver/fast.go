@@ -10,8 +10,8 @@ import (
 	"github.com/miekg/dns"
 	"golang.org/x/time/rate"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/boottime"
 	"consul.internal/model/catalog"
 	"consul.internal/view"
@@ -59,7 +59,7 @@ type fast struct {
 type packed struct {
 	table    *fastpath.Table
 	negative *fastpath.Negative
-	zone     *zone.Zone // like live.zone, but without the limits that apply to each reply
+	zone     *authdns.Zone // like live.zone, but without the limits that apply to each reply
 }
 
 // find returns the entry under a key, valid or not, or nil.
@@ -70,7 +70,7 @@ func (p *packed) find(key []byte) *fastpath.Entry {
 }
 
 // follow takes the entry under a query's own key, which may be nil. If the answer differs by locality, it returns the entry
-// for the client's locality instead, and the scope of zone.Locate. A signpost need not be valid, because the entries
+// for the client's locality instead, and the scope of authdns.Locate. A signpost need not be valid, because the entries
 // behind it are checked.
 func (p *packed) follow(e *fastpath.Entry, q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
 	if e == nil || len(e.Answer()) == 0 || !e.Answer().Has(fastpath.ByLocality) {
@@ -89,7 +89,7 @@ func (p *packed) entry(q *fastpath.Query, from client) (_ *fastpath.Entry, local
 // datacenters take the slow path.
 const maxDatacenters = 4096
 
-func newFast(src zone.Source, clock boottime.Clock) *fast {
+func newFast(src authdns.Source, clock boottime.Clock) *fast {
 	cacheable, ok := src.(view.Cacheable)
 	if !ok {
 		return nil
@@ -129,7 +129,7 @@ func (f *fast) datacenterID(dc string) (uint16, bool) {
 }
 
 // newPacked builds the fast-path state for cfg. It returns nil if the fast path cannot be used.
-func (s *Server) newPacked(cfg *Config, opt zone.Options) *packed {
+func (s *Server) newPacked(cfg *Config, opt authdns.Options) *packed {
 	if s.fast == nil || cfg.DisableCompression {
 		return nil
 	}
@@ -152,6 +152,6 @@ func (s *Server) newPacked(cfg *Config, opt zone.Options) *packed {
 	return &packed{
 		table:    fastpath.New(fastpath.DefaultConfig()),
 		negative: negative,
-		zone:     zone.New(opt, s.deps.Source, func(int, func(i, j int)) {}),
+		zone:     authdns.New(opt, s.deps.Source, func(int, func(i, j int)) {}),
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/view"
@@ -419,9 +419,9 @@ func TestTargetIsQuery(t *testing.T) {
 	dir.SetReady()
 	var addr string
 	s, err := New(DefaultConfig(), Deps{Source: view.NewLocal("dc1", dir), Logger: zap.NewNop(),
-		Execute: func(context.Context, zone.PreparedQuery) (zone.Result, error) {
+		Execute: func(context.Context, authdns.PreparedQuery) (authdns.Result, error) {
 			found := &catalog.Instance{Node: &catalog.Node{Name: "m", Address: addr}, Service: &catalog.Service{Name: "db"}}
-			return zone.Result{Service: "db", Datacenter: "dc1", Instances: []*catalog.Instance{found}}, nil
+			return authdns.Result{Service: "db", Datacenter: "dc1", Instances: []*catalog.Instance{found}}, nil
 		}})
 	if err != nil {
 		t.Fatal(err)

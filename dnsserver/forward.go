@@ -10,9 +10,9 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/recurse"
-	"consul.internal/dnsserver/zone"
 )
 
 // client describes who sent a query and how.
@@ -54,11 +54,11 @@ func localAddr(a netip.Addr) bool {
 
 // unknownAddress reports whether recursors may answer a name below arpa: it is in no user's zone, and not known to be in the
 // catalog. Most addresses are not, and must resolve without the servers.
-func unknownAddress(name zone.Name, a *zone.Reply) bool {
-	if _, own := errors.AsType[*zone.ZoneError](a.Err); own || a.Own != nil || zone.MayExist(a.Err) {
+func unknownAddress(name authdns.Name, a *authdns.Reply) bool {
+	if _, own := errors.AsType[*authdns.ZoneError](a.Err); own || a.Own != nil || authdns.MayExist(a.Err) {
 		return false
 	}
-	return name.Arpa && (a.Rcode == dns.RcodeNameError || a.Err != nil || name.Kind == zone.Empty)
+	return name.Arpa && (a.Rcode == dns.RcodeNameError || a.Err != nil || name.Kind == authdns.Empty)
 }
 
 // queryTo returns the query that is sent to recursors.
@@ -91,7 +91,7 @@ func unforwardable(qtype uint16) bool {
 
 // forward fills in the reply r with the answer of other servers. own is the zone's reply, which has left the name to them.
 // It reports whether the answer is stale.
-func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, x *resolution, name zone.Name, own *zone.Reply) (stale bool) {
+func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, x *resolution, name authdns.Name, own *authdns.Reply) (stale bool) {
 	question, from := m.Question[0], x.from
 	if unforwardable(question.Qtype) {
 		r.Rcode = dns.RcodeNotImplemented
@@ -157,14 +157,14 @@ func joinedOPT(opt *dns.OPT) *dns.OPT {
 // fitForwarded truncates a forwarded answer to the size that the client accepts. Dropping
 // records always sets the TC flag, because a partial answer would be wrong.
 func (s *Server) fitForwarded(r *dns.Msg, a *recurse.Answer, opt *dns.OPT, from client) {
-	room := zone.RoomTCP(r.Question[0].Qtype)
+	room := authdns.RoomTCP(r.Question[0].Qtype)
 	guard, capped := &s.live.Load().cfg.Guard, false
 	if !from.tcp {
 		var size int
 		size, capped = s.guards.sizeFor(guard, opt, from)
-		room = zone.RoomUDP(max(size, zone.PlainSize), 0)
+		room = authdns.RoomUDP(max(size, authdns.PlainSize), 0)
 	}
-	room.Answers, room.Plain = zone.RoomTCP(dns.TypeA).Answers, false // the upstream chose the number of answers
+	room.Answers, room.Plain = authdns.RoomTCP(dns.TypeA).Answers, false // the upstream chose the number of answers
 	var own *dns.OPT
 	if opt != nil {
 		own = forwardedOPT(opt, a)
@@ -172,7 +172,7 @@ func (s *Server) fitForwarded(r *dns.Msg, a *recurse.Answer, opt *dns.OPT, from 
 	}
 	compress := r.Compress
 	r.Compress = true // the upstream compressed the answer, which may not fit otherwise
-	cut, empty := zone.Fit(r, room)
+	cut, empty := authdns.Fit(r, room)
 	r.Compress = compress || cut || r.Len() > room.Size
 	if cut {
 		s.count.truncated.Add(1)
@@ -193,7 +193,7 @@ func forwardedOPT(opt *dns.OPT, a *recurse.Answer) *dns.OPT {
 	if a.OPT == nil {
 		return own
 	}
-	own.SetUDPSize(max(a.OPT.UDPSize(), zone.PlainSize))
+	own.SetUDPSize(max(a.OPT.UDPSize(), authdns.PlainSize))
 	if a.OPT.Do() {
 		own.SetDo()
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
@@ -366,18 +366,18 @@ func TestFollow(t *testing.T) {
 
 // TestOutside checks that names of this zone below arpa are not forwarded.
 func TestOutside(t *testing.T) {
-	z := zone.New(zone.Options{Settings: zone.Settings{Domain: "consul.home.arpa.", Datacenter: "dc1"}}, webSource(1), nil)
+	z := authdns.New(authdns.Options{Settings: authdns.Settings{Domain: "consul.home.arpa.", Datacenter: "dc1"}}, webSource(1), nil)
 	for name, want := range map[string]bool{
 		"x.consul.home.arpa.": false, "X.CONSUL.HOME.ARPA.": false, "home.arpa.": true, "arpa.": true, "1.0.0.10.in-addr.arpa.": true,
 		"a.b.c.node.consul.home.arpa.": false, "example.com.": true, "notarpa.": true,
 	} {
 		a := z.Answer(t.Context(), z.Parse(name), dns.TypeA)
-		if got := a.Outside || unknownAddress(z.Parse(name), &zone.Reply{Rcode: dns.RcodeNameError}); got != want {
+		if got := a.Outside || unknownAddress(z.Parse(name), &authdns.Reply{Rcode: dns.RcodeNameError}); got != want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
-	listed := &zone.Reply{Rcode: dns.RcodeServerFailure, Err: &view.MissingError{Listed: true}}
-	if name := z.Parse("1.0.0.10.in-addr.arpa."); unknownAddress(name, &zone.Reply{}) || unknownAddress(name, listed) {
+	listed := &authdns.Reply{Rcode: dns.RcodeServerFailure, Err: &view.MissingError{Listed: true}}
+	if name := z.Parse("1.0.0.10.in-addr.arpa."); unknownAddress(name, &authdns.Reply{}) || unknownAddress(name, listed) {
 		t.Error("a reverse name that is known was forwarded")
 	}
 }

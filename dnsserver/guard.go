@@ -9,9 +9,9 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/limit"
 	"consul.internal/dnsserver/recurse"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/model/catalog"
 )
 
@@ -55,9 +55,9 @@ func Loopback() []netip.Prefix {
 }
 
 func (g *Guard) validate(bad func(key, format string, args ...any)) {
-	if g.MaxUDP != 0 && g.MaxUDP < zone.PlainSize {
+	if g.MaxUDP != 0 && g.MaxUDP < authdns.PlainSize {
 		bad("dns_config.max_udp_size",
-			"dns_config.max_udp_size: %d is less than the %d bytes that every client accepts", g.MaxUDP, zone.PlainSize)
+			"dns_config.max_udp_size: %d is less than the %d bytes that every client accepts", g.MaxUDP, authdns.PlainSize)
 	}
 	if g.Rate < 0 {
 		bad("dns_config.response_rate_limit", "dns_config.response_rate_limit: %d is negative; use 0 or more", g.Rate)
@@ -204,7 +204,7 @@ func (g *guards) sizeFor(cfg *Guard, opt *dns.OPT, from client) (size int, cappe
 	if opt == nil {
 		return 0, false
 	}
-	size = max(int(opt.UDPSize()), zone.PlainSize)
+	size = max(int(opt.UDPSize()), authdns.PlainSize)
 	if g.caps(cfg, size, from.addr) && g.apply(cfg, opt, from) {
 		return cfg.MaxUDP, true
 	}

@@ -131,7 +131,7 @@ func TestFastTargetOnOtherNode(t *testing.T) {
 	}
 }
 
-// TestFastManyContainers checks replies that exceed the range of compression pointers, zone.MaxExtra, or any message.
+// TestFastManyContainers checks replies that exceed the range of compression pointers, authdns.MaxExtra, or any message.
 func TestFastManyContainers(t *testing.T) {
 	for _, c := range []struct{ instances, entries int }{{200, 2}, {400, 2}, {120, 40}, {1200, 1}} {
 		var instances []*catalog.Instance

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/metrics"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
@@ -46,7 +46,7 @@ func newFederation(t *testing.T, change func(*Config)) *federation {
 	var err error
 	f.s, err = New(cfg, Deps{
 		Source: f.views, Logger: zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel)), Shuffle: keepOrder,
-		Random: func() uint64 { return f.draw }, Agent: zone.Agent{Node: "here", ID: "1", Locality: catalog.Locality{Zone: "a"}}, Metrics: f.metrics,
+		Random: func() uint64 { return f.draw }, Agent: authdns.Agent{Node: "here", ID: "1", Locality: catalog.Locality{Zone: "a"}}, Metrics: f.metrics,
 		Datacenters: func() []string { return f.list }, Joining: func() bool { return f.joining }, Clock: f.machine.Clock,
 	})
 	if err != nil {

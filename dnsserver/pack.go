@@ -9,8 +9,8 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/steer"
 	"consul.internal/view"
 )
@@ -182,36 +182,36 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 // not notice when the time of day is set.
 const clockCheck = 10 * time.Second
 
-// keepOrder is a zone.Shuffle that changes nothing.
+// keepOrder is a authdns.Shuffle that changes nothing.
 func keepOrder(int, func(i, j int)) {}
 
 // worthTrying reports whether the answer for a name may be packed, as far as that is known without a lookup.
-func (p *packer) worthTrying(name zone.Name, nameError bool) bool {
+func (p *packer) worthTrying(name authdns.Name, nameError bool) bool {
 	switch name.Kind {
-	case zone.Service:
+	case authdns.Service:
 		return !nameError || !narrowed(name) && !p.s.fast.source.Lacks(name.Datacenter, view.KindService, []byte(name.Label))
-	case zone.Node, zone.Reverse:
+	case authdns.Node, authdns.Reverse:
 		return !nameError
-	case zone.Empty:
+	case authdns.Empty:
 		return !nameError && !(name.Arpa && p.s.recursor.On())
 	}
 	return false
 }
 
 // narrowed reports whether a name selects some of a service's instances.
-func narrowed(name zone.Name) bool {
+func narrowed(name authdns.Name) bool {
 	return name.Tag != "" || name.Port != 0 || name.PortName != "" || name.Instance != ""
 }
 
 // bounded reports whether the catalog limits the number of names with such an answer. The others would fill the table.
-func bounded(z *zone.Zone, name zone.Name, a *zone.Reply, rec *recorder) bool {
+func bounded(z *authdns.Zone, name authdns.Name, a *authdns.Reply, rec *recorder) bool {
 	switch {
 	case rec.lookups == 0: // the name has only keywords
-		return name.Kind == zone.Empty && name.PortName == "" && !z.Remote(name) && a.Rcode == dns.RcodeSuccess
+		return name.Kind == authdns.Empty && name.PortName == "" && !z.Remote(name) && a.Rcode == dns.RcodeSuccess
 	case !rec.found:
 		return false
 	case a.Rcode == dns.RcodeNameError:
-		return name.Kind == zone.Service && !narrowed(name)
+		return name.Kind == authdns.Service && !narrowed(name)
 	}
 	// Any tag that begins with an underscore may be an empty non-terminal.
 	return a.Rcode == dns.RcodeSuccess && (len(a.Answer) > 0 || rec.lookups == 1 || len(a.Choice.Used) > 0)
@@ -219,7 +219,7 @@ func bounded(z *zone.Zone, name zone.Name, a *zone.Reply, rec *recorder) bool {
 
 // complete reports whether the slow path would have made the same reply. It waits for names that are not in memory, but
 // only for those that can change the outcome.
-func (r *recorder) complete(a *zone.Reply) bool {
+func (r *recorder) complete(a *authdns.Reply) bool {
 	if r.unusable || !r.waited {
 		return !r.unusable
 	}
@@ -228,9 +228,9 @@ func (r *recorder) complete(a *zone.Reply) bool {
 }
 
 // drawsTargets reports whether an additional record belongs to a name whose own records differ from reply to reply.
-func drawsTargets(z *zone.Zone, a *zone.Reply) bool {
+func drawsTargets(z *authdns.Zone, a *authdns.Reply) bool {
 	return slices.ContainsFunc(a.Extra, func(rr dns.RR) bool {
 		kind := z.Parse(rr.Header().Name).Kind
-		return kind != zone.Node && kind != zone.Addr
+		return kind != authdns.Node && kind != authdns.Addr
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap/zaptest"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 )
@@ -18,17 +18,17 @@ import (
 // TestQuery checks that a prepared query is answered for the client behind a resolver,
 // with the time limit for other datacenters.
 func TestQuery(t *testing.T) {
-	var asked zone.PreparedQuery
+	var asked authdns.PreparedQuery
 	var left time.Duration
 	s, err := New(DefaultConfig(),
-		Deps{Source: webSource(1), Logger: zaptest.NewLogger(t), Execute: func(ctx context.Context, a zone.PreparedQuery) (zone.Result, error) {
+		Deps{Source: webSource(1), Logger: zaptest.NewLogger(t), Execute: func(ctx context.Context, a authdns.PreparedQuery) (authdns.Result, error) {
 			asked = a
 			deadline, _ := ctx.Deadline()
 			left = time.Until(deadline)
 			if a.Name != "web" {
-				return zone.Result{}, fault.Newf(fault.NotFound, "Query not found")
+				return authdns.Result{}, fault.Newf(fault.NotFound, "Query not found")
 			}
-			return zone.Result{Service: "web", Datacenter: "dc1", Instances: []*catalog.Instance{
+			return authdns.Result{Service: "web", Datacenter: "dc1", Instances: []*catalog.Instance{
 				{Node: &catalog.Node{Name: "n", Address: "10.1.2.3"}, Service: &catalog.Service{Name: "web"}}}}, nil
 		}})
 	if err != nil {
@@ -54,7 +54,7 @@ func TestQuery(t *testing.T) {
 		{"nope.query.consul.", 1, 32, "198.51.100.7", "198.51.100.7", 32},
 		{"web.service.consul.", 1, 24, "198.51.100.0", "", 0},
 	} {
-		asked = zone.PreparedQuery{}
+		asked = authdns.PreparedQuery{}
 		m := question(tt.name, dns.TypeA)
 		if tt.bits != 0 {
 			subnet(m, tt.family, tt.bits, tt.addr)

@@ -8,22 +8,22 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 
-// recorder is a zone.Source that records which data an answer is made from.
+// recorder is a authdns.Source that records which data an answer is made from.
 type recorder struct {
-	zone.Source
+	authdns.Source
 	f       *fast
 	own     string   // name of the local datacenter
 	listing *listing // nil if there is no recent one
 
 	mu       sync.Mutex // the zone may run lookups concurrently
 	seen     []sighting
-	serials  []sighting    // of the DNS zones that were read; see zone.Own.BySerial
+	serials  []sighting    // of the DNS zones that were read; see authdns.Own.BySerial
 	lasts    time.Duration // how long all results last
 	lookups  int           // number of names looked up
 	nodes    int           // number of nodes among them
@@ -81,33 +81,33 @@ func record[T any](r *recorder, dc string, s view.Subject, lookup func() (*T, vi
 	return v, st, err
 }
 
-// Service implements zone.Source.
+// Service implements authdns.Source.
 func (r *recorder) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
 	return record(r, dc, view.Subject{Kind: view.KindService, Name: catalog.Fold(name)}, func() (*view.Service, view.State, error) {
 		return r.Source.Service(ctx, dc, name)
 	})
 }
 
-// Endpoints implements zone.Source.
+// Endpoints implements authdns.Source.
 func (r *recorder) Endpoints(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
 	return record(r, dc, view.EndpointsSubject(service), func() (*view.Service, view.State, error) {
 		return r.Source.Endpoints(ctx, dc, service)
 	})
 }
 
-// Node implements zone.Source.
+// Node implements authdns.Source.
 func (r *recorder) Node(ctx context.Context, dc, name string) (*view.Node, view.State, error) {
 	return record(r, dc, view.Subject{Kind: view.KindNode, Name: catalog.Fold(name)}, func() (*view.Node, view.State, error) {
 		return r.Source.Node(ctx, dc, name)
 	})
 }
 
-// Address implements zone.Source.
+// Address implements authdns.Source.
 func (r *recorder) Address(ctx context.Context, dc string, a netip.Addr) (*view.Address, view.State, error) {
 	return record(r, dc, view.AddressSubject(a), func() (*view.Address, view.State, error) { return r.Source.Address(ctx, dc, a) })
 }
 
-// State implements zone.Source.
+// State implements authdns.Source.
 func (r *recorder) State(ctx context.Context, dc string) (view.State, error) {
 	_, st, err := record(r, dc, unnamed, func() (*struct{}, view.State, error) {
 		st, err := r.Source.State(ctx, dc)
@@ -116,7 +116,7 @@ func (r *recorder) State(ctx context.Context, dc string) (view.State, error) {
 	return st, err
 }
 
-// Below implements zone.Source.
+// Below implements authdns.Source.
 func (r *recorder) Below(ctx context.Context, dc, name string) bool {
 	r.mu.Lock()
 	r.unusable = true
@@ -124,7 +124,7 @@ func (r *recorder) Below(ctx context.Context, dc, name string) bool {
 	return r.Source.Below(ctx, dc, name)
 }
 
-// datacenters is zone.Options.Datacenters.
+// datacenters is authdns.Options.Datacenters.
 func (r *recorder) datacenters() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -136,7 +136,7 @@ func (r *recorder) datacenters() []string {
 	return r.listing.names
 }
 
-// joining is zone.Options.Joining.
+// joining is authdns.Options.Joining.
 func (r *recorder) joining() bool { return r.listing != nil && r.listing.joining }
 
 // validity returns what the answer depends on, given the time before its first lookup. It reports false if the fast path

@@ -5,19 +5,19 @@ import (
 	"slices"
 	"time"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/model/dnszone"
 	"consul.internal/view"
 )
 
-// Zones implements zone.Source.
+// Zones implements authdns.Source.
 func (r *recorder) Zones(ctx context.Context) *dnszone.List {
 	r.dependOn(&r.seen, view.ZonesSubject())
 	return r.Source.Zones(ctx)
 }
 
-// Zone implements zone.Source. A change of one record thus leaves the answers for the zone's other names valid.
+// Zone implements authdns.Source. A change of one record thus leaves the answers for the zone's other names valid.
 func (r *recorder) Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error) {
 	r.dependOn(&r.seen, view.RecordSubject(name))
 	r.dependOn(&r.serials, view.SerialSubject(apex))
@@ -52,7 +52,7 @@ func (r *recorder) dependOn(list *[]sighting, s view.Subject) {
 const guessesPerSecond = 200
 
 // packable reports whether an answer from a user's zone may enter the table.
-func (p *packer) packable(own *zone.Own) bool {
+func (p *packer) packable(own *authdns.Own) bool {
 	if own.Continue != "" || own.Referral {
 		return false
 	}
@@ -60,7 +60,7 @@ func (p *packer) packable(own *zone.Own) bool {
 }
 
 // encodeOwn packs an answer that has only the records of users' zones.
-func (p *packer) encodeOwn(a *zone.Reply) (answer fastpath.Answer, ok bool) {
+func (p *packer) encodeOwn(a *authdns.Reply) (answer fastpath.Answer, ok bool) {
 	shuffled := 0
 	for _, rr := range a.Answer {
 		if dnszone.Type(rr.Header().Rrtype).IsAddress() {
@@ -78,7 +78,7 @@ func (p *packer) encodeOwn(a *zone.Reply) (answer fastpath.Answer, ok bool) {
 	case shuffled > 1:
 		return nil, false
 	default:
-		answer, err = p.fixed(a, len(a.Ns) > 0 && p.live.zone.Parse(a.Ns[0].Header().Name).Kind == zone.Apex)
+		answer, err = p.fixed(a, len(a.Ns) > 0 && p.live.zone.Parse(a.Ns[0].Header().Name).Kind == authdns.Apex)
 	}
 	if err != nil || !p.matches(answer, a, keepOrder) {
 		return nil, false

@@ -7,7 +7,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/dnszone"
 )
 
@@ -78,7 +78,7 @@ func (s *Server) relay(m *dns.Msg, req, out []byte, from client) []byte {
 	return s.bare(req, out, rcode)
 }
 
-func (s *Server) noteRelay(via zone.Via, from client, reason string) {
+func (s *Server) noteRelay(via authdns.Via, from client, reason string) {
 	if hidden, ok := s.relayLog.Count(time.Minute); ok {
 		s.deps.Logger.Warn("did not pass a DNS update or a signed query on to the servers of its zone", zap.String("zone", dnszone.Display(via.Zone)),
 			zap.Stringer("from", from.addr), zap.String("reason", reason), zap.Int("others_since", hidden))

@@ -11,8 +11,8 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/timeout"
 	"consul.internal/view"
 )
@@ -223,7 +223,7 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) (r *dn
 }
 
 // finish truncates a reply to the allowed size and adds its OPT record. It reports whether the answer is stale.
-func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, from client) (stale bool) {
+func (s *Server) finish(r *dns.Msg, a *authdns.Reply, live *live, opt *dns.OPT, from client) (stale bool) {
 	var info uint16
 	switch {
 	case tokenRefused(a.Err):
@@ -238,12 +238,12 @@ func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, fro
 			ce.Write(zap.String("name", r.Question[0].Name), zap.Error(a.Err))
 		}
 	}
-	room := zone.RoomTCP(r.Question[0].Qtype)
+	room := authdns.RoomTCP(r.Question[0].Qtype)
 	capped := false
 	if !from.tcp {
 		var size int
 		size, capped = s.guards.sizeFor(&live.cfg.Guard, opt, from)
-		room = zone.RoomUDP(size, live.cfg.UDPAnswerLimit)
+		room = authdns.RoomUDP(size, live.cfg.UDPAnswerLimit)
 	}
 	if a.Stored() {
 		room = room.Uncounted()
@@ -261,7 +261,7 @@ func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, fro
 		}
 		room.Size -= dns.Len(own)
 	}
-	cut, empty := zone.Fit(r, room)
+	cut, empty := authdns.Fit(r, room)
 	if cut {
 		s.count.truncated.Add(1)
 	}
@@ -333,7 +333,7 @@ func optOf(m *dns.Msg) (opt *dns.OPT, ok bool) {
 // nonzero info is added as an Extended DNS Error (RFC 8914).
 func replyOPT(opt *dns.OPT, info uint16) *dns.OPT {
 	own := &dns.OPT{Hdr: dns.RR_Header{Name: ".", Rrtype: dns.TypeOPT}}
-	own.SetUDPSize(max(opt.UDPSize(), zone.PlainSize))
+	own.SetUDPSize(max(opt.UDPSize(), authdns.PlainSize))
 	for _, o := range opt.Option {
 		if e, ok := o.(*dns.EDNS0_SUBNET); ok {
 			own.Option = append(own.Option, &dns.EDNS0_SUBNET{

@@ -4,10 +4,10 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/limit"
 	"consul.internal/dnsserver/udp"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/view"
 )
 
@@ -93,13 +93,13 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 		guarded = guarded && !proven
 	}
 	capped := guarded && c.s.guards.caps(guard, q.Size, from.addr)
-	room := zone.RoomTCP(q.Type)
+	room := authdns.RoomTCP(q.Type)
 	if !from.tcp {
 		size := q.Size
 		if capped {
 			size = guard.MaxUDP
 		}
-		room = zone.RoomUDP(size, c.live.cfg.UDPAnswerLimit)
+		room = authdns.RoomUDP(size, c.live.cfg.UDPAnswerLimit)
 	}
 	r.Room, r.Serial = fastpath.Room(room), uint32(c.own.Index)
 	r.RA = c.s.recursor.Serves(from.addr)
@@ -167,7 +167,7 @@ func (c *responder) answerOutside(msg []byte, q *fastpath.Query, from client, st
 	f.Records, f.OPT = hit.Message()
 	r, rcode := &c.reply, int(f.Flags()&rcodeMask)
 	r.RA, r.Stale, r.Scope = f.Flags()&fastpath.FlagRA != 0, false, 0
-	r.Room = fastpath.Room(zone.Room(r.Room).Uncounted())
+	r.Room = fastpath.Room(authdns.Room(r.Room).Uncounted())
 	if !f.Fits(len(msg), q, r) { // before the guards, which must count a query once
 		return 0
 	}

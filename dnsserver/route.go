@@ -13,8 +13,8 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/recurse"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/logx"
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
@@ -38,13 +38,13 @@ func (s *Server) routes(ctx context.Context) (all []recurse.Route) {
 	live := s.live.Load()
 	for _, via := range live.zone.Forwarded(ctx) {
 		x := s.resolving(live, new(dns.Msg), client{addr: netip.IPv6Loopback()})
-		all = append(all, x.route(ctx, &zone.Reply{Via: via}))
+		all = append(all, x.route(ctx, &authdns.Reply{Via: via}))
 	}
 	return all
 }
 
 // route returns the servers for a name that the zone has left to others with the reply a. There may be none.
-func (x *resolution) route(ctx context.Context, a *zone.Reply) recurse.Route {
+func (x *resolution) route(ctx context.Context, a *authdns.Reply) recurse.Route {
 	if a.Via.Zone == "" {
 		return recurse.Route{}
 	}
@@ -99,7 +99,7 @@ func (f *serverFinder) addServer(ctx context.Context, text string) {
 		return
 	}
 	name := f.live.zone.Parse(to.Name)
-	if name.Kind == zone.Node {
+	if name.Kind == authdns.Node {
 		f.addHost(ctx, to.Name, cmp.Or(to.Port, upstream.PlainPort), nil)
 		return
 	}

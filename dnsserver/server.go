@@ -18,12 +18,12 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/limit"
 	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/dnsserver/udp"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/audit"
 	"consul.internal/internal/boottime"
 	"consul.internal/internal/connlimit"
@@ -36,24 +36,24 @@ import (
 
 // Deps holds the dependencies of a Server. The caller owns and closes them.
 type Deps struct {
-	Source  zone.Source
+	Source  authdns.Source
 	Logger  *zap.Logger
 	Clock   boottime.Clock                                   // lets prepared answers expire during a suspend; optional
-	Shuffle zone.Shuffle                                     // optional; the default is math/rand
-	Random  func() uint64                                    // see zone.Options
-	Execute zone.Execute                                     // optional; nil disables prepared queries
-	Hides   func(ctx context.Context, service string) bool   // see zone.Options
-	Virtual func(datacenter string, endpoints *view.Service) // see zone.Options
-	Far     func() bool                                      // see zone.Options
-	Joining func() bool                                      // see zone.Options
-	Agent   zone.Agent
+	Shuffle authdns.Shuffle                                  // optional; the default is math/rand
+	Random  func() uint64                                    // see authdns.Options
+	Execute authdns.Execute                                  // optional; nil disables prepared queries
+	Hides   func(ctx context.Context, service string) bool   // see authdns.Options
+	Virtual func(datacenter string, endpoints *view.Service) // see authdns.Options
+	Far     func() bool                                      // see authdns.Options
+	Joining func() bool                                      // see authdns.Options
+	Agent   authdns.Agent
 	// Datacenters lists all known datacenters, nearest first. If nil, only the local datacenter is
 	// known.
 	Datacenters func() []string
-	// Services lists the local datacenter's services for DNS-SD browsing (see zone.Options). If
+	// Services lists the local datacenter's services for DNS-SD browsing (see authdns.Options). If
 	// nil, no services are listed.
 	Services func(context.Context) (names []string, stale bool, err error)
-	// Near supplies node distances when Config.Sort is "near"; see zone.Options.Near.
+	// Near supplies node distances when Config.Sort is "near"; see authdns.Options.Near.
 	Near func() func(node string) (distance float64, known bool)
 	// Dial connects to recursors. If nil, a udp.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -115,7 +115,7 @@ type Server struct {
 // live is the part of a Server that Reload replaces.
 type live struct {
 	cfg    Config
-	zone   *zone.Zone
+	zone   *authdns.Zone
 	packed *packed // nil disables the fast path
 	// observer is nil before Open, and if neither query log nor dnstap is configured.
 	observer *observe.Observer
@@ -179,7 +179,7 @@ func (s *Server) compile(cfg Config) *live {
 	if shuffle == nil {
 		shuffle = rand.Shuffle
 	}
-	return &live{cfg: cfg, zone: zone.New(opt, s.deps.Source, shuffle), packed: s.newPacked(&cfg, opt)}
+	return &live{cfg: cfg, zone: authdns.New(opt, s.deps.Source, shuffle), packed: s.newPacked(&cfg, opt)}
 }
 
 // Open binds all addresses and serves them in the background. If any address cannot be bound,

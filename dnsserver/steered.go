@@ -6,8 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/metrics"
 	"consul.internal/model/catalog"
 	"consul.internal/steer"
@@ -36,7 +36,7 @@ func levelOf(source string) uint8 {
 }
 
 // labelOf returns the label of a reply. One without records has none, because no level has served it.
-func (c *steeredCounts) labelOf(a *zone.Reply) (l fastpath.Label) {
+func (c *steeredCounts) labelOf(a *authdns.Reply) (l fastpath.Label) {
 	if a.Source == "" || len(a.Answer) == 0 {
 		return l
 	}

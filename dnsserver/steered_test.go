@@ -13,8 +13,8 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/metrics"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
@@ -70,7 +70,7 @@ func TestSteeredPathsAgree(t *testing.T) {
 			cfg.ClientLocalities = someLocalities
 			s, err := New(cfg, Deps{
 				Source: view.NewLocal("dc1", dir), Logger: zap.NewNop(), Shuffle: keepOrder, Random: func() uint64 { return draw },
-				Agent: zone.Agent{Locality: catalog.Locality{Zone: "a"}},
+				Agent: authdns.Agent{Locality: catalog.Locality{Zone: "a"}},
 			})
 			if err != nil {
 				t.Fatal(err)

@@ -6,13 +6,13 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
-	"consul.internal/dnsserver/zone"
 )
 
 // verify reports whether the packed answer matches the DNS library's encoding, with the records
 // in catalog order. It also tries SRV records in reverse order, because only their encoding depends on their position.
-func (p *packer) verify(answer fastpath.Answer, a *zone.Reply) bool {
+func (p *packer) verify(answer fastpath.Answer, a *authdns.Reply) bool {
 	reverse := func(n int, swap func(i, j int)) {
 		for i := range n / 2 {
 			swap(i, n-1-i)
@@ -29,7 +29,7 @@ func (p *packer) verify(answer fastpath.Answer, a *zone.Reply) bool {
 	return p.matches(answer, withAnswers(a, answers), reverse)
 }
 
-func (p *packer) matches(answer fastpath.Answer, a *zone.Reply, order zone.Shuffle) bool {
+func (p *packer) matches(answer fastpath.Answer, a *authdns.Reply, order authdns.Shuffle) bool {
 	want, err := p.message(a).Pack()
 	if err != nil || len(want) > 1<<14 {
 		return false

@@ -9,7 +9,7 @@ import (
 	"consul.internal/internal/shape"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
-	"consul.internal/model/external"
+	"consul.internal/model/extcheck"
 	"consul.internal/rpc"
 )
 
@@ -84,7 +84,7 @@ func (s catalogAPI) register(w http.ResponseWriter, r *http.Request) (any, error
 	if _, err := rpc.Call(r.Context(), s.deps.Caller, rpc.CatalogRegister, in); err != nil {
 		return nil, edge.Remote(err)
 	}
-	append(definition.Warnings(service.Name, service.Kind, &service.Proxy), external.Warnings(&in.Registration)...).AddTo(w.Header())
+	append(definition.Warnings(service.Name, service.Kind, &service.Proxy), extcheck.Warnings(&in.Registration)...).AddTo(w.Header())
 	return true, nil
 }
 

@@ -3,7 +3,7 @@ package rpc
 import (
 	"time"
 
-	"consul.internal/model/external"
+	"consul.internal/model/extcheck"
 )
 
 // The leader hands the runs of external checks to checkers. Servers of release 0.2.0 return fault.NotFound.
@@ -39,14 +39,14 @@ type ExternalTakeReply struct {
 // ExternalJob is one run of a task.
 type ExternalJob struct {
 	ID   uint64
-	Task external.Task
+	Task extcheck.Task
 }
 
 // ExternalReportRequest has the results of a checker, by the IDs of their jobs.
 type ExternalReportRequest struct {
 	Target
 	Node    string
-	Results map[uint64]external.Result
+	Results map[uint64]extcheck.Result
 }
 
 // ExternalStatusRequest needs operator:read.

@@ -10,14 +10,14 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/server/backend"
-	"consul.internal/server/checkers"
+	"consul.internal/server/checkscheduler"
 )
 
 // externalOps serves the checkers of external checks.
 type externalOps struct{ *Server }
 
 func handleExternal(s *Server) {
-	s.checkers = &checkers.Duty{Store: s.Store, Log: s.Log}
+	s.checkers = &checkscheduler.Duty{Store: s.Store, Log: s.Log}
 	backend.Handle(s.Backend, rpc.ExternalTake, externalOps{s}.take)
 	backend.Handle(s.Backend, rpc.ExternalReport, externalOps{s}.report)
 	backend.Handle(s.Backend, rpc.ExternalStatus, externalOps{s}.status)
@@ -28,7 +28,7 @@ func (s *Server) RunCheckers(ctx context.Context) { s.checkers.Run(ctx) }
 
 // schedule returns the leader's schedule and the token's rights, if these include the given one.
 func (s externalOps) schedule(ctx context.Context, t rpc.Target, what acl.Resource, name string,
-	want acl.Access) (*checkers.Schedule, *authz.Filter, error) {
+	want acl.Access) (*checkscheduler.Schedule, *authz.Filter, error) {
 	if err := s.CheckDatacenter(t); err != nil {
 		return nil, nil, err
 	}
@@ -44,7 +44,7 @@ func (s externalOps) schedule(ctx context.Context, t rpc.Target, what acl.Resour
 }
 
 // checker is schedule for the calls of a checker. It returns the checker's name as the catalog spells it.
-func (s externalOps) checker(ctx context.Context, t rpc.Target, node string) (*checkers.Schedule, *authz.Filter, string, error) {
+func (s externalOps) checker(ctx context.Context, t rpc.Target, node string) (*checkscheduler.Schedule, *authz.Filter, string, error) {
 	node = authz.CanonicalNode(s.Store.State(), node)
 	schedule, v, err := s.schedule(ctx, t, acl.Node, node, acl.Write)
 	if _, isAgent := s.Store.State().Inventory(nil).Check(node, catalog.SerfHealth); err == nil && !isAgent {

@@ -10,7 +10,7 @@ import (
 
 	"consul.internal/agent/checker"
 	"consul.internal/model/catalog"
-	"consul.internal/model/external"
+	"consul.internal/model/extcheck"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
@@ -108,7 +108,7 @@ func (l *externalLab) start(name, token string) {
 	})
 	l.checkers[name] = checker.New(checker.Deps{
 		Node: name, Caller: l, Token: func() string { return token }, Logger: zap.NewNop(),
-		Run: func(ctx context.Context, task *external.Task) external.Result { return l.probe(ctx, name, task) },
+		Run: func(ctx context.Context, task *extcheck.Task) extcheck.Result { return l.probe(ctx, name, task) },
 	})
 	if err := l.checkers[name].Open(l.t.Context()); err != nil {
 		l.t.Fatal(err)
@@ -120,7 +120,7 @@ func (l *externalLab) stop(name string) {
 	delete(l.checkers, name)
 }
 
-func (l *externalLab) probe(ctx context.Context, name string, task *external.Task) external.Result {
+func (l *externalLab) probe(ctx context.Context, name string, task *extcheck.Task) extcheck.Result {
 	target := task.Ping + task.Definition.TCP + task.Definition.HTTP
 	l.mu.Lock()
 	l.runs[name]++
@@ -129,16 +129,16 @@ func (l *externalLab) probe(ctx context.Context, name string, task *external.Tas
 	l.mu.Unlock()
 	switch state {
 	case working:
-		return external.Result{Status: catalog.Passing, Output: "connected"}
+		return extcheck.Result{Status: catalog.Passing, Output: "connected"}
 	case disallowed:
-		return external.Result{Output: "not allowed"}
+		return extcheck.Result{Output: "not allowed"}
 	case dropping:
 		select {
 		case <-time.After(task.Timeout()):
 		case <-ctx.Done():
 		}
 	}
-	return external.Result{Status: catalog.Critical, Output: fmt.Sprint("failed from port ", count)}
+	return extcheck.Result{Status: catalog.Critical, Output: fmt.Sprint("failed from port ", count)}
 }
 
 func (l *externalLab) set(state targetState, names ...string) {
@@ -158,7 +158,7 @@ func (l *externalLab) ran(name string) int {
 // externalService returns a service on a node of the same name. Its check "tcp" connects to NAME:1 every ten seconds.
 func externalService(name string) catalog.Registration {
 	return catalog.Registration{
-		Node:    &catalog.Node{Name: name, Address: "10.20.0.1", Meta: map[string]string{external.MetaNode: "true"}},
+		Node:    &catalog.Node{Name: name, Address: "10.20.0.1", Meta: map[string]string{extcheck.MetaNode: "true"}},
 		Service: &catalog.Service{ID: name, Name: name},
 		Checks: []*catalog.Check{{
 			CheckID: "tcp", ServiceID: name, Definition: catalog.CheckDefinition{TCP: name + ":1", Interval: catalog.Duration(10 * time.Second)},

@@ -10,7 +10,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
-	"consul.internal/model/external"
+	"consul.internal/model/extcheck"
 	"consul.internal/rpc"
 	"consul.internal/test/servertest"
 )
@@ -232,7 +232,7 @@ func TestRestoredCheckRunsAtOnce(t *testing.T) {
 func TestNodeProbe(t *testing.T) {
 	withCheckers(t, []string{"a"}, func(t *testing.T, l *externalLab) {
 		r := externalService("db")
-		r.Node.Meta[external.MetaProbe] = "true"
+		r.Node.Meta[extcheck.MetaProbe] = "true"
 		l.set(disallowed, r.Node.Address)
 		l.write(r)
 		for _, step := range []struct {
@@ -241,7 +241,7 @@ func TestNodeProbe(t *testing.T) {
 		}{{disallowed, ""}, {working, catalog.Passing}, {rejecting, catalog.Critical}} {
 			l.set(step.state, r.Node.Address)
 			time.Sleep(11 * time.Second)
-			if c := l.check("db", external.ProbeID); c.Status != step.want {
+			if c := l.check("db", extcheck.ProbeID); c.Status != step.want {
 				t.Errorf("the probe is %+v, want %q", c, step.want)
 			}
 		}
@@ -255,13 +255,13 @@ func TestNodeProbe(t *testing.T) {
 			l.set(step.state, r.Node.Address)
 			l.write(r)
 			time.Sleep(11 * time.Second)
-			if c := l.check("db", external.ProbeID); c.Status != step.want {
+			if c := l.check("db", extcheck.ProbeID); c.Status != step.want {
 				t.Errorf("at a new address the probe is %+v, want %q", c, step.want)
 			}
 		}
 		l.write(catalog.Registration{Node: externalService("db").Node})
 		time.Sleep(time.Second)
-		if c := l.check("db", external.ProbeID); c.CheckID != "" {
+		if c := l.check("db", extcheck.ProbeID); c.CheckID != "" {
 			t.Errorf("the node asks for no probe, and keeps %+v", c)
 		}
 	})

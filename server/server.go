@@ -9,7 +9,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server/aclops"
 	"consul.internal/server/backend"
-	"consul.internal/server/checkers"
+	"consul.internal/server/checkscheduler"
 	"consul.internal/server/configops"
 	"consul.internal/server/drainops"
 	"consul.internal/server/queryops"
@@ -33,7 +33,7 @@ type Server struct {
 	coordinates coordinateBuffer
 	overviews   overviewCache
 	authority   *authority.Authority
-	checkers    *checkers.Duty
+	checkers    *checkscheduler.Duty
 	objectLock  backend.Lock // held while a generic object is checked against the limits and written
 	// unnamedSessions counts the open sessions of subscribeByStream.
 	unnamedSessions atomic.Int64

@@ -13,7 +13,7 @@ import (
 // agentsAge is how long Agents uses one list of members.
 const agentsAge = time.Second
 
-// Agents knows where agents listen, for external.Guard.
+// Agents knows where agents listen, for extcheck.Guard.
 type Agents struct {
 	// Ports are those of this agent. Other agents are taken to use them too, because gossip tells only two of theirs.
 	Ports   []int

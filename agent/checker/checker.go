@@ -16,7 +16,7 @@ import (
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/reconcile"
 	"consul.internal/internal/sleep"
-	"consul.internal/model/external"
+	"consul.internal/model/extcheck"
 	"consul.internal/rpc"
 )
 
@@ -32,7 +32,7 @@ type Deps struct {
 	Node    string
 	Caller  rpc.Caller
 	Token   func() string
-	Run     func(context.Context, *external.Task) external.Result // must return soon after its context is done
+	Run     func(context.Context, *extcheck.Task) extcheck.Result // must return soon after its context is done
 	Logger  *zap.Logger
 	Metrics *metrics.Registry // optional
 }
@@ -62,7 +62,7 @@ type Checker struct {
 
 type result struct {
 	job uint64
-	external.Result
+	extcheck.Result
 }
 
 // New returns a Checker that does nothing before Open.
@@ -147,7 +147,7 @@ func (c *Checker) note(out *rpc.ExternalTakeReply, err error) error {
 
 func (c *Checker) report(ctx context.Context) {
 	for {
-		in := &rpc.ExternalReportRequest{Target: c.target(), Node: c.deps.Node, Results: map[uint64]external.Result{}}
+		in := &rpc.ExternalReportRequest{Target: c.target(), Node: c.deps.Node, Results: map[uint64]extcheck.Result{}}
 		select {
 		case r := <-c.results:
 			c.add(in, r)

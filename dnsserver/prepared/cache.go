@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/steer"
@@ -16,7 +16,7 @@ import (
 
 // Answer is the result of a prepared query.
 type Answer struct {
-	zone.Result
+	authdns.Result
 	Index  uint64 // raft index of the result
 	Sorted bool   // the instance order is significant and must not be shuffled
 	// Lasts is true if the result is valid for all clients until the index changes.
@@ -28,7 +28,7 @@ type Answer struct {
 	Confirmed time.Time `cbor:"-"`
 	// Lagging is true if the result has not failed over, and its server may lack committed writes.
 	Lagging bool `cbor:"-"`
-	// NeedsFailover is true if the result is empty or drained only because of zone.PreparedQuery.NoFailover.
+	// NeedsFailover is true if the result is empty or drained only because of authdns.PreparedQuery.NoFailover.
 	NeedsFailover bool `cbor:"-"`
 	// Unknown lists the datacenters that could not be asked, if no other has an instance.
 	Unknown []string `cbor:"-"`
@@ -40,7 +40,7 @@ var ErrRefused = errors.New("the servers do not accept the ACL token of the prep
 
 // Fetch executes a prepared query. A nonzero after argument makes it a blocking query, which
 // returns once the result's index exceeds that value or a timeout expires.
-type Fetch func(ctx context.Context, ask zone.PreparedQuery, after uint64) (Answer, error)
+type Fetch func(ctx context.Context, ask authdns.PreparedQuery, after uint64) (Answer, error)
 
 // Cache executes prepared queries and caches their results. It is safe for concurrent use.
 type Cache struct {
@@ -151,7 +151,7 @@ func (c *Cache) empty(k key, a Answer, err error) {
 	if len(c.emptied) >= c.cfg.Names {
 		clear(c.emptied)
 	}
-	c.emptied[k] = Answer{Result: zone.Result{Datacenter: a.Datacenter}, Confirmed: a.Confirmed, Index: a.Index, Cluster: a.Cluster}
+	c.emptied[k] = Answer{Result: authdns.Result{Datacenter: a.Datacenter}, Confirmed: a.Confirmed, Index: a.Index, Cluster: a.Cluster}
 }
 
 // revives reports whether a has instances that an empty result has replaced since. The caller holds c.mu.

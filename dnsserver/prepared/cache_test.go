@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/prepared"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/steer"
@@ -51,7 +51,7 @@ func (s *servers) set(change func()) {
 
 const hold = 30 * time.Second
 
-func (s *servers) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64) (prepared.Answer, error) {
+func (s *servers) fetch(ctx context.Context, ask authdns.PreparedQuery, after uint64) (prepared.Answer, error) {
 	end := time.Now().Add(hold)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +105,7 @@ func bubble(t *testing.T, cfg prepared.Config, test func(t *testing.T, s *server
 		test(t, s, func(name string) string {
 			ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 			defer cancel()
-			res, err := c.Execute(ctx, zone.PreparedQuery{Name: name})
+			res, err := c.Execute(ctx, authdns.PreparedQuery{Name: name})
 			if err != nil {
 				return string(fault.Of(err))
 			}
@@ -294,7 +294,7 @@ func TestForget(t *testing.T) {
 		s.nodes["web"] = "a"
 		c := prepared.New(prepared.DefaultConfig(), s.fetch)
 		ask := func() error {
-			_, err := c.Execute(t.Context(), zone.PreparedQuery{Name: "web"})
+			_, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "web"})
 			return err
 		}
 		for _, during := range []bool{false, true} {
@@ -386,10 +386,10 @@ func TestBounds(t *testing.T) {
 }
 
 func TestErrors(t *testing.T) {
-	c := prepared.New(prepared.DefaultConfig(), func(context.Context, zone.PreparedQuery, uint64) (prepared.Answer, error) {
+	c := prepared.New(prepared.DefaultConfig(), func(context.Context, authdns.PreparedQuery, uint64) (prepared.Answer, error) {
 		return prepared.Answer{}, errors.New("of no kind")
 	})
-	if _, err := c.Execute(t.Context(), zone.PreparedQuery{Name: "x"}); err == nil || err.Error() != "of no kind" {
+	if _, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "x"}); err == nil || err.Error() != "of no kind" {
 		t.Error(err)
 	}
 	for range 2 {

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/steer"
@@ -22,7 +22,7 @@ func siteWith(datacenter string, drains ...*catalog.Drain) steer.Site {
 // answerFrom returns an answer whose instances are those of the last site.
 func answerFrom(sites ...steer.Site) Answer {
 	last := sites[len(sites)-1]
-	return Answer{Index: 7, Result: zone.Result{Datacenter: last.Datacenter, Instances: last.Instances, Candidates: &steer.Candidates{Sites: sites}}}
+	return Answer{Index: 7, Result: authdns.Result{Datacenter: last.Datacenter, Instances: last.Instances, Candidates: &steer.Candidates{Sites: sites}}}
 }
 
 func TestSavedDrainEndsWithoutServers(t *testing.T) {
@@ -31,11 +31,11 @@ func TestSavedDrainEndsWithoutServers(t *testing.T) {
 		answer := answerFrom(siteWith("dc1", &catalog.Drain{Until: time.Now().Add(time.Hour)}), siteWith("dc2"))
 		var down error
 		for _, want := range []string{"dc2", "dc2", "dc1"} {
-			c := New(DefaultConfig(), func(context.Context, zone.PreparedQuery, uint64) (Answer, error) { return answer, down })
+			c := New(DefaultConfig(), func(context.Context, authdns.PreparedQuery, uint64) (Answer, error) { return answer, down })
 			if err := c.Open(t.Context(), path, "", zaptest.NewLogger(t)); err != nil {
 				t.Fatal(err)
 			}
-			res, err := c.Execute(t.Context(), zone.PreparedQuery{Name: "q"})
+			res, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "q"})
 			_ = c.Close()
 			if err != nil || res.Candidates == nil {
 				t.Fatalf("%+v, %v", res, err)
@@ -52,7 +52,7 @@ func TestSavedDrainEndsWithoutServers(t *testing.T) {
 func TestDrainedInstancesAnswerWhileTheFailoverIsSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		home := siteWith("dc1", &catalog.Drain{Until: time.Now().Add(time.Hour)})
-		c := New(DefaultConfig(), func(_ context.Context, ask zone.PreparedQuery, _ uint64) (Answer, error) {
+		c := New(DefaultConfig(), func(_ context.Context, ask authdns.PreparedQuery, _ uint64) (Answer, error) {
 			if ask.NoFailover {
 				a := answerFrom(home)
 				a.NeedsFailover = true
@@ -63,7 +63,7 @@ func TestDrainedInstancesAnswerWhileTheFailoverIsSlow(t *testing.T) {
 		})
 		defer c.Close()
 		for _, want := range []string{"dc1", "dc2"} {
-			if res, err := c.Execute(t.Context(), zone.PreparedQuery{Name: "q"}); err != nil || res.Datacenter != want {
+			if res, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "q"}); err != nil || res.Datacenter != want {
 				t.Errorf("%q answers, want %s: %v", res.Datacenter, want, err)
 			}
 			time.Sleep(time.Second)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/steer"
@@ -14,8 +14,8 @@ import (
 
 // Execute returns the result of a prepared query. A watched result is served from the cache.
 // Otherwise Execute runs the query. If that fails or is slow, it falls back to the cached result,
-// and a slow run finishes in the background. It can be used as a zone.Execute.
-func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Result, error) {
+// and a slow run finishes in the background. It can be used as a authdns.Execute.
+func (c *Cache) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns.Result, error) {
 	k, clock := key{ask.Datacenter, ask.Name}, c.cfg.Clock
 	old, generation := c.get(k)
 	r := &run{ask: ask, key: k, generation: generation, began: clock.Now(), done: make(chan struct{}), failsOver: make(chan struct{})}
@@ -46,7 +46,7 @@ func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resul
 	case abandoned && old != nil && !outdated:
 		return old.result(!old.keepsUp(clock)), nil
 	case abandoned:
-		return zone.Result{},
+		return authdns.Result{},
 			fault.Newf(fault.Unavailable, "prepared query %q has no cached result, and no server has answered in time", ask.Name)
 	case r.useOld && old != nil:
 		return old.result(true), nil
@@ -81,7 +81,7 @@ func (e *entry) recent(clock boottime.Clock) bool {
 func (e *entry) keepsUp(clock boottime.Clock) bool { return e.late && e.recent(clock) }
 
 // result returns the cached result, shuffled unless its order is significant.
-func (e *entry) result(stale bool) zone.Result {
+func (e *entry) result(stale bool) authdns.Result {
 	res := e.answer.Result
 	res.Stale = res.Stale || stale
 	if !e.answer.Sorted {
@@ -94,7 +94,7 @@ func (e *entry) result(stale bool) zone.Result {
 // run is one execution of a query at the servers. Cache.mu guards the fields below done.
 type run struct {
 	key
-	ask        zone.PreparedQuery
+	ask        authdns.PreparedQuery
 	generation uint64
 	version    uint64 // Source.Version before the run
 	began      time.Time
@@ -107,7 +107,7 @@ type run struct {
 	abandoned bool   // the DNS query has been answered without it
 	delays    *entry // the entry whose overdue count includes this run, or nil
 	useOld    bool   // the cached result is better than the outcome
-	result    zone.Result
+	result    authdns.Result
 	err       error
 }
 
@@ -205,7 +205,7 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 	case e != nil && gone(a, err):
 		c.empty(r.key, a, err)
 	case err == nil && c.revives(r.key, &a):
-		r.result = zone.Result{Service: a.Service, Datacenter: a.Datacenter, Stale: true}
+		r.result = authdns.Result{Service: a.Service, Datacenter: a.Datacenter, Stale: true}
 	case err == nil && !gone(a, err) && r.generation == c.generation: // empty results would let templates fill the cache
 		e = c.set(r.key, a)
 		e.used, e.asOf, e.version, e.late = time.Now(), r.began, a.witnessed(c.cfg.Clock, r.version), r.abandoned

@@ -13,7 +13,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"go.uber.org/zap/zaptest"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 )
@@ -25,14 +25,14 @@ func TestSaved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		down, owner := false, "a"
 		gone := map[string]bool{}
-		fetch := func(_ context.Context, ask zone.PreparedQuery, _ uint64) (Answer, error) {
+		fetch := func(_ context.Context, ask authdns.PreparedQuery, _ uint64) (Answer, error) {
 			switch {
 			case down:
 				return Answer{}, fault.Newf(fault.Unavailable, "down")
 			case gone[ask.Name]:
 				return Answer{}, fault.Newf(fault.Denied, "no")
 			}
-			return Answer{Index: 7, Sorted: true, Result: zone.Result{
+			return Answer{Index: 7, Sorted: true, Result: authdns.Result{
 				Service: "web", Datacenter: "dc1", TTL: 9 * time.Second, HasTTL: true,
 				Instances: []*catalog.Instance{{
 					Node: &catalog.Node{Name: ask.Name}, Checks: []*catalog.Check{{Status: catalog.Warning}},
@@ -57,7 +57,7 @@ func TestSaved(t *testing.T) {
 		}
 		c := open()
 		for _, name := range []string{"a", "b", "c"} {
-			if _, err := c.Execute(t.Context(), zone.PreparedQuery{Name: name, Datacenter: "dc1"}); err != nil {
+			if _, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: name, Datacenter: "dc1"}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -67,7 +67,7 @@ func TestSaved(t *testing.T) {
 			t.Fatalf("the file has %+v after a second, want c, b, a", list)
 		}
 		gone["b"] = true
-		if _, err := c.Execute(t.Context(), zone.PreparedQuery{Name: "b", Datacenter: "dc1"}); !errors.Is(err, fault.Denied) {
+		if _, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "b", Datacenter: "dc1"}); !errors.Is(err, fault.Denied) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
@@ -75,7 +75,7 @@ func TestSaved(t *testing.T) {
 		if list := saved(); len(list) != 2 {
 			t.Errorf("a result that may no longer be read is still in the file: %+v", list)
 		}
-		if _, err := c.Execute(t.Context(), zone.PreparedQuery{Name: "d", Datacenter: "dc1"}); err != nil {
+		if _, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "d", Datacenter: "dc1"}); err != nil {
 			t.Fatal(err)
 		}
 		if err := c.Close(); err != nil { // saves the rest
@@ -84,7 +84,7 @@ func TestSaved(t *testing.T) {
 		down = true
 		c = open()
 		for name, known := range map[string]bool{"a": true, "b": false, "c": true, "d": true} {
-			res, err := c.Execute(t.Context(), zone.PreparedQuery{Name: name, Datacenter: "dc1"})
+			res, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: name, Datacenter: "dc1"})
 			if known != (err == nil) {
 				t.Errorf("%s after a restart: %v", name, err)
 			}
@@ -96,7 +96,7 @@ func TestSaved(t *testing.T) {
 		// Results of another owner are neither loaded nor left in the file.
 		c.Forget("b")
 		down = false
-		if _, err := c.Execute(t.Context(), zone.PreparedQuery{Name: "e", Datacenter: "dc1"}); err != nil {
+		if _, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "e", Datacenter: "dc1"}); err != nil {
 			t.Fatal(err)
 		}
 		for _, owner = range []string{"b", "a"} {
@@ -129,8 +129,8 @@ func TestSavedDamaged(t *testing.T) {
 	flipped[len(flipped)-1] ^= 1
 	for name, data := range map[string][]byte{
 		"empty": nil, "cut off": good[:len(good)-1], "a bit": flipped, "something else": []byte("hello, this is a text"),
-		"no node": whole([]saved{{Answer: Answer{Result: zone.Result{Instances: []*catalog.Instance{{Service: &catalog.Service{}}}}}}}),
-		"no check": whole([]saved{{Answer: Answer{Result: zone.Result{Instances: []*catalog.Instance{{
+		"no node": whole([]saved{{Answer: Answer{Result: authdns.Result{Instances: []*catalog.Instance{{Service: &catalog.Service{}}}}}}}),
+		"no check": whole([]saved{{Answer: Answer{Result: authdns.Result{Instances: []*catalog.Instance{{
 			Node: &catalog.Node{}, Service: &catalog.Service{}, Checks: []*catalog.Check{nil},
 		}}}}}}),
 	} {
@@ -174,16 +174,16 @@ func TestSavedFailover(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "queries")
 	synctest.Test(t, func(t *testing.T) {
 		var address string
-		c := New(DefaultConfig(), func(context.Context, zone.PreparedQuery, uint64) (Answer, error) {
+		c := New(DefaultConfig(), func(context.Context, authdns.PreparedQuery, uint64) (Answer, error) {
 			instance := &catalog.Instance{Node: &catalog.Node{Name: "n"}, Service: &catalog.Service{ID: "web", Address: address}}
-			return Answer{Index: 7, Result: zone.Result{Service: "web", Datacenter: "dc2", Instances: []*catalog.Instance{instance}}}, nil
+			return Answer{Index: 7, Result: authdns.Result{Service: "web", Datacenter: "dc2", Instances: []*catalog.Instance{instance}}}, nil
 		})
 		if err := c.Open(t.Context(), path, "", zaptest.NewLogger(t)); err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close()
 		for _, address = range []string{"10.2.0.1", "10.2.0.2"} {
-			if _, err := c.Execute(t.Context(), zone.PreparedQuery{Name: "q"}); err != nil {
+			if _, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "q"}); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Second)
@@ -202,14 +202,14 @@ func TestSavedResultKeepsItsAge(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "queries")
 		synctest.Test(t, func(t *testing.T) {
 			run := func(node string, confirmed time.Time, stale bool) string {
-				c := New(DefaultConfig(), func(context.Context, zone.PreparedQuery, uint64) (Answer, error) {
+				c := New(DefaultConfig(), func(context.Context, authdns.PreparedQuery, uint64) (Answer, error) {
 					instances := []*catalog.Instance{{Node: &catalog.Node{Name: node}, Service: &catalog.Service{}}}
-					return Answer{Confirmed: confirmed, Result: zone.Result{Datacenter: "dc1", Instances: instances, Stale: stale}}, nil
+					return Answer{Confirmed: confirmed, Result: authdns.Result{Datacenter: "dc1", Instances: instances, Stale: stale}}, nil
 				})
 				if err := c.Open(t.Context(), path, "", zaptest.NewLogger(t)); err != nil {
 					t.Fatal(err)
 				}
-				r, err := c.Execute(t.Context(), zone.PreparedQuery{Name: "q", Datacenter: "dc1"})
+				r, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "q", Datacenter: "dc1"})
 				if err := errors.Join(err, c.Close()); err != nil {
 					t.Fatal(err)
 				}

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
@@ -24,7 +24,7 @@ type Servers struct {
 	Datacenter, Node string // of this agent
 	Caller           rpc.Caller
 	Token            func() string // returns the DNS token
-	Views            zone.Source
+	Views            authdns.Source
 	Mirror           *view.Mirror   // the own datacenter's names on a client agent; nil on a server
 	Clock            boottime.Clock // optional
 	AsksPrimary      func() bool    // this datacenter may have to ask the primary for a token; optional
@@ -63,7 +63,7 @@ func (q *Servers) source(datacenter, service string) Source {
 
 // fetch executes a prepared query for DNS. Any server that has a leader may answer. If the view of the
 // datacenter is stale, so may the others, since an old answer is better than none.
-func (q *Servers) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64) (Answer, error) {
+func (q *Servers) fetch(ctx context.Context, ask authdns.PreparedQuery, after uint64) (Answer, error) {
 	spelled := ask.Datacenter // the servers then ignore a drain of the whole datacenter
 	if catalog.EqualFold(ask.Datacenter, q.Datacenter) {
 		ask.Datacenter, spelled = "", q.Datacenter
@@ -101,7 +101,7 @@ func (q *Servers) fetch(ctx context.Context, ask zone.PreparedQuery, after uint6
 	elsewhere := q.Mirror != nil || ask.Datacenter != ""
 	stale := out.Stale || out.LastContact > steer.StaleAfter
 	a := Answer{
-		Result: zone.Result{Service: out.Service, Datacenter: out.Datacenter, Instances: out.Instances, Stale: stale, Reasons: out.Reasons},
+		Result: authdns.Result{Service: out.Service, Datacenter: out.Datacenter, Instances: out.Instances, Stale: stale, Reasons: out.Reasons},
 		Index:  out.Index, Sorted: out.Sorted, Lasts: elsewhere && !out.Varies && out.Failovers == 0 && !stale,
 		NeedsFailover: out.NeedsFailover, Confirmed: q.Clock.Now().Add(-cmp.Or(out.DataAge, out.LastContact)), Unknown: out.Unknown,
 	}

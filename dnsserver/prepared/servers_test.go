@@ -4,12 +4,12 @@ import (
 	"context"
 	"testing"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/view"
 )
 
 // newSession is a view whose session is current, and has not confirmed the service "old" yet.
-type newSession struct{ zone.Source }
+type newSession struct{ authdns.Source }
 
 func (newSession) State(context.Context, string) (view.State, error) {
 	return view.State{Session: 1}, nil

@@ -10,14 +10,14 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/test/harness"
 )
 
 func answerWith(node string, confirmed time.Time) Answer {
 	instances := []*catalog.Instance{{Node: &catalog.Node{Name: node}, Service: &catalog.Service{}}}
-	return Answer{Index: 1, Lasts: true, Confirmed: confirmed, Result: zone.Result{Datacenter: "dc1", Instances: instances}}
+	return Answer{Index: 1, Lasts: true, Confirmed: confirmed, Result: authdns.Result{Datacenter: "dc1", Instances: instances}}
 }
 
 // TestResultFromBeforeSuspend checks that a watched result is fetched again after a suspend, also if the watch reads a reply
@@ -34,7 +34,7 @@ func TestResultFromBeforeSuspend(t *testing.T) {
 				return Source{Current: true, Session: session.Load(), Version: session.Load()}
 			}
 			reply := make(chan struct{})
-			c := New(cfg, func(ctx context.Context, _ zone.PreparedQuery, after uint64) (Answer, error) {
+			c := New(cfg, func(ctx context.Context, _ authdns.PreparedQuery, after uint64) (Answer, error) {
 				node := []string{"old", "new"}[session.Load()-1]
 				if after > 0 {
 					select {
@@ -48,7 +48,7 @@ func TestResultFromBeforeSuspend(t *testing.T) {
 			defer c.Close()
 			want := func(node string) {
 				t.Helper()
-				if r, err := c.Execute(t.Context(), zone.PreparedQuery{Name: "q"}); err != nil || r.Instances[0].Node.Name != node {
+				if r, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "q"}); err != nil || r.Instances[0].Node.Name != node {
 					t.Errorf("with a waiting reply: %t: the result is not the %s one: %v", waiting, node, err)
 				}
 				synctest.Wait()
@@ -71,11 +71,11 @@ func TestResultFromTheFuture(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, a := range []Answer{answerWith("saved", time.Now().Add(time.Hour)), answerWith("server's", time.Now().Add(-time.Minute))} {
 			a.Stale, a.Lasts = true, false
-			c := New(DefaultConfig(), func(context.Context, zone.PreparedQuery, uint64) (Answer, error) { return a, nil })
+			c := New(DefaultConfig(), func(context.Context, authdns.PreparedQuery, uint64) (Answer, error) { return a, nil })
 			if err := c.Open(t.Context(), path, "", zaptest.NewLogger(t)); err != nil {
 				t.Fatal(err)
 			}
-			r, err := c.Execute(t.Context(), zone.PreparedQuery{Name: "q", Datacenter: "dc1"})
+			r, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "q", Datacenter: "dc1"})
 			if want := a.Instances[0].Node.Name; err != nil || r.Instances[0].Node.Name != want {
 				t.Errorf("the result is not the %s one: %v", want, err)
 			}

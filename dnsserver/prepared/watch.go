@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 )
 
 // watch is a series of blocking queries that keeps an answer up to date.
@@ -12,7 +12,7 @@ type watch struct{ stop context.CancelFunc }
 
 // rewatch watches an entry from its present answer on, if that is possible. An earlier watch has
 // missed a change, so it is ended. The caller holds c.mu.
-func (c *Cache) rewatch(e *entry, ask zone.PreparedQuery) {
+func (c *Cache) rewatch(e *entry, ask authdns.PreparedQuery) {
 	c.unwatch(e)
 	if !e.answer.Lasts || c.watched >= c.cfg.Watched || c.ctx.Err() != nil {
 		return

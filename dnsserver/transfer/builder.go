@@ -11,7 +11,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
 	"consul.internal/view"
@@ -32,19 +32,19 @@ const (
 type builder struct {
 	dir     *view.Directory
 	seen    *view.Local // dir with the filter
-	zone    *zone.Zone
+	zone    *authdns.Zone
 	names   names
 	lookups *lookups
 	// nodeTTL is the TTL of names that encode an address.
 	nodeTTL uint32
 }
 
-func newBuilder(opt zone.Options, visible *rights) *builder {
+func newBuilder(opt authdns.Options, visible *rights) *builder {
 	m := &builder{dir: view.NewDirectory(), lookups: &lookups{}, nodeTTL: uint32(min(opt.NodeTTL/time.Second, math.MaxInt32))}
 	m.dir.SetReady()
 	m.names.domain = domainOf(opt)
 	dc := catalog.Fold(opt.Datacenter)
-	if !zone.IsKeyword(dc) && plainName(dc) {
+	if !authdns.IsKeyword(dc) && plainName(dc) {
 		m.names.datacenter = dc
 	}
 	// Include all instances in a fixed order, because secondaries have their own ways to choose
@@ -54,7 +54,7 @@ func newBuilder(opt zone.Options, visible *rights) *builder {
 	opt.Datacenters, opt.Services, opt.Execute = nil, nil, nil
 	m.seen = view.NewLocal(opt.Datacenter, m.dir).Filtered()
 	m.seen.SetFilter(visible.filter, nil)
-	m.zone = zone.New(opt, trackingSource{m.seen, m.lookups}, func(int, func(i, j int)) {})
+	m.zone = authdns.New(opt, trackingSource{m.seen, m.lookups}, func(int, func(i, j int)) {})
 	return m
 }
 
@@ -137,7 +137,7 @@ func (m *builder) soa() *dns.SOA {
 	return nil
 }
 
-func (m *builder) ask(owner string, qtype uint16) zone.Reply {
+func (m *builder) ask(owner string, qtype uint16) authdns.Reply {
 	return m.zone.Answer(context.Background(), m.zone.Parse(owner), qtype)
 }
 
@@ -164,7 +164,7 @@ func (m *builder) node(name string) *recordSet {
 		return nil
 	}
 	owner := name + "." + labelNode + "." + m.names.domain
-	if p := m.zone.Parse(owner); p.Kind != zone.Node || p.Label != name || p.Datacenter != "" {
+	if p := m.zone.Parse(owner); p.Kind != authdns.Node || p.Label != name || p.Datacenter != "" {
 		return nil
 	}
 	if m.add(b, owner, dns.TypeA) { // an alias has no other records
@@ -200,7 +200,7 @@ func (m *builder) service(name string) *recordSet {
 			owner = tag + "." + owner
 		}
 		p := m.zone.Parse(owner)
-		if p.Kind != zone.Service || p.Label != name || p.WholeTag() != tag || p.Datacenter != "" || tag != "" && !plainName(tag) {
+		if p.Kind != authdns.Service || p.Label != name || p.WholeTag() != tag || p.Datacenter != "" || tag != "" && !plainName(tag) {
 			continue
 		}
 		if m.add(b, owner, dns.TypeA) {
@@ -239,7 +239,7 @@ func (m *builder) add(b *recordSet, owner string, qtype uint16) (alias bool) {
 	}
 	for _, rr := range r.Extra {
 		h := rr.Header()
-		if h.Rrtype != dns.TypeA && h.Rrtype != dns.TypeAAAA || m.zone.Parse(h.Name).Kind != zone.Addr {
+		if h.Rrtype != dns.TypeA && h.Rrtype != dns.TypeAAAA || m.zone.Parse(h.Name).Kind != authdns.Addr {
 			continue
 		}
 		h.Name, h.Ttl = catalog.Fold(h.Name), m.nodeTTL

@@ -7,7 +7,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
 )
@@ -52,7 +52,7 @@ func (m *builder) free(names *freeNames, name string) *recordSet {
 	if dnszone.Reserved(labels) || slices.Contains(names.datacenters, labels[len(labels)-1]) {
 		return nil
 	}
-	if kind := m.zone.Parse(name).Kind; kind != zone.Nothing && kind != zone.Empty {
+	if kind := m.zone.Parse(name).Kind; kind != authdns.Nothing && kind != authdns.Empty {
 		return nil
 	}
 	b := &recordSet{}

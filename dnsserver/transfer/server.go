@@ -12,7 +12,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/model/changefeed"
@@ -85,7 +85,7 @@ type Server struct {
 
 // run tracks the goroutines started for one configuration.
 type run struct {
-	opt    zone.Options
+	opt    authdns.Options
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
@@ -121,7 +121,7 @@ func New(deps Deps) (*Server, error) {
 
 // Configure sets or replaces the transfer configuration and zone options. On error, the previous
 // settings stay in effect.
-func (s *Server) Configure(cfg Config, opt zone.Options) error {
+func (s *Server) Configure(cfg Config, opt authdns.Options) error {
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
@@ -204,10 +204,12 @@ func (s *Server) Counts() Counts {
 // config returns the configuration, which must not be modified.
 func (s *Server) config() *Config { return s.cfg.Load() }
 
-func domainOf(opt zone.Options) string { return dns.CanonicalName(strings.TrimPrefix(opt.Domain, ".")) }
+func domainOf(opt authdns.Options) string {
+	return dns.CanonicalName(strings.TrimPrefix(opt.Domain, "."))
+}
 
 // sameRules reports whether two zones build the same records from the same catalog.
-func sameRules(a, b zone.Options) bool {
+func sameRules(a, b authdns.Options) bool {
 	return a.Domain == b.Domain && a.Datacenter == b.Datacenter && a.NodeTTL == b.NodeTTL && a.SOA == b.SOA &&
 		a.OnlyPassing == b.OnlyPassing && maps.Equal(a.ServiceTTL, b.ServiceTTL)
 }

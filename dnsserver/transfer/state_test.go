@@ -15,7 +15,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/test/zones"
@@ -24,9 +24,9 @@ import (
 
 const secret = "c2VjcmV0IG9mIHNpeHRlZW4gYnl0ZXM="
 
-func options() zone.Options {
-	return zone.Options{Settings: zone.Settings{
-		Domain: "consul.", Datacenter: "dc1", NodeTTL: 5 * time.Second, SOA: zone.SOA{Refresh: 3600, Retry: 600, Expire: 86400},
+func options() authdns.Options {
+	return authdns.Options{Settings: authdns.Settings{
+		Domain: "consul.", Datacenter: "dc1", NodeTTL: 5 * time.Second, SOA: authdns.SOA{Refresh: 3600, Retry: 600, Expire: 86400},
 		ServiceTTL: map[string]time.Duration{"*": 7 * time.Second},
 	}}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/goleak"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/view"
@@ -82,7 +82,7 @@ web.service.dc1.consul. 7 IN A 10.9.9.9`), "\n")[1:]
 		t.Log(strings.Join(have, "\n"))
 	}
 	// Each record is also in the answer for its name.
-	z := zone.New(options(), view.NewLocal("dc1", st.dir), func(int, func(i, j int)) {})
+	z := authdns.New(options(), view.NewLocal("dc1", st.dir), func(int, func(i, j int)) {})
 	for _, h := range have {
 		rr, err := dns.NewRR(h)
 		if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/view"
@@ -70,7 +70,7 @@ type updater struct {
 }
 
 // update applies queued changes and publishes new zone versions until ctx is done.
-func (s *Server) update(ctx context.Context, opt zone.Options) {
+func (s *Server) update(ctx context.Context, opt authdns.Options) {
 	if s.deps.Ready(ctx) != nil {
 		return // ctx is done
 	}
@@ -104,7 +104,7 @@ func (s *Server) update(ctx context.Context, opt zone.Options) {
 
 // rebuild regenerates all records from a full snapshot. It clears the journal, because earlier
 // versions may have been built under different rules.
-func (f *updater) rebuild(opt zone.Options, visible *rights) {
+func (f *updater) rebuild(opt authdns.Options, visible *rights) {
 	f.builder, f.table, f.records, f.rights = newBuilder(opt, visible), newTable(), 0, visible
 	f.dirty, f.dependents = map[view.Subject]bool{}, map[string]map[string]bool{}
 	f.free = freeNames{warned: f.free.warned}

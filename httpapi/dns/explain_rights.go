@@ -9,7 +9,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/dnsserver"
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/httpapi/edge"
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
@@ -34,14 +34,14 @@ func needZone(r *http.Request, b *edge.Base, e *dnsserver.Explanation) error {
 // withholdChain removes the answer if its CNAME or ALIAS records lead on to something that may not be read. An explanation's Label
 // is named by a record that may be read.
 func withholdChain(e *dnsserver.Explanation, reads func(acl.Resource, string) bool) {
-	resources := map[string]acl.Resource{zone.LookupZone: acl.DNSZone, zone.LookupService: acl.Service, zone.LookupNode: acl.Node}
+	resources := map[string]acl.Resource{authdns.LookupZone: acl.DNSZone, authdns.LookupService: acl.Service, authdns.LookupNode: acl.Node}
 	hidden := func(r dnszone.StepRead) bool {
 		what, guarded := resources[r.Kind]
 		return guarded && !reads(what, r.Name)
 	}
 	listed := len(e.Views)
 	e.Views = slices.DeleteFunc(e.Views, func(v dnsserver.ExplainedView) bool {
-		return e.Record != nil && (v.Kind == zone.LookupZone || e.Kind == "record") && hidden(dnszone.StepRead{Kind: v.Kind, Name: v.Subject})
+		return e.Record != nil && (v.Kind == authdns.LookupZone || e.Kind == "record") && hidden(dnszone.StepRead{Kind: v.Kind, Name: v.Subject})
 	})
 	leadsOn := slices.ContainsFunc(e.Steps, func(s dnsserver.ExplainedStep) bool { return slices.ContainsFunc(s.Reads, hidden) })
 	if len(e.Views) < listed || leadsOn {
@@ -104,7 +104,7 @@ func withhold(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
 	})
 	e.Targets = slices.DeleteFunc(slices.Clone(e.Targets), hidesTarget) // those of a prepared query belong to its cache
 	e.Views = slices.DeleteFunc(e.Views, func(v dnsserver.ExplainedView) bool {
-		return v.Kind == zone.LookupService && !catalog.EqualFold(v.Subject, e.Label) && !reads(own, acl.Service, v.Subject)
+		return v.Kind == authdns.LookupService && !catalog.EqualFold(v.Subject, e.Label) && !reads(own, acl.Service, v.Subject)
 	})
 	withheld := parts() < listed
 	a := e.Steering

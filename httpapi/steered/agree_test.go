@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/dnsserver"
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/test/harness"
@@ -134,7 +134,7 @@ func (w *world) mustAnswer() bool {
 func (w *world) check() (kinds []string) {
 	const name = "web.service.consul."
 	t, got := w.t, w.get("")
-	agent := zone.Agent{Node: w.h.deps.Agent.Node, Locality: w.h.deps.Agent.Locality}
+	agent := authdns.Agent{Node: w.h.deps.Agent.Node, Locality: w.h.deps.Agent.Locality}
 	cfg := dnsserver.DefaultConfig()
 	cfg.Addrs = []string{"127.0.0.1:0"} // never opened
 	s, err := dnsserver.New(cfg, dnsserver.Deps{Source: w.lab, Logger: zap.NewNop(), Agent: agent, Datacenters: datacenters})
@@ -154,7 +154,7 @@ func (w *world) check() (kinds []string) {
 		}
 		return e, shares
 	}
-	z := zone.New(zone.Options{Settings: cfg.Settings, Agent: agent, Datacenters: datacenters, Random: w.rand.Uint64}, w.lab, rand.Shuffle)
+	z := authdns.New(authdns.Options{Settings: cfg.Settings, Agent: agent, Datacenters: datacenters, Random: w.rand.Uint64}, w.lab, rand.Shuffle)
 	srv := z.Answer(t.Context(), z.Parse(name), dns.TypeSRV)
 	e, explained := explain("SRV")
 	survey := w.h.Survey(t.Context(), SurveyRequest{Service: "web", Datacenter: "dc1"})
@@ -208,7 +208,7 @@ func (w *world) check() (kinds []string) {
 }
 
 // checkFrequency compares the first addresses of the answers to random clients with the shares.
-func (w *world) checkFrequency(z *zone.Zone, name zone.Name, shares map[string]float64) {
+func (w *world) checkFrequency(z *authdns.Zone, name authdns.Name, shares map[string]float64) {
 	lookups := harness.Size[float64](200, 2000)
 	first := map[string]float64{}
 	for range int(lookups) {
@@ -239,7 +239,7 @@ func (w *world) same(what string, got, want map[string]float64, tolerance func(w
 }
 
 // weightsOf returns the weights of an SRV reply by the addresses of their targets.
-func weightsOf(r zone.Reply) map[string]float64 {
+func weightsOf(r authdns.Reply) map[string]float64 {
 	addresses, out := map[string]string{}, map[string]float64{}
 	for _, rr := range r.Extra {
 		if a, ok := rr.(*dns.A); ok {

@@ -11,8 +11,8 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/dnsserver"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/recurse"
-	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/hclconf"
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
@@ -86,16 +86,16 @@ func (c *call) diagnose(pg *page, e *dnsserver.Explanation) diagnosis {
 	case e.Status == "NOERROR" && (e.Record == nil || e.Label == ""):
 		d.Title = "The name has no " + e.Type + " record"
 		d.say("The name exists, but has records of other types only, or names below it.")
-		if e.Kind == zone.Empty.String() {
+		if e.Kind == authdns.Empty.String() {
 			c.offerServices(&d, e)
 		}
 	case e.Label != "":
 		c.diagnoseAbsent(&d, e)
-	case e.Kind == zone.Outside.String():
+	case e.Kind == authdns.Outside.String():
 		d.Title = "The name is outside this agent's domain"
 		d.say("The agent answers for %s and for your DNS zones. It has no recursors that this client may use.", c.domain())
 		c.offerServices(&d, e)
-	case e.Kind == zone.Reverse.String():
+	case e.Kind == authdns.Reverse.String():
 		d.say("No node or service has this address.")
 	default:
 		d.say("The name of a service has the form NAME.service.%s, and that of a node NAME.node.%[1]s.", c.domain())
@@ -107,7 +107,7 @@ func (c *call) diagnose(pg *page, e *dnsserver.Explanation) diagnosis {
 	for _, text := range e.Warnings[:min(len(e.Warnings), warningsShown)] {
 		d.say("Warning: %s.", text)
 	}
-	if dc := c.datacenterOf(e); e.Kind == zone.Service.String() && len(e.Instances) > 0 {
+	if dc := c.datacenterOf(e); e.Kind == authdns.Service.String() && len(e.Instances) > 0 {
 		d.Links = append(d.Links, pair{"Open the service", c.link(dc, "services", e.Label)})
 	}
 	if e.Records == 0 && len(e.Instances) == 0 {
@@ -194,9 +194,9 @@ func (c *call) diagnoseAbsent(d *diagnosis, e *dnsserver.Explanation) {
 	}
 	noun, resource := "service", acl.Service
 	switch e.Kind {
-	case zone.Node.String():
+	case authdns.Node.String():
 		noun, resource = "node", acl.Node
-	case zone.Query.String():
+	case authdns.Query.String():
 		noun, resource = "prepared query", acl.Query
 	}
 	names, err := c.namesOf(resource, dc)

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"consul.internal/acl"
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
 )
@@ -47,9 +47,9 @@ func search(c *call, pg *page) error {
 	q := strings.TrimSpace(d.Search)
 	// The DNS name of a service, node or prepared query finds that object too.
 	name, isName := c.catalogName(q)
-	byLabel := func(kind zone.Kind, dc string, find finder) finder {
+	byLabel := func(kind authdns.Kind, dc string, find finder) finder {
 		return func(q string) (hitGroup, error) {
-			if !isName || kind != name.Kind && (kind != zone.Service || name.Kind != zone.Mesh) {
+			if !isName || kind != name.Kind && (kind != authdns.Service || name.Kind != authdns.Mesh) {
 				return find(q)
 			}
 			g, err := find(name.Label)
@@ -62,7 +62,7 @@ func search(c *call, pg *page) error {
 		remote = ""
 	}
 	finders := []finder{
-		byLabel(zone.Service, c.dc, c.findServices), byLabel(zone.Node, c.dc, c.findNodes), byLabel(zone.Query, c.dc, c.findQueries),
+		byLabel(authdns.Service, c.dc, c.findServices), byLabel(authdns.Node, c.dc, c.findNodes), byLabel(authdns.Query, c.dc, c.findQueries),
 		c.findRecords, c.findKeys, c.findSessions,
 	}
 	if c.Settings().ACLs && c.allowed(acl.ACL, "", acl.Read) {
@@ -70,7 +70,7 @@ func search(c *call, pg *page) error {
 			finders = append(finders, func(q string) (hitGroup, error) { return c.findAccess(kind, q) })
 		}
 	}
-	finders = append(finders, c.findDetails, byLabel(zone.Service, remote, func(q string) (hitGroup, error) { return c.findElsewhere(q, remote) }))
+	finders = append(finders, c.findDetails, byLabel(authdns.Service, remote, func(q string) (hitGroup, error) { return c.findElsewhere(q, remote) }))
 	groups, errs := make([]hitGroup, len(finders)), make([]error, len(finders))
 	var wg sync.WaitGroup
 	for i, find := range finders {

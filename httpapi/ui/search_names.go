@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
@@ -27,12 +27,12 @@ const (
 )
 
 // catalogName returns the meaning of a search that is the DNS name of a service, a node or a prepared query. The domain may be missing.
-func (c *call) catalogName(q string) (n zone.Name, ok bool) {
-	parser, ok := c.DNS.(interface{ Parse(string) zone.Name })
+func (c *call) catalogName(q string) (n authdns.Name, ok bool) {
+	parser, ok := c.DNS.(interface{ Parse(string) authdns.Name })
 	if _, err := dnszone.ParseName(q); !ok || err != nil {
 		return n, false
 	}
-	if n = parser.Parse(q); n.Kind == zone.Outside {
+	if n = parser.Parse(q); n.Kind == authdns.Outside {
 		n = parser.Parse(strings.TrimSuffix(q, ".") + "." + c.domain())
 	}
 	return n, n.Label != ""

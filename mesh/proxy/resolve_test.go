@@ -15,7 +15,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/definition"
@@ -26,7 +26,7 @@ import (
 
 // world has the same instances and rules for DNS and for the mesh. An instance's address is 10.0.0.N.
 type world struct {
-	zone.Source
+	authdns.Source
 	instances map[[2]string][]*catalog.Instance // by datacenter and service
 	drains    map[string][]*catalog.Drain       // by datacenter
 	policy    *catalog.Policy                   // of db
@@ -161,9 +161,9 @@ func TestProxyAndDNSAgree(t *testing.T) {
 		for seed := range uint64(150) {
 			r := rand.New(rand.NewPCG(seed, 1))
 			w, id := randomWorld(r), fmt.Sprint("id", seed)
-			z := zone.New(zone.Options{
-				Settings: zone.Settings{Domain: "consul.", Datacenter: "dc1"}, Random: r.Uint64,
-				Agent: zone.Agent{Node: "n1", ID: id, Locality: catalog.Locality{Zone: "a"}},
+			z := authdns.New(authdns.Options{
+				Settings: authdns.Settings{Domain: "consul.", Datacenter: "dc1"}, Random: r.Uint64,
+				Agent: authdns.Agent{Node: "n1", ID: id, Locality: catalog.Locality{Zone: "a"}},
 			}, w, func(int, func(i, j int)) {})
 			name, to := z.Parse("db.service.consul."), target{name: "db"}
 			if seed%5 == 0 {

@@ -40,7 +40,7 @@ type ChainStep struct {
 
 // StepRead is a DNS zone, a service or a node that an answer depends on.
 type StepRead struct {
-	Kind string // as in zone.Lookup
+	Kind string // as in authdns.Lookup
 	Name string // as ACL rules have it
 }
 

@@ -71,7 +71,7 @@ func (s *Backend) Following(f Followed) *Backend {
 	return &there
 }
 
-// Names looks up remote datacenters' services in an in-memory view, like zone.Source.
+// Names looks up remote datacenters' services in an in-memory view, like authdns.Source.
 type Names interface {
 	Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
 	Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error)

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"consul.internal/acl"
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
 	"consul.internal/model/capability"
@@ -46,7 +46,7 @@ func (s *Ops) warnOfForward(list *warning.List, v *authz.Filter, z *dnszone.Zone
 			continue
 		}
 		encrypted, plain = encrypted || to.Address.Transport != upstream.Plain, plain || to.Address.Transport == upstream.Plain
-		if n := s.parse(to.Name); n.Kind == zone.Service && v.MayRead(acl.Service, n.Label) && !s.targetExists(n) {
+		if n := s.parse(to.Name); n.Kind == authdns.Service && v.MayRead(acl.Service, n.Label) && !s.targetExists(n) {
 			list.Addf("%s does not exist yet, and the zone's names are SERVFAIL without a server; check the spelling", dnszone.Display(to.Name))
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"consul.internal/acl"
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
 	"consul.internal/model/catalog"
@@ -23,13 +23,13 @@ func (s *Ops) domain() string { return canonicalDomain(cmp.Or(s.Config.Domain, "
 func canonicalDomain(domain string) string { return dns.CanonicalName(strings.TrimPrefix(domain, ".")) }
 
 // parse parses a name as the DNS server does.
-func (s *Ops) parse(name string) zone.Name { return s.names().Parse(name) }
+func (s *Ops) parse(name string) authdns.Name { return s.names().Parse(name) }
 
 // names returns a zone without data, which can only parse names.
-func (s *Ops) names() *zone.Zone {
-	opt := zone.Options{}
+func (s *Ops) names() *authdns.Zone {
+	opt := authdns.Options{}
 	opt.Domain, opt.AltDomain = s.domain(), s.Config.AltDomain
-	return zone.New(opt, nil, nil)
+	return authdns.New(opt, nil, nil)
 }
 
 // reserved reports whether a name is within the agent's domain, and belongs to the catalog.
@@ -88,7 +88,7 @@ func (s *Ops) checkNames(p *dnszone.Patch) error {
 // authorizeSets returns an error unless the token may read the target of each ALIAS that it writes. A name that belongs to a zone
 // further down needs the right for that one too.
 func (s *Ops) authorizeSets(v *authz.Filter, p *dnszone.Patch) error {
-	resources := map[zone.Kind]acl.Resource{zone.Service: acl.Service, zone.Node: acl.Node, zone.Query: acl.Query}
+	resources := map[authdns.Kind]acl.Resource{authdns.Service: acl.Service, authdns.Node: acl.Node, authdns.Query: acl.Query}
 	_, all := s.Store.State().Zones(nil)
 	below := dnszone.ListOf(slices.DeleteFunc(all, func(z *dnszone.Zone) bool { return len(z.Name) <= len(p.Head.Name) }))
 	for _, set := range p.Sets {
@@ -193,12 +193,12 @@ func warnHidden(to *warning.List, v *authz.Filter, all []*dnszone.Zone, name str
 }
 
 // targetExists reports false if this datacenter lacks the service or node that a name means.
-func (s *Ops) targetExists(n zone.Name) bool {
+func (s *Ops) targetExists(n authdns.Name) bool {
 	st := s.Store.State()
 	switch {
-	case n.Datacenter != "" && !catalog.EqualFold(n.Datacenter, s.Config.Datacenter), n.Kind == zone.Query:
+	case n.Datacenter != "" && !catalog.EqualFold(n.Datacenter, s.Config.Datacenter), n.Kind == authdns.Query:
 		return true
-	case n.Kind == zone.Node:
+	case n.Kind == authdns.Node:
 		node, ok := st.Node(n.Label)
 		return ok && catalog.EqualFold(node.Name, n.Label) // an ID is no name
 	}

@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"consul.internal/acl"
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
 	"consul.internal/model/capability"
@@ -95,7 +95,7 @@ func (s *Ops) causesOf(zones []*dnszone.Zone, datacenter string) (all []rpc.Zone
 		add(rpc.LacksToken, "")
 		for _, text := range z.Settings.Forward.In(datacenter) {
 			to, _ := dnszone.ParseServer(text) // it was checked when it was written
-			if n := names.Parse(to.Name); n.Kind == zone.Service {
+			if n := names.Parse(to.Name); n.Kind == authdns.Service {
 				add(rpc.LacksService, n.Label)
 			}
 		}

@@ -134,7 +134,7 @@ func TestRules(t *testing.T) {
 		{"cmd/consul/watch", "internal/client/watch", true},
 		{"cmd/consul", "daemon", true},
 		{"server", "daemon", false},
-		{"dnsserver", "dnsserver/zone", true},
+		{"dnsserver", "dnsserver/authdns", true},
 		{"daemon", "test/memnet", false},
 		{"test/cluster", "test/rig", true},
 	} {

@@ -3,7 +3,7 @@ package doctor
 import (
 	"context"
 
-	"consul.internal/model/external"
+	"consul.internal/model/extcheck"
 	"consul.internal/rpc"
 )
 
@@ -36,7 +36,7 @@ func (p *checker) externalChecks(ctx context.Context) {
 	}
 	for _, problem := range s.Problems {
 		p.advise(topic, "correct the check, or the allowed networks and tokens of the checkers", "%s is not run: %s",
-			external.Key{Node: problem.Node, CheckID: problem.CheckID}, problem.Error)
+			extcheck.Key{Node: problem.Node, CheckID: problem.CheckID}, problem.Error)
 	}
 	if more := s.NotRun - len(s.Problems); more > 0 {
 		p.advise(topic, "the leader's log has a line for each", "further external checks are not run: %d", more)

@@ -16,7 +16,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/dnsserver"
-	"consul.internal/dnsserver/zone"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
@@ -97,7 +97,7 @@ func agent(t *testing.T, guard edge.Guard) (addr string) {
 	cfg := dnsserver.DefaultConfig()
 	cfg.Addrs, cfg.ClientLocalities = []string{"127.0.0.1:0"}, map[string]catalog.Locality{"192.0.2.0/24": {Zone: "b"}}
 	s, err := dnsserver.New(cfg, dnsserver.Deps{
-		Source: src, Logger: zap.NewNop(), Dial: dialAD(t), Agent: zone.Agent{Node: "n1", Locality: catalog.Locality{Zone: "a"}},
+		Source: src, Logger: zap.NewNop(), Dial: dialAD(t), Agent: authdns.Agent{Node: "n1", Locality: catalog.Locality{Zone: "a"}},
 		Datacenters: func() []string { return []string{"dc1", "dc2"} },
 	})
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
-	"consul.internal/model/external"
+	"consul.internal/model/extcheck"
 )
 
 // externalNode returns the name of the node of an external service. Each service has its own, so that its probe affects no other.
@@ -71,17 +71,17 @@ func externalOf(d *definition.Service, probe bool) (*externalRegistration, error
 	}
 	id := cmp.Or(d.ID, d.Name)
 	r := &externalRegistration{
-		Node: externalNode(id), Address: d.Address, NodeMeta: map[string]string{external.MetaNode: "true"},
+		Node: externalNode(id), Address: d.Address, NodeMeta: map[string]string{extcheck.MetaNode: "true"},
 		Service: &catalog.Service{
 			ID: id, Name: d.Name, Tags: d.Tags, Address: d.Address, TaggedAddresses: d.TaggedAddresses, Meta: d.Meta,
 			Port: d.Port, Ports: d.Ports, Weights: d.SRVWeights(), Locality: d.Locality,
 		},
 	}
 	if probe {
-		r.NodeMeta[external.MetaProbe], r.Checks = "true", []*catalog.Check{external.NewProbe(r.Node)}
+		r.NodeMeta[extcheck.MetaProbe], r.Checks = "true", []*catalog.Check{extcheck.NewProbe(r.Node)}
 	}
 	for _, check := range d.OwnChecks() {
-		task, err := external.TaskFor(&check)
+		task, err := extcheck.TaskFor(&check)
 		if err != nil {
 			return nil, fmt.Errorf("check %q: %w", check.ID, err)
 		}
@@ -109,9 +109,9 @@ func (r *externalRegistration) write(client *api.Client, token string) error {
 	}
 	var gone []string
 	for _, old := range former {
-		_, defined := external.TaskOf(old)
+		_, defined := extcheck.TaskOf(old)
 		if i := slices.IndexFunc(r.Checks, func(c *catalog.Check) bool { return catalog.EqualFold(c.CheckID, old.CheckID) }); i >= 0 {
-			moved := old.CheckID == external.ProbeID && node != nil && node.Node.Address != r.Address
+			moved := old.CheckID == extcheck.ProbeID && node != nil && node.Node.Address != r.Address
 			if !moved && sameRequest(r.Checks[i].Definition, old.Definition) {
 				r.Checks[i].Status, r.Checks[i].Output = old.Status, old.Output
 			}
@@ -142,7 +142,7 @@ func ownNode(client *api.Client, name string, read *api.QueryOptions) (*api.Cata
 	if err != nil || found == nil || found.Node == nil {
 		return nil, err
 	}
-	if !external.IsNode(&catalog.Node{Meta: found.Node.Meta}) {
+	if !extcheck.IsNode(&catalog.Node{Meta: found.Node.Meta}) {
 		return nil, fmt.Errorf("the node %q exists, and is no external node of this datacenter: give the service another id", name)
 	}
 	return found, nil

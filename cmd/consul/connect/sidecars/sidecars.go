@@ -14,7 +14,7 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/internal/boottime"
 	"consul.internal/internal/logx"
-	"consul.internal/mesh/remote"
+	"consul.internal/mesh/proxyprocess"
 )
 
 // drainTime is how long open connections get to finish at shutdown. It matches the agent's default.
@@ -34,7 +34,7 @@ with its last connection. On SIGTERM open connections get five seconds.
 
     $ consul connect sidecars -socket /run/consul/proxy.sock`)
 	c.Service = true
-	var cfg remote.Config
+	var cfg proxyprocess.Config
 	c.Flags.StringVar(&cfg.Agent, "socket", "/run/consul/proxy.sock", "The agent's connect.proxy_socket.")
 	c.Flags.StringVar(&cfg.Handover, "handover-socket", "",
 		`The socket at which a new process finds the running one. The default is that of -socket with ".handover" appended.`)
@@ -64,12 +64,12 @@ with its last connection. On SIGTERM open connections get five seconds.
 }
 
 // work runs the proxy until it is stopped, or has been replaced and has finished its connections.
-func work(cfg remote.Config, log *logx.Logger) error {
+func work(cfg proxyprocess.Config, log *logx.Logger) error {
 	signal.Ignore(syscall.SIGHUP) // it is meant for the supervisor
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	supervisor := os.NewFile(supervisorFile, "supervisor")
-	p := remote.New(cfg, remote.Deps{
+	p := proxyprocess.New(cfg, proxyprocess.Deps{
 		Log: log.With(zap.Int("pid", os.Getpid())), SetLevel: log.Level.SetLevel, Clock: boottime.System(),
 		Replace: func() { _, _ = supervisor.Write([]byte{sayReplace}) },
 	})

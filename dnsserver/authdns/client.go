@@ -1,0 +1,123 @@
+package authdns
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"math/bits"
+	"net/netip"
+	"slices"
+
+	"consul.internal/model/catalog"
+	"consul.internal/steer"
+)
+
+// Agent says where this agent runs. It is also the place of every client that Settings.ClientLocalities does not list.
+type Agent struct {
+	Node, ID string
+	Locality catalog.Locality
+}
+
+// network is an entry of Settings.ClientLocalities.
+type network struct {
+	prefix   netip.Prefix
+	locality catalog.Locality
+	number   int // the same for networks with equal localities; see Zone.Locate
+}
+
+// maxNetworks limits Settings.ClientLocalities, which is searched for each query that depends on it.
+const maxNetworks = 4096
+
+// CheckLocalities returns an error if Settings.ClientLocalities is invalid.
+func CheckLocalities(m map[string]catalog.Locality) error {
+	_, err := parseNetworks(m)
+	return err
+}
+
+// parseNetworks returns the networks with the longest prefix first.
+func parseNetworks(m map[string]catalog.Locality) ([]network, error) {
+	if len(m) > maxNetworks {
+		return nil, fmt.Errorf("%d networks are listed; the maximum is %d", len(m), maxNetworks)
+	}
+	var out []network
+	numbers, seen := map[catalog.Locality]int{}, map[netip.Prefix]bool{}
+	for _, text := range slices.Sorted(maps.Keys(m)) {
+		p, err := netip.ParsePrefix(text)
+		switch l := m[text]; {
+		case err != nil || p.Addr().Is4In6():
+			return nil, fmt.Errorf("%q is not a network such as 10.1.0.0/16 or fd00:1::/48", text)
+		case p != p.Masked():
+			return nil, fmt.Errorf("%q has bits set after its prefix: write %s", text, p.Masked())
+		case seen[p]:
+			return nil, fmt.Errorf("%q is listed twice", text)
+		case l == catalog.Locality{}:
+			return nil, fmt.Errorf("%q needs a region or a zone", text)
+		default:
+			numbers[l], seen[p] = cmp.Or(numbers[l], len(numbers)+1), true
+			out = append(out, network{p, l, numbers[l]})
+		}
+	}
+	slices.SortStableFunc(out, func(a, b network) int { return b.prefix.Bits() - a.prefix.Bits() })
+	return out, nil
+}
+
+// Locate returns a number that is the same for all clients of one locality, and 0 for those that have the agent's. The
+// scope is the length of the shortest prefix of the address in which that number does not change (RFC 7871, section 7.2.1).
+// It does not allocate.
+func (z *Zone) Locate(client netip.Addr) (locality, scope int) {
+	n, scope := z.networkOf(client)
+	if n == nil {
+		return 0, scope
+	}
+	return n.number, scope
+}
+
+func (z *Zone) networkOf(client netip.Addr) (found *network, scope int) {
+	for i := range z.networks {
+		n := &z.networks[i]
+		if n.prefix.Addr().BitLen() != client.BitLen() {
+			continue
+		}
+		common := commonBits(client, n.prefix.Addr())
+		if common >= n.prefix.Bits() {
+			return n, max(scope, n.prefix.Bits())
+		}
+		scope = max(scope, common+1)
+	}
+	return nil, scope
+}
+
+// commonBits returns the length of the prefix that two addresses of one family share.
+func commonBits(a, b netip.Addr) int {
+	aHigh, aLow := halves(a)
+	bHigh, bLow := halves(b)
+	n := bits.LeadingZeros64(aHigh ^ bHigh)
+	if n == 64 {
+		n += bits.LeadingZeros64(aLow ^ bLow)
+	}
+	return n - (128 - a.BitLen())
+}
+
+func halves(a netip.Addr) (high, low uint64) {
+	b := a.As16()
+	return binary.BigEndian.Uint64(b[:8]), binary.BigEndian.Uint64(b[8:])
+}
+
+// ClientAt returns where the client with an address is.
+func (z *Zone) ClientAt(client netip.Addr) steer.Client {
+	if n, _ := z.networkOf(client); n != nil {
+		return steer.Client{Datacenter: z.opt.Datacenter, Locality: n.locality}
+	}
+	return steer.Client{Datacenter: z.opt.Datacenter, Node: z.opt.Agent.Node, Locality: z.opt.Agent.Locality}
+}
+
+// ClientKey returns what Sticky knows a client by: its address, or the agent's node ID if it is on loopback or unknown. It
+// does not allocate.
+func (z *Zone) ClientKey(client netip.Addr) uint64 {
+	if !client.IsValid() || client.IsLoopback() {
+		return z.agentKey
+	}
+	high, low := halves(client)
+	return steer.Mix(steer.Mix(high) ^ low)
+}

@@ -1,0 +1,154 @@
+package authdns
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/view"
+)
+
+// String returns the name of the kind.
+func (k Kind) String() string {
+	switch k {
+	case Outside:
+		return "outside"
+	case Apex:
+		return "apex"
+	case Empty:
+		return "empty"
+	case Nameserver:
+		return "nameserver"
+	case Service:
+		return "service"
+	case Node:
+		return "node"
+	case Addr:
+		return "address"
+	case Query:
+		return "query"
+	case Mesh:
+		return "mesh"
+	case Reverse:
+		return "reverse"
+	case Browse:
+		return "browse"
+	}
+	return "nothing"
+}
+
+// Excluded returns the reason why instance i is ineligible for the answer, or "" if it is eligible.
+func (z *Zone) Excluded(name Name, svc *view.Service, i *catalog.Instance) string {
+	name = name.among(svc.Instances)
+	if r := svc.Rules; r != nil && name.ID == "" && name.Instance == "" && name.Kind != Mesh {
+		subset := r.DefaultSubset
+		if to := r.Redirect; to != nil {
+			if to.Service != "" && !catalog.EqualFold(to.Service, svc.Name) ||
+				to.Datacenter != "" && !z.sameDatacenter(to.Datacenter, name.Datacenter) {
+				return "the service's resolver redirects to another service or datacenter"
+			}
+			subset = cmp.Or(to.Subset, subset)
+		}
+		if !r.In(subset, i) || r.OnlyPassing(subset) && i.Status() != catalog.Passing {
+			return fmt.Sprintf("it is not in the subset %q, which the service's resolver selects", subset)
+		}
+	}
+	for _, c := range i.Checks {
+		if c.Status == catalog.Critical || c.Status == catalog.Warning && z.opt.OnlyPassing && i.Status() != catalog.Critical {
+			return fmt.Sprintf("check %q is %s", c.CheckID, c.Status)
+		}
+	}
+	return z.mismatch(name, i)
+}
+
+// Reasons why a healthy instance is not in a reply.
+const (
+	noRecord       = "it has no record of this type"
+	hostNameUnused = "it has a host name, which is used only if no instance has an IP address"
+)
+
+// mismatch returns the reason why an instance lacks the tag, the port or the instance name of a query, or "".
+func (z *Zone) mismatch(name Name, i *catalog.Instance) string {
+	q := &query{z: z, name: name}
+	switch {
+	case name.ID != "" && !name.hasID(i):
+		return fmt.Sprintf("it does not have the ID %q", name.ID)
+	case name.lacksPort(i):
+		return fmt.Sprintf("it has no port named %q", name.PortName)
+	case name.Tag != "" && !i.HasTag(name.Tag):
+		return fmt.Sprintf("it does not have the tag %q", name.Tag)
+	case name.Port != 0 && q.port(i) != int(name.Port):
+		return fmt.Sprintf("it listens on port %d", q.port(i))
+	case name.Instance != "" && !catalog.EqualFold(instanceName(i), name.Instance):
+		return fmt.Sprintf("its name is %q", instanceName(i))
+	}
+	return ""
+}
+
+// records returns the answer that a single instance would give.
+func (z *Zone) records(ctx context.Context, name Name, qtype uint16, i *catalog.Instance) []dns.RR {
+	q := &query{z: z, ctx: ctx, remoteCtx: ctx, name: name, qtype: qtype, chain: 1}
+	return q.endpoints([]*catalog.Instance{i}, 0).Answer
+}
+
+// Verdict reports whether the reply r includes instance i, and explains why. The whole argument
+// is the reply before truncation.
+func (z *Zone) Verdict(ctx context.Context, name Name, qtype uint16,
+	svc *view.Service, i *catalog.Instance, r *dns.Msg, whole *Reply) (bool, string) {
+	if why := cmp.Or(z.Excluded(name, svc, i), whyDrained(&whole.Choice, i)); why != "" {
+		return false, why
+	}
+	return z.CandidateVerdict(ctx, name, qtype, i, r, whole)
+}
+
+// Prepared returns the result of the prepared query that a name selects.
+func (z *Zone) Prepared(ctx context.Context, name Name, client netip.Addr) (Result, error) {
+	if z.opt.Execute == nil {
+		return Result{}, fault.NotFound
+	}
+	res, err := z.opt.Execute(ctx, PreparedQuery{Datacenter: name.Datacenter, Name: name.Label, Client: client})
+	if res.Candidates != nil {
+		if c, _ := res.Candidates.Choose(z.ClientAt(client), time.Now()); len(c.Used) > 0 {
+			res.Datacenter, res.Instances = c.Used[0].Datacenter, c.Used[0].Instances
+		}
+	}
+	return res, err
+}
+
+// CandidateVerdict is like Verdict but skips the eligibility checks made by Excluded.
+func (z *Zone) CandidateVerdict(ctx context.Context, name Name, qtype uint16,
+	i *catalog.Instance, r *dns.Msg, whole *Reply) (bool, string) {
+	records := z.records(ctx, name, qtype, i)
+	in := func(list []dns.RR) bool {
+		return slices.ContainsFunc(records, func(rr dns.RR) bool {
+			return whole.Source != "" && hasRecord(list, rr) || // steering changes the weights
+				slices.ContainsFunc(list, func(o dns.RR) bool { return dns.IsDuplicate(rr, o) })
+		})
+	}
+	switch {
+	case name.Instance != "" || qtype == dns.TypePTR:
+		return len(r.Answer) > 0, "it is healthy"
+	case len(records) == 0:
+		return false, noRecord
+	case in(r.Answer):
+		return true, "it is healthy"
+	case whole.Own != nil && whole.Own.Flatten != "" && in(whole.Answer):
+		return len(r.Answer) > 0, "it is healthy, and its host name was looked up"
+	case whole.Draw != nil:
+		return false, "it is healthy; the traffic policy has drawn others for this answer"
+	case records[0].Header().Rrtype == dns.TypeCNAME && !in(whole.Answer):
+		return false, hostNameUnused
+	case whole.Limited:
+		return false, fmt.Sprintf("the service's definition allows %d answers; others were selected", len(r.Answer))
+	case r.Truncated || in(whole.Answer) && len(whole.Answer) > len(r.Answer):
+		return false, fmt.Sprintf("the message has room for %d answers; others were selected", len(r.Answer))
+	}
+	return false, fmt.Sprintf("a_record_limit allows %d answers; others were selected", len(r.Answer))
+}

@@ -1,0 +1,205 @@
+package authdns
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/model/catalog"
+	"consul.internal/steer"
+	"consul.internal/view"
+)
+
+// Explaining returns a copy of z that always draws the same reply. If at is set, every client is there, and not on this
+// node; an empty region is the agent's. The policy may be nil; see Options.Policy.
+func (z *Zone) Explaining(at *catalog.Locality, policy func(string, *catalog.Policy) *catalog.Policy) *Zone {
+	other := *z
+	other.opt.Random, other.opt.Policy = func() uint64 { return 0 }, policy
+	if at != nil {
+		other.networks, other.opt.Agent.Node = nil, ""
+		other.opt.Agent.Locality = catalog.Locality{Region: cmp.Or(at.Region, z.opt.Agent.Locality.Region), Zone: at.Zone}
+	}
+	return &other
+}
+
+// Outcome is what has become of an instance of a steered name.
+type Outcome struct {
+	Datacenter string
+	Instance   *catalog.Instance
+	Share      float64 // of the lookups; 0 for "all", which does not select
+	Level      string  // steer.Choice.Source, if the instance can answer
+	Given      bool    // the reply has the instance
+	Healthy    bool    // the instance is healthy, not drained, and belongs to a target
+	NoRecord   bool    // it has no record of the queried type
+	Reason     string
+}
+
+// Outcomes explains every instance of the queried service and of the targets that were considered for whole, which is the
+// reply r before truncation.
+func (z *Zone) Outcomes(ctx context.Context, name Name, qtype uint16, seen *Pinned, r *dns.Msg, whole *Reply) []Outcome {
+	c := &whole.Choice
+	out := z.candidates(name, seen, c)
+	type place struct {
+		datacenter string
+		instance   *catalog.Instance
+	}
+	shares := map[place]steer.Share{}
+	for _, s := range c.Shares(qtype == dns.TypeSRV || c.Policy.Traffic != nil && c.Policy.Traffic.Weighted) {
+		shares[place{catalog.Fold(s.Target.Datacenter), s.Instance}] = s
+	}
+	total := 0.0
+	for n := range out {
+		o, there := &out[n], name
+		there.Datacenter = o.Datacenter
+		s, has := shares[place{o.Datacenter, o.Instance}]
+		if !has && !o.Healthy {
+			continue
+		}
+		records := z.records(ctx, there, qtype, o.Instance)
+		o.Given = slices.ContainsFunc(records, func(rr dns.RR) bool { return hasRecord(r.Answer, rr) })
+		switch {
+		case len(records) == 0:
+			o.Level, o.NoRecord, o.Reason = "", true, noRecord
+		case c.Policy.Traffic == nil && records[0].Header().Rrtype == dns.TypeCNAME && r.Answer != nil && !isAlias(r.Answer[0]):
+			o.Level, o.Reason = "", hostNameUnused
+		case has && c.Policy.All:
+			o.Reason = whyShare(c, s)
+		case has:
+			o.Share, o.Level, total = s.Share, c.Source(s.Level), total+s.Share
+			if o.Reason = whyShare(c, s); !o.Given {
+				o.Reason += "; other lookups get it"
+			}
+		}
+	}
+	for n := range out {
+		out[n].Share /= cmp.Or(total, 1) // without a policy, the choice includes instances that lack the type
+	}
+	return out
+}
+
+func isAlias(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeCNAME }
+
+// hasRecord reports whether a list has a record. It ignores the weight of an SRV record, which depends on the others.
+func hasRecord(list []dns.RR, rr dns.RR) bool {
+	return slices.ContainsFunc(list, func(other dns.RR) bool {
+		a, isSRV := rr.(*dns.SRV)
+		if b, ok := other.(*dns.SRV); isSRV && ok {
+			return a.Target == b.Target && a.Port == b.Port
+		}
+		return dns.IsDuplicate(rr, other)
+	})
+}
+
+// candidates lists the instances of all services that the name has led to, each with the reason why it would have no share.
+func (z *Zone) candidates(name Name, seen *Pinned, c *steer.Choice) (out []Outcome) {
+	asked := steer.Target{Datacenter: z.datacenterOf(name), Service: name.Label}
+	reasons := c.Reasons()
+	done := map[*view.Service]bool{}
+	for _, t := range append(slices.Clip(c.Targets), asked) {
+		svc := seen.Found(t.Datacenter, t.Service)
+		if svc == nil || done[svc] {
+			continue
+		}
+		done[svc] = true
+		there := name.among(svc.Instances)
+		there.Datacenter = catalog.Fold(t.Datacenter)
+		known := standings(c, reasons, &t)
+		for _, i := range svc.Instances {
+			o, ok := known[i]
+			if !ok {
+				o.Reason = cmp.Or(z.mismatch(there, i), whyOutside(c, &t))
+			}
+			o.Datacenter, o.Instance = there.Datacenter, i
+			out = append(out, o)
+		}
+	}
+	return out
+}
+
+// standings returns the level and the reason for each instance that belongs to a target with the service and datacenter of at.
+func standings(c *steer.Choice, reasons []steer.Reason, at *steer.Target) map[*catalog.Instance]Outcome {
+	out := map[*catalog.Instance]Outcome{}
+	for n, t := range slices.Backward(c.Targets) { // the first target has the last word
+		if !sameService(&t, at) {
+			continue
+		}
+		for _, i := range t.Instances {
+			out[i] = Outcome{Healthy: true, Reason: reasons[n].Why}
+		}
+		for _, o := range t.Others {
+			out[o.Instance] = Outcome{Reason: whyOther(&t, o)}
+		}
+	}
+	for _, l := range c.Levels {
+		if !sameService(&c.Targets[l.Target], at) || !reasons[l.Target].Used {
+			continue
+		}
+		for _, i := range l.Instances {
+			o := out[i]
+			o.Level, o.Reason = c.Source(&l), "its level is not reached: nearer ones keep all traffic"
+			if l.Share > 0 {
+				o.Reason = "its weight is 0" // otherwise it has a share, and Outcomes gives the reason for that
+			}
+			out[i] = o
+		}
+	}
+	return out
+}
+
+func sameService(a, b *steer.Target) bool {
+	return catalog.EqualFold(a.Datacenter, b.Datacenter) && catalog.EqualFold(a.Service, b.Service)
+}
+
+// whyOutside says why an instance with the name's tag belongs to no target with the service and datacenter of at.
+func whyOutside(c *steer.Choice, at *steer.Target) string {
+	for _, t := range c.Targets {
+		switch {
+		case !sameService(&t, at):
+		case t.State == steer.Unknown:
+			return t.Err.Error()
+		default:
+			return "it is in no subset that the name leads to"
+		}
+	}
+	return "a redirect or the split leads to other services or datacenters"
+}
+
+// whyOther says why an instance is unhealthy or drained.
+func whyOther(t *steer.Target, o steer.Other) string {
+	switch o.Health {
+	case steer.Healthy:
+		return "it is drained by " + t.DrainOf(o.Instance).ID
+	case steer.InMaintenance:
+		return "it is in maintenance"
+	}
+	worst := o.Instance.Status()
+	at := slices.IndexFunc(o.Instance.Checks, func(c *catalog.Check) bool { return c.Status == worst })
+	return fmt.Sprintf("check %q is %s", o.Instance.Checks[at].CheckID, worst)
+}
+
+// whyShare says why an instance has a share.
+func whyShare(c *steer.Choice, s steer.Share) string {
+	if at := slices.IndexFunc(s.Target.Others, func(o steer.Other) bool { return o.Instance == s.Instance }); at >= 0 {
+		return whyOther(s.Target, s.Target.Others[at]) + ", but the name has nothing better"
+	}
+	switch warmth := c.Policy.Warmth(s.Instance); {
+	case warmth < 1:
+		return fmt.Sprintf("it is warming up, at %.0f%% of its weight", 100*warmth)
+	case s.Target.Lost:
+		return "it was healthy when its datacenter was lost"
+	}
+	return "it is healthy"
+}
+
+// whyDrained returns the reason why a drain keeps an instance out of a reply, or "".
+func whyDrained(c *steer.Choice, i *catalog.Instance) string {
+	for _, t := range c.Targets {
+		if d := t.DrainOf(i); d != nil && c.Resort == steer.ResortNone {
+			return "it is drained by " + d.ID
+		}
+	}
+	return ""
+}

@@ -1,0 +1,56 @@
+package authdns
+
+import (
+	"cmp"
+	"context"
+	"sync"
+
+	"consul.internal/model/catalog"
+	"consul.internal/view"
+)
+
+// Pinned is a Source that repeats its first answer for each service. An explanation therefore has one state of the catalog.
+type Pinned struct {
+	Source
+	Datacenter string // name of the local datacenter
+
+	mu       sync.Mutex
+	services map[catalog.Target]pin
+}
+
+type pin struct {
+	service *view.Service
+	state   view.State
+	err     error
+}
+
+func (p *Pinned) key(dc, name string) catalog.Target {
+	return catalog.Target{Datacenter: catalog.Fold(cmp.Or(dc, p.Datacenter)), Service: catalog.Fold(name)}
+}
+
+// Service implements Source.
+func (p *Pinned) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
+	key := p.key(dc, name)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if _, known := p.services[key]; !known {
+		p.mu.Unlock()
+		svc, st, err := p.Source.Service(ctx, dc, name)
+		p.mu.Lock()
+		if p.services == nil {
+			p.services = map[catalog.Target]pin{}
+		}
+		if _, known := p.services[key]; !known {
+			p.services[key] = pin{svc, st, err}
+		}
+	}
+	v := p.services[key]
+	return v.service, v.state, v.err
+}
+
+// Found returns a service that has been looked up, or nil.
+func (p *Pinned) Found(dc, name string) *view.Service {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.services[p.key(dc, name)].service
+}

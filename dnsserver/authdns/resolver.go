@@ -1,0 +1,105 @@
+package authdns
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"consul.internal/model/catalog"
+	"consul.internal/steer"
+	"consul.internal/view"
+	"consul.internal/view/resolve"
+)
+
+// choose divides the traffic of the queried name among the service and its legs and failover targets, or among the
+// datacenters of "any" and "all". It takes a copy of q, so that the queries for other kinds of names can stay on the stack.
+func (q query) choose() steer.Choice {
+	opt := &q.z.opt
+	n := &resolve.Name{
+		Source: q.z.src.Service, Service: q.name.Label, Datacenter: q.name.Datacenter, Client: q.z.ClientAt(q.client), Now: time.Now(),
+		Datacenters: opt.Datacenters, Joining: opt.Joining, Policy: opt.Policy,
+		Tagged: q.name.Tag != "" || q.name.Port != 0, OnlyPassing: opt.OnlyPassing, OneHop: true,
+		Narrow: func(dc string, all []*catalog.Instance) []*catalog.Instance { return q.in(dc).matching(all) },
+		Order:  func(dc string, healthy []*catalog.Instance) { q.in(dc).order(healthy) },
+	}
+	n.LocalUntil, _ = q.ctx.Deadline()
+	if opt.NoPolicies {
+		n.Policy = func(string, *catalog.Policy) *catalog.Policy { return nil }
+	}
+	everywhere := q.everywhere()
+	if q.name.ID != "" && !everywhere {
+		q.pin(n)
+	}
+	if everywhere {
+		n.Datacenter = ""
+		return n.Everywhere(q.ctx, q.remoteCtx, q.name.Datacenter == labelAll).Choose(q.remoteCtx)
+	}
+	return n.Route(q.ctx, q.remoteCtx).Choose(q.remoteCtx)
+}
+
+// pin keeps the name of one instance from leading to another. No resolver, traffic policy or drain applies to it.
+func (q *query) pin(n *resolve.Name) {
+	source, narrow := n.Source, n.Narrow
+	n.Source = func(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
+		svc, st, err := source(ctx, dc, service)
+		asked := q.z.sameDatacenter(dc, q.name.Datacenter) && catalog.EqualFold(service, q.name.Label)
+		if asked && svc != nil && q.name.SelectsID(svc.Instances) {
+			svc = new(*svc)
+			svc.Rules = nil
+		}
+		return svc, st, err
+	}
+	n.Narrow = func(dc string, all []*catalog.Instance) []*catalog.Instance {
+		if q.z.sameDatacenter(dc, q.name.Datacenter) && len(all) > 0 && catalog.EqualFold(all[0].Service.Name, q.name.Label) {
+			return narrow(dc, all)
+		}
+		other := q.in(dc)
+		other.name.ID = ""
+		return other.matching(all)
+	}
+}
+
+// in returns a copy of q for the instances of a datacenter, which may differ from the queried one.
+func (q query) in(datacenter string) *query {
+	q.name.Datacenter = catalog.Fold(datacenter)
+	return &q
+}
+
+// undrained returns the instances that no drain of their service covers, or all of them if that would leave none.
+func (q *query) undrained(svc *view.Service, insts []*catalog.Instance) []*catalog.Instance {
+	if svc == nil || svc.Rules == nil || len(svc.Rules.Drains) == 0 {
+		return insts
+	}
+	now := time.Now()
+	t := steer.Target{Drains: steer.InEffect(svc.Rules.Drains, now, true)}
+	for _, i := range insts {
+		t.Add(i, steer.Healthy)
+	}
+	if q.choice = steer.Choose(steer.Policy{Now: now}, []steer.Target{t}); len(q.choice.Used) == 0 {
+		return nil
+	}
+	return q.choice.Used[0].Instances
+}
+
+// sameDatacenter reports whether a and b name the same datacenter; "" means the local one.
+func (z *Zone) sameDatacenter(a, b string) bool {
+	own := func(dc string) string {
+		if dc == "" {
+			return z.opt.Datacenter
+		}
+		return dc
+	}
+	return catalog.EqualFold(own(a), own(b))
+}
+
+// matching returns the instances that have the query's tag, ID and port.
+func (q *query) matching(all []*catalog.Instance) []*catalog.Instance {
+	name := q.name.among(all)
+	if name.Tag == "" && name.Port == 0 && name.ID == "" && name.PortName == "" {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(i *catalog.Instance) bool {
+		return name.Tag != "" && !i.HasTag(name.Tag) || name.ID != "" && !name.hasID(i) ||
+			name.lacksPort(i) || name.Port != 0 && q.port(i) != int(name.Port)
+	})
+}

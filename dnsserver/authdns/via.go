@@ -1,0 +1,177 @@
+package authdns
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/model/catalog"
+	"consul.internal/model/dnszone"
+)
+
+// This file decides which other servers answer a name.
+
+// Via names the other servers that answer a name. The zero Via means the recursors.
+type Via struct {
+	Zone    string   // a forwarded zone, or a name that a user's zone delegates
+	Servers []string // of a forwarded zone; see dnszone.ParseServer
+	InFile  bool     // the forwarded zone is in this agent's configuration
+}
+
+// MaxForwardZones is how many zones an agent's configuration may forward.
+const MaxForwardZones = dnszone.MaxZones
+
+// ParseForwardZones checks Settings.ForwardZones, and returns them as a list, which may be nil.
+func (z *Zone) ParseForwardZones() (*dnszone.List, error) {
+	if len(z.opt.ForwardZones) > MaxForwardZones {
+		return nil, fmt.Errorf("%d zones are given, and the limit is %d", len(z.opt.ForwardZones), MaxForwardZones)
+	}
+	var all []dnszone.Listed
+	for _, text := range slices.Sorted(maps.Keys(z.opt.ForwardZones)) {
+		listed, err := z.parseForwardZone(text, z.opt.ForwardZones[text])
+		if err == nil && slices.ContainsFunc(all, func(l dnszone.Listed) bool { return l.Name == listed.Name }) {
+			err = errors.New("the zone is listed twice")
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%.100q: %w", text, err)
+		}
+		all = append(all, listed)
+	}
+	return dnszone.NewList(all), nil
+}
+
+func (z *Zone) parseForwardZone(text string, servers []string) (l dnszone.Listed, err error) {
+	if l.Name, err = dnszone.ParseZoneName(text); err != nil {
+		return l, err
+	}
+	if n := z.Parse(l.Name); n.Kind != Outside && !n.Arpa {
+		return l, errors.New("the zone is within the agent's domain")
+	}
+	if servers, err = dnszone.NormalizeServers(servers); err != nil {
+		return l, err
+	}
+	l.Forward = &dnszone.Forward{Servers: servers}
+	return l, z.CheckServers(servers)
+}
+
+// CheckServers returns an error if a server of a forwarded zone is a name that the catalog cannot have.
+func (z *Zone) CheckServers(servers []string) error {
+	for _, text := range servers {
+		to, err := dnszone.ParseServer(text)
+		if err == nil && text != dnszone.Recursors && to.Name != "" && !new(z.Parse(to.Name)).Aliasable() {
+			return fmt.Errorf("%s is neither an IP address nor a service, a prepared query or a node, such as resolver.service.%s",
+				dnszone.Display(to.Name), dnszone.Display(z.primary.name))
+		}
+	}
+	return nil
+}
+
+// closest returns the longest zone that a canonical name is within. The agent's configuration wins a tie.
+func (z *Zone) closest(zones *dnszone.List, name string) (_ dnszone.Listed, inFile, ok bool) {
+	listed, ok := zones.Closest(name)
+	if own, found := z.forwarded.Closest(name); found && len(own.Name) >= len(listed.Name) {
+		return own, true, true
+	}
+	return listed, false, ok
+}
+
+// forwardersOf returns the servers that answer a canonical name which no zone with records has, or nil for the recursors.
+func (z *Zone) forwardersOf(zones *dnszone.List, name string) *Via {
+	listed, ok := zones.ClosestForwarded(name)
+	if own, found := z.forwarded.Closest(name); found && len(own.Name) >= len(listed.Name) {
+		return z.viaOf(own, true)
+	}
+	if !ok {
+		return nil
+	}
+	return z.viaOf(listed, false)
+}
+
+// viaOf returns the servers of a forwarded zone, or nil if it is an exception for the recursors.
+func (z *Zone) viaOf(listed dnszone.Listed, inFile bool) *Via {
+	servers := listed.Forward.In(z.opt.Datacenter)
+	if slices.Contains(servers, dnszone.Recursors) {
+		return nil
+	}
+	return &Via{listed.Name, servers, inFile}
+}
+
+// Forwarded returns the forwarded zones that have servers on this agent.
+func (z *Zone) Forwarded(ctx context.Context) (all []Via) {
+	zones, seen := z.src.Zones(ctx), map[string]bool{}
+	for _, list := range []*dnszone.List{z.forwarded, zones} {
+		if list == nil {
+			continue
+		}
+		for _, listed := range list.Forwarded {
+			if via := z.viaOf(listed, list == z.forwarded); via != nil && !seen[listed.Name] {
+				all = append(all, *via)
+			}
+			seen[listed.Name] = true
+		}
+	}
+	return all
+}
+
+// Elsewhere returns the servers that answer a name. It reports false if this agent has the answer, or a part in it.
+func (z *Zone) Elsewhere(ctx context.Context, name Name, qtype uint16) (Via, bool) {
+	q := &query{z: z, ctx: ctx, remoteCtx: ctx, name: name, qtype: qtype}
+	switch f, err := q.find(); {
+	case err != nil, q.shared:
+		return Via{}, false
+	case f != nil && f.refers(qtype):
+		return Via{Zone: f.Name}, true
+	case f != nil:
+		return Via{}, false
+	case q.via != nil:
+		return *q.via, true
+	}
+	return Via{}, name.Kind == Outside || name.Arpa && name.Kind != Reverse
+}
+
+// refers reports whether the servers of a delegation have the answer.
+func (f *found) refers(qtype uint16) bool {
+	return f.Outcome == dnszone.Delegated && (qtype != dns.TypeDS || f.Name != f.name)
+}
+
+// findInParent looks for the DS record of a zone, which the zone above has (RFC 4035, section 3.1.4.1). It returns what a user's
+// zone has, or sets q.via. It reports false if the zone must answer for itself.
+func (q *query) findInParent(zones *dnszone.List, name string) (_ *found, ok bool) {
+	at, _ := dns.NextLabel(name, 0)
+	above := dns.Fqdn(name[at:])
+	if parent, _, listed := q.z.closest(zones, above); listed && parent.Forward == nil {
+		f, _ := q.findIn(parent, name)
+		switch {
+		case f == nil:
+			return nil, false
+		case f.Outcome == dnszone.Delegated:
+			return f, true
+		case !parent.FallThrough:
+			return f.emptied(), true
+		}
+	}
+	via := q.z.forwardersOf(zones, above)
+	if via == nil && q.z.opt.Recursors && !dnszone.Within(name, q.z.primary.name) {
+		via = new(Via)
+	}
+	if via == nil || q.alone {
+		return nil, false
+	}
+	q.via, q.shared = via, true
+	return nil, true
+}
+
+// AnswerAlone returns what this agent has for a name whose Reply is Shared. It reports false if the name does not exist here.
+func (z *Zone) AnswerAlone(ctx context.Context, name Name, qtype uint16) (Reply, bool) {
+	r := z.run(ctx, &query{name: name, qtype: qtype, alone: true})
+	return r, r.Rcode == dns.RcodeSuccess && (r.Own != nil || name.Kind == Reverse)
+}
+
+// ZoneOf returns the zone that is closest to a name, and whether it is in the agent's configuration.
+func (z *Zone) ZoneOf(ctx context.Context, name string) (_ dnszone.Listed, inFile, ok bool) {
+	return z.closest(z.src.Zones(ctx), catalog.Fold(name))
+}

@@ -1,0 +1,146 @@
+package proxyprocess
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"syscall"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/internal/sleep"
+	"consul.internal/mesh/proxy"
+)
+
+// In a handover the old process sends a snapshot, followed by a file descriptor for each listener and one for the handover
+// socket. The new process starts to accept, and says so. The old one stops accepting, and says so too. The listeners are
+// open all the time, so no connection is refused. If either side hears nothing, the old process goes on and the new one ends.
+
+// snapshot is all that a process knows.
+type snapshot struct {
+	Settings  *Settings // nil if the agent has never been there
+	Answers   []*answer
+	Queries   []proxy.QueryResult
+	Listeners []string
+	Parent    int // the ID of the process that has started it, or 0 if that has ended
+}
+
+// succeed takes over from the process at the handover socket. If there is none, it only creates the socket.
+func (p *Process) succeed() (err error) {
+	c, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: p.cfg.Handover})
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
+		p.successor, err = listenPrivate(p.cfg.Handover)
+		return err
+	} else if err != nil {
+		return err
+	}
+	defer c.Close()
+	_ = c.SetDeadline(time.Now().Add(patience))
+	old := &framer{Conn: c, codec: p.codec}
+	var known snapshot
+	if err := old.receive(&known); err != nil {
+		return err
+	}
+	if known.Parent != 0 && known.Parent != p.parent {
+		// That parent would not take the listeners back when this process ends.
+		return fmt.Errorf("the proxy is running already, as process %d; send that SIGHUP to upgrade it", known.Parent)
+	}
+	p.inherited = map[string]net.Listener{}
+	for _, name := range known.Listeners {
+		l, err := receiveListener(c)
+		if err != nil {
+			return err
+		}
+		p.inherited[name] = l
+	}
+	if p.successor, err = receiveListener(c); err != nil {
+		return err
+	}
+	p.memory.restore(known.Answers)
+	if known.Settings != nil {
+		err = p.apply(known.Settings)
+		p.proxy.Load().Remember(known.Queries)
+	}
+	if err == nil {
+		err = old.send(true)
+	}
+	if err == nil {
+		err = old.receive(new(bool))
+	}
+	if running := p.proxy.Load(); err != nil && running != nil {
+		running.Retire() // closing would remove the files of the other's Unix sockets
+	} else if err == nil {
+		p.deps.Log.Info("took over from the previous process", zap.Int("listeners", len(known.Listeners)))
+	}
+	return err
+}
+
+// awaitSuccessor hands over to the first process that completes a handover, and then waits for the open connections.
+func (p *Process) awaitSuccessor() {
+	for !p.retired.Load() {
+		c, err := p.successor.Accept()
+		if err == nil {
+			err = p.handOver(c.(*net.UnixConn))
+		}
+		if p.life.Err() != nil {
+			return
+		}
+		if err != nil {
+			p.deps.Log.Error("a new process did not take over, so this one goes on; see that process's log", zap.Error(err))
+			sleep.For(p.life, redialTime)
+		}
+	}
+	_ = p.successor.Close()
+	p.deps.Log.Info("handed over to a new process; this one ends with its last connection", zap.Int("connections", p.status().Connections))
+	for running := p.proxy.Load(); sleep.For(p.life, beat); {
+		if running == nil || !running.Busy() {
+			// The registry collects its counters at most once per beat.
+			if agent := p.memory.session(); agent != nil && sleep.For(p.life, beat) {
+				p.report(agent, false)
+			}
+			close(p.done)
+			return
+		}
+	}
+}
+
+func (p *Process) handOver(c *net.UnixConn) error {
+	defer c.Close()
+	_ = c.SetDeadline(time.Now().Add(patience))
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	known, running := snapshot{Settings: p.settings.Load(), Answers: p.memory.answers()}, p.proxy.Load()
+	if os.Getppid() == p.parent {
+		known.Parent = p.parent
+	}
+	var files []syscall.Conn
+	if running != nil {
+		known.Queries = running.QueryResults()
+		for name, l := range running.Listeners() {
+			known.Listeners, files = append(known.Listeners, name), append(files, l)
+		}
+	}
+	next := &framer{Conn: c, codec: p.codec}
+	err := next.send(known)
+	for _, f := range append(files, p.successor.(syscall.Conn)) {
+		if err == nil {
+			err = sendFile(c, f)
+		}
+	}
+	if err == nil {
+		err = next.receive(new(bool))
+	}
+	if err == nil {
+		err = next.send(true)
+	}
+	if err != nil {
+		return err
+	}
+	if p.retired.Store(true); running != nil {
+		running.Retire()
+	}
+	return nil
+}

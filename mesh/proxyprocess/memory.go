@@ -1,0 +1,275 @@
+package proxyprocess
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/mesh/proxy"
+	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
+	"consul.internal/steer"
+	"consul.internal/view"
+)
+
+// idleTime is how long an answer that no connection needs is kept up to date. It is that of the agent's views.
+const idleTime = 10 * time.Minute
+
+var errAway = fault.Newf(fault.Unavailable, "the agent is away, and the proxy has not needed this before; see: systemctl status consul")
+
+// memory holds the agent's last answers, and asks for those that it lacks.
+type memory struct {
+	changed func(key) // called after an answer has changed; it must not block
+	contact contact
+
+	mu        sync.RWMutex
+	entries   map[key]*entry
+	agent     *session  // nil while the agent is away
+	connected time.Time // when agent was set
+}
+
+type entry struct {
+	value   atomic.Pointer[value] // nil until the first answer
+	arrived chan struct{}         // closed by the first answer
+	used    atomic.Bool           // since the last call of forget
+
+	previous []*catalog.Instance // of the last answer, even if that replaced nothing
+}
+
+// value is an answer in the form that the proxy uses.
+type value struct {
+	*answer
+	err      error
+	service  *view.Service
+	identity proxy.Identity
+	asked    time.Time // when the session that brought the answer began
+	kept     time.Time // the last confirmation of an answer that a loading agent has not replaced; otherwise zero
+}
+
+func valueOf(a *answer) *value {
+	v := &value{answer: a, err: a.Err.err()}
+	if a.Found {
+		v.service = view.NewEndpoints(a.Name, a.Instances, a.Mesh)
+	}
+	if a.Key.Sidecar != "" && v.err == nil {
+		v.identity, v.err = identityOf(a)
+	}
+	return v
+}
+
+func identityOf(a *answer) (proxy.Identity, error) {
+	if len(a.Chain) == 0 || a.Roots == nil {
+		return proxy.Identity{}, errors.New("the agent has sent no certificate")
+	}
+	leaf, leafErr := x509.ParseCertificate(a.Chain[0])
+	private, keyErr := x509.ParsePKCS8PrivateKey(a.PrivateKey)
+	return proxy.Identity{
+		Leaf: &tls.Certificate{Certificate: a.Chain, PrivateKey: private, Leaf: leaf}, Roots: a.Roots.CertPool(), TrustDomain: a.Roots.TrustDomain,
+	}, errors.Join(leafErr, keyErr)
+}
+
+// get returns the value for k. If there is none yet, it waits for the agent's answer.
+func (m *memory) get(ctx context.Context, k key) (*value, error) {
+	m.mu.RLock()
+	e, agent := m.entries[k], m.agent
+	m.mu.RUnlock()
+	if e == nil {
+		var added bool
+		if e, agent, added = m.add(k); e == nil {
+			return nil, fmt.Errorf("the proxy follows %d names, which is its limit; unused ones are dropped after %v", maxKeys, idleTime)
+		}
+		if added && agent != nil {
+			_ = agent.send(message{Want: &k})
+		}
+	}
+	if !e.used.Load() {
+		e.used.Store(true)
+	}
+	if v := e.value.Load(); v != nil {
+		return v, nil
+	}
+	if agent == nil {
+		return nil, errAway
+	}
+	select {
+	case <-e.arrived:
+		return e.value.Load(), nil
+	case <-agent.life.Done():
+		return nil, errAway
+	case <-ctx.Done():
+		return nil, fault.Newf(fault.Unavailable, "the agent has not sent the %s yet: %w", k, ctx.Err())
+	}
+}
+
+func (k key) String() string {
+	if k.Sidecar != "" {
+		return "certificate of " + k.Sidecar
+	}
+	return k.Subject.String()
+}
+
+// add returns the entry for k, which it creates if there is room, and the session that must learn of a new one.
+func (m *memory) add(k key) (_ *entry, agent *session, added bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if added = m.entries[k] == nil && len(m.entries) < maxKeys; added {
+		m.entries[k] = &entry{arrived: make(chan struct{})}
+	}
+	return m.entries[k], m.agent, added
+}
+
+// put takes an answer of the agent. It reports false if the answer is malformed. Calls must not overlap.
+func (m *memory) put(a *answer) bool {
+	m.mu.RLock()
+	e, connected := m.entries[a.Key], m.connected
+	m.mu.RUnlock()
+	if e == nil {
+		return true
+	}
+	if !a.complete(e.previous) {
+		return false
+	}
+	e.previous, a.Kept = a.Instances, nil
+	old := e.value.Load()
+	if old != nil && (reflect.DeepEqual(old.answer, a) || a.Loading && old.err == nil) {
+		same := *old
+		if !a.Loading {
+			same.asked, same.kept = connected, time.Time{}
+		} else if same.kept.IsZero() {
+			same.kept = m.confirmed(old)
+		}
+		e.value.Store(&same)
+		return true
+	}
+	v := valueOf(a)
+	v.asked = connected
+	if e.value.Store(v); old == nil {
+		close(e.arrived)
+	}
+	m.changed(a.Key)
+	return true
+}
+
+// connect makes s, which may be nil, the session that keeps the answers up to date. It returns the keys that s must ask for.
+func (m *memory) connect(s *session) (all []key) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.agent, m.connected = s, m.contact.clock.Now()
+	for k := range m.entries {
+		all = append(all, k)
+	}
+	return all
+}
+
+func (m *memory) session() *session {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.agent
+}
+
+// forget drops the answers that were not used since its last call.
+func (m *memory) forget(s *session) {
+	m.mu.Lock()
+	defer m.mu.Unlock() // held while sending, so that no Want for the same key overtakes the Drop
+	for k, e := range m.entries {
+		if !e.used.Swap(false) {
+			delete(m.entries, k)
+			_ = s.send(message{Drop: &k})
+		}
+	}
+}
+
+// answers returns all answers, for another process's restore.
+func (m *memory) answers() (all []*answer) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for _, e := range m.entries {
+		if v := e.value.Load(); v != nil {
+			aged := *v.answer
+			aged.State = m.state(v)
+			all = append(all, &aged)
+		}
+	}
+	return all
+}
+
+func (m *memory) restore(all []*answer) {
+	for _, a := range all {
+		m.add(a.Key)
+		m.put(a)
+	}
+}
+
+// confirmed returns the latest time at which v is known to have been the agent's answer.
+func (m *memory) confirmed(v *value) time.Time {
+	last := m.contact.last()
+	switch {
+	case !v.kept.IsZero():
+		return v.kept
+	case v.asked.After(last):
+		return v.asked
+	}
+	return last
+}
+
+// state returns the State of v, which ages while the agent does not keep v up to date.
+func (m *memory) state(v *value) view.State {
+	st := v.State
+	if silence := m.contact.clock.Since(m.confirmed(v)); silence > steer.StaleAfter {
+		st.Stale, st.Age = true, st.Age+silence
+	}
+	return st
+}
+
+// Endpoints implements proxy.AgentSource.Names.
+func (m *memory) Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error) {
+	v, err := m.get(ctx, key{Datacenter: datacenter, Subject: view.EndpointsSubject(service)})
+	if err != nil {
+		return nil, view.State{}, err
+	}
+	return v.service, m.state(v), v.err
+}
+
+// Document implements proxy.AgentSource.Names.
+func (m *memory) Document(ctx context.Context, datacenter string, s view.Subject) (*changefeed.Document, view.State, error) {
+	v, err := m.get(ctx, key{Datacenter: datacenter, Subject: s})
+	if err != nil {
+		return nil, view.State{}, err
+	}
+	return v.Document, m.state(v), v.err
+}
+
+// source is the proxy.Source of a Process. In place of an ACL token it gets the ID of a sidecar.
+type source struct {
+	*proxy.AgentSource // reads from memory
+	memory             *memory
+}
+
+// Identity implements proxy.Source.
+func (s source) Identity(ctx context.Context, service, sidecar string) (proxy.Identity, error) {
+	v, err := s.memory.get(ctx, key{Sidecar: sidecar, Subject: view.Subject{Name: service}})
+	switch {
+	case err != nil:
+		return proxy.Identity{}, err
+	case v.err == nil && time.Now().After(v.identity.Leaf.Leaf.NotAfter):
+		return proxy.Identity{}, errors.New("its certificate has expired, and the agent has sent no other; see: systemctl status consul")
+	}
+	return v.identity, v.err
+}
+
+// Query implements proxy.Source.
+func (s source) Query(ctx context.Context, datacenter, name, sidecar string) (out proxy.Result, err error) {
+	agent := s.memory.session()
+	if agent == nil {
+		return out, errAway
+	}
+	err = agent.call(ctx, methodQuery, query{datacenter, name, sidecar}, &out)
+	return out, err
+}

@@ -1,0 +1,62 @@
+// Package checkscheduler hands external checks to checkers, and records their verdicts.
+//
+// All of it runs on the leader, in memory. A checker keeps no state: it takes a job, runs it once and reports the result. So
+// there is nothing to hand over when a checker dies, and one place decides when a failure is confirmed.
+package checkscheduler
+
+import (
+	"context"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/internal/reconcile"
+	"consul.internal/model/extcheck"
+	"consul.internal/store"
+)
+
+const (
+	// listGap is the least time between two readings of the catalog, which changes with every result.
+	listGap = 250 * time.Millisecond
+	// listEvery is the longest time between them.
+	listEvery = time.Minute
+)
+
+// Duty is the leader's work for external checks.
+type Duty struct {
+	Store *store.Store
+	Log   *zap.Logger
+
+	current atomic.Pointer[Schedule]
+}
+
+// Schedule returns the schedule of the present term, or nil if this server does not lead.
+func (d *Duty) Schedule() *Schedule { return d.current.Load() }
+
+// Run schedules the checks until ctx is done.
+func (d *Duty) Run(ctx context.Context) {
+	source := newSource(d.Store)
+	s := newSchedule(ctx, d.Log)
+	loop := reconcile.New(reconcile.Config{Source: "external checks", Every: listEvery, Gap: listGap, Timeout: listEvery},
+		reconcile.Deps[extcheck.Key, check]{
+			List: func(ctx context.Context) (reconcile.List[extcheck.Key, check], error) {
+				return reconcile.List[extcheck.Key, check]{Wanted: source.list(ctx), Problems: s.problems()}, nil
+			},
+			Target: s, Logger: d.Log,
+			Equal:  func(a, b check) bool { return reflect.DeepEqual(a, b) },
+			Object: func(key extcheck.Key, _ check) string { return key.String() },
+		})
+	s.troubled = loop.Trigger
+	_ = loop.Open(ctx) // it cannot fail
+	d.current.Store(s)
+	var wg sync.WaitGroup
+	wg.Go(func() { source.watch(ctx, loop.Trigger) })
+	wg.Go(func() { (&recorder{d.Store, d.Log}).run(ctx, s) })
+	s.run(ctx)
+	d.current.Store(nil)
+	_ = loop.Close()
+	wg.Wait()
+}
