@@ -126,11 +126,11 @@ func (r *Resolver) Close() error {
 	return nil
 }
 
-type hurryKey struct{}
+type noWaitKey struct{}
 
-// Hurry marks a request that cannot wait for the servers, such as a DNS query. For it, DownExtend acts as
+// NoWait marks a request that cannot wait for the servers, such as a DNS query. For it, DownExtend acts as
 // DownAsync during two more TTLs, and a token that is not cached fails at once if the servers have just failed.
-func Hurry(ctx context.Context) context.Context { return context.WithValue(ctx, hurryKey{}, true) }
+func NoWait(ctx context.Context) context.Context { return context.WithValue(ctx, noWaitKey{}, true) }
 
 // Principal returns the principal for a secret; "" is the anonymous token. If the secret is
 // unknown, the error is ErrNoToken.
@@ -160,11 +160,11 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 		return current(r.fallback(old), now)
 	}
 	f := r.ask(secret)
-	hurried := ctx.Value(hurryKey{}) != nil && r.UsesExpired() && now.Sub(at0) < 3*r.cfg.TTL
-	if old != nil && (r.cfg.DownPolicy == DownAsync || hurried) {
+	noWait := ctx.Value(noWaitKey{}) != nil && r.UsesExpired() && now.Sub(at0) < 3*r.cfg.TTL
+	if old != nil && (r.cfg.DownPolicy == DownAsync || noWait) {
 		return current(old.principal, now)
 	}
-	if old == nil && down && ctx.Value(hurryKey{}) != nil {
+	if old == nil && down && ctx.Value(noWaitKey{}) != nil {
 		return nil, fault.Newf(fault.Unavailable, "the ACL token cannot be checked: the servers that know it do not answer")
 	}
 	select {

@@ -145,9 +145,9 @@ func TestResolverAsksOnce(t *testing.T) {
 		}
 		// A caller that gives up returns at once, and the others still get the answer.
 		s.set(func() { s.rules["slow"] = readsNodes })
-		hurried, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		noWait, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		if _, err := r.Principal(hurried, "slow"); fault.Of(err) != fault.Unavailable {
+		if _, err := r.Principal(noWait, "slow"); fault.Of(err) != fault.Unavailable {
 			t.Errorf("who gave up got %v", err)
 		}
 		want(t, "who waited", may(t, r, "slow"), "yes")

@@ -12,11 +12,11 @@ type Review struct {
 	Server                              bool
 	DefaultAllow                        bool
 	Persistent                          bool // tokens that are set over HTTP survive a restart
-	Duties                              []Duty
+	Duties                              []TokenUse
 }
 
-// Duty is an agent task that requires an ACL token.
-type Duty struct {
+// TokenUse is an agent task that requires an ACL token.
+type TokenUse struct {
 	What  string // such as `service "web"`
 	Kind  string // acl.tokens key of the intended token; "" if the definition has its own token
 	Needs []Permission
@@ -28,7 +28,7 @@ type Duty struct {
 }
 
 // Problem describes why the duty fails. It assumes that d.Lacks is not empty.
-func (d *Duty) Problem() string {
+func (d *TokenUse) Problem() string {
 	var lacks []string
 	for _, p := range d.Lacks {
 		lacks = append(lacks, p.String())
@@ -43,7 +43,7 @@ func (d *Duty) Problem() string {
 }
 
 // Remedy returns instructions for giving the agent on node a token that is sufficient for d.
-func (d *Duty) Remedy(node string) string {
+func (d *TokenUse) Remedy(node string) string {
 	switch d.Kind {
 	case "":
 		return "register it again with a token that has the permission"

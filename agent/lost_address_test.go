@@ -93,7 +93,7 @@ func TestLostAddressTokens(t *testing.T) {
 				t.Errorf("no %q in\n%s", line, got)
 			}
 		}
-		if duties := l.Duties(); len(duties) != 1 {
+		if duties := l.TokenUses(); len(duties) != 1 {
 			t.Errorf("duties: %v", duties)
 		}
 	})

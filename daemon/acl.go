@@ -69,7 +69,7 @@ func (d *Daemon) openGuard() (err error) {
 	if !s.ACL.Enabled {
 		return nil
 	}
-	deps := guard.Deps{Tokens: d.tokens, Caller: d.caller, DryRun: d.dryRun, Duties: d.local.Duties, Primary: d.currentPrimary}
+	deps := guard.Deps{Tokens: d.tokens, Caller: d.caller, DryRun: d.dryRun, TokenUses: d.local.TokenUses, Primary: d.currentPrimary}
 	if d.srv != nil {
 		deps.Server = d.srv
 	}
@@ -87,8 +87,8 @@ func (d *Daemon) openGuard() (err error) {
 // dnsTokenChanged restarts all name subscriptions with the new DNS token. It also runs on every
 // reload and when other tokens change; in those cases it must keep the last known answers.
 func (d *Daemon) dnsTokenChanged() {
-	d.views.turn.Lock() // serialize changes, so that the latest token wins
-	defer d.views.turn.Unlock()
+	d.views.tokenMu.Lock() // serialize changes, so that the latest token wins
+	defer d.views.tokenMu.Unlock()
 	secret := d.tokens.DNS()
 	other := secret != d.views.secret
 	d.views.secret = secret

@@ -235,7 +235,7 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 	d.wg.Go(func() { d.pools.SendCoordinate(life, d.caller, d.tokens.Agent, d.done) })
 	if d.settings.ACL.Enabled {
 		d.wg.Go(func() { watchTokens(life, d) })
-		d.wg.Go(func() { d.guard.ReportDuties(life) })
+		d.wg.Go(func() { d.guard.ReportTokenUses(life) })
 		d.wg.Go(func() { d.guard.WatchBlocks(life) })
 	}
 	if err := d.openChecker(life); err != nil {

@@ -107,12 +107,12 @@ func (d *Daemon) openMux(ctx context.Context) error {
 // reaches without naming a cluster. Such a server refuses no greeting after it was rebuilt, so only gossip shows the change.
 func callDialer(mux *wire.Mux, own string, recheck func(addr string)) func(context.Context, federation.Server) (net.Conn, error) {
 	return func(ctx context.Context, sv federation.Server) (c net.Conn, err error) {
-		if sv.Greeted {
+		if sv.Handshakes {
 			c, err = mux.DialRemoteCalls(ctx, wire.Remote{Addr: sv.Addr, Datacenter: sv.Datacenter, Cluster: sv.Cluster})
 		} else {
 			c, err = mux.DialCallsIn(ctx, sv.Datacenter, sv.Addr)
 		}
-		if err == nil && sv.Datacenter != own && (!sv.Greeted || sv.Cluster == "") {
+		if err == nil && sv.Datacenter != own && (!sv.Handshakes || sv.Cluster == "") {
 			recheck(sv.Addr)
 		}
 		return c, err
@@ -125,7 +125,7 @@ func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 		Local: local, Logger: d.log.Named("router"),
 		Dial: callDialer(d.mux, d.settings.Node.Datacenter, d.pools.Recheck),
 		DialNames: func(ctx context.Context, sv federation.Server) (net.Conn, error) {
-			if sv.Greeted {
+			if sv.Handshakes {
 				return d.mux.DialRemoteNames(ctx, wire.Remote{Addr: sv.Addr, Datacenter: sv.Datacenter, Cluster: sv.Cluster})
 			}
 			return d.mux.DialNamesIn(ctx, sv.Datacenter, sv.Addr)
@@ -163,7 +163,7 @@ func (d *Daemon) pong() push.Pong {
 // serveCalls starts accepting RPCs and name subscriptions from other agents.
 func (d *Daemon) serveCalls(ctx context.Context) error {
 	srv, err := remote.NewServer(remote.ServerDeps{
-		Handler: d.requests.Handler(d.router.Relay()), Permit: federation.Permit(d.mux.RequireServer), Logger: d.log.Named("rpc"),
+		Handler: d.requests.Handler(d.router.Inbound()), Permit: federation.Permit(d.mux.RequireServer), Logger: d.log.Named("rpc"),
 	})
 	if err != nil {
 		return err

@@ -34,8 +34,8 @@ func TestDialRechecksServersWithoutCluster(t *testing.T) {
 			want   string
 		}{
 			"no greeting":    {federation.Server{Addr: addr, Datacenter: "dc2"}, addr},
-			"no cluster yet": {federation.Server{Addr: addr, Datacenter: "dc2", Greeted: true}, addr},
-			"a cluster":      {federation.Server{Addr: addr, Datacenter: "dc2", Greeted: true, Cluster: "c"}, ""},
+			"no cluster yet": {federation.Server{Addr: addr, Datacenter: "dc2", Handshakes: true}, addr},
+			"a cluster":      {federation.Server{Addr: addr, Datacenter: "dc2", Handshakes: true, Cluster: "c"}, ""},
 			"own datacenter": {federation.Server{Addr: addr, Datacenter: "dc1"}, ""},
 			"a closed port":  {federation.Server{Addr: "10.0.0.1:1", Datacenter: "dc2"}, ""},
 		} {

@@ -30,7 +30,7 @@ type views struct {
 	followed followed.Set       // followed Consul datacenters; on servers only
 	saved    *saved.Saved       // keeps names across restarts; optional
 	copies   *saved.Saved       // keeps the full copies across restarts; optional
-	turn     sync.Mutex         // held while the DNS token changes
+	tokenMu  sync.Mutex         // held while the DNS token changes
 	secret   string             // DNS token used by the current subscriptions; guarded by turn
 }
 

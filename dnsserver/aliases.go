@@ -53,7 +53,7 @@ func (s *Server) continueOwn(a *authdns.Reply, m *dns.Msg, opt *dns.OPT, live *l
 	x, c := s.resolving(live, m, from), &chain{answer: a.Answer}
 	x.flattens = a.Own.Flatten != ""
 	x.query.DO = opt != nil && opt.Do() && !x.flattens
-	x.follow(s.ctx, c, a.Own.Continue, addressType(m.Question[0].Qtype))
+	x.chase(s.ctx, c, a.Own.Continue, addressType(m.Question[0].Qtype))
 	a.Stale = a.Stale || c.stale
 	switch {
 	case c.err != nil:
@@ -81,7 +81,7 @@ func (s *Server) resolveHosts(a *authdns.Reply, m *dns.Msg, name authdns.Name, o
 	lookup := func(ctx context.Context, x *resolution, host string, qtype uint16) *chain {
 		c := new(chain)
 		x.query.InOrder = true // as in Consul, an answer that is cut has the server's first addresses
-		if x.follow(ctx, c, host, qtype); c.rcode != dns.RcodeSuccess {
+		if x.chase(ctx, c, host, qtype); c.rcode != dns.RcodeSuccess {
 			c.answer = nil
 		}
 		c.answer = c.answer[:min(len(c.answer), max(limit, authdns.CountAliases(c.answer)+1))]

@@ -103,8 +103,8 @@ func (r *routing) version(own *view.Validity, clock time.Duration) routingVersio
 	return routingVersion(changes)<<32 | routingVersion(uint32(own.Stamp(false)))
 }
 
-// followZones drops the cached answers below each zone that appears, changes or goes. It returns when the server closes.
-func (s *Server) followZones() {
+// watchZones drops the cached answers below each zone that appears, changes or goes. It returns when the server closes.
+func (s *Server) watchZones() {
 	r := &s.fast.routing
 	var known map[string]dnszone.Listed
 	for {

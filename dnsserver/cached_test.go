@@ -135,7 +135,7 @@ func newResolving(t testing.TB, change func(*Config)) *resolving {
 	if s.Server, err = New(cfg, Deps{Source: views, Logger: zap.NewNop(), Dial: dial}); err != nil {
 		t.Fatal(err)
 	}
-	s.sampler.Go(s.followZones)
+	s.sampler.Go(s.watchZones)
 	t.Cleanup(func() { _ = s.Close() })
 	return s
 }

@@ -108,8 +108,8 @@ func (s *Server) elsewhere(live *live, name string, qtype uint16) (authdns.Via, 
 	return live.zone.Elsewhere(ctx, live.zone.Parse(name), qtype)
 }
 
-// follow resolves a name to the end of its chain, and adds the records to c. It stops early at a name whose servers the client may not use.
-func (x *resolution) follow(ctx context.Context, c *chain, target string, qtype uint16) {
+// chase resolves a name to the end of its chain, and adds the records to c. It stops early at a name whose servers the client may not use.
+func (x *resolution) chase(ctx context.Context, c *chain, target string, qtype uint16) {
 	ctx, cancel := context.WithTimeout(ctx, chainTimeout)
 	defer cancel()
 	for target != "" && c.err == nil {
@@ -143,7 +143,7 @@ func (x *resolution) take(c *chain, name authdns.Name, qtype uint16, a *authdns.
 	if a.Own != nil && a.Own.Continue != "" {
 		return a.Own.Continue
 	}
-	if _, host := lastAlias(a.Answer, name.Owner); host != "" && !a.Stored() && follows(qtype) {
+	if _, host := lastAlias(a.Answer, name.Owner); host != "" && !a.Stored() && chases(qtype) {
 		if _, ok := x.s.elsewhere(x.live, host, qtype); ok {
 			return host
 		}
@@ -205,7 +205,7 @@ func (x *resolution) goesTo(via authdns.Via, name string, qtype uint16) bool {
 // name is for other servers, or for this agent. The name is "" for a loop.
 func (x *resolution) believed(answer []dns.RR, name string, qtype uint16, via authdns.Via) (_ []dns.RR, end string, cut bool) {
 	names := []string{name}
-	for follows(qtype) && !cut {
+	for chases(qtype) && !cut {
 		at := slices.IndexFunc(answer, func(rr dns.RR) bool { return isAliasOf(rr, name) })
 		if at < 0 {
 			break
@@ -230,8 +230,8 @@ func (x *resolution) believed(answer []dns.RR, name string, qtype uint16, via au
 	return answer, name, cut
 }
 
-// follows reports whether a query of a type goes on at the target of a CNAME record. The others are answered at the alias itself.
-func follows(qtype uint16) bool {
+// chases reports whether a query of a type goes on at the target of a CNAME record. The others are answered at the alias itself.
+func chases(qtype uint16) bool {
 	return qtype != dns.TypeCNAME && qtype != dns.TypeANY && qtype != dns.TypeRRSIG && qtype != dns.TypeNSEC
 }
 

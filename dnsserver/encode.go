@@ -177,10 +177,10 @@ func (p *packer) addressesOf(records []dns.RR) (fastpath.Addresses, error) {
 func (p *packer) drawn(a *authdns.Reply) (fastpath.Answer, error) {
 	d := a.Draw
 	// A nil record is an alias. The slow path draws differently among more instances than fit into a message.
-	if slices.Contains(d.Records, nil) || d.Lottery.Mode() == steer.InOrder || instancesOf(a) > authdns.RoomTCP(p.q.Type).Answers {
+	if slices.Contains(d.Records, nil) || d.Pick.Mode() == steer.InOrder || instancesOf(a) > authdns.RoomTCP(p.q.Type).Answers {
 		return nil, errUnsupported
 	}
-	out := fastpath.Drawn{Lottery: d.Lottery, Largest: cmp.Or(a.Choice.Policy.Traffic.AnswerCount(), len(d.Records))}
+	out := fastpath.Drawn{Pick: d.Pick, Largest: cmp.Or(a.Choice.Policy.Traffic.AnswerCount(), len(d.Records))}
 	for _, source := range d.Sources {
 		out.Levels = append(out.Levels, levelOf(source))
 	}

@@ -82,7 +82,7 @@ func (x *resolution) explainSteps(ctx context.Context, src authdns.Source, trace
 			}
 			steps = append(steps, s)
 			at := slices.IndexFunc(a.Answer, func(rr dns.RR) bool { return isAliasOf(rr, s.Name) })
-			if s.Asked() || a.Own == nil || at < 0 || !follows(qtype) {
+			if s.Asked() || a.Own == nil || at < 0 || !chases(qtype) {
 				break
 			}
 			s = ExplainedStep{Name: a.Answer[at].(*dns.CNAME).Target, Type: s.Type}

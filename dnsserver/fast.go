@@ -69,10 +69,10 @@ func (p *packed) find(key []byte) *fastpath.Entry {
 	return probe[0].Entry
 }
 
-// follow takes the entry under a query's own key, which may be nil. If the answer differs by locality, it returns the entry
+// forLocality takes the entry under a query's own key, which may be nil. If the answer differs by locality, it returns the entry
 // for the client's locality instead, and the scope of authdns.Locate. A signpost need not be valid, because the entries
 // behind it are checked.
-func (p *packed) follow(e *fastpath.Entry, q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
+func (p *packed) forLocality(e *fastpath.Entry, q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
 	if e == nil || len(e.Answer()) == 0 || !e.Answer().Has(fastpath.ByLocality) {
 		return e, 0
 	}
@@ -82,7 +82,7 @@ func (p *packed) follow(e *fastpath.Entry, q *fastpath.Query, from client) (_ *f
 
 // entry returns the entry for a client's query, valid or not, or nil. See follow.
 func (p *packed) entry(q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
-	return p.follow(p.find(q.Key[:q.KeyLen]), q, from)
+	return p.forLocality(p.find(q.Key[:q.KeyLen]), q, from)
 }
 
 // maxDatacenters is how many datacenters the fast path supports. Queries for any further

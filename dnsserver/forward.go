@@ -103,7 +103,7 @@ func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, x *resolution, name authdn
 	x.query = queryTo(question, m, opt, from)
 	c := new(chain)
 	if next := x.ask(s.ctx, c, name, question.Qtype, own); next != "" {
-		x.follow(s.ctx, c, next, question.Qtype)
+		x.chase(s.ctx, c, next, question.Qtype)
 	}
 	from.trace.end(c.err)
 	a := c.last

@@ -57,11 +57,11 @@ func (s *Server) repack(live *live, q *fastpath.Query, from client, nameError bo
 	if expensive(live, q, from) && time.Now().UnixNano() < s.fast.packAfter.Load() {
 		return
 	}
-	turn := &s.fast.packing[binary.BigEndian.Uint16(q.Key[max(0, q.KeyLen/2-2):])%uint16(len(s.fast.packing))]
-	if !turn.CompareAndSwap(false, true) {
+	lock := &s.fast.packing[binary.BigEndian.Uint16(q.Key[max(0, q.KeyLen/2-2):])%uint16(len(s.fast.packing))]
+	if !lock.CompareAndSwap(false, true) {
 		return
 	}
-	defer turn.Store(false)
+	defer lock.Store(false)
 	p := &packer{s: s, live: live, q: q, name: q.Text(), client: fastClientOf(q, from)}
 	began := time.Now()
 	answer, mark, ok := p.pack(nameError)
@@ -168,8 +168,8 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 	if a.Stale {
 		answer.Mark(fastpath.Stale)
 	}
-	if a.Whole {
-		answer.Mark(fastpath.Whole)
+	if a.NeedsAll {
+		answer.Mark(fastpath.NeedsAll)
 	}
 	if a.Sticky {
 		answer.Mark(fastpath.ByClient)

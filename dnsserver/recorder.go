@@ -22,20 +22,20 @@ type recorder struct {
 	listing *listing // nil if there is no recent one
 
 	mu       sync.Mutex // the zone may run lookups concurrently
-	seen     []sighting
-	serials  []sighting    // of the DNS zones that were read; see authdns.Own.BySerial
-	lasts    time.Duration // how long all results last
-	lookups  int           // number of names looked up
-	nodes    int           // number of nodes among them
-	found    bool          // a service, node or address exists
-	listed   bool          // the zone has asked for the list of datacenters
-	waited   bool          // the lookup of a service has failed with view.ErrWouldWait
-	unusable bool          // another lookup has, or has no dependency that could describe it
+	seen     []pendingDependency
+	serials  []pendingDependency // of the DNS zones that were read; see authdns.Own.BySerial
+	lasts    time.Duration       // how long all results last
+	lookups  int                 // number of names looked up
+	nodes    int                 // number of nodes among them
+	found    bool                // a service, node or address exists
+	listed   bool                // the zone has asked for the list of datacenters
+	waited   bool                // the lookup of a service has failed with view.ErrWouldWait
+	unusable bool                // another lookup has, or has no dependency that could describe it
 }
 
-// sighting is a dependency whose datacenter has no index yet. Only answers that exist get one, so that queries for
+// pendingDependency is a dependency whose datacenter has no index yet. Only answers that exist get one, so that queries for
 // made-up datacenters cannot use them up.
-type sighting struct {
+type pendingDependency struct {
 	fastpath.Dependency
 	datacenter string
 }
@@ -52,7 +52,7 @@ func record[T any](r *recorder, dc string, s view.Subject, lookup func() (*T, vi
 	if catalog.EqualFold(dc, r.own) {
 		dc = ""
 	}
-	d := sighting{datacenter: dc}
+	d := pendingDependency{datacenter: dc}
 	d.Slot, d.Version = r.f.versions.Of(catalog.Fold(dc), uint8(s.Kind), s.Name)
 	before := r.f.source.Validity(dc)
 	v, st, err := lookup()

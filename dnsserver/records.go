@@ -35,8 +35,8 @@ func (r *recorder) Zone(ctx context.Context, apex, name string) (*dnszone.Zone, 
 }
 
 // dependOn adds the present version of a subject of the local datacenter to a list.
-func (r *recorder) dependOn(list *[]sighting, s view.Subject) {
-	var d sighting
+func (r *recorder) dependOn(list *[]pendingDependency, s view.Subject) {
+	var d pendingDependency
 	d.Slot, d.Version = r.f.versions.Of("", uint8(s.Kind), s.Name)
 	v := r.f.source.Validity("")
 	d.Stamp = v.Stamp(false)

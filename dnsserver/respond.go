@@ -68,7 +68,7 @@ func (s *Server) handle(req, out []byte, from client) (resp []byte) {
 		}
 	}()
 	if isUpdate(req) {
-		if resp := s.relayUpdate(req, out, from); resp != nil {
+		if resp := s.passUpdate(req, out, from); resp != nil {
 			return resp
 		}
 		return s.update(req, out, from)
@@ -95,7 +95,7 @@ func (s *Server) handle(req, out []byte, from client) (resp []byte) {
 		opt.Option = slices.DeleteFunc(opt.Option, isCookie)
 	}
 	if isSigned(&m) {
-		if resp := s.relay(&m, req, out, from); resp != nil {
+		if resp := s.passThrough(&m, req, out, from); resp != nil {
 			return resp
 		}
 	}
@@ -269,7 +269,7 @@ func (s *Server) finish(r *dns.Msg, a *authdns.Reply, live *live, opt *dns.OPT, 
 		s.noteCut(&live.cfg.Guard, from.addr, time.Now())
 	}
 	// Without the TC flag an empty reply would mean that there are no records.
-	r.Truncated = cut && (live.cfg.EnableTruncate || capped || a.Whole) || empty
+	r.Truncated = cut && (live.cfg.EnableTruncate || capped || a.NeedsAll) || empty
 	if own != nil {
 		r.Extra = append(r.Extra, own)
 	}

@@ -104,7 +104,7 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 	r.Room, r.Serial = fastpath.Room(room), uint32(c.own.Index)
 	r.RA = c.s.recursor.Serves(from.addr)
 	r.TC = c.live.cfg.EnableTruncate || capped
-	e, localityBits := c.live.packed.follow(e, q, from)
+	e, localityBits := c.live.packed.forLocality(e, q, from)
 	if e != nil && !c.moment.valid(e) {
 		e, localityBits = c.refresh(q, e, from)
 	}
@@ -115,7 +115,7 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 		a = e.Answer()
 		rcode, r.Stale = a.Rcode(), a.Has(fastpath.Stale)
 		r.Scope = scopeOf(q.SubnetBits(), fastClientOf(q, from), localityBits, a.Has(fastpath.ByClient))
-		r.TC = r.TC || a.Has(fastpath.Whole)
+		r.TC = r.TC || a.Has(fastpath.NeedsAll)
 		if a.Has(fastpath.Uncounted) {
 			r.Room = fastpath.Room(room.Uncounted())
 		}

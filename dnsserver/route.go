@@ -130,7 +130,7 @@ func (f *serverFinder) addHost(ctx context.Context, host string, port uint16, kn
 		query := f.query
 		f.query = recurse.Query{Question: dns.Question{Qclass: dns.ClassINET}, RD: true, Client: query.Client, OnWait: query.OnWait}
 		var c chain
-		f.follow(ctx, &c, host, qtype)
+		f.chase(ctx, &c, host, qtype)
 		f.query, addrs = query, addressesOf(c.answer, host)
 		if len(addrs) > 0 || qtype == dns.TypeAAAA || c.err != nil {
 			f.names++

@@ -89,9 +89,9 @@ type Server struct {
 	fast     *fast // nil if the source does not report changes
 	panicLog logx.Throttle
 
-	routeLogs   routeLogs
-	relayLog    logx.Throttle
-	transferLog logx.Throttle
+	routeLogs      routeLogs
+	passThroughLog logx.Throttle
+	transferLog    logx.Throttle
 
 	ctx        context.Context // parent context of all queries
 	cancel     context.CancelCauseFunc
@@ -227,7 +227,7 @@ func (s *Server) Open(ctx context.Context) error {
 	s.history.Add(s.sample())
 	s.sampler.Go(s.keepHistory)
 	if s.fast != nil {
-		s.sampler.Go(s.followZones)
+		s.sampler.Go(s.watchZones)
 	}
 	for _, p := range s.listeners {
 		s.readers.Go(func() { s.serveUDP(p.udp) })

@@ -25,9 +25,9 @@ type Server struct {
 	Indirect   bool             // a remote server to which a connection must be forwarded by others
 	Spoke      bool             // a remote server that has dialed this datacenter, and reaches others only through it
 	// Contested says that a second cluster has the name of the server's datacenter. A relay of release 0.2.0 may use that one.
-	Contested bool
-	Greeted   bool   // a remote server that knows the greeting of package wire
-	Cluster   string // the raft cluster that the greeting expects; "" accepts any
+	Contested  bool
+	Handshakes bool   // a remote server that knows the greeting of package wire
+	Cluster    string // the raft cluster that the greeting expects; "" accepts any
 }
 
 // Local is the server in this process.

@@ -21,7 +21,7 @@ func TestOldRelayIsNotUsedForContestedName(t *testing.T) {
 		} {
 			servers := slices.Clone(e.all)
 			for i, sv := range servers {
-				servers[i].Contested, servers[i].Greeted = tt.contested && sv.Datacenter == "dc2", tt.upgraded && sv.Datacenter == "dc3"
+				servers[i].Contested, servers[i].Handshakes = tt.contested && sv.Datacenter == "dc2", tt.upgraded && sv.Datacenter == "dc3"
 			}
 			from.SetServers(servers)
 			_, _ = getIn(t.Context(), from, "dc2", rpc.Stale) // finds the cut

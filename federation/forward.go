@@ -13,7 +13,7 @@ import (
 
 // target reports whether a stream must be forwarded to a remote datacenter or the leader and, if
 // so, returns a function that opens the onward stream. View subscriptions are always served locally.
-func (h relay) target(ctx context.Context, name string) (func(context.Context) (rpc.Stream, error), bool) {
+func (h inbound) target(ctx context.Context, name string) (func(context.Context) (rpc.Stream, error), bool) {
 	dc := rpc.DatacenterFrom(ctx)
 	if dc == "" || name == rpc.ViewSubscribe.Name {
 		return nil, false

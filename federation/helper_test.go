@@ -175,7 +175,7 @@ func (c *cluster) router(t *testing.T, id string, host *memnet.Host, local feder
 func (c *cluster) open(t *testing.T, s *server) {
 	t.Helper()
 	var err error
-	if s.remote, err = remote.NewServer(remote.ServerDeps{Handler: s.router.Relay(), Contract: contract(), Logger: c.log}); err != nil {
+	if s.remote, err = remote.NewServer(remote.ServerDeps{Handler: s.router.Inbound(), Contract: contract(), Logger: c.log}); err != nil {
 		t.Fatal(err)
 	}
 	l, err := s.host.Listen(t.Context(), s.host.Addr().String()+":8300")
@@ -191,7 +191,7 @@ func (c *cluster) open(t *testing.T, s *server) {
 func (c *cluster) openIn(t *testing.T, s *server) {
 	t.Helper()
 	var err error
-	if s.remote, err = remote.NewServer(remote.ServerDeps{Handler: s.router.Relay(), Contract: farContract(), Logger: c.log}); err != nil {
+	if s.remote, err = remote.NewServer(remote.ServerDeps{Handler: s.router.Inbound(), Contract: farContract(), Logger: c.log}); err != nil {
 		t.Fatal(err)
 	}
 	l, err := s.host.Listen(t.Context(), s.host.Addr().String()+":8300")

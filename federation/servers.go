@@ -49,7 +49,7 @@ func (s *serverSet) trust(sv Server) context.Context {
 }
 
 // isOld reports whether a server runs release 0.2.0 or earlier.
-func (sv Server) isOld() bool { return !sv.Greeted && sv.Level < capability.Federation }
+func (sv Server) isOld() bool { return !sv.Handshakes && sv.Level < capability.Federation }
 
 // replacedBy reports whether the datacenter's cluster is not that of any of these servers.
 func (s *serverSet) replacedBy(servers []Server) bool {

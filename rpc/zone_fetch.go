@@ -19,7 +19,7 @@ func FetchZone(ctx context.Context, c Caller, opts ReadOptions, name string, hav
 			return nil, ReadMeta{}, err
 		}
 		for _, p := range out.Parts {
-			if !p.Sound() || p.Head.Name != name {
+			if !p.Valid() || p.Head.Name != name {
 				out.Parts = nil
 			}
 		}

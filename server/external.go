@@ -17,7 +17,7 @@ import (
 type externalOps struct{ *Server }
 
 func handleExternal(s *Server) {
-	s.checkers = &checkscheduler.Duty{Store: s.Store, Log: s.Log}
+	s.checkers = &checkscheduler.Scheduler{Store: s.Store, Log: s.Log}
 	backend.Handle(s.Backend, rpc.ExternalTake, externalOps{s}.take)
 	backend.Handle(s.Backend, rpc.ExternalReport, externalOps{s}.report)
 	backend.Handle(s.Backend, rpc.ExternalStatus, externalOps{s}.status)

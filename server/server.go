@@ -33,7 +33,7 @@ type Server struct {
 	coordinates coordinateBuffer
 	overviews   overviewCache
 	authority   *authority.Authority
-	checkers    *checkscheduler.Duty
+	checkers    *checkscheduler.Scheduler
 	objectLock  backend.Lock // held while a generic object is checked against the limits and written
 	// unnamedSessions counts the open sessions of subscribeByStream.
 	unnamedSessions atomic.Int64

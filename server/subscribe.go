@@ -15,7 +15,7 @@ import (
 // Subscribe opens another agent's session, whether it comes by push or by gRPC. The session is served from this
 // datacenter's names, from the copy of a followed Consul, or by the relay of a remote datacenter.
 func (s *Server) Subscribe(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
-	ctx = acl.Hurry(ctx) // a DNS query waits for each new subscription
+	ctx = acl.NoWait(ctx) // a DNS query waits for each new subscription
 	if r.Datacenter == "" || r.Datacenter == s.Config.Datacenter {
 		return s.deps.Feed.SubscribeAs(ctx, r.Node, wake)
 	}

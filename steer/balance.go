@@ -12,20 +12,20 @@ import (
 // The source is the Key of the caller. The function open returns the connections of a share's instance, or false if the
 // instance must not be used.
 func Balance(shares []Share, drawn int, source uint64, open func(n int) (int64, bool)) int {
-	turn := shares[drawn]
-	if turn.Target.Balance != catalog.LeastConnections && turn.Target.Balance != catalog.SourceHash {
+	picked := shares[drawn]
+	if picked.Target.Balance != catalog.LeastConnections && picked.Target.Balance != catalog.SourceHash {
 		return drawn
 	}
 	best, lowest := drawn, math.Inf(1)
 	for offset := range shares {
 		n := (drawn + offset) % len(shares) // the drawn one wins a tie
 		s := shares[n]
-		if s.Level != turn.Level {
+		if s.Level != picked.Level {
 			continue
 		}
 		count, usable := open(n)
 		cost := float64(count)
-		if turn.Target.Balance == catalog.SourceHash { // rendezvous hashing, as in Picker.best
+		if picked.Target.Balance == catalog.SourceHash { // rendezvous hashing, as in Picker.best
 			cost = -math.Log(uniform(source ^ instanceKey(s.Target, s.Instance)))
 		}
 		if cost /= s.Share; usable && cost < lowest {

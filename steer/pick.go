@@ -8,7 +8,7 @@ type Picker struct {
 	// Enough makes Pick stop after that many records, unless it is 0. They are the first of those that it would have returned.
 	Enough int
 
-	l      Lottery
+	l      WeightedPick
 	state  uint64 // of the random numbers; for ByClient, the client's key
 	sticky bool
 	picked []Record
@@ -18,7 +18,7 @@ type Picker struct {
 // Pick draws a leg, one of its levels, and up to room records of that level. The seed is the client's key if the mode is
 // ByClient, and else a random number. Pick also returns the level's position among those that have a share. The records are
 // valid until the next call.
-func (p *Picker) Pick(l Lottery, seed uint64, room int) (records []Record, level int) {
+func (p *Picker) Pick(l WeightedPick, seed uint64, room int) (records []Record, level int) {
 	p.l, p.state, p.sticky = l, seed, l.Mode() == ByClient
 	legs, levels := l.children(0)
 	node := p.one(l.children(p.one(legs, levels)))

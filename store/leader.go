@@ -25,7 +25,7 @@ type leadership struct {
 
 	mu        sync.Mutex
 	clusterID string // written to the state by the first leader
-	duties    []func(context.Context)
+	tasks     []func(context.Context)
 	term      uint64        // term in which this server is the established leader, or 0
 	changed   chan struct{} // closed and replaced when term changes
 	caughtUp  chan struct{} // closed when this server first becomes leader or catches up with one
@@ -73,10 +73,10 @@ const (
 // all entries committed by previous leaders are applied, and its context is cancelled when leadership
 // is lost. A new term's functions start only after the previous term's have returned. RunLeader must
 // be called before Open.
-func (s *Store) RunLeader(duty func(context.Context)) {
+func (s *Store) RunLeader(task func(context.Context)) {
 	s.leadership.mu.Lock()
 	defer s.leadership.mu.Unlock()
-	s.leadership.duties = append(s.leadership.duties, duty)
+	s.leadership.tasks = append(s.leadership.tasks, task)
 }
 
 // watch tracks leadership changes until the store closes or raft is replaced. While the gate is shut,
@@ -141,7 +141,7 @@ func (l *leadership) serve(ctx context.Context) {
 	}
 	l.s.logger.Info("cluster leadership acquired")
 	l.mu.Lock()
-	duties := l.duties
+	tasks := l.tasks
 	l.mu.Unlock()
 	if ctx.Err() == nil {
 		l.set(term)
@@ -149,8 +149,8 @@ func (l *leadership) serve(ctx context.Context) {
 	l.once.Do(func() { close(l.caughtUp) })
 
 	var wg sync.WaitGroup
-	for _, duty := range duties {
-		wg.Go(func() { duty(ctx) })
+	for _, task := range tasks {
+		wg.Go(func() { task(ctx) })
 	}
 	<-ctx.Done()
 	wg.Wait()

@@ -33,7 +33,7 @@ func (f *Bootstrapper) watchOrphan(ctx context.Context, n *node, on raftDeps) {
 	tick := time.NewTicker(orphanInterval)
 	defer tick.Stop()
 	for n.LastIndex() == 1 && n.CommitIndex() == 0 {
-		if other := f.rivalCluster(ctx, n); other != "" {
+		if other := f.competingCluster(ctx, n); other != "" {
 			f.s.logger.Warn("the other servers have bootstrapped another cluster while this server was cut off; "+
 				"it discards its own empty one and joins them", zap.String("cluster", other))
 			if err := f.reset(ctx, on); err != nil && ctx.Err() == nil {
@@ -49,9 +49,9 @@ func (f *Bootstrapper) watchOrphan(ctx context.Context, n *node, on raftDeps) {
 	}
 }
 
-// rivalCluster returns the ID of another cluster that has made this server's bootstrap
+// competingCluster returns the ID of another cluster that has made this server's bootstrap
 // impossible, or "".
-func (f *Bootstrapper) rivalCluster(ctx context.Context, n *node) string {
+func (f *Bootstrapper) competingCluster(ctx context.Context, n *node) string {
 	if f.acquire(ctx) != nil {
 		return ""
 	}
@@ -60,11 +60,11 @@ func (f *Bootstrapper) rivalCluster(ctx context.Context, n *node) string {
 	if v.Pledge == nil || v.Pledge.Ballot.By != f.s.cfg.NodeID || n.State() == raft.Leader {
 		return "" // this server was not the coordinator; it only received the entry
 	}
-	rival := false // ask the servers only if the gossip pool shows another cluster
+	competing := false // ask the servers only if the gossip pool shows another cluster
 	for _, c := range f.s.deps.Pool() {
-		rival = rival || c.Status == "alive" && c.ClusterID != "" && c.ClusterID != v.Pledge.ClusterID
+		competing = competing || c.Status == "alive" && c.ClusterID != "" && c.ClusterID != v.Pledge.ClusterID
 	}
-	if !rival {
+	if !competing {
 		return ""
 	}
 	var ids []string

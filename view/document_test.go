@@ -101,7 +101,7 @@ func TestMalformedDocuments(t *testing.T) {
 	twoKinds := setPolicy()
 	twoKinds.Document.Owner = &changefeed.Owner{Address: "240.0.0.1"}
 	sound := func(c changefeed.Change) bool {
-		return (&view.Record{Datacenter: "dc1", Subject: view.PolicySubject("db"), Changes: []changefeed.Change{c}}).Sound()
+		return (&view.Record{Datacenter: "dc1", Subject: view.PolicySubject("db"), Changes: []changefeed.Change{c}}).Valid()
 	}
 	for what, c := range map[string]changefeed.Change{
 		"no document":             {Op: changefeed.DocumentSet},

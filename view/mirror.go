@@ -284,7 +284,7 @@ func (m *Mirror) Open(context.Context) error {
 	m.judge.open(m.deps.Verdict)
 	excess := m.load()
 	m.restore.noteAccepted(m.upstream.floor.Cluster)
-	m.followZones()
+	m.subscribeZones()
 	m.hadZones = true
 	m.keepZones()
 	m.mu.Unlock()

@@ -186,7 +186,7 @@ func (m *Mirror) handleHeartbeat(session *serverSession, t Position, leaderAge t
 	m.upstream.floor.raise(t)
 	m.relayHeartbeat(first)
 	if time.Since(m.zonesAsked) >= zonesRetry {
-		m.followZones()
+		m.subscribeZones()
 	}
 	m.retryToken()
 	if first {

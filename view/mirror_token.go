@@ -142,7 +142,7 @@ func (m *Mirror) SetSecret(secret string) bool {
 	m.full.forget()
 	m.full.plan(0)
 	m.upstream.resubscribe(m.index.entry)
-	m.followZones()
+	m.subscribeZones()
 	m.publishAbsence()
 	return true
 }

@@ -43,7 +43,7 @@ func (v *value) beat() *heartbeat {
 	if v.session == nil {
 		return nil
 	}
-	if b := v.session.beat.Load(); b != nil && b.asOf.After(v.earlier) && v.position.mayFollow(b.position) {
+	if b := v.session.beat.Load(); b != nil && b.asOf.After(v.earlier) && v.position.mayConfirm(b.position) {
 		return b
 	}
 	return nil

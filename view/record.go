@@ -30,8 +30,8 @@ type Record struct {
 	Zone       *dnszone.Zone       // takes the place of Changes for KindZone
 }
 
-// Sound reports whether r is well formed. Use it on records read from outside the process.
-func (r *Record) Sound() bool {
+// Valid reports whether r is well formed. Use it on records read from outside the process.
+func (r *Record) Valid() bool {
 	if r.Subject == fullSubject() { // says when a full copy was complete; Changed is fullCopy.versions
 		return r.Datacenter != "" && len(r.Changes) == 0
 	}
@@ -51,7 +51,7 @@ func (r *Record) Sound() bool {
 
 // value converts r to its in-memory form, or returns nil if r is invalid.
 func (r *Record) value() *value {
-	if !r.Sound() {
+	if !r.Valid() {
 		return nil
 	}
 	var none *value

@@ -128,8 +128,8 @@ type Position struct {
 // sameLife reports whether t and o share a cluster and epoch, making their indexes comparable.
 func (t Position) sameLife(o Position) bool { return t.Cluster == o.Cluster && t.Epoch == o.Epoch }
 
-// mayFollow reports whether a heartbeat at o can confirm a value at t, which may be zero.
-func (t Position) mayFollow(o Position) bool { return t.Cluster == "" || t.Cluster == o.Cluster }
+// mayConfirm reports whether a heartbeat at o can confirm a value at t, which may be zero.
+func (t Position) mayConfirm(o Position) bool { return t.Cluster == "" || t.Cluster == o.Cluster }
 
 // before reports whether t is older than o. Positions from different clusters are unordered.
 func (t Position) before(o Position) bool {
@@ -285,7 +285,7 @@ func validChange(c changefeed.Change) bool {
 	case changefeed.DocumentSet, changefeed.DocumentGone:
 		return documentSubject(c.Document).Valid()
 	case changefeed.ZonePatch:
-		return c.Patch.Sound()
+		return c.Patch.Valid()
 	case changefeed.InstanceSet, changefeed.InstanceGone:
 		i := c.Instance
 		if i == nil || i.Node == nil || i.Service == nil {

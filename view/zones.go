@@ -224,8 +224,8 @@ func (m *Mirror) Zones(ctx context.Context) *dnszone.List {
 // zonesRetry is how often the list of DNS zones is asked for while the servers refuse the token.
 const zonesRetry = 5 * time.Second
 
-// followZones subscribes to the list of DNS zones for good, unless that is done. The caller holds m.mu.
-func (m *Mirror) followZones() {
+// subscribeZones subscribes to the list of DNS zones for good, unless that is done. The caller holds m.mu.
+func (m *Mirror) subscribeZones() {
 	if e := m.zones.Load(); !m.cfg.Zones || e != nil && !e.removed {
 		return
 	}

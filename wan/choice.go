@@ -62,18 +62,18 @@ type choice struct {
 	Contested int64 `json:",omitempty"`
 }
 
-// rival reports whether a server is known to be of another cluster.
-func (c choice) rival(s claim) bool {
+// duplicate reports whether a server is known to be of another cluster.
+func (c choice) duplicate(s claim) bool {
 	return c.Cluster != "" && s.Cluster != "" && s.Cluster != c.Cluster
 }
 
 // heir reports whether a server's cluster was restored from a backup of the chosen one.
 func (c choice) heir(s claim) bool {
-	return c.rival(s) && s.Cluster != c.Replaced && slices.Contains([]string{c.Cluster, c.Origin, c.Before}, s.origin())
+	return c.duplicate(s) && s.Cluster != c.Replaced && slices.Contains([]string{c.Cluster, c.Origin, c.Before}, s.origin())
 }
 
 // inPlace reports whether a rival has the name and the address of a chosen server, as a rebuilt machine does.
-func (c choice) inPlace(s claim) bool { return c.rival(s) && c.Seats[s.Name].has(s.Addr) }
+func (c choice) inPlace(s claim) bool { return c.duplicate(s) && c.Seats[s.Name].has(s.Addr) }
 
 // onLink reports whether a server has the name and the link of a chosen server. A hub has one link for each node ID, so the
 // newcomer answers the probes for the chosen server, which the pool would go on listing as alive.
@@ -188,8 +188,8 @@ func (c choice) seat(servers []claim, left func(name string) bool) choice {
 
 // contest returns the choice after a sign of a live rival.
 func (c choice) contest() choice {
-	if now := time.Now(); c.Contested < now.Add(sightingLife).Unix() {
-		c.Contested = now.Add(2 * sightingLife).Unix()
+	if now := time.Now(); c.Contested < now.Add(excludedLife).Unix() {
+		c.Contested = now.Add(2 * excludedLife).Unix()
 	}
 	return c
 }

@@ -21,19 +21,19 @@ type choices struct {
 	path string // "" keeps nothing on disk
 	own  string // the local datacenter
 
-	mu        sync.Mutex
-	chosen    map[string]choice   // by datacenter; for the own one it is this server's cluster
-	held      map[string]bool     // datacenters whose chosen cluster runs, or may not have been reached yet
-	sightings map[string]sighting // by claim.key
-	rivals    map[string][]claim  // live or sighted ones, by datacenter
-	disputed  []string            // entries for tagChosen, the most urgent first
-	verdict   announcement        // the other datacenters' choice for the own one, if it is another cluster
-	dirty     bool                // chosen differs from the file
-	erased    bool                // this server has left the pool
+	mu         sync.Mutex
+	chosen     map[string]choice         // by datacenter; for the own one it is this server's cluster
+	held       map[string]bool           // datacenters whose chosen cluster runs, or may not have been reached yet
+	excluded   map[string]excludedServer // by claim.key
+	duplicates map[string][]claim        // live or sighted ones, by datacenter
+	disputed   []string                  // entries for tagChosen, the most urgent first
+	verdict    announcement              // the other datacenters' choice for the own one, if it is another cluster
+	dirty      bool                      // chosen differs from the file
+	erased     bool                      // this server has left the pool
 }
 
 func newChoices(cfg Config) *choices {
-	return &choices{path: cfg.ChoicesPath, own: cfg.Identity.Datacenter, chosen: map[string]choice{}, sightings: map[string]sighting{}}
+	return &choices{path: cfg.ChoicesPath, own: cfg.Identity.Datacenter, chosen: map[string]choice{}, excluded: map[string]excludedServer{}}
 }
 
 func (k *choices) load() error {
@@ -188,18 +188,18 @@ func (k *choices) update(now poolState) (changed bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	sighted := map[string][]claim{}
-	for key, s := range k.sightings {
+	for key, s := range k.excluded {
 		member := func(m claim) bool { return m.Name == s.Name && m.Cluster == s.Cluster }
-		if time.Since(s.Seen) > sightingLife || now.removed(s.Datacenter) || slices.ContainsFunc(now.servers[s.Datacenter], member) {
+		if time.Since(s.Seen) > excludedLife || now.removed(s.Datacenter) || slices.ContainsFunc(now.servers[s.Datacenter], member) {
 			changed = changed || s.Cluster == k.chosen[s.Datacenter].Cluster
-			delete(k.sightings, key)
+			delete(k.excluded, key)
 			continue
 		}
 		sighted[s.Datacenter] = append(sighted[s.Datacenter], s.claim)
 	}
 	names := slices.Concat(slices.Collect(maps.Keys(k.chosen)), slices.Collect(maps.Keys(now.servers)))
 	slices.Sort(names)
-	k.held, k.rivals, k.disputed, k.verdict = map[string]bool{}, map[string][]claim{}, nil, announcement{}
+	k.held, k.duplicates, k.disputed, k.verdict = map[string]bool{}, map[string][]claim{}, nil, announcement{}
 	for _, dc := range slices.Compact(names) {
 		c, servers := k.chosen[dc], now.servers[dc]
 		all := slices.Concat(servers, sighted[dc])
@@ -214,15 +214,15 @@ func (k *choices) update(now poolState) (changed bool) {
 			c = c.end()
 		}
 		clash := slices.ContainsFunc(now.announced[dc], func(a announcement) bool { return a.clash })
-		if c.Cluster != "" && (clash || slices.ContainsFunc(all, func(s claim) bool { return s.alive() && c.rival(s) })) {
+		if c.Cluster != "" && (clash || slices.ContainsFunc(all, func(s claim) bool { return s.alive() && c.duplicate(s) })) {
 			c = c.contest()
 		}
 		changed = changed || c.Cluster != k.chosen[dc].Cluster || c.Contested != k.chosen[dc].Contested
 		k.put(dc, c)
 		k.held[dc] = now.patient || c.running(servers)
 		for _, s := range all {
-			if s.alive() && c.rival(s) {
-				k.rivals[dc] = append(k.rivals[dc], s)
+			if s.alive() && c.duplicate(s) {
+				k.duplicates[dc] = append(k.duplicates[dc], s)
 			}
 		}
 		k.dispute(dc, all, now.announced[dc])
@@ -248,11 +248,11 @@ func (k *choices) dispute(dc string, servers []claim, announced []announcement) 
 		}
 		return
 	}
-	entry := announcement{c, dc, slices.ContainsFunc(k.rivals[dc], c.clashes)}.String()
+	entry := announcement{c, dc, slices.ContainsFunc(k.duplicates[dc], c.clashes)}.String()
 	switch {
 	case slices.ContainsFunc(announced, func(a announcement) bool { return a.Cluster != c.Cluster && a.Rank < c.Rank }):
 		k.disputed = slices.Insert(k.disputed, 0, entry)
-	case slices.ContainsFunc(servers, c.rival):
+	case slices.ContainsFunc(servers, c.duplicate):
 		k.disputed = append(k.disputed, entry)
 	}
 }

@@ -36,7 +36,7 @@ func (p *Pool) Datacenters() []Datacenter {
 		if byName[dc] == nil {
 			byName[dc] = &Datacenter{Name: dc}
 		}
-		if p.IsRival(m.Server) {
+		if p.IsDuplicate(m.Server) {
 			continue
 		}
 		if m.Status == gossip.StatusAlive {
@@ -138,7 +138,7 @@ func (p *Pool) RemoteServers() (out []RemoteServer) {
 	own := p.cfg.Identity.Datacenter
 	for _, m := range withoutFormerNames(p.Members()) {
 		if sv := m.Server; sv != nil && (m.Status == gossip.StatusAlive || m.Status == gossip.StatusFailed) &&
-			sv.Datacenter != own && !p.IsRival(sv) {
+			sv.Datacenter != own && !p.IsDuplicate(sv) {
 			chosen := p.choices.get(sv.Datacenter)
 			sv.Cluster = cmp.Or(sv.Cluster, chosen.Cluster)
 			out = append(out, RemoteServer{

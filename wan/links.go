@@ -35,7 +35,7 @@ func (p *Pool) setPaths() {
 		for _, s := range p.entering() {
 			members = append(members, s.member())
 		}
-		p.deps.Paths.SetMembers(members, p.deps.OwnServers(), p.IsRival)
+		p.deps.Paths.SetMembers(members, p.deps.OwnServers(), p.IsDuplicate)
 	}
 }
 
@@ -47,8 +47,8 @@ func (p *Pool) direct(sv gossip.ServerMember) bool {
 	return p.deps.Paths == nil || p.deps.Paths.Direct(sv)
 }
 
-// followLinks makes the reader of Events look at the servers again when a link has changed.
-func (p *Pool) followLinks(ctx context.Context) {
+// watchLinks makes the reader of Events look at the servers again when a link has changed.
+func (p *Pool) watchLinks(ctx context.Context) {
 	for {
 		select {
 		case <-p.deps.Paths.Links().Changed():

@@ -42,7 +42,7 @@ type Pool struct {
 
 	remembering sync.Mutex // serializes remember, and guards the fields below
 	saveFailed  bool
-	reported    map[rivalCluster]bool // those that are logged
+	reported    map[duplicateCluster]bool // those that are logged
 }
 
 // New returns a Pool that does nothing until Open is called.
@@ -110,10 +110,10 @@ func (p *Pool) Open(ctx context.Context) error {
 	p.Go(p.forwardEvents)
 	p.GoUntilLeave(p.joinOwnServers)
 	p.GoUntilLeave(p.announce)
-	p.GoUntilLeave(p.followSightings)
-	p.GoUntilLeave(p.followRechecks)
+	p.GoUntilLeave(p.watchExcluded)
+	p.GoUntilLeave(p.serveRechecks)
 	if p.deps.Paths != nil {
-		p.Go(p.followLinks)
+		p.Go(p.watchLinks)
 		p.GoUntilLeave(p.joinOverPaths)
 	}
 	return nil
@@ -168,8 +168,8 @@ func (p *Pool) forwardEvents(ctx context.Context) {
 				p.receive(e.User.Payload)
 			case serverNotice:
 				p.receiveReport(e.User.Payload)
-			case rivalNotice:
-				p.receiveSighting(e.User.Payload)
+			case duplicateEvent:
+				p.receiveExcluded(e.User.Payload)
 			}
 			continue
 		}

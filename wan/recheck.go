@@ -39,8 +39,8 @@ func (p *Pool) recheckSuccessors(members []gossip.AgentMember, before map[string
 	}
 }
 
-// followRechecks serves Recheck. A call within rejoinPause after the last try at its address waits for the end of that pause.
-func (p *Pool) followRechecks(ctx context.Context) {
+// serveRechecks serves Recheck. A call within rejoinPause after the last try at its address waits for the end of that pause.
+func (p *Pool) serveRechecks(ctx context.Context) {
 	tries, ended := map[string]int{}, map[string]time.Time{} // by address; tries has those that are due
 	var again <-chan time.Time
 	try := func(addr string) {

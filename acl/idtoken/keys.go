@@ -46,7 +46,7 @@ type remote struct {
 
 	keys atomic.Pointer[keySet] // nil if no keys are cached
 
-	turn      chan struct{} // semaphore held during a fetch; guards the fields below
+	lock      chan struct{} // semaphore held during a fetch; guards the fields below
 	lastFetch time.Time
 	err       error // error from the last fetch
 }
@@ -78,7 +78,7 @@ func newRemote(c *Config) (*remote, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &remote{jwks: c.JWKSURL, discovery: c.OIDCDiscoveryURL, turn: make(chan struct{}, 1)}
+	r := &remote{jwks: c.JWKSURL, discovery: c.OIDCDiscoveryURL, lock: make(chan struct{}, 1)}
 	r.client = &http.Client{
 		Timeout: fetchTimeout,
 		Transport: &http.Transport{
@@ -189,8 +189,8 @@ func (r *remote) claims(ctx context.Context, t *jwt.JSONWebToken, into ...any) e
 		return nil
 	}
 	select {
-	case r.turn <- struct{}{}:
-		defer func() { <-r.turn }()
+	case r.lock <- struct{}{}:
+		defer func() { <-r.lock }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

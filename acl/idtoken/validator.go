@@ -61,8 +61,8 @@ func (v *Validator) Reach(ctx context.Context) error {
 	if v.remote == nil {
 		return nil
 	}
-	v.remote.turn <- struct{}{} // does not block: the Validator is not in use yet
-	defer func() { <-v.remote.turn }()
+	v.remote.lock <- struct{}{} // does not block: the Validator is not in use yet
+	defer func() { <-v.remote.lock }()
 	if err := v.remote.fetch(ctx); err != nil {
 		what := "JWKSURL"
 		if v.remote.discovery != "" {

@@ -284,7 +284,7 @@ func TestHangingProvider(t *testing.T) {
 	if _, err := v.Prove(t.Context(), good.sign(t, claims)); err != nil {
 		t.Fatal(err)
 	}
-	v.remote.turn <- struct{}{} // a fetch that does not end
+	v.remote.lock <- struct{}{} // a fetch that does not end
 	if _, err := v.Prove(t.Context(), good.sign(t, claims)); err != nil {
 		t.Error(err)
 	}

@@ -85,14 +85,14 @@ func (g *Guard) WatchBlocks(ctx context.Context) {
 	for {
 		select {
 		case <-g.blocks.wake:
-			g.followBlocks(ctx)
+			g.watchBlocks(ctx)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (g *Guard) followBlocks(ctx context.Context) {
+func (g *Guard) watchBlocks(ctx context.Context) {
 	var index uint64
 	for failures := 0; ctx.Err() == nil; {
 		opts := rpc.ReadOptions{MinIndex: index, MaxWait: blocksWait, Consistency: rpc.Stale, MaxStale: blocksMaxStale}

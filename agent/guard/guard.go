@@ -36,8 +36,8 @@ type Deps struct {
 	Caller rpc.Caller
 	Server Resolver // the server in this process; nil on a client agent
 	DryRun *DryRun
-	// Duties lists the tokens and permissions that the agent's services and checks need.
-	Duties func() []acl.Duty
+	// TokenUses lists the tokens and permissions that the agent's services and checks need.
+	TokenUses func() []acl.TokenUse
 	// Primary returns the primary datacenter, which a promotion changes. If it is nil, that of the Config applies.
 	Primary func(context.Context) string
 }

@@ -14,15 +14,15 @@ import (
 	"consul.internal/rpc"
 )
 
-// duties returns everything that this agent needs a token for.
-func (g *Guard) duties(primary string) []acl.Duty {
+// tokenUses returns everything that this agent needs a token for.
+func (g *Guard) tokenUses(primary string) []acl.TokenUse {
 	c := &g.cfg
-	all := []acl.Duty{{
+	all := []acl.TokenUse{{
 		What: "the agent's node", Kind: string(tokens.Agent), Secret: g.deps.Tokens.Agent(),
 		Needs: []acl.Permission{{Resource: acl.Node, Name: c.Node, Access: acl.Write}},
 	}}
 	if c.DNS {
-		all = append(all, acl.Duty{
+		all = append(all, acl.TokenUse{
 			What: "DNS", Kind: string(tokens.DNS), Secret: g.deps.Tokens.DNS(),
 			// Limiting the token to some names may be deliberate, so that sets Lacks but not Refused.
 			Needs: []acl.Permission{{Resource: acl.Service, Access: acl.Read, Scope: acl.AnyName},
@@ -34,15 +34,15 @@ func (g *Guard) duties(primary string) []acl.Duty {
 		if c.TokenReplication || c.PrimaryDatacenter == c.Datacenter { // a former primary copies tokens
 			need.Access = acl.Write
 		}
-		all = append(all, acl.Duty{
+		all = append(all, acl.TokenUse{
 			What: "replication", Kind: string(tokens.Replication), Secret: g.deps.Tokens.Get(tokens.Replication),
 			Needs: []acl.Permission{need},
 		})
 	}
 	if secret := g.deps.Tokens.Default(); secret != "" {
-		all = append(all, acl.Duty{What: "requests without a token", Kind: string(tokens.Default), Secret: secret})
+		all = append(all, acl.TokenUse{What: "requests without a token", Kind: string(tokens.Default), Secret: secret})
 	}
-	return append(all, g.deps.Duties()...)
+	return append(all, g.deps.TokenUses()...)
 }
 
 // Review checks with the servers that this agent's tokens have the permissions they need.
@@ -53,41 +53,41 @@ func (g *Guard) Review(ctx context.Context) (*acl.Review, error) {
 	}
 	out := &acl.Review{
 		Node: c.Node, Datacenter: c.Datacenter, PrimaryDatacenter: primary, Server: c.Server,
-		DefaultAllow: g.allow.Load(), Persistent: c.Persistent, Duties: g.duties(primary),
+		DefaultAllow: g.allow.Load(), Persistent: c.Persistent, Duties: g.tokenUses(primary),
 	}
 	resolved := map[string]*acl.Resolved{} // keyed by secret; nil for an invalid token
 	for i := range out.Duties {
-		duty := &out.Duties[i]
-		token, asked := resolved[duty.Secret]
+		use := &out.Duties[i]
+		token, asked := resolved[use.Secret]
 		if !asked {
 			var err error
-			token, err = tokens.Check(ctx, g.deps.Caller, duty.Secret)
+			token, err = tokens.Check(ctx, g.deps.Caller, use.Secret)
 			if err != nil && !errors.Is(err, fault.Denied) && !errors.Is(err, fault.NotFound) {
-				return nil, fmt.Errorf("could not look up the agent's ACL token for %s: %w", duty.What, err)
+				return nil, fmt.Errorf("could not look up the agent's ACL token for %s: %w", use.What, err)
 			}
-			resolved[duty.Secret] = token
+			resolved[use.Secret] = token
 		}
 		if token == nil {
-			duty.Lacks, duty.Refused = duty.Needs, true
+			use.Lacks, use.Refused = use.Needs, true
 			continue
 		}
 		datacenter := c.Datacenter
-		if duty.Kind == string(tokens.Replication) {
+		if use.Kind == string(tokens.Replication) {
 			datacenter = primary
 		}
 		rights, err := acl.Grants{Policies: token.Policies}.Authorizer(datacenter, acl.Options{})
 		if err != nil {
-			return nil, fmt.Errorf("could not evaluate the rules of the agent's ACL token for %s: %w", duty.What, err)
+			return nil, fmt.Errorf("could not evaluate the rules of the agent's ACL token for %s: %w", use.What, err)
 		}
-		duty.Accessor, duty.Lacks = token.Accessor, rights.Lacks(duty.Needs...)
-		duty.Refused = len(rights.WithDefault(out.DefaultAllow).Lacks(duty.Needs...)) > 0
-		if duty.Kind == string(tokens.DNS) && duty.Lacks == nil {
-			duty.Lacks = rights.Lacks(
+		use.Accessor, use.Lacks = token.Accessor, rights.Lacks(use.Needs...)
+		use.Refused = len(rights.WithDefault(out.DefaultAllow).Lacks(use.Needs...)) > 0
+		if use.Kind == string(tokens.DNS) && use.Lacks == nil {
+			use.Lacks = rights.Lacks(
 				acl.Permission{Resource: acl.Service, Access: acl.Read, Scope: acl.AllNames},
 				acl.Permission{Resource: acl.Node, Access: acl.Read, Scope: acl.AllNames})
 		}
-		if duty.Kind == string(tokens.DNS) {
-			duty.Lacks = append(duty.Lacks, g.lackedZones(ctx, duty.Secret, rights)...)
+		if use.Kind == string(tokens.DNS) {
+			use.Lacks = append(use.Lacks, g.lackedZones(ctx, use.Secret, rights)...)
 		}
 	}
 	return out, nil
@@ -108,9 +108,9 @@ func (g *Guard) lackedZones(ctx context.Context, secret string, rights *acl.Auth
 	return nil // a server of release 0.2.0 does not know the operation, and has no zones
 }
 
-// ReportDuties periodically reports the permissions that the agent's own tokens lack, until ctx is
+// ReportTokenUses periodically reports the permissions that the agent's own tokens lack, until ctx is
 // done. The dry run would otherwise miss them, since DNS queries and unchanged services send no RPCs.
-func (g *Guard) ReportDuties(ctx context.Context) {
+func (g *Guard) ReportTokenUses(ctx context.Context) {
 	for sleep.For(ctx, dryRunPeriod); ctx.Err() == nil; sleep.For(ctx, dryRunPeriod) {
 		if !g.allow.Load() {
 			continue
@@ -119,12 +119,12 @@ func (g *Guard) ReportDuties(ctx context.Context) {
 		if err != nil {
 			continue // unreachable servers are logged elsewhere
 		}
-		for _, duty := range review.Duties {
-			if duty.Refused {
+		for _, use := range review.Duties {
+			if use.Refused {
 				continue // already denied today, and logged at the point of failure
 			}
-			for _, p := range duty.Lacks {
-				g.deps.DryRun.Report(rpc.WithOrigin(ctx, rpc.Origin{Node: review.Node, Request: duty.What}), duty.Accessor, p)
+			for _, p := range use.Lacks {
+				g.deps.DryRun.Report(rpc.WithOrigin(ctx, rpc.Origin{Node: review.Node, Request: use.What}), use.Accessor, p)
 			}
 		}
 	}

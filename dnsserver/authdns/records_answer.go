@@ -45,7 +45,7 @@ func (q *query) fromZone(f *found) Reply {
 	case len(r.Answer) > 0:
 		return r
 	case cname != nil:
-		return q.follow(cname.RRs(q.name.Owner), dnszone.CNAME.Target(cname.Data[0]))
+		return q.chase(cname.RRs(q.name.Owner), dnszone.CNAME.Target(cname.Data[0]))
 	case alias != nil && (qtype.ByAlias() || q.qtype == dns.TypeANY):
 		return q.aliased(f, alias, first)
 	}
@@ -128,11 +128,11 @@ func (q *query) renamed(f *found) Reply {
 	if q.qtype == dns.TypeCNAME || q.qtype == dns.TypeANY {
 		return Reply{Answer: records}
 	}
-	return q.follow(records, target)
+	return q.chase(records, target)
 }
 
-// follow continues an answer at the target of its last record. The code is that of the last name (RFC 6604).
-func (q *query) follow(chain []dns.RR, target string) Reply {
+// chase continues an answer at the target of its last record. The code is that of the last name (RFC 6604).
+func (q *query) chase(chain []dns.RR, target string) Reply {
 	q.followed = append(q.followed, catalog.Fold(q.name.Owner))
 	if len(q.followed) > dnszone.MaxChain || slices.Contains(q.followed, catalog.Fold(target)) {
 		return Reply{Rcode: dns.RcodeServerFailure, Err: errLoop}

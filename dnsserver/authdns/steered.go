@@ -13,7 +13,7 @@ import (
 
 // Draw has all address replies of a name with a traffic policy. The fast path draws from it as the zone does.
 type Draw struct {
-	Lottery steer.Lottery
+	Pick    steer.WeightedPick
 	Records []dns.RR // by steer.Record; nil for an instance with a host name
 	Sources []string // steer.Choice.Source of each level that Pick can return
 }
@@ -82,7 +82,7 @@ func (q *query) drawAddresses(whole *steer.Choice, fam family, ttl uint32) Reply
 	}
 	d, hosts := new(Draw), map[steer.Record]string{}
 	numbers := map[netip.Addr]steer.Record{}
-	d.Lottery = c.Lottery(q.mode(&c), q.mostAddresses(), func(t *steer.Target, i *catalog.Instance) steer.Record {
+	d.Pick = c.WeightedPick(q.mode(&c), q.mostAddresses(), func(t *steer.Target, i *catalog.Instance) steer.Record {
 		e := endpointOf(t, i)
 		r, known := numbers[e.addr]
 		switch {
@@ -100,7 +100,7 @@ func (q *query) drawAddresses(whole *steer.Choice, fam family, ttl uint32) Reply
 			d.Sources = append(d.Sources, c.Source(&l))
 		}
 	}
-	picked, level := q.pick(d.Lottery)
+	picked, level := q.pick(d.Pick)
 	q.draw, q.source, q.choice = d, d.Sources[level], c
 	q.choice.Targets = whole.Targets
 	if host := hosts[picked[0]]; host != "" {
@@ -120,7 +120,7 @@ func (q *query) drawAddresses(whole *steer.Choice, fam family, ttl uint32) Reply
 func (q *query) drawInstances(c *steer.Choice, ttl uint32) Reply {
 	var insts []*catalog.Instance
 	var datacenters []string
-	picked, _ := q.pick(c.Lottery(q.mode(c), q.limit, func(t *steer.Target, i *catalog.Instance) steer.Record {
+	picked, _ := q.pick(c.WeightedPick(q.mode(c), q.limit, func(t *steer.Target, i *catalog.Instance) steer.Record {
 		insts, datacenters = append(insts, i), append(datacenters, t.Datacenter)
 		return steer.Record(len(insts) - 1)
 	}))
@@ -158,7 +158,7 @@ func (q *query) mostAddresses() int {
 	return q.limit
 }
 
-func (q *query) pick(l steer.Lottery) (records []steer.Record, level int) {
+func (q *query) pick(l steer.WeightedPick) (records []steer.Record, level int) {
 	var seed uint64
 	switch {
 	case l.Mode() == steer.ByClient:

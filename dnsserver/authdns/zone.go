@@ -110,7 +110,7 @@ type Reply struct {
 	Err           error        // reason for SERVFAIL
 	Choice        steer.Choice // how a service's name was steered
 
-	Whole      bool      // a part of the records would give wrong shares, so a truncated reply has the TC flag
+	NeedsAll   bool      // a part of the records would give wrong shares, so a truncated reply has the TC flag
 	Sticky     bool      // the answer was drawn by the client's key
 	ByLocality bool      // the answer depends on the client's locality; see Zone.Locate
 	Until      time.Time // when the answer changes although the catalog does not; zero for never
@@ -166,7 +166,7 @@ func (z *Zone) run(ctx context.Context, q *query) Reply {
 	r.Scoped, r.Origins, r.Own, r.Ownless = q.scoped, q.origins, q.own, q.ownless
 	r.Authoritative = q.own == nil || !q.own.Referral // set on failures too, since the name is in this server's zone
 	r.Stale, r.Limited, r.Choice = q.stale, q.limit > 0, q.choice
-	r.Whole = q.whole || r.Stored()
+	r.NeedsAll = q.whole || r.Stored()
 	r.Sticky, r.ByLocality, r.Until, r.Draw, r.Source = q.sticky, q.byLocality, q.choice.Until, q.draw, q.source
 	return r
 }

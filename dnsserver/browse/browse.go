@@ -20,7 +20,7 @@ const fresh = time.Second
 type Services struct {
 	caller rpc.Caller
 	token  func() string
-	turn   chan struct{} // guards the fields below
+	lock   chan struct{} // guards the fields below
 	names  []string
 	of     string // token used to fetch names
 	at     time.Time
@@ -28,15 +28,15 @@ type Services struct {
 
 // New returns a cache that asks c with the current DNS token.
 func New(c rpc.Caller, token func() string) *Services {
-	return &Services{caller: c, token: token, turn: make(chan struct{}, 1)}
+	return &Services{caller: c, token: token, lock: make(chan struct{}, 1)}
 }
 
 // List returns the service names. If no server answers, it returns the cached list as stale, unless
 // the DNS token has since been changed or deleted.
 func (n *Services) List(ctx context.Context) (names []string, stale bool, err error) {
 	select {
-	case n.turn <- struct{}{}:
-		defer func() { <-n.turn }()
+	case n.lock <- struct{}{}:
+		defer func() { <-n.lock }()
 	case <-ctx.Done():
 		return nil, false, ctx.Err()
 	}

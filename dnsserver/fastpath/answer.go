@@ -141,7 +141,7 @@ type Marks uint16
 const (
 	Stale    Marks = 1 << iota // see Reply.Stale
 	ByClient                   // the answer holds only for the client's address or subnet
-	Whole                      // a truncated reply has the TC flag
+	NeedsAll                   // a truncated reply has the TC flag
 	// ByLocality marks an answer without records. The name's real answers are stored under Query.LocalKey.
 	ByLocality
 	Uncounted // only the size of the message limits the answer

@@ -5,7 +5,7 @@ import "consul.internal/steer"
 // Drawn is a reply whose addresses are drawn from a lottery for each query.
 type Drawn struct {
 	Addresses // Records is indexed by steer.Record
-	Lottery   steer.Lottery
+	Pick      steer.WeightedPick
 	Levels    []uint8 // Label.Level for each level that steer.Picker.Pick can return
 	Largest   int     // no draw has more records
 }
@@ -19,7 +19,7 @@ func (d *Drawn) Pack() (Answer, error) {
 	a.set(atShape, shapeDrawn)
 	a.set(atNs, len(d.Levels))
 	a.set(atExtra, min(d.Largest, len(d.Records)))
-	return append(append(a, d.Levels...), d.Lottery...), nil
+	return append(append(a, d.Levels...), d.Pick...), nil
 }
 
 // Draws reports whether Write needs Reply.Seed.
@@ -39,7 +39,7 @@ func (a Answer) writeDrawn(msg []byte, q *Query, r *Reply) (n int, cut, ok bool)
 		room = MaxRecords
 	}
 	r.picker.Enough = fit + 1 // one more shows that the reply is cut
-	picked, level := r.picker.Pick(steer.Lottery(levels[a.field(atNs):]), r.Seed, room)
+	picked, level := r.picker.Pick(steer.WeightedPick(levels[a.field(atNs):]), r.Seed, room)
 	r.Label.Level = levels[level]
 	flags := uint16(a.field(atFlags))
 	if cut = len(picked) > fit; cut {

@@ -15,7 +15,7 @@ const holdTime = 200 * time.Microsecond
 // semaphore hands out CPU slots. Only a goroutine that waits for one sets a timer, because such a short timer wakes a thread.
 type semaphore struct {
 	slots    int
-	turn     chan struct{} // held by the goroutine that gets the next slot
+	nextLock chan struct{} // held by the goroutine that gets the next slot
 	released chan struct{} // wakes that goroutine
 
 	mu   sync.Mutex
@@ -32,14 +32,14 @@ type hold struct {
 // polls the network only when a CPU is idle or every ten milliseconds, which is long enough
 // for the receive buffer to overflow.
 func newSemaphore() *semaphore {
-	return &semaphore{slots: max(1, runtime.GOMAXPROCS(0)-1), turn: make(chan struct{}, 1), released: make(chan struct{}, 1)}
+	return &semaphore{slots: max(1, runtime.GOMAXPROCS(0)-1), nextLock: make(chan struct{}, 1), released: make(chan struct{}, 1)}
 }
 
 // acquire waits for a slot and returns the function that releases it. The function may be
 // called more than once, by any goroutine.
 func (s *semaphore) acquire() (release func()) {
-	s.turn <- struct{}{}
-	defer func() { <-s.turn }()
+	s.nextLock <- struct{}{}
+	defer func() { <-s.nextLock }()
 	for {
 		id, wait := s.take()
 		if wait == 0 {

@@ -196,14 +196,14 @@ func (r *Recursor) staleAnswer(e *entry, q *Query, use CacheUse) Answer {
 
 // answer decodes an entry into an Answer for the client.
 func (r *Recursor) answer(e *entry, q *Query, use CacheUse) Answer {
-	var turn uint32
+	var rotation uint32
 	if use.State != CacheMiss {
-		turn = e.uses.Add(1)
+		rotation = e.uses.Add(1)
 	}
 	if q.InOrder {
-		turn = 0
+		rotation = 0
 	}
-	m, err := e.decode(q.Question.Name, uint32(use.Age/time.Second), turn)
+	m, err := e.decode(q.Question.Name, uint32(use.Age/time.Second), rotation)
 	if err != nil {
 		return r.fail(fmt.Errorf("%s: %w: %w", e.server.Value(), errUnreadable, err), dns.ExtendedErrorCodeInvalidData)
 	}

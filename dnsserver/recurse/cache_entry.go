@@ -129,7 +129,7 @@ func nextRecord(wire []byte, at int) (data, end int) {
 }
 
 // adjust counts down the TTLs in a copy of the entry's records, and rotates its addresses by turn places.
-func (e *entry) adjust(msg []byte, age, turn uint32) {
+func (e *entry) adjust(msg []byte, age, rotation uint32) {
 	for at := skipName(msg, headerLen) + questionFixed; age > 0 && at < int(e.optAt); {
 		var data int
 		data, at = nextRecord(msg, at)
@@ -142,7 +142,7 @@ func (e *entry) adjust(msg []byte, age, turn uint32) {
 		return
 	}
 	first, count, stride := int(set.at), int(set.count), int(set.stride)
-	from := int(turn % uint32(count))
+	from := int(rotation % uint32(count))
 	for i := range count {
 		copy(msg[first+i*stride:][:set.width], e.wire[first+from*stride:])
 		if from++; from == count {
@@ -152,12 +152,12 @@ func (e *entry) adjust(msg []byte, age, turn uint32) {
 }
 
 // decode returns the message for a client that has spelled the name in the given way.
-func (e *entry) decode(name string, age, turn uint32) (*dns.Msg, error) {
+func (e *entry) decode(name string, age, rotation uint32) (*dns.Msg, error) {
 	msg := slices.Clone(e.wire)
 	if _, err := dns.PackDomainName(name, msg, headerLen, nil, false); err != nil {
 		return nil, err
 	}
-	e.adjust(msg, age, turn)
+	e.adjust(msg, age, rotation)
 	m := new(dns.Msg)
 	if err := m.Unpack(msg); err != nil {
 		return nil, err

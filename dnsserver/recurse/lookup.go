@@ -133,8 +133,8 @@ func (r *Recursor) complete(f *lookup, set *settings, p plan, t *ticket) {
 // run performs a lookup and caches the answer.
 func (r *Recursor) run(ctx context.Context, set *settings, key string, q *Query, p plan) (res result) {
 	defer r.recovered(q.Question.Name, &res.err)
-	if q.relayed != nil {
-		res = r.relay(ctx, set, q, p)
+	if q.verbatim != nil {
+		res = r.passThrough(ctx, set, q, p)
 	} else {
 		var m *dns.Msg
 		m, res = r.askUpstreams(ctx, set, q, p)

@@ -29,7 +29,7 @@ type Query struct {
 	Client   netip.Addr        // who asks
 	OnWait   func()            // optional; called before the query waits for an upstream, possibly concurrently
 
-	relayed []byte // the message of Recursor.Relay
+	verbatim []byte // the message of Recursor.Relay
 }
 
 // ednsSize is the UDP size advertised to upstreams, chosen to avoid IP fragmentation (DNS Flag

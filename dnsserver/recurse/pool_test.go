@@ -254,7 +254,7 @@ func TestEncryptedRefusals(t *testing.T) {
 func TestEncryptedRelay(t *testing.T) {
 	eachProtocol(t, mirror, func(t *testing.T, s *secure, address string) {
 		wire := signed(t, true)
-		got, err := s.recursor(t, one).Relay(t.Context(), routed("x", address).Route, netip.Addr{}, wire, false)
+		got, err := s.recursor(t, one).PassThrough(t.Context(), routed("x", address).Route, netip.Addr{}, wire, false)
 		if err != nil || !bytes.Equal(got, mirrored(wire)) {
 			t.Errorf("got %x, %v", got, err)
 		}

@@ -72,7 +72,7 @@ func (r *Recursor) planFor(set *settings, q *Query) (plan, error) {
 			continue
 		}
 		down = append(down, u)
-		if q.relayed == nil {
+		if q.verbatim == nil {
 			u.mu.Lock()
 			u.question = q.Question
 			u.mu.Unlock()

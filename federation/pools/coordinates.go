@@ -51,7 +51,7 @@ func wanCoordinates(pool *wan.Pool, self string) (out []rpc.CoordinateDatacenter
 		out = append(out, rpc.CoordinateDatacenter{Datacenter: dc.Name, AreaID: rpc.AreaWAN})
 	}
 	for _, m := range pool.Members() {
-		if m.Server == nil || m.Status != gossip.StatusAlive || pool.IsRival(m.Server) {
+		if m.Server == nil || m.Status != gossip.StatusAlive || pool.IsDuplicate(m.Server) {
 			continue
 		}
 		if i, ok := at[m.Server.Datacenter]; ok {

@@ -84,7 +84,7 @@ func (p *Pools) ForceLeave(_ context.Context, in *rpc.ForceLeaveRequest) error {
 	if w != nil {
 		for _, name := range []string{in.Node, in.Node + "." + p.self.Datacenter} {
 			// A short name means a server of this cluster, not one of a second cluster with this datacenter's name.
-			members := slices.DeleteFunc(w.Members(), func(m lan.Member) bool { return name != in.Node && w.IsRival(m.Server) })
+			members := slices.DeleteFunc(w.Members(), func(m lan.Member) bool { return name != in.Node && w.IsDuplicate(m.Server) })
 			if known(members, name) {
 				return w.ForceLeave(name, in.Prune)
 			}

@@ -49,7 +49,7 @@ func toRemoteRoute(sv wan.RemoteServer) federation.Server {
 	route := toRoute(sv.ServerMember)
 	route.RTT, route.Failed = sv.RTT, sv.Failed
 	route.Indirect, route.Spoke, route.Contested = sv.Indirect, sv.Spoke, sv.Contested
-	route.Greeted, route.Cluster = sv.LastLevel >= capability.Federation, sv.Cluster
+	route.Handshakes, route.Cluster = sv.LastLevel >= capability.Federation, sv.Cluster
 	return route
 }
 

@@ -47,7 +47,7 @@ func (h *Handler) lookUp(ctx context.Context, q *question, datacenter, service s
 		return l
 	}
 	var err error
-	l.who, err = h.deps.Rights(acl.Hurry(ctx), l.datacenter, q.Token)
+	l.who, err = h.deps.Rights(acl.NoWait(ctx), l.datacenter, q.Token)
 	if err == nil && acl.Assumed(l.who.Rules) && service != catalog.AllServices && !readsAll(l.who, q, service) {
 		err = fault.Newf(fault.Unavailable, "the ACL token cannot be checked: the servers that know it do not answer")
 	}
@@ -110,7 +110,7 @@ func (h *Handler) doubt(ctx context.Context, q *question, lookups []lookup) erro
 		if l.service == catalog.AllServices || !l.who.Authorizer.Allowed(acl.Service, l.service, acl.Read) {
 			continue
 		}
-		dns, err := h.deps.Rights(acl.Hurry(ctx), l.datacenter, h.deps.DNSToken())
+		dns, err := h.deps.Rights(acl.NoWait(ctx), l.datacenter, h.deps.DNSToken())
 		if err != nil {
 			return fault.Newf(fault.Unavailable, "could not check what the DNS token of this agent may read in %s: %s",
 				l.datacenter, err.Error())

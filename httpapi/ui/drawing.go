@@ -42,7 +42,7 @@ type drawings struct {
 // slot caches the most recent rendering of a page.
 type slot struct {
 	viewers int           // guarded by drawings.mu
-	turn    chan struct{} // a lock for the following fields
+	lock    chan struct{} // a lock for the following fields
 	last    *drawing
 	next    time.Time // earliest time of the next rendering
 }
@@ -55,7 +55,7 @@ func (d *drawings) join(k viewKey) (s *slot, leave func()) {
 	now := time.Now()
 	maps.DeleteFunc(d.slots, func(_ viewKey, s *slot) bool { return s.viewers == 0 && (now.After(s.next) || len(d.slots) > maxLive) })
 	if s = d.slots[k]; s == nil {
-		s = &slot{turn: make(chan struct{}, 1)}
+		s = &slot{lock: make(chan struct{}, 1)}
 		d.slots[k] = s
 	}
 	s.viewers++
@@ -73,8 +73,8 @@ func (d *drawings) join(k viewKey) (s *slot, leave func()) {
 // It returns nil if ctx is done first.
 func (s *slot) after(ctx context.Context, t time.Time, draw func() (*drawing, error)) (*drawing, error) {
 	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
+	case s.lock <- struct{}{}:
+		defer func() { <-s.lock }()
 	case <-ctx.Done():
 		return nil, nil
 	}

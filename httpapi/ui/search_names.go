@@ -78,7 +78,7 @@ func (c *call) findRecords(q string) (hitGroup, error) {
 			}
 		}
 		for _, s := range sets {
-			if owner := dnszone.Display(s.Name); !s.Made {
+			if owner := dnszone.Display(s.Name); !s.Generated {
 				link := listLink(c.link(c.dc, "zones", shown), owner)
 				add(hit{Name: owner, Note: s.Type.String() + " " + strings.Join(few(s.Texts()).First, ", "), Link: link})
 			}

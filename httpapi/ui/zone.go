@@ -153,8 +153,8 @@ type sortedZone struct {
 // frees the zone once no page shows it. The zero value is empty.
 type zoneCache struct {
 	once sync.Once
-	// turn lets one request at a time put a zone together, because that can take 48 MiB.
-	turn chan struct{}
+	// lock lets one request at a time put a zone together, because that can take 48 MiB.
+	lock chan struct{}
 	mu   sync.Mutex
 	last weak.Pointer[sortedZone]
 }
@@ -175,10 +175,10 @@ func (c *call) wholeZone(name string, sum uint64) (*sortedZone, error) {
 	if have := cache.get(name); have.Zone != nil && have.Sum() == sum {
 		return have, nil
 	}
-	cache.once.Do(func() { cache.turn = make(chan struct{}, 1) })
+	cache.once.Do(func() { cache.lock = make(chan struct{}, 1) })
 	select {
-	case cache.turn <- struct{}{}:
-		defer func() { <-cache.turn }()
+	case cache.lock <- struct{}{}:
+		defer func() { <-cache.lock }()
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}

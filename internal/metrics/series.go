@@ -78,7 +78,7 @@ func (s *series) addLocked(v float64) {
 	s.touched = now
 	s.count++
 	s.total += v
-	s.turn(number(now))
+	s.advance(number(now))
 	w := &s.now
 	if w.count == 0 || v < w.lo {
 		w.lo = v
@@ -98,8 +98,8 @@ func (s *series) addLocked(v float64) {
 	w.squares += v * v
 }
 
-// turn rotates the windows if interval n is newer than the current one.
-func (s *series) turn(n int64) {
+// advance rotates the windows if interval n is newer than the current one.
+func (s *series) advance(n int64) {
 	if s.now.n >= n {
 		return
 	}

@@ -158,7 +158,7 @@ func (a *Authority) Ensure(ctx context.Context) error {
 	if a.deps.Store.CA() != nil {
 		return nil
 	}
-	if err := a.failure(dutyUpkeep); err != nil {
+	if err := a.failure(taskUpkeep); err != nil {
 		return notCreated(err) // do not try again here: the leader is already retrying with backoff
 	}
 	return notCreated(a.create(ctx))

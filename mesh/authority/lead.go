@@ -32,9 +32,9 @@ const (
 
 // Names of the tasks whose last error is recorded in Authority.failures.
 const (
-	dutyUpkeep    = "upkeep"
-	dutySecondary = "following the primary datacenter"
-	dutySign      = "signing"
+	taskUpkeep    = "upkeep"
+	taskSecondary = "following the primary datacenter"
+	taskSign      = "signing"
 )
 
 // errUnused makes a task retry without logging a warning, since the mesh is not in use.
@@ -51,16 +51,16 @@ func (a *Authority) Lead(ctx context.Context) {
 	if !a.isPrimary() {
 		f := &secondary{Authority: a}
 		wg.Go(func() {
-			a.repeat(ctx, dutySecondary, func(ctx context.Context) (time.Duration, error) { return rootsPause, f.step(ctx) })
+			a.repeat(ctx, taskSecondary, func(ctx context.Context) (time.Duration, error) { return rootsPause, f.step(ctx) })
 		})
 	}
-	a.repeat(ctx, dutyUpkeep, a.upkeep)
+	a.repeat(ctx, taskUpkeep, a.upkeep)
 }
 
 // repeat calls run in a loop. Between calls it waits for a state change or for the delay that
 // run returned; a zero delay means no timeout.
-func (a *Authority) repeat(ctx context.Context, duty string, run func(context.Context) (time.Duration, error)) {
-	defer a.setFailure(duty, nil)
+func (a *Authority) repeat(ctx context.Context, task string, run func(context.Context) (time.Duration, error)) {
+	defer a.setFailure(task, nil)
 	var warning logx.Throttle
 	for failures := 0; ; {
 		seen := a.deps.Store.CA()
@@ -77,10 +77,10 @@ func (a *Authority) repeat(ctx context.Context, duty string, run func(context.Co
 		if errors.Is(err, errUnused) {
 			err = nil
 		}
-		a.setFailure(duty, err)
+		a.setFailure(task, err)
 		if err != nil && warning.Allow(warnInterval) {
 			a.deps.Log.Warn("a duty of the mesh's certificate authority failed; retrying. If it persists, run \"consul doctor\"",
-				zap.String("duty", duty), zap.Error(err))
+				zap.String("duty", task), zap.Error(err))
 		}
 		wait, cancel := ctx, func() {}
 		if pause > 0 {
@@ -166,20 +166,20 @@ type outcome struct {
 }
 
 // setFailure records a task's result and reports whether the task has just started failing.
-func (a *Authority) setFailure(duty string, err error) (began bool) {
-	began = err != nil && a.failure(duty) == nil
+func (a *Authority) setFailure(task string, err error) (began bool) {
+	began = err != nil && a.failure(task) == nil
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.failures[duty] = outcome{err, time.Now()}
+	a.failures[task] = outcome{err, time.Now()}
 	return began
 }
 
 // failure returns the error from a task's last attempt. Errors expire after failureMemory,
 // because a server may go for days without a signing request to clear them.
-func (a *Authority) failure(duty string) error {
+func (a *Authority) failure(task string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if last := a.failures[duty]; time.Since(last.at) < failureMemory {
+	if last := a.failures[task]; time.Since(last.at) < failureMemory {
 		return last.err
 	}
 	return nil

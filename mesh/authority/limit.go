@@ -56,10 +56,10 @@ func (l *limiter) reserve(s ca.Settings) (time.Duration, chan struct{}) {
 	if s.CSRMaxPerSecond == 0 {
 		return 0, l.slots
 	}
-	turn := l.rate.Reserve()
-	wait := turn.Delay()
+	reservation := l.rate.Reserve()
+	wait := reservation.Delay()
 	if wait > limitWait {
-		turn.Cancel()
+		reservation.Cancel()
 	}
 	return wait, l.slots
 }

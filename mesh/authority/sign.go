@@ -106,7 +106,7 @@ func (a *Authority) sign(ctx context.Context, in *rpc.CASignRequest, permit func
 	}
 	defer done()
 	out.Chain, err = i.sign(ctx, csr, template)
-	if ctx.Err() == nil && a.setFailure(dutySign, err) {
+	if ctx.Err() == nil && a.setFailure(taskSign, err) {
 		a.deps.Log.Error("could not sign a leaf certificate", zap.Stringer("identity", id.URI()), zap.Error(err))
 	}
 	return out, err

@@ -10,7 +10,7 @@ import (
 // Status returns this server's CA status without contacting the provider.
 func (a *Authority) Status() ca.ServerStatus {
 	var out ca.ServerStatus
-	if err := cmp.Or(a.failure(dutyUpkeep), a.failure(dutySecondary)); err != nil {
+	if err := cmp.Or(a.failure(taskUpkeep), a.failure(taskSecondary)); err != nil {
 		out.Upkeep = err.Error()
 	}
 	i, err := a.issuer()
@@ -25,7 +25,7 @@ func (a *Authority) Status() ca.ServerStatus {
 			Kind: ca.KindIntermediate, Name: a.cfg.Datacenter, NotBefore: i.cert.NotBefore, NotAfter: i.cert.NotAfter,
 		})
 	}
-	if err := cmp.Or(a.maySign(i), a.failure(dutySign)); err != nil {
+	if err := cmp.Or(a.maySign(i), a.failure(taskSign)); err != nil {
 		out.CannotSign = err.Error()
 	}
 	return out
@@ -35,7 +35,7 @@ func (a *Authority) Status() ca.ServerStatus {
 func (a *Authority) Probe(ctx context.Context) ca.ServerStatus {
 	if i, err := a.issuer(); err == nil && !a.cfg.Disabled {
 		if err := a.trySigning(ctx, i.state); ctx.Err() == nil {
-			a.setFailure(dutySign, err)
+			a.setFailure(taskSign, err)
 		}
 	}
 	return a.Status()

@@ -102,7 +102,7 @@ func (p *Proxy) firstGroups(c steer.Choice) (found []group) {
 	shares := c.Shares(true)
 	for c.Policy.Traffic != nil && c.Policy.Traffic.Sticky && len(found) < 2 && len(shares) > 1 && len(c.Used) > 0 {
 		var slots group
-		picked, _ := new(steer.Picker).Pick(c.Lottery(steer.ByClient, 1, func(t *steer.Target, i *catalog.Instance) steer.Record {
+		picked, _ := new(steer.Picker).Pick(c.WeightedPick(steer.ByClient, 1, func(t *steer.Target, i *catalog.Instance) steer.Record {
 			slots = append(slots, steer.Share{Target: t, Instance: i, Share: 1})
 			return steer.Record(len(slots) - 1)
 		}), steer.Key(p.cfg.NodeID), 1)

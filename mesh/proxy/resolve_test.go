@@ -176,7 +176,7 @@ func TestProxyAndDNSAgree(t *testing.T) {
 			for picker, n := new(steer.Picker), 0; len(a.Answer) > 0 && n < 20000; n++ {
 				record := a.Answer[0]
 				if !w.policy.Sticky {
-					picked, _ := picker.Pick(a.Draw.Lottery, r.Uint64(), 1)
+					picked, _ := picker.Pick(a.Draw.Pick, r.Uint64(), 1)
 					record = a.Draw.Records[picked[0]]
 				}
 				drawn[int(record.(*dns.A).A.To4()[3])] += 1.0 / 20000

@@ -27,9 +27,9 @@ func (c *contact) begin(clock boottime.Clock) {
 
 func (c *contact) last() time.Time { return *c.confirmed.Load() }
 
-// follow calls ping, which waits for the agent's reply, until ctx is done. A reply confirms the time of its request, because it may
+// watch calls ping, which waits for the agent's reply, until ctx is done. A reply confirms the time of its request, because it may
 // have waited in the socket. After a silence, replies count only once the agent has had a beat to revise its answers.
-func (c *contact) follow(ctx context.Context, ping func(context.Context)) {
+func (c *contact) watch(ctx context.Context, ping func(context.Context)) {
 	var previous, steady time.Time // the last request, and the first one since the last silence
 	for ; ctx.Err() == nil; sleep.For(ctx, pingInterval) {
 		asked := c.clock.Now()

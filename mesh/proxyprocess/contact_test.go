@@ -38,7 +38,7 @@ func TestAnswersAgeWithoutAgent(t *testing.T) {
 		defer wg.Wait()
 		defer close(replies)
 		defer stop()
-		wg.Go(func() { m.contact.follow(ctx, func(context.Context) { <-replies }) })
+		wg.Go(func() { m.contact.watch(ctx, func(context.Context) { <-replies }) })
 
 		runAgent(time.Minute)
 		check("with an agent", m, false, 0)

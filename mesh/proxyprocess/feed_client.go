@@ -46,7 +46,7 @@ func (f *Feed) serve(s *session) {
 		case m.Want != nil && wanted[*m.Want] == nil && len(wanted) < maxKeys:
 			ctx, stop := context.WithCancel(s.life)
 			wanted[*m.Want] = stop
-			s.wg.Go(func() { f.follow(ctx, s, *m.Want) })
+			s.wg.Go(func() { f.serveKey(ctx, s, *m.Want) })
 		case m.Drop != nil && wanted[*m.Drop] != nil:
 			wanted[*m.Drop]()
 			delete(wanted, *m.Drop)
@@ -107,8 +107,8 @@ func pause(ctx context.Context, wake <-chan struct{}, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// follow sends the answer for a key, and again whenever it changes.
-func (f *Feed) follow(ctx context.Context, s *session, k key) {
+// serveKey sends the answer for a key, and again whenever it changes.
+func (f *Feed) serveKey(ctx context.Context, s *session, k key) {
 	wake, stop := f.watch(k.Subject)
 	defer stop()
 	var sent *answer

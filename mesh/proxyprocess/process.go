@@ -89,7 +89,7 @@ func (p *Process) Open(context.Context) (err error) {
 	if err = p.succeed(); err != nil {
 		return fmt.Errorf("could not take over at %s: %w", p.cfg.Handover, err)
 	}
-	p.wg.Go(p.followAgent)
+	p.wg.Go(p.stayConnected)
 	p.wg.Go(p.awaitSuccessor)
 	return nil
 }
@@ -185,8 +185,8 @@ func (p *Process) setSidecars(running *proxy.Proxy, s *Settings) {
 	p.sidecars = s.Sidecars
 }
 
-// followAgent stays connected to the agent.
-func (p *Process) followAgent() {
+// stayConnected stays connected to the agent.
+func (p *Process) stayConnected() {
 	for said, forbidden := false, false; p.life.Err() == nil; sleep.For(p.life, redialTime) {
 		c, err := net.DialTimeout("unix", p.cfg.Agent, beat)
 		if err == nil {
@@ -219,7 +219,7 @@ func (p *Process) talk(s *session) error {
 		}
 	})
 	s.wg.Go(func() {
-		p.memory.contact.follow(s.life, func(ctx context.Context) { _ = s.call(ctx, methodPing, true, new(bool)) })
+		p.memory.contact.watch(s.life, func(ctx context.Context) { _ = s.call(ctx, methodPing, true, new(bool)) })
 	})
 	return s.run(p.answerCall, func(m *message) {
 		if m.Answer != nil && !p.memory.put(m.Answer) {

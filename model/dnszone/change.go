@@ -29,7 +29,7 @@ type Change struct {
 // Do makes a change. If the check of its CAS fails, the error is a fault.Conflict.
 func (e *Editor) Do(c *Change) error {
 	s := c.Set
-	s.Made, s.ModifyIndex = false, 0
+	s.Generated, s.ModifyIndex = false, 0
 	var index uint64
 	if old := e.base.Get(s.Key()); old != nil {
 		index = old.ModifyIndex

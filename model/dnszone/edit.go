@@ -101,7 +101,7 @@ func (e *Editor) Put(s *Set) {
 
 // Add adds records to a set, which takes the TTL of s. They replace records that were made for the user.
 func (e *Editor) Add(s *Set) {
-	if old := e.Get(s.Key()); old == nil || old.Made {
+	if old := e.Get(s.Key()); old == nil || old.Generated {
 		e.Put(s)
 	} else {
 		e.extend(s)
@@ -111,7 +111,7 @@ func (e *Editor) Add(s *Set) {
 // extend is like Add for a set that exists, but keeps records that were made.
 func (e *Editor) extend(s *Set) {
 	own := e.own(s.Key())
-	if own.Made = false; s.Type != ALIAS {
+	if own.Generated = false; s.Type != ALIAS {
 		own.TTL = s.TTL
 	}
 	for _, d := range slices.SortedStableFunc(slices.Values(s.Data), s.Type.compare) { // in this order, only former records move
@@ -260,12 +260,12 @@ func (e *Editor) completeApex(domain string) (serial uint32, err error) {
 		&dns.SOA{Hdr: h(SOA), Ns: "ns." + domain, Mbox: "hostmaster." + domain, Refresh: 3600, Retry: 600, Expire: 1209600, Minttl: negativeTTL},
 		&dns.NS{Hdr: h(NS), Ns: "ns." + domain},
 	} {
-		made, err := SetOf(rr)
+		generated, err := SetOf(rr)
 		if err != nil {
 			return 0, err
 		}
-		if made.Made = true; e.Get(made.Key()) == nil {
-			e.Put(made)
+		if generated.Generated = true; e.Get(generated.Key()) == nil {
+			e.Put(generated)
 		}
 	}
 	const numbers = 20 // the serial is the first of five

@@ -22,8 +22,8 @@ func (z *Zone) PatchFrom(old *Zone) *Patch {
 	return p
 }
 
-// Sound reports whether a patch from another process can be applied without harm.
-func (p *Patch) Sound() bool {
+// Valid reports whether a patch from another process can be applied without harm.
+func (p *Patch) Valid() bool {
 	return p != nil && p.Head.Name != "" && !slices.ContainsFunc(p.Sets, func(s *Set) bool { return s == nil || !Within(s.Name, p.Head.Name) })
 }
 

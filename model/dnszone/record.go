@@ -94,7 +94,7 @@ type Result struct {
 
 // Record returns a set as text. An SOA record gets the zone's serial.
 func (h Head) Record(s *Set) Record {
-	r := Record{Display(s.Name), s.Type, &s.TTL, (&Zone{Head: h}).Texts(s), s.Datacenter, s.Made, &s.ModifyIndex}
+	r := Record{Display(s.Name), s.Type, &s.TTL, (&Zone{Head: h}).Texts(s), s.Datacenter, s.Generated, &s.ModifyIndex}
 	if s.Type == ALIAS {
 		r.TTL = nil
 	}
@@ -107,7 +107,7 @@ func (r *Record) Set() (*Set, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Set{Name: name, Type: r.Type, Made: r.Made, Datacenter: catalog.Fold(r.Datacenter), Data: make([]Data, len(r.Data))}
+	s := &Set{Name: name, Type: r.Type, Generated: r.Made, Datacenter: catalog.Fold(r.Datacenter), Data: make([]Data, len(r.Data))}
 	switch {
 	case s.Datacenter != "" && !validDatacenter(s.Datacenter):
 		return nil, fault.Newf(fault.Invalid, "%s: %.70q is not the name of a datacenter", Display(name), r.Datacenter)

@@ -42,7 +42,7 @@ func (k Key) compare(o Key) int {
 type Set struct {
 	Name        string `cbor:"n"`
 	Type        Type   `cbor:"t"`
-	Made        bool   `cbor:"m,omitempty"` // the SOA or NS record that a zone gets unless one is given
+	Generated   bool   `cbor:"m,omitempty"` // the SOA or NS record that a zone gets unless one is given
 	TTL         uint32 `cbor:"l,omitempty"` // in seconds; an ALIAS has its target's instead
 	Datacenter  string `cbor:"c,omitempty"` // the only one that answers with it; "" for all
 	Data        []Data `cbor:"d,omitempty"`
@@ -60,7 +60,7 @@ func (s *Set) Same(o *Set) bool {
 	if s == nil || o == nil {
 		return s == o
 	}
-	return s.TTL == o.TTL && s.Made == o.Made && slices.EqualFunc(s.Data, o.Data, func(a, b Data) bool { return bytes.Equal(a, b) })
+	return s.TTL == o.TTL && s.Generated == o.Generated && slices.EqualFunc(s.Data, o.Data, func(a, b Data) bool { return bytes.Equal(a, b) })
 }
 
 // Has reports whether a set of a Zone or an Editor, which may be nil, has a record. The case of names in the data does not matter.
@@ -216,7 +216,7 @@ func (d Data) size() int {
 func (s *Set) sum() uint64 {
 	b := append(append(append(make([]byte, 0, 128), s.Name...), 0), s.Datacenter...)
 	flags := uint64(s.Type)<<32 | uint64(s.TTL)
-	if s.Made {
+	if s.Generated {
 		flags |= 1 << 48
 	}
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(append(b, 0), flags), s.ModifyIndex)

@@ -86,7 +86,7 @@ func (e *Editor) keepSerial(head *Head, given uint32, now time.Time) {
 	case head.Settings.Type() != Secondary:
 	case e.base != nil:
 		head.Serial = e.base.Serial
-	case e.Get(Key{Name: e.name, Type: SOA}).Made:
+	case e.Get(Key{Name: e.name, Type: SOA}).Generated:
 		head.Serial = 0
 	default:
 		head.Serial, head.Copy = given, CopyStatus{Transferred: UnixTime(now.Unix()), Expires: UnixTime(now.Unix())}

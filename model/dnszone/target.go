@@ -26,7 +26,7 @@ func (t Type) namesHost() bool { return t == NS || uint16(t) == dns.TypeMX || ui
 
 // Flaw returns the first flawed name in the data of a set. It passes over the names that something else answers.
 func (z *Zone) Flaw(s *Set, elsewhere func(name string) bool) (Flaw, string) {
-	if s.Made || s.Type.nameAt() < 0 {
+	if s.Generated || s.Type.nameAt() < 0 {
 		return NoFlaw, ""
 	}
 	for _, d := range s.Data {

@@ -190,7 +190,7 @@ func (z *Zone) Apply(p *Patch) (*Zone, error) {
 	if p.Base != 0 && p.Base != z.Sum() {
 		return nil, ErrOtherBase
 	}
-	if !p.Sound() {
+	if !p.Valid() {
 		return nil, fault.Newf(fault.Invalid, "a change of the DNS zone %.100q is malformed", p.Head.Name)
 	}
 	base := z

@@ -46,7 +46,7 @@ func (s *Links) connect(host, addr string, limit time.Duration) (Peer, error) {
 	tracked := s.deps.TLS.Track(raw)
 	stop := context.AfterFunc(ctx, func() { _ = tracked.Close() })
 	c := tls.Client(tracked, s.deps.TLS.LinkClient(host))
-	peer, err := s.greet(c)
+	peer, err := s.handshake(c)
 	if err == nil {
 		err = tracked.Admit(tlsx.Peer{TLS: new(c.ConnectionState()), Dialed: s.deps.TLS.ServerName(peer.Datacenter), Link: peer.Datacenter})
 	}
@@ -62,8 +62,8 @@ func (s *Links) connect(host, addr string, limit time.Duration) (Peer, error) {
 	return peer, err
 }
 
-// greet performs the handshake up to the dialer's last byte.
-func (s *Links) greet(c *tls.Conn) (Peer, error) {
+// handshake performs the handshake up to the dialer's last byte.
+func (s *Links) handshake(c *tls.Conn) (Peer, error) {
 	const foreign = "check that federation.link names the server port (8300) of a server"
 	if err := c.Handshake(); err != nil {
 		if _, other := errors.AsType[tls.RecordHeaderError](err); other {

@@ -48,16 +48,16 @@ type entry struct {
 
 // target is an address to dial: one of an entry, or the one that a server of a hub advertises.
 type target struct {
-	host     string // for the TLS server name
-	busy     bool
-	next     time.Time // earliest next attempt
-	made     time.Time // when an attempt last succeeded
-	failing  time.Time // since when all attempts have failed
-	failures int
-	peer     Peer // the server that has answered last
-	problem  string
+	host        string // for the TLS server name
+	busy        bool
+	next        time.Time // earliest next attempt
+	established time.Time // when an attempt last succeeded
+	failing     time.Time // since when all attempts have failed
+	failures    int
+	peer        Peer // the server that has answered last
+	problem     string
 	// duplicate and hurried say that the last attempt has led to a server with a link, or may have had too little time.
-	duplicate, hurried bool
+	duplicate, expedited bool
 }
 
 // dialer is the state of the outgoing links. The mutex of Links guards it.
@@ -221,7 +221,7 @@ func (s *Links) dialDue() time.Duration {
 		} else if !t.busy {
 			t.busy = true
 			limit := dialTimeout + handshakeTimeout
-			if t.peer.ID != "" && !t.hurried { // what has broken the link may stall this handshake too, and names wait for it (R3)
+			if t.peer.ID != "" && !t.expedited { // what has broken the link may stall this handshake too, and names wait for it (R3)
 				limit = dialTimeout
 			}
 			s.wg.Go(func() { s.attempt(addr, t, limit) })
@@ -239,17 +239,17 @@ func (s *Links) attempt(addr string, t *target, limit time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer signal(s.wake)
-	if !t.made.IsZero() && time.Since(t.made) > steadyAfter {
+	if !t.established.IsZero() && time.Since(t.established) > steadyAfter {
 		t.failures = 0
 	}
-	t.busy, t.made, t.problem = false, time.Time{}, ""
-	t.duplicate, t.hurried = errors.Is(err, errLinked), errors.Is(err, errStalled) && limit == dialTimeout
+	t.busy, t.established, t.problem = false, time.Time{}, ""
+	t.duplicate, t.expedited = errors.Is(err, errLinked), errors.Is(err, errStalled) && limit == dialTimeout
 	t.failures++
 	longest := pauseAlone
 	_, final := errors.AsType[refusal](err)
 	switch {
 	case err == nil:
-		t.peer, t.made, s.hubs[peer.Datacenter] = peer, time.Now(), true
+		t.peer, t.established, s.hubs[peer.Datacenter] = peer, time.Now(), true
 	case errors.Is(err, errLinked), final:
 		longest = pauseRefused
 	case slices.ContainsFunc(s.All(), func(l *Link) bool { return !l.Incoming && l.Up() }):

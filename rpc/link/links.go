@@ -148,7 +148,7 @@ func (s *Links) add(c net.Conn, l *Link) error {
 	}
 	s.links[l.key()] = l
 	s.publish()
-	s.noteMade(l)
+	s.logEstablished(l)
 	s.wg.Go(func() {
 		err := l.run(s.deps.Serve, s.notify)
 		s.mu.Lock()

@@ -93,8 +93,8 @@ func (s *Links) noteLoss(l *Link, why error) {
 	s.deps.Logger.Info("lost a link", append(l.fields(), zap.String("reason", why.Error()))...)
 }
 
-// noteMade logs the start of a link. The caller holds s.mu.
-func (s *Links) noteMade(l *Link) {
+// logEstablished logs the start of a link. The caller holds s.mu.
+func (s *Links) logEstablished(l *Link) {
 	delete(s.refusals, l.Address+" "+l.Peer.Datacenter)
 	if !s.unsteady(l.key()) {
 		s.deps.Logger.Info("made a link", l.fields()...)

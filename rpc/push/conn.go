@@ -26,7 +26,7 @@ type conn struct {
 	beat       atomic.Bool   // the next event should be a heartbeat
 	timer      *time.Timer   // triggers the next heartbeat
 	retry      *time.Timer   // wakes the connection at the time requested by subscriber.Next
-	turn       turn          // guarded by writers.mu
+	writeState writeState    // guarded by writers.mu
 	queuedAt   time.Time     // guarded by writers.mu
 	pings      pings
 	shared     atomic.Pointer[sharedConn] // nil unless the connection is shared, and has a writer of its own

@@ -88,7 +88,7 @@ func (p *Pool) Open(ctx context.Context, key string, dial Dial, r Request) (view
 		case d.err != nil:
 			return nil, d.err
 		case d.unshared:
-			s, err := p.greet(ctx, dial, r, false)
+			s, err := p.handshake(ctx, dial, r, false)
 			if err != nil {
 				return nil, err
 			}
@@ -97,7 +97,7 @@ func (p *Pool) Open(ctx context.Context, key string, dial Dial, r Request) (view
 	}
 }
 
-func (p *Pool) greet(ctx context.Context, dial Dial, r Request, shared bool) (*Session, error) {
+func (p *Pool) handshake(ctx context.Context, dial Dial, r Request, shared bool) (*Session, error) {
 	c, err := dial(ctx)
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func (p *Pool) greet(ctx context.Context, dial Dial, r Request, shared bool) (*S
 // connect offers a shared connection. A server that does not know the offer takes it for an ordinary session.
 func (p *Pool) connect(ctx context.Context, key string, dial Dial, r Request, d *dialing) (view.Session, error) {
 	var first *sharedSession
-	s, err := p.greet(ctx, dial, r, true)
+	s, err := p.handshake(ctx, dial, r, true)
 	_, refused := errors.AsType[*refusal](err)
 	p.mu.Lock()
 	switch {

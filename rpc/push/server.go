@@ -138,7 +138,7 @@ func (s *Server) Sessions() int {
 func (s *Server) serve(raw net.Conn) {
 	const buffer = 1 << 10 // small, because there are many connections
 	// Start in the busy state, so that no writer picks up c before it has a subscriber.
-	c := &conn{Conn: raw, in: bufio.NewReaderSize(raw, buffer), server: s, turn: busy}
+	c := &conn{Conn: raw, in: bufio.NewReaderSize(raw, buffer), server: s, writeState: busy}
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()

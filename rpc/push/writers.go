@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// turn is a connection's scheduling state in the writer pool.
-type turn uint8
+// writeState is a connection's scheduling state in the writer pool.
+type writeState uint8
 
 const (
-	idle   turn = iota
-	queued      // waiting for a writer
-	busy        // being flushed by a writer
-	dirty       // being flushed, and more events have arrived since
+	idle   writeState = iota
+	queued            // waiting for a writer
+	busy              // being flushed by a writer
+	dirty             // being flushed, and more events have arrived since
 )
 
 // writers is a small pool of goroutines that send events on all connections. A writer that
@@ -45,16 +45,16 @@ func (w *writers) close() {
 func (w *writers) add(c *conn) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	switch c.turn {
+	switch c.writeState {
 	case idle:
 		w.push(c)
 	case busy:
-		c.turn = dirty
+		c.writeState = dirty
 	}
 }
 
 func (w *writers) push(c *conn) {
-	c.turn, c.queuedAt = queued, time.Now()
+	c.writeState, c.queuedAt = queued, time.Now()
 	w.queue = append(w.queue, c)
 	w.more.Signal()
 }
@@ -73,11 +73,11 @@ func (w *writers) backlog() (int, time.Duration) {
 func (w *writers) done(c *conn, more bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if more || c.turn == dirty {
+	if more || c.writeState == dirty {
 		w.push(c)
 		return
 	}
-	c.turn = idle
+	c.writeState = idle
 }
 
 // next dequeues a connection, blocking if necessary. It returns nil when the writer should exit:
@@ -96,7 +96,7 @@ func (w *writers) next(replaced bool) *conn {
 	if w.queue = w.queue[1:]; len(w.queue) == 0 {
 		w.queue = nil
 	}
-	c.turn = busy
+	c.writeState = busy
 	return c
 }
 

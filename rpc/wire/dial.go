@@ -38,18 +38,18 @@ func (m *Mux) dialFor(ctx context.Context, datacenter, addr string, first byte) 
 }
 
 // dial is like dialPort, but prefers a connection from Deps.Route.
-func (m *Mux) dial(ctx context.Context, datacenter, addr string, greet func(net.Conn) error) (net.Conn, error) {
+func (m *Mux) dial(ctx context.Context, datacenter, addr string, sendHandshake func(net.Conn) error) (net.Conn, error) {
 	if datacenter != "" && m.deps.Route != nil {
-		if c, err := m.dialRouted(ctx, datacenter, addr, greet); c != nil || err != nil {
+		if c, err := m.dialRouted(ctx, datacenter, addr, sendHandshake); c != nil || err != nil {
 			return c, fault.With(fault.Unavailable, err)
 		}
 	}
-	return m.dialPort(ctx, datacenter, addr, greet)
+	return m.dialPort(ctx, datacenter, addr, sendHandshake)
 }
 
 // dialPort connects, performs the TLS handshake if configured, and calls greet to send the first
 // bytes, all within the handshake timeout.
-func (m *Mux) dialPort(ctx context.Context, datacenter, addr string, greet func(net.Conn) error) (net.Conn, error) {
+func (m *Mux) dialPort(ctx context.Context, datacenter, addr string, sendHandshake func(net.Conn) error) (net.Conn, error) {
 	if m.ctx.Err() != nil {
 		return nil, errClosed
 	}
@@ -62,7 +62,7 @@ func (m *Mux) dialPort(ctx context.Context, datacenter, addr string, greet func(
 		return nil, fault.With(fault.Unavailable, err)
 	}
 	c := m.deps.TLS.Track(raw)
-	out, err := m.secure(ctx, c, datacenter, greet)
+	out, err := m.secure(ctx, c, datacenter, sendHandshake)
 	if err != nil {
 		_ = c.Close() // the handshake error is the one to report
 		return nil, err
@@ -70,7 +70,7 @@ func (m *Mux) dialPort(ctx context.Context, datacenter, addr string, greet func(
 	return out, nil
 }
 
-func (m *Mux) secure(ctx context.Context, c *tlsx.Conn, datacenter string, greet func(net.Conn) error) (net.Conn, error) {
+func (m *Mux) secure(ctx context.Context, c *tlsx.Conn, datacenter string, sendHandshake func(net.Conn) error) (net.Conn, error) {
 	// Interrupt blocked reads and writes when ctx is done.
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
@@ -87,7 +87,7 @@ func (m *Mux) secure(ctx context.Context, c *tlsx.Conn, datacenter string, greet
 		return nil, fault.Newf(fault.Unavailable,
 			"this agent has reloaded its TLS settings, which refuse the new connection to the server; try again: %v", err)
 	}
-	if err := greet(out); err != nil {
+	if err := sendHandshake(out); err != nil {
 		if cause := ctx.Err(); cause != nil {
 			err = fmt.Errorf("%w (%w)", cause, err)
 		}

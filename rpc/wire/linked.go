@@ -64,8 +64,8 @@ func (m *Mux) serveRemote(c net.Conn, link bool) {
 
 func (m *Mux) remoteListener(c net.Conn, link bool) (*listener, error) {
 	first, err := readByte(c)
-	if err == nil && first == firstGreeting {
-		first, err = m.acceptGreeting(c, false)
+	if err == nil && first == firstHandshake {
+		first, err = m.acceptHandshake(c, false)
 	}
 	if err != nil {
 		return nil, err
@@ -116,7 +116,7 @@ func (m *Mux) CheckSender(c net.Conn, datacenter string) (linked bool, err error
 }
 
 // dialRouted sends the first bytes on a connection from Deps.Route, if there is one. It needs no TLS of its own.
-func (m *Mux) dialRouted(ctx context.Context, datacenter, addr string, greet func(net.Conn) error) (net.Conn, error) {
+func (m *Mux) dialRouted(ctx context.Context, datacenter, addr string, sendHandshake func(net.Conn) error) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.HandshakeTimeout)
 	defer cancel()
 	c, err := m.deps.Route(ctx, datacenter, addr)
@@ -124,7 +124,7 @@ func (m *Mux) dialRouted(ctx context.Context, datacenter, addr string, greet fun
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
-	if err = greet(c); !stop() {
+	if err = sendHandshake(c); !stop() {
 		err = context.Cause(ctx)
 	}
 	if err != nil {

@@ -290,8 +290,8 @@ func (m *Mux) identify(ctx context.Context, c net.Conn) (net.Conn, *listener, er
 		}
 	}
 	plain := state == nil && m.deps.TLS.VerifyIncoming()
-	if first == firstGreeting {
-		if first, err = m.acceptGreeting(c, plain); err != nil {
+	if first == firstHandshake {
+		if first, err = m.acceptHandshake(c, plain); err != nil {
 			return nil, nil, err
 		}
 	}

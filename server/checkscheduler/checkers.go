@@ -25,8 +25,8 @@ const (
 	listEvery = time.Minute
 )
 
-// Duty is the leader's work for external checks.
-type Duty struct {
+// Scheduler is the leader's work for external checks.
+type Scheduler struct {
 	Store *store.Store
 	Log   *zap.Logger
 
@@ -34,10 +34,10 @@ type Duty struct {
 }
 
 // Schedule returns the schedule of the present term, or nil if this server does not lead.
-func (d *Duty) Schedule() *Schedule { return d.current.Load() }
+func (d *Scheduler) Schedule() *Schedule { return d.current.Load() }
 
 // Run schedules the checks until ctx is done.
-func (d *Duty) Run(ctx context.Context) {
+func (d *Scheduler) Run(ctx context.Context) {
 	source := newSource(d.Store)
 	s := newSchedule(ctx, d.Log)
 	loop := reconcile.New(reconcile.Config{Source: "external checks", Every: listEvery, Gap: listGap, Timeout: listEvery},

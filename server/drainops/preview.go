@@ -41,7 +41,7 @@ func (s *Ops) preview(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainPrev
 		return nil, err
 	}
 	effects := s.effects(d)
-	s.followAll(ctx, v, d, effects)
+	s.predictAll(ctx, v, d, effects)
 	order := []catalog.DrainOutcome{
 		catalog.DrainNowhere, catalog.DrainUnknown, catalog.DrainMoves, catalog.DrainPartly, catalog.DrainStays,
 	}
@@ -114,8 +114,8 @@ func (s *Ops) effects(d *catalog.Drain) (list []catalog.DrainEffect) {
 	return list
 }
 
-// followAll sets the outcome of each effect.
-func (s *Ops) followAll(ctx context.Context, v *authz.Filter, d *catalog.Drain, effects []catalog.DrainEffect) {
+// predictAll sets the outcome of each effect.
+func (s *Ops) predictAll(ctx context.Context, v *authz.Filter, d *catalog.Drain, effects []catalog.DrainEffect) {
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -125,15 +125,15 @@ func (s *Ops) followAll(ctx context.Context, v *authz.Filter, d *catalog.Drain, 
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			if s.follow(ctx, v, d, &effects[i]); s.strandsMesh(ctx, d, effects[i].Service) {
+			if s.predict(ctx, v, d, &effects[i]); s.strandsMesh(ctx, d, effects[i].Service) {
 				effects[i].Outcome, effects[i].MovesTo = catalog.DrainNowhere, nil
 			}
 		})
 	}
 }
 
-// follow sets the outcome of e: it compares how DNS resolves the service's name before and during the drain.
-func (s *Ops) follow(ctx context.Context, v *authz.Filter, d *catalog.Drain, e *catalog.DrainEffect) {
+// predict sets the outcome of e: it compares how DNS resolves the service's name before and during the drain.
+func (s *Ops) predict(ctx context.Context, v *authz.Filter, d *catalog.Drain, e *catalog.DrainEffect) {
 	var before steer.Choice
 	var wg sync.WaitGroup
 	wg.Go(func() { before = s.choose(ctx, e.Service, nil, d.Since, false) }) // a slow target must not use up the time of the other lookup

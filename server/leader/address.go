@@ -12,9 +12,9 @@ import (
 	"consul.internal/rpc"
 )
 
-// followAddress gives a registered node the address of its member, if the member answers there. An agent does that itself, but
+// updateAddress gives a registered node the address of its member, if the member answers there. An agent does that itself, but
 // not without a token that may write its node. Its node would then be passing with an address that it no longer has.
-func (r *Reconciler) followAddress(ctx context.Context, m Member, node *catalog.Node) error {
+func (r *Reconciler) updateAddress(ctx context.Context, m Member, node *catalog.Node) error {
 	was, err1 := netip.ParseAddr(node.Address)
 	now, err2 := netip.ParseAddr(m.Address)
 	if err1 != nil || err2 != nil || was.WithZone("") == now || r.Reachable == nil {

@@ -129,7 +129,7 @@ func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 		r.recheckSoon(m.Name) // removeNamesake needs the check, and the agent's changes are refused until then
 	}
 	if known {
-		if err := r.followAddress(ctx, m, node); err != nil {
+		if err := r.updateAddress(ctx, m, node); err != nil {
 			return err
 		}
 	}

@@ -196,7 +196,7 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	if in.Brief {
-		ctx = acl.Hurry(ctx)
+		ctx = acl.NoWait(ctx)
 	}
 	out := new(rpc.QueryExecuteReply)
 	var q *query.Query

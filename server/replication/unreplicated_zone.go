@@ -47,9 +47,9 @@ func (s *Replicator) isRebuiltSince(base promotion.Digest) bool {
 // withUnreplicatedRecords gives each change that has created or changed a zone its records. It leaves out a zone that only lags.
 // The base is the new primary's. rival is this datacenter's own base if the new primary has not continued its data, and otherwise nil.
 func (s *Replicator) withUnreplicatedRecords(ctx context.Context, changes []unreplicatedChange,
-	base, rival promotion.Digest) ([]unreplicatedChange, error) {
+	base, competing promotion.Digest) ([]unreplicatedChange, error) {
 	var all []unreplicatedChange
-	sums, rivalSums := base.Sums(), rival.Sums()
+	sums, competingSums := base.Sums(), competing.Sums()
 	for _, c := range changes {
 		info, ok := c.Object.(dnszone.Info)
 		if !ok || c.Change == deleted {
@@ -75,8 +75,8 @@ func (s *Replicator) withUnreplicatedRecords(ctx context.Context, changes []unre
 			}
 		}
 		since := copied
-		if rival != nil { // the new primary's copy may have a higher index than our own writes
-			since = min(copied, uint64(rivalSums[zoneIndexKey(info.Name)]))
+		if competing != nil { // the new primary's copy may have a higher index than our own writes
+			since = min(copied, uint64(competingSums[zoneIndexKey(info.Name)]))
 		}
 		sets := unreplicatedSets(ours, theirs, since, copied)
 		if ours.Settings.Type() == dnszone.Secondary && theirs != nil { // the new primary gets them from the source
@@ -101,7 +101,7 @@ func unreplicatedSets(ours, theirs *dnszone.Zone, since, copied uint64) []unrepl
 			c.Verb, c.TTL, c.Data = dnszone.VerbSet, now.TTL, ours.Texts(now)
 		}
 		ourWrite := now != nil && now.ModifyIndex > since || now == nil && was.ModifyIndex <= copied
-		if ourWrite && !set.Made && !was.Same(now) {
+		if ourWrite && !set.Generated && !was.Same(now) {
 			all = append(all, c)
 		}
 	})

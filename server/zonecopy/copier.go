@@ -53,11 +53,11 @@ type Copier struct {
 	deps Deps
 	wg   sync.WaitGroup
 
-	mu        sync.Mutex
-	ctx       context.Context // nil unless Run runs
-	followers map[string]*follower
-	slots     map[string]chan struct{} // by primary
-	counts    map[Outcome]uint64
+	mu      sync.Mutex
+	ctx     context.Context // nil unless Run runs
+	workers map[string]*worker
+	slots   map[string]chan struct{} // by primary
+	counts  map[Outcome]uint64
 }
 
 // New returns a Copier.
@@ -80,21 +80,21 @@ func (c *Copier) count(o Outcome) {
 // the end of ctx.
 func (c *Copier) Run(ctx context.Context, zones func() (all []*dnszone.Zone, wait func())) {
 	c.mu.Lock()
-	c.ctx, c.followers, c.slots = ctx, map[string]*follower{}, map[string]chan struct{}{}
+	c.ctx, c.workers, c.slots = ctx, map[string]*worker{}, map[string]chan struct{}{}
 	for ctx.Err() == nil {
 		all, wait := zones() // under the lock, so that the list has the zones that Check has started
-		c.follow(all)
+		c.assignWorkers(all)
 		c.mu.Unlock()
 		wait()
 		c.mu.Lock()
 	}
-	c.ctx, c.followers = nil, nil
+	c.ctx, c.workers = nil, nil
 	c.mu.Unlock()
 	c.wg.Wait()
 }
 
-// follow gives each secondary zone a follower, and stops the others. The caller holds c.mu.
-func (c *Copier) follow(all []*dnszone.Zone) {
+// assignWorkers gives each secondary zone a follower, and stops the others. The caller holds c.mu.
+func (c *Copier) assignWorkers(all []*dnszone.Zone) {
 	wanted := map[string]bool{}
 	var delay time.Duration
 	for _, z := range all {
@@ -102,28 +102,28 @@ func (c *Copier) follow(all []*dnszone.Zone) {
 			continue
 		}
 		wanted[z.Name] = true
-		if f := c.followers[z.Name]; f == nil || !f.follows(z) {
+		if f := c.workers[z.Name]; f == nil || !f.hasSource(z) {
 			delay += startGap
 			c.start(z, delay)
 		}
 	}
-	for name, f := range c.followers {
+	for name, f := range c.workers {
 		if !wanted[name] {
 			f.stop()
-			delete(c.followers, name)
+			delete(c.workers, name)
 		}
 	}
 }
 
 // start replaces the follower of a zone. The caller holds c.mu.
-func (c *Copier) start(z *dnszone.Zone, delay time.Duration) *follower {
-	if old := c.followers[z.Name]; old != nil {
+func (c *Copier) start(z *dnszone.Zone, delay time.Duration) *worker {
+	if old := c.workers[z.Name]; old != nil {
 		old.stop()
 	}
-	f := &follower{Copier: c, head: z.Head, notified: make(chan struct{}, 1), checked: make(chan bool, 1), idle: make(chan struct{}, 1)}
+	f := &worker{Copier: c, head: z.Head, notified: make(chan struct{}, 1), checked: make(chan bool, 1), idle: make(chan struct{}, 1)}
 	f.idle <- struct{}{}
 	ctx, stop := context.WithCancel(c.ctx)
-	c.followers[z.Name], f.stop = f, stop
+	c.workers[z.Name], f.stop = f, stop
 	c.wg.Go(func() { f.run(ctx, delay) })
 	return f
 }
@@ -145,7 +145,7 @@ func (c *Copier) Check(ctx context.Context, name string) bool {
 // CatchUp is like Check, but first lets a running check end, because its transfer may take longer than any one caller waits.
 // It waits for each of the two checks up to a limit.
 func (c *Copier) CatchUp(ctx context.Context, name string, limit time.Duration) bool {
-	if f := c.follower(name); f != nil {
+	if f := c.worker(name); f != nil {
 		select {
 		case <-f.idle:
 			f.idle <- struct{}{}
@@ -161,7 +161,7 @@ func (c *Copier) CatchUp(ctx context.Context, name string, limit time.Duration) 
 }
 
 // restart gives a secondary zone a new follower, or returns nil.
-func (c *Copier) restart(name string) *follower {
+func (c *Copier) restart(name string) *worker {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if z := c.deps.Zone(name); c.ctx != nil && z != nil && z.Settings.Type() == dnszone.Secondary {
@@ -170,16 +170,16 @@ func (c *Copier) restart(name string) *follower {
 	return nil
 }
 
-// follower returns the follower of a zone, or nil.
-func (c *Copier) follower(name string) *follower {
+// worker returns the follower of a zone, or nil.
+func (c *Copier) worker(name string) *worker {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.followers[name]
+	return c.workers[name]
 }
 
 // Notify makes a zone's next check come soon. It does not block.
 func (c *Copier) Notify(name string) {
-	if f := c.follower(name); f != nil {
+	if f := c.worker(name); f != nil {
 		select {
 		case f.notified <- struct{}{}:
 		default: // one check covers all
@@ -190,7 +190,7 @@ func (c *Copier) Notify(name string) {
 // Accept commits the held transfer with an ID.
 func (c *Copier) Accept(ctx context.Context, name, id string) error {
 	var held *fetched
-	if f := c.follower(name); f != nil {
+	if f := c.worker(name); f != nil {
 		held = f.held.Load()
 	}
 	err := c.deps.Write(ctx, name, func(z *dnszone.Zone, at dnszone.Stamp) (*dnszone.Patch, *dnszone.Zone, error) {

@@ -71,7 +71,7 @@ func (s *Ops) checkNames(p *dnszone.Patch) error {
 	inDomain := dnszone.Within(p.Head.Name, s.domain())
 	for _, set := range p.Sets {
 		switch {
-		case len(set.Data) == 0, set.Made:
+		case len(set.Data) == 0, set.Generated:
 		case inDomain && s.reserved(set.Name):
 			return dnszone.Refuse(set, reservedNames)
 		case set.Type != dnszone.ALIAS:

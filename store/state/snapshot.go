@@ -132,7 +132,7 @@ func (r *Restore) Add(table string, record any) error {
 		r.zones[rec.Head.Name] = append(r.zones[rec.Head.Name], rec)
 		return nil
 	case *zonePart:
-		if !rec.Patch.Sound() {
+		if !rec.Patch.Valid() {
 			return fmt.Errorf("the snapshot has an invalid record of table %s: it is damaged, use another one", table)
 		}
 	case *catalog.Check:

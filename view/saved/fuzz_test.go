@@ -40,7 +40,7 @@ func FuzzFile(f *testing.F) {
 				return
 			}
 			r := b.record()
-			if !r.Sound() {
+			if !r.Valid() {
 				t.Fatalf("%+v cannot be used", r)
 			}
 			again, err := c.encode(nil, bodyOf(b.key(), r))
@@ -54,7 +54,7 @@ func FuzzFile(f *testing.F) {
 		c.decodeAll(data, check)
 		// The same content with a valid checksum, so that it is decoded.
 		b := &body{}
-		if c.dec.Unmarshal(data, b) == nil && b.record().Sound() {
+		if c.dec.Unmarshal(data, b) == nil && b.record().Valid() {
 			check(b, 0)
 		}
 	})

@@ -19,7 +19,7 @@ type member struct {
 	port       string   // where its server port can be dialed; "" if nowhere
 	via        []string // the datacenters to which it has links
 	alive      bool
-	rival      bool // of a second cluster with its datacenter's name
+	duplicate  bool // of a second cluster with its datacenter's name
 	tunnels    bool // it takes gossip at its server port
 }
 
@@ -35,7 +35,7 @@ type table struct {
 
 // SetMembers replaces the known servers: the members of the WAN pool, and the servers in the LAN pool. A rival can be
 // reached, but is neither a hub nor a server of the own datacenter.
-func (p *Paths) SetMembers(pool []gossip.AgentMember, own []gossip.ServerMember, rival func(*gossip.ServerMember) bool) {
+func (p *Paths) SetMembers(pool []gossip.AgentMember, own []gossip.ServerMember, duplicate func(*gossip.ServerMember) bool) {
 	t := &table{map[netip.AddrPort]*member{}, map[place]*member{}, map[string][]*member{}}
 	var remote []link.Server
 	for _, m := range pool {
@@ -45,7 +45,7 @@ func (p *Paths) SetMembers(pool []gossip.AgentMember, own []gossip.ServerMember,
 		}
 		one := &member{
 			gossip: m.AddrPort(), datacenter: sv.Datacenter, port: sv.Reach, via: sv.Via,
-			alive: m.Status == gossip.StatusAlive, tunnels: sv.Level >= capability.Federation, rival: rival(sv),
+			alive: m.Status == gossip.StatusAlive, tunnels: sv.Level >= capability.Federation, duplicate: duplicate(sv),
 		}
 		if !gossip.IsPlaceholder(m.Addr) {
 			one.port = sv.Addr.String()
@@ -56,7 +56,7 @@ func (p *Paths) SetMembers(pool []gossip.AgentMember, own []gossip.ServerMember,
 		if at := (place{sv.Datacenter, sv.Address()}); t.byPlace[at] == nil || !t.byPlace[at].alive {
 			t.byPlace[at] = one
 		}
-		if one.rival {
+		if one.duplicate {
 			continue
 		}
 		if one.alive {
@@ -101,7 +101,7 @@ func (p *Paths) hops(to netip.AddrPort) (ways []hop, plain bool) {
 	}
 	t := p.table.Load()
 	m, placeholder := t.byGossip[to], gossip.IsPlaceholder(to.Addr())
-	switch own := m != nil && m.datacenter == p.cfg.Datacenter && !m.rival; {
+	switch own := m != nil && m.datacenter == p.cfg.Datacenter && !m.duplicate; {
 	case !placeholder && (m == nil || own || !p.deps.Links.Dials()):
 		return nil, true
 	case own && m.port != "", m != nil && p.mayDial(m):

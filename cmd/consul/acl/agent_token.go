@@ -102,9 +102,9 @@ func equip(client *api.Client, agent *acl.Review) (*api.ACLToken, error) {
 // its configuration files.
 func writesOf(agent *acl.Review) (needs []acl.Permission) {
 	needs = []acl.Permission{{Resource: acl.Node, Name: agent.Node, Access: acl.Write}}
-	for _, duty := range agent.Duties {
-		for _, p := range duty.Needs {
-			if duty.Kind == fileServices && p.Resource == acl.Service && !slices.Contains(needs, p) {
+	for _, use := range agent.Duties {
+		for _, p := range use.Needs {
+			if use.Kind == fileServices && p.Resource == acl.Service && !slices.Contains(needs, p) {
 				needs = append(needs, p)
 			}
 		}
@@ -196,10 +196,10 @@ func reportAgentToken(c *command.Command, client *api.Client, before *acl.Review
 		c.Say("    %s %q", p.Resource, p.Name)
 	}
 	seen := []string{"", acl.AnonymousID, token.AccessorID}
-	for _, duty := range before.Duties {
-		if slices.Contains(agentKinds(), duty.Kind) && !slices.Contains(seen, duty.Accessor) {
-			seen = append(seen, duty.Accessor)
-			c.Say("It used %s for %s before; that token was not deleted.", duty.Accessor, duty.What)
+	for _, use := range before.Duties {
+		if slices.Contains(agentKinds(), use.Kind) && !slices.Contains(seen, use.Accessor) {
+			seen = append(seen, use.Accessor)
+			c.Say("It used %s for %s before; that token was not deleted.", use.Accessor, use.What)
 		}
 	}
 	if !before.Persistent {
@@ -212,9 +212,9 @@ func reportAgentToken(c *command.Command, client *api.Client, before *acl.Review
 	if err != nil {
 		return command.Failure("The token is set, but could not be checked; run consul doctor: %v", err)
 	}
-	for _, duty := range after.Duties {
-		if duty.Refused || len(duty.Lacks) > 0 {
-			c.Fail("Warning: %s. To mend it, %s.", duty.Problem(), duty.Remedy(after.Node))
+	for _, use := range after.Duties {
+		if use.Refused || len(use.Lacks) > 0 {
+			c.Fail("Warning: %s. To mend it, %s.", use.Problem(), use.Remedy(after.Node))
 		}
 	}
 	return nil

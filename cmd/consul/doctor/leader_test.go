@@ -32,7 +32,7 @@ func TestClusterStates(t *testing.T) {
 		w.agent[path] = first
 		w.m.sleep = func(time.Duration) { w.agent[path] = healthy }
 	}
-	duty := func(allow bool) string {
+	use := func(allow bool) string {
 		return fmt.Sprintf(`{"Node":"n1","DefaultAllow":%v,"Duties":[{"What":"DNS","Kind":"dns","Refused":%v,
 			"Accessor":"00000000-0000-0000-0000-000000000002","Lacks":[{"Resource":11,"Access":2}]}]}`, allow, !allow)
 	}
@@ -74,9 +74,9 @@ func TestClusterStates(t *testing.T) {
 			w.t.Cleanup(s.Close)
 			w.args = []string{"-http-addr=" + s.URL}
 		}, `fault leader: .*\nfault agent: .*agent_recovery\nadvice ports: .*\nfault joining: .*gossip key.*\n`},
-		"missing tokens": {func(w *ward) { w.agent["/v1/internal/acl/agent"] = duty(false) },
+		"missing tokens": {func(w *ward) { w.agent["/v1/internal/acl/agent"] = use(false) },
 			`fault tokens: no token is set for DNS.*service:read -> run: consul acl agent-token n1.*acl.md\n`},
-		"missing tokens, deny not loaded yet": {func(w *ward) { w.agent["/v1/internal/acl/agent"] = duty(true) },
+		"missing tokens, deny not loaded yet": {func(w *ward) { w.agent["/v1/internal/acl/agent"] = use(true) },
 			`fault acl: .* -> run: consul reload.*\nadvice tokens: not ready for default_policy deny.*\n`},
 		"plain gossip accepted": {func(w *ward) { w.config += "encrypt_verify_incoming = false" },
 			`fault gossip: encrypt_verify_incoming is false.* -> .*cluster.md\n`},

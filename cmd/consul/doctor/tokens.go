@@ -31,15 +31,15 @@ func (p *checker) tokens(ctx context.Context) {
 			"default_policy is %s in the configuration, but not in the running agent", p.ACL.DefaultPolicy)
 	}
 	before := len(p.found)
-	for _, duty := range review.Duties {
-		cure := duty.Remedy(review.Node) + `; see "Tokens of the agent" in docs/acl.md`
+	for _, use := range review.Duties {
+		cure := use.Remedy(review.Node) + `; see "Tokens of the agent" in docs/acl.md`
 		switch {
-		case duty.Refused:
-			p.fault("tokens", cure, "%s", duty.Problem())
-		case len(duty.Lacks) > 0 && review.DefaultAllow:
-			p.advise("tokens", cure, "not ready for default_policy deny: %s", duty.Problem())
-		case len(duty.Lacks) > 0:
-			p.advise("tokens", "unless that is intended, "+cure, "%s", duty.Problem())
+		case use.Refused:
+			p.fault("tokens", cure, "%s", use.Problem())
+		case len(use.Lacks) > 0 && review.DefaultAllow:
+			p.advise("tokens", cure, "not ready for default_policy deny: %s", use.Problem())
+		case len(use.Lacks) > 0:
+			p.advise("tokens", "unless that is intended, "+cure, "%s", use.Problem())
 		}
 	}
 	if len(p.found) == before {

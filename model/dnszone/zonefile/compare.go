@@ -92,6 +92,6 @@ func same(was, now *dnszone.Set) bool {
 		return !ahead && a.String() == b.String()
 	}
 	given := *was
-	given.Made = false
+	given.Generated = false
 	return given.Same(now)
 }

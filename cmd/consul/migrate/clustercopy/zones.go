@@ -23,7 +23,7 @@ func ZonePart(rec snapfile.Record) (*dnszone.Patch, error) {
 	if err := rec.Decode(p); err != nil {
 		return nil, err
 	}
-	if !p.Sound() || slices.ContainsFunc(p.Sets, func(s *dnszone.Set) bool { return len(s.Data) == 0 }) {
+	if !p.Valid() || slices.ContainsFunc(p.Sets, func(s *dnszone.Set) bool { return len(s.Data) == 0 }) {
 		return nil, fmt.Errorf("DNS zone %.100q is malformed in the snapshot: use another one", p.Head.Name)
 	}
 	return p, nil
@@ -90,8 +90,8 @@ func planZone(b *dnszone.Batch, saved, present *dnszone.Zone, prune bool) (Actio
 			if newer++; prune {
 				b.Changes = append(b.Changes, dnszone.StepBetween(now, nil))
 			}
-		case then.Same(now), then.Made && (now == nil || now.Made):
-		case then.Made: // the servers make it again
+		case then.Same(now), then.Generated && (now == nil || now.Generated):
+		case then.Generated: // the servers make it again
 			back, b.Changes = back+1, append(b.Changes, dnszone.StepBetween(now, nil))
 		default:
 			step := dnszone.StepBetween(now, then)

@@ -11,13 +11,13 @@ import (
 	"consul.internal/model/definition"
 )
 
-// Duties lists the token and the permission that each service and check registration needs. It
+// TokenUses lists the token and the permission that each service and check registration needs. It
 // omits maintenance checks and checks with the same token and origin as their service.
-func (l *Local) Duties() (out []acl.Duty) {
+func (l *Local) TokenUses() (out []acl.TokenUse) {
 	add := func(what, own string, from origin, r acl.Resource, name string) {
 		l.state.mu.RLock()
 		defer l.state.mu.RUnlock()
-		d := acl.Duty{
+		d := acl.TokenUse{
 			What: what, Secret: cmp.Or(l.state.tokenFor(own, from, false), l.state.tokens.Agent()),
 			Needs: []acl.Permission{{Resource: r, Name: name, Access: acl.Write}},
 		}

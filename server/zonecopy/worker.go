@@ -26,8 +26,8 @@ const (
 	logInterval = 10 * time.Minute
 )
 
-// follower copies one zone from one source.
-type follower struct {
+// worker copies one zone from one source.
+type worker struct {
 	*Copier
 	head     dnszone.Head // when the follower was started
 	stop     context.CancelFunc
@@ -58,12 +58,12 @@ func (t *fetched) commit(z *dnszone.Zone, at dnszone.Stamp) (*dnszone.Patch, *dn
 	return z.Copied(t.copy, status, at)
 }
 
-// follows reports whether a version of the zone still has the follower's source.
-func (f *follower) follows(z *dnszone.Zone) bool {
+// hasSource reports whether a version of the zone still has the follower's source.
+func (f *worker) hasSource(z *dnszone.Zone) bool {
 	return z != nil && z.CreateIndex == f.head.CreateIndex && z.Settings.Source.Same(f.head.Settings.Source)
 }
 
-func (f *follower) run(ctx context.Context, delay time.Duration) {
+func (f *worker) run(ctx context.Context, delay time.Duration) {
 	var gap, interval time.Duration
 	if sleep.For(ctx, delay) {
 		gap, interval = f.check(ctx)
@@ -81,11 +81,11 @@ func (f *follower) run(ctx context.Context, delay time.Duration) {
 }
 
 // check brings the zone and its status up to date. It returns the least and the most time until the next check.
-func (f *follower) check(ctx context.Context) (gap, interval time.Duration) {
+func (f *worker) check(ctx context.Context) (gap, interval time.Duration) {
 	<-f.idle
 	defer func() { f.idle <- struct{}{} }()
 	z := f.deps.Zone(f.head.Name)
-	if !f.follows(z) { // Run is about to stop the follower, unless the change is undone first
+	if !f.hasSource(z) { // Run is about to stop the follower, unless the change is undone first
 		return checkGap, minInterval
 	}
 	t, err := f.ask(ctx, z)
@@ -135,9 +135,9 @@ func (f *follower) check(ctx context.Context) (gap, interval time.Duration) {
 }
 
 // write commits a change, unless the zone has had another transfer since it was z.
-func (f *follower) write(ctx context.Context, z *dnszone.Zone, change Change) error {
+func (f *worker) write(ctx context.Context, z *dnszone.Zone, change Change) error {
 	return f.deps.Write(ctx, z.Name, func(now *dnszone.Zone, at dnszone.Stamp) (*dnszone.Patch, *dnszone.Zone, error) {
-		if ctx.Err() != nil || !f.follows(now) || now.Serial != z.Serial || now.Copy.Transferred != z.Copy.Transferred {
+		if ctx.Err() != nil || !f.hasSource(now) || now.Serial != z.Serial || now.Copy.Transferred != z.Copy.Transferred {
 			return nil, nil, dnszone.ErrOtherBase
 		}
 		return change(now, at)
@@ -146,7 +146,7 @@ func (f *follower) write(ctx context.Context, z *dnszone.Zone, change Change) er
 
 // ask returns the first newer version that a primary gives. It returns nil and no error if the zone is up to date. A version with a
 // lower serial counts only if no primary has the zone's or a later one.
-func (f *follower) ask(ctx context.Context, z *dnszone.Zone) (*fetched, error) {
+func (f *worker) ask(ctx context.Context, z *dnszone.Zone) (*fetched, error) {
 	source := z.Settings.Source
 	key := f.deps.Key(source.Key)
 	if source.Key != "" && key == nil {
@@ -191,7 +191,7 @@ func (f *follower) ask(ctx context.Context, z *dnszone.Zone) (*fetched, error) {
 }
 
 // fetch transfers the zone from a primary that has announced a serial.
-func (f *follower) fetch(ctx context.Context, c *client, serial uint32) (*fetched, error) {
+func (f *worker) fetch(ctx context.Context, c *client, serial uint32) (*fetched, error) {
 	z := c.zone
 	release, err := f.slot(ctx, c.addr)
 	if err != nil {
@@ -222,7 +222,7 @@ func (f *follower) fetch(ctx context.Context, c *client, serial uint32) (*fetche
 }
 
 // succeeded notes a check after which the zone is up to date. The transfer is nil if the zone was already.
-func (f *follower) succeeded(old *dnszone.Zone, t *fetched) {
+func (f *worker) succeeded(old *dnszone.Zone, t *fetched) {
 	f.contact, f.failures = time.Now(), 0
 	f.held.Store(nil)
 	if t == nil {
@@ -240,7 +240,7 @@ func (f *follower) succeeded(old *dnszone.Zone, t *fetched) {
 	}
 }
 
-func (f *follower) failed(outcome Outcome, why string) {
+func (f *worker) failed(outcome Outcome, why string) {
 	f.failures++
 	f.count(outcome)
 	if f.warnings.Allow(logInterval) {

@@ -29,8 +29,8 @@ func (s *Server) forwardsZones(from client) bool {
 	return s.recursor.Allows(from.addr) && len(live.zone.Forwarded(ctx)) > 0
 }
 
-// relayUpdate is relay for an UPDATE message.
-func (s *Server) relayUpdate(req, out []byte, from client) []byte {
+// passUpdate is relay for an UPDATE message.
+func (s *Server) passUpdate(req, out []byte, from client) []byte {
 	name, _, err := dns.UnpackDomainName(req, headerLen)
 	if err != nil {
 		return nil
@@ -42,11 +42,11 @@ func (s *Server) relayUpdate(req, out []byte, from client) []byte {
 	if m.Unpack(req) != nil || len(m.Question) != 1 {
 		return s.bare(req, out, dns.RcodeFormatError)
 	}
-	return s.relay(m, req, out, from)
+	return s.passThrough(m, req, out, from)
 }
 
-// relay returns the reply to an update or a signed query, or nil if its name is not in a forwarded zone or a delegation.
-func (s *Server) relay(m *dns.Msg, req, out []byte, from client) []byte {
+// passThrough returns the reply to an update or a signed query, or nil if its name is not in a forwarded zone or a delegation.
+func (s *Server) passThrough(m *dns.Msg, req, out []byte, from client) []byte {
 	live, question := s.live.Load(), m.Question[0]
 	if question.Qtype == dns.TypeAXFR || question.Qtype == dns.TypeIXFR {
 		return nil
@@ -63,14 +63,14 @@ func (s *Server) relay(m *dns.Msg, req, out []byte, from client) []byte {
 	case !isSigned(m):
 		reason = "the update has no signature, and the zone's servers would take it for one of this agent: sign it, or send it to them"
 	default:
-		reply, err := s.recursor.Relay(s.ctx, x.route(s.ctx, &a), from.addr, req, from.tcp)
+		reply, err := s.recursor.PassThrough(s.ctx, x.route(s.ctx, &a), from.addr, req, from.tcp)
 		if err == nil {
 			s.count.rcode(int(reply[3] & rcodeMask))
 			return reply
 		}
 		rcode, reason = dns.RcodeServerFailure, err.Error()
 	}
-	s.noteRelay(a.Via, from, reason)
+	s.logPassThrough(a.Via, from, reason)
 	if reply, err := new(dns.Msg).SetRcode(m, rcode).PackBuffer(out); err == nil {
 		s.count.rcode(rcode)
 		return reply
@@ -78,8 +78,8 @@ func (s *Server) relay(m *dns.Msg, req, out []byte, from client) []byte {
 	return s.bare(req, out, rcode)
 }
 
-func (s *Server) noteRelay(via authdns.Via, from client, reason string) {
-	if hidden, ok := s.relayLog.Count(time.Minute); ok {
+func (s *Server) logPassThrough(via authdns.Via, from client, reason string) {
+	if hidden, ok := s.passThroughLog.Count(time.Minute); ok {
 		s.deps.Logger.Warn("did not pass a DNS update or a signed query on to the servers of its zone", zap.String("zone", dnszone.Display(via.Zone)),
 			zap.Stringer("from", from.addr), zap.String("reason", reason), zap.Int("others_since", hidden))
 	}

@@ -64,7 +64,7 @@ func TestRelay(t *testing.T) {
 					wire := signed(t, tt.update)
 					var want []string
 					for range 2 { // nothing is cached
-						got, err := r.Relay(t.Context(), routed("x", one, two).Route, netip.Addr{}, wire, tcp)
+						got, err := r.PassThrough(t.Context(), routed("x", one, two).Route, netip.Addr{}, wire, tcp)
 						if (err != nil) != tt.fails || err == nil && !bytes.Equal(got, mirrored(wire)) {
 							t.Errorf("got %x, %v", got, err)
 						}
@@ -85,7 +85,7 @@ func TestRelay(t *testing.T) {
 func TestRelayRefusesNonsense(t *testing.T) {
 	r := newRecursor(t, &network{}, nil)
 	for _, wire := range [][]byte{nil, make([]byte, 12), mirrored(signed(t, true))} {
-		if _, err := r.Relay(t.Context(), routed("x", one).Route, netip.Addr{}, wire, false); !errors.Is(err, fault.Invalid) {
+		if _, err := r.PassThrough(t.Context(), routed("x", one).Route, netip.Addr{}, wire, false); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%x: %v", wire, err)
 		}
 	}

@@ -8,12 +8,12 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Lottery is a Choice in the form from which replies are drawn. It has no pointers, so that the fast path of DNS can store
+// WeightedPick is a Choice in the form from which replies are drawn. It has no pointers, so that the fast path of DNS can store
 // it inside an entry. It is immutable.
 //
 // It is a tree of nodes with a fixed size. The root comes first. Its children are the legs, theirs are the levels, and theirs
 // are the slots, one for each instance.
-type Lottery []byte
+type WeightedPick []byte
 
 // Offsets of a node's fields.
 const (
@@ -43,9 +43,9 @@ type Record uint32
 // Alone marks a Record that cannot be in a reply together with others, such as an alias.
 const Alone Record = 1 << 31
 
-// Lottery returns the table for drawing replies of up to most records, or of all if most is 0. The policy may allow
+// WeightedPick returns the table for drawing replies of up to most records, or of all if most is 0. The policy may allow
 // fewer. The choice must have an instance. The records must be small numbers, apart from Alone.
-func (c *Choice) Lottery(mode Mode, most int, record func(*Target, *catalog.Instance) Record) Lottery {
+func (c *Choice) WeightedPick(mode Mode, most int, record func(*Target, *catalog.Instance) Record) WeightedPick {
 	traffic := c.Policy.traffic()
 	if n := traffic.AnswerCount(); n > 0 && (most == 0 || n < most) {
 		most = n
@@ -92,9 +92,9 @@ func (b *branch) add(key uint64, weight float64) *branch {
 }
 
 // encode writes the tree breadth first, so that siblings are adjacent.
-func (b *branch) encode() Lottery {
+func (b *branch) encode() WeightedPick {
 	scaled := func(part float64) uint32 { return uint32(min(part, 1) * math.MaxUint32) }
-	queue, out := []*branch{b}, make(Lottery, nodeSize)
+	queue, out := []*branch{b}, make(WeightedPick, nodeSize)
 	for n := 0; n < len(queue); n++ {
 		b = queue[n]
 		first, count := uint32(len(queue)), uint32(len(b.children))
@@ -119,21 +119,25 @@ func (b *branch) encode() Lottery {
 	return out
 }
 
-func (l Lottery) field(node, at int) uint32 { return binary.LittleEndian.Uint32(l[node*nodeSize+at:]) }
-func (l Lottery) key(node int) uint64       { return binary.LittleEndian.Uint64(l[node*nodeSize+atKey:]) }
-func (l Lottery) weight(node int) float64 {
+func (l WeightedPick) field(node, at int) uint32 {
+	return binary.LittleEndian.Uint32(l[node*nodeSize+at:])
+}
+func (l WeightedPick) key(node int) uint64 {
+	return binary.LittleEndian.Uint64(l[node*nodeSize+atKey:])
+}
+func (l WeightedPick) weight(node int) float64 {
 	return float64(math.Float32frombits(l.field(node, atWeight)))
 }
-func (l Lottery) record(slot int) Record { return Record(l.field(slot, atFirst)) }
+func (l WeightedPick) record(slot int) Record { return Record(l.field(slot, atFirst)) }
 
 // children returns the first child of a node, and the node after its last child.
-func (l Lottery) children(node int) (first, end int) {
+func (l WeightedPick) children(node int) (first, end int) {
 	first = int(l.field(node, atFirst))
 	return first, first + int(l.field(node, atCount))
 }
 
 // Mode returns how instances are drawn.
-func (l Lottery) Mode() Mode { return Mode(l.field(0, atKey)) }
+func (l WeightedPick) Mode() Mode { return Mode(l.field(0, atKey)) }
 
 func (t *Target) key(what string) uint64 { return Key(what, t.Datacenter, t.Service, t.Subset) }
 

@@ -11,15 +11,15 @@ import (
 	"go.uber.org/zap"
 )
 
-// Relay returns the handler for calls from other agents. The handler runs each call on the
+// Inbound returns the handler for calls from other agents. The handler runs each call on the
 // in-process server, or forwards it for an agent that cannot reach the leader. It never waits
 // for a leader, so that the caller can try the next server.
-func (r *Router) Relay() remote.Handler { return relay{r} }
+func (r *Router) Inbound() remote.Handler { return inbound{r} }
 
-type relay struct{ r *Router }
+type inbound struct{ r *Router }
 
 // Call performs an operation locally or forwards it.
-func (h relay) Call(ctx context.Context, method string, in, out any) error {
+func (h inbound) Call(ctx context.Context, method string, in, out any) error {
 	local := h.r.deps.Local
 	if local == nil {
 		return fault.Newf(fault.NotFound, "unknown operation %q: this server may run an older version than the caller", method)
@@ -38,7 +38,7 @@ func (h relay) Call(ctx context.Context, method string, in, out any) error {
 }
 
 // forward sends a call on to the leader, identified by its node ID.
-func (h relay) forward(ctx context.Context, id, method string, in, out any) error {
+func (h inbound) forward(ctx context.Context, id, method string, in, out any) error {
 	leader, ok := h.r.ownServers().find(id)
 	if !ok {
 		return fault.Newf(fault.NoLeader, "No cluster leader")
@@ -67,7 +67,7 @@ func (h relay) forward(ctx context.Context, id, method string, in, out any) erro
 }
 
 // ServeStream handles a stream locally or forwards it.
-func (h relay) ServeStream(ctx context.Context, name string, c rpc.Stream) error {
+func (h inbound) ServeStream(ctx context.Context, name string, c rpc.Stream) error {
 	if h.r.deps.Local == nil {
 		return fault.Newf(fault.NotFound, "unknown stream %q: this server may run an older version than the caller", name)
 	}

@@ -16,22 +16,22 @@ import (
 // such rivals, and finds out whether they run.
 
 const (
-	// rivalNotice is the name of the gossip event that carries a sightingReport.
-	rivalNotice = "consul:rival"
-	// sightingLife is how long a rival that is kept out of the pool is remembered after its last message.
-	sightingLife = 5 * time.Minute
-	// sightingRenewal is how often the other servers hear of it again.
-	sightingRenewal = time.Minute
-	// maxSightings is the maximum number of such servers.
-	maxSightings = 256
-	// rivalProbePause is the time between the probes of one, and rivalProbeTimeout how long it may take to answer.
-	rivalProbePause   = 2 * time.Second
-	rivalProbeTimeout = 5 * time.Second
+	// duplicateEvent is the name of the gossip event that carries a sightingReport.
+	duplicateEvent = "consul:rival"
+	// excludedLife is how long a rival that is kept out of the pool is remembered after its last message.
+	excludedLife = 5 * time.Minute
+	// excludedRenewal is how often the other servers hear of it again.
+	excludedRenewal = time.Minute
+	// maxExcluded is the maximum number of such servers.
+	maxExcluded = 256
+	// duplicateProbePause is the time between the probes of one, and rivalProbeTimeout how long it may take to answer.
+	duplicateProbePause   = 2 * time.Second
+	duplicateProbeTimeout = 5 * time.Second
 	// rumorLife is the longest time for which the pool lists a dead server as alive. A rival whose messages go on for longer
 	// runs, although a firewall may drop the probes.
 	rumorLife = 90 * time.Second
-	// rivalJoins is how often a server joins a former rival, a second apart. It takes two joins to pass a name on.
-	rivalJoins = 5
+	// duplicateJoins is how often a server joins a former rival, a second apart. It takes two joins to pass a name on.
+	duplicateJoins = 5
 )
 
 // evidence is what a server knows of a rival.
@@ -43,14 +43,14 @@ const (
 	silent                    // it has stopped answering probes
 )
 
-// sightingReport tells the other servers about a sighting. They may have no path to the rival.
-type sightingReport struct {
+// excludedReport tells the other servers about a sighting. They may have no path to the rival.
+type excludedReport struct {
 	claim
 	Evidence evidence `json:",omitempty"`
 }
 
-// sighting is a rival that is kept out of the pool, because it would take the name of a chosen server.
-type sighting struct {
+// excludedServer is a rival that is kept out of the pool, because it would take the name of a chosen server.
+type excludedServer struct {
 	claim
 	runs  bool      // it is reported, and an operator can accept it
 	since time.Time // of the first message, or of the end of its answers
@@ -65,7 +65,7 @@ type sighting struct {
 func (c claim) key() string { return c.Name + " " + c.Cluster }
 
 // learn applies evidence of this or another server.
-func (s *sighting) learn(e evidence) {
+func (s *excludedServer) learn(e evidence) {
 	if e == silent {
 		s.runs, s.since = false, time.Now()
 		return
@@ -74,14 +74,14 @@ func (s *sighting) learn(e evidence) {
 }
 
 // renew returns the sighting of a rival after a message about it. ok is false if there is no room. The caller holds k.mu.
-func (k *choices) renew(c claim) (s sighting, ok bool) {
-	s, ok = k.sightings[c.key()]
+func (k *choices) renew(c claim) (s excludedServer, ok bool) {
+	s, ok = k.excluded[c.key()]
 	if !ok {
-		s = sighting{since: time.Now(), own: mentioned}
+		s = excludedServer{since: time.Now(), own: mentioned}
 	}
 	c.Seen, c.Build, c.pooled = time.Now(), "", gossip.StatusAlive
 	s.claim, s.joins = c, 0
-	return s, c.Cluster != "" && (ok || len(k.sightings) < maxSightings)
+	return s, c.Cluster != "" && (ok || len(k.excluded) < maxExcluded)
 }
 
 // sight records a gossip message about a rival that is kept out, and reports whether there is work to do. The other
@@ -89,28 +89,28 @@ func (k *choices) renew(c claim) (s sighting, ok bool) {
 func (k *choices) sight(c claim, tell bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if s, ok := k.sightings[c.key()]; ok && time.Since(s.Seen) < sightingRenewal {
+	if s, ok := k.excluded[c.key()]; ok && time.Since(s.Seen) < excludedRenewal {
 		s.probeDue = !s.probed
-		k.sightings[c.key()] = s
+		k.excluded[c.key()] = s
 		return s.probeDue
 	}
 	s, ok := k.renew(c)
 	if ok {
 		s.learn(mentioned)
 		s.probeDue, s.unsent = !s.probed, s.unsent || tell
-		k.sightings[c.key()] = s
+		k.excluded[c.key()] = s
 	}
 	return ok
 }
 
 // hear records the report of another server, and reports whether there was room.
-func (k *choices) hear(in sightingReport) bool {
+func (k *choices) hear(in excludedReport) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s, ok := k.renew(in.claim)
 	if ok {
 		s.learn(in.Evidence)
-		k.sightings[in.key()] = s
+		k.excluded[in.key()] = s
 	}
 	return ok
 }
@@ -120,7 +120,7 @@ func (k *choices) hear(in sightingReport) bool {
 func (k *choices) noteProbe(c claim, answered bool) (news, again bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	s, ok := k.sightings[c.key()]
+	s, ok := k.excluded[c.key()]
 	if !ok {
 		return false, false
 	}
@@ -134,17 +134,17 @@ func (k *choices) noteProbe(c claim, answered bool) (news, again bool) {
 		s.learn(s.own)
 	}
 	s.unsent, s.probed = s.unsent || news, answered
-	k.sightings[c.key()] = s
+	k.excluded[c.key()] = s
 	return news, answered
 }
 
 // sighted calls visit for each sighting, which it may change.
-func (k *choices) sighted(visit func(s *sighting, chosen choice, held bool)) {
+func (k *choices) sighted(visit func(s *excludedServer, chosen choice, held bool)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for key, s := range k.sightings {
+	for key, s := range k.excluded {
 		visit(&s, k.chosen[s.Datacenter], k.held[s.Datacenter])
-		k.sightings[key] = s
+		k.excluded[key] = s
 	}
 }
 
@@ -154,18 +154,18 @@ func (p *Pool) sight(s claim, tell bool) {
 	}
 }
 
-func (p *Pool) receiveSighting(payload []byte) {
-	var in sightingReport
+func (p *Pool) receiveExcluded(payload []byte) {
+	var in excludedReport
 	if json.Unmarshal(payload, &in) != nil || !in.valid() || !gossip.ValidID(in.Cluster) {
 		return
 	}
-	if p.choices.get(in.Datacenter).rival(in.claim) && p.choices.hear(in) {
+	if p.choices.get(in.Datacenter).duplicate(in.claim) && p.choices.hear(in) {
 		signal(p.resync)
 	}
 }
 
-// followSightings probes the rivals that are kept out, tells the other servers about them, and joins those that may now enter.
-func (p *Pool) followSightings(ctx context.Context) {
+// watchExcluded probes the rivals that are kept out, tells the other servers about them, and joins those that may now enter.
+func (p *Pool) watchExcluded(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	var again <-chan time.Time
@@ -177,20 +177,20 @@ func (p *Pool) followSightings(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		var unsent []sightingReport
+		var unsent []excludedReport
 		var addrs []string
-		p.choices.sighted(func(s *sighting, chosen choice, held bool) {
-			if rival := s.claim; s.probeDue {
+		p.choices.sighted(func(s *excludedServer, chosen choice, held bool) {
+			if duplicate := s.claim; s.probeDue {
 				s.probeDue, s.probed = false, true
-				probes.Go(func() { p.watchRival(ctx, rival) })
+				probes.Go(func() { p.watchDuplicate(ctx, duplicate) })
 			}
 			if s.unsent {
-				s.unsent, unsent = false, append(unsent, sightingReport{s.claim, s.own})
+				s.unsent, unsent = false, append(unsent, excludedReport{s.claim, s.own})
 			}
 			if s.own == silent { // that is said once
 				s.own = mentioned
 			}
-			if again == nil && s.joins < rivalJoins && (s.Cluster == chosen.Cluster || chosen.heir(s.claim) && !held) {
+			if again == nil && s.joins < duplicateJoins && (s.Cluster == chosen.Cluster || chosen.heir(s.claim) && !held) {
 				s.joins++
 				addrs = append(addrs, s.Addr.String())
 			}
@@ -198,7 +198,7 @@ func (p *Pool) followSightings(ctx context.Context) {
 		for _, s := range unsent {
 			payload, err := json.Marshal(s)
 			if err == nil {
-				err = p.UserEvent(rivalNotice, payload, false)
+				err = p.UserEvent(duplicateEvent, payload, false)
 			}
 			if err != nil {
 				p.deps.Logger.Debug("could not tell the other servers about a second cluster", zap.String("server", s.Name), zap.Error(err))
@@ -213,20 +213,20 @@ func (p *Pool) followSightings(ctx context.Context) {
 	}
 }
 
-// watchRival probes a rival until it fails to answer, or its sighting ends.
-func (p *Pool) watchRival(ctx context.Context, rival claim) {
+// watchDuplicate probes a rival until it fails to answer, or its sighting ends.
+func (p *Pool) watchDuplicate(ctx context.Context, duplicate claim) {
 	for {
-		probe, cancel := context.WithTimeout(ctx, rivalProbeTimeout)
-		_, err := p.PingAt(probe, rival.Name, rival.Addr)
+		probe, cancel := context.WithTimeout(ctx, duplicateProbeTimeout)
+		_, err := p.PingAt(probe, duplicate.Name, duplicate.Addr)
 		cancel()
 		if ctx.Err() != nil {
 			return
 		}
-		news, again := p.choices.noteProbe(rival, err == nil)
+		news, again := p.choices.noteProbe(duplicate, err == nil)
 		if news {
 			signal(p.resync)
 		}
-		if !again || !sleep.For(ctx, rivalProbePause) {
+		if !again || !sleep.For(ctx, duplicateProbePause) {
 			return
 		}
 	}

@@ -16,28 +16,28 @@ import (
 	"consul.internal/model/upstream"
 )
 
-// Relay passes a signed message, such as an update or a TKEY query, to the servers of a route, and returns the first reply.
+// PassThrough passes a signed message, such as an update or a TKEY query, to the servers of a route, and returns the first reply.
 // It changes no byte of either, and caches nothing. An update that may have arrived is not sent again, to any server.
-func (r *Recursor) Relay(ctx context.Context, route Route, client netip.Addr, wire []byte, tcp bool) ([]byte, error) {
+func (r *Recursor) PassThrough(ctx context.Context, route Route, client netip.Addr, wire []byte, tcp bool) ([]byte, error) {
 	m := head(wire)
 	if m == nil || m.Response || len(m.Question) != 1 || len(wire) > dns.MaxMsgSize {
 		return nil, fault.Newf(fault.Invalid, "the DNS message was not passed on: it is not a request with one question or zone")
 	}
-	q := Query{Question: m.Question[0], TCP: tcp, Route: route, Client: client, relayed: bytes.Clone(wire)}
+	q := Query{Question: m.Question[0], TCP: tcp, Route: route, Client: client, verbatim: bytes.Clone(wire)}
 	// A copy of a message in progress shares its lookup, be it the client's retry or a loop.
 	res, _ := r.wait(ctx, r.settings.Load(), q.key()+string(wire), &q, false)
 	return bytes.Clone(res.wire), res.err
 }
 
-// relay performs the lookup of Relay.
-func (r *Recursor) relay(ctx context.Context, set *settings, q *Query, p plan) result {
+// passThrough performs the lookup of Relay.
+func (r *Recursor) passThrough(ctx context.Context, set *settings, q *Query, p plan) result {
 	end := p.end(&set.cfg)
-	update := opcodeOf(q.relayed) == dns.OpcodeUpdate
+	update := opcodeOf(q.verbatim) == dns.OpcodeUpdate
 	var errs []error
 	for _, u := range p.servers {
 		sent := time.Now()
 		x := exchange{r: r, u: u, q: q, end: earlier(end, sent.Add(set.cfg.Timeout))}
-		wire, delivered, err := x.relay(ctx)
+		wire, delivered, err := x.passThrough(ctx)
 		if err == nil {
 			r.replied(u, dns.Question{}, sent)
 			return result{wire: wire, Server: u.addr}
@@ -52,24 +52,24 @@ func (r *Recursor) relay(ctx context.Context, set *settings, q *Query, p plan) r
 	return result{err: fault.With(fault.Unavailable, errors.Join(errs...))}
 }
 
-// relay sends the relayed message once. After an error, delivered tells whether the server may have received it.
-func (x exchange) relay(ctx context.Context) (wire []byte, delivered bool, err error) {
+// passThrough sends the relayed message once. After an error, delivered tells whether the server may have received it.
+func (x exchange) passThrough(ctx context.Context) (wire []byte, delivered bool, err error) {
 	switch {
 	case x.u.addr.Transport != upstream.Plain:
-		wire, delivered, err = x.relayEncrypted(ctx)
+		wire, delivered, err = x.passEncrypted(ctx)
 	case x.q.TCP:
-		wire, delivered, err = x.relayTCP(ctx)
+		wire, delivered, err = x.passTCP(ctx)
 	default:
-		wire, delivered, err = x.relayUDP(ctx)
+		wire, delivered, err = x.passUDP(ctx)
 	}
-	if err == nil && !repliesTo(wire, x.q.relayed) {
+	if err == nil && !repliesTo(wire, x.q.verbatim) {
 		err = errGarbage
 	}
 	return wire, delivered, err
 }
 
-// relayEncrypted uses a connection of its own. A shared one would change the ID, and the server may have closed it.
-func (x exchange) relayEncrypted(ctx context.Context) (wire []byte, delivered bool, err error) {
+// passEncrypted uses a connection of its own. A shared one would change the ID, and the server may have closed it.
+func (x exchange) passEncrypted(ctx context.Context) (wire []byte, delivered bool, err error) {
 	ctx, cancel := context.WithDeadline(ctx, x.end)
 	defer cancel()
 	s, _, err := x.r.open(ctx, x.u.addr, x.r.settings.Load().trust)
@@ -78,29 +78,29 @@ func (x exchange) relayEncrypted(ctx context.Context) (wire []byte, delivered bo
 	}
 	defer s.close()
 	x.r.count.sent.Add(1)
-	wire, err = s.roundTrip(ctx, x.q.relayed)
+	wire, err = s.roundTrip(ctx, x.q.verbatim)
 	return wire, true, err
 }
 
-func (x exchange) relayTCP(ctx context.Context) (wire []byte, delivered bool, err error) {
+func (x exchange) passTCP(ctx context.Context) (wire []byte, delivered bool, err error) {
 	c, done, err := x.dial(ctx, "tcp")
 	if err != nil {
 		return nil, false, err
 	}
 	defer done()
-	if err = x.send(ctx, c, frame(x.q.relayed)); err == nil {
+	if err = x.send(ctx, c, frame(x.q.verbatim)); err == nil {
 		wire, err = readFrame(c)
 	}
 	return wire, true, err
 }
 
-func (x exchange) relayUDP(ctx context.Context) (wire []byte, delivered bool, err error) {
+func (x exchange) passUDP(ctx context.Context) (wire []byte, delivered bool, err error) {
 	c, done, err := x.dial(ctx, "udp")
 	if err != nil {
 		return nil, false, err
 	}
 	defer done()
-	if err := x.send(ctx, c, x.q.relayed); err != nil {
+	if err := x.send(ctx, c, x.q.verbatim); err != nil {
 		return nil, false, err
 	}
 	buf := make([]byte, 4*udpBuffer) // Kerberos tokens make these messages large
@@ -109,7 +109,7 @@ func (x exchange) relayUDP(ctx context.Context) (wire []byte, delivered bool, er
 		switch {
 		case err != nil:
 			return nil, !errors.Is(err, syscall.ECONNREFUSED) && !errors.Is(err, syscall.EHOSTUNREACH), err
-		case n < len(buf) && repliesTo(buf[:n], x.q.relayed):
+		case n < len(buf) && repliesTo(buf[:n], x.q.verbatim):
 			return buf[:n], true, nil
 		}
 		x.r.count.unexpected.Add(1)

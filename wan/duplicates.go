@@ -53,10 +53,10 @@ func (p *Pool) updateChoices() error {
 	p.recheckSuccessors(others, before)
 	signal(p.retag)
 	signal(p.sighted)
-	problems := map[rivalCluster]bool{}
-	for _, r := range p.rivalClusters() {
-		problems[r.rivalCluster] = true
-		if !p.reported[r.rivalCluster] {
+	problems := map[duplicateCluster]bool{}
+	for _, r := range p.duplicateClusters() {
+		problems[r.duplicateCluster] = true
+		if !p.reported[r.duplicateCluster] {
 			p.deps.Logger.Error("two clusters have the same datacenter name", zap.String("problem", r.text))
 		}
 	}
@@ -96,7 +96,7 @@ func (p *Pool) sightNamesake(m gossip.Member) {
 	if m.Name != p.cfg.name() || m.Status != gossip.StatusAlive || m.AddrPort() == p.Advertised() {
 		return
 	}
-	if s := toClaim(gossip.ReadAgent(m)); p.choices.get(s.Datacenter).rival(s) {
+	if s := toClaim(gossip.ReadAgent(m)); p.choices.get(s.Datacenter).duplicate(s) {
 		p.sight(s, false)
 	}
 }
@@ -155,9 +155,9 @@ func (p *Pool) addChoices(tags map[string]string) {
 	}
 }
 
-// IsRival reports whether a server belongs to another cluster than the one that its datacenter's name means here.
-func (p *Pool) IsRival(sv *gossip.ServerMember) bool {
-	return sv != nil && p.choices.get(sv.Datacenter).rival(claim{Cluster: sv.Cluster})
+// IsDuplicate reports whether a server belongs to another cluster than the one that its datacenter's name means here.
+func (p *Pool) IsDuplicate(sv *gossip.ServerMember) bool {
+	return sv != nil && p.choices.get(sv.Datacenter).duplicate(claim{Cluster: sv.Cluster})
 }
 
 // isUsurper reports whether the other datacenters know servers of this server's names as those of another cluster.
@@ -165,7 +165,7 @@ func (p *Pool) isUsurper() bool {
 	k := p.choices
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	namesake := slices.ContainsFunc(k.rivals[k.own], k.chosen[k.own].clashes)
+	namesake := slices.ContainsFunc(k.duplicates[k.own], k.chosen[k.own].clashes)
 	return k.verdict.clash || k.verdict.Cluster != "" && namesake
 }
 
@@ -175,31 +175,31 @@ func (p *Pool) isRefused() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.verdict.Cluster != "" &&
-		slices.ContainsFunc(k.rivals[k.own], func(s claim) bool { return s.Name == p.cfg.name() && s.ID != p.cfg.Identity.ID })
+		slices.ContainsFunc(k.duplicates[k.own], func(s claim) bool { return s.Name == p.cfg.name() && s.ID != p.cfg.Identity.ID })
 }
 
-type rivalCluster struct{ datacenter, cluster string }
+type duplicateCluster struct{ datacenter, cluster string }
 
-type rivalReport struct {
-	rivalCluster
+type duplicateReport struct {
+	duplicateCluster
 	text string
 }
 
-// rivalClusters describes the clusters that have running rivals.
-func (p *Pool) rivalClusters() (out []rivalReport) {
+// duplicateClusters describes the clusters that have running rivals.
+func (p *Pool) duplicateClusters() (out []duplicateReport) {
 	k := p.choices
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if v := k.verdict; v.Cluster != "" {
-		out = append(out, rivalReport{rivalCluster{k.own, v.Cluster}, fmt.Sprintf(
+		out = append(out, duplicateReport{duplicateCluster{k.own, v.Cluster}, fmt.Sprintf(
 			"the other datacenters know cluster %[2]s as %[1]s, and do not use this cluster: stop it or give it another datacenter name, "+
 				`or run "consul federation accept %[1]s" in another datacenter`, k.own, v.Cluster)})
 	}
-	for _, dc := range slices.Sorted(maps.Keys(k.rivals)) {
-		rivals := slices.SortedFunc(slices.Values(k.running(dc)), func(a, b claim) int {
+	for _, dc := range slices.Sorted(maps.Keys(k.duplicates)) {
+		duplicates := slices.SortedFunc(slices.Values(k.running(dc)), func(a, b claim) int {
 			return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name))
 		})
-		for _, s := range slices.CompactFunc(rivals, func(a, b claim) bool { return a.Cluster == b.Cluster }) {
+		for _, s := range slices.CompactFunc(duplicates, func(a, b claim) bool { return a.Cluster == b.Cluster }) {
 			text := fmt.Sprintf("a second cluster is named %s (%s, with the server %s at %s)", dc, s.Cluster, s.Name, s.Addr.Addr())
 			switch {
 			case dc == k.own && s.Cluster == k.verdict.Cluster:
@@ -212,7 +212,7 @@ func (p *Pool) rivalClusters() (out []rivalReport) {
 				text += fmt.Sprintf(` and is not used: stop it or give it another datacenter name, or run "consul federation accept %s" `+
 					"to use it instead of cluster %s", dc, k.chosen[dc].Cluster)
 			}
-			out = append(out, rivalReport{rivalCluster{dc, s.Cluster}, text})
+			out = append(out, duplicateReport{duplicateCluster{dc, s.Cluster}, text})
 		}
 	}
 	return out
@@ -224,12 +224,12 @@ func (p *Pool) Unused(dc, cluster string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return dc == k.own && cluster != "" && cluster == k.verdict.Cluster ||
-		slices.ContainsFunc(k.rivals[dc], func(s claim) bool { return s.Cluster == cluster })
+		slices.ContainsFunc(k.duplicates[dc], func(s claim) bool { return s.Cluster == cluster })
 }
 
 // Problems returns a line for each second cluster of a datacenter's name.
 func (p *Pool) Problems() (out []condition.FederationProblem) {
-	for _, r := range p.rivalClusters() {
+	for _, r := range p.duplicateClusters() {
 		out = append(out, condition.FederationProblem{Datacenter: r.datacenter, Text: r.text})
 	}
 	return out
@@ -237,8 +237,8 @@ func (p *Pool) Problems() (out []condition.FederationProblem) {
 
 // running returns the rivals of a datacenter that are known to run. The caller holds k.mu.
 func (k *choices) running(dc string) []claim {
-	return slices.DeleteFunc(slices.Clone(k.rivals[dc]), func(s claim) bool {
-		seen, keptOut := k.sightings[s.key()]
+	return slices.DeleteFunc(slices.Clone(k.duplicates[dc]), func(s claim) bool {
+		seen, keptOut := k.excluded[s.key()]
 		return keptOut && !seen.runs
 	})
 }
@@ -254,8 +254,8 @@ func (k *choices) candidates(dc string) []claim {
 
 // awaited reports whether a server of the chosen cluster is about to enter the pool. The caller holds k.mu.
 func (k *choices) awaited(dc string) bool {
-	for _, s := range k.sightings {
-		if s.Datacenter == dc && s.Cluster == k.chosen[dc].Cluster && s.joins < rivalJoins {
+	for _, s := range k.excluded {
+		if s.Datacenter == dc && s.Cluster == k.chosen[dc].Cluster && s.joins < duplicateJoins {
 			return true
 		}
 	}
@@ -267,15 +267,15 @@ func (p *Pool) Successor(dc string) (RemoteServer, bool) {
 	k := p.choices
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if rivals := k.candidates(dc); len(rivals) > 0 && !k.held[dc] {
-		return rivals[0].remote(), true
+	if duplicates := k.candidates(dc); len(duplicates) > 0 && !k.held[dc] {
+		return duplicates[0].remote(), true
 	}
 	return RemoteServer{}, false
 }
 
 // entering returns the servers of accepted clusters that were kept out, and are not in the pool yet. They are used at once.
 func (p *Pool) entering() (out []claim) {
-	p.choices.sighted(func(s *sighting, chosen choice, _ bool) {
+	p.choices.sighted(func(s *excludedServer, chosen choice, _ bool) {
 		if s.Datacenter != p.cfg.Identity.Datacenter && s.Cluster == chosen.Cluster {
 			out = append(out, s.claim)
 		}
@@ -285,7 +285,7 @@ func (p *Pool) entering() (out []claim) {
 
 // keptOut reports whether the server with a node ID is a rival that may not enter the pool.
 func (p *Pool) keptOut(id string) (found bool) {
-	p.choices.sighted(func(s *sighting, _ choice, _ bool) { found = found || s.ID == id })
+	p.choices.sighted(func(s *excludedServer, _ choice, _ bool) { found = found || s.ID == id })
 	return found
 }
 
@@ -300,19 +300,19 @@ func (c claim) remote() RemoteServer {
 func (p *Pool) AcceptCluster(dc string) (string, error) {
 	k := p.choices
 	k.mu.Lock()
-	was, rivals := k.chosen[dc], k.candidates(dc)
-	if len(rivals) == 0 {
+	was, duplicates := k.chosen[dc], k.candidates(dc)
+	if len(duplicates) == 0 {
 		was.Before = "" // no restore will come
 		k.put(dc, was)
 		k.mu.Unlock()
 		return was.Cluster, nil
 	}
-	s := rivals[0]
-	if i := slices.IndexFunc(rivals, func(r claim) bool { return r.Cluster != s.Cluster }); i >= 0 {
+	s := duplicates[0]
+	if i := slices.IndexFunc(duplicates, func(r claim) bool { return r.Cluster != s.Cluster }); i >= 0 {
 		k.mu.Unlock()
 		return "", fault.Newf(fault.Conflict, "several other clusters are named %s, with the servers %s at %s and %s at %s: "+
 			`stop all but one, and repeat the command when "consul federation status" lists only that one`,
-			dc, s.Name, s.Addr.Addr(), rivals[i].Name, rivals[i].Addr.Addr())
+			dc, s.Name, s.Addr.Addr(), duplicates[i].Name, duplicates[i].Addr.Addr())
 	}
 	k.put(dc, choice{Cluster: s.Cluster, Origin: s.origin(), Rank: was.nextRank(), Replaced: was.Cluster})
 	k.mu.Unlock()

@@ -218,7 +218,7 @@ func TestKnownClusterStays(t *testing.T) {
 			r.members("a clone has left", 2)
 			r.halt(m)
 		}
-		r.keeps("the clone has left", 2, sightingLife+2*time.Minute, fresh)
+		r.keeps("the clone has left", 2, excludedLife+2*time.Minute, fresh)
 		r.want("the clone has left", 2, 0, fresh)
 	})
 }
@@ -547,14 +547,14 @@ func TestRivalBehindFirewall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newChoices(Config{})
 		clone := claim{remoteServer: remoteServer{Name: "n1.dc2", Datacenter: "dc2"}, Cluster: clusterID(9)}
-		k.rivals = map[string][]claim{"dc2": {clone}}
+		k.duplicates = map[string][]claim{"dc2": {clone}}
 		for _, want := range []int{0, 0, 1} {
 			k.sight(clone, true)
 			k.noteProbe(clone, false)
 			if got := k.running("dc2"); len(got) != want {
 				t.Errorf("at %v these run: %v", time.Now(), got)
 			}
-			time.Sleep(sightingRenewal)
+			time.Sleep(excludedRenewal)
 		}
 	})
 }

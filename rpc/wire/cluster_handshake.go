@@ -20,7 +20,7 @@ import (
 //
 // The dialer sends firstGreeting, the datacenter and the cluster ID with a 1-byte length each, and the first byte of the
 // protocol. It goes on sending without waiting. The server's answer precedes the server's data, so it costs no round trip.
-const firstGreeting byte = 0xc4
+const firstHandshake byte = 0xc4
 
 // maxMisdirected bounds the wrong addresses that a Mux remembers to have logged.
 const maxMisdirected = 4096
@@ -46,43 +46,43 @@ func (m *Mux) DialRemoteNames(ctx context.Context, to Remote) (net.Conn, error) 
 }
 
 func (m *Mux) dialRemote(ctx context.Context, to Remote, first byte) (net.Conn, error) {
-	greeting := []byte{firstGreeting}
+	clusterHandshake := []byte{firstHandshake}
 	for _, text := range []string{to.Datacenter, to.Cluster} {
 		if len(text) > maxID {
 			return nil, fault.Newf(fault.Invalid, "the datacenter or cluster ID %.20q… of server %s is longer than %d bytes",
 				text, to.Addr, maxID)
 		}
-		greeting = append(append(greeting, byte(len(text))), text...)
+		clusterHandshake = append(append(clusterHandshake, byte(len(text))), text...)
 	}
 	c, err := m.dial(ctx, to.Datacenter, to.Addr, func(c net.Conn) error {
-		_, err := c.Write(append(greeting, first))
+		_, err := c.Write(append(clusterHandshake, first))
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("could not connect to server %s: %w", to.Addr, err)
 	}
-	return &greetedConn{Conn: c, answered: sync.OnceValue(func() error { return m.readGreetingAnswer(c, to) })}, nil
+	return &handshakenConn{Conn: c, answered: sync.OnceValue(func() error { return m.readHandshakeReply(c, to) })}, nil
 }
 
-// greetedConn reads the answer to its greeting before the first data.
-type greetedConn struct {
+// handshakenConn reads the answer to its greeting before the first data.
+type handshakenConn struct {
 	net.Conn
 	answered func() error
 }
 
 // NetConn returns the underlying connection.
-func (c *greetedConn) NetConn() net.Conn { return c.Conn }
+func (c *handshakenConn) NetConn() net.Conn { return c.Conn }
 
-func (c *greetedConn) Read(p []byte) (int, error) {
+func (c *handshakenConn) Read(p []byte) (int, error) {
 	if err := c.answered(); err != nil {
 		return 0, err
 	}
 	return c.Conn.Read(p)
 }
 
-// readGreetingAnswer returns an error unless the expected server has answered. A server of release 0.2.0 closes the
+// readHandshakeReply returns an error unless the expected server has answered. A server of release 0.2.0 closes the
 // connection. That is a refusal too, because the expected server is known to be newer.
-func (m *Mux) readGreetingAnswer(c net.Conn, to Remote) error {
+func (m *Mux) readHandshakeReply(c net.Conn, to Remote) error {
 	a, err := readAnswer(c)
 	switch {
 	case err != nil:
@@ -118,10 +118,10 @@ func (m *Mux) replaced(addr string) {
 	}
 }
 
-// acceptGreeting reads the rest of a greeting, answers it, and returns the first byte of the protocol that follows.
+// acceptHandshake reads the rest of a greeting, answers it, and returns the first byte of the protocol that follows.
 // A connection that lacks the required TLS (plain) learns nothing; the caller refuses it.
-func (m *Mux) acceptGreeting(c net.Conn, plain bool) (first byte, err error) {
-	datacenter, cluster, first, err := readGreeting(c)
+func (m *Mux) acceptHandshake(c net.Conn, plain bool) (first byte, err error) {
+	datacenter, cluster, first, err := readHandshake(c)
 	switch {
 	case err != nil:
 		return 0, fmt.Errorf("could not read the greeting of a server of another datacenter: %w", err)
@@ -143,7 +143,7 @@ func (m *Mux) acceptGreeting(c net.Conn, plain bool) (first byte, err error) {
 	return 0, errMisdirected
 }
 
-func readGreeting(r io.Reader) (datacenter, cluster string, first byte, err error) {
+func readHandshake(r io.Reader) (datacenter, cluster string, first byte, err error) {
 	var room [1 + maxID]byte // a text and the byte after it
 	if _, err := io.ReadFull(r, room[:1]); err != nil {
 		return "", "", 0, err

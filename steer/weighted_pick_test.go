@@ -13,13 +13,13 @@ import (
 )
 
 // lotteryOf returns the lottery of a choice and the instance of each record.
-func lotteryOf(c steer.Choice) (steer.Lottery, []*catalog.Instance) {
+func lotteryOf(c steer.Choice) (steer.WeightedPick, []*catalog.Instance) {
 	var instances []*catalog.Instance
 	mode := steer.AtRandom
 	if c.Policy.Traffic.Sticky {
 		mode = steer.ByClient
 	}
-	l := c.Lottery(mode, 0, func(_ *steer.Target, i *catalog.Instance) steer.Record {
+	l := c.WeightedPick(mode, 0, func(_ *steer.Target, i *catalog.Instance) steer.Record {
 		instances = append(instances, i)
 		return steer.Record(len(instances) - 1)
 	})
@@ -115,7 +115,7 @@ func TestNewInstanceIsInFewRepliesThatHaveAll(t *testing.T) {
 func TestAloneAndRepeatedRecords(t *testing.T) {
 	c := steer.Choose(policyOf(catalog.Policy{Answers: 3}), []steer.Target{targetOf("dc1", "a:+++++")})
 	records := []steer.Record{0, 0, 0, 1, 2 | steer.Alone}
-	l := c.Lottery(steer.AtRandom, 0, func(_ *steer.Target, i *catalog.Instance) steer.Record { return records[i.Node.Name[1]-'0'] })
+	l := c.WeightedPick(steer.AtRandom, 0, func(_ *steer.Target, i *catalog.Instance) steer.Record { return records[i.Node.Name[1]-'0'] })
 	var picker steer.Picker
 	for seed := range uint64(1000) {
 		got, _ := picker.Pick(l, steer.Mix(seed), 100)
