@@ -3,6 +3,8 @@ package acl
 import (
 	"fmt"
 	"strings"
+
+	"consul.internal/model/condition"
 )
 
 // Review reports whether an agent's tokens have the permissions that the agent needs. It is the
@@ -51,4 +53,23 @@ func (d *TokenUse) Remedy(node string) string {
 		return "create a token and run: consul acl set-agent-token " + d.Kind + " SECRET"
 	}
 	return "run: consul acl agent-token " + node
+}
+
+// Conditions names the agent's tokens that lack a permission.
+func (r Review) Conditions() (l condition.List) {
+	for _, use := range r.Duties {
+		cure := use.Remedy(r.Node) + `; see "Tokens of the agent" in docs/acl.md`
+		switch {
+		case use.Refused:
+			l.Add(condition.Degraded, "tokens", cure, "%s", use.Problem())
+		case len(use.Lacks) > 0 && r.DefaultAllow:
+			l.Add(condition.Advice, "tokens", cure, "not ready for default_policy deny: %s", use.Problem())
+		case len(use.Lacks) > 0:
+			l.Add(condition.Advice, "tokens", "unless that is intended, "+cure, "%s", use.Problem())
+		}
+	}
+	if len(l) == 0 {
+		l.Add(condition.OK, "tokens", "", "the agent's tokens can do their work")
+	}
+	return l
 }

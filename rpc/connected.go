@@ -1,5 +1,12 @@
 package rpc
 
+import (
+	"fmt"
+	"strings"
+
+	"consul.internal/model/condition"
+)
+
 var (
 	// PoolConnected lists the agents that have a session at a server. Only servers may call it.
 	PoolConnected = Method[ConnectedRequest, ConnectedReply]{Name: "Pool.Connected", Idempotent: true}
@@ -26,3 +33,23 @@ type DisconnectedReply struct {
 
 // DisconnectedAgent is a client agent that gossips, and cannot report its checks.
 type DisconnectedAgent struct{ Node, Address string }
+
+// Conditions names the live agents that are connected to no server.
+func (r DisconnectedReply) Conditions() (l condition.List) {
+	const maxNamed = 10
+	if len(r.Agents) == 0 {
+		return nil
+	}
+	var names []string
+	for _, a := range r.Agents[:min(len(r.Agents), maxNamed)] {
+		names = append(names, fmt.Sprintf("%s (%s)", a.Node, a.Address))
+	}
+	if more := len(r.Agents) - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("%d more", more))
+	}
+	l.Add(condition.Degraded, "agents", `allow TCP from them to the server port, and run consul doctor there, which checks their certificates; `+
+		`see "When the server port is blocked" in docs/cluster.md`,
+		"these live agents are connected to no server, so their instances stay in DNS whatever their checks say: %s",
+		strings.Join(names, ", "))
+	return l
+}

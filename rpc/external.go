@@ -3,6 +3,7 @@ package rpc
 import (
 	"time"
 
+	"consul.internal/model/condition"
 	"consul.internal/model/extcheck"
 )
 
@@ -71,3 +72,33 @@ type ExternalChecker struct {
 
 // ExternalProblem says why no checker runs a check.
 type ExternalProblem struct{ Node, CheckID, Service, Error string }
+
+// Conditions says whether some agent runs the external checks.
+func (s ExternalStatusReply) Conditions() (l condition.List) {
+	const topic = "external"
+	switch {
+	case s.Checks == 0:
+	case len(s.Checkers) == 0:
+		l.Add(condition.Advice, topic, "unless another program runs them, set external_checks.enabled and external_checks.allow on three agents",
+			"no agent runs the external checks, so their status stays as it is (checks: %d)", s.Checks)
+	case len(s.Checkers) == 1:
+		l.Add(condition.Advice, topic, "set external_checks.enabled on a second agent",
+			"only %s runs the external checks, so a fault of its network would fail them all (checks: %d)", s.Checkers[0].Node, s.Checks)
+	default:
+		l.Add(condition.OK, topic, "", "%d checkers share the external checks (checks: %d)", len(s.Checkers), s.Checks)
+	}
+	for _, c := range s.Checkers {
+		if c.Overruled {
+			l.Add(condition.Advice, topic, "check the network between that agent and the targets",
+				"checks fail or hang at %s, and pass at other checkers", c.Node)
+		}
+	}
+	for _, problem := range s.Problems {
+		l.Add(condition.Advice, topic, "correct the check, or the allowed networks and tokens of the checkers", "%s is not run: %s",
+			extcheck.Key{Node: problem.Node, CheckID: problem.CheckID}, problem.Error)
+	}
+	if more := s.NotRun - len(s.Problems); more > 0 {
+		l.Add(condition.Advice, topic, "the leader's log has a line for each", "further external checks are not run: %d", more)
+	}
+	return l
+}

@@ -3,6 +3,8 @@ package rpc
 import (
 	"fmt"
 	"strings"
+
+	"consul.internal/model/condition"
 )
 
 // ZoneUnanswered lists the agents that do not answer a DNS zone. It needs no leader, and waits OverviewWait for other servers.
@@ -86,4 +88,24 @@ func (c ZoneCause) Remedy() string {
 	case LacksZone:
 	}
 	return fmt.Sprintf(`add dns_zone %q { policy = "read" } to that token`, c.Zone)
+}
+
+// Conditions names the agents that do not answer a DNS zone.
+func (r UnansweredReply) Conditions() (l condition.List) {
+	const maxNamed = 10
+	for _, u := range r.Zones[:min(len(r.Zones), maxNamed)] {
+		cure := u.Remedy()
+		if u.Lacks == LacksZone {
+			cure = "unless that is intended, " + cure
+		}
+		l.Add(condition.Advice, "zones", cure, "%s", u.Problem())
+	}
+	if more := len(r.Zones) - maxNamed; more > 0 {
+		l.Add(condition.Advice, "zones", "correct those above, and run this command again", "there are %d more such findings", more)
+	}
+	if len(r.NotAsked) > 0 {
+		l.Add(condition.Advice, "zones", "run this command again later, or in that datacenter",
+			"could not check whether all agents answer the DNS zones: %s", strings.Join(r.NotAsked, "; "))
+	}
+	return l
 }

@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/reconcile"
+	"consul.internal/model/condition"
 )
 
 // Source is an element of the reply to GET /v1/agent/sources.
@@ -63,4 +64,24 @@ func (s *Set) PublishMetrics(r *metrics.Registry) {
 			}
 		}
 	})
+}
+
+// Conditions says whether the source can be read, and names the objects that it cannot use.
+func (s Source) Conditions() (l condition.List) {
+	switch {
+	case s.Error != "":
+		l.Add(condition.Degraded, "sources", "remove the cause; the agent retries by itself",
+			"%s cannot be read, so its entries stay as they are: %s", s.Name, s.Error)
+	case s.Compared.IsZero():
+		l.Add(condition.Advice, "sources", "run consul doctor again in a few seconds", "%s has not been read yet", s.Name)
+	default:
+		l.Add(condition.OK, "sources", "", "%s is current (entries: %d)", s.Name, s.Entries)
+	}
+	for _, problem := range s.Problems {
+		l.Add(condition.Advice, "sources", "correct this object; the others are not affected", "%s: %s: %s", s.Name, problem.Object, problem.Error)
+	}
+	if more := s.Troubled - len(s.Problems); more > 0 {
+		l.Add(condition.Advice, "sources", "the agent's log has a line for each", "%s has further objects with a problem: %d", s.Name, more)
+	}
+	return l
 }

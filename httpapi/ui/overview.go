@@ -60,6 +60,7 @@ func overview(c *call, pg *page) error {
 			now.drains, now.knowsDrains = out.Drains, true
 		}
 	}
+	now.faults = componentFaults(c.with(ctx))
 	d.Drains = now.drains[:min(len(now.drains), c.limit(drainsOnOverview))]
 	d.MoreDrains = len(now.drains) - len(d.Drains)
 	findings := now.findings()

@@ -28,6 +28,17 @@ const (
 	unknown  = "none"
 )
 
+// classOf returns the state that shows a severity.
+func classOf(s condition.Severity) string {
+	switch s {
+	case condition.OK:
+		return healthy
+	case condition.Down:
+		return broken
+	}
+	return degraded
+}
+
 // rankOf orders states, the worst first.
 func rankOf(state string) int {
 	if i := slices.Index([]string{broken, degraded, planned}, state); i >= 0 {
@@ -180,12 +191,10 @@ func badgeOf(r rpc.RemoteState) badge {
 		return badge{}
 	case r.State == condition.StateOK:
 		return badge{healthy, "up"}
-	case r.State != condition.StateLost:
-		return badge{degraded, string(r.State)}
-	case r.Connected:
-		return badge{broken, "lost"}
+	case r.State == condition.StateLost && !r.Connected:
+		return badge{broken, noAnswer}
 	}
-	return badge{broken, noAnswer}
+	return badge{classOf(r.State.Severity()), string(r.State)}
 }
 
 // worst returns up to n of the sites. It prefers the hub and those in trouble, and keeps their order.

@@ -20,6 +20,7 @@ type situation struct {
 	dead        []string // the voters that are down
 	drains      []*catalog.Drain
 	knowsDrains bool
+	faults      []finding // of other components
 }
 
 // finding is something that the reader should know, in plain words.
@@ -125,6 +126,8 @@ func (s *situation) findings() (all []finding) {
 		}
 		all = append(all, f)
 	}
+	all = append(all, s.faults...)
+	slices.SortStableFunc(all, func(a, b finding) int { return rankOf(a.State) - rankOf(b.State) })
 	switch {
 	case len(all) > 0:
 		return all

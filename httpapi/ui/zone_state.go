@@ -27,12 +27,7 @@ func (c *call) zoneRow(z dnszone.Info, upstreams []recurse.Status) zoneRow {
 	switch z.Settings.Type() {
 	case dnszone.Secondary:
 		state := z.Copy.State(time.Now())
-		row.Servers, row.State, row.Class = z.Settings.Source.Primaries, string(state), "warning"
-		if state == dnszone.CopyOK {
-			row.Class = "passing"
-		} else if state == dnszone.CopyEmpty || state == dnszone.CopyExpired {
-			row.Class = "critical"
-		}
+		row.Servers, row.State, row.Class = z.Settings.Source.Primaries, string(state), classOf(state.Severity())
 	case dnszone.Forwarded:
 		row.Servers, row.ByDatacenter = z.Settings.Forward.In(c.dc), serversByDatacenter(z.Settings.Forward)
 		all := serving(upstreams, row.Name)

@@ -1,6 +1,10 @@
 package catalog
 
-import "time"
+import (
+	"time"
+
+	"consul.internal/model/condition"
+)
 
 // MaxDrain is the longest time for which a drain lasts.
 const MaxDrain = 72 * time.Hour
@@ -36,4 +40,11 @@ func (d *Drain) Covers(i *Instance) bool {
 // Includes reports whether d covers every instance that o covers, of a service that both affect.
 func (d *Drain) Includes(o *Drain) bool {
 	return d.Covers(&Instance{Node: &Node{Meta: o.NodeMeta}, Service: &Service{Locality: &Locality{Zone: o.Zone}}})
+}
+
+// Conditions names the drain, because it explains instances that are missing in DNS.
+func (d *Drain) Conditions() (l condition.List) {
+	l.Add(condition.Advice, "drains", "if the work is done, run: consul drain cancel "+d.ID,
+		"a drain takes %s out of the answers until %s", d.Selection(), d.Until.UTC().Format(time.RFC3339))
+	return l
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/condition"
 )
 
 // CopyStatus says how the copying of a secondary zone goes. The leader of the primary datacenter writes it.
@@ -108,4 +109,44 @@ func (z *Zone) ForAgents() *Zone {
 		return z
 	}
 	return z.with(z.Head, []*Set{{Name: "*." + z.Name, Type: CNAME, Data: []Data{target}}})
+}
+
+// Severity says how bad the state is for the zone's answers.
+func (s CopyState) Severity() condition.Severity {
+	switch s {
+	case CopyOK:
+		return condition.OK
+	case CopyEmpty, CopyExpired:
+		return condition.Down
+	}
+	return condition.Degraded
+}
+
+// Conditions says how the copying of a secondary zone goes. Other zones have no conditions.
+func (z Description) Conditions(now time.Time) (l condition.List) {
+	if z.Type() != Secondary {
+		return nil
+	}
+	remedy := `check the primary; "consul dns zone status ` + z.Name + `" shows the details`
+	cause := z.Copy.Error
+	if cause == "" {
+		cause = "the leader of the primary datacenter has not reported a check"
+	}
+	switch state := z.Copy.State(now); state {
+	case CopyEmpty:
+		l.Add(state.Severity(), "zones", remedy, "secondary zone %s has never been copied, so its names are SERVFAIL: %s", z.Name, cause)
+	case CopyExpired:
+		l.Add(state.Severity(), "zones", remedy, "secondary zone %s expired at %s, so its answers are stale: %s", z.Name, z.Copy.Expires, cause)
+	case CopyHeld:
+		l.Add(state.Severity(), "zones", remedy, "a transfer of secondary zone %s is held: %s", z.Name, cause)
+	case CopyFailing:
+		l.Add(state.Severity(), "zones", remedy, "secondary zone %s is not being copied, and expires at %s: %s", z.Name, z.Copy.Expires, cause)
+	case CopyOK:
+		l.Add(condition.OK, "zones", "", "secondary zone %s has the serial %d of its primary", z.Name, z.Serial)
+	}
+	if z.Copy.LeftOut > 0 {
+		l.Add(condition.Advice, "zones", `correct them at the primary; "consul dns zone status `+z.Name+`" names them`,
+			"secondary zone %s lacks records that a zone cannot have here: %d", z.Name, z.Copy.LeftOut)
+	}
+	return l
 }

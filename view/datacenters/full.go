@@ -1,7 +1,10 @@
 package datacenters
 
 import (
+	"strings"
+
 	"consul.internal/internal/metrics"
+	"consul.internal/model/condition"
 	"consul.internal/view"
 )
 
@@ -39,4 +42,56 @@ func (w *Views) PublishMetrics(r *metrics.Registry) {
 		}
 		r.Gauge(metrics.DNSFullCopyBytes).Set(float64(bytes))
 	})
+}
+
+// FullCopies is the body of GET /v1/agent/full-copies.
+type FullCopies []FullCopy
+
+// Conditions says whether the agent would answer all names during an outage, or only those that it was asked for.
+func (copies FullCopies) Conditions() (l condition.List) {
+	byState := map[view.FullState][]string{}
+	names, bytes := 0, 0
+	for _, c := range copies {
+		if c.Complete {
+			c.State, names, bytes = view.FullCurrent, names+c.Names, bytes+c.Bytes
+		}
+		byState[c.State] = append(byState[c.State], c.Datacenter)
+	}
+	for _, state := range view.FullStates() {
+		if len(byState[state]) == 0 {
+			continue
+		}
+		const asked = "during an outage this agent answers only the names of %s that it was asked for or prefetches: %s"
+		dcs := strings.Join(byState[state], ", ")
+		switch why, remedy := withoutCopy(state); {
+		case state == view.FullCurrent:
+			l.Add(condition.OK, "names", "", "this agent keeps all names of %s that its DNS token may read (%d names, %.1f MiB)", dcs, names, float64(bytes)/(1<<20))
+		case remedy == "":
+			l.Add(condition.OK, "names", "", asked, dcs, why)
+		default:
+			l.Add(condition.Advice, "names", remedy, asked, dcs, why)
+		}
+	}
+	return l
+}
+
+// withoutCopy returns why there is no complete copy, and the remedy if the operator can do something.
+func withoutCopy(state view.FullState) (why, remedy string) {
+	switch state {
+	case view.FullOff:
+		return "full_copy.memory_mb is 0", ""
+	case view.FullNames:
+		return "the datacenter has too many names", "raise full_copy.client_names on the servers, if every client agent can hold them"
+	case view.FullPushes:
+		return "the datacenter changes too often for its number of agents", "raise full_copy.client_pushes on the servers, or add servers"
+	case view.FullMemory:
+		return "all names do not fit into full_copy.memory_mb", "raise full_copy.memory_mb, or list the important services in federation.prefetch"
+	case view.FullToken:
+		return "the servers refuse its DNS token", "set a valid acl.tokens.dns"
+	case view.FullOldServer:
+		return "its server is of release 0.2.0 or older", "upgrade the servers"
+	case view.FullNoRelay:
+		return "the server that relays them has no copy", "run consul doctor on that server; consul federation status names it"
+	}
+	return "it has not loaded all names yet", ""
 }

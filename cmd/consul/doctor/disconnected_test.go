@@ -22,7 +22,7 @@ func TestDisconnectedAgents(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := &checker{client: client, hasLeader: true}
-		p.disconnectedAgents(t.Context())
+		p.components(t.Context())
 		if len(p.found) != min(len(want), 1) || want != "" && (p.found[0].Level != Fault || !strings.HasSuffix(p.found[0].Text, want)) {
 			t.Errorf("got %v, want %q", p.found, want)
 		}

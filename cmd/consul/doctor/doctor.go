@@ -154,8 +154,7 @@ func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.I
 		p.certificates, p.localResolver, p.upstreams,
 		p.federation, p.remoteNames,
 		p.remoteClocks, p.roundTrips, p.datacenters, p.followed, p.replication, p.protections, p.tokens, p.identity, p.builtinProxy,
-		p.drains, p.fullCopies, p.sources, p.disconnectedAgents,
-		p.kubernetes, p.externalChecks, p.waitingEntries, p.longChains, p.trials, p.zones, p.unansweredZones,
+		p.components, p.kubernetes, p.waitingEntries, p.longChains, p.trials, p.zones, p.unansweredZones,
 	} {
 		look(ctx)
 	}

@@ -16,7 +16,7 @@ func TestDrains(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := &checker{client: client, hasLeader: true}
-	p.drains(t.Context())
+	p.components(t.Context())
 	if len(p.found) != 1 || !strings.Contains(p.found[0].Text, "zone b out of the answers until 2001") ||
 		!strings.HasSuffix(p.found[0].Remedy, "consul drain cancel ab") {
 		t.Errorf("%v", p.found)

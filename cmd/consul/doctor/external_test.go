@@ -26,7 +26,7 @@ func TestExternalChecks(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := &checker{client: client, hasLeader: true}
-		p.externalChecks(t.Context())
+		p.components(t.Context())
 		if len(p.found) != len(want) {
 			t.Fatalf("%s: %v", status, p.found)
 		}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/hashicorp/consul/api"
 
@@ -27,28 +25,7 @@ func (p *checker) federation(ctx context.Context) {
 		return
 	}
 	p.overview = o
-	before := len(p.found)
-	for _, dc := range o.Datacenters {
-		switch {
-		case dc.State == condition.StateRecovering:
-			p.advise("wan", "wait ten seconds; if it is lost again, check the path to it",
-				"%s is back, and failover still passes over it", dc.Datacenter)
-		case dc.State == condition.StateStale, dc.State == condition.StateLost:
-			age := "have never been current"
-			if dc.NamesAge != nil {
-				age = "are " + dc.NamesAge.Round(time.Second).String() + " old"
-			}
-			p.fault("wan", "check its servers, its leader and the path to it; consul federation status shows all datacenters",
-				"%s is %s: its names %s at server %s", dc.Datacenter, dc.State, age, o.Server)
-		}
-	}
-	for _, problem := range o.Problems {
-		p.fault("wan", "do as the line says, and check again with: consul federation status", "%s",
-			strings.ReplaceAll(problem.String(), "\n", `\n`))
-	}
-	if remote := len(o.Datacenters) - 1; remote > 0 && len(p.found) == before {
-		p.ok("wan", "the names of all remote datacenters (%d) are current at server %s", remote, o.Server)
-	}
+	p.show(o.Conditions())
 }
 
 // overviewOf returns the federation as a server of dc sees it. An empty dc is the agent's own.

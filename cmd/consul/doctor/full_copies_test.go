@@ -20,7 +20,7 @@ func TestFullCopies(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := &checker{client: client, self: map[string]map[string]any{}}
-	p.fullCopies(t.Context())
+	p.components(t.Context())
 	want := []struct{ text, remedy string }{
 		{"all names of dc2, dc4 that its DNS token may read (15 names, 1.0 MiB)", ""},
 		{"only the names of dc5 that it was asked for or prefetches: it has not loaded", ""},

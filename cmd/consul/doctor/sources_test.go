@@ -20,7 +20,7 @@ func TestSources(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := &checker{client: client, self: map[string]map[string]any{}}
-	p.sources(t.Context())
+	p.components(t.Context())
 	want := []Finding{
 		{Level: OK, Text: "a is current (entries: 3)"},
 		{Level: Advice, Text: "a: container web: no port"},

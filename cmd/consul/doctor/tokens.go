@@ -30,19 +30,5 @@ func (p *checker) tokens(ctx context.Context) {
 		p.fault("acl", "run: consul reload; see docs/acl.md",
 			"default_policy is %s in the configuration, but not in the running agent", p.ACL.DefaultPolicy)
 	}
-	before := len(p.found)
-	for _, use := range review.Duties {
-		cure := use.Remedy(review.Node) + `; see "Tokens of the agent" in docs/acl.md`
-		switch {
-		case use.Refused:
-			p.fault("tokens", cure, "%s", use.Problem())
-		case len(use.Lacks) > 0 && review.DefaultAllow:
-			p.advise("tokens", cure, "not ready for default_policy deny: %s", use.Problem())
-		case len(use.Lacks) > 0:
-			p.advise("tokens", "unless that is intended, "+cure, "%s", use.Problem())
-		}
-	}
-	if len(p.found) == before {
-		p.ok("tokens", "the agent's tokens can do their work")
-	}
+	p.show(review.Conditions())
 }

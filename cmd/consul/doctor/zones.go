@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 
@@ -23,9 +24,7 @@ func (p *checker) zones(ctx context.Context) {
 		return // the release has no DNS zones
 	}
 	for _, z := range all {
-		if z.Type() == dnszone.Secondary {
-			p.secondaryZone(z)
-		}
+		p.show(z.Conditions(time.Now()))
 		if z.Type() != dnszone.Writable {
 			continue
 		}

@@ -51,7 +51,7 @@ Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).Wi
 func showOverview(c *command.Command, o *condition.Overview) (code int) {
 	rows := [][]string{{"Datacenter", "State", "Role", "Path", "Round trip", "Age of names", "Replication lag"}}
 	for _, dc := range o.Datacenters {
-		if dc.State != condition.StateOK {
+		if dc.State.Severity() > condition.OK {
 			code = 2
 		}
 		path := string(dc.Path)

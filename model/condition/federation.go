@@ -1,5 +1,3 @@
-// Package condition declares the states and problems of a federation. A server decides them, and "consul doctor",
-// "consul federation status", the web UI and the metrics show them. The types travel as CBOR and JSON, so never rename a field.
 package condition
 
 import (
@@ -8,6 +6,7 @@ import (
 )
 
 // Overview describes all datacenters as one server sees them. It is the body of GET /v1/operator/federation/status.
+// It travels as CBOR and JSON, so never rename a field of the types in this file.
 type Overview struct {
 	Server      string // node name of the answering server
 	Datacenter  string // its datacenter
@@ -47,6 +46,19 @@ const (
 // Current reports whether the datacenter's names are current.
 func (s State) Current() bool {
 	return s == StateOK || s == StateRecovering
+}
+
+// Severity says how bad the state is.
+func (s State) Severity() Severity {
+	switch s {
+	case StateOK:
+		return OK
+	case StateRecovering:
+		return Advice
+	case StateLost, StateNoLeader:
+		return Down
+	}
+	return Degraded
 }
 
 // Path says how a server gets the names of a datacenter.
@@ -112,4 +124,30 @@ func (p ReportedProblem) String() string {
 		text += " (found by " + strings.Join(p.Servers, ", ") + ")"
 	}
 	return text
+}
+
+// Conditions names the remote datacenters whose names are not current, and the problems that the servers have found.
+func (o *Overview) Conditions() (l List) {
+	for _, dc := range o.Datacenters {
+		switch dc.State {
+		case StateRecovering:
+			l.Add(dc.State.Severity(), "wan", "wait ten seconds; if it is lost again, check the path to it",
+				"%s is back, and failover still passes over it", dc.Datacenter)
+		case StateStale, StateLost:
+			age := "have never been current"
+			if dc.NamesAge != nil {
+				age = "are " + dc.NamesAge.Round(time.Second).String() + " old"
+			}
+			l.Add(dc.State.Severity(), "wan", "check its servers, its leader and the path to it; consul federation status shows all datacenters",
+				"%s is %s: its names %s at server %s", dc.Datacenter, dc.State, age, o.Server)
+		}
+	}
+	for _, problem := range o.Problems {
+		l.Add(Degraded, "wan", "do as the line says, and check again with: consul federation status", "%s",
+			strings.ReplaceAll(problem.String(), "\n", `\n`))
+	}
+	if remote := len(o.Datacenters) - 1; remote > 0 && len(l) == 0 {
+		l.Add(OK, "wan", "", "the names of all remote datacenters (%d) are current at server %s", remote, o.Server)
+	}
+	return l
 }
