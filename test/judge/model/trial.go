@@ -147,6 +147,13 @@ func (t *trial) remember(right bool) {
 			t.memory.askedSettled[x.Target] = t.Asked
 		}
 	}
+	// An agent keeps only the last result of a prepared query (docs/queries.md). When the query returns to an earlier failover target,
+	// the stale instances are those of whichever server answers.
+	for i, x := range t.targets {
+		if t.Name.Query && i > 0 && t.source != nil && x != t.source {
+			delete(t.memory.history, x.Target)
+		}
+	}
 	if right && t.source != nil && !t.mayBeOld(t.source) {
 		t.memory.shown[t.source.Target] = t.Asked
 		if t.Name.Query {
