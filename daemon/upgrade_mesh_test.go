@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -118,10 +117,7 @@ func (m *upgradeMesh) start(a *meshAgent, newer bool) {
 
 func (m *upgradeMesh) put(at *harness.Agent, path, body string) {
 	m.u.t.Helper()
-	harness.Eventually(m.u.t, "a write to "+path, func(ctx context.Context) error {
-		_, err := at.Call(ctx, http.MethodPut, path, body)
-		return err
-	})
+	insistPut(m.u.t, at, path, body)
 }
 
 func (m *upgradeMesh) setIntention(to, action string) {

@@ -24,10 +24,41 @@ import (
 )
 
 var (
-	upgradeFrom  = flag.String("upgrade.from", "", "binary of the former release that TestRollingUpgrade starts with")
+	upgradeFrom  = flag.String("upgrade.from", "", "binary of the former release that the rolling upgrades start with")
 	upgradeSeed  = flag.Uint64("upgrade.seed", 0, "first seed of TestRollingUpgrade; 0 draws one")
 	upgradeSeeds = flag.Uint64("upgrade.seeds", 2, "number of seeds of TestRollingUpgrade")
 )
+
+// formerBinary returns the absolute path of the former release. It skips the test if there is none.
+func formerBinary(t *testing.T) string {
+	t.Helper()
+	if *upgradeFrom == "" {
+		t.Skip("make test-upgrade builds the former release and runs this")
+	}
+	old, err := filepath.Abs(*upgradeFrom)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return old
+}
+
+// interrupt ends the server with SIGINT and waits for it.
+func (p *proc) interrupt(t *testing.T) {
+	t.Helper()
+	if err := p.Cmd.Process.Signal(os.Interrupt); err != nil {
+		t.Fatal(err)
+	}
+	_ = p.Cmd.Wait() // an interrupted server ends with status 1
+}
+
+// insistPut repeats a PUT request until it succeeds.
+func insistPut(t *testing.T, at *harness.Agent, path, body string) {
+	t.Helper()
+	harness.Eventually(t, "a write to "+path, func(ctx context.Context) error {
+		_, err := at.Call(ctx, http.MethodPut, path, body)
+		return err
+	})
+}
 
 // upgradeCluster is a cluster whose servers are upgraded one by one.
 type upgradeCluster struct {
@@ -120,9 +151,7 @@ func (u *upgradeCluster) same(when string) {
 // Meanwhile it writes objects with every field that this version added, and a client agent of each release and the second
 // datacenter carry mesh traffic.
 func TestRollingUpgrade(t *testing.T) {
-	if *upgradeFrom == "" {
-		t.Skip("make test-upgrade builds the former release and runs this")
-	}
+	old := formerBinary(t)
 	first := cmp.Or(*upgradeSeed, 1+rand.Uint64N(1e6))
 	for seed := first; seed < first+*upgradeSeeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -132,7 +161,7 @@ func TestRollingUpgrade(t *testing.T) {
 					t.Logf("failed %s; to repeat the plan: make test-upgrade SEED=%d\n%v", when, seed, plan)
 				}
 			})
-			u := startFormer(t)
+			u := startFormer(t, old)
 			for i, step := range plan {
 				when = fmt.Sprint("in step ", i+1)
 				t.Logf("step %d: %v", i+1, step)
@@ -149,11 +178,7 @@ func TestRollingUpgrade(t *testing.T) {
 }
 
 // startFormer starts a cluster of the former release, with its mesh traffic and its writers.
-func startFormer(t *testing.T) *upgradeCluster {
-	old, err := filepath.Abs(*upgradeFrom)
-	if err != nil {
-		t.Fatal(err)
-	}
+func startFormer(t *testing.T, old string) *upgradeCluster {
 	u := &upgradeCluster{
 		t: t, bins: map[bool]string{false: old, true: harness.Binary(t)}, former: 1, outside: harness.Loopback(t),
 		dirs: []string{t.TempDir(), t.TempDir(), t.TempDir()}, servers: make([]*proc, 3),
@@ -193,10 +218,7 @@ func (u *upgradeCluster) do(step upgradeStep) {
 	if step.kill {
 		s.Kill(u.t)
 	} else {
-		if err := s.Cmd.Process.Signal(os.Interrupt); err != nil {
-			u.t.Fatal(err)
-		}
-		_ = s.Cmd.Wait() // an interrupted server ends with status 1
+		s.interrupt(u.t)
 	}
 	switch step.action {
 	case upgradeServer, downgradeServer:
