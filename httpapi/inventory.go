@@ -1,13 +1,11 @@
 package httpapi
 
 import (
-	"errors"
 	"maps"
 	"net/http"
 	"slices"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
@@ -148,42 +146,13 @@ func (a inventoryHandlers) overview(_ http.ResponseWriter, r *http.Request) (any
 	}
 	opts.MinIndex = 0
 	out, err := rpc.Call(r.Context(), a.Caller, rpc.CatalogOverview, &rpc.OverviewRequest{ReadOptions: opts})
-	if errors.Is(err, fault.NotFound) { // older servers do not implement this RPC
-		return a.overviewFromInventory(r, opts)
-	}
 	if err != nil {
 		return nil, edge.Remote(err)
 	}
 	return out.Overview, nil
 }
 
-// overviewFromInventory calculates the overview from the complete catalog.
-func (a inventoryHandlers) overviewFromInventory(r *http.Request, opts rpc.ReadOptions) (any, error) {
-	got, err := rpc.Call(r.Context(), a.Caller, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: opts})
-	if err != nil {
-		return nil, edge.Remote(err)
-	}
-	nodes, services, checks := new(catalog.Tally), map[string]*catalog.Tally{}, map[string]*catalog.Tally{}
-	add := func(to map[string]*catalog.Tally, name string, s catalog.Status) {
-		if to[name] == nil {
-			to[name] = &catalog.Tally{Name: name}
-		}
-		to[name].Add(s)
-	}
-	for _, i := range got.Nodes {
-		for _, c := range i.Checks {
-			add(checks, c.Name, c.Status)
-		}
-		nodes.Add(catalog.Worst(checksFor(i, "")))
-		for _, svc := range i.Services {
-			add(services, svc.Name, catalog.Worst(checksFor(i, svc.ID)))
-		}
-	}
-	return catalog.Overview{Nodes: []*catalog.Tally{nodes}, Services: catalog.Tallies(services), Checks: catalog.Tallies(checks)}, nil
-}
-
-// checksFor returns the node-level checks plus the checks of the given service. If serviceID is
-// empty, it returns only the node-level checks.
+// checksFor returns the node-level checks plus the checks of the given service.
 func checksFor(i *catalog.Inventory, serviceID string) []*catalog.Check {
 	var out []*catalog.Check
 	for _, c := range i.Checks {

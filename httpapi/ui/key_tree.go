@@ -2,13 +2,11 @@ package ui
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
 
 	"consul.internal/acl"
-	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 )
 
@@ -24,7 +22,7 @@ type keyRow struct {
 	Folder, Open bool
 	Depth        int
 	Toggle       string          // query string that expands or collapses the folder
-	Value        *rpc.KeyPreview // nil for folders, or if the server is too old to send previews
+	Value        *rpc.KeyPreview // nil for folders, or if the previews could not be read
 	Below        string          // the number of keys in a folder, in words; "" if it is not known
 }
 
@@ -120,7 +118,7 @@ func (d *keysData) addFolder(c *call, pg *page, folder string) error {
 	for _, folders := range []bool{true, false} {
 		for _, name := range names {
 			row := keyRow{Name: strings.TrimPrefix(name, folder), Key: name, Folder: strings.HasSuffix(name, "/"), Depth: depth}
-			if row.Folder != folders || row.Name == "" || !matches(d.Search, row.Name) {
+			if row.Folder != folders || row.Name == "" {
 				continue
 			}
 			row.Open = row.Folder && slices.Contains(open, name)
@@ -138,9 +136,7 @@ func (d *keysData) addFolder(c *call, pg *page, folder string) error {
 func (d *keysData) addMatches(c *call, pg *page, folder string) error {
 	out, err := readLive(c, pg, rpc.KeyFind,
 		&rpc.KeyFindRequest{ReadOptions: c.options(), Prefix: folder, Search: strings.TrimSpace(d.Search)})
-	if errors.Is(err, fault.NotFound) {
-		return d.addFolder(c, pg, folder) // older servers do not implement KeyFind
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	d.Omitted = out.Matches - len(out.Keys)
