@@ -32,9 +32,9 @@ func withTelemetry(t *testing.T, cfg metrics.Config) (*Server, *logx.Logger) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = log.Close() })
-	s, err := New(DefaultConfig(), Deps{
+	s, err := New(DefaultConfig(), withStubs(Deps{
 		Caller: &fakeCaller{}, Process: fakeProcess{}, Log: zaptest.NewLogger(t), Metrics: metrics.New(cfg), Monitor: log.Listen,
-	})
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -204,7 +204,7 @@ func TestHost(t *testing.T) {
 
 func TestRequestsAreLoggedWithoutTokens(t *testing.T) {
 	core, seen := observer.New(zapcore.DebugLevel)
-	s, err := New(DefaultConfig(), Deps{Caller: &fakeCaller{}, Process: fakeProcess{}, Log: zap.New(core)})
+	s, err := New(DefaultConfig(), withStubs(Deps{Caller: &fakeCaller{}, Process: fakeProcess{}, Log: zap.New(core)}))
 	if err != nil {
 		t.Fatal(err)
 	}

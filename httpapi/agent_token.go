@@ -22,7 +22,7 @@ var olderTokens = map[string]tokens.Kind{
 
 // token serves /v1/agent/token/, which sets one of the agent's own tokens.
 func (s agentAPI) token(_ http.ResponseWriter, r *http.Request) (any, error) {
-	if !s.config().ACLs || s.deps.Tokens == nil {
+	if !s.config().ACLs {
 		return nil, edge.Failed(http.StatusUnauthorized, aclOff)
 	}
 	if err := s.Need(r, acl.Agent, s.config().NodeName, acl.Write); err != nil {

@@ -24,11 +24,7 @@ func (s agentAPI) flushDNS(_ http.ResponseWriter, r *http.Request) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	var out struct{ Removed int }
-	if s.deps.FlushDNS != nil {
-		out.Removed = s.deps.FlushDNS(name)
-	}
-	return out, nil
+	return struct{ Removed int }{s.deps.FlushDNS(name)}, nil
 }
 
 // flushedDatacenter is an element of the response to PUT /v1/operator/dns/flush.

@@ -36,7 +36,7 @@ func (s healthAPI) instances(w http.ResponseWriter, r *http.Request, set func(*r
 	switch {
 	case err != nil:
 		return nil, err
-	case steered && (in.Ingress || s.deps.Steered == nil):
+	case steered && in.Ingress:
 		return nil, edge.BadRequest("?steered is not available for this endpoint")
 	case steered:
 		return s.deps.Steered.Serve(w, r, s.Base, in)

@@ -51,7 +51,7 @@ func newTestServer(t *testing.T, caller rpc.Caller, change func(*Config)) *Serve
 	if change != nil {
 		change(&cfg)
 	}
-	s, err := New(cfg, Deps{Caller: caller, Process: fakeProcess{}, Pool: &fakePool{}, Log: zaptest.NewLogger(t)})
+	s, err := New(cfg, withStubs(Deps{Caller: caller, Process: fakeProcess{}, Pool: &fakePool{}, Log: zaptest.NewLogger(t)}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,14 +16,9 @@ func (s *Server) pages() []edge.Route {
 		return nil
 	}
 	deps := ui.Deps{
-		Base: s.Base, Events: s.deps.Events, DNS: s.deps.DNS, Counts: s.deps.DNS, Upstreams: s.deps.DNS, Proxy: s.deps.Proxy, Log: s.log,
+		Base: s.Base, Events: s.deps.Events, Local: s.deps.Local, Shares: s.deps.Steered, Log: s.log,
+		DNS: s.deps.DNS, Counts: s.deps.DNS, Upstreams: s.deps.DNS, Proxy: s.deps.Proxy,
 		Blocked: func(path string) bool { return s.config().blocks(path) },
-	}
-	if s.deps.Local != nil {
-		deps.Local = s.deps.Local
-	}
-	if s.deps.Steered != nil {
-		deps.Shares = s.deps.Steered
 	}
 	routes, err := ui.Routes(cfg.Pages, deps)
 	if err != nil {

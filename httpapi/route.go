@@ -55,10 +55,7 @@ func (s *Server) Handler() http.Handler {
 		}
 	})
 	return s.deps.Audit.Handler(s.front(verbatim(items, mux)), func(r *http.Request) string {
-		if s.deps.Tokens != nil {
-			return cmp.Or(s.tokenOf(r), s.deps.Tokens.Default())
-		}
-		return s.tokenOf(r)
+		return cmp.Or(s.tokenOf(r), s.deps.Tokens.Default())
 	})
 }
 
@@ -206,9 +203,7 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 			r, done = s.cancelOnClose(r)
 			defer done()
 		}
-		if s.deps.Tokens != nil {
-			r = edge.WithToken(r, s.deps.Tokens.Default())
-		}
+		r = edge.WithToken(r, s.deps.Tokens.Default())
 		r = s.withOrigin(r)
 		v, err := rt.Handle(w, r)
 		for _, text := range warning.From(h) {

@@ -45,37 +45,37 @@ type Deps struct {
 	Process Process
 	Pool    Pool
 	Log     *zap.Logger
-	Metrics *metrics.Registry // optional
-	Monitor Monitor           // optional; nil disables /v1/agent/monitor
-	// Audit logs every request. Optional.
+	Metrics *metrics.Registry
+	Monitor Monitor // nil if the host process does not offer its log
+	// Audit logs every request. It is nil unless audit.enabled is set.
 	Audit *audit.Log
 	// TLS must be set if Config.SecureAddrs is not empty.
 	TLS *tls.Config
-	// Guard resolves tokens; nil disables access control.
+	// Guard resolves tokens. It is nil unless acl.enabled is set.
 	Guard edge.Guard
-	// Tokens are the agent's own tokens. Optional.
+	// Tokens are the agent's own tokens.
 	Tokens *tokens.Store
-	// ReviewTokens checks the permissions of the agent's own tokens. Optional.
+	// ReviewTokens checks the permissions of the agent's own tokens. It is nil unless acl.enabled is set.
 	ReviewTokens func(context.Context) (*acl.Review, error)
-	// Snapshots saves and restores the servers' state; nil disables /v1/snapshot.
+	// Snapshots saves and restores the servers' state.
 	Snapshots Snapshots
 	// Backups is nil on a client agent.
 	Backups Backups
-	// Events are the user events that this agent has received. Optional.
+	// Events are the user events that this agent has received.
 	Events keys.Events
-	// DNS backs the DNS-over-HTTPS and explain endpoints; nil disables both.
+	// DNS backs the DNS-over-HTTPS and explain endpoints. It is nil if ports.dns turns DNS off.
 	DNS dns.Server
-	// FlushDNS removes a name and all below it from the cache of outside names. Optional.
+	// FlushDNS removes a name and all below it from the cache of outside names.
 	FlushDNS func(name string) (removed int)
-	// OwnDNS lets a write to a DNS zone wait until this agent answers with it. Optional.
+	// OwnDNS lets a write to a DNS zone wait until this agent answers with it.
 	OwnDNS records.Own
-	// Steered answers health requests with ?steered. Optional.
+	// Steered answers health requests with ?steered.
 	Steered *steered.Handler
-	// FullCopies describes the agent's copies of all names. Optional.
+	// FullCopies describes the agent's copies of all names.
 	FullCopies func() []datacenters.FullCopy
-	// Sources are the sources that the agent runs. Optional.
+	// Sources are the sources that the agent runs.
 	Sources *sources.Set
-	// Proxy is the built-in proxy. Optional.
+	// Proxy is the built-in proxy. It is nil unless connect.builtin_proxy or connect.proxy_socket is set.
 	Proxy proxy.Reporter
 	// Place is where this agent runs. The traffic policies of prepared queries prefer instances near it.
 	Place steer.Client

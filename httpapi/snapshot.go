@@ -42,9 +42,6 @@ func streamsBody(r *http.Request) bool {
 type snapshotAPI struct{ *Server }
 
 func (s snapshotAPI) serve(w http.ResponseWriter, r *http.Request) (any, error) {
-	if s.deps.Snapshots == nil {
-		return nil, edge.Failed(http.StatusNotImplemented, "This agent cannot take snapshots")
-	}
 	if r.Method == http.MethodPut {
 		return s.restore(w, r)
 	}

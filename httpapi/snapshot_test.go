@@ -79,9 +79,6 @@ func TestSave(t *testing.T) {
 		"GET", "/v1/snapshot", ""); r.StatusCode != 500 || text(t, r) != "No cluster leader" {
 		t.Errorf("without a leader: %d", r.StatusCode)
 	}
-	if r := do(newTestServer(t, &fakeCaller{}, nil), "GET", "/v1/snapshot", ""); r.StatusCode != 501 {
-		t.Errorf("not to be had: %d", r.StatusCode)
-	}
 }
 
 // TestSaveCutOff checks that the client notices an incomplete snapshot.

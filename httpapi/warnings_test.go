@@ -25,7 +25,7 @@ func (warningServers) Call(_ context.Context, _ string, _, out any) error {
 
 func TestWarningsAndInvalidGateways(t *testing.T) {
 	core, logs := observer.New(zap.WarnLevel)
-	s, err := New(DefaultConfig(), Deps{Caller: warningServers{}, Process: fakeProcess{}, Log: zap.New(core)})
+	s, err := New(DefaultConfig(), withStubs(Deps{Caller: warningServers{}, Process: fakeProcess{}, Log: zap.New(core)}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap/zaptest"
 
+	"consul.internal/agent/tokens"
 	"consul.internal/httpapi"
 	"consul.internal/server"
 	"consul.internal/server/backend"
@@ -154,7 +155,7 @@ func edgeOver(t *testing.T, secret string, on bool) http.Handler {
 	web := httpapi.DefaultConfig()
 	web.Datacenter, web.NodeName = "dc1", "node-a"
 	web.ACLs, web.ACLDefaultPolicy, web.ACLDownPolicy = on, "deny", "extend-cache"
-	h, err := httpapi.New(web, httpapi.Deps{Caller: s, Log: log})
+	h, err := httpapi.New(web, httpapi.Deps{Caller: s, Tokens: new(tokens.Store), Log: log})
 	if err != nil {
 		t.Fatal(err)
 	}

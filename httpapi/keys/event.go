@@ -57,26 +57,23 @@ func (s eventAPI) list(w http.ResponseWriter, r *http.Request) (any, error) {
 		return (want.NodeFilter == "" || e.NodeFilter == want.NodeFilter) &&
 			(want.ServiceFilter == "" || e.ServiceFilter == want.ServiceFilter) && (want.TagFilter == "" || e.TagFilter == want.TagFilter)
 	}
-	index, out := uint64(1), []*kv.Event(nil)
-	who, err := s.Principal(r)
+	if _, err := s.Principal(r); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), opts.MaxWait)
+	defer cancel()
+	index, out := s.events.List(ctx, q.Get("name"), pass, opts.MinIndex)
+	if err := r.Context().Err(); err != nil {
+		return nil, edge.Remote(err)
+	}
+	who, err := s.Principal(r) // permissions may have changed during the wait
 	if err != nil {
 		return nil, err
 	}
-	if s.events != nil {
-		ctx, cancel := context.WithTimeout(r.Context(), opts.MaxWait)
-		defer cancel()
-		index, out = s.events.List(ctx, q.Get("name"), pass, opts.MinIndex)
-		if err := r.Context().Err(); err != nil {
-			return nil, edge.Remote(err)
-		}
-		if who, err = s.Principal(r); err != nil { // permissions may have changed during the wait
-			return nil, err
-		}
-		all := len(out)
-		out = slices.DeleteFunc(out, func(e *kv.Event) bool { return !who.Allowed(acl.Event, e.Name, acl.Read) })
-		if len(out) < all {
-			edge.SetFiltered(w, who)
-		}
+	all := len(out)
+	out = slices.DeleteFunc(out, func(e *kv.Event) bool { return !who.Allowed(acl.Event, e.Name, acl.Read) })
+	if len(out) < all {
+		edge.SetFiltered(w, who)
 	}
 	w.Header().Set("X-Consul-Index", strconv.FormatUint(index, 10))
 	return edge.List(out), nil

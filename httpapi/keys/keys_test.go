@@ -340,7 +340,7 @@ func TestEventList(t *testing.T) {
 			t.Errorf("%s: index %q", target, header.Get("X-Consul-Index"))
 		}
 	}
-	if status, header, text := do(t, new(caller), nil, "GET", "/v1/event/list", ""); status != 200 || text != "[]" || header.Get("X-Consul-Index") != "1" {
+	if status, header, text := do(t, new(caller), ring{}, "GET", "/v1/event/list", ""); status != 200 || text != "[]" || header.Get("X-Consul-Index") != "7" {
 		t.Errorf("no events: %d %s %s", status, text, header.Get("X-Consul-Index"))
 	}
 }

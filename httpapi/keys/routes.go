@@ -17,7 +17,7 @@ type Events interface {
 	List(ctx context.Context, name string, pass func(*kv.Event) bool, min uint64) (uint64, []*kv.Event)
 }
 
-// Routes returns the KV, transaction, session and event routes. The events argument may be nil.
+// Routes returns the KV, transaction, session and event routes.
 func Routes(b *edge.Base, events Events) []edge.Route {
 	keys, txns, sessions, evs := keyAPI{b, new(edge.Shared[kv.Entry])}, txnAPI{b}, sessionAPI{b}, eventAPI{b, events}
 	return []edge.Route{

@@ -16,7 +16,7 @@ import (
 type Own struct {
 	// Token returns the agent's DNS token.
 	Token func() string
-	// WaitIndex waits until DNS has all changes up to a raft index of this datacenter. If it is nil, writes do not wait.
+	// WaitIndex waits until DNS has all changes up to a raft index of this datacenter.
 	WaitIndex func(ctx context.Context, index uint64) error
 }
 

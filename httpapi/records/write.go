@@ -163,9 +163,6 @@ func (h handlers) delete(w http.ResponseWriter, r *http.Request, zone string) (a
 // await waits until this agent's DNS has a write, and adds a warning if that takes too long. It first waits for the copy in this
 // datacenter, and then for the raft index of that copy. So it needs no subscription to the zone.
 func (h handlers) await(ctx context.Context, w http.ResponseWriter, z dnszone.Info, deleted bool) {
-	if h.own.WaitIndex == nil {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, ownWait)
 	defer cancel()
 	for tries := 0; ctx.Err() == nil; tries++ {

@@ -137,7 +137,9 @@ func (w *world) check() (kinds []string) {
 	agent := authdns.Agent{Node: w.h.deps.Agent.Node, Locality: w.h.deps.Agent.Locality}
 	cfg := dnsserver.DefaultConfig()
 	cfg.Addrs = []string{"127.0.0.1:0"} // never opened
-	s, err := dnsserver.New(cfg, dnsserver.Deps{Source: w.lab, Logger: zap.NewNop(), Agent: agent, Datacenters: datacenters})
+	s, err := dnsserver.New(cfg, dnsserver.Deps{
+		Source: w.lab, Logger: zap.NewNop(), Agent: agent, Datacenters: datacenters, Joining: func() bool { return false },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,11 +37,11 @@ type DNS interface {
 type Deps struct {
 	Views Views
 	Agent steer.Client // where this agent runs
-	DNS   DNS          // nil if the DNS server is off
+	DNS   DNS          // nil if ports.dns turns DNS off
 	// Datacenters and Joining are those of resolve.Name.
 	Datacenters func() []string
 	Joining     func() bool
-	// Rights returns what a token may do in a datacenter. It is nil without ACLs.
+	// Rights returns what a token may do in a datacenter. It is nil unless acl.enabled is set.
 	Rights   func(ctx context.Context, datacenter, secret string) (*acl.Principal, error)
 	DNSToken func() string
 }

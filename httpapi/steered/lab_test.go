@@ -48,7 +48,10 @@ func newLab(t *testing.T) *lab {
 	}
 	l.Local = view.NewLocal("dc1", l.dirs["dc1"])
 	agent := steer.Client{Datacenter: "dc1", Node: "n1", Locality: catalog.Locality{Region: "eu", Zone: "a"}}
-	l.h = New(Deps{Views: l, Agent: agent, Datacenters: datacenters, DNSToken: func() string { return "dns" }})
+	l.h = New(Deps{
+		Views: l, Agent: agent, Datacenters: datacenters, Joining: func() bool { return false },
+		DNSToken: func() string { return "dns" },
+	})
 	return l
 }
 

@@ -62,11 +62,9 @@ func (h *Handler) compute(ctx context.Context, q *question, reading func(view.Su
 		}
 		return svc, l.state, l.err
 	}
-	if h.deps.Datacenters != nil {
-		n.Datacenters = func() []string {
-			res.datacenters, res.joining = edge.List(h.deps.Datacenters()), h.joining()
-			return res.datacenters
-		}
+	n.Datacenters = func() []string {
+		res.datacenters, res.joining = edge.List(h.deps.Datacenters()), h.deps.Joining()
+		return res.datacenters
 	}
 	if q.narrows() {
 		n.Narrow = func(_ string, all []*catalog.Instance) []*catalog.Instance {
@@ -125,7 +123,7 @@ func (h *Handler) holds(ctx context.Context, q *question, res *result) bool {
 	switch {
 	case res.err != nil, !res.until.IsZero() && !time.Now().Before(res.until):
 		return false
-	case res.datacenters != nil && (!slices.Equal(res.datacenters, h.deps.Datacenters()) || res.joining != h.joining()):
+	case res.datacenters != nil && (!slices.Equal(res.datacenters, h.deps.Datacenters()) || res.joining != h.deps.Joining()):
 		return false
 	}
 	return !slices.ContainsFunc(res.lookups, func(old lookup) bool {
@@ -133,5 +131,3 @@ func (h *Handler) holds(ctx context.Context, q *question, res *result) bool {
 		return failed || !old.equal(h.lookUp(ctx, q, old.datacenter, old.service))
 	})
 }
-
-func (h *Handler) joining() bool { return h.deps.Joining != nil && h.deps.Joining() }

@@ -62,15 +62,15 @@ type Events interface {
 // Deps are the components that the pages use.
 type Deps struct {
 	*edge.Base
-	Events    Events             // optional
-	DNS       dnsnames.Explainer // optional
-	Counts    dnsnames.Counters  // optional
-	Upstreams dnsnames.Prober    // optional
-	Local     Local              // optional
-	Proxy     proxy.Reporter     // optional
-	Shares    Surveyor           // optional
+	Events    Events
+	Local     Local
+	Shares    Surveyor
+	DNS       dnsnames.Explainer // nil if ports.dns turns DNS off
+	Counts    dnsnames.Counters  // nil like DNS
+	Upstreams dnsnames.Prober    // nil like DNS
+	Proxy     proxy.Reporter     // nil unless connect.builtin_proxy or connect.proxy_socket is set
 	Log       *zap.Logger
-	// Blocked reports whether the configuration blocks a path of the HTTP API. Optional.
+	// Blocked reports whether the configuration blocks a path of the HTTP API.
 	Blocked func(path string) bool
 }
 

@@ -51,7 +51,7 @@ func TestDecider(t *testing.T) {
 		{"deny", "x", "{false no rule"}, {"allow", "x", "{true no rule"},
 	} {
 		base := &edge.Base{Settings: func() edge.Settings { return edge.Settings{ACLDefaultPolicy: tt.fallback} }}
-		c := &call{app: &app{Deps: Deps{Base: base}}, dc: "dc1"}
+		c := &call{app: &app{Deps: withStubs(Deps{Base: base})}, dc: "dc1"}
 		if got := fmt.Sprint(c.decider(acl.Permission{Resource: acl.Key, Access: acl.Write, Name: tt.key})(grants)); !strings.HasPrefix(got, tt.want) {
 			t.Errorf("%+v: %s", tt, got)
 		}

@@ -42,7 +42,7 @@ func (e *explained) Explain(context.Context, string, string, netip.Addr) (*dnsse
 func pageWith(t *testing.T, w *world, dns *explained, rules ruled, path string) string {
 	t.Helper()
 	base := &edge.Base{Caller: w, Guard: rules, Settings: func() edge.Settings { return edge.Settings{Datacenter: "dc1", ACLs: true} }}
-	routes, err := Routes(Config{}, Deps{Base: base, DNS: dns})
+	routes, err := Routes(Config{}, withStubs(Deps{Base: base, DNS: dns}))
 	if err != nil {
 		t.Fatal(err)
 	}

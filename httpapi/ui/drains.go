@@ -104,7 +104,7 @@ func readDrains(c *call, pg *page, service string, instances []*catalog.Instance
 
 // inEffect returns the drains of the datacenter. If they cannot be listed, it returns those that the diagram of the service shows.
 func (s *drainsSection) inEffect(c *call, pg *page) []*catalog.Drain {
-	if s.Note == "" || c.Shares == nil {
+	if s.Note == "" {
 		return s.active
 	}
 	began := time.Now()

@@ -90,7 +90,7 @@ func (c *call) editor() func(*call) (*draft, error) {
 
 // unblocked returns an error if the configuration blocks endpoint, the API equivalent of a form.
 func (c *call) unblocked(endpoint string) error {
-	if c.Blocked != nil && c.Blocked(endpoint) {
+	if c.Blocked(endpoint) {
 		return edge.Failed(http.StatusForbidden, "This change is blocked by http_config.block_endpoints of this agent.")
 	}
 	return nil

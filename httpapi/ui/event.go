@@ -17,7 +17,6 @@ type eventRow struct {
 type eventsData struct {
 	filters
 	pager
-	Off       bool
 	Elsewhere bool // the page is about another datacenter, whose events this agent does not receive
 	Rows      []eventRow
 	Total     int
@@ -26,9 +25,9 @@ type eventsData struct {
 // events loads the events that this agent has received, newest first.
 func events(c *call, pg *page) error {
 	pg.Title = "Events"
-	d := &eventsData{filters: filtersOf(c), Off: c.Events == nil, Elsewhere: c.dc != c.Settings().Datacenter}
+	d := &eventsData{filters: filtersOf(c), Elsewhere: c.dc != c.Settings().Datacenter}
 	pg.Data = d
-	if d.Off || d.Elsewhere {
+	if d.Elsewhere {
 		pg.static = true
 		return nil
 	}

@@ -144,9 +144,6 @@ func survey(c *call, service string, from *catalog.Locality, draft policyFunc) *
 
 // leadsOn reports whether the name of a service without instances is answered with others.
 func leadsOn(c *call, service string) bool {
-	if c.Shares == nil {
-		return false
-	}
 	s := survey(c, service, nil, nil)
 	return len(s.Used) > 0 || s.Filtered && c.allowed(acl.Service, service, acl.Read) &&
 		slices.ContainsFunc(s.Targets, func(t steer.Target) bool { return !catalog.EqualFold(t.Service, service) })
@@ -163,9 +160,6 @@ func (c *call) readsAll(service string) bool {
 
 // flowOf draws the diagram of a service for a client in the zone of the parameter "from". The draft may be nil.
 func flowOf(c *call, pg *page, service string, local []*catalog.Instance, draft policyFunc, width int) *flow {
-	if c.Shares == nil {
-		return nil
-	}
 	suffix := ".service." + c.domain()
 	f := &flow{Name: service + suffix, Remote: c.dc != c.Settings().Datacenter, Draft: draft != nil}
 	if !fitsLabel(service) {

@@ -137,7 +137,7 @@ func TestElsewhereDoesNotWaitForDeadDatacenters(t *testing.T) {
 			Caller:   silentDatacenters{&world{many: 2, name: "web"}},
 			Settings: func() edge.Settings { return edge.Settings{Datacenter: "dc1"} },
 		}
-		c, d := &call{app: &app{Deps: Deps{Base: base}}, dc: "dc1", r: httptest.NewRequest("GET", "/", nil), q: url.Values{}}, new(serviceData)
+		c, d := &call{app: &app{Deps: withStubs(Deps{Base: base})}, dc: "dc1", r: httptest.NewRequest("GET", "/", nil), q: url.Values{}}, new(serviceData)
 		began := time.Now()
 		d.loadElsewhere(c, new(page))
 		if rows := d.Elsewhere; time.Since(began) > asideTimeout || len(rows) != instancesPerPage ||

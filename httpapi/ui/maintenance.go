@@ -51,7 +51,7 @@ func findCheck(checks []*catalog.Check, id string) *catalog.Check {
 }
 
 func (c *call) isLocal(node string) bool {
-	return c.Local != nil && c.dc == c.Settings().Datacenter && catalog.EqualFold(node, c.Settings().NodeName)
+	return c.dc == c.Settings().Datacenter && catalog.EqualFold(node, c.Settings().NodeName)
 }
 
 // maintenanceOf returns the maintenance state of service, or of node if service is nil.

@@ -54,19 +54,18 @@ func (row *connection) judge(c *call) {
 		row.Verdict = standing{"none", "not identified"}
 		return
 	}
-	var used []steer.Target
-	if c.Shares != nil {
-		s := c.Shares.Survey(c.r.Context(), steered.SurveyRequest{
-			Service: row.Destination, Token: edge.Token(c.r), Datacenter: c.dc, Connect: true, Spelled: row.named,
-		})
-		if row.Reach, used = reachOf(s), s.Used; len(used) == 0 {
-			used = s.Targets[:min(1, len(s.Targets))] // the end of the name's redirects
-		}
-		row.Registered = slices.ContainsFunc(s.Targets, func(t steer.Target) bool {
-			return strings.EqualFold(t.Service, row.Destination) && strings.EqualFold(t.Datacenter, cmp.Or(row.Datacenter, c.dc)) &&
-				len(t.Instances)+len(t.Others) > 0
-		})
+	s := c.Shares.Survey(c.r.Context(), steered.SurveyRequest{
+		Service: row.Destination, Token: edge.Token(c.r), Datacenter: c.dc, Connect: true, Spelled: row.named,
+	})
+	row.Reach = reachOf(s)
+	used := s.Used
+	if len(used) == 0 {
+		used = s.Targets[:min(1, len(s.Targets))] // the end of the name's redirects
 	}
+	row.Registered = slices.ContainsFunc(s.Targets, func(t steer.Target) bool {
+		return strings.EqualFold(t.Service, row.Destination) && strings.EqualFold(t.Datacenter, cmp.Or(row.Datacenter, c.dc)) &&
+			len(t.Instances)+len(t.Others) > 0
+	})
 	if len(used) == 0 {
 		used = []steer.Target{{Service: row.Destination}}
 	}

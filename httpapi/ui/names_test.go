@@ -107,7 +107,7 @@ func (w *namesWorld) page(t *testing.T, path, form string) string {
 	t.Helper()
 	base := &edge.Base{Caller: w, Settings: func() edge.Settings { return edge.Settings{Datacenter: "dc1", NodeName: "here"} }}
 	blocked := func(path string) bool { return w.closed != "" && strings.HasPrefix(path, w.closed) }
-	routes, err := Routes(Config{}, Deps{Base: base, DNS: w, Counts: w, Upstreams: upstreamsOfAD{}, Blocked: blocked})
+	routes, err := Routes(Config{}, withStubs(Deps{Base: base, DNS: w, Counts: w, Upstreams: upstreamsOfAD{}, Blocked: blocked}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -71,7 +71,7 @@ func (o onlyAllowed) Call(ctx context.Context, method string, in, out any) error
 
 func callOf(caller rpc.Caller, shares Surveyor, guard edge.Guard) *call {
 	base := &edge.Base{Caller: caller, Guard: guard, Settings: func() edge.Settings { return edge.Settings{Datacenter: "dc1"} }}
-	return &call{app: &app{Deps: Deps{Base: base, Shares: shares}}, dc: "dc1", r: httptest.NewRequest("GET", "/", nil)}
+	return &call{app: &app{Deps: withStubs(Deps{Base: base, Shares: shares})}, dc: "dc1", r: httptest.NewRequest("GET", "/", nil)}
 }
 
 func TestConnectionsFollowRedirects(t *testing.T) {

@@ -134,7 +134,7 @@ func TestPagesDoNotWaitForLeader(t *testing.T) {
 		Caller:   withoutLeader{&world{many: 2, name: "web"}, t},
 		Settings: func() edge.Settings { return edge.Settings{Datacenter: "dc1", ACLs: true} },
 	}
-	routes, err := Routes(Config{}, Deps{Base: base})
+	routes, err := Routes(Config{}, withStubs(Deps{Base: base}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -282,7 +282,7 @@ func serve(t *testing.T, w *world, acls bool, cfg Config) http.HandlerFunc {
 		return edge.Settings{Datacenter: "dc1", NodeName: "here", ACLs: acls, KVMaxValueSize: 1000}
 	}}
 	blocked := func(path string) bool { return w.closed != "" && strings.HasPrefix(path, w.closed) }
-	routes, err := Routes(cfg, Deps{Base: base, Blocked: blocked, Shares: w.shares, Events: w, DNS: w, Log: zaptest.NewLogger(t)})
+	routes, err := Routes(cfg, withStubs(Deps{Base: base, Blocked: blocked, Shares: w.shares, Events: w, DNS: w, Log: zaptest.NewLogger(t)}))
 	if err != nil {
 		t.Fatal(err)
 	}

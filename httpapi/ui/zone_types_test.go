@@ -120,7 +120,7 @@ func TestUpstreamsOfZonesNeedARight(t *testing.T) {
 	for rules, shown := range map[ruled]bool{agent: false, agent + `operator = "read"`: true, agent + `dns_zone "corp.example" { policy = "read" }`: true} {
 		w := withZone(t, 0, "")
 		base := &edge.Base{Caller: w, Guard: rules, Settings: func() edge.Settings { return edge.Settings{Datacenter: "dc1", ACLs: true} }}
-		routes, err := Routes(Config{}, Deps{Base: base, DNS: w, Counts: w, Upstreams: upstreamsOfAD{}})
+		routes, err := Routes(Config{}, withStubs(Deps{Base: base, DNS: w, Counts: w, Upstreams: upstreamsOfAD{}}))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/agent/tokens"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/explain"
 	intentioncmd "consul.internal/cmd/consul/intention"
@@ -39,7 +40,7 @@ func TestIntentionsAgree(t *testing.T) {
 	}
 	apply(&rpc.ConfigApplyRequest{Put: servertest.Entry(t, `{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}}`)})
 	cfg := httpapi.DefaultConfig()
-	agent, err := httpapi.New(cfg, httpapi.Deps{Caller: s, Log: zap.NewNop()})
+	agent, err := httpapi.New(cfg, httpapi.Deps{Caller: s, Tokens: new(tokens.Store), Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}

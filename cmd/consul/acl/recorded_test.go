@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap/zaptest"
 
+	"consul.internal/agent/tokens"
 	aclcmd "consul.internal/cmd/consul/acl"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/httpapi"
@@ -54,7 +55,7 @@ func agent(t *testing.T, secret string) string {
 	s.ACLs.BootstrapACL(t.Context())
 	web := httpapi.DefaultConfig()
 	web.Datacenter, web.NodeName, web.ACLs, web.ACLDefaultPolicy = "dc1", "node-a", true, "allow"
-	h, err := httpapi.New(web, httpapi.Deps{Caller: s, Log: log})
+	h, err := httpapi.New(web, httpapi.Deps{Caller: s, Tokens: new(tokens.Store), Log: log})
 	if err != nil {
 		t.Fatal(err)
 	}
