@@ -54,7 +54,8 @@ func (s *sites) expectResolved(when, keys, name, want string) {
 		n, cfg := s.nodes[key], dnsserver.DefaultConfig()
 		cfg.Datacenter, cfg.Recursion.Upstreams = "dc"+key[:1], []upstream.Address{upstream.At(netip.MustParseAddrPort(publicServer + ":53"))}
 		server, err := dnsserver.New(cfg, dnsserver.Deps{
-			Source: n.d.Names(), Datacenters: n.d.Datacenters, Logger: zap.NewNop(), Dial: s.net.Host(n.ip).DialContext,
+			Source: n.d.Names(), Datacenters: n.d.Datacenters, Joining: n.d.Joining, Caller: n.d.Caller(),
+			Logger: zap.NewNop(), Dial: s.net.Host(n.ip).DialContext,
 		})
 		if err != nil {
 			s.t.Fatal(err)

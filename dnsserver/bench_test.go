@@ -28,7 +28,7 @@ var benchQuestions = []struct {
 func benchServer(b *testing.B) *Server {
 	cfg := DefaultConfig()
 	cfg.Addrs = []string{"127.0.0.1:0"}
-	s, err := New(cfg, Deps{Source: webSource(3), Logger: zap.NewNop()})
+	s, err := New(cfg, withStubs(Deps{Source: webSource(3), Logger: zap.NewNop()}))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -209,7 +209,7 @@ func uncached(t testing.TB) func() {
 	})
 	cfg := DefaultConfig()
 	cfg.Recursion.Upstreams = recursors(up.LocalAddr().(*net.UDPAddr).AddrPort())
-	s, err := New(cfg, Deps{Source: webSource(1), Logger: zap.NewNop()})
+	s, err := New(cfg, withStubs(Deps{Source: webSource(1), Logger: zap.NewNop()}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -127,12 +127,12 @@ func newResolving(t testing.TB, change func(*Config)) *resolving {
 	}
 	views, err := datacenters.New(datacenters.Config{Datacenter: "dc1", Mirror: view.RemoteMirrorConfig}, datacenters.Deps{
 		Own: view.NewLocal("dc1", s.dir), Source: places{}, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: zap.NewNop(),
-		Known: places{}.known,
+		Known: places{}.known, Refused: keepRefusal,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.Server, err = New(cfg, Deps{Source: views, Logger: zap.NewNop(), Dial: dial}); err != nil {
+	if s.Server, err = New(cfg, withStubs(Deps{Source: views, Logger: zap.NewNop(), Dial: dial})); err != nil {
 		t.Fatal(err)
 	}
 	s.sampler.Go(s.watchZones)

@@ -67,7 +67,7 @@ func newSite(t *testing.T, change func(*Config)) *site {
 		return new(net.Dialer).DialContext(ctx, network, to.addr.String())
 	}
 	s.logs = logs
-	s.Server, s.dir = ownNamesWith(t, Deps{Logger: zap.New(core), Dial: dial}, func(c *Config) {
+	s.Server, s.dir = ownNamesWith(t, withStubs(Deps{Logger: zap.New(core), Dial: dial}), func(c *Config) {
 		if c.Recursion.Upstreams = recursors(s.public.addr); change != nil {
 			change(c)
 		}

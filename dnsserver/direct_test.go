@@ -68,7 +68,7 @@ func shown(t *testing.T, change func(*Config)) *Server {
 	cfg.SOA.MinTTL = 9
 	cfg.ServiceTTL = map[string]time.Duration{"*": 5 * time.Second}
 	change(&cfg)
-	s, err := New(cfg, Deps{Source: view.NewLocal("dc1", d), Logger: zap.NewNop(), TLS: certificate(t)})
+	s, err := New(cfg, withStubs(Deps{Source: view.NewLocal("dc1", d), Logger: zap.NewNop(), TLS: certificate(t)}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +130,7 @@ func TestTLS(t *testing.T) {
 func TestTLSNeedsCertificate(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.TLSAddrs = []string{"127.0.0.1:0"}
-	if _, err := New(cfg, Deps{Source: view.NewLocal("dc1", view.NewDirectory()), Logger: zap.NewNop()}); err == nil {
+	if _, err := New(cfg, withStubs(Deps{Source: view.NewLocal("dc1", view.NewDirectory()), Logger: zap.NewNop()})); err == nil {
 		t.Error("a server without a certificate was made")
 	}
 }

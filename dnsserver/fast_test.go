@@ -254,9 +254,9 @@ func TestPathsAgree(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 5))
 		dir := manyShapes(r)
-		s, err := New(shapeConfig(r, "127.0.0.1:0"), Deps{
+		s, err := New(shapeConfig(r, "127.0.0.1:0"), withStubs(Deps{
 			Source: view.NewLocal("dc1", dir), Logger: zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel)), Shuffle: turned,
-		})
+		}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -310,7 +310,7 @@ func FuzzPaths(f *testing.F) {
 	var servers []*Server
 	for seed := range uint64(8) {
 		r := rand.New(rand.NewPCG(seed, 7))
-		s, err := New(shapeConfig(r, "127.0.0.1:0"), Deps{Source: view.NewLocal("dc1", manyShapes(r)), Logger: zap.NewNop(), Shuffle: turned})
+		s, err := New(shapeConfig(r, "127.0.0.1:0"), withStubs(Deps{Source: view.NewLocal("dc1", manyShapes(r)), Logger: zap.NewNop(), Shuffle: turned}))
 		if err != nil {
 			f.Fatal(err)
 		}
@@ -327,7 +327,7 @@ func FuzzPaths(f *testing.F) {
 
 // TestFastAllocates checks that a query on the fast path allocates nothing.
 func TestFastAllocates(t *testing.T) {
-	s, err := New(DefaultConfig(), Deps{Source: webSource(3), Logger: zap.NewNop()})
+	s, err := New(DefaultConfig(), withStubs(Deps{Source: webSource(3), Logger: zap.NewNop()}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -371,7 +371,7 @@ func TestFastRenews(t *testing.T) {
 			for i := range c.instances {
 				set(i, 80)
 			}
-			s, err := New(DefaultConfig(), Deps{Source: view.NewLocal("dc1", p.dir), Logger: zap.NewNop()})
+			s, err := New(DefaultConfig(), withStubs(Deps{Source: view.NewLocal("dc1", p.dir), Logger: zap.NewNop()}))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -418,11 +418,11 @@ func TestTargetIsQuery(t *testing.T) {
 		{Op: changefeed.InstanceSet, Instance: &catalog.Instance{Node: node, Service: &catalog.Service{ID: "web", Name: "web"}}}}})
 	dir.SetReady()
 	var addr string
-	s, err := New(DefaultConfig(), Deps{Source: view.NewLocal("dc1", dir), Logger: zap.NewNop(),
+	s, err := New(DefaultConfig(), withStubs(Deps{Source: view.NewLocal("dc1", dir), Logger: zap.NewNop(),
 		Execute: func(context.Context, authdns.PreparedQuery) (authdns.Result, error) {
 			found := &catalog.Instance{Node: &catalog.Node{Name: "m", Address: addr}, Service: &catalog.Service{Name: "db"}}
 			return authdns.Result{Service: "db", Datacenter: "dc1", Instances: []*catalog.Instance{found}}, nil
-		}})
+		}}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -452,7 +452,7 @@ func TestPathsAgreeOnOddShapes(t *testing.T) {
 	dir := view.NewDirectory()
 	dir.Apply(b)
 	dir.SetReady()
-	s, err := New(DefaultConfig(), Deps{Source: view.NewLocal("dc1", dir), Logger: zap.NewNop(), Shuffle: turned})
+	s, err := New(DefaultConfig(), withStubs(Deps{Source: view.NewLocal("dc1", dir), Logger: zap.NewNop(), Shuffle: turned}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -47,7 +47,7 @@ func behindResolver(t *testing.T) *Server {
 	cfg := DefaultConfig()
 	cfg.Recursion.Upstreams = recursors(netip.MustParseAddrPort("10.0.0.53:53"))
 	cfg.Limits.UDPInFlight = 512
-	s, err := New(cfg, Deps{Source: webSource(1), Logger: zap.NewNop(), Dial: dial})
+	s, err := New(cfg, withStubs(Deps{Source: webSource(1), Logger: zap.NewNop(), Dial: dial}))
 	if err != nil {
 		t.Fatal(err)
 	}

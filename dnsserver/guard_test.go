@@ -145,7 +145,7 @@ func largeServer(t *testing.T, change func(*Guard)) (*Server, *observer.Observed
 	cfg := DefaultConfig()
 	change(&cfg.Guard)
 	core, logs := observer.New(zap.WarnLevel)
-	s, err := New(cfg, Deps{Source: webSource(120), Logger: zap.New(core), Datacenters: func() []string { return []string{"dc1"} }})
+	s, err := New(cfg, withStubs(Deps{Source: webSource(120), Logger: zap.New(core)}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -39,7 +39,7 @@ func BenchmarkInstances(b *testing.B) {
 				b.Run(fmt.Sprintf("%s/tcp=%v/%d", dns.TypeToString[qtype], tcp, n), func(b *testing.B) {
 					cfg := DefaultConfig()
 					src, _ := largeSource(n)
-					s, err := New(cfg, Deps{Source: src, Logger: zap.NewNop()})
+					s, err := New(cfg, withStubs(Deps{Source: src, Logger: zap.NewNop()}))
 					if err != nil {
 						b.Fatal(err)
 					}
@@ -76,7 +76,7 @@ func BenchmarkInstances(b *testing.B) {
 func TestLargeServicesAreFast(t *testing.T) {
 	for _, n := range []int{300, 1000, 1100, 5000} {
 		src, _ := largeSource(n)
-		s, err := New(DefaultConfig(), Deps{Source: src, Logger: zap.NewNop(), Shuffle: turned})
+		s, err := New(DefaultConfig(), withStubs(Deps{Source: src, Logger: zap.NewNop(), Shuffle: turned}))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -19,7 +19,7 @@ func TestMetrics(t *testing.T) {
 	r := metrics.New(metrics.DefaultConfig())
 	cfg := DefaultConfig()
 	cfg.Addrs = []string{"127.0.0.1:0"}
-	s, err := New(cfg, Deps{Source: webSource(2), Logger: zaptest.NewLogger(t), Metrics: r})
+	s, err := New(cfg, withStubs(Deps{Source: webSource(2), Logger: zaptest.NewLogger(t), Metrics: r}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestUpstreamMetrics(t *testing.T) {
 		}
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	s, err := New(cfg, Deps{Source: webSource(1), Logger: zaptest.NewLogger(t), Metrics: r, Dial: dial})
+	s, err := New(cfg, withStubs(Deps{Source: webSource(1), Logger: zaptest.NewLogger(t), Metrics: r, Dial: dial}))
 	if err != nil {
 		t.Fatal(err)
 	}

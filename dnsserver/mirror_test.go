@@ -144,7 +144,7 @@ func clientViewBy(t *testing.T, all places, clock boottime.Clock) *datacenters.V
 	log := zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel))
 	cfg := view.DefaultMirrorConfig("dc1")
 	cfg.Zones = true
-	own, err := view.NewMirror(cfg, view.MirrorDeps{Source: all, Budget: budget, Logger: log, Clock: clock})
+	own, err := view.NewMirror(cfg, view.MirrorDeps{Source: all, Budget: budget, Logger: log, Clock: clock, Refused: keepRefusal})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,7 +153,7 @@ func clientViewBy(t *testing.T, all places, clock boottime.Clock) *datacenters.V
 	}
 	w, err := datacenters.New(datacenters.Config{Datacenter: "dc1", Mirror: view.RemoteMirrorConfig}, datacenters.Deps{
 		Own: own, Source: all, Budget: budget, Logger: log,
-		Known: all.known, Clock: clock,
+		Known: all.known, Refused: keepRefusal, Clock: clock,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -196,7 +196,7 @@ func TestPathsAgreeFollowing(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 9))
 			all := places{"dc1": newPlace(r), "dc2": newPlace(r)}
-			deps := Deps{Source: clientView(t, all), Logger: zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel)), Shuffle: turned}
+			deps := withStubs(Deps{Source: clientView(t, all), Logger: zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel)), Shuffle: turned})
 			var draw uint64
 			steered := seed >= 12
 			if steered { // the slow path shuffles such answers twice, so only the catalog's order is the same on both paths
@@ -286,7 +286,7 @@ func steady() *place {
 func TestFastKeepsFollowing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := places{"dc1": steady(), "dc2": steady()}
-		s, err := New(DefaultConfig(), Deps{Source: clientView(t, all), Logger: zap.NewNop()})
+		s, err := New(DefaultConfig(), withStubs(Deps{Source: clientView(t, all), Logger: zap.NewNop()}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -334,7 +334,7 @@ func TestFastKeepsFollowing(t *testing.T) {
 func TestFastAllocatesFollowing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := places{"dc1": steady(), "dc2": steady()}
-		s, err := New(DefaultConfig(), Deps{Source: clientView(t, all), Logger: zap.NewNop()})
+		s, err := New(DefaultConfig(), withStubs(Deps{Source: clientView(t, all), Logger: zap.NewNop()}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -395,12 +395,12 @@ func TestReverseWithoutServers(t *testing.T) {
 			cfg.Recursion.Upstreams = recursors(netip.MustParseAddrPort("10.0.0.53:53"))
 			var recursor sync.WaitGroup
 			defer recursor.Wait()
-			s, err := New(cfg, Deps{Source: clientView(t, places{"dc1": p}), Logger: zap.NewNop(),
+			s, err := New(cfg, withStubs(Deps{Source: clientView(t, places{"dc1": p}), Logger: zap.NewNop(),
 				Dial: func(context.Context, string, string) (net.Conn, error) {
 					mine, theirs := net.Pipe()
 					recursor.Go(func() { answerPTR(theirs, "host.example.com.") })
 					return mine, nil
-				}})
+				}}))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -153,7 +153,7 @@ func TestObserved(t *testing.T) {
 	reg := metrics.New(metrics.DefaultConfig())
 	cfg := DefaultConfig()
 	cfg.Addrs = []string{"127.0.0.1:0"}
-	s, err := New(cfg, Deps{Source: webSource(3), Logger: zap.NewNop(), Metrics: reg, Datacenters: func() []string { return []string{"dc1"} }})
+	s, err := New(cfg, withStubs(Deps{Source: webSource(3), Logger: zap.NewNop(), Metrics: reg}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -233,7 +233,7 @@ func TestObserved(t *testing.T) {
 func TestReloadOfALogThatCannotBe(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.Addrs = []string{"127.0.0.1:0"}
-	s, err := New(cfg, Deps{Source: webSource(1), Logger: zap.NewNop()})
+	s, err := New(cfg, withStubs(Deps{Source: webSource(1), Logger: zap.NewNop()}))
 	if err != nil {
 		t.Fatal(err)
 	}

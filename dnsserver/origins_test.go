@@ -43,7 +43,7 @@ func serverOf(t *testing.T, cfg Config, shuffle func(int, func(i, j int)), insta
 	dir := view.NewDirectory()
 	dir.Apply(b)
 	dir.SetReady()
-	s, err := New(cfg, Deps{Source: view.NewLocal("dc1", dir), Logger: zap.NewNop(), Shuffle: shuffle})
+	s, err := New(cfg, withStubs(Deps{Source: view.NewLocal("dc1", dir), Logger: zap.NewNop(), Shuffle: shuffle}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -44,11 +44,11 @@ func newFederation(t *testing.T, change func(*Config)) *federation {
 		change(&cfg)
 	}
 	var err error
-	f.s, err = New(cfg, Deps{
+	f.s, err = New(cfg, withStubs(Deps{
 		Source: f.views, Logger: zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel)), Shuffle: keepOrder,
 		Random: func() uint64 { return f.draw }, Agent: authdns.Agent{Node: "here", ID: "1", Locality: catalog.Locality{Zone: "a"}}, Metrics: f.metrics,
 		Datacenters: func() []string { return f.list }, Joining: func() bool { return f.joining }, Clock: f.machine.Clock,
-	})
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -317,7 +317,7 @@ func TestFastOnStaleServer(t *testing.T) {
 		var age time.Duration
 		src := view.NewLocal("dc1", steady().dir).Aging(func() time.Duration { return age }, steer.StaleAfter).Filtered()
 		src.SetFilter(view.Filter{}, nil)
-		s, err := New(DefaultConfig(), Deps{Source: src, Logger: zap.NewNop(), Shuffle: turned})
+		s, err := New(DefaultConfig(), withStubs(Deps{Source: src, Logger: zap.NewNop(), Shuffle: turned}))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -21,7 +21,7 @@ func TestQuery(t *testing.T) {
 	var asked authdns.PreparedQuery
 	var left time.Duration
 	s, err := New(DefaultConfig(),
-		Deps{Source: webSource(1), Logger: zaptest.NewLogger(t), Execute: func(ctx context.Context, a authdns.PreparedQuery) (authdns.Result, error) {
+		withStubs(Deps{Source: webSource(1), Logger: zaptest.NewLogger(t), Execute: func(ctx context.Context, a authdns.PreparedQuery) (authdns.Result, error) {
 			asked = a
 			deadline, _ := ctx.Deadline()
 			left = time.Until(deadline)
@@ -30,7 +30,7 @@ func TestQuery(t *testing.T) {
 			}
 			return authdns.Result{Service: "web", Datacenter: "dc1", Instances: []*catalog.Instance{
 				{Node: &catalog.Node{Name: "n", Address: "10.1.2.3"}, Service: &catalog.Service{Name: "web"}}}}, nil
-		}})
+		}}))
 	if err != nil {
 		t.Fatal(err)
 	}

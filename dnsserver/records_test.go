@@ -29,7 +29,7 @@ import (
 // ownNames returns a server of dc1 with some services and the given zones.
 func ownNames(t *testing.T, change func(*Config), all ...*dnszone.Zone) (*Server, *view.Directory) {
 	t.Helper()
-	return ownNamesWith(t, Deps{Logger: zap.NewNop(), Dial: dialLoopback}, change, all...)
+	return ownNamesWith(t, withStubs(Deps{Logger: zap.NewNop(), Dial: dialLoopback}), change, all...)
 }
 
 // dialLoopback keeps the queries for delegations on this machine.
@@ -56,7 +56,7 @@ func ownNamesWith(t *testing.T, deps Deps, change func(*Config), all ...*dnszone
 	dir.SetReady()
 	views, err := datacenters.New(datacenters.Config{Datacenter: "dc1", Mirror: view.RemoteMirrorConfig}, datacenters.Deps{
 		Own: view.NewLocal("dc1", dir), Source: places{}, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: zap.NewNop(),
-		Known: places{}.known,
+		Known: places{}.known, Refused: keepRefusal,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -290,9 +290,9 @@ func TestPathsAgreeOnOwnNames(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 6))
 			p := newPlace(r)
-			s, err := New(shapeConfig(r, "127.0.0.1:0"), Deps{
+			s, err := New(shapeConfig(r, "127.0.0.1:0"), withStubs(Deps{
 				Source: clientView(t, places{"dc1": p}), Logger: zap.NewNop(), Shuffle: turned, Dial: dialLoopback,
-			})
+			}))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -70,7 +70,7 @@ func newServer(t testing.TB, src *testSource, change func(*Config)) *Server {
 	if _, fuzzing := t.(*testing.F); fuzzing { // a fuzz target must not log through it
 		log = zap.NewNop()
 	}
-	s, err := New(cfg, Deps{Source: src, Logger: log})
+	s, err := New(cfg, withStubs(Deps{Source: src, Logger: log}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,7 +172,7 @@ func TestPanic(t *testing.T) {
 	src := webSource(1)
 	src.fails = func(context.Context) (view.State, error) { panic("bug") }
 	cfg := DefaultConfig()
-	s, err := New(cfg, Deps{Source: src, Logger: zap.New(core)})
+	s, err := New(cfg, withStubs(Deps{Source: src, Logger: zap.New(core)}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -38,38 +38,35 @@ import (
 type Deps struct {
 	Source  authdns.Source
 	Logger  *zap.Logger
-	Clock   boottime.Clock                                   // lets prepared answers expire during a suspend; optional
-	Shuffle authdns.Shuffle                                  // optional; the default is math/rand
+	Clock   boottime.Clock                                   // expires packed answers during a suspend; nil means the machine's
+	Shuffle authdns.Shuffle                                  // nil means math/rand
 	Random  func() uint64                                    // see authdns.Options
-	Execute authdns.Execute                                  // optional; nil disables prepared queries
-	Hides   func(ctx context.Context, service string) bool   // see authdns.Options
+	Execute authdns.Execute                                  // runs prepared queries
+	Hides   func(ctx context.Context, service string) bool   // see authdns.Options; nil unless acl.enabled is set
 	Virtual func(datacenter string, endpoints *view.Service) // see authdns.Options
-	Far     func() bool                                      // see authdns.Options
+	Far     func() bool                                      // see authdns.Options; nil on a server
 	Joining func() bool                                      // see authdns.Options
 	Agent   authdns.Agent
-	// Datacenters lists all known datacenters, nearest first. If nil, only the local datacenter is
-	// known.
+	// Datacenters lists all known datacenters, nearest first.
 	Datacenters func() []string
-	// Services lists the local datacenter's services for DNS-SD browsing (see authdns.Options). If
-	// nil, no services are listed.
+	// Services lists the local datacenter's services for DNS-SD browsing (see authdns.Options).
 	Services func(context.Context) (names []string, stale bool, err error)
 	// Near supplies node distances when Config.Sort is "near"; see authdns.Options.Near.
 	Near func() func(node string) (distance float64, known bool)
 	// Dial connects to recursors. If nil, a udp.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Transfer sends the zone to secondaries over the server's connections. Optional; nil
-	// disables zone transfers, as on agents that do not have the whole zone.
+	// Transfer sends the zone to secondaries over the server's connections. It is nil on a client
+	// agent, which does not have the whole zone.
 	Transfer *transfer.Server
-	// Caller takes DNS updates and NOTIFY messages to the servers. Optional; nil disables updates.
+	// Caller takes DNS updates and NOTIFY messages to the servers.
 	Caller rpc.Caller
-	// Audit records DNS updates; optional.
+	// Audit records DNS updates. It is nil unless audit.enabled is set.
 	Audit *audit.Log
 	// TLS is required if Config.TLSAddrs is not empty.
 	TLS *tls.Config
 	// Identity and Version identify the server in dnstap frames.
 	Identity, Version string
-	// Metrics is optional; nil disables metrics.
-	Metrics *metrics.Registry
+	Metrics           *metrics.Registry
 }
 
 // Server answers DNS queries over UDP, TCP and TLS. Other transports can use it through Direct.
@@ -169,7 +166,7 @@ func (s *Server) compile(cfg Config) *live {
 	opt.Execute, opt.Datacenters, opt.Services = s.deps.Execute, s.deps.Datacenters, s.deps.Services
 	opt.Hides, opt.Far, opt.Joining, opt.Agent = s.deps.Hides, s.deps.Far, s.deps.Joining, s.deps.Agent
 	opt.Random, opt.Virtual = s.deps.Random, s.deps.Virtual
-	if s.fast != nil && opt.Datacenters != nil {
+	if s.fast != nil {
 		opt.Datacenters = s.listDatacenters
 	}
 	if cfg.Sort == sortNear {

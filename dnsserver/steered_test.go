@@ -68,10 +68,10 @@ func TestSteeredPathsAgree(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 11))
 			dir, cfg, draw := manyShapes(r), shapeConfig(r, "127.0.0.1:0"), uint64(0)
 			cfg.ClientLocalities = someLocalities
-			s, err := New(cfg, Deps{
+			s, err := New(cfg, withStubs(Deps{
 				Source: view.NewLocal("dc1", dir), Logger: zap.NewNop(), Shuffle: keepOrder, Random: func() uint64 { return draw },
 				Agent: authdns.Agent{Locality: catalog.Locality{Zone: "a"}},
-			})
+			}))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -135,7 +135,7 @@ func weightedServer(t testing.TB, p *catalog.Policy, weights ...int) *Server {
 	dir := view.NewDirectory()
 	dir.Apply(b)
 	dir.SetReady()
-	s, err := New(DefaultConfig(), Deps{Source: view.NewLocal("dc1", dir), Logger: zap.NewNop()})
+	s, err := New(DefaultConfig(), withStubs(Deps{Source: view.NewLocal("dc1", dir), Logger: zap.NewNop()}))
 	if err != nil {
 		t.Fatal(err)
 	}

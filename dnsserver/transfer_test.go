@@ -14,6 +14,7 @@ import (
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/dnszone"
 	"consul.internal/view"
 )
 
@@ -30,7 +31,8 @@ func giving(t *testing.T, keys ...transfer.Key) *Server {
 	d.SetReady()
 	tr, err := transfer.New(transfer.Deps{
 		Logger: zap.NewNop(), Index: d.Index, Ready: func(context.Context) error { return nil },
-		Snapshot: func() []changefeed.Change { return total },
+		Snapshot: func() []changefeed.Change { return total }, Zones: view.NewLocal("dc1", d),
+		Key: func(string) *dnszone.TSIGKey { return nil }, Datacenters: func() []string { return nil },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +40,7 @@ func giving(t *testing.T, keys ...transfer.Key) *Server {
 	cfg := DefaultConfig()
 	cfg.Addrs, cfg.TLSAddrs = []string{"127.0.0.1:0"}, []string{"127.0.0.1:0"}
 	cfg.Transfer.Keys = keys
-	s, err := New(cfg, Deps{Source: view.NewLocal("dc1", d), Logger: zap.NewNop(), TLS: certificate(t), Transfer: tr})
+	s, err := New(cfg, withStubs(Deps{Source: view.NewLocal("dc1", d), Logger: zap.NewNop(), TLS: certificate(t), Transfer: tr}))
 	if err != nil {
 		t.Fatal(err)
 	}

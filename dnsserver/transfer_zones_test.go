@@ -28,6 +28,7 @@ func TestZoneAtServer(t *testing.T) {
 	tr, err := transfer.New(transfer.Deps{
 		Logger: zap.NewNop(), Index: dir.Index, Ready: func(context.Context) error { return nil },
 		Snapshot: func() []changefeed.Change { return nil }, Zones: view.NewLocal("dc1", dir),
+		Datacenters: func() []string { return nil },
 		Key: func(name string) *dnszone.TSIGKey {
 			key := &dnszone.TSIGKey{Name: name, Zone: z.Name, Algorithm: "hmac-sha256", Secret: transferSecret, Transfer: true}
 			return map[string]*dnszone.TSIGKey{"second.": key}[name]
@@ -37,7 +38,7 @@ func TestZoneAtServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = tr.Close() })
-	s, err := New(client.live.Load().cfg, Deps{Source: client.deps.Source, Logger: zap.NewNop(), Transfer: tr})
+	s, err := New(client.live.Load().cfg, withStubs(Deps{Source: client.deps.Source, Logger: zap.NewNop(), Transfer: tr}))
 	if err != nil {
 		t.Fatal(err)
 	}

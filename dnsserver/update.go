@@ -72,9 +72,6 @@ func isUpdate(message []byte) bool {
 
 // updatable returns the zones for which updates are forwarded, or nil.
 func (s *Server) updatable() *dnszone.List {
-	if s.deps.Caller == nil {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(s.ctx, s.live.Load().cfg.Limits.RemoteTimeout)
 	defer cancel()
 	return s.deps.Source.Zones(ctx)

@@ -72,7 +72,8 @@ func TestUpdatesAreAudited(t *testing.T) {
 	s, _ := ownNames(t, nil, zones.New(t, "z", dnszone.Settings{}))
 	path := filepath.Join(t.TempDir(), "audit.json")
 	var err error
-	if s.deps.Audit, err = audit.Open([]audit.Sink{{Path: path, Mode: 0o600}}, audit.Deps{Log: zap.NewNop()}); err != nil {
+	deps := audit.Deps{Dropped: func(uint64) {}, Log: zap.NewNop()}
+	if s.deps.Audit, err = audit.Open([]audit.Sink{{Path: path, Mode: 0o600}}, deps); err != nil {
 		t.Fatal(err)
 	}
 	send := func(m *dns.Msg, reply rpc.ZoneUpdateReply, err error) {

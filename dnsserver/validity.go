@@ -97,7 +97,7 @@ func (f *fast) listed(clock time.Duration) *listing {
 // listDatacenters is Deps.Datacenters for the slow path. It keeps the result for the fast path.
 func (s *Server) listDatacenters() []string {
 	old := s.fast.listing.Load()
-	next := &listing{joining: s.deps.Joining != nil && s.deps.Joining(), stamp: 1}
+	next := &listing{joining: s.deps.Joining(), stamp: 1}
 	next.names, next.at = s.deps.Datacenters(), s.fast.elapsed(time.Now())
 	if old != nil {
 		next.stamp = old.stamp

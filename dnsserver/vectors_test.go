@@ -226,8 +226,8 @@ func newFixture(t *testing.T, f *vectorFile) *fixture {
 	}
 	conf := f.Fixture.Agents[0].Config
 	cfg := vectorConfig(t, conf)
-	srv, err := New(cfg, Deps{Source: view.NewLocal(cfg.Datacenter, x.dir), Logger: zaptest.NewLogger(t),
-		Shuffle: func(n int, swap func(i, j int)) { x.shuffle(n, swap) }})
+	srv, err := New(cfg, withStubs(Deps{Source: view.NewLocal(cfg.Datacenter, x.dir), Logger: zaptest.NewLogger(t),
+		Shuffle: func(n int, swap func(i, j int)) { x.shuffle(n, swap) }}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,8 +26,8 @@ type Servers struct {
 	Token            func() string // returns the DNS token
 	Views            authdns.Source
 	Mirror           *view.Mirror   // the own datacenter's names on a client agent; nil on a server
-	Clock            boottime.Clock // optional
-	AsksPrimary      func() bool    // this datacenter may have to ask the primary for a token; optional
+	Clock            boottime.Clock // nil means the machine's
+	AsksPrimary      func() bool    // this datacenter may have to ask the primary for a token
 }
 
 // NewCache returns a Cache with the default limits that gets its results from q.
@@ -48,7 +48,7 @@ func (q *Servers) source(datacenter, service string) Source {
 	remote := datacenter != "" && !catalog.EqualFold(datacenter, q.Datacenter)
 	s := Source{
 		Current: err == nil && !st.Stale, Far: remote || q.Mirror != nil && q.Mirror.Far(),
-		Local:   !remote && q.Mirror == nil && (q.AsksPrimary == nil || !q.AsksPrimary()),
+		Local:   !remote && q.Mirror == nil && !q.AsksPrimary(),
 		Session: st.Session, Version: st.Session,
 	}
 	if service == "" {

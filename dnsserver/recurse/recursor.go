@@ -26,7 +26,7 @@ import (
 // Deps holds the dependencies of a Recursor. The caller retains ownership of them.
 type Deps struct {
 	Logger *zap.Logger
-	// Context ends all lookups when it is done; optional. A query with this context is cheaper; see Recursor.wait.
+	// Context ends all lookups when it is done. A query with this context is cheaper; see Recursor.wait.
 	Context context.Context
 	Dial    func(ctx context.Context, network, address string) (net.Conn, error) // optional; defaults to a udp.Dialer
 	// returns unpredictable message IDs; optional, the default is crypto/rand
@@ -95,11 +95,8 @@ func New(cfg Config, deps Deps) (*Recursor, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if deps.Logger == nil {
-		return nil, fault.Newf(fault.Invalid, "bug: recurse: Deps.Logger is required")
-	}
-	if deps.Context == nil {
-		deps.Context = context.Background()
+	if deps.Logger == nil || deps.Context == nil {
+		return nil, fault.Newf(fault.Invalid, "bug: recurse: Deps.Logger and Deps.Context are required")
 	}
 	dialer := new(udp.Dialer)
 	if deps.Dial == nil {

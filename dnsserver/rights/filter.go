@@ -22,7 +22,7 @@ type Filter struct {
 	Datacenter string
 	Token      func() string // returns the DNS token
 	Authorizer Authorizer
-	Saved      *Saved // optional
+	Saved      *Saved // nil unless this server asks the primary datacenter for the DNS token
 	// Refused logs that a datacenter refuses the token, and returns the error for DNS clients.
 	Refused func(datacenter string, err error) error
 	// Answers and Transfers receive each filter, or the reason why there is none.

@@ -30,11 +30,11 @@ type Deps struct {
 	// Index returns the index of the latest batch visible in DNS answers. Both Index and Snapshot
 	// must reflect a batch before it is passed to Apply.
 	Index func() uint64
-	// Zones has the users' DNS zones as DNS answers have them, without a filter. Optional.
+	// Zones has the users' DNS zones as DNS answers have them, without a filter.
 	Zones *view.Local
-	// Key returns the stored TSIG key with a canonical name, or nil. Optional.
+	// Key returns the stored TSIG key with a canonical name, or nil.
 	Key func(name string) *dnszone.TSIGKey
-	// Datacenters lists the known datacenters, whose names are not free below the agent's domain. Optional.
+	// Datacenters lists the known datacenters, whose names are not free below the agent's domain.
 	Datacenters func() []string
 	// Guarded enables access control. Transfers are not allowed until SetRights is called, and then
 	// include only the names that the rights allow.
@@ -97,15 +97,6 @@ func New(deps Deps) (*Server, error) {
 	}
 	if deps.Dial == nil {
 		deps.Dial = dial
-	}
-	if deps.Zones == nil {
-		deps.Zones = view.NewLocal("", view.NewDirectory())
-	}
-	if deps.Key == nil {
-		deps.Key = func(string) *dnszone.TSIGKey { return nil }
-	}
-	if deps.Datacenters == nil {
-		deps.Datacenters = func() []string { return nil }
 	}
 	s := &Server{deps: deps, limits: defaultLimits(), wake: make(chan struct{}, 1), newVersion: make(chan struct{})}
 	s.slots = make(chan struct{}, s.limits.transfers)

@@ -18,6 +18,7 @@ import (
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/dnszone"
 	"consul.internal/test/zones"
 	"consul.internal/view"
 )
@@ -51,6 +52,7 @@ func newGuarded(t *testing.T, cfg Config, guarded bool, change func(*Server)) *s
 	s, err := New(Deps{
 		Zones:  view.NewLocal("dc1", st.dir),
 		Logger: zap.NewNop(), Ready: func(context.Context) error { return nil }, Index: st.dir.Index, Snapshot: st.total, Guarded: guarded,
+		Key: func(string) *dnszone.TSIGKey { return nil }, Datacenters: func() []string { return nil },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -40,7 +40,7 @@ type Deps struct {
 	// It may have to query a server.
 	Accessor func(ctx context.Context, secret string) string
 	Log      *zap.Logger
-	// Dropped is called with the number of lines that were not written; optional.
+	// Dropped is called with the number of lines that were not written.
 	Dropped func(n uint64)
 }
 
@@ -64,9 +64,7 @@ func Open(sinks []Sink, deps Deps) (*Log, error) {
 		}
 		l.files = append(l.files, f)
 		l.sinks = append(l.sinks, logx.NewSink(&teller{l, s.Name, f, false}, func(dropped uint64) []byte {
-			if deps.Dropped != nil {
-				deps.Dropped(dropped)
-			}
+			deps.Dropped(dropped)
 			deps.Log.Error("lines of the audit log were lost, because its file could not be written fast enough; "+
 				"put it on a faster disk", zap.String("sink", s.Name), zap.Uint64("lost_lines", dropped))
 			line, _ := json.Marshal(lost{time.Now(), "audit", dropped}) // plain values always encode

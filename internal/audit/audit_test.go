@@ -64,7 +64,7 @@ func TestEvents(t *testing.T) {
 		l, err := audit.Open([]audit.Sink{
 			{Name: "a", Path: filepath.Join(dir, "a.json"), RotateBytes: 1 << 20},
 			{Name: "b", Path: filepath.Join(dir, "b.json"), Mode: 0o640, RotateDuration: time.Hour},
-		}, audit.Deps{Log: zaptest.NewLogger(t), Accessor: func(_ context.Context, s string) string {
+		}, audit.Deps{Dropped: func(uint64) {}, Log: zaptest.NewLogger(t), Accessor: func(_ context.Context, s string) string {
 			if s == secret {
 				return "acc-1"
 			}
@@ -120,7 +120,7 @@ func TestAccessorTimeout(t *testing.T) {
 		asked := 0
 		path := filepath.Join(t.TempDir(), "a.json")
 		l, err := audit.Open([]audit.Sink{{Name: "a", Path: path, RotateBytes: 1 << 20}}, audit.Deps{
-			Log: zaptest.NewLogger(t), Accessor: func(ctx context.Context, _ string) string {
+			Dropped: func(uint64) {}, Log: zaptest.NewLogger(t), Accessor: func(ctx context.Context, _ string) string {
 				asked++
 				<-ctx.Done()
 				return ""
@@ -149,7 +149,7 @@ func TestRotation(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "audit.json")
 	l, err := audit.Open([]audit.Sink{{Name: "a", Path: path, RotateBytes: 1000, RotateMaxFiles: 3}}, audit.Deps{
-		Log: zaptest.NewLogger(t), Accessor: func(context.Context, string) string { return "" },
+		Dropped: func(uint64) {}, Log: zaptest.NewLogger(t), Accessor: func(context.Context, string) string { return "" },
 	})
 	if err != nil {
 		t.Fatal(err)

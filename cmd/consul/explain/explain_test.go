@@ -98,7 +98,7 @@ func agent(t *testing.T, guard edge.Guard) (addr string) {
 	cfg.Addrs, cfg.ClientLocalities = []string{"127.0.0.1:0"}, map[string]catalog.Locality{"192.0.2.0/24": {Zone: "b"}}
 	s, err := dnsserver.New(cfg, dnsserver.Deps{
 		Source: src, Logger: zap.NewNop(), Dial: dialAD(t), Agent: authdns.Agent{Node: "n1", Locality: catalog.Locality{Zone: "a"}},
-		Datacenters: func() []string { return []string{"dc1", "dc2"} },
+		Datacenters: func() []string { return []string{"dc1", "dc2"} }, Joining: func() bool { return false },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -1,0 +1,29 @@
+package dnsserver
+
+import (
+	"context"
+
+	"consul.internal/internal/fault"
+)
+
+// withStubs fills in the required dependencies that a test has not set.
+func withStubs(d Deps) Deps {
+	if d.Datacenters == nil {
+		d.Datacenters = func() []string { return []string{"dc1"} }
+	}
+	if d.Joining == nil {
+		d.Joining = func() bool { return false }
+	}
+	if d.Caller == nil {
+		d.Caller = noServers{}
+	}
+	return d
+}
+
+// noServers is the Caller of an agent that reaches no server.
+type noServers struct{}
+
+func (noServers) Call(context.Context, string, any, any) error { return fault.Unavailable }
+
+// keepRefusal is a MirrorDeps.Refused that reports the error unchanged.
+func keepRefusal(_ string, err error) error { return err }
