@@ -47,10 +47,11 @@ type FeedDeps struct {
 	// leader.
 	LeaderAge func() time.Duration
 	// Applied returns the index of the last applied log entry. It may be higher than
-	// that of the last batch, because some entries change no names. Optional.
+	// that of the last batch, because some entries change no names. It is nil for a followed
+	// datacenter, which has no log.
 	Applied func() uint64
-	// FilterFor resolves a subscriber's ACL token to a Filter. It may block. If nil, subscribers may
-	// read all names.
+	// FilterFor resolves a subscriber's ACL token to a Filter. It may block. It is nil unless acl.enabled
+	// is set; subscribers may then read all names.
 	FilterFor FilterFunc
 }
 

@@ -70,7 +70,10 @@ func FuzzEvent(f *testing.F) {
 func bareMirror(t testing.TB) *Mirror {
 	cfg := DefaultMirrorConfig("dc1")
 	cfg.Wait = time.Nanosecond
-	m, err := NewMirror(cfg, MirrorDeps{Source: nobody{}, Budget: NewBudget(DefaultBudgetConfig()), Logger: zap.NewNop()})
+	m, err := NewMirror(cfg, MirrorDeps{
+		Source: nobody{}, Budget: NewBudget(DefaultBudgetConfig()), Logger: zap.NewNop(),
+		Refused: func(_ string, err error) error { return err },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -78,29 +78,29 @@ func RemoteMirrorConfig(datacenter string) MirrorConfig {
 type MirrorDeps struct {
 	Source Source
 	Budget *Budget     // shared by all mirrors of the agent
-	Saved  Storage     // optional; nil disables persistence
-	Full   *FullBudget // shared like Budget; nil if the agent keeps only the names that it is asked for
+	Saved  Storage     // nil without data_dir, and on a server with -dev
+	Full   *FullBudget // shared like Budget; nil if full_copy.memory_mb is 0, and for remote names on a client agent
 	Logger *zap.Logger
-	Clock  boottime.Clock // measures all ages and verdicts; the same for all mirrors of an agent; optional
+	Clock  boottime.Clock // measures all ages and verdicts; the same for all mirrors of an agent; nil means the machine's
 	// Members returns the number of agents in the datacenter, which scales the backoff. In a small
-	// datacenter, new names are announced immediately, so MirrorConfig.Confirm is ignored. Optional.
+	// datacenter, new names are announced immediately, so MirrorConfig.Confirm is ignored. It is nil on a server.
 	Members func() int
 	// Refused is called with ErrNoToken or ErrOtherToken when a server rejects the mirror's token,
-	// and returns the error to report to lookups. It must not call into the mirror. If Refused is
-	// nil, the error is reported unchanged.
+	// and returns the error to report to lookups. It must not call into the mirror.
 	Refused func(datacenter string, err error) error
 	// Replaced is called when the servers have been replaced by a new cluster or have restored a
-	// snapshot. It must not block or call into the mirror. Optional.
+	// snapshot. It must not block or call into the mirror. It is nil for a remote datacenter.
 	Replaced func()
-	// Own is a client agent's mirror of its own datacenter, whose servers relay this one. Optional.
+	// Own is a client agent's mirror of its own datacenter, whose servers relay this one. It is nil for that mirror
+	// itself, and on a server.
 	Own *Mirror
-	// Verdict is the verdict on the datacenter from the agent's last run, by the wall clock. Optional.
+	// Verdict is the verdict on the datacenter from the agent's last run, by the wall clock, if it has saved one.
 	Verdict steer.Verdict
 	// Judged is called when the datacenter is lost, and when it counts again. It gets the next run's Verdict, and must
-	// not block or call into the mirror. Optional.
+	// not block or call into the mirror. It is nil for the own datacenter, and if Saved is.
 	Judged func(datacenter string, v steer.Verdict)
 	// Removed is called when a server says that the datacenter has been removed. It must not wait for the
-	// mirror to close. Optional.
+	// mirror to close. It is nil for the own datacenter.
 	Removed func(datacenter string)
 }
 

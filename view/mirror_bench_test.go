@@ -22,7 +22,7 @@ func BenchmarkMirrorService(b *testing.B) {
 	}
 	s.apply(1, all...)
 	m, err := view.NewMirror(view.DefaultMirrorConfig("dc1"), view.MirrorDeps{
-		Source: newNetwork(s), Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: zap.NewNop(),
+		Source: newNetwork(s), Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: zap.NewNop(), Refused: keepRefusal,
 	})
 	if err != nil {
 		b.Fatal(err)

@@ -69,10 +69,7 @@ func (m *Mirror) refused(s Subject, why string) error {
 		return fault.Newf(fault.Denied,
 			"the token does not permit reading %s of datacenter %s: give the agent's DNS token read permission on it", s, m.cfg.Datacenter)
 	}
-	if m.deps.Refused != nil {
-		return m.deps.Refused(m.cfg.Datacenter, err)
-	}
-	return err
+	return m.deps.Refused(m.cfg.Datacenter, err)
 }
 
 // noteUnserved records that a relay cannot serve the mirror because of a token. mu is held.

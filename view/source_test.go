@@ -212,7 +212,9 @@ func (w *wire) Close() error {
 func newMirror(t *testing.T, src view.Source, change ...func(*view.MirrorConfig, *view.MirrorDeps)) *view.Mirror {
 	t.Helper()
 	cfg := view.DefaultMirrorConfig("dc1")
-	deps := view.MirrorDeps{Source: src, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: zaptest.NewLogger(t)}
+	deps := view.MirrorDeps{
+		Source: src, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: zaptest.NewLogger(t), Refused: keepRefusal,
+	}
 	for _, c := range change {
 		c(&cfg, &deps)
 	}
@@ -250,3 +252,6 @@ func collect(t *testing.T, s view.Session) []view.Event {
 func bubble(t *testing.T, f func(t *testing.T)) { t.Helper(); synctest.Test(t, f) }
 
 func isUnavailable(err error) bool { return errors.Is(err, fault.Unavailable) }
+
+// keepRefusal is a MirrorDeps.Refused that reports the error unchanged.
+func keepRefusal(_ string, err error) error { return err }

@@ -168,6 +168,7 @@ func play(b *testing.B, servers []*server, n int, services []string) []*agent {
 		a.mirror, err = view.NewMirror(cfg, view.MirrorDeps{
 			Source: fromSource{a.source, from}, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: zap.NewNop(),
 			Full: view.NewFullBudget(64<<20, false, nil), Members: func() int { return members },
+			Refused: func(_ string, err error) error { return err },
 		})
 		if err != nil {
 			b.Fatal(err)

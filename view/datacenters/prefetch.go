@@ -55,7 +55,7 @@ func (w *Views) prefetchNames(ctx context.Context, dc string, m *view.Mirror) {
 		if p.datacenter != "" && p.datacenter != dc {
 			continue
 		}
-		if p.prefix && w.deps.Services != nil {
+		if p.prefix {
 			prefixes = append(prefixes, p)
 			continue
 		}

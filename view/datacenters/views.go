@@ -53,22 +53,22 @@ type Deps struct {
 	Own    Own
 	Source view.Source
 	Budget *view.Budget
-	Full   *view.FullBudget // for full copies of the remote datacenters; optional
-	Saved  view.Storage     // optional; nil disables persistence
+	Full   *view.FullBudget // for full copies of the remote datacenters; nil on a client agent, and if full_copy.memory_mb is 0
+	Saved  view.Storage     // nil without data_dir, and on a server with -dev
 	// Known reports whether a datacenter exists. It may block on a server until ctx is done.
 	Known func(ctx context.Context, datacenter string) (bool, error)
 	// Services is a blocking query for a datacenter's service names; it waits for the list to change
-	// past the given index. It is required for prefix patterns in Config.Prefetch.
+	// past the given index. It serves the prefix patterns in Config.Prefetch.
 	Services func(ctx context.Context, datacenter, token string, after uint64) (names []string, index uint64, err error)
 	Logger   *zap.Logger
 	Clock    boottime.Clock // see view.MirrorDeps
 	// Refused is passed to the mirrors; see view.MirrorDeps.
 	Refused func(datacenter string, err error) error
-	// Members returns the number of agents that subscribe at the same servers; see view.MirrorDeps. Optional.
+	// Members returns the number of agents that subscribe at the same servers; see view.MirrorDeps. It is nil on a server.
 	Members func() int
-	// Verdicts keeps the verdicts on the datacenters over a restart. Optional.
+	// Verdicts keeps the verdicts on the datacenters over a restart. It is nil if Saved is.
 	Verdicts Verdicts
-	// Removed is called when a server has said that a datacenter was removed, before its names are deleted. Optional.
+	// Removed is called when a server has said that a datacenter was removed, before its names are deleted. It is nil on a server.
 	Removed func(datacenter string)
 }
 
