@@ -32,7 +32,6 @@ func (d *Directory) Apply(b changefeed.Batch) {
 	}
 	u.publish(b.Index)
 	d.index.Store(b.Index)
-	d.wake()
 }
 
 // update stages a batch's changes by name until they are published to readers.

@@ -114,10 +114,3 @@ func (b *Budget) release(e *entry) {
 	b.total -= b.bytes[e]
 	delete(b.bytes, e)
 }
-
-// Used returns the number of subscriptions and names, and their memory in bytes.
-func (b *Budget) Used() (subscriptions, names, bytes int) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return len(b.subscribed), len(b.bytes), b.total
-}

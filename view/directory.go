@@ -1,7 +1,6 @@
 package view
 
 import (
-	"context"
 	"iter"
 	"net/netip"
 	"sync"
@@ -49,7 +48,6 @@ type Directory struct {
 	mu        sync.Mutex // held by Apply; guards the fields below
 	instances map[string]map[string]*catalog.Instance
 	parents   map[string]int // number of nodes below each parent name
-	applied   chan struct{}  // closed by the next Apply; nil if nothing waits for it
 	listeners listeners
 }
 
@@ -96,38 +94,7 @@ func (d *Directory) SetReady() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.ready.Store(true)
-	d.wake()
 }
 
 // SetReplaying says whether the server is reading its own data. Meanwhile it does not know which DNS zones exist.
 func (d *Directory) SetReplaying(replaying bool) { d.replaying.Store(replaying) }
-
-// wake unblocks all WaitIndex callers. The caller holds d.mu.
-func (d *Directory) wake() {
-	if d.applied != nil {
-		close(d.applied)
-		d.applied = nil
-	}
-}
-
-// WaitIndex blocks until the directory has reached the given index. If ctx is done first, it
-// returns the context's cause.
-func (d *Directory) WaitIndex(ctx context.Context, index uint64) error {
-	for {
-		d.mu.Lock()
-		if d.index.Load() >= index {
-			d.mu.Unlock()
-			return nil
-		}
-		if d.applied == nil {
-			d.applied = make(chan struct{})
-		}
-		applied := d.applied
-		d.mu.Unlock()
-		select {
-		case <-applied:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-}

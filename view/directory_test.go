@@ -1,7 +1,6 @@
 package view_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -9,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/internal/fault"
@@ -203,31 +201,6 @@ func TestReadersSeeWholeNames(t *testing.T) {
 	}
 	close(stop)
 	wg.Wait()
-}
-
-func TestWaitIndex(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := view.NewDirectory()
-		reached := make(chan error, 1)
-		go func() { reached <- d.WaitIndex(t.Context(), 7) }()
-		synctest.Wait()
-		d.Apply(changefeed.Batch{Index: 6})
-		synctest.Wait()
-		select {
-		case err := <-reached:
-			t.Fatalf("returned at index 6: %v", err)
-		default:
-		}
-		d.Apply(changefeed.Batch{Index: 7})
-		if err := <-reached; err != nil {
-			t.Error(err)
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if err := d.WaitIndex(ctx, 8); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v, want the deadline", err)
-		}
-	})
 }
 
 func TestLocal(t *testing.T) {

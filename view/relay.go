@@ -26,14 +26,8 @@ var errNotDirect = fault.Newf(fault.Unavailable,
 var ErrRelayed = fault.Newf(fault.Unavailable,
 	"this server cannot pass on catalog updates of the remote datacenter, because it gets them from a third one; use another server")
 
-// Session opens a session with a blocking Recv. A server names a limit for the mirror's Detour, and its session ends
-// when the mirror's does. A client agent's limit is nil.
-func (r *Relay) Session(ctx context.Context, limit *Detour) (Session, error) {
-	return sessionOf(newPolled(ctx, r.cfg.Heartbeat, func(wake func()) (Subscriber, error) { return r.Subscribe(ctx, limit, wake) }))
-}
-
-// Subscribe is like Session but returns a non-blocking session for a transport to drive. See
-// Feed.Subscribe for the constraints on wake.
+// Subscribe opens a non-blocking session for a transport to drive. See Feed.Subscribe for the constraints on wake.
+// A server names a limit for the mirror's Detour, and its session ends when the mirror's does. A client agent's limit is nil.
 func (r *Relay) Subscribe(ctx context.Context, limit *Detour, wake func()) (Subscriber, error) {
 	m := r.m
 	s := &relaySession{m: m, cfg: r.cfg, ctx: ctx, server: limit != nil, subscriptions: map[Subject]*relaySubscription{}}

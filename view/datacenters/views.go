@@ -462,7 +462,7 @@ func (w *Views) Below(ctx context.Context, dc, name string) bool {
 	return err == nil && r.mirror.Below(ctx, "", name)
 }
 
-// Subscribe opens another agent's session for the remote datacenter dc. See view.Relay.Session for limit, and
+// Subscribe opens another agent's session for the remote datacenter dc. See view.Relay.Subscribe for limit, and
 // view.Feed.Subscribe for the constraints on wake.
 func (w *Views) Subscribe(ctx context.Context, dc string, limit *view.Detour, wake func()) (view.Subscriber, error) {
 	r, err := w.relay(ctx, dc)
