@@ -1,8 +1,7 @@
 package configs
 
 import (
-	"embed"
-	"io/fs"
+	_ "embed"
 
 	"consul.internal/internal/hclconf"
 )
@@ -12,19 +11,6 @@ var defaultsText []byte
 
 //go:embed dev.hcl
 var devText []byte
-
-//go:embed samples
-var samples embed.FS
-
-// Samples returns the sample configuration files consul.d/agent.hcl (a single server on
-// loopback) and consul.d/services.hcl.
-func Samples() fs.FS {
-	sub, err := fs.Sub(samples, "samples")
-	if err != nil {
-		panic("configs: " + err.Error()) // the directory is embedded above
-	}
-	return sub
-}
 
 // defaultFile returns defaults.hcl, decoded.
 func defaultFile() file {

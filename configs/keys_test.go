@@ -113,7 +113,7 @@ func sample(t reflect.Type, fill func(reflect.Type, int) *hclconf.Node, depth in
 // services.
 func TestSamples(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, Samples()); err != nil {
+	if err := os.CopyFS(dir, os.DirFS("samples")); err != nil {
 		t.Fatal(err)
 	}
 	s, warnings := mustLoad(t, "-config-dir="+dir+"/consul.d", "-data-dir="+dir)

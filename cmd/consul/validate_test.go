@@ -4,8 +4,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-
-	"consul.internal/configs"
 )
 
 // TestValidateFindsWhatStopsTheAgent checks errors, and warnings where the machine decides.
@@ -44,7 +42,7 @@ func TestValidateFindsWhatStopsTheAgent(t *testing.T) {
 
 func TestPackagedConfigurationHasNoWarning(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, configs.Samples()); err != nil {
+	if err := os.CopyFS(dir, os.DirFS("../../configs/samples")); err != nil {
 		t.Fatal(err)
 	}
 	if code, _, errs := execute(t, "validate", dir+"/consul.d"); code != 0 || errs != "" {
