@@ -23,7 +23,6 @@ const (
 
 	flagQR = 1 << 15
 	flagRD = 1 << 8
-	flagCD = 1 << 4
 
 	rcodeMask = 0xF // applies to the second flags byte
 

@@ -145,10 +145,3 @@ func (t *Table) rebuild(valid func(*Entry) bool) []atomic.Pointer[Entry] {
 	t.slots.Store(&slots)
 	return slots
 }
-
-// Stats returns the number of entries, valid or not, and their size in bytes.
-func (t *Table) Stats() (entries, bytes int) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.used, t.bytes
-}

@@ -78,9 +78,6 @@ func verifyBy(k *Key, sig *dns.TSIG, wire []byte) (*Signer, error) {
 // Valid reports whether the query had a valid signature.
 func (s *Signer) Valid() bool { return s.key != nil && s.code == 0 }
 
-// Signed reports whether replies get a TSIG record.
-func (s *Signer) Signed() bool { return s.key != nil }
-
 // Pack encodes the next reply and signs it if necessary.
 func (s *Signer) Pack(m *dns.Msg) ([]byte, error) {
 	if s.key == nil {

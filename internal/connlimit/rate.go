@@ -111,10 +111,3 @@ func (s *Sources) of(addr netip.Addr) *Rate {
 	s.byAddr[addr] = s.order.PushBack(one)
 	return one.rate
 }
-
-// Len returns the number of tracked sources.
-func (s *Sources) Len() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.order.Len()
-}

@@ -1,9 +1,7 @@
 package hclconf
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"net/netip"
 	"reflect"
@@ -485,11 +483,11 @@ func (d *decoder) slice(path string, n *Node, v reflect.Value) {
 	case n.Kind == List:
 		items = n.Items
 	case n.Kind == Object && d.body && elem.Kind() != reflect.Struct:
-		d.mismatch(path, n, "list of "+typeName(elem))
+		d.mismatch(path, n, "list of "+TypeName(elem))
 		return
 	case n.Kind == Object && slices.Contains([]reflect.Kind{reflect.Struct, reflect.Map, reflect.Interface}, elem.Kind()):
 	default:
-		d.mismatch(path, n, "list of "+typeName(elem))
+		d.mismatch(path, n, "list of "+TypeName(elem))
 		return
 	}
 	if d.body && elem.Kind() == reflect.Struct { // allocate no structs for the items after an error
@@ -510,7 +508,7 @@ func (d *decoder) slice(path string, n *Node, v reflect.Value) {
 		}
 		if item.Kind == Null {
 			if !d.body || elem.Kind() != reflect.Struct {
-				d.mismatch(at, item, typeName(elem))
+				d.mismatch(at, item, TypeName(elem))
 			}
 			continue
 		}
@@ -549,8 +547,8 @@ func (d *decoder) mapping(path string, n *Node, v reflect.Value) {
 	}
 }
 
-// typeName returns a type's name for messages.
-func typeName(t reflect.Type) string {
+// TypeName returns a type's name for error messages and documentation.
+func TypeName(t reflect.Type) string {
 	switch t {
 	case durationType:
 		return "duration"
@@ -559,15 +557,15 @@ func typeName(t reflect.Type) string {
 	}
 	switch t.Kind() {
 	case reflect.Pointer:
-		return typeName(t.Elem())
+		return TypeName(t.Elem())
 	case reflect.Struct:
 		return "object"
 	case reflect.Map:
-		return "map of " + typeName(t.Elem())
+		return "map of " + TypeName(t.Elem())
 	case reflect.Slice:
-		return "list of " + typeName(t.Elem())
+		return "list of " + TypeName(t.Elem())
 	case reflect.Array: // [0]string accepts a string and ignores it
-		return typeName(t.Elem())
+		return TypeName(t.Elem())
 	case reflect.Interface:
 		return "any"
 	case reflect.Int, reflect.Int64, reflect.Uint32:
@@ -576,15 +574,4 @@ func typeName(t reflect.Type) string {
 		return "number"
 	}
 	return t.Kind().String()
-}
-
-// TypeName returns the name used for t in error messages and documentation.
-func TypeName(t reflect.Type) string { return typeName(t) }
-
-// Sorted returns the keys ordered by file name and position.
-func (f Found) Sorted() []string {
-	return slices.SortedFunc(maps.Keys(f), func(a, b string) int {
-		x, y := f[a], f[b]
-		return cmp.Or(cmp.Compare(x.Filename, y.Filename), cmp.Compare(x.Start.Byte, y.Start.Byte), cmp.Compare(a, b))
-	})
 }

@@ -12,9 +12,6 @@ import (
 )
 
 // ParseJSON reads one JSON object into the same tree as Parse.
-func ParseJSON(name string, src []byte) (*Node, error) { return Options{}.ParseJSON(name, src) }
-
-// ParseJSON is like the package-level ParseJSON but applies the options in o.
 func (o Options) ParseJSON(name string, src []byte) (*Node, error) {
 	return parseJSON(name, src, &collector{warn: o.Warn})
 }
