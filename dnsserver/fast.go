@@ -18,7 +18,7 @@ import (
 )
 
 // The fast path answers three kinds of queries from pre-encoded bytes: repeats of earlier queries, queries for names known not to
-// exist, and those for cached outside names (see cached.go). The slow path handles everything else and is the
+// exist, and those for cached outside names (see fast_cached.go). The slow path handles everything else and is the
 // reference for what an answer contains. Slow-path answers are packed for reuse, and repacked
 // when their data changes.
 
