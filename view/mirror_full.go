@@ -57,7 +57,7 @@ type FullStats struct {
 	Bytes    int // estimated memory
 }
 
-// fullCopy is a mirror's copy of all names; see full.go. Lookups use it only when no server answers them; see
+// fullCopy is a mirror's copy of all names; see session_full.go. Lookups use it only when no server answers them; see
 // mirror_recall.go. The mirror's mu guards it, and the caller holds that unless a method says otherwise.
 type fullCopy struct {
 	fullDeps

@@ -27,9 +27,9 @@ const (
 	KindEndpoints // a service's proxies and native instances, with its changefeed.Mesh
 	KindPolicy    // the changefeed.Policy of a service
 	KindOwner     // the changefeed.Owner of a virtual address
-	KindFull      // all names; see full.go
+	KindFull      // all names; see session_full.go
 	KindZones     // the list of DNS zones
-	KindZone      // a DNS zone; see zones.go
+	KindZone      // a DNS zone; see document_zones.go
 )
 
 // Kinds that only listeners get; see RecordSubject.
