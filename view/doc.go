@@ -9,5 +9,8 @@
 // it subscribes to the names that callers look up, and serves the last known answers while
 // disconnected. It opens sessions through a Source, which picks the server.
 //
+// The files of Directory, Feed, Mirror and Relay begin with these names. The prefix session marks the protocol between them,
+// service and document mark the content, and cacheable marks what tells a cache that an answer is still valid.
+//
 // The package relies on its caller to resolve ACL tokens, and does not handle DNS messages.
 package view
