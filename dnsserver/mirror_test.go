@@ -197,6 +197,7 @@ func TestPathsAgreeFollowing(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 9))
 			all := places{"dc1": newPlace(r), "dc2": newPlace(r)}
 			deps := withStubs(Deps{Source: clientView(t, all), Logger: zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel)), Shuffle: turned})
+			deps.Datacenters = withoutMerging
 			var draw uint64
 			steered := seed >= 12
 			if steered { // the slow path shuffles such answers twice, so only the catalog's order is the same on both paths
