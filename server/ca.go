@@ -18,46 +18,42 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// caOps implements the RPC handlers for the mesh's certificate authority.
-type caOps struct{ *Server }
-
 func handleCA(s *Server) {
 	cfg := s.Config.CA
 	cfg.Disabled, cfg.Datacenter, cfg.Primary = s.Config.MeshOff, s.Config.Datacenter, s.Primary
 	s.authority = authority.New(cfg,
 		authority.Deps{Store: s.Store, Remote: s.Replicator.Source(), Peers: s.Peers, ReplicationToken: s.Replicator.ReplicationToken,
 			Datacenters: func() []string { return slices.Collect(maps.Keys(s.RemoteDatacenters())) }, Log: s.Log})
-	c := caOps{s}
-	backend.Handle(s.Backend, rpc.CARoots, c.roots)
-	backend.Handle(s.Backend, rpc.CASign, c.sign)
-	backend.Handle(s.Backend, rpc.CAConfigGet, c.getConfig)
-	backend.Handle(s.Backend, rpc.CAConfigSet, c.setConfig)
-	backend.Handle(s.Backend, rpc.CASecondary, c.secondary)
-	backend.Handle(s.Backend, rpc.CAForget, c.forget)
-	backend.Handle(s.Backend, rpc.CAStatus, c.status)
+	backend.Handle(s.Backend, rpc.CARoots, s.caRoots)
+	backend.Handle(s.Backend, rpc.CASign, s.caSign)
+	backend.Handle(s.Backend, rpc.CAConfigGet, s.caConfigGet)
+	backend.Handle(s.Backend, rpc.CAConfigSet, s.caConfigSet)
+	backend.Handle(s.Backend, rpc.CASecondary, s.caSecondary)
+	backend.Handle(s.Backend, rpc.CAForget, s.caForget)
+	backend.Handle(s.Backend, rpc.CAStatus, s.caStatus)
 }
 
 // Authority returns the mesh's certificate authority.
 func (s *Server) Authority() *authority.Authority { return s.authority }
 
-func (s caOps) check(t rpc.Target) error {
+func (s *Server) checkCA(t rpc.Target) error {
 	if s.Config.MeshOff {
 		return ca.Disabled()
 	}
 	return s.CheckDatacenter(t)
 }
 
-// checkOperator authorizes a change to the CA, which requires operator:write.
-func (s caOps) checkOperator(ctx context.Context, t rpc.Target) error {
-	if err := s.check(t); err != nil {
+// checkCAOperator authorizes a change to the CA, which requires operator:write.
+func (s *Server) checkCAOperator(ctx context.Context, t rpc.Target) error {
+	if err := s.checkCA(t); err != nil {
 		return err
 	}
 	return s.AuthorizeWrite(ctx, t, acl.Operator, "")
 }
 
-// roots returns the CA roots. They are public, so no token is required.
-func (s caOps) roots(ctx context.Context, in *rpc.CARootsRequest) (*rpc.CARootsReply, error) {
-	err := s.check(in.Target)
+// caRoots returns the CA roots. They are public, so no token is required.
+func (s *Server) caRoots(ctx context.Context, in *rpc.CARootsRequest) (*rpc.CARootsReply, error) {
+	err := s.checkCA(in.Target)
 	if err == nil && in.Create {
 		err = s.authority.Ensure(ctx)
 	}
@@ -71,8 +67,8 @@ func (s caOps) roots(ctx context.Context, in *rpc.CARootsRequest) (*rpc.CARootsR
 	})
 }
 
-func (s caOps) sign(ctx context.Context, in *rpc.CASignRequest) (*rpc.CASignReply, error) {
-	if err := s.check(in.Target); err != nil {
+func (s *Server) caSign(ctx context.Context, in *rpc.CASignRequest) (*rpc.CASignReply, error) {
+	if err := s.checkCA(in.Target); err != nil {
 		return nil, err
 	}
 	return s.authority.Sign(ctx, in, func(id ca.ID) error {
@@ -83,8 +79,8 @@ func (s caOps) sign(ctx context.Context, in *rpc.CASignRequest) (*rpc.CASignRepl
 	})
 }
 
-func (s caOps) getConfig(ctx context.Context, in *rpc.ReadOptions) (*rpc.CAConfigReply, error) {
-	if err := s.check(in.Target); err != nil {
+func (s *Server) caConfigGet(ctx context.Context, in *rpc.ReadOptions) (*rpc.CAConfigReply, error) {
+	if err := s.checkCA(in.Target); err != nil {
 		return nil, err
 	}
 	out := new(rpc.CAConfigReply)
@@ -100,22 +96,22 @@ func (s caOps) getConfig(ctx context.Context, in *rpc.ReadOptions) (*rpc.CAConfi
 	})
 }
 
-func (s caOps) setConfig(ctx context.Context, in *rpc.CAConfigRequest) (*rpc.Empty, error) {
-	if err := s.checkOperator(ctx, in.Target); err != nil {
+func (s *Server) caConfigSet(ctx context.Context, in *rpc.CAConfigRequest) (*rpc.Empty, error) {
+	if err := s.checkCAOperator(ctx, in.Target); err != nil {
 		return nil, err
 	}
 	return new(rpc.Empty), s.authority.Configure(ctx, in.Config)
 }
 
-func (s caOps) secondary(ctx context.Context, in *rpc.CASecondaryRequest) (*rpc.CASecondaryReply, error) {
-	if err := s.checkOperator(ctx, in.Target); err != nil {
+func (s *Server) caSecondary(ctx context.Context, in *rpc.CASecondaryRequest) (*rpc.CASecondaryReply, error) {
+	if err := s.checkCAOperator(ctx, in.Target); err != nil {
 		return nil, err
 	}
 	return s.authority.Secondary(ctx, in)
 }
 
-func (s caOps) forget(ctx context.Context, in *rpc.ForgetDatacenterRequest) (*rpc.CAForgetReply, error) {
-	if err := s.checkOperator(ctx, in.Target); err != nil {
+func (s *Server) caForget(ctx context.Context, in *rpc.ForgetDatacenterRequest) (*rpc.CAForgetReply, error) {
+	if err := s.checkCAOperator(ctx, in.Target); err != nil {
 		return nil, err
 	}
 	known, err := s.authority.Forget(ctx, in.Name)
@@ -125,7 +121,7 @@ func (s caOps) forget(ctx context.Context, in *rpc.ForgetDatacenterRequest) (*rp
 // forgetAtPrimary removes a datacenter from the primary's CA. fromPool is the result of removing it
 // from the WAN pool. NotFound is tolerated, since the pool drops dead datacenters on its own long
 // before the CA does.
-func (s caOps) forgetAtPrimary(ctx context.Context, in *rpc.ForgetDatacenterRequest, fromPool error) error {
+func (s *Server) forgetAtPrimary(ctx context.Context, in *rpc.ForgetDatacenterRequest, fromPool error) error {
 	if fromPool != nil && !errors.Is(fromPool, fault.NotFound) || s.Config.MeshOff ||
 		s.Store.CA() == nil || in.Name == s.Primary() {
 		return fromPool
@@ -143,7 +139,7 @@ func (s caOps) forgetAtPrimary(ctx context.Context, in *rpc.ForgetDatacenterRequ
 	return fromPool
 }
 
-func (s caOps) status(ctx context.Context, in *rpc.Target) (*ca.ServerStatus, error) {
+func (s *Server) caStatus(ctx context.Context, in *rpc.Target) (*ca.ServerStatus, error) {
 	if err := s.Authorize(ctx, *in, acl.Operator, "", acl.Read); err != nil {
 		return nil, err
 	}

@@ -14,13 +14,13 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-func (s catalogOps) register(ctx context.Context, in *rpc.RegisterRequest) (*rpc.Empty, error) {
+func (s *Server) catalogRegister(ctx context.Context, in *rpc.RegisterRequest) (*rpc.Empty, error) {
 	_, err := s.registerAt(ctx, in, "")
 	return new(rpc.Empty), err
 }
 
 // registerAt performs a registration and returns the index of its log entry. For agentID, see checkOwner.
-func (s catalogOps) registerAt(ctx context.Context, in *rpc.RegisterRequest, agentID string) (uint64, error) {
+func (s *Server) registerAt(ctx context.Context, in *rpc.RegisterRequest, agentID string) (uint64, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return 0, err
 	}
@@ -50,13 +50,13 @@ func (s catalogOps) registerAt(ctx context.Context, in *rpc.RegisterRequest, age
 	return s.WriteAt(ctx, func(ctx context.Context) (uint64, error) { return s.Store.Register(ctx, reg) })
 }
 
-func (s catalogOps) deregister(ctx context.Context, in *rpc.DeregisterRequest) (*rpc.Empty, error) {
+func (s *Server) catalogDeregister(ctx context.Context, in *rpc.DeregisterRequest) (*rpc.Empty, error) {
 	_, err := s.deregisterAt(ctx, in, "")
 	return new(rpc.Empty), err
 }
 
 // deregisterAt performs a deregistration and returns the index of its log entry. For agentID, see checkOwner.
-func (s catalogOps) deregisterAt(ctx context.Context, in *rpc.DeregisterRequest, agentID string) (uint64, error) {
+func (s *Server) deregisterAt(ctx context.Context, in *rpc.DeregisterRequest, agentID string) (uint64, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return 0, err
 	}
@@ -92,7 +92,7 @@ const (
 
 // deregisterServices deregisters the services of a node one by one until nodeBatch are left, so
 // that other writes are not blocked by one large log entry.
-func (s catalogOps) deregisterServices(ctx context.Context, node string) error {
+func (s *Server) deregisterServices(ctx context.Context, node string) error {
 	_, _, services := s.CatalogState().NodeServices(nil, node)
 	if len(services) <= nodeBatch {
 		return nil
@@ -115,7 +115,7 @@ func (s catalogOps) deregisterServices(ctx context.Context, node string) error {
 	return nil
 }
 
-func (s catalogOps) datacenters(context.Context, *rpc.DatacentersRequest) (*rpc.DatacentersReply, error) {
+func (s *Server) catalogDatacenters(context.Context, *rpc.DatacentersRequest) (*rpc.DatacentersReply, error) {
 	out := &rpc.DatacentersReply{Datacenters: s.Datacenters(), Joining: s.Joining()}
 	if s.PromotionRecord() != nil {
 		out.Primary = s.Primary()
@@ -123,7 +123,7 @@ func (s catalogOps) datacenters(context.Context, *rpc.DatacentersRequest) (*rpc.
 	return out, nil
 }
 
-func (s catalogOps) nodes(ctx context.Context, in *rpc.NodesRequest) (*rpc.NodesReply, error) {
+func (s *Server) catalogNodes(ctx context.Context, in *rpc.NodesRequest) (*rpc.NodesReply, error) {
 	f, err := filter.New[*catalog.Node](in.Filter)
 	if err != nil {
 		return nil, err
@@ -142,7 +142,7 @@ func (s catalogOps) nodes(ctx context.Context, in *rpc.NodesRequest) (*rpc.Nodes
 	return out, err
 }
 
-func (s catalogOps) services(ctx context.Context, in *rpc.ServicesRequest) (*rpc.ServicesReply, error) {
+func (s *Server) catalogServices(ctx context.Context, in *rpc.ServicesRequest) (*rpc.ServicesReply, error) {
 	f, err := filter.New[*catalog.ServiceNode](in.Filter)
 	if err != nil {
 		return nil, err
@@ -164,7 +164,7 @@ func (s catalogOps) services(ctx context.Context, in *rpc.ServicesRequest) (*rpc
 	return out, err
 }
 
-func (s catalogOps) service(ctx context.Context, in *rpc.ServiceRequest) (*rpc.InstancesReply, error) {
+func (s *Server) catalogService(ctx context.Context, in *rpc.ServiceRequest) (*rpc.InstancesReply, error) {
 	if in.Service == "" {
 		return nil, backend.Required("service name")
 	}
@@ -176,7 +176,7 @@ func (s catalogOps) service(ctx context.Context, in *rpc.ServiceRequest) (*rpc.I
 	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, instances := s.CatalogState().CatalogService(ws, in.Service, in.Connect)
 		if in.Central {
-			c := centralConfig{s: s.Server, ws: ws, index: index}
+			c := centralConfig{s: s, ws: ws, index: index}
 			instances = c.instances(instances)
 			index = c.index
 		}
@@ -213,7 +213,7 @@ func hasTags(i *catalog.Instance, tags []string) bool {
 	return !slices.ContainsFunc(tags, func(tag string) bool { return !i.HasTag(tag) })
 }
 
-func (s catalogOps) node(ctx context.Context, in *rpc.NodeRequest) (*rpc.NodeReply, error) {
+func (s *Server) catalogNode(ctx context.Context, in *rpc.NodeRequest) (*rpc.NodeReply, error) {
 	if in.Node == "" {
 		return nil, backend.Required("node")
 	}
@@ -231,7 +231,7 @@ func (s catalogOps) node(ctx context.Context, in *rpc.NodeRequest) (*rpc.NodeRep
 		}
 		out.Node = node
 		if in.Central {
-			c := centralConfig{s: s.Server, ws: ws, index: index}
+			c := centralConfig{s: s, ws: ws, index: index}
 			services = c.services(services)
 			index = c.index
 		}

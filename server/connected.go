@@ -11,15 +11,15 @@ import (
 // maxDisconnectedSeries is the number of disconnected agents that the metrics name.
 const maxDisconnectedSeries = 100
 
-// connected tells the leader which agents have a session at this server.
-func (s poolOps) connected(_ context.Context, in *rpc.ConnectedRequest) (*rpc.ConnectedReply, error) {
+// poolConnected tells the leader which agents have a session at this server.
+func (s *Server) poolConnected(_ context.Context, in *rpc.ConnectedRequest) (*rpc.ConnectedReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
 	return &rpc.ConnectedReply{Unnamed: int(s.unnamedSessions.Load()), Nodes: s.deps.Connected()}, nil
 }
 
-func (s poolOps) disconnected(ctx context.Context, in *rpc.DisconnectedRequest) (*rpc.DisconnectedReply, error) {
+func (s *Server) operatorDisconnected(ctx context.Context, in *rpc.DisconnectedRequest) (*rpc.DisconnectedReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}

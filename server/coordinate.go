@@ -110,9 +110,9 @@ func coordinateUnchanged(now *state.State, c catalog.NodeCoordinate) bool {
 	return slices.ContainsFunc(known, func(k *catalog.NodeCoordinate) bool { return k.Segment == c.Segment && k.Coord.Same(c.Coord) })
 }
 
-// update buffers the coordinate that an agent reports. Only the leader accepts it. A node that
+// coordinateUpdate buffers the coordinate that an agent reports. Only the leader accepts it. A node that
 // is not in the catalog is ignored, as it may just have been removed.
-func (s coordinateOps) update(ctx context.Context, in *rpc.CoordinateUpdateRequest) (*rpc.Empty, error) {
+func (s *Server) coordinateUpdate(ctx context.Context, in *rpc.CoordinateUpdateRequest) (*rpc.Empty, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
@@ -142,24 +142,24 @@ func (s coordinateOps) update(ctx context.Context, in *rpc.CoordinateUpdateReque
 // maxSegment is the maximum length of a segment name, the same as for a DNS label.
 const maxSegment = 63
 
-func (s coordinateOps) nodes(ctx context.Context, in *rpc.CoordinateNodesRequest) (*rpc.CoordinatesReply, error) {
-	return s.list(ctx, &in.ReadOptions, func(ws memdb.WatchSet, _ *authz.Filter) (uint64, []*catalog.NodeCoordinate, error) {
+func (s *Server) coordinateNodes(ctx context.Context, in *rpc.CoordinateNodesRequest) (*rpc.CoordinatesReply, error) {
+	return s.listCoordinates(ctx, &in.ReadOptions, func(ws memdb.WatchSet, _ *authz.Filter) (uint64, []*catalog.NodeCoordinate, error) {
 		index, all := s.Store.State().Coordinates(ws)
 		return index, all, nil
 	})
 }
 
-func (s coordinateOps) node(ctx context.Context, in *rpc.CoordinateNodeRequest) (*rpc.CoordinatesReply, error) {
+func (s *Server) coordinateNode(ctx context.Context, in *rpc.CoordinateNodeRequest) (*rpc.CoordinatesReply, error) {
 	if in.Node == "" {
 		return nil, backend.Required("node")
 	}
-	return s.list(ctx, &in.ReadOptions, func(ws memdb.WatchSet, v *authz.Filter) (uint64, []*catalog.NodeCoordinate, error) {
+	return s.listCoordinates(ctx, &in.ReadOptions, func(ws memdb.WatchSet, v *authz.Filter) (uint64, []*catalog.NodeCoordinate, error) {
 		index, all := s.Store.State().NodeCoordinates(ws, in.Node)
 		return index, all, v.Need(acl.Node, authz.CanonicalNode(s.Store.State(), in.Node), acl.Read)
 	})
 }
 
-func (s coordinateOps) list(ctx context.Context, opts *rpc.ReadOptions,
+func (s *Server) listCoordinates(ctx context.Context, opts *rpc.ReadOptions,
 	run func(memdb.WatchSet, *authz.Filter) (uint64, []*catalog.NodeCoordinate, error)) (*rpc.CoordinatesReply, error) {
 	out := new(rpc.CoordinatesReply)
 	err := s.Read(ctx, opts, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
@@ -170,7 +170,7 @@ func (s coordinateOps) list(ctx context.Context, opts *rpc.ReadOptions,
 	return out, err
 }
 
-func (s coordinateOps) datacenters(_ context.Context, in *rpc.CoordinateDatacentersRequest) (*rpc.CoordinateDatacentersReply, error) {
+func (s *Server) coordinateDatacenters(_ context.Context, in *rpc.CoordinateDatacentersRequest) (*rpc.CoordinateDatacentersReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}

@@ -11,11 +11,8 @@ import (
 	"github.com/hashicorp/go-uuid"
 )
 
-// eventOps implements the RPC handlers for user events.
-type eventOps struct{ *Server }
-
-// fire sends an event to the LAN pool. It needs no leader.
-func (s eventOps) fire(ctx context.Context, in *rpc.EventFireRequest) (*rpc.EventFireReply, error) {
+// eventFire sends an event to the LAN pool. It needs no leader.
+func (s *Server) eventFire(ctx context.Context, in *rpc.EventFireRequest) (*rpc.EventFireReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}

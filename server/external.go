@@ -13,21 +13,18 @@ import (
 	"consul.internal/server/checkscheduler"
 )
 
-// externalOps serves the checkers of external checks.
-type externalOps struct{ *Server }
-
 func handleExternal(s *Server) {
 	s.checkers = &checkscheduler.Scheduler{Store: s.Store, Log: s.Log}
-	backend.Handle(s.Backend, rpc.ExternalTake, externalOps{s}.take)
-	backend.Handle(s.Backend, rpc.ExternalReport, externalOps{s}.report)
-	backend.Handle(s.Backend, rpc.ExternalStatus, externalOps{s}.status)
+	backend.Handle(s.Backend, rpc.ExternalTake, s.externalTake)
+	backend.Handle(s.Backend, rpc.ExternalReport, s.externalReport)
+	backend.Handle(s.Backend, rpc.ExternalStatus, s.externalStatus)
 }
 
 // RunCheckers hands external checks to checkers. It is a duty of the leader.
 func (s *Server) RunCheckers(ctx context.Context) { s.checkers.Run(ctx) }
 
-// schedule returns the leader's schedule and the token's rights, if these include the given one.
-func (s externalOps) schedule(ctx context.Context, t rpc.Target, what acl.Resource, name string,
+// externalSchedule returns the leader's schedule and the token's rights, if these include the given one.
+func (s *Server) externalSchedule(ctx context.Context, t rpc.Target, what acl.Resource, name string,
 	want acl.Access) (*checkscheduler.Schedule, *authz.Filter, error) {
 	if err := s.CheckDatacenter(t); err != nil {
 		return nil, nil, err
@@ -43,18 +40,18 @@ func (s externalOps) schedule(ctx context.Context, t rpc.Target, what acl.Resour
 	return schedule, v.Filter, err
 }
 
-// checker is schedule for the calls of a checker. It returns the checker's name as the catalog spells it.
-func (s externalOps) checker(ctx context.Context, t rpc.Target, node string) (*checkscheduler.Schedule, *authz.Filter, string, error) {
+// externalChecker is schedule for the calls of a checker. It returns the checker's name as the catalog spells it.
+func (s *Server) externalChecker(ctx context.Context, t rpc.Target, node string) (*checkscheduler.Schedule, *authz.Filter, string, error) {
 	node = authz.CanonicalNode(s.Store.State(), node)
-	schedule, v, err := s.schedule(ctx, t, acl.Node, node, acl.Write)
+	schedule, v, err := s.externalSchedule(ctx, t, acl.Node, node, acl.Write)
 	if _, isAgent := s.Store.State().Inventory(nil).Check(node, catalog.SerfHealth); err == nil && !isAgent {
 		err = fault.Newf(fault.Conflict, "the catalog has no agent %.100q yet, so it cannot be a checker: see \"consul members\"", node)
 	}
 	return schedule, v, node, err
 }
 
-func (s externalOps) take(ctx context.Context, in *rpc.ExternalTakeRequest) (*rpc.ExternalTakeReply, error) {
-	schedule, v, name, err := s.checker(ctx, in.Target, in.Node)
+func (s *Server) externalTake(ctx context.Context, in *rpc.ExternalTakeRequest) (*rpc.ExternalTakeReply, error) {
+	schedule, v, name, err := s.externalChecker(ctx, in.Target, in.Node)
 	if err != nil {
 		return nil, err
 	}
@@ -66,8 +63,8 @@ func (s externalOps) take(ctx context.Context, in *rpc.ExternalTakeRequest) (*rp
 	})
 }
 
-func (s externalOps) report(ctx context.Context, in *rpc.ExternalReportRequest) (*rpc.Empty, error) {
-	schedule, _, name, err := s.checker(ctx, in.Target, in.Node)
+func (s *Server) externalReport(ctx context.Context, in *rpc.ExternalReportRequest) (*rpc.Empty, error) {
+	schedule, _, name, err := s.externalChecker(ctx, in.Target, in.Node)
 	if err != nil {
 		return nil, err
 	}
@@ -78,8 +75,8 @@ func (s externalOps) report(ctx context.Context, in *rpc.ExternalReportRequest) 
 	return new(rpc.Empty), nil
 }
 
-func (s externalOps) status(ctx context.Context, in *rpc.ExternalStatusRequest) (*rpc.ExternalStatusReply, error) {
-	schedule, v, err := s.schedule(ctx, in.Target, acl.Operator, "", acl.Read)
+func (s *Server) externalStatus(ctx context.Context, in *rpc.ExternalStatusRequest) (*rpc.ExternalStatusReply, error) {
+	schedule, v, err := s.externalSchedule(ctx, in.Target, acl.Operator, "", acl.Read)
 	if err != nil {
 		return nil, err
 	}

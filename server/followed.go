@@ -18,19 +18,18 @@ type followedServer struct{ *Server }
 // Serve returns a Caller that answers reads from f, authorizing them with local ACL tokens.
 func (s *Server) Serve(f backend.Followed) rpc.Caller {
 	there := &Server{Backend: s.Following(f), deps: s.deps}
-	catalog, health := catalogOps{there}, healthOps{there}
-	backend.Handle(there.Backend, rpc.CatalogDatacenters, catalog.datacenters)
-	backend.Handle(there.Backend, rpc.CatalogNodes, catalog.nodes)
-	backend.Handle(there.Backend, rpc.CatalogServices, catalog.services)
-	backend.Handle(there.Backend, rpc.CatalogService, catalog.service)
-	backend.Handle(there.Backend, rpc.CatalogNode, catalog.node)
-	backend.Handle(there.Backend, rpc.CatalogInventory, catalog.inventory)
-	backend.Handle(there.Backend, rpc.CatalogOverview, catalog.overview)
-	backend.Handle(there.Backend, rpc.CatalogSummary, catalog.summary)
-	backend.Handle(there.Backend, rpc.HealthService, health.service)
-	backend.Handle(there.Backend, rpc.HealthNode, health.node)
-	backend.Handle(there.Backend, rpc.HealthChecks, health.checks)
-	backend.Handle(there.Backend, rpc.HealthState, health.state)
+	backend.Handle(there.Backend, rpc.CatalogDatacenters, there.catalogDatacenters)
+	backend.Handle(there.Backend, rpc.CatalogNodes, there.catalogNodes)
+	backend.Handle(there.Backend, rpc.CatalogServices, there.catalogServices)
+	backend.Handle(there.Backend, rpc.CatalogService, there.catalogService)
+	backend.Handle(there.Backend, rpc.CatalogNode, there.catalogNode)
+	backend.Handle(there.Backend, rpc.CatalogInventory, there.catalogInventory)
+	backend.Handle(there.Backend, rpc.CatalogOverview, there.catalogOverview)
+	backend.Handle(there.Backend, rpc.CatalogSummary, there.catalogSummary)
+	backend.Handle(there.Backend, rpc.HealthService, there.healthService)
+	backend.Handle(there.Backend, rpc.HealthNode, there.healthNode)
+	backend.Handle(there.Backend, rpc.HealthChecks, there.healthChecks)
+	backend.Handle(there.Backend, rpc.HealthState, there.healthState)
 	backend.Handle(there.Backend, rpc.QueryExecuteRemote, (&queryops.Ops{Backend: there.Backend}).ExecuteRemote)
 	return followedServer{there}
 }
@@ -59,7 +58,7 @@ func (s followedServer) Call(ctx context.Context, name string, in, out any) erro
 	return s.Server.Call(ctx, name, in, out)
 }
 
-func (s poolOps) federationStatus(ctx context.Context, in *rpc.FederationStatusRequest) (*rpc.FederationStatusReply, error) {
+func (s *Server) federationStatus(ctx context.Context, in *rpc.FederationStatusRequest) (*rpc.FederationStatusReply, error) {
 	out := &rpc.FederationStatusReply{Primary: rpc.PrimaryStatus{Datacenter: s.Primary(), ReplicationStopped: s.Replicator.ReplicationStopped()}}
 	return out, s.Read(ctx, &rpc.ReadOptions{Target: in.Target}, &out.ReadMeta, func(_ memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		if err := v.Need(acl.Operator, "", acl.Read); err != nil {

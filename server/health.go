@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-func (s healthOps) service(ctx context.Context, in *rpc.ServiceRequest) (*rpc.InstancesReply, error) {
+func (s *Server) healthService(ctx context.Context, in *rpc.ServiceRequest) (*rpc.InstancesReply, error) {
 	if in.Service == "" {
 		return nil, backend.Required("service name")
 	}
@@ -26,7 +26,7 @@ func (s healthOps) service(ctx context.Context, in *rpc.ServiceRequest) (*rpc.In
 			instances = nil // ingress gateways are not supported
 		}
 		if in.Central {
-			c := centralConfig{s: s.Server, ws: ws, index: index}
+			c := centralConfig{s: s, ws: ws, index: index}
 			instances = c.instances(instances)
 			index = c.index
 		}
@@ -53,32 +53,32 @@ func choose(in *rpc.ServiceRequest, f *filter.Filter[*catalog.Instance], instanc
 	return filter.Slice(f, instances)
 }
 
-func (s healthOps) node(ctx context.Context, in *rpc.NodeRequest) (*rpc.ChecksReply, error) {
+func (s *Server) healthNode(ctx context.Context, in *rpc.NodeRequest) (*rpc.ChecksReply, error) {
 	if in.Node == "" {
 		return nil, backend.Required("node")
 	}
-	return s.list(ctx, &in.ReadOptions, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
+	return s.listChecks(ctx, &in.ReadOptions, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
 		return s.CatalogState().NodeChecks(ws, in.Node)
 	})
 }
 
-func (s healthOps) checks(ctx context.Context, in *rpc.ChecksRequest) (*rpc.ChecksReply, error) {
+func (s *Server) healthChecks(ctx context.Context, in *rpc.ChecksRequest) (*rpc.ChecksReply, error) {
 	if in.Service == "" {
 		return nil, backend.Required("service name")
 	}
-	return s.list(ctx, &in.ReadOptions, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
+	return s.listChecks(ctx, &in.ReadOptions, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
 		return s.CatalogState().ServiceChecks(ws, in.Service)
 	})
 }
 
-func (s healthOps) state(ctx context.Context, in *rpc.StateRequest) (*rpc.ChecksReply, error) {
-	return s.list(ctx, &in.ReadOptions, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
+func (s *Server) healthState(ctx context.Context, in *rpc.StateRequest) (*rpc.ChecksReply, error) {
+	return s.listChecks(ctx, &in.ReadOptions, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
 		return s.CatalogState().ChecksInState(ws, in.State)
 	})
 }
 
-// list performs a read that returns checks.
-func (s healthOps) list(ctx context.Context, opts *rpc.ReadOptions,
+// listChecks performs a read that returns checks.
+func (s *Server) listChecks(ctx context.Context, opts *rpc.ReadOptions,
 	run func(memdb.WatchSet) (uint64, []*catalog.Check)) (*rpc.ChecksReply, error) {
 	f, err := filter.New[*catalog.Check](opts.Filter)
 	if err != nil {

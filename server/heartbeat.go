@@ -9,7 +9,7 @@ import (
 	"consul.internal/server/backend"
 )
 
-func (s catalogOps) heartbeat(ctx context.Context, in *rpc.HeartbeatRequest) (*rpc.Empty, error) {
+func (s *Server) catalogHeartbeat(ctx context.Context, in *rpc.HeartbeatRequest) (*rpc.Empty, error) {
 	if in.Node == "" {
 		return nil, backend.Required("node")
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-func (s catalogOps) inventory(ctx context.Context, in *rpc.NodeRequest) (*rpc.InventoryReply, error) {
+func (s *Server) catalogInventory(ctx context.Context, in *rpc.NodeRequest) (*rpc.InventoryReply, error) {
 	f, err := filter.New[*catalog.Inventory](in.Filter)
 	if err != nil {
 		return nil, err

@@ -13,26 +13,19 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// kvOps and txnOps implement the RPC handlers for keys and transactions.
-type (
-	kvOps  struct{ *Server }
-	txnOps struct{ *Server }
-)
-
 func handleKeys(s *Server) {
-	entries, txns, sessions, events := kvOps{s}, txnOps{s}, sessionOps{s}, eventOps{s}
-	backend.Handle(s.Backend, rpc.KeyApply, entries.apply)
-	backend.Handle(s.Backend, rpc.KeyGet, entries.get)
-	backend.Handle(s.Backend, rpc.KeyList, entries.list)
-	backend.Handle(s.Backend, rpc.KeyNames, entries.names)
-	backend.Handle(s.Backend, rpc.TxnApply, txns.apply)
-	backend.Handle(s.Backend, rpc.TxnRead, txns.read)
-	backend.Handle(s.Backend, rpc.SessionCreate, sessions.create)
-	backend.Handle(s.Backend, rpc.SessionDestroy, sessions.destroy)
-	backend.Handle(s.Backend, rpc.SessionRenew, sessions.renew)
-	backend.Handle(s.Backend, rpc.SessionGet, sessions.get)
-	backend.Handle(s.Backend, rpc.SessionList, sessions.list)
-	backend.Handle(s.Backend, rpc.EventFire, events.fire)
+	backend.Handle(s.Backend, rpc.KeyApply, s.keyApply)
+	backend.Handle(s.Backend, rpc.KeyGet, s.keyGet)
+	backend.Handle(s.Backend, rpc.KeyList, s.keyList)
+	backend.Handle(s.Backend, rpc.KeyNames, s.keyNames)
+	backend.Handle(s.Backend, rpc.TxnApply, s.txnApply)
+	backend.Handle(s.Backend, rpc.TxnRead, s.txnRead)
+	backend.Handle(s.Backend, rpc.SessionCreate, s.sessionCreate)
+	backend.Handle(s.Backend, rpc.SessionDestroy, s.sessionDestroy)
+	backend.Handle(s.Backend, rpc.SessionRenew, s.sessionRenew)
+	backend.Handle(s.Backend, rpc.SessionGet, s.sessionGet)
+	backend.Handle(s.Backend, rpc.SessionList, s.sessionList)
+	backend.Handle(s.Backend, rpc.EventFire, s.eventFire)
 }
 
 // withWriteTimeout returns a context that times out after RPCHoldTimeout.
@@ -40,7 +33,7 @@ func (s *Server) withWriteTimeout(ctx context.Context) (context.Context, context
 	return context.WithTimeout(ctx, s.Config.RPCHoldTimeout)
 }
 
-func (s kvOps) apply(ctx context.Context, in *rpc.KeyApplyRequest) (*rpc.KeyApplyReply, error) {
+func (s *Server) keyApply(ctx context.Context, in *rpc.KeyApplyRequest) (*rpc.KeyApplyReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
@@ -70,9 +63,9 @@ func (s kvOps) apply(ctx context.Context, in *rpc.KeyApplyRequest) (*rpc.KeyAppl
 	return &rpc.KeyApplyReply{Done: done}, nil
 }
 
-func (s kvOps) get(ctx context.Context, in *rpc.KeyGetRequest) (*rpc.EntriesReply, error) {
+func (s *Server) keyGet(ctx context.Context, in *rpc.KeyGetRequest) (*rpc.EntriesReply, error) {
 	out := new(rpc.EntriesReply)
-	err := s.Server.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, e := s.Store.State().Keys().Get(ws, in.Key)
 		if err := v.Need(acl.Key, in.Key, acl.Read); err != nil {
 			return 0, err
@@ -86,9 +79,9 @@ func (s kvOps) get(ctx context.Context, in *rpc.KeyGetRequest) (*rpc.EntriesRepl
 	return out, err
 }
 
-func (s kvOps) list(ctx context.Context, in *rpc.KeyListRequest) (*rpc.EntriesReply, error) {
+func (s *Server) keyList(ctx context.Context, in *rpc.KeyListRequest) (*rpc.EntriesReply, error) {
 	out := new(rpc.EntriesReply)
-	err := s.Server.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		if err := s.NewChangeAuthorizer(v).List(in.Prefix); err != nil {
 			return 0, err
 		}
@@ -99,9 +92,9 @@ func (s kvOps) list(ctx context.Context, in *rpc.KeyListRequest) (*rpc.EntriesRe
 	return out, err
 }
 
-func (s kvOps) names(ctx context.Context, in *rpc.KeyListRequest) (*rpc.KeyNamesReply, error) {
+func (s *Server) keyNames(ctx context.Context, in *rpc.KeyListRequest) (*rpc.KeyNamesReply, error) {
 	out := new(rpc.KeyNamesReply)
-	err := s.Server.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		if err := s.NewChangeAuthorizer(v).List(in.Prefix); err != nil {
 			return 0, err
 		}
@@ -120,8 +113,8 @@ func (s kvOps) names(ctx context.Context, in *rpc.KeyListRequest) (*rpc.KeyNames
 	return out, err
 }
 
-// prepare enforces the limit on operations and sets the datacenter on node operations.
-func (s txnOps) prepare(ops []kv.Op) error {
+// prepareTxn enforces the limit on operations and sets the datacenter on node operations.
+func (s *Server) prepareTxn(ops []kv.Op) error {
 	if len(ops) > kv.MaxOps {
 		return fault.Newf(fault.Invalid, "Transaction contains too many operations (%d > %d)", len(ops), kv.MaxOps)
 	}
@@ -133,11 +126,11 @@ func (s txnOps) prepare(ops []kv.Op) error {
 	return nil
 }
 
-func (s txnOps) apply(ctx context.Context, in *rpc.TxnRequest) (*rpc.TxnReply, error) {
+func (s *Server) txnApply(ctx context.Context, in *rpc.TxnRequest) (*rpc.TxnReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
-	if err := s.prepare(in.Ops); err != nil {
+	if err := s.prepareTxn(in.Ops); err != nil {
 		return nil, err
 	}
 	v, err := s.ChangeAuthorizer(ctx, in.Target)
@@ -158,8 +151,8 @@ func (s txnOps) apply(ctx context.Context, in *rpc.TxnRequest) (*rpc.TxnReply, e
 	return &rpc.TxnReply{Results: authz.Readable(v.Filter, results, v.Result)}, err
 }
 
-func (s txnOps) read(ctx context.Context, in *rpc.TxnReadRequest) (*rpc.TxnReply, error) {
-	if err := s.prepare(in.Ops); err != nil {
+func (s *Server) txnRead(ctx context.Context, in *rpc.TxnReadRequest) (*rpc.TxnReply, error) {
+	if err := s.prepareTxn(in.Ops); err != nil {
 		return nil, err
 	}
 	for i := range in.Ops {
@@ -170,7 +163,7 @@ func (s txnOps) read(ctx context.Context, in *rpc.TxnReadRequest) (*rpc.TxnReply
 	}
 	in.MinIndex = 0 // transactions never block
 	out := new(rpc.TxnReply)
-	err := s.Server.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(_ memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(_ memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		ops, failed := s.NewChangeAuthorizer(v).Ops(in.Ops)
 		if len(failed) > 0 {
 			out.Errors = s.Store.State().Keys().Try(ops, failed)

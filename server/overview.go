@@ -30,7 +30,7 @@ func (o *overviewCache) get(s *state.State, seen state.OverviewFilter) *catalog.
 	return o.last
 }
 
-func (s catalogOps) overview(ctx context.Context, in *rpc.OverviewRequest) (*rpc.OverviewReply, error) {
+func (s *Server) catalogOverview(ctx context.Context, in *rpc.OverviewRequest) (*rpc.OverviewReply, error) {
 	out := new(rpc.OverviewReply)
 	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		if err := v.Need(acl.Operator, "", acl.Read); err != nil {

@@ -21,12 +21,12 @@ import (
 const previewBytes = 80
 
 func handlePages(s *Server) {
-	backend.Handle(s.Backend, rpc.CatalogSummary, catalogOps{s}.summary)
+	backend.Handle(s.Backend, rpc.CatalogSummary, s.catalogSummary)
 	backend.Handle(s.Backend, rpc.HistoryList, s.history)
-	backend.Handle(s.Backend, rpc.KeyFind, kvOps{s}.find)
+	backend.Handle(s.Backend, rpc.KeyFind, s.keyFind)
 }
 
-func (s catalogOps) summary(ctx context.Context, in *rpc.SummaryRequest) (*rpc.SummaryReply, error) {
+func (s *Server) catalogSummary(ctx context.Context, in *rpc.SummaryRequest) (*rpc.SummaryReply, error) {
 	out := new(rpc.SummaryReply)
 	return out, s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		now := s.CatalogState()
@@ -127,7 +127,7 @@ func (s *Server) mayReadChange(v *authz.Filter, c *history.Change) bool {
 const maxCounted = 200_000
 
 // countBelow returns the number of readable keys below each name that is a folder which the token may list.
-func (s kvOps) countBelow(names []string, v *authz.Filter) map[string]int {
+func (s *Server) countBelow(names []string, v *authz.Filter) map[string]int {
 	counts, seen := map[string]int{}, 0
 	for _, folder := range names {
 		if seen > maxCounted || !strings.HasSuffix(folder, "/") || s.NewChangeAuthorizer(v).List(folder) != nil {
@@ -144,10 +144,10 @@ func (s kvOps) countBelow(names []string, v *authz.Filter) map[string]int {
 	return counts
 }
 
-func (s kvOps) find(ctx context.Context, in *rpc.KeyFindRequest) (*rpc.KeyFindReply, error) {
+func (s *Server) keyFind(ctx context.Context, in *rpc.KeyFindRequest) (*rpc.KeyFindReply, error) {
 	out := new(rpc.KeyFindReply)
 	search := strings.ToLower(in.Search)
-	return out, s.Server.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	return out, s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		keys := s.Store.State().Keys()
 		var entries []*kv.Entry
 		if len(in.Keys) == 0 {

@@ -9,8 +9,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// ping tells the leader which agents answer at this server.
-func (s poolOps) ping(_ context.Context, in *rpc.PingRequest) (*rpc.PingReply, error) {
+// poolPing tells the leader which agents answer at this server.
+func (s *Server) poolPing(_ context.Context, in *rpc.PingRequest) (*rpc.PingReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}

@@ -34,17 +34,17 @@ type DatacenterPool interface {
 	ForgetDatacenter(datacenter string) error
 }
 
-func (s poolOps) forget(ctx context.Context, in *rpc.ForgetDatacenterRequest) (*rpc.Empty, error) {
+func (s *Server) forgetDatacenter(ctx context.Context, in *rpc.ForgetDatacenterRequest) (*rpc.Empty, error) {
 	if in.Name == "" {
 		return nil, backend.Required("datacenter")
 	}
 	if err := s.Authorize(ctx, in.Target, acl.Operator, "", acl.Write); err != nil {
 		return nil, err
 	}
-	return new(rpc.Empty), caOps(s).forgetAtPrimary(ctx, in, s.deps.Datacenters.ForgetDatacenter(in.Name))
+	return new(rpc.Empty), s.forgetAtPrimary(ctx, in, s.deps.Datacenters.ForgetDatacenter(in.Name))
 }
 
-func (s poolOps) keyring(ctx context.Context, in *rpc.KeyringRequest) (*rpc.KeyringReply, error) {
+func (s *Server) poolKeyring(ctx context.Context, in *rpc.KeyringRequest) (*rpc.KeyringReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (s poolOps) keyring(ctx context.Context, in *rpc.KeyringRequest) (*rpc.Keyr
 	return &rpc.KeyringReply{Pools: s.deps.Pools.Keyring(ctx, in)}, nil
 }
 
-func (s poolOps) forceLeave(ctx context.Context, in *rpc.ForceLeaveRequest) (*rpc.Empty, error) {
+func (s *Server) poolForceLeave(ctx context.Context, in *rpc.ForceLeaveRequest) (*rpc.Empty, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func (s poolOps) forceLeave(ctx context.Context, in *rpc.ForceLeaveRequest) (*rp
 	return new(rpc.Empty), s.deps.Pools.ForceLeave(ctx, in)
 }
 
-func (s poolOps) flushDNS(ctx context.Context, in *rpc.FlushDNSRequest) (*rpc.FlushDNSReply, error) {
+func (s *Server) poolFlushDNS(ctx context.Context, in *rpc.FlushDNSRequest) (*rpc.FlushDNSReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (s poolOps) flushDNS(ctx context.Context, in *rpc.FlushDNSRequest) (*rpc.Fl
 	return s.deps.Pools.FlushDNS(ctx, name)
 }
 
-func (s catalogOps) usage(ctx context.Context, in *rpc.UsageRequest) (*rpc.UsageReply, error) {
+func (s *Server) operatorUsage(ctx context.Context, in *rpc.UsageRequest) (*rpc.UsageReply, error) {
 	out := new(rpc.UsageReply)
 	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		if err := v.Need(acl.Operator, "", acl.Read); err != nil {

@@ -9,12 +9,12 @@ import (
 	"consul.internal/rpc"
 )
 
-// pledge answers a server that wants to bootstrap a cluster with this one.
-func (s raftOps) pledge(ctx context.Context, in *rpc.PledgeRequest) (*rpc.PledgeReply, error) {
+// raftPledge answers a server that wants to bootstrap a cluster with this one.
+func (s *Server) raftPledge(ctx context.Context, in *rpc.PledgeRequest) (*rpc.PledgeReply, error) {
 	return s.Store.Bootstrapper().Answer(ctx, in)
 }
 
-func (s raftOps) stats(_ context.Context, in *rpc.RaftStatsRequest) (*rpc.RaftStatsReply, error) {
+func (s *Server) raftStats(_ context.Context, in *rpc.RaftStatsRequest) (*rpc.RaftStatsReply, error) {
 	out, err := s.Store.Members().Stats()
 	if err != nil {
 		return nil, err
@@ -23,27 +23,27 @@ func (s raftOps) stats(_ context.Context, in *rpc.RaftStatsRequest) (*rpc.RaftSt
 	return out, nil
 }
 
-// demote turns a server with corrupt data into a non-voter, so that it can repair itself.
-func (s raftOps) demote(ctx context.Context, in *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) {
+// raftDemote turns a server with corrupt data into a non-voter, so that it can repair itself.
+func (s *Server) raftDemote(ctx context.Context, in *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) {
 	return s.Store.Members().DemoteDamaged(ctx, in)
 }
 
-// sum returns the checksum of this server's state at a checkpoint.
-func (s raftOps) sum(ctx context.Context, in *rpc.RaftSumRequest) (*rpc.RaftSumReply, error) {
+// raftSum returns the checksum of this server's state at a checkpoint.
+func (s *Server) raftSum(ctx context.Context, in *rpc.RaftSumRequest) (*rpc.RaftSumReply, error) {
 	return s.Store.Comparer().Answer(ctx, in)
 }
 
-// compare checks whether all servers have the same state checksum.
-func (s raftOps) compare(ctx context.Context, in *rpc.RaftCompareRequest) (*rpc.RaftCompareReply, error) {
+// raftCompare checks whether all servers have the same state checksum.
+func (s *Server) raftCompare(ctx context.Context, in *rpc.RaftCompareRequest) (*rpc.RaftCompareReply, error) {
 	if err := s.authorizeOperator(ctx, in.Target, acl.Read); err != nil {
 		return nil, err
 	}
 	return s.Store.Comparer().Compare(ctx)
 }
 
-// leave removes the calling server from the raft cluster. It succeeds even if the server is not
+// raftLeave removes the calling server from the raft cluster. It succeeds even if the server is not
 // a member.
-func (s raftOps) leave(ctx context.Context, in *rpc.RaftPeerRequest) (*rpc.Empty, error) {
+func (s *Server) raftLeave(ctx context.Context, in *rpc.RaftPeerRequest) (*rpc.Empty, error) {
 	err := s.Store.Members().RemoveServer(ctx, in.ID)
 	if err != nil && fault.Of(err) != fault.NotFound {
 		return nil, err
@@ -51,9 +51,9 @@ func (s raftOps) leave(ctx context.Context, in *rpc.RaftPeerRequest) (*rpc.Empty
 	return new(rpc.Empty), nil
 }
 
-// configuration returns the raft configuration. Unless the request allows stale data, it must be
+// raftConfiguration returns the raft configuration. Unless the request allows stale data, it must be
 // answered by the leader, which knows each follower's replication progress.
-func (s raftOps) configuration(ctx context.Context, in *rpc.RaftConfigurationRequest) (*rpc.RaftConfigurationReply, error) {
+func (s *Server) raftConfiguration(ctx context.Context, in *rpc.RaftConfigurationRequest) (*rpc.RaftConfigurationReply, error) {
 	if err := s.checkConsistency(ctx, &in.ReadOptions); err != nil {
 		return nil, err
 	}
@@ -63,14 +63,14 @@ func (s raftOps) configuration(ctx context.Context, in *rpc.RaftConfigurationReq
 	return s.Store.Members().Configuration(ctx)
 }
 
-func (s raftOps) removePeer(ctx context.Context, in *rpc.RaftPeerRequest) (*rpc.Empty, error) {
+func (s *Server) raftRemovePeer(ctx context.Context, in *rpc.RaftPeerRequest) (*rpc.Empty, error) {
 	if err := s.authorizeOperator(ctx, in.Target, acl.Write); err != nil {
 		return nil, err
 	}
 	return new(rpc.Empty), s.Store.Members().RemovePeer(ctx, in.ID, in.Address)
 }
 
-func (s raftOps) transferLeader(ctx context.Context, in *rpc.RaftPeerRequest) (*rpc.RaftTransferReply, error) {
+func (s *Server) raftTransferLeader(ctx context.Context, in *rpc.RaftPeerRequest) (*rpc.RaftTransferReply, error) {
 	if err := s.authorizeOperator(ctx, in.Target, acl.Write); err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (s raftOps) transferLeader(ctx context.Context, in *rpc.RaftPeerRequest) (*
 	return &rpc.RaftTransferReply{Success: true}, nil
 }
 
-func (s autopilotOps) get(ctx context.Context, in *rpc.AutopilotRequest) (*catalog.Autopilot, error) {
+func (s *Server) autopilotGet(ctx context.Context, in *rpc.AutopilotRequest) (*catalog.Autopilot, error) {
 	if err := s.checkConsistency(ctx, &in.ReadOptions); err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (s autopilotOps) get(ctx context.Context, in *rpc.AutopilotRequest) (*catal
 	return &c, nil
 }
 
-func (s autopilotOps) set(ctx context.Context, in *rpc.AutopilotSetRequest) (*rpc.AutopilotSetReply, error) {
+func (s *Server) autopilotSet(ctx context.Context, in *rpc.AutopilotSetRequest) (*rpc.AutopilotSetReply, error) {
 	if err := s.authorizeOperator(ctx, in.Target, acl.Write); err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (s autopilotOps) set(ctx context.Context, in *rpc.AutopilotSetRequest) (*rp
 	return &rpc.AutopilotSetReply{Set: set}, nil
 }
 
-func (s autopilotOps) health(ctx context.Context, in *rpc.AutopilotRequest) (*rpc.AutopilotHealthReply, error) {
+func (s *Server) autopilotHealth(ctx context.Context, in *rpc.AutopilotRequest) (*rpc.AutopilotHealthReply, error) {
 	if err := s.requireLeader(ctx, in.Target); err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func (s autopilotOps) health(ctx context.Context, in *rpc.AutopilotRequest) (*rp
 	return s.Store.Autopilot().Health()
 }
 
-func (s autopilotOps) state(ctx context.Context, in *rpc.AutopilotRequest) (*rpc.AutopilotStateReply, error) {
+func (s *Server) autopilotState(ctx context.Context, in *rpc.AutopilotRequest) (*rpc.AutopilotStateReply, error) {
 	if err := s.requireLeader(ctx, in.Target); err != nil {
 		return nil, err
 	}

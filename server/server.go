@@ -70,69 +70,54 @@ func (s *Server) RunWithPrimary(ctx context.Context) {
 		s.Entries.BootstrapConfig, s.ACLs.BootstrapACL, s.Replicator.Replicate, s.authority.Lead, s.Zones.CopySecondaries)
 }
 
-// These types group the RPC handlers by resource.
-type (
-	catalogOps    struct{ *Server }
-	coordinateOps struct{ *Server }
-	healthOps     struct{ *Server }
-	statusOps     struct{ *Server }
-	poolOps       struct{ *Server }
-	raftOps       struct{ *Server }
-	autopilotOps  struct{ *Server }
-	snapshotOps   struct{ *Server }
-)
-
 // registerHandlers registers the operations and streams that have no package of their own.
 func (s *Server) registerHandlers() {
-	catalog, health, status := catalogOps{s}, healthOps{s}, statusOps{s}
-	backend.Handle(s.Backend, rpc.CatalogRegister, catalog.register)
-	backend.Handle(s.Backend, rpc.CatalogDeregister, catalog.deregister)
-	backend.Handle(s.Backend, rpc.CatalogHeartbeat, catalog.heartbeat)
-	backend.Handle(s.Backend, rpc.CatalogSync, catalog.sync)
-	backend.Handle(s.Backend, rpc.CatalogDatacenters, catalog.datacenters)
-	backend.Handle(s.Backend, rpc.CatalogNodes, catalog.nodes)
-	backend.Handle(s.Backend, rpc.CatalogServices, catalog.services)
-	backend.Handle(s.Backend, rpc.CatalogService, catalog.service)
-	backend.Handle(s.Backend, rpc.CatalogNode, catalog.node)
-	backend.Handle(s.Backend, rpc.CatalogInventory, catalog.inventory)
-	backend.Handle(s.Backend, rpc.CatalogOverview, catalog.overview)
-	backend.Handle(s.Backend, rpc.CatalogAssignVirtual, catalog.assignVirtual)
-	backend.Handle(s.Backend, rpc.OperatorUsage, catalog.usage)
-	backend.Handle(s.Backend, rpc.HealthService, health.service)
-	backend.Handle(s.Backend, rpc.HealthNode, health.node)
-	backend.Handle(s.Backend, rpc.HealthChecks, health.checks)
-	backend.Handle(s.Backend, rpc.HealthState, health.state)
-	coordinate := coordinateOps{s}
-	backend.Handle(s.Backend, rpc.CoordinateUpdate, coordinate.update)
-	backend.Handle(s.Backend, rpc.CoordinateNodes, coordinate.nodes)
-	backend.Handle(s.Backend, rpc.CoordinateNode, coordinate.node)
-	backend.Handle(s.Backend, rpc.CoordinateDatacenters, coordinate.datacenters)
-	backend.Handle(s.Backend, rpc.StatusLeader, status.leader)
-	backend.Handle(s.Backend, rpc.StatusPeers, status.peers)
+	backend.Handle(s.Backend, rpc.CatalogRegister, s.catalogRegister)
+	backend.Handle(s.Backend, rpc.CatalogDeregister, s.catalogDeregister)
+	backend.Handle(s.Backend, rpc.CatalogHeartbeat, s.catalogHeartbeat)
+	backend.Handle(s.Backend, rpc.CatalogSync, s.catalogSync)
+	backend.Handle(s.Backend, rpc.CatalogDatacenters, s.catalogDatacenters)
+	backend.Handle(s.Backend, rpc.CatalogNodes, s.catalogNodes)
+	backend.Handle(s.Backend, rpc.CatalogServices, s.catalogServices)
+	backend.Handle(s.Backend, rpc.CatalogService, s.catalogService)
+	backend.Handle(s.Backend, rpc.CatalogNode, s.catalogNode)
+	backend.Handle(s.Backend, rpc.CatalogInventory, s.catalogInventory)
+	backend.Handle(s.Backend, rpc.CatalogOverview, s.catalogOverview)
+	backend.Handle(s.Backend, rpc.CatalogAssignVirtual, s.catalogAssignVirtual)
+	backend.Handle(s.Backend, rpc.OperatorUsage, s.operatorUsage)
+	backend.Handle(s.Backend, rpc.HealthService, s.healthService)
+	backend.Handle(s.Backend, rpc.HealthNode, s.healthNode)
+	backend.Handle(s.Backend, rpc.HealthChecks, s.healthChecks)
+	backend.Handle(s.Backend, rpc.HealthState, s.healthState)
+	backend.Handle(s.Backend, rpc.CoordinateUpdate, s.coordinateUpdate)
+	backend.Handle(s.Backend, rpc.CoordinateNodes, s.coordinateNodes)
+	backend.Handle(s.Backend, rpc.CoordinateNode, s.coordinateNode)
+	backend.Handle(s.Backend, rpc.CoordinateDatacenters, s.coordinateDatacenters)
+	backend.Handle(s.Backend, rpc.StatusLeader, s.statusLeader)
+	backend.Handle(s.Backend, rpc.StatusPeers, s.statusPeers)
 
-	pool, raft, autopilot, snapshot := poolOps{s}, raftOps{s}, autopilotOps{s}, snapshotOps{s}
-	backend.Handle(s.Backend, rpc.PoolKeyring, pool.keyring)
-	backend.Handle(s.Backend, rpc.PoolForceLeave, pool.forceLeave)
-	backend.Handle(s.Backend, rpc.PoolFlushDNS, pool.flushDNS)
-	backend.Handle(s.Backend, rpc.PoolPing, pool.ping)
-	backend.Handle(s.Backend, rpc.PoolConnected, pool.connected)
-	backend.Handle(s.Backend, rpc.OperatorDisconnected, pool.disconnected)
-	backend.Handle(s.Backend, rpc.ForgetDatacenter, pool.forget)
-	backend.Handle(s.Backend, rpc.FederationStatus, pool.federationStatus)
+	backend.Handle(s.Backend, rpc.PoolKeyring, s.poolKeyring)
+	backend.Handle(s.Backend, rpc.PoolForceLeave, s.poolForceLeave)
+	backend.Handle(s.Backend, rpc.PoolFlushDNS, s.poolFlushDNS)
+	backend.Handle(s.Backend, rpc.PoolPing, s.poolPing)
+	backend.Handle(s.Backend, rpc.PoolConnected, s.poolConnected)
+	backend.Handle(s.Backend, rpc.OperatorDisconnected, s.operatorDisconnected)
+	backend.Handle(s.Backend, rpc.ForgetDatacenter, s.forgetDatacenter)
+	backend.Handle(s.Backend, rpc.FederationStatus, s.federationStatus)
 	backend.Handle(s.Backend, rpc.FederationOverview, s.federationOverview)
-	backend.Handle(s.Backend, rpc.RaftPledge, raft.pledge)
-	backend.Handle(s.Backend, rpc.RaftStats, raft.stats)
-	backend.Handle(s.Backend, rpc.RaftDemote, raft.demote)
-	backend.Handle(s.Backend, rpc.RaftLeave, raft.leave)
-	backend.Handle(s.Backend, rpc.RaftSum, raft.sum)
-	backend.Handle(s.Backend, rpc.RaftCompare, raft.compare)
-	backend.Handle(s.Backend, rpc.RaftConfiguration, raft.configuration)
-	backend.Handle(s.Backend, rpc.RaftRemovePeer, raft.removePeer)
-	backend.Handle(s.Backend, rpc.RaftTransferLeader, raft.transferLeader)
-	backend.Handle(s.Backend, rpc.AutopilotGet, autopilot.get)
-	backend.Handle(s.Backend, rpc.AutopilotSet, autopilot.set)
-	backend.Handle(s.Backend, rpc.AutopilotHealth, autopilot.health)
-	backend.Handle(s.Backend, rpc.AutopilotState, autopilot.state)
+	backend.Handle(s.Backend, rpc.RaftPledge, s.raftPledge)
+	backend.Handle(s.Backend, rpc.RaftStats, s.raftStats)
+	backend.Handle(s.Backend, rpc.RaftDemote, s.raftDemote)
+	backend.Handle(s.Backend, rpc.RaftLeave, s.raftLeave)
+	backend.Handle(s.Backend, rpc.RaftSum, s.raftSum)
+	backend.Handle(s.Backend, rpc.RaftCompare, s.raftCompare)
+	backend.Handle(s.Backend, rpc.RaftConfiguration, s.raftConfiguration)
+	backend.Handle(s.Backend, rpc.RaftRemovePeer, s.raftRemovePeer)
+	backend.Handle(s.Backend, rpc.RaftTransferLeader, s.raftTransferLeader)
+	backend.Handle(s.Backend, rpc.AutopilotGet, s.autopilotGet)
+	backend.Handle(s.Backend, rpc.AutopilotSet, s.autopilotSet)
+	backend.Handle(s.Backend, rpc.AutopilotHealth, s.autopilotHealth)
+	backend.Handle(s.Backend, rpc.AutopilotState, s.autopilotState)
 	backend.Handle(s.Backend, rpc.ObjectApply, s.applyObject)
 	backend.Handle(s.Backend, rpc.ObjectList, s.listObjects)
 	handleExternal(s)
@@ -141,8 +126,8 @@ func (s *Server) registerHandlers() {
 	handleCA(s)
 	s.streamWarning.Interval = streamWarningEvery
 	s.streams[rpc.ViewSubscribe.Name] = s.subscribeByStream
-	s.streams[rpc.SnapshotSave.Name] = snapshot.save
-	s.streams[rpc.SnapshotRestore.Name] = snapshot.restore
+	s.streams[rpc.SnapshotSave.Name] = s.snapshotSave
+	s.streams[rpc.SnapshotRestore.Name] = s.snapshotRestore
 }
 
 // ServeStream runs the handler for the named stream and returns when the stream ends.

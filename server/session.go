@@ -19,10 +19,7 @@ type Leases interface {
 	Renew(s *kv.Session) bool
 }
 
-// sessionOps implements the RPC handlers for sessions.
-type sessionOps struct{ *Server }
-
-func (s sessionOps) create(ctx context.Context, in *rpc.SessionCreateRequest) (*rpc.SessionCreateReply, error) {
+func (s *Server) sessionCreate(ctx context.Context, in *rpc.SessionCreateRequest) (*rpc.SessionCreateReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
@@ -43,7 +40,7 @@ func (s sessionOps) create(ctx context.Context, in *rpc.SessionCreateRequest) (*
 	return &rpc.SessionCreateReply{ID: id}, s.Store.CreateSession(ctx, &session)
 }
 
-func (s sessionOps) destroy(ctx context.Context, in *rpc.SessionRequest) (*rpc.Empty, error) {
+func (s *Server) sessionDestroy(ctx context.Context, in *rpc.SessionRequest) (*rpc.Empty, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
@@ -69,9 +66,9 @@ func (s sessionOps) destroy(ctx context.Context, in *rpc.SessionRequest) (*rpc.E
 	return new(rpc.Empty), s.Store.DestroySessions(ctx, in.ID)
 }
 
-// renew restarts a session's TTL. It first confirms leadership with a quorum, because a newer
+// sessionRenew restarts a session's TTL. It first confirms leadership with a quorum, because a newer
 // leader may have destroyed the session.
-func (s sessionOps) renew(ctx context.Context, in *rpc.SessionRequest) (*rpc.SessionsReply, error) {
+func (s *Server) sessionRenew(ctx context.Context, in *rpc.SessionRequest) (*rpc.SessionsReply, error) {
 	if err := s.requireLeader(ctx, in.Target); err != nil {
 		return nil, err
 	}
@@ -97,7 +94,7 @@ func (s sessionOps) renew(ctx context.Context, in *rpc.SessionRequest) (*rpc.Ses
 	return out, nil
 }
 
-func (s sessionOps) get(ctx context.Context, in *rpc.SessionGetRequest) (*rpc.SessionsReply, error) {
+func (s *Server) sessionGet(ctx context.Context, in *rpc.SessionGetRequest) (*rpc.SessionsReply, error) {
 	out := new(rpc.SessionsReply)
 	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, session := s.Store.State().Sessions().Get(ws, in.ID)
@@ -110,7 +107,7 @@ func (s sessionOps) get(ctx context.Context, in *rpc.SessionGetRequest) (*rpc.Se
 	return out, err
 }
 
-func (s sessionOps) list(ctx context.Context, in *rpc.SessionListRequest) (*rpc.SessionsReply, error) {
+func (s *Server) sessionList(ctx context.Context, in *rpc.SessionListRequest) (*rpc.SessionsReply, error) {
 	out := new(rpc.SessionsReply)
 	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		if in.Node == "" {

@@ -10,23 +10,23 @@ import (
 	"consul.internal/rpc"
 )
 
-// save streams an archive of the state to the client.
-func (s snapshotOps) save(ctx context.Context, c rpc.Stream) error {
+// snapshotSave streams an archive of the state to the client.
+func (s *Server) snapshotSave(ctx context.Context, c rpc.Stream) error {
 	t := rpc.AcceptStream(rpc.SnapshotSave, c)
 	ask, err := t.Recv()
 	if err != nil {
 		return err
 	}
 	out := &pieceWriter{t: t}
-	if err := s.write(ctx, ask, out); err != nil {
+	if err := s.writeSnapshot(ctx, ask, out); err != nil {
 		return err
 	}
 	return out.send(true)
 }
 
-// write writes a snapshot archive to out. Unless the request allows stale data, this server must
+// writeSnapshot writes a snapshot archive to out. Unless the request allows stale data, this server must
 // be the leader, which has the latest state.
-func (s snapshotOps) write(ctx context.Context, ask *rpc.SnapshotRequest, out *pieceWriter) error {
+func (s *Server) writeSnapshot(ctx context.Context, ask *rpc.SnapshotRequest, out *pieceWriter) error {
 	opts := &rpc.ReadOptions{Target: ask.Target}
 	if ask.Stale {
 		opts.Consistency = rpc.Stale
@@ -78,21 +78,21 @@ func (p *pieceWriter) send(end bool) error {
 	return p.t.Send(piece)
 }
 
-// restore replaces the state with the archive that the client streams.
-func (s snapshotOps) restore(ctx context.Context, c rpc.Stream) error {
+// snapshotRestore replaces the state with the archive that the client streams.
+func (s *Server) snapshotRestore(ctx context.Context, c rpc.Stream) error {
 	t := rpc.AcceptStream(rpc.SnapshotRestore, c)
 	ask, err := t.Recv()
 	if err != nil {
 		return err
 	}
-	if err := s.read(ctx, ask.Target, &pieceReader{t: t}); err != nil {
+	if err := s.readSnapshot(ctx, ask.Target, &pieceReader{t: t}); err != nil {
 		return err
 	}
 	return t.Send(&rpc.SnapshotPiece{End: true})
 }
 
-// read restores the state from the archive in r. On error the state is unchanged.
-func (s snapshotOps) read(ctx context.Context, target rpc.Target, r io.Reader) error {
+// readSnapshot restores the state from the archive in r. On error the state is unchanged.
+func (s *Server) readSnapshot(ctx context.Context, target rpc.Target, r io.Reader) error {
 	if err := s.requireLeader(ctx, target); err != nil {
 		return err
 	}

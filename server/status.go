@@ -7,7 +7,7 @@ import (
 	"consul.internal/rpc"
 )
 
-func (s statusOps) leader(_ context.Context, in *rpc.StatusRequest) (*rpc.LeaderReply, error) {
+func (s *Server) statusLeader(_ context.Context, in *rpc.StatusRequest) (*rpc.LeaderReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
@@ -25,7 +25,7 @@ func (s statusOps) leader(_ context.Context, in *rpc.StatusRequest) (*rpc.Leader
 	return out, nil
 }
 
-func (s statusOps) peers(_ context.Context, in *rpc.StatusRequest) (*rpc.PeersReply, error) {
+func (s *Server) statusPeers(_ context.Context, in *rpc.StatusRequest) (*rpc.PeersReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}

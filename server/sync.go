@@ -11,9 +11,9 @@ import (
 	"consul.internal/rpc"
 )
 
-// sync applies one agent's pending changes. Changes in the same phase are proposed concurrently,
+// catalogSync applies one agent's pending changes. Changes in the same phase are proposed concurrently,
 // so that raft can batch them into a single log write.
-func (s catalogOps) sync(ctx context.Context, in *rpc.SyncRequest) (*rpc.SyncReply, error) {
+func (s *Server) catalogSync(ctx context.Context, in *rpc.SyncRequest) (*rpc.SyncReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func (s catalogOps) sync(ctx context.Context, in *rpc.SyncRequest) (*rpc.SyncRep
 	for _, list := range phases {
 		var wg sync.WaitGroup
 		for _, i := range list {
-			wg.Go(func() { indexes[i], errs[i] = s.change(ctx, in.Changes[i], agentID) })
+			wg.Go(func() { indexes[i], errs[i] = s.syncChange(ctx, in.Changes[i], agentID) })
 		}
 		wg.Wait()
 	}
@@ -68,7 +68,7 @@ func phaseOf(c rpc.SyncChange) (int, error) {
 	return phaseChecks, nil
 }
 
-func (s catalogOps) change(ctx context.Context, c rpc.SyncChange, agentID string) (uint64, error) {
+func (s *Server) syncChange(ctx context.Context, c rpc.SyncChange, agentID string) (uint64, error) {
 	if c.Deregister != nil {
 		return s.deregisterAt(ctx, c.Deregister, agentID)
 	}
@@ -93,7 +93,7 @@ func senderOf(in *rpc.SyncRequest) string {
 
 // checkOwner refuses an agent's change to a node that has another ID. The agent's services would be answered with that node's
 // address, and would replace that node's own. agentID is "" if the change is not known to come from an agent.
-func (s catalogOps) checkOwner(node, agentID string) error {
+func (s *Server) checkOwner(node, agentID string) error {
 	if agentID == "" {
 		return nil
 	}

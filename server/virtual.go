@@ -68,7 +68,7 @@ func (s *Server) EnableVirtual(ctx context.Context) {
 	}
 }
 
-func (s catalogOps) assignVirtual(ctx context.Context, in *rpc.AssignVirtualRequest) (*rpc.AssignVirtualReply, error) {
+func (s *Server) catalogAssignVirtual(ctx context.Context, in *rpc.AssignVirtualRequest) (*rpc.AssignVirtualReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
