@@ -39,9 +39,6 @@ const (
 	requestRetry = 25 * time.Millisecond
 	// leaderPoll is how often the syncer polls Deps.HasLeader while it waits to retry.
 	leaderPoll = 100 * time.Millisecond
-	// singleSyncTime is how long the syncer sends changes one at a time after finding that a
-	// server does not support CatalogSync.
-	singleSyncTime = time.Minute
 	// maxSyncBytes limits the size of a batch of changes. It is well below the message size limit.
 	maxSyncBytes = 2 << 20
 	// retryMin and retryMax bound the pause after a failed synchronisation. The first

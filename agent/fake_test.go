@@ -25,7 +25,6 @@ type servers struct {
 
 	mu       sync.Mutex
 	err      error            // returned by every call if set
-	old      bool             // without Catalog.Sync
 	index    uint64           // of the last change
 	synced   int              // calls of Catalog.Sync
 	slow     time.Duration    // duration of each of them
@@ -131,9 +130,6 @@ func (s *servers) Call(ctx context.Context, method string, in, out any) error {
 	}
 	switch in := in.(type) {
 	case *rpc.SyncRequest:
-		if s.old {
-			return fault.Newf(fault.NotFound, "unknown stream %q", method)
-		}
 		reply := out.(*rpc.SyncReply)
 		for _, c := range in.Changes {
 			var err error
@@ -152,8 +148,6 @@ func (s *servers) Call(ctx context.Context, method string, in, out any) error {
 		return nil
 	case *rpc.RegisterRequest:
 		return s.register(in)
-	case *rpc.DeregisterRequest:
-		return s.deregister(in)
 	case *rpc.NodeRequest:
 		return s.read(ctx, method, in, out)
 	}

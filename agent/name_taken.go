@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/rpc"
 )
 
 const (
@@ -41,7 +42,9 @@ func (s *Syncer) claimName(ctx context.Context, holder *catalog.Node) error {
 	s.state.mu.RLock()
 	j := &job{node: s.state.node}
 	s.state.mu.RUnlock()
-	err := s.sendOne(ctx, s.change(j))
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	_, err := rpc.Call(ctx, s.deps.Caller, rpc.CatalogRegister, s.change(j).Register)
 	switch {
 	case err == nil:
 		s.log(nil, j)

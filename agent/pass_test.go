@@ -21,48 +21,44 @@ import (
 // TestChangesAreSettled checks that the servers have a change when its call returns,
 // and that a heartbeat causes no write.
 func TestChangesAreSettled(t *testing.T) {
-	for _, old := range []bool{false, true} {
-		t.Run(fmt.Sprintf("old servers %v", old), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := newServers()
-				s.old, s.slow = old, 7*time.Millisecond
-				l := open(t, s, testConfig())
-				ctx := t.Context()
-				for range 3 {
-					l.service(`{"Name":"web","Check":{"TTL":"1h","Status":"passing"}}`)
-					want(t, "registered", s.holds(), "service web", "check service:web=passing")
-					l.ttl("service:web", catalog.Critical, "x")
-					want(t, "failed", s.holds(), "service web", "check service:web=critical")
-					s.take()
-					begun := time.Now()
-					l.ttl("service:web", catalog.Critical, "x")
-					l.ttl("service:web", catalog.Critical, "another output")
-					if calls := s.take(); len(calls) > 0 || time.Since(begun) > 0 {
-						t.Errorf("heartbeats made the calls %q and took %v", calls, time.Since(begun))
-					}
-					for _, change := range []func() error{
-						func() error { return l.EnableServiceMaintenance(ctx, "web", "") },
-						func() error { return l.DisableServiceMaintenance(ctx, "web") },
-						func() error { return l.EnableNodeMaintenance(ctx, "") },
-						func() error { return l.DisableNodeMaintenance(ctx) },
-					} {
-						if err := change(); err != nil {
-							t.Fatal(err)
-						}
-						if len(s.take()) != 1 {
-							t.Error("a change of maintenance is not at the servers")
-						}
-					}
-					l.check(`{"Name":"mem","TTL":"1h"}`)
-					want(t, "a check", s.holds(), "service web", "check mem=critical", "check service:web=critical")
-					if err := errors.Join(l.DeregisterCheck(ctx, "mem"), l.DeregisterService(ctx, "web")); err != nil {
-						t.Fatal(err)
-					}
-					want(t, "deregistered", s.holds())
+	synctest.Test(t, func(t *testing.T) {
+		s := newServers()
+		s.slow = 7 * time.Millisecond
+		l := open(t, s, testConfig())
+		ctx := t.Context()
+		for range 3 {
+			l.service(`{"Name":"web","Check":{"TTL":"1h","Status":"passing"}}`)
+			want(t, "registered", s.holds(), "service web", "check service:web=passing")
+			l.ttl("service:web", catalog.Critical, "x")
+			want(t, "failed", s.holds(), "service web", "check service:web=critical")
+			s.take()
+			begun := time.Now()
+			l.ttl("service:web", catalog.Critical, "x")
+			l.ttl("service:web", catalog.Critical, "another output")
+			if calls := s.take(); len(calls) > 0 || time.Since(begun) > 0 {
+				t.Errorf("heartbeats made the calls %q and took %v", calls, time.Since(begun))
+			}
+			for _, change := range []func() error{
+				func() error { return l.EnableServiceMaintenance(ctx, "web", "") },
+				func() error { return l.DisableServiceMaintenance(ctx, "web") },
+				func() error { return l.EnableNodeMaintenance(ctx, "") },
+				func() error { return l.DisableNodeMaintenance(ctx) },
+			} {
+				if err := change(); err != nil {
+					t.Fatal(err)
 				}
-			})
-		})
-	}
+				if len(s.take()) != 1 {
+					t.Error("a change of maintenance is not at the servers")
+				}
+			}
+			l.check(`{"Name":"mem","TTL":"1h"}`)
+			want(t, "a check", s.holds(), "service web", "check mem=critical", "check service:web=critical")
+			if err := errors.Join(l.DeregisterCheck(ctx, "mem"), l.DeregisterService(ctx, "web")); err != nil {
+				t.Fatal(err)
+			}
+			want(t, "deregistered", s.holds())
+		}
+	})
 }
 
 // TestChangesShareACall checks that the first change is sent at once, and that changes

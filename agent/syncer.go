@@ -26,9 +26,6 @@ type Syncer struct {
 	now     chan struct{} // requests an immediate comparison with the catalog
 	asked   chan struct{} // signals that a request is waiting for its change
 	passes  passes
-	// singleUntil is when to stop sending changes one at a time. It is accessed only by the run
-	// goroutine.
-	singleUntil time.Time
 	// blocked is the set of ACL denials already logged. It is accessed only by the run goroutine.
 	blocked map[string]bool
 	watch   defaultsWatch

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -58,7 +57,7 @@ func (s *Syncer) retryDenied(ctx context.Context, jobs []*job, errs []error, p *
 		}
 	}
 	var last []*job
-	for k, err := range s.sendAny(ctx, again, p) {
+	for k, err := range s.send(ctx, again, p) {
 		next, i := again[k], of[again[k]]
 		failing := next.failing()
 		switch {
@@ -73,7 +72,7 @@ func (s *Syncer) retryDenied(ctx context.Context, jobs []*job, errs []error, p *
 			errs[i] = err
 		}
 	}
-	for k, err := range s.sendAny(ctx, last, p) {
+	for k, err := range s.send(ctx, last, p) {
 		i := of[last[k]]
 		if err != nil {
 			continue
@@ -110,19 +109,10 @@ func (j *job) failing() *catalog.Check {
 	return nil
 }
 
-// sendAny is like send but does nothing if jobs is empty.
-func (s *Syncer) sendAny(ctx context.Context, jobs []*job, p *pass) []error {
+// send sends jobs in one call and returns the result of each.
+func (s *Syncer) send(ctx context.Context, jobs []*job, p *pass) []error {
 	if len(jobs) == 0 {
 		return nil
-	}
-	return s.send(ctx, jobs, p)
-}
-
-// send sends jobs in one call and returns the result of each. It sends them one by one to
-// servers that do not support CatalogSync.
-func (s *Syncer) send(ctx context.Context, jobs []*job, p *pass) []error {
-	if time.Now().Before(s.singleUntil) {
-		return s.sendSingly(ctx, jobs)
 	}
 	bounded, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -132,11 +122,7 @@ func (s *Syncer) send(ctx context.Context, jobs []*job, p *pass) []error {
 	}
 	errs := make([]error, len(jobs))
 	out, err := rpc.Call(bounded, s.deps.Caller, rpc.CatalogSync, in)
-	switch {
-	case errors.Is(err, fault.NotFound):
-		s.singleUntil = time.Now().Add(singleSyncTime)
-		return s.sendSingly(ctx, jobs)
-	case err == nil && len(out.Results) != len(jobs):
+	if err == nil && len(out.Results) != len(jobs) {
 		err = fault.Newf(fault.Unavailable,
 			"the server returned %d results for %d changes of services and checks; compare the versions of agent and server",
 			len(out.Results), len(jobs))
@@ -155,31 +141,6 @@ func (s *Syncer) send(ctx context.Context, jobs []*job, p *pass) []error {
 		}
 	}
 	return errs
-}
-
-func (s *Syncer) sendSingly(ctx context.Context, jobs []*job) []error {
-	errs := make([]error, len(jobs))
-	for i, j := range jobs {
-		errs[i] = ignoreNotFound(j, s.sendOne(ctx, s.change(j)))
-		if kind := fault.Of(errs[i]); errs[i] != nil && kind != fault.Denied && kind != fault.Invalid && kind != fault.NotFound {
-			for k := i + 1; k < len(errs); k++ {
-				errs[k] = errs[i] // the rest would fail too
-			}
-			break
-		}
-	}
-	return errs
-}
-
-func (s *Syncer) sendOne(ctx context.Context, c rpc.SyncChange) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	if c.Deregister != nil {
-		_, err := rpc.Call(ctx, s.deps.Caller, rpc.CatalogDeregister, c.Deregister)
-		return err
-	}
-	_, err := rpc.Call(ctx, s.deps.Caller, rpc.CatalogRegister, c.Register)
-	return err
 }
 
 // ignoreNotFound returns err, or nil if j tried to deregister something that does not exist.
