@@ -21,7 +21,7 @@ func BenchmarkRegisterService(b *testing.B) {
 			if dir == "persisted" {
 				cfg.DataDir = b.TempDir()
 			}
-			l, err := New(cfg, Deps{Caller: newServers()})
+			l, err := New(cfg, withStubs(Deps{Caller: newServers()}))
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -44,7 +44,7 @@ func BenchmarkRegisterService(b *testing.B) {
 }
 
 func BenchmarkHeartbeat(b *testing.B) {
-	l, err := New(testConfig(), Deps{Caller: newServers()})
+	l, err := New(testConfig(), withStubs(Deps{Caller: newServers()}))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func BenchmarkThousandChecks(b *testing.B) {
 	b.Cleanup(target.Close)
 	cfg := testConfig()
 	cfg.DataDir = b.TempDir()
-	l, err := New(cfg, Deps{Caller: newServers()})
+	l, err := New(cfg, withStubs(Deps{Caller: newServers()}))
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -31,7 +31,7 @@ func TestCallerFromTheFilesStaysInForce(t *testing.T) {
 		var l *Local
 		open := func() {
 			var err error
-			l, err = New(cfg, Deps{Caller: running})
+			l, err = New(cfg, withStubs(Deps{Caller: running}))
 			ok(err)
 			l.UseProxy(running)
 			ok(l.Open(t.Context()))

@@ -198,41 +198,25 @@ func addressFamily(addr string) int {
 
 // Deps are the components that a Local uses.
 type Deps struct {
-	Caller      rpc.Caller        // calls the servers
-	Logger      *zap.Logger       // optional
+	Caller      rpc.Caller // calls the servers
+	Logger      *zap.Logger
 	Rand        func(int64) int64 // returns a number in [0, n); nil means math/rand/v2
-	Tokens      *tokens.Store     // tokens for definitions without one; optional
-	ClusterSize func() int        // number of members of the datacenter; nil means a small cluster
-	// Reachable reports whether any server responds before the context is done. It may be nil.
+	Tokens      *tokens.Store     // tokens for definitions without one
+	ClusterSize func() int        // number of members of the datacenter
+	// Reachable reports whether any server responds before the context is done.
 	Reachable func(context.Context) bool
-	// HasLeader reports, from cached state, whether the servers have a leader. It may be nil.
+	// HasLeader reports, from cached state, whether the servers have a leader.
 	HasLeader func() bool
-	// Node returns this node as the agent's view has it, or nil. The flag is false unless the view is current. It may be nil.
+	// Node returns this node as the agent's view has it, or nil. The flag is false unless the view is current.
 	Node func(context.Context) (*catalog.Node, bool)
 	// Shown waits until this agent's DNS answers reflect all changes up to the given raft index.
-	// It may be nil.
 	Shown    func(ctx context.Context, index uint64) error
-	CheckTLS checks.TLSFunc // TLS settings for checks; nil means no client certificate
+	CheckTLS checks.TLSFunc // TLS settings for checks; nil without enable_agent_tls_for_checks
 }
 
 func (d Deps) withDefaults() Deps {
-	if d.Logger == nil {
-		d.Logger = zap.NewNop()
-	}
 	if d.Rand == nil {
 		d.Rand = rand.Int64N
-	}
-	if d.Tokens == nil {
-		d.Tokens = new(tokens.Store)
-	}
-	if d.ClusterSize == nil {
-		d.ClusterSize = func() int { return 1 }
-	}
-	if d.Reachable == nil {
-		d.Reachable = func(context.Context) bool { return true }
-	}
-	if d.HasLeader == nil {
-		d.HasLeader = func() bool { return false }
 	}
 	return d
 }

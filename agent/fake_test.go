@@ -13,10 +13,12 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"consul.internal/agent/tokens"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 	"consul.internal/rpc"
+	"consul.internal/test/harness"
 )
 
 // servers is an rpc.Caller with a catalog and a log of writes.
@@ -292,7 +294,7 @@ type testLocal struct {
 func open(t *testing.T, s *servers, cfg Config, change ...func(*Deps)) *testLocal {
 	t.Helper()
 	core, logs := observer.New(zap.DebugLevel)
-	deps := Deps{Caller: s, Logger: zap.New(core), Rand: func(n int64) int64 { return n / 2 }}
+	deps := withStubs(Deps{Caller: s, Logger: zap.New(core), Rand: func(n int64) int64 { return n / 2 }})
 	for _, c := range change {
 		c(&deps)
 	}
@@ -365,4 +367,17 @@ func (l *testLocal) states() []string {
 
 func ttlCheck(id string, ttl time.Duration) definition.Check {
 	return definition.Check{ID: id, Name: id, TTL: ttl}
+}
+
+// withStubs fills the dependencies that a test has left out.
+func withStubs(d Deps) Deps {
+	return *harness.Fill(&d, &Deps{
+		Logger:      zap.NewNop(),
+		Tokens:      new(tokens.Store),
+		ClusterSize: func() int { return 1 },
+		Reachable:   func(context.Context) bool { return true },
+		HasLeader:   func() bool { return false },
+		Node:        func(context.Context) (*catalog.Node, bool) { return nil, false },
+		Shown:       func(context.Context, uint64) error { return nil },
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"consul.internal/checks"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
+	"go.uber.org/zap"
 )
 
 func FuzzDecodeService(f *testing.F) {
@@ -88,7 +89,7 @@ func FuzzPersistedFiles(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		l, err := New(cfg, Deps{Caller: newServers()})
+		l, err := New(cfg, withStubs(Deps{Caller: newServers()}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -112,7 +113,9 @@ func fuzzRunner(f *testing.F) *checks.Runner {
 		return checks.Aliased{}, ctx.Err()
 	}
 	// The first run is due at the end of the interval, after the check was removed.
-	r, err := checks.New(checks.Config{}, checks.Deps{Sink: nobody{}, Aliased: read, Rand: func(n int64) int64 { return n - 1 }})
+	r, err := checks.New(checks.Config{}, checks.Deps{
+		Logger: zap.NewNop(), Sink: nobody{}, Aliased: read, Rand: func(n int64) int64 { return n - 1 },
+	})
 	if err != nil {
 		f.Fatal(err)
 	}

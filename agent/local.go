@@ -33,9 +33,6 @@ func New(cfg Config, deps Deps) (*Local, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if deps.Caller == nil {
-		return nil, errors.New("bug: agent: Deps.Caller is required")
-	}
 	cfg, deps = cfg.withDefaults(), deps.withDefaults()
 	l := &Local{cfg: cfg, deps: deps, syncer: newSyncer(cfg, deps), cancel: func() {}}
 	l.state = l.syncer.state
@@ -89,9 +86,7 @@ func (l *Local) Open(ctx context.Context) error {
 	l.stopSync = stop
 	l.mu.Unlock()
 	l.wg.Go(func() { l.syncer.run(syncing) })
-	if l.deps.Node != nil {
-		l.wg.Go(func() { l.syncer.watchNode(syncing) })
-	}
+	l.wg.Go(func() { l.syncer.watchNode(syncing) })
 	l.wg.Go(func() { l.reap(ctx) })
 	l.wg.Go(func() { l.ttl.run(ctx) })
 	return nil

@@ -113,7 +113,7 @@ func TestWaitService(t *testing.T) {
 func TestRegistrationsRefused(t *testing.T) {
 	cfg := testConfig()
 	cfg.EnableScriptChecks, cfg.EnableLocalScriptChecks = false, true
-	l, err := New(cfg, Deps{Caller: newServers()})
+	l, err := New(cfg, withStubs(Deps{Caller: newServers()}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +205,7 @@ func TestOSServiceNeedsSystemd(t *testing.T) {
 }
 
 func TestUnknownIDs(t *testing.T) {
-	l, err := New(testConfig(), Deps{Caller: newServers()})
+	l, err := New(testConfig(), withStubs(Deps{Caller: newServers()}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,7 +19,7 @@ func TestSidecarsOfNomadRunOnce(t *testing.T) {
 			}
 			cfg, running := DefaultConfig(), runningSidecars{}
 			cfg.NodeName, cfg.Address, cfg.NomadSidecars = "n", "192.0.2.1", on
-			l, err := New(cfg, Deps{Caller: running})
+			l, err := New(cfg, withStubs(Deps{Caller: running}))
 			ok(err)
 			l.UseProxy(running)
 			ok(l.Open(t.Context()))

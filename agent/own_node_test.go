@@ -25,7 +25,9 @@ func TestLooksAtOwnNode(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			cfg := testConfig()
 			cfg.SyncInterval = time.Minute
-			s := newSyncer(cfg, Deps{Node: func(context.Context) (*catalog.Node, bool) { return c.node, c.known }}.withDefaults())
+			s := newSyncer(cfg, withStubs(Deps{
+				Node: func(context.Context) (*catalog.Node, bool) { return c.node, c.known },
+			}).withDefaults())
 			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 			defer cancel()
 			go s.watchNode(ctx)
@@ -48,10 +50,10 @@ func TestNodeIsCreatedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began, cfg := time.Now(), testConfig()
 		cfg.SyncInterval = time.Minute
-		s := newSyncer(cfg, Deps{Node: func(context.Context) (*catalog.Node, bool) {
+		s := newSyncer(cfg, withStubs(Deps{Node: func(context.Context) (*catalog.Node, bool) {
 			index := 1 + uint64(time.Since(began)/time.Minute)
 			return &catalog.Node{Meta: map[string]string{catalog.VersionMetaKey: "1.21.0"}, CreateIndex: index}, true
-		}}.withDefaults())
+		}}).withDefaults())
 		go s.watchNode(t.Context())
 		for _, want := range []int{0, 1} {
 			if time.Sleep(50 * time.Second); len(s.now) != want {

@@ -192,7 +192,7 @@ func (s *Syncer) checkReachable(ctx context.Context, giveUp func()) {
 
 // waitDNS waits until this agent's DNS answers reflect all changes up to index.
 func (s *Syncer) waitDNS(ctx context.Context, index uint64) {
-	if index == 0 || s.deps.Shown == nil {
+	if index == 0 {
 		return
 	}
 	s.passes.mu.Lock()

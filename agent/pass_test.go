@@ -141,10 +141,10 @@ func TestNoServers(t *testing.T) {
 		s := newServers()
 		s.fail(fault.NoLeader)
 		var leader atomic.Bool
-		l, err := New(testConfig(), Deps{
+		l, err := New(testConfig(), withStubs(Deps{
 			Caller: s, Logger: zap.NewNop(), Rand: func(n int64) int64 { return n / 2 },
 			Reachable: func(context.Context) bool { return leader.Load() }, HasLeader: leader.Load,
-		})
+		}))
 		if err != nil {
 			t.Fatal(err)
 		}

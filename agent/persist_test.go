@@ -250,7 +250,7 @@ func TestDataDirThatCannotBeUsed(t *testing.T) {
 	}
 	cfg := testConfig()
 	cfg.DataDir = filepath.Join(file, "data")
-	l, err := New(cfg, Deps{Caller: newServers()})
+	l, err := New(cfg, withStubs(Deps{Caller: newServers()}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -347,7 +347,7 @@ func TestScriptsInFilesOnly(t *testing.T) {
 	} {
 		cfg := testConfig()
 		cfg.EnableScriptChecks, cfg.EnableLocalScriptChecks, cfg.Set = tt.all, tt.local, script
-		_, err := New(cfg, Deps{Caller: newServers()})
+		_, err := New(cfg, withStubs(Deps{Caller: newServers()}))
 		if (err == nil) != (tt.file == "") || err != nil && !strings.Contains(err.Error(), tt.file) {
 			t.Errorf("%+v: a file's script: %v", tt, err)
 		}

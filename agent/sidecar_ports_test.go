@@ -28,7 +28,7 @@ func TestSidecarKnowsNamedPorts(t *testing.T) {
 		cfg.NodeName, cfg.Address, cfg.DataDir = "n", "192.0.2.1", t.TempDir()
 		var hashes []string
 		for _, step := range []struct{ register, want int }{{81, 81}, {0, 81}, {82, 82}} {
-			l, err := New(cfg, Deps{Caller: runningSidecars{}})
+			l, err := New(cfg, withStubs(Deps{Caller: runningSidecars{}}))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -42,7 +42,7 @@ func TestSidecarLife(t *testing.T) {
 		open := func(services ...definition.Service) *Local {
 			clear(running)
 			cfg.Set.Services = services
-			l, err := New(cfg, Deps{Caller: running})
+			l, err := New(cfg, withStubs(Deps{Caller: running}))
 			ok(err)
 			l.UseProxy(running)
 			ok(l.Open(t.Context()))
@@ -91,7 +91,7 @@ func TestExposedChecks(t *testing.T) {
 func openWithSidecars(t *testing.T, dir string, scripts bool, proxy Proxy, services ...string) *Local {
 	cfg := DefaultConfig()
 	cfg.NodeName, cfg.Address, cfg.DataDir, cfg.EnableScriptChecks = "n", "192.0.2.1", dir, scripts
-	l, err := New(cfg, Deps{Caller: runningSidecars{}})
+	l, err := New(cfg, withStubs(Deps{Caller: runningSidecars{}}))
 	if err == nil {
 		l.UseProxy(proxy)
 		err = l.Open(t.Context())

@@ -49,7 +49,7 @@ func TestDamagedServiceKeepsItsChecks(t *testing.T) {
 	dir := t.TempDir()
 	open := func() *Local {
 		t.Helper()
-		l, err := New(Config{NodeName: "n", Address: "10.0.0.1", DataDir: dir}, Deps{Caller: noServers{}})
+		l, err := New(Config{NodeName: "n", Address: "10.0.0.1", DataDir: dir}, withStubs(Deps{Caller: noServers{}}))
 		if err != nil {
 			t.Fatal(err)
 		}

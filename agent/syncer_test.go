@@ -280,7 +280,9 @@ func TestOutputWaitsForTheNextInterval(t *testing.T) {
 
 func TestSyncInterval(t *testing.T) {
 	for size, minutes := range map[int]int{1: 1, 128: 1, 129: 2, 256: 2, 257: 3, 512: 3, 513: 4, 1024: 4, 8192: 7} {
-		s := newSyncer(testConfig(), Deps{Rand: func(int64) int64 { return 0 }, ClusterSize: func() int { return size }}.withDefaults())
+		s := newSyncer(testConfig(), withStubs(Deps{
+			Rand: func(int64) int64 { return 0 }, ClusterSize: func() int { return size },
+		}).withDefaults())
 		if got := s.interval(); got != time.Duration(minutes)*time.Minute {
 			t.Errorf("%d members: %v, want %d min", size, got, minutes)
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
@@ -89,7 +90,7 @@ func BenchmarkProbe(b *testing.B) {
 		{"script", definition.Check{Args: []string{"/bin/true"}}},
 	} {
 		b.Run(bb.name, func(b *testing.B) {
-			r, err := New(Config{}, Deps{Sink: newRecord()})
+			r, err := New(Config{}, Deps{Logger: zap.NewNop(), Sink: newRecord()})
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -88,16 +88,13 @@ type TLSFunc func() *tls.Config
 // Deps are the components that a Runner uses.
 type Deps struct {
 	Sink    Sink
-	Aliased AliasFunc         // nil disables alias checks
-	TLS     TLSFunc           // nil means the system's root CAs and no client certificate
-	Logger  *zap.Logger       // optional
+	Aliased AliasFunc
+	TLS     TLSFunc // nil without enable_agent_tls_for_checks: the system's root CAs and no client certificate
+	Logger  *zap.Logger
 	Rand    func(int64) int64 // returns a number in [0, n); nil means math/rand/v2
 }
 
 func (d Deps) withDefaults() Deps {
-	if d.Logger == nil {
-		d.Logger = zap.NewNop()
-	}
 	if d.Rand == nil {
 		d.Rand = rand.Int64N
 	}

@@ -44,9 +44,6 @@ func New(cfg Config, deps Deps) (*Runner, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if deps.Sink == nil {
-		return nil, errors.New("bug: checks: Deps.Sink is required")
-	}
 	cfg, deps = cfg.withDefaults(), deps.withDefaults()
 	ctx, cancel := context.WithCancel(context.Background())
 	n := network{dial: new(net.Dialer).DialContext, tls: deps.TLS}
@@ -163,11 +160,7 @@ func (r *Runner) prepare(c *check) error {
 		c.interval = MinInterval
 	}
 	switch c.kind {
-	case definition.TTLCheck:
-	case definition.AliasCheck:
-		if r.deps.Aliased == nil {
-			return fmt.Errorf("bug: alias check %q cannot run: Deps.Aliased is not set", c.id)
-		}
+	case definition.TTLCheck, definition.AliasCheck:
 	case definition.HTTPCheck:
 		c.probe = withoutSecrets(d, httpProbe(d, r.clients.get(d), c.maxSize))
 	case definition.TCPCheck:

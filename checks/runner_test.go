@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
+	"go.uber.org/zap"
 )
 
 // record is a Sink that records updates with the time since its start.
@@ -47,7 +48,7 @@ func (r *record) want(t *testing.T, want ...string) {
 
 func newTestRunner(t *testing.T, sink Sink, change func(*Config, *Deps)) *Runner {
 	t.Helper()
-	cfg, deps := Config{}, Deps{Sink: sink, Rand: func(n int64) int64 { return n / 2 }}
+	cfg, deps := Config{}, Deps{Logger: zap.NewNop(), Sink: sink, Rand: func(n int64) int64 { return n / 2 }}
 	if change != nil {
 		change(&cfg, &deps)
 	}

@@ -34,7 +34,7 @@ type Deps struct {
 	Token   func() string
 	Run     func(context.Context, *extcheck.Task) extcheck.Result // must return soon after its context is done
 	Logger  *zap.Logger
-	Metrics *metrics.Registry // optional
+	Metrics *metrics.Registry
 }
 
 const (

@@ -38,7 +38,7 @@ type Deps struct {
 	DryRun *DryRun
 	// TokenUses lists the tokens and permissions that the agent's services and checks need.
 	TokenUses func() []acl.TokenUse
-	// Primary returns the primary datacenter, which a promotion changes. If it is nil, that of the Config applies.
+	// Primary returns the primary datacenter, which a promotion changes.
 	Primary func(context.Context) string
 }
 

@@ -46,7 +46,8 @@ func open(t *testing.T, own map[tokens.Kind]string, servers rulesOf, change ...f
 	}
 	core, logs := observer.New(zap.WarnLevel)
 	deps := Deps{
-		Tokens: store, Caller: servers, TokenUses: func() []acl.TokenUse { return nil },
+		Primary: func(context.Context) string { return "dc1" },
+		Tokens:  store, Caller: servers, TokenUses: func() []acl.TokenUse { return nil },
 		DryRun: NewDryRun(zap.New(core), metrics.New(metrics.Config{})),
 	}
 	for _, c := range change {

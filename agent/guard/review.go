@@ -47,10 +47,7 @@ func (g *Guard) tokenUses(primary string) []acl.TokenUse {
 
 // Review checks with the servers that this agent's tokens have the permissions they need.
 func (g *Guard) Review(ctx context.Context) (*acl.Review, error) {
-	c, primary := &g.cfg, g.cfg.PrimaryDatacenter
-	if g.deps.Primary != nil {
-		primary = g.deps.Primary(ctx)
-	}
+	c, primary := &g.cfg, g.deps.Primary(ctx)
 	out := &acl.Review{
 		Node: c.Node, Datacenter: c.Datacenter, PrimaryDatacenter: primary, Server: c.Server,
 		DefaultAllow: g.allow.Load(), Persistent: c.Persistent, Duties: g.tokenUses(primary),
