@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"go.uber.org/zap"
 )
 
 // AgentPool is a Pool that retries joining until it succeeds and parses its members' tags.
@@ -28,9 +26,6 @@ type AgentPool struct {
 func NewAgentPool(cfg Config, deps Deps, find Resolver, s Search) (*AgentPool, error) {
 	if find.Lookup == nil {
 		find.Lookup = SystemLookup
-	}
-	if deps.Logger == nil {
-		deps.Logger = zap.NewNop()
 	}
 	pool, err := New(cfg, deps)
 	if err != nil {

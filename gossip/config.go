@@ -185,25 +185,26 @@ func (c Config) Validate() error {
 type Deps struct {
 	Logger *zap.Logger
 	// Check returns an error if a node cannot be a member. It must not block or call the pool,
-	// because memberlist holds its lock. Optional.
+	// because memberlist holds its lock.
 	Check func(Member) error
 	// Admit reports whether a node that has passed Check may enter the pool now. Unlike Check, it lets the
-	// pools that have the node merge. Like Check, it must not block or call the pool. Optional.
+	// pools that have the node merge. Like Check, it must not block or call the pool. WAN pool only.
 	Admit func(Member) bool
 	// Displaces reports, by their tags, whether a node takes the name of a live member at another address. Like Check,
-	// it must not block or call the pool. Optional.
+	// it must not block or call the pool. WAN pool only.
 	Displaces func(claimant, holder map[string]string) bool
 	// Network defaults to the operating system's network if nil.
 	Network Network
-	// Wrap returns the network that the pool uses in place of Network. Optional.
+	// Wrap returns the network that the pool uses in place of Network. WAN pool only.
 	Wrap func(Network) Network
-	// Unanswered is called with the address of a member that has not answered a probe by packet. It must not block. Optional.
+	// Unanswered is called with the address of a member that has not answered a probe by packet. It must not block.
+	// WAN pool only.
 	Unanswered func(netip.AddrPort)
 	// ReceivesReports selects, by their tags, the members to notify of unanswered probes
-	// (see Pool.Suspects). Optional.
+	// (see Pool.Suspects). LAN pool only.
 	ReceivesReports func(tags map[string]string) bool
-	// Unsynced answers another member's Pool.Unsynced. It must not block. Optional.
+	// Unsynced answers another member's Pool.Unsynced. It must not block. LAN pool only.
 	Unsynced func() bool
-	// Requests has the handlers for Pool.Request, by name. Optional.
+	// Requests has the handlers for Pool.Request, by name. LAN pool only.
 	Requests map[string]func(payload []byte)
 }

@@ -292,7 +292,8 @@ func BenchmarkServers(b *testing.B) {
 	cfg := DefaultLAN()
 	cfg.Name, cfg.NodeID, cfg.Bind = "n0", id(0), netip.MustParseAddrPort(ip(0)+":8301")
 	cfg.Tags = Identity{ID: id(0), Datacenter: "dc1", Server: true, ServerPort: 8300}.Tags()
-	p, err := NewAgentPool(cfg, Deps{Network: network.Host(ip(0))}, Resolver{Port: 8301}, Search{Retry: Retry{RetryInterval: time.Hour}})
+	p, err := NewAgentPool(cfg, Deps{Logger: zap.NewNop(), Check: admitAll, Network: network.Host(ip(0))},
+		Resolver{Port: 8301}, Search{Retry: Retry{RetryInterval: time.Hour}})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -321,7 +322,7 @@ func BenchmarkExchange(b *testing.B) {
 			cfg := DefaultLAN()
 			cfg.Name, cfg.NodeID, cfg.Bind = "n0", id(0), netip.MustParseAddrPort(ip(0)+":8301")
 			cfg.Tags = map[string]string{"dc": "dc1"}
-			p, err := New(cfg, Deps{Logger: zap.NewNop(), Network: network.Host(ip(0))})
+			p, err := New(cfg, Deps{Logger: zap.NewNop(), Check: admitAll, Network: network.Host(ip(0))})
 			if err != nil {
 				b.Fatal(err)
 			}

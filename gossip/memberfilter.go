@@ -157,10 +157,8 @@ func (f *memberFilter) inspect(n *memberlist.Node) (Member, int64, error) {
 	case !m.Addr.IsValid() || m.Addr.IsUnspecified() || m.Addr.IsMulticast() || m.Port == 0:
 		return m, 0, fault.Newf(fault.Invalid, "member %q has no usable address: set its advertise_addr", n.Name)
 	}
-	if f.check != nil {
-		if err := f.check(m); err != nil {
-			return m, 0, err
-		}
+	if err := f.check(m); err != nil {
+		return m, 0, err
 	}
 	return m, parseStart(tags), nil
 }

@@ -107,9 +107,6 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 	if deps.Wrap != nil {
 		deps.Network = deps.Wrap(deps.Network)
 	}
-	if deps.Logger == nil {
-		deps.Logger = zap.NewNop()
-	}
 	p := &Pool{
 		system: system, unanswered: deps.Unanswered,
 		cfg: cfg, log: deps.Logger, network: deps.Network, queue: newQueue(), tags: ownTags{m: maps.Clone(cfg.Tags)},

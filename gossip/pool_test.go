@@ -572,7 +572,7 @@ func TestRejectedNodes(t *testing.T) {
 			cfg := l.config(10 + i)
 			cfg.Tags = tags
 			core, _ := observer.New(zap.InfoLevel)
-			p, err := New(cfg, Deps{Logger: zap.New(core), Network: l.net.Host(cfg.Bind.Addr().String())})
+			p, err := New(cfg, Deps{Logger: zap.New(core), Check: admitAll, Network: l.net.Host(cfg.Bind.Addr().String())})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -662,3 +662,5 @@ func TestExchangeOvertakesLeave(t *testing.T) {
 		}
 	})
 }
+
+func admitAll(Member) error { return nil }

@@ -56,7 +56,7 @@ func split(item string, port uint16) (string, uint16, error) {
 type Resolver struct {
 	Port   uint16 // default for items without a port
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	Expand func(text string) (string, error) // expands templates; if nil, templates are rejected
+	Expand func(text string) (string, error) // expands templates
 }
 
 // SystemLookup returns the addresses of a host from the system's resolver.
@@ -94,10 +94,6 @@ func (r Resolver) one(ctx context.Context, item string) ([]netip.AddrPort, error
 	}
 	names := []string{item}
 	if strings.Contains(item, "{{") {
-		if r.Expand == nil {
-			return nil, fault.Newf(fault.Invalid,
-				"templates such as %.40q cannot be used as this address to join: write HOST or HOST:PORT", item)
-		}
 		text, err := r.Expand(item)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", item, err)

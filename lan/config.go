@@ -52,9 +52,9 @@ type Deps struct {
 	Network gossip.Network // optional; the default is the system's network
 	// Lookup resolves a host name. Optional; the default is the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Expand evaluates go-sockaddr templates. If nil, templates are rejected.
+	// Expand evaluates go-sockaddr templates.
 	Expand func(text string) (string, error)
-	// Unsynced reports whether the catalog lacks results of this agent's checks; see gossip.Deps. Optional.
+	// Unsynced reports whether the catalog lacks results of this agent's checks; see gossip.Deps.
 	Unsynced func() bool
 	// Requests is gossip.Deps.Requests.
 	Requests map[string]func(payload []byte)

@@ -165,7 +165,7 @@ func (l *ServerList) recordContacts(called []contact, answers []bool) (changed b
 		if c == nil {
 			continue
 		}
-		if answers[i] && c.answered.IsZero() && !l.addressLost() && l.contactLog.Allow(contactWarning) {
+		if answers[i] && c.answered.IsZero() && !l.deps.AddressLost() && l.contactLog.Allow(contactWarning) {
 			l.log.Warn("gossip does not reach a server that answers at its server port; this agent keeps using it. "+
 				"If this repeats, allow TCP and UDP between all agents on the gossip port",
 				zap.String("server", describe(c.server)), zap.Int("gossip_port", l.gossipPortOf(c.server.Name)))
@@ -178,8 +178,6 @@ func (l *ServerList) recordContacts(called []contact, answers []bool) (changed b
 	}
 	return changed
 }
-
-func (l *ServerList) addressLost() bool { return l.deps.AddressLost != nil && l.deps.AddressLost() }
 
 // gossipPortOf returns the gossip port of a member, or this agent's own if the pool lacks the member.
 func (l *ServerList) gossipPortOf(name string) int {

@@ -233,7 +233,7 @@ func TestMoveAfterCut(t *testing.T) {
 	}{
 		"failed":          {func(*Pool) error { return nil }, 2},
 		"client has left": {func(p *Pool) error { return p.ForceLeave("n2", false) }, 1},
-		"server has left": {func(p *Pool) error { return NewServerList(p, "", ServerListDeps{}).Forget() }, 1},
+		"server has left": {func(p *Pool) error { return NewServerList(p, "", withStubs(ServerListDeps{})).Forget() }, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -21,7 +21,7 @@ type ServerListDeps struct {
 	// Answers reports whether the very same server answers at its server port; see contact. inUse is true
 	// if Refresh lists the server as alive.
 	Answers func(ctx context.Context, sv Server, inUse bool) bool
-	// AddressLost reports whether this machine has lost the agent's address. Gossip then fails without any firewall. Optional.
+	// AddressLost reports whether this machine has lost the agent's address. Gossip then fails without any firewall.
 	AddressLost func() bool
 }
 

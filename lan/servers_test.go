@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/gossip"
+	"consul.internal/test/harness"
 	"go.uber.org/zap"
 )
 
@@ -22,9 +23,9 @@ func TestServerLostByGossip(t *testing.T) {
 		answers.Store(true)
 		// start returns a list that keeps its contacts until stop is called.
 		start := func(p *Pool) (list *ServerList, stop func()) {
-			list = NewServerList(p, dir, ServerListDeps{
+			list = NewServerList(p, dir, withStubs(ServerListDeps{
 				Logger: zap.NewNop(), Answers: func(context.Context, Server, bool) bool { return answers.Load() },
-			})
+			}))
 			ctx, cancel := context.WithCancel(t.Context())
 			var wg sync.WaitGroup
 			wg.Go(func() { list.KeepContacts(ctx, func() { list.Refresh() }) })
@@ -71,7 +72,7 @@ func TestServerRefutesLeave(t *testing.T) {
 		server, client := l.open(l.config(1, true)), l.open(l.config(2, false, "10.0.0.1"))
 		defer closeAll(t, server, client)
 		l.await(10*time.Second, "the join", allAlive(2, server, client))
-		list := NewServerList(client, "", ServerListDeps{Logger: zap.NewNop()})
+		list := NewServerList(client, "", withStubs(ServerListDeps{Logger: zap.NewNop()}))
 		client.Go(func(ctx context.Context) { list.KeepContacts(ctx, func() { list.Refresh() }) })
 		client.Go(func(context.Context) { _ = client.ForceLeave("n1", false) }) // the status below shows its effect
 		synctest.Wait()
@@ -80,5 +81,13 @@ func TestServerRefutesLeave(t *testing.T) {
 			t.Fatalf("the server is %s", got)
 		}
 		l.await(5*time.Second, "the server is used again", func() bool { return list.All()[uuid(1)].Status == gossip.StatusAlive })
+	})
+}
+
+// withStubs fills the dependencies that a test has left out.
+func withStubs(d ServerListDeps) ServerListDeps {
+	return *harness.Fill(&d, &ServerListDeps{
+		Logger:      zap.NewNop(),
+		AddressLost: func() bool { return false },
 	})
 }

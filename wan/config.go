@@ -84,12 +84,12 @@ type Deps struct {
 	Network gossip.Network // optional; the default is the system's network
 	// Lookup resolves a host name. Optional; the default is the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Expand evaluates go-sockaddr templates. If nil, templates are rejected.
+	// Expand evaluates go-sockaddr templates.
 	Expand func(text string) (string, error)
 	// Paths carries the gossip that cannot use the gossip port. Optional.
 	Paths *paths.Paths
 	// OwnServers lists the servers of the agent's datacenter, which Pool adds to the WAN pool.
 	OwnServers func() []gossip.ServerMember
-	// Cluster returns the Cluster and the Origin of the server's gossip.Identity as they are now. Optional.
+	// Cluster returns the Cluster and the Origin of the server's gossip.Identity as they are now.
 	Cluster func() (id, origin string)
 }

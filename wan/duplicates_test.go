@@ -51,7 +51,7 @@ func (l *lab) boot(m *machine, join ...string) *machine {
 		c.Gossip.Bind = netip.MustParseAddrPort(m.at + ":8302")
 	}
 	core, logs := observer.New(zap.WarnLevel)
-	deps := Deps{Logger: zap.New(core), Network: l.net.Host(c.Gossip.Bind.Addr().String())}
+	deps := withStubs(Deps{Logger: zap.New(core), Network: l.net.Host(c.Gossip.Bind.Addr().String())})
 	if !m.old {
 		c.Identity.Level = capability.Federation
 		deps.Cluster = func() (id, origin string) {

@@ -50,15 +50,6 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if deps.Logger == nil {
-		deps.Logger = zap.NewNop()
-	}
-	if deps.OwnServers == nil {
-		deps.OwnServers = func() []gossip.ServerMember { return nil }
-	}
-	if deps.Cluster == nil {
-		deps.Cluster = func() (id, origin string) { return "", "" }
-	}
 	cfg.Identity.Cluster, cfg.Identity.Origin = deps.Cluster()
 	p := &Pool{
 		cfg: cfg, deps: deps, removed: newRemovedDatacenters(cfg.RemovedPath),

@@ -16,6 +16,7 @@ import (
 
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
+	"consul.internal/test/harness"
 	"consul.internal/test/memnet"
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
@@ -60,13 +61,13 @@ func (l *lab) open(dc, i int, join ...string) *Pool {
 	l.t.Helper()
 	c := l.config(dc, i, join...)
 	name := c.Identity.Datacenter
-	p, err := New(c, Deps{
+	p, err := New(c, withStubs(Deps{
 		Logger: zap.NewNop(), Network: l.net.Host(ip(dc, i)), OwnServers: func() []gossip.ServerMember {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			return slices.Clone(l.near[name])
 		},
-	})
+	}))
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -335,4 +336,12 @@ func TestPruneOfRunningServer(t *testing.T) {
 			l.await(time.Second, "the server is alive", all)
 		})
 	}
+}
+
+// withStubs fills the dependencies that a test has left out.
+func withStubs(d Deps) Deps {
+	return *harness.Fill(&d, &Deps{
+		OwnServers: func() []gossip.ServerMember { return nil },
+		Cluster:    func() (id, origin string) { return "", "" },
+	})
 }

@@ -14,9 +14,6 @@ const flushRequest = "flush-dns"
 
 // requests returns lan.Deps.Requests.
 func (p *Pools) requests() map[string]func(payload []byte) {
-	if p.deps.FlushDNS == nil {
-		return nil
-	}
 	return map[string]func([]byte){flushRequest: func(name []byte) { p.deps.FlushDNS(string(name)) }}
 }
 

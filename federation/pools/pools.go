@@ -36,13 +36,13 @@ type Config struct {
 type Deps struct {
 	Logger  *zap.Logger
 	Network gossip.Network // nil uses the machine's network
-	// DialWAN opens the streams of the WAN pool in the machine's network. Optional.
+	// DialWAN opens the streams of the WAN pool in the machine's network.
 	DialWAN func(ctx context.Context, addr string) (net.Conn, error)
 	// Lookup resolves host names; nil uses the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Expand evaluates go-sockaddr templates. If nil, templates are rejected.
+	// Expand evaluates go-sockaddr templates.
 	Expand func(text string) (string, error)
-	// Paths is wan.Deps.Paths.
+	// Paths is wan.Deps.Paths. It is nil on a client agent.
 	Paths *paths.Paths
 	// Services returns the names and tags of this agent's services, for filtering user events.
 	Services func() iter.Seq2[string, []string]
@@ -50,11 +50,11 @@ type Deps struct {
 	ClusterID func() string
 	// Cluster is wan.Deps.Cluster.
 	Cluster func() (id, origin string)
-	// Followed appends the followed Consul datacenters to a list. It may be nil.
+	// Followed appends the followed Consul datacenters to a list.
 	Followed func([]string) []string
 	// Unsynced is lan.Deps.Unsynced.
 	Unsynced func() bool
-	// FlushDNS removes a name and all below it from this agent's cache of outside names. It may be nil.
+	// FlushDNS removes a name and all below it from this agent's cache of outside names.
 	FlushDNS func(name string) (removed int)
 	// AddressLost is lan.ServerListDeps.AddressLost.
 	AddressLost func() bool
@@ -113,9 +113,6 @@ func New(cfg Config, deps Deps) *Pools {
 	p := &Pools{
 		cfg: cfg, self: cfg.LAN.Identity, deps: deps, log: deps.Logger, created: time.Now(),
 		changed: make(chan struct{}, 1), ready: make(chan struct{}), routed: make(chan struct{}), cancel: func() {},
-	}
-	if deps.Followed == nil {
-		p.deps.Followed = func(names []string) []string { return names }
 	}
 	p.events = events.NewRing(p.self.Name, deps.Services)
 	if p.inWAN() {

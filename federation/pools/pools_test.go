@@ -72,7 +72,12 @@ func config(name, id, ip string, server bool) Config {
 
 func deps(t *testing.T) Deps {
 	return Deps{
-		Logger: zap.NewNop(), Services: func() iter.Seq2[string, []string] { return func(func(string, []string) bool) {} },
+		Cluster:     func() (id, origin string) { return "", "" },
+		Followed:    func(names []string) []string { return names },
+		Unsynced:    func() bool { return false },
+		FlushDNS:    func(string) int { return 0 },
+		AddressLost: func() bool { return false },
+		Logger:      zap.NewNop(), Services: func() iter.Seq2[string, []string] { return func(func(string, []string) bool) {} },
 		ClusterID: func() string { return "" }, ServersSet: func() {}, NewServer: func() {}, GaveUp: func(err error) { t.Error(err) },
 	}
 }
