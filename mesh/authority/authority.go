@@ -19,7 +19,7 @@ import (
 type Config struct {
 	Disabled    bool
 	Datacenter  string
-	Primary     func() string // the primary datacenter; optional. Lead must start again when it changes
+	Primary     func() string // the primary datacenter. Lead must start again when it changes
 	Domain      string        // DNS domain
 	AutoEncrypt bool          // issue certificates to client agents
 	// File is the optional CA configuration from the agent's config files. If it is set, the first
@@ -49,10 +49,10 @@ type Store interface {
 // Deps are the components that an Authority uses.
 type Deps struct {
 	Store            Store
-	Remote           rpc.Caller          // for calls to the primary datacenter
-	ReplicationToken func() string       // optional
-	Peers            func() []rpc.Caller // the other servers of this datacenter; optional
-	Datacenters      func() []string     // the other datacenters; optional
+	Remote           rpc.Caller // for calls to the primary datacenter
+	ReplicationToken func() string
+	Peers            func() []rpc.Caller // the other servers of this datacenter
+	Datacenters      func() []string     // the other datacenters
 	Log              *zap.Logger
 }
 
@@ -73,14 +73,11 @@ type Authority struct {
 
 // New returns an Authority for this server. The caller must run Lead while the server is leader.
 func New(cfg Config, deps Deps) *Authority {
-	if deps.Log == nil {
-		deps.Log = zap.NewNop()
-	}
 	return &Authority{cfg: cfg, deps: deps, changing: make(chan struct{}, 1), failures: map[string]outcome{}}
 }
 
 func (a *Authority) isPrimary() bool {
-	return a.cfg.Primary == nil || a.cfg.Primary() == a.cfg.Datacenter
+	return a.cfg.Primary() == a.cfg.Datacenter
 }
 
 // change calls edit on a copy of the state and stores the copy if it was modified. If the CA

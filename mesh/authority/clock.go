@@ -16,9 +16,6 @@ const minRetireWait = time.Minute
 // checkClock returns an error if other servers respond but none agrees with the local clock. A
 // leader with a wrong clock would remove roots early and issue certificates that no peer accepts.
 func (a *Authority) checkClock(ctx context.Context) error {
-	if a.deps.Peers == nil {
-		return nil
-	}
 	if other, agrees := clocks.Compare(ctx, a.deps.Peers()); !agrees {
 		return fault.Newf(fault.Conflict,
 			"the leader's clock shows %s and another server's %s: correct the wrong one; "+

@@ -151,11 +151,8 @@ func (a *Authority) tellPrimary(ctx context.Context, s *ca.State, csr string) (*
 		return nil, err
 	}
 	in := &rpc.CASecondaryRequest{
-		Target: rpc.Target{Datacenter: a.cfg.Primary()}, Name: a.cfg.Datacenter,
+		Target: rpc.Target{Datacenter: a.cfg.Primary(), Token: a.deps.ReplicationToken()}, Name: a.cfg.Datacenter,
 		RootID: s.Roots.ActiveRootID, LeafTTL: settings.LeafCertTTL, CSR: csr,
-	}
-	if a.deps.ReplicationToken != nil {
-		in.Token = a.deps.ReplicationToken()
 	}
 	out, err := rpc.Call(ctx, a.deps.Remote, rpc.CASecondary, in)
 	switch { // drop err's fault kind, which does not apply to this datacenter or its caller

@@ -14,14 +14,12 @@ func lacksRootKey(s *ca.State) bool { return s.Config.Provider != ca.Vault && s.
 
 // takeOver gives a former secondary a root of its own. The earlier roots stay until every other datacenter has moved.
 func (a *Authority) takeOver(ctx context.Context, next *ca.State) error {
-	if a.deps.Datacenters != nil {
-		if next.Secondaries == nil {
-			next.Secondaries = map[string]string{}
-		}
-		for _, name := range a.deps.Datacenters() {
-			if _, known := next.Secondaries[name]; !known && name != a.cfg.Datacenter && len(next.Secondaries) < maxSecondaries {
-				next.Secondaries[name] = next.Roots.Roots[0].ID
-			}
+	if next.Secondaries == nil {
+		next.Secondaries = map[string]string{}
+	}
+	for _, name := range a.deps.Datacenters() {
+		if _, known := next.Secondaries[name]; !known && name != a.cfg.Datacenter && len(next.Secondaries) < maxSecondaries {
+			next.Secondaries[name] = next.Roots.Roots[0].ID
 		}
 	}
 	if !mayCrossSign(next.Intermediate.Cert) {

@@ -115,7 +115,10 @@ func (d *datacenter) run(up ...bool) {
 			if s == nil {
 				s = &server{dc: d}
 				s.Authority = authority.New(authority.Config{Datacenter: d.name, Primary: func() string { return "dc1" }, Domain: "consul.",
-					AutoEncrypt: true}, authority.Deps{Store: s, Remote: d, Peers: d.peers, Log: d.log})
+					AutoEncrypt: true}, authority.Deps{
+					Store: s, Remote: d, Peers: d.peers, Log: d.log,
+					ReplicationToken: func() string { return "" }, Datacenters: func() []string { return nil },
+				})
 			}
 			d.servers[i], running = s, append(running, s)
 		}

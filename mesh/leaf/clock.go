@@ -48,9 +48,6 @@ func (m *Manager) noteClock(server time.Time, agrees bool) error {
 // compareClocks returns an error if other servers respond but none agrees with the local clock.
 // A server signs its own services' leaves, so its signing requests cannot reveal clock skew.
 func (m *Manager) compareClocks() error {
-	if m.deps.Peers == nil {
-		return nil
-	}
 	return m.noteClock(clocks.Compare(m.ctx, m.deps.Peers()))
 }
 

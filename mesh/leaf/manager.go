@@ -35,12 +35,12 @@ type Deps struct {
 	Caller rpc.Caller
 	// Enroll calls the servers without a client certificate. It is required if Config.Agent is set.
 	Enroll rpc.Caller
-	// Peers, which is optional, returns the other servers when this agent is itself a server.
+	// Peers returns the other servers when this agent is itself a server.
 	Peers func() []rpc.Caller
 	// AgentToken returns the token for the agent's certificate; required with Config.Agent.
 	AgentToken func() string
 	// Permit returns an error unless a token has service:write, and whether the servers are the source of that answer.
-	// It is nil without access control.
+	// It is nil without acl.enabled.
 	Permit    func(ctx context.Context, service, token string) (verified bool, err error)
 	Log       *zap.Logger
 	WriteFile func(path string, data []byte) error // optional; nil uses package durable

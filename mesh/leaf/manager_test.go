@@ -136,7 +136,9 @@ func (s *servers) sign(in *rpc.CASignRequest, out *rpc.CASignReply) error {
 }
 
 func open(t *testing.T, s *servers, dir string) *Manager {
-	m := New(Config{Datacenter: "dc1", Dir: dir}, Deps{Caller: s, Permit: s.permit, Log: zaptest.NewLogger(t)})
+	m := New(Config{Datacenter: "dc1", Dir: dir}, Deps{
+		Caller: s, Permit: s.permit, Log: zaptest.NewLogger(t), Peers: func() []rpc.Caller { return nil },
+	})
 	if err := m.Open(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -54,10 +54,10 @@ type Deps struct {
 	Log     *zap.Logger
 	Metrics *metrics.Registry // optional
 
-	Datacenters func() []string // optional; see resolve.Name
-	Joining     func() bool     // optional; see resolve.Name
+	Datacenters func() []string // see resolve.Name; nil in "consul connect proxy"
+	Joining     func() bool     // see resolve.Name; nil in "consul connect proxy"
 	// Shares returns how the agent divides a service's traffic, or nil. It is for a Source whose endpoints lack policies and
-	// drains. The datacenter is empty unless the upstream spells it out. Optional.
+	// drains. The datacenter is empty unless the upstream spells it out. Only "consul connect proxy" sets it.
 	Shares func(ctx context.Context, datacenter, service string) []steer.Share
 }
 

@@ -31,7 +31,7 @@ type FeedDeps struct {
 	Roots    func(context.Context) (*ca.Roots, error)
 	Settings func() Settings
 	Log      *zap.Logger
-	Metrics  *metrics.Registry // optional
+	Metrics  *metrics.Registry
 }
 
 // Feed stands in for the proxy inside the agent. It passes sidecars and what they need to the processes that connect to it.
