@@ -22,6 +22,7 @@ import (
 	"consul.internal/rpc/remote"
 	"consul.internal/rpc/wire"
 	"consul.internal/test/harness"
+	"consul.internal/test/stubs"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -180,7 +181,9 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 		if err != nil {
 			t.Fatal(err)
 		}
-		m, err := wire.New(wire.DefaultConfig(), wire.Deps{Network: fromIP(ip), TLS: s.InternalRPC, NodeID: "00000000-0000-4000-8000-000000000001"})
+		m, err := wire.New(wire.DefaultConfig(), stubs.Wire(wire.Deps{
+			Network: fromIP(ip), TLS: s.InternalRPC, NodeID: "00000000-0000-4000-8000-000000000001",
+		}))
 		if err != nil {
 			t.Fatal(err)
 		}

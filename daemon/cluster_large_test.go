@@ -20,6 +20,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server/leader"
 	"consul.internal/test/memnet"
+	"consul.internal/test/stubs"
 	"go.uber.org/zap"
 )
 
@@ -235,7 +236,7 @@ func (l *large) lead() *memoryCatalog {
 			}
 		}
 	}()
-	r := &leader.Reconciler{
+	r := stubs.Reconciler(&leader.Reconciler{
 		Caller: b, Self: "00000000-0000-4000-8000-000000000000", PoolStarted: time.Now(), ForgetAfter: 72 * time.Hour, Log: zap.NewNop(),
 		Members: func() (out []leader.Member) {
 			for _, m := range p.Members() {
@@ -257,7 +258,7 @@ func (l *large) lead() *memoryCatalog {
 			_, err := p.Ping(ctx, m.Name)
 			return err == nil
 		},
-	}
+	})
 	done := make(chan struct{})
 	go func() { defer close(done); r.Run(ctx) }()
 	l.t.Cleanup(func() { <-done })
@@ -315,6 +316,7 @@ func (b *memoryCatalog) Call(_ context.Context, method string, in, out any) erro
 				reply.Checks = []*catalog.Check{c}
 			}
 		}
+	case *rpc.NodesRequest: // only the leader registers nodes here, so none lacks its check
 	case *rpc.StateRequest:
 		for _, c := range b.checks {
 			out.(*rpc.ChecksReply).Checks = append(out.(*rpc.ChecksReply).Checks, c)

@@ -23,6 +23,7 @@ import (
 	"consul.internal/rpc/enroll"
 	"consul.internal/rpc/wire"
 	"consul.internal/test/harness"
+	"consul.internal/test/stubs"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -189,12 +190,12 @@ func TestAutoEncrypt(t *testing.T) {
 				Mesh: tlsx.Mesh{Certificate: func() *tls.Certificate { return cert }},
 			})
 			c.check(err)
-			mux, err := wire.New(wire.DefaultConfig(), wire.Deps{Network: c.net.Host("10.9.0.1"), TLS: secure.InternalRPC})
+			mux, err := wire.New(wire.DefaultConfig(), stubs.Wire(wire.Deps{Network: c.net.Host("10.9.0.1"), TLS: secure.InternalRPC}))
 			c.check(err)
 			return mux
 		}
 		for name, cert := range map[string]*tls.Certificate{"agent": agent.TLS, "service": web.TLS, "none": nil} {
-			conn, err := muxWith(cert).DialCalls(t.Context(), addr)
+			conn, err := muxWith(cert).DialCallsIn(t.Context(), "", addr)
 			if err == nil {
 				_, err = io.ReadFull(conn, make([]byte, 1)) // gRPC's settings
 				_ = conn.Close()

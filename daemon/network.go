@@ -13,6 +13,7 @@ import (
 	"consul.internal/federation"
 	"consul.internal/internal/connlimit"
 	"consul.internal/internal/tlsx"
+	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
 	"consul.internal/rpc/wire"
@@ -122,7 +123,7 @@ func callDialer(mux *wire.Mux, own string, recheck func(addr string)) func(conte
 // newRouter creates the router; local is nil on a client.
 func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 	deps := federation.Deps{
-		Local: local, Logger: d.log.Named("router"),
+		Local: local, Contract: rpc.All(), Logger: d.log.Named("router"),
 		Dial: callDialer(d.mux, d.settings.Node.Datacenter, d.pools.Recheck),
 		DialNames: func(ctx context.Context, sv federation.Server) (net.Conn, error) {
 			if sv.Handshakes {
@@ -163,7 +164,8 @@ func (d *Daemon) pong() push.Pong {
 // serveCalls starts accepting RPCs and name subscriptions from other agents.
 func (d *Daemon) serveCalls(ctx context.Context) error {
 	srv, err := remote.NewServer(remote.ServerDeps{
-		Handler: d.requests.Handler(d.router.Inbound()), Permit: federation.Permit(d.mux.RequireServer), Logger: d.log.Named("rpc"),
+		Contract: rpc.All(),
+		Handler:  d.requests.Handler(d.router.Inbound()), Permit: federation.Permit(d.mux.RequireServer), Logger: d.log.Named("rpc"),
 	})
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"consul.internal/federation"
 	"consul.internal/rpc/wire"
 	"consul.internal/test/memnet"
+	"consul.internal/test/stubs"
 )
 
 func TestDialRechecksServersWithoutCluster(t *testing.T) {
@@ -21,7 +22,7 @@ func TestDialRechecksServersWithoutCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer l.Close()
-		mux, err := wire.New(wire.DefaultConfig(), wire.Deps{Logger: zap.NewNop(), Network: network.Host("10.0.0.2")})
+		mux, err := wire.New(wire.DefaultConfig(), stubs.Wire(wire.Deps{Logger: zap.NewNop(), Network: network.Host("10.0.0.2")}))
 		if err != nil {
 			t.Fatal(err)
 		}

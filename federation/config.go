@@ -54,22 +54,22 @@ type Config struct {
 // Deps holds the dependencies of a Router.
 type Deps struct {
 	Local Local // nil on client agents
-	// Dial connects to a server. Optional; without it no other server can be reached.
+	// Dial connects to a server.
 	Dial func(context.Context, Server) (net.Conn, error)
-	// DialNames opens a connection for view subscriptions. Only Session needs it.
+	// DialNames opens a connection for view subscriptions.
 	DialNames func(context.Context, Server) (net.Conn, error)
-	// Pong answers the pings of servers; see push.Client and Router.Ping. Optional.
+	// Pong answers the pings of servers; see push.Client and Router.Ping.
 	Pong func() push.Pong
-	// Contract says which operations may be retried. Optional; the default is rpc.All().
+	// Contract says which operations may be retried.
 	Contract rpc.Contract
 	// Followed returns a Caller backed by this server's local copy of the given datacenter, or nil
-	// if the server keeps no such copy. Optional.
+	// if the server keeps no such copy.
 	Followed func(datacenter string) rpc.Caller
-	// FollowedFeed returns the Feed of that copy, or nil. Optional.
+	// FollowedFeed returns the Feed of that copy, or nil.
 	FollowedFeed func(datacenter string) *view.Feed
-	// Token returns the agent's DNS token. It is nil without ACLs.
+	// Token returns the agent's DNS token. It is nil without acl.enabled.
 	Token func() string
-	// ClusterSize returns the number of members in the datacenter. Optional.
+	// ClusterSize returns the number of members in the datacenter.
 	ClusterSize func() int
 	Logger      *zap.Logger
 }

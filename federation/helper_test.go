@@ -14,6 +14,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"
 	"consul.internal/test/memnet"
+	"consul.internal/test/stubs"
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
@@ -154,14 +155,14 @@ func newCluster(t *testing.T, n int) *cluster {
 
 func (c *cluster) router(t *testing.T, id string, host *memnet.Host, local federation.Local) *federation.Router {
 	t.Helper()
-	r, err := federation.New(federation.Config{Datacenter: "dc1", NodeID: id, HoldTimeout: hold}, federation.Deps{
+	r, err := federation.New(federation.Config{Datacenter: "dc1", NodeID: id, HoldTimeout: hold}, stubs.Router(federation.Deps{
 		Local: local, Contract: contract(), Logger: c.log, ClusterSize: func() int { return 10 },
 		Dial: func(ctx context.Context, s federation.Server) (net.Conn, error) { return host.Dial(ctx, s.Addr) },
 		DialNames: func(context.Context, federation.Server) (net.Conn, error) { // these servers have no push
 			near, far := net.Pipe()
 			return near, far.Close()
 		},
-	})
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +176,9 @@ func (c *cluster) router(t *testing.T, id string, host *memnet.Host, local feder
 func (c *cluster) open(t *testing.T, s *server) {
 	t.Helper()
 	var err error
-	if s.remote, err = remote.NewServer(remote.ServerDeps{Handler: s.router.Inbound(), Contract: contract(), Logger: c.log}); err != nil {
+	if s.remote, err = remote.NewServer(remote.ServerDeps{
+		Handler: s.router.Inbound(), Contract: contract(), Logger: c.log, Permit: permitAll,
+	}); err != nil {
 		t.Fatal(err)
 	}
 	l, err := s.host.Listen(t.Context(), s.host.Addr().String()+":8300")
@@ -191,7 +194,9 @@ func (c *cluster) open(t *testing.T, s *server) {
 func (c *cluster) openIn(t *testing.T, s *server) {
 	t.Helper()
 	var err error
-	if s.remote, err = remote.NewServer(remote.ServerDeps{Handler: s.router.Inbound(), Contract: farContract(), Logger: c.log}); err != nil {
+	if s.remote, err = remote.NewServer(remote.ServerDeps{
+		Handler: s.router.Inbound(), Contract: farContract(), Logger: c.log, Permit: permitAll,
+	}); err != nil {
 		t.Fatal(err)
 	}
 	l, err := s.host.Listen(t.Context(), s.host.Addr().String()+":8300")
@@ -222,3 +227,5 @@ func (c *cluster) close(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func permitAll(net.Conn, string) error { return nil }

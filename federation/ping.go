@@ -25,7 +25,7 @@ func (r *Router) Connected() []string {
 
 // Ping pings an agent that is connected to this server or another server, or answers for the server itself.
 func (r *Router) Ping(node, nodeID string) (push.Heard, bool) {
-	if strings.EqualFold(nodeID, r.cfg.NodeID) && r.deps.Pong != nil {
+	if strings.EqualFold(nodeID, r.cfg.NodeID) {
 		pong := r.deps.Pong()
 		return push.Heard{At: time.Now(), Synced: pong.Synced}, pong.NodeID != "" && strings.EqualFold(node, r.cfg.NodeName)
 	}

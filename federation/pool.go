@@ -31,7 +31,7 @@ type pool struct {
 func (p *pool) get(sv Server) (*remote.Conn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed || p.dial == nil {
+	if p.closed {
 		return nil, fault.Newf(fault.Unavailable, "server %s was not called, because this agent is shutting down", sv.Name)
 	}
 	if c := p.conns[sv.ID]; c != nil {

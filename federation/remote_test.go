@@ -13,6 +13,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/test/memnet"
+	"consul.internal/test/stubs"
 	"go.uber.org/zap/zaptest"
 )
 
@@ -100,10 +101,10 @@ func (e *datacenters) join() {
 
 func (e *datacenters) routerIn(t *testing.T, dc, id string, host *memnet.Host, local federation.Local) *federation.Router {
 	t.Helper()
-	r, err := federation.New(federation.Config{Datacenter: dc, NodeID: id, HoldTimeout: hold}, federation.Deps{
+	r, err := federation.New(federation.Config{Datacenter: dc, NodeID: id, HoldTimeout: hold}, stubs.Router(federation.Deps{
 		Local: local, Contract: farContract(), Logger: e.log,
 		Dial: func(ctx context.Context, s federation.Server) (net.Conn, error) { return host.Dial(ctx, s.Addr) },
-	})
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}

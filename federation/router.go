@@ -56,18 +56,6 @@ var _ interface {
 // New returns a Router with an empty server list. It can be used before Open, which only starts
 // background rebalancing and probing.
 func New(cfg Config, deps Deps) (*Router, error) {
-	if deps.Logger == nil {
-		return nil, errors.New("bug: federation: Deps.Logger is required")
-	}
-	if deps.Followed == nil {
-		deps.Followed = func(string) rpc.Caller { return nil }
-	}
-	if deps.FollowedFeed == nil {
-		deps.FollowedFeed = func(string) *view.Feed { return nil }
-	}
-	if deps.Contract == nil {
-		deps.Contract = rpc.All()
-	}
 	names, err := push.NewClient()
 	if err != nil {
 		return nil, err
@@ -426,9 +414,6 @@ func (r *Router) rebalance() {
 // moveInterval returns how long this client agent uses its current server.
 func (r *Router) moveInterval() time.Duration {
 	d := rebalanceMin + rand.N(rebalanceMax-rebalanceMin)
-	if r.deps.ClusterSize == nil {
-		return d
-	}
 	perSecond := movesPerServer * max(r.ownServers().len(), 1)
 	return max(d, time.Duration(r.deps.ClusterSize())*time.Second/time.Duration(perSecond))
 }

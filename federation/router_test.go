@@ -10,6 +10,7 @@ import (
 	"consul.internal/federation"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
+	"consul.internal/test/stubs"
 	"go.uber.org/zap/zaptest"
 )
 
@@ -257,9 +258,9 @@ func TestLone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		local := &server{id: "me"}
 		local.follow("")
-		r, err := federation.New(federation.Config{Datacenter: "dc1", NodeID: "me", HoldTimeout: hold}, federation.Deps{
+		r, err := federation.New(federation.Config{Datacenter: "dc1", NodeID: "me", HoldTimeout: hold}, stubs.Router(federation.Deps{
 			Local: local, Contract: contract(), Logger: zaptest.NewLogger(t),
-		})
+		}))
 		if err != nil {
 			t.Fatal(err)
 		}

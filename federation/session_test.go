@@ -11,6 +11,7 @@ import (
 	"consul.internal/model/capability"
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
+	"consul.internal/test/stubs"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 )
@@ -40,7 +41,7 @@ const upgradeAdvice = "upgrade it to 0.2.0 or 0.3.0 first"
 
 func TestUnsupportedServerIsLoggedOnce(t *testing.T) {
 	core, logs := observer.New(zap.WarnLevel)
-	r, err := federation.New(federation.Config{Datacenter: "dc1"}, federation.Deps{Logger: zap.New(core)})
+	r, err := federation.New(federation.Config{Datacenter: "dc1"}, stubs.Router(federation.Deps{Logger: zap.New(core)}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"
 	"consul.internal/rpc/wire"
+	"consul.internal/test/stubs"
 	"go.uber.org/zap/zaptest"
 )
 
@@ -68,7 +69,7 @@ func dialAsClient(t *testing.T, handler remote.Handler) *remote.Conn {
 		must(err)
 		cfg := wire.DefaultConfig()
 		cfg.Addr = addr
-		mux, err := wire.New(cfg, wire.Deps{TLS: protocols.InternalRPC, NodeID: name})
+		mux, err := wire.New(cfg, stubs.Wire(wire.Deps{TLS: protocols.InternalRPC, NodeID: name}))
 		must(err)
 		must(mux.Open(t.Context()))
 		t.Cleanup(func() { must(mux.Close()) })
@@ -76,13 +77,13 @@ func dialAsClient(t *testing.T, handler remote.Handler) *remote.Conn {
 	}
 	port, client := open("server", tlsx.Server, "127.0.0.1:0"), open("client", tlsx.Client, "")
 	calls, err := remote.NewServer(remote.ServerDeps{
-		Handler: handler, Permit: federation.Permit(port.RequireServer), Logger: zaptest.NewLogger(t),
+		Handler: handler, Contract: rpc.All(), Permit: federation.Permit(port.RequireServer), Logger: zaptest.NewLogger(t),
 	})
 	must(err)
 	must(calls.Open(t.Context(), port.Calls()))
 	t.Cleanup(func() { must(calls.Close()) })
 	conn, err := remote.NewConn(remote.ConnConfig{Addr: port.Addr().String(), Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-		return client.DialCalls(ctx, addr)
+		return client.DialCallsIn(ctx, "", addr)
 	}})
 	must(err)
 	t.Cleanup(func() { must(conn.Close()) })

@@ -170,7 +170,8 @@ func (s *Server) listCoordinates(ctx context.Context, opts *rpc.ReadOptions,
 	return out, err
 }
 
-func (s *Server) coordinateDatacenters(_ context.Context, in *rpc.CoordinateDatacentersRequest) (*rpc.CoordinateDatacentersReply, error) {
+func (s *Server) coordinateDatacenters(_ context.Context,
+	in *rpc.CoordinateDatacentersRequest) (*rpc.CoordinateDatacentersReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}

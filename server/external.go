@@ -41,7 +41,8 @@ func (s *Server) externalSchedule(ctx context.Context, t rpc.Target, what acl.Re
 }
 
 // externalChecker is schedule for the calls of a checker. It returns the checker's name as the catalog spells it.
-func (s *Server) externalChecker(ctx context.Context, t rpc.Target, node string) (*checkscheduler.Schedule, *authz.Filter, string, error) {
+func (s *Server) externalChecker(ctx context.Context, t rpc.Target,
+	node string) (*checkscheduler.Schedule, *authz.Filter, string, error) {
 	node = authz.CanonicalNode(s.Store.State(), node)
 	schedule, v, err := s.externalSchedule(ctx, t, acl.Node, node, acl.Write)
 	if _, isAgent := s.Store.State().Inventory(nil).Check(node, catalog.SerfHealth); err == nil && !isAgent {

@@ -11,6 +11,7 @@ import (
 	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/test/servertest"
+	"consul.internal/test/stubs"
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 )
@@ -22,9 +23,9 @@ func TestNoStaleReadsBeforeRestore(t *testing.T) {
 		cfg := store.DefaultConfig()
 		cfg.NodeID = "a"
 		_, wire := raft.NewInmemTransport("")
-		st, err := store.New(cfg, store.Deps{Logger: zap.NewNop(), Transport: wire, Pool: func() []store.Candidate {
+		st, err := store.New(cfg, stubs.Store(cfg, store.Deps{Logger: zap.NewNop(), Transport: wire, Pool: func() []store.Candidate {
 			return []store.Candidate{{ID: "b", Status: "alive", Restore: restore}}
-		}})
+		}}))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,6 +10,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server/leader"
 	"consul.internal/test/servertest"
+	"consul.internal/test/stubs"
 	"go.uber.org/zap/zaptest"
 )
 
@@ -94,9 +95,9 @@ func TestReconcile(t *testing.T) {
 	}}}); err != nil {
 		t.Fatal(err)
 	}
-	r := &leader.Reconciler{Caller: s, Log: zaptest.NewLogger(t), Members: func() []leader.Member {
+	r := stubs.Reconciler(&leader.Reconciler{Caller: s, Log: zaptest.NewLogger(t), Members: func() []leader.Member {
 		return []leader.Member{{ID: "aaaaaaaa-1111-1111-1111-111111111111", Name: "me", Address: "10.0.0.1", Server: &leader.ServerInfo{Port: 8300}}}
-	}}
+	}})
 	for round := range 2 {
 		if err := r.Reconcile(ctx); err != nil {
 			t.Fatal(err)

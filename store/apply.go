@@ -126,7 +126,7 @@ func (s *Store) sharedLevel() capability.Level {
 
 func (s *Store) readSharedLevel() capability.Level {
 	n := s.node.Load()
-	if n == nil || s.deps.Pool == nil {
+	if n == nil {
 		return capability.Latest
 	}
 	f := n.GetConfiguration() // answered from memory

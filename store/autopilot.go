@@ -233,11 +233,7 @@ func (p *delegate) NotifyState(*autopilot.State) {}
 // KnownServers implements autopilot.ApplicationIntegration.
 func (p *delegate) KnownServers() map[raft.ServerID]*autopilot.Server {
 	known := map[raft.ServerID]*autopilot.Server{}
-	list := p.s.deps.pool()
-	if p.s.deps.Pool == nil { // a single server
-		list = []Candidate{{ID: p.s.cfg.NodeID, Address: string(p.s.deps.Transport.LocalAddr()), Status: "alive"}}
-	}
-	for _, c := range list {
+	for _, c := range p.s.deps.Pool() {
 		known[raft.ServerID(c.ID)] = &autopilot.Server{
 			ID: raft.ServerID(c.ID), Name: c.Name, Address: raft.ServerAddress(c.Address), NodeStatus: autopilot.NodeStatus(c.Status),
 			Version: c.Version, Meta: c.Meta, RaftVersion: 3, NodeType: autopilot.NodeVoter, IsLeader: c.ID == p.s.cfg.NodeID,
@@ -260,12 +256,9 @@ func (p *delegate) FetchServerStats(ctx context.Context,
 				r   *rpc.RaftStatsReply
 				err error
 			)
-			switch {
-			case string(id) == p.s.cfg.NodeID:
+			if string(id) == p.s.cfg.NodeID {
 				r, err = p.s.Members().Stats()
-			case p.s.deps.Peers == nil:
-				return
-			default:
+			} else {
 				r, err = p.s.deps.Peers.Stats(ctx, string(id))
 			}
 			if err != nil || p.s.isForeign(r.ClusterID) {
@@ -296,9 +289,7 @@ func (p *delegate) RemoveFailedServer(sv *autopilot.Server) {
 			return
 		}
 		p.s.logger.Info("autopilot removed a failed server from raft", zap.String("server", sv.Name), zap.String("id", string(sv.ID)))
-		if p.s.deps.Forget != nil {
-			p.s.deps.Forget(Candidate{ID: string(sv.ID), Name: sv.Name, Address: string(sv.Address)})
-		}
+		p.s.deps.Forget(Candidate{ID: string(sv.ID), Name: sv.Name, Address: string(sv.Address)})
 	})
 }
 

@@ -56,7 +56,7 @@ func (s *Store) CaughtUp() bool {
 // a member's release. Call it before the first write that needs the level.
 func (s *Store) RequireLevel(level capability.Level) error {
 	n, err := s.running()
-	if err != nil || s.deps.Pool == nil {
+	if err != nil {
 		return err
 	}
 	f := n.GetConfiguration() // answered from memory

@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"go.uber.org/zap"
@@ -16,7 +15,7 @@ import (
 func (s *Store) Comparer() *checkpoint.Comparer { return s.comparer }
 
 func newComparer(s *Store) *checkpoint.Comparer {
-	deps := checkpoint.Deps{
+	c := checkpoint.New(checkpoint.Deps{
 		Self: s.cfg.NodeID, Logger: s.logger, Context: s.ctx, Run: s.tasks.run, Sum: s.fsm.Sum,
 		Propose: func(ctx context.Context, c fsm.Checkpoint) (uint64, error) {
 			_, index, err := s.apply(ctx, fsm.TypeCheckpoint, c)
@@ -29,18 +28,8 @@ func newComparer(s *Store) *checkpoint.Comparer {
 			}
 			return out.Servers, nil
 		},
-		Ask: func(ctx context.Context, id string, in *rpc.RaftSumRequest) (*rpc.RaftSumReply, error) {
-			if s.deps.Peers == nil {
-				return nil, errors.New("bug: store: Deps.Peers is not set")
-			}
-			return s.deps.Peers.Sum(ctx, id, in)
-		},
-		Transfer: s.Members().TransferLeadership,
-	}
-	if s.deps.Demote != nil {
-		deps.Repair = func(index uint64) error { return s.refetchState(index) }
-	}
-	c := checkpoint.New(deps)
+		Ask: s.deps.Peers.Sum, Transfer: s.Members().TransferLeadership, Repair: s.refetchState,
+	})
 	s.fsm.OnCheckpoint(c.OnCheckpoint)
 	s.RunLeader(c.Run)
 	return c

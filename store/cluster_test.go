@@ -140,7 +140,7 @@ func (l *lab) tryStart(id string) (*Store, error) {
 	if l.wrap != nil {
 		wire = l.wrap(n.wire)
 	}
-	s, err := New(n.cfg, Deps{
+	s, err := New(n.cfg, withStubs(n.cfg, Deps{
 		Feed: func(b changefeed.Batch) {
 			if l.feed != nil {
 				l.feed(id, b)
@@ -160,7 +160,7 @@ func (l *lab) tryStart(id string) (*Store, error) {
 			}
 			return nil, errors.New("no leader")
 		},
-	})
+	}))
 	if err != nil {
 		return nil, err
 	}

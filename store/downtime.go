@@ -70,7 +70,7 @@ func (r *rejoin) open(config raft.Configuration) error {
 			cfg.RejoinAgeMax, cfg.DataDir, down.Round(time.Hour))
 	}
 	next := "it is the only voter, and starts with these data"
-	if others && r.s.deps.Peers != nil {
+	if others {
 		next = "it takes part in elections only if no other servers have replaced it"
 		r.verdict.Store(&rejoinVerdict{objection: errRejoinWait})
 	}
@@ -133,7 +133,7 @@ func (r *rejoin) askPeers(n *node) []rejoinPeer {
 	d := &delegate{s: r.s}
 	stats := d.FetchServerStats(ctx, d.KnownServers())
 	var peers []rejoinPeer
-	for _, c := range r.s.deps.pool() {
+	for _, c := range r.s.deps.Pool() {
 		if c.Status != "alive" || c.ID == r.s.cfg.NodeID {
 			continue
 		}

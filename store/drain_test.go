@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"consul.internal/internal/version"
 	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
+	"consul.internal/rpc"
 )
 
 const otherID = "bbbbbbbb-1111-1111-1111-111111111111"
@@ -27,7 +29,9 @@ func withDeadMember(t *testing.T) (s *Store, setLevel func(capability.Level)) {
 	wire.Connect(addr, wire)
 	var pool atomic.Pointer[[]Candidate]
 	pool.Store(new([]Candidate))
-	s, err := New(cfg, Deps{Logger: zap.NewNop(), Transport: wire, Pool: func() []Candidate { return *pool.Load() }})
+	s, err := New(cfg, withStubs(cfg, Deps{
+		Logger: zap.NewNop(), Transport: wire, Pool: func() []Candidate { return *pool.Load() }, Peers: newPeer{},
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,4 +98,11 @@ func TestDrainEndsBesideOldServer(t *testing.T) {
 			t.Errorf("ended %v again, or wrote to the log: %v", d, err)
 		}
 	})
+}
+
+// newPeer answers as a server that belongs to no cluster yet.
+type newPeer struct{ noPeers }
+
+func (newPeer) Stats(context.Context, string) (*rpc.RaftStatsReply, error) {
+	return new(rpc.RaftStatsReply), nil
 }

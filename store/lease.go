@@ -229,10 +229,7 @@ func (l *lease) voters() (all int, others, known []raft.ServerID) {
 	if f.Error() != nil {
 		return 0, nil, nil
 	}
-	var pool []Candidate
-	if l.s.deps.Pool != nil {
-		pool = l.s.deps.Pool()
-	}
+	pool := l.s.deps.Pool()
 	for _, sv := range f.Configuration().Servers {
 		if sv.Suffrage != raft.Voter {
 			continue
@@ -243,7 +240,7 @@ func (l *lease) voters() (all int, others, known []raft.ServerID) {
 		}
 		others = append(others, sv.ID)
 		keeps := func(c Candidate) bool { return c.ID == string(sv.ID) && c.Level >= capability.Lease }
-		if l.s.deps.Pool == nil || slices.ContainsFunc(pool, keeps) {
+		if slices.ContainsFunc(pool, keeps) {
 			known = append(known, sv.ID)
 		}
 	}

@@ -41,7 +41,7 @@ func (m Members) Configuration(ctx context.Context) (*rpc.RaftConfigurationReply
 	leader := m.s.LeaderID()
 	names, statuses := map[string]string{}, map[string]string{}
 	out := &rpc.RaftConfigurationReply{Index: index}
-	for _, c := range m.s.deps.pool() {
+	for _, c := range m.s.deps.Pool() {
 		names[c.ID], statuses[c.ID] = c.Name, c.Status
 		if c.Status == "alive" && m.s.isForeign(c.ClusterID) {
 			out.Foreign = append(out.Foreign, c.Name)
@@ -62,17 +62,9 @@ func (m Members) Configuration(ctx context.Context) (*rpc.RaftConfigurationReply
 	return out, nil
 }
 
-// pool returns the servers in the gossip pool, if there is one.
-func (d Deps) pool() []Candidate {
-	if d.Pool == nil {
-		return nil
-	}
-	return d.Pool()
-}
-
 // isNonVoter reports whether a server must never vote.
 func (d Deps) isNonVoter(id string) bool {
-	return slices.ContainsFunc(d.pool(), func(c Candidate) bool { return c.ID == id && c.NonVoter })
+	return slices.ContainsFunc(d.Pool(), func(c Candidate) bool { return c.ID == id && c.NonVoter })
 }
 
 // AddServer adds a server or updates its address. A voter stays a voter. Autopilot promotes a
@@ -115,7 +107,7 @@ func (m Members) AddServer(ctx context.Context, id, addr string, voter bool) err
 // directly, because gossip may be out of date. An unresponsive server is rejected too: it would
 // count towards the quorum without replicating anything.
 func (m Members) checkForeign(ctx context.Context, id string) error {
-	if m.s.deps.Peers == nil || id == m.s.cfg.NodeID {
+	if id == m.s.cfg.NodeID {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
@@ -139,7 +131,7 @@ func (s *Store) isForeign(cluster string) bool {
 
 // isGone reports whether the gossip pool has no live server with the given ID.
 func (m Members) isGone(id string) bool {
-	return !slices.ContainsFunc(m.s.deps.pool(), func(c Candidate) bool { return c.ID == id && c.Status == "alive" })
+	return !slices.ContainsFunc(m.s.deps.Pool(), func(c Candidate) bool { return c.ID == id && c.Status == "alive" })
 }
 
 // RemoveServer removes a server from the cluster. It returns fault.NotFound for an unknown one.

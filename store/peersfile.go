@@ -226,7 +226,7 @@ func (s *Store) updateMembers(n *node, last savedMembers) savedMembers {
 		return last
 	}
 	names := map[raft.ServerID]string{}
-	for _, c := range s.deps.pool() {
+	for _, c := range s.deps.Pool() {
 		names[raft.ServerID(c.ID)] = c.Name
 	}
 	now := savedMembers{

@@ -34,7 +34,7 @@ const (
 // a non-voter, because a voter that has lost acknowledged entries could make the whole cluster lose
 // them. It then deletes its data and rejoins as a new server.
 func (s *Store) repair(f raftDeps, damage error) error {
-	if !disklog.IsDamage(damage) || s.deps.Demote == nil {
+	if !disklog.IsDamage(damage) {
 		return damage
 	}
 	m, known := readSavedMembers(s.disk.dir)

@@ -77,7 +77,7 @@ func (c Config) CheckRestore() error {
 // AwaitsData reports whether this server is still empty while some server in its gossip pool has an archive to restore, or
 // another one has a cluster. If so, it must not serve any reads, even stale ones, or refuse a token.
 func (s *Store) AwaitsData() bool {
-	return s.Index() == 0 && slices.ContainsFunc(s.deps.pool(), func(c Candidate) bool {
+	return s.Index() == 0 && slices.ContainsFunc(s.deps.Pool(), func(c Candidate) bool {
 		return c.Restore || c.ClusterID != "" && c.ID != s.cfg.NodeID
 	})
 }
@@ -105,7 +105,7 @@ func (s *Store) ignoreSeed(reason string) {
 // installSeed bootstraps an unused raft node from an archive, by delivering it a synthetic
 // InstallSnapshot request that names no leader.
 func (s *Store) installSeed(n *node, from *seed, clusterID string, servers raft.Configuration) error {
-	shared := sharedLevel(capability.Latest, s.cfg.NodeID, servers.Servers, s.deps.pool())
+	shared := sharedLevel(capability.Latest, s.cfg.NodeID, servers.Servers, s.deps.Pool())
 	index := jumpedIndex(from.index, from.meta)
 	image, size, err := s.writeImage(from.state, state.Cluster{ID: clusterID, Expect: s.cfg.minVoters()}, shared, index, s.state.ZoneMarks())
 	if err != nil {

@@ -36,15 +36,11 @@ type Deps struct {
 	Logger *zap.Logger
 	// Transport carries raft messages between servers. The store closes it.
 	Transport raft.Transport
-	// Feed receives every catalog change in order and must return quickly. It may be nil.
+	// Feed receives every catalog change in order and must return quickly.
 	Feed func(changefeed.Batch)
-
-	// Clock measures the age of the state and the read lease. It may be nil.
+	// Clock measures the age of the state and the read lease; nil means the machine's.
 	Clock boottime.Clock
-
-	// The following fields are optional on a single server.
-
-	// Address looks up a server's current address in the gossip pool. If Address is nil, the
+	// Address looks up a server's current address in the gossip pool. If it finds none, the
 	// address in raft's configuration is used.
 	Address func(id raft.ServerID) (string, bool)
 	// Pool returns all servers of the datacenter, this one included, whatever their status.
@@ -139,12 +135,6 @@ func (n *node) stop() error {
 func New(cfg Config, deps Deps) (*Store, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
-	}
-	if deps.Transport == nil || deps.Logger == nil {
-		return nil, errors.New("bug: store: Deps.Transport and Deps.Logger are required")
-	}
-	if cfg.Expect > 1 && (deps.Pool == nil || deps.Peers == nil) {
-		return nil, errors.New("bug: store: Deps.Pool and Deps.Peers are required if several servers are expected")
 	}
 	if cfg.segmentSize == 0 {
 		cfg.segmentSize = segmentSize
@@ -356,8 +346,6 @@ func (s *Store) runNode(n *node, at resumePoint) {
 		s.tasks.run(func() { s.takeSnapshots(n, at.snap.Index) })
 		mark := s.disk.mark
 		s.tasks.run(func() { s.markCommits(n, mark) })
-	}
-	if s.disk != nil && s.deps.Pool != nil {
 		s.tasks.run(func() { s.saveMembers(n) })
 	}
 }

@@ -134,9 +134,6 @@ func (m Members) isCaughtUp(ctx context.Context, id raft.ServerID, term, index u
 	if !m.s.lease.answeredWithin(id, term, recent) {
 		return false
 	}
-	if m.s.deps.Peers == nil {
-		return true
-	}
 	r, err := m.s.deps.Peers.Stats(ctx, string(id))
 	return err == nil && r.LastIndex >= index
 }

@@ -11,6 +11,7 @@ import (
 	"consul.internal/internal/metrics"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
+	"consul.internal/test/stubs"
 	"go.uber.org/zap"
 )
 
@@ -90,7 +91,7 @@ func TestServerMetrics(t *testing.T) {
 // servers.
 func TestClientMetrics(t *testing.T) {
 	r := metrics.New(metrics.DefaultConfig())
-	noServers, err := federation.New(federation.Config{Datacenter: "dc1"}, federation.Deps{Logger: zap.NewNop()})
+	noServers, err := federation.New(federation.Config{Datacenter: "dc1"}, stubs.Router(federation.Deps{Logger: zap.NewNop()}))
 	if err != nil {
 		t.Fatal(err)
 	}

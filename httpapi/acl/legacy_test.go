@@ -19,6 +19,7 @@ import (
 	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/test/servertest"
+	"consul.internal/test/stubs"
 )
 
 // The official client's older calls, as a guide of that time has them.
@@ -132,7 +133,7 @@ func edgeOver(t *testing.T, secret string, on bool) http.Handler {
 	addr, tr := raft.NewInmemTransport("127.0.0.1:8300")
 	tr.Connect(addr, tr)
 	log := zaptest.NewLogger(t)
-	st, err := store.New(cfg, store.Deps{Logger: log, Transport: tr})
+	st, err := store.New(cfg, stubs.Store(cfg, store.Deps{Logger: log, Transport: tr}))
 	if err == nil {
 		err = st.Open(t.Context())
 	}

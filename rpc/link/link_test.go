@@ -28,6 +28,7 @@ import (
 	"consul.internal/model/condition"
 	"consul.internal/rpc/wire"
 	"consul.internal/test/memnet"
+	"consul.internal/test/stubs"
 )
 
 // lab is a network of servers in fake time.
@@ -133,7 +134,9 @@ func (l *lab) start(s spec) *server {
 	sv.Links = New(Config{Self: self, Hubs: s.hubs}, deps)
 	cfg := wire.DefaultConfig()
 	cfg.Addr = s.ip + ":8300"
-	sv.mux = must(wire.New(cfg, wire.Deps{Network: host, TLS: secure, Link: sv.Accept, Logger: zap.New(core), Datacenter: s.dc}))
+	sv.mux = must(wire.New(cfg, stubs.Wire(wire.Deps{
+		Network: host, TLS: secure, Link: sv.Accept, Logger: zap.New(core), Datacenter: s.dc,
+	})))
 	if err := errors.Join(sv.mux.Open(l.t.Context()), sv.Open(l.t.Context())); err != nil {
 		l.t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ type Deps struct {
 	// Dial opens a TCP connection.
 	Dial   func(ctx context.Context, addr string) (net.Conn, error)
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Proxy returns the HTTP proxy for a URL, or nil for a direct connection. Optional.
+	// Proxy returns the HTTP proxy for a URL, or nil for a direct connection. It is nil unless Dial uses the machine's network.
 	Proxy func(*url.URL) (*url.URL, error)
 	// Serve takes a stream that the other end has opened. It may block for a few seconds.
 	Serve  func(net.Conn)

@@ -106,8 +106,7 @@ func (c *conn) receivePong(ctx context.Context, data []byte) error {
 	if !asked {
 		return fault.Newf(fault.Invalid, "an agent answered a ping that was not sent")
 	}
-	mayWrite := c.server.deps.MayWrite
-	p.shown = p.shown || mayWrite != nil && mayWrite(ctx, pong.Token, c.node)
+	p.shown = p.shown || c.server.deps.MayWrite(ctx, pong.Token, c.node)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.waiting, p.answered = false, time.Now()

@@ -52,10 +52,10 @@ type Deps struct {
 	Subscribe Subscribe
 	// LeaderAge returns the time since this server last heard from a leader.
 	LeaderAge func() time.Duration
-	// Lost, if set, is called with an agent's name when its connection ends, which may mean that
+	// Lost is called with an agent's name when its connection ends, which may mean that
 	// the agent has died. It must not block.
 	Lost func(node string)
-	// MayWrite reports whether a token has node:write for a node. If it is nil, no Pong counts.
+	// MayWrite reports whether a token has node:write for a node.
 	MayWrite func(ctx context.Context, token, node string) bool
 	Logger   *zap.Logger
 }
@@ -157,7 +157,7 @@ func (s *Server) serve(raw net.Conn) {
 	delete(s.conns, c)
 	closed := s.closed
 	s.mu.Unlock()
-	if c.node != "" && !closed && s.deps.Lost != nil {
+	if c.node != "" && !closed {
 		s.deps.Lost(c.node)
 	}
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {

@@ -66,6 +66,7 @@ func newHub(t *testing.T, sites int) *hub {
 	}
 	var err error
 	h.server, err = push.NewServer(push.Deps{LeaderAge: func() time.Duration { return 0 }, Logger: zap.NewNop(),
+		Lost: func(string) {}, MayWrite: func(context.Context, string, string) bool { return false },
 		Subscribe: func(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
 			switch i, err := strconv.Atoi(r.Datacenter); {
 			case err != nil || i < 0 || i >= sites:

@@ -37,7 +37,7 @@ type Config struct {
 // Deps are the components that a Limiter uses.
 type Deps struct {
 	Log     *zap.Logger
-	Metrics *metrics.Registry // optional
+	Metrics *metrics.Registry
 	// IsLeader reports whether this server is the leader.
 	IsLeader func() bool
 }

@@ -12,7 +12,9 @@ import (
 
 // BenchmarkCall makes small calls over loopback, one at a time and many at once.
 func BenchmarkCall(b *testing.B) {
-	s, err := remote.NewServer(remote.ServerDeps{Handler: &handler{}, Contract: contract(), Logger: zap.NewNop()})
+	s, err := remote.NewServer(remote.ServerDeps{
+		Handler: &handler{}, Contract: contract(), Logger: zap.NewNop(), Permit: permitAll,
+	})
 	if err != nil {
 		b.Fatal(err)
 	}

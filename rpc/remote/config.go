@@ -74,9 +74,9 @@ type Handler interface {
 // ServerDeps are the dependencies of a Server.
 type ServerDeps struct {
 	Handler Handler
-	// Contract lists the permitted operations; nil means rpc.All().
+	// Contract lists the permitted operations.
 	Contract rpc.Contract
-	// Permit returns an error if the peer of c may not call the operation. Optional.
+	// Permit returns an error if the peer of c may not call the operation.
 	Permit func(c net.Conn, operation string) error
 	Logger *zap.Logger
 }
@@ -88,6 +88,6 @@ type ConnConfig struct {
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// WAN indicates that the server is in a remote datacenter, where outages are more likely.
 	WAN bool
-	// LastHeard returns when the server last sent something on another connection. Optional.
+	// LastHeard returns when the server last sent something on another connection. It is nil if there is no other.
 	LastHeard func() time.Time
 }

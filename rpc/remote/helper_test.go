@@ -124,7 +124,9 @@ func newPair(t *testing.T) *pair {
 	t.Helper()
 	p := &pair{net: memnet.New(1), handler: &handler{ended: make(chan error, 100)}}
 	var err error
-	if p.server, err = remote.NewServer(remote.ServerDeps{Handler: p.handler, Contract: contract(), Logger: zaptest.NewLogger(t)}); err != nil {
+	if p.server, err = remote.NewServer(remote.ServerDeps{
+		Handler: p.handler, Contract: contract(), Logger: zaptest.NewLogger(t), Permit: permitAll,
+	}); err != nil {
 		t.Fatal(err)
 	}
 	l, err := p.net.Host("10.0.0.1").Listen(t.Context(), serverAddr)
@@ -159,3 +161,5 @@ func connect(t *testing.T, dial func(context.Context, string) (net.Conn, error))
 }
 
 func memnetDelay(d time.Duration) memnet.Rule { return memnet.Rule{Delay: d} }
+
+func permitAll(net.Conn, string) error { return nil }

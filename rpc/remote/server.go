@@ -35,12 +35,6 @@ type Server struct {
 
 // NewServer returns a server. Open starts it.
 func NewServer(deps ServerDeps) (*Server, error) {
-	if deps.Handler == nil || deps.Logger == nil {
-		return nil, errors.New("bug: rpc/remote: a server needs a handler and a logger")
-	}
-	if deps.Contract == nil {
-		deps.Contract = rpc.All()
-	}
 	c, err := newCodec()
 	if err != nil {
 		return nil, fmt.Errorf("rpc/remote: %w", err)
@@ -117,10 +111,8 @@ func (s *Server) call(ctx context.Context, ss grpc.ServerStream, op rpc.Operatio
 	if err := receive(ss, in); err != nil {
 		return err
 	}
-	if s.deps.Permit != nil {
-		if err := s.deps.Permit(connOf(ss.Context()), op.Name); err != nil {
-			return err
-		}
+	if err := s.deps.Permit(connOf(ss.Context()), op.Name); err != nil {
+		return err
 	}
 	if err := s.deps.Handler.Call(ctx, op.Name, in.out, out); err != nil {
 		return err

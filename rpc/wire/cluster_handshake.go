@@ -87,7 +87,7 @@ func (m *Mux) readHandshakeReply(c net.Conn, to Remote) error {
 	switch {
 	case err != nil:
 		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
-			m.replaced(to.Addr)
+			m.deps.Replaced(to.Addr)
 		}
 		return fmt.Errorf("the server at %s did not confirm that it belongs to datacenter %s: %w", to.Addr, to.Datacenter, err)
 	case a.reason == Accepted:
@@ -99,7 +99,7 @@ func (m *Mux) readHandshakeReply(c net.Conn, to Remote) error {
 	case a.reason == OtherCluster && a.id == "": // it is starting, so there is nothing to log
 		return fault.Newf(fault.Unavailable, "the server at %s has not joined a cluster yet", to.Addr)
 	case a.reason == OtherCluster:
-		m.replaced(to.Addr)
+		m.deps.Replaced(to.Addr)
 		err = fmt.Errorf("the server at %s belongs to cluster %q, but datacenter %s is cluster %s: "+
 			"see \"consul federation status\"", to.Addr, a.id, to.Datacenter, to.Cluster)
 	default:
@@ -109,13 +109,6 @@ func (m *Mux) readHandshakeReply(c net.Conn, to Remote) error {
 		m.log.Warn("The address of a remote server leads to another server, and is not used", zap.Error(err))
 	}
 	return fault.With(fault.Unavailable, err)
-}
-
-// replaced calls Deps.Replaced.
-func (m *Mux) replaced(addr string) {
-	if m.deps.Replaced != nil {
-		m.deps.Replaced(addr)
-	}
 }
 
 // acceptHandshake reads the rest of a greeting, answers it, and returns the first byte of the protocol that follows.

@@ -80,15 +80,15 @@ type Deps struct {
 	NodeID     string
 	Datacenter string // a greeting must name it
 	// Replaced gets the address of a remote server that has refused a greeting for its cluster, or has closed the connection as
-	// release 0.2.0 does. It must not block. Optional.
+	// release 0.2.0 does. It must not block.
 	Replaced func(addr string)
 	// Enroll serves connections that negotiate tlsx.EnrollProtocol. It is required if TLS offers
 	// that protocol.
 	Enroll func(context.Context, net.Conn) error
-	// Link takes the connections that negotiate tlsx.LinkProtocol; see link.Links.Accept. Optional.
+	// Link takes the connections that negotiate tlsx.LinkProtocol; see link.Links.Accept. It is nil on a client agent.
 	Link func(c *tls.Conn, admit func(tlsx.Peer) error) bool
 	// Route may supply the connection to a server of another datacenter, such as a stream of a link. If it returns neither a
-	// connection nor an error, addr is dialed. Optional.
+	// connection nor an error, addr is dialed. It is nil on a client agent.
 	Route func(ctx context.Context, datacenter, addr string) (net.Conn, error)
 }
 

@@ -11,11 +11,6 @@ import (
 	"consul.internal/internal/tlsx"
 )
 
-// DialCalls opens an RPC connection to a server in the local datacenter.
-func (m *Mux) DialCalls(ctx context.Context, addr string) (net.Conn, error) {
-	return m.DialCallsIn(ctx, "", addr)
-}
-
 // DialCallsIn opens an RPC connection to a server in the given datacenter; "" means the local one.
 func (m *Mux) DialCallsIn(ctx context.Context, datacenter, addr string) (net.Conn, error) {
 	return m.dialFor(ctx, datacenter, addr, firstCalls)

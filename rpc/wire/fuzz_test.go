@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"consul.internal/internal/tlsx"
+	"go.uber.org/zap"
 )
 
 // FuzzHello checks that a hello is decoded to what was encoded, and that other bytes are
@@ -71,7 +72,7 @@ func FuzzFirstBytes(f *testing.F) {
 	f.Add([]byte{firstTLS, 3, 1, 0, 5, 1, 0, 0, 1, 3})
 	f.Add([]byte{firstTLS, 3, 3, 0xff, 0xff, 1, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		m, err := New(DefaultConfig(), Deps{TLS: door, NodeID: "one"})
+		m, err := New(DefaultConfig(), Deps{Logger: zap.NewNop(), ClusterID: func() string { return "" }, TLS: door, NodeID: "one"})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/internal/tlsx"
 	"consul.internal/rpc/wire"
+	"consul.internal/test/stubs"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -25,7 +26,7 @@ func open(t *testing.T, cfg wire.Config, deps wire.Deps) *wire.Mux {
 	if cfg.Addr == "" {
 		cfg.Addr = "127.0.0.1:0"
 	}
-	m, err := wire.New(cfg, deps)
+	m, err := wire.New(cfg, stubs.Wire(deps))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +44,7 @@ func open(t *testing.T, cfg wire.Config, deps wire.Deps) *wire.Mux {
 // dialer returns a Mux that does not listen.
 func dialer(t *testing.T, deps wire.Deps) *wire.Mux {
 	t.Helper()
-	m, err := wire.New(wire.DefaultConfig(), deps)
+	m, err := wire.New(wire.DefaultConfig(), stubs.Wire(deps))
 	if err != nil {
 		t.Fatal(err)
 	}

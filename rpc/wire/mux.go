@@ -69,12 +69,6 @@ func New(cfg Config, deps Deps) (*Mux, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if deps.Logger == nil {
-		deps.Logger = zap.NewNop()
-	}
-	if deps.ClusterID == nil {
-		deps.ClusterID = func() string { return "" }
-	}
 	m := &Mux{cfg: cfg, deps: deps, pending: map[net.Conn]struct{}{}, slots: make(chan struct{}, tlsSlots+cfg.ConnsPerAddress)}
 	if deps.Network == nil {
 		m.useTCP()

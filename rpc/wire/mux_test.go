@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/rpc/wire"
+	"consul.internal/test/stubs"
 )
 
 func TestConfig(t *testing.T) {
@@ -28,7 +29,7 @@ func TestRaftAndCalls(t *testing.T) {
 		t.Error("raft and calls do not share the port")
 	}
 	calls := func(m *wire.Mux) error {
-		c, err := m.DialCalls(testContext(t), addr)
+		c, err := m.DialCallsIn(testContext(t), "", addr)
 		if err != nil {
 			return err
 		}
@@ -101,7 +102,7 @@ func TestRaftClosedAlone(t *testing.T) {
 	if _, err := m.Raft().Dial(testContext(t), server.Addr().String(), "one"); err == nil || !strings.Contains(err.Error(), "accepts no raft streams") {
 		t.Errorf("Dial: %v", err)
 	}
-	c, err := m.DialCalls(testContext(t), server.Addr().String())
+	c, err := m.DialCallsIn(testContext(t), "", server.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +113,7 @@ func TestRaftClosedAlone(t *testing.T) {
 
 func TestDialErrors(t *testing.T) {
 	m := dialer(t, wire.Deps{NodeID: "me"})
-	if _, err := m.DialCalls(testContext(t), "127.0.0.1:1"); !errors.Is(err, fault.Unavailable) {
+	if _, err := m.DialCallsIn(testContext(t), "", "127.0.0.1:1"); !errors.Is(err, fault.Unavailable) {
 		t.Errorf("nobody there: %v", err)
 	}
 	if _, err := m.Raft().Dial(testContext(t), "127.0.0.1:1", strings.Repeat("x", 65)); !errors.Is(err, fault.Invalid) {
@@ -121,13 +122,13 @@ func TestDialErrors(t *testing.T) {
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.DialCalls(testContext(t), "127.0.0.1:1"); !errors.Is(err, net.ErrClosed) {
+	if _, err := m.DialCallsIn(testContext(t), "", "127.0.0.1:1"); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("after Close: %v", err)
 	}
 }
 
 func TestCloseTwiceAndEarly(t *testing.T) {
-	m, err := wire.New(wire.DefaultConfig(), wire.Deps{})
+	m, err := wire.New(wire.DefaultConfig(), stubs.Wire(wire.Deps{}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -120,7 +120,7 @@ func TestDialsWithTLS(t *testing.T) {
 			} else if err != nil || speak(c) != nil || c.Close() != nil {
 				t.Errorf("raft: %v", err)
 			}
-			c, err = m.DialCalls(testContext(t), addr)
+			c, err = m.DialCallsIn(testContext(t), "", addr)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -141,7 +141,7 @@ func TestTLSThatIsNotThere(t *testing.T) {
 	_, caFile := p.authority("ca")
 	server := open(t, wire.DefaultConfig(), wire.Deps{NodeID: "one"})
 	m := dialer(t, wire.Deps{TLS: p.door(tlsx.Part{CAFile: caFile, VerifyOutgoing: true}), NodeID: "me"})
-	if _, err := m.DialCalls(testContext(t), server.Addr().String()); err == nil || !strings.Contains(err.Error(), "TLS handshake") {
+	if _, err := m.DialCallsIn(testContext(t), "", server.Addr().String()); err == nil || !strings.Contains(err.Error(), "TLS handshake") {
 		t.Errorf("error %v", err)
 	}
 }
@@ -235,7 +235,7 @@ func TestReloadClosesRefused(t *testing.T) {
 			echo(t, server.Raft())
 			m, addr := dialer(t, wire.Deps{TLS: c.InternalRPC}), server.Addr().String()
 			dial := func() (conns [3]net.Conn) { // nil if refused
-				conns[0], _ = m.DialCalls(testContext(t), addr)
+				conns[0], _ = m.DialCallsIn(testContext(t), "", addr)
 				conns[1], _ = m.DialNamesIn(testContext(t), "", addr)
 				conns[2], _ = m.Raft().Dial(testContext(t), addr, "one")
 				return conns

@@ -15,6 +15,7 @@ import (
 	"consul.internal/store"
 	"consul.internal/store/fsm"
 	"consul.internal/test/servertest"
+	"consul.internal/test/stubs"
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 )
@@ -43,7 +44,9 @@ func TestLenientRulesBesideEarlierRelease(t *testing.T) {
 	wire.Connect(addr, wire)
 	var pool atomic.Pointer[[]store.Candidate]
 	pool.Store(new([]store.Candidate))
-	st, err := store.New(cfg, store.Deps{Logger: zap.NewNop(), Transport: wire, Pool: func() []store.Candidate { return *pool.Load() }})
+	st, err := store.New(cfg, stubs.Store(cfg, store.Deps{
+		Logger: zap.NewNop(), Transport: wire, Pool: func() []store.Candidate { return *pool.Load() },
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}

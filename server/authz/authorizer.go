@@ -38,7 +38,7 @@ type Config struct {
 	Datacenter string
 	// Initial is the secret of the token that the first leader creates; optional.
 	Initial string
-	// IsPrimary is optional. While it returns true, no token is looked up in the primary datacenter.
+	// IsPrimary reports whether this datacenter is the primary. No token is then looked up in another one.
 	IsPrimary func() bool
 	// WouldDeny is optional. It is called for permissions granted only because the default is allow.
 	WouldDeny func(ctx context.Context, accessor string, p acl.Permission)
@@ -65,7 +65,7 @@ func New(cfg Config, s *store.Store, primary *acl.Resolver) *Authorizer {
 
 // asksPrimary reports whether unknown tokens are looked up in the primary datacenter.
 func (r *Authorizer) asksPrimary() bool {
-	return r.primary != nil && (r.cfg.IsPrimary == nil || !r.cfg.IsPrimary())
+	return r.primary != nil && !r.cfg.IsPrimary()
 }
 
 // awaitsBootstrap reports whether this datacenter has yet to get its first token. A promoted one has copied its tokens.

@@ -15,6 +15,7 @@ import (
 	"consul.internal/model/kv"
 	"consul.internal/store"
 	"consul.internal/store/state"
+	"consul.internal/test/stubs"
 	"consul.internal/view"
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
@@ -155,7 +156,7 @@ func emptyStore(t *testing.T) *store.Store {
 	cfg := store.DefaultConfig()
 	cfg.NodeID = nodeID
 	_, wire := raft.NewInmemTransport("")
-	st, err := store.New(cfg, store.Deps{Logger: zap.NewNop(), Transport: wire})
+	st, err := store.New(cfg, stubs.Store(cfg, store.Deps{Logger: zap.NewNop(), Transport: wire}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 func (r *Reconciler) updateAddress(ctx context.Context, m Member, node *catalog.Node) error {
 	was, err1 := netip.ParseAddr(node.Address)
 	now, err2 := netip.ParseAddr(m.Address)
-	if err1 != nil || err2 != nil || was.WithZone("") == now || r.Reachable == nil {
+	if err1 != nil || err2 != nil || was.WithZone("") == now {
 		return nil
 	}
 	if !r.Reachable(ctx, m) { // the catalog may be ahead of the pool

@@ -75,24 +75,23 @@ func (r *Reconciler) awaitWatch(ctx context.Context, limit time.Duration) {
 // keepIfHeard is the last step before a watched member is marked critical. It reports whether the
 // member answers at a server, and so stays passing.
 func (r *Reconciler) keepIfHeard(ctx context.Context, m Member) bool {
-	for r.Servers != nil {
+	for {
 		w := r.pings.of(m)
 		if w.answers() {
 			r.keep(ctx, m)
 			return true
 		}
 		if time.Since(w.since) >= pingWait+pingTick && !r.pings.mayMove(w, r.Servers()) || !sleep.For(ctx, pingTick/4) {
-			break
+			return false
 		}
 	}
-	return false
 }
 
 // keepIfHalfReached keeps a suspect that responded late, if it answers no packet of the leader. Gossip
 // then reaches it by TCP or through others only, and would be slow to notice its death.
 func (r *Reconciler) keepIfHalfReached(ctx context.Context, name string) {
 	w := r.pings.of(Member{Name: name})
-	if w.ID == "" || r.Reachable == nil || r.Reachable(ctx, w.Member) {
+	if w.ID == "" || r.Reachable(ctx, w.Member) {
 		return
 	}
 	m, alive := r.aliveMember(name)
@@ -143,7 +142,7 @@ func (r *Reconciler) release(m Member) {
 // checkKept marks a kept member critical if it stays silent for pingSilence, at the servers and to gossip.
 func (r *Reconciler) checkKept(ctx context.Context, m Member) {
 	over := time.Now().Add(pingWait)
-	if r.Reachable != nil && r.Reachable(ctx, m) {
+	if r.Reachable(ctx, m) {
 		r.release(m)
 		return
 	}
@@ -178,7 +177,7 @@ func (r *Reconciler) revive(ctx context.Context, m Member, reachable bool) (bool
 	if !reachable && !w.answers() {
 		return false, nil
 	}
-	if r.Servers != nil && (m.Pings || w.answers()) && !(w.answers() && w.synced) {
+	if (m.Pings || w.answers()) && !(w.answers() && w.synced) {
 		old, err := r.oldResults(ctx, m)
 		if err != nil || len(old) > 0 && time.Since(w.returning) < returnWait {
 			r.recheckSoon(m.Name)
@@ -213,7 +212,7 @@ func (r *Reconciler) oldResults(ctx context.Context, m Member) ([]*catalog.Check
 func (r *Reconciler) withdraw(ctx context.Context, m Member, old []*catalog.Check) error {
 	asking, cancel := context.WithTimeout(ctx, pingWait)
 	defer cancel()
-	if len(old) == 0 || r.Unsynced == nil || !r.Unsynced(asking, m.Name) {
+	if len(old) == 0 || !r.Unsynced(asking, m.Name) {
 		return nil
 	}
 	r.Log.Warn("a member has returned but cannot report its checks; they are critical until it does. "+
@@ -236,9 +235,6 @@ func (r *Reconciler) withdraw(ctx context.Context, m Member, old []*catalog.Chec
 // left. Gossip does not reach such an agent. Its node needs a serfHealth check once it answers a ping,
 // or its services would outlive it.
 func (r *Reconciler) unjudged(ctx context.Context, members []Member) (out []Member, err error) {
-	if r.Servers == nil {
-		return nil, nil
-	}
 	nodes, err := rpc.Call(ctx, r.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: local()})
 	if err != nil {
 		return nil, err

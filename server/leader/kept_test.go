@@ -15,6 +15,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server/leader"
 	"consul.internal/test/harness"
+	"consul.internal/test/stubs"
 )
 
 // pinged is a running Reconciler, with one server at which agents answer pings. mu guards its fields.
@@ -71,7 +72,7 @@ func newPinged(t *testing.T, members int, pings bool) *pinged {
 		m.Pings, p.silent[m.Name] = pings, !pings
 		p.members = append(p.members, m)
 	}
-	r := &leader.Reconciler{
+	r := stubs.Reconciler(&leader.Reconciler{
 		Caller: p.fakeCluster, PoolStarted: time.Now(), Log: zap.NewNop(), Changed: p.changed,
 		Servers: p.servers,
 		Members: func() []leader.Member { p.mu.Lock(); defer p.mu.Unlock(); return slices.Clone(p.members) },
@@ -81,7 +82,7 @@ func newPinged(t *testing.T, members int, pings bool) *pinged {
 			p.mu.Unlock()
 			return reached || !sleep.For(ctx, 500*time.Millisecond)
 		},
-	}
+	})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); r.Run(ctx) }()

@@ -57,28 +57,27 @@ type Reconciler struct {
 	Self string
 	// Members returns all members of the pool, failed and left ones included.
 	Members func() []Member
-	// Changed is an optional, buffered channel that signals possible membership changes.
+	// Changed is a buffered channel that signals possible membership changes.
 	Changed <-chan struct{}
-	// Reachable probes a member directly. If it is nil, no member is considered reachable.
+	// Reachable probes a member directly.
 	Reachable func(context.Context, Member) bool
-	// Suspects is an optional channel that delivers the names of members that missed a probe, well
+	// Suspects delivers the names of members that missed a probe, well
 	// before the pool declares them failed.
 	Suspects <-chan string
 	// Unresponsive probes a suspected member for a while and reports whether every probe went
-	// unanswered. If it is nil, Suspects is ignored.
+	// unanswered.
 	Unresponsive func(ctx context.Context, name string) bool
 	// Servers returns the servers that the leader can reach, itself included, by node ID. They ping the
-	// members that gossip does not reach. If it is nil, gossip alone decides.
+	// members that gossip does not reach.
 	Servers func() map[string]rpc.Caller
 	// Unsynced asks a member by gossip whether the catalog lacks results of its checks. It returns false
-	// when ctx is done without such a reply. Optional.
+	// when ctx is done without such a reply.
 	Unsynced func(ctx context.Context, name string) bool
 	// GossipPort is this server's. The log names it for members whose own is unknown.
 	GossipPort int
-	// Cluster is optional. If it is nil, raft membership is not managed.
+	// Cluster changes the raft configuration.
 	Cluster Cluster
-	// ClusterID returns this server's raft cluster ID. If it is nil, members' cluster IDs are not
-	// checked.
+	// ClusterID returns this server's raft cluster ID.
 	ClusterID func() string
 	// PoolStarted is when this server joined the pool.
 	PoolStarted time.Time
@@ -114,9 +113,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 	defer wg.Wait()
 	r.pings.added, r.pings.news, r.spread = make(chan struct{}, 1), make(chan struct{}, 1), make(chan string, maxProbes)
 	wg.Go(func() { r.watchSuspects(ctx) })
-	if r.Servers != nil {
-		wg.Go(func() { r.watchPings(ctx) })
-	}
+	wg.Go(func() { r.watchPings(ctx) })
 	for ctx.Err() == nil {
 		r.mu.Lock()
 		r.recheck = nil
@@ -239,16 +236,14 @@ func runProbes(probes []func() error) error {
 
 // probeCritical probes a member that is alive in the pool and critical in the catalog.
 func (r *Reconciler) probeCritical(ctx context.Context, m Member) error {
-	back, err := r.revive(ctx, m, r.Reachable(ctx, m))
-	if !back || r.Servers != nil { // the next reconciliation ends the pings
-		r.recheckSoon(m.Name)
-	}
+	_, err := r.revive(ctx, m, r.Reachable(ctx, m))
+	r.recheckSoon(m.Name) // if the member is back, the next reconciliation ends the pings
 	return err
 }
 
 // probeKept probes a member that is kept and alive in the pool.
 func (r *Reconciler) probeKept(ctx context.Context, m Member) error {
-	if r.Reachable != nil && r.Reachable(ctx, m) {
+	if r.Reachable(ctx, m) {
 		r.release(m)
 	} else {
 		r.pings.update(m, func(w *watched) { w.probed = time.Now() })
@@ -320,7 +315,7 @@ func (r *Reconciler) reapOne(ctx context.Context, c *catalog.Check, met bool) (M
 	m := Member{ID: node.ID, Name: node.Name, Address: node.Address, Status: Absent}
 	w, open := r.pings.of(m), time.Since(r.PoolStarted)
 	// A new leader has not yet heard the nodes that the former one kept.
-	unheard := r.Servers != nil && m.ID != "" && c.Status != catalog.Critical && (r.began.IsZero() || r.mayBeMoving(m))
+	unheard := m.ID != "" && c.Status != catalog.Critical && (r.began.IsZero() || r.mayBeMoving(m))
 	switch {
 	case w.kept, w.answers(), unheard:
 	case met || r.ForgetAfter > 0 && open > r.ForgetAfter:

@@ -17,6 +17,7 @@ import (
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/server/leader"
+	"consul.internal/test/stubs"
 	"go.uber.org/zap"
 )
 
@@ -156,10 +157,10 @@ func TestMembersInTheCatalog(t *testing.T) {
 		w := newWorld()
 		var members []leader.Member
 		reachable := false
-		r := &leader.Reconciler{
+		r := stubs.Reconciler(&leader.Reconciler{
 			Caller: w, Cluster: w, Self: "id-me", PoolStarted: time.Now(), ForgetAfter: 72 * time.Hour, Log: zap.NewNop(),
 			Members: func() []leader.Member { return slices.Clone(members) }, Reachable: func(context.Context, leader.Member) bool { return reachable },
-		}
+		})
 		step := func(want string, now ...leader.Member) {
 			t.Helper()
 			members = now
@@ -242,9 +243,9 @@ func TestMembersNeverSeen(t *testing.T) {
 		w.nodes["c"] = &catalog.Node{Name: "c"}
 		w.checks["c"] = &catalog.Check{Node: "c", CheckID: catalog.SerfHealth, Status: catalog.Passing}
 		w.nodes["external"] = &catalog.Node{Name: "external"} // has no check of its life
-		r := &leader.Reconciler{
+		r := stubs.Reconciler(&leader.Reconciler{
 			Caller: w, PoolStarted: time.Now(), ForgetAfter: 72 * time.Hour, Log: zap.NewNop(), Members: func() []leader.Member { return nil },
-		}
+		})
 		for _, step := range []struct {
 			after time.Duration
 			want  string
@@ -270,11 +271,11 @@ func TestRun(t *testing.T) {
 		m := client("c", leader.Alive)
 		reachable := true
 		set := func(f func()) { mu.Lock(); defer mu.Unlock(); f() }
-		r := &leader.Reconciler{
+		r := stubs.Reconciler(&leader.Reconciler{
 			Caller: w, PoolStarted: time.Now(), Log: zap.NewNop(), Changed: changed,
 			Members:   func() []leader.Member { mu.Lock(); defer mu.Unlock(); return []leader.Member{m} },
 			Reachable: func(context.Context, leader.Member) bool { mu.Lock(); defer mu.Unlock(); return reachable },
-		}
+		})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { defer close(done); r.Run(ctx) }()

@@ -70,13 +70,13 @@ func (r *Reconciler) member(ctx context.Context, m Member) error {
 
 // foreign reports whether a member is a server of another raft cluster.
 func (r *Reconciler) foreign(m Member) bool {
-	return m.Server != nil && m.Server.Cluster != "" && r.ClusterID != nil && r.ClusterID() != "" && m.Server.Cluster != r.ClusterID()
+	return m.Server != nil && m.Server.Cluster != "" && r.ClusterID() != "" && m.Server.Cluster != r.ClusterID()
 }
 
 // join adds a server to the raft cluster as a non-voter. Autopilot promotes it once it has caught
 // up, because a server that has lost its data must not vote until then.
 func (r *Reconciler) join(ctx context.Context, m Member) error {
-	if m.Server == nil || r.Cluster == nil || m.ID == r.Self {
+	if m.Server == nil || m.ID == r.Self {
 		return nil
 	}
 	if r.foreign(m) {
@@ -122,7 +122,7 @@ func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 		}
 		doubtful = doubtful || node == nil && r.mayBeFormerName(m)
 	}
-	if doubtful && !certain && r.Reachable != nil {
+	if doubtful && !certain {
 		return errProbeFirst
 	}
 	if node != nil && node.ID != "" && node.ID != m.ID && check == nil {
@@ -200,7 +200,7 @@ func (r *Reconciler) failed(ctx context.Context, m Member) error {
 	case r.restarting(m), r.mayBeMoving(m) && !w.answers():
 		r.recheckSoon(m.Name)
 		return nil
-	case r.Reachable != nil && r.Reachable(ctx, m):
+	case r.Reachable(ctx, m):
 		if m.Status == Failed {
 			r.Log.Warn("the gossip pool reports a member as failed, but it answers a direct probe; its health stays passing",
 				zap.String("member", m.Name))
@@ -244,7 +244,7 @@ func (r *Reconciler) remove(ctx context.Context, m Member, why string) error {
 	if m.ID == r.Self {
 		return nil // a departing leader transfers leadership first and is removed by its successor
 	}
-	if m.Server != nil && r.Cluster != nil && !r.isFormerName(ctx, m) {
+	if m.Server != nil && !r.isFormerName(ctx, m) {
 		if err := r.Cluster.RemoveServer(ctx, m.ID); err != nil && fault.Of(err) != fault.NotFound {
 			return err
 		}

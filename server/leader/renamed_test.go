@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/server/leader"
+	"consul.internal/test/stubs"
 	"go.uber.org/zap"
 )
 
@@ -31,7 +32,7 @@ func TestRenamedMember(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld()
 				w.nodes[c.registered] = &catalog.Node{ID: "id", Name: c.registered, Address: "10.0.0.1"}
-				r := &leader.Reconciler{
+				r := stubs.Reconciler(&leader.Reconciler{
 					Caller: w, PoolStarted: time.Now(), Log: zap.NewNop(), Members: func() []leader.Member { return c.members },
 					Reachable: func(_ context.Context, m leader.Member) bool {
 						if m.Status == leader.Failed {
@@ -39,7 +40,7 @@ func TestRenamedMember(t *testing.T) {
 						}
 						return m.Name == "new"
 					},
-				}
+				})
 				if err := r.Reconcile(t.Context()); err != nil {
 					t.Fatal(err)
 				}
@@ -62,10 +63,10 @@ func TestFormerNameAfterLeave(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld()
 			w.nodes["new"] = &catalog.Node{ID: "id", Name: "new", Address: "10.0.0.1"}
-			r := &leader.Reconciler{
+			r := stubs.Reconciler(&leader.Reconciler{
 				Caller: w, PoolStarted: time.Now(), Log: zap.NewNop(),
 				Reachable: func(context.Context, leader.Member) bool { return false },
-			}
+			})
 			for _, members := range passes {
 				r.Members = func() []leader.Member { return members }
 				if err := r.Reconcile(t.Context()); err != nil {
@@ -89,12 +90,12 @@ func TestRenamedServerLeaves(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld()
 			w.nodes[registered] = &catalog.Node{ID: "id", Name: registered, Address: "10.0.0.1"}
-			r := &leader.Reconciler{
+			r := stubs.Reconciler(&leader.Reconciler{
 				Caller: w, Cluster: w, PoolStarted: time.Now(), Log: zap.NewNop(),
 				Members: func() []leader.Member {
 					return []leader.Member{server("failed", leader.Failed), server("left", leader.Left)}
 				},
-			}
+			})
 			if err := r.Reconcile(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -111,10 +112,10 @@ func TestNamesakeWithoutHealth(t *testing.T) {
 		w := newWorld()
 		other := &catalog.Node{ID: "another", Name: "c"}
 		w.nodes["c"] = other
-		r := &leader.Reconciler{
+		r := stubs.Reconciler(&leader.Reconciler{
 			Caller: w, PoolStarted: time.Now(), Log: zap.NewNop(),
 			Members: func() []leader.Member { return []leader.Member{client("c", leader.Alive)} },
-		}
+		})
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		go func() {

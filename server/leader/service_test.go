@@ -1,12 +1,14 @@
 package leader_test
 
 import (
+	"context"
 	"slices"
 	"testing"
 
 	"consul.internal/internal/version"
 	"consul.internal/model/catalog"
 	"consul.internal/server/leader"
+	"consul.internal/test/stubs"
 	"go.uber.org/zap"
 )
 
@@ -38,7 +40,10 @@ func TestConfiguredConsulServiceIsKept(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld()
 			prepare(w)
-			r := &leader.Reconciler{Caller: w, Self: server.ID, Log: zap.NewNop(), Members: func() []leader.Member { return []leader.Member{server} }}
+			r := stubs.Reconciler(&leader.Reconciler{
+				Caller: w, Self: server.ID, Log: zap.NewNop(), Members: func() []leader.Member { return []leader.Member{server} },
+				Reachable: func(context.Context, leader.Member) bool { return true },
+			})
 			if err := r.Reconcile(t.Context()); err != nil {
 				t.Fatal(err)
 			}

@@ -13,6 +13,7 @@ import (
 	"consul.internal/model/kv"
 	"consul.internal/server/leader"
 	"consul.internal/store"
+	"consul.internal/test/stubs"
 )
 
 // fixture is a leading server in memory, with Leases and Janitor.
@@ -27,7 +28,7 @@ func newKeeper(t *testing.T, change ...func(*store.Deps)) *fixture {
 	tr.Connect(addr, tr)
 	cfg := store.DefaultConfig()
 	cfg.NodeID, cfg.Bootstrap = "aaaaaaaa-1111-1111-1111-111111111111", true
-	deps := store.Deps{Logger: zap.NewNop(), Transport: tr}
+	deps := stubs.Store(cfg, store.Deps{Logger: zap.NewNop(), Transport: tr})
 	for _, c := range change {
 		c(&deps)
 	}

@@ -23,7 +23,7 @@ func (r *Reconciler) watchSuspects(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if r.Unresponsive == nil || r.pings.of(Member{Name: name}).kept || !r.startProbing(name) {
+		if r.pings.of(Member{Name: name}).kept || !r.startProbing(name) {
 			continue // a member that stays unresponsive is suspected again
 		}
 		wg.Go(func() {
@@ -70,7 +70,7 @@ func (r *Reconciler) checkSuspect(ctx context.Context, name string) {
 	began := time.Now()
 	probed, _ := r.aliveMember(name)
 	if !r.Unresponsive(ctx, name) || ctx.Err() != nil {
-		if r.Servers != nil && time.Since(began) >= pingTick && ctx.Err() == nil {
+		if time.Since(began) >= pingTick && ctx.Err() == nil {
 			r.keepIfHalfReached(ctx, name)
 		}
 		return
@@ -105,7 +105,7 @@ func (r *Reconciler) checkSuspect(ctx context.Context, name string) {
 			return // the pool has noticed, so Reconcile takes over
 		}
 		var back bool
-		if back, err = r.revive(ctx, m, r.Reachable != nil && r.Reachable(ctx, m)); back {
+		if back, err = r.revive(ctx, m, r.Reachable(ctx, m)); back {
 			r.Log.Info("member responds again", zap.String("member", name))
 			break
 		}

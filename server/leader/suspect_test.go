@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"consul.internal/server/leader"
+	"consul.internal/test/stubs"
 	"go.uber.org/zap"
 )
 
@@ -24,7 +25,7 @@ func TestSuspects(t *testing.T) {
 		state.reachable = true
 		set := func(f func()) { w.mu.Lock(); defer w.mu.Unlock(); f() }
 		suspects, changed := make(chan string, 9), make(chan struct{}, 1)
-		r := &leader.Reconciler{
+		r := stubs.Reconciler(&leader.Reconciler{
 			Caller: w, Self: "id-me", PoolStarted: time.Now(), Log: zap.NewNop(), Suspects: suspects, Changed: changed,
 			Members: func() []leader.Member {
 				w.mu.Lock()
@@ -42,7 +43,7 @@ func TestSuspects(t *testing.T) {
 				state.looks++
 				return state.silent
 			},
-		}
+		})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { defer close(done); r.Run(ctx) }()
@@ -111,7 +112,7 @@ func TestSuspects(t *testing.T) {
 func TestSuspectThatHasMoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, m, suspects := newWorld(), client("c", leader.Alive), make(chan string)
-		r := &leader.Reconciler{
+		r := stubs.Reconciler(&leader.Reconciler{
 			Caller: w, PoolStarted: time.Now(), Log: zap.NewNop(), Suspects: suspects,
 			Members: func() []leader.Member {
 				w.mu.Lock()
@@ -124,7 +125,7 @@ func TestSuspectThatHasMoved(t *testing.T) {
 				m.Address = "10.0.0.77"
 				return true
 			},
-		}
+		})
 		go r.Run(t.Context())
 		synctest.Wait()
 		w.takeTrace()

@@ -36,7 +36,7 @@ type Deps struct {
 	Transfer func(ctx context.Context, id string) error
 	// Repair demotes this server to a non-voter, discards its state and refetches it from the other
 	// servers. It returns once the transfer has begun. The new state is hidden from the feed until
-	// it reaches index. If Repair is nil, the server cannot repair itself.
+	// it reaches index.
 	Repair func(index uint64) error
 }
 
@@ -363,26 +363,22 @@ func (c *Comparer) onVerdict(index uint64, v fsm.Checkpoint) {
 		return
 	}
 	log := c.deps.Logger.With(zap.Uint64("index", v.At))
-	switch {
-	case c.deps.Repair == nil:
-		log.Error("the state of this server differs from that of the others, and it cannot repair itself: " +
-			"stop it, move its raft directory away and start it again")
-	case !c.repaired.IsZero() && time.Since(c.repaired) < repairInterval:
+	if !c.repaired.IsZero() && time.Since(c.repaired) < repairInterval {
 		log.Error("the state of this server differs from that of the others again, " +
 			"although it has copied theirs within the last hour. Test the memory of this machine; " +
 			"if it is good, report a bug with the tables that the leader has logged")
-	default:
-		log.Error("the state of this server differs from that of the majority. " +
-			"It gives up its vote and copies the state from the others; if this recurs, check its disk and memory")
-		c.repairing = c.deps.Run(func() { c.repair(index) })
+		return
 	}
+	log.Error("the state of this server differs from that of the majority. " +
+		"It gives up its vote and copies the state from the others; if this recurs, check its disk and memory")
+	c.repairing = c.deps.Run(func() { c.repair(index) })
 }
 
 // Discard starts a repair. Call it when the local state is known to be wrong from index onwards.
 func (c *Comparer) Discard(index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.deps.Repair != nil && !c.repairing {
+	if !c.repairing {
 		c.repairing = c.deps.Run(func() { c.repair(index) })
 	}
 }

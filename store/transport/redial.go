@@ -23,7 +23,7 @@ func (d *Guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress,
 	heartbeat := in.PrevLogEntry == 0 && len(in.Entries) == 0
 	for {
 		err := d.appendEntries(id, addr, in, out)
-		if err == nil || heartbeat || d.cfg.Redial == nil || !errors.As(err, new(dialError)) {
+		if err == nil || heartbeat || !errors.As(err, new(dialError)) {
 			return err
 		}
 		if !d.cfg.Redial(id, addr, in.Term) {

@@ -13,7 +13,7 @@ import (
 
 func TestStalledPipelineIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pipeline{AppendPipeline: &fullPipeline{closed: make(chan struct{})}, guard: NewGuard(Config{Gate: disklog.NewGate(zap.NewNop())})}
+		p := pipeline{AppendPipeline: &fullPipeline{closed: make(chan struct{})}, guard: NewGuard(withStubs(Config{Gate: disklog.NewGate(zap.NewNop())}))}
 		if _, err := p.AppendEntries(new(raft.AppendEntriesRequest), nil); !errors.Is(err, raft.ErrPipelineShutdown) {
 			t.Error(err)
 		}
@@ -30,7 +30,7 @@ func (h *heartbeats) SetHeartbeatHandler(handle func(raft.RPC)) { h.handle = han
 
 func TestHeartbeatToStoppedRaftIsAnswered(t *testing.T) {
 	wire, answer := new(heartbeats), make(chan raft.RPCResponse, 1)
-	NewGuard(Config{Transport: wire, Gate: disklog.NewGate(zap.NewNop())}).SetHeartbeatHandler(func(raft.RPC) {})
+	NewGuard(withStubs(Config{Transport: wire, Gate: disklog.NewGate(zap.NewNop())})).SetHeartbeatHandler(func(raft.RPC) {})
 	wire.handle(raft.RPC{Command: &raft.AppendEntriesRequest{}, RespChan: answer})
 	if len(answer) != 1 || (<-answer).Error == nil {
 		t.Error("the leader gets no error")
@@ -50,7 +50,7 @@ func TestNewTermGoesThroughMainLoop(t *testing.T) {
 	for term, wantDirect := range map[uint64]bool{2: true, 3: false} {
 		synctest.Test(t, func(t *testing.T) {
 			wire, direct, queued := new(heartbeats), false, false
-			g := NewGuard(Config{Transport: wire, Gate: disklog.NewGate(zap.NewNop()), Elections: follower{term: 2}})
+			g := NewGuard(withStubs(Config{Transport: wire, Gate: disklog.NewGate(zap.NewNop()), Elections: follower{term: 2}}))
 			g.SetHeartbeatHandler(func(raft.RPC) { direct = true })
 			go wire.handle(raft.RPC{Command: &raft.AppendEntriesRequest{Term: term}, RespChan: make(chan raft.RPCResponse, 1)})
 			synctest.Wait()

@@ -38,16 +38,6 @@ type Layer interface {
 	Dial(ctx context.Context, addr, nodeID string) (net.Conn, error)
 }
 
-// ListenTCP returns a raft transport that listens on a dedicated TCP port. If advertise is non-nil,
-// it is the address given to other servers.
-func ListenTCP(bind string, advertise net.Addr, logger *zap.Logger) (*raft.NetworkTransport, error) {
-	t, err := raft.NewTCPTransportWithLogger(bind, advertise, transportConns, transportTimeout, logx.HCLog(logger.Named("raft")))
-	if err != nil {
-		return nil, fmt.Errorf("could not open the server port (ports.server, bind_addr): %w", err)
-	}
-	return t, nil
-}
-
 // New returns a raft transport that uses layer for its connections.
 func New(layer Layer, logger *zap.Logger) raft.Transport {
 	return idTransport{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -110,22 +100,21 @@ func (s streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.C
 type Config struct {
 	Transport raft.Transport
 	Gate      *disklog.Gate                      // shut while the disk accepts no writes
-	Address   func(raft.ServerID) (string, bool) // returns a server's current address; optional
-	Votes     func(raft.RPC, func(raft.RPC))     // optional; forwards a vote request to raft or answers it directly
+	Address   func(raft.ServerID) (string, bool) // returns a server's current address
+	Votes     func(raft.RPC, func(raft.RPC))     // forwards a vote request to raft or answers it directly
 	Run       func(func()) bool                  // runs a goroutine that the owner waits for
-	Elections Elections                          // optional
-	// Redial reports whether the leader for term should keep retrying an unreachable follower. It
-	// may be nil.
+	Elections Elections
+	// Redial reports whether the leader for term should keep retrying an unreachable follower.
 	Redial func(id raft.ServerID, addr raft.ServerAddress, term uint64) bool
 	// CheckVote returns an error if no vote or pre-vote may be requested or granted for a candidate
-	// whose log ends in lastTerm. It may be nil.
+	// whose log ends in lastTerm.
 	CheckVote func(lastTerm uint64) error
-	// Committed is called with the term and the commit index of each leader's message that has one. It may be nil.
+	// Committed is called with the term and the commit index of each leader's message that has one.
 	Committed func(term, index uint64)
 	// Outdated reports whether no majority has confirmed this leader lately. Its messages then carry no commit index, which
-	// a follower would take as proof that it is current. It may be nil.
+	// a follower would take as proof that it is current.
 	Outdated func() bool
-	// Clock gives the send times for Elections.Answered. It may be nil.
+	// Clock gives the send times for Elections.Answered; nil means the machine's.
 	Clock boottime.Clock
 }
 
@@ -198,20 +187,15 @@ func (d *Guard) dispatch(call raft.RPC) {
 	}
 	switch call.Command.(type) {
 	case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest, *raft.TimeoutNowRequest:
-		if d.cfg.Votes != nil {
-			d.cfg.Votes(call, d.Deliver)
-			return
-		}
+		d.cfg.Votes(call, d.Deliver)
+	default:
+		d.Deliver(call)
 	}
-	d.Deliver(call)
 }
 
 // checkVote applies Config.CheckVote to a message that is sent or received. An election that the
 // leader has asked for is exempt.
 func (d *Guard) checkVote(message any) error {
-	if d.cfg.CheckVote == nil {
-		return nil
-	}
 	switch in := message.(type) {
 	case *raft.RequestPreVoteRequest:
 		return d.cfg.CheckVote(in.LastLogTerm)
@@ -225,10 +209,10 @@ func (d *Guard) checkVote(message any) error {
 
 func (d *Guard) received(call raft.RPC) {
 	in, ok := call.Command.(*raft.AppendEntriesRequest)
-	if ok && d.cfg.Elections != nil {
+	if ok {
 		d.cfg.Elections.Received(in.Term)
 	}
-	if ok && in.LeaderCommitIndex > 0 && d.cfg.Committed != nil {
+	if ok && in.LeaderCommitIndex > 0 {
 		d.cfg.Committed(in.Term, in.LeaderCommitIndex)
 	}
 }
@@ -263,10 +247,8 @@ func respondError(call raft.RPC, err error) {
 }
 
 func (d *Guard) currentAddress(id raft.ServerID, addr raft.ServerAddress) raft.ServerAddress {
-	if d.cfg.Address != nil {
-		if now, ok := d.cfg.Address(id); ok {
-			return raft.ServerAddress(now)
-		}
+	if now, ok := d.cfg.Address(id); ok {
+		return raft.ServerAddress(now)
 	}
 	return addr
 }
@@ -285,7 +267,7 @@ func (d *Guard) SetHeartbeatHandler(handle func(raft.RPC)) {
 			return
 		}
 		d.received(call)
-		if in, ok := call.Command.(*raft.AppendEntriesRequest); ok && d.cfg.Elections != nil && !d.cfg.Elections.Follows(in.Term) {
+		if in, ok := call.Command.(*raft.AppendEntriesRequest); ok && !d.cfg.Elections.Follows(in.Term) {
 			d.Deliver(call)
 			return
 		}
@@ -342,7 +324,7 @@ func (d *Guard) appendEntries(id raft.ServerID, addr raft.ServerAddress,
 	}
 	sent := d.cfg.Clock.Now()
 	err := d.Transport.AppendEntries(id, d.currentAddress(id, addr), d.vouched(in), out)
-	if err == nil && out.Success && d.cfg.Elections != nil {
+	if err == nil && out.Success {
 		d.cfg.Elections.Answered(id, in.Term, sent)
 	}
 	return err
@@ -350,7 +332,7 @@ func (d *Guard) appendEntries(id raft.ServerID, addr raft.ServerAddress,
 
 // vouched returns in, without its commit index if Config.Outdated says so.
 func (d *Guard) vouched(in *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
-	if in.LeaderCommitIndex == 0 || d.cfg.Outdated == nil || !d.cfg.Outdated() {
+	if in.LeaderCommitIndex == 0 || !d.cfg.Outdated() {
 		return in
 	}
 	out := *in
@@ -363,7 +345,7 @@ func (d *Guard) RequestVote(id raft.ServerID, addr raft.ServerAddress, in *raft.
 	if d.cfg.Gate.IsShut() {
 		return disklog.ErrGateShut
 	}
-	if !in.LeadershipTransfer && d.cfg.Elections != nil {
+	if !in.LeadershipTransfer {
 		if err := d.cfg.Elections.CheckCandidacy(); err != nil {
 			return err
 		}
@@ -384,10 +366,8 @@ func (d *Guard) RequestPreVote(id raft.ServerID, addr raft.ServerAddress,
 	case d.cfg.Gate.IsShut():
 		return disklog.ErrGateShut
 	}
-	if d.cfg.Elections != nil {
-		if err := d.cfg.Elections.CheckCandidacy(); err != nil {
-			return err
-		}
+	if err := d.cfg.Elections.CheckCandidacy(); err != nil {
+		return err
 	}
 	if err := d.checkVote(in); err != nil {
 		return fmt.Errorf("the request was not sent: %w", err)
@@ -406,9 +386,7 @@ func (d *Guard) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress,
 
 // TimeoutNow implements raft.Transport.
 func (d *Guard) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, in *raft.TimeoutNowRequest, out *raft.TimeoutNowResponse) error {
-	if d.cfg.Elections != nil {
-		d.cfg.Elections.Revoke()
-	}
+	d.cfg.Elections.Revoke()
 	return d.Transport.TimeoutNow(id, d.currentAddress(id, addr), in, out)
 }
 

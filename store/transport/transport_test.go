@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/store/disklog"
+	"consul.internal/test/harness"
 )
 
 // fullTransport is a transport whose pipelines always block.
@@ -34,7 +35,7 @@ func (p *fullPipeline) Close() error { close(p.closed); return nil }
 func TestClosePipelines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := disklog.NewGate(zap.NewNop())
-		d := NewGuard(Config{Transport: fullTransport{}, Gate: gate})
+		d := NewGuard(withStubs(Config{Transport: fullTransport{}, Gate: gate}))
 		p, err := d.AppendEntriesPipeline("a", "127.0.0.1:8300")
 		if err != nil {
 			t.Fatal(err)
@@ -61,5 +62,14 @@ func TestClosePipelines(t *testing.T) {
 		if _, err := d.AppendEntriesPipeline("a", "127.0.0.1:8300"); err == nil {
 			t.Error("a pipeline after the end")
 		}
+	})
+}
+
+// withStubs fills the dependencies that a test has left out.
+func withStubs(d Config) Config {
+	return *harness.Fill(&d, &Config{
+		Address:   func(raft.ServerID) (string, bool) { return "", false },
+		Elections: follower{},
+		Outdated:  func() bool { return false },
 	})
 }

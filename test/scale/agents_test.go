@@ -15,6 +15,7 @@ import (
 
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/wire"
+	"consul.internal/test/stubs"
 	"consul.internal/view"
 )
 
@@ -141,7 +142,7 @@ func play(b *testing.B, servers []*server, n int, services []string) []*agent {
 	agents, sums := make([]*agent, n), new(atomic.Pointer[[]uint64])
 	for i := range agents {
 		if i%100 == 0 { // all agents at one would wait for its locks
-			if mux, err = wire.New(wire.DefaultConfig(), wire.Deps{Network: loopback{}}); err != nil {
+			if mux, err = wire.New(wire.DefaultConfig(), stubs.Wire(wire.Deps{Network: loopback{}})); err != nil {
 				b.Fatal(err)
 			}
 			b.Cleanup(func() { mux.Close() })

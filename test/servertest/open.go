@@ -16,6 +16,7 @@ import (
 	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
+	"consul.internal/test/stubs"
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
@@ -47,7 +48,7 @@ func OpenAs(t *testing.T, bootstrap bool, hold time.Duration, change func(*backe
 	addr, tr := raft.NewInmemTransport("127.0.0.1:8300")
 	tr.Connect(addr, tr)
 	log := zaptest.NewLogger(t)
-	st, err := store.New(cfg, store.Deps{Logger: log, Transport: tr})
+	st, err := store.New(cfg, stubs.Store(cfg, store.Deps{Logger: log, Transport: tr}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,12 +118,12 @@ func BesideServerOf(t *testing.T, level capability.Level, as backend.Config, dep
 	addr, wire := raft.NewInmemTransport("127.0.0.1:8300")
 	wire.Connect(addr, wire)
 	var old atomic.Bool
-	st, err := store.New(cfg, store.Deps{Logger: zap.NewNop(), Transport: wire, Pool: func() []store.Candidate {
+	st, err := store.New(cfg, stubs.Store(cfg, store.Deps{Logger: zap.NewNop(), Transport: wire, Pool: func() []store.Candidate {
 		if !old.Load() {
 			return nil
 		}
 		return []store.Candidate{{ID: "b", Name: "old", Status: "alive", Level: level}}
-	}})
+	}}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,6 +18,7 @@ import (
 	"consul.internal/rpc/link"
 	"consul.internal/rpc/wire"
 	"consul.internal/test/memnet"
+	"consul.internal/test/stubs"
 )
 
 func must[T any](v T, err error) T {
@@ -35,7 +36,7 @@ func TestStrangerIsNotForwarded(t *testing.T) {
 		host, self := network.Host("10.0.0.1"), netip.MustParseAddrPort("10.0.0.1:8302")
 		cfg := wire.DefaultConfig()
 		cfg.Addr = "10.0.0.1:8300"
-		port := must(wire.New(cfg, wire.Deps{Network: host}))
+		port := must(wire.New(cfg, stubs.Wire(wire.Deps{Network: host})))
 		defer port.Close()
 		p := New(Config{Datacenter: "dc1", Self: self}, Deps{Port: port, Links: link.New(link.Config{}, link.Deps{}), Logger: zap.NewNop()})
 		defer p.Close()

@@ -23,6 +23,7 @@ import (
 	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/test/servertest"
+	"consul.internal/test/stubs"
 )
 
 // agent returns the address of an HTTP API with ACLs.
@@ -33,7 +34,7 @@ func agent(t *testing.T, secret string) string {
 	addr, tr := raft.NewInmemTransport("127.0.0.1:8300")
 	tr.Connect(addr, tr)
 	log := zaptest.NewLogger(t)
-	st, err := store.New(cfg, store.Deps{Logger: log, Transport: tr})
+	st, err := store.New(cfg, stubs.Store(cfg, store.Deps{Logger: log, Transport: tr}))
 	if err == nil {
 		err = st.Open(t.Context())
 	}
