@@ -189,10 +189,11 @@ func (d *Daemon) raftCandidates() []store.Candidate {
 	return out
 }
 
-// reconcileMember makes the leader reconcile if a node is a live member. Any other node causes an event when it joins the pool.
+// reconcileMember makes the leader reconcile if a node is a member that is alive or has left. Any other node causes an event
+// when it joins the pool.
 func (d *Daemon) reconcileMember(node string) {
 	if pool := d.pools.LAN(); pool != nil {
-		if m, ok := pool.Member(node); ok && m.Status == gossip.StatusAlive {
+		if m, ok := pool.Member(node); ok && (m.Status == gossip.StatusAlive || m.Status == gossip.StatusLeft) {
 			d.pools.NotifyLeader()
 		}
 	}

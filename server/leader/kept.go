@@ -240,8 +240,12 @@ func (r *Reconciler) unjudged(ctx context.Context, members []Member) (out []Memb
 		return nil, err
 	}
 	inPool := make(map[string]bool, len(members))
+	left := map[string]bool{} // by node ID
 	for _, m := range members {
 		inPool[catalog.Fold(m.Name)] = m.Status != Left
+		if m.Status == Left {
+			left[m.ID] = true
+		}
 	}
 	for _, n := range nodes.Nodes {
 		if inPool[catalog.Fold(n.Name)] || n.ID == "" || n.Meta[catalog.VersionMetaKey] == "" {
@@ -251,8 +255,12 @@ func (r *Reconciler) unjudged(ctx context.Context, members []Member) (out []Memb
 		if err != nil {
 			return out, err
 		}
+		m := Member{ID: n.ID, Name: n.Name, Address: n.Address, Status: Absent}
+		if left[n.ID] {
+			m.Status = Failed // the node is known to have an agent, so it is dead unless it answers
+		}
 		if check == nil {
-			out = append(out, Member{ID: n.ID, Name: n.Name, Address: n.Address, Status: Absent})
+			out = append(out, m)
 		}
 	}
 	return out, nil

@@ -229,3 +229,17 @@ func TestAgentOutsideThePool(t *testing.T) {
 		p.after(2*time.Second, "c0 critical|c0 gone")
 	})
 }
+
+// TestLeftAgentRegistersAndDies covers an agent that dies before any ping, so its node has never had a serfHealth check.
+func TestLeftAgentRegistersAndDies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPinged(t, 1, true)
+		p.pool(leader.Left)
+		p.after(time.Second, "c0 gone")
+		p.set(func() {
+			p.gossip, p.silent["c0"] = false, true
+			p.nodes["c0"] = &catalog.Node{ID: "id-c0", Name: "c0", Meta: map[string]string{catalog.VersionMetaKey: "1.21.0"}}
+		})
+		p.after(3*time.Minute, "c0 critical|c0 gone")
+	})
+}
