@@ -53,83 +53,49 @@ func TestCheckLinearizable(t *testing.T) {
 	}
 }
 
-// store is a set of registers that can return one stale value.
-type store struct {
-	mu      sync.Mutex
-	values  map[string]string
-	before  map[string]string
-	acked   map[string]bool // values whose writes were acknowledged
-	reads   int
-	staleAt int
-}
-
-func (s *store) write(key, value string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.before[key], s.values[key] = s.values[key], value
-}
-
-func (s *store) ack(value string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.acked[value] = true
-}
-
-func (s *store) read(key string) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	value, old := s.values[key], s.before[key]
-	// The old value is a stale read only if both writes have ended.
-	s.reads++
-	if s.staleAt > 0 && s.reads >= s.staleAt && s.acked[value] && s.acked[old] {
-		s.staleAt = 0
-		return old
-	}
-	return value
-}
-
-// TestSeededStaleRead checks that the checker finds one stale read among thousands of
-// correct reads.
+// TestSeededStaleRead checks that the checker finds one stale read among thousands of correct reads. A single client makes
+// that read and the two writes before it, because the older value would be correct if any of the three overlapped.
 func TestSeededStaleRead(t *testing.T) {
-	for _, staleAt := range []int{0, 500} {
-		s := &store{values: map[string]string{}, before: map[string]string{}, acked: map[string]bool{}, staleAt: staleAt}
-		h := NewHistory()
+	for seen, want := range map[string]error{"new": nil, "old": ErrNotLinearizable} {
+		var mu sync.Mutex
+		values, h := map[string]string{}, NewHistory()
 		var clients sync.WaitGroup
 		for client := range 8 {
 			clients.Go(func() {
 				chance := rand.New(rand.NewPCG(1, uint64(client)))
 				for i := range 500 {
-					key := fmt.Sprint("key", chance.IntN(20))
+					op := Op{Client: client, Kind: Read, Key: fmt.Sprint("key", chance.IntN(20))}
 					if chance.IntN(2) == 0 {
-						value := fmt.Sprintf("%d-%d", client, i)
-						c := h.Begin(Op{Client: client, Kind: Write, Key: key, Value: value})
-						s.write(key, value)
-						if chance.IntN(20) == 0 {
-							c.Wrote(Unknown)
-						} else {
-							c.Wrote(OK)
-							s.ack(value)
-						}
-						continue
+						op.Kind, op.Value = Write, fmt.Sprintf("%d-%d", client, i)
 					}
-					c := h.Begin(Op{Client: client, Kind: Read, Key: key})
-					c.Read(s.read(key))
+					c := h.Begin(op)
+					mu.Lock()
+					if op.Kind == Write {
+						values[op.Key] = op.Value
+					}
+					value := values[op.Key]
+					mu.Unlock()
+					switch {
+					case op.Kind == Read:
+						c.Read(value)
+					case chance.IntN(20) == 0:
+						c.Wrote(Unknown)
+					default:
+						c.Wrote(OK)
+					}
 				}
 			})
 		}
 		clients.Wait()
-		var want error
-		if staleAt > 0 {
-			want = ErrNotLinearizable
-			if s.staleAt != 0 {
-				t.Fatal("the stale read never happened")
-			}
+		for _, value := range []string{"old", "new"} {
+			h.Begin(Op{Kind: Write, Key: "key0", Value: value}).Wrote(OK)
 		}
-		if len(h.Ops()) != 4000 {
-			t.Errorf("%d operations, want 4000", len(h.Ops()))
+		h.Begin(Op{Kind: Read, Key: "key0"}).Read(seen)
+		if len(h.Ops()) != 4003 {
+			t.Errorf("%d operations, want 4003", len(h.Ops()))
 		}
 		if err := CheckLinearizable(h.Ops(), time.Minute); !errors.Is(err, want) {
-			t.Errorf("stale at %d: %v, want %v", staleAt, err, want)
+			t.Errorf("a read of the %s value: %v, want %v", seen, err, want)
 		}
 	}
 }
