@@ -27,7 +27,7 @@ func (s *Ops) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.ACLR
 	if secret == "" {
 		secret = acl.AnonymousSecret
 	}
-	if err := s.Blocked(secret); err != nil && !in.FromRemote { // a block holds in its own datacenter only
+	if err := s.Blocked(secret); err != nil && !in.FromRemote { // a token block applies only in the local datacenter
 		return nil, err
 	}
 	now := s.Store.State().ACLs(nil)
@@ -51,7 +51,8 @@ func (s *Ops) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.ACLR
 	return resolveReply(said, in), nil
 }
 
-// resolveReply gives a caller of release 0.2.0 policies that it can parse.
+// resolveReply builds the reply for a resolved token. Unless the request sets Verbatim, it converts the policies to a form that
+// release 0.2.0 can parse.
 func resolveReply(said acl.Resolved, in *rpc.ACLResolveRequest) *rpc.ACLResolveReply {
 	if !in.Verbatim {
 		said.Policies = slices.Clone(said.Policies)
@@ -62,9 +63,8 @@ func resolveReply(said acl.Resolved, in *rpc.ACLResolveRequest) *rpc.ACLResolveR
 	return &rpc.ACLResolveReply{Resolved: said}
 }
 
-// lacks returns the permissions that the request's token does not have. It is a read, so that
-// the server which answers the caller's other reads applies its default policy. The reply
-// depends on rules alone and does not reveal which names exist.
+// lacks returns the permissions that the request's token does not have. It is routed like any read, so it uses the default policy
+// of the server that answers the caller's other reads. The reply depends on rules alone and does not reveal which names exist.
 func (s *Ops) lacks(ctx context.Context, in *rpc.ACLLacksRequest) (*rpc.ACLLacksReply, error) {
 	if len(in.Permissions) > acl.MaxQuestion || slices.ContainsFunc(in.Permissions, func(p acl.Permission) bool { return !p.Valid() }) {
 		return nil, fault.Newf(fault.Invalid,

@@ -26,7 +26,7 @@ const (
 
 func (s *Ops) bootstrap(ctx context.Context, in *rpc.ACLBootstrapRequest) (*rpc.ACLTokenReply, error) {
 	if !s.IsPrimary() && s.deps.Replicator.Source().Expected() != "" {
-		// This datacenter's tokens are the valid ones while its primary is empty.
+		// Refuse to bootstrap a primary that has lost its data: the tokens replicated to this datacenter are still the valid ones.
 		if err := s.deps.Replicator.Source().Verify(ctx); errors.Is(err, fault.Conflict) {
 			return nil, fault.Newf(fault.Denied, "Permission denied: ACL bootstrap no longer allowed in this datacenter: %v", err)
 		} else if err != nil {
@@ -386,7 +386,6 @@ func resolveLinks(policies, roles *[]acl.Link, services []acl.ServiceIdentity,
 	return validateIdentities(services, nodes, templated)
 }
 
-// validateIdentities validates service identities, node identities and templated policies.
 func validateIdentities(services []acl.ServiceIdentity, nodes []acl.NodeIdentity, templated []acl.TemplatedPolicy) error {
 	var errs []error
 	note := func(err error) {

@@ -31,14 +31,13 @@ const (
 	initialWait = 5 * time.Second
 )
 
-// Config configures an Authorizer.
 type Config struct {
 	acl.Options
 	Enabled    bool
 	Datacenter string
 	// Initial is the secret of the token that the first leader creates; optional.
 	Initial string
-	// IsPrimary reports whether this datacenter is the primary. No token is then looked up in another one.
+	// IsPrimary reports whether the local datacenter is the primary. The primary never looks up tokens in another datacenter.
 	IsPrimary func() bool
 	// WouldDeny is optional. It is called for permissions granted only because the default is allow.
 	WouldDeny func(ctx context.Context, accessor string, p acl.Permission)
@@ -68,7 +67,8 @@ func (r *Authorizer) asksPrimary() bool {
 	return r.primary != nil && !r.cfg.IsPrimary()
 }
 
-// awaitsBootstrap reports whether this datacenter has yet to get its first token. A promoted one has copied its tokens.
+// awaitsBootstrap reports whether ACLs still need to be bootstrapped. It is false after a promotion, because the new primary
+// already has replicated tokens.
 func (r *Authorizer) awaitsBootstrap(now state.ACLs) bool {
 	return now.Bootstrapped() == 0 && r.store.State().Promotion(nil) == nil
 }
@@ -289,9 +289,9 @@ func (r *Authorizer) NameFilter(ctx context.Context, secret string) (view.Filter
 	return nameFilter(b.Auth, b.Rules, secret == "" || secret == acl.AnonymousSecret), nil
 }
 
-// WatchACLs runs two callbacks until ctx is done. The changed callback runs immediately and then
-// whenever permissions change or a token expires. The often callback additionally runs after each
-// new token and twice a second, to cover permissions that change without a raft log entry.
+// WatchACLs runs two callbacks until ctx is done. It calls changed at the start, and whenever permissions change or a token
+// expires. It calls often at those times too, and also after each new token and twice a second, to cover permissions that change
+// without a raft log entry.
 func (r *Authorizer) WatchACLs(ctx context.Context, changed, often func(context.Context)) {
 	if !r.cfg.Enabled {
 		return
@@ -303,7 +303,7 @@ func (r *Authorizer) WatchACLs(ctx context.Context, changed, often func(context.
 		now := r.store.State().ACLs(ws)
 		stamp, expired := r.version(now), len(now.Expired(time.Now(), maxExpired))
 		ws.Add(stamp.policy.replaced)
-		_ = now.TokenIndex() // also wake on new tokens, since this agent may be waiting for its own
+		_ = now.TokenIndex() // also wake on new tokens: this agent may be waiting for its own token to be created
 		// Tokens resolved by the primary change without a local log entry, so recheck them every TTL.
 		stale := r.asksPrimary() && time.Since(changedAt) >= max(r.primary.TTL(), expiryCheck)
 		if stamp != last || expired != lastExpired || stale {

@@ -7,8 +7,8 @@ import (
 	"consul.internal/store/state"
 )
 
-// Blocked returns an error if this datacenter has blocked the token with the given secret. It asks nobody, so it
-// recognizes a token only if the state, the cache or the block knows the secret.
+// Blocked returns an error if the local datacenter has blocked the token with the given secret. It makes no remote calls, so it
+// recognizes only secrets found in the state, the token cache or a block record.
 func (r *Authorizer) Blocked(secret string) error {
 	now := r.store.State().ACLs(nil)
 	if t := now.TokenBySecret(secret); t != nil {
@@ -26,7 +26,8 @@ func (r *Authorizer) Blocked(secret string) error {
 	return nil
 }
 
-// RefuseBlocked is like Blocked, but asks the primary for a secret that it does not recognize, if any token is blocked.
+// RefuseBlocked is like Blocked, but also resolves an unknown secret at the primary datacenter. It does nothing if no token is
+// blocked.
 func (r *Authorizer) RefuseBlocked(ctx context.Context, secret string) error {
 	if _, blocks := r.store.State().ACLs(nil).Blocks(); !r.cfg.Enabled || len(blocks) == 0 || secret == "" {
 		return nil
@@ -61,7 +62,8 @@ func (r *Authorizer) IsSecret(text string) bool {
 	return r.store.State().ACLs(nil).TokenBySecret(text) != nil || r.primary != nil && r.primary.Cached(text) != nil
 }
 
-// forgetGone drops the cached tokens that were blocked and no longer exist, so that none outlives its block.
+// forgetGone evicts blocked tokens that no longer exist from the cache. A cached token would otherwise work again once its block is
+// removed.
 func (r *Authorizer) forgetGone() {
 	if r.primary == nil {
 		return

@@ -137,7 +137,7 @@ func (v ChangeAuthorizer) needOwner(node, serviceID string) error {
 // allows removing anything on the node, because its agent may have lost the token that registered
 // a service.
 func (v ChangeAuthorizer) Deregister(d *catalog.Deregistration) error {
-	// Consult the default policy last, so a dry run reports only what default deny would refuse.
+	// Consult the default policy last, so that an ACL dry run reports only requests that default_policy "deny" would refuse.
 	node := CanonicalNode(v.State, d.Node)
 	if v.WithDefault(false).Allowed(acl.Node, node, acl.Write) {
 		return nil

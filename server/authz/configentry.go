@@ -14,7 +14,7 @@ type Right struct {
 	Resource acl.Resource
 	Name     string
 	None     bool // no permission is required
-	Any      bool // the permission for any one name is enough, and so is operator:read
+	Any      bool // read access to any one name suffices, as does operator:read
 }
 
 // ConfigRead returns the permission required to read a config entry. For acl.Mesh, the operator
@@ -27,7 +27,8 @@ func ConfigRead(kind, name string) Right {
 	case configentry.KindServiceIntentions:
 		return Right{Resource: acl.Intention, Name: name}
 	case configentry.KindTrafficPolicy:
-		return Right{Resource: acl.Service, Name: name, Any: name == catalog.AllServices} // "*" travels with every name
+		// The default policy "*" is pushed with every service, so the reader of any service may see it.
+		return Right{Resource: acl.Service, Name: name, Any: name == catalog.AllServices}
 	case configentry.KindProxyDefaults:
 		return Right{None: true}
 	case configentry.KindRequestLimit:
@@ -57,7 +58,7 @@ func ConfigWrite(kind, name string) Right {
 // Entry reports whether a config entry may be read.
 func (v *Filter) Entry(e *configentry.Entry) bool { return v.Has(ConfigRead(e.Kind, e.Name)) }
 
-// Has reports whether the token has a right that ConfigRead has returned.
+// Has reports whether the token has read access to r, which comes from ConfigRead.
 func (v *Filter) Has(r Right) bool {
 	if r.Any {
 		return v.Any(r.Resource, "", acl.Read) || v.MayRead(acl.Operator, "")
@@ -65,8 +66,8 @@ func (v *Filter) Has(r Right) bool {
 	return r.None || v.MayRead(r.Resource, r.Name)
 }
 
-// NeedTargets returns an error unless the token may read every service to which an entry sends traffic. DNS would otherwise
-// show the instances of that service under the entry's name.
+// NeedTargets returns an error unless the token may read every service to which e sends traffic. Without this check, DNS would
+// reveal the instances of an unreadable service under e's name.
 func (v *Filter) NeedTargets(e *configentry.Entry) error {
 	for _, service := range targetsOf(&e.Body) {
 		if service == "" { // the entry's own service

@@ -29,7 +29,8 @@ func nameFilter(a *acl.Authorizer, rules string, anonymous bool) view.Filter {
 	if !a.Under(acl.DNSZone, "", acl.Read) {
 		f.Rules = rules
 		f.Zone = func(name string) bool { return a.Allowed(acl.DNSZone, name, acl.Read) }
-		// Where the anonymous token may read services, agents answer DNS without a token.
+		// Hide forwarded zones from the anonymous token only if it may read no service. If it may read some, agents answer DNS
+		// without a token and need those zones.
 		if f.HidesForwarded = anonymous && !a.Any(acl.Service, "", acl.Read); f.HidesForwarded {
 			f.Rules += " anonymous"
 		}
@@ -46,8 +47,8 @@ func readsAll(a *acl.Authorizer) bool {
 
 var errUnchecked = fault.Newf(fault.Unavailable, "the primary datacenter cannot be reached to check the ACL token: %w", view.ErrNoRights)
 
-// Unchecked returns an error if names would be hidden only because nobody can check the token. The caller must
-// not say that they do not exist.
+// Unchecked returns an error if the token could not be verified and the ACL down policy would hide some names from it. The caller
+// must not report those names as nonexistent.
 func Unchecked(a *acl.Authorizer, rules string) error {
 	if acl.Assumed(rules) && !readsAll(a) {
 		return errUnchecked
@@ -58,13 +59,13 @@ func Unchecked(a *acl.Authorizer, rules string) error {
 // Lags reports whether this server's state may lack committed writes.
 func (r *Authorizer) Lags() bool { return !r.store.CaughtUp() || r.store.Age() > steer.StaleAfter }
 
-// MayHaveMissed reports whether a secret is unknown here, but may be in the part of the log that this server lacks. An agent drops
-// its names when its token is refused, so it must be sent to another server instead (G2).
+// MayHaveMissed reports whether secret may be unknown only because this server lags behind the raft log. The caller must then send
+// the agent to another server, because an agent drops its cached names when its token is refused (rule G2 in test/judge).
 func (r *Authorizer) MayHaveMissed(secret string) bool {
 	return secret != "" && !r.asksPrimary() && r.Lags() && r.store.State().ACLs(nil).TokenBySecret(secret) == nil
 }
 
-// FilterOf returns the filter for a token as the primary datacenter has once resolved it.
+// FilterOf returns the name filter for a token, from an earlier reply of the primary datacenter.
 func (r *Authorizer) FilterOf(said *acl.Resolved) (view.Filter, error) {
 	grants := acl.Grants{Policies: said.Policies}
 	a, err := grants.Authorizer(r.cfg.Datacenter, r.cfg.Options)
@@ -75,11 +76,11 @@ func (r *Authorizer) FilterOf(said *acl.Resolved) (view.Filter, error) {
 	return nameFilter(a.WithDefault(r.policy.Load().allow), grants.Fingerprint(r.cfg.Datacenter), said.Accessor == acl.AnonymousID), nil
 }
 
-// MayShare reports whether names fetched from a remote datacenter with this server's token (own)
-// may be passed on to a subscriber that uses a different token. Both tokens must be able to read
-// all names there, so that nothing leaks and nothing appears to be missing. The remote default
-// policy is unknown, so the subscriber's token needs explicit rules. The error is view.ErrServerToken
-// if another server may do better.
+// MayShare reports whether names fetched from a remote datacenter with this server's token (own) may be relayed to a subscriber
+// that uses a different token. Both tokens must be able to read all names in that datacenter, so that nothing leaks and nothing
+// appears to be missing. The remote default policy is unknown, so the subscriber's token needs explicit rules.
+//
+// The error is view.ErrServerToken if this server's token is at fault, in which case another server may succeed.
 func (r *Authorizer) MayShare(ctx context.Context, datacenter, own, subscriber string) (bool, error) {
 	ok, err := r.readsAllIn(ctx, datacenter, subscriber, false)
 	if err != nil && !r.asksPrimary() && r.awaitsBootstrap(r.store.State().ACLs(nil)) {
@@ -107,7 +108,8 @@ func (r *Authorizer) readsAllIn(ctx context.Context, datacenter, secret string, 
 	return there != nil && readsAll(there.WithDefault(defaultAllow)), err
 }
 
-// ReadableIn returns the instances of a remote datacenter that a secret may read there, assuming the same default policy.
+// ReadableIn filters the instances of a remote datacenter down to those that the token may read. It assumes that the remote default
+// policy equals the local one.
 func (r *Authorizer) ReadableIn(ctx context.Context, datacenter, secret string, all []*catalog.Instance) ([]*catalog.Instance, error) {
 	there, err := r.rightsIn(ctx, datacenter, secret)
 	if there == nil {
@@ -117,7 +119,8 @@ func (r *Authorizer) ReadableIn(ctx context.Context, datacenter, secret string, 
 	return Readable(v, all, v.Instance), nil
 }
 
-// rightsIn returns the rules of a secret in a remote datacenter. It returns nil for a local token, which is not valid there.
+// rightsIn returns the rules that apply to a token in a remote datacenter. It returns nil for a local token, which remote
+// datacenters do not accept.
 func (r *Authorizer) rightsIn(ctx context.Context, datacenter, secret string) (*acl.Authorizer, error) {
 	b, err := r.Authenticate(ctx, secret)
 	if err != nil || b.Token.Local {

@@ -58,8 +58,8 @@ func (v ChangeAuthorizer) ChangeQuery(old, next *query.Query) error {
 	return v.writeQuery(old)
 }
 
-// writeQuery returns an error unless the token may write q. No rule can name an unnamed query, so it takes the right to its
-// session, or to any query.
+// writeQuery returns an error unless the token may write q. ACL rules cannot match an unnamed query, so writing one requires
+// session:write for its session, or query:write for any name.
 func (v ChangeAuthorizer) writeQuery(q *query.Query) error {
 	if hasRules(q) {
 		return v.Need(acl.Query, q.Name, acl.Write)

@@ -1,5 +1,5 @@
-// Package backend has what all handlers of a server share: the table of operations, reads with their consistency and blocking,
-// writes, and forwarding to the primary datacenter.
+// Package backend provides what all handlers of a server share: the table of operations, blocking reads and their consistency
+// modes, writes, and forwarding to the primary datacenter.
 package backend
 
 import (
@@ -22,14 +22,14 @@ type Backend struct {
 	*authz.Authorizer // authorizes each request by its token
 	Deps
 	Config Config
-	// Followed is nil unless the Backend answers for a followed datacenter; see Following.
+	// Followed is set only if the Backend answers for a followed Consul cluster; see Following.
 	Followed *Followed
 
 	guard    Guard
 	handlers map[string]handler
 }
 
-// Deps are all required. server.Deps describes them.
+// Deps are the dependencies of a Backend. All are required; server.Deps documents the fields.
 type Deps struct {
 	Store         *store.Store
 	Log           *zap.Logger
@@ -42,11 +42,12 @@ type Deps struct {
 	Joining       func() bool
 }
 
-// Guard keeps requests from a datacenter that may not be the primary which they mean. Package replication implements it.
+// Guard stops this datacenter from acting as the primary when it may have been replaced or holds the wrong data. Package
+// replication implements it.
 type Guard interface {
-	// CheckData returns an error if a request is meant for other data than this datacenter holds.
+	// CheckData returns an error if the request expects a data ID other than this datacenter's.
 	CheckData(rpc.Target) error
-	// AwaitFirstExchange holds a write until the other datacenters have been asked for promotions.
+	// AwaitFirstExchange delays a write until the remote datacenters have been asked whether a new primary was promoted.
 	AwaitFirstExchange(context.Context)
 }
 
@@ -64,7 +65,7 @@ func New(cfg Config, deps Deps, primary *acl.Resolver) *Backend {
 // SetGuard must be called before the first request.
 func (s *Backend) SetGuard(g Guard) { s.guard = g }
 
-// Following returns a Backend without handlers that reads the catalog of f.
+// Following returns a copy of s, without handlers, that reads the catalog of the followed Consul cluster f.
 func (s *Backend) Following(f Followed) *Backend {
 	there := *s
 	there.Config.Datacenter, there.Followed, there.handlers = f.Datacenter, &f, map[string]handler{}
@@ -80,5 +81,5 @@ type Names interface {
 	Token() string
 }
 
-// RetryMin is the first pause of a leader task after a failure.
+// RetryMin is the initial backoff after a leader task fails.
 const RetryMin = time.Second

@@ -10,14 +10,16 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// Config configures a Server.
+// Config configures a Backend and the handlers that use it.
 type Config struct {
 	Datacenter string
-	// Domain and AltDomain are those of the DNS server. Domain defaults to "consul".
+	// Domain and AltDomain are the domains that the DNS server answers for. Domain defaults to "consul".
 	Domain, AltDomain string
-	// Node is the name of this server. DataDir gets the files of unreplicated changes, and defaults to the temporary directory.
+	// Node is the name of this server. DataDir is where a former primary saves its unreplicated changes; it defaults to the
+	// temporary directory.
 	Node, DataDir string
-	// PrimaryDatacenter is authoritative for ACLs and config entries. It defaults to Datacenter. A promotion replaces it.
+	// PrimaryDatacenter is authoritative for ACLs and config entries. It defaults to Datacenter. Promoting another datacenter
+	// overrides this setting.
 	PrimaryDatacenter string
 	// ConfigEntries are created by the leader of the primary datacenter if they do not exist.
 	ConfigEntries []*configentry.Entry
@@ -37,9 +39,10 @@ type Config struct {
 	// SessionTTLMin is the shortest TTL that a new session may have; 0 means kv.MinTTL.
 	// Existing sessions keep their TTL.
 	SessionTTLMin time.Duration
-	// SessionGrace is how long the sessions of a silent node last; 0 ends them when it is marked critical.
+	// SessionGrace is how long the sessions of an unresponsive node last. If it is 0, they end when the node is marked critical.
 	SessionGrace time.Duration
-	// MaxObjects is the number of prepared queries, and of config entries, at which requests can add no more; 0 means 100,000.
+	// MaxObjects limits the number of prepared queries and, separately, of config entries that requests can create; 0 means
+	// 100,000.
 	MaxObjects int
 	// ACL configures access control; the zero value permits everything.
 	ACL ACL

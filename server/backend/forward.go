@@ -7,10 +7,10 @@ import (
 	"consul.internal/rpc"
 )
 
-// Forward sends a write to the primary datacenter. Every such write takes this way, because the primary knows nothing of the tokens
-// that are blocked here.
+// Forward sends a write to the primary datacenter. All such writes must go through Forward: it rejects tokens that the local
+// datacenter has blocked, and the primary does not know about those blocks.
 func Forward[In, Out any](ctx context.Context, s *Backend, m rpc.Method[In, Out], in *In) (*Out, error) {
-	there := *in // the router may repeat the original
+	there := *in // copy, because the router may retry the original request
 	request, ok := any(&there).(rpc.Forwardable)
 	if !ok {
 		return nil, fault.Newf(fault.Invalid, "bug: the request of %s does not embed rpc.Forwarding; please report this", m.Name)
@@ -26,8 +26,9 @@ func Forward[In, Out any](ctx context.Context, s *Backend, m rpc.Method[In, Out]
 	return rpc.Call(ctx, s.Remote, m, &there)
 }
 
-// primaryWrite wraps the handler of a write that the primary datacenter performs. A primary that has just started first asks the
-// other datacenters for promotions. A write that overlaps a handover is not acknowledged, because the new primary may have missed it.
+// primaryWrite wraps the handler of a write that the primary datacenter performs. Just after startup, the write waits until the
+// remote datacenters have been asked whether a new primary was promoted. If the primary changes during the write, the wrapper
+// returns an error, because the new primary may have missed the write.
 func primaryWrite[In, Out any](s *Backend, m rpc.Method[In, Out], write Handler[In, Out]) Handler[In, Out] {
 	return func(ctx context.Context, in *In) (*Out, error) {
 		s.guard.AwaitFirstExchange(ctx)

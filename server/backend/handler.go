@@ -50,8 +50,8 @@ func (s *Backend) Call(ctx context.Context, name string, in, out any) error {
 	return m(ctx, in, out)
 }
 
-// CheckDatacenter returns an error if a request is for another datacenter. The router sends
-// such requests elsewhere, so one that arrives here was misrouted. It also applies CheckData.
+// CheckDatacenter returns an error if a request is for another datacenter, which means that the router misrouted it. It also checks
+// the request's data ID with Guard.CheckData.
 func (s *Backend) CheckDatacenter(t rpc.Target) error {
 	if t.Datacenter != "" && t.Datacenter != s.Config.Datacenter {
 		return fault.Newf(fault.NoRoute, "No path to datacenter")

@@ -10,7 +10,8 @@ import (
 // defaultMaxObjects is the default of Config.MaxObjects.
 const defaultMaxObjects = 100_000
 
-// CheckRoom returns an error if a request may not add to the stored objects of a kind. Replication and restores do not ask.
+// CheckRoom returns an error if stored, the current number of objects of a kind, has reached Config.MaxObjects. Replication and
+// restores skip this check.
 func (s *Backend) CheckRoom(ctx context.Context, kind string, stored int) error {
 	limit := cmp.Or(s.Config.MaxObjects, defaultMaxObjects)
 	if stored < limit {

@@ -6,7 +6,8 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// LockAsLeader takes the lock to write something, and makes sure that this server has applied all writes.
+// LockAsLeader acquires lock, then verifies that this server is the leader and has applied all writes. After an error, the lock is
+// not held. The what argument names the locked objects in the error text.
 func (s *Backend) LockAsLeader(ctx context.Context, lock Lock, what string) error {
 	select {
 	case lock <- struct{}{}:
@@ -20,14 +21,13 @@ func (s *Backend) LockAsLeader(ctx context.Context, lock Lock, what string) erro
 	return err
 }
 
-// Lock lets one caller at a time do something that includes a write. Waiting for it ends with the caller's context, which a
-// mutex cannot do. Its capacity is 1.
+// Lock is a mutex for operations that include a raft write. Unlike with sync.Mutex, a waiter can give up when its context is done.
+// The channel's capacity is 1.
 type Lock chan struct{}
 
-// NewLock returns a Lock that is free.
 func NewLock() Lock { return make(Lock, 1) }
 
-// Acquire waits for the lock. The caller calls done afterwards.
+// Acquire waits for the lock. The caller must call done to release it.
 func (t Lock) Acquire(ctx context.Context) (done func(), err error) {
 	select {
 	case t <- struct{}{}:

@@ -28,12 +28,13 @@ func (s *Backend) OutdatedWarning(to *warning.List, v *authz.Filter, what string
 	}
 }
 
-// OutdatedAgents is the part of OutdatedWarning that concerns this datacenter.
+// OutdatedAgents is like OutdatedWarning, but warns only about the client agents of the local datacenter.
 func (s *Backend) OutdatedAgents(to *warning.List, v *authz.Filter, what string) {
 	s.AgentsBelow(to, v, capability.Steering, what)
 }
 
-// AgentsBelow adds a warning about the client agents that ignore something, because they lack a command level.
+// AgentsBelow adds a warning that lists the client agents below a capability level. The what argument names the feature that they
+// ignore.
 func (s *Backend) AgentsBelow(to *warning.List, v *authz.Filter, level capability.Level, what string) {
 	if agents, _ := s.Outdated(level); len(agents) > 0 {
 		to.Addf("these client agents of %s run an earlier release, and ignore %s until they are upgraded: %s",
@@ -41,10 +42,10 @@ func (s *Backend) AgentsBelow(to *warning.List, v *authz.Filter, level capabilit
 	}
 }
 
-// SomeOf lists the first names, and counts the rest.
+// SomeOf formats up to three names and counts the rest, as in "a, b, c and 2 more".
 func SomeOf(names []string) string { return firstOf(names, len(names)) }
 
-// SomeNodes is like SomeOf, but only counts the nodes that may not be read.
+// SomeNodes is like SomeOf for node names. Nodes that the token may not read are counted but not named.
 func SomeNodes(v *authz.Filter, names []string) string {
 	if quoted := v.QuotedNodes(names); len(quoted) > 0 {
 		return firstOf(quoted, len(names))
@@ -60,18 +61,19 @@ func firstOf(names []string, total int) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), total-len(names))
 }
 
-// RequireZoneLevel returns an error until the servers of all datacenters know DNS zones. The argument names what is refused.
-// A server that is down counts with the level that it had last.
+// RequireZoneLevel returns an error unless the servers of all datacenters support DNS zones. The what argument names the feature in
+// the error text. A server that is down is judged by its last known capability level.
 func (s *Backend) RequireZoneLevel(what string) error {
 	return s.RequireLevelOfAll(capability.Zones, what)
 }
 
-// RequireEverywhere returns an error until the servers of all datacenters know forwarded and secondary zones.
+// RequireEverywhere returns an error unless the servers of all datacenters support forwarded and secondary zones.
 func (s *Backend) RequireEverywhere(t dnszone.ZoneType) error {
 	return s.RequireLevelOfAll(capability.Continuity, string(t)+" zones")
 }
 
-// AdmitEverywhere returns an error if an entry, which may be nil, has Everywhere and a server of any datacenter would drop that field.
+// AdmitEverywhere returns an error if e sets the Everywhere field while a server in any datacenter is too old to store that field.
+// e may be nil.
 func (s *Backend) AdmitEverywhere(e *configentry.Entry) error {
 	if !e.Everywhere() {
 		return nil
@@ -79,7 +81,7 @@ func (s *Backend) AdmitEverywhere(e *configentry.Entry) error {
 	return s.RequireLevelOfAll(capability.Continuity, "traffic policies with Everywhere")
 }
 
-// RequireLevelOfAll returns an error until the servers of all datacenters have the command level of a release.
+// RequireLevelOfAll returns an error unless the servers of all datacenters have at least the given capability level.
 func (s *Backend) RequireLevelOfAll(level capability.Level, what string) error {
 	release := level.Release()
 	if err := s.Store.RequireLevel(level); err != nil {
@@ -105,11 +107,12 @@ func (s *Backend) RequireLevelOfAll(level capability.Level, what string) error {
 type RemoteServer struct {
 	ID, Name, Datacenter string
 	Level                capability.Level // 0 if unknown
-	LastLevel            capability.Level // Level, or the saved level of a server that has been down since this one started
-	Failed               bool
+	// LastLevel equals Level, or is read from disk if the remote server has been down since the local server started.
+	LastLevel capability.Level
+	Failed    bool
 }
 
-// LacksPromotions reports whether the server is known to run a release without promotions.
+// LacksPromotions reports whether the server is known to run a release that does not support promoting a new primary.
 func (sv RemoteServer) LacksPromotions() bool {
 	return sv.Level < capability.Federation && (sv.Level > 0 || !sv.Failed)
 }

@@ -7,7 +7,7 @@ import (
 	"consul.internal/model/promotion"
 )
 
-// ConfiguredPrimary returns the primary datacenter that this server's files name.
+// ConfiguredPrimary returns the primary datacenter set in this server's configuration, ignoring promotions.
 func (s *Backend) ConfiguredPrimary() string {
 	return cmp.Or(s.Config.PrimaryDatacenter, s.Config.Datacenter)
 }
@@ -15,7 +15,7 @@ func (s *Backend) ConfiguredPrimary() string {
 // PromotionRecord returns the stored record of promotions, or nil.
 func (s *Backend) PromotionRecord() *promotion.Record { return s.Store.State().Promotion(nil) }
 
-// PromotionsInForce returns the promotions that decide about the primary. It returns nil if the files decide.
+// PromotionsInForce returns the promotions that override the configured primary datacenter, or nil if the configuration applies.
 func (s *Backend) PromotionsInForce() promotion.History {
 	return s.PromotionRecord().InForce(s.ConfiguredPrimary())
 }

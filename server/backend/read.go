@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// Read is like watch, but also gives the callback a Filter for the request's token. A blocking
-// query returns early if the token's permissions change, because its result may then differ.
+// Read is like Watch, but also gives the callback a Filter for the request's token. A blocking query returns early if the token's
+// permissions change, because its result may then differ.
 func (s *Backend) Read(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.ReadMeta,
 	run func(ws memdb.WatchSet, v *authz.Filter) (uint64, error)) error {
 	var rights *string // fingerprint of the token's rules when the read began
@@ -35,12 +35,12 @@ func (s *Backend) Read(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 	})
 }
 
-// Watch executes a read with the consistency that opts requests. The run callback must add what it
-// reads to ws and return its result's index. For a blocking query, watch reruns the callback on
-// every change to that data, until the index exceeds opts.MinIndex or the wait time elapses.
+// Watch executes a read with the consistency that opts requests. The run callback must add what it reads to ws and return its
+// result's index. For a blocking query, Watch reruns the callback on every change to that data, until the index exceeds
+// opts.MinIndex or the wait time elapses.
 //
-// A default-consistency read is valid if the leader still holds its lease afterwards. Without a
-// lease, a quorum must confirm leadership before the read.
+// A default-consistency read is valid if the leader still holds its lease afterwards. Without a lease, a quorum must confirm
+// leadership before the read.
 func (s *Backend) Watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.ReadMeta, run func(ws memdb.WatchSet) (uint64, error)) error {
 	if err := s.CheckDatacenter(opts.Target); err != nil {
 		return err
@@ -71,7 +71,7 @@ func (s *Backend) Watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Re
 			ws.Add(policy)
 		}
 		restored := s.Store.State().Restored()
-		if err := s.guard.CheckData(opts.Target); err != nil { // a restore may have ended the wait
+		if err := s.guard.CheckData(opts.Target); err != nil { // a snapshot restore during the wait may have changed the data ID
 			return err
 		}
 		index, err := run(ws)
@@ -90,7 +90,8 @@ func (s *Backend) Watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Re
 		}
 		confirmed = anyServer
 		meta.Index = max(index, restored, 1)
-		// A secondary must not wait with an index of another cluster, or with one from before a disk was put back.
+		// Answer a secondary datacenter at once if its index is meaningless here: the index comes from another cluster, or this
+		// cluster's disks were rolled back to an earlier state.
 		setBack := opts.DataID != "" && !anyServer && (opts.MinIndex > max(s.Store.Index(), meta.Index) ||
 			opts.IndexOf != "" && opts.IndexOf != s.Store.State().Cluster().ID)
 		if opts.MinIndex == 0 || meta.Index > opts.MinIndex || otherPolicy || setBack {

@@ -63,7 +63,6 @@ func waitMany(ctx context.Context, ends time.Time, ws memdb.WatchSet) bool {
 	return ws.WatchCtx(timed) == nil
 }
 
-// stop releases the timer.
 func (p *waiter) stop() {
 	if p.timer != nil {
 		p.timer.Stop()

@@ -15,7 +15,7 @@ func (s *Backend) Write(ctx context.Context, apply func(context.Context) (uint64
 	return err
 }
 
-// WriteAt is like write but also returns the index of the log entry.
+// WriteAt is like Write but also returns the index of the log entry.
 func (s *Backend) WriteAt(ctx context.Context, apply func(context.Context) (uint64, error)) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Config.RPCHoldTimeout)
 	defer cancel()
@@ -34,8 +34,8 @@ func (s *Backend) VerifyLeader(ctx context.Context) error {
 	return err
 }
 
-// LookUp returns the object that a write is about, or nil. Before it returns nil, it makes sure that this server has applied
-// all writes, which a follower and a new leader may not have.
+// LookUp calls get to find the object that a write refers to. If get returns nil, LookUp verifies leadership and calls it again,
+// because a follower or a new leader may not have applied all writes yet. The result is nil if the object does not exist.
 func LookUp[T any](ctx context.Context, s *Backend, get func() *T) (*T, error) {
 	if found := get(); found != nil {
 		return found, nil

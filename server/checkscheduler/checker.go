@@ -18,11 +18,11 @@ import (
 const (
 	// MaxCheckers limits the checkers of a datacenter.
 	MaxCheckers = 100
-	// maxRoom limits the jobs that wait for one checker.
+	// maxRoom limits the number of jobs queued for one checker.
 	maxRoom = 8192
 	// maxOutput limits the output of a result, in bytes.
 	maxOutput = 1024
-	// betweenCalls is how long after a call of Take the checker still gets jobs.
+	// betweenCalls is how long a checker keeps being assigned jobs after its last Take call has returned.
 	betweenCalls = 500 * time.Millisecond
 )
 
@@ -33,21 +33,21 @@ type Rights func(node, service string) bool
 type checker struct {
 	node      string
 	may       Rights
-	room      int // how many more jobs it takes
-	waiting   int // its calls of Take that are under way
+	room      int // how many more jobs the checker accepts
+	waiting   int // number of Take calls in progress
 	heard     time.Time
 	queue     []rpc.ExternalJob   // assigned, and not yet taken
 	jobs      map[uint64]*attempt // assigned, and without a result
 	ready     chan struct{}       // signals that queue is not empty; capacity 1
 	runs      uint64
-	overruled [3]time.Time // the last times; see rpc.ExternalChecker
+	overruled [3]time.Time // the last three times that another checker overruled this one; see rpc.ExternalChecker
 }
 
 func (c *checker) present(now time.Time) bool {
 	return c.waiting > 0 || now.Sub(c.heard) < betweenCalls
 }
 
-// forgetCheckers removes the checkers that have been silent for too long. The caller holds s.mu.
+// forgetCheckers removes the checkers that have not called Take for too long. The caller holds s.mu.
 func (s *Schedule) forgetCheckers(now time.Time) {
 	for node, c := range s.checkers {
 		if c.waiting == 0 && now.Sub(c.heard) >= patience {
@@ -58,7 +58,7 @@ func (s *Schedule) forgetCheckers(now time.Time) {
 	}
 }
 
-// Take returns the next jobs of a checker, and waits up to rpc.ExternalHold for the first.
+// Take returns a checker's next jobs. If none is queued, it waits for up to rpc.ExternalHold.
 func (s *Schedule) Take(ctx context.Context, node string, room int, may Rights) (*rpc.ExternalTakeReply, error) {
 	c, err := s.arrive(node, room, may)
 	if err != nil {
@@ -105,7 +105,7 @@ func (s *Schedule) arrive(node string, room int, may Rights) (*checker, error) {
 	return c, nil
 }
 
-// Report records the results of a checker. It ignores those of runs that have ended.
+// Report records a checker's results, keyed by job ID. It ignores results for runs that have already ended.
 func (s *Schedule) Report(node string, results map[uint64]extcheck.Result) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,7 +1,7 @@
-// Package checkscheduler hands external checks to checkers, and records their verdicts.
+// Package checkscheduler assigns external checks to the agents that run them (checkers), and records the results.
 //
-// All of it runs on the leader, in memory. A checker keeps no state: it takes a job, runs it once and reports the result. So
-// there is nothing to hand over when a checker dies, and one place decides when a failure is confirmed.
+// The scheduler runs on the leader, in memory. A checker keeps no state: it takes a job, runs it once and reports the result. So
+// there is nothing to hand over when a checker dies, and only the leader decides when a failure is confirmed.
 package checkscheduler
 
 import (
@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	// listGap is the least time between two readings of the catalog, which changes with every result.
+	// listGap is the minimum time between two scans of the catalog, which changes with every check result.
 	listGap = 250 * time.Millisecond
-	// listEvery is the longest time between them.
+	// listEvery is the maximum time between two scans of the catalog.
 	listEvery = time.Minute
 )
 
-// Scheduler is the leader's work for external checks.
+// Scheduler is the leader task that schedules external checks.
 type Scheduler struct {
 	Store *store.Store
 	Log   *zap.Logger
@@ -33,7 +33,7 @@ type Scheduler struct {
 	current atomic.Pointer[Schedule]
 }
 
-// Schedule returns the schedule of the present term, or nil if this server does not lead.
+// Schedule returns the schedule of the current leadership term, or nil if this server is not the leader.
 func (d *Scheduler) Schedule() *Schedule { return d.current.Load() }
 
 // Run schedules the checks until ctx is done.

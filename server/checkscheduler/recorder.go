@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// writers is how many verdicts are written concurrently, so that raft can batch them.
+	// writers is how many check results are written concurrently, so that raft can batch them.
 	writers = 128
-	// outputEvery is how often an output is written while the status stays, because some outputs differ with each run.
+	// outputEvery limits how often a check's output is written while its status is unchanged. Some outputs differ on every run.
 	outputEvery = 5 * time.Minute
 	// leastCritical is the least time for which a check must be critical before its service is deregistered.
 	leastCritical = time.Minute
@@ -28,12 +28,12 @@ const (
 
 // record is what the recorder remembers of a check.
 type record struct {
-	written  time.Time // the last write
-	notRun   bool      // that write said why the check is not run
-	critical time.Time // since when the verdicts are critical; zero if they are not
+	written  time.Time // time of the last write
+	notRun   bool      // the last result was a reason why the check could not run
+	critical time.Time // when the check turned critical; zero if it is not critical
 }
 
-// recorder writes verdicts into the catalog.
+// recorder writes the outcomes of check runs (verdicts) to the catalog.
 type recorder struct {
 	store *store.Store
 	log   *zap.Logger
@@ -67,8 +67,8 @@ func (r *recorder) run(ctx context.Context, s *Schedule) {
 	}
 }
 
-// operations returns the transaction that records a verdict, or nil if there is nothing to write. It fails if the check changes
-// meanwhile, so that no verdict revives a deleted check or a former definition.
+// operations returns the transaction that records a check's result, or nil if there is nothing to write. The transaction uses
+// check-and-set, so that a late result cannot bring back a deleted check or an old definition.
 func (r *recorder) operations(key extcheck.Key, v verdict, rec *record) []kv.Op {
 	old, ok := r.stored(key, v)
 	if !ok {
@@ -98,7 +98,7 @@ func (r *recorder) operations(key extcheck.Key, v verdict, rec *record) []kv.Op 
 	return ops
 }
 
-// stored returns the check that a verdict is for. It reports false if the catalog no longer asks for the verdict's task.
+// stored returns the catalog check that v belongs to. It returns false if the check was removed or redefined since it ran.
 func (r *recorder) stored(key extcheck.Key, v verdict) (*catalog.Check, bool) {
 	state := r.store.State()
 	node, ok := state.Node(key.Node)
@@ -108,7 +108,8 @@ func (r *recorder) stored(key extcheck.Key, v verdict) (*catalog.Check, bool) {
 	c, exists := state.Inventory(nil).Check(key.Node, key.CheckID)
 	var task extcheck.Task
 	switch {
-	case v.task.Ping != "" && (exists || v.Status != ""): // a probe that is not run must not make its node critical
+	case v.task.Ping != "" && (exists || v.Status != ""):
+		// A new ping check starts as critical, so create it only if the ping actually ran.
 		task, ok = extcheck.ProbeOf(node)
 		c = cmp.Or(c, extcheck.NewProbe(node.Name))
 	case exists:
@@ -119,7 +120,7 @@ func (r *recorder) stored(key extcheck.Key, v verdict) (*catalog.Check, bool) {
 	return c, ok && reflect.DeepEqual(task, v.task)
 }
 
-// write applies a transaction. After a failure, the next run of the check writes its verdict.
+// write applies a transaction. It does not retry, because the check's next run writes a new result.
 func (r *recorder) write(ctx context.Context, key extcheck.Key, ops []kv.Op) {
 	_, err := r.store.Transact(ctx, ops)
 	switch {

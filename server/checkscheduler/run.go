@@ -12,36 +12,37 @@ import (
 )
 
 const (
-	// slow is how long a checker may take before another one is asked too. A checker that has died or is cut off thus delays a
-	// verdict by this time, and not by the check's timeout.
+	// slow is how long a checker may take before a second checker is asked too. A dead or partitioned checker thus delays a result
+	// only this long, rather than for the check's whole timeout.
 	slow = time.Second
 	// lateResult is how long after the check's timeout a job counts as lost.
 	lateResult = 5 * time.Second
-	// patience is how long a silent checker is expected back, and how long a new leader waits for the checkers to find it. Until
-	// then no checker counts as the only one, so that a restart or an election does not let a broken one decide.
+	// patience is how long the leader waits for an unresponsive checker to return, and for checkers to connect after an election.
+	// During this wait, every failure needs confirmation by a second checker. A restart or an election could otherwise let one
+	// broken checker decide alone.
 	patience = 10 * time.Second
-	// askRefused is the longest time until a check that the checkers refuse is offered again, as their lists or tokens may change.
+	// askRefused is the maximum delay before retrying a check that all checkers refused. Their allow lists or tokens may change.
 	askRefused = 10 * time.Second
 )
 
-// attempt is the part that one checker has in a run.
+// attempt is one checker's execution of a check. A run consists of one or more attempts.
 type attempt struct {
 	job     uint64
 	entry   *entry
 	checker *checker
 	began   time.Time
 	result  *extcheck.Result // nil while the checker works
-	quick   bool             // the result came in less than slow
+	quick   bool             // the result arrived within the slow threshold
 }
 
-// verdict is the outcome of a run. Without a status, it only says why the check was not run.
+// verdict is the outcome of one run of a check. An empty Status means that the check was not run, and Output says why.
 type verdict struct {
 	extcheck.Result
 	task extcheck.Task
 }
 
-// advance begins, continues or ends the run of a check. A run passes as soon as one checker says so. It fails when two checkers
-// have failed, or one that nobody can confirm. The caller holds s.mu.
+// advance begins, continues or ends the run of a check. A run passes as soon as one checker reports success. It fails when two
+// checkers report failure, or when one does and no other checker exists that could confirm it. The caller holds s.mu.
 func (s *Schedule) advance(e *entry, now time.Time) {
 	if !e.running {
 		e.running = true
@@ -49,7 +50,7 @@ func (s *Schedule) advance(e *entry, now time.Time) {
 			e.due = now.Add(e.check.Interval())
 		}
 	} else if !now.Before(e.due) && slices.ContainsFunc(e.attempts, func(a *attempt) bool { return a.quick }) {
-		// While one checker hangs, those that have answered are asked again at each interval, so that they can find a recovery.
+		// While one checker hangs, keep asking the checkers that did answer at each interval, so that a recovery is still detected.
 		e.attempts = slices.DeleteFunc(e.attempts, func(a *attempt) bool { return a.quick && now.Sub(a.began) >= slow })
 		e.due = now.Add(e.check.Interval())
 	}
@@ -87,7 +88,7 @@ func (s *Schedule) advance(e *entry, now time.Time) {
 		s.assign(e, next, now)
 	case working > 0:
 	case awaited || now.Sub(s.began) < patience:
-		if !now.Before(e.due) { // an old failure must not count
+		if !now.Before(e.due) { // discard the run, so that a stale failure is not confirmed later
 			e.end()
 		}
 	case len(failed) == 1:
@@ -132,7 +133,7 @@ func rank(key extcheck.Key, node string) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(node + "\x00" + key.Node + "\x00" + key.CheckID))
 	sum := h.Sum64()
-	return (sum ^ sum>>32) * 0x9e3779b97f4a7c15 // FNV alone orders similar names alike
+	return (sum ^ sum>>32) * 0x9e3779b97f4a7c15 // mix the bits: plain FNV gives similar names the same order
 }
 
 func (s *Schedule) assign(e *entry, c *checker, now time.Time) {
@@ -145,13 +146,13 @@ func (s *Schedule) assign(e *entry, c *checker, now time.Time) {
 	signal(c.ready)
 }
 
-// notRun ends a run that reached no checker. The status stays, and the output says why.
+// notRun ends a run that no checker executed. The check keeps its status, and its output is set to the reason.
 func (s *Schedule) notRun(e *entry, why error) {
 	s.decide(e, extcheck.Result{Output: "No checker runs this check, so its status stays: " + why.Error()}, why)
 }
 
 func (s *Schedule) decide(e *entry, r extcheck.Result, problem error) {
-	if (e.problem == nil) != (problem == nil) { // the first cause stays, because its text can differ with each run
+	if (e.problem == nil) != (problem == nil) { // keep the first error, because its text can differ on each run
 		e.problem = problem
 		s.troubled()
 	}
@@ -174,7 +175,7 @@ func (e *entry) refusal() error {
 	return fmt.Errorf("no checker's token has node:write for %q: extend external_checks.token", e.key.Node)
 }
 
-// overrule notes the checkers that were asked before the one that passed, and failed or hung.
+// overrule records that the attempt passed has overruled the checkers that were asked earlier and failed or hung.
 func (e *entry) overrule(passed *attempt, now time.Time) {
 	for _, a := range e.attempts[:slices.Index(e.attempts, passed)] {
 		if a.result == nil && a.checker.present(now) && now.Sub(passed.began) < slow/2 || a.result != nil && a.result.Status != "" {

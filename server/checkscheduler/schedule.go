@@ -13,16 +13,16 @@ import (
 	"consul.internal/model/extcheck"
 )
 
-// tick is the grain of the schedule. Jobs that are due within one tick share a message.
+// tick is the resolution of the schedule. Jobs that are due within one tick are sent in one message.
 const tick = 100 * time.Millisecond
 
-// Schedule has the external checks and the checkers of one term of the leader.
+// Schedule tracks the external checks and the checkers during one leadership term.
 type Schedule struct {
 	term     context.Context
 	began    time.Time
 	log      *zap.Logger
-	troubled func()        // called when the result of problems has changed
-	wake     chan struct{} // signals that there may be checks and checkers now; capacity 1
+	troubled func()        // called when the problems method would return a new result
+	wake     chan struct{} // signals that checks or checkers may have been added; capacity 1
 	decided  chan struct{} // signals that verdicts is not empty; capacity 1
 
 	mu       sync.Mutex
@@ -36,11 +36,11 @@ type Schedule struct {
 type entry struct {
 	key      extcheck.Key
 	check    check
-	invalid  error     // why no checker runs tasks of this kind, or nil
-	problem  error     // why the last run reached no checker, or nil
+	invalid  error     // validation error of the check's definition, or nil
+	problem  error     // why no checker executed the last run, or nil
 	due      time.Time // the start of the next run
 	running  bool
-	attempts []*attempt // of the present run
+	attempts []*attempt // attempts of the current run
 	record   record     // used only by the recorder
 }
 
@@ -48,7 +48,7 @@ func newSchedule(term context.Context, log *zap.Logger) *Schedule {
 	return &Schedule{
 		term: term, began: time.Now(), log: log, wake: make(chan struct{}, 1), decided: make(chan struct{}, 1),
 		entries: map[extcheck.Key]*entry{}, checkers: map[string]*checker{}, verdicts: map[*entry]verdict{},
-		lastJob: rand.Uint64(), // so that a result for the former leader matches no job
+		lastJob: rand.Uint64(), // random start, so that results meant for the previous leader match no job
 	}
 }
 
@@ -59,7 +59,7 @@ func signal(c chan struct{}) {
 	}
 }
 
-// Owned implements reconcile.Target.
+// Owned returns the scheduled checks. It implements reconcile.Target.
 func (s *Schedule) Owned(context.Context) (map[extcheck.Key]check, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,8 +70,8 @@ func (s *Schedule) Owned(context.Context) (map[extcheck.Key]check, error) {
 	return owned, nil
 }
 
-// Apply implements reconcile.Target. A check without a result, with a new definition or from a snapshot runs at once.
-// The checks that a new leader finds are spread over their intervals.
+// Apply implements reconcile.Target. A check runs at once if it has no result yet, was redefined, or was restored from a snapshot.
+// Checks that a new leader inherits start at a random point in their interval.
 func (s *Schedule) Apply(_ context.Context, changes []reconcile.Change[extcheck.Key, check]) map[extcheck.Key]error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,7 +80,7 @@ func (s *Schedule) Apply(_ context.Context, changes []reconcile.Change[extcheck.
 		old := s.entries[c.Key]
 		if old != nil {
 			old.check.Unrun = false
-			if !c.Remove && reflect.DeepEqual(old.check, c.Value) { // it has only got its first result
+			if !c.Remove && reflect.DeepEqual(old.check, c.Value) { // only Unrun changed: the check got its first result
 				continue
 			}
 			old.end()
@@ -100,7 +100,7 @@ func (s *Schedule) Apply(_ context.Context, changes []reconcile.Change[extcheck.
 	return nil
 }
 
-// problems returns why checks are not run, by their names.
+// problems returns the reason for each check that cannot be run, keyed by check name.
 func (s *Schedule) problems() map[string]error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,7 +133,7 @@ func (s *Schedule) run(ctx context.Context) {
 	}
 }
 
-// advanceAll returns when it must be called again; 0 means only after a wake-up.
+// advanceAll advances all checks that are due or running. It returns the delay until the next call, or 0 to wait for s.wake.
 func (s *Schedule) advanceAll(now time.Time) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

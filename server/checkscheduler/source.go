@@ -16,7 +16,7 @@ import (
 type check struct {
 	extcheck.Task
 	Service string // the name of its service; "" for a check of the node
-	Unrun   bool   // it has no output, so it is new or was registered again
+	Unrun   bool   // the check has no output yet: it is new or was registered again
 	// Restored changes when a snapshot is restored, which brings back an old status.
 	Restored uint64
 }
@@ -24,19 +24,19 @@ type check struct {
 // source lists the external checks of the catalog.
 type source struct {
 	store *store.Store
-	read  chan memdb.WatchSet // what the last list depends on; capacity 1
-	// pinged has the address that the status of each probe is about, by node.
+	read  chan memdb.WatchSet // the watch set of the last call to list; capacity 1
+	// pinged maps each node to the address that its stored ping result refers to.
 	pinged map[string]string
 }
 
 func newSource(s *store.Store) *source { return &source{store: s, read: make(chan memdb.WatchSet, 1)} }
 
-// list returns all external checks, and removes the results of probes that are no longer asked for.
+// list returns all external checks. It also deletes the ping checks of nodes that no longer request one.
 func (s *source) list(ctx context.Context) map[extcheck.Key]check {
 	state, ws := s.store.State(), memdb.NewWatchSet()
 	all, pinged := map[extcheck.Key]check{}, map[string]string{}
 	_, nodes := state.Nodes(ws)
-	if slices.ContainsFunc(nodes, extcheck.IsNode) { // other datacenters do not pay for each change of a check
+	if slices.ContainsFunc(nodes, extcheck.IsNode) { // datacenters without external nodes avoid a wake-up on every check change
 		state.WatchChecks(ws)
 	}
 	inventory := state.Inventory(nil)
@@ -77,7 +77,8 @@ func (s *source) list(ctx context.Context) map[extcheck.Key]check {
 	return all
 }
 
-// forget makes a probe critical, because its result is that of the node's former address. It returns the probe as it is stored.
+// forget resets a ping check to critical, because its result refers to the node's previous address. It returns the updated check,
+// or probe itself if the write fails.
 func (s *source) forget(ctx context.Context, probe *catalog.Check) *catalog.Check {
 	c := *probe
 	c.Status, c.Output = catalog.Critical, ""
@@ -87,7 +88,7 @@ func (s *source) forget(ctx context.Context, probe *catalog.Check) *catalog.Chec
 	return &c
 }
 
-// watch calls changed whenever the last list may be out of date.
+// watch calls changed whenever the last result of list may be out of date.
 func (s *source) watch(ctx context.Context, changed func()) {
 	for {
 		select {

@@ -28,8 +28,8 @@ func (s *Ops) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.Confi
 	if !s.IsPrimary() {
 		out, err := backend.Forward(ctx, s.Backend, rpc.ConfigApply, in.Guarded())
 		if err == nil && out.Done && in.Put.IsPolicy() {
-			v, _ := s.Filter(ctx, in.Target)                       // without a filter, the warnings name no agent
-			s.OutdatedAgents(&out.Warnings, v, "traffic policies") // the primary knows only its own
+			v, _ := s.Filter(ctx, in.Target)                       // on error v is nil, and the warnings omit agent names
+			s.OutdatedAgents(&out.Warnings, v, "traffic policies") // the primary cannot warn about this datacenter's agents
 			if in.Put.Everywhere() {
 				s.AgentsBelow(&out.Warnings, v, capability.Continuity, "Everywhere")
 			}
@@ -80,10 +80,11 @@ func (s *Ops) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.Confi
 	return out, v.Conceal(err)
 }
 
-// change checks an authorized change of the named entry against the others, and writes it.
+// change validates an already authorized change against the other config entries, and writes it.
 func (s *Ops) change(ctx context.Context, v *authz.Filter, in *rpc.ConfigApplyRequest, change *fsm.ChangeConfig,
 	kind, name string) (*rpc.ConfigApplyReply, error) {
-	if slices.Contains(configentry.ChainKinds(), kind) { // two writes must not each add a part of a loop, or of a chain that is too long
+	if slices.Contains(configentry.ChainKinds(), kind) {
+		// Serialize these writes: two that are valid alone could together form a loop or an overlong chain.
 		if err := s.LockAsLeader(ctx, s.chainLock, "resolvers, splitters and traffic policies"); err != nil {
 			return nil, err
 		}
@@ -135,7 +136,7 @@ func (s *Ops) surroundings(v *authz.Filter) configentry.Surroundings {
 	}
 }
 
-// warnings returns what has no effect in an entry that was just written.
+// warnings returns warnings about settings that have no effect in e, which was just written.
 func (s *Ops) warnings(v *authz.Filter, e *configentry.Entry) warning.List {
 	list := e.WarningsIn(s.surroundings(v))
 	if e.IsPolicy() {
@@ -207,7 +208,7 @@ func (s *Ops) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.ConfigE
 	return out, err
 }
 
-// activated returns a copy of e that is Active if e has settings for connections and all servers can store the mark.
+// activated returns a copy of e. The copy is marked Active if e has mesh routing settings and all servers support that flag.
 func (s *Ops) activated(e *configentry.Entry) *configentry.Entry {
 	if e == nil {
 		return nil

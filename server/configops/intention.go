@@ -111,7 +111,8 @@ func (s intentionOps) edit(ctx context.Context, by rpc.Target, op intention.Op, 
 	if intention.Empty(e) {
 		return &fsm.ChangeConfig{Kind: e.Kind, Name: destination, CAS: &index}, nil
 	}
-	// What only restricts must also work on an entry that an earlier release has stored and Admit refuses.
+	// Deleting an intention or ending a trial skips Admit. Both must work even on an entry that an earlier release stored and that
+	// Admit now rejects.
 	restricts := op == intention.Delete || op == intention.DeleteByID || op == intention.SetTrial && i.Meta[intention.TrialKey] == ""
 	if err = e.Prepare(); err == nil && !restricts {
 		err = configentry.Admit(entries, e.Kind, e.Name, e)

@@ -6,13 +6,13 @@ import (
 	"consul.internal/server/backend"
 )
 
-// Ops has the handlers and the leader task of config entries.
+// Ops implements the RPC handlers and the leader task for config entries.
 type Ops struct {
 	*backend.Backend
 	chainLock backend.Lock // held while an entry of configentry.ChainKinds is checked and written
 }
 
-// New registers the handlers at b.
+// New returns an Ops and registers its handlers with b.
 func New(b *backend.Backend) *Ops {
 	s := &Ops{Backend: b, chainLock: backend.NewLock()}
 	backend.Handle(b, rpc.ConfigApply, s.apply)

@@ -19,7 +19,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// authorize returns an error unless this server leads the target and the token may change its drains.
+// authorize returns an error unless this server is the leader of the target datacenter and the token has operator:write.
 func (s *Ops) authorize(ctx context.Context, t rpc.Target) error {
 	if err := s.CheckDatacenter(t); err != nil {
 		return err
@@ -30,7 +30,7 @@ func (s *Ops) authorize(ctx context.Context, t rpc.Target) error {
 	return s.AuthorizeWrite(ctx, t, acl.Operator, "")
 }
 
-// admit makes the checks that a start and its preview share. It returns the drain without an ID.
+// admit authorizes and validates a request to start or preview a drain. The returned drain has no ID yet.
 func (s *Ops) admit(ctx context.Context, in *rpc.DrainRequest) (*catalog.Drain, error) {
 	if err := s.authorize(ctx, in.Target); err != nil {
 		return nil, err
@@ -59,20 +59,20 @@ func (s *Ops) start(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainReply,
 		return nil, err
 	}
 	s.logDrain("a drain has started", d)
-	v, _ := s.Filter(ctx, in.Target) // without a filter, the warnings name no agent
+	v, _ := s.Filter(ctx, in.Target) // on error v is nil, and the warnings omit agent names
 	return &rpc.DrainReply{Drain: d, Warnings: s.warnings(v, d)}, nil
 }
 
-// warnings names what keeps a drain from having an effect now.
+// warnings returns the reasons why d may currently have no effect.
 func (s *Ops) warnings(v *authz.Filter, d *catalog.Drain) (list warning.List) {
-	if !s.Store.State().InheritsNames(d) { // otherwise its instances were stopped under an earlier drain
+	if !s.Store.State().InheritsNames(d) { // matching nothing is expected if the instances were stopped during an earlier drain
 		list = s.unmatched(d)
 	}
 	s.OutdatedWarning(&list, v, "drains")
 	return list
 }
 
-// unmatched names the parts of a drain's selection that match no instance.
+// unmatched returns a warning for each selector of d that matches no instance.
 func (s *Ops) unmatched(d *catalog.Drain) (list warning.List) {
 	const later = "check the spelling; the drain applies to instances that match later"
 	st := s.Store.State()
@@ -144,10 +144,11 @@ func (s *Ops) list(ctx context.Context, in *rpc.DrainListRequest) (*rpc.DrainLis
 	})
 }
 
-// drainRecheck is the longest that EndDrains sleeps while there is a drain. A timer does not notice when the clock is set.
+// drainRecheck is the longest that EndDrains sleeps while a drain exists. Drains end by the wall clock, and timers do not notice
+// when that clock is adjusted.
 const drainRecheck = time.Minute
 
-// EndDrains deletes the drains that have ended, until ctx is done. It runs on the leader, and has no timer without a drain.
+// EndDrains deletes expired drains until ctx is done. It runs on the leader, and sets no timer while there are no drains.
 func (s *Ops) EndDrains(ctx context.Context) {
 	for warned := false; ctx.Err() == nil; {
 		ws := memdb.NewWatchSet()

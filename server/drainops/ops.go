@@ -6,10 +6,10 @@ import (
 	"consul.internal/server/backend"
 )
 
-// Ops has the handlers and the leader task of drains.
+// Ops implements the RPC handlers and the leader task for drains.
 type Ops struct{ *backend.Backend }
 
-// New registers the handlers at b.
+// New returns an Ops and registers its handlers with b.
 func New(b *backend.Backend) *Ops {
 	s := &Ops{Backend: b}
 	backend.Handle(b, rpc.DrainPreview, s.preview)

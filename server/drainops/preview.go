@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// maxPreviewed limits the services that a preview lists. Its totals count all.
+	// maxPreviewed limits the services that a preview lists. The preview's totals still count all services.
 	maxPreviewed = 500
 	// previewTimeout bounds all of a preview's lookups in remote datacenters. It is below rpc.DrainPreview.Takes.
 	previewTimeout = 2 * time.Second
@@ -65,7 +65,8 @@ func (s *Ops) preview(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainPrev
 	return &rpc.DrainPreviewReply{Preview: p, Warnings: warnings}, nil
 }
 
-// warnOfVanishing warns if a name that the drain empties has only the Failover of "*", which needs an instance or the drain.
+// warnOfVanishing warns if a fully drained service gets its failover only from the default traffic policy "*". That policy applies
+// only while the service has a local instance or the drain lasts, so the name may stop resolving.
 func (s *Ops) warnOfVanishing(to *warning.List, effects []catalog.DrainEffect) {
 	entries := s.Store.State().ConfigEntries().Set()
 	vanishes := func(e catalog.DrainEffect) bool {
@@ -84,8 +85,8 @@ func (s *Ops) warnOfVanishing(to *warning.List, effects []catalog.DrainEffect) {
 	}
 }
 
-// effects counts the healthy instances of each service that loses one to d. Those that keep the fewest come first.
-// Sidecars are left out, because the mesh follows the drains of their service.
+// effects returns, for each service that d takes a healthy instance from, how many healthy instances it loses and keeps. Services
+// that keep the fewest come first. Sidecars are omitted, because the mesh applies a service's drains to its sidecars.
 func (s *Ops) effects(d *catalog.Drain) (list []catalog.DrainEffect) {
 	st := s.Store.State()
 	_, stored := st.Drains(nil)
@@ -136,7 +137,8 @@ func (s *Ops) predictAll(ctx context.Context, v *authz.Filter, d *catalog.Drain,
 func (s *Ops) predict(ctx context.Context, v *authz.Filter, d *catalog.Drain, e *catalog.DrainEffect) {
 	var before steer.Choice
 	var wg sync.WaitGroup
-	wg.Go(func() { before = s.choose(ctx, e.Service, nil, d.Since, false) }) // a slow target must not use up the time of the other lookup
+	// Run both lookups concurrently, so that a slow target in one does not use up the other's time.
+	wg.Go(func() { before = s.choose(ctx, e.Service, nil, d.Since, false) })
 	c := s.choose(ctx, e.Service, d, d.Since, false)
 	wg.Wait()
 	own := func(t steer.Target) bool {
@@ -167,7 +169,8 @@ func (s *Ops) predict(ctx context.Context, v *authz.Filter, d *catalog.Drain, e 
 	}
 }
 
-// strandsMesh reports whether a service's splitter, which DNS does not know, leaves connections with the instances that d drains.
+// strandsMesh reports whether a service's splitter would still send mesh connections to instances that d drains. DNS ignores
+// splitters, so predict cannot detect this.
 func (s *Ops) strandsMesh(ctx context.Context, d *catalog.Drain, service string) bool {
 	if r := s.Store.State().Mesh(service).Routing; r == nil || len(r.Split) == 0 {
 		return false
@@ -178,7 +181,7 @@ func (s *Ops) strandsMesh(ctx context.Context, d *catalog.Drain, service string)
 	})
 }
 
-// choose resolves the name of a service as DNS or the mesh would after the start of d, which may be nil.
+// choose resolves a service as DNS or the mesh would with drain d in effect. A nil d adds no drain.
 func (s *Ops) choose(ctx context.Context, service string, d *catalog.Drain, now time.Time, mesh bool) steer.Choice {
 	name := resolve.Name{
 		Service: service, Client: steer.Client{Datacenter: s.Config.Datacenter}, Now: now,
@@ -222,7 +225,7 @@ func targetNames(v *authz.Filter, targets []steer.Target) (names []string) {
 	return names
 }
 
-// drained returns a local service as the views will have it after the start of d, which may be nil.
+// drained returns a local service as agents would see it with drain d in effect. A nil d adds no drain.
 func (s *Ops) drained(d *catalog.Drain, service string, mesh bool) *view.Service {
 	st := s.Store.State()
 	withDrain := func(rules *catalog.Resolver) *catalog.Resolver {
@@ -240,8 +243,8 @@ func (s *Ops) drained(d *catalog.Drain, service string, mesh bool) *view.Service
 	return &view.Service{Name: service, Instances: instances, Rules: view.NewRules(withDrain(st.Rules(service)))}
 }
 
-// remoteService looks a service up in this server's views. A refusal makes it unknown, because other agents may have a
-// DNS token that reads it.
+// remoteService looks up a remote datacenter's service in this server's views. An ACL denial is reported as fault.Unavailable,
+// because other agents may have a DNS token that can read the service.
 func (s *Ops) remoteService(ctx context.Context, dc, service string, mesh bool) (*view.Service, view.State, error) {
 	if ctx.Err() != nil {
 		return nil, view.State{}, fault.Unavailable

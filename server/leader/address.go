@@ -12,8 +12,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// updateAddress gives a registered node the address of its member, if the member answers there. An agent does that itself, but
-// not without a token that may write its node. Its node would then be passing with an address that it no longer has.
+// updateAddress copies a member's gossip address to its catalog node, if the member answers at that address. Agents normally update
+// their own node, but need node:write to do so. Without this fallback, the node would stay passing with an outdated address.
 func (r *Reconciler) updateAddress(ctx context.Context, m Member, node *catalog.Node) error {
 	was, err1 := netip.ParseAddr(node.Address)
 	now, err2 := netip.ParseAddr(m.Address)
@@ -25,7 +25,7 @@ func (r *Reconciler) updateAddress(ctx context.Context, m Member, node *catalog.
 		return nil
 	}
 	if again, _ := r.aliveMember(m.Name); again.Address != m.Address {
-		return nil // the probe went to a later address, whose event starts another reconciliation
+		return nil // the address changed again during the probe; that event triggers another reconciliation
 	}
 	next := *node
 	next.Address, next.TaggedAddresses = m.Address, maps.Clone(node.TaggedAddresses)
@@ -38,7 +38,7 @@ func (r *Reconciler) updateAddress(ctx context.Context, m Member, node *catalog.
 			delete(next.TaggedAddresses, tag)
 		}
 	}
-	// The check-and-set fails if the agent has written its node meanwhile, which has the same effect.
+	// The check-and-set fails if the agent has written its node meanwhile. That is fine, since the agent sets the address too.
 	out, err := rpc.Call(ctx, r.Caller, rpc.TxnApply, &rpc.TxnRequest{Ops: []kv.Op{{Node: &kv.NodeOp{Verb: kv.CAS, Node: next}}}})
 	if err == nil && len(out.Errors) == 0 {
 		r.Log.Info("member has another address, updating its node", zap.String("member", m.Name),

@@ -18,17 +18,17 @@ import (
 const (
 	// connectionsEvery is the pause between two rounds of calls to the servers.
 	connectionsEvery = 5 * time.Second
-	// connectionsTimeout bounds the calls of a round.
+	// connectionsTimeout bounds one round of calls to the servers.
 	connectionsTimeout = 2 * time.Second
-	// An agent may be without a session for connectWait, and connectPerMember for each member. That is twice the time over which
-	// agents spread their return after an outage.
+	// An agent is reported after being disconnected for connectWait plus connectPerMember times the pool size. That is twice the
+	// period over which agents spread their reconnects after an outage.
 	connectWait, connectPerMember = 15 * time.Second, 2 * movePerNode
-	// maxBlindRounds is the number of successive rounds without the replies of all servers after which nothing is known.
+	// maxBlindRounds is how many consecutive rounds may lack a server's reply before the list of disconnected agents is cleared.
 	maxBlindRounds = 3
 )
 
-// Connections finds the client agents that are alive in the gossip pool and have a session at no server. Their instances stay in
-// the answers with the last status that was reported. A round costs one call for each server.
+// Connections finds the client agents that are alive in the gossip pool but not connected to any server. Their instances stay in
+// DNS with the last reported status. Each round of polling costs one call per server.
 type Connections struct {
 	// Caller performs operations on this server.
 	Caller rpc.Caller
@@ -41,8 +41,8 @@ type Connections struct {
 	found atomic.Pointer[[]rpc.DisconnectedAgent]
 }
 
-// Disconnected returns the agents without a session, sorted by name. There are none unless Run is running. The result must not be
-// modified.
+// Disconnected returns the agents that are not connected to any server, sorted by name. It returns nil while Run is not running.
+// The result must not be modified.
 func (c *Connections) Disconnected() []rpc.DisconnectedAgent {
 	if found := c.found.Load(); found != nil {
 		return *found
@@ -50,10 +50,10 @@ func (c *Connections) Disconnected() []rpc.DisconnectedAgent {
 	return nil
 }
 
-// Run looks for disconnected agents until ctx is done. A new leader starts without any knowledge, so that agents have time to return.
+// Run looks for disconnected agents until ctx is done. A new leader restarts all timers, so that agents have time to reconnect.
 func (c *Connections) Run(ctx context.Context) {
 	defer c.found.Store(nil)
-	var missing map[string]time.Time // when each agent was first found without a session, by name
+	var missing map[string]time.Time // when each agent was first found disconnected, by name
 	for blind := 0; sleep.For(ctx, connectionsEvery); {
 		members := c.Members()
 		clients := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.Server != nil || m.Status != Alive })
@@ -63,7 +63,7 @@ func (c *Connections) Run(ctx context.Context) {
 		} else if blind++; blind < maxBlindRounds {
 			continue
 		} else {
-			unseen = nil // they may be at the server that does not reply, such as one of release 0.3.0
+			unseen = nil // the agents may be connected to the server that did not reply, such as one of release 0.3.0
 		}
 		before := missing
 		missing = make(map[string]time.Time, len(unseen))
@@ -82,7 +82,7 @@ func (c *Connections) Run(ctx context.Context) {
 	}
 }
 
-// unseen returns the clients that no server lists. The flag is false unless all servers have replied.
+// unseen returns the client agents that no server lists as connected, and whether all servers replied.
 func (c *Connections) unseen(ctx context.Context, clients []Member) ([]Member, bool) {
 	if len(clients) == 0 {
 		return nil, true
@@ -111,11 +111,11 @@ func (c *Connections) unseen(ctx context.Context, clients []Member) ([]Member, b
 		})
 	}
 	wg.Wait()
-	// An agent that answers pings is of release 0.3.0 or later, and names itself.
+	// Agents before release 0.3.0 (m.Pings is false) do not send their name, so any unnamed connection may be theirs.
 	return slices.DeleteFunc(clients, func(m Member) bool { return seen[catalog.Fold(m.Name)] || unnamed && !m.Pings }), !failed
 }
 
-// isPassing reports whether the catalog has a member as alive. The leader finds a dead agent long before the pool does.
+// isPassing reports whether a member's serfHealth check is passing. The leader detects a dead agent long before gossip does.
 func (c *Connections) isPassing(ctx context.Context, m Member) bool {
 	out, err := rpc.Call(ctx, c.Caller, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: local(), Node: m.Name})
 	return err == nil && slices.ContainsFunc(out.Checks, func(check *catalog.Check) bool {
@@ -123,7 +123,8 @@ func (c *Connections) isPassing(ctx context.Context, m Member) bool {
 	})
 }
 
-// publish replaces the result of Disconnected. It logs one line if there are new agents, because a firewall may cause thousands.
+// publish replaces the result of Disconnected. It logs only the first newly disconnected agent, because a firewall may cut off
+// thousands.
 func (c *Connections) publish(found []rpc.DisconnectedAgent) {
 	byName := func(a, b rpc.DisconnectedAgent) int { return strings.Compare(a.Node, b.Node) }
 	slices.SortFunc(found, byName)

@@ -17,22 +17,22 @@ import (
 // period, but never shortens one.
 const gracePause = 250 * time.Millisecond
 
-// Grace ends the sessions of nodes that stay silent. The state needs no mark for them: only grace lets
-// a session outlive the failure of a check that it depends on.
+// Grace ends the sessions of nodes that stay unresponsive for the grace period. Such sessions need no flag in the state store: a
+// session whose serfHealth check is critical can only exist during a grace period.
 type Grace struct {
 	Store *store.Store
-	// Period is how long a node is critical before its sessions end. A new leader starts it again.
+	// Period is how long a node is critical before its sessions end. A new leader restarts the period.
 	Period time.Duration
 	Log    *zap.Logger
 }
 
-// silence is one outage of a node. The node's next outage has another index.
+// silence identifies one outage of a node. The index distinguishes successive outages.
 type silence struct {
 	node  string
-	index uint64 // of the write that marked the node critical
+	index uint64 // raft index of the write that marked the node critical
 }
 
-// Run ends sessions as their grace runs out, until ctx is done.
+// Run ends sessions as their grace period expires, until ctx is done.
 func (g *Grace) Run(ctx context.Context) {
 	due := map[silence]time.Time{}
 	for ctx.Err() == nil {
@@ -50,7 +50,7 @@ func (g *Grace) Run(ctx context.Context) {
 	}
 }
 
-// scan returns the deadline of each silent node that has sessions in grace.
+// scan returns the end of the grace period for each critical node that still has sessions. It keeps the deadlines in known.
 func (g *Grace) scan(ws memdb.WatchSet, known map[silence]time.Time) map[silence]time.Time {
 	due := map[silence]time.Time{}
 	_, critical := g.Store.State().ChecksInState(ws, catalog.Critical)
@@ -68,7 +68,7 @@ func (g *Grace) scan(ws memdb.WatchSet, known map[silence]time.Time) map[silence
 	return due
 }
 
-// sessions returns the IDs of those sessions of a node that depend on its being alive.
+// sessions returns the IDs of a node's sessions that depend on its serfHealth check.
 func (g *Grace) sessions(node string) (ids []string) {
 	_, all := g.Store.State().Sessions().OfNode(nil, node)
 	for _, s := range all {
@@ -79,7 +79,7 @@ func (g *Grace) sessions(node string) (ids []string) {
 	return ids
 }
 
-// end destroys the sessions of a node, unless it has returned while those of other nodes were ended.
+// end destroys a node's sessions if the node is still critical. The node may have recovered since the scan.
 func (g *Grace) end(ctx context.Context, node string) {
 	all := g.sessions(node)
 	_, checks := g.Store.State().NodeChecks(nil, node)

@@ -16,36 +16,38 @@ import (
 )
 
 const (
-	// heartbeatPause is the time between two looks at the nodes that expect heartbeats.
+	// heartbeatPause is the time between two scans of the nodes that should send heartbeats.
 	heartbeatPause = time.Second
-	// heartbeatStall is a gap between two looks that shows that this server has stood still, and so has missed heartbeats.
+	// heartbeatStall is the longest normal gap between two scans. A longer gap means that this server stalled and missed
+	// heartbeats.
 	heartbeatStall = 10 * time.Second
 )
 
-// Heartbeats marks the nodes whose heartbeats have stopped; see catalog.MetaHeartbeat. Only the leader's memory has their times.
-// A new leader therefore leaves the marks as they are, until it hears a node or has waited the full time itself.
+// Heartbeats marks nodes as stale or critical when their heartbeats stop; see catalog.MetaHeartbeat. Heartbeat times exist only in
+// the leader's memory. A new leader therefore leaves a node as it is until a heartbeat arrives or a full timeout has passed.
 type Heartbeats struct {
 	Store *store.Store
 	Log   *zap.Logger
 
 	mu    sync.Mutex
-	nodes map[string]heard // by folded name; has only nodes that expect heartbeats, and only on the leader
+	nodes map[string]heard // nodes that should send heartbeats, by case-folded name; empty on followers
 	stale int
 }
 
-// heard is what the leader knows of one node.
+// heard records when the leader received heartbeats from one node.
 type heard struct {
-	since          time.Time // when the leader began to listen
-	alive, current time.Time // the last heartbeat, and the last that was not outdated; zero if there was none
+	since time.Time // when this leader began to track the node
+	// alive is the time of the last heartbeat, and current of the last heartbeat not flagged as outdated. Zero means none.
+	alive, current time.Time
 }
 
-// marks are the leader's verdict on a node.
+// marks says whether a node is stale or critical because of missed heartbeats.
 type marks struct {
 	stale    string // the value of catalog.MetaStale
 	critical bool
 }
 
-// Beat notes a heartbeat.
+// Beat records a node's heartbeat. outdated means that the sender is alive, but the node's instances may be out of date.
 func (h *Heartbeats) Beat(node string, outdated bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -68,7 +70,7 @@ func (h *Heartbeats) Stale() int {
 	return h.stale
 }
 
-// Run keeps the marks until ctx is done.
+// Run updates the stale and critical marks of nodes until ctx is done.
 func (h *Heartbeats) Run(ctx context.Context) {
 	defer h.listen(nil)
 	for looked := time.Now(); ctx.Err() == nil; {
@@ -91,7 +93,7 @@ func (h *Heartbeats) Run(ctx context.Context) {
 	}
 }
 
-// listen returns those of the nodes that expect heartbeats, and forgets all others.
+// listen tracks and returns the nodes in all that should send heartbeats. It stops tracking every other node.
 func (h *Heartbeats) listen(all []*catalog.Node) (nodes []*catalog.Node) {
 	for _, n := range all {
 		if _, expected := n.Heartbeat(); expected {
@@ -116,7 +118,7 @@ func (h *Heartbeats) listen(all []*catalog.Node) (nodes []*catalog.Node) {
 	return nodes
 }
 
-// verdict returns the marks that a node should have instead of those that it has.
+// verdict returns the stale and critical marks that a node should have, given its current marks.
 func (one heard) verdict(have marks, criticalAfter time.Duration) marks {
 	missed := func(last time.Time, limit time.Duration) bool {
 		return min(time.Since(last), time.Since(one.since)) >= limit
@@ -133,13 +135,14 @@ func (one heard) verdict(have marks, criticalAfter time.Duration) marks {
 	switch {
 	case criticalAfter > 0 && missed(one.alive, criticalAfter):
 		want.critical = true
-	case criticalAfter == 0, time.Since(one.current) < catalog.HeartbeatStaleAfter: // an outdated list may have dead instances
+	case criticalAfter == 0, time.Since(one.current) < catalog.HeartbeatStaleAfter:
+		// An outdated heartbeat does not clear the critical mark, because the node may still list dead instances.
 		want.critical = false
 	}
 	return want
 }
 
-// mark writes the marks of a node if they have changed.
+// mark writes a node's stale and critical marks to the catalog if they have changed.
 func (h *Heartbeats) mark(ctx context.Context, n *catalog.Node) error {
 	have := marks{stale: n.Meta[catalog.MetaStale]}
 	_, have.critical = h.Store.State().Inventory(nil).Check(n.Name, catalog.HeartbeatCheck)

@@ -17,18 +17,20 @@ import (
 const (
 	// returnWait is how long a critical node that responds again may take to report its checks.
 	returnWait = 3 * time.Second
-	// unreportedOutput is the output of the checks that it has not reported by then.
+	// unreportedOutput is the output given to checks that a recovered node has not reported within returnWait.
 	unreportedOutput = "The agent has not reported this check since its outage"
-	// keptProbe is the least time between gossip probes of a kept node that the pool considers alive.
+	// keptProbe is the minimum time between gossip probes of a kept node that the pool considers alive. A kept node is one that
+	// gossip does not reach, and that stays passing because it answers a server's pings.
 	keptProbe = 30 * time.Second
-	// keptWarning is the least time between warnings about kept nodes, since a firewall causes thousands.
+	// keptWarning is the minimum time between warnings about nodes that gossip does not reach. A firewall can cut off thousands.
 	keptWarning = 10 * time.Second
-	// keptSpread is how many other members are probed when one is kept. If gossip is blocked at the
-	// leader, this finds them all in seconds. The pool would take minutes, and miss their death meanwhile.
+	// keptSpread is how many other members are probed each time a member turns out to be unreachable by gossip. If gossip is
+	// blocked at the leader, this finds all affected members in seconds. The pool would take minutes, and would not notice if one
+	// of them died meanwhile.
 	keptSpread = 3
 )
 
-// watchPings asks the servers about the watched nodes until ctx is done.
+// watchPings has the servers ping the watched nodes and collects the results, until ctx is done.
 func (r *Reconciler) watchPings(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -55,11 +57,11 @@ func (r *Reconciler) watchPings(ctx context.Context) {
 		if next != pingTick {
 			r.awaitWatch(ctx, next)
 		}
-		sleep.For(ctx, pingTick) // most suspicions end meanwhile
+		sleep.For(ctx, pingTick) // most suspected members respond during this pause
 	}
 }
 
-// awaitWatch waits until another node is watched, but no longer than limit unless that is 0.
+// awaitWatch waits until a node is added to the watched set, or until limit elapses. A limit of 0 means no timeout.
 func (r *Reconciler) awaitWatch(ctx context.Context, limit time.Duration) {
 	var over <-chan time.Time
 	if limit > 0 {
@@ -72,8 +74,8 @@ func (r *Reconciler) awaitWatch(ctx context.Context, limit time.Duration) {
 	}
 }
 
-// keepIfHeard is the last step before a watched member is marked critical. It reports whether the
-// member answers at a server, and so stays passing.
+// keepIfHeard is the last step before a watched member is marked critical. If the member answers a server's ping, keepIfHeard keeps
+// it passing and returns true.
 func (r *Reconciler) keepIfHeard(ctx context.Context, m Member) bool {
 	for {
 		w := r.pings.of(m)
@@ -87,8 +89,9 @@ func (r *Reconciler) keepIfHeard(ctx context.Context, m Member) bool {
 	}
 }
 
-// keepIfHalfReached keeps a suspect that responded late, if it answers no packet of the leader. Gossip
-// then reaches it by TCP or through others only, and would be slow to notice its death.
+// keepIfHalfReached handles a suspect that responded late. If the suspect does not answer the leader's direct probe, it is
+// monitored by server pings from now on. Gossip reaches such a member only by TCP or through other members, and would be slow to
+// notice its death.
 func (r *Reconciler) keepIfHalfReached(ctx context.Context, name string) {
 	w := r.pings.of(Member{Name: name})
 	if w.ID == "" || r.Reachable(ctx, w.Member) {
@@ -132,14 +135,14 @@ func (r *Reconciler) gossipPort(m Member) int {
 	return m.Port
 }
 
-// release ends keep, because gossip reaches the member again.
+// release undoes keep: the member's health depends on gossip again, rather than on server pings.
 func (r *Reconciler) release(m Member) {
 	r.pings.update(m, func(w *watched) { w.kept = false })
 	r.recheckSoon(m.Name)
 	signal(r.pings.news)
 }
 
-// checkKept marks a kept member critical if it stays silent for pingSilence, at the servers and to gossip.
+// checkKept marks a kept member critical if it answers neither server pings nor gossip probes for pingSilence.
 func (r *Reconciler) checkKept(ctx context.Context, m Member) {
 	over := time.Now().Add(pingWait)
 	if r.Reachable(ctx, m) {
@@ -163,8 +166,8 @@ func (r *Reconciler) checkKept(ctx context.Context, m Member) {
 	r.release(m)
 }
 
-// revive marks a watched, critical member passing if it responds, to gossip (reachable) or at a server,
-// and reports whether it did.
+// revive marks a watched, critical member passing if it has answered a gossip probe (reachable) or a server's ping. It reports
+// whether the member was marked passing.
 func (r *Reconciler) revive(ctx context.Context, m Member, reachable bool) (bool, error) {
 	w := r.pings.update(m, func(w *watched) {
 		if !reachable && !w.answers() {
@@ -197,8 +200,8 @@ func (r *Reconciler) revive(ctx context.Context, m Member, reachable bool) (bool
 	return true, nil
 }
 
-// oldResults returns the checks of a critical node that would bring instances back into the answers.
-// Their status is from before the outage until the node's agent says that it is synced.
+// oldResults returns the non-critical checks of a critical node. They would put instances back into DNS when the node recovers, but
+// their status predates the outage until the agent has synced.
 func (r *Reconciler) oldResults(ctx context.Context, m Member) ([]*catalog.Check, error) {
 	out, err := rpc.Call(ctx, r.Caller, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: local(), Node: m.Name})
 	if err != nil {
@@ -207,8 +210,8 @@ func (r *Reconciler) oldResults(ctx context.Context, m Member) ([]*catalog.Check
 	return slices.DeleteFunc(slices.Clone(out.Checks), func(c *catalog.Check) bool { return c.Status == catalog.Critical }), nil
 }
 
-// withdraw marks old results critical if the member confirms that it has not delivered the current ones.
-// Only an agent that has said so sends all its results again, so the others keep theirs.
+// withdraw marks the checks in old critical, if the member confirms that it has not synced its current results. The confirmation is
+// required because only an agent that gives it resends all its results later.
 func (r *Reconciler) withdraw(ctx context.Context, m Member, old []*catalog.Check) error {
 	asking, cancel := context.WithTimeout(ctx, pingWait)
 	defer cancel()
@@ -231,9 +234,9 @@ func (r *Reconciler) withdraw(ctx context.Context, m Member, old []*catalog.Chec
 	return err
 }
 
-// unjudged returns the nodes that an agent has registered although the pool lacks them or has them as
-// left. Gossip does not reach such an agent. Its node needs a serfHealth check once it answers a ping,
-// or its services would outlive it.
+// unjudged returns the agent-registered nodes that have no serfHealth check and are missing from the gossip pool or have left it.
+// Gossip does not reach such an agent. Its node needs a serfHealth check once it answers a ping, or its services would stay healthy
+// after it dies.
 func (r *Reconciler) unjudged(ctx context.Context, members []Member) (out []Member, err error) {
 	nodes, err := rpc.Call(ctx, r.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: local()})
 	if err != nil {

@@ -32,8 +32,8 @@ const (
 	maxProbes = 128
 )
 
-// errProbeFirst means that a member is alive in the pool but critical in the catalog, or has another
-// name there. It must answer a probe before it is marked passing.
+// errProbeFirst means that a member is alive in the pool, but the catalog lists it as critical or under another name. The member
+// must answer a probe before it is marked passing.
 var errProbeFirst = errors.New(
 	"a node's health stays critical although gossip reports it alive; the leader probes it and marks it passing if it answers")
 
@@ -70,10 +70,10 @@ type Reconciler struct {
 	// Servers returns the servers that the leader can reach, itself included, by node ID. They ping the
 	// members that gossip does not reach.
 	Servers func() map[string]rpc.Caller
-	// Unsynced asks a member by gossip whether the catalog lacks results of its checks. It returns false
-	// when ctx is done without such a reply.
+	// Unsynced asks a member over gossip whether it has check results that the catalog lacks. It returns false if ctx is done
+	// before the member says yes.
 	Unsynced func(ctx context.Context, name string) bool
-	// GossipPort is this server's. The log names it for members whose own is unknown.
+	// GossipPort is this server's gossip port. It is logged for members whose port is unknown.
 	GossipPort int
 	// Cluster changes the raft configuration.
 	Cluster Cluster
@@ -84,7 +84,7 @@ type Reconciler struct {
 	// ForgetAfter is how long a registered member that the pool has never seen stays in the
 	// catalog; 0 means forever.
 	ForgetAfter time.Duration
-	// KeepSessions leaves the sessions of a silent node to Grace, instead of ending them at once.
+	// KeepSessions gives the sessions of an unresponsive node a grace period (see Grace) instead of ending them at once.
 	KeepSessions bool
 	Log          *zap.Logger
 
@@ -99,8 +99,8 @@ type Reconciler struct {
 
 	pings     pings
 	began     time.Time       // when the first reconciliation ran
-	inherited map[string]bool // members that were failed or absent then
-	unproven  []string        // live members that keep has not passed to spread since the last reconciliation
+	inherited map[string]bool // members that were failed or absent at the first reconciliation
+	unproven  []string        // live members that keep may still send to r.spread; refilled by each reconciliation
 	spread    chan string     // members to probe as if they were suspects; nil until Run
 	keptLog   logx.Throttle
 }
@@ -183,7 +183,8 @@ func (r *Reconciler) Reconcile(ctx context.Context) error {
 				r.pings.watch(m, true)
 			}
 			continue
-		case m.Status == Failed, m.Status == Absent, m.Status == Left && w.kept: // a kept member cannot refute a force-leave
+		case m.Status == Failed, m.Status == Absent, m.Status == Left && w.kept:
+			// A kept member is cut off from gossip, so it cannot refute a force-leave.
 			r.pings.watch(m, true)
 			probes = append(probes, func() error { return r.failed(ctx, m) })
 			continue
@@ -217,8 +218,7 @@ func (r *Reconciler) Reconcile(ctx context.Context) error {
 	return first
 }
 
-// runProbes runs probes concurrently, because one of an unreachable member is slow. It returns the
-// first error.
+// runProbes runs probes concurrently, because probing an unreachable member is slow. It returns the first error.
 func runProbes(probes []func() error) error {
 	var wg sync.WaitGroup
 	errs := make([]error, len(probes))
@@ -241,7 +241,7 @@ func (r *Reconciler) probeCritical(ctx context.Context, m Member) error {
 	return err
 }
 
-// probeKept probes a member that is kept and alive in the pool.
+// probeKept checks whether gossip reaches a kept member again. The pool must consider the member alive.
 func (r *Reconciler) probeKept(ctx context.Context, m Member) error {
 	if r.Reachable(ctx, m) {
 		r.release(m)
@@ -251,7 +251,7 @@ func (r *Reconciler) probeKept(ctx context.Context, m Member) error {
 	return nil
 }
 
-// noteLost records what mayBeMoving and keep need to know about the members.
+// noteLost refills r.unproven for keep. On the first call, it also records the failed and absent members for mayBeMoving.
 func (r *Reconciler) noteLost(members []Member) {
 	var unproven []string
 	lost := map[string]bool{}
@@ -271,11 +271,11 @@ func (r *Reconciler) noteLost(members []Member) {
 	}
 }
 
-// reap handles registered members that are missing from the pool, and returns those that must be
-// probed. A member that was seen earlier is deregistered, unless it is kept. A member that was never
-// seen may have died or left while all servers were down. It is marked critical when it does not
-// respond, or does not join within unseenGrace, and is deregistered after ForgetAfter. Nodes without a
-// serfHealth check were never members and are left alone.
+// reap handles registered members that are missing from the pool, and returns those that must be probed.
+//
+// A member that was seen earlier is deregistered, unless it answers server pings. A member that was never seen may have died or
+// left while all servers were down. It is marked critical when it does not respond, or does not join within unseenGrace, and is
+// deregistered after ForgetAfter. Nodes without a serfHealth check were never members and are left alone.
 func (r *Reconciler) reap(ctx context.Context, members []Member) (absent []Member, err error) {
 	known := make(map[string]bool, len(members))
 	for _, m := range members {
@@ -306,7 +306,7 @@ func (r *Reconciler) reap(ctx context.Context, members []Member) (absent []Membe
 	return absent, err
 }
 
-// reapOne handles the node of the serfHealth check c. It returns a Member with an ID if that must be probed.
+// reapOne applies reap to the node of the serfHealth check c. The returned Member has an ID if the node must be probed.
 func (r *Reconciler) reapOne(ctx context.Context, c *catalog.Check, met bool) (Member, error) {
 	node, _, err := r.lookup(ctx, c.Node)
 	if err != nil || node == nil {
@@ -314,7 +314,7 @@ func (r *Reconciler) reapOne(ctx context.Context, c *catalog.Check, met bool) (M
 	}
 	m := Member{ID: node.ID, Name: node.Name, Address: node.Address, Status: Absent}
 	w, open := r.pings.of(m), time.Since(r.PoolStarted)
-	// A new leader has not yet heard the nodes that the former one kept.
+	// The previous leader may have kept this node passing through pings, and a new leader has no ping results yet.
 	unheard := m.ID != "" && c.Status != catalog.Critical && (r.began.IsZero() || r.mayBeMoving(m))
 	switch {
 	case w.kept, w.answers(), unheard:

@@ -14,7 +14,6 @@ import (
 // Status is a member's state in the pool.
 type Status uint8
 
-// The states of a member.
 const (
 	Alive Status = iota
 	// Failed members may return. They stay in the catalog as critical.
@@ -36,7 +35,7 @@ type Member struct {
 	Status  Status
 	Server  *ServerInfo // nil for a client agent
 	Restart string      // ID of the restart that the member has announced, if any
-	Pings   bool        // its release answers the pings of servers
+	Pings   bool        // the member's release supports pings from servers
 }
 
 // ServerInfo holds the details that a server advertises in the gossip pool.
@@ -101,9 +100,10 @@ func (m Member) node() *catalog.Node {
 	return &catalog.Node{ID: m.ID, Name: m.Name, Address: m.Address}
 }
 
-// alive registers a live member as passing unless the catalog is already up to date. If the member
-// is critical in the catalog or may have another name, and the certain flag is false, it returns
-// errProbeFirst, because the pool may not have noticed the failure or the new name yet.
+// alive registers a live member as passing unless the catalog is already up to date.
+//
+// It returns errProbeFirst if the member is critical in the catalog or may have been renamed, because the pool may not have noticed
+// either yet. Setting certain skips this test.
 func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 	node, check, err := r.lookup(ctx, m.Name)
 	if err != nil {
@@ -126,7 +126,9 @@ func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 		return errProbeFirst
 	}
 	if node != nil && node.ID != "" && node.ID != m.ID && check == nil {
-		r.recheckSoon(m.Name) // removeNamesake needs the check, and the agent's changes are refused until then
+		// Retry soon: removeNamesake needs the serfHealth check registered below, and the agent's writes fail until the old node is
+		// gone.
+		r.recheckSoon(m.Name)
 	}
 	if known {
 		if err := r.updateAddress(ctx, m, node); err != nil {
@@ -154,8 +156,8 @@ func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 	return err
 }
 
-// isHeldByOther reports whether the node of m's name, which may be nil, belongs to another member that has not failed. The pool
-// tells "web" from "WEB", and the catalog does not.
+// isHeldByOther reports whether node, the catalog entry for m's name, belongs to another member that has not failed. This can
+// happen because names are case-sensitive in the pool but not in the catalog. node may be nil.
 func (r *Reconciler) isHeldByOther(m Member, node *catalog.Node, check *catalog.Check) bool {
 	if node == nil || node.ID == m.ID || check != nil && check.Status == catalog.Critical {
 		return false
@@ -196,7 +198,7 @@ func (r *Reconciler) failed(ctx context.Context, m Member) error {
 		_, err := r.revive(ctx, m, false)
 		return err
 	case w.kept:
-		return nil // watchPings has it
+		return nil // watchPings monitors kept members
 	case r.restarting(m), r.mayBeMoving(m) && !w.answers():
 		r.recheckSoon(m.Name)
 		return nil
@@ -214,8 +216,8 @@ func (r *Reconciler) failed(ctx context.Context, m Member) error {
 	return r.critical(ctx, m.node())
 }
 
-// mayBeMoving reports whether a member was already lost when this server began to lead, a moment ago.
-// The former leader may have kept it, and its agent may be on its way to another server.
+// mayBeMoving reports whether m's agent may still be reconnecting to another server after a leader change. That is the case shortly
+// after the election, if m was already failed or absent in the pool. The previous leader may have kept m passing through pings.
 func (r *Reconciler) mayBeMoving(m Member) bool {
 	r.mu.Lock()
 	inherited, began := r.inherited[m.Name], r.began

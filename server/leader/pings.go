@@ -12,40 +12,41 @@ import (
 )
 
 const (
-	// pingTick is how often the servers are asked about the nodes whose answer is due.
+	// pingTick is how often the leader asks the servers to ping the nodes that are due.
 	pingTick = 100 * time.Millisecond
 	// pingEvery is how long after an answer a node is pinged again.
 	pingEvery = 500 * time.Millisecond
-	// pingWait is how long an agent has for its first answer. Two calls to its server fit in it.
+	// pingWait is how long an agent has to answer its first ping. It allows for two calls from the leader to the agent's server.
 	pingWait = 500 * time.Millisecond
-	// pingSilence is how long a kept node may be silent. It then still leaves DNS within two seconds.
+	// pingSilence is how long a kept node may go without answering a ping. It is short enough for a dead node to leave DNS within
+	// two seconds.
 	pingSilence = 1500 * time.Millisecond
 	// pingTimeout bounds a call to a server.
 	pingTimeout = time.Second
-	// A node that has been silent for longSilence is asked about once in slowPing only.
+	// A node that has been unresponsive for longSilence is pinged only once per slowPing.
 	longSilence, slowPing = 10 * time.Second, time.Second
-	// An agent whose server is lost has moveWait, and movePerNode for each watched node, to connect
-	// to another one. Returning agents spread over that much time for each member.
+	// An agent that loses its server gets moveWait, plus movePerNode per watched node, to connect to another server. Agents spread
+	// their reconnects over movePerNode per member.
 	moveWait, movePerNode = 2 * time.Second, 2 * time.Millisecond
 )
 
-// watched is a node that gossip does not reach, or that is about to return to the answers.
+// watched is a node that the servers ping, because gossip does not reach it or because it is recovering from an outage.
 type watched struct {
 	Member
-	since     time.Time // earlier answers do not count
-	heard     time.Time // of the last answer; zero if there is none
-	by        string    // ID of the server that got it
-	synced    bool      // see rpc.PingAnswer
+	since     time.Time // when watching began; earlier answers are ignored
+	heard     time.Time // time of the last answer; zero if there is none
+	by        string    // ID of the server that received the last answer
+	synced    bool      // the catalog has the current status of the agent's checks
 	kept      bool      // the node is passing only because it answers pings
 	probed    time.Time // when gossip last failed to reach the kept node
-	returning time.Time // when the critical node began to respond; zero if it does not
-	pass      int       // the last reconciliation that needed the entry; 0 if only a suspicion does
+	returning time.Time // when the critical node began to respond again; zero if it has not
+	pass      int       // number of the last reconciliation that needed the entry; 0 if only checkSuspect needs it
 }
 
 func (w *watched) answers() bool { return !w.heard.IsZero() && time.Since(w.heard) < pingSilence }
 
-// pings tracks which watched nodes answer at any server. In a healthy cluster it is empty and idle.
-// The zero value is ready for use.
+// pings tracks which watched nodes answer the pings of any server. In a healthy cluster it is empty and idle. The zero value is
+// ready for use.
 type pings struct {
 	mu      sync.Mutex
 	nodes   map[string]*watched  // by folded name
@@ -63,8 +64,8 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// watch starts to ping a member. If reconciling is set, the entry lasts until a reconciliation ends
-// without having watched it; otherwise until endSuspicion.
+// watch starts pinging a member. If reconciling is set, the entry lasts as long as every reconciliation calls watch for it again.
+// Otherwise it lasts until endSuspicion.
 func (p *pings) watch(m Member, reconciling bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -97,7 +98,7 @@ func (p *pings) update(m Member, change func(*watched)) watched {
 // of returns a copy of a member's entry, which is zero if it is not watched.
 func (p *pings) of(m Member) watched { return p.update(m, func(*watched) {}) }
 
-// endSuspicion forgets a node that only a suspicion has watched.
+// endSuspicion stops pinging a suspect, unless a reconciliation also watches it.
 func (p *pings) endSuspicion(name string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -106,7 +107,7 @@ func (p *pings) endSuspicion(name string) {
 	}
 }
 
-// endPass forgets the nodes that the reconciliation has not watched, except those being probed.
+// endPass ends a reconciliation. It forgets the nodes for which the reconciliation did not call watch, except those being probed.
 func (p *pings) endPass(probing map[string]bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -125,15 +126,16 @@ func (p *pings) endPass(probing map[string]bool) {
 // moveTime returns how long agents may take to reach another server. mu must be held.
 func (p *pings) moveTime() time.Duration { return moveWait + time.Duration(len(p.nodes))*movePerNode }
 
-// withinMove reports whether agents that lost their server at the given time may still be on their way.
+// withinMove reports whether agents that lost their server at the given time may still be reconnecting.
 func (p *pings) withinMove(lost time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return time.Since(lost) < p.moveTime()
 }
 
-// mayMove reports whether a node's agent may be on its way from a silent server to another one. That counts only while gossip
-// is known to miss live members, so that a machine which dies together with a server leaves the answers no later.
+// mayMove reports whether a node's agent may be switching from an unresponsive server to another server. It returns true only while
+// some node is kept, which shows that gossip misses live members. Without this condition, a machine that dies together with a
+// server would stay in DNS longer.
 func (p *pings) mayMove(w watched, servers map[string]rpc.Caller) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -152,29 +154,29 @@ func (p *pings) mayMove(w watched, servers map[string]rpc.Caller) bool {
 	return false
 }
 
-// timeLeft returns how much longer a kept node may be silent. mu must be held.
+// timeLeft returns how long a kept node still has to answer a ping. mu must be held.
 func (p *pings) timeLeft(w *watched) time.Duration {
 	left := pingSilence - time.Since(w.heard)
 	if w.by != w.ID && time.Since(p.replied[w.by]) > pingEvery {
-		left += p.moveTime() // its server is silent too
+		left += p.moveTime() // the node's server is unresponsive too, so allow time to reconnect
 	}
 	return left
 }
 
-// overdue reports whether a member is kept and has been silent for too long.
+// overdue reports whether a member is kept and has not answered a ping in time.
 func (p *pings) overdue(m Member) (over bool) {
 	p.update(m, func(w *watched) { over = w.kept && p.timeLeft(w) <= 0 })
 	return over
 }
 
-// due returns the nodes to ask about, those that are long silent only if all is set. It also returns
-// the kept nodes that are about to be silent for too long, and the time until the next call.
+// due returns the nodes to ping now, the kept nodes that are about to time out, and the delay until the next call. Nodes that have
+// been unresponsive for longSilence are pinged only if all is set.
 func (p *pings) due(all bool) (ask []rpc.PingNode, late []Member, next time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, w := range p.nodes {
 		silence := min(time.Since(w.heard), time.Since(w.since))
-		if w.kept && p.timeLeft(w) <= pingWait { // the rest is for a last probe by gossip
+		if w.kept && p.timeLeft(w) <= pingWait { // use the remaining time for a last gossip probe
 			late = append(late, w.Member)
 		}
 		often := w.kept || silence < longSilence || !w.returning.IsZero()
@@ -191,7 +193,8 @@ func (p *pings) due(all bool) (ask []rpc.PingNode, late []Member, next time.Dura
 	return ask, late, next
 }
 
-// begin claims the one call that a server may have in progress, so that a hung server delays no other.
+// begin reserves a call to a server, and returns false if one is already in progress. The limit is per server, so that a hung
+// server does not delay the others.
 func (p *pings) begin(server string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -205,7 +208,7 @@ func (p *pings) begin(server string) bool {
 	return true
 }
 
-// ask makes one call that begin has claimed, and records the answers.
+// ask has a server ping nodes, and records the answers. The caller must have reserved the call with begin.
 func (p *pings) ask(ctx context.Context, server string, caller rpc.Caller, nodes []rpc.PingNode) {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
@@ -214,7 +217,7 @@ func (p *pings) ask(ctx context.Context, server string, caller rpc.Caller, nodes
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.asking, server)
-	if err == nil || errors.Is(err, fault.NotFound) { // an earlier release pings nobody
+	if err == nil || errors.Is(err, fault.NotFound) { // NotFound: the server is alive, but its release does not support pings
 		p.replied[server] = time.Now()
 	}
 	if err != nil {

@@ -8,9 +8,11 @@ import (
 	"consul.internal/rpc"
 )
 
-// registeredOtherwise reports whether the catalog has a member's ID under another name. Registering the member would then delete
-// that node with its services. The pool keeps the former name of a renamed agent alive for a while, and may lack the new one, so
-// only a probe shows which name the agent has.
+// registeredOtherwise reports whether the catalog lists m's node ID under another name. Registering m would then delete that node
+// and its services.
+//
+// After a rename, the pool lists the old name as alive for a while and may lack the new name. Only a probe shows which name is
+// current.
 func (r *Reconciler) registeredOtherwise(ctx context.Context, m Member) (bool, error) {
 	out, err := rpc.Call(ctx, r.Caller, rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: local(), Node: m.ID})
 	if err != nil {
@@ -19,17 +21,17 @@ func (r *Reconciler) registeredOtherwise(ctx context.Context, m Member) (bool, e
 	return out.Node != nil && out.Node.ID == m.ID && !catalog.EqualFold(out.Node.Name, m.Name), nil
 }
 
-// mayBeFormerName reports whether a live member that the catalog lacks may be the former name of an agent that has left since.
-// That is so unless the member has only just joined, and no other member has its ID.
+// mayBeFormerName reports whether a live member that is missing from the catalog may be the old name of an agent that was renamed
+// and then left. It returns false if the member has just joined and its ID is unique in the pool.
 func (r *Reconciler) mayBeFormerName(m Member) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return m.ID != r.Self && r.mayBeFormer[m.Name]
 }
 
-// noteNames records what mayBeFormerName needs to know about the members of a reconciliation.
+// noteNames rebuilds r.mayBeFormer from the current members.
 func (r *Reconciler) noteNames(members []Member) {
-	names := make(map[string]int, len(members)) // by ID
+	names := make(map[string]int, len(members)) // number of names per node ID
 	for _, m := range members {
 		names[m.ID]++
 	}
@@ -45,8 +47,8 @@ func (r *Reconciler) noteNames(members []Member) {
 	r.mayBeFormer = now
 }
 
-// isFormerName reports whether a member that has left is still in the pool under a later name. A name that has failed may be the
-// earlier one, so it counts only if the catalog has it.
+// isFormerName reports whether m, which has left, is the old name of an agent that is still in the pool. A failed member with m's
+// ID could be an even older name, so it counts only if the catalog lists it.
 func (r *Reconciler) isFormerName(ctx context.Context, m Member) bool {
 	return slices.ContainsFunc(r.Members(), func(other Member) bool {
 		if other.ID != m.ID || other.Status != Failed {

@@ -42,7 +42,7 @@ type lease struct {
 
 func leaseDuration(s *kv.Session) time.Duration { return kv.TTLFactor * s.Lease() }
 
-// Renew implements server.Leases.
+// Renew restarts a session's TTL. It returns false if the session is already being destroyed.
 func (l *Leases) Renew(s *kv.Session) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

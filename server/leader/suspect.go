@@ -65,7 +65,8 @@ func (r *Reconciler) isProbing(name string) bool {
 // notices the failure, no gossip event follows, so checkSuspect also marks it passing again.
 func (r *Reconciler) checkSuspect(ctx context.Context, name string) {
 	if node, _, err := r.lookup(ctx, name); err == nil && node != nil {
-		r.pings.watch(Member{ID: node.ID, Name: name}, false) // at the same time, so that a dead node leaves DNS no later
+		// Ping in parallel with the gossip probes, so that pinging does not keep a dead node in DNS longer.
+		r.pings.watch(Member{ID: node.ID, Name: name}, false)
 	}
 	began := time.Now()
 	probed, _ := r.aliveMember(name)
@@ -80,7 +81,7 @@ func (r *Reconciler) checkSuspect(ctx context.Context, name string) {
 		return
 	}
 	if m.Address != probed.Address {
-		return // it has moved, and the probes went to its old address
+		return // the member changed its address, and the probes went to the old one
 	}
 	node, check, err := r.lookup(ctx, m.Name)
 	if err == nil && (node == nil || node.ID != m.ID || check == nil) {

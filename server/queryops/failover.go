@@ -25,8 +25,8 @@ const (
 	failoverShare = 0.9
 )
 
-// failOver chooses among the datacenters of the query's failover policy if there are no local instances, or only drained ones.
-// It adds them to the candidates. It returns an error if no instance is found and a datacenter could not be asked.
+// failOver tries the query's failover datacenters if there are no local instances, or only drained ones. It adds those datacenters
+// to found. It returns an error if no instance is found and a datacenter could not be asked.
 func (s *Ops) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExecuteRequest,
 	out *rpc.QueryExecuteReply, found *steer.Candidates) error {
 	home := view.State{Stale: out.Stale}.Target(nil)
@@ -40,7 +40,7 @@ func (s *Ops) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExecute
 		return nil
 	}
 	plan := q.Service.Failover.Plan(s.Config.Datacenter, s.Datacenters(), func(dc string) bool {
-		st, _ := s.Names.State(ctx, dc) // the verdict is valid in spite of an error
+		st, _ := s.Names.State(ctx, dc) // st.Lost is valid even after an error
 		return st.Lost
 	})
 	lookups := make([]steer.Lookup, len(plan))
@@ -63,7 +63,7 @@ func (s *Ops) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExecute
 	c := steer.Collect(ctx, steer.Policy{}, home, lookups)
 	found.AddFailover(&c)
 	describeFailover(&c, out)
-	for _, t := range q.Service.Failover.Targets { // a peer counts as a target that did not answer
+	for _, t := range q.Service.Failover.Targets { // a cluster peer counts as a failover target that did not answer
 		if t.Peer != "" {
 			out.Failovers++
 		} else if len(out.Instances) > 0 && catalog.EqualFold(t.Datacenter, out.Datacenter) {
@@ -77,14 +77,15 @@ func (s *Ops) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExecute
 	return nil
 }
 
-// describeFailover writes a choice into the reply. Without an instance, the reply names the last
-// datacenter that has answered.
+// describeFailover writes the failover result c into the reply. If no instance was found, the reply names the last datacenter that
+// answered.
 func describeFailover(c *steer.Choice, out *rpc.QueryExecuteReply) {
 	out.Stale, out.Reasons, out.Failovers = c.Stale, c.Reasons(), len(c.Targets)-1
 	if len(c.Used) > 0 {
 		used := c.Used[0]
 		out.Datacenter, out.Instances, out.DataAge = used.Datacenter, used.Instances, used.Age
-		// A fallback to the drained local instances counts all targets, so that agents do not watch it like a local result.
+		// If the query fell back to drained local instances (n == 0), Failovers keeps counting all targets. Agents would otherwise
+		// watch the result as if it were purely local.
 		if n := slices.IndexFunc(c.Targets, func(t steer.Target) bool { return t.Datacenter == used.Datacenter }); n > 0 {
 			out.Failovers, out.Sorted = n, false
 		}
@@ -102,9 +103,9 @@ func describeFailover(c *steer.Choice, out *rpc.QueryExecuteReply) {
 	}
 }
 
-// targetAt returns a query's instances in another datacenter. The view answers if it is all that the
-// request needs, or if the datacenter is not current. Otherwise the datacenter is asked, and the view
-// learns the service meanwhile, for an outage.
+// targetAt returns a query's instances in a remote datacenter. It uses this server's in-memory view if the view has all that the
+// request needs, or if contact with the datacenter is lost. Otherwise it calls the datacenter, and also subscribes the view to the
+// service as a fallback for outages.
 func (s *Ops) targetAt(ctx context.Context, dc string, q *query.Query, in *rpc.QueryExecuteRequest) steer.Target {
 	st, err := s.Names.State(ctx, dc)
 	if errors.Is(err, fault.NotFound) {
@@ -120,7 +121,7 @@ func (s *Ops) targetAt(ctx context.Context, dc string, q *query.Query, in *rpc.Q
 	defer cancel()
 	wg.Go(func() { remembered = s.targetInView(viewing, dc, q, in, whole) })
 	t := s.targetByCall(ctx, dc, q, in, st)
-	silent := t.State == steer.Unknown && !errors.Is(t.Err, fault.Denied) // a denied query is not answered from memory either
+	silent := t.State == steer.Unknown && !errors.Is(t.Err, fault.Denied) // never fall back to the view after a denial
 	if !silent {
 		cancel()
 	}
@@ -131,18 +132,18 @@ func (s *Ops) targetAt(ctx context.Context, dc string, q *query.Query, in *rpc.Q
 	return t
 }
 
-// viewSuffices reports whether the view of a datacenter has just what a token may read there.
+// viewSuffices reports whether this server's view of dc contains exactly the names that token may read in dc.
 func (s *Ops) viewSuffices(ctx context.Context, dc, token string) bool {
 	own := s.Names.Token()
 	if !s.Config.ACL.Enabled || token == own {
 		return true
 	}
-	same, _ := s.MayShare(ctx, dc, own, token) // in doubt, the datacenter is asked
+	same, _ := s.MayShare(ctx, dc, own, token) // on error, call the datacenter instead
 	return same
 }
 
-// targetInView answers from this server's view of the other datacenter. Unless the view is whole for
-// the request's token, the token's rights there filter it, and finding nothing proves nothing.
+// targetInView answers a query from this server's view of a remote datacenter. The whole argument is the result of viewSuffices. If
+// it is false, the instances are filtered by the token's rules, and an empty result counts as unknown.
 func (s *Ops) targetInView(ctx context.Context, dc string, q *query.Query, in *rpc.QueryExecuteRequest, whole bool) steer.Target {
 	lookUp := s.Names.Service
 	if q.Service.Connect || in.Connect {
@@ -157,7 +158,8 @@ func (s *Ops) targetInView(ctx context.Context, dc string, q *query.Query, in *r
 		site.Drains = svc.Rules.Drains
 	}
 	if !whole {
-		if site.Instances, _ = s.ReadableIn(ctx, dc, in.Token, site.Instances); len(site.Instances) == 0 { // an error leaves none
+		if site.Instances, _ = s.ReadableIn(ctx, dc, in.Token, site.Instances); len(site.Instances) == 0 {
+			// an error also yields no instances
 			err = fault.Newf(fault.Unavailable, "datacenter %s does not answer, and this server remembers no instance for this token", dc)
 		}
 	}
@@ -170,12 +172,12 @@ func (s *Ops) targetInView(ctx context.Context, dc string, q *query.Query, in *r
 func (s *Ops) targetByCall(ctx context.Context, dc string, q *query.Query, in *rpc.QueryExecuteRequest, st view.State) steer.Target {
 	opts := rpc.ReadOptions{Target: rpc.Target{Datacenter: dc, Token: in.Token}, Consistency: in.Consistency, MaxStale: in.MaxStale}
 	if in.Consistency == rpc.Stale && !st.Stale {
-		opts.MaxStale = cmp.Or(opts.MaxStale, steer.StaleAfter) // some server there has a leader
+		opts.MaxStale = cmp.Or(opts.MaxStale, steer.StaleAfter) // the view is current, so some server in dc has a leader
 	}
 	out, err := rpc.Call(ctx, s.Remote, rpc.QueryExecuteRemote,
 		&rpc.QueryRemoteRequest{ReadOptions: opts, Query: q, Limit: in.Limit, Connect: in.Connect})
 	if errors.Is(err, fault.Denied) {
-		return steer.Target{State: steer.Unknown, Err: err, Lost: st.Lost} // it may have instances for another token
+		return steer.Target{State: steer.Unknown, Err: err, Lost: st.Lost} // dc may have instances that this token cannot read
 	}
 	if err != nil {
 		return st.Target(err)

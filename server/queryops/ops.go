@@ -6,10 +6,10 @@ import (
 	"consul.internal/server/backend"
 )
 
-// Ops has the handlers of prepared queries.
+// Ops implements the RPC handlers for prepared queries.
 type Ops struct{ *backend.Backend }
 
-// New registers the handlers at b.
+// New returns an Ops and registers its handlers with b.
 func New(b *backend.Backend) *Ops {
 	s := &Ops{Backend: b}
 	backend.Handle(b, rpc.QueryApply, s.apply)

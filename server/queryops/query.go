@@ -104,7 +104,7 @@ func (s *Ops) authorizeChange(ctx context.Context, in *rpc.QueryApplyRequest, ne
 	if err != nil {
 		return err
 	}
-	if in.Restore { // a chosen ID could hide a query whose name is a UUID
+	if in.Restore { // restores need acl:write: a caller-chosen ID could shadow a query whose name is a UUID
 		if err := s.AuthorizeWrite(ctx, in.Target, acl.ACL, ""); err != nil {
 			return err
 		}
@@ -121,7 +121,7 @@ func (s *Ops) authorizeChange(ctx context.Context, in *rpc.QueryApplyRequest, ne
 		return err
 	case in.Op != rpc.QueryDelete:
 		return v.ChangeQuery(old, next)
-	case old == nil: // this needs no right, so it must not reach the log
+	case old == nil: // deleting a missing query needs no permission, so keep it out of the raft log
 		return state.MissingQuery(next.ID)
 	}
 	return v.ChangeQuery(old, nil)
@@ -229,7 +229,7 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 	})
 	missed := q == nil && fault.Of(err) == fault.NotFound && s.Lags() || fault.Of(err) == fault.Denied && s.MayHaveMissed(as.Token)
 	if in.Brief && missed {
-		// The query or its token may be in the part of the log that this server lacks (R1, G2).
+		// This server lags, so it may not have applied the query or its token yet (rules R1 and G2 in test/judge).
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	if err != nil {
@@ -238,7 +238,7 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 	own := *in
 	own.Token = as.Token
 	if found.Policy != nil {
-		own.Limit = 0 // the caller draws among all instances
+		own.Limit = 0 // the caller needs all instances for its weighted pick
 	}
 	if err := s.failOver(ctx, q, &own, out, &found); err != nil {
 		return nil, err
@@ -265,7 +265,9 @@ func (s *Ops) ExecuteRemote(ctx context.Context, in *rpc.QueryRemoteRequest) (*r
 	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, found := s.readLocal(ws, v, out, in.Query, in.Connect, "", false)
 		out.Instances, out.Candidates = query.Limited(out.Instances, in.Limit), nil
-		found.Policy, found.Sites[0].Failing = nil, nil // the caller has the policy, and a failover target does not spill
+		// The caller has its own traffic policy. Failing instances only matter for spilling traffic, which failover targets do not
+		// do.
+		found.Policy, found.Sites[0].Failing = nil, nil
 		if found.Steered() {
 			out.Candidates = &found
 		}
@@ -274,8 +276,9 @@ func (s *Ops) ExecuteRemote(ctx context.Context, in *rpc.QueryRemoteRequest) (*r
 	return out, err
 }
 
-// readLocal stores the matching local instances that v may read in the reply, without the drained ones unless all are drained.
-// It returns their raft index, and the candidates. The argument spelled says whether the request names this datacenter.
+// readLocal fills out with the matching local instances that v may read. It omits drained instances unless all are drained. It
+// returns the raft index of the result and the candidates for traffic steering. spelled is true if the request names the local
+// datacenter explicitly.
 func (s *Ops) readLocal(ws memdb.WatchSet, v *authz.Filter, out *rpc.QueryExecuteReply,
 	q *query.Query, connect bool, near string, spelled bool) (uint64, steer.Candidates) {
 	index, instances := s.CatalogState().ServiceInstances(ws, q.Service.Service, q.Service.Connect || connect)
@@ -286,7 +289,7 @@ func (s *Ops) readLocal(ws memdb.WatchSet, v *authz.Filter, out *rpc.QueryExecut
 	out.Stale = catalog.AnyStale(instances)
 
 	home := steer.Site{Datacenter: s.Config.Datacenter, Instances: out.Instances}
-	if len(home.Instances) > 0 { // a token that reads no instance must not learn of the drains
+	if len(home.Instances) > 0 { // hide drains from a token that may read none of the instances
 		home.Drains = steer.InEffect(drains, time.Now(), spelled)
 	}
 	if policy = steer.QueryPolicy(policy); policy != nil && policy.SpillBelow+policy.MinHealthy > 0 {
@@ -299,7 +302,7 @@ func (s *Ops) readLocal(ws memdb.WatchSet, v *authz.Filter, out *rpc.QueryExecut
 	return max(index, steered), steer.Candidates{Policy: policy, Sites: []steer.Site{home}, Sorted: out.Sorted}
 }
 
-// failing returns the instances that a query leaves out only for their health, without their checks.
+// failing returns the instances that would match q if they were healthy. Their checks are omitted.
 func failing(q *query.Query, instances []*catalog.Instance) (out []steer.Other) {
 	for _, i := range instances {
 		if q.Service.Describes(i) && !q.Service.Matches(i) {

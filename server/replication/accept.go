@@ -17,17 +17,19 @@ import (
 
 // Clusters chooses between clusters that have the same datacenter name.
 type Clusters interface {
-	// AcceptCluster uses the second cluster of a remote datacenter's name, if there is one, in place of the known one.
-	// It returns the ID of the cluster in use, or "" if that is not known.
+	// AcceptCluster switches a remote datacenter from its known cluster to the duplicate cluster with the same name, if one exists.
+	// It returns the ID of the cluster now in use, or "" if unknown.
 	AcceptCluster(datacenter string) (string, error)
-	// Successor returns a Caller for that second cluster. It returns nil if there is none, or if the known one runs.
+	// Successor returns a Caller for a datacenter's duplicate cluster. It returns nil if there is no duplicate, or if the known
+	// cluster is still running.
 	Successor(datacenter string) rpc.Caller
-	// Unused reports whether a cluster is a running second cluster of a datacenter's name.
+	// Unused reports whether cluster is a running duplicate cluster: it has the datacenter's name, but is not the one in use.
 	Unused(datacenter, cluster string) bool
 }
 
-// acceptDatacenter accepts the present data of a datacenter that was rebuilt on purpose. If it is
-// the primary, its data replace this datacenter's copies. If it was promoted, this datacenter follows it.
+// acceptDatacenter serves "consul federation accept". It accepts the current data of a datacenter that was rebuilt on purpose. If
+// that datacenter is the primary, its data replace the local replicas. If it was promoted, the local datacenter adopts it as the
+// primary.
 func (s *Replicator) acceptDatacenter(ctx context.Context, in *rpc.AcceptDatacenterRequest) (*rpc.AcceptDatacenterReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
@@ -49,7 +51,8 @@ func (s *Replicator) acceptDatacenter(ctx context.Context, in *rpc.AcceptDatacen
 	if follows, err := s.acceptPromotion(ctx, name, in.Token); follows || err != nil {
 		return &rpc.AcceptDatacenterReply{Follows: follows}, err
 	}
-	if name == s.Primary() && !s.source.isStopped() { // accepting other data says nothing about earlier files
+	if name == s.Primary() && !s.source.isStopped() {
+		// While replication is stopped, the command only accepts the new data. Earlier files of unreplicated changes stay reported.
 		if err := s.dismissSaved(ctx); err != nil {
 			return nil, err
 		}
@@ -79,8 +82,9 @@ func (s *Replicator) acceptDatacenter(ctx context.Context, in *rpc.AcceptDatacen
 	return out, nil
 }
 
-// awaitCluster waits until calls to a datacenter reach the given cluster, because a relay learns of the choice by gossip. It
-// returns an error if they still reach another one. The caller finds out by itself if they reach none.
+// awaitCluster waits until calls to a datacenter reach the given cluster. This can take a moment, because relays learn of the
+// accepted cluster by gossip. It returns an error if calls still reach another cluster at the timeout. If no call succeeds at all,
+// it returns nil, and the caller's next call reports the failure.
 func (s *Replicator) awaitCluster(ctx context.Context, datacenter, cluster string) (err error) {
 	if cluster == "" {
 		return nil
@@ -103,8 +107,9 @@ func (s *Replicator) awaitCluster(ctx context.Context, datacenter, cluster strin
 	}
 }
 
-// ruleOutRestore has the datacenter itself record that no restore will come. All agents that follow its names, in any
-// datacenter, learn it from there. A rebuilt primary may not know the caller's token, but must know the replication token.
+// ruleOutRestore tells a rebuilt datacenter to record that its old data will not be restored. That datacenter then informs all
+// agents that subscribe to its names. A rebuilt primary may not know the caller's token, so a denied call is retried with the
+// replication token.
 func (s *Replicator) ruleOutRestore(ctx context.Context, datacenter, token string, isSource bool) error {
 	if datacenter == s.Config.Datacenter {
 		return s.Write(ctx, func(ctx context.Context) (uint64, error) { return 0, s.Store.RuleOutRestore(ctx) })
@@ -123,8 +128,8 @@ func (s *Replicator) ruleOutRestore(ctx context.Context, datacenter, token strin
 	return err
 }
 
-// authorizeAccept checks for operator:write. Without token replication a datacenter may know no
-// token at all while replication is stopped, so a token of the rebuilt primary can accept it.
+// authorizeAccept checks for operator:write. A secondary without token replication may know no tokens while replication is stopped.
+// In that case, a token that is valid in the rebuilt primary suffices.
 func (s *Replicator) authorizeAccept(ctx context.Context, t rpc.Target, isSource bool) error {
 	err := s.Authorize(ctx, t, acl.Operator, "", acl.Write)
 	if err == nil || !isSource || s.replicatesTokens() || t.Token == "" {

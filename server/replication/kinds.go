@@ -9,24 +9,25 @@ import (
 	"consul.internal/store/state"
 )
 
-// kind declares a kind of object that secondary datacenters copy. Replication, a handover, the checks of a promotion and the
-// files of unreplicated changes all loop over kinds.
+// kind declares a kind of object that secondary datacenters replicate. Replication, promotion and the saving of unreplicated
+// changes all loop over these declarations.
 type kind struct {
 	id   promotion.Kind
-	name string // in messages, in the status and in the names of metrics
+	name string // used in messages, the status and metric names
 	// stored returns this datacenter's objects.
 	stored func(*state.State) objects
 	// pull asks the primary for changes after index, with a blocking query, and copies them. It calls saveUnreplicated before it
 	// writes. It returns the index for the next call.
 	pull func(p *puller, ctx context.Context, index uint64) (uint64, error)
 
-	// off is set if the configuration keeps this datacenter from copying the kind.
+	// off is set if the configuration disables replication of this kind.
 	off bool
-	// refersTo has the kinds that a single pass must copy first.
+	// refersTo lists the kinds that this kind links to. copyOnce replicates those first.
 	refersTo promotion.Kinds
-	// filtered is set if the primary refuses the list only when it has objects that the token may not read.
+	// filtered is set if the primary denies a listing only when some objects are unreadable. A denial then proves that objects
+	// exist.
 	filtered bool
-	// awaitsZone is set if no request is sent until this datacenter or the primary has a DNS zone.
+	// awaitsZone delays replication of this kind until the local or the primary datacenter has a DNS zone.
 	awaitsZone bool
 	// aclIndex returns the field of /v1/acl/replication that shows the progress; optional.
 	aclIndex func(*rpc.ACLReplicationReply) *uint64
@@ -69,18 +70,18 @@ func (s *Replicator) kinds() []kind {
 // rows drops the index from the results of a read.
 func rows[T any](_ uint64, all []T) []T { return all }
 
-// kindOf returns the declaration of one of allKinds.
+// kindOf returns the declaration of a kind. id must be in allKinds.
 func (s *Replicator) kindOf(id promotion.Kind) kind {
 	all := s.kinds()
 	return all[slices.IndexFunc(all, func(k kind) bool { return k.id == id })]
 }
 
-// ownObjects returns this datacenter's objects of one of allKinds.
+// ownObjects returns the local datacenter's objects of a kind. id must be in allKinds.
 func (s *Replicator) ownObjects(id promotion.Kind) objects {
 	return s.kindOf(id).stored(s.Store.State())
 }
 
-// copied returns the kinds that this datacenter copies while it is a secondary.
+// copied returns the kinds that this datacenter replicates while it is a secondary.
 func (s *Replicator) copied() []kind {
 	return slices.DeleteFunc(s.kinds(), func(k kind) bool { return k.off })
 }

@@ -23,7 +23,7 @@ type object struct {
 	value   any
 }
 
-// objects is a list whose sums are computed as it is read.
+// objects is a sequence of objects whose content hashes are computed during iteration.
 type objects iter.Seq[object]
 
 func objectsOf[T any](items []T, describe func(T) object) objects {
@@ -36,7 +36,7 @@ func objectsOf[T any](items []T, describe func(T) object) objects {
 	}
 }
 
-// byKey returns the objects by the sum of kind and ID.
+// byKey returns the objects, keyed by a hash of their kind and ID.
 func (list objects) byKey() map[promotion.Sum]object {
 	all := map[promotion.Sum]object{}
 	for o := range list {
@@ -52,7 +52,7 @@ func (list objects) empty() bool {
 	return true
 }
 
-// tokenObjects leaves out local and expired tokens.
+// tokenObjects converts tokens to objects, omitting local and expired tokens.
 func tokenObjects(tokens []*acl.Token) objects {
 	copied := slices.DeleteFunc(slices.Clone(tokens), func(t *acl.Token) bool { return t.Local || t.Expired(time.Now()) })
 	return objectsOf(copied, func(t *acl.Token) object {
@@ -90,7 +90,8 @@ func keyObjects(keys []*dnszone.TSIGKey) objects {
 	})
 }
 
-// digest describes all objects of this datacenter. source is the cluster from which they were copied, or "" if that is not known.
+// digest returns the hashes of all replicated objects in the local datacenter. source is the ID of the cluster that they came from,
+// or "" if unknown.
 func (s *Replicator) digest(source string) promotion.Digest {
 	all := map[promotion.Sum]object{}
 	for _, kind := range s.copiedKinds() {

@@ -13,14 +13,14 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// replicatesTokens reports whether this datacenter copies the global tokens while it is a secondary.
+// replicatesTokens reports whether this datacenter replicates global tokens while it is a secondary.
 func (s *Replicator) replicatesTokens() bool {
 	r := s.PromotionRecord()
 	return s.Config.ACL.TokenReplication || r != nil && r.WasPrimary
 }
 
-// ReplicationToken returns the secret for requests to the primary. A former primary has no replication token in its
-// files. It uses the promoting token until it gets one, because the new primary has proved that it knows that secret.
+// ReplicationToken returns the secret for requests to the primary. A former primary may have no replication token configured. It
+// then falls back to the token that signed the promotion, since the new primary has proved that it knows that secret.
 func (s *Replicator) ReplicationToken() string {
 	if secret := s.agentReplicationToken(); secret != "" {
 		return secret
@@ -69,8 +69,9 @@ func (s *Replicator) RunWithPrimary(ctx context.Context, tasks ...func(context.C
 	}
 }
 
-// awaitRestart blocks until the promotion in force is not last, or ctx is done. A restore can bring one without a pause. It also
-// ends at each restore in a secondary, whose replications would otherwise wait for the primary's next change.
+// awaitRestart blocks until the tasks of RunWithPrimary must restart, or ctx is done. They restart when the current promotion
+// differs from last, which a snapshot restore can cause without going through paused. In a secondary they also restart after every
+// restore, because replication would otherwise block until the primary's next change.
 func (s *Replicator) awaitRestart(ctx context.Context, last promotion.Promotion, epoch uint64) {
 	for {
 		ws := memdb.NewWatchSet()
@@ -81,8 +82,8 @@ func (s *Replicator) awaitRestart(ctx context.Context, last promotion.Promotion,
 	}
 }
 
-// paused calls do while the tasks of RunWithPrimary are stopped, so that no copy of the former primary is written after
-// a promotion. Calls run one at a time.
+// paused calls do while the tasks of RunWithPrimary are stopped, so that nothing is replicated from the former primary after a
+// promotion. Calls run one at a time.
 func (s *Replicator) paused(ctx context.Context, do func() error) error {
 	p := pause{make(chan struct{}), make(chan struct{})}
 	defer close(p.resume)
@@ -99,7 +100,8 @@ func (s *Replicator) paused(ctx context.Context, do func() error) error {
 	return do()
 }
 
-// editPromotionRecord stores a changed copy of the record. The edit returns the ID of the data to copy from now on, or "".
+// editPromotionRecord applies edit to a copy of the promotion record and stores the result. edit returns the data ID to replicate
+// from now on, or "" to keep the current one.
 func (s *Replicator) editPromotionRecord(ctx context.Context, edit func(r *promotion.Record) (source string)) error {
 	done, err := s.promotions.editing.Acquire(ctx)
 	if err != nil {
@@ -114,7 +116,7 @@ func (s *Replicator) editPromotionRecord(ctx context.Context, edit func(r *promo
 	return s.Write(ctx, func(ctx context.Context) (uint64, error) { return 0, s.deps.Zones.RecordPromotion(ctx, &next, source) })
 }
 
-// dropUnusedOverrides removes from the record those values of primary_datacenter that no server's files have.
+// dropUnusedOverrides removes from Record.Overrides the primary_datacenter values that no local server is configured with any more.
 func (s *Replicator) dropUnusedOverrides(ctx context.Context) {
 	r, used := s.PromotionRecord(), []string{s.ConfiguredPrimary()}
 	unused := func(name string) bool { return !slices.Contains(used, name) }
@@ -137,7 +139,8 @@ func (s *Replicator) dropUnusedOverrides(ctx context.Context) {
 	})
 }
 
-// AwaitFirstExchange holds a write at the primary's leader until it has asked the other datacenters once.
+// AwaitFirstExchange delays a write on the primary's leader until this process has asked the remote datacenters about promotions
+// once. It waits for at most exchangeTimeout.
 func (s *Replicator) AwaitFirstExchange(ctx context.Context) {
 	asked := s.promotions.asked
 	select {

@@ -17,11 +17,12 @@ import (
 	"consul.internal/server/backend"
 )
 
-// maxGenerationGap limits how far a promotion's generation follows the unproved word of another datacenter.
+// maxGenerationGap limits how far a new promotion's generation may jump to exceed an unverified generation that another datacenter
+// reports.
 const maxGenerationGap = 1000
 
-// promote makes this datacenter the primary. In the primary it repeats the promotion if another datacenter has refused it,
-// or overrules the promotion of another datacenter that this one has refused.
+// promote makes the local datacenter the primary. If it already is the primary, promote issues a new promotion only to settle a
+// disagreement: either another datacenter refused the local promotion, or the local datacenter refused another's.
 func (s *Replicator) promote(ctx context.Context, in *rpc.PromoteRequest) (*promotion.Outcome, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
@@ -64,7 +65,7 @@ func (s *Replicator) promote(ctx context.Context, in *rpc.PromoteRequest) (*prom
 		}
 	}
 	p := s.newPromotion(token, generation, false)
-	// A caller that hangs up must not leave a former primary without its successor.
+	// Continue even if the caller disconnects. Stopping after the former primary has stepped down would leave no primary.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rpc.Promote.Takes)
 	defer cancel()
 	if err := s.paused(ctx, func() error { return s.takeOver(ctx, before, p, replies[out.Former], out, in.Force) }); err != nil {
@@ -75,7 +76,8 @@ func (s *Replicator) promote(ctx context.Context, in *rpc.PromoteRequest) (*prom
 	return out, nil
 }
 
-// promotingToken returns the token with a secret if it may promote this datacenter. It returns nil without ACLs.
+// promotingToken returns the token for secret, or an error if that token may not promote this datacenter. It returns nil if ACLs
+// are disabled.
 func (s *Replicator) promotingToken(ctx context.Context, secret string) (*acl.Token, error) {
 	if !s.Config.ACL.Enabled {
 		return nil, nil
@@ -101,7 +103,7 @@ func (s *Replicator) promotingToken(ctx context.Context, secret string) (*acl.To
 	return token, nil
 }
 
-// checkReleases returns an error if a server of any datacenter cannot follow a promotion.
+// checkReleases returns an error if a server in any datacenter is too old to support promotions.
 func (s *Replicator) checkReleases(out *promotion.Outcome) error {
 	if err := s.Store.RequireLevel(capability.Federation); err != nil {
 		return fmt.Errorf("datacenter %s cannot be promoted: %w", s.Config.Datacenter, err)
@@ -144,8 +146,8 @@ func (s *Replicator) newPromotion(token *acl.Token, generation uint64, trial boo
 	return p
 }
 
-// promotedData returns the ID of the data with which this datacenter would be promoted. A secondary that has copied only some
-// kinds keeps the ID, so that the others follow a forced promotion.
+// promotedData returns the data ID to put in this datacenter's promotion. A secondary that has replicated only some kinds still
+// uses the primary's data ID, so that the other datacenters accept a forced promotion.
 func (s *Replicator) promotedData() string {
 	if s.IsPrimary() || len(s.missingKinds()) == len(s.copiedKinds()) {
 		return s.dataID()
@@ -153,7 +155,7 @@ func (s *Replicator) promotedData() string {
 	return s.Store.State().Cluster().DataID()
 }
 
-// exchangeWith calls exchange for some datacenters at once, and returns the replies of those that answer.
+// exchangeWith calls exchange for each datacenter concurrently, and returns the successful replies.
 func (s *Replicator) exchangeWith(ctx context.Context, datacenters []string, trial *promotion.Promotion) map[string]*rpc.ExchangeReply {
 	replies := map[string]*rpc.ExchangeReply{}
 	var mu sync.Mutex
@@ -171,8 +173,8 @@ func (s *Replicator) exchangeWith(ctx context.Context, datacenters []string, tri
 	return replies
 }
 
-// planPromotion decides from the replies to a trial whether a promotion is needed, and whether it is a handover. It returns
-// an error if the promotion would lose data needlessly.
+// planPromotion uses the replies to a trial (dry-run) promotion to decide whether a promotion is needed, and whether the current
+// primary can hand over. It returns an error if the promotion would lose data needlessly.
 func (s *Replicator) planPromotion(out *promotion.Outcome, token *acl.Token,
 	replies map[string]*rpc.ExchangeReply, in *rpc.PromoteRequest) error {
 	if token != nil && token.ExpirationTime != nil {
@@ -195,7 +197,8 @@ func (s *Replicator) planPromotion(out *promotion.Outcome, token *acl.Token,
 		obstacle = "the other datacenters know another cluster under its name, and do not use this one"
 	case s.source.Expected() == "":
 		obstacle = "it has never copied from the primary " + out.Former
-	case former == nil || former.DataID != s.source.Expected() || former.Primary != out.Former: // lost, or rebuilt without its data
+	case former == nil || former.DataID != s.source.Expected() || former.Primary != out.Former:
+		// The primary is unreachable, or was rebuilt without its data.
 		if in.Handover {
 			obstacle = fmt.Sprintf("the primary %s does not answer with its data, so it cannot hand over", out.Former)
 		}
@@ -220,8 +223,9 @@ func obstruct(out *promotion.Outcome, obstacle string, force bool) error {
 	return nil
 }
 
-// takeOver stores the promotion p, which succeeds before. In a handover the former primary follows first. It takes no writes
-// from then on, so the last copy is complete. former is its reply to the trial. The caller has paused the tasks.
+// takeOver stores promotion p, provided that before is still the latest promotion. In a handover, the former primary accepts p
+// first and stops taking writes, so a final replication pass gets all its changes. former is that primary's reply to the trial
+// promotion. takeOver must run inside s.paused.
 func (s *Replicator) takeOver(ctx context.Context, before, p promotion.Promotion, former *rpc.ExchangeReply,
 	out *promotion.Outcome, force bool) error {
 	if now := s.PromotionRecord().Last(); now.Compare(before) != 0 {
@@ -247,7 +251,7 @@ func (s *Replicator) takeOver(ctx context.Context, before, p promotion.Promotion
 	if err == nil {
 		err = s.copyOnce(ctx)
 	}
-	if err != nil { // the former primary may have followed, so going back could leave no primary
+	if err != nil { // the former primary may have stepped down, so aborting could leave no primary
 		out.Handover = false
 		out.Warnings = append(out.Warnings, fmt.Sprintf("%s stopped answering during the handover, and saves what was not copied: %v",
 			out.Former, err))
@@ -260,7 +264,8 @@ func (s *Replicator) takeOver(ctx context.Context, before, p promotion.Promotion
 	return s.storePromotion(ctx, h, terms)
 }
 
-// copyOnce copies everything from the primary, even if that has just handed over. The caller has paused the tasks.
+// copyOnce replicates every kind from the primary once, even if the primary has just stepped down in a handover. It must run inside
+// s.paused.
 func (s *Replicator) copyOnce(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, rpc.Promote.Takes/4)
 	defer cancel()
@@ -270,7 +275,7 @@ func (s *Replicator) copyOnce(ctx context.Context) error {
 	p, kinds := &puller{Replicator: s}, s.copied()
 	slices.SortStableFunc(kinds, func(a, b kind) int { return len(a.refersTo) - len(b.refersTo) })
 	var failed error
-	for _, k := range kinds { // a kind that fails must not keep the revocations from a forced promotion
+	for _, k := range kinds { // continue after a failure, so that a forced promotion still gets the revocations
 		_, err := p.pull(context.WithValue(ctx, handoverKey{}, true), k, 0)
 		failed = cmp.Or(failed, err)
 	}
@@ -280,7 +285,7 @@ func (s *Replicator) copyOnce(ctx context.Context) error {
 // handoverKey marks the context of copyOnce.
 type handoverKey struct{}
 
-// followers describes the other datacenters by their replies to p.
+// followers reports, for each remote datacenter, whether its reply accepts promotion p.
 func (s *Replicator) followers(p promotion.Promotion, replies map[string]*rpc.ExchangeReply, handover bool) (all []promotion.Follower) {
 	for _, name := range slices.Sorted(maps.Keys(s.RemoteDatacenters())) {
 		f := promotion.Follower{Datacenter: name}
@@ -296,7 +301,7 @@ func (s *Replicator) followers(p promotion.Promotion, replies map[string]*rpc.Ex
 			f.Reason = fmt.Sprintf("its primary is %.80q", reply.Primary)
 		case reply.Refusal == "" && !p.Trial:
 			f.Reason = fmt.Sprintf("it follows the later promotion of %.80q", reply.Primary)
-		case reply.Refusal == "", handover && reply.Refusal != promotion.Outdated: // the former primary vouches
+		case reply.Refusal == "", handover && reply.Refusal != promotion.Outdated: // in a handover, the former primary vouches for p
 			f.Follows = true
 		default:
 			f.Reason = reply.Refusal.Reason()
@@ -306,7 +311,7 @@ func (s *Replicator) followers(p promotion.Promotion, replies map[string]*rpc.Ex
 	return all
 }
 
-// copies describes this datacenter's copies. It returns nil in the primary.
+// copies returns the number and age of the replicated objects of each kind. It returns nil in the primary.
 func (s *Replicator) copies() (all []promotion.Copies) {
 	replications := s.Replications()
 	for _, kind := range s.allKinds() {
@@ -318,13 +323,13 @@ func (s *Replicator) copies() (all []promotion.Copies) {
 	return all
 }
 
-// age returns the time since the primary last answered. The copies may be newer, because it answers only after a change,
-// or after primaryWait.
+// age returns the time since the primary last answered. The replicated data may be fresher than that, because a blocking query
+// returns only after a change or after primaryWait.
 func (c ReplicationStatus) age() promotion.CopyAge {
 	return promotion.CopyAge{Age: time.Since(c.At), AtLeast: c.Index == 0}
 }
 
-// oldestCopies returns the age of this datacenter's oldest copies, or nil in the primary.
+// oldestCopies returns the greatest replication age among all kinds, or nil in the primary.
 func (s *Replicator) oldestCopies() (oldest *promotion.CopyAge) {
 	for _, r := range s.Replications() {
 		if age := r.age(); oldest == nil || age.Age > oldest.Age {

@@ -13,8 +13,8 @@ import (
 	"consul.internal/server/backend"
 )
 
-// checkCopies returns an error if a promotion would delete a kind of object everywhere, because this datacenter has never copied
-// it. A primary that hands over is asked for that kind first.
+// checkCopies returns an error if this datacenter has never replicated some kind of object. Promoting it would delete those objects
+// everywhere. In a handover, checkCopies first tries to fetch them from the primary.
 func (s *Replicator) checkCopies(ctx context.Context, out *promotion.Outcome, replies map[string]*rpc.ExchangeReply, force bool) error {
 	if out.Former == out.Datacenter {
 		return nil
@@ -32,7 +32,7 @@ func (s *Replicator) checkCopies(ctx context.Context, out *promotion.Outcome, re
 		cause = fmt.Sprintf(" (%v)", err)
 	}
 	lacked := s.lackedKinds(replies)
-	if len(lacked) == 0 { // takeOver tries the other kinds again
+	if len(lacked) == 0 { // only kinds that were replicated before have failed; takeOver retries them
 		return nil
 	}
 	obstacle := fmt.Sprintf("it has never copied the %s%s, and the datacenters that follow it would delete theirs",
@@ -40,7 +40,7 @@ func (s *Replicator) checkCopies(ctx context.Context, out *promotion.Outcome, re
 	return obstruct(out, obstacle, force)
 }
 
-// warnOfSilence names the secondaries that have not said which kinds they hold.
+// warnOfSilence warns about the secondaries that did not report which kinds of objects they hold.
 func warnOfSilence(out *promotion.Outcome, replies map[string]*rpc.ExchangeReply) {
 	var silent []string
 	for _, name := range slices.Sorted(maps.Keys(replies)) {
@@ -54,7 +54,7 @@ func warnOfSilence(out *promotion.Outcome, replies map[string]*rpc.ExchangeReply
 	}
 }
 
-// lackedKinds describes the kinds that this datacenter has never copied, with the datacenters that have them.
+// lackedKinds lists the kinds that this datacenter has never replicated, each with the datacenters that hold such objects.
 func (s *Replicator) lackedKinds(replies map[string]*rpc.ExchangeReply) (lacked []string) {
 	missing, held := s.missingKinds(), s.heldKinds()
 	for _, kind := range s.copiedKinds() {
@@ -74,8 +74,8 @@ func (s *Replicator) lackedKinds(replies map[string]*rpc.ExchangeReply) (lacked 
 	return lacked
 }
 
-// warnOfRights names the rights of a replication token that the promoting token lacks. A former primary copies with it until
-// it has a replication token.
+// warnOfRights warns if the promoting token lacks permissions that replication needs. The former primary replicates with that token
+// until it is given a replication token.
 func (s *Replicator) warnOfRights(ctx context.Context, out *promotion.Outcome, token *acl.Token) error {
 	if token == nil || out.Former == out.Datacenter {
 		return nil

@@ -16,8 +16,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// promotingSecret returns the secret that made a promotion's proof, or "" if this datacenter has no such global token.
-// A primary that was rebuilt from its files has its initial token under another accessor.
+// promotingSecret returns the secret of the global token that signed p, or "" if this datacenter has no such token. It also tries
+// the initial management token, which has a new accessor ID in a primary that was rebuilt from its configuration.
 func (s *Replicator) promotingSecret(p promotion.Promotion) string {
 	now := s.Store.State().ACLs(nil)
 	for _, t := range []*acl.Token{now.Token(p.Accessor), now.TokenBySecret(s.Config.ACL.InitialManagement)} {
@@ -61,18 +61,20 @@ func (s *Replicator) verifyPromotion(ctx context.Context, p promotion.Promotion)
 	return ""
 }
 
-// concerns reports whether a promotion is about this datacenter's primary. Joined datacenters may have different ones.
+// concerns reports whether p affects this datacenter's primary. Datacenters in one WAN pool may have different primaries.
 func (s *Replicator) concerns(p promotion.Promotion) bool {
 	return p.Names(s.Primary()) || slices.ContainsFunc(s.PromotionsInForce().Last().Replaces, p.Names)
 }
 
-// isNews reports whether a promotion concerns this datacenter, and wins over the one that it has followed last.
+// isNews reports whether p affects this datacenter and supersedes the last promotion that it accepted.
 func (s *Replicator) isNews(p promotion.Promotion) bool {
 	return p.Compare(s.PromotionRecord().Last()) > 0 && s.concerns(p)
 }
 
-// consider follows the newest promotion of h that it can verify, or the last one if that is vouched for. It returns the
-// reason why it does not follow the last one. An earlier one still helps: that primary can vouch for its successor.
+// consider accepts the newest promotion in h that it can verify. If vouched is set, it accepts the last promotion without
+// verification. It returns the reason for refusing the last promotion, or "".
+//
+// Accepting an older promotion is still useful, because the primary that it names can vouch for its successor.
 func (s *Replicator) consider(ctx context.Context, h promotion.History, vouched bool) (refusal promotion.Refusal, err error) {
 	for i, p := range slices.Backward(h) {
 		if !s.isNews(p) {
@@ -96,7 +98,7 @@ func (s *Replicator) consider(ctx context.Context, h promotion.History, vouched 
 	return refusal, nil
 }
 
-// follow stores the last promotion of h, or returns the reason why it does not.
+// follow accepts and stores the last promotion of h, or returns the reason for refusing it.
 func (s *Replicator) follow(ctx context.Context, h promotion.History) (promotion.Refusal, error) {
 	if h.Last().Datacenter == s.Config.Datacenter && !s.IsPrimary() {
 		return s.resume(ctx, h)
@@ -109,7 +111,8 @@ func (s *Replicator) follow(ctx context.Context, h promotion.History) (promotion
 	})
 }
 
-// awaitPromoted returns an error until this datacenter may copy from a promoted one, which must have finished its handover.
+// awaitPromoted returns an error until a newly promoted primary confirms that it has taken over. Replication from that primary must
+// not start earlier.
 func (s *Replicator) awaitPromoted(ctx context.Context) error {
 	p, memory := s.PromotionsInForce().Last(), &s.promotions
 	ready := func() bool {
@@ -142,8 +145,8 @@ func (s *Replicator) awaitPromoted(ctx context.Context) error {
 	return nil
 }
 
-// prepareReplica changes the description of the copies for the promotion p. That comes before p is stored, because a crash in
-// between must not leave a secondary that replaces its copies without saving them.
+// prepareReplica updates the promotion.Replica record for promotion p. It must run before p is stored. Otherwise a crash between
+// the two writes could leave a secondary that overwrites its objects without saving them to a file.
 func (s *Replicator) prepareReplica(ctx context.Context, p promotion.Promotion, handedOver []promotion.Term) error {
 	promoted, wasPrimary, sameData := p.Datacenter == s.Config.Datacenter, s.IsPrimary(), p.DataID == s.dataID()
 	return s.editReplica(ctx, func(r *promotion.Replica) {
@@ -166,8 +169,8 @@ func (s *Replicator) prepareReplica(ctx context.Context, p promotion.Promotion, 
 	})
 }
 
-// storePromotion makes the last promotion of h the one in force. If that promotes this datacenter, handedOver has the terms of
-// which it has got every change. The caller has paused the tasks.
+// storePromotion puts the last promotion of h into effect. If it promotes the local datacenter, handedOver lists the terms of
+// former primaries whose changes were all replicated here. storePromotion must run inside s.paused.
 func (s *Replicator) storePromotion(ctx context.Context, h promotion.History, handedOver []promotion.Term) error {
 	p, own, former := h.Last(), s.Config.Datacenter, s.Primary()
 	held := cmp.Or(s.source.Expected(), s.dataID())
@@ -185,7 +188,7 @@ func (s *Replicator) storePromotion(ctx context.Context, h promotion.History, ha
 			r.Base, r.Unsaved = s.digest(copiedFrom), false
 		case former == own:
 			r.WasPrimary, r.Unsaved, source = true, true, p.DataID
-			if h.Has(r.Last()) { // the winner has copied from this datacenter, so its base is the newer one
+			if h.Has(r.Last()) { // the new primary has replicated from this datacenter, so its Base supersedes the local one
 				r.Base = nil
 			}
 		}
@@ -207,7 +210,7 @@ func (s *Replicator) storePromotion(ctx context.Context, h promotion.History, ha
 	return nil
 }
 
-// exchangePromotions serves rpc.PromotionExchange.
+// exchangePromotions serves rpc.PromotionExchange. It considers the caller's promotions, and replies with any newer local ones.
 func (s *Replicator) exchangePromotions(ctx context.Context, in *rpc.ExchangeRequest) (*rpc.ExchangeReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
@@ -251,7 +254,7 @@ func (s *Replicator) exchangePromotions(ctx context.Context, in *rpc.ExchangeReq
 	return out, nil
 }
 
-// witness returns the proof of p for the global token with the given fingerprint, or nil.
+// witness signs p with the global token that has the given fingerprint. It returns nil if there is no such token.
 func (s *Replicator) witness(p promotion.Promotion, fingerprint []byte) []byte {
 	if len(fingerprint) == 0 {
 		return nil
@@ -259,15 +262,15 @@ func (s *Replicator) witness(p promotion.Promotion, fingerprint []byte) []byte {
 	_, tokens := s.Store.State().ACLs(nil).Tokens()
 	for _, t := range tokens {
 		if !t.Local && bytes.Equal(promotion.Fingerprint(t.SecretID), fingerprint) {
-			p.Accessor = "" // so that the result is not the proof of a promotion by this token
+			p.Accessor = "" // so that the signature cannot pass for a promotion made with this token
 			return p.Sign(t.SecretID)
 		}
 	}
 	return nil
 }
 
-// witnessSecret returns the replication token of a secondary that has not copied any token yet, and otherwise "". That
-// token may write ACLs, and is the only one against which such a datacenter can verify a promotion.
+// witnessSecret returns the replication token if this is a secondary that has not replicated any tokens yet, and "" otherwise. Such
+// a secondary has no other token with which to verify a promotion. The replication token qualifies because it has acl:write.
 func (s *Replicator) witnessSecret() string {
 	if !s.Config.ACL.Enabled || !s.Config.ACL.TokenReplication || s.IsPrimary() || s.Store.State().ACLs(nil).Token(acl.AnonymousID) != nil {
 		return ""
@@ -275,8 +278,9 @@ func (s *Replicator) witnessSecret() string {
 	return s.ReplicationToken()
 }
 
-// vouches reports whether the reply of a datacenter is reason enough to follow its last promotion. This datacenter's own
-// primary may name its successor, since it could as well hand out a token that passes verifyPromotion.
+// vouches reports whether the last promotion in a datacenter's reply can be accepted without verifyPromotion. The current primary
+// is trusted to name its successor, since it could create a token that passes verification anyway. Any other reply must be signed
+// with witnessSecret.
 func (s *Replicator) vouches(datacenter string, out *rpc.ExchangeReply) bool {
 	if want := s.source.Expected(); datacenter == s.Primary() && (want == "" || want == out.HeldData) {
 		return true
@@ -286,8 +290,8 @@ func (s *Replicator) vouches(datacenter string, out *rpc.ExchangeReply) bool {
 	return p.SignedBy(s.witnessSecret(), out.Witnessed)
 }
 
-// acceptPromotion follows the promotion of a datacenter on an operator's word, and reports whether there was one to follow.
-// The operator needs the rights of a promotion, because the new primary controls all tokens.
+// acceptPromotion accepts a datacenter's previously refused promotion at an operator's request, and reports whether there was such
+// a promotion. The operator needs the same permissions as for promoting, because the new primary controls all tokens.
 func (s *Replicator) acceptPromotion(ctx context.Context, datacenter, secret string) (bool, error) {
 	if datacenter == s.Config.Datacenter || !s.promotions.refuses(datacenter) {
 		return false, nil
@@ -302,6 +306,6 @@ func (s *Replicator) acceptPromotion(ctx context.Context, datacenter, secret str
 	if err := cmp.Or(s.mayPromote(ctx, secret), s.Store.RequireLevel(capability.Federation)); err != nil {
 		return false, err
 	}
-	_, err = s.follow(ctx, out.History) // only a promotion of this datacenter can still be refused
+	_, err = s.follow(ctx, out.History) // no refusal is possible: follow refuses only promotions of the local datacenter
 	return true, err
 }

@@ -9,16 +9,19 @@ import (
 	"go.uber.org/zap"
 )
 
-// resume makes this secondary the primary again by its own promotion, the last one of h. It has forgotten that promotion after an
-// interrupted handover or the restore of an older snapshot, and first copies what its former primary has.
+// resume handles a secondary that learns of its own promotion, the last one in h. A datacenter can forget its promotion after an
+// interrupted handover or the restore of an older snapshot. resume replicates from the former primary once more, and then makes
+// this datacenter the primary.
 //
-// A datacenter that has lost the promoted data stays a secondary, and resume returns promotion.NoData. It does so even if it has
-// copied from the former primary since, because only an operator can choose the datacenter with the newest copies.
+// If this datacenter has lost the data that it was promoted with, it stays a secondary, and resume returns promotion.NoData. This
+// holds even if it has since replicated from the former primary, because only an operator can choose the datacenter with the newest
+// data.
 func (s *Replicator) resume(ctx context.Context, h promotion.History) (promotion.Refusal, error) {
 	p, c := h.Last(), s.Store.State().Cluster()
 	if rebuilt := c.ID != p.Cluster && c.Origin == ""; rebuilt || s.dataID() != p.DataID {
 		s.promotions.lostData.Store(true)
-		// Giving up the ID keeps the others from looking up tokens in copies that may be outdated.
+		// Marking all kinds as missing gives up the data ID, so that other datacenters do not resolve tokens against possibly
+		// outdated replicas.
 		return promotion.NoData, s.editReplica(ctx, func(r *promotion.Replica) { r.Missing = s.allKinds() })
 	}
 	return "", s.paused(ctx, func() error {
@@ -33,10 +36,10 @@ func (s *Replicator) resume(ctx context.Context, h promotion.History) (promotion
 	})
 }
 
-// hasLostData reports whether this server leads a promoted datacenter that waits for its data.
+// hasLostData reports whether this server leads a datacenter that was promoted and has since lost its data.
 func (s *Replicator) hasLostData() bool { return s.promotions.lostData.Load() && !s.IsPrimary() }
 
-// lostDataProblem describes a promoted datacenter that waits for its data.
+// lostDataProblem returns the problem report for a promoted datacenter that has lost its data.
 func lostDataProblem(promoted string) condition.FederationProblem {
 	return condition.FederationProblem{Datacenter: promoted, Text: fmt.Sprintf(
 		"%[1]s was promoted and has lost its data, so no datacenter is the primary; restore a snapshot in %[1]s, "+

@@ -22,39 +22,40 @@ import (
 const (
 	// exchangeTimeout is how long a leader waits for another datacenter's leader. It allows for an election there.
 	exchangeTimeout = 3 * time.Second
-	// exchangeTick is how often a leader looks for datacenters with which an exchange is due.
+	// exchangeTick is how often a leader checks whether it is time to exchange promotions with any datacenter.
 	exchangeTick = 2 * time.Second
 	// exchangeRetry is the longest pause after an exchange that failed, or that left the two datacenters in disagreement.
 	exchangeRetry = 15 * time.Second
-	// exchangeIdle is the pause between exchanges with a datacenter that agrees and whose servers stay the same.
+	// exchangeIdle is the pause between exchanges of promotions with a datacenter that agrees on the primary. A change in that
+	// datacenter's live servers cuts the pause short.
 	exchangeIdle = 10 * time.Minute
 )
 
-// promotions is a server's memory about promotions.
+// promotions is a server's in-memory state for promotions.
 type promotions struct {
-	pauses   chan pause    // see paused
-	editing  backend.Lock  // of editPromotionRecord
-	asking   backend.Lock  // of awaitPromoted
+	pauses   chan pause    // requests to stop the tasks of RunWithPrimary; see paused
+	editing  backend.Lock  // serializes editPromotionRecord
+	asking   backend.Lock  // serializes the remote call in awaitPromoted
 	due      chan struct{} // wakes SpreadPromotions
 	asked    chan struct{} // closed after this process's first round of exchanges
 	hasAsked func()        // closes asked
 
-	lostData atomic.Bool // this leader has refused its datacenter's own promotion
+	lostData atomic.Bool // this datacenter was promoted but has lost its data; see resume
 
 	mu        sync.Mutex
 	peers     map[string]*peer    // by datacenter; empty unless this server is the leader
-	confirmed promotion.Promotion // see awaitPromoted
+	confirmed promotion.Promotion // the last promotion that its primary has confirmed; see awaitPromoted
 }
 
-// peer is what the leader knows from its exchanges with another datacenter.
+// peer is what the leader has learned from exchanging promotions with a remote datacenter.
 type peer struct {
 	servers  string // the IDs of its live servers at the last exchange
 	next     time.Time
 	failures int  // exchanges in a row without an agreement
-	doubted  bool // it is said to be promoted, and this datacenter could not verify that
+	doubted  bool // a caller claimed that the datacenter was promoted, and verification failed
 
-	reply   *rpc.ExchangeReply // the last one; nil if there is none since the last promotion
-	refusal promotion.Refusal  // why this datacenter does not follow the last promotion of reply
+	reply   *rpc.ExchangeReply // the latest reply; nil if there was none since the last promotion
+	refusal promotion.Refusal  // why the local datacenter refuses the last promotion in reply
 }
 
 func (p *promotions) init() {
@@ -78,7 +79,7 @@ func (p *promotions) reset() {
 	clear(p.peers)
 }
 
-// refuses reports whether this datacenter has heard of the promotion of another one, and does not follow it.
+// refuses reports whether the local datacenter has received a promotion of the given datacenter and refused it.
 func (p *promotions) refuses(datacenter string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -97,8 +98,8 @@ func (p *promotions) refusesAny() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(p.peers)), func(o *peer) bool { return o.refusal != "" })
 }
 
-// doubt makes the leader ask a datacenter about its promotion, and the own primary too. Anybody can send a promotion, so
-// only the replies to the leader's own calls are reported.
+// doubt makes the leader ask both the given datacenter and the current primary about a promotion that failed verification. Anybody
+// can send a promotion, so a problem is reported only if a reply to the leader's own call shows it.
 func (s *Replicator) doubt(datacenter string) {
 	p := &s.promotions
 	p.mu.Lock()
@@ -116,12 +117,12 @@ func (s *Replicator) doubt(datacenter string) {
 
 // SpreadPromotions exchanges promotions with other datacenters until ctx is done. It runs on the leader.
 //
-// A present or former primary talks to all datacenters. A secondary talks to its primary, to a datacenter whose promotion
-// it could not verify, and to a random one while its replication fails. Datacenters that agree are silent until their
-// servers change.
+// A current or former primary contacts all datacenters. A secondary contacts its primary and any datacenter whose promotion it
+// could not verify. While its replication fails, it also contacts a random datacenter. Datacenters that agree on the primary are
+// contacted again after exchangeIdle, or when their servers change.
 func (s *Replicator) SpreadPromotions(ctx context.Context) {
 	p := &s.promotions
-	defer func() { // the next leader may change all this
+	defer func() { // drop in-memory state, which the next leader may invalidate
 		p.reset()
 		p.lostData.Store(false)
 		s.replicaMemory.set(nil)
@@ -139,7 +140,7 @@ func (s *Replicator) SpreadPromotions(ctx context.Context) {
 		}
 		var wg sync.WaitGroup
 		for _, datacenter := range s.dueExchanges(&search) {
-			wg.Go(func() { _, _ = s.exchange(ctx, datacenter, nil) }) // a failure makes it due again
+			wg.Go(func() { _, _ = s.exchange(ctx, datacenter, nil) }) // exchange schedules its own retry
 		}
 		wg.Wait()
 		p.hasAsked()
@@ -221,7 +222,7 @@ func (s *Replicator) sendPromotions(ctx context.Context, datacenter string, in *
 	return out, out.History.Validate()
 }
 
-// exchange tells a datacenter of the promotions in force, considers those of its reply, and notes the outcome.
+// exchange sends the current promotions to a remote datacenter, considers the promotions in the reply, and records the outcome.
 func (s *Replicator) exchange(ctx context.Context, datacenter string, trial *promotion.Promotion) (*rpc.ExchangeReply, error) {
 	in := &rpc.ExchangeRequest{History: s.PromotionsInForce(), Trial: trial}
 	if secret := s.witnessSecret(); secret != "" {
@@ -246,7 +247,8 @@ func (s *Replicator) noteExchange(datacenter string, out *rpc.ExchangeReply, ref
 	o := p.peer(datacenter)
 	if err != nil {
 		o.retry()
-		// The datacenter is down. Its return makes an exchange due, and each try costs the links two seconds of calls.
+		// The datacenter is down, so retry rarely: each attempt causes two seconds of calls on the WAN links. Its return triggers
+		// an exchange anyway.
 		if o.servers == "" && o.failures > 1 && datacenter != s.Primary() && !o.doubted {
 			o.next = time.Now().Add(sleep.Jitter(exchangeIdle))
 		}
@@ -294,8 +296,8 @@ func (s *Replicator) peerProblem(datacenter string, o *peer) (problem condition.
 	return problem
 }
 
-// PromotionProblems returns the faults after a change of the primary that an operator must correct. Only the leader knows those of
-// other datacenters.
+// PromotionProblems returns the problems that an operator must fix after a change of primary. Only the leader knows the problems of
+// remote datacenters.
 func (s *Replicator) PromotionProblems() (all []condition.FederationProblem) {
 	for _, saved := range s.savedFiles() {
 		all = append(all, condition.FederationProblem{Datacenter: s.Primary(), Text: s.describeSaved(saved)})

@@ -19,19 +19,20 @@ const (
 	replicationInterval = 200 * time.Millisecond
 	// retryMax bounds the exponential backoff after a failed request.
 	retryMax = 30 * time.Second
-	// retryAway replaces retryMax while the primary cannot be reached. Such a request costs it nothing, and revocations wait (G12).
+	// retryAway replaces retryMax while the primary is unreachable. Such retries put no load on the primary, and a long backoff
+	// would delay revocations (rule G12 in test/judge).
 	retryAway = 4 * time.Second
-	// upgradeInterval is how often a secondary that has skipped objects because of an earlier release tries them again.
+	// upgradeInterval is how often a secondary retries objects that it skipped because some server's release is too old for them.
 	upgradeInterval = 5 * time.Second
 )
 
-// puller copies from one primary, until a promotion or the end of the leadership. Only pullEntries uses its fields.
+// puller replicates from one primary, until a promotion or the loss of leadership. Only pullEntries uses its fields.
 type puller struct {
 	*Replicator
-	partial bool // the last reply came through a server that knows no traffic policies
-	skipped bool // the last pull left out traffic policies, because a server of this datacenter cannot read them
-	// zones is closed and set to nil when the primary has a DNS zone. The reply with the config entries says so, which saves a
-	// federation without zones two blocking queries for each datacenter. It is optional.
+	partial bool // the last reply came through a server that does not support traffic policies
+	skipped bool // the last pull skipped traffic policies, because a local server does not support them
+	// zones is optional. It is closed and set to nil once a config entry reply says that the primary has a DNS zone. Zone and TSIG
+	// key replication wait for this, which saves two blocking queries per datacenter while there are no zones.
 	zones chan struct{}
 }
 
@@ -61,7 +62,7 @@ func (s *Replicator) Replicate(ctx context.Context) {
 	}
 }
 
-// pull copies a kind once, and records whether it was ever copied.
+// pull replicates a kind once, and updates the record of kinds that were never replicated.
 func (s *puller) pull(ctx context.Context, k kind, index uint64) (uint64, error) {
 	next, err := k.pull(s, ctx, index)
 	s.noteACLStatus(k, next, err)
@@ -107,8 +108,9 @@ func (s *puller) replicate(ctx context.Context, k kind) {
 		if ctx.Err() != nil {
 			return
 		}
-		index = 0                       // the primary may return with lower indexes, and the next request must not wait for this one
-		stopped := s.source.isStopped() // the source logs that
+		// start over: the primary may come back with lower indexes, and a query with the old index would block
+		index = 0
+		stopped := s.source.isStopped() // Source.setStopped has already logged this case
 		if failures == 0 && !stopped {
 			log.Warn("replication from the primary datacenter failed; "+
 				"retrying, and this datacenter uses its last copy meanwhile. "+

@@ -41,7 +41,7 @@ func (s *Replicator) aclStatus(ctx context.Context, in *rpc.ACLReplicationReques
 	return &out, nil
 }
 
-// resetACLStatus begins the status for the present primary.
+// resetACLStatus initializes the ACL replication status for the current primary.
 func (s *Replicator) resetACLStatus() {
 	var fresh rpc.ACLReplicationReply
 	if s.Config.ACL.Enabled && !s.IsPrimary() {

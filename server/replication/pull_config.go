@@ -57,7 +57,7 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 	for _, e := range out.Entries {
 		key := [2]string{e.Kind, e.Name}
 		delete(gone, key)
-		if partial && known[key].IsActive() && e.Routes() { // that server has dropped the mark too
+		if partial && known[key].IsActive() && e.Routes() { // the old server on the way has dropped the Active flag too
 			marked := *e
 			marked.Active, e = true, &marked
 		}
@@ -108,8 +108,8 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 	return out.Index, nil
 }
 
-// lacksPolicies reports whether a server between here and the primary datacenter has left out the traffic policies. A primary
-// of an older release has none.
+// lacksPolicies reports whether an old server on the way from the primary has dropped the traffic policies from out. It returns
+// false if the primary itself is too old to have any.
 func (s *Replicator) lacksPolicies(out *rpc.ConfigEntriesReply) bool {
 	if out.WithPolicies || slices.ContainsFunc(out.Entries, (*configentry.Entry).IsPolicy) {
 		return false

@@ -31,7 +31,8 @@ func (s *Replicator) genericKinds() (all []kind) {
 	return all
 }
 
-// Lacks reports whether this is a secondary datacenter that has never copied a kind of which its primary may have objects.
+// Lacks reports whether this is a secondary datacenter that has never replicated kind k, although the primary may have such
+// objects.
 func (s *Replicator) Lacks(k generic.Kind) bool {
 	return !k.Local && !s.IsPrimary() && (s.Store.State().Cluster().Source == "" || s.replica().Missing.Has(promotion.Kind(k.Name)))
 }

@@ -15,10 +15,11 @@ import (
 	"go.uber.org/zap"
 )
 
-// keyWarningInterval is how often a secondary datacenter says that it may not copy the TSIG keys.
+// keyWarningInterval is how often a secondary datacenter warns that it lacks the permission to replicate TSIG keys.
 const keyWarningInterval = time.Hour
 
-// pullKeys copies the primary's TSIG keys. They have a replication of their own, so that no zone holds up a revocation.
+// pullKeys replicates the primary's TSIG keys. Keys replicate separately from zones, so that a failing zone cannot delay the
+// revocation of a key.
 func (s *Replicator) pullKeys(ctx context.Context, index uint64) (uint64, error) {
 	keys, next, err := s.primaryKeys(ctx, index)
 	if err != nil {
@@ -42,13 +43,14 @@ func (s *Replicator) pullKeys(ctx context.Context, index uint64) (uint64, error)
 	return next, nil
 }
 
-// primaryKeys returns the keys that this datacenter should have, and the index for the next call. It waits for a change after
-// index. If the replication token may not read the secrets, the copies stay only while the list of zones has their sum. Any of
-// them may have been revoked otherwise.
+// primaryKeys waits for a change after index, and returns the TSIG keys that this datacenter should have and the next index.
+//
+// If the replication token may not list the keys, the local keys are kept only while their hash matches KeySum in the primary's
+// zone list. After a mismatch all are dropped, because any of them may have been revoked.
 func (s *Replicator) primaryKeys(ctx context.Context, index uint64) ([]*dnszone.TSIGKey, uint64, error) {
 	out, err := rpc.Call(ctx, &s.source, rpc.TSIGList, &rpc.TSIGListRequest{ReadOptions: s.PrimaryReadOptions(index), Secrets: true})
 	switch {
-	case errors.Is(err, fault.NotFound) && !s.deps.Zones.HasZones(): // the primary has gone back to release 0.2.0
+	case errors.Is(err, fault.NotFound) && !s.deps.Zones.HasZones(): // the primary was downgraded to release 0.2.0
 		if index > 0 {
 			sleep.For(ctx, primaryWait)
 		}

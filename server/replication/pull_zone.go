@@ -21,14 +21,14 @@ func (s *Replicator) noteNoZones(ctx context.Context) error {
 		s.noteCopied(ctx, promotion.Zone, promotion.TSIGKey))
 }
 
-// primaryZones lists the primary's zones that have changed after index, and waits for one unless index is 0.
+// primaryZones lists the primary's zones that have changed after index. If index is not 0, it blocks until there is a change.
 func (s *Replicator) primaryZones(ctx context.Context, index uint64) (*rpc.ZoneListReply, error) {
 	return rpc.Call(ctx, &s.source, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: s.PrimaryReadOptions(index), Complete: true, Since: index})
 }
 
 func (s *Replicator) pullZones(ctx context.Context, index uint64) (uint64, error) {
 	out, err := s.primaryZones(ctx, index)
-	if errors.Is(err, fault.NotFound) && !s.deps.Zones.HasZones() { // the primary has gone back to release 0.2.0
+	if errors.Is(err, fault.NotFound) && !s.deps.Zones.HasZones() { // the primary was downgraded to release 0.2.0
 		if index > 0 {
 			sleep.For(ctx, primaryWait)
 		}
@@ -37,7 +37,7 @@ func (s *Replicator) pullZones(ctx context.Context, index uint64) (uint64, error
 	if err != nil {
 		return 0, err
 	}
-	if index > 0 && s.unsavedKinds().Has(promotion.Zone) { // saving needs the whole list
+	if index > 0 && s.unsavedKinds().Has(promotion.Zone) { // saveUnreplicated needs the complete list
 		return s.pullZones(ctx, 0)
 	}
 	if err := s.saveUnreplicated(ctx, promotion.Zone, zoneObjects(out.Zones)); err != nil {
@@ -83,7 +83,8 @@ func (s *Replicator) pullZones(ctx context.Context, index uint64) (uint64, error
 	return out.Index, nil
 }
 
-// deleteZoneCopy deletes a zone. That deletes its TSIG keys too, so they must be saved first.
+// deleteZoneCopy deletes a replicated zone. This also deletes the zone's TSIG keys, so any unreplicated keys are saved to a file
+// first.
 func (s *Replicator) deleteZoneCopy(ctx context.Context, name string) error {
 	if s.unsavedKinds().Has(promotion.TSIGKey) {
 		if _, err := s.pullKeys(ctx, 0); err != nil {
@@ -93,7 +94,7 @@ func (s *Replicator) deleteZoneCopy(ctx context.Context, name string) error {
 	return s.writeZoneCopy(ctx, func() (uint64, error) { return s.Store.DeleteZone(ctx, name) })
 }
 
-// copyZone fetches and writes what this datacenter lacks of a zone.
+// copyZone brings the local replica of a zone up to date with the primary.
 func (s *Replicator) copyZone(ctx context.Context, listed dnszone.Info) error {
 	_, have := s.Store.State().Zone(nil, listed.Name)
 	if have.Sum() == listed.Sum {
@@ -112,8 +113,9 @@ func (s *Replicator) copyZone(ctx context.Context, listed dnszone.Info) error {
 	return s.writeZoneCopy(ctx, func() (uint64, error) { return s.Store.PatchZone(ctx, p) })
 }
 
-// copySource writes the source and the status of a secondary zone whose fingerprint is already that of the primary. The fingerprint
-// covers them only through the ModifyIndex, which a restored primary can use a second time.
+// copySource replicates the settings and transfer status of a secondary zone whose fingerprint already matches the primary
+// datacenter's. They can still differ: the fingerprint covers them only through ModifyIndex, and a restored primary can reuse an
+// index.
 func (s *Replicator) copySource(ctx context.Context, have *dnszone.Zone, listed dnszone.Info) error {
 	if listed.Settings.Type() != dnszone.Secondary || have.Settings.Same(listed.Settings) && reflect.DeepEqual(have.Copy, listed.Copy) {
 		return nil

@@ -29,7 +29,7 @@ func (m *replicaMemory) set(r *promotion.Replica) {
 	m.unstored = r
 }
 
-// replica returns what this datacenter knows about its copies.
+// replica returns this datacenter's replication record, from memory if it could not be stored yet.
 func (s *Replicator) replica() promotion.Replica {
 	if r := s.replicaMemory.get(); r != nil {
 		return *r
@@ -37,7 +37,7 @@ func (s *Replicator) replica() promotion.Replica {
 	return s.Store.State().Cluster().Replica
 }
 
-// editReplica stores a changed copy of the record. It writes nothing if the stored record is the same.
+// editReplica applies edit to a copy of the replication record and stores the result. It writes nothing if the record is unchanged.
 func (s *Replicator) editReplica(ctx context.Context, edit func(r *promotion.Replica)) error {
 	done, err := s.replicaMemory.editing.Acquire(ctx)
 	if err != nil {
@@ -64,8 +64,9 @@ func (s *Replicator) editReplica(ctx context.Context, edit func(r *promotion.Rep
 	return nil
 }
 
-// dataID identifies the data that this datacenter holds. A secondary claims the ID of its primary's data only when it has copied
-// every kind. It could otherwise become a primary from which the others copy the absence of their objects.
+// dataID returns the ID of the data that this datacenter holds. A secondary takes its primary's data ID only after it has
+// replicated every kind. Otherwise it could become the primary with some kinds missing, and the other datacenters would delete
+// their objects of those kinds.
 func (s *Replicator) dataID() string {
 	c := s.Store.State().Cluster()
 	if len(s.missingKinds()) > 0 {
@@ -74,7 +75,7 @@ func (s *Replicator) dataID() string {
 	return c.DataID()
 }
 
-// missingKinds returns the kinds that this datacenter should have copied, and never has.
+// missingKinds returns the kinds that this datacenter is configured to replicate but has never received.
 func (s *Replicator) missingKinds() promotion.Kinds {
 	return s.replica().Missing.Without(s.allKinds().Without(s.copiedKinds()...)...)
 }
@@ -89,7 +90,7 @@ func (s *Replicator) heldKinds() (held promotion.Kinds) {
 	return held
 }
 
-// noteCopied records that the given kinds are as in the primary.
+// noteCopied records that the given kinds have been replicated from the primary.
 func (s *Replicator) noteCopied(ctx context.Context, kinds ...promotion.Kind) error {
 	if missing := s.replica().Missing; len(missing.Without(kinds...)) == len(missing) && s.replicaMemory.get() == nil {
 		return nil
@@ -97,7 +98,8 @@ func (s *Replicator) noteCopied(ctx context.Context, kinds ...promotion.Kind) er
 	return s.editReplica(ctx, func(r *promotion.Replica) { r.Missing = r.Missing.Without(kinds...) })
 }
 
-// noteMissing records that the primary has objects of a kind, if this datacenter has none.
+// noteMissing marks a kind as never replicated, unless this datacenter has objects of that kind. Call it when the primary is known
+// to have some.
 func (s *Replicator) noteMissing(ctx context.Context, kind promotion.Kind) error {
 	if s.replica().Missing.Has(kind) || !s.ownObjects(kind).empty() {
 		return nil

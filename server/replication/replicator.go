@@ -1,14 +1,16 @@
-// Package replication copies the primary datacenter's objects, and changes the primary.
+// Package replication replicates the primary datacenter's objects to secondaries, and promotes a new primary.
 //
-// The leader of a secondary datacenter runs one blocking query for each entry of kinds.go (pull.go). All of them go through Source,
-// which fails them unless the primary holds the data that were copied before. An empty primary thus deletes nothing.
+// The leader of a secondary datacenter runs one blocking query (pull.go) for each kind of object (kinds.go). All queries go through
+// Source, which fails them if the primary's data ID has changed. A primary that has lost its data thus causes no deletions.
 //
-// A promotion is a signed record with a generation, and the highest one wins. The promoted datacenter first sends a trial to all
-// others, to learn who would follow and which kinds they hold (promote.go). If the former primary answers, the promotion is a
-// handover: that primary follows first and stops taking writes, and is then copied once more, so nothing is lost. Otherwise the
-// promotion is stored at once. Leaders exchange their records (promotion_spread.go), and follow a newer one if they can verify its
-// token, or if their own primary vouches for it (promotion_follow.go). A datacenter whose primary has changed saves the objects that
-// the new one lacks to a file before it replaces them (unreplicated.go).
+// A promotion is a signed record with a generation number, and the highest generation wins. The datacenter being promoted first
+// sends a trial promotion to all others, to learn who would accept it and which kinds they hold (promote.go). If the former primary
+// answers, the promotion is a handover: the former primary accepts it first and stops taking writes, and a final replication pass
+// ensures that nothing is lost. Otherwise the promotion is stored at once.
+//
+// Leaders exchange their promotions (promotion_spread.go). They accept a newer promotion if they can verify its token, or if their
+// current primary vouches for it (promotion_follow.go). After a change of primary, a datacenter saves the objects that the new
+// primary lacks to a file before it overwrites them (unreplicated.go).
 package replication
 
 import (
@@ -18,7 +20,7 @@ import (
 	"consul.internal/server/zoneops"
 )
 
-// Replicator has the handlers and the leader tasks of replication and promotions.
+// Replicator implements the RPC handlers and the leader tasks for replication and promotions.
 type Replicator struct {
 	*backend.Backend
 	deps           Deps
@@ -28,16 +30,16 @@ type Replicator struct {
 	replicaMemory  replicaMemory
 	unreplicated   unreplicatedFile
 	promotions     promotions
-	keyWarning     logx.Throttle // see warnOfKeys
+	keyWarning     logx.Throttle // rate-limits warnOfKeys
 }
 
-// Deps are all required.
+// Deps are the dependencies of a Replicator. All are required.
 type Deps struct {
-	Zones    *zoneops.Ops // orders the writes of DNS zones
+	Zones    *zoneops.Ops // serializes writes to DNS zones
 	Clusters Clusters
 }
 
-// New registers the handlers at b, and lets the Replicator guard all others.
+// New returns a Replicator, registers its handlers with b, and installs it as b's Guard.
 func New(b *backend.Backend, deps Deps) *Replicator {
 	s := &Replicator{Backend: b, deps: deps}
 	s.source.s, s.source.deciding = s, backend.NewLock()

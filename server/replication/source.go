@@ -21,22 +21,22 @@ import (
 // stopped or the ID is not stored yet.
 const sourceInterval = 2 * time.Second
 
-// Source is the primary datacenter as a secondary copies from it. As an rpc.Caller it lets a call
-// succeed only if the primary holds the data that this datacenter has copied. A primary that returns
-// with an empty disk would otherwise make its secondaries delete the last copies.
+// Source is the rpc.Caller through which a secondary replicates from the primary datacenter. Calls fail if the primary's data ID is
+// not the one that this datacenter has been replicating. A primary that returns with an empty disk would otherwise make its
+// secondaries delete the last copies.
 type Source struct {
 	s *Replicator
 
 	progress atomic.Pointer[progress] // nil before the first reply
-	deciding backend.Lock             // taken while the expected ID is compared and replaced
+	deciding backend.Lock             // held while the expected data ID is compared and replaced
 
 	mu       sync.Mutex
-	unstored string // the expected ID, while some servers are too old to store it
-	stopped  bool   // the primary holds other data
+	unstored string // the expected data ID, while some servers are too old to store it
+	stopped  bool   // replication is stopped, because the primary has an unexpected data ID
 }
 
-// CheckData returns an error if a request is meant for other data than this datacenter holds. It also keeps secondaries
-// from copying a datacenter that knows of another one's promotion.
+// CheckData returns an error if a request expects a data ID other than this datacenter's. It also fails requests with a data ID
+// once another datacenter has been promoted, so that secondaries stop replicating from a former primary.
 func (s *Replicator) CheckData(t rpc.Target) error {
 	if t.DataID == "" {
 		return nil
@@ -74,14 +74,14 @@ func (s *Replicator) primaryStatus(ctx context.Context, in *rpc.PrimaryRequest) 
 	return out, nil
 }
 
-// Expected returns the ID of the data that were copied, or "" if the primary has never named one.
+// Expected returns the data ID that the primary must have, or "" if the primary has never reported one.
 func (p *Source) Expected() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return cmp.Or(p.unstored, p.s.Store.State().Cluster().Source)
 }
 
-// Call implements rpc.Caller.
+// Call calls the primary datacenter and checks its data ID. Calls made by copyOnce skip the check.
 func (p *Source) Call(ctx context.Context, method string, in, out any) error {
 	if ctx.Value(handoverKey{}) != nil {
 		return p.s.Remote.Call(ctx, method, in, out)
@@ -97,16 +97,17 @@ func (p *Source) Call(ctx context.Context, method string, in, out any) error {
 	case err == nil && meta != nil:
 		p.setStopped(false)
 		return p.noteReply(ctx, meta, before, index)
-	case err == nil, errors.Is(err, fault.Conflict): // the primary has not compared the ID, or may have refused it
+	case err == nil, errors.Is(err, fault.Conflict): // the primary did not check the data ID, or may have rejected it
 		return cmp.Or(p.Verify(ctx), err)
 	}
 	return err
 }
 
-// ask returns the primary's status with the ID of its data. It needs no token, because an empty primary knows none.
+// ask returns the primary's status, including its data ID. It sends no token, because a primary that has lost its data knows no
+// tokens.
 //
-// Release 0.2.0 names no ID. Once an ID is known, the cluster ID of such a primary replaces
-// it: the two are equal until the data are restored into another cluster.
+// A primary of release 0.2.0 reports no data ID. If one is expected, ask substitutes that primary's cluster ID. The two IDs are
+// equal until the data are restored into another cluster.
 func (p *Source) ask(ctx context.Context) (*rpc.PrimaryReply, error) {
 	to := rpc.Target{Datacenter: p.s.Primary()}
 	in := &rpc.PrimaryRequest{ReadOptions: rpc.ReadOptions{Target: to, Consistency: rpc.Consistent}}
@@ -125,8 +126,8 @@ func (p *Source) ask(ctx context.Context) (*rpc.PrimaryReply, error) {
 	return out, nil
 }
 
-// Verify returns an error unless the primary holds the expected data. The first data that this
-// datacenter meets become the expected ones, and so do any data while it has no copies to lose.
+// Verify returns an error unless the primary has the expected data ID. It adopts the primary's ID if none is expected yet, or if
+// this datacenter has no replicated objects to lose.
 func (p *Source) Verify(ctx context.Context) error {
 	primary, err := p.ask(ctx)
 	if err != nil {
@@ -144,7 +145,7 @@ func (p *Source) Verify(ctx context.Context) error {
 	return p.expect(ctx, primary)
 }
 
-// accept makes the primary's present data the expected ones, and reports whether they are other data.
+// accept adopts the primary's current data ID, and reports whether it replaces a different ID.
 func (p *Source) accept(ctx context.Context) (bool, error) {
 	bounded, cancel := context.WithTimeout(ctx, 2*backend.PrimaryTimeout)
 	defer cancel()
@@ -152,7 +153,7 @@ func (p *Source) accept(ctx context.Context) (bool, error) {
 	switch {
 	case err != nil && !p.isStopped():
 		return false, nil
-	case err != nil: // drop the kind, which would make the caller try again at other servers
+	case err != nil: // %v drops the fault kind, which would make the caller retry at other servers
 		return false, fmt.Errorf("could not ask datacenter %s which data it holds; repeat the command when it answers: %v",
 			p.s.Primary(), err)
 	case p.s.PromotionsInForce() != nil && primary.Datacenter != p.s.Primary():
@@ -167,7 +168,7 @@ func (p *Source) accept(ctx context.Context) (bool, error) {
 	return was != "" && was != primary.DataID, p.expect(ctx, primary)
 }
 
-// expect makes the data of the primary the expected ones, if this server is the leader. The caller holds the lock.
+// expect records the primary's data ID as the expected one, if this server is the leader. The caller holds p.deciding.
 func (p *Source) expect(ctx context.Context, primary *rpc.PrimaryReply) error {
 	id := primary.DataID
 	if id == "" || !p.s.Store.IsLeader() {
@@ -216,7 +217,8 @@ func (p *Source) isStopped() bool {
 	return p.stopped
 }
 
-// setStopped records and logs whether the primary holds other data. Only the leader keeps track.
+// setStopped records and logs whether replication is stopped because the primary has an unexpected data ID. It does nothing on
+// followers.
 func (p *Source) setStopped(stopped bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -233,37 +235,39 @@ func (p *Source) setStopped(stopped bool) {
 	p.s.Log.Info("replication from the primary datacenter continues", zap.String("primary", primary))
 }
 
-// watch stores the ID of the primary's data as soon as both datacenters are upgraded, and notices a
-// restore even if the replication token is not valid there. It runs on the leader until ctx is done.
+// watch polls the primary's data ID while the ID is not stored yet or replication is stopped. It thus stores the ID as soon as both
+// datacenters are upgraded, and notices a restore of the primary even without a valid replication token. It runs on the leader
+// until ctx is done.
 func (p *Source) watch(ctx context.Context) {
 	defer func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.unstored, p.stopped = "", false // the next leader may accept other data
+		p.unstored, p.stopped = "", false // the next leader may accept another data ID
 	}()
 	for ctx.Err() == nil {
 		if stored := p.s.Store.State().Cluster().Source; stored == "" || stored != p.Expected() || p.isStopped() {
-			_ = p.Verify(ctx) // the replications report a primary that does not answer
+			_ = p.Verify(ctx) // the replication loops already report an unreachable primary
 		}
 		sleep.For(ctx, sourceInterval)
 	}
 }
 
-// ReplicationStopped reports whether this server leads a secondary datacenter whose primary holds
-// other data than those that were copied from it.
+// ReplicationStopped reports whether this server leads a secondary datacenter that has stopped replicating because the primary's
+// data ID has changed.
 func (s *Replicator) ReplicationStopped() bool { return s.source.isStopped() }
 
-// TokenSource returns the caller with which a secondary datacenter looks up tokens in its primary.
-// The lookups fail while the primary holds other data, so that the down policy applies. An empty
-// primary would deny every cached token, and grant everything to the caller that bootstraps it.
+// TokenSource returns the caller with which a secondary datacenter looks up tokens in its primary. Lookups fail while the primary
+// has an unexpected data ID, so that the ACL down policy applies. A primary that has lost its data would otherwise deny every
+// cached token, and grant everything to whoever bootstraps it.
 func TokenSource(server func() *Replicator) rpc.Caller { return tokenSource(server) }
 
 type tokenSource func() *Replicator
 
-// Call implements rpc.Caller.
 func (server tokenSource) Call(ctx context.Context, method string, in, out any) error {
 	s := server()
-	if !s.hasLostData() { // otherwise the former primary would refuse, and no token could restore a snapshot here
+	if !s.hasLostData() {
+		// A promoted datacenter that has lost its data sends no data ID. The former primary would refuse such lookups, leaving no token
+		// that could restore a snapshot here.
 		rpc.ExpectData(in, s.source.Expected())
 	}
 	return s.Remote.Call(ctx, method, in, out)

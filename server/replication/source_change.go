@@ -9,16 +9,18 @@ import (
 	"consul.internal/rpc"
 )
 
-// A primary can hold the expected data and still lack objects: it may have been rebuilt from a snapshot, be another datacenter,
-// or run on earlier copies of its disks. Each reply therefore names the cluster and its raft index.
+// A primary can have the expected data ID and still lack objects: it may have been rebuilt from a snapshot, be a newly promoted
+// datacenter, or run on older copies of its disks. To detect this, each reply includes the cluster ID and the raft index.
 
-// progress is the highest raft index that a leader has seen in the replies of its primary. Each setback starts a new one.
+// progress tracks the highest raft index seen in the primary's replies. It is replaced when the primary's cluster changes or its
+// index goes backwards.
 type progress struct {
 	cluster string
 	index   atomic.Uint64
 }
 
-// noteReply checks where a reply comes from. The progress and its index are those from before the request.
+// noteReply checks whether a reply shows that the primary's cluster has changed or its raft index has gone backwards. before and
+// index are the values of p.progress from before the request was sent.
 func (p *Source) noteReply(ctx context.Context, meta *rpc.ReadMeta, before *progress, index uint64) error {
 	if !p.s.Store.IsLeader() {
 		return nil
@@ -45,7 +47,7 @@ func (p *Source) noteReply(ctx context.Context, meta *rpc.ReadMeta, before *prog
 		return err
 	}
 	defer done()
-	if p.progress.Load() != before { // another reply has shown the same
+	if p.progress.Load() != before { // a concurrent reply has already handled the change
 		return nil
 	}
 	if before != nil && before.cluster == cluster {
@@ -83,8 +85,9 @@ func (p *Source) noteCluster(ctx context.Context, cluster string) error {
 	})
 }
 
-// noteLoss marks the copies as unsaved if the primary has lost its data, and its former cluster is not known. A restore would
-// otherwise look like no change. A new leader does not know that cluster while some servers are too old to store it.
+// noteLoss handles a primary that has lost its data while its previous cluster ID is unknown. It marks the local objects as unsaved
+// right away, because noteCluster could not detect a later restore. The cluster ID is unknown to a new leader while some servers
+// are too old to store it.
 func (p *Source) noteLoss(ctx context.Context) error {
 	if r := p.s.replica(); r.Cluster != "" || len(r.Unsaved) > 0 || !p.s.Store.IsLeader() {
 		return nil
@@ -92,10 +95,11 @@ func (p *Source) noteLoss(ctx context.Context) error {
 	return p.s.editReplica(ctx, func(r *promotion.Replica) { p.s.changePrimary(r, "") })
 }
 
-// changePrimary makes each replication save its differences from the given cluster before it replaces anything.
+// changePrimary records in r that cluster is now the primary. Each replication loop must then save the local objects that differ
+// from the primary's before it overwrites them.
 func (s *Replicator) changePrimary(r *promotion.Replica, cluster string) {
 	held := s.heldKinds()
-	if record := s.PromotionRecord(); record != nil && record.Unsaved { // its deletions count too
+	if record := s.PromotionRecord(); record != nil && record.Unsaved { // a former primary must save its deletions too
 		held = held.With(s.unsavedKinds()...)
 	}
 	r.Change(cluster, held, s.PromotionsInForce().Last())

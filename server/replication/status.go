@@ -68,7 +68,8 @@ func (p *replicationStatuses) list() []ReplicationStatus {
 	return slices.Clone(p.all)
 }
 
-// replicationSummary sums up the replications of this server. It returns nil unless it leads a secondary datacenter.
+// replicationSummary combines the statuses of all replication loops. It returns nil unless this server leads a secondary
+// datacenter.
 func (s *Replicator) replicationSummary() *condition.Replication {
 	all := s.Replications()
 	if len(all) == 0 {

@@ -17,11 +17,11 @@ import (
 	"go.uber.org/zap"
 )
 
-// A new or rebuilt primary may lack objects whose last copy is in this datacenter. A change of the primary therefore marks the
-// kinds as unsaved. Each replication then compares its own objects with the primary's reply, and saves the differences to a file
-// before it writes any of that reply. The kinds do not wait for each other, so that one that fails holds up no revocation.
+// A new or rebuilt primary may lack objects whose last copy is in this datacenter. A change of primary therefore marks each kind as
+// unsaved. The kind's replication loop then compares the local objects with the primary's reply, and saves the differences to a
+// file before it applies the reply. Kinds are independent, so that a failure in one cannot delay revocations in another.
 
-// promotionBase serves rpc.PromotionBase.
+// promotionBase serves rpc.PromotionBase. It returns the digest of the objects that this datacenter held when it was promoted.
 func (s *Replicator) promotionBase(ctx context.Context, in *rpc.ReadOptions) (*rpc.PromotionBaseReply, error) {
 	out := new(rpc.PromotionBaseReply)
 	return out, s.Read(ctx, in, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
@@ -41,9 +41,9 @@ type unreplicatedChange struct {
 	Kind   promotion.Kind
 	ID     string
 	Change string // "created", "changed" or "deleted", compared with the new primary
-	Object any    // as this datacenter had it; after a deletion, as the new primary has it
-	// Inherited is set if this datacenter has not changed the object, or may not have. The new primary began with another
-	// copy, which may be older or newer.
+	Object any    // the local version; for a deletion, the new primary's version
+	// Inherited is set if the difference may not come from a write in this datacenter. The new primary started with another version
+	// of the object, which may be older or newer.
 	Inherited bool `json:",omitempty"`
 }
 
@@ -52,8 +52,9 @@ const (
 	deleted = "deleted"
 )
 
-// unreplicated returns the changes in ours that theirs lacks. The bases have the objects with which each side was promoted,
-// and may be nil. An object that is still as in their base was not changed here: the difference comes from the new primary.
+// unreplicated returns the changes in the local objects (ours) that the primary's objects (theirs) lack. ourBase and theirBase
+// describe the objects that each side held when it was promoted, and may be nil. A local object that still matches theirBase is
+// skipped, because it was the new primary that changed it.
 func unreplicated(ours, theirs map[promotion.Sum]object, ourBase, theirBase promotion.Digest) (changes []unreplicatedChange) {
 	both := maps.Clone(theirs)
 	maps.Copy(both, ours)
@@ -76,7 +77,8 @@ func unreplicated(ours, theirs map[promotion.Sum]object, ourBase, theirBase prom
 	return changes
 }
 
-// unsavedKinds returns the kinds that must be saved before they are replaced. Release 0.3.0 lists none for a former primary.
+// unsavedKinds returns the kinds whose unreplicated changes must be saved before replication overwrites them. For a former primary,
+// release 0.3.0 sets only Record.Unsaved, which then stands for all replicated kinds.
 func (s *Replicator) unsavedKinds() promotion.Kinds {
 	kinds := s.replica().Unsaved.Without(s.allKinds().Without(s.copiedKinds()...)...)
 	if r := s.PromotionRecord(); r != nil && r.Unsaved && len(kinds) == 0 {
@@ -85,8 +87,8 @@ func (s *Replicator) unsavedKinds() promotion.Kinds {
 	return kinds
 }
 
-// saveUnreplicated saves the objects of an unsaved kind that differ from theirs, the primary's. A replication calls it
-// after each reply, and before it writes.
+// saveUnreplicated saves to a file the local objects that differ from the primary's (theirs), if the kind is marked as unsaved.
+// Each replication loop calls it before applying a reply.
 func (s *Replicator) saveUnreplicated(ctx context.Context, kind promotion.Kind, theirs objects) error {
 	if !s.unsavedKinds().Has(kind) {
 		return nil
@@ -103,8 +105,8 @@ func (s *Replicator) saveUnreplicated(ctx context.Context, kind promotion.Kind, 
 	return nil
 }
 
-// findUnreplicated returns the differences of one kind that are worth saving. Those of a former primary are its own writes, and
-// those of a secondary are copies.
+// findUnreplicated returns the local objects of one kind that differ from the primary's and are worth saving. asPrimary is true if
+// this datacenter wrote them as the former primary, and false if it only replicated them.
 func (s *Replicator) findUnreplicated(ctx context.Context, kind promotion.Kind, primary objects, asPrimary bool) ([]unreplicatedChange, error) {
 	ours, theirs, r := s.ownObjects(kind).byKey(), primary.byKey(), s.PromotionRecord()
 	if len(unreplicated(ours, theirs, nil, nil)) == 0 {
@@ -117,11 +119,12 @@ func (s *Replicator) findUnreplicated(ctx context.Context, kind promotion.Kind, 
 		switch {
 		case err == nil:
 			base = out
-		case !errors.Is(err, fault.Denied): // without the base, the file only lists more
+		case !errors.Is(err, fault.Denied): // tolerate a denial: without the base, the file just lists extra objects
 			return nil, err
 		}
 	}
-	if !asPrimary && slices.Contains(base.HandedOver, s.replica().Earlier) { // these copies only lag
+	if !asPrimary && slices.Contains(base.HandedOver, s.replica().Earlier) {
+		// After a handover the new primary has every change, so the local replicas are merely behind.
 		return nil, nil
 	}
 	var ourBase promotion.Digest
@@ -129,12 +132,15 @@ func (s *Replicator) findUnreplicated(ctx context.Context, kind promotion.Kind, 
 		ourBase = r.Base
 	}
 	changes := slices.DeleteFunc(unreplicated(ours, theirs, ourBase, base.Base), func(c unreplicatedChange) bool {
-		if c.Change == deleted { // only a primary deletes, and a rebuilt one never had the objects that it lacks
+		if c.Change == deleted {
+			// A missing object counts as a deletion only in a former primary that kept its data. A rebuilt primary never had the
+			// object.
 			return !asPrimary || !sameData
 		}
 		return !sameData && s.isBuiltin(c)
 	})
-	// After several promotions the base has the changes of the primaries in between, which look like the reverse ones of ours.
+	// After several promotions, the base includes changes made by the primaries in between. Lacking such a change looks the same as
+	// having reverted it locally.
 	uncertain := !asPrimary || len(r.History) > 1 && r.History[len(r.History)-2].Datacenter != s.Config.Datacenter
 	rebuilt := asPrimary && s.isRebuiltSince(base.Base)
 	for i := range changes {
@@ -143,7 +149,7 @@ func (s *Replicator) findUnreplicated(ctx context.Context, kind promotion.Kind, 
 	switch {
 	case rebuilt:
 		ourBase = promotion.NewDigest(nil)
-	case asPrimary && len(r.History) > 1 && !uncertain: // the new primary has continued our data
+	case asPrimary && len(r.History) > 1 && !uncertain: // the new primary directly succeeded this datacenter
 		ourBase = nil
 	}
 	return s.withUnreplicatedRecords(ctx, changes, base.Base, ourBase)
@@ -163,7 +169,7 @@ func (s *Replicator) reportUnreplicated(ctx context.Context, kind promotion.Kind
 	}
 	defer done()
 	unsaved := s.unsavedKinds()
-	if !unsaved.Has(kind) { // another replication has saved it, and it may be replaced already
+	if !unsaved.Has(kind) { // another replication loop has saved the kind, and may have overwritten its objects already
 		return nil
 	}
 	var saved *promotion.Saved

@@ -23,7 +23,7 @@ type unreplicatedFile struct {
 	mu      sync.Mutex
 	path    string
 	changes []unreplicatedChange
-	failure error // of the last write
+	failure error // error of the last write, or nil
 }
 
 // begin makes the next changes go to a new file.
@@ -33,7 +33,8 @@ func (f *unreplicatedFile) begin() {
 	f.path, f.changes, f.failure = "", nil, nil
 }
 
-// writeUnreplicated puts the changes of one kind into a private file. The caller holds the lock of s.unreplicated.
+// writeUnreplicated adds the changes of one kind to the file of unreplicated changes, which only its owner may read. The caller
+// holds s.unreplicated.writing.
 func (s *Replicator) writeUnreplicated(changes []unreplicatedChange, asPrimary bool) (promotion.Saved, error) {
 	f, now := &s.unreplicated, time.Now().UTC()
 	f.mu.Lock()
@@ -64,7 +65,7 @@ func (s *Replicator) writeUnreplicated(changes []unreplicatedChange, asPrimary b
 	return saved, err
 }
 
-// unreplicatedFileProblem describes a file that cannot be written, or returns "".
+// unreplicatedFileProblem returns a message for operators if the last write of the file failed, and "" otherwise.
 func (s *Replicator) unreplicatedFileProblem() string {
 	f := &s.unreplicated
 	f.mu.Lock()
@@ -88,8 +89,8 @@ func (s *Replicator) newUnreplicatedPath(now time.Time) string {
 	}
 }
 
-// savedFiles returns the files that are reported. A former primary also names its file in the record of promotions, where
-// release 0.3.0 looks for it.
+// savedFiles returns the files of unreplicated changes that no operator has dismissed yet. It checks the promotion record too,
+// because a former primary also lists its file there for release 0.3.0.
 func (s *Replicator) savedFiles() []promotion.Saved {
 	all := s.replica().Saved
 	if r := s.PromotionRecord(); r != nil && r.Saved != nil && !slices.ContainsFunc(all, r.Saved.SameFile) {
@@ -110,14 +111,14 @@ func (s *Replicator) describeSaved(saved promotion.Saved) string {
 	return fmt.Sprintf(text, s.Config.Datacenter, count, saved.Node, saved.File, s.Primary())
 }
 
-// dismissSaved ends the reports of unreplicated changes. The files stay.
+// dismissSaved stops reporting the files of unreplicated changes as problems. It does not delete them.
 func (s *Replicator) dismissSaved(ctx context.Context) error {
 	done, err := s.unreplicated.writing.Acquire(ctx)
 	if err != nil {
 		return err
 	}
 	defer done()
-	s.unreplicated.begin() // the operator may delete the file
+	s.unreplicated.begin() // use a new file next time, since the operator may delete this one
 	if err := s.editReplica(ctx, func(r *promotion.Replica) { r.Saved = nil }); err != nil {
 		return err
 	}

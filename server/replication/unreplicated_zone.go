@@ -16,10 +16,10 @@ import (
 // unreplicatedZone is a DNS zone in a file of unreplicated changes.
 type unreplicatedZone struct {
 	Settings dnszone.Settings
-	Changes  []unreplicatedSet // those that were made after the new primary's last copy
+	Changes  []unreplicatedSet // changes made after the new primary last replicated the zone
 }
 
-// unreplicatedSet has the form of a change in the HTTP API.
+// unreplicatedSet is a change to a record set, in the format of the HTTP API.
 type unreplicatedSet struct {
 	Verb       dnszone.Verb
 	Name, Type string
@@ -33,19 +33,23 @@ func zoneIndexKey(name string) promotion.Sum {
 	return promotion.SumOf([]byte("dns-zone-index " + name))
 }
 
-// sourceKey is the key under which a promotion.Digest has the cluster whose indexes those are.
+// sourceKey is the key under which a promotion.Digest records the cluster that assigned its zone indexes.
 func sourceKey() promotion.Sum { return promotion.SumOf([]byte("source-cluster")) }
 
-// isRebuiltSince reports whether this cluster was restored from a backup, and the new primary's base comes from another cluster.
-// The indexes after the backup were then given out twice, so they do not show which records the new primary has copied.
+// isRebuiltSince reports whether this cluster was restored from a backup, while the new primary replicated from a different
+// cluster. Both clusters have then used the raft indexes after the backup, so indexes cannot show which records the new primary
+// has.
 func (s *Replicator) isRebuiltSince(base promotion.Digest) bool {
 	c := s.Store.State().Cluster()
 	source, known := base.Sums()[sourceKey()]
 	return c.Origin != "" && known && source != promotion.SumOf([]byte(c.ID))
 }
 
-// withUnreplicatedRecords gives each change that has created or changed a zone its records. It leaves out a zone that only lags.
-// The base is the new primary's. rival is this datacenter's own base if the new primary has not continued its data, and otherwise nil.
+// withUnreplicatedRecords adds the unreplicated record sets to each created or changed zone in changes. It omits zones that are
+// merely behind the primary.
+//
+// base is the new primary's digest from its promotion. competing is this datacenter's own digest, or nil if the new primary
+// continued from this datacenter's data.
 func (s *Replicator) withUnreplicatedRecords(ctx context.Context, changes []unreplicatedChange,
 	base, competing promotion.Digest) ([]unreplicatedChange, error) {
 	var all []unreplicatedChange
@@ -75,11 +79,12 @@ func (s *Replicator) withUnreplicatedRecords(ctx context.Context, changes []unre
 			}
 		}
 		since := copied
-		if competing != nil { // the new primary's copy may have a higher index than our own writes
+		if competing != nil { // the new primary's replica may have a higher index than the local writes
 			since = min(copied, uint64(competingSums[zoneIndexKey(info.Name)]))
 		}
 		sets := unreplicatedSets(ours, theirs, since, copied)
-		if ours.Settings.Type() == dnszone.Secondary && theirs != nil { // the new primary gets them from the source
+		if ours.Settings.Type() == dnszone.Secondary && theirs != nil {
+			// The new primary transfers these records from the zone's source itself.
 			sets = []unreplicatedSet{}
 		}
 		if theirs == nil || len(sets) > 0 || !ours.Settings.Same(theirs.Settings) {
@@ -90,8 +95,9 @@ func (s *Replicator) withUnreplicatedRecords(ctx context.Context, changes []unre
 	return all, nil
 }
 
-// unreplicatedSets returns what was written to ours after the index since, and what it lacks of theirs at the index copied. Each side has
-// given its later writes a higher index.
+// unreplicatedSets returns the local changes to a zone (ours) that the primary's version (theirs) lacks. A set in ours is a local
+// write if its index is above since. A set found only in theirs is a local deletion if its index is at most copied; a higher index
+// means that the new primary wrote it.
 func unreplicatedSets(ours, theirs *dnszone.Zone, since, copied uint64) []unreplicatedSet {
 	all := []unreplicatedSet{}
 	ours.Changes(theirs, func(was, now *dnszone.Set) {
@@ -112,12 +118,12 @@ func unreplicatedSets(ours, theirs *dnszone.Zone, since, copied uint64) []unrepl
 	return all
 }
 
-// askToOvertake lets the primary's serial jump above that of our version of a zone, which is about to be replaced. Two primaries
-// that could not reach each other have jumped from the same number, and a secondary name server may have either's records.
+// askToOvertake asks the primary to raise a zone's serial above that of the local version, which is about to be replaced. Two
+// partitioned primaries may have used the same serials for different records, and a secondary name server may hold either version.
 func (s *Replicator) askToOvertake(ctx context.Context, ours *dnszone.Zone) error {
 	in := &rpc.ZoneSourceRequest{Target: s.PrimaryReadOptions(0).Target, Zone: ours.Name, Above: ours.Mark()}
 	_, err := rpc.Call(ctx, &s.source, rpc.ZoneOvertake, in)
-	if errors.Is(err, fault.Denied) || errors.Is(err, fault.NotFound) { // the latter from release 0.3.0
+	if errors.Is(err, fault.Denied) || errors.Is(err, fault.NotFound) { // NotFound: the primary runs release 0.3.0
 		s.Log.Warn("the primary has not raised the serial of a DNS zone above this datacenter's; force a transfer at its secondary name servers",
 			zap.String("zone", dnszone.Display(ours.Name)), zap.Error(err))
 		return nil

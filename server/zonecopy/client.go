@@ -17,21 +17,22 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// Limits on a primary.
+// Limits on the replies of a primary name server.
 const (
 	serialTimeout   = 3 * time.Second  // for the SOA record
 	messageTimeout  = 30 * time.Second // for each message of a transfer
 	transferTimeout = 10 * time.Minute
-	maxTransfer     = 256 << 20 // bytes, with the signatures that are dropped
+	maxTransfer     = 256 << 20 // bytes, including DNSSEC signatures, which are not stored
 )
 
-// client asks one primary about one zone. Its errors speak of the primary as "it".
+// client queries one primary name server about one zone. Its error texts call that server "it", because the caller prefixes the
+// address.
 type client struct {
 	dial   func(ctx context.Context, addr string) (net.Conn, error)
 	addr   string
 	key    *dnszone.TSIGKey // optional
 	zone   *dnszone.Zone
-	domain string // the agent's
+	domain string // the agent's DNS domain
 }
 
 // serial returns the primary's serial.
@@ -53,7 +54,7 @@ func (c *client) serial(ctx context.Context) (serial uint32, err error) {
 	return serial, err
 }
 
-// asSOA returns a record if it is the zone's SOA record, or else nil.
+// asSOA returns rr as a *dns.SOA if it is the zone's SOA record, and nil otherwise.
 func (c *client) asSOA(rr dns.RR) *dns.SOA {
 	if soa, ok := rr.(*dns.SOA); ok && dns.CanonicalName(soa.Hdr.Name) == c.zone.Name {
 		return soa
@@ -117,7 +118,8 @@ func (c *client) readZone(r *replies, to *dnszone.Receiver, rr dns.RR, latest ui
 	return err
 }
 
-// readChanges reads the steps of an IXFR after the SOA record that begins the first one (RFC 1995, section 4).
+// readChanges reads the difference sequences of an IXFR (RFC 1995, section 4). The caller has already read the SOA record that
+// starts the first sequence.
 func (c *client) readChanges(r *replies, to *dnszone.Receiver, latest uint32) error {
 	var reached uint32
 	for adding := false; ; {
@@ -143,7 +145,7 @@ func (c *client) readChanges(r *replies, to *dnszone.Receiver, latest uint32) er
 	}
 }
 
-// exchange sends a query on a new connection, and lets read take the replies.
+// exchange sends a query on a new connection, and calls read to consume the replies.
 func (c *client) exchange(ctx context.Context, q *dns.Msg, timeout time.Duration, read func(*replies) error) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -176,7 +178,7 @@ func (c *client) exchange(ctx context.Context, q *dns.Msg, timeout time.Duration
 		return fmt.Errorf("it has been silent for %s during the transfer", messageTimeout)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("it closes the connection before the end of its reply: read its log")
-	case network: // without the local port, which would make each error a new one
+	case network: // omit the local port, so that repeated failures have the same text
 		return fmt.Errorf("it cannot be reached over TCP: %w", op.Err)
 	}
 	return err
@@ -189,7 +191,7 @@ type replies struct {
 	key      *dnszone.TSIGKey
 	verifier *verifier // nil without a key
 	bytes    int
-	rest     []dns.RR // of the last message
+	rest     []dns.RR // unread records of the last message
 }
 
 func (r *replies) message() (*message, error) {

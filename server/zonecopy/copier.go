@@ -14,32 +14,30 @@ import (
 )
 
 const (
-	// transfersAtOnce is how many transfers one primary gets at a time. BIND and Windows refuse more than about 10.
+	// transfersAtOnce limits concurrent transfers from one primary name server. BIND and Windows refuse more than about 10.
 	transfersAtOnce = 4
-	// startGap is the time between the first checks of two zones.
+	// startGap staggers the initial serial checks: each zone starts this long after the previous one.
 	startGap = 10 * time.Millisecond
 )
 
-// Change returns a patch of a zone, and the zone after it.
+// Change computes a patch for z. It returns the patch and the patched zone.
 type Change func(z *dnszone.Zone, at dnszone.Stamp) (*dnszone.Patch, *dnszone.Zone, error)
 
-// Deps holds a Copier's dependencies.
 type Deps struct {
-	// Zone and Key return the object with a canonical name, or nil.
+	// Zone and Key look up a zone or a TSIG key by its canonical name. They return nil if it does not exist.
 	Zone func(name string) *dnszone.Zone
 	Key  func(name string) *dnszone.TSIGKey
 	// Write commits a change of a secondary zone, while no other write to a zone runs.
 	Write func(ctx context.Context, name string, change Change) error
 	// Dial connects by TCP.
 	Dial   func(ctx context.Context, addr string) (net.Conn, error)
-	Domain string // the agent's
+	Domain string // the agent's DNS domain
 	Log    *zap.Logger
 }
 
-// Outcome is the result of a check.
+// Outcome is the result of checking a secondary zone for a new version.
 type Outcome string
 
-// The outcomes.
 const (
 	Unchanged   Outcome = "unchanged"
 	Incremental Outcome = "incremental"
@@ -56,11 +54,10 @@ type Copier struct {
 	mu      sync.Mutex
 	ctx     context.Context // nil unless Run runs
 	workers map[string]*worker
-	slots   map[string]chan struct{} // by primary
+	slots   map[string]chan struct{} // semaphores for transfers, by primary address
 	counts  map[Outcome]uint64
 }
 
-// New returns a Copier.
 func New(deps Deps) *Copier { return &Copier{deps: deps, counts: map[Outcome]uint64{}} }
 
 // Counts returns the number of checks with each outcome.
@@ -76,13 +73,13 @@ func (c *Copier) count(o Outcome) {
 	c.counts[o]++
 }
 
-// Run copies zones until ctx is done. The function zones returns all zones, and a function that waits for a change of them or for
-// the end of ctx.
+// Run keeps the secondary zones up to date until ctx is done. The zones callback returns all zones, and a wait function that blocks
+// until a zone changes or ctx is done.
 func (c *Copier) Run(ctx context.Context, zones func() (all []*dnszone.Zone, wait func())) {
 	c.mu.Lock()
 	c.ctx, c.workers, c.slots = ctx, map[string]*worker{}, map[string]chan struct{}{}
 	for ctx.Err() == nil {
-		all, wait := zones() // under the lock, so that the list has the zones that Check has started
+		all, wait := zones() // read under the lock, so that the list includes every zone for which Check has started a worker
 		c.assignWorkers(all)
 		c.mu.Unlock()
 		wait()
@@ -93,7 +90,7 @@ func (c *Copier) Run(ctx context.Context, zones func() (all []*dnszone.Zone, wai
 	c.wg.Wait()
 }
 
-// assignWorkers gives each secondary zone a follower, and stops the others. The caller holds c.mu.
+// assignWorkers makes sure that each secondary zone has a worker, and stops all other workers. The caller holds c.mu.
 func (c *Copier) assignWorkers(all []*dnszone.Zone) {
 	wanted := map[string]bool{}
 	var delay time.Duration
@@ -115,7 +112,7 @@ func (c *Copier) assignWorkers(all []*dnszone.Zone) {
 	}
 }
 
-// start replaces the follower of a zone. The caller holds c.mu.
+// start starts a worker for z, and stops any previous one. The caller holds c.mu.
 func (c *Copier) start(z *dnszone.Zone, delay time.Duration) *worker {
 	if old := c.workers[z.Name]; old != nil {
 		old.stop()
@@ -128,7 +125,8 @@ func (c *Copier) start(z *dnszone.Zone, delay time.Duration) *worker {
 	return f
 }
 
-// Check begins a check of a zone at once, and waits for its end or for that of ctx. It reports whether the check has ended.
+// Check checks a zone for a new version at once. It waits until the check finishes or ctx is done, and reports whether the check
+// finished.
 func (c *Copier) Check(ctx context.Context, name string) bool {
 	f := c.restart(name)
 	if f == nil {
@@ -142,8 +140,8 @@ func (c *Copier) Check(ctx context.Context, name string) bool {
 	}
 }
 
-// CatchUp is like Check, but first lets a running check end, because its transfer may take longer than any one caller waits.
-// It waits for each of the two checks up to a limit.
+// CatchUp is like Check, but lets a running check finish first instead of canceling it. A long transfer could otherwise be
+// restarted by every caller and never complete. limit applies to each of the two checks.
 func (c *Copier) CatchUp(ctx context.Context, name string, limit time.Duration) bool {
 	if f := c.worker(name); f != nil {
 		select {
@@ -160,7 +158,7 @@ func (c *Copier) CatchUp(ctx context.Context, name string, limit time.Duration) 
 	return c.Check(ctx, name)
 }
 
-// restart gives a secondary zone a new follower, or returns nil.
+// restart starts and returns a new worker for a zone. It returns nil if the zone is not a secondary zone or Run is not running.
 func (c *Copier) restart(name string) *worker {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -170,24 +168,24 @@ func (c *Copier) restart(name string) *worker {
 	return nil
 }
 
-// worker returns the follower of a zone, or nil.
+// worker returns the worker of a zone, or nil.
 func (c *Copier) worker(name string) *worker {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.workers[name]
 }
 
-// Notify makes a zone's next check come soon. It does not block.
+// Notify schedules an early check of a zone. It does not block.
 func (c *Copier) Notify(name string) {
 	if f := c.worker(name); f != nil {
 		select {
 		case f.notified <- struct{}{}:
-		default: // one check covers all
+		default: // a check is already pending
 		}
 	}
 }
 
-// Accept commits the held transfer with an ID.
+// Accept commits the transfer with the given ID, which was held for an operator's approval.
 func (c *Copier) Accept(ctx context.Context, name, id string) error {
 	var held *fetched
 	if f := c.worker(name); f != nil {
@@ -213,7 +211,7 @@ func (c *Copier) Accept(ctx context.Context, name, id string) error {
 	return err
 }
 
-// slot waits until a primary may get one more transfer.
+// slot waits until fewer than transfersAtOnce transfers from primary are running, and reserves a slot.
 func (c *Copier) slot(ctx context.Context, primary string) (release func(), err error) {
 	c.mu.Lock()
 	slots := c.slots[primary]

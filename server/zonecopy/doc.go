@@ -1,6 +1,6 @@
-// Package zonecopy copies secondary zones from their primaries.
+// Package zonecopy copies secondary DNS zones from their primary name servers.
 //
-// A Copier runs on the leader of the primary datacenter, and has one follower for each zone. A follower asks the primaries for
-// their serial by the timers of the SOA record and after a NOTIFY, and fetches a newer version by IXFR or AXFR. All messages go
-// over TCP. What a new leader must know is in the zone's dnszone.CopyStatus.
+// A Copier runs on the leader of the primary datacenter, with one worker per zone. A worker asks the primary name servers for their
+// serial when an SOA timer fires or a NOTIFY arrives, and fetches a newer version by IXFR or AXFR. All messages go over TCP. State
+// that must survive a leader change is stored in the zone's dnszone.CopyStatus.
 package zonecopy

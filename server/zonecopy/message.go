@@ -17,15 +17,15 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// This file unpacks and verifies replies. The library gives up a whole message for one record that it cannot unpack, and its
-// transfers accept replies without a signature.
+// This file unpacks and verifies replies, because miekg/dns is unsuitable for that: it rejects a whole message if one record cannot
+// be unpacked, and its zone transfer code accepts unsigned replies.
 
-// message is a reply.
+// message is an unpacked reply from a primary name server.
 type message struct {
 	dns.MsgHdr
 	answers []dns.RR // a record that cannot be unpacked is a *dns.RR_Header
 	tsig    *dns.TSIG
-	signed  []byte // the bytes before the TSIG record, or all
+	signed  []byte // the bytes before the TSIG record; the whole message if it is unsigned
 }
 
 var errMalformed = errors.New("it sends a malformed message: check that it is a DNS server")
@@ -90,7 +90,8 @@ func (m *message) refusal(key *dnszone.TSIGKey) error {
 	}
 }
 
-// maxUnsigned is how many messages may come between two signed ones, whose signature then covers them (RFC 8945, section 5.3.1).
+// maxUnsigned is how many unsigned messages may come between two signed ones. The next signature covers them (RFC 8945, section
+// 5.3.1).
 const maxUnsigned = 99
 
 // verifier checks the signatures of the replies to one query.
@@ -104,23 +105,23 @@ type verifier struct {
 func newVerifier(key *dnszone.TSIGKey, queryMAC string) *verifier {
 	hashes := map[string]func() hash.Hash{dns.HmacSHA256: sha256.New, dns.HmacSHA384: sha512.New384, dns.HmacSHA512: sha512.New}
 	newHash, ok := hashes[key.Algorithm+"."]
-	if !ok { // a key of a later release, whose signatures then fail
+	if !ok { // an algorithm added by a later release; verification will fail
 		newHash = sha256.New
 	}
-	secret, _ := base64.StdEncoding.DecodeString(key.Secret) // it has signed the query
+	secret, _ := base64.StdEncoding.DecodeString(key.Secret) // cannot fail: the query was signed with this secret
 	v := &verifier{key: key, mac: hmac.New(newHash, secret)}
 	v.continueFrom(queryMAC)
 	return v
 }
 
-// continueFrom begins the digest of the next signature with the former one.
+// continueFrom starts the digest for the next signature, seeded with the previous MAC.
 func (v *verifier) continueFrom(mac string) {
 	v.mac.Reset()
 	v.mac.Write(appendCounted(nil, mac))
 	v.unsigned = 0
 }
 
-// appendCounted appends the bytes of a hexadecimal field of the library, after their number.
+// appendCounted decodes a hexadecimal TSIG field and appends it to b with a 16-bit length prefix.
 func appendCounted(b []byte, field string) []byte {
 	raw, _ := hex.DecodeString(field)
 	return append(binary.BigEndian.AppendUint16(b, uint16(len(raw))), raw...)
@@ -128,7 +129,7 @@ func appendCounted(b []byte, field string) []byte {
 
 func appendName(b []byte, name string) []byte {
 	var wire [255]byte
-	n, _ := dns.PackDomainName(name, wire[:], 0, nil, false) // the key is normalized
+	n, _ := dns.PackDomainName(name, wire[:], 0, nil, false) // cannot fail: the name comes from a normalized key
 	return append(b, wire[:n]...)
 }
 
@@ -136,7 +137,7 @@ func (v *verifier) errUnsigned() error {
 	return fmt.Errorf("its reply is not signed with TSIG key %s: give it the key", dnszone.Display(v.key.Name))
 }
 
-// verify takes the next message, and modifies its bytes.
+// verify checks the TSIG signature of the next message. It modifies m.signed.
 func (v *verifier) verify(m *message) error {
 	sig := m.tsig
 	if sig == nil {
@@ -147,7 +148,7 @@ func (v *verifier) verify(m *message) error {
 		return nil
 	}
 	binary.BigEndian.PutUint16(m.signed, sig.OrigId)
-	binary.BigEndian.PutUint16(m.signed[10:], binary.BigEndian.Uint16(m.signed[10:])-1) // the additional records
+	binary.BigEndian.PutUint16(m.signed[10:], binary.BigEndian.Uint16(m.signed[10:])-1) // remove the TSIG record from ARCOUNT
 	v.mac.Write(m.signed)
 	fields := binary.BigEndian.AppendUint64(nil, sig.TimeSigned<<16|uint64(sig.Fudge))
 	if !v.later { // RFC 8945, section 4.3.3

@@ -8,20 +8,20 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// Bounds of the timers in a source's SOA record.
+// Limits to which the timers in a primary's SOA record are clamped.
 const (
 	minInterval = 5 * time.Second
 	maxRefresh  = time.Hour
 	maxRetry    = 10 * time.Minute
 	minExpire   = time.Minute
-	// maxContactLag limits by how much the stored time of the last contact lags.
+	// maxContactLag limits how outdated the stored time of the last contact with a primary may be.
 	maxContactLag = 6 * time.Hour
 )
 
-// timers are those of a zone's SOA record, within their bounds.
+// timers holds a zone's SOA timers, clamped to the limits above.
 type timers struct{ refresh, retry, expire time.Duration }
 
-// timersOf returns the least timers for a nil record.
+// timersOf returns the clamped timers of soa, or the minimum values if soa is nil.
 func timersOf(soa *dns.SOA) timers {
 	if soa == nil {
 		soa = new(dns.SOA)
@@ -33,11 +33,11 @@ func timersOf(soa *dns.SOA) timers {
 	return t
 }
 
-// contactLag returns the age at which the stored time of the last contact is renewed. Together with the refresh interval it stays
-// far below the expiry, so that a zone whose primary answers never expires.
+// contactLag returns how old the stored time of the last contact may get before it is rewritten. This lag plus the refresh interval
+// is well below the expire timer, so that a zone whose primary answers never expires.
 func (t timers) contactLag() time.Duration { return min(t.expire/4, maxContactLag) }
 
-// note enters a contact with a primary into a status.
+// note records in status the time of a contact with a primary, and the resulting expiry time.
 func (t timers) note(status *dnszone.CopyStatus, contact time.Time) {
 	status.Contact, status.Expires = dnszone.UnixTime(contact.Unix()), dnszone.UnixTime(contact.Add(t.expire).Unix())
 }

@@ -20,7 +20,8 @@ import (
 const (
 	// checkGap is the least time between two checks of a zone, however many NOTIFY messages come.
 	checkGap = time.Second
-	// heldGap replaces checkGap while a transfer is held, so that a person can accept it before the next one replaces it.
+	// heldGap replaces checkGap while a transfer is held for approval, so that an operator can accept the transfer before a newer
+	// one replaces it.
 	heldGap = 30 * time.Second
 	// logInterval is the least time between two warnings about a zone.
 	logInterval = 10 * time.Minute
@@ -29,16 +30,16 @@ const (
 // worker copies one zone from one source.
 type worker struct {
 	*Copier
-	head     dnszone.Head // when the follower was started
+	head     dnszone.Head // the zone's head when the worker started
 	stop     context.CancelFunc
 	notified chan struct{}
-	checked  chan bool     // tells whether the first check has run to its end
-	idle     chan struct{} // has an element unless a check runs
+	checked  chan bool     // receives whether the first check completed
+	idle     chan struct{} // holds a value while no check is running
 	held     atomic.Pointer[fetched]
 
 	// Only run uses the fields below.
-	contact  time.Time // the last one of this follower, or zero
-	failures int       // checks in a row
+	contact  time.Time // time of this worker's last successful check, or zero
+	failures int       // consecutive failed checks
 	warnings logx.Throttle
 }
 
@@ -48,8 +49,8 @@ type fetched struct {
 	from    string
 	at      time.Time
 	outcome Outcome
-	held    dnszone.Held // zero unless it must be accepted
-	why     string       // the reason for that
+	held    dnszone.Held // set if an operator must accept the transfer
+	why     string       // why the transfer is held
 }
 
 func (t *fetched) commit(z *dnszone.Zone, at dnszone.Stamp) (*dnszone.Patch, *dnszone.Zone, error) {
@@ -58,7 +59,7 @@ func (t *fetched) commit(z *dnszone.Zone, at dnszone.Stamp) (*dnszone.Patch, *dn
 	return z.Copied(t.copy, status, at)
 }
 
-// hasSource reports whether a version of the zone still has the follower's source.
+// hasSource reports whether z is still the zone that the worker was started for, with the same source settings.
 func (f *worker) hasSource(z *dnszone.Zone) bool {
 	return z != nil && z.CreateIndex == f.head.CreateIndex && z.Settings.Source.Same(f.head.Settings.Source)
 }
@@ -85,7 +86,7 @@ func (f *worker) check(ctx context.Context) (gap, interval time.Duration) {
 	<-f.idle
 	defer func() { f.idle <- struct{}{} }()
 	z := f.deps.Zone(f.head.Name)
-	if !f.hasSource(z) { // Run is about to stop the follower, unless the change is undone first
+	if !f.hasSource(z) { // Run is about to stop this worker, unless the change is undone first
 		return checkGap, minInterval
 	}
 	t, err := f.ask(ctx, z)
@@ -105,7 +106,7 @@ func (f *worker) check(ctx context.Context) (gap, interval time.Duration) {
 		return checkGap, checkGap
 	case err != nil:
 		f.failed(Failed, err.Error())
-		if f.held.Load() == nil { // otherwise the error must go on saying how to accept it
+		if f.held.Load() == nil { // while a transfer is held, keep the error that says how to accept it
 			status.Held, status.Error = dnszone.Held{}, err.Error()
 		}
 		interval = sleep.Doubled(f.failures, minInterval, times.retry)
@@ -134,7 +135,7 @@ func (f *worker) check(ctx context.Context) (gap, interval time.Duration) {
 	return gap, interval
 }
 
-// write commits a change, unless the zone has had another transfer since it was z.
+// write commits a change. It returns dnszone.ErrOtherBase if the zone was transferred again or got another source since z was read.
 func (f *worker) write(ctx context.Context, z *dnszone.Zone, change Change) error {
 	return f.deps.Write(ctx, z.Name, func(now *dnszone.Zone, at dnszone.Stamp) (*dnszone.Patch, *dnszone.Zone, error) {
 		if ctx.Err() != nil || !f.hasSource(now) || now.Serial != z.Serial || now.Copy.Transferred != z.Copy.Transferred {
@@ -144,15 +145,16 @@ func (f *worker) write(ctx context.Context, z *dnszone.Zone, change Change) erro
 	})
 }
 
-// ask returns the first newer version that a primary gives. It returns nil and no error if the zone is up to date. A version with a
-// lower serial counts only if no primary has the zone's or a later one.
+// ask queries the zone's primaries in turn, and fetches the first newer version that it finds. It returns nil, nil if the zone is
+// up to date. It fetches a version with a lower serial only if no primary has the current serial or a higher one.
 func (f *worker) ask(ctx context.Context, z *dnszone.Zone) (*fetched, error) {
 	source := z.Settings.Source
 	key := f.deps.Key(source.Key)
 	if source.Key != "" && key == nil {
 		return nil, fmt.Errorf(`its TSIG key %s does not exist: give it with "consul dns zone update -key-file"`, dnszone.Display(source.Key))
 	}
-	last := slices.Index(source.Primaries, z.Copy.From) // a new source may have other records under the same serial
+	// last is -1 if the zone came from another source, whose records may differ even under the same serial.
+	last := slices.Index(source.Primaries, z.Copy.From)
 	var problems []string
 	var behind *client
 	var current, ahead bool
@@ -199,7 +201,8 @@ func (f *worker) fetch(ctx context.Context, c *client, serial uint32) (*fetched,
 	}
 	defer release()
 	t := &fetched{from: c.addr, outcome: Full}
-	// Changes fit only the primary's own version, and cannot bring back a record that was left out.
+	// Use IXFR only with the primary that the current version came from. Use AXFR if records were omitted earlier, because IXFR
+	// cannot bring them back.
 	if z.Copy.From == c.addr && z.Copy.LeftOut == 0 && serial != z.Serial {
 		copy, incremental, err := c.transfer(ctx, dns.TypeIXFR)
 		switch {
@@ -221,7 +224,7 @@ func (f *worker) fetch(ctx context.Context, c *client, serial uint32) (*fetched,
 	return t, nil
 }
 
-// succeeded notes a check after which the zone is up to date. The transfer is nil if the zone was already.
+// succeeded records a successful check. t is nil if no transfer was needed.
 func (f *worker) succeeded(old *dnszone.Zone, t *fetched) {
 	f.contact, f.failures = time.Now(), 0
 	f.held.Store(nil)

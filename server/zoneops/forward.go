@@ -14,7 +14,7 @@ import (
 	"consul.internal/server/authz"
 )
 
-// admitSettings returns an error if a zone must not have the settings. Editor.Finish checks their syntax.
+// admitSettings returns an error if the settings are not allowed for the named zone. Editor.Finish checks their syntax.
 func (s *Ops) admitSettings(name string, settings dnszone.Settings) error {
 	if settings.Type() == dnszone.Writable {
 		return nil
@@ -31,7 +31,7 @@ func (s *Ops) admitSettings(name string, settings dnszone.Settings) error {
 	return s.RequireEverywhere(settings.Type())
 }
 
-// warnOfForward names what has no effect in a forwarded zone.
+// warnOfForward adds warnings about settings of a forwarded zone that may not work as intended.
 func (s *Ops) warnOfForward(list *warning.List, v *authz.Filter, z *dnszone.Zone) {
 	forward := &z.Settings.Forward
 	for _, dc := range slices.Sorted(maps.Keys(forward.Datacenters)) {

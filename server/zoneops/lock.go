@@ -7,8 +7,8 @@ import (
 	"consul.internal/server/backend"
 )
 
-// This file orders the writes to DNS zones. A write is computed from its zone as it is, under lockZone. It is committed under
-// LockZones, because the log has room for the parts of one patch at a time.
+// This file serializes writes to DNS zones. A write is computed from the zone's current version under a per-zone lock (lockZone).
+// It is committed under a global lock (LockZones), because the raft log entries of two multi-part patches must not interleave.
 
 // zoneLocks has a lock for each zone that a write holds or waits for. The zero value is ready for use.
 type zoneLocks struct {
@@ -21,7 +21,7 @@ type zoneLock struct {
 	users int
 }
 
-// use returns the lock of a zone, which stays the same until done is called.
+// use returns a zone's lock without acquiring it. The lock is reference-counted; call done to drop the reference.
 func (all *zoneLocks) use(name string) (lock backend.Lock, done func()) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -43,7 +43,7 @@ func (all *zoneLocks) use(name string) (lock backend.Lock, done func()) {
 	}
 }
 
-// lockZone waits for the lock to compute a write to one DNS zone. A caller that needs LockZones too must call it afterwards.
+// lockZone acquires the per-zone lock under which a write is computed. A caller that also needs LockZones must call lockZone first.
 func (s *Ops) lockZone(ctx context.Context, name string) (unlock func(), err error) {
 	lock, done := s.zoneLocks.use(name)
 	if err := s.LockAsLeader(ctx, lock, "DNS zones"); err != nil {
@@ -56,12 +56,12 @@ func (s *Ops) lockZone(ctx context.Context, name string) (unlock func(), err err
 	}, nil
 }
 
-// LockZones waits for the lock to commit a write to any DNS zone.
+// LockZones acquires the global lock under which writes to DNS zones are committed.
 func (s *Ops) LockZones(ctx context.Context) (unlock func(), err error) {
 	if err := s.LockAsLeader(ctx, s.commitLock, "DNS zones"); err != nil {
 		return nil, err
 	}
-	if err := s.jumpIfDue(ctx); err != nil { // no write may get a serial that was lost
+	if err := s.jumpIfDue(ctx); err != nil { // raise serials first, so that no write reuses the serial of a lost change
 		<-s.commitLock
 		return nil, err
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// This file checks the names in a write to a DNS zone against those of the catalog.
+// This file checks the names written to a DNS zone against the names that the catalog serves.
 
 // domain returns the agent's domain as a canonical name.
 func (s *Ops) domain() string { return canonicalDomain(cmp.Or(s.Config.Domain, "consul")) }
@@ -46,7 +46,7 @@ func (s *Ops) isDatacenter(name string) bool {
 	return same(s.Config.Datacenter) || slices.ContainsFunc(s.Datacenters(), same)
 }
 
-// inAltDomain reports whether a name is answered by the same name in the agent's domain.
+// inAltDomain reports whether a name is in alt_domain, which mirrors the agent's domain.
 func (s *Ops) inAltDomain(name string) bool {
 	return s.Config.AltDomain != "" && s.parse(name).Zone == canonicalDomain(s.Config.AltDomain)
 }
@@ -85,8 +85,8 @@ func (s *Ops) checkNames(p *dnszone.Patch) error {
 	return nil
 }
 
-// authorizeSets returns an error unless the token may read the target of each ALIAS that it writes. A name that belongs to a zone
-// further down needs the right for that one too.
+// authorizeSets returns an error unless the token may read the target of each ALIAS in p. Writing a name that lies within a child
+// zone also requires write access to that child zone.
 func (s *Ops) authorizeSets(v *authz.Filter, p *dnszone.Patch) error {
 	resources := map[authdns.Kind]acl.Resource{authdns.Service: acl.Service, authdns.Node: acl.Node, authdns.Query: acl.Query}
 	_, all := s.Store.State().Zones(nil)
@@ -107,12 +107,12 @@ func (s *Ops) authorizeSets(v *authz.Filter, p *dnszone.Patch) error {
 	return nil
 }
 
-// zoneWarnings names what has no effect in a write that has made a zone.
+// zoneWarnings returns warnings about records and settings in p that will not work as intended. z is the zone after the write.
 func (s *Ops) zoneWarnings(v *authz.Filter, p *dnszone.Patch, z *dnszone.Zone) (list warning.List) {
 	_, all := s.Store.State().Zones(nil)
 	zones, kinds := dnszone.ListOf(all), map[string]bool{}
 	warn := func(set *dnszone.Set, format string, args ...any) {
-		if !kinds[format] { // an import may have thousands of a kind
+		if !kinds[format] { // warn once per kind of problem, since an import may have thousands
 			kinds[format] = true
 			list.Addf("%s: "+format, append([]any{set.Key()}, args...)...)
 		}
@@ -171,7 +171,7 @@ func (s *Ops) zoneWarnings(v *authz.Filter, p *dnszone.Patch, z *dnszone.Zone) (
 	return list
 }
 
-// warnHidden names the records of the zone above that a new zone hides.
+// warnHidden warns if the new zone with the given name shadows records of a parent zone.
 func warnHidden(to *warning.List, v *authz.Filter, all []*dnszone.Zone, name string) {
 	for _, above := range all {
 		if above.Name == name || !dnszone.Within(name, above.Name) {
@@ -192,7 +192,8 @@ func warnHidden(to *warning.List, v *authz.Filter, all []*dnszone.Zone, name str
 	}
 }
 
-// targetExists reports false if this datacenter lacks the service or node that a name means.
+// targetExists reports whether the service or node that n refers to exists. Prepared queries and names in remote datacenters are
+// assumed to exist.
 func (s *Ops) targetExists(n authdns.Name) bool {
 	st := s.Store.State()
 	switch {
@@ -200,7 +201,7 @@ func (s *Ops) targetExists(n authdns.Name) bool {
 		return true
 	case n.Kind == authdns.Node:
 		node, ok := st.Node(n.Label)
-		return ok && catalog.EqualFold(node.Name, n.Label) // an ID is no name
+		return ok && catalog.EqualFold(node.Name, n.Label) // Node also matches IDs, which do not count here
 	}
 	return st.HasService(n.Label)
 }

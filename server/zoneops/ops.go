@@ -11,32 +11,33 @@ import (
 	"consul.internal/view"
 )
 
-// Ops has the handlers and the leader tasks of DNS zones.
+// Ops implements the RPC handlers and the leader tasks for DNS zones.
 type Ops struct {
 	*backend.Backend
 	deps       Deps
-	commitLock backend.Lock // see LockZones
+	commitLock backend.Lock // serializes commits to all zones; see LockZones
 	zoneLocks  zoneLocks
 	uploads    uploads
 	copier     *zonecopy.Copier
 }
 
-// Deps are all required. Apart from Dial, they serve the warnings about zones that some agent or name server would not get.
+// Deps are the dependencies of Ops. All are required. Except for Dial, they are used only to warn that some agent or name server
+// would not receive a zone.
 type Deps struct {
 	// Dial connects to the primary of a secondary zone by TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// TransfersDomain reports whether dns_config.transfer gives the agent's domain to secondaries.
+	// TransfersDomain reports whether dns_config.transfer lets secondary name servers transfer the agent's domain.
 	TransfersDomain func() bool
 	// DNSToken returns the token by which this server answers DNS.
 	DNSToken func() string
-	// Subscribers returns the rights of the agents that follow the list of zones here, by node.
+	// Subscribers returns the ACL filters of the agents that subscribe to the zone list at this server, by node name.
 	Subscribers func() map[string]view.Filter
-	// Federated returns the remote datacenters, and Mirror the status of this server's view of one.
+	// Federated returns the remote datacenters. Mirror returns the status of this server's view of a remote datacenter.
 	Federated func() []string
 	Mirror    func(datacenter string) view.MirrorStatus
 }
 
-// New registers the handlers at b.
+// New returns an Ops and registers its handlers with b.
 func New(b *backend.Backend, deps Deps) *Ops {
 	s := &Ops{Backend: b, deps: deps, commitLock: backend.NewLock(), uploads: uploads{byKey: map[uploadKey]*upload{}}}
 	backend.Handle(b, rpc.ZoneApply, s.apply)

@@ -38,7 +38,7 @@ func (s *Ops) records(ctx context.Context, in *rpc.ZoneRecordsRequest) (*rpc.Zon
 	return out, s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, _ := s.Store.State().Zone(ws, in.Zone)
 		name, z := s.zoneFor(in.Zone, in.Name)
-		if z == nil && in.Zone == "" && name != "" { // the agent's domain, before its first record
+		if z == nil && in.Zone == "" && name != "" { // the agent's domain has no zone until its first record is written
 			out.Zone, out.Sets = dnszone.Info{}, nil
 			return index, v.Need(acl.DNSZone, dnszone.Display(name), acl.Read)
 		}
@@ -54,7 +54,7 @@ func (s *Ops) records(ctx context.Context, in *rpc.ZoneRecordsRequest) (*rpc.Zon
 	})
 }
 
-// fetchedParts is how many parts of a patch one reply has.
+// fetchedParts is the maximum number of patch parts in one reply.
 const fetchedParts = 8
 
 func (s *Ops) fetch(ctx context.Context, in *rpc.ZoneFetchRequest) (*rpc.ZoneFetchReply, error) {

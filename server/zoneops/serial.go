@@ -13,7 +13,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// RecordPromotion stores a record of promotions. If it has a new promotion of this datacenter, the serials of the DNS zones jump.
+// RecordPromotion stores a promotion record. If the record newly promotes the local datacenter, it also raises the serials of all
+// DNS zones past any that lost changes may have used.
 func (s *Ops) RecordPromotion(ctx context.Context, r *promotion.Record, source string) error {
 	last := r.Last()
 	promoted := last.Datacenter == s.Config.Datacenter && last.Compare(s.PromotionRecord().Last()) != 0
@@ -32,8 +33,8 @@ func (s *Ops) RecordPromotion(ctx context.Context, r *promotion.Record, source s
 	return nil
 }
 
-// jumpIfDue raises the serials of the DNS zones if a promotion or a recovery has left that to do. The caller holds the lock to write
-// zones. A secondary datacenter keeps the primary's serials.
+// jumpIfDue raises the serials of all DNS zones if a promotion or a recovery has left a serial jump pending. A secondary datacenter
+// keeps the primary's serials. The caller holds s.commitLock.
 func (s *Ops) jumpIfDue(ctx context.Context) error {
 	if !s.Store.JumpDue(nil) {
 		return nil
@@ -46,14 +47,15 @@ func (s *Ops) jumpIfDue(ctx context.Context) error {
 	return s.Store.EndJump(ctx)
 }
 
-// JumpSerials makes the jumps that are due without waiting for a write to a DNS zone, until ctx is done. It runs on the leader.
+// JumpSerials applies pending serial jumps, which would otherwise wait for the next write to a DNS zone. It runs on the leader
+// until ctx is done.
 func (s *Ops) JumpSerials(ctx context.Context) {
 	for ctx.Err() == nil {
 		if ws := memdb.NewWatchSet(); !s.Store.JumpDue(ws) {
 			_ = ws.WatchCtx(ctx) // the loop checks ctx
 			continue
 		}
-		unlock, err := s.LockZones(ctx) // it calls jumpIfDue
+		unlock, err := s.LockZones(ctx) // LockZones calls jumpIfDue
 		if err == nil {
 			unlock()
 		} else if sleep.For(ctx, backend.RetryMin) {
@@ -62,7 +64,7 @@ func (s *Ops) JumpSerials(ctx context.Context) {
 	}
 }
 
-// overtake serves rpc.ZoneOvertake.
+// overtake serves rpc.ZoneOvertake. It raises a zone's serial above that of a former primary's version, if the two collide.
 func (s *Ops) overtake(ctx context.Context, in *rpc.ZoneSourceRequest, _ *warning.List) error {
 	unlock, err := s.LockZones(ctx)
 	if err != nil {

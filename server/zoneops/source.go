@@ -24,7 +24,7 @@ import (
 
 // This file has the operations on secondary zones, and connects package zonecopy to the store.
 
-// copyWait is how long a write of a secondary zone's settings waits for the check that follows it.
+// copyWait is how long a request that changes a secondary zone waits for the zone to be checked against its primary.
 const copyWait = 5 * time.Second
 
 func (s *Ops) newCopier() *zonecopy.Copier {
@@ -81,7 +81,8 @@ func (s *Ops) writeSecondary(ctx context.Context, name string, change zonecopy.C
 	return err
 }
 
-// awaitCopy makes the reply to a write of a secondary zone's settings say how the first check with them has ended.
+// awaitCopy runs after a secondary zone's settings were written. It waits up to copyWait for the first transfer attempt, and puts
+// the resulting status in out.
 func (s *Ops) awaitCopy(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyRequest, out *rpc.ZoneApplyReply) {
 	if in.Settings == nil || in.Settings.Type() != dnszone.Secondary || in.Restore {
 		return
@@ -94,7 +95,7 @@ func (s *Ops) awaitCopy(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyR
 	}
 }
 
-// quotedInfo describes a zone, without the names of its records unless the token may read them.
+// quotedInfo returns z.Info. If the token may not read the zone, it omits the transfer notes, which name records.
 func quotedInfo(v *authz.Filter, z *dnszone.Zone) dnszone.Info {
 	info := z.Info()
 	if !v.QuotesZone(z.Name) {
@@ -135,7 +136,8 @@ func (s *Ops) accept(ctx context.Context, in *rpc.ZoneSourceRequest, _ *warning.
 	return s.copier.Accept(ctx, in.Zone, in.Held)
 }
 
-// detach first checks the primary, because the changes that it has not copied by then are lost.
+// detach makes a secondary zone writable. It first catches up with the primary name server, because changes not transferred by then
+// are lost.
 func (s *Ops) detach(ctx context.Context, in *rpc.ZoneSourceRequest, warnings *warning.List) error {
 	checked := s.copier.CatchUp(ctx, in.Zone, copyWait)
 	return s.writeSecondary(ctx, in.Zone, func(z *dnszone.Zone, at dnszone.Stamp) (*dnszone.Patch, *dnszone.Zone, error) {
@@ -157,7 +159,7 @@ func (s *Ops) detach(ctx context.Context, in *rpc.ZoneSourceRequest, warnings *w
 	})
 }
 
-// notify serves rpc.ZoneNotify. Every refusal of a well-formed message is a reply.
+// notify serves rpc.ZoneNotify. It reports a refused NOTIFY through the reply's Rcode, not as an error.
 func (s *Ops) notify(ctx context.Context, in *rpc.ZoneNotifyRequest) (*rpc.ZoneNotifyReply, error) {
 	m := new(dns.Msg)
 	name, ok := dnszone.UnpackNotify(m, in.Message)
@@ -165,7 +167,8 @@ func (s *Ops) notify(ctx context.Context, in *rpc.ZoneNotifyRequest) (*rpc.ZoneN
 		return &rpc.ZoneNotifyReply{Rcode: dns.RcodeFormatError, Reason: "the message is not a NOTIFY for one zone"}, nil
 	}
 	var source dnszone.Source
-	err := s.Watch(ctx, &rpc.ReadOptions{Target: in.Target}, new(rpc.ReadMeta), func(memdb.WatchSet) (uint64, error) { // only the leader copies
+	err := s.Watch(ctx, &rpc.ReadOptions{Target: in.Target}, new(rpc.ReadMeta), func(memdb.WatchSet) (uint64, error) {
+		// Watch fails on followers. That is intended, because only the leader transfers zones.
 		if z := s.storedZone(name); z != nil {
 			source = z.Settings.Source
 		}
@@ -191,13 +194,13 @@ func (s *Ops) notify(ctx context.Context, in *rpc.ZoneNotifyRequest) (*rpc.ZoneN
 	return out, err
 }
 
-// isAt reports whether an address with a port is on a host.
+// isAt reports whether the "ip:port" address in text has the IP address host.
 func isAt(text string, host netip.Addr) bool {
 	at, err := netip.ParseAddrPort(text)
 	return err == nil && at.Addr().WithZone("") == host.Unmap().WithZone("")
 }
 
-// PublishSecondaries reports the states of the secondary zones, and the checks that this server has made.
+// PublishSecondaries updates the metrics for the states of secondary zones and for the outcomes of this server's zone checks.
 func (s *Ops) PublishSecondaries(r *metrics.Registry, dc metrics.Label) {
 	counts := map[dnszone.CopyState]int{}
 	_, all := s.Store.State().Zones(nil)

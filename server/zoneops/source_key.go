@@ -11,10 +11,11 @@ import (
 	"go.uber.org/zap"
 )
 
-// This file stores the TSIG keys that come with the settings of secondary zones. Such a key belongs to no zone, so it permits
-// nothing here, and operator:write suffices. It lasts while a zone uses it.
+// This file stores source keys: the TSIG keys with which secondary zones authenticate to their primaries. A source key belongs to
+// no zone and grants no access to this cluster, so operator:write suffices to store one. It is deleted when no zone uses it any
+// more.
 
-// configure gives an editor the settings of a request, which may be nil.
+// configure applies in.Settings to the editor. It does nothing if in.Settings is nil.
 func (s *Ops) configure(e *dnszone.Editor, in *rpc.ZoneApplyRequest) error {
 	if in.Settings == nil {
 		return nil
@@ -33,7 +34,8 @@ func (s *Ops) configure(e *dnszone.Editor, in *rpc.ZoneApplyRequest) error {
 	return nil
 }
 
-// putSourceKey stores the key, which may be nil, of a zone that is about to be written. The caller holds the lock to write zones.
+// putSourceKey stores the TSIG key of a secondary zone that is about to be written. given may be nil. The caller holds
+// s.commitLock.
 func (s *Ops) putSourceKey(ctx context.Context, given *dnszone.TSIGKey, z *dnszone.Zone) error {
 	if given == nil {
 		return nil
@@ -45,7 +47,7 @@ func (s *Ops) putSourceKey(ctx context.Context, given *dnszone.TSIGKey, z *dnszo
 	st, name := s.Store.State(), dnszone.Display(k.Name)
 	_, zones := st.Zones(nil)
 	_, keys := st.TSIGKeys(nil)
-	unrelated := func(o *dnszone.Zone) bool { // a new secret is meant for all zones of the same source, and for no others
+	unrelated := func(o *dnszone.Zone) bool { // a changed secret may affect only zones that share a primary with z
 		shared := func(primary string) bool { return slices.Contains(z.Settings.Source.Primaries, primary) }
 		return o.Name != z.Name && o.Settings.Source.Key == k.Name && !slices.ContainsFunc(o.Settings.Source.Primaries, shared)
 	}
@@ -63,7 +65,7 @@ func (s *Ops) putSourceKey(ctx context.Context, given *dnszone.TSIGKey, z *dnszo
 	return s.ChangeTSIG(ctx, &fsm.ChangeTSIG{Put: k})
 }
 
-// dropUnusedKeys deletes the keys of sources that no zone has any more. The caller holds the lock to write zones.
+// dropUnusedKeys deletes the source keys that no secondary zone uses any more. The caller holds s.commitLock.
 func (s *Ops) dropUnusedKeys(ctx context.Context) {
 	_, keys := s.Store.State().TSIGKeys(nil)
 	for _, k := range keys {

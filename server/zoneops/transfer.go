@@ -9,11 +9,12 @@ import (
 	"consul.internal/server/authz"
 )
 
-// transferWarnings names what the secondaries of a zone miss after a write. The old zone may be nil.
+// transferWarnings warns about records and settings that will not reach a zone's secondary name servers after a write. old may be
+// nil.
 func (s *Ops) transferWarnings(list *warning.List, v *authz.Filter, p *dnszone.Patch, old, z *dnszone.Zone) {
 	switch {
 	case !s.hasSecondaries(z):
-	case s.hasSecondaries(old): // a token that changes records may read them
+	case s.hasSecondaries(old): // no ACL check needed: a token that may write records may also read them
 		s.warnOfWithheld(list, slices.Values(p.Sets))
 		s.warnOfExcesses(list, setsAtNames(old, p), slices.Values(setsAtNames(z, p)))
 	default:
@@ -41,7 +42,7 @@ func (s *Ops) transferWarnings(list *warning.List, v *authz.Filter, p *dnszone.P
 	}
 }
 
-// transferKeyWarnings names what the holder of a new key of a zone misses in transfers.
+// transferKeyWarnings warns about what zone transfers with the new key k will not include.
 func (s *Ops) transferKeyWarnings(list *warning.List, v *authz.Filter, k *dnszone.TSIGKey, z *dnszone.Zone) {
 	switch {
 	case !k.Transfer:
@@ -53,7 +54,8 @@ func (s *Ops) transferKeyWarnings(list *warning.List, v *authz.Filter, k *dnszon
 	}
 }
 
-// warnOfWholeZone names what the first secondary of a zone misses.
+// warnOfWholeZone checks the whole zone for records that secondary name servers will not receive or accept. It is used when
+// transfers become possible.
 func (s *Ops) warnOfWholeZone(list *warning.List, v *authz.Filter, z *dnszone.Zone) {
 	to := list
 	if !v.QuotesZone(z.Name) {
@@ -67,7 +69,7 @@ func (s *Ops) warnOfWholeZone(list *warning.List, v *authz.Filter, z *dnszone.Zo
 	}
 }
 
-// hasSecondaries reports whether anybody may transfer a zone, which may be nil.
+// hasSecondaries reports whether any address or TSIG key is allowed to transfer z. z may be nil.
 func (s *Ops) hasSecondaries(z *dnszone.Zone) bool {
 	if z == nil {
 		return false
@@ -80,7 +82,7 @@ func (s *Ops) hasSecondaries(z *dnszone.Zone) bool {
 		slices.ContainsFunc(keys, func(k *dnszone.TSIGKey) bool { return k.Transfer && k.BelongsTo(z.Name) })
 }
 
-// warnOfWithheld warns if some of the sets stay out of transfers.
+// warnOfWithheld warns if zone transfers omit some of the record sets.
 func (s *Ops) warnOfWithheld(list *warning.List, sets iter.Seq[*dnszone.Set]) {
 	const why = "transfers leave out ALIAS records, records of one datacenter and a wildcard for the agent's whole domain"
 	switch n, first := dnszone.Withheld(sets, s.domain()); {
@@ -91,7 +93,7 @@ func (s *Ops) warnOfWithheld(list *warning.List, sets iter.Seq[*dnszone.Set]) {
 	}
 }
 
-// warnOfExcesses warns of the names that are above a limit of BIND after a write, and were not before it.
+// warnOfExcesses warns about names that a write has newly pushed over one of BIND's limits.
 func (s *Ops) warnOfExcesses(list *warning.List, before []*dnszone.Set, after iter.Seq[*dnszone.Set]) {
 	known := map[dnszone.Key]bool{}
 	for _, e := range dnszone.Excesses(slices.Values(before), s.domain()) {

@@ -19,13 +19,14 @@ import (
 
 type tsigWrite = func(context.Context, *rpc.TSIGRequest) (*rpc.TSIGReply, error)
 
-// changeKey returns a handler that calls write at the primary's leader, for a token with acl:write, while no zone changes.
+// changeKey wraps write in a handler that requires acl:write and holds s.commitLock. The handler runs on the primary datacenter's
+// leader.
 func (s *Ops) changeKey(write tsigWrite) tsigWrite {
 	return func(ctx context.Context, in *rpc.TSIGRequest) (*rpc.TSIGReply, error) {
 		if err := s.CheckDatacenter(in.Target); err != nil {
 			return nil, err
 		}
-		if err := s.AuthorizeWrite(ctx, in.Target, acl.ACL, ""); err != nil { // a token without the right must not delay the others
+		if err := s.AuthorizeWrite(ctx, in.Target, acl.ACL, ""); err != nil { // before locking: denied calls must not delay writes
 			return nil, err
 		}
 		unlock, err := s.LockZones(ctx)
@@ -75,7 +76,7 @@ func (s *Ops) createKey(ctx context.Context, in *rpc.TSIGRequest) (*rpc.TSIGRepl
 	}
 	s.Log.Info("a TSIG key was created", zap.String("key", name), zap.String("zone", dnszone.Display(k.Zone)))
 	out := &rpc.TSIGReply{Key: k}
-	v, _ := s.Filter(ctx, in.Target) // without a filter, the warnings name no record
+	v, _ := s.Filter(ctx, in.Target) // on error v is nil, and the warnings omit record names
 	for _, zone := range k.Zones() {
 		if z := s.storedZone(zone); z != nil {
 			s.transferKeyWarnings(&out.Warnings, v, k, z)

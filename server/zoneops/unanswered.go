@@ -21,15 +21,16 @@ import (
 	"consul.internal/view"
 )
 
-// This file finds the agents that do not answer a DNS zone. They cannot report that themselves, because they never hear of the zone.
+// This file finds the agents that cannot answer for a DNS zone. They cannot report this themselves, because they never receive the
+// zone.
 
 const (
-	// maxUnansweredNodes is how many agents of a datacenter are named for one cause.
+	// maxUnansweredNodes limits how many agents a report names per datacenter and cause.
 	maxUnansweredNodes = 5
 	maxCauses          = dnszone.MaxZones * (dnszone.MaxForwardServers + 2)
-	// maxNameText is the length of a name in which each byte is escaped.
+	// maxNameText is the maximum length of a DNS name as text, with every byte escaped.
 	maxNameText = 4 * 255
-	// peerWait is how long the other servers of a datacenter may take. It leaves time for the reply to a remote datacenter.
+	// peerWait bounds the calls to the other local servers. It leaves time to send the reply to a caller in a remote datacenter.
 	peerWait = rpc.OverviewWait / 3
 )
 
@@ -63,7 +64,8 @@ func (s *Ops) unanswered(ctx context.Context, in *rpc.UnansweredRequest) (*rpc.U
 	return s.unansweredAnywhere(ctx, v, in.Token, zones), nil
 }
 
-// warnUnanswered names the agents that will not answer a zone. warnOfForward has named the outdated ones of this datacenter.
+// warnUnanswered warns about the agents that will not answer for z. It skips outdated local agents, which warnOfForward has already
+// reported.
 func (s *Ops) warnUnanswered(ctx context.Context, to *warning.List, v *authz.Filter, token string, z *dnszone.Zone) {
 	out := s.unansweredAnywhere(ctx, v, token, []*dnszone.Zone{z})
 	if len(out.NotAsked) > 0 {
@@ -76,7 +78,7 @@ func (s *Ops) warnUnanswered(ctx context.Context, to *warning.List, v *authz.Fil
 	}
 }
 
-// causesOf returns what may keep an agent of a datacenter from answering some zones.
+// causesOf lists the possible reasons why an agent in a datacenter might not answer for the given zones.
 func (s *Ops) causesOf(zones []*dnszone.Zone, datacenter string) (all []rpc.ZoneCause) {
 	names := s.names()
 	for _, z := range zones {
@@ -94,7 +96,7 @@ func (s *Ops) causesOf(zones []*dnszone.Zone, datacenter string) (all []rpc.Zone
 		add(rpc.LacksRelease, "")
 		add(rpc.LacksToken, "")
 		for _, text := range z.Settings.Forward.In(datacenter) {
-			to, _ := dnszone.ParseServer(text) // it was checked when it was written
+			to, _ := dnszone.ParseServer(text) // validated when the zone was written
 			if n := names.Parse(to.Name); n.Kind == authdns.Service {
 				add(rpc.LacksService, n.Label)
 			}
@@ -103,7 +105,8 @@ func (s *Ops) causesOf(zones []*dnszone.Zone, datacenter string) (all []rpc.Zone
 	return all
 }
 
-// unansweredAnywhere asks all datacenters. Each decides by the token which of its nodes may be named.
+// unansweredAnywhere asks all datacenters which of their agents cannot answer for the zones. Each datacenter names only the nodes
+// that token may read.
 func (s *Ops) unansweredAnywhere(ctx context.Context, v *authz.Filter, token string, zones []*dnszone.Zone) *rpc.UnansweredReply {
 	request := func(datacenter string) *rpc.UnansweredRequest {
 		return &rpc.UnansweredRequest{Target: rpc.Target{Datacenter: datacenter, Token: token}, Causes: s.causesOf(zones, datacenter)}
@@ -129,7 +132,8 @@ func (s *Ops) unansweredAnywhere(ctx context.Context, v *authz.Filter, token str
 	return joinUnanswered(replies)
 }
 
-// unansweredHere answers for this datacenter, or for this server alone.
+// unansweredHere finds the local datacenter's agents that are affected by in.Causes. If in.Local is set, it covers only the agents
+// connected to this server.
 func (s *Ops) unansweredHere(ctx context.Context, v *authz.Filter, in rpc.UnansweredRequest) *rpc.UnansweredReply {
 	ctx, cancel := context.WithTimeout(ctx, peerWait)
 	defer cancel()
@@ -152,7 +156,7 @@ func (s *Ops) unansweredHere(ctx context.Context, v *authz.Filter, in rpc.Unansw
 	return joinUnanswered(replies)
 }
 
-// askUnanswered calls other servers. An error becomes a part of the reply.
+// askUnanswered calls rpc.ZoneUnanswered through c. It reports a failure in the reply's NotAsked field.
 func askUnanswered(ctx context.Context, c rpc.Caller, who string, in *rpc.UnansweredRequest) *rpc.UnansweredReply {
 	out, err := rpc.Call(ctx, c, rpc.ZoneUnanswered, in)
 	switch {
@@ -168,7 +172,7 @@ func askUnanswered(ctx context.Context, c rpc.Caller, who string, in *rpc.Unansw
 	return &rpc.UnansweredReply{NotAsked: []string{who}}
 }
 
-// agentGroup has agents with the same rights.
+// agentGroup is a set of agents whose DNS tokens have the same ACL rules.
 type agentGroup struct {
 	view.Filter
 	outdated bool
@@ -190,7 +194,7 @@ func (g *agentGroup) lacks(c rpc.ZoneCause) bool {
 	return false
 }
 
-// agentGroups returns this server and the client agents that have a session at it.
+// agentGroups groups this server and its connected client agents by their ACL rules.
 func (s *Ops) agentGroups(ctx context.Context, v *authz.Filter) (groups []*agentGroup) {
 	filters := s.deps.Subscribers()
 	if own, err := s.NameFilter(ctx, s.deps.DNSToken()); err == nil { // an agent reports a refused token itself
@@ -206,7 +210,7 @@ func (s *Ops) agentGroups(ctx context.Context, v *authz.Filter) (groups []*agent
 	return groups
 }
 
-// ownUnanswered answers from this server's memory.
+// ownUnanswered matches causes against this server, its connected agents and the outdated agents. It asks no other server.
 func (s *Ops) ownUnanswered(ctx context.Context, v *authz.Filter, causes []rpc.ZoneCause, outdated []string) *rpc.UnansweredReply {
 	out := new(rpc.UnansweredReply)
 	if len(causes) == 0 {
@@ -231,14 +235,14 @@ func (s *Ops) ownUnanswered(ctx context.Context, v *authz.Filter, causes []rpc.Z
 	return out
 }
 
-// firstNodes sorts some names, and returns the first ones.
+// firstNodes sorts and deduplicates names, and returns at most maxUnansweredNodes of them.
 func firstNodes(names []string) []string {
 	slices.Sort(names)
 	names = slices.Compact(names)
 	return names[:min(len(names), maxUnansweredNodes)]
 }
 
-// joinUnanswered makes one reply of several.
+// joinUnanswered merges several replies into one.
 func joinUnanswered(replies []*rpc.UnansweredReply) *rpc.UnansweredReply {
 	out := new(rpc.UnansweredReply)
 	var all []rpc.Unanswered
