@@ -9,14 +9,14 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Account shows each step of a choice, for people. Weights and shares are parts of 1.
+// Account explains each step of a Choice in human-readable form. Weights and traffic shares are fractions of 1.
 type Account struct {
 	Policy   *catalog.Policy `json:",omitempty"`
 	Client   Client
-	Services []catalog.Target // those whose policy, resolver or drains the account can show
-	Redirect *catalog.Target  `json:",omitempty"` // that of the queried service; the caller sets it
+	Services []catalog.Target // services whose policy, resolver or drains the Account may show
+	Redirect *catalog.Target  `json:",omitempty"` // the queried service's redirect; set by the caller
 	Drains   []DrainAccount   `json:",omitempty"`
-	Resort   string           `json:",omitempty"` // what answers if no healthy instance does
+	Resort   string           `json:",omitempty"` // describes the fallback instances in use, if any
 	Legs     []LegAccount     `json:",omitempty"`
 }
 
@@ -24,23 +24,23 @@ type Account struct {
 type DrainAccount struct {
 	Datacenter string
 	catalog.Drain
-	Nodes []string `json:"-"` // of the instances that it covers
+	Nodes []string `json:"-"` // nodes of the drained instances
 }
 
-// LegAccount says what a leg is meant to get, and what it gets.
+// LegAccount shows the configured weight and the actual traffic share of one leg of a split.
 type LegAccount struct {
 	Weight, Share float64
 	Why           string
 	Targets       []TargetAccount
 }
 
-// TargetAccount is a target with those of its levels that were considered.
+// TargetAccount describes a target and the locality levels of it that were considered.
 type TargetAccount struct {
 	Reason
 	Levels []LevelAccount `json:",omitempty"`
 }
 
-// LevelAccount is a Level with numbers in place of its instances.
+// LevelAccount is a Level with instance counts in place of the instances.
 type LevelAccount struct {
 	Place            string
 	Healthy, Counted int
@@ -84,14 +84,14 @@ func (c *Choice) Account() *Account {
 	return a
 }
 
-// AddService adds a service to a.Services.
+// AddService adds a service to a.Services, unless it is already listed.
 func (a *Account) AddService(datacenter, service string) {
 	if t := (catalog.Target{Service: service, Datacenter: datacenter}); !slices.Contains(a.Services, t) {
 		a.Services = append(a.Services, t)
 	}
 }
 
-// AddDrains adds those drains of a datacenter that cover one of the instances.
+// AddDrains adds to a.Drains each drain that covers at least one of the instances.
 func (a *Account) AddDrains(datacenter string, drains []*catalog.Drain, instances []*catalog.Instance) {
 	for _, d := range drains {
 		at := slices.IndexFunc(a.Drains, func(o DrainAccount) bool { return o.ID == d.ID && o.Datacenter == datacenter })

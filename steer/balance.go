@@ -6,11 +6,12 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Balance returns the position of the share that gets a connection, after the one at position drawn has had its turn. It
-// keeps to the level of that share, so that legs and levels get their parts whatever the target's Balance is.
+// Balance applies the target's load-balancing algorithm, and returns the index in shares of the instance that gets a connection.
+// drawn is the index that the weighted pick chose. Balance considers only instances in the same locality level, so that the
+// algorithm does not change the traffic shares of legs and levels.
 //
-// The source is the Key of the caller. The function open returns the connections of a share's instance, or false if the
-// instance must not be used.
+// source is the Key of the client. open returns the number of open connections to shares[n], or false if that instance must not be
+// used.
 func Balance(shares []Share, drawn int, source uint64, open func(n int) (int64, bool)) int {
 	picked := shares[drawn]
 	if picked.Target.Balance != catalog.LeastConnections && picked.Target.Balance != catalog.SourceHash {
@@ -18,7 +19,7 @@ func Balance(shares []Share, drawn int, source uint64, open func(n int) (int64, 
 	}
 	best, lowest := drawn, math.Inf(1)
 	for offset := range shares {
-		n := (drawn + offset) % len(shares) // the drawn one wins a tie
+		n := (drawn + offset) % len(shares) // start at drawn, so that it wins ties
 		s := shares[n]
 		if s.Level != picked.Level {
 			continue

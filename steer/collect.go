@@ -11,20 +11,20 @@ import (
 // Lookup returns a target. It must return soon after ctx is done.
 type Lookup func(ctx context.Context) Target
 
-// Leg is a part of a name's traffic, with a first target and further ones that must be looked up.
+// Leg is one part of a traffic split. It has a first target, and failover targets that are looked up only if needed.
 type Leg struct {
 	Weight  float64
 	First   Target
 	Further []Lookup
 }
 
-// Collect is Split for a name with a single leg.
+// Collect is like Split for a name whose traffic is not split.
 func Collect(ctx context.Context, p Policy, first Target, further []Lookup) Choice {
 	return Split(ctx, p, []Leg{{1, first, further}})
 }
 
-// Split chooses among the targets of all legs. It starts all lookups at the same time, so that distances do not add up, and
-// waits only for those that can change the outcome. If the first targets decide, it starts none.
+// Split chooses among the targets of all legs. It runs the failover lookups concurrently, so that their latencies do not add up,
+// and waits only for those that can change the outcome. It starts no lookup if the legs' first targets take all traffic.
 func Split(ctx context.Context, p Policy, legs []Leg) Choice {
 	p.adopt(&legs[0].First)
 	if len(legs) == 1 && (len(legs[0].Further) == 0 || p.keepsAll(legs[0].First, true)) {
@@ -66,7 +66,7 @@ func Split(ctx context.Context, p Policy, legs []Leg) Choice {
 	return Choose(p, targets)
 }
 
-// keepsAll reports whether no traffic gets past a target.
+// keepsAll reports whether t takes all traffic that reaches it, leaving none for later failover targets.
 func (p *Policy) keepsAll(t Target, first bool) bool {
 	if t = p.unlessTooOld(t); p.All || !t.usable() {
 		return false
@@ -74,8 +74,8 @@ func (p *Policy) keepsAll(t Target, first bool) bool {
 	return !p.spills() || slices.ContainsFunc(p.levels(&t, t.Instances, first), func(l Level) bool { return l.Keeps == 1 })
 }
 
-// overlaps reports whether the last target may share instances with an earlier one that keeps some traffic. It can then keep
-// less than it would alone.
+// overlaps reports whether the last target may share instances with an earlier target that spills traffic to it. Shared instances
+// count only once, so the last target may keep less traffic than keepsAll predicts.
 func (p *Policy) overlaps(targets []Target) bool {
 	last := targets[len(targets)-1]
 	return p.spills() && slices.ContainsFunc(targets[:len(targets)-1], func(t Target) bool {
@@ -83,5 +83,5 @@ func (p *Policy) overlaps(targets []Target) bool {
 	})
 }
 
-// spills reports whether a level with a healthy instance may pass traffic on.
+// spills reports whether a locality level that still has healthy instances may pass some traffic to the next level.
 func (p *Policy) spills() bool { return p.traffic().SpillBelow > 0 || p.traffic().MinHealthy > 0 }

@@ -6,7 +6,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Place says which of a leg's levels is meant.
+// Place identifies a locality level by its distance from the client.
 type Place uint8
 
 // The places, in the order in which traffic reaches them.
@@ -14,13 +14,13 @@ const (
 	OwnNode Place = iota
 	OwnZone
 	OwnRegion
-	Rest     // of the leg's datacenter
+	Rest     // the rest of the target's datacenter
 	Failover // one failover target
 )
 
 func (p Place) String() string { return Sources()[p] }
 
-// Sources returns all results of Choice.Source. The places come first.
+// Sources returns all possible results of Choice.Source. The names of the Place values come first, in order.
 func Sources() [8]string {
 	return [...]string{"node", "zone", "region", "datacenter", "failover", "drained", "lost", LastResort}
 }
@@ -28,19 +28,20 @@ func Sources() [8]string {
 // LastResort is the Choice.Source of instances that fail their checks.
 const LastResort = "last_resort"
 
-// Level is a group of instances of one target that shares a part of the traffic.
+// Level is a locality level: the instances of one target that are equally near to the client.
 type Level struct {
 	Target    int // position in Choice.Targets
 	Place     Place
-	Instances []*catalog.Instance // those that can answer
+	Instances []*catalog.Instance // instances eligible for traffic
 
 	Counted    int     // instances that are neither drained nor in maintenance
 	Registered int     // all instances
-	Keeps      float64 // the part of what reaches the level that stays there
-	Share      float64 // the part of all traffic
+	Keeps      float64 // fraction of the incoming traffic that does not spill to the next level
+	Share      float64 // fraction of the name's total traffic
 }
 
-// Source names what serves a level, as metrics label it: its place, or else "drained", "lost" or "last_resort".
+// Source returns the metrics label for traffic that goes to l. It is the name of l.Place, or "drained", "lost" or "last_resort" if
+// fallback instances are in use.
 func (c *Choice) Source(l *Level) string {
 	if c.Resort == ResortNone {
 		return l.Place.String()
@@ -48,26 +49,27 @@ func (c *Choice) Source(l *Level) string {
 	return [...]string{"", "drained", "lost", "lost", LastResort, LastResort}[c.Resort]
 }
 
-// rank orders the legs. Only those of the lowest rank get traffic.
+// rank orders the legs of a split by preference. Only the legs with the lowest rank get traffic.
 type rank uint8
 
 const (
 	rankOwn      rank = iota // the leg's first target has an instance
-	rankFailover             // only a failover target has one
-	rankIdleOwn              // likewise for a leg with the weight 0
+	rankFailover             // only a failover target has an instance
+	rankIdleOwn              // like rankOwn, but the leg has weight 0
 	rankIdleFailover
 	rankEmpty
 )
 
-// leg is the outcome for the targets of one leg. The shares of its levels add up to 1, unless it is empty.
+// leg is the result of dividing the traffic within one leg of a split. The shares of its levels add up to 1, unless it has no
+// eligible instance.
 type leg struct {
-	first, reached int // positions of the first target, and of the last that traffic reaches
+	first, reached int // indexes in Choice.Targets of the leg's first target, and of the last target that traffic reaches
 	weight         float64
 	rank           rank
 	levels         []Level
 }
 
-// divide sets the levels and the used targets for the resort of c.
+// divide computes c.Levels and c.Used from the instances that c.Resort allows.
 func (c *Choice) divide() {
 	answering := c.answering()
 	var legs []leg
@@ -102,7 +104,7 @@ func (c *Choice) divide() {
 	c.use()
 }
 
-// leg divides the traffic of the leg that has the targets from first to before end.
+// leg divides the traffic of the leg that consists of c.Targets[first:end].
 func (c *Choice) leg(first, end int, answering [][]*catalog.Instance) leg {
 	l := leg{first: first, weight: c.Targets[first].Weight}
 	reach, kept := 1.0, 0.0
@@ -110,7 +112,7 @@ func (c *Choice) leg(first, end int, answering [][]*catalog.Instance) leg {
 	for n := first; n < end && reach > 0; n++ {
 		l.reached = n
 		t, instances := &c.Targets[n], answering[n]
-		if kept > 0 && !c.Policy.All { // subsets may overlap, levels do not
+		if kept > 0 && !c.Policy.All { // subsets may overlap, so skip instances that an earlier level already has
 			seen = l.instances(seen)
 			rest := t.only(func(i *catalog.Instance) bool { return !seen[i] })
 			t, instances = &rest, slices.DeleteFunc(slices.Clone(instances), func(i *catalog.Instance) bool { return seen[i] })
@@ -158,7 +160,7 @@ func (l *leg) instances(set map[*catalog.Instance]bool) map[*catalog.Instance]bo
 	return set
 }
 
-// use lists the targets and instances that have a share.
+// use fills c.Used with the targets and instances that get traffic.
 func (c *Choice) use() {
 	c.Used, c.used = nil, nil
 	for _, l := range c.Levels {
@@ -174,8 +176,8 @@ func (c *Choice) use() {
 	}
 }
 
-// levels groups the instances of a target, which is the first of its leg or a failover target. It leaves out levels in
-// which nothing is registered.
+// levels groups a target's instances into locality levels, omitting levels without any registered instance. first is false for a
+// failover target, which forms a single level.
 func (p *Policy) levels(t *Target, answering []*catalog.Instance, first bool) []Level {
 	traffic := p.traffic()
 	if t.Nearby && traffic.Prefer == "" {
@@ -216,7 +218,7 @@ func (p *Policy) levels(t *Target, answering []*catalog.Instance, first bool) []
 	return out
 }
 
-// keeps returns the part of the traffic that a level of healthy instances keeps.
+// keeps returns the fraction of its traffic that l keeps, given its number of healthy instances. The rest spills to the next level.
 func (l *Level) keeps(p *catalog.Policy) float64 {
 	healthy := float64(len(l.Instances))
 	k := min(1, healthy)
@@ -229,8 +231,8 @@ func (l *Level) keeps(p *catalog.Policy) float64 {
 	return k
 }
 
-// place returns the level of an instance of a datacenter for this client. Zones of different datacenters are the same only
-// if they name the same region, because many datacenters have a zone "a".
+// place returns the locality level of an instance, as seen from this client. Zones in different datacenters match only if their
+// regions match too, because many datacenters have a zone "a".
 func (c *Client) place(prefer catalog.Nearness, datacenter string, i *catalog.Instance) Place {
 	if prefer == "" {
 		return Rest

@@ -2,22 +2,22 @@ package steer
 
 import "math"
 
-// Picker draws replies from lotteries. It allocates only while its buffers grow. The zero value is ready to use. It is not
-// safe for concurrent use.
+// Picker draws the records of a reply from a WeightedPick. It allocates only while its buffers grow. The zero value is ready to
+// use. It is not safe for concurrent use.
 type Picker struct {
-	// Enough makes Pick stop after that many records, unless it is 0. They are the first of those that it would have returned.
+	// Enough, if not 0, makes Pick stop after that many records. The result is a prefix of what Pick would otherwise return.
 	Enough int
 
 	l      WeightedPick
-	state  uint64 // of the random numbers; for ByClient, the client's key
+	state  uint64 // state of the random generator; for ByClient, the client's key
 	sticky bool
 	picked []Record
 	taken  []bool // by Record; all false between two calls
 }
 
-// Pick draws a leg, one of its levels, and up to room records of that level. The seed is the client's key if the mode is
-// ByClient, and else a random number. Pick also returns the level's position among those that have a share. The records are
-// valid until the next call.
+// Pick draws a leg of the split, then one of its locality levels, then up to room records of that level. seed is the client's key
+// in ByClient mode, and a random number otherwise. Pick also returns the level's index among the levels that get traffic. The
+// records are valid until the next call.
 func (p *Picker) Pick(l WeightedPick, seed uint64, room int) (records []Record, level int) {
 	p.l, p.state, p.sticky = l, seed, l.Mode() == ByClient
 	legs, levels := l.children(0)
@@ -37,7 +37,7 @@ func (p *Picker) Pick(l WeightedPick, seed uint64, room int) (records []Record, 
 	return p.picked, node - levels
 }
 
-// one draws one of some siblings.
+// one draws one of the sibling nodes in [first, end) by weight.
 func (p *Picker) one(first, end int) int {
 	switch {
 	case end-first == 1:
@@ -56,9 +56,10 @@ func (p *Picker) one(first, end int) int {
 	return first
 }
 
-// best draws by weighted rendezvous hashing: each node gets a random time from the seed and its key, and the earliest wins.
-// The loss of a node therefore changes the outcome only for the seeds for which it has won. If free is set, only slots that
-// can still be taken count, and the result is -1 if there is none.
+// best picks a node in [first, end) by weighted rendezvous hashing: each node gets a pseudo-random time from seed and its key, and
+// the earliest wins. Removing a node thus affects only the seeds for which that node won.
+//
+// If free is set, best considers only instances that can still be added to the reply, and returns -1 if there is none.
 func (p *Picker) best(first, end int, seed uint64, free bool) int {
 	winner, earliest := -1, math.Inf(1)
 	for n := first; n < end; n++ {
@@ -76,7 +77,7 @@ func (p *Picker) best(first, end int, seed uint64, free bool) int {
 	return winner
 }
 
-// more adds further slots of a level to the first.
+// more adds further records from the slots in [first, end), after the first record has been picked.
 func (p *Picker) more(first, end, room int) {
 	p.mark(p.picked[0])
 	if room >= end-first || p.l.Mode() == InOrder {
@@ -89,8 +90,8 @@ func (p *Picker) more(first, end, room int) {
 	}
 }
 
-// all takes every slot while there is room. A new instance is taken only as often as its warmth says, because its place in
-// the reply means nothing to clients.
+// all picks every slot in [first, end) while there is room. An instance that is warming up is included with a probability equal to
+// its Warmth. Listing it last would not reduce its traffic, because clients ignore the order.
 func (p *Picker) all(first, end, room int) {
 	count, start := end-first, 0
 	if p.l.Mode() == AtRandom {
@@ -103,8 +104,8 @@ func (p *Picker) all(first, end, room int) {
 	}
 }
 
-// some draws slots by their weights until there is no room. Drawing again after a repeat is quick, unless a few slots have
-// most of the weight.
+// some draws slots by weight until the reply is full. It first simply redraws after a duplicate, which is fast unless a few slots
+// have most of the weight. It then falls back to p.best.
 func (p *Picker) some(first, end, room int) {
 	for tries := 4 * room; !p.sticky && tries > 0 && p.short(room); tries-- {
 		p.take(p.one(first, end))
@@ -118,7 +119,7 @@ func (p *Picker) some(first, end, room int) {
 	}
 }
 
-// short reports whether Pick should go on.
+// short reports whether more records are needed.
 func (p *Picker) short(room int) bool { return len(p.picked) < room && len(p.picked) != p.Enough }
 
 func (p *Picker) free(slot int) bool {

@@ -9,19 +9,19 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Candidates are the instances that a prepared query has found, before its service's drains and policy apply. They are the same
-// for all clients and at all times, so that an agent can keep them and choose for each request. They are immutable.
+// Candidates are the instances that a prepared query has found, before drains and the traffic policy are applied. They do not
+// depend on the client or the time, so an agent can cache them and choose anew for each request. They are immutable.
 type Candidates struct {
-	Policy *catalog.Policy `cbor:",omitempty"` // see QueryPolicy
-	Sites  []Site          // the query's own datacenter, then those of its failover
+	Policy *catalog.Policy `cbor:",omitempty"` // the service's policy, as reduced by QueryPolicy
+	Sites  []Site          // the query's local datacenter, then its failover datacenters
 	Sorted bool            `cbor:",omitempty"` // the query's Near has sorted the instances of the first site
 }
 
 // Site is what a prepared query has found in one datacenter.
 type Site struct {
 	Datacenter string
-	Instances  []*catalog.Instance // the healthy ones, drained or not
-	Failing    []Other             `cbor:",omitempty"` // needed only if a level can spill; Drained is not set
+	Instances  []*catalog.Instance // healthy instances, including drained ones
+	Failing    []Other             `cbor:",omitempty"` // unhealthy instances, needed only if the policy spills traffic; Drained is not set
 	Drains     []*catalog.Drain    `cbor:",omitempty"`
 	Lost       bool                `cbor:",omitempty"`
 }
@@ -32,7 +32,7 @@ func QueryPolicy(p *catalog.Policy) *catalog.Policy {
 		return nil
 	}
 	out := &catalog.Policy{Weighted: p.Weighted, Answers: p.Answers, Prefer: p.Prefer, Warmup: p.Warmup}
-	if p.Prefer != "" { // a query spills only within a datacenter, which has one level without Prefer
+	if p.Prefer != "" { // Queries spill only within a datacenter. Without Prefer there is just one locality level, so nothing can spill.
 		out.SpillBelow, out.MinHealthy = p.SpillBelow, p.MinHealthy
 	}
 	return out
@@ -49,7 +49,8 @@ func (s *Site) Fill(t *Target, now time.Time) {
 	}
 }
 
-// AddFailover adds the failover targets of a choice that can answer now or after the end of a drain.
+// AddFailover appends to c.Sites the failover targets of choice that have usable instances. Drained instances count, because their
+// drain may end.
 func (c *Candidates) AddFailover(choice *Choice) {
 	for n, t := range choice.Targets {
 		s := Site{Datacenter: t.Datacenter, Instances: slices.Clone(t.Instances), Drains: t.Drains, Lost: t.Lost}
@@ -62,14 +63,16 @@ func (c *Candidates) AddFailover(choice *Choice) {
 	}
 }
 
-// Steered reports whether there is an instance, and a policy or a drain that may apply to it.
+// Steered reports whether a traffic policy or a drain may apply to any of the instances.
 func (c *Candidates) Steered() bool {
 	return slices.ContainsFunc(c.Sites, func(s Site) bool { return len(s.Instances) > 0 && (c.Policy != nil || len(s.Drains) > 0) })
 }
 
-// Choose finds the datacenter that answers, which only the drains decide, and divides the traffic there by the policy. It reports
-// whether the order of the instances is significant. Nothing is then left to a draw: the first level with an instance
-// answers, and weights do not count.
+// Choose picks the datacenter that answers, considering drains but not the traffic policy. It then applies the policy within that
+// datacenter.
+//
+// sorted reports whether the instances are ordered by distance. In that case nothing is random: the first non-empty locality level
+// answers, and weights are ignored.
 func (c *Candidates) Choose(client Client, now time.Time) (_ Choice, sorted bool) {
 	targets := make([]Target, len(c.Sites))
 	for n, s := range c.Sites {
@@ -96,8 +99,8 @@ func (c *Candidates) Choose(client Client, now time.Time) (_ Choice, sorted bool
 	return Choose(p, targets), sorted
 }
 
-// Draw chooses a level for a client, and returns its datacenter and all its instances. Each instance is as likely to come first
-// as it is to be in a reply of DNS with one address. The function random returns numbers from 0 to below 1.
+// Draw picks a locality level for a client, and returns the level's datacenter and all its instances. An instance comes first with
+// the same probability that it has in a single-address DNS reply. random must return numbers in [0, 1).
 func (c *Candidates) Draw(client Client, now time.Time, random func() float64) (datacenter string, _ []*catalog.Instance) {
 	choice, sorted := c.Choose(client, now)
 	switch {
@@ -113,7 +116,7 @@ func (c *Candidates) Draw(client Client, now time.Time, random func() float64) (
 			level, rest = l, rest-l.Share
 		}
 	}
-	times := map[*catalog.Instance]float64{} // as in Picker.best
+	times := map[*catalog.Instance]float64{} // weighted shuffle: sort by random times, as in Picker.best
 	for n, part := range choice.parts(&level, c.Policy.Weighted) {
 		times[level.Instances[n]] = -math.Log(random()) / part
 	}

@@ -2,12 +2,12 @@ package steer
 
 import "slices"
 
-// Reason says what became of one target, for people.
+// Reason explains in human-readable form why a target was used or skipped.
 type Reason struct {
 	Datacenter, Service, Subset string
 
 	State   string // "current", "stale", "lost" or "unknown"
-	Current bool   // the instances are confirmed, which they can be in a lost datacenter too
+	Current bool   // the instances are up to date; possible even while the datacenter still counts as lost
 	Healthy int    // number of matching instances, as far as they are known
 	Used    bool
 	Why     string

@@ -7,9 +7,9 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Retries returns the instances without a share, in the groups in which a client tries them when all with a share have failed:
-// further levels, failover targets, legs with the weight 0, and then the drained instances in the same order. The shares
-// compare the instances within a group.
+// Retries returns the instances that get no traffic, grouped in the order in which a client should try them after all others have
+// failed: farther locality levels, failover targets, legs with weight 0, and then drained instances in the same order. Share values
+// are relative to their group.
 func (c *Choice) Retries() (groups [][]Share) {
 	if len(c.Used) == 0 {
 		return nil
@@ -34,10 +34,11 @@ func (c *Choice) Retries() (groups [][]Share) {
 	return groups
 }
 
-// drained returns the resort that has the drained instances of r's kind.
+// drained returns the variant of r for drained instances, such as ResortLostDrained for ResortLost.
 func (r Resort) drained() Resort { return r | 1 }
 
-// allLevels returns the levels of all targets for the resort of c, whether traffic reaches them or not, the preferred ones first.
+// allLevels returns the locality levels of all targets under c.Resort, most preferred first. It includes levels that get no
+// traffic.
 func (c *Choice) allLevels() []Level {
 	var active, idle []Level
 	list := &active

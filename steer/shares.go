@@ -13,11 +13,11 @@ type Share struct {
 	Target   *Target
 	Instance *catalog.Instance
 	Share    float64
-	Level    *Level // the first in which the instance has a share
+	Level    *Level // the first level through which the instance gets traffic
 }
 
-// Shares returns the instances that get traffic, in the order of their levels. Their shares add up to 1, unless there is
-// none. If weighted is false, the instances' weights are ignored.
+// Shares returns the instances that get traffic, ordered by locality level. The shares of a non-empty result add up to 1. If
+// weighted is false, instance weights are ignored.
 func (c *Choice) Shares(weighted bool) []Share {
 	type place struct {
 		datacenter string
@@ -44,7 +44,7 @@ func (c *Choice) Shares(weighted bool) []Share {
 	return out
 }
 
-// parts returns how the instances of a level divide its share. If all their weights are 0, they count as equal.
+// parts returns the fraction of l's traffic that each of its instances gets. If all weights are 0, they count as equal.
 func (c *Choice) parts(l *Level, weighted bool) []float64 {
 	weighted = weighted && slices.ContainsFunc(l.Instances, func(i *catalog.Instance) bool { return i.Weight() > 0 })
 	parts, total := make([]float64, len(l.Instances)), 0.0
@@ -61,10 +61,10 @@ func (c *Choice) parts(l *Level, weighted bool) []float64 {
 	return parts
 }
 
-// MaxWeight is the SRV weight of the largest share. Weights are this large because HAProxy divides them by 256.
+// MaxWeight is the SRV weight of the instance with the most traffic. Weights are this large because HAProxy divides them by 256.
 const MaxWeight = 1<<16 - 1
 
-// Weights returns a whole number from 1 to MaxWeight for each share.
+// Weights converts traffic shares to SRV weights from 1 to MaxWeight.
 func Weights(shares []Share) []int {
 	largest := 0.0
 	for _, s := range shares {
@@ -72,21 +72,21 @@ func Weights(shares []Share) []int {
 	}
 	out := make([]int, len(shares))
 	for i, s := range shares {
-		const noise = 1e-6 // the last bits of a share depend on the order of the instances, and must not decide a tie
+		const noise = 1e-6 // floating-point error depends on the order of the instances, and must not affect the rounding
 		out[i] = max(1, int(math.Round(s.Share/largest*MaxWeight+noise)))
 	}
 	return out
 }
 
 const (
-	// coldest is the part of its weight with which an instance begins.
+	// coldest is the fraction of its weight that an instance gets at the start of its warmup.
 	coldest = 0.02
-	// warmStep is how often the weight of a new instance grows. Answers can be kept for that long.
+	// warmStep is how often an instance's weight grows during warmup. Answers can be cached for that long.
 	warmStep = time.Second
 )
 
-// Warmth returns the part of its weight that an instance has reached, which is above 0. A stamp that lies further ahead
-// than the warmup lasts comes from a wrong clock, and is ignored.
+// Warmth returns the fraction of its weight that an instance has reached in its warmup, in (0, 1]. A HealthySince more than one
+// warmup period in the future indicates a wrong clock, and is ignored.
 func (p *Policy) Warmth(i *catalog.Instance) float64 {
 	if p.Traffic == nil || p.Traffic.Warmup <= 0 || i.HealthySince == 0 {
 		return 1

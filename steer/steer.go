@@ -17,9 +17,9 @@ type Policy struct {
 	Client  Client
 	Now     time.Time
 	All     bool // use every target that has instances; of Traffic, only LastResort and MaxStale apply
-	Adopt   bool // without Traffic, use the policy of the first target that has one
-	// Fixed makes a leg without healthy instances use its failover targets before it gives its share to the other legs, as
-	// the legs of Consul's splitters do.
+	Adopt   bool // if Traffic is nil, use the policy of the first target that has one
+	// Fixed makes a leg without healthy instances try its failover targets before its traffic goes to the other legs of the split.
+	// This is how Consul's service splitters behave.
 	Fixed bool
 }
 
@@ -29,27 +29,28 @@ type Client struct {
 	Locality         catalog.Locality
 }
 
-// Choice is the outcome for a name.
+// Choice is the result of dividing a name's traffic among its targets.
 type Choice struct {
-	Policy  Policy   // as it was applied
+	Policy  Policy   // the policy that was applied
 	Targets []Target // the targets that were considered, in order
-	// Used has the targets that answer, in order, with those of their instances that have a share. It is empty if there is
-	// no instance.
+	// Used lists the targets that get traffic, in order, each with only the instances that get traffic. It is empty if there is no
+	// usable instance.
 	Used    []Target
-	Levels  []Level // the levels that were reached, also those without a share
+	Levels  []Level // the locality levels that were considered, including those that get no traffic
 	Resort  Resort
-	Unsplit bool      // the legs of the policy's split have nothing to answer, so the targets are those of the whole service
+	Unsplit bool      // no leg of the split has an instance, so the whole service is used instead
 	Stale   bool      // the outcome rests on data that may be outdated
-	Until   time.Time // when the outcome changes although the targets do not; zero for never
-	// Err is set if nothing is used and a target is unknown. The name may have instances, so the
-	// caller must not say that it has none.
+	Until   time.Time // when the outcome expires even if the targets do not change; zero for never
+	// Err is set if no target is used and some target could not be looked up. The name may have instances, so the caller must not
+	// report it as empty.
 	Err error
 
 	used    []int  // positions of Used in Targets
-	matters []bool // by target: other instances there could change the outcome
+	matters []bool // for each target, whether a change in its instances could change the outcome
 }
 
-// Resort says which instances answer. Each is used only if no target has an instance for those before it.
+// Resort is a fallback tier: it says which class of instances gets the traffic. A tier is used only if no target has an instance in
+// an earlier tier.
 type Resort uint8
 
 // Values of Resort, in the order in which they are tried.
@@ -57,13 +58,13 @@ const (
 	ResortNone        Resort = iota // healthy instances
 	ResortDrained                   // healthy instances that are drained
 	ResortLost                      // the last known instances of a lost datacenter
-	ResortLostDrained               // the same, drained
-	ResortLast                      // what the policy's LastResort names
-	ResortLastDrained               // the same, drained
+	ResortLostDrained               // like ResortLost, but drained
+	ResortLast                      // failing instances that the policy's LastResort allows
+	ResortLastDrained               // like ResortLast, but drained
 )
 
-// Choose applies a policy to the targets of a name. It passes over lost targets while another one has
-// an instance. Otherwise it uses the lost target that was current most recently.
+// Choose applies a policy to the targets of a name. It skips targets in lost datacenters if any other target has an instance.
+// Otherwise it uses the lost target with the most recent data.
 func Choose(p Policy, targets []Target) Choice {
 	for i := range targets {
 		p.adopt(&targets[i])
@@ -99,9 +100,9 @@ func (c *Choice) Steered() bool {
 	return c.Policy.Traffic != nil || slices.ContainsFunc(c.Targets, func(t Target) bool { return len(t.Drains) > 0 })
 }
 
-// Only divides the traffic again among the instances for which has is true, such as those with an IPv6 address. It
-// keeps to the targets and the resort of c. A query for one address type therefore never leaves for a standby
-// datacenter, or falls back to failing instances, while the other type is healthy.
+// Only divides the traffic again among the instances for which has returns true, such as those with an IPv6 address. It keeps c's
+// used targets and c.Resort. So while one address type has healthy instances, a query for the other type never fails over to a
+// standby datacenter or to failing instances.
 func (c Choice) Only(has func(*Target, *catalog.Instance) bool) Choice {
 	targets := slices.Clone(c.Targets)
 	for n := range targets {
@@ -146,7 +147,7 @@ func (p *Policy) unlessTooOld(t Target) Target {
 	return t
 }
 
-// dependsOn reports whether other instances at target i could change the outcome.
+// dependsOn reports whether a change in the instances of target i could change the outcome.
 func (c *Choice) dependsOn(i int) bool {
 	switch {
 	case c.Policy.All || c.used == nil || slices.Contains(c.used, i):
@@ -157,7 +158,7 @@ func (c *Choice) dependsOn(i int) bool {
 	return c.matters[i] || c.Resort != ResortNone
 }
 
-// findEnd sets Until to the first end of a drain, of the time that MaxStale allows, or of a step of Warmup.
+// findEnd sets c.Until to the earliest time at which a drain ends, stale data exceed MaxStale, or a warmup weight grows.
 func (c *Choice) findEnd() {
 	p := &c.Policy
 	end := func(t time.Time) {
@@ -180,10 +181,10 @@ func (c *Choice) findEnd() {
 	}
 }
 
-// answering returns the instances that each target has for the resort of c.
+// answering returns, for each target, the instances that are eligible under c.Resort.
 func (c *Choice) answering() [][]*catalog.Instance {
 	lost := c.Resort == ResortLost || c.Resort == ResortLostDrained
-	if c.Resort >= ResortLast { // a lost datacenter serves as the last resort only if no other one does
+	if c.Resort >= ResortLast { // use a lost datacenter's failing instances only if no other datacenter has any
 		lost = !slices.ContainsFunc(c.Targets, func(t Target) bool { return !t.Lost && slices.ContainsFunc(t.Others, c.lastResort) })
 	}
 	out := make([][]*catalog.Instance, len(c.Targets))
@@ -211,7 +212,7 @@ func (c *Choice) answering() [][]*catalog.Instance {
 	return out
 }
 
-// admits reports whether an unhealthy or drained instance belongs to the resort of c.
+// admits reports whether an unhealthy or drained instance is eligible under c.Resort.
 func (c *Choice) admits(o Other) bool {
 	if c.Resort < ResortLast {
 		return o.Health == Healthy
@@ -219,14 +220,14 @@ func (c *Choice) admits(o Other) bool {
 	return o.Drained == (c.Resort == ResortLastDrained) && c.lastResort(o)
 }
 
-// lastResort reports whether the policy's LastResort names an instance.
+// lastResort reports whether the policy's LastResort setting allows o.
 func (c *Choice) lastResort(o Other) bool {
 	last := c.Policy.traffic().LastResort
 	return o.Health == Unreachable && last != "" || o.Health == Failing && last == catalog.ResortCritical
 }
 
-// mostRecent returns the position of the target with instances that was current most recently. Of
-// several that are current now, it returns the first, or all if the policy says so.
+// mostRecent returns the index of the target that has instances and the most recent data. If several such targets are current, it
+// returns the first, or all of them if Policy.All is set.
 func (c *Choice) mostRecent(instances [][]*catalog.Instance) []int {
 	var best []int
 	for i, t := range c.Targets {

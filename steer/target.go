@@ -10,7 +10,6 @@ import (
 // State says how much is known about a target.
 type State uint8
 
-// The states of a target.
 const (
 	Current State = iota // the instances were confirmed within the last two seconds
 	Stale                // the instances are the last known ones
@@ -21,22 +20,22 @@ const (
 type Target struct {
 	Datacenter, Service, Subset string
 
-	Leg    int     // the targets of a leg are adjacent, and its failover targets follow the first
-	Weight float64 // of the leg; only its first target has it
+	Leg    int     // index of the split's leg; a leg's targets are adjacent, with failover targets last
+	Weight float64 // weight of the leg; set only on the leg's first target
 
 	Instances []*catalog.Instance // the healthy instances that match the name and are not drained
 	Others    []Other             // the other instances that match the name
-	Policy    *catalog.Policy     // the service's; see Policy.Adopt
-	MaxStale  time.Duration       // a limit of the target's own, beside that of the name's policy
-	Drains    []*catalog.Drain    // those in effect
+	Policy    *catalog.Policy     // the service's traffic policy; see Policy.Adopt
+	MaxStale  time.Duration       // staleness limit for this target, in addition to the policy's MaxStale
+	Drains    []*catalog.Drain    // active drains
 	Undefined bool                // no resolver defines the Subset
-	Nearby    bool                // clients prefer their zone, unless the policy has a Prefer
-	Balance   catalog.Balance     // see Balance
+	Nearby    bool                // prefer the client's zone if the policy does not set Prefer
+	Balance   catalog.Balance     // load-balancing algorithm; see func Balance
 
 	State State
 	Age   time.Duration // time since the instances were confirmed
 	Err   error         // why the State is Unknown
-	// Lost is the Verdict on the datacenter. It is independent of State: a datacenter that has just
+	// Lost is set if failover should skip the datacenter; see Verdict. It is independent of State: a datacenter that has just
 	// returned is Current, but still lost.
 	Lost bool
 	// LastCurrent is when the datacenter was last confirmed. It ranks lost targets.
@@ -50,7 +49,7 @@ type Other struct {
 	Drained  bool
 }
 
-// Health says how an instance fails.
+// Health says whether an instance is healthy, and if not, why.
 type Health uint8
 
 // Values of Health, from the best to the worst.
@@ -112,7 +111,8 @@ func (t *Target) Drained() (list []*catalog.Instance) {
 	return list
 }
 
-// InEffect returns the drains that have not ended. A name that spells out the datacenter ignores drains of the whole of it.
+// InEffect returns the drains that have not ended. If spelled is set, the queried name includes the datacenter explicitly, and
+// drains of the whole datacenter are ignored.
 func InEffect(drains []*catalog.Drain, now time.Time, spelled bool) (active []*catalog.Drain) {
 	for _, d := range drains {
 		if d != nil && now.Before(d.Until) && !(spelled && d.Whole()) {

@@ -8,20 +8,20 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// WeightedPick is a Choice in the form from which replies are drawn. It has no pointers, so that the fast path of DNS can store
-// it inside an entry. It is immutable.
+// WeightedPick is a Choice encoded for drawing replies; see Picker. It contains no pointers, so that the DNS fast path can store it
+// inside an entry. It is immutable.
 //
-// It is a tree of nodes with a fixed size. The root comes first. Its children are the legs, theirs are the levels, and theirs
-// are the slots, one for each instance.
+// The encoding is a tree of fixed-size nodes, starting with the root. Below the root are the legs of the split, below each leg its
+// locality levels, and below each level one slot per instance.
 type WeightedPick []byte
 
 // Offsets of a node's fields.
 const (
-	atKey    = 0  // 8 bytes: identifies the node for Sticky; the root has the mode and the number of answers here
-	atWeight = 8  // float32: the node's part of its parent
-	atUpTo   = 12 // the weights of the node and its earlier siblings, scaled to 32 bits
-	atFirst  = 16 // the first child; a slot has its Record here
-	atCount  = 20 // the number of children; a slot has its warmth here, scaled to 32 bits
+	atKey    = 0  // 8 bytes: hash key for ByClient; in the root, the mode and the number of answers
+	atWeight = 8  // float32: the node's fraction of its parent's weight
+	atUpTo   = 12 // cumulative weight of the node and its earlier siblings, scaled to 32 bits
+	atFirst  = 16 // index of the first child; in a slot, the Record
+	atCount  = 20 // number of children; in a slot, the instance's Warmth, scaled to 32 bits
 	nodeSize = 24
 
 	atAnswers = atKey + 4
@@ -30,21 +30,20 @@ const (
 // Mode says how instances are drawn.
 type Mode uint32
 
-// Values of Mode.
 const (
 	AtRandom Mode = iota
-	ByClient      // a client always gets the same ones
-	InOrder       // the level is drawn at random, and its first instances answer
+	ByClient      // a client always gets the same instances
+	InOrder       // draw the locality level at random, then take its instances in order
 )
 
-// Record is the caller's number for what an instance answers. Instances with the same Record appear once in a reply.
+// Record is a caller-assigned number for the DNS record of an instance. Instances with the same Record appear once in a reply.
 type Record uint32
 
 // Alone marks a Record that cannot be in a reply together with others, such as an alias.
 const Alone Record = 1 << 31
 
-// WeightedPick returns the table for drawing replies of up to most records, or of all if most is 0. The policy may allow
-// fewer. The choice must have an instance. The records must be small numbers, apart from Alone.
+// WeightedPick encodes c for drawing replies. c must have an instance. The most argument limits the records per reply, with 0 for
+// no limit; the policy may lower it. record must return small numbers, optionally with the Alone bit set.
 func (c *Choice) WeightedPick(mode Mode, most int, record func(*Target, *catalog.Instance) Record) WeightedPick {
 	traffic := c.Policy.traffic()
 	if n := traffic.AnswerCount(); n > 0 && (most == 0 || n < most) {
@@ -77,7 +76,7 @@ func (c *Choice) WeightedPick(mode Mode, most int, record func(*Target, *catalog
 	return root.encode()
 }
 
-// branch is a node of a Lottery before it is encoded.
+// branch is a node of a WeightedPick before it is encoded.
 type branch struct {
 	key            uint64
 	weight, warmth float64
@@ -130,24 +129,24 @@ func (l WeightedPick) weight(node int) float64 {
 }
 func (l WeightedPick) record(slot int) Record { return Record(l.field(slot, atFirst)) }
 
-// children returns the first child of a node, and the node after its last child.
+// children returns the range [first, end) of a node's children.
 func (l WeightedPick) children(node int) (first, end int) {
 	first = int(l.field(node, atFirst))
 	return first, first + int(l.field(node, atCount))
 }
 
-// Mode returns how instances are drawn.
 func (l WeightedPick) Mode() Mode { return Mode(l.field(0, atKey)) }
 
 func (t *Target) key(what string) uint64 { return Key(what, t.Datacenter, t.Service, t.Subset) }
 
-// instanceKey is the same for an instance and its sidecar, so that DNS and the mesh give a client the same one.
+// instanceKey returns an instance's hash key. An instance and its sidecar have the same key, so that DNS and the mesh send a client
+// to the same instance.
 func instanceKey(t *Target, i *catalog.Instance) uint64 {
 	return Key(t.Datacenter, i.Node.Name, cmp.Or(i.Service.Proxy.DestinationServiceID, i.Service.ID))
 }
 
-// Key hashes names without regard to case. It is the same in every process, so that all agents give a client the same
-// instance. A change of it would move all clients during an upgrade.
+// Key hashes names case-insensitively. The result is the same in every process, so that all agents give a client the same instance.
+// Changing the hash would move all clients during an upgrade.
 func Key(names ...string) uint64 {
 	h := uint64(14695981039346656037) // FNV-1a
 	for _, name := range names {

@@ -8,17 +8,17 @@ import (
 	"consul.internal/store/transport"
 )
 
-// progress tracks when a follower last had all that its leader had committed. Contact alone does not show
-// that: after a partition the heartbeats arrive long before the missing entries. The leader's other messages
-// have its commit index, and come three times a second even if nothing is written.
+// progress tracks when a follower last had every entry that its leader had committed. Heartbeats do not show this, because after a
+// partition they arrive long before the missing entries. progress uses the leader's other messages, which carry the commit index
+// and arrive three times a second even without writes.
 //
-// After a partition, TCP delivers what was sent before it, on each connection at its own time. After a pause,
-// messages therefore count only when more have come than can have been in flight.
+// After a partition, TCP delivers old messages late, with a different delay on each connection. So after a pause, messages are
+// ignored until more have arrived than could have been in flight.
 //
-// A leader is current as of the last heartbeat that a majority has acknowledged. All times are those of Deps.Clock.
+// A leader is current as of the last heartbeat that a majority has acknowledged. All times come from Deps.Clock.
 type progress struct {
 	mu      sync.Mutex
-	current time.Time // the state had all that was committed at this time
+	current time.Time // the state includes every entry committed before this time
 	index   uint64    // a commit index that has not been applied yet, or 0
 	heard   time.Time // when the leader announced index
 
@@ -29,7 +29,7 @@ type progress struct {
 // UnknownAge is the age of a state that no leader has confirmed since the start.
 const UnknownAge = boottime.UnknownAge
 
-// advance moves current forward if the awaited index has been applied. The caller holds p.mu.
+// advance moves p.current forward if p.index has been applied. The caller holds p.mu.
 func (p *progress) advance(applied uint64) {
 	if p.index != 0 && applied >= p.index {
 		p.raise(p.heard)
@@ -71,8 +71,9 @@ func (s *Store) noteLeading(t time.Time) {
 	s.progress.raise(t)
 }
 
-// Age returns the time since this server's state was last known to have all committed writes. It is 0 on a leader that a
-// majority has confirmed within the time of a lease. The role alone shows nothing, because it outlasts a freeze.
+// Age returns the time since this server's state was last known to have all committed writes. It is 0 on a leader that a majority
+// has confirmed within the lease duration. Being the leader is not enough, because a process that was frozen still believes that it
+// leads.
 func (s *Store) Age() time.Duration {
 	n, p := s.node.Load(), &s.progress
 	p.mu.Lock()
@@ -90,7 +91,7 @@ func (s *Store) Age() time.Duration {
 	return min(max(age, 0), UnknownAge)
 }
 
-// isOutdated reports whether this server may have been replaced as the leader long ago, as after a suspend.
+// isOutdated reports whether this leader has gone unconfirmed for so long that it may have been replaced, as after a suspend.
 func (s *Store) isOutdated() bool {
 	s.progress.mu.Lock()
 	defer s.progress.mu.Unlock()

@@ -23,7 +23,7 @@ const enqueueTimeout = 10 * time.Second
 func (s *Store) Register(ctx context.Context, r *catalog.Registration) (uint64, error) {
 	if len(r.Grace) > 0 && s.RequireLevel(capability.Outage) != nil {
 		plain := *r
-		plain.Grace = nil // a server of an earlier release would end the sessions, so all must
+		plain.Grace = nil // older servers ignore Grace and end the sessions, and all servers must behave alike
 		r = &plain
 	}
 	_, index, err := s.apply(ctx, fsm.TypeRegister, r)
@@ -50,7 +50,8 @@ func (s *Store) apply(ctx context.Context, t fsm.Type, body any) (any, uint64, e
 	return s.applyAtLeast(ctx, capability.First, t, body)
 }
 
-// applyAtLeast is like apply, but assumes that all servers have the given level. The stored data must need that level already.
+// applyAtLeast is like apply, but assumes that all servers support the given capability level. Use it only if that was checked, or
+// if the stored data already require that level.
 func (s *Store) applyAtLeast(ctx context.Context, shared capability.Level, t fsm.Type, body any) (any, uint64, error) {
 	if !s.IsLeader() {
 		return nil, 0, s.notLeader()
@@ -105,7 +106,7 @@ func (s *Store) applyAtLeast(ctx context.Context, shared capability.Level, t fsm
 // HasID reports whether id is this server's node ID.
 func (s *Store) HasID(id string) bool { return id == s.cfg.NodeID }
 
-// levelTTL is how long the shared level is cached.
+// levelTTL is how long the result of sharedLevel is cached.
 const levelTTL = time.Second
 
 type cachedLevel struct {
@@ -113,7 +114,7 @@ type cachedLevel struct {
 	until time.Time
 }
 
-// sharedLevel returns the highest command level that all servers support. The result is cached.
+// sharedLevel returns the highest capability level that all servers support. The result is cached.
 func (s *Store) sharedLevel() capability.Level {
 	now := time.Now()
 	if l := s.level.Load(); l != nil && now.Before(l.until) {
@@ -136,9 +137,8 @@ func (s *Store) readSharedLevel() capability.Level {
 	return sharedLevel(capability.Latest, s.cfg.NodeID, f.Configuration().Servers, s.deps.Pool())
 }
 
-// sharedLevel returns the highest command level that all cluster members support, given the local
-// server's level and ID. Members missing from the gossip pool are ignored, because they would block
-// new commands forever.
+// sharedLevel returns the highest capability level that all cluster members support, given the local server's level and ID. Members
+// missing from the gossip pool are ignored, because they would block new commands forever.
 func sharedLevel(own capability.Level, self string, members []raft.Server, pool []Candidate) capability.Level {
 	for _, c := range pool {
 		in := slices.ContainsFunc(members, func(sv raft.Server) bool { return string(sv.ID) == c.ID })

@@ -23,8 +23,9 @@ const (
 	restoreTimeout = 60 * time.Second
 	// restoreBuffer is the buffer size, in bytes, for writing the restored state to a file.
 	restoreBuffer = 64 << 10
-	// restoreGap is the least by which a restore raises the index, which is the serial of the catalog's DNS zone. It exceeds the
-	// number of writes that the cluster can commit while the leader prepares the restore.
+	// restoreGap is the minimum amount by which a restore raises the raft index. The index must not repeat, because it is also the
+	// serial of the catalog's DNS zone. The gap exceeds the number of writes that the cluster can commit while the leader prepares
+	// the restore.
 	restoreGap = 1_000_000
 )
 
@@ -123,8 +124,8 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	return err
 }
 
-// replaceState makes st the state of all servers, at an index of at least the given one. The serials of its DNS zones
-// overtake the replaced ones.
+// replaceState makes st the state of all servers, at a raft index of at least index. It raises the serials of st's DNS zones above
+// the serials in replaced.
 func (s *Store) replaceState(ctx context.Context, st *state.State, index uint64, replaced []dnszone.Mark) error {
 	n, err := s.running()
 	if err != nil {
@@ -149,20 +150,20 @@ func (s *Store) replaceState(ctx context.Context, st *state.State, index uint64,
 	return nil
 }
 
-// jumpedIndex returns the index at which another cluster continues an archive. The index is the serial of the catalog's DNS zone,
-// and the former cluster has given the next numbers to other records.
+// jumpedIndex returns the raft index at which to restore an archive from a different cluster. It skips ahead because the index is
+// also the serial of the catalog's DNS zone, and the old cluster has already used the next serials for other records.
 func jumpedIndex(index uint64, archive snapfile.Meta) uint64 {
 	return index + uint64(dnszone.Jump(archive.Taken(), time.Now()))
 }
 
-// isPrimary reports whether this datacenter is the primary while it has the record c.
+// isPrimary reports whether this datacenter is the primary, given the promotions in c.
 func (s *Store) isPrimary(c state.Cluster) bool {
 	configured := cmp.Or(s.cfg.PrimaryDatacenter, s.cfg.Datacenter)
 	return cmp.Or(c.Promotion.InForce(configured).Last().Datacenter, configured) == s.cfg.Datacenter
 }
 
-// writeImage makes st the state of the cluster with the record into, whose servers share the given level. It encodes st as a
-// snapshot with the given index, and returns a temporary file, rewound to the start.
+// writeImage adapts st for a restore into the cluster described by into, whose servers all support the capability level shared. It
+// encodes st as a snapshot with the given index, and returns a temporary file, rewound to the start.
 func (s *Store) writeImage(st *state.State, into state.Cluster, shared capability.Level, index uint64,
 	replaced []dnszone.Mark) (out *os.File, size int64, err error) {
 	c := restoredInto(into, st.Cluster(), shared)
@@ -171,7 +172,8 @@ func (s *Store) writeImage(st *state.State, into state.Cluster, shared capabilit
 	}
 	tx := st.Begin(index)
 	tx.ReplaceCluster(c)
-	// A secondary datacenter gets the primary's serials again. A former primary may have yet to ask that one to overtake its own.
+	// Secondary datacenters need no serial jump, because they replicate the primary's serials. A former primary with unsaved
+	// changes needs one: it may still have to ask the new primary to exceed its serials.
 	if s.isPrimary(c) || c.Promotion != nil && c.Promotion.Unsaved {
 		if err := tx.JumpSerials(time.Now(), replaced, shared >= capability.Continuity); err != nil {
 			tx.Abort()

@@ -174,51 +174,45 @@ type autopilotFuture struct {
 	r autopilotRaft
 }
 
-// Error implements raft.Future.
+// Error waits for the future to complete, or for raft to stop.
 func (f autopilotFuture) Error() error {
 	return f.r.s.await(context.Background(), f.r.node, f.IndexFuture)
 }
 
-// AddNonvoter implements autopilot.Raft.
 func (r autopilotRaft) AddNonvoter(id raft.ServerID, addr raft.ServerAddress, prev uint64, wait time.Duration) raft.IndexFuture {
 	return autopilotFuture{r.Raft.AddNonvoter(id, addr, prev, wait), r}
 }
 
-// AddVoter implements autopilot.Raft. Autopilot decides by a state that is up to a second old. raft's own method would bring back a
-// server that has left since, as a voter that never answers, or give a server its former address.
+// AddVoter promotes a server that is still a member. Autopilot acts on state that is up to a second old. raft's own AddVoter could
+// therefore re-add a server that has left, as a voter that never answers, or restore a server's old address.
 func (r autopilotRaft) AddVoter(id raft.ServerID, _ raft.ServerAddress, _ uint64, _ time.Duration) raft.IndexFuture {
 	return outcome{r.s.Members().PromoteServer(r.s.ctx, string(id))}
 }
 
-// outcome is a future that has ended. Autopilot reads only its error.
+// outcome is an already completed raft.IndexFuture. Autopilot reads only its error.
 type outcome struct{ err error }
 
-// Error implements raft.Future.
 func (o outcome) Error() error { return o.err }
 
-// Index implements raft.IndexFuture.
 func (outcome) Index() uint64 { return 0 }
 
-// DemoteVoter implements autopilot.Raft.
 func (r autopilotRaft) DemoteVoter(id raft.ServerID, prev uint64, wait time.Duration) raft.IndexFuture {
 	return autopilotFuture{r.Raft.DemoteVoter(id, prev, wait), r}
 }
 
-// RemoveServer implements autopilot.Raft.
 func (r autopilotRaft) RemoveServer(id raft.ServerID, prev uint64, wait time.Duration) raft.IndexFuture {
 	return autopilotFuture{r.Raft.RemoveServer(id, prev, wait), r}
 }
 
-// delegate connects autopilot to this package.
+// delegate implements autopilot.ApplicationIntegration for a Store.
 type delegate struct{ s *Store }
 
-// AutopilotConfig implements autopilot.ApplicationIntegration.
 func (p *delegate) AutopilotConfig() *autopilot.Config {
 	c := p.s.autopilot.Config()
 	return &autopilot.Config{
 		CleanupDeadServers: c.CleanupDeadServers, MaxTrailingLogs: c.MaxTrailingLogs,
 		MinQuorum: uint(p.minVoters()), ServerStabilizationTime: c.ServerStabilizationTime,
-		LastContactThreshold: c.LastContactThreshold + transport.IdleInterval, // the leader's own pause does not count
+		LastContactThreshold: c.LastContactThreshold + transport.IdleInterval, // allow for an idle leader's pause between messages
 	}
 }
 
@@ -227,10 +221,8 @@ func (p *delegate) minVoters() int {
 	return max(int(p.s.autopilot.Config().MinQuorum), p.s.state.Cluster().Expect)
 }
 
-// NotifyState implements autopilot.ApplicationIntegration.
 func (p *delegate) NotifyState(*autopilot.State) {}
 
-// KnownServers implements autopilot.ApplicationIntegration.
 func (p *delegate) KnownServers() map[raft.ServerID]*autopilot.Server {
 	known := map[raft.ServerID]*autopilot.Server{}
 	for _, c := range p.s.deps.Pool() {
@@ -242,7 +234,6 @@ func (p *delegate) KnownServers() map[raft.ServerID]*autopilot.Server {
 	return known
 }
 
-// FetchServerStats implements autopilot.ApplicationIntegration.
 func (p *delegate) FetchServerStats(ctx context.Context,
 	servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {
 	var (
@@ -262,7 +253,7 @@ func (p *delegate) FetchServerStats(ctx context.Context,
 				r, err = p.s.deps.Peers.Stats(ctx, string(id))
 			}
 			if err != nil || p.s.isForeign(r.ClusterID) {
-				return // an unhealthy server; see below
+				return // the loop below marks the server unhealthy
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -278,7 +269,6 @@ func (p *delegate) FetchServerStats(ctx context.Context,
 	return stats
 }
 
-// RemoveFailedServer implements autopilot.ApplicationIntegration.
 func (p *delegate) RemoveFailedServer(sv *autopilot.Server) {
 	p.s.tasks.run(func() {
 		ctx, cancel := context.WithTimeout(p.s.ctx, enqueueTimeout)
@@ -300,7 +290,7 @@ type promoter struct {
 	p *delegate
 }
 
-// CalculatePromotionsAndDemotions implements autopilot.Promoter.
+// CalculatePromotionsAndDemotions is like StablePromoter's, but never promotes servers that are configured as non-voters.
 func (r *promoter) CalculatePromotionsAndDemotions(c *autopilot.Config, st *autopilot.State) autopilot.RaftChanges {
 	changes := r.StablePromoter.CalculatePromotionsAndDemotions(c, st)
 	changes.Promotions = slices.DeleteFunc(changes.Promotions, func(id raft.ServerID) bool {
@@ -309,7 +299,7 @@ func (r *promoter) CalculatePromotionsAndDemotions(c *autopilot.Config, st *auto
 	return changes
 }
 
-// FilterFailedServerRemovals implements autopilot.Promoter.
+// FilterFailedServerRemovals limits removals so that at least minVoters voters remain.
 func (r *promoter) FilterFailedServerRemovals(_ *autopilot.Config,
 	st *autopilot.State, f *autopilot.FailedServers) *autopilot.FailedServers {
 	spare := max(len(st.Voters)-r.p.minVoters(), 0)

@@ -7,8 +7,8 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// ChangeBlock writes, marks or deletes the block of a token. A server of an earlier release prevents only a write,
-// because it cannot read a stored block either. The caller must therefore mark or delete only blocks that exist.
+// ChangeBlock writes, marks or deletes a token block. Only writing checks that all servers support blocks, because a server that is
+// too old cannot read an existing block anyway. The caller must therefore mark or delete only blocks that exist.
 func (s *Store) ChangeBlock(ctx context.Context, c *fsm.ChangeBlock) (uint64, error) {
 	if c.Put != nil {
 		if err := s.RequireLevel(capability.Federation); err != nil {

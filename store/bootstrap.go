@@ -185,8 +185,8 @@ func (f *Bootstrapper) Answer(ctx context.Context, in *rpc.PledgeRequest) (*rpc.
 	return &reply, nil
 }
 
-// handleVote passes a vote request to raft unless the promise forbids it. The promise cannot
-// change until raft has answered.
+// handleVote passes a vote request to raft unless this server's bootstrap promise forbids the vote. The promise cannot change until
+// raft has answered.
 func (f *Bootstrapper) handleVote(call raft.RPC, hand func(raft.RPC)) {
 	n := f.s.node.Load()
 	if n != nil && n.LastIndex() > 0 {

@@ -51,9 +51,9 @@ func (s *Store) CaughtUp() bool {
 	}
 }
 
-// RequireLevel returns an error unless every server is known to support the given command level.
-// Unlike the check made on each write, it also fails if neither the gossip pool nor the catalog has
-// a member's release. Call it before the first write that needs the level.
+// RequireLevel returns an error unless every server is known to support the given capability level. Unlike the check made on each
+// write, it also fails if a member's release is unknown to both the gossip pool and the catalog. Call it before the first write
+// that needs the level.
 func (s *Store) RequireLevel(level capability.Level) error {
 	n, err := s.running()
 	if err != nil {
@@ -80,8 +80,8 @@ func (s *Store) continuityOr(level capability.Level) capability.Level {
 	return level
 }
 
-// registeredLevel returns a command level that a server had at least when it was last alive, or 0. A restarted server's
-// gossip pool lacks the dead servers, but the catalog still has their versions.
+// registeredLevel returns a lower bound on a server's capability level, based on its version in the catalog, or 0 if unknown. After
+// a restart, the gossip pool lacks dead servers, but the catalog still lists them.
 func (s *Store) registeredLevel(id string) capability.Level {
 	_, servers := s.state.CatalogService(nil, catalog.ServiceConsul, false)
 	for _, i := range servers {

@@ -38,8 +38,8 @@ type raftDeps struct {
 	stable    raft.StableStore
 	snaps     raft.SnapshotStore
 	transport raft.Transport
-	// hideUntil is the index that the state must reach, after a running server is reset, before the
-	// feed may see it again. It is 0 on the initial start.
+	// hideUntil is set when a running server is reset. The change feed keeps serving the old state until the new state reaches this
+	// index. It is 0 on the initial start.
 	hideUntil uint64
 }
 

@@ -10,12 +10,11 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Config configures a Store.
 type Config struct {
 	// NodeID identifies this server permanently, whatever its address.
 	NodeID string
-	// Datacenter and PrimaryDatacenter are those of the configuration files. A restore raises the serials of DNS zones only in the
-	// primary. An empty PrimaryDatacenter means Datacenter.
+	// Datacenter and PrimaryDatacenter come from the configuration files. They are needed because a restore raises DNS zone serials
+	// only in the primary. An empty PrimaryDatacenter means Datacenter.
 	Datacenter, PrimaryDatacenter string
 	// DataDir is the agent's data directory; "" keeps everything in memory.
 	DataDir string
@@ -41,7 +40,7 @@ type Config struct {
 	// RejoinAgeMax is the downtime after which this server's data count as old
 	// (server_rejoin_age_max); see downtime.go.
 	RejoinAgeMax time.Duration
-	// RefuseOldData makes Open fail if the data are old and name other voters.
+	// RefuseOldData makes Open fail if the data are older than RejoinAgeMax and the raft configuration has other voters.
 	RefuseOldData bool
 	// Autopilot is used until the replicated state contains an autopilot configuration.
 	Autopilot catalog.Autopilot
@@ -59,9 +58,9 @@ const (
 	// rely on it. It exceeds the 600 ms that TCP stalls when a segment is lost twice, so that packet
 	// loss causes fewer elections. raft and checkContact require it to be below heartbeatTimeout.
 	leaseTimeout = 700 * time.Millisecond
-	// commitTimeout is how soon followers learn that an entry is committed if no other entry
-	// follows; raft takes up to twice this long. It delays the followers' views, and so their DNS
-	// answers. The transport holds these messages back while they have no news.
+	// commitTimeout is how soon followers learn that an entry is committed if no other entry follows; raft takes up to twice this
+	// long. It delays the followers' views, and so their DNS answers. The transport suppresses the resulting messages while they
+	// carry nothing new.
 	commitTimeout = 6 * time.Millisecond
 	// foreignTimeout bounds the request for a new server's cluster ID. It allows for a WAN round
 	// trip and a busy machine.

@@ -16,7 +16,7 @@ func ChangeConfig(ctx context.Context, s *Store, c *fsm.ChangeConfig) (done bool
 		}
 	}
 	if s.IsLeader() && c.Put.Everywhere() {
-		s.level.Store(nil) // as in CanWritePolicies
+		s.level.Store(nil) // the cached capability level may predate the last server's upgrade
 		if err := s.RequireLevel(capability.Continuity); err != nil {
 			return false, err
 		}
@@ -33,8 +33,8 @@ func ChangeConfig(ctx context.Context, s *Store, c *fsm.ChangeConfig) (done bool
 	return done, nil
 }
 
-// CanWritePolicies returns an error unless all servers can read traffic policies. Once a policy is stored, a server that
-// is missing from the gossip pool does not block further ones.
+// CanWritePolicies returns an error unless all servers support traffic policies. Once any policy is stored, servers that are
+// missing from the gossip pool are ignored.
 func (s *Store) CanWritePolicies() error {
 	if s.state.HasPolicies() && s.sharedLevel() >= capability.Steering {
 		return nil

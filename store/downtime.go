@@ -16,28 +16,27 @@ import (
 const (
 	// rejoinInterval is how often a rejoining server asks the other servers for their raft state.
 	rejoinInterval = 500 * time.Millisecond
-	// rejoinWait is how long the pool must show neither a leader nor a new server before a rejoining
-	// server takes part in elections. It covers a few attempts to join, and an election among
-	// the servers that may have replaced this one.
+	// rejoinWait is how long a rejoining server waits before it takes part in elections. The wait restarts whenever the gossip pool
+	// shows a leader or a new server. It allows for a few join attempts, and for an election among servers that may have replaced
+	// this one.
 	rejoinWait = 5 * time.Second
 )
 
-// rejoin keeps a server out of elections after a downtime longer than Config.RejoinAgeMax, until it
-// has an entry of a current leader. A recovery or a restore may have replaced the server meanwhile.
-// raft cannot know that, so a majority of the former voters would elect a second leader and bring
-// back old data.
+// rejoin keeps a server out of elections after a downtime longer than Config.RejoinAgeMax, until it receives an entry from a
+// current leader. A recovery or a restore may have replaced the server meanwhile. raft cannot know that, so a majority of the
+// former voters would elect a second leader and bring back old data.
 //
-// Withholding votes never endangers raft's safety. If the whole cluster was down, the pool shows no
-// objection, and the servers elect a leader after rejoinWait.
+// Withholding votes never endangers raft's safety. If the whole cluster was down, no replacement shows up in the gossip pool, and
+// the servers elect a leader after rejoinWait.
 type rejoin struct {
 	s       *Store
 	verdict atomic.Pointer[rejoinVerdict] // nil unless this server is rejoining
 }
 
-// rejoinVerdict says which candidates a rejoining server supports, itself included.
+// rejoinVerdict says which candidates, including itself, a rejoining server may vote for.
 type rejoinVerdict struct {
-	objection error  // if not nil, it supports none
-	term      uint64 // a candidate's log must reach this term, which is the latest that the pool has shown
+	objection error  // if not nil, why the server votes for nobody
+	term      uint64 // the highest log term seen among the peers; a candidate's log must reach it
 	holder    string // name of a server whose log reaches term
 }
 
@@ -45,7 +44,7 @@ type rejoinVerdict struct {
 type rejoinPeer struct {
 	Candidate
 	lastTerm  uint64 // 0 if it did not answer, or has an empty log
-	hasLeader bool   // it is the leader, or has just heard from one
+	hasLeader bool   // the peer is the leader, or has had recent contact with one
 }
 
 var (
@@ -79,13 +78,13 @@ func (r *rejoin) open(config raft.Configuration) error {
 	return nil
 }
 
-// run keeps the verdict up to date. It returns when this server has rejoined or the store closes.
+// run keeps r.verdict up to date. It returns when this server has rejoined or the store closes.
 func (r *rejoin) run() {
 	tick := time.NewTicker(rejoinInterval)
 	defer tick.Stop()
 	var (
 		seen       = map[string]bool{} // IDs of the servers that have answered
-		lastChange time.Time           // of the last objection or new server
+		lastChange time.Time           // when an objection or a new server was last seen
 		logged     string
 	)
 	for r.verdict.Load() != nil {
@@ -125,8 +124,9 @@ func (r *rejoin) run() {
 	}
 }
 
-// askPeers returns the other live servers of the pool, ordered by name. Age alone cannot tell a replaced
-// server from a cluster that was switched off. It uses autopilot's call, which every release answers.
+// askPeers returns the other live servers with their raft state, ordered by name. They must be asked, because the age of the data
+// cannot distinguish a replaced server from a cluster that was switched off. askPeers uses autopilot's stats call, which every
+// release supports.
 func (r *rejoin) askPeers(n *node) []rejoinPeer {
 	ctx, cancel := context.WithTimeout(r.s.ctx, foreignTimeout)
 	defer cancel()
@@ -147,9 +147,8 @@ func (r *rejoin) askPeers(n *node) []rejoinPeer {
 	return peers
 }
 
-// next returns the verdict for a server with the given cluster ID and raft configuration, whose own
-// log ends in the given term. It keeps the term of v, because newer data still exist while their
-// server is stopped.
+// next returns the updated verdict for a server with the given cluster ID, raft configuration and last log term. It never lowers
+// v.term, because a peer's newer data still exist after that peer stops.
 func (v rejoinVerdict) next(cluster string, config raft.Configuration, term uint64, peers []rejoinPeer) rejoinVerdict {
 	v.objection = errRejoinAlone
 	for _, p := range peers {
@@ -171,16 +170,16 @@ func (v rejoinVerdict) next(cluster string, config raft.Configuration, term uint
 	return v
 }
 
-// objection returns the reason that p gives against any election, or nil. latest is the latest term
-// that a log is known to reach.
+// objection returns an error if p's state is a reason to stay out of all elections. latest is the highest term known in any
+// server's log.
 func (p rejoinPeer) objection(cluster string, config raft.Configuration, latest uint64) error {
 	member := slices.ContainsFunc(config.Servers, func(sv raft.Server) bool { return string(sv.ID) == p.ID })
 	switch {
 	case cluster != "" && p.ClusterID != "" && p.ClusterID != cluster:
 		return fmt.Errorf("server %s belongs to another cluster: stop the servers of the one that you do not keep", p.Name)
 	case p.hasLeader && p.lastTerm >= latest:
-		// A leader that has this server as a member counts too, because it makes an election needless.
-		// A leader with an older log does not count: replaced servers have elected it.
+		// Object even if that leader already has this server as a member, since no election is needed. A leader with an older log
+		// is ignored, because it was elected by servers that have been replaced.
 		return fmt.Errorf("server %s has a leader, which adds this server if it can reach it", p.Name)
 	case !member && p.ClusterID != "" && p.lastTerm == 0:
 		return fmt.Errorf("server %s has joined the cluster since and does not answer: check its server port and TLS", p.Name)

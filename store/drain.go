@@ -16,12 +16,12 @@ func (s *Store) StartDrain(ctx context.Context, d *catalog.Drain) (uint64, error
 	return index, err
 }
 
-// EndDrain deletes a drain and returns it, or nil if no drain has the ID. A server of an earlier release does not
-// prevent it, because that server cannot read the stored drain either.
+// EndDrain deletes a drain and returns it, or nil if no drain has the ID. It works even if some server is too old for drains,
+// because that server cannot read the stored drain anyway.
 func (s *Store) EndDrain(ctx context.Context, id string) (*catalog.Drain, error) {
 	_, all := s.state.Drains(nil)
 	if !slices.ContainsFunc(all, func(d *catalog.Drain) bool { return d.ID == id }) {
-		return nil, nil // without a log entry, which servers of an earlier release could not apply
+		return nil, nil // avoid a log entry that older servers could not apply
 	}
 	result, _, err := s.applyAtLeast(ctx, capability.Steering, fsm.TypeDrain, &fsm.ChangeDrain{End: id})
 	d, _ := result.(*catalog.Drain)

@@ -15,15 +15,15 @@ func (s *Store) warnDropped(first, last uint64) {
 		zap.Uint64("first", first), zap.Uint64("last", last))
 }
 
-// onRewound is called when a snapshot undoes applied entries. Any leader may send such a snapshot, and then sends those
-// entries again. They are lost only if a recovery lies in between, which shows in the terms that it has skipped.
+// onRewound is called when an installed snapshot undoes applied entries. That is usually harmless, because the leader sends those
+// entries again. They are lost only after a peers.json recovery, which is recognizable because it skips recoveryTerms terms.
 func (s *Store) onRewound(first, last uint64) {
 	n := s.node.Load()
 	if n == nil {
 		return
 	}
 	entry, snap := n.ends() // raft has not yet noted the new snapshot
-	// Half of the skipped terms suffice, because this side may have held elections too.
+	// Require only half the gap, because this side of the split may have held elections too.
 	if n.CurrentTerm() > max(entry.term, snap.term)+recoveryTerms/2 {
 		s.warnDropped(first, last)
 		return

@@ -9,7 +9,8 @@ import (
 	"consul.internal/internal/durable"
 )
 
-// startOrWait starts raft. On a full disk, a server that has data serves them without raft, and starts it when there is space.
+// startOrWait starts raft. If the disk is full and the server has data, it serves reads without raft, and starts raft once there is
+// space.
 func (s *Store) startOrWait(ctx context.Context, f raftDeps, known replayed) error {
 	err := s.disk.log.ReadOnly()
 	if err == nil {
@@ -22,7 +23,8 @@ func (s *Store) startOrWait(ctx context.Context, f raftDeps, known replayed) err
 		return err
 	}
 	if isOnlyVoter(known.config, f.rc.LocalID) {
-		// Its next election commits the whole log. The last write before a crash is not known as committed otherwise.
+		// A sole voter commits its whole log at its next election, so apply all of it now. Reads would otherwise miss the last
+		// write before a crash.
 		if err := s.disk.applyRest(ctx, &known); err != nil {
 			return err
 		}
@@ -37,7 +39,7 @@ func (s *Store) awaitSpace(cause error) <-chan struct{} {
 	return s.disk.log.AwaitSpace(cause, s.ctx.Done(), s.fail, s.fsm.Applied)
 }
 
-// startWithSpace starts raft when the channel is closed, and waits again if the disk has filled up meanwhile.
+// startWithSpace starts raft once space is closed. It waits again if the disk has filled up meanwhile.
 func (s *Store) startWithSpace(f raftDeps, known replayed, space <-chan struct{}) {
 	for {
 		select {
@@ -76,7 +78,7 @@ func isOnlyVoter(config raft.Configuration, id raft.ServerID) (only bool) {
 	return only
 }
 
-// applyRest applies the entries that the replay has left out because it did not know them as committed.
+// applyRest applies the entries that replay skipped because they were not known to be committed.
 func (d *disk) applyRest(ctx context.Context, r *replayed) error {
 	applied := d.fsm.Applied()
 	if applied >= r.last {

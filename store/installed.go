@@ -11,8 +11,9 @@ import (
 // raft installs a snapshot in two steps: it stores the snapshot, and then deletes its whole log. This file repairs what
 // either step can leave behind.
 
-// dropReplacedLog deletes a log that does not lead to the snapshot, and reports whether it did. A server has such a log
-// if it was killed between the two steps. The leader's next entry would leave a gap, which the log refuses.
+// dropReplacedLog deletes the log if it ends before the snapshot or conflicts with it, and reports whether it did. Such a log
+// remains if the server was killed after storing a snapshot but before deleting the log. Appending the leader's next entry would
+// leave a gap, which the log store rejects.
 func (d *disk) dropReplacedLog(first, last uint64, snap raft.SnapshotMeta) (bool, error) {
 	if last == 0 || snap.Index < first {
 		return false, nil
@@ -30,7 +31,7 @@ func (d *disk) dropReplacedLog(first, last uint64, snap raft.SnapshotMeta) (bool
 	return true, nil
 }
 
-// noteEmptied makes watchInstalls check the end of the log.
+// noteEmptied wakes watchInstalls after raft has deleted its whole log.
 func (s *Store) noteEmptied() {
 	select {
 	case s.emptied <- struct{}{}:
@@ -38,8 +39,8 @@ func (s *Store) noteEmptied() {
 	}
 }
 
-// watchInstalls restarts raft when it has deleted entries that reach beyond the installed snapshot. raft still takes the
-// last of them for the end of its log. It would reject all further entries, and get the same snapshot again and again
+// watchInstalls restarts raft if installing a snapshot has deleted log entries beyond that snapshot. raft still treats the last
+// deleted entry as the end of its log. It would reject all further entries, and receive the same snapshot again and again
 // (hashicorp/raft issue 697).
 func (s *Store) watchInstalls() {
 	for {
@@ -76,7 +77,7 @@ type position struct{ index, term uint64 }
 func (n *node) ends() (entry, snap position) {
 	stats := n.Stats()
 	number := func(key string) uint64 {
-		v, _ := strconv.ParseUint(stats[key], 10, 64) // raft formats them from numbers
+		v, _ := strconv.ParseUint(stats[key], 10, 64) // cannot fail: these values are always numbers
 		return v
 	}
 	return position{number("last_log_index"), number("last_log_term")}, position{number("last_snapshot_index"), number("last_snapshot_term")}

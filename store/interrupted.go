@@ -14,18 +14,21 @@ import (
 	"consul.internal/store/state"
 )
 
-// raft does not commit a restore before it takes effect. The leader replaces its own state and log, and sends the snapshot afterwards.
-// If it fails in between, the others elect a leader without the restore. The former one then has a higher index than its new
-// leader, and never follows it. Agents and secondary name servers that it has served refuse the lower epoch and serials too.
+// raft applies a restore without committing it first: the leader replaces its own state and log, and only then sends the snapshot.
+// If the leader fails in between, the others elect a leader that lacks the restore. The old leader then has a higher index than the
+// new leader, and never follows it. Agents and secondary name servers that the old leader has served also reject the new leader's
+// lower epoch and serials.
 //
-// A leader therefore announces each restore in the log. A later leader that finds the announcement in its state does not have the
-// restored one. It restores its own state, with an epoch, an index and serials above the announced ones, which everybody takes.
+// A leader therefore announces each restore in the log. If a later leader finds the announcement in its state, the restore did not
+// complete. That leader then restores its own state with an epoch, an index and serials above the announced ones, so that everybody
+// accepts it.
 
-// maxRestoreAttempts ends a series of leaders that fail at this, as they would if they lacked the memory for it.
+// maxRestoreAttempts limits how many successive leaders try to undo an interrupted restore. Each could crash in the attempt, for
+// example for lack of memory.
 const maxRestoreAttempts = 6
 
-// announceRestore commits the description of a state that is about to be restored. It does nothing while a server runs a release
-// that would drop it.
+// announceRestore commits the epoch, index and zone serials of a state that is about to be restored. It does nothing if any server
+// is too old to store this announcement.
 func (s *Store) announceRestore(ctx context.Context, n *node, st *state.State, index uint64) error {
 	if s.readSharedLevel() < capability.Continuity {
 		return nil
@@ -36,7 +39,7 @@ func (s *Store) announceRestore(ctx context.Context, n *node, st *state.State, i
 	}
 	cmd, err := s.fsm.EncodeAt(fsm.TypeCluster, fsm.InitCluster{Restoring: r}, capability.Continuity, 0)
 	if err == nil {
-		err = s.await(ctx, n, n.Apply(cmd, enqueueTimeout)) // restoreOwnState blocks s.apply
+		err = s.await(ctx, n, n.Apply(cmd, enqueueTimeout)) // not s.apply, which fails while restoreOwnState holds s.writes
 	}
 	if err != nil {
 		return fault.Newf(fault.Unavailable, "nothing was restored, because the servers have not confirmed the start; try again: %v", err)
@@ -44,14 +47,14 @@ func (s *Store) announceRestore(ctx context.Context, n *node, st *state.State, i
 	return nil
 }
 
-// withdrawRestore clears the announcement of a restore that this leader has not begun.
+// withdrawRestore clears the announcement of a restore that failed before it replaced this leader's state.
 func (s *Store) withdrawRestore(ctx context.Context) {
 	if s.state.Cluster().Restoring == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	_ = s.clearRestoring(ctx) // otherwise the next leader restores its own state, which changes no data
+	_ = s.clearRestoring(ctx) // on failure, the next leader restores its own state, which changes no data
 }
 
 func (s *Store) clearRestoring(ctx context.Context) error {
@@ -70,7 +73,7 @@ func (s *Store) undoRestore(ctx context.Context, n *node) error {
 	if lost.Attempt < maxRestoreAttempts {
 		err = s.restoreOwnState(ctx, n, lost)
 	}
-	if err == nil || s.clearRestoring(ctx) != nil { // that fails too if this server leads no more
+	if err == nil || s.clearRestoring(ctx) != nil { // clearRestoring also fails if leadership was lost
 		return err
 	}
 	s.logger.Error("could not undo an interrupted restore, so the former leader may not follow this one; "+
@@ -79,7 +82,7 @@ func (s *Store) undoRestore(ctx context.Context, n *node) error {
 }
 
 func (s *Store) restoreOwnState(ctx context.Context, n *node, lost *state.Restoring) error {
-	s.writes.Lock() // a write after the copy would be acknowledged, and then lost
+	s.writes.Lock() // block writes: any made after the state is copied would be acknowledged and then lost
 	defer s.writes.Unlock()
 	if err := s.await(ctx, n, n.Barrier(0)); err != nil {
 		return err

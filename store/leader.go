@@ -79,10 +79,10 @@ func (s *Store) RunLeader(task func(context.Context)) {
 	s.leadership.tasks = append(s.leadership.tasks, task)
 }
 
-// watch tracks leadership changes until the store closes or raft is replaced. While the gate is shut,
+// watch tracks leadership changes until the store closes or raft is replaced. While the disk is hung or full (the gate is shut),
 // this server does not act as leader, regardless of what raft reports.
 func (l *leadership) watch(notify <-chan bool, observed <-chan raft.Observation, gone <-chan struct{}) {
-	ended := make(chan struct{}) // closed when the last term's duties have returned
+	ended := make(chan struct{}) // closed when the previous term's leader tasks have returned
 	close(ended)
 	cancel := func(error) {}
 	defer func() {
@@ -133,7 +133,7 @@ func (l *leadership) watch(notify <-chan bool, observed <-chan raft.Observation,
 	}
 }
 
-// serve runs one term of leadership: it establishes the leader, then runs its duties.
+// serve runs one term of leadership: it establishes the leader, then runs the leader tasks.
 func (l *leadership) serve(ctx context.Context) {
 	term, ok := l.establish(ctx)
 	if !ok {

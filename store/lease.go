@@ -41,7 +41,7 @@ type lease struct {
 	s        *Store
 	length   time.Duration
 	promise  time.Duration
-	promised atomic.Int64 // end of this server's promise, in nanoseconds since l.epoch
+	promised atomic.Int64 // when this server's promise not to vote ends, in nanoseconds since l.epoch
 	epoch    time.Time    // monotonic reference time for promised
 
 	mu      sync.Mutex
@@ -59,8 +59,8 @@ type leaseEnd struct {
 	until time.Time
 }
 
-// valid reports whether the lease is unexpired by both Deps.Clock and the wall clock. Only the latter
-// notices some pauses of a virtual machine, but it may be set back.
+// valid reports whether the lease is unexpired by both Deps.Clock and the wall clock. Both are needed: only the wall clock notices
+// some pauses of a virtual machine, but it can be set back.
 func (e *leaseEnd) valid(now time.Time) bool {
 	return now.Before(e.until) && now.Round(0).Before(e.until.Round(0))
 }
@@ -83,25 +83,25 @@ func (l *lease) extendPromise() {
 	}
 }
 
-// promiseLeft returns the time until the promise expires, which is zero or negative once it has.
+// promiseLeft returns how much longer this server must withhold its vote. The result is zero or negative if it may vote.
 func (l *lease) promiseLeft() time.Duration {
 	return time.Duration(l.promised.Load()) - time.Since(l.epoch)
 }
 
-// Received implements transport.Elections.
+// Received extends the promise not to vote when a leader's message arrives. It implements transport.Elections.
 func (l *lease) Received(term uint64) {
 	if n := l.s.node.Load(); n == nil || term >= n.CurrentTerm() { // raft refuses messages of older terms
 		l.extendPromise()
 	}
 }
 
-// Follows implements transport.Elections.
+// Follows reports whether this server is a follower in the given term. It implements transport.Elections.
 func (l *lease) Follows(term uint64) bool {
 	n := l.s.node.Load()
 	return n != nil && n.State() == raft.Follower && n.CurrentTerm() == term
 }
 
-// CheckCandidacy implements transport.Elections.
+// CheckCandidacy returns an error while this server has promised not to request votes. It implements transport.Elections.
 func (l *lease) CheckCandidacy() error {
 	if l.promiseLeft() > 0 {
 		return errPromised
@@ -144,7 +144,8 @@ func (l *lease) handleVote(call raft.RPC, hand func(raft.RPC)) {
 	}
 }
 
-// Answered implements transport.Elections.
+// Answered records a follower's acknowledgement of a heartbeat, and extends the lease if a majority has acknowledged. It implements
+// transport.Elections.
 func (l *lease) Answered(id raft.ServerID, term uint64, sent time.Time) {
 	voters, others, known := l.voters()
 	established, _ := l.s.leadership.established()
@@ -276,7 +277,7 @@ func (l *lease) holds() bool {
 	return n.State() == raft.Leader && n.CurrentTerm() == term && !l.s.gate.IsShut()
 }
 
-// renewAlone reports whether this server is the only voter, and then takes a lease without heartbeats.
+// renewAlone takes a lease without heartbeats if this server is the only voter. It reports whether it is the only voter.
 func (l *lease) renewAlone(term uint64) bool {
 	now := l.s.deps.Clock.Now()
 	if all, _, _ := l.voters(); all != 1 {

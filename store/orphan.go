@@ -16,19 +16,20 @@ import (
 // have formed a different cluster.
 const orphanInterval = time.Second
 
-// watchOrphan recovers from an interrupted bootstrap: this server was cut off after bootstrapping a
-// cluster but before receiving any vote, and the other servers have since formed a different
-// cluster. Rather than request votes forever, it discards its own cluster and joins theirs.
+// watchOrphan recovers from an interrupted bootstrap: this server was cut off after bootstrapping a cluster but before receiving
+// any vote, and the other servers have since formed a different cluster. Rather than request votes forever, it discards its own
+// cluster and joins theirs.
 //
-// No data is lost. Let S be the servers in the interrupted bootstrap. Only the coordinator
-// bootstraps raft, so no other log has an entry from that cluster. A server with an empty log never
-// becomes a candidate, so only this server could ever be its leader, and only with votes from a
-// majority of S. It never was, because a new leader appends an entry, and this log ends with the
-// bootstrap entry. It never will be, because too many servers in S belong to another cluster for
-// the rest to form a majority. Such a server has the other cluster's log, cannot have voted here
-// after joining or pledging there (see pledge.go), and rejects messages with this cluster's ID.
-// This server's earlier promises became void when it pledged itself to S, and it has made none
-// since.
+// No data is lost. Let S be the servers in the interrupted bootstrap:
+//
+//   - Only the coordinator bootstraps raft, so no other log has an entry from the discarded cluster.
+//   - A server with an empty log never becomes a candidate. So only this server could lead that cluster, and only with votes from a
+//     majority of S.
+//   - This server never was the leader, because a new leader appends an entry, and its log ends with the bootstrap entry.
+//   - It never will be, because too many servers in S belong to the other cluster for the rest to form a majority. Those servers
+//     have the other cluster's log and reject messages with the discarded cluster's ID. They cannot have voted for this server
+//     after joining or pledging to the other cluster (see pledge.go).
+//   - This server's earlier promises became void when it pledged itself to S, and it has made none since.
 func (f *Bootstrapper) watchOrphan(ctx context.Context, n *node, on raftDeps) {
 	tick := time.NewTicker(orphanInterval)
 	defer tick.Stop()
@@ -58,7 +59,7 @@ func (f *Bootstrapper) competingCluster(ctx context.Context, n *node) string {
 	v := f.promise
 	f.release()
 	if v.Pledge == nil || v.Pledge.Ballot.By != f.s.cfg.NodeID || n.State() == raft.Leader {
-		return "" // this server was not the coordinator; it only received the entry
+		return "" // this server was not the coordinator; it only received the bootstrap entry
 	}
 	competing := false // ask the servers only if the gossip pool shows another cluster
 	for _, c := range f.s.deps.Pool() {

@@ -24,9 +24,8 @@ import (
 const (
 	peersFile = "peers.json"
 	peersInfo = "peers.info"
-	// recoveryTerms is the number of terms that a recovery skips. Lost servers that come back may
-	// hold their own elections, and raft assumes that entries with the same index and term are
-	// identical.
+	// recoveryTerms is the number of terms that a recovery skips, to avoid the terms that lost servers may use if they come back
+	// and hold their own elections. raft assumes that entries with the same index and term are identical.
 	recoveryTerms = 1000
 )
 
@@ -213,7 +212,7 @@ func (s *Store) saveMembers(n *node) {
 		case <-n.gone:
 			return
 		case <-s.ctx.Done():
-			s.updateMembers(n, last) // for Recovery
+			s.updateMembers(n, last) // save once more at shutdown, so that Recovery sees the latest members
 			return
 		}
 	}

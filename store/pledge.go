@@ -40,8 +40,8 @@ type Candidate struct {
 	ClusterID string
 	Version   string
 	Meta      map[string]string
-	// Level is the highest command level that the server supports (its capability.Latest). It is 0 if the
-	// server does not advertise one, which is treated as 1.
+	// Level is the highest capability level that the server supports (its capability.Latest). It is 0 if the server does not
+	// advertise one, which is treated as 1.
 	Level capability.Level
 	// Status is "alive", "failed" or "left".
 	Status string

@@ -8,15 +8,15 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// RecordPromotion replaces the record of promotions. Unless source is "", the same log entry stores it as the ID of the
-// data that this datacenter copies.
+// RecordPromotion replaces the promotion record. If source is not "", the same log entry stores it as the data ID that this
+// datacenter replicates.
 func (s *Store) RecordPromotion(ctx context.Context, r *promotion.Record, source string) error {
 	_, _, err := s.apply(ctx, fsm.TypePromotion, &fsm.SetPromotion{Record: *r, Source: source})
 	return err
 }
 
-// RecordOwnPromotion is RecordPromotion for the promoted datacenter, whose DNS zones may lack the former primary's last changes. It
-// makes JumpDue true on all servers, or only on this one while a server runs release 0.3.0.
+// RecordOwnPromotion is like RecordPromotion, for the datacenter being promoted. Its DNS zones may lack the former primary's last
+// changes, so it also makes JumpDue true. While any server runs release 0.3.0, that flag is set only in this server's memory.
 func (s *Store) RecordOwnPromotion(ctx context.Context, r *promotion.Record, source string) error {
 	level := s.continuityOr(capability.First)
 	c := &fsm.SetPromotion{Record: *r, Source: source, JumpDue: level == capability.Continuity}

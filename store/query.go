@@ -13,7 +13,6 @@ func PutQuery(ctx context.Context, s *Store, q *query.Query, update bool) (uint6
 	return index, err
 }
 
-// DeleteQuery deletes a prepared query.
 func DeleteQuery(ctx context.Context, s *Store, id string) (uint64, error) {
 	_, index, err := s.apply(ctx, fsm.TypeQuery, &fsm.ChangeQuery{Delete: id})
 	return index, err

@@ -32,7 +32,7 @@ type Recovery struct {
 // until Close is called.
 func OpenRecovery(dataDir string) (*Recovery, error) {
 	dir := filepath.Join(dataDir, "raft")
-	lock, err := os.Open(filepath.Join(dir, "lock")) // durable.LockDir would create it
+	lock, err := os.Open(filepath.Join(dir, "lock")) // not durable.LockDir, which would create a missing lock file
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("%s has no raft data: name the data_dir of a server", dataDir)

@@ -73,7 +73,7 @@ func (s *Store) refetch(f raftDeps, cluster string) error {
 	if err := s.disk.wipe(); err != nil {
 		return fmt.Errorf("could not delete the damaged raft data of this server: %w", err)
 	}
-	f.hideUntil = s.Index() // the views keep what was readable, such as the list of private DNS zones
+	f.hideUntil = s.Index() // meanwhile, views keep serving what could be read, such as the list of private DNS zones
 	if err := s.rejoinAsNew(f); err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (s *Store) resignVote(cluster, what string) error {
 	for {
 		ctx, cancel := context.WithTimeout(s.ctx, demoteTimeout)
 		if s.IsLeader() { // a leader cannot demote itself
-			_ = s.Members().TransferLeadership(ctx, "") // a later attempt reaches raft only if a voter has caught up
+			_ = s.Members().TransferLeadership(ctx, "") // Retrying is safe: TransferLeadership calls raft only once a voter has caught up.
 		}
 		out, err := s.deps.Demote(ctx, in)
 		cancel()
@@ -140,8 +140,8 @@ func (s *Store) rejoinAsNew(f raftDeps) error {
 	return s.start(f.withDisk(s.disk), known)
 }
 
-// hideReset holds the feed, so that views do not see a running server's temporarily empty state.
-// disk.open releases the feed, so hideReset must be called again afterwards.
+// hideReset pauses the change feed, so that views do not see a running server's temporarily empty state. disk.open resumes the
+// feed, so hideReset must be called again afterwards.
 func (f raftDeps) hideReset(s *Store) {
 	if f.hideUntil > 0 {
 		s.fsm.HoldFeed(f.hideUntil)

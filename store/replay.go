@@ -69,16 +69,16 @@ func (d *disk) replay(ctx context.Context, known bool) (replayed, error) {
 	r.resumeAt.applied = d.fsm.Applied()
 	err = d.mark.Set(last, max(m.Committed, d.fsm.Applied()), true)
 	if durable.IsFull(err) {
-		return r, nil // some file systems need space to overwrite; an older mark raises no false alarm
+		return r, nil // Some file systems need free space even to overwrite. Keeping the older disklog.Mark is safe.
 	}
 	return r, err
 }
 
-// markDelay is how long a commit may be unknown to the disk.
+// markDelay is how long markCommits waits before it saves the commit index to disk.
 const markDelay = time.Second
 
-// markCommits saves the commit index when no further entry follows that would carry it. Otherwise a server that has crashed
-// would answer without the last writes until it has a leader again.
+// markCommits saves the commit index to disk when writes pause. Normally the next log entry records it. Without this, a server that
+// restarts after a crash would serve reads without the last writes until it has a leader again.
 func (s *Store) markCommits(n *node, mark *disklog.Mark) {
 	for marked := uint64(0); s.fsm.Wait(marked+1, s.ctx.Done(), n.gone); {
 		marked = s.fsm.Applied()

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// stuckGrace is how long a transfer may outlast raft's own limit of two election timeouts.
+	// stuckGrace is how long a leadership transfer may outlast raft's own limit of two election timeouts.
 	stuckGrace = 3 * time.Second
-	// stuckInterval is how often a leader checks a transfer that refuses writes.
+	// stuckInterval is how often a leader checks whether a leadership transfer is still blocking writes.
 	stuckInterval = 250 * time.Millisecond
 	// restartPause is the least time between two restarts of raft.
 	restartPause = time.Minute
 )
 
-// suspect makes watchTransfers check whether a transfer ends.
+// suspect wakes watchTransfers to check whether a leadership transfer is stuck.
 func (t *transfers) suspect() {
 	select {
 	case t.suspected <- struct{}{}:
@@ -28,15 +28,15 @@ func (t *transfers) suspect() {
 	}
 }
 
-// noteRefusal calls suspect if err is raft's refusal of a write during a transfer.
+// noteRefusal calls suspect if err says that a leadership transfer is in progress.
 func (t *transfers) noteRefusal(err error) {
 	if errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		t.suspect()
 	}
 }
 
-// watchTransfers restarts raft when a transfer of leadership does not end. raft clears its flag for a transfer only when a
-// goroutine returns, which can wait forever for a follower's replication (hashicorp/raft issue 696). The flag outlives
+// watchTransfers restarts raft if a leadership transfer is stuck. raft clears its transfer-in-progress flag only when the
+// transfer's goroutine returns, and that goroutine can wait forever for a follower (hashicorp/raft issue 696). The flag outlives
 // the term, so this server would refuse all writes whenever it leads.
 func (s *Store) watchTransfers() {
 	var restarted time.Time
@@ -62,14 +62,15 @@ func (s *Store) watchTransfers() {
 	}
 }
 
-// isTransferring reports whether n leads and refuses writes because of a transfer. Only a write shows that.
+// isTransferring reports whether n refuses writes because of a leadership transfer. raft does not expose this state, so
+// isTransferring tries a barrier write.
 func (s *Store) isTransferring(n *node) bool {
 	return s.ctx.Err() == nil && errors.Is(s.await(s.ctx, n, n.Barrier(0)), raft.ErrLeadershipTransferInProgress)
 }
 
-// restartRaft replaces n with a raft that continues from the same log and state. Readers keep their state meanwhile.
+// restartRaft replaces n with a new raft instance that continues from the same log and state. The state stays readable meanwhile.
 func (s *Store) restartRaft(n *node) error {
-	if err := s.bootstrapper.acquire(s.ctx); err != nil { // excludes a repair
+	if err := s.bootstrapper.acquire(s.ctx); err != nil { // prevents a concurrent repair
 		return err
 	}
 	defer s.bootstrapper.release()
@@ -86,7 +87,7 @@ func (s *Store) restartRaft(n *node) error {
 		return err
 	}
 	on.transport = newGuard(s)
-	s.lease.extendPromise() // as at a start
+	s.lease.extendPromise() // the old instance may have just acknowledged a heartbeat
 	next, err := s.newNode(on, at)
 	if err != nil {
 		return err

@@ -39,14 +39,13 @@ type resumedLog struct {
 
 var _ raft.CommitTrackingLogStore = (*resumedLog)(nil)
 
-// GetCommitIndex implements raft.CommitTrackingLogStore.
+// GetCommitIndex returns the applied index, and puts GetLog into replay mode.
 func (l *resumedLog) GetCommitIndex() (uint64, error) {
 	l.replaying = true
 	return l.applied, nil
 }
 
-// StageCommitIndex implements raft.CommitTrackingLogStore. disklog.Log stores the committed
-// index with each entry instead.
+// StageCommitIndex does nothing, because disklog.Log stores the commit index with each entry.
 func (l *resumedLog) StageCommitIndex(uint64) error { return nil }
 
 // GetLog implements raft.LogStore. During the replay it returns no-ops, and a barrier as the
@@ -75,7 +74,6 @@ type resumedSnapshots struct {
 	first *raft.SnapshotMeta
 }
 
-// List implements raft.SnapshotStore.
 func (s *resumedSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	if s.first == nil {
 		return s.SnapshotStore.List()
@@ -85,8 +83,9 @@ func (s *resumedSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{first}, nil
 }
 
-// resumePointAt returns the point from which raft continues with a state that is in memory, and has the entries up to applied.
-// snapIndex is the end of raft's last snapshot. A later one is ahead of the state, because a leader has sent an older one since.
+// resumePointAt returns the resumePoint for restarting raft on the in-memory state, which includes all entries up to applied.
+// snapIndex is the index of raft's current snapshot. Snapshots with a higher index are ignored: a leader has since installed an
+// older snapshot, so they are ahead of the state.
 func (f raftDeps) resumePointAt(applied, snapIndex uint64) (resumePoint, error) {
 	snaps, err := f.snaps.List()
 	if err != nil {

@@ -74,8 +74,9 @@ func (c Config) CheckRestore() error {
 	return err
 }
 
-// AwaitsData reports whether this server is still empty while some server in its gossip pool has an archive to restore, or
-// another one has a cluster. If so, it must not serve any reads, even stale ones, or refuse a token.
+// AwaitsData reports whether this server is empty but expects to receive data: either a server in the gossip pool has an archive to
+// restore, or another server already belongs to a cluster. Meanwhile this server must not serve reads, even stale ones, and must
+// not reject a token as unknown.
 func (s *Store) AwaitsData() bool {
 	return s.Index() == 0 && slices.ContainsFunc(s.deps.Pool(), func(c Candidate) bool {
 		return c.Restore || c.ClusterID != "" && c.ID != s.cfg.NodeID

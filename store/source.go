@@ -10,8 +10,8 @@ import (
 	"consul.internal/store/state"
 )
 
-// RecordSource stores the ID of the data that this datacenter copies from its primary. It stores
-// nothing and returns false while a server runs a release that would drop the ID.
+// RecordSource stores the data ID that this datacenter replicates from its primary. If any server is too old for this field, it
+// stores nothing and returns false.
 func (s *Store) RecordSource(ctx context.Context, id string) (bool, error) {
 	if s.sharedLevel() < capability.Outage {
 		return false, nil
@@ -20,8 +20,8 @@ func (s *Store) RecordSource(ctx context.Context, id string) (bool, error) {
 	return err == nil, err
 }
 
-// RecordReplica stores the description of this datacenter's copies. It stores nothing and returns false while a server runs a
-// release that would drop it.
+// RecordReplica stores this datacenter's replication record. If any server is too old for the record, it stores nothing and returns
+// false.
 func (s *Store) RecordReplica(ctx context.Context, r *promotion.Replica) (bool, error) {
 	if s.sharedLevel() < capability.Continuity {
 		return false, nil
@@ -30,7 +30,7 @@ func (s *Store) RecordReplica(ctx context.Context, r *promotion.Replica) (bool, 
 	return err == nil, err
 }
 
-// RuleOutRestore records that this cluster will not get the data of a former one.
+// RuleOutRestore records that no snapshot of a previous cluster will be restored into this cluster.
 func (s *Store) RuleOutRestore(ctx context.Context) error {
 	switch {
 	case s.State().Cluster().Epoch > 0:
@@ -42,8 +42,8 @@ func (s *Store) RuleOutRestore(ctx context.Context) error {
 	return err
 }
 
-// restoredInto returns the record of the cluster now after it has restored an archive with the
-// record saved. The data keep their ID, unless a server below the shared level would drop it.
+// restoredInto returns the cluster record to use after a restore. now is the current record, and saved is the archive's. The
+// restored data keep their data ID if shared, the capability level of all servers, allows storing it.
 func restoredInto(now, saved state.Cluster, shared capability.Level) state.Cluster {
 	c := saved
 	c.ID, c.Expect, c.Epoch = now.ID, now.Expect, max(now.Epoch, saved.Epoch)+1
@@ -65,7 +65,7 @@ func restoredInto(now, saved state.Cluster, shared capability.Level) state.Clust
 	}
 	c.Source = saved.Source
 	if c.Source == "" && saved.FirstID() == now.FirstID() {
-		c.Source = now.Source // the archive is this datacenter's own, and older than the record
+		c.Source = now.Source // the archive is this datacenter's own, taken before Source was recorded
 	}
 	return c
 }

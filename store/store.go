@@ -30,7 +30,6 @@ import (
 // ServerID is a server's node ID. The alias lets callers fill in Deps without importing raft.
 type ServerID = raft.ServerID
 
-// Deps are the components that a store uses.
 type Deps struct {
 	// Logger is the server's logger. raft logs to a child logger named "raft".
 	Logger *zap.Logger
@@ -38,7 +37,7 @@ type Deps struct {
 	Transport raft.Transport
 	// Feed receives every catalog change in order and must return quickly.
 	Feed func(changefeed.Batch)
-	// Clock measures the age of the state and the read lease; nil means the machine's.
+	// Clock measures the age of the state and the read lease; nil means the system clock.
 	Clock boottime.Clock
 	// Address looks up a server's current address in the gossip pool. If it finds none, the
 	// address in raft's configuration is used.
@@ -70,7 +69,7 @@ type Store struct {
 	gate        *disklog.Gate
 	saving      chan struct{} // held from taking a snapshot until it is open
 	restoring   chan struct{} // held during a restore
-	writes      sync.RWMutex  // see restoreOwnState
+	writes      sync.RWMutex  // write-locked by restoreOwnState to reject writes
 	emptied     chan struct{} // signals that raft has deleted its whole log
 
 	failed       chan error
@@ -84,7 +83,7 @@ type Store struct {
 	rejoin       rejoin
 	progress     progress
 	level        atomic.Pointer[cachedLevel]
-	jumpDue      atomic.Bool // see JumpDue
+	jumpDue      atomic.Bool // DNS zone serials must be raised; see JumpDue
 	rounds       rounds
 	transfers    transfers
 	bootstrapper *Bootstrapper
@@ -99,14 +98,14 @@ type node struct {
 	snapshots raft.SnapshotStore
 	transport *transport.Guard
 	deps      raftDeps
-	futures   atomic.Int64  // those that raft has not answered
-	stopping  atomic.Bool   // it gets no more writes and confirmations
-	notify    chan bool     // tells whether this server leads
+	futures   atomic.Int64  // number of raft futures still pending
+	stopping  atomic.Bool   // set by stop; rejects new writes and leadership confirmations
+	notify    chan bool     // raft's NotifyCh: receives leadership changes
 	gone      chan struct{} // closed when the store replaces this raft instance (see orphan.go and restart.go)
-	watched   chan struct{} // closed when the leader's duties have ended for good
+	watched   chan struct{} // closed when this instance's leader tasks have ended for good
 }
 
-// retire stops raft and the leader's duties, and leaves the transport open for the next raft.
+// retire stops raft and the leader tasks, but leaves the transport open for the next raft instance.
 func (n *node) retire() error {
 	n.transport.KeepTransport()
 	close(n.gone)
@@ -115,13 +114,13 @@ func (n *node) retire() error {
 	return err
 }
 
-// stop shuts raft and the transport down, and waits for them. It first gives raft a moment to answer its futures, because raft
-// drops those that are queued at its shutdown.
+// stop shuts down raft and the transport, and waits for them. It first gives raft a moment to complete pending futures, because
+// raft never completes futures that are still queued at shutdown.
 func (n *node) stop() error {
 	const pause, pauses = time.Millisecond, 100
 	n.stopping.Store(true)
 	for range pauses {
-		sleep.For(context.Background(), pause) // also for a request that has just passed the check of stopping
+		sleep.For(context.Background(), pause) // sleep first: a request may have just passed its check of n.stopping
 		if n.futures.Load() == 0 {
 			break
 		}
@@ -222,10 +221,11 @@ func (s *Store) Open(ctx context.Context) (err error) {
 	return nil
 }
 
-// afterStart runs what a server with a disk does once raft has started, until the store closes.
+// afterStart waits for any rejoin after a long downtime to finish, then keeps lastSeen up to date until the store closes. It runs
+// only for on-disk stores.
 func (s *Store) afterStart() {
 	s.rejoin.run()
-	s.saveLastSeen() // only now, so that a restart does not end the rejoin
+	s.saveLastSeen() // not earlier, or a restart during the rejoin would forget the long downtime
 }
 
 // newGuard wraps Deps.Transport in the guarded transport that raft uses.
@@ -298,7 +298,7 @@ func (s *Store) start(f raftDeps, known replayed) (err error) {
 	return nil
 }
 
-// newNode creates the store's raft, which gets no messages before runNode.
+// newNode creates the store's raft instance. The instance receives no messages until runNode is called.
 func (s *Store) newNode(f raftDeps, at resumePoint) (*node, error) {
 	d := f.transport.(*transport.Guard)
 	cached, err := raft.NewLogCache(cachedEntries, d.Watch(f.logs))
@@ -321,7 +321,7 @@ func (s *Store) newNode(f raftDeps, at resumePoint) (*node, error) {
 	return n, nil
 }
 
-// runNode lets n receive messages, and starts the tasks that end with it.
+// runNode lets n receive messages, and starts the background tasks that run for n's lifetime.
 func (s *Store) runNode(n *node, at resumePoint) {
 	n.transport.Open()
 	observations := make(chan raft.Observation, 16) // leader changes; a lost one would only cost a log line
@@ -390,8 +390,8 @@ func (s *Store) Snapshot(ctx context.Context) error {
 	return err
 }
 
-// await waits for a future of n to complete. If ctx is done, n stops or the gate shuts first, it
-// returns a fault.Unknown error.
+// await waits for a future of n to complete. It returns a fault.Unknown error if, before that, ctx is done, n stops, or the disk
+// stops accepting writes.
 func (s *Store) await(ctx context.Context, n *node, f raft.Future) error {
 	done := make(chan error, 1)
 	// Nothing waits for this goroutine, because it may never return: raft does not complete futures

@@ -17,7 +17,7 @@ import (
 const (
 	// transferInterval is how often awaitTransfer checks for the new leader.
 	transferInterval = 5 * time.Millisecond
-	// catchUpInterval is how often a possible successor is asked for the end of its log.
+	// catchUpInterval is how often a candidate for a leadership transfer is asked for its last log index.
 	catchUpInterval = 20 * time.Millisecond
 )
 
@@ -34,11 +34,11 @@ func (t *transfers) beganWithin(d time.Duration) bool {
 	return began != nil && time.Since(*began) < d
 }
 
-// TransferLeadership hands leadership to the voter with the given ID or, if id is empty, to the first one that has
-// the whole log. It returns once another server has become leader.
+// TransferLeadership hands leadership to the voter with the given ID or, if id is empty, to the first voter that has caught up. It
+// returns once another server has become leader.
 //
-// Once raft has begun the transfer, a failure is of kind fault.Unknown, so that no router repeats the call. A second
-// transfer to a follower that does not replicate can block raft for good (hashicorp/raft issue 696); see watchTransfers.
+// Once raft has begun the transfer, errors are of kind fault.Unknown, so that the RPC router does not retry the call. A second
+// transfer to a follower that is not replicating can block raft forever (hashicorp/raft issue 696); see watchTransfers.
 func (m Members) TransferLeadership(ctx context.Context, id string) error {
 	t := &m.s.transfers
 	n, servers, err := m.requireLeader(ctx)
@@ -71,7 +71,7 @@ func (m Members) TransferLeadership(ctx context.Context, id string) error {
 	return m.awaitTransfer(ctx, n, term)
 }
 
-// successors returns the other voters, or only the one with the given ID.
+// successors returns the voters that may take over leadership: the server with the given ID, or all other voters if id is "".
 func (m Members) successors(servers []raft.Server, id string) ([]raft.Server, error) {
 	self := m.s.cfg.NodeID
 	i := slices.IndexFunc(servers, func(sv raft.Server) bool { return string(sv.ID) == id })
@@ -95,8 +95,8 @@ func (m Members) successors(servers []raft.Server, id string) ([]raft.Server, er
 	return voters, nil
 }
 
-// firstCaughtUp returns the first of the candidates that is ready to take over. raft refuses writes while it waits
-// for its successor, so that wait takes place here, for at most the heartbeat timeout.
+// firstCaughtUp waits up to the heartbeat timeout for one of the candidates to catch up, and returns it. raft could do this waiting
+// itself, but would refuse writes meanwhile.
 func (m Members) firstCaughtUp(ctx context.Context, n *node, candidates []raft.Server) (raft.Server, error) {
 	limit := n.deps.rc.HeartbeatTimeout
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -129,7 +129,7 @@ func (m Members) firstCaughtUp(ctx context.Context, n *node, candidates []raft.S
 			"check the servers with \"consul operator autopilot state\"", who, limit)
 }
 
-// isCaughtUp reports whether a follower has acknowledged a recent heartbeat, and says now that it has the entry at index.
+// isCaughtUp reports whether a follower has acknowledged a recent heartbeat and confirms that its log reaches index.
 func (m Members) isCaughtUp(ctx context.Context, id raft.ServerID, term, index uint64, recent time.Duration) bool {
 	if !m.s.lease.answeredWithin(id, term, recent) {
 		return false
@@ -138,8 +138,8 @@ func (m Members) isCaughtUp(ctx context.Context, id raft.ServerID, term, index u
 	return err == nil && r.LastIndex >= index
 }
 
-// awaitTransfer waits until this server sees the outcome of its transfer in term. raft's future resolves as soon as
-// this server has stepped down.
+// awaitTransfer waits until a new leader is known after a transfer that began in term. raft's future is not enough, because it
+// resolves as soon as this server has stepped down.
 func (m Members) awaitTransfer(ctx context.Context, n *node, term uint64) error {
 	tick := time.NewTicker(transferInterval)
 	defer tick.Stop()

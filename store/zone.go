@@ -15,16 +15,17 @@ import (
 // zonePartTimeout limits the write of each part of a patch. The whole patch may take longer than other writes.
 const zonePartTimeout = 10 * time.Second
 
-// PatchZone creates or changes a DNS zone, and returns the index of the log entry that does so. A large patch takes several
+// PatchZone creates or changes a DNS zone, and returns the index of the last log entry written. A large patch takes several
 // entries, so the caller must not write any other zone meanwhile.
 func (s *Store) PatchZone(ctx context.Context, p *dnszone.Patch) (index uint64, err error) {
 	return s.UpdateZone(ctx, p, nil)
 }
 
-// UpdateZone is like PatchZone, and stores the receipt of an UPDATE message in the same log entry. Either may be nil.
+// UpdateZone is like PatchZone, but also stores the receipt of a DNS UPDATE message in the patch's last log entry. Either p or r
+// may be nil.
 func (s *Store) UpdateZone(ctx context.Context, p *dnszone.Patch, r *dnszone.Receipt) (index uint64, err error) {
 	least := capability.Zones
-	if p != nil && p.Head.Settings.Type() != dnszone.Writable { // Trim would make it a writable one
+	if p != nil && p.Head.Settings.Type() != dnszone.Writable { // at a lower capability level, fsm.Trim would turn it into a writable zone
 		least = capability.Continuity
 	}
 	if err := s.RequireLevel(least); err != nil {
@@ -44,20 +45,20 @@ func (s *Store) UpdateZone(ctx context.Context, p *dnszone.Patch, r *dnszone.Rec
 	return index, err
 }
 
-// DeleteZone deletes a DNS zone. A server of an earlier release does not prevent it, because that server cannot read the zone
-// either. The caller must therefore delete only zones that exist.
+// DeleteZone deletes a DNS zone. It does not check that all servers support zones, because a server that is too old cannot read an
+// existing zone anyway. The caller must therefore delete only zones that exist.
 func (s *Store) DeleteZone(ctx context.Context, name string) (uint64, error) {
 	level := s.continuityOr(capability.Zones)
 	return s.changeZone(ctx, level, &fsm.ChangeZone{Delete: name, Remember: level == capability.Continuity})
 }
 
-// JumpDue reports whether the DNS zones may have lost changes to a promotion or a recovery, and EndJump has not been called since.
-// It watches for a promotion through ws, which may be nil.
+// JumpDue reports whether the serials of the DNS zones must be raised, because a promotion or a recovery may have lost changes. It
+// stays true until EndJump is called. It watches for a promotion through ws, which may be nil.
 func (s *Store) JumpDue(ws memdb.WatchSet) bool {
 	return s.state.JumpDue(ws) || s.jumpDue.Load() || s.disk != nil && s.disk.recovered.Load()
 }
 
-// EndJump makes JumpDue false.
+// EndJump records that the pending serial jump is done, so that JumpDue returns false.
 func (s *Store) EndJump(ctx context.Context) error {
 	if s.state.JumpDue(nil) {
 		ctx, cancel := context.WithTimeout(ctx, zonePartTimeout)
@@ -73,8 +74,8 @@ func (s *Store) EndJump(ctx context.Context) error {
 	return nil
 }
 
-// JumpSerials raises the serial of each DNS zone but the secondary ones above those that lost changes may have used, with one write for each. The caller
-// must not write any zone meanwhile.
+// JumpSerials raises each DNS zone's serial above any serial that lost changes may have used, with one write per zone. It skips
+// secondary zones. The caller must not write any zone meanwhile.
 func (s *Store) JumpSerials(ctx context.Context, now time.Time) error {
 	_, all := s.state.Zones(nil)
 	level := s.continuityOr(capability.Zones)
@@ -90,10 +91,10 @@ func (s *Store) JumpSerials(ctx context.Context, now time.Time) error {
 	return nil
 }
 
-// changeZone writes a command at the given level. It may modify the command's patch.
+// changeZone writes c, assuming that all servers support the given capability level. It may modify c.Patch.
 func (s *Store) changeZone(ctx context.Context, level capability.Level, c *fsm.ChangeZone) (uint64, error) {
 	if c.Patch != nil && level < capability.Continuity {
-		c.Patch.Head.Changed = 0 // no user has written it, so this is not worth the warning of Trim
+		c.Patch.Head.Changed = 0 // Clear this internal field here, so that trimming it for older servers logs no warning.
 	}
 	ctx, cancel := context.WithTimeout(ctx, zonePartTimeout)
 	defer cancel()

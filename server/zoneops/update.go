@@ -16,10 +16,12 @@ import (
 	"github.com/miekg/dns"
 )
 
-// receiptMargin is how long, in seconds, a receipt outlasts its message's signature. The next leader's clock may be behind.
+// receiptMargin is how many seconds the receipt of a DNS UPDATE is kept after the message's signature expires. Receipts prevent
+// replays, and the next leader's clock may be behind.
 const receiptMargin = 60
 
-// update serves rpc.ZoneUpdate. It returns an error only if another attempt may succeed; every refusal is a reply.
+// update serves rpc.ZoneUpdate. It reports a refused update through the reply's Rcode, and returns errors for failures that a retry
+// may fix.
 func (s *Ops) update(ctx context.Context, in *rpc.ZoneUpdateRequest) (*rpc.ZoneUpdateReply, error) {
 	if len(in.Message) > dns.MaxMsgSize {
 		return nil, fault.Newf(fault.Invalid, "a DNS message cannot have %d bytes", len(in.Message))
@@ -29,7 +31,7 @@ func (s *Ops) update(ctx context.Context, in *rpc.ZoneUpdateRequest) (*rpc.ZoneU
 	if refusal != nil {
 		return &rpc.ZoneUpdateReply{Rcode: refusal.Rcode, Reason: refusal.Reason}, nil
 	}
-	// A message without a valid signature costs one read under the leader's lease, and holds up no write.
+	// Verify the signature before taking any lock. A forged message then costs only one read on the leader, and delays no write.
 	var key *dnszone.TSIGKey
 	err := s.Watch(ctx, &rpc.ReadOptions{Target: in.Target}, new(rpc.ReadMeta), func(memdb.WatchSet) (uint64, error) {
 		key = s.Store.State().TSIGKey(catalog.Fold(m.IsTsig().Hdr.Name))
@@ -52,7 +54,8 @@ func (s *Ops) update(ctx context.Context, in *rpc.ZoneUpdateRequest) (*rpc.ZoneU
 	return out, err
 }
 
-// nameZone adds the SOA record of a name's zone to the reply to a verified query, if that is the key's zone.
+// nameZone answers a signed SOA query. It adds the SOA record of the zone that contains name to reply, or refuses if key does not
+// cover that zone.
 func (s *Ops) nameZone(reply *dns.Msg, name string, key *dnszone.TSIGKey) *rpc.ZoneUpdateReply {
 	apex, z := s.zoneFor("", name)
 	if z == nil || z.Empty() {
@@ -70,7 +73,8 @@ func (s *Ops) nameZone(reply *dns.Msg, name string, key *dnszone.TSIGKey) *rpc.Z
 	return &rpc.ZoneUpdateReply{Verified: true}
 }
 
-// updateOnce carries out a verified message, unless it has a receipt. The receipt and the changes are one write.
+// updateOnce applies a verified DNS UPDATE, unless a stored receipt shows that the message was already processed. It writes the
+// receipt and the changes atomically.
 func (s *Ops) updateOnce(ctx context.Context, m *dns.Msg, zone string, key *dnszone.TSIGKey) (*rpc.ZoneUpdateReply, error) {
 	unlockZone, err := s.lockZone(ctx, zone) // an update must not overtake a write that is being computed
 	if err != nil {
@@ -115,7 +119,7 @@ func (s *Ops) updateOnce(ctx context.Context, m *dns.Msg, zone string, key *dnsz
 	return out, err
 }
 
-// patchFor returns the patch of a message, which is nil if nothing changes. The zone may be nil.
+// patchFor returns the patch that a DNS UPDATE makes to z, or nil if nothing changes. z may be nil.
 func (s *Ops) patchFor(m *dns.Msg, z *dnszone.Zone, key *dnszone.TSIGKey) (*dnszone.Patch, error) {
 	if z == nil {
 		return nil, &dnszone.UpdateError{Rcode: dns.RcodeNotAuth, Reason: "the primary datacenter has no such DNS zone"}

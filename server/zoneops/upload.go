@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// maxUploads is how many writes may be on their way in parts. One more takes the place of the one that has waited longest.
+	// maxUploads limits the multi-part writes in progress. A further upload evicts the one that has been idle longest.
 	maxUploads = 4
 	// uploadPause is how long an upload waits for its next part.
 	uploadPause = time.Minute
-	// An upload may delete a zone of the largest size, and write another.
+	// These limits let one upload delete all records of a maximum-size zone and write as many new ones.
 	maxUploadChanges = 2*dnszone.MaxZoneRecords + 1000
 	maxUploadBytes   = 2 * dnszone.MaxBytes
 )

@@ -14,8 +14,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// zoneFor returns the name of the zone that a request means, and the zone or nil. It is the closest one above the name if the request
-// names none. The zone of the agent's domain need not exist for that.
+// zoneFor returns the name of the zone that a request refers to, and that zone or nil. If zone is "", it picks the closest zone
+// that contains name. The agent's domain counts as a zone even if it does not exist yet.
 func (s *Ops) zoneFor(zone, name string) (string, *dnszone.Zone) {
 	st := s.Store.State()
 	if zone != "" {
@@ -30,7 +30,8 @@ func (s *Ops) zoneFor(zone, name string) (string, *dnszone.Zone) {
 	return "", nil
 }
 
-// needZone returns an error unless the token has access to a zone. It does not tell the others whether the zone exists.
+// needZone returns an error unless the token has the given access and the zone exists. It checks access first, so that unauthorized
+// callers cannot learn whether the zone exists.
 func needZone(v *authz.Filter, zone, name string, z *dnszone.Zone, want acl.Access) error {
 	if err := v.Need(acl.DNSZone, dnszone.Display(cmp.Or(zone, name)), want); err != nil || z != nil {
 		return err
@@ -63,7 +64,7 @@ func (s *Ops) apply(ctx context.Context, in *rpc.ZoneApplyRequest) (*rpc.ZoneApp
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.beginEdit(v, in); errors.Is(err, fault.Denied) { // a token without the right must not delay the others
+	if _, err := s.beginEdit(v, in); errors.Is(err, fault.Denied) { // before locking: denied calls must not delay writes
 		return nil, err
 	}
 	name, _ := s.zoneFor(in.Zone, firstName(in))
@@ -94,10 +95,11 @@ func (s *Ops) apply(ctx context.Context, in *rpc.ZoneApplyRequest) (*rpc.ZoneApp
 	}
 }
 
-// errOvertaken means that a zone was replaced while a write to it was computed, for example by a deletion or a jump of its serial.
+// errOvertaken means that a zone changed while a write to it was being computed, for example because it was deleted or its serial
+// was raised.
 var errOvertaken = errors.New("the DNS zone has changed meanwhile")
 
-// edit makes the changes of a write. Other zones wait only while it commits them.
+// edit applies changes to the editor and commits the result. Writes to other zones are blocked only during the commit.
 func (s *Ops) edit(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyRequest, e *dnszone.Editor,
 	changes []dnszone.Change) (*rpc.ZoneApplyReply, error) {
 	for i := range changes {
@@ -130,7 +132,7 @@ func (s *Ops) edit(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyReques
 	return out, nil
 }
 
-// commit checks what depends on the other zones, and writes an editor's patch. It returns the patch and the zone as they are stored.
+// commit runs the checks that involve other zones, and writes the editor's patch. It returns the patch and the zone as stored.
 func (s *Ops) commit(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyRequest, e *dnszone.Editor,
 	p *dnszone.Patch) (*dnszone.Patch, *dnszone.Zone, error) {
 	unlock, err := s.LockZones(ctx)
@@ -164,7 +166,7 @@ func firstName(in *rpc.ZoneApplyRequest) string {
 	return in.Changes[0].Set.Name
 }
 
-// beginEdit checks the rights for a write, and returns its editor with the new settings.
+// beginEdit authorizes and validates a write. It returns an editor for the zone, with the request's settings already applied.
 func (s *Ops) beginEdit(v *authz.Filter, in *rpc.ZoneApplyRequest) (*dnszone.Editor, error) {
 	first := firstName(in)
 	name, z := s.zoneFor(in.Zone, first)
@@ -173,7 +175,8 @@ func (s *Ops) beginEdit(v *authz.Filter, in *rpc.ZoneApplyRequest) (*dnszone.Edi
 	if z != nil {
 		e = z.Edit()
 	}
-	// A zone and its settings decide what every machine resolves, and who gets a copy. The agent's domain hides no name.
+	// Creating or configuring a zone needs operator:write, because that controls what every machine resolves and who may transfer
+	// the zone. Creating the zone for the agent's domain is exempt, since it shadows no outside names.
 	operator := in.Create && name != s.domain() || in.Settings != nil
 	if operator {
 		err = v.Need(acl.Operator, "", acl.Write)
@@ -189,7 +192,7 @@ func (s *Ops) beginEdit(v *authz.Filter, in *rpc.ZoneApplyRequest) (*dnszone.Edi
 		err = v.Need(acl.DNSZone, dnszone.Display(name), acl.Write)
 	}
 	if err == nil && in.Restore {
-		err = v.Need(acl.ACL, "", acl.Write) // as for every restore
+		err = v.Need(acl.ACL, "", acl.Write) // every restore needs acl:write
 	}
 	if err == nil && z == nil && !in.Restore {
 		err = dnszone.RefuseNetwork(e.Name())

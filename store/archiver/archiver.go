@@ -18,11 +18,10 @@ import (
 const (
 	// maxLag is how far a server's state may be behind the leader's for a backup.
 	maxLag = 10 * time.Second
-	// firstRetry and lastRetry bound the pause after a backup that was not saved.
+	// firstRetry and lastRetry are the minimum and maximum backoff after a failed backup.
 	firstRetry, lastRetry = time.Second, 5 * time.Minute
 )
 
-// Config configures an Archiver.
 type Config struct {
 	Interval time.Duration // 0 turns backups off
 	Retain   int           // number of newest archives to keep
@@ -39,7 +38,6 @@ type Store interface {
 	Age() time.Duration
 }
 
-// Deps holds an Archiver's dependencies.
 type Deps struct {
 	Store            Store
 	Datacenter, Node string
@@ -53,15 +51,15 @@ type Archiver struct {
 	deps      Deps
 	free      func(dir string) (int64, error)
 	started   time.Time
-	copyLimit time.Duration // how long the command may run
+	copyLimit time.Duration // timeout for the copy command
 
-	scanning chan struct{}      // a lock for verdicts whose wait can be cancelled
-	verdicts map[string]verdict // by file name
+	scanning chan struct{}      // guards verdicts; a channel, so that waiting can be cancelled
+	verdicts map[string]verdict // cached verification results, by file name
 
 	mu       sync.Mutex
-	newest   time.Time // of this node's and cluster's intact archives; zero if there is none
-	saveErr  error     // of the latest attempt
-	laterErr error     // of deleting and copying, after the latest archive was saved
+	newest   time.Time // time of the newest intact archive of this node and cluster; zero if there is none
+	saveErr  error     // error of the latest attempt to save an archive
+	laterErr error     // error from pruning or copying after the latest archive was saved
 }
 
 // New returns an Archiver. Run starts the backups.
@@ -72,7 +70,8 @@ func New(cfg Config, deps Deps) *Archiver {
 	}
 }
 
-// errBehind is the reason why a server does not save an empty or outdated state, which would displace better archives.
+// errBehind means that a backup was skipped because this server's state is empty or outdated. Saving it would displace better
+// archives.
 var errBehind = errors.New("no backup is saved while this server has no leader, is behind it, or awaits a restore")
 
 // Run makes backups until ctx is done.
@@ -105,8 +104,8 @@ func (a *Archiver) Run(ctx context.Context) {
 	}
 }
 
-// backUpIfDue makes a backup unless there is a recent one, so that restarts do not displace older archives.
-// It returns nil once an archive is saved, even if the command fails.
+// backUpIfDue makes a backup unless there is a recent one, so that restarts do not displace older archives. It returns nil once an
+// archive is saved, even if the copy command fails.
 func (a *Archiver) backUpIfDue(ctx context.Context) error {
 	if a.cluster() == "" {
 		return errBehind
@@ -145,7 +144,8 @@ func (a *Archiver) current() bool {
 	return s.ClusterID() != "" && s.CaughtUp() && !s.AwaitsData() && s.Age() <= maxLag
 }
 
-// noteArchive records the time of an intact archive. It replaces a time in the future, which a wrong clock has left.
+// noteArchive advances a.newest to t, the time of an intact archive. It also overwrites an a.newest that a wrong clock has put in
+// the future.
 func (a *Archiver) noteArchive(t time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -171,7 +171,7 @@ func (a *Archiver) untilDue() time.Duration {
 // Status is the state of a server's backups.
 type Status struct {
 	Newest  time.Time     // zero if this node has no archive of this cluster
-	Age     time.Duration // since Newest or, without an archive, since the start
+	Age     time.Duration // time since Newest or, without an archive, since startup
 	Problem string        // why the latest backup was not saved or not copied
 }
 

@@ -17,13 +17,14 @@ import (
 const (
 	// fileArgument is replaced by the path of the archive in Config.Args.
 	fileArgument = "{}"
-	// minCopyTime and maxCopyTime bound the time that the command gets, which is otherwise the interval.
+	// minCopyTime and maxCopyTime clamp the copy command's timeout, which otherwise equals the backup interval.
 	minCopyTime, maxCopyTime = 10 * time.Second, time.Hour
 	// maxOutput is the number of bytes at the end of the command's output that are logged.
 	maxOutput = 2048
 )
 
-// copy runs the command for an archive. Only the log gets the command's output, which may contain secrets.
+// copy runs the configured copy command on an archive. The command's output may contain secrets, so it is logged but not included
+// in the error.
 func (a *Archiver) copy(ctx context.Context, file string) error {
 	if len(a.cfg.Args) == 0 {
 		return nil

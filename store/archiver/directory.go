@@ -21,7 +21,7 @@ import (
 
 const (
 	timeLayout = "20060102T150405Z"
-	// clusterDigits is how much of the cluster's ID a file name has.
+	// clusterDigits is how many characters of the cluster ID appear in a file name.
 	clusterDigits = 8
 )
 
@@ -37,7 +37,7 @@ func (a *Archiver) namePrefix(cluster string) string {
 	return a.deps.Datacenter + "." + url.QueryEscape(a.deps.Node) + "." + cluster + "."
 }
 
-// parseName returns what a file's name says about it, or false if it is not the name of an archive.
+// parseName extracts an archive's metadata from its file name. It returns false if name does not match nameFormat.
 func parseName(name string) (backup.Archive, bool) {
 	m := nameFormat.FindStringSubmatch(name)
 	if m == nil {
@@ -60,8 +60,8 @@ func (a *Archiver) List(ctx context.Context) (*backup.List, error) {
 	}, nil
 }
 
-// scanOwn returns the intact archives of this node and cluster, newest first. It leaves out those that a wrong
-// clock has dated in the future, because they would count as the newest for too long.
+// scanOwn returns the intact archives of this node and cluster, newest first. It omits archives dated in the future by a wrong
+// clock, because they would count as the newest for too long.
 func (a *Archiver) scanOwn(ctx context.Context) ([]backup.Archive, error) {
 	cluster, now := a.cluster(), time.Now()
 	found, err := a.scan(ctx, func(f backup.Archive) bool {
@@ -74,7 +74,7 @@ func (a *Archiver) scanOwn(ctx context.Context) ([]backup.Archive, error) {
 	return found, err
 }
 
-// verdict is the result of reading a file. It holds while the file keeps its size and its time of modification.
+// verdict is the cached result of verifying an archive. It is valid while the file's size and modification time are unchanged.
 type verdict struct {
 	size     int64
 	modified time.Time
@@ -101,13 +101,13 @@ func (a *Archiver) scan(ctx context.Context, wanted func(backup.Archive) bool) (
 			continue
 		}
 		info, err := e.Info()
-		if err != nil || !info.Mode().IsRegular() { // after an error, another server has just deleted its file
+		if err != nil || !info.Mode().IsRegular() { // an error means that another server has just deleted the file
 			continue
 		}
 		f.File, f.Size = filepath.Join(a.cfg.Path, e.Name()), info.Size()
 		v, known := a.verdicts[e.Name()]
 		if wanted(f) {
-			if v.err != nil || v.size != f.Size || !v.modified.Equal(info.ModTime()) { // an error may have passed
+			if v.err != nil || v.size != f.Size || !v.modified.Equal(info.ModTime()) { // an earlier error may have been transient
 				v = a.judge(ctx, f, info.ModTime(), v)
 			}
 			if f.Index, known = v.index, true; v.err != nil {
@@ -127,7 +127,7 @@ func (a *Archiver) scan(ctx context.Context, wanted func(backup.Archive) bool) (
 	return found, nil
 }
 
-// judge verifies a file, and logs its damage unless the former verdict has done so.
+// judge verifies an archive. It logs a failure only if the previous verification (former) had not failed too.
 func (a *Archiver) judge(ctx context.Context, f backup.Archive, modified time.Time, former verdict) verdict {
 	index, err := verify(ctx, f.File, f.Cluster)
 	if err != nil && former.err == nil && ctx.Err() == nil {

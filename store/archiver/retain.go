@@ -8,7 +8,7 @@ import (
 	"consul.internal/model/backup"
 )
 
-// keptDays is the number of days of which the last archive is kept.
+// keptDays is for how many past days one archive per day is kept.
 const keptDays = 7
 
 // prune deletes this server's archives that are no longer needed.
@@ -20,9 +20,9 @@ func (a *Archiver) prune(ctx context.Context) error {
 	return a.explain(durable.Remove(expired(own, a.cfg.Retain)...))
 }
 
-// expired returns the files of list, which has the newest archive first, that are neither among the first retain nor
-// the last of one of the keptDays earlier days in UTC. Only days with an archive count, so that neither a long
-// downtime nor a jump of the clock expires them all.
+// expired returns the files to delete from list, which is sorted newest first. It keeps the newest retain archives, plus the last
+// archive of each of the keptDays previous days in UTC. Only days with an archive count, so that neither a long downtime nor a
+// clock jump expires all archives.
 func expired(list []backup.Archive, retain int) (files []string) {
 	day := func(i int) string { return list[i].Time.UTC().Format(time.DateOnly) }
 	days := 0

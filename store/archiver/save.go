@@ -18,18 +18,18 @@ import (
 )
 
 const (
-	// baseReserve is the space that backups leave to raft, beyond the size of the data directory.
+	// baseReserve plus the current size of the data directory is the free disk space that backups leave for raft.
 	baseReserve = 512 << 20
 	// writeSize is the number of bytes that are written between two checks of the free space.
 	writeSize = 1 << 20
 )
 
-// save writes an archive. The file gets its name only after it has been verified.
+// save writes an archive to a temporary file, verifies it, and then renames it.
 func (a *Archiver) save(ctx context.Context) (backup.Archive, error) {
 	f := backup.Archive{Time: time.Now().UTC().Truncate(time.Second), Cluster: a.cluster()}
 	prefix := a.namePrefix(f.Cluster)
 	f.File = filepath.Join(a.cfg.Path, prefix+f.Time.Format(timeLayout)+".snap")
-	tmp := filepath.Join(a.cfg.Path, "."+prefix+"unverified") // always the same, so that crashes leave one at most
+	tmp := filepath.Join(a.cfg.Path, "."+prefix+"unverified") // a fixed name, so that crashes leave at most one such file
 	err := durable.MkdirAll(a.cfg.Path)
 	if err == nil {
 		err = a.write(ctx, tmp)
@@ -81,9 +81,9 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-// checkRoom returns an error if n more bytes could leave raft less than reserve. If either directory has enough
-// room, the write is harmless: there is enough for both, or they are on different disks. Device numbers would not
-// tell, because the datasets of ZFS and btrfs have different ones and share their space.
+// checkRoom returns an error if writing n more bytes could leave raft with less than reserve bytes free. It suffices that either
+// the backup directory or the data directory has enough room: they then either share a disk with enough space, or are on different
+// disks. Comparing device numbers would not work, because ZFS and btrfs datasets have different numbers but share their space.
 func (a *Archiver) checkRoom(reserve, n int64) error {
 	if a.deps.DataDir == "" {
 		return nil
@@ -102,8 +102,8 @@ func (a *Archiver) checkRoom(reserve, n int64) error {
 		"free space, or set snapshots.path to another disk", a.deps.DataDir, free>>20, reserve>>20)
 }
 
-// checkRaftRoom returns an error unless the data directory has room to double. Store.Save makes raft write a snapshot
-// there, whichever disk gets the archive.
+// checkRaftRoom returns an error unless the data directory has room to double in size. Store.Save makes raft write a snapshot to
+// the data directory, even if the archive goes to another disk.
 func (a *Archiver) checkRaftRoom(used int64) error {
 	free, err := a.free(a.deps.DataDir)
 	if err != nil || free >= used { // an error means that there is no data directory
@@ -121,7 +121,7 @@ func freeSpace(dir string) (int64, error) {
 
 // sizeOf returns the size of the readable files below dir.
 func sizeOf(dir string) (size int64) {
-	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error { // always nil
+	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error { // the callback never returns an error
 		if err != nil {
 			return nil // raft deletes files during the walk
 		}

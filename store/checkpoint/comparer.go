@@ -113,8 +113,8 @@ func (c *Comparer) Run(ctx context.Context) {
 	}
 }
 
-// OnCheckpoint starts checksumming snap or, if cp is a verdict, acts on it. The FSM must call it for
-// each checkpoint.
+// OnCheckpoint starts checksumming snap. If cp carries the majority's checksum, it instead compares that with the local checksum.
+// The FSM must call it for each checkpoint.
 func (c *Comparer) OnCheckpoint(index uint64, cp fsm.Checkpoint, snap *state.Snapshot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -48,13 +48,12 @@ type Log struct {
 	damaged func(error)
 	closing <-chan struct{}
 
-	readOnly    error // see ReadOnly
+	readOnly    error // the disk-full error, if the log was opened read-only
 	nonCommands NonCommands
 	peek        shortReads  // enabled during the replay
 	truncated   atomic.Bool // the log's tail was deleted and not yet rewritten
 }
 
-// Config configures a Log.
 type Config struct {
 	Dir string
 	// SegmentSize is the preallocated size of the log's files in bytes.
@@ -102,7 +101,7 @@ func OpenLog(cfg Config) (*Log, error) {
 		l.readOnly = err
 		l.wal, err = l.open(true)
 	}
-	l.peek.Store(true) // the segments have been checked
+	l.peek.Store(true) // short reads are safe now that open has verified the segments
 	return l, err
 }
 
@@ -265,26 +264,21 @@ func (l *Log) reopenWAL() (*wal.WAL, error) {
 // NonCommands returns the tracker of entries that raft does not pass to the FSM.
 func (l *Log) NonCommands() *NonCommands { return &l.nonCommands }
 
-// FirstIndex implements raft.LogStore.
 func (l *Log) FirstIndex() (uint64, error) { return reading(l, (*wal.WAL).FirstIndex) }
 
-// LastIndex implements raft.LogStore.
 func (l *Log) LastIndex() (uint64, error) { return reading(l, (*wal.WAL).LastIndex) }
 
 // IsMonotonic implements raft.MonotonicLogStore.
 func (l *Log) IsMonotonic() bool { return true }
 
-// Get implements raft.StableStore.
 func (l *Log) Get(key []byte) ([]byte, error) {
 	return reading(l, func(w *wal.WAL) ([]byte, error) { return w.Get(key) })
 }
 
-// GetUint64 implements raft.StableStore.
 func (l *Log) GetUint64(key []byte) (uint64, error) {
 	return reading(l, func(w *wal.WAL) (uint64, error) { return w.GetUint64(key) })
 }
 
-// Set implements raft.StableStore.
 func (l *Log) Set(key, value []byte) error {
 	return l.write(func(w *wal.WAL) error { return w.Set(key, value) })
 }
@@ -319,10 +313,8 @@ func (l *Log) writeRetrying(f func(*wal.WAL) error) error {
 	}
 }
 
-// StoreLog implements raft.LogStore.
 func (l *Log) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs implements raft.LogStore.
 func (l *Log) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -427,7 +419,9 @@ func (l *Log) DeleteRange(first, last uint64) error {
 	if err != nil {
 		return err
 	}
-	if end == 0 { // raft compacts an empty log after a restore, while it stores the next entry, whose mark must stay
+	if end == 0 {
+		// The log is empty, so leave the Mark alone. After a restore, raft compacts the empty log while it stores the next entry, and
+		// that entry's Mark must not be lowered.
 		if l.cfg.Emptied != nil {
 			l.cfg.Emptied()
 		}

@@ -15,15 +15,14 @@ import (
 
 // Mark records, in a separate file, the index of the last log entry that was safely written.
 //
-// raft-wal cannot distinguish a corrupt last batch from one torn by a power failure, and silently
-// drops both. A torn batch was never acknowledged, but a corrupt one was. The mark tells them apart:
-// a log that ends before the mark has lost entries.
+// raft-wal cannot distinguish a corrupt last batch from one torn by a power failure, and silently drops both. A torn batch was
+// never acknowledged, but a corrupt one was. The mark tells them apart: a log that ends before the mark has lost entries.
 //
-// The mark is written with one pwrite after each batch is synced. It is not synced itself, because a
-// second fsync would halve the write rate: the pwrite takes about a microsecond, the log's fsync a
-// hundred or more. If the process is killed, the kernel still writes the mark. A power failure may
-// leave an older mark but never a newer one, so it can hide a loss but not raise a false alarm.
-// Before a deliberate truncation of the log, the lowered mark is synced. So is the commit index of the last entries before a pause.
+// The mark is written with one pwrite after each batch is synced. It is not synced itself, because a second fsync would halve the
+// write rate: the pwrite takes about a microsecond, the log's fsync a hundred or more. If the process is killed, the kernel still
+// writes the mark. A power failure may leave an older mark but never a newer one, so it can hide a loss but not raise a false
+// alarm. The mark is synced when it is lowered before a deliberate truncation of the log, and when Commit saves the commit index
+// during a pause in writes.
 //
 // Writes alternate between two slots in different sectors, so that one survives a torn write.
 type Mark struct {
@@ -93,7 +92,8 @@ func (m *Mark) Set(acked, committed uint64, sync bool) error {
 	return m.sync()
 }
 
-// Commit durably raises the committed index, as far as the log reaches. It does not delay Set while it syncs.
+// Commit durably raises the stored commit index to index, but not beyond Acked. It syncs without holding the lock, so that it does
+// not delay Set.
 func (m *Mark) Commit(index uint64) error {
 	m.mu.Lock()
 	index = min(index, m.now.Acked)
@@ -130,15 +130,12 @@ func (m *Mark) sync() error {
 	return nil
 }
 
-// Get returns the current mark.
 func (m *Mark) Get() Marked {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.now
 }
 
-// Path returns the name of the file.
 func (m *Mark) Path() string { return m.path }
 
-// Close closes the file.
 func (m *Mark) Close() error { return m.f.Close() }

@@ -5,8 +5,8 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 )
 
-// meter passes raft-wal's metrics to a registry. Their names are fixed, so the map is read
-// without a lock.
+// meter implements raft-wal's metrics.Collector on top of a registry. The metric names are fixed, so the map is read without a
+// lock.
 type meter struct {
 	r        *metrics.Registry
 	counters map[string]*metrics.Counter
@@ -20,8 +20,6 @@ func newMeter(r *metrics.Registry) meter {
 	return m
 }
 
-// IncrementCounter implements raft-wal's metrics.Collector.
 func (m meter) IncrementCounter(name string, delta uint64) { m.counters[name].Add(float64(delta)) }
 
-// SetGauge implements raft-wal's metrics.Collector.
 func (m meter) SetGauge(name string, v uint64) { m.r.Gauge(metrics.WAL(name)).Set(float64(v)) }

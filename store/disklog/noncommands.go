@@ -71,10 +71,8 @@ type Memory struct {
 	NonCommands *NonCommands
 }
 
-// StoreLog implements raft.LogStore.
 func (l Memory) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs implements raft.LogStore.
 func (l Memory) StoreLogs(logs []*raft.Log) error {
 	for _, log := range logs {
 		l.NonCommands.Add(log)

@@ -6,12 +6,13 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// ReadOnly returns the error of the full disk if the log could be opened only for reading, and otherwise nil. raft-wal adds a
-// segment when it opens a log whose last one is full. Such a log must not be written before AwaitSpace has opened it again.
+// ReadOnly returns the disk-full error if the log could be opened only for reading, and nil otherwise. Opening can need disk space,
+// because raft-wal adds a segment if the last segment is full. A read-only log must not be written until AwaitSpace has reopened
+// it.
 func (l *Log) ReadOnly() error { return l.readOnly }
 
-// AwaitSpace takes the place of Start on a full disk. It closes the log and shuts the gate. The channel is closed when the log is
-// open again and can be written.
+// AwaitSpace is called instead of Start when the disk is full. It closes the log and shuts the Gate. The returned channel is closed
+// once the log has been reopened for writing.
 func (l *Log) AwaitSpace(cause error, closing <-chan struct{}, fail func(error), committed func() uint64) <-chan struct{} {
 	l.peek.Store(false)
 	l.closing, l.damaged, l.committed, l.readOnly = closing, fail, committed, nil
@@ -21,7 +22,7 @@ func (l *Log) AwaitSpace(cause error, closing <-chan struct{}, fail func(error),
 	return l.reopened
 }
 
-// absentSegment stands in for the empty last segment of a log that is only read.
+// absentSegment stands in for the empty last segment that cannot be created while the log is read-only.
 type absentSegment struct{}
 
 var _ types.WritableFile = absentSegment{}

@@ -54,7 +54,6 @@ func OpenSnapshots(dir string, logger *zap.Logger) (*Snapshots, error) {
 	return &Snapshots{dir, logger}, RemoveLeftovers(dir)
 }
 
-// Create implements raft.SnapshotStore.
 func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64,
 	conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	id := fmt.Sprintf("%020d-%d-%d", index, term, time.Now().UnixMilli())
@@ -142,7 +141,6 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	return list, nil
 }
 
-// Open implements raft.SnapshotStore.
 func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	path := s.Path(id)
 	f, err := os.Open(path)
@@ -220,14 +218,12 @@ type snapSink struct {
 	done  bool
 }
 
-// Write implements raft.SnapshotSink.
 func (k *snapSink) Write(p []byte) (int, error) {
 	n, err := k.out.Write(p)
 	k.meta.Size += int64(n)
 	return n, err
 }
 
-// ID implements raft.SnapshotSink.
 func (k *snapSink) ID() string { return k.meta.ID }
 
 // Close implements raft.SnapshotSink. It makes the snapshot visible to List.
@@ -268,7 +264,6 @@ func (k *snapSink) finish() error {
 	return k.f.Sync()
 }
 
-// Cancel implements raft.SnapshotSink.
 func (k *snapSink) Cancel() error {
 	if k.done {
 		return nil

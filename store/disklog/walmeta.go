@@ -35,9 +35,9 @@ type metaDoc struct {
 	Stable map[string][]byte
 }
 
-const metaMagic = "consul-log-meta 1" // see ReadSealed
+const metaMagic = "consul-log-meta 1" // file type in the header line; see ReadSealed
 
-// Load implements types.MetaStore.
+// Load reads the segment list, and repairs segments left incomplete by a crash or a truncation. It implements types.MetaStore.
 func (m *walMeta) Load(string) (types.PersistentState, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -90,28 +90,26 @@ func (m *walMeta) save(doc metaDoc) error {
 	return nil
 }
 
-// CommitState implements types.MetaStore.
 func (m *walMeta) CommitState(s types.PersistentState) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.save(metaDoc{State: s, Stable: m.doc.Stable})
 }
 
-// GetStable implements types.MetaStore.
 func (m *walMeta) GetStable(key []byte) ([]byte, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return bytes.Clone(m.doc.Stable[string(key)]), nil
 }
 
-// raft stores a vote in two writes, first the term and then the candidate. After a kill between them, the candidate of an
-// earlier term would get the vote without a look at its log (hashicorp/raft issue 661). The first write therefore deletes it.
+// raft stores a vote in two writes: first the term, then the candidate. After a crash between them, the candidate from an earlier
+// term would get the new term's vote without a check of its log (hashicorp/raft issue 661). SetStable therefore deletes the stored
+// candidate whenever it writes the vote's term.
 const (
 	keyVoteTerm      = "LastVoteTerm"
 	keyVoteCandidate = "LastVoteCand"
 )
 
-// SetStable implements types.MetaStore.
 func (m *walMeta) SetStable(key, value []byte) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -7,12 +7,12 @@ import (
 	"consul.internal/store/state"
 )
 
-// ChangeBlock is the body of a TypeBlock command. It has one of Put, Mark and Delete.
+// ChangeBlock is the body of a TypeBlock command, which changes a token block. Exactly one of Put, Mark and Delete is set.
 type ChangeBlock struct {
 	Put    *acl.Block `cbor:",omitempty"`
-	Mark   string     `cbor:",omitempty"` // accessor ID of the block that gets Gone as its TokenGoneTime
+	Mark   string     `cbor:",omitempty"` // accessor ID of the block whose TokenGoneTime is set to Gone
 	Gone   *time.Time `cbor:",omitempty"`
-	Delete string     `cbor:",omitempty"` // an accessor ID
+	Delete string     `cbor:",omitempty"` // accessor ID of the block to delete
 }
 
 func applyBlock(tx *state.Txn, c *ChangeBlock) (any, error) {

@@ -12,11 +12,11 @@ import (
 	"consul.internal/store/state"
 )
 
-// Checkpoint is the body of a TypeCheckpoint command. It does not change the state, but makes every
-// server checksum its state at this log position, so that the states can be compared.
+// Checkpoint is the body of a TypeCheckpoint command. It does not change the state, but makes every server checksum its state at
+// this log position, so that the states can be compared.
 //
-// If Sum is set, the command is instead a verdict: a majority of voters had that checksum at an
-// earlier checkpoint, and a server with a different checksum must discard its state.
+// If Sum is set, the command instead announces the result of a comparison: a majority of voters had that checksum at an earlier
+// checkpoint. A server with a different checksum must discard its state.
 type Checkpoint struct {
 	At      uint64 `cbor:",omitempty"` // index of the earlier checkpoint
 	Sum     string `cbor:",omitempty"` // the majority's checksum at that checkpoint

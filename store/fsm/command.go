@@ -29,14 +29,14 @@ const (
 	TypeCheckpoint  Type = 9  // state comparison between servers
 	TypeConfig      Type = 10 // config entries
 	TypeKey         Type = 11 // a key or a tree of keys
-	TypeSession     Type = 12 // sessions
+	TypeSession     Type = 12
 	TypeTxn         Type = 13 // a client's transaction
 	TypeCleanup     Type = 14 // removes expired lock delays and old tombstones
 	TypeACL         Type = 15 // tokens, policies and roles
 	TypeLogin       Type = 16 // auth methods, binding rules, and tokens created by a login
 	TypeCA          Type = 17 // the mesh's certificate authority
 	TypeVirtual     Type = 18 // virtual addresses of services
-	TypeDrain       Type = 19 // drains
+	TypeDrain       Type = 19
 	TypePromotion   Type = 20 // which datacenter is the primary
 	TypeBlock       Type = 21 // blocked tokens
 	TypeZone        Type = 22 // DNS zones and their records
@@ -52,14 +52,13 @@ type envelope[Body any] struct {
 	Type  Type             `cbor:"t"`
 	Level capability.Level `cbor:"l"`
 	Body  Body             `cbor:"b"`
-	Time  int64            `cbor:"n,omitempty"` // see EncodeAt
+	Time  int64            `cbor:"n,omitempty"` // the leader's time in Unix milliseconds, or 0; see EncodeAt
 }
 
 // rawBody is an undecoded body. Unlike cbor.RawMessage it does not copy the bytes of the
 // command.
 type rawBody []byte
 
-// UnmarshalCBOR implements cbor.Unmarshaler.
 func (p *rawBody) UnmarshalCBOR(data []byte) error {
 	*p = data
 	return nil
@@ -69,12 +68,12 @@ func (p *rawBody) UnmarshalCBOR(data []byte) error {
 type InitCluster struct {
 	ID     string
 	Expect int // minimum number of voters; 0 if unknown to the leader
-	// Source replaces state.Cluster.Source. It is a field rather than a command, because release
-	// 0.2.0 skips a field that it does not know: a secondary datacenter can still go back to it.
+	// Source replaces state.Cluster.Source. It is a field rather than a new command, because release 0.2.0 ignores unknown fields.
+	// A secondary datacenter can thus still be downgraded to that release.
 	Source string `cbor:",omitempty" level:"4"`
-	// NoRestore says that the cluster will not get the data of a former one.
+	// NoRestore records that no snapshot of a previous cluster will be restored into this cluster.
 	NoRestore bool `cbor:",omitempty" level:"4"`
-	// Jumped clears state.Cluster.JumpDue.
+	// Jumped records that the DNS zone serials have been raised. It clears state.Cluster.JumpDue.
 	Jumped bool `cbor:",omitempty" level:"8"`
 	// Replica replaces state.Cluster.Replica. Release 0.3.0 skips it.
 	Replica *promotion.Replica `cbor:",omitempty" level:"8"`
@@ -113,14 +112,13 @@ type apply func(*state.Txn) (any, error)
 
 // command describes how to decode and apply one command type.
 type command struct {
-	level  capability.Level // level that introduced the command
+	level  capability.Level // capability level that introduced the command
 	body   reflect.Type
 	decode func([]byte) (apply, error)
 	// plain means that the body has no nested values, so Encode need not check that it decodes.
 	plain bool
 }
 
-// asPlain marks the command's body as plain.
 func (c command) asPlain() command {
 	c.plain = true
 	return c
@@ -186,7 +184,7 @@ func newCommands(c codec) map[Type]command {
 	return all
 }
 
-// newCommand defines a command that was introduced at the given level and is applied by calling do.
+// newCommand defines a command that was introduced at the given capability level and is applied by calling do.
 func newCommand[T any](level capability.Level, c codec, do func(*state.Txn, *T) (any, error)) command {
 	return command{level: level, body: reflect.TypeFor[T](), decode: func(body []byte) (apply, error) {
 		in := new(T)
@@ -224,14 +222,14 @@ func newCodec(nesting int) (codec, error) {
 	return codec{enc, dec}, err
 }
 
-// Encode encodes a command for the log. It rejects a command whose level is above shared, or that
-// fails to decode, because a server stops at an entry it cannot apply.
+// Encode encodes a command for the log. shared is the capability level that all servers support. Encode rejects a command that
+// needs a higher level or fails to decode, because a server stops at an entry that it cannot apply.
 func (f *FSM) Encode(t Type, body any, shared capability.Level) ([]byte, error) {
 	return f.EncodeAt(t, body, shared, 0)
 }
 
-// EncodeAt is like Encode, and adds the leader's time in Unix milliseconds for the stamps of Warmup. It leaves out a
-// time of 0, and any time below capability.Steering.
+// EncodeAt is like Encode, but also includes now, the leader's time in Unix milliseconds, from which instance warmups are measured.
+// The time is omitted if it is 0 or if shared is below capability.Steering.
 func (f *FSM) EncodeAt(t Type, body any, shared capability.Level, now int64) ([]byte, error) {
 	known := f.commands[t]
 	env := envelope[any]{Type: t, Level: f.LevelFor(t, body), Body: body}

@@ -9,8 +9,8 @@ import (
 // *catalog.Drain, which is nil if it did not exist.
 type ChangeDrain struct {
 	Start *catalog.Drain `cbor:",omitempty"`
-	End   string         `cbor:",omitempty"` // an ID
-	// KeepNames makes a new drain keep the names of the services that lose their instances under it.
+	End   string         `cbor:",omitempty"` // ID of the drain to end
+	// KeepNames makes a new drain remember the services that lose instances while it is active, so that their names keep resolving.
 	KeepNames bool `cbor:",omitempty" level:"8"`
 }
 

@@ -117,7 +117,6 @@ type Result struct {
 	Err   error
 }
 
-// Apply implements raft.FSM.
 func (f *FSM) Apply(log *raft.Log) any { return f.ApplyBatch([]*raft.Log{log})[0] }
 
 // ApplyBatch implements raft.BatchingFSM.
@@ -206,7 +205,6 @@ func (f *FSM) stop(index uint64, err error) error {
 	return f.stopped
 }
 
-// Snapshot implements raft.FSM.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	if f.stopped != nil {
 		return nil, f.stopped
@@ -239,7 +237,6 @@ type fsmSnapshot struct {
 	applied uint64
 }
 
-// Persist implements raft.FSMSnapshot.
 func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	if err := s.image.write(sink, s.snap, s.applied); err != nil {
 		return errors.Join(err, sink.Cancel())
