@@ -26,13 +26,13 @@ type Services struct {
 	at     time.Time
 }
 
-// New returns a cache that asks c with the current DNS token.
+// New returns a cache that fetches the names through c. The token function returns the current DNS token.
 func New(c rpc.Caller, token func() string) *Services {
 	return &Services{caller: c, token: token, lock: make(chan struct{}, 1)}
 }
 
-// List returns the service names. If no server answers, it returns the cached list as stale, unless
-// the DNS token has since been changed or deleted.
+// List returns the service names. If no server answers, List returns the cached list and marks it stale. The cached list is
+// discarded when the DNS token is changed or deleted.
 func (n *Services) List(ctx context.Context) (names []string, stale bool, err error) {
 	select {
 	case n.lock <- struct{}{}:

@@ -14,19 +14,22 @@ type Answer []byte
 
 // Offsets of the header's fields.
 const (
-	atShape   = 2 * iota
-	atLower   // 1 if valid only for names in lower case
-	atFlags   // reply flags: AA and the response code
-	atCount   // number of records in the answer section
-	atNs      // static: number of records in the authority section; drawn: number of levels; addresses: see WithInstances
-	atExtra   // static: number of records in the additional section; targets: number of groups; drawn: see Drawn.Largest
-	atWidth   // addresses, drawn: length of a record
-	atMost    // addresses, drawn: maximum records per reply; 0 means no limit; targets: see Targets.MostExtra
+	atShape = 2 * iota
+	atLower // 1 if valid only for names in lower case
+	atFlags // reply flags: AA and the response code
+	atCount // number of records in the answer section
+	// atNs is the number of authority records (static), of locality levels (drawn), or of instances that WithInstances added
+	// (addresses).
+	atNs
+	atExtra // atExtra is the number of additional records (static), the number of groups (targets), or Drawn.Largest (drawn).
+	atWidth // addresses, drawn: length of a record
+	// atMost is the maximum number of records per reply, or 0 for no limit (addresses, drawn). For targets it is Targets.MostExtra.
+	atMost
 	atSerial  // static: offset of the SOA serial in the body, or noSerial
 	atPlain   // static: uncompressed reply length; targets: uncompressed length of all records
 	atSize    // static: reply length; targets: uncompressed length of the TXT records
 	atDomain  // length of the domain at the end of the query name, if the records repeat it; see SetDomain
-	atMarks   // the Marks
+	atMarks   // bit set of Marks
 	atLevel   // Label.Level
 	atService // Label.Service
 	atBody
@@ -85,7 +88,6 @@ func head(shape, flags int, lowerOnly bool) Answer {
 
 func (a Answer) set(at, v int) { binary.LittleEndian.PutUint16(a[at:], uint16(v)) }
 
-// Pack encodes the reply.
 func (s *Static) Pack() (Answer, error) {
 	if max(s.Plain, s.Size, len(s.Body)) > maxField || s.Serial >= 0 && s.Serial+4 > len(s.Body) {
 		return nil, errUnsupported
@@ -102,7 +104,6 @@ func (s *Static) Pack() (Answer, error) {
 	return append(a, s.Body...), nil
 }
 
-// Pack encodes the reply.
 func (s *Addresses) Pack() (Answer, error) {
 	if len(s.Records) == 0 || len(s.Records) > MaxRecords {
 		return nil, errUnsupported
@@ -121,8 +122,9 @@ func (s *Addresses) Pack() (Answer, error) {
 	return a, nil
 }
 
-// WithInstances returns an Addresses answer whose replies follow a random order of instances instead of records. The argument has
-// the index of each instance's record, or -1. Each record must have an instance.
+// WithInstances appends an instance table to a packed Addresses answer, so that its replies shuffle instances instead of records.
+// records[i] is the index of the record of instance i, or -1 if the instance has no record. Every record must belong to at least
+// one instance.
 func (a Answer) WithInstances(records []int) (Answer, error) {
 	if len(records) > MaxRecords {
 		return nil, errUnsupported
@@ -134,46 +136,48 @@ func (a Answer) WithInstances(records []int) (Answer, error) {
 	return a, nil
 }
 
-// Marks are properties of an answer that its records do not show.
+// Marks are flags for properties of an answer that are not encoded in its records.
 type Marks uint16
 
-// The marks of an answer.
 const (
-	Stale    Marks = 1 << iota // see Reply.Stale
-	ByClient                   // the answer holds only for the client's address or subnet
-	NeedsAll                   // a truncated reply has the TC flag
-	// ByLocality marks an answer without records. The name's real answers are stored under Query.LocalKey.
+	Stale    Marks = 1 << iota // the data is stale, so the reply needs Reply.Stale
+	ByClient                   // the answer is valid only for the client's address or subnet
+	NeedsAll                   // set the TC flag if any record is omitted
+	// ByLocality marks a placeholder without records. The real answers depend on the client's locality and are stored under
+	// Query.LocalKey.
 	ByLocality
-	Uncounted // only the size of the message limits the answer
+	Uncounted // no limit on the number of records, only on the message size
 )
 
-// Mark adds marks to an answer that is not in use yet.
+// Mark adds m to the answer's marks. Call it only before the answer is in use.
 func (a Answer) Mark(m Marks) { a.set(atMarks, a.field(atMarks)|int(m)) }
 
-// Has reports whether the answer has a mark.
+// Has reports whether the answer has any of the marks in m.
 func (a Answer) Has(m Marks) bool { return Marks(a.field(atMarks))&m != 0 }
 
-// Signpost returns the answer with the mark ByLocality.
+// Signpost returns an empty placeholder answer marked ByLocality, which tells the reader to look up Query.LocalKey instead.
 func Signpost() Answer {
 	a := head(shapeStatic, 0, false)
 	a.Mark(ByLocality)
 	return a
 }
 
-// Label says how the caller counts a reply. Both numbers are the caller's; 0 means that there is none.
+// Label identifies the metrics that count a reply. The caller assigns both numbers; 0 means none.
 type Label struct {
 	Level   uint8
 	Service uint16
 }
 
-// SetLabel sets the label of an answer that is not in use yet. A Drawn has a Label.Level for each of its levels instead.
+// SetLabel sets the answer's metrics label. Call it only before the answer is in use. A Drawn answer ignores l.Level and uses
+// Drawn.Levels instead.
 func (a Answer) SetLabel(l Label) {
 	a.set(atLevel, int(l.Level))
 	a.set(atService, int(l.Service))
 }
 
-// SetDomain gives the length of the zone's domain in wire format, for an answer that is not in use yet. The answer must be the
-// zone's SOA record alone, or SRV records whose targets all end in the domain. It then serves query names in any case.
+// SetDomain records the wire-format length of the zone's domain, which lets the answer serve mixed-case query names. The answer
+// must be the zone's SOA record alone, or SRV records whose targets all end in the domain. Call SetDomain only before the answer is
+// in use.
 func (a Answer) SetDomain(length int) { a.set(atDomain, length) }
 
 // Rcode returns the response code.
@@ -222,7 +226,7 @@ func (a Answer) writeStatic(msg []byte, q *Query, r *Reply) (n int, cut, ok bool
 	return q.appendOPT(msg, n, r), false, true
 }
 
-// fitting returns how many address records of a width fit into the reply.
+// fitting returns how many address records of width bytes each fit into the reply.
 func (q *Query) fitting(width int, r *Reply) int {
 	if r.Room.Plain {
 		width += len(q.Name()) - len(owner)

@@ -2,15 +2,15 @@ package fastpath
 
 import "consul.internal/steer"
 
-// Drawn is a reply whose addresses are drawn from a lottery for each query.
+// Drawn is a reply whose addresses are chosen by a weighted pick for each query.
 type Drawn struct {
 	Addresses // Records is indexed by steer.Record
 	Pick      steer.WeightedPick
-	Levels    []uint8 // Label.Level for each level that steer.Picker.Pick can return
-	Largest   int     // no draw has more records
+	Levels    []uint8 // the Label.Level of each locality level that steer.Picker.Pick can return
+	Largest   int     // maximum number of records in one pick
 }
 
-// Pack encodes the reply. The records are followed by the levels and the lottery.
+// Pack encodes the reply: the records, then d.Levels, then d.Pick.
 func (d *Drawn) Pack() (Answer, error) {
 	a, err := d.Addresses.Pack()
 	if err != nil || len(d.Levels) > maxField {
@@ -22,13 +22,14 @@ func (d *Drawn) Pack() (Answer, error) {
 	return append(append(a, d.Levels...), d.Pick...), nil
 }
 
-// Draws reports whether Write needs Reply.Seed.
+// Draws reports whether the answer makes a weighted pick, for which Write needs Reply.Seed.
 func (a Answer) Draws() bool { return a.field(atShape) == shapeDrawn }
 
 func (a Answer) writeDrawn(msg []byte, q *Query, r *Reply) (n int, cut, ok bool) {
 	width := a.field(atWidth)
 	fit := q.fitting(width, r)
-	// Decide before the draw whether the slow path must answer. A second draw there would favour the levels that fit here.
+	// Fall back to the slow path before the pick, never after it. The slow path would pick again, which would favour the locality
+	// levels whose records fit here.
 	if fit <= 0 || q.End+min(fit, a.field(atExtra))*width+q.OPTLen(r) > len(msg) {
 		return 0, false, false
 	}
@@ -38,7 +39,7 @@ func (a Answer) writeDrawn(msg []byte, q *Query, r *Reply) (n int, cut, ok bool)
 	if room == 0 {
 		room = MaxRecords
 	}
-	r.picker.Enough = fit + 1 // one more shows that the reply is cut
+	r.picker.Enough = fit + 1 // an extra record reveals that the reply is truncated
 	picked, level := r.picker.Pick(steer.WeightedPick(levels[a.field(atNs):]), r.Seed, room)
 	r.Label.Level = levels[level]
 	flags := uint16(a.field(atFlags))

@@ -8,12 +8,12 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Dependency is one lookup that a packed answer is made from.
+// Dependency describes one name lookup that was used to build a packed answer.
 type Dependency struct {
 	Stamp   uint64 // the state of the datacenter before the lookup
 	Slot    uint32 // index of the counter in Versions that tracks the name
 	Version uint32 // the counter's value before the lookup
-	Source  uint16 // says whose stamp it is
+	Source  uint16 // identifies what Stamp describes: a datacenter, or the list of datacenters
 	Absent  bool   // the name was not found
 }
 
@@ -64,10 +64,9 @@ func (e *Entry) block() []byte { return unsafe.Slice((*byte)(unsafe.Pointer(e)),
 
 func (e *Entry) key() []byte { return e.block()[e.keyAt:][:e.keyLen] }
 
-// Answer returns the packed answer.
 func (e *Entry) Answer() Answer { return e.block()[int(e.keyAt)+int(e.keyLen):] }
 
-// Dependencies returns the lookups that the answer is made from. The caller must not modify them.
+// Dependencies returns the lookups that were used to build the answer. The caller must not modify them.
 func (e *Entry) Dependencies() []Dependency {
 	if int(e.keyAt) == headSize {
 		return nil
@@ -75,7 +74,7 @@ func (e *Entry) Dependencies() []Dependency {
 	return unsafe.Slice((*Dependency)(unsafe.Add(unsafe.Pointer(e), headSize)), (int(e.keyAt)-headSize)/dependencySize)
 }
 
-// Expires returns Validity.Expires.
+// Expires returns when the answer must be packed again, on the clock of Validity.Expires.
 func (e *Entry) Expires() time.Duration { return e.expires }
 
 func (e *Entry) matches(hash uint64, key []byte) bool {

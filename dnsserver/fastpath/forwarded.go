@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 )
 
-// Forwarded is the answer of another server to the same question as a Query's.
+// Forwarded is an upstream DNS server's answer to a Query, in wire format.
 type Forwarded struct {
-	Records []byte // the message without its OPT record; the header counts that too
+	Records []byte // the message without its OPT record, which the header's ARCOUNT still includes
 	OPT     []byte // optional
 }
 
@@ -27,8 +27,8 @@ func (f Forwarded) Flags() uint16 { return binary.BigEndian.Uint16(f.Records[2:]
 
 func (f Forwarded) count(at int) int { return int(binary.BigEndian.Uint16(f.Records[at:])) }
 
-// Fits reports whether Write can make the whole reply in a buffer of the given size. Here r.Room includes the OPT record.
-// Only the slow path passes on other options than the client subnet.
+// Fits reports whether Write can write the complete reply into a buffer of the given size. For forwarded answers, the OPT record
+// counts against r.Room. A reply that must carry upstream EDNS options other than the client subnet is left to the slow path.
 func (f Forwarded) Fits(buffer int, q *Query, r *Reply) bool {
 	n, opt := len(f.Records), q.OPTLen(r)
 	if n+opt > min(r.Room.Size, buffer) || f.count(answerCount) > r.Room.Answers {
@@ -37,8 +37,8 @@ func (f Forwarded) Fits(buffer int, q *Query, r *Reply) bool {
 	return !q.EDNS || len(f.OPT) <= optLen || q.isEcho(f.OPT[optLen:])
 }
 
-// Write overwrites the query at the start of msg with a reply that Fits, and returns its length. The reply has the other server's
-// flags, UDP size and scope.
+// Write overwrites the query at the start of msg with the reply and returns the reply's length. Fits must have returned true. The
+// reply keeps the upstream server's flags, UDP size and client subnet scope.
 func (f Forwarded) Write(msg []byte, q *Query, r *Reply) int {
 	n := len(f.Records)
 	if q.EDNS && len(f.OPT) > optLen {

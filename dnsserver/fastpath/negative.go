@@ -130,17 +130,19 @@ func (n *Negative) Write(msg []byte, q *Query, r *Reply) (length int, ok bool) {
 	return 0, false
 }
 
-// respellSOA writes an answer that is only an SOA record for a query name that is not in lower case.
+// respellSOA writes an SOA-only answer for a mixed-case query name. The record is encoded again, because its compression pointers
+// depend on the case of the question.
 func (a Answer) respellSOA(msg []byte, q *Query, r *Reply) (length int, ok bool) {
 	const ttlAt = len(owner) + fixedLen
 	body := a[atBody:]
 	return q.writeSOA(msg, r, a.Rcode(), a.field(atDomain), binary.BigEndian.Uint32(body[ttlAt:]), body[len(body)-timersLen:])
 }
 
-// writeSOA overwrites the query in msg with a reply containing only the SOA record. The zone's name is the last domain bytes of
-// the query name.
+// writeSOA overwrites the query in msg with a reply containing only the SOA record. The zone's name is a suffix of the query name,
+// and domain is its length in bytes.
 func (q *Query) writeSOA(msg []byte, r *Reply, rcode, domain int, ttl uint32, timers []byte) (length int, ok bool) {
-	// The SOA owner name is lower case. Its labels are written out until the rest is spelled as in the question.
+	// The SOA owner name must be lower case, so it can only point to a lower-case suffix of the question. The labels before that
+	// suffix are written in full.
 	name := q.Name()[len(q.Name())-domain:]
 	own := 0
 	for asked := q.spelled(msg, domain); !q.Lower && !bytes.Equal(asked[own:], name[own:]); {

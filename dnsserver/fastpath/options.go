@@ -15,7 +15,7 @@ const (
 
 	optionCookie = 10
 	cookieLen    = 24 // a full DNS cookie (RFC 9018)
-	clientLen    = 8  // its client part
+	clientLen    = 8  // the client part of a cookie
 
 	optionError = 15 // RFC 8914
 	errorLen    = 2

@@ -17,7 +17,7 @@ type Order struct {
 	index   []uint16 // the identity permutation; pick restores it before returning
 	picked  []uint16
 	groups  []place
-	swap    func(i, j int) // for Shuffle; made once, because it is allocated
+	swap    func(i, j int) // passed to Shuffle; created once, because a closure allocates
 }
 
 // perGroup returns a zeroed scratch slice with one element for each of n groups.
@@ -65,14 +65,15 @@ func (o *Order) pick(n, k int) []uint16 {
 	return picked
 }
 
-// distinct returns the first k of n records that appear in a random order of instances. Each instance has the two-byte index of
-// its record; see Answer.WithInstances. Without instances, distinct is pick.
+// distinct shuffles the instances and returns the indexes of their first k distinct records, out of n records. The instances table
+// holds a two-byte record index per instance; see Answer.WithInstances. If the table is empty, distinct shuffles the records
+// themselves.
 func (o *Order) distinct(n, k int, instances []byte) []uint16 {
 	count := len(instances) / 2
 	if count == 0 {
 		return o.pick(n, k)
 	}
-	order, seen := o.pick(count, k+count-n), o.perGroup(n) // count-n instances add no record
+	order, seen := o.pick(count, k+count-n), o.perGroup(n) // count-n instances have a duplicate record or none
 	picked := order[:0]
 	for _, i := range order {
 		if r := binary.LittleEndian.Uint16(instances[2*i:]); int(r) < n && !seen[r].addresses {

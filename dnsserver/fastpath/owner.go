@@ -2,22 +2,22 @@ package fastpath
 
 import "encoding/binary"
 
-// owners compresses the names of one Targets reply as the DNS library does. A name ends in a pointer to the first place of its
-// longest suffix that is within pointer range (RFC 1035, section 4.1.4).
+// owners compresses the owner names of one Targets reply as the DNS library does. It replaces the longest suffix that already
+// occurs within pointer range by a pointer to the first occurrence (RFC 1035, section 4.1.4).
 type owners struct {
 	a      Answer
-	table  []byte // the entries of the groups
+	table  []byte // the group table of a
 	places []place
-	same   int // offset from which the question is spelled like the names in the records
+	same   int // offset from which the question has the same letter case as the names in the records
 }
 
-// place is the state of a group in one reply.
+// place tracks what has been written for one Group in the current reply.
 type place struct {
 	at               uint16 // offset of the name, or 0
 	addresses, texts bool   // the reply has these records already
 }
 
-// owners returns the state for a reply that has only its question so far.
+// owners returns the initial name compression state for a reply that contains only the question.
 func (a Answer) owners(msg []byte, q *Query, r *Reply) owners {
 	same := headerLen
 	if !q.Lower {
@@ -36,8 +36,8 @@ func (o *owners) group(g int) (name, records []byte) {
 	return next(o.a[binary.LittleEndian.Uint32(o.table[groupEntry*g:]):])
 }
 
-// add notes that the name of a group begins at an offset. It returns the compressed length of the name, and the offset that its
-// pointer has. The offset is 0 if the name shares no suffix.
+// add records that the name of group g is written at offset at. It returns the name's compressed length and the target of its
+// compression pointer. The pointer is 0 if the name shares no suffix with an earlier name.
 func (o *owners) add(g, at int) (size, pointer int) {
 	for ; g != NoGroup; g = o.field(g, groupParent) {
 		p := &o.places[g]
@@ -55,7 +55,8 @@ func (o *owners) add(g, at int) (size, pointer int) {
 	return size + 1, 0
 }
 
-// write copies a record to msg. The size and the pointer of its owner name are the results of add.
+// write copies an owner name and its record to msg and returns the number of bytes written. The size and pointer arguments come
+// from owners.add.
 func write(msg, name []byte, size, pointer int, record []byte) int {
 	if size > len(owner) || pointer == 0 {
 		copy(msg[:size], name)

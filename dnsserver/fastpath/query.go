@@ -23,7 +23,7 @@ const (
 
 	maxName = 255 // RFC 1035, section 3.1
 
-	localityLen = 2 // see LocalKey
+	localityLen = 2 // length of the locality that LocalKey appends
 
 	classIN = 1
 	typeOPT = 41
@@ -54,7 +54,7 @@ type Query struct {
 	subnetLen int             // 0 without the option
 }
 
-// Name returns the name, folded and in wire format.
+// Name returns the query name, case-folded and in wire format.
 func (q *Query) Name() []byte { return q.Key[:q.KeyLen-typeLen] }
 
 // LocalKey returns the table key for the clients of one locality.
@@ -166,10 +166,10 @@ type Room struct {
 // Reply holds the per-reply parameters that do not depend on the Answer.
 type Reply struct {
 	RA     bool            // recursion is available to the client
-	TC     bool            // set the TC flag if records are left out
+	TC     bool            // set the TC flag if records are omitted
 	Serial uint32          // serial number to put in the SOA record
 	Cookie [cookieLen]byte // cookie to send if the query included one
-	Stale  bool            // add Extended DNS Error 3
+	Stale  bool            // add Extended DNS Error 3 (Stale Answer)
 	Scope  uint8           // scope prefix length for the client subnet, if the query has one
 	Seed   uint64          // for steer.Picker.Pick
 	Room   Room

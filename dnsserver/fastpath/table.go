@@ -12,7 +12,6 @@ type Config struct {
 	Bytes int // approximate memory for all entries
 }
 
-// DefaultConfig returns the default limits.
 func DefaultConfig() Config {
 	return Config{
 		Bytes: 64 << 20, // about 250,000 queries with three records each
@@ -35,7 +34,6 @@ type Table struct {
 // minSlots is the initial number of slots, enough for a small catalog.
 const minSlots = 1 << 10
 
-// New returns an empty Table.
 func New(cfg Config) *Table {
 	t := &Table{cfg: cfg, seed: maphash.MakeSeed()}
 	slots := make([]atomic.Pointer[Entry], minSlots)

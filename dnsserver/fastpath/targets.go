@@ -12,16 +12,16 @@ type Targets struct {
 	Name      []byte // the query name in wire format and lower case
 	Records   []Target
 	Groups    []Group
-	MostExtra int // no further node gets TXT records once there are that many additional records
+	MostExtra int // stop adding nodes' TXT records once the additional section has this many records
 }
 
 // Target is an SRV record. Several records may have the same target or the same node.
 type Target struct {
 	Record      []byte // wire format; the owner name points to the question, and the target is uncompressed
-	Group, Node int    // indexes in Targets.Groups: for the target's addresses, and for the TXT records
+	Group, Node int    // indexes in Targets.Groups of the target's addresses and of the node's TXT records
 }
 
-// NoGroup is the Target.Node of a record without TXT records.
+// NoGroup is the group index that means none. As a Target.Node it means that the node has no TXT records.
 const NoGroup = maxField
 
 // Group holds the additional records of one name, with their owner names omitted.
@@ -30,8 +30,9 @@ type Group struct {
 	Addresses, Texts [][]byte
 }
 
-// Two tables follow a Targets answer's header. Each of their entries begins with the four-byte offset of its data, in which
-// each name and each record follows its two-byte length. Every suffix of a name has a group too.
+// Field offsets and entry sizes of the record table and the group table, which follow a Targets answer's header. Each entry begins
+// with the four-byte offset of its data. In the data, each name and each record has a two-byte length prefix. Every suffix of a
+// group's name also has an entry in the group table.
 const (
 	recordGroup = 4
 	recordNode  = 6
@@ -49,7 +50,8 @@ const (
 	targetAt = 2 + 10 + 6
 )
 
-// withSuffixes returns the groups followed by an empty one for each further suffix of their names, and the parent of each.
+// withSuffixes returns s.Groups plus an empty group for every name suffix that has no group yet. parents[i] is the index of the
+// group for the name of groups[i] without its first label.
 func (s *Targets) withSuffixes() (groups []Group, parents []int) {
 	groups = slices.Clone(s.Groups)
 	index := map[string]int{"\x00": NoGroup}
@@ -67,7 +69,6 @@ func (s *Targets) withSuffixes() (groups []Group, parents []int) {
 	return groups, parents
 }
 
-// Pack encodes the reply.
 func (s *Targets) Pack() (Answer, error) {
 	root := func(g Group) bool { return len(g.Name) < 2 }
 	if len(s.Records) == 0 || len(s.Records) > MaxRecords || slices.ContainsFunc(s.Groups, root) {
@@ -135,7 +136,7 @@ func next(data []byte) (first, rest []byte) {
 	return data[2:n], data[n:]
 }
 
-// counted returns how many bytes of the room a name takes.
+// counted returns how many bytes name counts against r.Room.Size, given its compressed length.
 func (r *Reply) counted(name []byte, compressed int) int {
 	if r.Room.Plain {
 		return len(name)
@@ -143,7 +144,7 @@ func (r *Reply) counted(name []byte, compressed int) int {
 	return compressed
 }
 
-// fit returns how many SRV records fit along with their targets' addresses, and how much of the room that reply takes.
+// fit returns how many SRV records fit along with their targets' addresses, and how many bytes of r.Room the resulting reply uses.
 func (a Answer) fit(msg []byte, order []uint16, q *Query, r *Reply) (answers, size int) {
 	names := a.owners(msg, q, r)
 	size = q.End
@@ -171,13 +172,13 @@ func (a Answer) fit(msg []byte, order []uint16, q *Query, r *Reply) (answers, si
 	return len(order), size
 }
 
-// writeTargets follows the slow path's rules for a reply that is too large. It drops TXT records from the end first, and then
-// SRV records along with their targets' addresses.
+// writeTargets writes an SRV reply. It shortens an oversized reply as the slow path does: it first drops TXT records from the end,
+// and then SRV records along with their targets' addresses.
 func (a Answer) writeTargets(msg []byte, q *Query, r *Reply) (n int, cut, ok bool) {
 	count, capacity := a.field(atCount), len(msg)-q.OPTLen(r)
 	// Do not shuffle more records than could possibly fit.
 	order := r.Order.pick(count, min(count, r.Room.Answers, r.Room.Size/targetAt))
-	spare := r.Room.Size // for TXT records
+	spare := r.Room.Size // bytes left for TXT records
 	// Usually everything fits even without compression.
 	if len(order) < count || q.End+a.field(atPlain) > min(r.Room.Size, capacity) {
 		answers, size := a.fit(msg, order, q, r)
@@ -191,7 +192,7 @@ func (a Answer) writeTargets(msg []byte, q *Query, r *Reply) (n int, cut, ok boo
 	}
 	names := a.owners(msg, q, r)
 	n = q.End
-	var domain []byte // as the question spells it
+	var domain []byte // the domain in the letter case of the question
 	if !q.Lower {
 		domain = q.spelled(msg, a.field(atDomain))
 	}
@@ -212,8 +213,8 @@ func (a Answer) writeTargets(msg []byte, q *Query, r *Reply) (n int, cut, ok boo
 	return q.appendOPT(msg, n, r), cut, true
 }
 
-// writeExtra writes the additional records from offset n on. The TXT records take at most spare bytes of the room. It returns
-// the end and the number of the records.
+// writeExtra writes the additional records at offset n, using at most spare bytes of r.Room for TXT records. It returns the end
+// offset and the number of records written.
 func (o *owners) writeExtra(msg []byte, n int, order []uint16, spare int, r *Reply) (end, extra int) {
 	var rr []byte
 	for _, i := range order {

@@ -12,11 +12,10 @@ type Versions struct {
 	counts []atomic.Uint32
 }
 
-// versionSlots is several times the number of names in a large catalog, so that a change rarely causes a repack of another
-// name. The counters take 4 MB, of which only the pages that are written take memory.
+// versionSlots is several times the number of names in a large catalog, so that a change rarely causes a repack of another name.
+// The counters span 4 MB, but untouched pages use no memory.
 const versionSlots = 1 << 20
 
-// NewVersions returns Versions with all counters at 0.
 func NewVersions() *Versions {
 	return &Versions{maphash.MakeSeed(), make([]atomic.Uint32, versionSlots)}
 }
@@ -43,7 +42,7 @@ func (s *Versions) Changed(source string, kind uint8, name string) {
 // Unchanged reports whether the version recorded in d is still current.
 func (s *Versions) Unchanged(d *Dependency) bool { return s.counts[d.Slot].Load() == d.Version }
 
-// Current reports whether e's names are unchanged since e was packed.
+// Current reports whether all names that e depends on are unchanged since e was packed.
 func (s *Versions) Current(e *Entry) bool {
 	for _, d := range e.Dependencies() {
 		if !s.Unchanged(&d) {

@@ -5,13 +5,13 @@ import (
 	"net/netip"
 )
 
-// backlog is a bounded list of waiting elements, first in and first out. It counts them by client, so that a busy client cannot push
-// out the elements of others. Clients whose addresses have the same hash count as one.
+// backlog is a bounded FIFO queue. It counts elements by client, so that a busy client cannot push out other clients' elements.
+// Clients whose addresses have the same hash count as one client.
 type backlog[T any] struct {
 	seed     maphash.Seed
 	ring     []waiting[T]
 	first, n int
-	counts   [256]int // by client
+	counts   [256]int // number of elements, by hash of the client address
 	clients  int      // how many counts are not zero
 }
 
@@ -34,7 +34,8 @@ func (b *backlog[T]) len() int {
 
 func (b *backlog[T]) at(i int) *waiting[T] { return &b.ring[(b.first+i)%len(b.ring)] }
 
-// push adds v. A full backlog first drops the oldest element of a client that has the mean number or more.
+// push adds v. If the backlog is full, push first drops the oldest element whose client has at least the average number of
+// elements.
 func (b *backlog[T]) push(v T, from netip.Addr) (dropped T, full bool) {
 	if full = b.n == len(b.ring); full {
 		i := 0

@@ -26,7 +26,6 @@ const (
 // Cookies creates and validates the DNS cookies of a server.
 type Cookies struct{ k0, k1 uint64 }
 
-// NewCookies returns Cookies with the given secret.
 func NewCookies(secret [16]byte) *Cookies {
 	return &Cookies{binary.LittleEndian.Uint64(secret[:]), binary.LittleEndian.Uint64(secret[8:])}
 }

@@ -5,9 +5,8 @@ import (
 	"sync"
 )
 
-// Queue distributes work to a limited number of goroutines. When all are busy, elements wait in
-// a backlog with the same limit. A full backlog drops an old element, whose client will be
-// the first to give up.
+// Queue distributes work to a limited number of goroutines. When all are busy, elements wait in a backlog whose capacity equals
+// that limit. A full backlog drops an old element, because the clients of old elements time out first.
 type Queue[T any] struct {
 	most    int
 	handoff chan T // hands elements directly to idle goroutines
@@ -17,12 +16,12 @@ type Queue[T any] struct {
 	closed  bool
 	running int
 	idle    int         // how many of the running goroutines are waiting for work
-	away    int         // how many of the running goroutines do not count, because they wait for another machine
+	away    int         // how many of the running goroutines are exempt from the limit because they called Leave
 	backlog *backlog[T] // allocated when first needed
 }
 
-// maxIdle is how many idle goroutines are kept for reuse. Growing a new goroutine's stack would
-// account for a fifth of the time spent answering a query. Those that wait for upstream servers return in bursts.
+// maxIdle is how many idle goroutines are kept for reuse. Growing a new goroutine's stack would account for a fifth of the time
+// spent answering a query. Goroutines that wait for upstream servers become idle in bursts.
 const maxIdle = 128
 
 // NewQueue returns a Queue limited to the given number of worker goroutines.
@@ -68,11 +67,13 @@ func (q *Queue[T]) Add(v T, from netip.Addr) (run bool, dropped T, full bool) {
 // released automatically after holdTime.
 func (q *Queue[T]) Acquire() (release func()) { return q.cpus.acquire() }
 
-// maxAway is how many goroutines can be away at a time. It is more than can wait for upstream servers.
+// maxAway is how many goroutines can be between Leave and Return at a time. It exceeds the number of queries that may wait for
+// upstream servers.
 const maxAway = 25_000
 
-// Leave tells the queue that a worker goroutine starts to wait for another machine, so that it does not count until it calls
-// Return. If run is true, the caller must start a goroutine for v, as after Add. If left is false, too many are away.
+// Leave exempts the calling worker from the goroutine limit while it waits for another machine, until it calls Return. If run is
+// true, the caller must start a goroutine for v, as after Add. If left is false, maxAway workers are already exempt and nothing has
+// changed.
 func (q *Queue[T]) Leave() (left bool, v T, run bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -87,7 +88,7 @@ func (q *Queue[T]) Leave() (left bool, v T, run bool) {
 	return true, q.backlog.pop(), true
 }
 
-// Return ends what Leave has begun.
+// Return makes a worker count against the goroutine limit again after a successful Leave.
 func (q *Queue[T]) Return() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -105,7 +106,7 @@ func (q *Queue[T]) Active() int {
 // ok is false, the goroutine must exit.
 func (q *Queue[T]) Next() (v T, ok bool) {
 	q.mu.Lock()
-	surplus := q.running-q.away > q.most // after Return
+	surplus := q.running-q.away > q.most // Return can push the count over the limit
 	if q.backlog.len() == 0 && !surplus && !q.closed && q.idle < maxIdle {
 		q.idle++
 		q.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Verdict says what to do with a reply.
+// Verdict is the rate limiter's decision about a reply.
 type Verdict uint8
 
 // Pass sends the reply. Slip sends a truncated one instead, so that a genuine client retries

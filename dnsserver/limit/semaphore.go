@@ -12,15 +12,16 @@ import (
 // 5,000 queries per second that block on a server or a remote datacenter.
 const holdTime = 200 * time.Microsecond
 
-// semaphore hands out CPU slots. Only a goroutine that waits for one sets a timer, because such a short timer wakes a thread.
+// semaphore hands out CPU slots. Slots expire after holdTime. Only a goroutine that waits for a slot sets a timer for the expiry,
+// because each such short timer wakes an OS thread.
 type semaphore struct {
 	slots    int
 	nextLock chan struct{} // held by the goroutine that gets the next slot
-	released chan struct{} // wakes that goroutine
+	released chan struct{} // wakes the holder of nextLock
 
 	mu   sync.Mutex
-	held []hold // the oldest first
-	last uint64 // the newest hold's ID
+	held []hold // slots in use, oldest first
+	last uint64 // ID of the most recently acquired slot
 }
 
 type hold struct {
@@ -54,7 +55,8 @@ func (s *semaphore) acquire() (release func()) {
 	}
 }
 
-// take takes a slot that is free or overdue. If there is none, it returns the time until one is overdue.
+// take acquires a slot that is free or has been held for holdTime. If there is no such slot, take returns the time until the oldest
+// slot expires.
 func (s *semaphore) take() (id uint64, wait time.Duration) {
 	now := time.Now()
 	s.mu.Lock()
@@ -62,7 +64,7 @@ func (s *semaphore) take() (id uint64, wait time.Duration) {
 	if len(s.held) == s.slots {
 		if wait = s.held[0].end.Sub(now); wait > 0 {
 			select {
-			case <-s.released: // of a slot that was taken again
+			case <-s.released: // discard a stale wake-up; the released slot is in use again
 			default:
 			}
 			return 0, wait

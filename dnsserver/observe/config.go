@@ -41,7 +41,6 @@ func (l *QueryLog) rate() int {
 // On reports whether any output is enabled.
 func (c *Config) On() bool { return c.Tap.Socket != "" || c.QueryLog.rate() > 0 }
 
-// Validate returns an error if the configuration is invalid.
 func (c *Config) Validate() error {
 	switch {
 	case c.Tap.Socket != "" && !filepath.IsAbs(c.Tap.Socket):

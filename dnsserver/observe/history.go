@@ -8,7 +8,7 @@ import (
 const (
 	// Step is the time between two samples of a History.
 	Step = 10 * time.Second
-	// Span is how far a History reaches back.
+	// Span is the length of time that a History covers.
 	Span = time.Hour
 )
 
@@ -26,20 +26,20 @@ type Sample struct {
 	Totals
 }
 
-// Period holds the replies between two samples.
+// Period counts the replies sent between two samples.
 type Period struct {
 	From, To time.Time
 	Totals
 }
 
-// Since returns the replies between an earlier sample and s.
+// Since returns the reply counts between an earlier sample and s.
 func (s Sample) Since(earlier Sample) Period {
 	return Period{earlier.At, s.At, Totals{
 		s.Replies - earlier.Replies, s.Missing - earlier.Missing, s.Failed - earlier.Failed, s.Stale - earlier.Stale,
 	}}
 }
 
-// Rate converts a count of the period to a number a second. A period counts as at least a second long.
+// Rate converts n events during the period to a rate per second. A period shorter than a second counts as one second.
 func (p Period) Rate(n uint64) float64 { return float64(n) / max(1, p.To.Sub(p.From).Seconds()) }
 
 // History keeps the samples of the last hour, in 20 KB. The zero value is empty.
@@ -57,8 +57,8 @@ func (h *History) Add(s Sample) {
 	h.added++
 }
 
-// Traffic returns the stored samples, followed by the one that now takes. It calls now under the lock, so that no stored sample
-// is newer.
+// Traffic returns the stored samples, followed by a current sample from now(). It calls now() under the lock, so that no stored
+// sample can be newer.
 func (h *History) Traffic(now func() Sample) Traffic {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -72,7 +72,8 @@ func (h *History) Traffic(now func() Sample) Traffic {
 // Traffic is a list of samples, oldest first.
 type Traffic []Sample
 
-// Last returns the shortest period that ends with the newest sample and lasts at least d, or else the longest one.
+// Last returns the shortest period that ends with the newest sample and lasts at least d. If t covers less than d, Last returns the
+// period of all samples.
 func (t Traffic) Last(d time.Duration) Period {
 	if len(t) == 0 {
 		return Period{}
@@ -85,7 +86,7 @@ func (t Traffic) Last(d time.Duration) Period {
 	return newest.Since(t[i])
 }
 
-// PerSecond returns the replies a second over the last 10 to 20 seconds.
+// PerSecond returns the replies per second over the last 10 to 20 seconds.
 func (t Traffic) PerSecond() float64 {
 	p := t.Last(Step)
 	return p.Rate(p.Replies)

@@ -10,7 +10,6 @@ import (
 	"go.uber.org/zap"
 )
 
-// Deps holds the dependencies of an Observer.
 type Deps struct {
 	Logger   *zap.Logger
 	Identity string // identity of the server in dnstap frames
@@ -87,7 +86,6 @@ func (o *Observer) Record(w Outputs, e *Exchange) {
 // Counts reports how many exchanges each output has written and dropped.
 type Counts struct{ Tapped, TapDropped, Logged, LogDropped uint64 }
 
-// Counts returns a snapshot of the observer's counters.
 func (o *Observer) Counts() (c Counts) {
 	if o == nil {
 		return c

@@ -10,7 +10,6 @@ import (
 // Protocol identifies a transport protocol. The values match dnstap's SocketProtocol enum.
 type Protocol uint8
 
-// Transport protocols of a DNS server.
 const (
 	UDP   Protocol = 1
 	TCP   Protocol = 2

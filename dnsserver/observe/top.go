@@ -16,7 +16,7 @@ const (
 	// names from being evicted.
 	sets = 128
 	ways = 8
-	// MaxNames is the length of the longest Summary.
+	// MaxNames is the maximum number of names in a Summary.
 	MaxNames = 2 * sets * ways
 	// windowTime is the length of a window. Summary covers the current and the previous one.
 	windowTime = 10 * time.Minute
@@ -49,7 +49,6 @@ type slot struct {
 	key            [maxKey]byte
 }
 
-// NewTop returns an empty Top.
 func NewTop() *Top { return &Top{seed: maphash.MakeSeed()} }
 
 // Add counts a query n times. Its key is the folded name in wire format, followed by the type.

@@ -26,11 +26,12 @@ type Answer struct {
 	Cluster string `cbor:",omitempty"`
 	// Confirmed is when the instances were last known to be current, by Config.Clock.
 	Confirmed time.Time `cbor:"-"`
-	// Lagging is true if the result has not failed over, and its server may lack committed writes.
+	// Lagging is true if the result comes from the queried datacenter (no failover), from a server that may lack committed writes.
 	Lagging bool `cbor:"-"`
-	// NeedsFailover is true if the result is empty or drained only because of authdns.PreparedQuery.NoFailover.
+	// NeedsFailover is true if the query would have failed over, but authdns.PreparedQuery.NoFailover prevented it. The result is
+	// empty or has only drained instances.
 	NeedsFailover bool `cbor:"-"`
-	// Unknown lists the datacenters that could not be asked, if no other has an instance.
+	// Unknown lists the datacenters that could not be reached. It is set only if no reachable datacenter has an instance.
 	Unknown []string `cbor:"-"`
 }
 
@@ -49,11 +50,11 @@ type Cache struct {
 
 	mu         sync.Mutex
 	entries    map[key]*list.Element // element values are *entry
-	emptied    map[key]Answer        // the results without instances that have replaced entries; at most Config.Names
+	emptied    map[key]Answer        // tombstones of entries whose result became empty; at most Config.Names
 	lru        *list.List            // most recently used first
 	instances  int                   // total number of instances across all entries
 	watched    int                   // number of watched entries
-	running    int                   // number of runs in the background
+	running    int                   // number of executions in the background
 	generation uint64                // incremented by Forget
 	owner      string                // identifies the ACL token used to fetch the results
 	dirty      chan struct{}         // signals that the cache file needs rewriting
@@ -69,16 +70,15 @@ type key struct{ datacenter, name string }
 type entry struct {
 	key
 	answer  Answer
-	asOf    time.Time // when the answer was confirmed; zero if it is from the file
+	asOf    time.Time // when the answer was confirmed; zero if it was loaded from the cache file
 	watch   *watch    // keeps the answer up to date; optional
 	version uint64    // Source.Version at asOf
 	late    bool      // the answer came after its DNS query had stopped waiting
-	overdue int       // number of runs that DNS queries have stopped waiting for
+	overdue int       // number of unfinished executions that DNS queries have stopped waiting for
 	used    time.Time // time of the last query
 	failed  time.Time // time of the last failed fetch; zero after a success
 }
 
-// New returns an empty Cache.
 func New(cfg Config, fetch Fetch) *Cache {
 	c := &Cache{cfg: cfg, fetch: fetch, entries: map[key]*list.Element{}, lru: list.New(), dirty: make(chan struct{}, 1)}
 	c.emptied = map[key]Answer{}
@@ -95,8 +95,8 @@ func (c *Cache) Close() error {
 	return nil
 }
 
-// get marks a query as used and returns a copy of its entry, or nil. The generation tells whether Forget
-// has been called since.
+// get marks a query as used and returns a copy of its entry, or nil. It also returns c.generation, with which the caller can detect
+// a later call to Forget.
 func (c *Cache) get(k key) (_ *entry, generation uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -140,10 +140,10 @@ func (c *Cache) set(k key, a Answer) *entry {
 	return e
 }
 
-// empty drops the entry of a query that has the given result or error now. It remembers that, so that a lagging server cannot
-// bring the instances back.
+// empty drops the entry of a query that now returns no instances or an invalidating error. It leaves a tombstone in c.emptied, so
+// that a lagging server cannot bring the instances back.
 func (c *Cache) empty(k key, a Answer, err error) {
-	if errors.Is(err, fault.NotFound) { // only a current server says so
+	if errors.Is(err, fault.NotFound) { // only an up-to-date server returns NotFound
 		a = c.entry(k).answer
 		a.Index, a.Confirmed = a.Index+1, c.cfg.Clock.Now()
 	}
@@ -154,7 +154,8 @@ func (c *Cache) empty(k key, a Answer, err error) {
 	c.emptied[k] = Answer{Result: authdns.Result{Datacenter: a.Datacenter}, Confirmed: a.Confirmed, Index: a.Index, Cluster: a.Cluster}
 }
 
-// revives reports whether a has instances that an empty result has replaced since. The caller holds c.mu.
+// revives reports whether answer a is older than the query's tombstone in c.emptied, and so would bring back removed instances. The
+// caller holds c.mu.
 func (c *Cache) revives(k key, a *Answer) bool {
 	emptied := c.emptied[k]
 	return a.predates(&emptied) || a.Datacenter == emptied.Datacenter && a.behind(&emptied)
@@ -168,16 +169,18 @@ func (c *Cache) drop(el *list.Element) {
 	c.markDirty()
 }
 
-// predates reports whether a comes from an earlier state of the query's own datacenter than cached, which may have failed over.
+// predates reports whether answer a comes from a lagging server and has a lower raft index than cached. The indexes are comparable
+// even if cached has failed over, because both belong to the queried datacenter.
 func (a *Answer) predates(cached *Answer) bool {
 	return a.Lagging && a.Cluster == cached.Cluster && a.Index < cached.Index
 }
 
-// behind reports whether a is a last known answer that is older than the cached one. A cached answer from another
-// datacenter counts only while that one is not known to have changed. An empty answer also needs a lower index, because a server
-// that has restarted cannot tell the age of its data.
+// behind reports whether answer a is stale and older than cached, and so must not replace it.
+//
+// If cached comes from a different datacenter, it wins only while that datacenter is not known to have changed. An empty answer is
+// behind only if its index is lower too, because a restarted server cannot tell the age of its data.
 func (a *Answer) behind(cached *Answer) bool {
-	const slack = time.Second // the same data seem to differ in age by the time that replies take
+	const slack = time.Second // reply latency makes the same data appear to differ in age
 	if a.predates(cached) {
 		return true
 	}
@@ -185,15 +188,16 @@ func (a *Answer) behind(cached *Answer) bool {
 		return false
 	}
 	if len(a.Reasons) > 0 && a.Reasons[0].Datacenter == cached.Datacenter && a.Index < cached.Index {
-		return true // the query has failed over because the server has missed the local instances
+		return true // the query failed over because the lagging server lacks the local instances
 	}
 	return slices.ContainsFunc(a.Reasons, func(r steer.Reason) bool { return r.Datacenter == cached.Datacenter && !r.Current }) ||
 		a.Datacenter == cached.Datacenter
 }
 
-// witnessed returns the Source.Version that a is known to reflect: the given one, or none if a's server is lagging.
+// witnessed returns the Source.Version that the answer is known to reflect. This is version, or 0 if the answering server was
+// lagging.
 func (a *Answer) witnessed(clock boottime.Clock, version uint64) uint64 {
-	const lagging = 100 * time.Millisecond // a follower hears from its leader at least this often
+	const lagging = 100 * time.Millisecond // a follower receives a message from its leader at least this often
 	if !a.Confirmed.IsZero() && clock.Since(a.Confirmed) > lagging {
 		return 0
 	}
@@ -217,7 +221,8 @@ func (c *Cache) keeps(k key) bool {
 	return ok && c.cfg.AwaitsRestore != nil && c.cfg.AwaitsRestore(el.Value.(*entry).answer.Cluster)
 }
 
-// Forget drops all results and records the new owner, whose ACL token may not allow reading them.
+// Forget drops all results after a change of the ACL token, because the new token may not be allowed to read them. The owner
+// argument identifies the new token.
 func (c *Cache) Forget(owner string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"consul.internal/steer"
 )
 
-// sites returns the sites of a's candidates, if it has any.
+// sites returns the answer's candidate instances by datacenter, or nil if it has no candidates.
 func (a *Answer) sites() []steer.Site {
 	if a.Candidates == nil {
 		return nil
@@ -16,7 +16,7 @@ func (a *Answer) sites() []steer.Site {
 	return a.Candidates.Sites
 }
 
-// held returns all instances that a keeps in memory.
+// held returns all instances that the answer keeps in memory, including candidates and failing instances.
 func (a *Answer) held() []*catalog.Instance {
 	all := slices.Clip(a.Instances)
 	for _, s := range a.sites() {

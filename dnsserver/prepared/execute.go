@@ -54,7 +54,8 @@ func (c *Cache) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns
 	return r.result, r.err
 }
 
-// await waits for r as long as a DNS query may: briefly for near servers, unless they have said that the query fails over.
+// await waits until r finishes or the DNS query's time is up. The limit is FarTimeout if far is set or the servers report a
+// failover, and FetchTimeout otherwise.
 func (c *Cache) await(ctx context.Context, r *run, far bool) {
 	limit := c.cfg.FetchTimeout
 	if far {
@@ -72,12 +73,13 @@ func (c *Cache) await(ctx context.Context, r *run, far bool) {
 	}
 }
 
-// recent reports whether the answer was confirmed so lately that it is not stale.
+// recent reports whether the answer was confirmed within steer.StaleAfter.
 func (e *entry) recent(clock boottime.Clock) bool {
 	return clock.Since(e.asOf) <= steer.StaleAfter && (e.answer.Confirmed.IsZero() || clock.Since(e.answer.Confirmed) <= steer.StaleAfter)
 }
 
-// keepsUp reports whether the servers are merely slow: the answer is recent, and it came late too.
+// keepsUp reports whether the servers are slow but working: the cached answer is recent, although it arrived after its DNS query
+// had stopped waiting.
 func (e *entry) keepsUp(clock boottime.Clock) bool { return e.late && e.recent(clock) }
 
 // result returns the cached result, shuffled unless its order is significant.
@@ -98,15 +100,15 @@ type run struct {
 	generation uint64
 	version    uint64 // Source.Version before the run
 	began      time.Time
-	failsOver  chan struct{} // closed when the servers have said that they must ask other datacenters
+	failsOver  chan struct{} // closed when the servers report that the query must fail over to other datacenters
 	done       chan struct{}
 
 	outdates  bool   // the cached result has turned out to be wrong
-	drained   *entry // a copy of the entry, if the run has stored the drained local instances there
+	drained   *entry // a copy of the cache entry, if this run has cached drained local instances
 	finished  bool
-	abandoned bool   // the DNS query has been answered without it
+	abandoned bool   // the DNS query stopped waiting for this run
 	delays    *entry // the entry whose overdue count includes this run, or nil
-	useOld    bool   // the cached result is better than the outcome
+	useOld    bool   // serve the cached result instead of this run's result or error
 	result    authdns.Result
 	err       error
 }
@@ -130,8 +132,9 @@ func (c *Cache) start(r *run) bool {
 	return true
 }
 
-// abandon reports whether r is unfinished. Further queries for its name then do not wait until it ends. It
-// also reports whether r has shown the cached result to be wrong, and returns r.drained.
+// abandon marks r as abandoned if it is still running, and reports whether it did. Until r ends, further queries for the same name
+// can be answered from the cache without waiting. The outdated result is true if r has shown the cached result to be wrong; drained
+// is r.drained.
 func (c *Cache) abandon(r *run) (abandoned, outdated bool, drained *entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -145,9 +148,11 @@ func (c *Cache) abandon(r *run) (abandoned, outdated bool, drained *entry) {
 	return true, r.outdates, r.drained
 }
 
-// fetchInSteps asks near servers for their own result first, so that the DNS query learns whether it is worth waiting for a
-// failover. A cached result from the query's own datacenter is then known to be wrong. If that datacenter has drained instances,
-// they are the result until the failover finds others.
+// fetchInSteps executes a query. A query for the local datacenter first runs without failover, so that the DNS query learns early
+// whether it must wait longer for a failover.
+//
+// If a failover is needed, a cached result from the local datacenter is known to be wrong. If the local datacenter has drained
+// instances, they serve as the result until the failover finds other instances.
 func (c *Cache) fetchInSteps(ctx context.Context, r *run) (Answer, error) {
 	first := r.ask
 	first.NoFailover = r.datacenter == ""
@@ -159,7 +164,7 @@ func (c *Cache) fetchInSteps(ctx context.Context, r *run) (Answer, error) {
 	c.mu.Lock()
 	switch e := c.entry(r.key); {
 	case kept || e != nil && e.answer.Datacenter != a.Datacenter:
-	case e != nil && a.behind(&e.answer): // a failover would pass over instances that the server has missed
+	case e != nil && a.behind(&e.answer): // the server is lagging, and its failover would skip local instances that it lacks
 		c.mu.Unlock()
 		return Answer{}, fault.Newf(fault.Unavailable, "the server has older data than the cached result of prepared query %q", r.name)
 	case len(a.Instances) > 0 && r.generation == c.generation:
@@ -206,7 +211,8 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 		c.empty(r.key, a, err)
 	case err == nil && c.revives(r.key, &a):
 		r.result = authdns.Result{Service: a.Service, Datacenter: a.Datacenter, Stale: true}
-	case err == nil && !gone(a, err) && r.generation == c.generation: // empty results would let templates fill the cache
+	case err == nil && !gone(a, err) && r.generation == c.generation:
+		// Empty results are not cached: query templates match arbitrary names, which would fill the cache.
 		e = c.set(r.key, a)
 		e.used, e.asOf, e.version, e.late = time.Now(), r.began, a.witnessed(c.cfg.Clock, r.version), r.abandoned
 		c.rewatch(e, r.ask)

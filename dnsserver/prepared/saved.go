@@ -35,7 +35,7 @@ const (
 type saved struct {
 	Datacenter string `cbor:"d"`
 	Name       string `cbor:"n"`
-	Owner      string `cbor:"o,omitempty"` // as in Cache.owner
+	Owner      string `cbor:"o,omitempty"` // identifies the ACL token used to fetch the result
 	Answer     Answer `cbor:"a"`
 	// Confirmed is Answer.Confirmed in Unix milliseconds, or 0. It keeps a lagging server from replacing the result.
 	Confirmed int64 `cbor:"c,omitempty"`
@@ -201,8 +201,8 @@ func decode(data []byte) ([]saved, error) {
 	return list, nil
 }
 
-// same reports whether two answers have the same instances, in any order. The index alone does not show that: after
-// a failover it is still that of the query's own datacenter.
+// same reports whether two answers have the same index and the same instances, in any order. Comparing indexes is not enough: after
+// a failover, the index still belongs to the queried datacenter, while the instances come from another.
 func (a *Answer) same(o *Answer) bool {
 	if a.Index != o.Index || a.Index == 0 || a.Datacenter != o.Datacenter || len(a.Instances) != len(o.Instances) || !a.sameSites(o) {
 		return false

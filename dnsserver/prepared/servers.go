@@ -19,15 +19,15 @@ import (
 // unused watch stops when this time elapses.
 const watchWait = 30 * time.Second
 
-// Servers executes prepared queries on the servers, and judges the results by the agent's views.
+// Servers executes prepared queries on the servers. It uses the agent's views to decide whether the results are current.
 type Servers struct {
 	Datacenter, Node string // of this agent
 	Caller           rpc.Caller
 	Token            func() string // returns the DNS token
 	Views            authdns.Source
-	Mirror           *view.Mirror   // the own datacenter's names on a client agent; nil on a server
-	Clock            boottime.Clock // nil means the machine's
-	AsksPrimary      func() bool    // this datacenter may have to ask the primary for a token
+	Mirror           *view.Mirror   // the local datacenter's names on a client agent; nil on a server
+	Clock            boottime.Clock // nil means the system clock
+	AsksPrimary      func() bool    // reports whether resolving a token may need a call to the primary datacenter
 }
 
 // NewCache returns a Cache with the default limits that gets its results from q.
@@ -40,7 +40,7 @@ func (q *Servers) NewCache() *Cache {
 	return New(cfg, q.fetch)
 }
 
-// source returns what the views know of a datacenter and one of its services, without waiting.
+// source returns the state of a datacenter and one of its services according to the views. It does not block.
 func (q *Servers) source(datacenter, service string) Source {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -56,15 +56,15 @@ func (q *Servers) source(datacenter, service string) Source {
 	}
 	if svc, own, _ := q.Views.Service(ctx, datacenter, service); svc != nil {
 		s.Version += svc.Index
-		s.Current = s.Current && !own.Stale // an index that a new session has not confirmed says nothing about changes
+		s.Current = s.Current && !own.Stale // svc.Index may miss changes until the new session has confirmed it
 	}
 	return s
 }
 
-// fetch executes a prepared query for DNS. Any server that has a leader may answer. If the view of the
-// datacenter is stale, so may the others, since an old answer is better than none.
+// fetch executes a prepared query for DNS. Any server that has a leader may answer. If the view of the datacenter is stale, servers
+// without a leader may answer too, since an old answer is better than none.
 func (q *Servers) fetch(ctx context.Context, ask authdns.PreparedQuery, after uint64) (Answer, error) {
-	spelled := ask.Datacenter // the servers then ignore a drain of the whole datacenter
+	spelled := ask.Datacenter // naming a datacenter explicitly makes the servers ignore a drain of that whole datacenter
 	if catalog.EqualFold(ask.Datacenter, q.Datacenter) {
 		ask.Datacenter, spelled = "", q.Datacenter
 	}

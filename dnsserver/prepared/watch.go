@@ -10,8 +10,8 @@ import (
 // watch is a series of blocking queries that keeps an answer up to date.
 type watch struct{ stop context.CancelFunc }
 
-// rewatch watches an entry from its present answer on, if that is possible. An earlier watch has
-// missed a change, so it is ended. The caller holds c.mu.
+// rewatch starts a watch at the index of e's current answer, if the answer can be watched and the limit allows. It first stops any
+// existing watch, because that watch has missed a change. The caller holds c.mu.
 func (c *Cache) rewatch(e *entry, ask authdns.PreparedQuery) {
 	c.unwatch(e)
 	if !e.answer.Lasts || c.watched >= c.cfg.Watched || c.ctx.Err() != nil {
@@ -27,7 +27,8 @@ func (c *Cache) rewatch(e *entry, ask authdns.PreparedQuery) {
 			began, before := c.cfg.Clock.Now(), c.cfg.source(ask.Datacenter, "")
 			a, err := c.fetch(ctx, ask, index)
 			asOf, after := c.cfg.Clock.Now(), c.cfg.source(ask.Datacenter, service)
-			// The reply may have waited while this agent was frozen. The view is stale after that, and then has another session.
+			// If this process was suspended, the reply may be much older than it seems. A suspension leaves the view stale, and
+			// later with a new session. In both cases, date the reply from the start of the call.
 			if after.Session != before.Session {
 				asOf, after.Version = began, 0
 			} else if !after.Current {

@@ -16,7 +16,7 @@ import (
 type Answer struct {
 	Msg       *dns.Msg         // the reply minus its OPT record, or nil on failure; owned by the caller
 	OPT       *dns.OPT         // OPT record of the upstream, or nil
-	Server    upstream.Address // who has given Msg, now or when it was cached
+	Server    upstream.Address // the upstream that sent Msg, also for a cached answer
 	Cache     CacheUse
 	Truncated bool        // the upstream truncated its answer over UDP
 	Stale     bool        // an expired answer, served because no upstream responded
@@ -27,17 +27,16 @@ type Answer struct {
 	entry *entry // for Approve
 }
 
-// CacheUse is the cache's part in an answer.
+// CacheUse describes whether an answer came from the cache, and how old it is.
 type CacheUse struct {
 	State CacheState
-	Age   time.Duration // since the server gave the answer
-	Left  time.Duration // until the answer expires; after a miss, 0 says that it was not stored
+	Age   time.Duration // time since the upstream sent the answer
+	Left  time.Duration // time until the answer expires; 0 after a miss means that the answer was not cached
 }
 
 // CacheState says whether an answer came from the cache.
 type CacheState uint8
 
-// The states.
 const (
 	CacheMiss  CacheState = iota // a server was asked
 	CacheHit                     // the cache had a fresh answer
@@ -76,8 +75,8 @@ func (r *Recursor) Ask(ctx context.Context, q Query) Answer {
 	case ok && res.err == nil:
 		return r.answer(res.entry, &q, CacheUse{Left: time.Duration(res.entry.lifetime) * time.Second})
 	case old != nil:
-		// Let later queries use the stale answer immediately, unless the client gave up or a limit
-		// was hit, neither of which is an upstream failure.
+		// The refresh timed out, so let later queries use the stale answer immediately. Skip this if the client gave up or a limit
+		// was hit, because those are not upstream failures.
 		if !ok && ctx.Err() == nil && !errors.Is(res.err, ErrBusy) {
 			r.postpone(old)
 		}
@@ -111,12 +110,13 @@ func (r *Recursor) refresh(set *settings, key string, q Query) {
 	}
 }
 
-// postpone records that an answer could not be refreshed.
+// postpone delays the next refresh of e by RecheckAfter, following a failed refresh.
 func (r *Recursor) postpone(e *entry) {
 	e.retry.Store(int64(r.cache.clock(time.Now()) + r.limits.RecheckAfter))
 }
 
-// remember encodes the outcome of a lookup as res.entry, and hands it to the cache. m is the decoded reply, or nil after a failure.
+// remember encodes a lookup's reply m as res.entry, and caches it if possible. After a failure m is nil, and remember postpones the
+// next refresh of the cached answer.
 func (r *Recursor) remember(set *settings, key string, q *Query, m *dns.Msg, res *result) {
 	if res.err != nil {
 		old := r.cache.get(key, q.Route.ID)
@@ -143,15 +143,16 @@ func (r *Recursor) remember(set *settings, key string, q *Query, m *dns.Msg, res
 	case keep > 0:
 		e.lifetime = keep
 		r.cache.put(set.epoch, e)
-	default: // the answer supersedes the cached one
+	default: // the new answer cannot be cached, but it outdates the cached one
 		if old := r.cache.get(key, q.Route.ID); old != nil {
 			r.cache.forget(old)
 		}
 	}
 }
 
-// Flush removes the cached answers for the given names and all below them, and those whose CNAME records lead there. The name "."
-// empties the cache. Lookups in progress are not stored. It returns the number of answers that it has removed.
+// Flush removes the cached answers for the given names and their subdomains, including answers with a CNAME record that points to
+// any of them. The name "." empties the cache. The results of lookups in progress will not be cached. Flush returns the number of
+// answers removed.
 func (r *Recursor) Flush(names ...string) (removed int) {
 	below := map[string]bool{}
 	for _, name := range names {
@@ -178,7 +179,7 @@ func (r *Recursor) fail(err error, info uint16) Answer {
 // staleTTL is the TTL of stale answers in seconds (RFC 8767, section 5).
 const staleTTL uint32 = 30
 
-// staleAnswer is answer for an entry that has expired.
+// staleAnswer builds the Answer for an expired entry, with short TTLs and the Extended DNS Error for stale answers.
 func (r *Recursor) staleAnswer(e *entry, q *Query, use CacheUse) Answer {
 	r.count.stale.Add(1)
 	a := r.answer(e, q, use)

@@ -7,7 +7,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// CacheConfig holds the keys of the cache.
+// CacheConfig holds the cache's settings from dns_config.
 type CacheConfig struct {
 	CacheSize int `hcl:"recursor_cache_size" doc:"maximum number of outside answers in the cache; 0 turns the cache off"`
 }
@@ -15,9 +15,10 @@ type CacheConfig struct {
 const (
 	// defaultCacheSize is several times the number of names that a large site uses in a day.
 	defaultCacheSize = 100_000
-	// maxCacheSize would take 50 GB.
+	// maxCacheSize is the upper limit of CacheSize. A cache of this size would take 50 GB.
 	maxCacheSize = 100_000_000
-	// bytesPerAnswer times the cache's size limits its memory, so large answers count as several. An address takes half of that.
+	// bytesPerAnswer is the memory budget per answer. The cache uses at most CacheSize*bytesPerAnswer bytes, so a large answer
+	// counts as several. An answer with one address takes half of the budget.
 	bytesPerAnswer = 512
 	// minCacheBytes lets a small cache hold the largest answers.
 	minCacheBytes = 1 << 20
@@ -33,10 +34,11 @@ func (c CacheConfig) validate() error {
 
 // cache holds the answers of upstreams. It is bounded by their number and their total size.
 //
-// It evicts by the SIEVE algorithm. A hand moves from old entries to new ones, and removes the first that was not used since the
-// hand last passed it. During a flood of names that are asked once, the hand stays among those.
+// It evicts by the SIEVE algorithm. A cursor (the hand) moves from old entries to new ones, and removes the first entry that was
+// not used since the hand last passed it. During a flood of names that are queried only once, the hand stays among the flood's
+// entries.
 type cache struct {
-	start time.Time // the zero of the entries' times
+	start time.Time // times in entries are relative to start
 
 	mu         sync.RWMutex
 	maxEntries int
@@ -53,10 +55,10 @@ func newCache(cfg CacheConfig) *cache {
 	return c
 }
 
-// clock converts a result of time.Now to the time of the entries.
+// clock converts a result of time.Now to the time since c.start, which is how entries store times.
 func (c *cache) clock(now time.Time) time.Duration { return now.Sub(c.start) }
 
-// get returns the entry that a route has fetched, fresh or not, or nil.
+// get returns the entry for key, even if it has expired. It returns nil if there is none, or if a different route fetched it.
 func (c *cache) get(key string, route uint64) *entry {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -66,7 +68,7 @@ func (c *cache) get(key string, route uint64) *entry {
 	return nil
 }
 
-// tryGet returns the entry of any route, or nil. It also returns nil instead of waiting for a writer.
+// tryGet returns the entry for key regardless of its route, or nil. It never blocks: it returns nil if a writer has the lock.
 func (c *cache) tryGet(key []byte) *entry {
 	if !c.mu.TryRLock() {
 		return nil
@@ -84,13 +86,13 @@ func (c *cache) put(epoch uint64, e *entry) {
 		return
 	}
 	place := &c.ring
-	if old := c.byKey[e.key]; old != nil { // a refresh keeps the name's place, and counts as a use
+	if old := c.byKey[e.key]; old != nil { // a refresh keeps the entry's position in the list, and counts as a use
 		place, e.passed = old.newer, ^uint32(0)
 		c.remove(old)
 	}
 	maxBytes := max(int64(c.maxEntries)*bytesPerAnswer, minCacheBytes)
 	for len(c.byKey) >= c.maxEntries || int64(c.bytes+e.size()) > maxBytes {
-		place = &c.ring // the eviction may remove the other one
+		place = &c.ring // evict may remove the entry that place pointed to
 		c.evict()
 	}
 	e.older, e.newer = place.older, place
@@ -99,10 +101,10 @@ func (c *cache) put(epoch uint64, e *entry) {
 	c.bytes += e.size()
 }
 
-// maxPassed limits the entries that one eviction spares, and so its time.
+// maxPassed limits how many recently used entries one eviction skips, to bound its running time.
 const maxPassed = 1 << 14
 
-// evict removes one entry of a cache that is not empty.
+// evict removes one entry. The cache must not be empty.
 func (c *cache) evict() {
 	for spared := 0; ; c.hand = c.hand.newer {
 		e := c.hand
@@ -129,7 +131,7 @@ func (c *cache) remove(e *entry) {
 	c.bytes -= e.size()
 }
 
-// forget removes the entries that are still in the cache.
+// forget removes the given entries, skipping any that have already been removed or replaced.
 func (c *cache) forget(entries ...*entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -165,7 +167,7 @@ func (c *cache) flush(match func(*entry) bool) (removed int, epoch uint64) {
 	}
 	c.mu.Unlock()
 	matched := all[:0]
-	for _, e := range all { // without the lock, since it takes a while
+	for _, e := range all { // matching is slow, so it runs without the lock
 		if match(e) {
 			matched = append(matched, e)
 		}

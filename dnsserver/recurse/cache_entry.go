@@ -14,13 +14,13 @@ import (
 	"consul.internal/model/upstream"
 )
 
-// entry is the answer of an upstream, in the form from which both the slow path and the fast path make their replies.
+// entry is an upstream's answer in encoded form. Both the slow path and the fast path build their replies from it.
 type entry struct {
 	key string
-	// wire is the compressed message, with the OPT record last. Names that end like the question point to it, so they follow each
-	// client's spelling.
+	// wire is the compressed message, with the OPT record last. Suffixes shared with the query name are pointers to the question,
+	// so they take on the letter case of each client's query.
 	wire   []byte
-	route  uint64 // the Route.ID that has fetched it
+	route  uint64 // ID of the Route that fetched the answer
 	server unique.Handle[upstream.Address]
 
 	at       time.Duration // when the reply was received, by cache.clock
@@ -28,21 +28,21 @@ type entry struct {
 
 	optAt     uint16 // the end of the records; the OPT record follows if the upstream sent one
 	addresses addressSet
-	truncated bool // see Answer.Truncated
-	brief     bool // the negative answer of a substitute, which is never served as stale
+	truncated bool // the upstream truncated its answer over UDP
+	brief     bool // a negative answer from a fallback upstream; never served as stale
 	aliased   bool // the answer has a CNAME record
 
 	uses       atomic.Uint32 // counts the replies after the first
 	refreshing atomic.Bool   // a refresh was started before the expiry
-	approved   atomic.Uint64 // see Answer.Approve
-	retry      atomic.Int64  // after a failed refresh, the time of cache.clock until which the stale answer is served at once
+	approved   atomic.Uint64 // the version passed to Answer.Approve, or 0
+	retry      atomic.Int64  // after a failed refresh, serve the stale answer without a lookup until this time, by cache.clock
 
 	// The cache's lock guards these fields.
-	passed       uint32 // the value of uses when the hand last passed
+	passed       uint32 // the value of uses when cache.hand last passed this entry
 	older, newer *entry
 }
 
-// addressSet locates the data of a set of address records in a message.
+// addressSet locates the RDATA of consecutive A or AAAA records in a message.
 type addressSet struct {
 	at, count, stride uint16
 	width             uint8
@@ -53,10 +53,10 @@ const (
 	headerLen     = 12
 	questionFixed = 4  // type and class
 	recordFixed   = 10 // type, class, TTL and data length
-	recordTTL     = 4  // offset of the TTL in that part
+	recordTTL     = 4  // offset of the TTL from the end of the owner name
 )
 
-// newEntry encodes a final reply to a query for name, and limits its TTLs. It modifies m.
+// newEntry encodes m, a NOERROR or NXDOMAIN reply to a query for name, and caps its TTLs at longest seconds. It modifies m.
 func newEntry(m *dns.Msg, name string, longest uint32) (*entry, error) {
 	opt := strip(m)
 	each(m, func(rr dns.RR) {
@@ -79,7 +79,7 @@ func newEntry(m *dns.Msg, name string, longest uint32) (*entry, error) {
 	if len(wire) > dns.MaxMsgSize {
 		return nil, dns.ErrBuf
 	}
-	e := &entry{wire: slices.Clone(wire)} // Pack leaves room for the uncompressed message
+	e := &entry{wire: slices.Clone(wire)} // Pack's buffer is sized for the uncompressed message
 	at := skipName(wire, headerLen) + questionFixed
 	for i := range records {
 		var data int
@@ -92,8 +92,8 @@ func newEntry(m *dns.Msg, name string, longest uint32) (*entry, error) {
 	return e, nil
 }
 
-// noteAnswer takes note of the i'th record, whose data has the given offset and length. The first set with several addresses is
-// the one that rotates.
+// noteAnswer updates e.aliased and e.addresses for answers[i], whose RDATA has the given offset and length. Only the first record
+// set with several addresses is rotated in replies.
 func (e *entry) noteAnswer(answers []dns.RR, i, at, length int) {
 	h, set := answers[i].Header(), &e.addresses
 	e.aliased = e.aliased || h.Rrtype == dns.TypeCNAME
@@ -111,7 +111,8 @@ func (e *entry) noteAnswer(answers []dns.RR, i, at, length int) {
 	}
 }
 
-// skipName returns the offset after a name. Like nextRecord, it reads only messages that this package has encoded.
+// skipName returns the offset after a name. Like nextRecord, it does not validate, so wire must be a message that this package
+// encoded.
 func skipName(wire []byte, at int) int {
 	for wire[at] != 0 {
 		if wire[at] >= 0xC0 { // a compression pointer
@@ -122,13 +123,14 @@ func skipName(wire []byte, at int) int {
 	return at + 1
 }
 
-// nextRecord returns the offsets of the data and of the end of the record that begins at an offset.
+// nextRecord returns the RDATA offset and the end offset of the record that starts at wire[at].
 func nextRecord(wire []byte, at int) (data, end int) {
 	data = skipName(wire, at) + recordFixed
 	return data, data + int(binary.BigEndian.Uint16(wire[data-2:]))
 }
 
-// adjust counts down the TTLs in a copy of the entry's records, and rotates its addresses by turn places.
+// adjust reduces the TTLs in msg by age seconds, and rotates the addresses by rotation positions. msg must start with a copy of the
+// entry's records.
 func (e *entry) adjust(msg []byte, age, rotation uint32) {
 	for at := skipName(msg, headerLen) + questionFixed; age > 0 && at < int(e.optAt); {
 		var data int
@@ -151,7 +153,7 @@ func (e *entry) adjust(msg []byte, age, rotation uint32) {
 	}
 }
 
-// decode returns the message for a client that has spelled the name in the given way.
+// decode unpacks the entry's message, with the query name in the letter case of name, and with TTLs and address order adjusted.
 func (e *entry) decode(name string, age, rotation uint32) (*dns.Msg, error) {
 	msg := slices.Clone(e.wire)
 	if _, err := dns.PackDomainName(name, msg, headerLen, nil, false); err != nil {
@@ -166,8 +168,7 @@ func (e *entry) decode(name string, age, rotation uint32) (*dns.Msg, error) {
 	return m, nil
 }
 
-// within reports whether the name that was asked, or a name that its CNAME records lead to, is at or below one of the given names.
-// Those are canonical.
+// within reports whether the query name or any CNAME target is at or below one of the given names, which must be canonical.
 func (e *entry) within(names map[string]bool) bool {
 	below := func(at int) bool {
 		name, _, _ := dns.UnpackDomainName(e.wire, at)
@@ -191,7 +192,7 @@ func (e *entry) within(names map[string]bool) bool {
 	return false
 }
 
-// size returns the memory that the entry takes, with its share of the map.
+// size returns the entry's memory use in bytes, including its slot in the cache's map.
 func (e *entry) size() int {
 	const mapSlot = 40
 	return int(unsafe.Sizeof(*e)) + len(e.key) + len(e.wire) + mapSlot
@@ -203,8 +204,8 @@ func (e *entry) expires() time.Duration { return e.at + time.Duration(e.lifetime
 // age returns the whole seconds since the reply was received.
 func (e *entry) age(now time.Duration) uint32 { return uint32(max(now-e.at, 0) / time.Second) }
 
-// minRefreshed is the shortest lifetime, in seconds, of an answer that is refreshed early. An upstream that has a cache of its own
-// gives the rest of the old TTL, so each refresh would cause another.
+// minRefreshed is the shortest lifetime, in seconds, of an answer that is refreshed before it expires. A caching upstream answers a
+// refresh with the remainder of the old TTL. Without this minimum, each refresh would therefore trigger another.
 const minRefreshed = 10
 
 // wantsRefresh reports whether a fresh answer is in the last tenth of its lifetime, and nobody has refreshed it yet.

@@ -2,8 +2,8 @@ package recurse
 
 import "time"
 
-// Approve lets Recursor.Approved return this answer to callers with the same version, which must not be 0. It does nothing unless
-// the answer is in the cache.
+// Approve allows the fast path to serve this answer: Recursor.Approved will return it to callers that pass the same version. The
+// version identifies the caller's routing state and must not be 0. Approve has no effect on an answer that is not cached.
 func (a *Answer) Approve(version uint64) {
 	if a.entry != nil {
 		a.entry.approved.Store(version)
@@ -16,8 +16,8 @@ type Encoded struct {
 	age   uint32
 }
 
-// Approved returns the fresh answer for a key, if it was approved with the version. It neither waits nor allocates. It reports false
-// for an answer that is due for a refresh, because only Ask knows the route.
+// Approved returns the fresh cached answer for k, if Answer.Approve was called on it with the same version. It neither waits nor
+// allocates. It reports false for an answer that is due for a refresh, because a refresh needs the route, which only Ask has.
 func (r *Recursor) Approved(k *Key, version uint64, at time.Time) (Encoded, bool) {
 	var key [maxKey]byte
 	e := r.cache.tryGet(k.appendTo(key[:0]))
@@ -31,19 +31,20 @@ func (r *Recursor) Approved(k *Key, version uint64, at time.Time) (Encoded, bool
 	return Encoded{e, e.age(now)}, true
 }
 
-// Message returns the answer up to the end of its records, and the upstream's OPT record, which may be empty. The header counts
-// that record. The caller must not modify either.
+// Message returns the wire-format message without its OPT record, and the upstream's OPT record, which may be empty. The header's
+// ARCOUNT includes the OPT record. The caller must not modify either slice.
 func (c Encoded) Message() (records, opt []byte) {
 	return c.entry.wire[:c.entry.optAt], c.entry.wire[c.entry.optAt:]
 }
 
-// Truncated is Answer.Truncated.
+// Truncated reports whether the upstream truncated its answer over UDP.
 func (c Encoded) Truncated() bool { return c.entry.truncated }
 
-// Use counts down the TTLs and rotates the addresses in a reply that begins with a copy of the records.
+// Use counts a use of the answer, reduces the TTLs in reply by the answer's age, and rotates the addresses. The reply must begin
+// with a copy of the records from Message.
 func (c Encoded) Use(reply []byte) { c.entry.adjust(reply, c.age, c.entry.uses.Add(1)) }
 
-// CountHits adds queries that were answered with the results of Approved to the Stats.
+// CountHits adds n cache hits to Stats, for queries that the fast path answered through Approved.
 func (r *Recursor) CountHits(n uint64) {
 	r.count.queries.Add(n)
 	r.count.hits.Add(n)

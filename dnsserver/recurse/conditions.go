@@ -10,7 +10,7 @@ import (
 // Statuses describes all upstreams of an agent.
 type Statuses []Status
 
-// Conditions names the upstreams that do not answer, and counts the others.
+// Conditions returns a condition for each upstream with a problem, and one summary for all healthy upstreams.
 func (all Statuses) Conditions() (l condition.List) {
 	const topic = "upstreams"
 	good, slowest := 0, 0.0

@@ -23,14 +23,15 @@ type Config struct {
 	RandomCase bool           `hcl:"recursor_random_case" doc:"send names to upstreams in random case, which makes replies harder to forge; false sends lower case"`
 	Strategy   string         `hcl:"recursor_strategy" doc:"order in which recursors are tried: sequential or random"`
 	Allow      []netip.Prefix `hcl:"recursion_allow" doc:"networks whose clients may use the recursors; default is private and loopback networks and this machine"`
-	// AllowLocal also allows the addresses of this machine's interfaces. Loopback is up to Allow.
+	// AllowLocal also allows clients with an address of this machine's interfaces. Loopback addresses must still be listed in
+	// Allow.
 	AllowLocal bool
 	Shares     Shares `hcl:",inline"`
 }
 
 // Limits bounds a Recursor's concurrency, cache size and timeouts.
 type Limits struct {
-	Waiting      int           // maximum number of client queries waiting for a lookup or for a place in Shares
+	Waiting      int           // maximum number of client queries waiting for a lookup, or queued by a limit in Shares
 	Total        time.Duration // overall timeout for a lookup across all upstreams
 	MaxNegative  time.Duration // maximum lifetime of a negative answer
 	MaxStale     time.Duration // how long expired answers are kept
@@ -47,7 +48,6 @@ const (
 // DefaultTimeout is the default time limit for an upstream, as in Consul.
 const DefaultTimeout = 2 * time.Second
 
-// DefaultConfig returns the default configuration.
 func DefaultConfig() Config {
 	return Config{
 		Timeout: DefaultTimeout, Strategy: Sequential,
@@ -57,7 +57,7 @@ func DefaultConfig() Config {
 		AllowLocal:  true, RandomCase: true,
 		Shares: Shares{Total: 5000, PerClient: 2500, PerZone: 2000, PerDomain: 1000},
 		Limits: Limits{
-			Waiting:      mostQueries,      // each has a goroutine and two small buffers
+			Waiting:      mostQueries,      // each query has a goroutine and two small buffers
 			Total:        10 * time.Second, // stub resolvers have given up twice by then (resolv.conf: 5 s)
 			MaxNegative:  3 * time.Hour,    // RFC 2308, section 5
 			MaxStale:     24 * time.Hour,   // RFC 8767, section 5: one to three days

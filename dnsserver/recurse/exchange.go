@@ -35,13 +35,14 @@ var (
 	errGarbage = errors.New("the server sent something that is no reply to the DNS query")
 )
 
-// reply says how an upstream's response has arrived.
+// reply records the truncation and letter case problems of an upstream's response.
 type reply struct {
 	truncated bool // the upstream's UDP reply was truncated
 	// caseMismatch is set if the reply did not preserve the case of the query name. Such a reply
 	// may be forged and is not cached.
 	caseMismatch bool
-	// caseLost is set if the UDP reply did not preserve the case, and TCP has not shown that the upstream can.
+	// caseLost is set if the UDP reply did not preserve the case of the query name, and the retry over TCP failed or changed the
+	// case too.
 	caseLost bool
 }
 
@@ -50,10 +51,11 @@ type exchange struct {
 	r   *Recursor
 	u   *remote
 	q   *Query
-	end time.Time // when it gives up
+	end time.Time // deadline
 }
 
-// askAndJudge is like askSpelled, and records what the outcome says about the upstream. An unusable reply is returned with an error.
+// askAndJudge calls askSpelled and updates the upstream's health from the outcome. For an unusable reply, it returns both the reply
+// and an error.
 func (x exchange) askAndJudge(ctx context.Context, spelled string) (*dns.Msg, reply, error) {
 	sent := time.Now()
 	m, rep, err := x.askSpelled(ctx, spelled)
@@ -82,7 +84,7 @@ func (x exchange) ask(ctx context.Context, spelled string) (*dns.Msg, reply, err
 	return m, rep, err
 }
 
-// until returns an exchange that gives up after the given part of the remaining time.
+// until returns a copy of x that has 1/part of the remaining time. For example, until(2) halves the timeout.
 func (x exchange) until(part time.Duration) exchange {
 	x.end = time.Now().Add(time.Until(x.end) / part)
 	return x
@@ -123,7 +125,7 @@ func (x exchange) tryOnce(ctx context.Context, spelled string, edns bool) (*dns.
 		x.r.count.truncated.Add(1)
 	}
 	folded := err == nil && !exact
-	if folded && !cut { // there is a reply to fall back on, and the port may be filtered
+	if folded && !cut { // try TCP only briefly: its port may be filtered, and the UDP reply is usable
 		x = x.until(4)
 	}
 	full, terr := x.overTCP(ctx, ask, packed)
@@ -157,7 +159,7 @@ func (x exchange) dial(ctx context.Context, network string) (net.Conn, func(), e
 	return c, func() { stop(); _ = c.Close() }, nil
 }
 
-// overUDP sends a query and returns the matching reply. It retransmits once, after half of the time.
+// overUDP sends a query and returns the matching reply. It retransmits once, halfway to the deadline.
 func (x exchange) overUDP(ctx context.Context, ask *dns.Msg, packed []byte) (m *dns.Msg, exact bool, err error) {
 	c, done, err := x.dial(ctx, "udp")
 	if err != nil {
@@ -169,7 +171,7 @@ func (x exchange) overUDP(ctx context.Context, ask *dns.Msg, packed []byte) (m *
 		return nil, false, err
 	}
 	buf := x.r.buffers.Get().(*[udpBuffer]byte)
-	defer x.r.buffers.Put(buf) // a decoded message does not refer to it
+	defer x.r.buffers.Put(buf) // a decoded message does not refer to buf
 	for unexpected := 0; unexpected < maxUnexpected; {
 		n, err := c.Read(buf[:])
 		if again && ctx.Err() == nil && errors.Is(err, os.ErrDeadlineExceeded) {
@@ -207,8 +209,8 @@ func (x exchange) overUDP(ctx context.Context, ask *dns.Msg, packed []byte) (m *
 	return nil, false, errUnexpected
 }
 
-// lacksAnswers reports whether m has fewer answers than the header of its wire format says. The library accepts a message
-// that ends between two records.
+// lacksAnswers reports whether m has fewer answers than the ANCOUNT in wire. The DNS library returns no error for a message that is
+// cut off between two records.
 func lacksAnswers(m *dns.Msg, wire []byte) bool {
 	const answerCount = 6 // offset in the header
 	return len(m.Answer) < int(binary.BigEndian.Uint16(wire[answerCount:]))
@@ -243,7 +245,7 @@ func (x exchange) overTCP(ctx context.Context, ask *dns.Msg, packed []byte) (*dn
 	return x.decode(wire, ask)
 }
 
-// decode decodes a message that can only be the reply to ask, since it came over a connection.
+// decode unpacks a reply that arrived over TCP, TLS or HTTPS. Unlike over UDP, a message that does not match ask is an error.
 func (x exchange) decode(wire []byte, ask *dns.Msg) (*dns.Msg, error) {
 	m := new(dns.Msg)
 	if err := m.Unpack(wire); err != nil {
@@ -256,7 +258,7 @@ func (x exchange) decode(wire []byte, ask *dns.Msg) (*dns.Msg, error) {
 	return m, nil
 }
 
-// frame returns a message with the length in front that TCP and TLS need (RFC 1035, section 4.2.2).
+// frame returns wire with the two-byte length prefix that TCP and TLS need (RFC 1035, section 4.2.2).
 func frame(wire []byte) []byte {
 	return append(binary.BigEndian.AppendUint16(make([]byte, 0, 2+len(wire)), uint16(len(wire))), wire...)
 }

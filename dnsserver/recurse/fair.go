@@ -7,24 +7,26 @@ import (
 	"time"
 )
 
-// This file keeps a slow domain, a slow zone or a busy client from using up the places of the others (G13).
+// This file keeps a slow domain, a slow zone or a busy client from using up all slots for upstream queries (G13). Each query needs
+// a slot in several quotas (type share): those of its domain, zone and client, and the total.
 
 const (
-	// maxQueue is how long a query waits for a place in the shares that are full. It is longer than leastPatience, so that a place
-	// comes free in time.
+	// maxQueue is the total time that a query waits for slots in full quotas. It exceeds leastPatience, so that an overdue lookup
+	// can be evicted before the wait ends.
 	maxQueue = 750 * time.Millisecond
-	// A lookup is overdue after patienceFactor times the usual delay of its server, and not before leastPatience, which a resolver
-	// may need for a name that it has not cached. unknownPatience is for a server that has never replied.
+	// A lookup is overdue after patienceFactor times the average latency of its upstream. The minimum is leastPatience, because a
+	// resolver may need that long for an uncached name. unknownPatience applies to an upstream that has never replied.
 	patienceFactor  = 4
 	leastPatience   = 500 * time.Millisecond
 	unknownPatience = time.Second
-	// recheckEvery is how often a full share looks at its oldest query, which may have changed.
+	// recheckEvery is how often a full quota checks whether its oldest query is overdue. The oldest query can change between
+	// checks.
 	recheckEvery = 50 * time.Millisecond
-	// A client is modest if it has less than one in modestPart of a share's places.
+	// A client is modest if it has fewer queries than 1/modestPart of a quota's limit. Modest clients get free slots first.
 	modestPart = 4
 )
 
-// gaveWay is the error of an overdue lookup that has lost its place in a full share.
+// gaveWay is the error of an overdue lookup that was evicted from a full quota.
 type gaveWay struct{ full share }
 
 func (gaveWay) Error() string {
@@ -32,7 +34,7 @@ func (gaveWay) Error() string {
 }
 func (gaveWay) Unwrap() error { return ErrBusy }
 
-// patience returns how long a lookup at this upstream may keep its place while others wait.
+// patience returns how long a lookup at this upstream may run before it can be evicted in favour of a waiting query.
 func (u *remote) patience() time.Duration {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -42,28 +44,28 @@ func (u *remote) patience() time.Duration {
 	return max(leastPatience, patienceFactor*u.delay)
 }
 
-// admission hands out the places for queries in progress.
+// admission limits concurrent upstream queries by handing out slots in quotas.
 type admission struct {
 	mu     sync.Mutex
 	groups map[share]*group
 }
 
-// group holds the queries of one share. It exists while there are any.
+// group tracks the queries that hold or wait for a slot in one quota. An empty group is deleted.
 type group struct {
 	share share
 	limit int
 	held  list.List // of *ticket, the oldest first
-	// The queues have the *ticket of those who wait. Modest clients go first.
+	// Queues of the *ticket values that wait for a slot. Clients with few queries (see modestPart) are served first.
 	modest, others list.List
 	timer          *time.Timer // calls settle while queries wait
 }
 
-// ticket is a query's claim to a place in each of its shares. The admission's mutex guards it.
+// ticket records the slots that a query holds, one in each of its quotas. It is guarded by admission.mu.
 type ticket struct {
-	places  [shareKinds]place // by kind
-	queue   *list.List        // where it waits, or nil
+	places  [shareKinds]place // indexed by shareKind
+	queue   *list.List        // the queue in which the ticket waits, or nil
 	granted chan struct{}
-	server  *remote // the first that its lookup asks; nil before that has begun
+	server  *remote // the first upstream that the lookup tries; nil until the lookup starts
 	began   time.Time
 	cancel  context.CancelCauseFunc
 }
@@ -73,8 +75,8 @@ type place struct {
 	element *list.Element
 }
 
-// enter takes a place in each share. The narrow shares come first, so that what waits for one takes no place in a wider one.
-// If it gets no place within maxQueue, it returns nil and the share that was full.
+// enter acquires a slot in each of the given quotas. It starts with the narrowest, so that a waiting query holds no slot in a wider
+// quota. If it cannot get all slots within maxQueue, it returns nil and the quota that was full.
 func (a *admission) enter(ctx context.Context, shares *[shareKinds]share, limits *[shareKinds]int) (*ticket, share) {
 	t := new(ticket)
 	var end time.Time
@@ -108,8 +110,8 @@ func (a *admission) enter(ctx context.Context, shares *[shareKinds]share, limits
 	return t, share{}
 }
 
-// await queues a ticket until it has a place in g. It gives up at end, and at once if the queue is as long as the limit.
-// It releases the mutex while it waits.
+// await queues t for a slot in g and reports whether t got one before the deadline end. It fails immediately if g.limit tickets are
+// already in the queue. It releases a.mu while it waits.
 func (a *admission) await(ctx context.Context, t *ticket, g *group, queue *list.List, end time.Time) bool {
 	t.queue, t.granted = queue, make(chan struct{})
 	waiting := queue.PushBack(t)
@@ -140,7 +142,7 @@ func (a *admission) begin(t *ticket, server *remote, cancel context.CancelCauseF
 	t.server, t.began, t.cancel = server, now, cancel
 }
 
-// leave gives up a ticket's places, unless it has lost them.
+// leave releases t's slots. It does nothing if t has been evicted.
 func (a *admission) leave(t *ticket) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -163,7 +165,7 @@ func (a *admission) release(t *ticket) {
 	}
 }
 
-// settle makes the overdue lookups of a group give way while queries wait.
+// settle evicts overdue lookups from g, oldest first, as long as other queries wait for a slot.
 func (a *admission) settle(g *group) {
 	for g.fill(); g.modest.Len()+g.others.Len() > 0; {
 		oldest := g.held.Front().Value.(*ticket)
@@ -202,7 +204,7 @@ func (a *admission) dropIfEmpty(g *group) {
 	}
 }
 
-// fill gives the free places to those who wait.
+// fill gives g's free slots to waiting tickets.
 func (g *group) fill() {
 	for _, queue := range [...]*list.List{&g.modest, &g.others} {
 		for queue.Len() > 0 && g.held.Len() < g.limit {

@@ -12,21 +12,21 @@ import (
 	"consul.internal/internal/sleep"
 )
 
-// This file judges whether an upstream is down. Failed queries only raise the suspicion, because their domain may be the broken
-// part. A probe with other names decides.
+// This file decides whether an upstream is down. Failed queries alone do not prove it, because the queried domain may be at fault.
+// They only trigger a probe with other names, and the probe decides.
 
 const (
-	// suspectAfter is the number of failed queries without a reply in between that starts a probe.
+	// suspectAfter is the number of consecutive failed queries that triggers a probe.
 	suspectAfter = 2
 	// probeEvery is the pause between the probes of an upstream that is down.
 	probeEvery = 5 * time.Second
-	// logEvery is the minimum time between two warnings of one kind about one object.
+	// logEvery is the minimum interval between repeats of a warning about the same upstream, zone or quota.
 	logEvery = time.Minute
 	// delayWeight is the number of replies over which remote.delay is averaged.
 	delayWeight = 8
 )
 
-// replied records a reply to a query that was sent at the given time. A question with a name becomes that of the probes.
+// replied marks u as up and updates its latency, given when the query was sent. If q has a name, later probes use q.
 func (r *Recursor) replied(u *remote, q dns.Question, sent time.Time) {
 	now := time.Now()
 	u.mu.Lock()
@@ -46,7 +46,8 @@ func (r *Recursor) replied(u *remote, q dns.Question, sent time.Time) {
 	}
 }
 
-// failed records that a query sent at the given time got no reply, and starts to watch an upstream that is suspect.
+// failed records that a query sent at the given time got no reply. After suspectAfter consecutive failures, it starts probing the
+// upstream.
 func (r *Recursor) failed(u *remote, zone string, sent time.Time, err error) {
 	if r.ctx.Err() != nil {
 		return
@@ -66,7 +67,7 @@ func (r *Recursor) failed(u *remote, zone string, sent time.Time, err error) {
 	}
 }
 
-// startWatch runs watch in the background, unless it is running.
+// startWatch runs r.watch for u in the background, if it is not already running.
 func (r *Recursor) startWatch(u *remote, zone string) {
 	if !u.watched.Swap(true) {
 		r.spawn(func() { r.watch(u, zone) })
@@ -79,7 +80,7 @@ func (u *remote) noteError(err error) {
 	u.lastErr, u.lastErrAt = err, time.Now()
 }
 
-// warn logs a fault of an upstream, unless it has logged one within logEvery.
+// warn logs a problem with an upstream, at most once per logEvery for each upstream.
 func (r *Recursor) warn(u *remote, zone, text string, err error) {
 	if !u.failLog.Allow(logEvery) {
 		return
@@ -98,7 +99,7 @@ func (r *Recursor) watch(u *remote, zone string) {
 		began := time.Now()
 		_, err := r.probe(r.ctx, u, zone)
 		if err == nil || r.ctx.Err() != nil || !r.markDown(u, zone, began, err) {
-			sleep.For(r.ctx, time.Second) // a flood of silent names must not cause one of probes
+			sleep.For(r.ctx, time.Second) // a flood of unanswered queries must not cause a flood of probes
 			return
 		}
 		if !sleep.For(r.ctx, probeEvery) || !u.down.Load() {
@@ -122,8 +123,9 @@ func (r *Recursor) markDown(u *remote, zone string, began time.Time, err error) 
 	return true
 }
 
-// probe asks an upstream for the top of its zone, and for the name in remote.question, because a resolver without a way to the
-// internet is silent about the root. It returns the best reply. An error means that there was none.
+// probe queries an upstream for the zone's SOA record, or for the root's NS records if zone is empty. It also sends u.question,
+// because a resolver without internet access does not answer for the root. It returns a reply, preferring a usable one, or an error
+// if neither query got a reply.
 func (r *Recursor) probe(ctx context.Context, u *remote, zone string) (*dns.Msg, error) {
 	questions := []dns.Question{{Name: ".", Qtype: dns.TypeNS, Qclass: dns.ClassINET}}
 	if zone != "" {

@@ -64,6 +64,6 @@ func (s *httpSession) roundTrip(ctx context.Context, wire []byte) ([]byte, error
 func (s *httpSession) closed() bool { return s.http.Err() != nil }
 
 func (s *httpSession) close() {
-	_ = s.c.NetConn().Close() // the alert of tls.Conn.Close would wait for a server that does not read
+	_ = s.c.NetConn().Close() // tls.Conn.Close sends an alert, which blocks if the server does not read
 	_ = s.http.Close()
 }

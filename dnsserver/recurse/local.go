@@ -11,7 +11,7 @@ import (
 // localFor is how long the list of this machine's addresses is used before it is read again.
 const localFor = 5 * time.Second
 
-// localAddrs knows the addresses of this machine.
+// localAddrs caches the addresses of this machine.
 type localAddrs struct {
 	list    func() ([]net.Addr, error)
 	reading sync.Mutex
@@ -23,7 +23,8 @@ type addrSet struct {
 	read  time.Time
 }
 
-// has reports whether an interface has the address. It allocates and calls the system only once in localFor.
+// has reports whether a network interface has the address. Only rereading the addresses allocates and makes system calls, at most
+// once per localFor.
 func (l *localAddrs) has(a netip.Addr) bool {
 	set := l.current.Load()
 	if set == nil || time.Since(set.read) >= localFor {

@@ -16,7 +16,7 @@ import (
 	"consul.internal/model/upstream"
 )
 
-// substituteTTL is the longest life of a substitute's negative answer. The preferred server may well know the name.
+// substituteTTL caps the lifetime of a negative answer from a fallback upstream, because the preferred upstream may have the name.
 const substituteTTL = 5 * time.Second
 
 // lookup is an in-flight upstream query, shared by identical client queries. Its result is
@@ -32,7 +32,7 @@ type lookup struct {
 
 // lookupKey is equal for the queries that can share a lookup.
 type lookupKey struct {
-	cache        string // see Query.key
+	cache        string // cache key, from Query.key
 	epoch, route uint64
 	tcp, rd      bool
 }
@@ -40,12 +40,12 @@ type lookupKey struct {
 // result is the outcome of a lookup: a reply or an error.
 type result struct {
 	reply
-	wire   []byte           // the reply to a relayed message
-	Server upstream.Address // who answered
-	// maxAge is above zero for the negative answer of a substitute. The cache must not use the answer for longer, not even as a stale
-	// one. It limits the TTLs that clients get.
+	wire   []byte           // the reply to a message that was passed through
+	Server upstream.Address // the upstream that answered
+	// maxAge, if positive, caps the lifetime of a negative answer from a fallback upstream. After maxAge the cache must not serve
+	// the answer, even as stale. maxAge also caps the TTLs that clients get.
 	maxAge time.Duration
-	entry  *entry // the reply as remember has encoded it
+	entry  *entry // the encoded reply; set by Recursor.remember
 	err    error
 	info   uint16      // Extended DNS Error for the client, or 0
 	ede    []dns.EDNS0 // Extended DNS Errors of the last failure
@@ -83,11 +83,11 @@ func (r *Recursor) wait(ctx context.Context, set *settings, key string, q *Query
 		return result{err: errClosed}, false
 	case !isNew:
 		defer r.admission.leave(t)
-	case ctx.Done() == r.deps.Context.Done(): // the query cannot give up before its lookup, which therefore needs no goroutine
+	case ctx.Done() == r.deps.Context.Done(): // ctx cannot end before the lookup does, so run the lookup in this goroutine
 		r.complete(f, set, p, t)
 		return f.res, true
 	case !r.spawn(func() { r.complete(f, set, p, t) }):
-		r.complete(f, set, p, t) // after Close, it fails at once
+		r.complete(f, set, p, t) // the Recursor is closed, so the lookup fails immediately
 	}
 	select {
 	case <-f.done:
@@ -97,7 +97,8 @@ func (r *Recursor) wait(ctx context.Context, set *settings, key string, q *Query
 	}
 }
 
-// join returns the lookup for a query, or nil after Close. If there is none, it adds one, which the caller must complete.
+// join returns the in-flight lookup for a query, creating it if necessary. If isNew is true, the caller must call complete. After
+// Close, join returns nil instead of creating a lookup.
 func (r *Recursor) join(set *settings, key string, q *Query, p plan, t *ticket) (f *lookup, isNew bool) {
 	fk := lookupKey{key, set.epoch, q.Route.ID, q.TCP, q.RD}
 	r.mu.Lock()
@@ -118,7 +119,8 @@ func (r *Recursor) join(set *settings, key string, q *Query, p plan, t *ticket) 
 	return f, true
 }
 
-// complete runs a new lookup, gives up its ticket, and wakes the queries that wait for it. Close waits for it.
+// complete runs a lookup that join has created, releases its ticket, and wakes the waiting queries. Close waits for complete to
+// return.
 func (r *Recursor) complete(f *lookup, set *settings, p plan, t *ticket) {
 	defer r.wg.Done()
 	f.res = r.run(f.ctx, set, f.key.cache, &f.query, p)

@@ -75,7 +75,7 @@ func (r *Recursor) reportLoop(q *Query) {
 		name, zap.Any("recursors", r.settings.Load().cfg.Upstreams))
 }
 
-// listenerAt returns the listening address that receives what is sent to addr.
+// listenerAt returns the address in listening that would receive a packet sent to addr.
 func listenerAt(addr netip.AddrPort, listening []netip.AddrPort, local func(netip.Addr) bool) (netip.AddrPort, bool) {
 	for _, l := range listening {
 		if addr.Port() != l.Port() {
@@ -89,7 +89,7 @@ func listenerAt(addr netip.AddrPort, listening []netip.AddrPort, local func(neti
 	return netip.AddrPort{}, false
 }
 
-// Listening tells the Recursor the addresses at which this agent answers DNS. They are left out of all routes.
+// Listening sets the addresses at which this agent answers DNS. Routes skip these addresses, to avoid loops.
 func (r *Recursor) Listening(addrs []netip.AddrPort) { r.listening.Store(&addrs) }
 
 // isSelf reports whether a server is this agent.

@@ -25,11 +25,11 @@ type Query struct {
 	Subnet   *dns.EDNS0_SUBNET // EDNS client subnet; optional
 	TCP      bool              // try TCP first
 	InOrder  bool              // keep the server's order of addresses
-	Route    Route             // who is asked
-	Client   netip.Addr        // who asks
+	Route    Route             // the servers to ask
+	Client   netip.Addr        // the client's address
 	OnWait   func()            // optional; called before the query waits for an upstream, possibly concurrently
 
-	verbatim []byte // the message of Recursor.Relay
+	verbatim []byte // the raw message given to Recursor.PassThrough
 }
 
 // ednsSize is the UDP size advertised to upstreams, chosen to avoid IP fragmentation (DNS Flag
@@ -131,7 +131,8 @@ func final(m *dns.Msg) bool {
 
 var errReferral = errors.New("the server refers to other servers instead of resolving the name: allow this agent to use its recursion")
 
-// unusable returns why the next upstream must be asked after the reply m, or nil. A referral answers only a query without RD.
+// unusable returns an error if the reply m is unusable, so that the next upstream must be tried. A referral is usable only if the
+// query did not have the RD flag.
 func unusable(m *dns.Msg, rd bool) error {
 	has := func(t uint16) bool {
 		return slices.ContainsFunc(m.Ns, func(rr dns.RR) bool { return rr.Header().Rrtype == t })
@@ -147,7 +148,8 @@ func unusable(m *dns.Msg, rd bool) error {
 
 var errOtherNames = fmt.Errorf("%w: it has only records of other names", errUnreadable)
 
-// answersOthers reports whether m has answers, but none for the name. A DNAME record of a name above it counts as one.
+// answersOthers reports whether m has answer records, but only for names other than name. A DNAME record of an ancestor counts as a
+// record for name.
 func answersOthers(m *dns.Msg, name string) bool {
 	return len(m.Answer) > 0 && !slices.ContainsFunc(m.Answer, func(rr dns.RR) bool {
 		h := rr.Header()

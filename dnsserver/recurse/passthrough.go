@@ -16,20 +16,21 @@ import (
 	"consul.internal/model/upstream"
 )
 
-// PassThrough passes a signed message, such as an update or a TKEY query, to the servers of a route, and returns the first reply.
-// It changes no byte of either, and caches nothing. An update that may have arrived is not sent again, to any server.
+// PassThrough sends a signed message, such as an update or a TKEY query, to the servers of a route, and returns the first reply.
+// The message and the reply are neither modified nor cached. An update is never retried, not even at another server, once a server
+// may have received it.
 func (r *Recursor) PassThrough(ctx context.Context, route Route, client netip.Addr, wire []byte, tcp bool) ([]byte, error) {
 	m := head(wire)
 	if m == nil || m.Response || len(m.Question) != 1 || len(wire) > dns.MaxMsgSize {
 		return nil, fault.Newf(fault.Invalid, "the DNS message was not passed on: it is not a request with one question or zone")
 	}
 	q := Query{Question: m.Question[0], TCP: tcp, Route: route, Client: client, verbatim: bytes.Clone(wire)}
-	// A copy of a message in progress shares its lookup, be it the client's retry or a loop.
+	// The key includes the message, so a duplicate (a client's retry or a forwarding loop) joins the lookup in progress.
 	res, _ := r.wait(ctx, r.settings.Load(), q.key()+string(wire), &q, false)
 	return bytes.Clone(res.wire), res.err
 }
 
-// passThrough performs the lookup of Relay.
+// passThrough performs the lookup for PassThrough, trying the servers in order.
 func (r *Recursor) passThrough(ctx context.Context, set *settings, q *Query, p plan) result {
 	end := p.end(&set.cfg)
 	update := opcodeOf(q.verbatim) == dns.OpcodeUpdate
@@ -52,7 +53,7 @@ func (r *Recursor) passThrough(ctx context.Context, set *settings, q *Query, p p
 	return result{err: fault.With(fault.Unavailable, errors.Join(errs...))}
 }
 
-// passThrough sends the relayed message once. After an error, delivered tells whether the server may have received it.
+// passThrough sends x.q.verbatim once. After an error, delivered reports whether the server may have received the message.
 func (x exchange) passThrough(ctx context.Context) (wire []byte, delivered bool, err error) {
 	switch {
 	case x.u.addr.Transport != upstream.Plain:
@@ -68,7 +69,8 @@ func (x exchange) passThrough(ctx context.Context) (wire []byte, delivered bool,
 	return wire, delivered, err
 }
 
-// passEncrypted uses a connection of its own. A shared one would change the ID, and the server may have closed it.
+// passEncrypted sends the message over a new TLS or HTTPS connection. A pooled connection would change the message ID, and might
+// already have been closed by the server.
 func (x exchange) passEncrypted(ctx context.Context) (wire []byte, delivered bool, err error) {
 	ctx, cancel := context.WithDeadline(ctx, x.end)
 	defer cancel()
@@ -122,7 +124,7 @@ func repliesTo(wire, request []byte) bool {
 	return isReply(wire) && bytes.Equal(wire[:2], request[:2]) && opcodeOf(wire) == opcodeOf(request)
 }
 
-// isReply reports whether a message has a whole header with the QR flag.
+// isReply reports whether a message has a complete header with the QR flag.
 func isReply(wire []byte) bool { return len(wire) >= 12 && wire[2]&0x80 != 0 }
 
 func opcodeOf(wire []byte) int { return int(wire[2] >> 3 & 0xF) }

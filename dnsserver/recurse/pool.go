@@ -15,20 +15,21 @@ import (
 // This file shares the connections to an encrypted upstream among queries.
 
 const (
-	// maxConns is the number of connections to one upstream that take queries.
+	// maxConns is the maximum number of connections per upstream that accept new queries.
 	maxConns = 64
-	// maxOpen also counts the retired connections, whose last queries are still waiting.
+	// maxOpen is the maximum number of open connections per upstream, including retired connections with queries in progress.
 	maxOpen = 4 * maxConns
 	// queriesPerConn is the number of queries in progress at which another connection is opened. HTTP/2 servers allow at least as
 	// many (RFC 9113, section 6.5.2).
 	queriesPerConn = 100
 	// connIdle is how long an unused connection stays open.
 	connIdle = 30 * time.Second
-	// leastHandshake is the time that a handshake gets, however short Config.Timeout is. Later queries profit from it.
+	// leastHandshake is the minimum timeout of a TLS handshake, even if Config.Timeout is shorter. A handshake that outlasts its
+	// query still provides a connection for later queries.
 	leastHandshake = 5 * time.Second
-	// distrustFor is how long a refused certificate fails queries without another handshake.
+	// distrustFor is how long a certificate verification error is cached. During this time, queries fail without a new handshake.
 	distrustFor = time.Second
-	// maxTries is the number of connections on which one query is sent.
+	// maxTries is the maximum number of connections on which one query is sent.
 	maxTries = 4
 )
 
@@ -58,13 +59,14 @@ type conn struct {
 	session   session
 	err       error
 	users     int
-	retired   bool // it takes no new queries
+	retired   bool // the connection accepts no new queries
 	usedAt    time.Time
 	repliedAt time.Time
 }
 
-// overPool sends a query to an encrypted upstream. It repeats the query on another connection if the server closes the first one,
-// or if that has been silent for half of the time. In the second case it takes the reply that comes first.
+// overPool sends a query to an encrypted upstream. It retries on another connection if the server closes the first connection. It
+// also retries if the first connection has received no reply halfway to the deadline, and then returns whichever reply arrives
+// first.
 func (x exchange) overPool(ctx context.Context, packed []byte) ([]byte, error) {
 	type outcome struct {
 		wire  []byte
@@ -112,7 +114,8 @@ func (x exchange) overPool(ctx context.Context, packed []byte) ([]byte, error) {
 	}
 }
 
-// useConn sends a query on a connection from take, and gives that back. It reports whether another connection may do better.
+// useConn sends a query on c, which must come from take, and then releases c. The retry result is true if the query failed but may
+// succeed on another connection.
 func (x exchange) useConn(ctx context.Context, c *conn, packed []byte) (wire []byte, retry bool, err error) {
 	p := &x.u.pool
 	defer p.release(c)
@@ -187,7 +190,7 @@ func (r *Recursor) addConn(u *remote, t *trust) *conn {
 	return c
 }
 
-// keep opens a connection, and closes it when it is idle or retired.
+// keep runs for the lifetime of c. It opens the connection, and closes it once it is idle or retired.
 func (r *Recursor) keep(u *remote, c *conn) {
 	p := &u.pool
 	ctx, cancel := context.WithTimeout(r.ctx, max(r.settings.Load().cfg.Timeout, leastHandshake))
@@ -231,7 +234,8 @@ func (r *Recursor) keep(u *remote, c *conn) {
 	}
 }
 
-// open connects to an encrypted upstream and verifies it. It reports whether the session carries one query at a time.
+// open connects to an encrypted upstream and verifies its certificate. The serial result is true if the session carries only one
+// query at a time (HTTP/1.1).
 func (r *Recursor) open(ctx context.Context, a upstream.Address, t *trust) (s session, serial bool, err error) {
 	raw, err := r.deps.Dial(ctx, "tcp", a.Addr.String())
 	if err != nil {
@@ -273,7 +277,7 @@ func (p *pool) release(c *conn) {
 	}
 }
 
-// retireSilent retires an established connection that has brought no reply since a time. It reports whether it did.
+// retireSilent retires c if it is established but has received no reply since the given time. It reports whether c was retired.
 func (p *pool) retireSilent(c *conn, since time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -26,7 +26,7 @@ import (
 // Deps holds the dependencies of a Recursor. The caller retains ownership of them.
 type Deps struct {
 	Logger *zap.Logger
-	// Context ends all lookups when it is done. A query with this context is cheaper; see Recursor.wait.
+	// Context cancels all lookups when it is done. Passing this same context to Ask saves a goroutine per lookup.
 	Context context.Context
 	Dial    func(ctx context.Context, network, address string) (net.Conn, error) // optional; defaults to a udp.Dialer
 	// returns unpredictable message IDs; optional, the default is crypto/rand
@@ -162,7 +162,7 @@ func (r *Recursor) Reload(cfg Config) error {
 	return nil
 }
 
-// spawn runs f in a goroutine that Close waits for. It reports false, and does nothing, after Close.
+// spawn runs f in a goroutine that Close waits for. After Close, spawn does nothing and reports false.
 func (r *Recursor) spawn(f func()) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -193,7 +193,8 @@ func (r *Recursor) Allows(asker netip.Addr) bool {
 		s.cfg.AllowLocal && !asker.IsLoopback() && r.local.has(asker)
 }
 
-// ReportStranger logs that a client was refused because of Allows, once an hour for each of a limited number of clients.
+// ReportStranger logs that a client was refused because Allows returned false. It logs each client at most once an hour, and at
+// most maxThrottled clients.
 func (r *Recursor) ReportStranger(client netip.Addr) {
 	if r.strangerLog.allow(client, time.Hour) {
 		r.deps.Logger.Warn("a client was refused names outside this agent's zones; if it may use the recursors and the forwarded zones, "+

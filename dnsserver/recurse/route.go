@@ -9,13 +9,15 @@ import (
 	"consul.internal/model/upstream"
 )
 
-// Route says which servers are asked for a name. The zero Route leads to the recursors.
+// Route selects the servers that are asked for a name. The zero Route selects the recursors.
 type Route struct {
-	// Zone is the canonical name of a forwarded zone or of a delegation. Its names never go to the recursors, also if it has no servers.
+	// Zone is the canonical name of a forwarded zone or of a delegation. Queries for the zone never go to the recursors, even if
+	// Servers is empty.
 	Zone string
-	// Servers are in the order of preference. They may differ from one query to the next, as those of a service do.
+	// Servers are in order of preference. The list may change between queries, for example if the servers are the instances of a
+	// service.
 	Servers []upstream.Address
-	// ID is a fingerprint of the zone's settings. A cached answer is only used for a query with the ID that has fetched it.
+	// ID is a fingerprint of the zone's settings. A query uses a cached answer only if the answer was fetched with the same ID.
 	ID uint64
 }
 
@@ -47,12 +49,13 @@ func (r *Recursor) serversOf(set *settings, route *Route) ([]*remote, error) {
 // plan is the order in which a lookup tries the servers of its route.
 type plan struct {
 	servers []*remote
-	// preferred is the server that would be asked first if none were down. Each other one is a substitute, which may lack its
-	// private names.
+	// preferred is the server that would be asked first if none were down. All other servers are fallbacks, which may lack the
+	// preferred server's private names.
 	preferred *remote
 }
 
-// planFor returns the plan for a query. Servers that are down come last, and get the question for their next probe.
+// planFor returns the order in which to try the servers for q. Servers that are down come last, and their next probe uses q's
+// question.
 func (r *Recursor) planFor(set *settings, q *Query) (plan, error) {
 	servers, err := r.serversOf(set, &q.Route)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Shares limits the queries that wait for upstreams at the same time.
+// Shares sets quotas on the number of queries that wait for upstreams at the same time.
 type Shares struct {
 	Total     int `hcl:"recursor_max_queries" doc:"queries that may wait for recursors and forwarded zones at a time; at most a quarter of the open files"`
 	PerClient int `hcl:"recursor_max_queries_per_client" doc:"how many of recursor_max_queries one client address may have"`
@@ -23,7 +23,7 @@ type Shares struct {
 	PerDomain int `hcl:"recursor_max_queries_per_domain" doc:"how many of recursor_max_queries one registered domain may have"`
 }
 
-// shareKind says what the queries of a share have in common. The kinds are ordered from narrow to wide.
+// shareKind is the scope of a query quota. The kinds are ordered from narrow to wide.
 type shareKind uint8
 
 const (
@@ -39,7 +39,8 @@ func (k shareKind) key() string {
 	return "dns_config.recursor_max_queries" + [...]string{"_per_domain", "_per_zone", "_per_client", ""}[k]
 }
 
-// share names a set of queries that has a limit. The zero value names none.
+// share identifies a quota of concurrent queries: for one domain, zone or client, or for all queries. The zero value means no
+// quota.
 type share struct {
 	kind         shareKind
 	zone, domain string
@@ -50,7 +51,7 @@ func (s *Shares) byKind() [shareKinds]int {
 	return [...]int{s.PerDomain, s.PerZone, s.PerClient, s.Total}
 }
 
-// mostQueries is the highest limit. Each query needs one of the machine's 28,000 ephemeral ports.
+// mostQueries is the maximum for each field of Shares. Each query needs one of the machine's 28,000 ephemeral ports.
 const mostQueries = 20_000
 
 func (s *Shares) validate() error {
@@ -63,10 +64,11 @@ func (s *Shares) validate() error {
 	return errors.Join(errs...)
 }
 
-// fileParts says that the lookups may use one in so many of the open files.
+// fileParts restricts lookups to 1/fileParts of the process's limit on open files.
 const fileParts = 4
 
-// limits returns the limits by kind. If the process has too few open files for the total, all shrink in proportion.
+// limits returns the effective limits, indexed by shareKind. If the process's limit on open files is too low for s.Total, all
+// limits shrink in proportion.
 func (s *Shares) limits() [shareKinds]int { return s.within(connlimit.FileShare(fileParts, s.Total)) }
 
 func (s *Shares) within(total int) [shareKinds]int {
@@ -77,7 +79,7 @@ func (s *Shares) within(total int) [shareKinds]int {
 	return limits
 }
 
-// admit gets a query its places, or counts and logs the refusal.
+// admit acquires a slot for q in each of its quotas. If a quota stays full, admit counts and logs the refusal and returns nil.
 func (r *Recursor) admit(ctx context.Context, set *settings, q *Query) *ticket {
 	var shares [shareKinds]share
 	zone := q.Route.Zone
@@ -96,7 +98,7 @@ func (r *Recursor) admit(ctx context.Context, set *settings, q *Query) *ticket {
 	return t
 }
 
-// refuse counts a query that has got no place in a share or has lost it, and logs at most one line per share and logEvery.
+// refuse counts a query that was rejected by a full quota or evicted from it. It logs at most once per logEvery for each quota.
 func (r *Recursor) refuse(set *settings, q *Query, full share) {
 	r.count.busy.Add(1)
 	if !r.busyLog.allow(full, logEvery) {
@@ -115,8 +117,9 @@ func (r *Recursor) refuse(set *settings, q *Query, full share) {
 		fields...)
 }
 
-// domainOf returns the part of a name that has one owner, and so tends to fail as a whole: the registered domain, or the /16 or
-// /32 network of a reverse name. In a forwarded zone it has at least one label more than the zone.
+// domainOf returns the registered domain of name, or the /16 (IPv4) or /32 (IPv6) network of a reverse name. Names under this
+// suffix have one operator, so they tend to fail together. In a forwarded zone, the result has at least one label more than the
+// zone.
 func domainOf(name, zone string) string {
 	name = catalog.Fold(name)
 	var labels int

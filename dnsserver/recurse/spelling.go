@@ -13,27 +13,28 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// This file notices upstreams that cannot handle random case.
+// This file detects upstreams that cannot handle query names in random case.
 
 const (
-	// lowerCaseFor is how long such an upstream gets its names in lower case.
+	// lowerCaseFor is how long names are sent in lower case to an upstream that has mishandled random case.
 	lowerCaseFor = time.Hour
-	// An upstream gets at most rechecksPerSecond names again in lower case, after a burst of recheckBurst.
+	// rechecksPerSecond and recheckBurst limit, per upstream, how often a query is retried in lower case after an NXDOMAIN.
 	rechecksPerSecond = 5
 	recheckBurst      = 50
 )
 
-// spelling records how an upstream treats case. The remote's mutex guards it.
+// spelling records how an upstream handles mixed-case names. It is guarded by remote.mu.
 type spelling struct {
 	lowerUntil time.Time
-	// proven has the hashes of the latest domains in which the upstream has found a name in mixed case. A VPN's resolver may well
-	// pass the internet's names on, and fail only for its own.
+	// proven holds hashes of the most recent domains in which the upstream has resolved a mixed-case name. Support is tracked per
+	// domain, because a VPN's resolver may forward internet names correctly and mishandle only its private names.
 	proven   [128]uint32
 	oldest   int // index of the next entry of proven to replace
 	rechecks *rate.Limiter
 }
 
-// askSpelled is like ask. It uses lower case for an upstream that needs it, and finds out whether an NXDOMAIN is due to the case.
+// askSpelled is like ask, but uses lower case for an upstream that mishandles random case. To detect such upstreams, it may retry
+// in lower case after an NXDOMAIN.
 func (x exchange) askSpelled(ctx context.Context, spelled string) (*dns.Msg, reply, error) {
 	lower, u := catalog.Fold(spelled), x.u
 	if spelled == lower || u.needsLowerCase() {
@@ -59,7 +60,8 @@ func (x exchange) askSpelled(ctx context.Context, spelled string) (*dns.Msg, rep
 	return m, rep, nil
 }
 
-// deniesAgain reports whether a spelling is still NXDOMAIN. A name that has just been created must not turn random case off.
+// deniesAgain repeats the mixed-case query and reports whether the answer is still NXDOMAIN. Without this check, a name created
+// just before the lower-case retry would turn random case off.
 func (x exchange) deniesAgain(ctx context.Context, spelled string) bool {
 	m, _, err := x.until(2).ask(ctx, spelled)
 	return err == nil && m.Rcode == dns.RcodeNameError
@@ -90,7 +92,7 @@ func (u *remote) mayRecheck(domain uint32) bool {
 	return !slices.Contains(s.proven[:], domain) && s.rechecks.Allow()
 }
 
-// useLowerCase turns random case off for an upstream. It logs that the first time.
+// useLowerCase turns random case off for an upstream, for lowerCaseFor. Only the first call for each upstream logs a warning.
 func (r *Recursor) useLowerCase(u *remote, reason string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -10,22 +10,21 @@ import (
 	"consul.internal/model/upstream"
 )
 
-// Health is what the agent knows about an upstream.
+// Health says whether an upstream answers this agent's queries.
 type Health string
 
-// The values of Health.
 const (
-	Unknown Health = "unknown" // it has neither replied nor failed a probe
+	Unknown Health = "unknown" // the upstream has neither replied nor failed a probe
 	Up      Health = "up"
-	Down    Health = "down" // it has failed a probe, and has not replied since
-	Self    Health = "self" // it is this agent, and is never asked
+	Down    Health = "down" // the upstream has failed a probe, and has not replied since
+	Self    Health = "self" // the upstream is this agent, and is never asked
 )
 
 // Status describes one upstream.
 type Status struct {
 	Address      upstream.Address
 	Recursor     bool
-	Zones        []string // the forwarded zones that use it
+	Zones        []string // the forwarded zones that use the upstream
 	Health       Health
 	DelaySeconds float64   `json:",omitzero"` // moving average of the time to a reply
 	LastError    string    `json:",omitzero"`
@@ -36,7 +35,7 @@ type Status struct {
 // maxProbes is how many upstreams Recursor.Probe asks at a time.
 const maxProbes = 64
 
-// Upstreams returns the status of the recursors and of the servers of the given routes, in that order. It asks nobody.
+// Upstreams returns the status of the recursors, followed by that of the given routes' servers. It sends no queries.
 func (r *Recursor) Upstreams(routes []Route) []Status {
 	all := r.listUpstreams(routes)
 	for i := range all {
@@ -45,7 +44,7 @@ func (r *Recursor) Upstreams(routes []Route) []Status {
 	return all
 }
 
-// Probe is like Upstreams, but first sends each server a probe. Concurrent calls take turns.
+// Probe is like Upstreams, but first sends each server a probe. Concurrent calls are serialized.
 func (r *Recursor) Probe(ctx context.Context, routes []Route) ([]Status, error) {
 	select {
 	case r.probing <- struct{}{}:
@@ -92,7 +91,7 @@ func (r *Recursor) probeFor(ctx context.Context, s *Status) {
 	}
 }
 
-// listUpstreams returns each server once, with those who use it.
+// listUpstreams returns one Status per distinct server, noting whether the server is a recursor and which zones use it.
 func (r *Recursor) listUpstreams(routes []Route) []Status {
 	all, index := []Status{}, map[upstream.Address]int{}
 	entry := func(a upstream.Address) *Status {
@@ -119,7 +118,7 @@ func (r *Recursor) listUpstreams(routes []Route) []Status {
 	return all
 }
 
-// describe adds a server's health, delay and last error.
+// describe fills in the health, latency and last error of s.
 func (r *Recursor) describe(s *Status) {
 	u := r.remotes.find(s.Address)
 	if u == nil {

@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// maxThrottled is how many objects can have a log line of one kind within its interval.
+// maxThrottled is the maximum number of keys that a throttles value tracks. Log lines for further keys are suppressed.
 const maxThrottled = 100
 
-// throttles keeps the log lines about each object from repeating too often. The zero value is ready for concurrent use.
+// throttles rate-limits a log line per key, such as a zone or a client. The zero value is ready for concurrent use.
 type throttles[K comparable] struct {
 	mu    sync.Mutex
 	last  map[K]time.Time
 	swept time.Time
 }
 
-// allow reports whether to log the line about an object.
+// allow reports whether a line about object may be logged now, which is at most once per interval.
 func (t *throttles[K]) allow(object K, interval time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

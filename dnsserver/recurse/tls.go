@@ -14,7 +14,7 @@ import (
 // (RFC 7766, section 6.2.1.1).
 type tlsSession struct {
 	c       *tls.Conn
-	writing chan struct{} // a mutex that a query can stop waiting for
+	writing chan struct{} // a write lock; a channel, so that waiting can be canceled
 	done    chan struct{} // closed after err is set
 	err     error
 	reader  sync.WaitGroup
@@ -35,7 +35,7 @@ func newTLSSession(c *tls.Conn) *tlsSession {
 	return s
 }
 
-// read hands each reply to its query. It drops those whose query has given up.
+// read delivers each reply to the query that waits for it. Replies to abandoned queries are dropped.
 func (s *tlsSession) read() error {
 	for {
 		wire, err := readFrame(s.c)
@@ -54,8 +54,8 @@ func (s *tlsSession) read() error {
 	}
 }
 
-// register returns a free ID. The first message keeps its own, and the others count on from it, so that a late reply finds no
-// new query under its ID.
+// register assigns a free message ID to a query. The session's first query keeps its original ID (own). Later queries get
+// sequential IDs, so that a late reply does not match a new query.
 func (s *tlsSession) register(own uint16, reply chan []byte) (uint16, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,6 +131,6 @@ func (s *tlsSession) closed() bool {
 }
 
 func (s *tlsSession) close() {
-	_ = s.c.NetConn().Close() // the alert of tls.Conn.Close would wait for a server that does not read
+	_ = s.c.NetConn().Close() // tls.Conn.Close sends an alert, which blocks if the server does not read
 	s.reader.Wait()
 }

@@ -11,14 +11,14 @@ import (
 	"consul.internal/model/upstream"
 )
 
-// trust holds the authorities that verify encrypted upstreams.
+// trust holds the CA certificates for verifying encrypted upstreams.
 type trust struct {
 	pem      []byte
-	roots    *x509.CertPool // nil means those of the system
+	roots    *x509.CertPool // nil means the system roots
 	sessions tls.ClientSessionCache
 }
 
-// loadTrust reads the file of Config.CAFile. It returns old if the content is the same, so that connections stay in use.
+// loadTrust reads the CA file. If its content is unchanged, loadTrust returns old, so that existing connections stay in use.
 func loadTrust(file string, old *trust) (*trust, error) {
 	const key = "dns_config.recursor_ca_file"
 	t := &trust{sessions: tls.NewLRUClientSessionCache(0)}

@@ -14,30 +14,30 @@ import (
 )
 
 const (
-	// maxRemotes is the number of upstreams whose state is kept. The one that was unused for the longest time makes room.
+	// maxRemotes is the maximum number of upstreams whose state is kept. The least recently used upstream is evicted first.
 	maxRemotes = 4096
-	// forgetAfter is how long the state of an unused upstream is kept, unless it is a recursor.
+	// forgetAfter is how long the state of an unused upstream is kept. The state of a configured recursor never expires.
 	forgetAfter = 15 * time.Minute
 	// udpFirstFor is how long UDP is tried first after a failed TCP connection.
 	udpFirstFor = time.Minute
 )
 
-// remote is the state of one upstream. The recursors and all routes share it.
+// remote is the state of one upstream. There is one remote per address, even if the recursors and several routes list that address.
 type remote struct {
 	addr    upstream.Address
 	used    atomic.Int64 // time of the last use, in Unix nanoseconds
 	noTCP   atomic.Int64 // try UDP first until this time, in Unix nanoseconds
-	down    atomic.Bool  // it has failed a probe, and has not replied since
+	down    atomic.Bool  // the upstream has failed a probe, and has not replied since
 	watched atomic.Bool  // Recursor.watch is running
 	failLog logx.Throttle
-	pool    pool // of an encrypted upstream
+	pool    pool // connections, if the upstream is encrypted
 
 	mu        sync.Mutex
 	delay     time.Duration // moving average of the time to a reply
 	repliedAt time.Time
 	failures  int          // queries that failed since the last reply
-	reported  bool         // the log has called it down
-	question  dns.Question // for probes: the last one that it answered, or that passed it over
+	reported  bool         // the outage was reported, so log the recovery
+	question  dns.Question // sent by probes: the last question that the upstream answered, or was skipped for while down
 	spelling  spelling
 	lastErr   error
 	lastErrAt time.Time
@@ -59,11 +59,12 @@ func (u *remote) lacksTCP(now time.Time) bool { return now.UnixNano() < u.noTCP.
 type remotes struct {
 	mu        sync.Mutex
 	byAddr    map[upstream.Address]*remote
-	recursors []*remote // are never dropped
+	recursors []*remote // exempt from eviction and expiry
 	swept     time.Time
 }
 
-// setRecursors returns the state of the recursors, and drops that of the former ones.
+// setRecursors replaces the list of recursors and returns their states. It drops the state of each recursor that is no longer
+// listed.
 func (t *remotes) setRecursors(addrs []upstream.Address) []*remote {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -79,7 +80,7 @@ func (t *remotes) setRecursors(addrs []upstream.Address) []*remote {
 	return t.recursors
 }
 
-// get returns the state of an upstream and counts as a use.
+// get returns the state of an upstream, creating it if necessary, and marks it as used.
 func (t *remotes) get(a upstream.Address, now time.Time) *remote {
 	t.mu.Lock()
 	defer t.mu.Unlock()

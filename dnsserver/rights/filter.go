@@ -25,13 +25,15 @@ type Filter struct {
 	Saved      *Saved // nil unless this server asks the primary datacenter for the DNS token
 	// Refused logs that a datacenter refuses the token, and returns the error for DNS clients.
 	Refused func(datacenter string, err error) error
-	// Answers and Transfers receive each filter, or the reason why there is none.
+	// Answers and Transfers install a new filter for DNS answers and for zone transfers. They receive an error if no filter could
+	// be built.
 	Answers, Transfers func(view.Filter, error)
 
 	mu sync.Mutex // held while the filter changes
 }
 
-// Apply filters DNS answers and zone transfers by the token's current permissions. Zone transfers never use saved rights.
+// Apply filters DNS answers and zone transfers by the token's current permissions. Only DNS answers can fall back to the
+// permissions in f.Saved.
 func (f *Filter) Apply(ctx context.Context) {
 	secret := f.Token()
 	filter, err := f.Authorizer.NameFilter(ctx, secret)

@@ -18,9 +18,11 @@ import (
 	"go.uber.org/zap"
 )
 
-// Saved keeps the rights of a server's DNS token on disk if only the primary datacenter knows the
-// token. After a restart without the primary, the server answers with them. It marks those answers as
-// stale, because it cannot check the tokens of the agents either, and so refuses the results of their checks.
+// Saved keeps the permissions of a server's DNS token on disk, if only the primary datacenter can resolve the token. If the server
+// restarts while the primary is unreachable, it answers DNS with the saved permissions.
+//
+// Those answers are marked as stale. Without the primary, the server cannot verify the agents' tokens either, so it rejects their
+// health check updates.
 type Saved struct {
 	path    string
 	primary *acl.Resolver
@@ -33,14 +35,14 @@ type Saved struct {
 	written []byte
 }
 
-// rightsFile is the content of the file. It does not have the token's secret.
+// rightsFile is the on-disk form of the DNS token's permissions. It does not contain the token's secret.
 type rightsFile struct {
-	Owner    string        // see tokens.Owner
+	Owner    string        // identifies the token; from tokens.Owner
 	Resolved *acl.Resolved // nil if the primary has refused the token
 }
 
-// Load reads the file in dir. It returns nil if this server keeps no rights: without a dir, without a primary
-// datacenter to ask, or if the down policy forbids it.
+// Load reads the saved permissions from dir. It returns nil if this server does not save permissions: dir is empty, there is no
+// primary datacenter to ask, or the ACL down policy forbids using expired entries.
 func Load(dir string, primary *acl.Resolver, log *zap.Logger) *Saved {
 	if primary == nil || dir == "" || !primary.UsesExpired() {
 		return nil
@@ -58,8 +60,8 @@ func Load(dir string, primary *acl.Resolver, log *zap.Logger) *Saved {
 	return s
 }
 
-// Aging returns a function for the age of the server's own answers. That is the age of its state, or that of the saved
-// rights if they are in use and older. s may be nil.
+// Aging returns a function that reports the age of the server's DNS answers. Normally the age is state(). While the saved
+// permissions are in use, it is raised so that the answers count as stale. s may be nil.
 func (s *Saved) Aging(state func() time.Duration) func() time.Duration {
 	if s == nil {
 		return state
@@ -72,8 +74,9 @@ func (s *Saved) Aging(state func() time.Duration) func() time.Duration {
 	}
 }
 
-// fallBack takes the outcome of resolving the DNS token. It returns the saved rights in its place if the
-// token could not be checked, and otherwise brings the file up to date. The caller holds Filter.mu.
+// fallBack returns the filter to use, given the filter and error from resolving the DNS token. If the token could not be checked,
+// fallBack substitutes the saved permissions, if any. Otherwise it updates the file and returns filter and err unchanged. The
+// caller holds Filter.mu.
 func (s *Saved) fallBack(a Authorizer, secret string, filter view.Filter, err error) (view.Filter, error) {
 	if s == nil {
 		return filter, err

@@ -15,11 +15,11 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// announcer sends the NOTIFY messages for users' zones. It has a queue of zones for each secondary, so that a secondary which is
-// down costs one message a minute, whatever the number of its zones.
+// announcer sends the NOTIFY messages for user-defined zones. It keeps one queue of zones per secondary, so a secondary that is
+// down costs one message a minute, however many zones it has.
 //
-// Only the leader of a datacenter notifies all secondaries. Another server notifies those that have transferred the zone from it,
-// because they may accept no other sender.
+// Only the leader of a datacenter notifies all secondaries. A follower notifies the secondaries that have transferred the zone from
+// that follower, because they may reject any other sender.
 type announcer struct {
 	s    *Server
 	wake chan struct{}
@@ -30,14 +30,14 @@ type announcer struct {
 	busy    int
 }
 
-// queue has the zones of whose changes one secondary has yet to hear.
+// queue lists the changed zones for which one secondary still needs a NOTIFY.
 type queue struct {
 	to       netip.AddrPort
 	zones    []string
 	busy     bool      // a goroutine is sending
-	due      time.Time // no message is sent before
-	failures int       // messages without a reply since the last one with a reply
-	quiet    time.Time // no failure is logged before
+	due      time.Time // earliest time for the next message
+	failures int       // consecutive messages without a reply
+	quiet    time.Time // earliest time to log another failure
 }
 
 func (q *queue) add(zone string) {
@@ -50,8 +50,8 @@ func newAnnouncer(s *Server) *announcer {
 	return &announcer{s: s, wake: make(chan struct{}, 1), queues: map[netip.AddrPort]*queue{}}
 }
 
-// Lead makes this server notify all secondaries of users' zones until ctx is done. It begins with every zone, because the former
-// leader may not have finished.
+// Lead makes this server notify all secondaries of user-defined zones until ctx is done. It first announces every zone, because the
+// previous leader may have had unsent NOTIFY messages.
 func (s *Server) Lead(ctx context.Context) {
 	s.mu.Lock()
 	s.announcer.leading = true
@@ -89,14 +89,14 @@ func (s *Server) announce(z *dnszone.Zone) {
 
 func notifyList(z *dnszone.Zone) (list []netip.AddrPort) {
 	for _, text := range z.Settings.Transfer.Notify {
-		if to, err := netip.ParseAddrPort(text); err == nil { // the leader has checked it
+		if to, err := netip.ParseAddrPort(text); err == nil { // the leader has validated the address
 			list = append(list, to)
 		}
 	}
 	return list
 }
 
-// owes reports whether it is for this server to notify a secondary of a zone. The caller holds s.mu.
+// owes reports whether this server is responsible for notifying the given secondary about zone. The caller holds s.mu.
 func (a *announcer) owes(zone string, to netip.AddrPort) bool {
 	s, h := a.s, a.s.histories[zone]
 	return h != nil && h.zone != nil && !h.zone.Empty() && s.domain != "" && zone != s.domain && s.rights.zone(zone) &&
@@ -110,7 +110,7 @@ func (a *announcer) signal() {
 	}
 }
 
-// run works off the queues until ctx is done.
+// run sends the queued NOTIFY messages until ctx is done.
 func (a *announcer) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -132,14 +132,15 @@ func (a *announcer) run(ctx context.Context) {
 	}
 }
 
-// takeDue marks the queues that may send now as busy. It returns them, and when the next one may send, or zero.
+// takeDue returns the queues that may send now, and marks them as busy. It also returns the time at which the next queue is due, or
+// the zero time.
 func (a *announcer) takeDue(now time.Time) (due []*queue, next time.Time) {
 	a.s.mu.Lock()
 	defer a.s.mu.Unlock()
 	for to, q := range a.queues {
 		switch {
 		case a.busy == a.s.limits.notifyAtOnce:
-			return due, time.Time{} // drain signals its end
+			return due, time.Time{} // drain wakes run when it finishes
 		case q.busy:
 		case len(q.zones) == 0:
 			if now.After(q.due) && now.After(q.quiet) {
@@ -155,7 +156,7 @@ func (a *announcer) takeDue(now time.Time) (due []*queue, next time.Time) {
 	return due, next
 }
 
-// drain sends a message for each zone that is in a queue now. It stops at the first one without a reply.
+// drain sends a NOTIFY for each zone currently in q. It stops at the first message that gets no reply.
 func (a *announcer) drain(ctx context.Context, q *queue) {
 	s := a.s
 	s.mu.Lock()
@@ -174,7 +175,7 @@ func (a *announcer) drain(ctx context.Context, q *queue) {
 	a.signal()
 }
 
-// pop takes the first zone from a queue, and returns its last version. It returns nil if the message is no longer needed.
+// pop removes the first zone from q and returns the zone's latest version. It returns nil if the NOTIFY is no longer needed.
 func (a *announcer) pop(q *queue) *dnszone.Zone {
 	a.s.mu.Lock()
 	defer a.s.mu.Unlock()
@@ -202,8 +203,8 @@ func (a *announcer) send(ctx context.Context, to netip.AddrPort, z *dnszone.Zone
 	return t.send(ctx, soa)
 }
 
-// settle counts and logs the outcome of a message, and reports whether the next one may follow. A message without a reply is
-// repeated. A rejected one is not, because the secondary may take the zone from another datacenter.
+// settle counts and logs the outcome of a NOTIFY, and reports whether to continue with the queue. An unanswered NOTIFY is queued
+// again. A rejected NOTIFY is not, because the secondary may be transferring the zone from another datacenter.
 func (a *announcer) settle(ctx context.Context, q *queue, z *dnszone.Zone, err error) bool {
 	if ctx.Err() != nil {
 		return false

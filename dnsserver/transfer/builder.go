@@ -31,7 +31,7 @@ const (
 // builder generates zone records from its private copy of the catalog.
 type builder struct {
 	dir     *view.Directory
-	seen    *view.Local // dir with the filter
+	seen    *view.Local // dir, filtered by the DNS token's permissions
 	zone    *authdns.Zone
 	names   names
 	lookups *lookups
@@ -82,7 +82,7 @@ func (l *lookups) take() map[string]bool {
 	return out
 }
 
-// trackingSource records which services the records are made from.
+// trackingSource records which services are looked up while records are built.
 type trackingSource struct {
 	*view.Local
 	lookups *lookups
@@ -94,12 +94,12 @@ func (r trackingSource) Service(ctx context.Context, datacenter, name string) (*
 	return withLastingDrains(svc), st, err
 }
 
-// Zones returns nil, because the builder makes only the records of the catalog.
+// Zones returns nil, so that the builder's lookups see only the catalog and no user-defined zones.
 func (trackingSource) Zones(context.Context) *dnszone.List { return nil }
 
-// withLastingDrains returns svc with drains that do not end by the clock. A serial must have the same records on all
-// servers at all times, so a drain lasts until the leader deletes it. Drains of the whole datacenter are left out, because
-// the zone has no other datacenter to offer.
+// withLastingDrains returns svc with drains that do not expire. One serial must mean the same records on all servers at all times,
+// so a drain applies until the leader deletes it. Drains of the whole datacenter are omitted, because the transferred zone has no
+// other datacenter to fail over to.
 func withLastingDrains(svc *view.Service) *view.Service {
 	if svc == nil || svc.Rules == nil || len(svc.Rules.Drains) == 0 {
 		return svc

@@ -53,9 +53,9 @@ type limits struct {
 	notifyReply  time.Duration // how long to wait for the reply to a NOTIFY
 	notifyMin    time.Duration // minimum interval between NOTIFY messages to a secondary
 	notifyMax    time.Duration // maximum interval after failures
-	notifyGap    time.Duration // minimum interval between the NOTIFY messages for different users' zones to a secondary
-	notifyAtOnce int           // secondaries that are notified of users' zones at the same time
-	notifyWarn   time.Duration // minimum interval between log lines about such a secondary
+	notifyGap    time.Duration // minimum interval between NOTIFY messages to one secondary for different user-defined zones
+	notifyAtOnce int           // maximum number of secondaries notified concurrently about user-defined zones
+	notifyWarn   time.Duration // minimum interval, per secondary, between warnings about a failed NOTIFY for user-defined zones
 }
 
 func defaultLimits() limits {

@@ -12,14 +12,15 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// freeNames is what the records of the names that users have set below the agent's domain were built from.
+// freeNames holds the inputs from which the records of the free names were last built. Free names are user-defined names below the
+// agent's domain.
 type freeNames struct {
 	zone        *dnszone.Zone
 	datacenters []string // folded and sorted
-	warned      bool     // withheld records have been logged
+	warned      bool     // the warning about records omitted from transfers has been logged
 }
 
-// refreshFree builds the records of the free names that have changed, and appends the differences to changes.
+// refreshFree rebuilds the records of changed user-defined names below the agent's domain, and appends the differences to changes.
 func (f *updater) refreshFree(changes []change) []change {
 	domain, old := f.builder.names.domain, f.free
 	now := freeNames{zone: zoneIn(f.builder.seen, domain), warned: old.warned}
@@ -46,7 +47,8 @@ func (f *updater) refreshFree(changes []change) []change {
 	return changes
 }
 
-// free returns the records that a user has set for a name, unless the catalog wins it.
+// free returns the user-defined records for a name below the agent's domain. It returns nil if the name is reserved for the
+// catalog, which takes precedence.
 func (m *builder) free(names *freeNames, name string) *recordSet {
 	labels := dns.SplitDomainName(strings.TrimSuffix(name, m.names.domain))
 	if dnszone.Reserved(labels) || slices.Contains(names.datacenters, labels[len(labels)-1]) {

@@ -11,20 +11,20 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// history is what a server remembers of a user's zone, also after its deletion. Server.mu guards it.
+// history is this server's transfer state for one user-defined zone. It outlives the zone's deletion, and is guarded by Server.mu.
 type history struct {
-	zone *dnszone.Zone // the last version; nil after the deletion
-	// reused is the highest serial number that may have meant other records, because the zone was created again or restored. A
-	// secondary with that number or a lower one gets the whole zone. 0 is none.
+	zone *dnszone.Zone // the latest version; nil if the zone was deleted
+	// reused is the highest ambiguous serial, or 0 if there is none. After a zone is recreated or restored, an old serial may stand
+	// for different records. A secondary at or below this serial therefore gets a full transfer instead of an incremental one.
 	reused uint32
 	sent   uint32              // the serial number of the last transfer
-	served map[netip.Addr]bool // the secondaries to notify that have transferred the zone from this server
-	// checked is the last version that was searched for withheld records without finding one.
+	served map[netip.Addr]bool // the secondaries on the notify list that have transferred the zone from this server
+	// checked is the latest version known to have no records that transfers omit.
 	checked *dnszone.Zone
-	warned  bool // withheld records have been logged
+	warned  bool // the warning about records omitted from transfers has been logged
 }
 
-// reusedBy returns the value of reused once the zone is z, which may be nil. The history may be nil.
+// reusedBy returns the value that h.reused must have once z replaces h.zone. Both h and z may be nil.
 func (h *history) reusedBy(z *dnszone.Zone) uint32 {
 	switch {
 	case h == nil:
@@ -35,7 +35,7 @@ func (h *history) reusedBy(z *dnszone.Zone) uint32 {
 	return h.reused
 }
 
-// noteZones follows the users' zones through a batch. The caller holds s.mu.
+// noteZones updates s.histories with a batch's changes to user-defined zones. The caller holds s.mu.
 func (s *Server) noteZones(b changefeed.Batch) {
 	changed := map[string]*dnszone.Zone{}
 	if b.Reset {
@@ -57,7 +57,7 @@ func (s *Server) noteZones(b changefeed.Batch) {
 		if h == nil {
 			h = new(history)
 			s.histories[name] = h
-			if b.Reset && z != nil { // this server has not seen what came before
+			if b.Reset && z != nil { // this server has not seen the zone's earlier versions
 				h.reused = z.Serial
 			}
 		}
@@ -70,7 +70,8 @@ func (s *Server) noteZones(b changefeed.Batch) {
 	}
 }
 
-// noteZone takes the next version of a zone, which may be nil. The caller holds s.mu.
+// noteZone records z as the zone's latest version and queues its NOTIFY messages. A nil z means that the zone was deleted. The
+// caller holds s.mu.
 func (s *Server) noteZone(h *history, z *dnszone.Zone) {
 	h.reused, h.zone = h.reusedBy(z), z
 	if z == nil {
@@ -86,11 +87,11 @@ func (s *Server) noteZone(h *history, z *dnszone.Zone) {
 	s.announce(z)
 }
 
-// noteTransfer records that a secondary gets a version of a zone, and logs once that it misses records.
+// noteTransfer records that z is being transferred to a secondary. If the transfer omits records, it logs a warning once per zone.
 func (s *Server) noteTransfer(z *dnszone.Zone, to netip.Addr) {
 	s.mu.Lock()
 	h := s.histories[z.Name]
-	if h == nil { // the zone's first batch is on its way
+	if h == nil { // Apply has not yet received the zone's first batch
 		h = new(history)
 		s.histories[z.Name] = h
 	}
@@ -118,7 +119,7 @@ func (s *Server) noteTransfer(z *dnszone.Zone, to netip.Addr) {
 	}
 }
 
-// changedSets iterates over the sets of a zone that an old version lacks. Either may be nil.
+// changedSets iterates over the record sets of z that were added or changed since old. Either zone may be nil.
 func changedSets(old, z *dnszone.Zone) iter.Seq[*dnszone.Set] {
 	return func(yield func(*dnszone.Set) bool) {
 		more := true

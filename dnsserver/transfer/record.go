@@ -17,7 +17,7 @@ const (
 	kindApex    kind = 'x'
 	kindService kind = 's'
 	kindNode    kind = 'n'
-	kindFree    kind = 'f' // name that a user has set below the domain
+	kindFree    kind = 'f' // user-defined name below the agent's domain
 	kindAddr    kind = 'a' // name that encodes an address, the target of SRV records
 )
 

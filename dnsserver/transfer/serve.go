@@ -49,7 +49,8 @@ func (s *Server) On() bool {
 	return cfg.On()
 }
 
-// Handles reports whether a message is for Serve or ServeUDP. Unless On, those are only the transfers of names in users' zones.
+// Handles reports whether a message is a transfer query for Serve or ServeUDP. If transfers of the agent's domain are disabled, it
+// accepts only names that may be in a user-defined zone.
 func (s *Server) Handles(wire []byte) bool {
 	if !IsTransfer(wire) {
 		return false
@@ -65,7 +66,8 @@ type content interface {
 	send(out *stream) (incremental bool, err error)
 }
 
-// admit returns the code with which a transfer is refused, or 0. It also returns the user's zone that is asked for, if any.
+// admit checks whether the client may transfer the zone in q. It returns RcodeSuccess or the response code of the refusal. If the
+// transfer of a user-defined zone is allowed, it also returns that zone.
 func (s *Server) admit(q dns.Question, signer *Signer, from netip.Addr) (*dnszone.Zone, int) {
 	name := dns.CanonicalName(q.Name)
 	if s.deps.Zones.Zones(s.ctx).Unknown() {
@@ -83,7 +85,8 @@ func (s *Server) admit(q dns.Question, signer *Signer, from netip.Addr) (*dnszon
 	return nil, dns.RcodeRefused
 }
 
-// find returns what an admitted query gets and the rights under which it does, or else the reply's code. z is from admit.
+// find returns the zone content for a query that admit has accepted, and the permissions that apply to it. On failure it returns
+// nil and the response code. z is the zone that admit returned.
 func (s *Server) find(ctx context.Context, q dns.Question, z *dnszone.Zone, wait time.Duration) (content, *rights, int) {
 	if q.Qclass != dns.ClassINET {
 		return nil, nil, dns.RcodeNotAuth

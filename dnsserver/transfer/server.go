@@ -30,11 +30,11 @@ type Deps struct {
 	// Index returns the index of the latest batch visible in DNS answers. Both Index and Snapshot
 	// must reflect a batch before it is passed to Apply.
 	Index func() uint64
-	// Zones has the users' DNS zones as DNS answers have them, without a filter.
+	// Zones is the unfiltered view of user-defined zones, with the same versions that DNS answers use.
 	Zones *view.Local
-	// Key returns the stored TSIG key with a canonical name, or nil.
+	// Key returns the stored TSIG key with the given canonical name, or nil.
 	Key func(name string) *dnszone.TSIGKey
-	// Datacenters lists the known datacenters, whose names are not free below the agent's domain.
+	// Datacenters lists the known datacenters. Their names are reserved below the agent's domain, and hide user-defined records.
 	Datacenters func() []string
 	// Guarded enables access control. Transfers are not allowed until SetRights is called, and then
 	// include only the names that the rights allow.
@@ -52,7 +52,7 @@ type Counts struct {
 	Notified, NotifyFailed uint64 // NOTIFY messages with and without a successful reply
 }
 
-// Server transfers the agent's domain and the users' DNS zones to secondaries.
+// Server transfers the agent's domain and the user-defined DNS zones to secondaries.
 type Server struct {
 	deps   Deps
 	limits limits
@@ -73,7 +73,7 @@ type Server struct {
 
 	mu          sync.Mutex // guards the fields below
 	run         *run       // nil if transfers of the agent's domain are disabled
-	domain      string     // the agent's, canonical; "" until Configure is called
+	domain      string     // the agent's domain in canonical form; "" until Configure is called
 	histories   map[string]*history
 	inbox       inbox
 	rights      *rights
@@ -199,7 +199,7 @@ func domainOf(opt authdns.Options) string {
 	return dns.CanonicalName(strings.TrimPrefix(opt.Domain, "."))
 }
 
-// sameRules reports whether two zones build the same records from the same catalog.
+// sameRules reports whether options a and b produce the same records from the same catalog.
 func sameRules(a, b authdns.Options) bool {
 	return a.Domain == b.Domain && a.Datacenter == b.Datacenter && a.NodeTTL == b.NodeTTL && a.SOA == b.SOA &&
 		a.OnlyPassing == b.OnlyPassing && maps.Equal(a.ServiceTTL, b.ServiceTTL)

@@ -25,12 +25,12 @@ type Signer struct {
 	at    uint64 // when the client signed the query, in Unix seconds by its own clock
 	fudge uint16 // clock skew that the query allows, in seconds
 
-	configured bool             // the signature is valid by a key of Config
-	stored     *dnszone.TSIGKey // set if the signature is valid by this key
+	configured bool             // the query has a valid signature from a key in Config.Keys
+	stored     *dnszone.TSIGKey // the stored key with which the query is validly signed, or nil
 }
 
-// verify checks the query's TSIG signature, if any. On failure it returns the reason along with
-// a Signer that adds the TSIG error to the reply (RFC 8945, section 5.2). A configured key and a stored one may have the same name.
+// verify checks the query's TSIG signature, if any. On failure it returns the reason along with a Signer that adds the TSIG error
+// to the reply (RFC 8945, section 5.2). A key in Config and a stored key may have the same name, so verify tries both.
 func (s *Server) verify(m *dns.Msg, wire []byte) (*Signer, error) {
 	sig := m.IsTsig()
 	if sig == nil {
@@ -55,7 +55,7 @@ func (s *Server) verify(m *dns.Msg, wire []byte) (*Signer, error) {
 
 func keyOf(k *dnszone.TSIGKey) *Key { return &Key{k.Name, k.Algorithm, k.Secret} }
 
-// verifyBy is verify for the key that has the signature's name, which may be nil.
+// verifyBy checks the signature sig against k, the key that sig names. A nil k yields BADKEY. The results are as for verify.
 func verifyBy(k *Key, sig *dns.TSIG, wire []byte) (*Signer, error) {
 	if k == nil || dns.CanonicalName(sig.Algorithm) != k.algorithm() {
 		unknown := &Key{Name: sig.Hdr.Name, Algorithm: sig.Algorithm}
@@ -119,9 +119,10 @@ func packUnsigned(m *dns.Msg, sig *dns.TSIG) ([]byte, error) {
 	return append(out, record[:n]...), nil
 }
 
-// Verify checks the TSIG signature on a query of any type, since secondaries also sign the
-// queries that precede a transfer. It returns a nil signer if the query is unsigned, or if no keys
-// are configured and its key is not stored. If bad is true, the reply must be NOTAUTH.
+// Verify checks the TSIG signature on a query of any type, since secondaries also sign the queries that precede a transfer. If bad
+// is true, the reply must be NOTAUTH.
+//
+// The signer is nil for an unsigned query. It is also nil if Config has no keys and the signature names no stored key.
 func (s *Server) Verify(m *dns.Msg, wire []byte, from netip.Addr) (signer *Signer, bad bool) {
 	sig := m.IsTsig()
 	if sig == nil || len(s.config().Keys) == 0 && s.deps.Key(dns.CanonicalName(sig.Hdr.Name)) == nil {

@@ -9,18 +9,18 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// Fudge is by how many seconds the time of an update's signature may be wrong, even if the client allows more. It limits how long
-// the servers must remember the update.
+// Fudge is the maximum clock skew, in seconds, for the signature of a DNS update, even if the client allows more. It limits how
+// long the servers must remember an update to detect a replay.
 const Fudge = fudge
 
-// VerifyUpdate checks the signature of an UPDATE message against the key with its name, which may be nil. It returns the Signer
-// for the reply, also with an error.
+// VerifyUpdate checks the TSIG signature of an UPDATE message. The stored argument is the key that the signature names, or nil if
+// there is no such key. VerifyUpdate returns a Signer for the reply even when it returns an error.
 func VerifyUpdate(m *dns.Msg, wire []byte, stored *dnszone.TSIGKey) (*Signer, error) {
 	var k *Key
 	if stored != nil {
 		k = keyOf(stored)
 	}
-	s, _ := verifyBy(k, m.IsTsig(), wire) // its errors speak of secondaries
+	s, _ := verifyBy(k, m.IsTsig(), wire) // verifyBy's error texts are about secondaries; they are replaced below
 	if skew := time.Now().Unix() - int64(s.at); s.code == 0 && max(skew, -skew) > Fudge {
 		s.code = dns.RcodeBadTime
 	}

@@ -13,10 +13,10 @@ import (
 	"consul.internal/view"
 )
 
-// This file transfers the users' DNS zones.
+// This file transfers the user-defined DNS zones.
 
-// ZoneAround returns the apex of the user's zone that has a name. It returns "" if there is none, if it is forwarded, or if the
-// name belongs to the agent's domain, whose transfer has the free names too.
+// ZoneAround returns the apex of the user-defined zone that contains name, or "" if there is no such zone or the zone is forwarded.
+// It also returns "" if name belongs to the agent's domain, because the transfer of that domain includes its user-defined names.
 func ZoneAround(zones *dnszone.List, name, domain string) string {
 	z, _ := zones.Closest(name)
 	if z.Forward != nil || dnszone.Within(name, domain) && len(z.Name) <= len(domain) {
@@ -32,7 +32,7 @@ func (s *Server) zoneAround(name string) string {
 	return ZoneAround(s.deps.Zones.Zones(s.ctx), name, domain)
 }
 
-// zoneIn returns the zone with an apex, or nil.
+// zoneIn returns the zone in l with the given apex, or nil.
 func zoneIn(l *view.Local, apex string) *dnszone.Zone {
 	d, _, _ := l.Document(context.Background(), "", view.ZoneSubject(apex)) // nil on error
 	if d == nil {
@@ -41,10 +41,11 @@ func zoneIn(l *view.Local, apex string) *dnszone.Zone {
 	return d.Zone
 }
 
-// admitToZone is admit for a name within a user's zone.
+// admitToZone checks whether the client may transfer the user-defined zone at apex, which contains the query name. The results are
+// as for admit.
 func (s *Server) admitToZone(apex, name string, signer *Signer, from netip.Addr) (*dnszone.Zone, int) {
 	z := zoneIn(s.deps.Zones, apex)
-	if z == nil { // it has just been deleted
+	if z == nil { // the zone has just been deleted
 		return nil, dns.RcodeNotAuth
 	}
 	s.mu.Lock()
@@ -66,17 +67,18 @@ func (s *Server) admitToZone(apex, name string, signer *Signer, from netip.Addr)
 	return z, dns.RcodeSuccess
 }
 
-// mayTransfer reports whether the query is signed with a key that may transfer a user's zone. The Signer may be nil.
+// mayTransfer reports whether the query is signed with a key that may transfer the user-defined zone at apex. The Signer may be
+// nil.
 func (s *Signer) mayTransfer(apex string) bool {
 	return s != nil && s.stored != nil && s.stored.Transfer && s.stored.BelongsTo(apex)
 }
 
-// zone reports whether secondaries may see a user's zone.
+// zone reports whether secondaries may see the user-defined zone at apex.
 func (r *rights) zone(apex string) bool {
 	return r.err == nil && (r.filter.Zone == nil || r.filter.Zone(apex))
 }
 
-// offer is find for a user's zone.
+// offer returns the content to transfer for the user-defined zone z. The results are as for find.
 func (s *Server) offer(z *dnszone.Zone) (content, *rights, int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,20 +89,21 @@ func (s *Server) offer(z *dnszone.Zone) (content, *rights, int) {
 	return o, s.rights, dns.RcodeSuccess
 }
 
-// offer is a user's zone as secondaries get it.
+// offer is one version of a user-defined zone, ready for transfer.
 type offer struct {
 	zone   *dnszone.Zone
 	soa    *dns.SOA
 	domain string
-	reused uint32 // see history
+	reused uint32 // secondaries at or below this serial need a full transfer; see history.reused
 }
 
 func (o *offer) start() *dns.SOA { return o.soa }
 
 func (o *offer) send(out *stream) (incremental bool, err error) {
 	serial, asked := serialOf(out.query)
-	// A secondary that is ahead gets the whole zone, unlike in RFC 1995. It ignores the lower number while its copy is valid. After
-	// that NSD still asks by IXFR, and would wait for more than the SOA record for ever.
+	// A secondary with a higher serial gets the full zone, although RFC 1995 prescribes only the SOA record. The secondary ignores
+	// the lower serial until its copy expires. After the expiry, NSD still asks by IXFR, and would wait forever if the reply had
+	// only the SOA record.
 	if asked && serial == o.soa.Serial {
 		return true, errors.Join(out.add(o.soa), out.flush())
 	}
@@ -112,7 +115,7 @@ func (o *offer) send(out *stream) (incremental bool, err error) {
 	return false, o.sendAll(out)
 }
 
-// has reports whether the records of a set, which may be nil, belong between the SOA records of a transfer.
+// has reports whether the record set s belongs in the body of a transfer, between the SOA records. s may be nil.
 func (o *offer) has(s *dnszone.Set) bool {
 	return s != nil && s.Type != dnszone.SOA && s.Transferable(o.domain)
 }
@@ -148,7 +151,7 @@ func (o *offer) sendChanges(out *stream, old *dnszone.Zone) error {
 	return out.flush()
 }
 
-// only returns the records of a set that another version of it lacks. Either may be nil.
+// only returns the records that are in s but not in other, another version of the same record set. Either set may be nil.
 func (o *offer) only(s, other *dnszone.Set) []dns.RR {
 	if !o.has(s) {
 		return nil

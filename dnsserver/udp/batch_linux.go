@@ -97,7 +97,6 @@ func (b *Batch) receive(fd uintptr) (done bool) {
 	}
 }
 
-// Len returns the number of datagrams.
 func (b *Batch) Len() int { return b.n }
 
 // Query returns the i'th datagram, truncated to Buffer bytes.
