@@ -21,13 +21,14 @@ type Server struct {
 	Datacenter string
 	RTT        time.Duration    // estimated round-trip time; 0 if unknown
 	Failed     bool             // the WAN pool reports the server as failed; remote servers only
-	Level      capability.Level // the level of log commands in the server's gossip tags; 0 if unknown
-	Indirect   bool             // a remote server to which a connection must be forwarded by others
-	Spoke      bool             // a remote server that has dialed this datacenter, and reaches others only through it
-	// Contested says that a second cluster has the name of the server's datacenter. A relay of release 0.2.0 may use that one.
+	Level      capability.Level // capability level from the server's gossip tags; 0 if unknown
+	Indirect   bool             // a remote server that is reachable only over a connection forwarded by a hub
+	Spoke      bool             // a remote server that has dialed a link to this datacenter, and uses it as its hub
+	// Contested is true if a duplicate cluster has the same name as the server's datacenter. A relay running release 0.2.0 may be
+	// connected to the duplicate.
 	Contested  bool
-	Handshakes bool   // a remote server that knows the greeting of package wire
-	Cluster    string // the raft cluster that the greeting expects; "" accepts any
+	Handshakes bool   // a remote server that supports the cluster handshake of package wire
+	Cluster    string // the raft cluster to expect in the handshake; "" accepts any
 }
 
 // Local is the server in this process.
@@ -51,23 +52,22 @@ type Config struct {
 	Heartbeat time.Duration
 }
 
-// Deps holds the dependencies of a Router.
 type Deps struct {
 	Local Local // nil on client agents
 	// Dial connects to a server.
 	Dial func(context.Context, Server) (net.Conn, error)
 	// DialNames opens a connection for view subscriptions.
 	DialNames func(context.Context, Server) (net.Conn, error)
-	// Pong answers the pings of servers; see push.Client and Router.Ping.
+	// Pong returns this agent's reply to a server's ping. It is used by push.Client and Router.Ping.
 	Pong func() push.Pong
 	// Contract says which operations may be retried.
 	Contract rpc.Contract
-	// Followed returns a Caller backed by this server's local copy of the given datacenter, or nil
-	// if the server keeps no such copy.
+	// Followed returns a Caller backed by this server's copy of a followed Consul datacenter, or nil if the server has no copy of
+	// the given datacenter.
 	Followed func(datacenter string) rpc.Caller
-	// FollowedFeed returns the Feed of that copy, or nil.
+	// FollowedFeed returns the Feed of this server's copy of a followed Consul datacenter, or nil.
 	FollowedFeed func(datacenter string) *view.Feed
-	// Token returns the agent's DNS token. It is nil without acl.enabled.
+	// Token returns the agent's DNS token. The field is nil if ACLs are disabled.
 	Token func() string
 	// ClusterSize returns the number of members in the datacenter.
 	ClusterSize func() int

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// deadline is a context with a deadline that starts its timer only when something waits for it. Most calls at a
-// server never wait, and two timers would cost more than their read.
+// deadline is a context with a deadline whose timer starts lazily, at the first call of Done or Err. Most calls on a server never
+// block, and their two timers (per call and per attempt) would cost more than the read itself.
 type deadline struct {
 	context.Context // the parent
 	at              time.Time
@@ -26,7 +26,7 @@ func withDeadline(parent context.Context, at time.Time) *deadline {
 	return &deadline{Context: parent, at: at}
 }
 
-// start returns the context that has the timer.
+// start starts the timer on first use and returns the underlying context.WithDeadline context.
 func (d *deadline) start() context.Context {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -52,7 +52,8 @@ func (d *deadline) Deadline() (time.Time, bool) { return d.at, true }
 func (d *deadline) Done() <-chan struct{}       { return d.start().Done() }
 func (d *deadline) Err() error                  { return d.start().Err() }
 
-// Value asks the started context, through which the context package finds the cause and links children.
+// Value delegates to d.timed once it exists. The context package uses Value internally to find the cancellation cause and to attach
+// child contexts.
 func (d *deadline) Value(key any) any {
 	d.mu.Lock()
 	timed := d.timed

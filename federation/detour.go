@@ -10,13 +10,14 @@ import (
 	"consul.internal/view"
 )
 
-// This file finds the shortest chain of relays to a remote datacenter; see view.Detour.
+// This file finds the shortest chain of relays (a view.Detour) to a remote datacenter.
 
-// chainShare replaces relayShare in the middle of a chain, where dividing the time again would leave too little of it.
+// chainShare is the fraction of a call's remaining time that one relay allots to the next relay in a chain. Applying the smaller
+// relayShare at every hop would leave too little time.
 const chainShare = 0.9
 
-// sessionOver opens a server's session for a remote datacenter at the first route that accepts it. A relay whose own detour
-// is too long gets another turn with a greater limit, after the routes that are shorter.
+// sessionOver opens this server's session for a remote datacenter, using the first route that accepts it. A relay refuses if its
+// own relay chain exceeds the route's limit. Such a relay is retried with a higher limit, after the shorter routes.
 func (r *Router) sessionOver(ctx context.Context, dc string, routes []route) (view.Session, error) {
 	ctx = rpc.ToDatacenter(ctx, dc)
 	err := errNoServer(dc)

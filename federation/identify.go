@@ -8,8 +8,8 @@ import (
 	"consul.internal/rpc/remote"
 )
 
-// Identify asks a server of this datacenter for its raft cluster. ok is false unless the server with that very ID answers.
-// If the server is listed by SetServers, the call uses the router's connection; otherwise it dials one of its own.
+// Identify asks sv, a server of the local datacenter, for its raft cluster ID. ok is true only if the answer comes from the server
+// with sv.ID. Set listed if sv was passed to SetServers: the call then uses the pooled connection instead of dialing a new one.
 func (r *Router) Identify(ctx context.Context, sv Server, listed bool) (clusterID string, ok bool) {
 	caller := r.To(sv.ID)
 	if !listed {
@@ -23,7 +23,7 @@ func (r *Router) Identify(ctx context.Context, sv Server, listed bool) (clusterI
 	return out.ClusterID, out.HasID
 }
 
-// Unlisted returns a Caller for a server that SetServers does not list. Each call has a connection of its own.
+// Unlisted returns a Caller for a server that was not passed to SetServers. Each call dials a new connection.
 func (r *Router) Unlisted(sv Server) rpc.Caller { return unlisted{r, sv} }
 
 type unlisted struct {

@@ -7,8 +7,9 @@ import (
 	"consul.internal/rpc"
 )
 
-// Permit returns the check that restricts the operations that remove or demote a server, or ping or list agents, to the servers of
-// this datacenter. They carry no token, so the certificate decides, as it does for raft. requireServer checks the certificate.
+// Permit returns an authorization check for the operations that only servers of the local datacenter may call: removing or demoting
+// a server, and pinging or listing agents. These operations carry no ACL token, so the TLS certificate decides, as it does for
+// raft. requireServer checks the certificate.
 func Permit(requireServer func(net.Conn) error) func(c net.Conn, operation string) error {
 	return func(c net.Conn, operation string) error {
 		switch operation {

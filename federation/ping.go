@@ -9,13 +9,14 @@ import (
 	"consul.internal/rpc/push"
 )
 
-// peerPingTimeout is how long a server waits for another one, which delays its answers about all other nodes.
+// peerPingTimeout is the timeout for pinging another server. It is short because the wait delays the ping results for all other
+// nodes.
 const peerPingTimeout = 100 * time.Millisecond
 
-// PingThrough lets Ping and Connected reach the agents that subscribe at s.
+// PingThrough sets the push server whose subscribed agents Ping and Connected can reach.
 func (r *Router) PingThrough(s *push.Server) { r.agents.Store(s) }
 
-// Connected returns the folded names of the client agents that have a session at this server.
+// Connected returns the case-folded names of the client agents that have a session at this server.
 func (r *Router) Connected() []string {
 	if agents := r.agents.Load(); agents != nil {
 		return agents.Connected()
@@ -23,7 +24,8 @@ func (r *Router) Connected() []string {
 	return nil
 }
 
-// Ping pings an agent that is connected to this server or another server, or answers for the server itself.
+// Ping pings a node. The node may be this server, another server of the local datacenter, or a client agent connected to this
+// server.
 func (r *Router) Ping(node, nodeID string) (push.Heard, bool) {
 	if strings.EqualFold(nodeID, r.cfg.NodeID) {
 		pong := r.deps.Pong()
@@ -38,7 +40,8 @@ func (r *Router) Ping(node, nodeID string) (push.Heard, bool) {
 	return push.Heard{}, false
 }
 
-// pingServer asks another server about itself. Servers have no subscription, and the leader may not reach this one.
+// pingServer pings another server by RPC, because servers have no subscription to carry a ping. The leader needs this indirect ping
+// when it cannot reach that server itself.
 func (r *Router) pingServer(n rpc.PingNode) (push.Heard, bool) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), peerPingTimeout)

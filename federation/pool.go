@@ -17,9 +17,9 @@ import (
 type pool struct {
 	own    string // name of the agent's datacenter
 	dial   func(context.Context, Server) (net.Conn, error)
-	shared *push.Pool // its heartbeats save pings
+	shared *push.Pool // subscription connections, whose heartbeats make pings unnecessary
 
-	listed atomic.Pointer[map[string]Server] // the argument of the last retain
+	listed atomic.Pointer[map[string]Server] // the current servers by node ID; set by retain
 
 	mu      sync.Mutex
 	conns   map[string]*remote.Conn // by node ID
@@ -52,7 +52,8 @@ func (p *pool) get(sv Server) (*remote.Conn, error) {
 	return c, nil
 }
 
-// latest returns the current record of sv, because a connection outlives an upgrade of its server and redials it.
+// latest returns the current record of sv. A pooled connection needs it when redialing, because the server may have been upgraded
+// since the connection was created.
 func (p *pool) latest(sv Server) Server {
 	if listed := p.listed.Load(); listed != nil && (*listed)[sv.ID].Addr == sv.Addr {
 		return (*listed)[sv.ID]
@@ -79,7 +80,7 @@ func (p *pool) retain(servers map[string]Server) {
 	p.retired = still
 }
 
-// abort ends the calls to servers whose answers no longer count.
+// abort drops the connections to the given servers and aborts their calls in progress.
 func (p *pool) abort(servers []Server) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -12,12 +12,12 @@ type relayHistory struct {
 	mu      sync.Mutex
 	last    map[string]string               // ID of the last working relay, by datacenter
 	failed  map[string]map[string]time.Time // time of the last failure, by datacenter and relay ID
-	unfit   map[string]time.Time            // by datacenter: when a relay last showed that it has the names, but cannot pass them on
+	unfit   map[string]time.Time            // by datacenter: when a relay last had the datacenter's names but could not pass them on
 	denied  map[string]denial               // by datacenter
 	sources []*link                         // the open sessions that relays have accepted
 }
 
-// denial says when a relay last refused to share the names of a datacenter with a token of this server.
+// denial records when a relay last refused a datacenter's names to this server, and which DNS token it refused.
 type denial struct {
 	token string
 	at    time.Time
@@ -56,7 +56,7 @@ func (r *relayHistory) markFailed(dc, id string) {
 	r.failed[dc][id] = time.Now()
 }
 
-// markUnfit records that a relay cannot pass on the names of a datacenter that is up.
+// markUnfit records that dc is up, but a relay cannot pass on its names.
 func (r *relayHistory) markUnfit(dc string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -93,7 +93,7 @@ func (r *relayHistory) forget(dc string) {
 	delete(r.denied, dc)
 }
 
-// addSource records that the relay of l has a path to its datacenter.
+// addSource records that a relay has accepted the session l, which shows that the relay can reach l.dc.
 func (r *relayHistory) addSource(l *link) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -26,11 +26,11 @@ type Router struct {
 	push   *push.Client
 	shared *push.Pool // a server's connections for subscriptions
 
-	agents atomic.Pointer[push.Server] // see PingThrough
+	agents atomic.Pointer[push.Server] // the subscribed client agents; set by PingThrough
 
 	mu           sync.Mutex
 	sets         map[string]*serverSet // keyed by datacenter; always includes the local one
-	relaySets    []*serverSet          // those with a server that may be a relay; behind a hub, they are few
+	relaySets    []*serverSet          // the sets that contain a possible relay; only a few if this server is behind a hub
 	relayHistory relayHistory
 	unsupported  map[string]bool // node IDs that warnUnsupported has logged
 
@@ -38,7 +38,7 @@ type Router struct {
 	probing    map[string]bool // node IDs with a ping in progress
 	newServers chan struct{}   // signals that unprobed is not empty
 
-	hub atomic.Bool // a server of another datacenter is a Spoke
+	hub atomic.Bool // this datacenter is a hub: some remote server has Spoke set
 
 	callTimeout atomic.Int64 // current value of Config.CallTimeout
 
@@ -60,7 +60,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
-	if deps.Local == nil { // a server is pinged by a call
+	if deps.Local == nil { // servers are pinged by RPC instead
 		names.Pong = deps.Pong
 	}
 	r := &Router{
@@ -115,7 +115,7 @@ func (r *Router) SetServers(servers []Server) {
 	for dc, set := range r.sets {
 		list, ok := byDC[dc]
 		if set.replacedBy(list) {
-			if ok { // the calls to a datacenter that has left may finish
+			if ok { // abort calls if another cluster replaced dc, but let them finish if dc just left
 				replaced = append(replaced, set.candidates()...)
 			}
 			set.end()
@@ -430,7 +430,8 @@ func (r *Router) move() {
 		ctx, cancel := context.WithTimeout(r.ctx, probeTimeout)
 		err = c.Ping(ctx)
 		if err == nil && r.deps.Token != nil {
-			// The server may have to ask a far primary about the token, which no DNS query can wait for.
+			// Warm the new server's ACL cache. Resolving the DNS token may need a call to a distant primary datacenter, which is
+			// too slow for a DNS query.
 			_, _ = rpc.Call(ctx, c, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: rpc.Target{Token: r.deps.Token()}})
 		}
 		cancel()

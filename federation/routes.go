@@ -8,26 +8,29 @@ import (
 	"consul.internal/view"
 )
 
-// This file decides the way from a server to a remote datacenter. Calls (callRemote), streams (openRemote) and sessions
-// (sessionOver) all take their list from Router.routes, and try it in order.
+// This file chooses the route from a server to a remote datacenter. Calls (callRemote), streams (openRemote) and sessions
+// (sessionOver) all get a list from Router.routes, and try it in order.
 //
-// There are three kinds of route. A direct one leads to a server of that datacenter, at its address or over a link. A relay is a
-// third server, which takes the request as its own and routes it again. An indirect route leads to a server of that datacenter
-// over a connection whose bytes a hub forwards. Relays come before indirect routes, because they use connections that are open
-// anyway, and share one subscription among all sites. Forwarded connections would grow with the square of the number of sites.
-// They serve where a relay fails, or may not pass on the names.
+// There are three kinds of route:
+//   - A direct route leads to a server of the target datacenter, at its address or over a link.
+//   - A relay route leads to a third server, which accepts the request and routes it again.
+//   - An indirect route leads to a server of the target datacenter, over a connection whose bytes a hub forwards.
 //
-// Only the first server chooses among relays. A later one may use only the relay of its own session, and sessions form no loops
-// (see view.Detour). The hop count ends a loop that arises while sessions move.
+// Relays are preferred to indirect routes, because relays use existing connections and share one subscription among all sites. The
+// number of forwarded connections would grow with the square of the number of sites. Indirect routes are for cases where a relay
+// fails, or is not allowed to pass on the names.
 //
-// Package wan/paths never chooses among these routes. It says which servers are Indirect, and connects to the server that was
-// chosen here. "A call between two branch offices" in ARCHITECTURE.md follows one call through both.
+// Only the first server on a path chooses among relays. A later server may use only the relay at which it has its session. Sessions
+// form no loops (see view.Detour), and the hop count ends any temporary loop while sessions move.
+//
+// Package wan/paths never chooses among these routes. It reports which servers are Indirect, and connects to the server chosen
+// here. "A call between two branch offices" in ARCHITECTURE.md traces one call through both packages.
 
-// relayHop is the hop count on calls sent to relays. The receiver may forward such a call only
-// to the target datacenter, or along the chain of its sessions, which prevents loops.
+// relayHop is the hop count on calls sent to the first relay. To prevent loops, the relay may forward such a call only to the
+// target datacenter, or to the next relay at which it has a session for that datacenter.
 const relayHop = 2
 
-// maxRelays is the length of the longest chain. A call follows it with a hop count of up to remote.MaxHop.
+// maxRelays is the maximum number of relays in a chain. A call reaches the last of them with the hop count remote.MaxHop.
 const maxRelays = remote.MaxHop - relayHop + 1
 
 // route is a server that a call for a remote datacenter can be sent to.
@@ -36,24 +39,25 @@ type route struct {
 	set    *serverSet
 	relay  bool // the server is outside the target datacenter and forwards the call
 	stage  stage
-	limit  view.Detour // for the relay's own detour; sessions only
+	limit  view.Detour // the longest relay chain allowed beyond this relay; sessions only
 }
 
-// stage orders the routes of a session.
+// stage ranks the routes of a session. Lower stages are tried first.
 type stage uint8
 
 const (
-	stageNear       stage = iota // the datacenter's own servers, and relays that are connected to it
+	stageNear       stage = iota // servers of the target datacenter, and relays directly connected to it
 	stageChain                   // relays that get the names from other relays
-	stageLossy                   // relays that drop drains and traffic policies
-	stageLossyChain              // relays that get the names through such a one
+	stageLossy                   // relays of release 0.2.0, which drop drains and traffic policies
+	stageLossyChain              // relays that get the names through a relay of release 0.2.0
 	stageDoubtful                // forwarded connections, and servers that have failed
 )
 
-// routes lists the ways to reach dc, in order of preference: its responsive servers, relays, its servers
-// behind a hub, its unresponsive servers, and relays that recently failed to reach it. The hop argument counts the
-// servers that the call has passed through; only the first server may choose among relays. A later one may use the
-// relay at which it has its session, also while that relay refuses it the names.
+// routes lists the ways to reach dc, in order of preference: its responsive servers, relays, its servers behind a hub, its
+// unresponsive servers, and relays that recently failed to reach it.
+//
+// The hop argument counts the servers that the call has passed through. Only the first server may choose among relays. A later
+// server may use only the relay at which it has its session for dc, even if that relay refuses to pass on names.
 func (r *Router) routes(dc string, hop int) ([]route, error) {
 	set := r.serversOf(dc)
 	if set == nil || r.deps.Local == nil {
@@ -82,9 +86,9 @@ func (r *Router) routes(dc string, hop int) ([]route, error) {
 	return append(out, barred...), nil // last resort: the failure may have been temporary
 }
 
-// relayRoutes lists candidate relays for dc: the last one that worked, then remote servers by
-// distance, then local servers. Those of release 0.2.0 come after all others, because they drop what they do not know.
-// Relays that recently failed to reach dc are returned separately.
+// relayRoutes lists candidate relays for dc: the last one that worked, then remote servers by distance, then local servers. Servers
+// of release 0.2.0 come last, because they drop data that they do not support. Relays that recently failed to reach dc are returned
+// separately.
 func (r *Router) relayRoutes(dc string) (out, failed []route) {
 	last, barred := r.relayHistory.state(dc)
 	r.mu.Lock()
@@ -100,7 +104,8 @@ func (r *Router) relayRoutes(dc string) (out, failed []route) {
 			case sv.Spoke, target != nil && target.trust(sv).Err() != nil:
 			case barred[sv.ID]:
 				failed = append(failed, route{server: sv, set: set, relay: true, stage: stageDoubtful})
-			// Two per datacenter suffice, since its servers share the same connectivity. Each server of a hub has its own links.
+			// Two relays per datacenter suffice, since its servers have the same connectivity. A hub is the exception, because each
+			// of its servers has different links.
 			case i < 2 || sv.ID == last || behindHub:
 				out = append(out, route{server: sv, set: set, relay: true, stage: sv.relayStage()})
 			}
@@ -119,7 +124,7 @@ func (r *Router) relayRoutes(dc string) (out, failed []route) {
 	return out, failed
 }
 
-// relayStage returns the stage of a server's first turn as a relay.
+// relayStage returns the stage at which sv is first tried as a relay.
 func (sv Server) relayStage() stage {
 	if sv.isOld() {
 		return stageLossy
@@ -127,7 +132,8 @@ func (sv Server) relayStage() stage {
 	return stageNear
 }
 
-// widened returns w with the next greater limit, or false if it has the greatest.
+// widened returns w with its relay chain limit relaxed by one step: one more relay or, finally, lossy relays too. It reports false
+// if the limit cannot be relaxed further.
 func (w route) widened() (route, bool) {
 	switch {
 	case w.limit.Relays+1 < maxRelays:
@@ -140,8 +146,8 @@ func (w route) widened() (route, bool) {
 	return w, true
 }
 
-// nextHop returns the hop count for w's server. After any chain of relays, a server of the remote datacenter may still
-// forward to its leader.
+// nextHop returns the hop count to send to w's server. For a server of the target datacenter the count stays below remote.MaxHop,
+// so that it can still forward to its leader.
 func (w route) nextHop(hop int) int {
 	if w.relay {
 		return max(hop+1, relayHop)
@@ -149,18 +155,20 @@ func (w route) nextHop(hop int) int {
 	return min(hop+1, remote.MaxHop-1)
 }
 
-// continuesChain reports whether a call that another server has forwarded goes on to a further relay.
+// continuesChain reports whether this server is relaying a call for dc and would forward it to yet another relay.
 func (r *Router) continuesChain(dc string, hop int) bool {
 	if hop < relayHop {
 		return false
 	}
-	routes, _ := r.routes(dc, hop) // a datacenter that is not known has none
+	routes, _ := r.routes(dc, hop) // an unknown datacenter has no routes
 	return len(routes) > 0 && routes[0].relay
 }
 
-// mayForwardNames reports whether a session may use a connection that a hub forwards. Such a connection has a heartbeat of its
-// own, and stays. A relay that is only waiting for the datacenter is therefore no reason for one: after each outage, all sites
-// would connect to all others. A hub needs no reason, because its spokes are not relays.
+// mayForwardNames reports whether a session for dc may use a connection forwarded by a hub. This is allowed if a relay recently
+// could not pass on dc's names, or refused the DNS token. It is always allowed on a hub, because its spokes cannot act as relays.
+//
+// A relay that is merely waiting for dc is not enough. Forwarded connections stay open and each has its own heartbeat, so every
+// outage would leave all sites connected to each other.
 func (r *Router) mayForwardNames(dc string) bool {
 	return r.hub.Load() || r.relayHistory.isUnfit(dc) || r.relayHistory.isDenied(dc, r.token())
 }

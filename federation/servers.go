@@ -15,20 +15,20 @@ import (
 type serverSet struct {
 	remote bool // for a remote datacenter: sort by distance, and keep servers marked failed until they respond
 
-	life context.Context // ends the streams and sessions when the datacenter no longer has this cluster
+	life context.Context // canceled when the cluster leaves or is replaced, which ends its streams and sessions
 	end  context.CancelFunc
 
 	mu     sync.Mutex
 	order  []Server
-	calm   context.Context // canceled while the servers are contested
+	calm   context.Context // canceled while a duplicate cluster has the datacenter's name
 	unrest context.CancelFunc
 	began  time.Time            // when the first server became known
 	feeds  map[string]int       // number of open subscriptions, by node ID
 	failed map[string]time.Time // time of the last failure, by node ID
 }
 
-// settled is the time after which a new server no longer displaces the first one. It has probably just started, and
-// would keep calls waiting.
+// settled is the age of a serverSet after which new servers are no longer inserted at the front. A server that appears later has
+// probably just started, and would keep calls waiting.
 const settled = 5 * time.Second
 
 func newServerSet(away bool) *serverSet {
@@ -38,7 +38,8 @@ func newServerSet(away bool) *serverSet {
 	return s
 }
 
-// trust returns a context that ends when a server may no longer stand between this one and the set's datacenter.
+// trust returns a context that is canceled when sv may no longer relay for the set's datacenter. A relay of release 0.2.0 is ruled
+// out as soon as a duplicate cluster appears, because it may be connected to the duplicate.
 func (s *serverSet) trust(sv Server) context.Context {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,7 +52,7 @@ func (s *serverSet) trust(sv Server) context.Context {
 // isOld reports whether a server runs release 0.2.0 or earlier.
 func (sv Server) isOld() bool { return !sv.Handshakes && sv.Level < capability.Federation }
 
-// replacedBy reports whether the datacenter's cluster is not that of any of these servers.
+// replacedBy reports whether the set's raft cluster is known and none of the given servers belongs to it.
 func (s *serverSet) replacedBy(servers []Server) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -127,9 +128,9 @@ func distance(sv Server) time.Duration {
 	return sv.RTT / rttStep
 }
 
-// candidates returns the servers in order of preference. A server that was unresponsive and has not answered since comes
-// after the others, and last if that was recently. Otherwise one error of the only reachable server would send the next
-// call to a server that is still cut off.
+// candidates returns the servers in order of preference: responsive servers, then unresponsive servers whose cool-down has ended,
+// then servers that are still cooling down. An unresponsive server stays behind until it answers. Otherwise one error from the only
+// reachable server would send the next call to a server that is still cut off.
 func (s *serverSet) candidates() []Server {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -154,8 +155,8 @@ func (s *serverSet) cooling(id string, now time.Time) bool {
 	return failed && (s.remote || now.Sub(at) < coolDown)
 }
 
-// split partitions the servers into responsive and recently unresponsive, preserving their order. A
-// server with an open subscription comes first, because its heartbeats show that it is alive now. Indirect servers are left out.
+// split partitions the servers into responsive and recently unresponsive, preserving their order. A server with an open
+// subscription comes first, because its heartbeats show that it is alive now. Indirect servers are omitted.
 func (s *serverSet) split() (alive, silent []Server) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,8 +174,8 @@ func (s *serverSet) split() (alive, silent []Server) {
 	return alive, silent
 }
 
-// indirect returns the indirect servers that the WAN pool reports as alive. They are never pinged, because every site
-// would ping every other one through the hub.
+// indirect returns the servers behind a hub that the WAN pool reports as alive. They are never pinged, because otherwise every site
+// would ping every other site through the hub.
 func (s *serverSet) indirect() []Server {
 	s.mu.Lock()
 	defer s.mu.Unlock()

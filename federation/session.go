@@ -13,7 +13,7 @@ import (
 	"consul.internal/view"
 )
 
-// key identifies the server to push.Pool. A server that has moved needs a new connection.
+// key identifies the server to push.Pool. It includes the address, because a server with a new address needs a new connection.
 func (sv Server) key() string { return sv.ID + " " + sv.Addr }
 
 // Session opens a session for the subscriptions to a datacenter. It implements view.Source. If the session fails,
@@ -46,13 +46,13 @@ func (r *Router) openSession(ctx context.Context, w route) (view.Session, error)
 		return nil, err
 	}
 	if w.set.remote {
-		w.set.answered(w.server.ID) // a hub that has returned relays at once
+		w.set.answered(w.server.ID) // so that a recovered hub can be used as a relay immediately
 	}
 	return trackedSession{s, l, w.set.subscribed(w.server.ID), r.token()}, nil
 }
 
-// sessionAt opens a session at one server. It also tries a server of an unsupported release, which may have been upgraded
-// since gossip saw it.
+// sessionAt opens a session at one server. It tries even if gossip shows an unsupported release, because the server may have been
+// upgraded since.
 func (r *Router) sessionAt(ctx context.Context, sv Server, limit view.Detour) (view.Session, error) {
 	s, err := r.pushSession(ctx, sv, limit)
 	switch {
@@ -66,7 +66,8 @@ func (r *Router) sessionAt(ctx context.Context, sv Server, limit view.Detour) (v
 	return nil, fault.With(fault.Unavailable, &remote.LostError{Addr: sv.Addr, Err: err})
 }
 
-// pushSession opens a client agent's session on a connection of its own. The sessions of a server share one.
+// pushSession opens a push session at sv. A client agent dials a new connection for each session. A server shares one connection
+// among all its sessions at sv.
 func (r *Router) pushSession(ctx context.Context, sv Server, limit view.Detour) (view.Session, error) {
 	to := push.Request{Datacenter: rpc.DatacenterFrom(ctx), Hop: max(remote.Hop(ctx), 1), Node: r.cfg.NodeName, Limit: limit}
 	dial := func(ctx context.Context) (net.Conn, error) {
@@ -102,15 +103,17 @@ func (s trackedSession) Recv() (view.Event, error) {
 		return view.Event{}, fault.Newf(fault.Unavailable, "the DNS token has changed, so the hub may share the names of %s now", l.dc)
 	}
 	if l := s.link; l.route.relay && e.End == view.EndDenied && e.Refused == view.RefusedOther && l.r.isBehindHub(l.dc) {
-		l.r.relayHistory.markDenied(l.dc, l.r.token()) // the datacenter itself can filter its names for this token
+		// Allow a forwarded connection instead: the target datacenter can filter its names for this token.
+		l.r.relayHistory.markDenied(l.dc, l.r.token())
 		e.End, e.Refused = view.EndUnavailable, view.RefusedNarrow
 	}
-	if l := s.link; l.route.relay && !l.heard && err == nil { // the relay has a path, whatever it thinks of the token
+	if l := s.link; l.route.relay && !l.heard && err == nil {
+		// Any event, even a refusal of the token, shows that the relay has a path to the datacenter.
 		l.heard = true
 		l.r.relayHistory.addSource(l)
 	}
 	if l := s.link; l.route.relay && !l.proved && err == nil && e.Position != (view.Position{}) {
-		l.proved = true // calls return to this relay, whose connections are open
+		l.proved = true // prefer this relay for calls too, since its connections are open
 		l.r.relayHistory.markWorking(l.dc, l.route.server.ID)
 	}
 	return e, s.link.received(err)
@@ -144,7 +147,7 @@ func (s trackedSession) others() []view.Opener {
 	across := r.isRemote(dc) && r.deps.Local != nil
 	var routes []route
 	if across {
-		routes, _ = r.routes(dc, 0) // a datacenter that is not known has none
+		routes, _ = r.routes(dc, 0) // an unknown datacenter has no routes
 	} else {
 		for _, sv := range own.set.candidates() {
 			routes = append(routes, route{server: sv, set: own.set})

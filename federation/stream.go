@@ -30,7 +30,7 @@ func (r *Router) StreamIn(ctx context.Context, datacenter, name string) (rpc.Str
 	})
 }
 
-// openIn calls open for one route to a datacenter after the other, until it succeeds. S is a stream or a session.
+// openIn calls open for each route to a datacenter in turn, until one succeeds. S is a stream or a session.
 func openIn[S any](ctx context.Context, r *Router, datacenter string, open func(context.Context, route) (S, error)) (S, error) {
 	if r.isRemote(datacenter) {
 		ctx = rpc.ToDatacenter(ctx, datacenter)
@@ -46,18 +46,18 @@ func openIn[S any](ctx context.Context, r *Router, datacenter string, open func(
 			return none, fault.With(fault.Unavailable, context.Cause(ctx))
 		}
 		opened, failed := open(ctx, route{server: sv, set: set})
-		if failed == nil || errors.Is(failed, view.ErrRemoved) { // no other server would decide otherwise
+		if failed == nil || errors.Is(failed, view.ErrRemoved) { // every other server would return ErrRemoved too
 			return opened, failed
 		}
-		if !errors.Is(err, fault.NotFound) { // a server's answer says more than the silence of the next
+		if !errors.Is(err, fault.NotFound) { // a NotFound reply is more informative than a later server's failure
 			err = failed
 		}
 	}
 	return none, err
 }
 
-// openRemote is openIn for a server and a remote datacenter. A relay's failure to reach dc shows up
-// only on the first Recv, after which the next attempt picks a different relay.
+// openRemote opens a stream or session from this server to the remote datacenter dc, trying each route in turn. A relay's failure
+// to reach dc shows up only on the first Recv, after which the next attempt picks a different relay.
 func openRemote[S any](ctx context.Context, r *Router, dc string, open func(context.Context, route) (S, error)) (S, error) {
 	var none S
 	routes, err := r.routes(dc, remote.Hop(ctx))
@@ -112,7 +112,7 @@ func connect[S io.Closer](ctx context.Context, r *Router, w route, dial func(con
 	return opened, &link{ctx: ctx, cancel: cancel, r: r, route: w, dc: rpc.DatacenterFrom(ctx), took: time.Since(began)}, nil
 }
 
-// streamAt opens a stream on the connection for calls to sv.
+// streamAt opens a stream on the pooled RPC connection to sv.
 func (r *Router) streamAt(ctx context.Context, sv Server, name string) (rpc.Stream, error) {
 	c, err := r.pool.get(sv)
 	if err != nil {
@@ -134,12 +134,12 @@ type link struct {
 	r      *Router
 	route  route
 	dc     string
-	took   time.Duration // until the server accepted
+	took   time.Duration // how long the server took to accept
 	heard  bool          // the relay has sent an event; used only by Recv
 	proved bool          // the relay has passed on names; used only by Recv
 }
 
-// received records the outcome of a Recv, and returns it.
+// received records a failed Recv in the Router, and returns err.
 func (l *link) received(err error) error {
 	if err != nil && !errors.Is(err, io.EOF) && l.ctx.Err() == nil && !errors.Is(err, context.Canceled) {
 		l.r.recordResult(l.route.set, l.route.server, err)
@@ -150,7 +150,8 @@ func (l *link) received(err error) error {
 	return err
 }
 
-// close closes the stream or session, and cancels its context. A responsive relay stays in use for other datacenters.
+// close closes the stream or session and cancels its context. If the receiver gave up on the server, the server is demoted. A relay
+// that is still responsive is marked as failed only for l.dc, and stays in use for other datacenters.
 func (l *link) close(c io.Closer, responsive bool) error {
 	switch {
 	case !errors.Is(context.Cause(l.ctx), fault.Unavailable): // the receiver has not given up on this server

@@ -13,8 +13,9 @@ var errUnsupported = errors.New("the server runs release 0.1.0, which cannot sen
 // isUnsupported reports whether gossip shows the server to be more than two releases behind.
 func (sv Server) isUnsupported() bool { return sv.Level == capability.First }
 
-// warnUnsupported logs each server of an unsupported release once. A failed session is only a debug line, and the servers
-// of one datacenter need no sessions at each other. The caller holds r.mu.
+// warnUnsupported logs one warning for each server that runs an unsupported release. The problem would otherwise go unnoticed:
+// failed sessions are logged only at debug level, and servers of the same datacenter need no sessions with each other. The caller
+// holds r.mu.
 func (r *Router) warnUnsupported(servers []Server) {
 	logged := r.unsupported
 	r.unsupported = map[string]bool{}

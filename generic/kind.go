@@ -1,7 +1,8 @@
-// Package generic declares the kinds of objects that need no code of their own in the servers.
+// Package generic declares kinds of stored objects that need no kind-specific server code.
 //
-// One table, one log command, two calls and one HTTP resource serve all of them. Replication, promotion, the files of unreplicated
-// changes, the history, a partial restore and a migration loop over Kinds.
+// All kinds share one table, one raft log command, two RPCs and one implementation of the HTTP resource. The following features
+// iterate over Kinds, and so cover a new kind automatically: replication, promotion, the files of unreplicated changes, the
+// history, partial restores and migration.
 package generic
 
 import (
@@ -20,20 +21,24 @@ import (
 const (
 	MaxObjects = 10_000
 	MaxValue   = 4 << 10 // bytes of JSON
-	MaxBytes   = 4 << 20 // of all names and values
+	MaxBytes   = 4 << 20 // total bytes of all names and values of a kind
 )
 
 // Kind declares a kind of object.
 type Kind struct {
-	// Name is a plural in lower case, such as "notes". It is the HTTP resource below /v1, and the argument of -only. It is stored.
+	// Name is a lower-case plural, such as "notes". It names the HTTP resource below /v1, and is the argument of the -only flag. It
+	// is stored with each object, so it must never change.
 	Name string
-	// Level is that of the release which brings the kind. No object is written before all servers that would hold it have that level.
+	// Level is the capability level of the release that introduces the kind. Writes are refused until all servers that would store
+	// the object support this level.
 	Level capability.Level
-	// Local keeps the objects in their datacenter. Otherwise the primary stores them, and all others copy them.
+	// Local keeps each object in the datacenter where it was written. Otherwise the primary datacenter stores the objects, and all
+	// other datacenters replicate them.
 	Local bool
-	// Rights is acl.Operator or acl.ACL, because the tokens that replicate and promote have these.
+	// Rights is the ACL resource that guards the objects. It must be acl.Operator or acl.ACL, because the tokens for replication
+	// and promotion have those permissions.
 	Rights acl.Resource
-	// Secret makes a read need the right to write.
+	// Secret requires write permission for reading the objects.
 	Secret bool
 	// New returns a pointer to an empty value.
 	New func() Value
@@ -48,7 +53,7 @@ type Value interface {
 // Object is a stored value of any kind. It is immutable.
 type Object struct {
 	Kind                     string           `cbor:"Kind" json:"-"`
-	Level                    capability.Level `cbor:"Level" json:"-"` // of its kind; the store does not know the kinds
+	Level                    capability.Level `cbor:"Level" json:"-"` // copy of Kind.Level, because the store has no list of kinds
 	Name                     string
 	Value                    json.RawMessage
 	CreateIndex, ModifyIndex uint64
@@ -57,7 +62,7 @@ type Object struct {
 // Path returns the path of the kind's HTTP resource.
 func (k Kind) Path() string { return "/v1/" + k.Name }
 
-// ReadAccess returns the access to Rights that a read needs.
+// ReadAccess returns the access level on k.Rights that is needed to read an object.
 func (k Kind) ReadAccess() acl.Access {
 	if k.Secret {
 		return acl.Write
@@ -67,7 +72,7 @@ func (k Kind) ReadAccess() acl.Access {
 
 var nameForm = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,127}$`)
 
-// CheckName returns an error unless an object can have the name.
+// CheckName returns an error if name is not a valid object name.
 func (k Kind) CheckName(name string) error {
 	if nameForm.MatchString(name) {
 		return nil
@@ -76,7 +81,8 @@ func (k Kind) CheckName(name string) error {
 		"and begin with a letter or a digit", k.Name, name)
 }
 
-// Parse validates a name and the JSON of a value. Equal values get the same bytes.
+// Parse validates a name and a JSON value and returns the Object. It normalizes the JSON, so that equal values have identical
+// bytes.
 func (k Kind) Parse(name string, text []byte) (*Object, error) {
 	if err := k.CheckName(name); err != nil {
 		return nil, err
@@ -113,7 +119,8 @@ func (k Kind) normalize(text []byte) ([]byte, error) {
 	return bytes.TrimSpace(out.Bytes()), err
 }
 
-// CheckRoom returns an error if the write of next would exceed a limit of its kind, which has the stored objects.
+// CheckRoom returns an error if writing next would exceed MaxObjects or MaxBytes. The stored argument lists the existing objects of
+// the same kind.
 func CheckRoom(stored []*Object, next *Object) error {
 	count, size := 1, len(next.Name)+len(next.Value)
 	for _, o := range stored {

@@ -110,5 +110,5 @@ func (p *AgentPool) Servers() []ServerMember {
 // Local returns this agent's own member record.
 func (p *AgentPool) Local() AgentMember { return ReadAgent(p.Pool.Local()) }
 
-// Searching reports whether the addresses to join have yet to lead to the members that are looked for.
+// Searching reports whether the initial retry_join is still in progress; Joiner.Searching has the details.
 func (p *AgentPool) Searching() bool { return p.joiner.Searching() }

@@ -61,7 +61,7 @@ type Config struct {
 	Timers           Timers
 	Encryption       Encryption
 	SnapshotPath     string // optional file that persists the known members across restarts
-	FailedPath       string // optional file that does so for failed members, while no other is alive
+	FailedPath       string // optional file that persists the failed members while no other member is alive
 	RejoinAfterLeave bool   // rejoin the snapshot's members even after a graceful leave
 	// ReconnectTimeout is the time after which a failed member is forgotten, unless its tags say
 	// otherwise (TagReconnect).
@@ -181,29 +181,28 @@ func (c Config) Validate() error {
 	return errors.Join(append(errs, err)...)
 }
 
-// Deps holds the dependencies of a Pool.
 type Deps struct {
 	Logger *zap.Logger
 	// Check returns an error if a node cannot be a member. It must not block or call the pool,
 	// because memberlist holds its lock.
 	Check func(Member) error
-	// Admit reports whether a node that has passed Check may enter the pool now. Unlike Check, it lets the
-	// pools that have the node merge. Like Check, it must not block or call the pool. WAN pool only.
+	// Admit reports whether a node that has passed Check may enter the pool now. A failed Check aborts the merge of two pools,
+	// whereas Admit excludes only that node. Admit must not block or call the pool. WAN pool only.
 	Admit func(Member) bool
-	// Displaces reports, by their tags, whether a node takes the name of a live member at another address. Like Check,
-	// it must not block or call the pool. WAN pool only.
+	// Displaces reports whether a node (claimant) may take over the name of a live member at another address (holder), given the
+	// tags of both. It must not block or call the pool. WAN pool only.
 	Displaces func(claimant, holder map[string]string) bool
 	// Network defaults to the operating system's network if nil.
 	Network Network
 	// Wrap returns the network that the pool uses in place of Network. WAN pool only.
 	Wrap func(Network) Network
-	// Unanswered is called with the address of a member that has not answered a probe by packet. It must not block.
-	// WAN pool only.
+	// Unanswered is called with the address of a member that has not answered a UDP probe. It must not block. WAN pool only.
 	Unanswered func(netip.AddrPort)
 	// ReceivesReports selects, by their tags, the members to notify of unanswered probes
 	// (see Pool.Suspects). LAN pool only.
 	ReceivesReports func(tags map[string]string) bool
-	// Unsynced answers another member's Pool.Unsynced. It must not block. LAN pool only.
+	// Unsynced reports whether this agent has check results that are not in the catalog yet. Other members query it with
+	// Pool.Unsynced. It must not block. LAN pool only.
 	Unsynced func() bool
 	// Requests has the handlers for Pool.Request, by name. LAN pool only.
 	Requests map[string]func(payload []byte)

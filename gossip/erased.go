@@ -11,15 +11,16 @@ import (
 	"go.uber.org/zap"
 )
 
-// An order to prune makes serf erase a member some seconds later, even if that member has refuted the order or has restarted.
-// serf adds a member only when memberlist reports a join, and memberlist reports none for a node that stays alive. This file
-// keeps such a member in the pool.
+// This file keeps a running member in the pool after "force-leave -prune". A prune message makes serf erase the member a few
+// seconds later, even if the member has refuted the message or has restarted. Serf would never add the member back: it adds members
+// only when memberlist reports a join, and memberlist reports no join for a node that has stayed alive.
 
 const (
-	// answerWait is how long a member that is to be pruned, or has been erased, gets to answer a ping.
+	// answerWait is the ping timeout for a member that is about to be pruned, or that serf has already erased.
 	answerWait = time.Second
-	// verdictPings is how many unanswered pings memberlist gets to declare an erased member dead. A member that is still alive
-	// after these two minutes answers memberlist's probes through other members or over TCP.
+	// verdictPings is how many pings an erased member is sent, over two minutes, while waiting for memberlist to declare it dead.
+	// If memberlist still lists the member as alive after that, the member must be answering indirect or TCP probes, and is
+	// restored.
 	verdictPings = 120
 )
 
@@ -27,11 +28,10 @@ const (
 type liveNodes struct {
 	serf memberlist.EventDelegate
 
-	mu     sync.Mutex // also held during calls to serf, so that rejoin cannot overtake a node's death
+	mu     sync.Mutex // also held during calls to serf, so that rejoin cannot race with NotifyLeave
 	byName map[string]memberlist.Node
 }
 
-// NotifyJoin implements memberlist.EventDelegate.
 func (l *liveNodes) NotifyJoin(n *memberlist.Node) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -39,19 +39,17 @@ func (l *liveNodes) NotifyJoin(n *memberlist.Node) {
 	l.serf.NotifyJoin(n)
 }
 
-// NotifyUpdate implements memberlist.EventDelegate.
 func (l *liveNodes) NotifyUpdate(n *memberlist.Node) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	was, known := l.byName[n.Name] // the own node has joined before this delegate was set
+	was, known := l.byName[n.Name] // the local node is unknown, because it joined before this delegate was set
 	l.byName[n.Name] = *n
 	l.serf.NotifyUpdate(n)
-	if known && (!was.Addr.Equal(n.Addr) || was.Port != n.Port) { // serf's snapshot takes an address only from a join
+	if known && (!was.Addr.Equal(n.Addr) || was.Port != n.Port) { // serf's snapshot records addresses only on joins
 		l.serf.NotifyJoin(n)
 	}
 }
 
-// NotifyLeave implements memberlist.EventDelegate.
 func (l *liveNodes) NotifyLeave(n *memberlist.Node) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -67,7 +65,8 @@ func (l *liveNodes) where(name string) (netip.AddrPort, bool) {
 	return netip.AddrPortFrom(toAddr(n.Addr), n.Port), live
 }
 
-// rejoin tells serf again that a live node has joined, if the filter still admits it. It reports whether it did.
+// rejoin repeats the join notification to serf, if the node is alive and the filter still admits it. It reports whether serf was
+// notified.
 func (l *liveNodes) rejoin(name string, filter *memberFilter) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -79,7 +78,7 @@ func (l *liveNodes) rejoin(name string, filter *memberFilter) bool {
 	return true
 }
 
-// answers reports whether a member answers one of many pings within answerWait.
+// answers pings a member repeatedly and reports whether it answers within answerWait.
 func (p *Pool) answers(m Member) bool {
 	if m.Name == p.cfg.Name {
 		return true
@@ -90,8 +89,8 @@ func (p *Pool) answers(m Member) bool {
 	return err == nil
 }
 
-// pruneIfStopped waits as long as serf would, and then prunes a member unless it still answers. An agent may thus be pruned
-// just before it stops.
+// pruneIfStopped waits as long as serf would before erasing a member, and then prunes the member if it no longer answers pings. The
+// delay lets an operator prune an agent that is about to stop.
 func (p *Pool) pruneIfStopped(name string) {
 	if !sleep.For(p.ctx, p.cfg.Timers.BroadcastTimeout) {
 		return
@@ -101,11 +100,14 @@ func (p *Pool) pruneIfStopped(name string) {
 		return
 	}
 	p.filter.pace.messagePending()
-	_ = p.serf.RemoveFailedNodePrune(name) // after a timeout, the order is still queued
+	_ = p.serf.RemoveFailedNodePrune(name) // even after a timeout, the prune message stays queued
 }
 
-// holdReaped reports whether an event says that serf has erased a live node. It then restores the member if that runs. The
-// event is passed to p.erased only if the first ping does not restore it, because the leader would deregister its services.
+// holdReaped intercepts a Reaped event for a node that memberlist still considers alive, and reports whether it took the event. In
+// the background it pings the node, and restores the member if it is running.
+//
+// The event would make the leader deregister the node's services, so it is passed to p.erased only if the first ping fails to
+// restore the member.
 func (p *Pool) holdReaped(e Event) bool {
 	if e.Kind != Reaped {
 		return false
@@ -135,7 +137,8 @@ func (p *Pool) holdReaped(e Event) bool {
 	})
 }
 
-// pingLive sends a single ping, since all members do so at once. It reports whether the node answers within answerWait.
+// pingLive reports whether the node answers a ping within answerWait. It sends only one ping, because all members ping the node at
+// the same time.
 func (p *Pool) pingLive(name string) bool {
 	answered := make(chan time.Duration, 1)
 	if at, live := p.live.where(name); live {
@@ -150,12 +153,12 @@ func (p *Pool) pingLive(name string) bool {
 	return false
 }
 
-// restore lists an erased member again, and reports whether it did.
+// restore adds an erased member back to serf's member list, and reports whether it was added.
 func (p *Pool) restore(name string) bool {
 	if _, listed := p.Member(name); listed || !p.live.rejoin(name, p.filter) {
 		return false
 	}
 	p.log.Info("serf: a member that was pruned still runs; it is listed again", zap.String("member", name))
-	p.announceJoin(name) // outdates the copies of the order that still circulate
+	p.announceJoin(name) // supersedes the prune messages that are still being gossiped
 	return true
 }

@@ -10,7 +10,6 @@ import (
 // Kind identifies what an Event reports.
 type Kind uint8
 
-// The kinds of events.
 const (
 	Joined  Kind = iota + 1 // the member is alive
 	Failed                  // the member stopped answering; confirm with a probe before acting

@@ -13,15 +13,16 @@ import (
 	"go.uber.org/zap"
 )
 
-// serf's snapshot drops a member when it fails. An agent that is cut off from all members, as when its machine loses its
-// address, would thus restart without any. If it also has a new address, no member would find it either.
+// This file saves failed members across restarts, because serf's snapshot drops a member when it fails. An agent that is cut off
+// from all members, for example because its machine lost its address, would otherwise restart with nobody to rejoin. If its address
+// has also changed, the other members could not find it either.
 
-// failedFile keeps the failed members of an agent that is alone, in the format of serf's snapshot.
+// failedFile stores the failed members while no other member is alive. It uses the format of serf's snapshot.
 type failedFile struct {
-	due chan struct{} // signals a change of another member
+	due chan struct{} // signals that another member's state has changed
 
 	mu    sync.Mutex
-	path  string // empty if there is no such file, and after a leave
+	path  string // empty if the file is disabled, and after a leave
 	saved []byte
 }
 
@@ -40,7 +41,7 @@ func (f *failedFile) load() (addrs []netip.AddrPort, err error) {
 	return readSnapshot(bytes.NewReader(f.saved), false)
 }
 
-// save replaces the content of the file. Without content, it removes the file.
+// save replaces the content of the file. If data is empty, save removes the file.
 func (f *failedFile) save(data []byte) (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -58,7 +59,7 @@ func (f *failedFile) save(data []byte) (err error) {
 	return err
 }
 
-// keepFailed saves the failed members after each change of another member, until the pool closes.
+// keepFailed saves the failed members whenever another member's state changes, until the pool closes.
 func (p *Pool) keepFailed() {
 	for {
 		select {
@@ -77,7 +78,8 @@ func (p *Pool) keepFailed() {
 	}
 }
 
-// failedLines returns the content of failedFile. It is empty while another member is alive, because that one knows the rest.
+// failedLines returns the content for failedFile. The content is empty while any other member is alive, because rejoining one live
+// member is enough to find the rest.
 func (p *Pool) failedLines() (lines []byte) {
 	if !p.alone() {
 		return nil
@@ -90,8 +92,8 @@ func (p *Pool) failedLines() (lines []byte) {
 	return lines
 }
 
-// ForgetFailed removes the file of failed members, so that an agent that has left does not return by itself.
-// It does nothing if RejoinAfterLeave is set.
+// ForgetFailed removes the file of failed members, so that an agent that has left does not rejoin automatically. It does nothing if
+// RejoinAfterLeave is set.
 func (p *Pool) ForgetFailed() error {
 	f := &p.failed
 	f.mu.Lock()

@@ -22,7 +22,7 @@ const (
 	RoleClient = "node"
 )
 
-// Tags with a server's Identity.Cluster and Identity.Origin.
+// Names of the tags that carry a server's Identity.Cluster and Identity.Origin.
 const (
 	TagCluster = "cluster"
 	TagOrigin  = "origin"
@@ -46,9 +46,9 @@ type Identity struct {
 	Expect      int
 	Restore     bool             // has an archive to bootstrap from
 	ReadReplica bool             // never votes
-	Level       capability.Level // highest supported level of log commands; 0 means unknown
+	Level       capability.Level // highest supported capability level; 0 means unknown
 	Cluster     string           // ID of the raft cluster; "" before the bootstrap
-	Origin      string           // ID of the cluster that created the data, if they were restored into another one
+	Origin      string           // after a restore into a new cluster, the ID of the cluster that created the data
 	WANPort     int              // WAN gossip port; 0 if the server is not in the WAN pool
 	// WANAddr is the server's WAN gossip address, if it differs from the LAN address. The other
 	// servers in the datacenter use it together with WANPort.
@@ -153,12 +153,13 @@ type ServerMember struct {
 	Origin     string
 	WAN        netip.AddrPort // WAN gossip address; the port is 0 if the server is not in the WAN pool
 	Status     Status
-	// Via and Reach are the values of TagVia and TagReach.
+	// Via lists the datacenters to which the server has links. Reach is the "host:port" at which other datacenters reach its server
+	// port. Both are set only for a server with a placeholder address.
 	Via   []string
 	Reach string
 }
 
-// Address returns the "host:port" under which other agents know the server port.
+// Address returns the "host:port" that other agents use for the server's RPC port.
 func (s ServerMember) Address() string { return cmp.Or(s.Reach, s.Addr.String()) }
 
 // AgentMember is a member with its parsed tags.

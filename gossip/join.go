@@ -29,7 +29,7 @@ const (
 	warnPause = 10 * time.Second
 )
 
-// Retry holds retry_join, retry_interval and retry_max, or the same keys of the WAN pool.
+// Retry holds retry_join, retry_interval and retry_max, or their _wan equivalents.
 type Retry struct {
 	RetryJoin     []string      // addresses, host names or go-sockaddr templates, with an optional port; or cloud providers
 	RetryInterval time.Duration // time between attempts, after a few quick ones at the start
@@ -39,7 +39,7 @@ type Retry struct {
 // DefaultRetry returns Consul's defaults, with no addresses to join.
 func DefaultRetry() Retry { return Retry{RetryInterval: 30 * time.Second} }
 
-// Check returns all errors in r. suffix completes the names of the keys: "" or "_wan".
+// Check returns all errors in r. The suffix, "" or "_wan", is appended to the configuration keys in the messages.
 func (r Retry) Check(suffix string) error {
 	var errs []error
 	if r.RetryInterval <= 0 {
@@ -62,7 +62,8 @@ type Search struct {
 	// Incomplete reports whether to keep joining RetryJoin even though other members are alive, for
 	// example because they are all in the local datacenter. Optional.
 	Incomplete func() bool
-	// Thorough makes the first join call Pool.ExchangeWithOthers.
+	// Thorough makes the Joiner exchange state with a few more members after the first successful join; Pool.ExchangeWithOthers
+	// explains why.
 	Thorough bool
 }
 
@@ -73,7 +74,7 @@ type Joiner struct {
 	log    *zap.Logger
 	find   Resolver
 	gaveUp chan error
-	hosts  []string // RetryJoin without the providers
+	hosts  []string // the entries of RetryJoin that are not cloud providers
 	cloud  providers
 
 	started time.Time
@@ -83,7 +84,7 @@ type Joiner struct {
 	missing bool // some of RetryJoin could not be joined
 	warning logx.Throttle
 
-	answered atomic.Bool // see Searching
+	answered atomic.Bool // set once the initial join has finished; read by Searching
 }
 
 // NewJoiner returns a Joiner that does nothing until Run or Join is called.
@@ -104,7 +105,8 @@ func NewJoiner(pool *Pool, find Resolver, s Search, log *zap.Logger) *Joiner {
 // GaveUp returns a channel that receives an error once the join attempts are exhausted.
 func (j *Joiner) GaveUp() <-chan error { return j.gaveUp }
 
-// Searching reports whether the Joiner has neither found what it looks for, nor heard from all of RetryJoin.
+// Searching reports whether the initial join is still in progress. It ends when another member is alive and Incomplete is false, or
+// when every address in RetryJoin has answered. Without RetryJoin, Searching is always false.
 func (j *Joiner) Searching() bool { return len(j.RetryJoin) > 0 && !j.answered.Load() }
 
 // Join exchanges state with the agents named by items, which use the syntax of Search.RetryJoin. It

@@ -79,9 +79,9 @@ func (k *keyring) replace(key []byte) error {
 	return errors.Join(errs...)
 }
 
-// adoptConfiguredKey replaces the keyring with the configured key if this agent missed a key
-// rotation, meaning that it is not in a working pool and an agent at addrs encrypts with that key.
-// Messages encrypted with the key are rejected until it is adopted.
+// adoptConfiguredKey replaces the keyring with the configured key if this agent missed a key rotation. It assumes a missed rotation
+// if this agent is not in a working pool, and an agent at addrs encrypts with the configured key. Messages encrypted with that key
+// are rejected until it is adopted.
 func (p *Pool) adoptConfiguredKey(ctx context.Context, addrs []string) bool {
 	key := p.keys.fallback()
 	if key == nil || p.working() {

@@ -112,7 +112,7 @@ type keyring struct {
 	kept [][]byte   // keys currently in the file
 
 	configured []byte   // first configured key, or nil
-	used       []string // see usedSuffix
+	used       []string // fingerprints of the keys that this agent has encrypted with
 }
 
 // openKeyring loads the keyring file, falling back to the configured keys if there is no file.

@@ -30,7 +30,6 @@ const keyTimeout = 5 * time.Second
 // KeyOp is an operation on the keyrings of all members.
 type KeyOp string
 
-// Operations on keyrings.
 const (
 	InstallKey KeyOp = "install-key" // add a key for decryption
 	UseKey     KeyOp = "use-key"     // encrypt with an installed key

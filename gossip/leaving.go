@@ -8,18 +8,20 @@ import (
 	"go.uber.org/zap"
 )
 
-// serf applies a leave from before a member's restart if its Lamport time is above that of the new join. The member
-// refutes only a leave that it receives, so it can stay leaving for good (hashicorp/serf issue 662). The leader would
-// never register it, and no agent would use it as a server. This file makes such a member alive again.
+// This file revives running members that are stuck in the status leaving (hashicorp/serf issue 662). Serf applies a leave message
+// from before a member's restart if the message's Lamport time is higher than the new join's. A member refutes only the leave
+// messages that it receives, so it can stay in this status forever. The leader would never register the member, and no agent would
+// use it as a server.
 
 const (
 	// leavingPause is the time between checks of the leaving members. A real leave usually ends sooner.
 	leavingPause = 3 * time.Second
-	// reviveChecks is the number of checks between attempts to revive a member. A member that really leaves has stopped by then.
+	// reviveChecks is the number of checks between attempts to revive a leaving member. A member that is really leaving stops
+	// before the first attempt.
 	reviveChecks = 10
 )
 
-// watchLeaving checks the members after each leave message, and then for as long as one is leaving.
+// watchLeaving calls checkLeaving after a leave message, and repeats it every leavingPause while any member is leaving.
 func (p *Pool) watchLeaving() {
 	var leaving map[string]int
 	for {
@@ -37,8 +39,8 @@ func (p *Pool) watchLeaving() {
 	}
 }
 
-// checkLeaving handles the members that were leaving at the last check too. It returns the members that are leaving now,
-// each with the number of checks that have found it so.
+// checkLeaving tries to revive the members that have been leaving since the previous check. It returns, for each leaving member,
+// the number of consecutive checks in that status. The before argument is the previous result.
 func (p *Pool) checkLeaving(before map[string]int) map[string]int {
 	now := map[string]int{}
 	for _, m := range p.serfMembers() {
@@ -58,7 +60,7 @@ func (p *Pool) checkLeaving(before map[string]int) map[string]int {
 	return now
 }
 
-// sendLeave sends a member a leave in its own name. The member refutes it, unless it really leaves.
+// sendLeave sends m a leave message about m itself. If m is not really leaving, it refutes the message.
 func (p *Pool) sendLeave(m Member) {
 	leave, err := p.newIntent(msgLeave, m.Name)
 	if err == nil {
@@ -69,8 +71,8 @@ func (p *Pool) sendLeave(m Member) {
 	}
 }
 
-// revive announces a join on behalf of a leaving member, unless that member has stopped. It helps if the packets of
-// sendLeave are lost.
+// revive announces a join on behalf of a member that is listed as leaving but still answers probes. It is the fallback in case the
+// packets of sendLeave are lost.
 func (p *Pool) revive(name string) {
 	if p.prober.unresponsive(p.ctx, name) || p.ctx.Err() != nil {
 		return
@@ -82,7 +84,7 @@ func (p *Pool) revive(name string) {
 	p.announceJoin(name)
 }
 
-// announceJoin gossips a join message in a member's name.
+// announceJoin gossips a join message on behalf of the named member.
 func (p *Pool) announceJoin(name string) {
 	join, err := p.newIntent(msgJoin, name)
 	if err != nil {
@@ -92,8 +94,9 @@ func (p *Pool) announceJoin(name string) {
 	p.delegate.NotifyMsg(join)
 }
 
-// newIntent returns a join or leave message in a member's name. It is later than every one that this member has seen.
+// newIntent returns a join or leave message on behalf of the named member. Its Lamport time is later than that of every join or
+// leave that this agent has seen.
 func (p *Pool) newIntent(kind byte, name string) ([]byte, error) {
-	now, _ := strconv.ParseUint(p.serf.Stats()["member_time"], 10, 64) // serf formats it from a number
+	now, _ := strconv.ParseUint(p.serf.Stats()["member_time"], 10, 64) // cannot fail: the value is always a number
 	return encode(kind, intent{LTime: now, Node: name})
 }

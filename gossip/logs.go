@@ -19,7 +19,8 @@ const maxWarnings = 20
 type logWriter struct {
 	out *log.Logger
 	now func() time.Time
-	// closed ends the output. The libraries' timers outlive their shutdown, and would report the members of a closed pool as failed.
+	// closed suppresses all output once the pool is closed. The timers of serf and memberlist keep firing after shutdown, and would
+	// log the members as failed.
 	closed <-chan struct{}
 
 	mu         sync.Mutex

@@ -18,7 +18,6 @@ import (
 // Status is the state of a member. The numeric values match Consul's HTTP API.
 type Status int
 
-// The states of a member.
 const (
 	StatusNone Status = iota
 	StatusAlive

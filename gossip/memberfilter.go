@@ -17,7 +17,8 @@ import (
 // detected again on every message from either node.
 const conflictPause = time.Minute
 
-// errKeptOut refuses a node that Deps.Admit does not admit. The caller of Admit reports it.
+// errKeptOut rejects a node for which Deps.Admit returned false. This package does not log it; the code that supplies Admit reports
+// the rejection.
 var errKeptOut = errors.New("the node is kept out of the pool")
 
 // record is the last accepted state of a member.
@@ -30,14 +31,14 @@ type record struct {
 	reports bool // receives reports of unanswered probes
 }
 
-// memberFilter decides which nodes may be members. memberlist calls it with its own lock held, so
-// the methods neither block nor call memberlist.
+// memberFilter decides which nodes may be members. memberlist may call it with its own lock held, so the methods neither block nor
+// call memberlist.
 type memberFilter struct {
 	name  string
 	id    string
 	max   int
 	check func(Member) error
-	// admit and displaces are those of Deps. They may be nil.
+	// admit and displaces are Deps.Admit and Deps.Displaces. They may be nil.
 	admit     func(Member) bool
 	displaces func(claimant, holder map[string]string) bool
 	// receivesReports is Deps.ReceivesReports. It may be nil.
@@ -91,7 +92,8 @@ func (f *memberFilter) NotifyAlive(n *memberlist.Node) error {
 			return err
 		}
 		if addr != f.at && f.admit != nil && !f.admit(m) {
-			return errKeptOut // it is not an earlier process, so announcing a move would never end
+			// A different node uses this name. Treating it as an earlier run of this node would cause endless reannouncements.
+			return errKeptOut
 		}
 		if m.ID == f.id {
 			f.self = max(f.self, start)
@@ -104,7 +106,7 @@ func (f *memberFilter) NotifyAlive(n *memberlist.Node) error {
 		return errKeptOut
 	}
 	if old != nil && f.displaces != nil && f.displaces(m.Tags, decodeTags(old.meta)) {
-		f.drop(n.Name) // NotifyConflict passes the name on
+		f.drop(n.Name) // NotifyConflict gives the name to the new node
 		old = nil
 	}
 	if old == nil && len(f.byName) >= f.max {

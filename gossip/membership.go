@@ -57,8 +57,9 @@ func (p *Pool) Join(ctx context.Context, addrs []string, ignoreOld bool) (int, e
 	}
 }
 
-// joinQuickestFirst joins the agents in the order in which they answer a ping, and the silent ones last. Serf joins one address
-// at a time, and a frozen agent accepts the connection and would hold up the others for the stream timeout.
+// joinQuickestFirst joins the agents in the order in which they answer a ping, and unresponsive agents last. The order matters
+// because serf joins one address at a time. A frozen agent accepts the connection, and would delay the remaining joins by the
+// stream timeout.
 func (p *Pool) joinQuickestFirst(addrs []string, ignoreOld bool) (joined int, err error) {
 	if len(addrs) == 1 {
 		return p.serfJoin(addrs, ignoreOld)
@@ -69,7 +70,7 @@ func (p *Pool) joinQuickestFirst(addrs []string, ignoreOld bool) (joined int, er
 	for _, addr := range addrs {
 		wg.Go(func() {
 			if at, err := netip.ParseAddrPort(addr); err == nil {
-				_, _ = p.prober.ping("", at) // only the time that it takes matters
+				_, _ = p.prober.ping("", at) // only the order in which the pings return matters
 			}
 			pinged <- addr
 		})
@@ -99,7 +100,7 @@ func (p *Pool) serfJoin(addrs []string, ignoreOld bool) (int, error) {
 
 // Reachable returns the addresses that accept a connection. Unlike Join, it does not delay other joins.
 func (p *Pool) Reachable(ctx context.Context, addrs []string) []string {
-	there, _ := p.prober.reachable(ctx, addrs, p.cfg.Timers.DialTimeout) // the errors only explain the others
+	there, _ := p.prober.reachable(ctx, addrs, p.cfg.Timers.DialTimeout) // the errors only describe the unreachable addresses
 	return there
 }
 
@@ -193,19 +194,19 @@ func (p *Pool) Leave(ctx context.Context) error {
 	}
 }
 
-// announceLeave leaves the pool, and then says so once more. A state exchange may bring a member the number of serf's
-// message before the message itself. That member ignores the message, and would list this one as failed.
+// announceLeave leaves the pool and then broadcasts a second leave message. A push/pull can give a peer the first message's Lamport
+// time before the message itself arrives. That peer ignores the first message, and would list this member as failed.
 func (p *Pool) announceLeave() error {
 	if err := p.serf.Leave(); err != nil {
 		return err
 	}
 	spread := time.After(p.cfg.Timers.LeavePropagateDelay)
-	_ = p.serf.RemoveFailedNode(p.cfg.Name) // after a timeout, the next state exchange corrects such a member
+	_ = p.serf.RemoveFailedNode(p.cfg.Name) // if this times out, the next push/pull corrects the peers
 	<-spread
 	return nil
 }
 
-// ForceLeave marks a failed member as left or, if prune is set, removes it entirely. A member that runs stays alive.
+// ForceLeave marks a failed member as left or, if prune is set, removes it entirely. A member that is still running stays alive.
 func (p *Pool) ForceLeave(name string, prune bool) error {
 	if err := p.usable(); err != nil {
 		return err
@@ -216,14 +217,14 @@ func (p *Pool) ForceLeave(name string, prune bool) error {
 	}
 	remove := p.serf.RemoveFailedNode
 	switch {
-	case prune && m.Status == StatusAlive && p.answers(m): // it cannot refute an order to prune
+	case prune && m.Status == StatusAlive && p.answers(m): // a running member cannot refute a prune, so postpone it
 		p.run(func() { p.pruneIfStopped(name) })
 		return nil
 	case prune:
 		remove = p.serf.RemoveFailedNodePrune
 	}
 	p.filter.pace.messagePending()
-	defer signal(p.leaves) // serf sends the order to no one if it was for the last live member
+	defer signal(p.leaves) // serf broadcasts nothing if the target was the only other live member
 	if err := remove(name); err != nil {
 		return fault.With(fault.Unavailable, err)
 	}
@@ -292,8 +293,8 @@ func (p *Pool) SetTags(tags map[string]string) error {
 	return p.setTags(tags)
 }
 
-// lockTags waits for other changes of the tags, each of which ends within the broadcast timeout. serf's SetTags has no
-// lock, so older tags could overwrite newer ones (hashicorp/serf issue 621).
+// lockTags serializes changes of the tags. Each change holds the lock for at most the broadcast timeout. Serf's SetTags has no
+// lock, so older tags could otherwise overwrite newer ones (hashicorp/serf issue 621).
 func (p *Pool) lockTags() (unlock func()) {
 	p.tagging <- struct{}{}
 	return func() { <-p.tagging }
@@ -323,7 +324,8 @@ func (p *Pool) SetTag(name, value string) error {
 	return p.EditTags(func(tags map[string]string) { tags[name] = value })
 }
 
-// EditTags is like SetTags with the tags that edit has changed. It does nothing if edit changes none.
+// EditTags calls edit on a copy of this member's tags, and applies the result like SetTags. It does nothing if the tags are
+// unchanged.
 func (p *Pool) EditTags(edit func(tags map[string]string)) error {
 	defer p.lockTags()()
 	p.tags.mu.Lock()

@@ -32,7 +32,7 @@ const (
 	intentWindow = time.Minute
 )
 
-// intent is a join or leave message. Events and queries have its LTime too.
+// intent is a serf join or leave message. It is also used to decode the LTime field of user events and queries.
 type intent struct {
 	LTime uint64
 	Node  string
@@ -53,7 +53,6 @@ type messageFilter struct {
 	unknown int       // messages about unknown members in the window
 }
 
-// NotifyMsg implements memberlist.Delegate.
 func (f *messageFilter) NotifyMsg(buf []byte) {
 	switch {
 	case len(buf) == 0:
@@ -72,7 +71,6 @@ func (f *messageFilter) NotifyMsg(buf []byte) {
 	}
 }
 
-// GetBroadcasts implements memberlist.Delegate.
 func (f *messageFilter) GetBroadcasts(overhead, limit int) [][]byte {
 	out := f.Delegate.GetBroadcasts(overhead, limit)
 	f.members.pace.sending(len(out))
@@ -130,7 +128,6 @@ func (f *messageFilter) admitUnknown(name string) bool {
 	return f.unknown <= f.members.max
 }
 
-// MergeRemoteState implements memberlist.Delegate.
 func (f *messageFilter) MergeRemoteState(buf []byte, join bool) {
 	if len(buf) == 0 || buf[0] != msgPushPull {
 		return

@@ -10,7 +10,7 @@ type systemNetwork struct {
 	dial func(ctx context.Context, addr string) (net.Conn, error) // optional
 }
 
-// SystemNetwork returns the operating system's network, whose streams are opened by dial.
+// SystemNetwork returns a Network that uses real sockets, and opens outgoing TCP connections with dial.
 func SystemNetwork(dial func(ctx context.Context, addr string) (net.Conn, error)) Network {
 	return systemNetwork{dial}
 }

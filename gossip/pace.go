@@ -69,7 +69,7 @@ type pace struct {
 
 	exchanged   time.Time // when the last full exchange was due
 	early       int       // remaining exchanges that must not be postponed
-	incarnation uint32    // as last read; it increases when others suspect this member
+	incarnation uint32    // this member's last seen incarnation; it increases when other members suspect this member
 }
 
 // libraryTimers points to unexported fields of a Memberlist.
@@ -140,8 +140,8 @@ func (p *pace) messagePending() {
 	}
 }
 
-// sending adjusts the tempo according to whether messages are queued for the next packet. The
-// argument is the number of those messages that come from serf.
+// sending is called when memberlist assembles a packet. It speeds gossip up if messages are queued, and slows it down after
+// busyTime without any. The own argument is the number of serf messages in the packet.
 func (p *pace) sending(own int) {
 	waiting := own > 0 || p.ticks.queue.NumQueued() > 0
 	p.mu.Lock()

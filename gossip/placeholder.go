@@ -13,18 +13,18 @@ import (
 const (
 	// TagVia lists the datacenters to which the server has links, separated by commas.
 	TagVia = "via"
-	// TagReach is the "host:port" at which other datacenters reach its server port.
+	// TagReach is the "host:port" at which other datacenters reach the server's RPC port.
 	TagReach = "reach"
 	// MaxReach is the maximum length of TagReach, so that a member's tags fit into 512 bytes.
 	MaxReach = 100
 )
 
-// Placeholders returns the range of placeholder addresses. RFC 6666 reserves it for traffic that is to be discarded, so a
-// server that does not know placeholders sends nothing to a stranger.
+// Placeholders returns the range of placeholder addresses, 100::/64. RFC 6666 reserves the range for discarded traffic, so a server
+// without support for placeholders never sends packets to an unrelated host.
 func Placeholders() netip.Prefix { return netip.PrefixFrom(netip.AddrFrom16([16]byte{0: 1}), 64) }
 
-// Placeholder returns the address in the WAN pool of a server that others cannot reach at an IP address and gossip port of its
-// own. It is unique although sites share private ranges, and stays the same when a public address changes.
+// Placeholder returns a synthetic WAN pool address for a server that has no reachable IP address and gossip port. The address is
+// unique even if sites use the same private ranges, and does not change with the server's public address.
 func Placeholder(datacenter, nodeID string) netip.Addr {
 	sum, a := sha256.Sum256([]byte(datacenter+"/"+nodeID)), Placeholders().Addr().As16()
 	copy(a[8:], sum[:])
@@ -34,7 +34,7 @@ func Placeholder(datacenter, nodeID string) netip.Addr {
 // IsPlaceholder reports whether a is a placeholder address.
 func IsPlaceholder(a netip.Addr) bool { return Placeholders().Contains(a) }
 
-// validHost needs a letter in the last label, so that a mistyped IP address is not taken for a name.
+// validHost matches host names. It requires a letter in the last label, so that a mistyped IP address does not match.
 var validHost = regexp.MustCompile(`^([\w-]{1,63}\.)*[\w-]*[a-zA-Z][\w-]*\.?$`)
 
 // CheckHostPort returns an error unless text is an IP address or a host name, with a port.

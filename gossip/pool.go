@@ -47,7 +47,7 @@ type Pool struct {
 	cfg     Config
 	log     *zap.Logger
 	network Network
-	system  bool // network is, or wraps, the system's
+	system  bool // network uses real sockets
 	filter  *memberFilter
 	queue   *queue
 
@@ -58,8 +58,8 @@ type Pool struct {
 	queried  chan struct{}                   // signals queries, which may change the keys
 	leaves   chan struct{}                   // signals that a member may be leaving
 	requests chan *serf.Query                // for serveRequests
-	handlers map[string]func(payload []byte) // see Deps.Requests
-	erased   chan Event                      // events that holdReaped has held back
+	handlers map[string]func(payload []byte) // handlers for Pool.Request, by request name
+	erased   chan Event                      // Reaped events that holdReaped has delayed
 
 	serf      *serf.Serf
 	delegate  *messageFilter
@@ -204,7 +204,8 @@ func (p *Pool) serfConfig() *serf.Config {
 	ml.PushPullInterval, ml.ProbeInterval, ml.ProbeTimeout = t.PushPullInterval, t.ProbeInterval, t.ProbeTimeout
 	ml.AwarenessMaxMultiplier = t.AwarenessMax
 	ml.GossipInterval, ml.GossipNodes, ml.GossipToTheDeadTime = t.GossipInterval, t.GossipNodes, t.GossipToTheDead
-	ml.GossipVerifyIncoming, ml.GossipVerifyOutgoing = false, true // see verifier
+	// The transport's verifier enforces the configured values instead, so that they can be reloaded.
+	ml.GossipVerifyIncoming, ml.GossipVerifyOutgoing = false, true
 	// Messages are small. Compression would cost more than it saves.
 	ml.EnableCompression = false
 	// memberFilter checks any node that reclaims a dead member's name, so memberlist need not wait.
@@ -229,7 +230,7 @@ func (p *Pool) serfConfig() *serf.Config {
 	conf.ReconnectTimeoutOverride = reconnectTimeouts{}
 	conf.RecentIntentTimeout, conf.MinQueueDepth = intentTimeout, minQueueDepth
 	conf.LeavePropagateDelay, conf.BroadcastTimeout = 0, t.BroadcastTimeout  // announceLeave waits instead
-	conf.EnableNameConflictResolution, conf.ValidateNodeNames = false, false // see memberFilter
+	conf.EnableNameConflictResolution, conf.ValidateNodeNames = false, false // memberFilter does both
 	if p.keys != nil && p.keys.path != "" {
 		conf.KeyringFile = p.keys.path + nextSuffix
 	}
@@ -323,7 +324,7 @@ func (p *Pool) announce(announced map[string]Status, e Event) {
 		announced[e.Member.Name] = e.Member.Status
 		p.filter.setStatus(e.Member)
 	}
-	if e.Kind == Joined && e.Member.Status == StatusLeaving { // serf has kept a leave from before the join
+	if e.Kind == Joined && e.Member.Status == StatusLeaving { // serf has applied a stale leave from before the join
 		p.run(func() { p.sendLeave(e.Member) })
 		signal(p.leaves)
 	}
@@ -387,16 +388,18 @@ func (p *Pool) reannounce() {
 	p.ExchangeWithOthers(nil)
 }
 
-// ExchangeWithOthers starts exchanges of state with some live members, except those at the given addresses. A server calls it after
-// its first join. The joined members may have started after an earlier run of this one left, so that only others remember the leave.
-// Those ignore this run until it has refuted that, and meanwhile tell the joined ones that it has left.
+// ExchangeWithOthers starts a push/pull with a few random live members, skipping the given addresses.
+//
+// A server calls it after its first join, to discover and refute a leave from its previous run. The members that it joined may have
+// started after that leave, and so have no record of it. Members that remember the leave ignore the server until it refutes the
+// leave, and meanwhile gossip that the server has left.
 func (p *Pool) ExchangeWithOthers(except map[netip.AddrPort]bool) {
 	peers := slices.DeleteFunc(p.Members(), func(m Member) bool {
 		return m.Status != StatusAlive || m.Name == p.cfg.Name || except[m.AddrPort()]
 	})
 	rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
 	for _, m := range peers[:min(len(peers), exchangePeers)] {
-		p.run(func() { // serf joins one address at a time, so a frozen member would hold up the others
+		p.run(func() { // in parallel, bypassing serf's serial Join, so that a frozen member delays no other exchange
 			if _, err := p.serf.Memberlist().Join([]string{m.AddrPort().String()}); err != nil && p.ctx.Err() == nil {
 				p.log.Debug("serf: could not exchange state with a member; the regular exchanges follow", zap.Error(err))
 			}

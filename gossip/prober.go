@@ -16,7 +16,7 @@ const (
 	msgReport = 0xE0 // Node has not answered a probe
 	msgProbe  = 0xE1 // request to probe Node and to send the result to From
 	msgResult = 0xE2 // Node has answered the probe Seq
-	msgAsk    = 0xE3 // request to send the result Seq to From if Deps.Unsynced is true
+	msgAsk    = 0xE3 // request to send From a msgResult with Seq, if Deps.Unsynced returns true
 )
 
 const (
@@ -80,9 +80,8 @@ func newProber(cfg Config, g *memberFilter, deps Deps) *prober {
 	}
 }
 
-// Suspects returns a channel that receives the name of each member that fails to answer a probe,
-// whichever member sent it. A name is repeated for as long as the member stays silent. Nothing is
-// delivered unless this member receives reports (see Deps.ReceivesReports).
+// Suspects returns a channel that receives the name of each member that fails to answer a probe from any member. A name is repeated
+// for as long as the member stays unresponsive. The channel is used only if Deps.ReceivesReports selects this member.
 func (p *Pool) Suspects() <-chan string { return p.prober.suspects }
 
 // Unresponsive probes the named member for a second, directly and through other members, and also
@@ -94,7 +93,8 @@ func (p *Pool) Unresponsive(ctx context.Context, name string) bool {
 	return p.prober.unresponsive(ctx, name)
 }
 
-// Unsynced asks the named member, until ctx is done, whether its Deps.Unsynced is true. Only such a member replies.
+// Unsynced reports whether the named member has check results that are not in the catalog yet (its Deps.Unsynced). The member
+// replies only if the answer is true, so Unsynced keeps asking until ctx is done and then returns false.
 func (p *Pool) Unsynced(ctx context.Context, name string) bool {
 	at, known := p.filter.where(name)
 	if p.usable() != nil || !known {
@@ -133,7 +133,7 @@ func (p *Pool) Ping(ctx context.Context, name string) (time.Duration, error) {
 	return p.PingAt(ctx, name, m.AddrPort())
 }
 
-// PingAt is like Ping for a node that need not be a member, and may be at any of the addresses.
+// PingAt is like Ping, but probes the node at all of the given addresses. The node need not be a member.
 func (p *Pool) PingAt(ctx context.Context, name string, addrs ...netip.AddrPort) (time.Duration, error) {
 	if err := p.usable(); err != nil {
 		return 0, err
@@ -216,8 +216,8 @@ func (p *prober) unresponsive(ctx context.Context, name string) bool {
 	}
 }
 
-// connect dials until it succeeds or ctx is done. The kernel accepts connections even for a hung
-// process, so detecting one is left to memberlist.
+// connect dials until it succeeds or ctx is done. The kernel accepts connections even for a hung process, so hung processes are
+// left for memberlist to detect.
 func (p *prober) connect(ctx context.Context, at netip.AddrPort, answered chan<- time.Duration) {
 	for ctx.Err() == nil {
 		c, err := p.network.Dial(ctx, at.String())

@@ -20,9 +20,9 @@ import (
 // maxSpare is how many unused sockets a Dialer keeps for each address family.
 const maxSpare = 128
 
-// Dialer is like a net.Dialer, but uses UDP sockets again. Opening and closing one costs more than sending a query.
+// Dialer is like a net.Dialer, but reuses UDP sockets. Opening and closing a socket costs more than sending a query.
 //
-// Each connection still has a new random port: Linux takes the port from a socket that is disconnected, and draws another at
+// Each connection still gets a new random source port: Linux releases the port when a socket is disconnected, and picks another at
 // the next connect. The zero Dialer is ready for use.
 type Dialer struct {
 	mu     sync.Mutex
@@ -30,7 +30,7 @@ type Dialer struct {
 	v4, v6 []*clientSocket // the spare sockets
 }
 
-// DialContext is net.Dialer.DialContext.
+// DialContext is like net.Dialer.DialContext, but reuses a spare socket for UDP if it can.
 func (d *Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	to, err := netip.ParseAddrPort(address)
 	if network != "udp" || err != nil || to.Addr().Zone() != "" || to.Addr().Is4In6() {
@@ -67,7 +67,7 @@ func (d *Dialer) spare(to netip.Addr) *[]*clientSocket {
 	return &d.v6
 }
 
-// take returns a spare socket that is as good as a new one, or nil.
+// take returns a spare socket with no state left from its last use, or nil.
 func (d *Dialer) take(to netip.Addr) (s *clientSocket) {
 	d.mu.Lock()
 	if spare := d.spare(to); len(*spare) > 0 {
@@ -81,7 +81,7 @@ func (d *Dialer) take(to netip.Addr) (s *clientSocket) {
 	return s
 }
 
-// keep makes a disconnected socket a spare one. It reports false if there is no room.
+// keep adds a disconnected socket to the spare sockets. It reports false if the list is full or d is closed.
 func (d *Dialer) keep(s *clientSocket, to netip.Addr) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -93,8 +93,8 @@ func (d *Dialer) keep(s *clientSocket, to netip.Addr) bool {
 	return true
 }
 
-// clientSocket is a UDP socket in the runtime's network poller. It has one owner at a time, who alone closes it. Its raw system
-// calls never block.
+// clientSocket is a non-blocking UDP socket registered with the runtime's network poller, so raw system calls on it are safe. It
+// has one owner at a time, and only the owner closes it.
 type clientSocket struct {
 	file *os.File
 	fd   uintptr
@@ -126,7 +126,7 @@ func (s *clientSocket) connect(to netip.AddrPort) error {
 	return nil
 }
 
-// disconnect gives up the port, the peer and the deadline. It reports whether it has succeeded.
+// disconnect releases the socket's port and clears its peer and deadline. It reports whether it succeeded.
 func (s *clientSocket) disconnect() bool {
 	return s.setPeer(&unix.RawSockaddrInet6{Family: unix.AF_UNSPEC}) == 0 && s.file.SetDeadline(time.Time{}) == nil
 }
@@ -136,7 +136,7 @@ func (s *clientSocket) setPeer(name *unix.RawSockaddrInet6) syscall.Errno {
 	return errno
 }
 
-// local returns the socket's own address.
+// local returns the socket's local address.
 func (s *clientSocket) local() (_ netip.AddrPort, ok bool) {
 	var own peer
 	size := uint32(unix.SizeofSockaddrInet6)
@@ -144,15 +144,15 @@ func (s *clientSocket) local() (_ netip.AddrPort, ok bool) {
 	return own.addr(), errno == 0
 }
 
-// isBlank reports whether the socket has no port, and neither a datagram nor an error from its last use. It checks the port
-// because sandboxes imitate Linux.
+// isBlank reports whether the socket is unbound and has no pending datagram or error from its last use. Linux releases the port on
+// disconnect, but a sandbox that emulates Linux may not.
 func (s *clientSocket) isBlank() bool {
 	own, ok := s.local()
 	_, _, errno := syscall.RawSyscall6(unix.SYS_RECVFROM, s.fd, 0, 0, 0, 0, 0)
 	return ok && own.Port() == 0 && errno == unix.EAGAIN
 }
 
-// conn is one use of a clientSocket. After Close it cannot touch the socket, which may have another owner.
+// conn is a net.Conn that borrows a clientSocket. After Close it never touches the socket, because another conn may be using it.
 type conn struct {
 	d      *Dialer
 	s      *clientSocket
@@ -213,7 +213,8 @@ func (c *conn) LocalAddr() net.Addr {
 	return net.UDPAddrFromAddrPort(own)
 }
 
-// Close returns the socket to the Dialer. If a call is in progress, it closes the socket instead, which ends that call.
+// Close returns the socket to the Dialer for reuse. If a Read or another call is in progress, Close closes the socket instead, to
+// unblock that call.
 func (c *conn) Close() error {
 	if c.closed.Swap(true) {
 		return net.ErrClosed

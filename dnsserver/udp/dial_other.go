@@ -4,8 +4,7 @@ package udp
 
 import "net"
 
-// Dialer is a net.Dialer. Only on Linux does it use sockets again.
+// Dialer is a plain net.Dialer on this platform. Sockets are reused only on Linux.
 type Dialer struct{ net.Dialer }
 
-// Close does nothing.
 func (*Dialer) Close() error { return nil }

@@ -32,7 +32,6 @@ type Batch struct {
 	out  int // length of the reply; 0 means none
 }
 
-// NewBatch returns a Batch that reads from s.
 func NewBatch(s *Socket) *Batch { return &Batch{s: s} }
 
 // Read waits for a datagram.
@@ -45,7 +44,6 @@ func (b *Batch) Read() (waited bool, err error) {
 	return true, nil
 }
 
-// Len returns the number of datagrams.
 func (b *Batch) Len() int { return b.some }
 
 // Query returns the datagram.

@@ -15,20 +15,20 @@ const (
 	// settleTime is how long polling goes on after a change. It covers the pause between two blocking
 	// queries, during which a further change is not seen.
 	settleTime = 2 * pingInterval
-	// maxSkipped is the number of successive polls that a service skips while the source is quiet. The
-	// next one finds changes that no index shows, such as new rights of the token.
+	// maxSkipped is the maximum number of consecutive polls that a service skips while the followed cluster is unchanged. The poll
+	// after those catches changes that advance no index, such as new permissions of the token.
 	maxSkipped = 59
 )
 
-// activity tells when the source last changed. A service's answer consists of nodes, services and
-// checks, so it stays the same while the indexes of these three lists do. follower.mu guards it.
+// activity tracks when the followed cluster last changed. A service's health response consists of nodes, services and checks, so it
+// is unchanged as long as the indexes of those three lists are unchanged. activity is guarded by follower.mu.
 type activity struct {
 	last    time.Time // when the index of a list last changed
-	watched *session  // the session in which the index of the checks is known, or nil
+	watched *session  // the session in which watchChecks last succeeded; nil after a failure
 }
 
-// watchChecks records changes of the source's checks until ctx is done. It needs only their index,
-// so its filter matches none. A failure is no problem to report: services are then always polled.
+// watchChecks records in f.activity when the followed cluster's checks change, until ctx is done. It needs only the index, so it
+// uses a filter that matches no check. Failures are not reported, because their only effect is that no polls are skipped.
 func (f *follower) watchChecks(ctx context.Context) {
 	path := "/v1/health/state/any?" + fromLeader + "&filter=" + url.QueryEscape(`CheckID == ""`)
 	for s := f.awaitSession(ctx); s != nil; s = f.awaitSession(ctx) {
@@ -54,7 +54,7 @@ func (f *follower) watchChecks(ctx context.Context) {
 	}
 }
 
-// skipPoll reports whether a poll is needless, because the source has not changed since the last read.
+// skipPoll reports whether a poll can be skipped because the followed cluster has not changed since the last read.
 func (r *reader) skipPoll() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -21,7 +21,6 @@ type Catalog interface {
 	Transact(ctx context.Context, ops []kv.Op) error
 }
 
-// Deps are the dependencies of a Bridge.
 type Deps struct {
 	Own       Catalog // the local datacenter's catalog
 	Into      Catalog // receives the source's entries
@@ -82,8 +81,7 @@ func (b *Bridge) Changed() {
 	b.toPublish.send()
 }
 
-// Silence returns the time since the source last confirmed its service list, or 0 if the list
-// is not stale.
+// Silence returns the time since the followed cluster last confirmed its service list, or 0 if the list is not stale.
 func (b *Bridge) Silence() time.Duration { return b.follower.silence() }
 
 // Status describes the bridge for operators.

@@ -17,19 +17,20 @@ type Source struct {
 // Config configures a Bridge.
 type Config struct {
 	Source
-	Datacenter string // the source's datacenter
+	Datacenter string // the followed Consul datacenter
 	Own        string // this server's datacenter
-	// Sharing is the number of sources that use the same address and so split its request limits.
+	// Sharing is the number of followed datacenters that use the same address. They divide the address's request limits among them.
 	Sharing int
 }
 
-// Merged reports whether the source's entries become part of this datacenter.
+// Merged reports whether the followed datacenter has the local datacenter's name, so that its entries are imported into the local
+// catalog.
 func (c *Config) Merged() bool { return c.Datacenter == c.Own }
 
-// publishedName returns the name that a local node has in the source.
+// publishedName returns the name under which a local node is registered in the followed datacenter.
 func (c *Config) publishedName(node string) string { return withSuffix(node, "-new-"+c.Own) }
 
-// share returns this source's share of a per-address limit, at least 1.
+// share returns this bridge's part of a per-address request limit, at least 1.
 func (c *Config) share(limit int) int { return max(1, limit/max(1, c.Sharing)) }
 
 const (
@@ -43,7 +44,7 @@ const (
 	// pingInterval is how often the source is probed for liveness. It is also the minimum
 	// polling interval.
 	pingInterval = time.Second
-	// staleAfter is how long the source may stay silent before its entries are marked stale.
+	// staleAfter is how long the followed cluster may be unresponsive before its entries are marked stale.
 	staleAfter = 2 * time.Second
 	// requestTimeout is the timeout for one request. Blocking queries add blockingWait to it.
 	requestTimeout = 10 * time.Second
@@ -51,7 +52,7 @@ const (
 	blockingWait = 30 * time.Second
 	// minPause is the minimum delay between passes, and between reads of a rapidly changing service.
 	minPause = 50 * time.Millisecond
-	// maxBackoff is the longest pause before a failed request is repeated.
+	// maxBackoff is the longest pause before a failed request is retried.
 	maxBackoff = 8 * time.Second
 
 	// maxServices, maxBytes and maxEntry bound the memory used per source. They limit the number of

@@ -31,7 +31,7 @@ const manyStale = 256
 var errFiltered = errors.New(
 	"ACLs of the followed datacenter hide entries from the federation block's token: give it read on all nodes and services there")
 
-// follower keeps the services and nodes of a source in memory.
+// follower keeps the services and nodes of a followed Consul datacenter (the source) in memory.
 type follower struct {
 	cfg       *Config
 	transport *http.Transport
@@ -41,8 +41,8 @@ type follower struct {
 	reads     chan struct{} // semaphore for non-blocking service reads
 	life      context.Context
 	wg        sync.WaitGroup
-	// sawServers records whether the last service list included "consul", which is assumed for the
-	// list behind seeded entries. After seed, only decodeNames uses it.
+	// sawServers records whether the last service list included "consul". The seed method sets it to true if there are previously
+	// imported services. Afterwards only decodeNames uses it.
 	sawServers bool
 
 	mu        sync.Mutex
@@ -173,8 +173,9 @@ func (f *follower) service(name string) *service {
 	return s
 }
 
-// expectsInstances reports whether s has instances and is still listed. An empty response then does
-// not remove them, because Consul does not always flag filtered results. The service list does.
+// expectsInstances reports whether s has instances and is still in the service list. If so, an empty response must not remove the
+// instances, because Consul does not always flag results filtered by ACLs. They are removed when s disappears from the service
+// list.
 func (f *follower) expectsInstances(s *service) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -209,8 +210,8 @@ func (f *follower) decodeNames(body []byte, filtered bool) (store func(), warnin
 		return nil, nil, fmt.Errorf("the followed datacenter has %d services, more than %d: use a token that reads fewer",
 			len(tags), maxServices)
 	}
-	// The "consul" service always exists, so an empty list means that ACLs filtered it. Older versions
-	// of Consul send no X-Consul-Results-Filtered-By-ACLs header, and none does for the anonymous token.
+	// The "consul" service always exists, so an empty list means that ACLs filtered it. The X-Consul-Results-Filtered-By-ACLs
+	// header may be missing: older Consul versions never send it, and no version sends it for the anonymous token.
 	if len(tags) == 0 && !filtered && f.sawServers {
 		return nil, nil, errFiltered
 	}
@@ -243,7 +244,7 @@ func (f *follower) decodeNodes(body []byte, _ bool) (store func(), warning, err 
 	if err := json.Unmarshal(body, &list); err != nil {
 		return nil, nil, err
 	}
-	if len(list) == 0 { // the servers are always nodes, so ACLs hide them
+	if len(list) == 0 { // a catalog always lists its servers, so ACLs must have filtered the list
 		return nil, nil, errFiltered
 	}
 	var all []*catalog.Node
@@ -258,7 +259,7 @@ func (f *follower) decodeNodes(body []byte, _ bool) (store func(), warning, err 
 	return func() { f.nodes = all }, warning, nil
 }
 
-// snapshot is the known state of the source.
+// snapshot is the last known state of the followed datacenter.
 type snapshot struct {
 	session    *session // nil while no agent answers
 	loaded     bool     // the initial requests for both lists and all services have finished

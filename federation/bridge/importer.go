@@ -19,7 +19,7 @@ const (
 	// batchOps is the number of operations at which a transaction is considered full. A transaction
 	// of this size delays other writes by a few milliseconds.
 	batchOps = 128
-	// groupBytes is the JSON size at which one node's operations are full. The raft log accepts 4 MiB.
+	// groupBytes is the approximate limit on the JSON size of one node's operations in a transaction. The raft log accepts 4 MiB.
 	groupBytes = 1 << 20
 )
 

@@ -89,7 +89,6 @@ func (p *publisher) count() {
 	}
 }
 
-// Do implements Doer.
 func (p *publisher) Do(ctx context.Context, method, path string, in, out any) (consulhttp.Meta, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -99,9 +98,9 @@ func (p *publisher) Do(ctx context.Context, method, path string, in, out any) (c
 	return p.in.agent.Do(ctx, method, path, in, out)
 }
 
-// attempt calls request, which must be safe to repeat, and reports whether the source refuses its object.
-// Consul answers 500 both for an invalid entry and for a lost connection or leader. That status
-// therefore counts as a refusal only if it comes again after the source's leader has answered.
+// attempt calls request, which must be safe to retry, and reports whether the followed cluster rejected the request's object.
+// Consul returns HTTP 500 both for an invalid entry and for a lost connection or leader. After a 500, attempt therefore checks that
+// the leader answers and retries once; only the retry can count as a rejection.
 func (p *publisher) attempt(ctx context.Context, request func() error) (refused bool, err error) {
 	err = request()
 	if refuses(err) && consulhttp.Status(err).Code == http.StatusInternalServerError {
@@ -154,7 +153,7 @@ func (p *publisher) audit(ctx context.Context, s *session) error {
 	return g.Wait()
 }
 
-// wanted returns the entries that the source should have.
+// wanted returns the entries that should be published in the followed datacenter.
 func (p *publisher) wanted(source snapshot) nodes {
 	want := nodes{}
 	if !p.cfg.Publish {
@@ -176,7 +175,7 @@ func (p *publisher) wanted(source snapshot) nodes {
 		out := newNode(copyNode(n.Node, name, ""))
 		out.Locality = nil // Consul before 1.17 refuses the field
 		out.Meta[catalog.MetaPublished] = p.cfg.Own
-		delete(out.Meta, "external-node") // consul-esm would add checks
+		delete(out.Meta, "external-node") // with this key, consul-esm would add checks to the node
 		for _, s := range n.services {
 			if crosses(s) && !catalog.EqualFold(s.Name, catalog.ServiceConsul) {
 				published := copyService(s)

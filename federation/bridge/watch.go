@@ -20,8 +20,8 @@ const (
 	recentChange = 10 * time.Minute
 	// throttleLife is how long the number of blocking queries stays reduced after a status 429.
 	throttleLife = 5 * time.Minute
-	// fromLeader is the query parameter that overrides the source's discovery_max_stale. Without it a
-	// server that lags may answer, and its lower index would look like a restore.
+	// fromLeader is the query parameter that overrides the followed cluster's discovery_max_stale. Without it, a lagging server may
+	// answer, and its lower index would be mistaken for a snapshot restore.
 	fromLeader = "leader"
 )
 
@@ -35,7 +35,7 @@ type watch struct {
 	decode func(body []byte, filtered bool) (store func(), warning, err error)
 
 	due      deadline // when the result becomes stale; set only while it is unconfirmed
-	tried    bool     // a request has succeeded, or has failed for a lasting reason
+	tried    bool     // a request has succeeded, or has failed with a persistent error
 	read     uint64   // sequence number of the last response, from follower.answers
 	size     int
 	modified time.Time // when an answer last differed from the one before
@@ -52,7 +52,7 @@ type reader struct {
 	filtered bool
 	warning  error     // non-fatal problem found in the last response
 	asked    time.Time // when the last request began
-	skipped  int       // polls skipped since then
+	skipped  int       // polls skipped since the last request
 }
 
 // keep keeps w up to date until ctx is done, retrying failed requests with backoff.
@@ -92,7 +92,7 @@ func (r *reader) next(ctx context.Context) error {
 			err := r.request(ctx, fmt.Sprintf("&index=%d&wait=%s", r.index, blockingWait), blockingWait+requestTimeout)
 			pause := minPause
 			if err == nil && r.sum == before {
-				pause = pingInterval // the source does not block, or wakes for other changes
+				pause = pingInterval // unchanged result: the query did not block, or an unrelated change woke it
 			}
 			if err == nil {
 				sleep.For(ctx, pause-time.Since(began))
@@ -122,7 +122,7 @@ func (r *reader) next(ctx context.Context) error {
 	return r.request(ctx, "", requestTimeout)
 }
 
-// request reads r.path with the given further query parameters, and stores the response.
+// request reads r.path with params appended to the query string, and stores the response.
 func (r *reader) request(ctx context.Context, params string, limit time.Duration) error {
 	r.asked, r.skipped = time.Now(), 0
 	bounded, cancel := context.WithTimeout(ctx, limit)
@@ -181,7 +181,7 @@ func (r *reader) advance(index uint64) {
 	r.index = index
 }
 
-// fail records a failed request. repeated reports that it has failed for several seconds in one session.
+// fail records a failed request. The repeated argument is true if the request has been failing for several seconds in this session.
 func (r *reader) fail(err error, repeated bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -192,7 +192,8 @@ func (r *reader) fail(err error, repeated bool) {
 	}
 	r.throttle(err)
 	r.due.set(r.alive.at, r.changed)
-	// Any other failure may begin an outage. The copy would then count as loaded without this result.
+	// Only persistent failures set r.tried. Any other failure may be the start of an outage, and must not make the copy count as
+	// loaded while this result is missing.
 	lasting := repeated || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errFiltered) ||
 		refuses(err) && consulhttp.Status(err).Code == http.StatusForbidden
 	r.index = 0

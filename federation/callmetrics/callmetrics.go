@@ -1,4 +1,4 @@
-// Package callmetrics counts and times calls, before the router and behind it.
+// Package callmetrics counts and times RPCs, both when an agent sends them and when a server performs them.
 package callmetrics
 
 import (
@@ -33,7 +33,8 @@ type Client struct {
 	blocking    atomic.Int64 // blocking queries in flight from this agent
 }
 
-// NewClient wraps next. A server counts only its calls to other datacenters, since Server counts the rest.
+// NewClient wraps next. On a server, the Client counts only calls to remote datacenters, because the Server type counts local
+// calls.
 func NewClient(next rpc.Caller, r *metrics.Registry, server bool, datacenter string) *Client {
 	return &Client{
 		Caller: next, r: r, server: server, datacenter: datacenter,
@@ -41,7 +42,6 @@ func NewClient(next rpc.Caller, r *metrics.Registry, server bool, datacenter str
 	}
 }
 
-// Call implements rpc.Caller.
 func (c *Client) Call(ctx context.Context, method string, in, out any) error {
 	if waits(in) {
 		c.blocking.Add(1)
@@ -84,7 +84,6 @@ func NewServer(next federation.Local, r *metrics.Registry, leads func() bool) *S
 	return p
 }
 
-// Call implements rpc.Caller.
 func (p *Server) Call(ctx context.Context, method string, in, out any) error {
 	start := time.Now()
 	if waits(in) {

@@ -1,4 +1,4 @@
-// Package followed runs a server's bridges to datacenters of Consul, and keeps its copies of their catalogs.
+// Package followed runs a server's bridges to followed Consul datacenters, and keeps the server's copies of their catalogs.
 package followed
 
 import (
@@ -21,17 +21,16 @@ import (
 	"consul.internal/view"
 )
 
-// Deps are the dependencies of a Set.
 type Deps struct {
-	Datacenter string // the local one
+	Datacenter string // the local datacenter
 	Store      Store
-	FilterFor  view.FilterFunc       // see view.FeedDeps
+	FilterFor  view.FilterFunc       // returns the ACL filter for a subscriber's token
 	Serve      func(Copy) rpc.Caller // returns the Caller that answers reads from a copy
 	WAN        func() []string       // returns the datacenters of the WAN pool
 	Log        *zap.Logger
 }
 
-// Copy is this server's copy of a followed datacenter. It converts to server.Followed.
+// Copy is this server's copy of a followed datacenter. The struct must stay convertible to server.Followed.
 type Copy struct {
 	Datacenter string
 	State      *state.State
@@ -84,7 +83,8 @@ func (t *task) stop() {
 	}
 }
 
-// Sources are the configured datacenters, ready for one call of Open or Reload.
+// Sources holds the configuration and HTTP transport of each followed datacenter. A value may be passed to Open or Reload only
+// once.
 type Sources struct{ byName map[string]*source }
 
 // NewSources loads the TLS certificates of the configured datacenters. The argument dial may be nil.
@@ -100,7 +100,8 @@ func NewSources(configs []bridge.Config, dial consulhttp.Dial) (Sources, error) 
 	return Sources{out}, nil
 }
 
-// Open starts following the sources that need no leader. The caller runs Lead for each term of leadership.
+// Open starts following the remote Consul datacenters. Publishing, and following a datacenter with the local name, run only on the
+// leader: the caller must call Lead for each term of leadership.
 func (b *Set) Open(life context.Context, sources Sources, deps Deps) {
 	b.deps, b.life = deps, life
 	b.set(sources.byName)
@@ -114,7 +115,6 @@ func (b *Set) Reload(next Sources) {
 	b.set(next.byName)
 }
 
-// Close stops all bridges.
 func (b *Set) Close() error {
 	b.mu.Lock()
 	b.closed = true
@@ -123,7 +123,7 @@ func (b *Set) Close() error {
 	return nil
 }
 
-// set replaces the sources. DNS keeps answering for them meanwhile.
+// set replaces the followed datacenters. DNS keeps answering from the existing copies while their bridges restart.
 func (b *Set) set(next map[string]*source) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -133,7 +133,7 @@ func (b *Set) set(next map[string]*source) {
 	for dc, old := range b.sources() {
 		s := next[dc]
 		if s != nil && reflect.DeepEqual(s.cfg, old.cfg) && s.cfg.TLS == (consulhttp.TLS{}) {
-			// TLS sources always restart: their files may have changed
+			// Keep an unchanged source running. Sources with TLS always restart, because their certificate files may have changed.
 			next[dc] = old
 			continue
 		}

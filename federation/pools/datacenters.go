@@ -20,8 +20,8 @@ type knownDatacenters struct {
 	seen    map[string]time.Time // when each datacenter was last reported
 	asked   time.Time            // time of the last reply
 	tried   time.Time            // time of the last refresh for a DNS query
-	joining bool                 // as in the last reply
-	primary string               // as in the last reply
+	joining bool                 // the server was still discovering datacenters at the last reply
+	primary string               // the primary datacenter named in the last reply
 	busy    chan struct{}        // semaphore that allows one fetch at a time
 }
 
@@ -36,7 +36,7 @@ const (
 	// datacentersTimeout is how long a DNS query waits for the servers to confirm that a datacenter
 	// exists. It fits within the 500 ms allowed for a cross-datacenter query.
 	datacentersTimeout = 450 * time.Millisecond
-	// datacentersQuick is how long a DNS query waits for a newer list when it has one.
+	// datacentersQuick is how long a DNS query waits for a refresh of the datacenter list before it uses the cached list.
 	datacentersQuick = 40 * time.Millisecond
 	// datacentersExpiry is how long a datacenter is remembered after servers stop reporting it. A
 	// server that has just started may not have discovered the remote datacenters yet.
@@ -80,7 +80,7 @@ func (a *knownDatacenters) ask(ctx context.Context, p *Pools) error {
 	}
 	now := time.Now()
 	a.mu.Lock()
-	if a.asked.IsZero() { // datacenters with saved names expire like the others
+	if a.asked.IsZero() { // first reply: start the expiry of the datacenters whose names were loaded from disk
 		for _, dc := range p.views.Mirrored() {
 			a.seen[dc] = now
 		}
@@ -108,7 +108,8 @@ func (a *knownDatacenters) ask(ctx context.Context, p *Pools) error {
 	return nil
 }
 
-// due reports whether the list is no longer fresh and no refresh has been tried for as long. The caller then tries one.
+// due reports whether the caller should refresh the list, and if so records the attempt. A refresh is due if the last reply and the
+// last attempt are both older than datacentersFresh.
 func (a *knownDatacenters) due() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -155,23 +156,24 @@ func (p *Pools) Known(ctx context.Context, dc string) (bool, error) {
 	return p.certain(p.known.has(dc))
 }
 
-// Primary returns the primary datacenter that a client agent's servers have named, or "" if there was no promotion.
+// Primary returns the primary datacenter as reported by a client agent's servers, or "" if no datacenter was ever promoted.
 func (p *Pools) Primary() string {
 	p.known.mu.Lock()
 	defer p.known.mu.Unlock()
 	return p.known.primary
 }
 
-// RefreshDatacenters makes a client agent ask its servers for the datacenters and the primary, unless it has just done so.
+// RefreshDatacenters makes a client agent fetch the datacenter list and the primary datacenter from its servers. It does nothing if
+// the last reply is newer than datacentersFresh.
 func (p *Pools) RefreshDatacenters(ctx context.Context) {
 	if !p.self.Server {
 		ctx, cancel := context.WithTimeout(ctx, datacentersTimeout)
 		defer cancel()
-		_ = p.known.ask(ctx, p) // the former reply is the next best
+		_ = p.known.ask(ctx, p) // on error, keep the previous reply
 	}
 }
 
-// certain returns an error in place of "not known" while the list of datacenters may be incomplete.
+// certain returns known, but turns false into view.ErrJoining while the list of datacenters may be incomplete.
 func (p *Pools) certain(known bool) (bool, error) {
 	if !known && p.Joining() {
 		return false, view.ErrJoining
@@ -179,8 +181,8 @@ func (p *Pools) certain(known bool) (bool, error) {
 	return known, nil
 }
 
-// Joining reports whether the servers have retry_join_wan or federation.link, but know no remote datacenter yet. A restored
-// hub and a new server may still lack some.
+// Joining reports whether the list of datacenters may still be incomplete. This is the case if the servers have retry_join_wan or
+// federation.link but have found no remote datacenter yet. It is also the case briefly on a restored hub and on a new server.
 func (p *Pools) Joining() bool {
 	if !p.self.Server {
 		p.known.mu.Lock()
@@ -196,18 +198,20 @@ func (p *Pools) Joining() bool {
 	return p.startsWithoutDatacenters()
 }
 
-// startsWithoutDatacenters reports whether this server has retry_join_wan or federation.link, and no remote datacenter on its disk.
+// startsWithoutDatacenters reports whether this server is configured with retry_join_wan or federation.link, but had no remote
+// datacenters saved on disk at startup.
 func (p *Pools) startsWithoutDatacenters() bool {
 	dials := p.deps.Paths != nil && p.deps.Paths.Links().Dials()
 	return (len(p.cfg.WAN.RetryJoin) > 0 || dials) && len(p.saved) == 0 && p.inWAN()
 }
 
-// linksReturn is how long the sites of a hub may take to dial it again. They try every 4 s at least, so half of that time is
-// enough once the hub has reached any datacenter.
+// linksReturn is how long a restored hub waits for its sites to redial their links. Sites retry at least every 4 s, so the hub
+// waits only linksReturn/2 once it has reached any remote datacenter.
 const linksReturn = 20 * time.Second
 
-// awaitsLinks reports whether this server may be of a hub that has just been restored on empty disks. Nothing in its files
-// or its backup names the sites, and other datacenters reach them only through it.
+// awaitsLinks reports whether this server may belong to a hub that was just restored on empty disks and is waiting for its sites to
+// redial. The hub cannot discover the sites itself: neither its files nor its backup list them, and other datacenters reach them
+// only through the hub.
 func (p *Pools) awaitsLinks() bool {
 	age := time.Since(p.created)
 	if !p.cfg.AcceptsLinks || !p.inWAN() || age > linksReturn || age > linksReturn/2 && len(p.WANDatacenters()) > 1 {
@@ -227,7 +231,7 @@ func (p *Pools) Datacenters() []string {
 	return append([]string{p.self.Datacenter}, p.views.Mirrored()...)
 }
 
-// serverDatacenters returns the datacenters of the WAN pool, then the followed ones.
+// serverDatacenters returns the datacenters of the WAN pool, then the followed Consul datacenters.
 func (p *Pools) serverDatacenters() []string { return p.deps.Followed(p.WANDatacenters()) }
 
 // WANDatacenters returns the datacenters of the WAN pool.
@@ -239,19 +243,20 @@ func (p *Pools) WANDatacenters() []string {
 }
 
 // CurrentDatacenters returns a function like Datacenters. On a client agent whose servers have a leader, the function first
-// refreshes a list that is older than a second. A name that covers all datacenters must not miss one that has just joined.
+// refreshes the list if it is older than a second. This keeps a DNS name that spans all datacenters from missing a newly joined
+// datacenter.
 func (p *Pools) CurrentDatacenters(hasLeader func() bool) func() []string {
 	return func() []string {
 		if !p.self.Server && hasLeader() && p.known.due() {
 			ctx, cancel := context.WithTimeout(context.Background(), datacentersQuick)
 			defer cancel()
-			_ = p.known.ask(ctx, p) // the former list is the next best
+			_ = p.known.ask(ctx, p) // on error, use the cached list
 		}
 		return p.Datacenters()
 	}
 }
 
-// DatacenterRemoved drops a datacenter that a server has called removed, without waiting for datacentersExpiry.
+// DatacenterRemoved drops dc from the cached list after a server has reported its removal, without waiting for datacentersExpiry.
 func (p *Pools) DatacenterRemoved(dc string) {
 	a := &p.known
 	a.mu.Lock()

@@ -5,7 +5,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// Problems returns a line for each second cluster of a datacenter's name.
+// Problems returns a problem for each duplicate cluster, which is a second cluster with the name of a known datacenter.
 func (p *Pools) Problems() []condition.FederationProblem {
 	if pool := p.wan.Load(); pool != nil {
 		return pool.Problems()
@@ -13,14 +13,15 @@ func (p *Pools) Problems() []condition.FederationProblem {
 	return nil
 }
 
-// Recheck is wan.Pool.Recheck.
+// Recheck exchanges WAN gossip state with the server whose RPC address is addr, in case it now belongs to a new cluster.
 func (p *Pools) Recheck(addr string) {
 	if pool := p.wan.Load(); pool != nil {
 		pool.Recheck(addr)
 	}
 }
 
-// AcceptCluster implements server.Clusters. The router has the cluster's servers when it returns.
+// AcceptCluster switches dc to the duplicate cluster of that name, and returns the cluster now in use. It updates the router's
+// server list before it returns.
 func (p *Pools) AcceptCluster(dc string) (string, error) {
 	pool := p.wan.Load()
 	if pool == nil {
@@ -30,13 +31,14 @@ func (p *Pools) AcceptCluster(dc string) (string, error) {
 	return pool.AcceptCluster(dc)
 }
 
-// Unused implements server.Clusters.
+// Unused reports whether cluster may be a duplicate, running beside the cluster that this server uses for dc.
 func (p *Pools) Unused(dc, cluster string) bool {
 	pool := p.wan.Load()
 	return pool != nil && pool.Unused(dc, cluster)
 }
 
-// Successor implements server.Clusters.
+// Successor returns a Caller for a server of the duplicate cluster that AcceptCluster would accept. It returns nil if there is no
+// such server, or if dc's current cluster is up.
 func (p *Pools) Successor(dc string) rpc.Caller {
 	if pool := p.wan.Load(); pool != nil {
 		if sv, ok := pool.Successor(dc); ok {

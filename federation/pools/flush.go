@@ -9,15 +9,15 @@ import (
 	"consul.internal/rpc"
 )
 
-// flushRequest is the name of the request in the LAN pool whose payload is the name to flush.
+// flushRequest names the LAN gossip request that flushes DNS caches. Its payload is the DNS name to flush.
 const flushRequest = "flush-dns"
 
-// requests returns lan.Deps.Requests.
+// requests returns the handlers for LAN gossip requests, by request name.
 func (p *Pools) requests() map[string]func(payload []byte) {
 	return map[string]func([]byte){flushRequest: func(name []byte) { p.deps.FlushDNS(string(name)) }}
 }
 
-// FlushDNS implements server.Pools.
+// FlushDNS asks all LAN members to remove name and its subdomains from their DNS caches, and reports which did not confirm.
 func (p *Pools) FlushDNS(ctx context.Context, name string) (*rpc.FlushDNSReply, error) {
 	pool := p.lan.Load()
 	if pool == nil {
@@ -34,7 +34,8 @@ func (p *Pools) FlushDNS(ctx context.Context, name string) (*rpc.FlushDNSReply, 
 	return &rpc.FlushDNSReply{Confirmed: len(asked) - len(silent), Unconfirmed: unconfirmed}, nil
 }
 
-// flushable returns the members that can confirm a flush, and why each of the others cannot. It omits those that have left.
+// flushable returns the members that can confirm a DNS cache flush, and a reason for each member that cannot. Members that have
+// left are omitted.
 func flushable(members []lan.Member) (able []string, unable map[string]string) {
 	unable = map[string]string{}
 	for _, m := range members {

@@ -6,7 +6,7 @@ import (
 	"consul.internal/lan"
 )
 
-// Collect publishes the number of gossip keys and, on a server, that of the live members.
+// Collect publishes the number of gossip keys. On a server it also publishes the numbers of live servers and client agents.
 func (p *Pools) Collect(r *metrics.Registry) {
 	keys := func(network string, n int) {
 		r.Gauge(metrics.GossipKeys, metrics.Label{Name: "network", Value: network}).Set(float64(n))

@@ -9,25 +9,28 @@ import (
 	"consul.internal/rpc"
 )
 
-// A join of the WAN pool brings only the live members. A server with an empty disk therefore learns of a datacenter that is down
-// some seconds later, from the other servers of its own (wan/missing.go). Until then it must not call that datacenter unknown (R1).
-// The same holds for a server that has left, because a leave erases the saved datacenters.
+// Joining the WAN pool reveals only live members. If a remote datacenter is down, a server with an empty disk learns of it a few
+// seconds later, from the other local servers (wan/missing.go). Until then, the server must not report that the datacenter does not
+// exist (R1). The same applies to a server that restarts after a leave, because a leave erases the saved datacenters.
 
 const (
-	// learnLimit ends that doubt if the servers go on to differ, as when only some of them follow a cluster of Consul.
+	// learnLimit is the longest time that a server waits to learn its peers' datacenters. Their lists may never match, for example
+	// if only some servers follow a Consul cluster.
 	learnLimit = time.Minute
 	learnTick  = 250 * time.Millisecond
-	// aloneAfter is how long a server that has left looks for the other servers of its datacenter, which it has forgotten too.
+	// aloneAfter is how long a server that restarts after a leave waits to find other local servers. The leave has also erased its
+	// saved server list.
 	aloneAfter = 3 * time.Second
 )
 
-// isLearning reports whether this server is new or has left, and may lack a datacenter that the other servers of its own know.
+// isLearning reports whether this server may still lack a datacenter that the other local servers know. This happens after a first
+// start, or a restart after a leave.
 func (p *Pools) isLearning() bool {
-	single := p.self.Bootstrap || p.self.Expect == 1 // it expects no other server that it could ask
+	single := p.self.Bootstrap || p.self.Expect == 1 // a single-server cluster has no peers to ask
 	return p.learning.Load() && (len(p.otherServers()) > 0 || !single && len(p.WANDatacenters()) > 1)
 }
 
-// learnDatacenters ends isLearning.
+// learnDatacenters waits until this server knows all of its peers' datacenters, or for learnLimit, and then clears p.learning.
 func (p *Pools) learnDatacenters(ctx context.Context, hadCluster bool) {
 	defer p.learning.Store(false)
 	ctx, cancel := context.WithTimeout(ctx, learnLimit)
@@ -38,8 +41,8 @@ func (p *Pools) learnDatacenters(ctx context.Context, hadCluster bool) {
 	}
 }
 
-// knowsWhatPeersKnow reports whether some other server of the datacenter answers, and none names a datacenter that this one lacks.
-// The only server of a cluster has nobody to ask.
+// knowsWhatPeersKnow reports whether this server knows every datacenter that the other local servers list. At least one peer must
+// answer. Without peers, it reports true once this server has a raft cluster.
 func (p *Pools) knowsWhatPeersKnow(ctx context.Context) bool {
 	peers := p.Peers()
 	if len(peers) == 0 {

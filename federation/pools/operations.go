@@ -10,7 +10,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// Keyring implements server.Pools.
+// Keyring performs a keyring operation on all members of the requested pools. It refuses to remove a key that a member may still
+// need.
 func (p *Pools) Keyring(ctx context.Context, in *rpc.KeyringRequest) []rpc.KeyringPool {
 	if in.Op == rpc.KeyringRemove {
 		if refusal := p.checkRemoval(ctx, in); refusal != nil {
@@ -64,7 +65,7 @@ type keyed interface {
 	Keyring(ctx context.Context, op gossip.KeyOp, key string, relay uint8) (gossip.KeyResult, error)
 }
 
-// ForceLeave implements server.Pools.
+// ForceLeave marks a failed member as left. It returns fault.NotFound for an unknown member.
 func (p *Pools) ForceLeave(_ context.Context, in *rpc.ForceLeaveRequest) error {
 	pool, w := p.lan.Load(), p.wan.Load()
 	if pool == nil || in.WAN && w == nil {
@@ -83,7 +84,7 @@ func (p *Pools) ForceLeave(_ context.Context, in *rpc.ForceLeaveRequest) error {
 	}
 	if w != nil {
 		for _, name := range []string{in.Node, in.Node + "." + p.self.Datacenter} {
-			// A short name means a server of this cluster, not one of a second cluster with this datacenter's name.
+			// A name without the datacenter suffix refers to a server of this cluster, never to a server of a duplicate cluster.
 			members := slices.DeleteFunc(w.Members(), func(m lan.Member) bool { return name != in.Node && w.IsDuplicate(m.Server) })
 			if known(members, name) {
 				return w.ForceLeave(name, in.Prune)

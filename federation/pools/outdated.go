@@ -9,8 +9,8 @@ import (
 	"consul.internal/model/capability"
 )
 
-// Outdated returns the live client agents of this datacenter whose release lacks a command level, and the remote datacenters in
-// which a live server is below it. Both lists are sorted.
+// Outdated returns the live local client agents that do not support the given capability level, and the remote datacenters that
+// have a live server below that level. Both lists are sorted.
 func (p *Pools) Outdated(level capability.Level) (agents, datacenters []string) {
 	if pool := p.LAN(); pool != nil {
 		agents = outdatedClients(pool.Members(), level)
@@ -24,7 +24,8 @@ func (p *Pools) Outdated(level capability.Level) (agents, datacenters []string) 
 	return agents, slices.Compact(datacenters)
 }
 
-// outdatedClients goes by lan.TagPings, which release 0.3.0 introduced, and by the build. Client agents advertise no command level.
+// outdatedClients returns the sorted names of the live client agents that do not support level. Client agents advertise no
+// capability level, so it is inferred from the build tag and from lan.TagPings, which release 0.3.0 introduced.
 func outdatedClients(members []gossip.AgentMember, level capability.Level) (names []string) {
 	const levelOfRelease3 = 7
 	for _, m := range members {

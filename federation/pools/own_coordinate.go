@@ -21,7 +21,7 @@ const (
 	coordinateJitter = 8
 )
 
-// coordinatePause returns the interval between two updates in a cluster of this size.
+// coordinatePause returns the interval between coordinate updates for a cluster with the given number of members.
 func coordinatePause(members int) time.Duration {
 	return max(coordinateInterval, time.Duration(members)*time.Second/coordinateRate)
 }

@@ -25,7 +25,7 @@ import (
 // Config configures an agent's pools.
 type Config struct {
 	LAN     lan.Config
-	WAN     wan.Config // client agents ignore it, and so do servers if it has no port
+	WAN     wan.Config // ignored on client agents, and if no WAN port is set
 	DataDir string     // "" keeps the list of servers in memory only
 	// NoCoordinates keeps the agent from showing and sending its network coordinate.
 	NoCoordinates bool
@@ -36,32 +36,32 @@ type Config struct {
 type Deps struct {
 	Logger  *zap.Logger
 	Network gossip.Network // nil uses the machine's network
-	// DialWAN opens the streams of the WAN pool in the machine's network.
+	// DialWAN opens the WAN pool's TCP connections if Network is nil.
 	DialWAN func(ctx context.Context, addr string) (net.Conn, error)
 	// Lookup resolves host names; nil uses the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 	// Expand evaluates go-sockaddr templates.
 	Expand func(text string) (string, error)
-	// Paths is wan.Deps.Paths. It is nil on a client agent.
+	// Paths carries the WAN gossip that cannot use the gossip port. It is nil on a client agent.
 	Paths *paths.Paths
 	// Services returns the names and tags of this agent's services, for filtering user events.
 	Services func() iter.Seq2[string, []string]
 	// ClusterID returns the ID of this server's raft cluster, "" if there is none yet.
 	ClusterID func() string
-	// Cluster is wan.Deps.Cluster.
+	// Cluster returns the current values of Cluster and Origin for this server's gossip.Identity.
 	Cluster func() (id, origin string)
 	// Followed appends the followed Consul datacenters to a list.
 	Followed func([]string) []string
-	// Unsynced is lan.Deps.Unsynced.
+	// Unsynced reports whether this agent has check results that are not in the catalog yet.
 	Unsynced func() bool
-	// FlushDNS removes a name and all below it from this agent's cache of outside names.
+	// FlushDNS removes a name and its subdomains from this agent's cache of upstream DNS answers.
 	FlushDNS func(name string) (removed int)
-	// AddressLost is lan.ServerListDeps.AddressLost.
+	// AddressLost reports whether the agent's advertised address has disappeared from this machine.
 	AddressLost func() bool
 
-	ServersSet func()      // the router has got the current list of servers
-	NewServer  func()      // a server was found
-	GaveUp     func(error) // joining has failed permanently
+	ServersSet func()      // called after the router has received a new server list
+	NewServer  func()      // called when a new server is found
+	GaveUp     func(error) // called when joining has failed permanently
 }
 
 // Router is the part of federation.Router that the pools use.
@@ -90,7 +90,7 @@ type Pools struct {
 	log     *zap.Logger
 	lan     atomic.Pointer[lan.Pool]            // nil until it is open
 	list    atomic.Pointer[lan.ServerList]      // nil until the LAN pool is open
-	others  atomic.Pointer[[]federation.Server] // see otherServers
+	others  atomic.Pointer[[]federation.Server] // the other local servers in use, in random order
 	wan     atomic.Pointer[wan.Pool]            // nil before Open, on client agents, or if disabled
 	saved   []string                            // remote datacenters on disk, which are known before the WAN pool is open
 	known   knownDatacenters
@@ -104,8 +104,8 @@ type Pools struct {
 	wg      sync.WaitGroup
 
 	refreshing sync.Mutex  // serializes refresh
-	learning   atomic.Bool // see isLearning
-	restoring  atomic.Bool // this server has seen one that is about to restore an archive into a new cluster
+	learning   atomic.Bool // true until learnDatacenters has finished
+	restoring  atomic.Bool // a local server was seen that is about to restore an archive into a new cluster
 }
 
 // New creates an agent's gossip pools. Call Use, and then Open to start them.
@@ -123,8 +123,8 @@ func New(cfg Config, deps Deps) *Pools {
 	return p
 }
 
-// Use names the components that receive the lists of servers and datacenters. They are not in Deps, because they
-// are built with the pools' methods. On a client agent, Use must precede every question about datacenters.
+// Use sets the components that receive the lists of servers and datacenters. They cannot be in Deps, because constructing them
+// needs p's methods. On a client agent, call Use before any method that looks up datacenters.
 func (p *Pools) Use(router Router, views Views) { p.router, p.views = router, views }
 
 // Open joins the pools in the background.

@@ -2,7 +2,8 @@ package pools
 
 import "time"
 
-// RoundTrips returns gossip's estimate of the round trip to the nearest live server of each remote datacenter that has one.
+// RoundTrips returns the estimated round-trip time to the nearest live server of each remote datacenter. Datacenters without an
+// estimate are omitted.
 func (p *Pools) RoundTrips() map[string]time.Duration {
 	nearest := map[string]time.Duration{}
 	for _, sv := range p.remoteServers() {

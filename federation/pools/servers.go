@@ -21,7 +21,7 @@ func (p *Pools) refresh() {
 	var route, others []federation.Server
 	for _, sv := range usable {
 		route = append(route, toRoute(sv))
-		if sv.Restore && sv.Cluster == "" { // the tag stays for as long as that server has the flag
+		if sv.Restore && sv.Cluster == "" { // Restore stays set after the restore, so check Cluster too
 			p.restoring.Store(true)
 		}
 		if sv.ID != p.self.ID {
@@ -62,7 +62,8 @@ func (p *Pools) remoteServers() (out []federation.Server) {
 	return out
 }
 
-// answers is lan.ServerListDeps.Answers.
+// answers reports whether sv itself, rather than another server at its address, responds on the server port. If sv advertises a
+// raft cluster, the answer must name the same cluster.
 func (p *Pools) answers(ctx context.Context, sv lan.Server, inUse bool) bool {
 	cluster, ok := p.router.Identify(ctx, toRoute(sv), inUse)
 	return ok && (sv.Cluster == "" || sv.Cluster == cluster)
@@ -118,7 +119,7 @@ func (p *Pools) LiveServers() map[string]rpc.Caller {
 	return out
 }
 
-// ForgetServers removes the saved list of servers, so that an agent that has left does not return by itself.
+// ForgetServers removes the saved list of servers, so that an agent that has left does not rejoin automatically.
 func (p *Pools) ForgetServers() error {
 	if list := p.list.Load(); list != nil {
 		return list.Forget()

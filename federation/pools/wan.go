@@ -15,8 +15,8 @@ import (
 // slowly and only affect the order in which servers are tried.
 const distanceTick = 15 * time.Second
 
-// leavingTick is how often the pool is read while a server is leaving. One that was removed and joins again is leaving
-// until it has refuted that, and no event says when it has.
+// leavingTick is how often the WAN members are polled while a server has the status leaving. A removed server that rejoins keeps
+// this status until it refutes the leave, and serf sends no event for the refutation.
 const leavingTick = 250 * time.Millisecond
 
 // inWAN reports whether the agent is a member of the WAN pool.

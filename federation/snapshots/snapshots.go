@@ -13,7 +13,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// Client saves and restores snapshots at the server that can do so.
+// Client saves and restores snapshots. It uses the leader, or any server for a stale save.
 type Client struct {
 	Datacenter string
 	NodeID     string
@@ -87,7 +87,7 @@ func (s *Client) Save(ctx context.Context, ask rpc.ReadOptions) (*Archive, error
 	return &Archive{ReadMeta: a.meta, ReadCloser: checkedArchive{snapfile.NewChecked(a), a}}, nil
 }
 
-// checkedArchive verifies an archive before its last byte is read.
+// checkedArchive is a reader that verifies the archive before it returns the last byte.
 type checkedArchive struct {
 	*snapfile.Checked
 	source io.Closer
@@ -134,7 +134,6 @@ func (a *archive) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Close ends the stream.
 func (a *archive) Close() (err error) {
 	a.once.Do(func() {
 		err = a.c.Close()
