@@ -1,7 +1,7 @@
 package rpc
 
-// AcceptDatacenter tells the receiving datacenter that another one was rebuilt on purpose, and that
-// no restore of its former data will come.
+// AcceptDatacenter tells the receiving datacenter that another datacenter was rebuilt on purpose, and that its former data will not
+// be restored.
 var AcceptDatacenter = Method[AcceptDatacenterRequest, AcceptDatacenterReply]{Name: "Operator.AcceptDatacenter", Idempotent: true}
 
 // AcceptDatacenterRequest names the datacenter whose present data are accepted.
@@ -12,12 +12,14 @@ type AcceptDatacenterRequest struct {
 
 // AcceptDatacenterReply says what accepting a datacenter has changed.
 type AcceptDatacenterReply struct {
-	// Follows says that the datacenter was promoted, and has become the primary of the answering one by this request.
+	// Follows reports that this request adopted the accepted datacenter's promotion, which makes that datacenter the primary.
 	Follows bool `cbor:",omitempty" json:",omitempty"`
-	// Replicates is set if the datacenter is the primary, and its data now replace the copies of other data.
+	// Replicates reports that the accepted datacenter is the primary, and that its data now replaces the previously replicated
+	// data.
 	Replicates bool
-	// Cluster is the ID of the raft cluster that the datacenter's name means now, if that is known.
+	// Cluster is the raft cluster ID that is now expected for the accepted datacenter, if known.
 	Cluster string `cbor:",omitempty" json:",omitempty"`
-	// NamesKept says why the datacenter could not be told, so that agents still answer its former names.
+	// NamesKept is the error text if the accepted datacenter could not be notified. Agents then keep answering with that
+	// datacenter's former DNS names.
 	NamesKept string `cbor:",omitempty" json:",omitempty"`
 }

@@ -52,7 +52,8 @@ type ACLResolveRequest struct {
 	Target
 	// FromRemote is set if the request comes from a remote datacenter, where local tokens are not valid.
 	FromRemote bool `cbor:"Abroad"` // the name that earlier releases send
-	// Verbatim asks for the policies as they are stored. Release 0.2.0 does not set it, and gets acl.Policy.Portable.
+	// Verbatim asks for the policies as they are stored. A caller that does not set it, such as release 0.2.0, gets them converted
+	// by acl.Policy.Portable.
 	Verbatim bool `cbor:",omitempty"`
 }
 
@@ -170,7 +171,6 @@ type ACLPolicySetRequest struct {
 	Set acl.Policy
 }
 
-// ACLPolicyReply carries the policy that was read or written.
 type ACLPolicyReply struct {
 	ReadMeta
 	Policy   *acl.Policy
@@ -189,7 +189,6 @@ type ACLRoleSetRequest struct {
 	Set acl.Role
 }
 
-// ACLRoleReply carries the role that was read or written.
 type ACLRoleReply struct {
 	ReadMeta
 	Role *acl.Role

@@ -20,7 +20,6 @@ type ACLBlockRequest struct {
 	Description string
 }
 
-// ACLBlockReply carries the block that was written.
 type ACLBlockReply struct {
 	Block    *acl.Block
 	Warnings warning.List `cbor:",omitempty"`
@@ -32,11 +31,11 @@ type ACLBlocksReply struct {
 	Blocks []*acl.Block
 }
 
-// ACLBlockDigestsReply tells a client agent which of its cached tokens are blocked. It needs no token, because the
-// agent's own may be blocked or impossible to check. It therefore has only the digests of accessor IDs.
-// The lists are empty if Index is the request's MinIndex.
+// ACLBlockDigestsReply tells a client agent which of its cached tokens are blocked. The request needs no token, because the agent's
+// own token may be blocked or unverifiable. The reply therefore reveals only digests of the accessor IDs. The lists are empty if
+// Index equals the request's MinIndex.
 type ACLBlockDigestsReply struct {
 	ReadMeta
 	Blocked []acl.Digest
-	Gone    []acl.Digest // those of Blocked whose tokens no longer exist
+	Gone    []acl.Digest // the subset of Blocked whose tokens no longer exist
 }

@@ -72,7 +72,7 @@ type CASecondaryRequest struct {
 type CASecondaryReply struct {
 	Cert  string
 	Roots ca.Roots
-	// CrossSigning says that a new intermediate may cross-sign a root. Those of release 0.2.0 may not.
+	// CrossSigning reports that a new intermediate is allowed to cross-sign a root. Intermediates issued by release 0.2.0 are not.
 	CrossSigning bool `cbor:",omitempty"`
 }
 

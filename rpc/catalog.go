@@ -34,12 +34,12 @@ type DeregisterRequest struct {
 // DatacentersRequest asks for the names of all known datacenters, nearest first.
 type DatacentersRequest struct{ ReadOptions }
 
-// DatacentersReply lists datacenters.
 type DatacentersReply struct {
 	Datacenters []string
-	// Joining says that the server has not reached the other datacenters yet, so that the list may lack some.
+	// Joining reports that the server has not reached the other datacenters yet, so Datacenters may be incomplete.
 	Joining bool `cbor:",omitempty"`
-	// Primary is the primary datacenter if there ever was a promotion. It replaces that of a client agent's files.
+	// Primary is the primary datacenter. It is set only after a promotion, and overrides a client agent's configured
+	// primary_datacenter.
 	Primary string `cbor:",omitempty"`
 }
 

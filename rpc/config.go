@@ -24,12 +24,13 @@ type ConfigApplyRequest struct {
 	Forwarding
 	// Restore keeps the IDs of intentions. It needs acl:write.
 	Restore bool `cbor:",omitempty"`
-	// Newer takes the place of Put in a request from Guarded.
+	// Newer carries the entry instead of Put when older servers must refuse the request; see Guarded.
 	Newer *configentry.Entry `cbor:",omitempty"`
 }
 
-// Guarded returns the request in a form that a server of release 0.3.0 refuses, if that server would drop a field of the entry and
-// write the rest. It sees the deletion of an unknown kind.
+// Guarded keeps a server of release 0.3.0 from storing the entry while dropping a field that it does not support. If the entry uses
+// such a field, Guarded moves it from Put to Newer. The old server then sees the deletion of an unknown kind, and refuses it. Other
+// requests are returned unchanged.
 func (r *ConfigApplyRequest) Guarded() *ConfigApplyRequest {
 	if !r.Put.Everywhere() {
 		return r
@@ -65,10 +66,10 @@ type ConfigGetRequest struct {
 type ConfigListRequest struct {
 	ReadOptions
 	Kind string
-	// WithPolicies includes traffic policies if Kind is empty. Release 0.2.0 does not set it: its replication would stop at
-	// an entry of that kind.
+	// WithPolicies includes traffic policies if Kind is empty. It is opt-in because a traffic policy would stop the replication of
+	// release 0.2.0.
 	WithPolicies bool `cbor:",omitempty"`
-	// AwaitZones asks whether there is a DNS zone, and ends a blocking query when there is one.
+	// AwaitZones asks for HasZones in the reply, and makes a blocking query return as soon as any DNS zone exists.
 	AwaitZones bool `cbor:",omitempty"`
 }
 
@@ -76,7 +77,8 @@ type ConfigListRequest struct {
 type ConfigEntriesReply struct {
 	ReadMeta
 	Entries  []*configentry.Entry
-	HasZones bool `cbor:",omitempty"` // answers AwaitZones
-	// WithPolicies repeats that of the request. A server of release 0.2.0 that forwards the call drops both.
+	HasZones bool `cbor:",omitempty"` // a DNS zone exists; reported only with AwaitZones
+	// WithPolicies echoes the request's WithPolicies. A server of release 0.2.0 that forwards the call drops the field from both
+	// request and reply.
 	WithPolicies bool `cbor:",omitempty"`
 }

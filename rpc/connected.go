@@ -8,19 +8,19 @@ import (
 )
 
 var (
-	// PoolConnected lists the agents that have a session at a server. Only servers may call it.
+	// PoolConnected lists the agents that have a push session with the called server. Only servers may call it.
 	PoolConnected = Method[ConnectedRequest, ConnectedReply]{Name: "Pool.Connected", Idempotent: true}
-	// OperatorDisconnected lists the live client agents that have a session at no server. The leader answers it.
+	// OperatorDisconnected lists the live client agents that have no push session with any server. The leader answers it.
 	OperatorDisconnected = Method[DisconnectedRequest, DisconnectedReply]{Name: "Operator.Disconnected", Idempotent: true}
 )
 
 // ConnectedRequest carries no token.
 type ConnectedRequest struct{ Target }
 
-// ConnectedReply describes the sessions at one server.
+// ConnectedReply describes the push sessions at one server.
 type ConnectedReply struct {
-	Nodes   []string // folded names, in any order
-	Unnamed int      // sessions by gRPC, which do not name their agent; only releases before 0.3.0 open them
+	Nodes   []string // case-folded node names, in any order
+	Unnamed int      // number of gRPC sessions, which lack a node name; only releases before 0.3.0 open them
 }
 
 // DisconnectedRequest needs operator:read.
@@ -28,10 +28,10 @@ type DisconnectedRequest struct{ Target }
 
 // DisconnectedReply is the reply of GET /v1/operator/disconnected-agents.
 type DisconnectedReply struct {
-	Agents []DisconnectedAgent // those whose nodes the token may read, sorted by name
+	Agents []DisconnectedAgent // sorted by name; omits the nodes that the token may not read
 }
 
-// DisconnectedAgent is a client agent that gossips, and cannot report its checks.
+// DisconnectedAgent is a client agent that is alive in gossip, but cannot report its check results to any server.
 type DisconnectedAgent struct{ Node, Address string }
 
 // Conditions names the live agents that are connected to no server.

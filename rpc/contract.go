@@ -8,7 +8,7 @@ type Operation struct {
 	Name string
 	// Idempotent operations may be sent again after an unknown outcome.
 	Idempotent bool
-	Takes      time.Duration // see Method
+	Takes      time.Duration // extra time beyond the standard call timeouts; see Method.Takes
 	// NewIn and NewOut return an empty request and an empty reply.
 	NewIn, NewOut func() any
 }
@@ -178,7 +178,7 @@ func All() Contract {
 	return c
 }
 
-// For returns the datacenter that the request is addressed to; "" means the receiver's own.
+// For returns the datacenter that the request is addressed to; "" means the receiver's local datacenter.
 func (t *Target) For() string { return t.Datacenter }
 
 // Read returns o. It lets ReadOf find the options in any request that embeds ReadOptions.
@@ -202,14 +202,14 @@ func ReadOf(in any) *ReadOptions {
 
 func (t *Target) expectData(id string) { t.DataID = id }
 
-// ExpectData sets the DataID of a request.
+// ExpectData sets the request's Target.DataID, so that the request fails if the datacenter holds other data.
 func ExpectData(in any, id string) {
 	if t, ok := in.(interface{ expectData(string) }); ok {
 		t.expectData(id)
 	}
 }
 
-// DataChecked returns the ReadMeta of a reply that has DataChecked set, and otherwise nil.
+// DataChecked returns the ReadMeta of the reply out if its DataChecked field is set. Otherwise it returns nil.
 func DataChecked(out any) *ReadMeta {
 	if m, ok := out.(interface{ Meta() *ReadMeta }); ok && m.Meta().DataChecked {
 		return m.Meta()

@@ -7,7 +7,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Operations on drains. None of them fails with fault.NotFound, except at a server that does not know them.
+// Operations on drains. fault.NotFound always means that the server does not support them.
 var (
 	DrainPreview = Method[DrainRequest, DrainPreviewReply]{Name: "Drain.Preview", Idempotent: true, Takes: 3 * time.Second}
 	DrainStart   = Method[DrainRequest, DrainReply]{Name: "Drain.Start"}
@@ -21,7 +21,7 @@ type DrainRequest struct {
 	Order catalog.DrainOrder
 }
 
-// DrainPreviewReply has the effects of a drain, and the warnings that its start would give.
+// DrainPreviewReply describes the effects of a drain, and the warnings that starting it would return.
 type DrainPreviewReply struct {
 	Preview  catalog.DrainPreview
 	Warnings warning.List
@@ -33,7 +33,7 @@ type DrainReply struct {
 	Warnings warning.List
 }
 
-// DrainCancelRequest names a drain by its whole ID.
+// DrainCancelRequest names a drain by its full ID, not by a prefix.
 type DrainCancelRequest struct {
 	Target
 	ID string
@@ -42,7 +42,7 @@ type DrainCancelRequest struct {
 // DrainListRequest asks for the active drains of a datacenter.
 type DrainListRequest struct{ ReadOptions }
 
-// DrainListReply lists the active drains. The one that ends next is the first.
+// DrainListReply lists the active drains, sorted by end time, earliest first.
 type DrainListReply struct {
 	ReadMeta
 	Drains []*catalog.Drain

@@ -7,9 +7,10 @@ import (
 	"consul.internal/model/extcheck"
 )
 
-// The leader hands the runs of external checks to checkers. Servers of release 0.2.0 return fault.NotFound.
+// Operations by which the leader assigns external checks to checkers. Servers of release 0.2.0 return fault.NotFound.
 var (
-	// ExternalTake returns a checker's next jobs. It waits up to ExternalHold for one, and shows that the checker is alive.
+	// ExternalTake returns a checker's next jobs, waiting up to ExternalHold if there are none. The call also serves as the
+	// checker's heartbeat.
 	ExternalTake = Method[ExternalTakeRequest, ExternalTakeReply]{Name: "External.Take", Idempotent: true, Takes: ExternalHold}
 	// ExternalReport delivers the results of jobs.
 	ExternalReport = Method[ExternalReportRequest, Empty]{Name: "External.Report", Idempotent: true}
@@ -34,7 +35,7 @@ type ExternalTakeRequest struct {
 // ExternalTakeReply has the jobs, which may be none.
 type ExternalTakeReply struct {
 	Jobs   []ExternalJob
-	Checks int // how many external checks all checkers share
+	Checks int // total number of external checks, across all checkers
 }
 
 // ExternalJob is one run of a task.
@@ -57,16 +58,16 @@ type ExternalStatusRequest struct{ Target }
 type ExternalStatusReply struct {
 	Checks   int               // how many external checks and probes the catalog has
 	Checkers []ExternalChecker // sorted by node
-	NotRun   int               // how many checks no checker may run
-	Problems []ExternalProblem // up to 20 of them, as far as the token may read them
+	NotRun   int               // number of checks that no checker may run
+	Problems []ExternalProblem // up to 20 of the NotRun checks; only those that the token may read
 }
 
 // ExternalChecker describes a checker, as the present leader has seen it.
 type ExternalChecker struct {
 	Node string
 	Runs uint64 // results that it has delivered
-	// Overruled reports that three times in the last minute, a check has passed at another checker after it had failed or hung at
-	// this one. A single such run may have met the target's recovery.
+	// Overruled reports that, three times in the last minute, a check failed or hung at this checker and then passed at another
+	// checker. Once is not enough, because the target may have just recovered.
 	Overruled bool
 }
 

@@ -17,6 +17,6 @@ const OverviewWait = 1500 * time.Millisecond
 // FederationOverviewRequest asks for the state of the federation.
 type FederationOverviewRequest struct {
 	Target
-	// Local asks only for the links and the problems of the answering server, which then calls no other.
+	// Local asks only for the answering server's own links and problems. That server then calls no other server.
 	Local bool
 }

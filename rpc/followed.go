@@ -13,10 +13,10 @@ type FederationStatusReply struct {
 	Primary  PrimaryStatus
 }
 
-// PrimaryStatus describes the primary datacenter as the leader of the answering one sees it.
+// PrimaryStatus describes the primary datacenter, as seen by the leader of the answering datacenter.
 type PrimaryStatus struct {
 	Datacenter string
-	// ReplicationStopped is set while the primary does not hold the data that were copied from it.
+	// ReplicationStopped is set while the primary no longer holds the data that this datacenter replicated from it.
 	ReplicationStopped bool
 }
 
@@ -31,6 +31,6 @@ type FollowedDatacenter struct {
 	Published                  int  // number of instances published to that datacenter
 	PublishedUnknown           bool // the current leader has not yet read back the published instances
 	Problems                   []string
-	// Notes are facts that an operator must know, and that are no faults.
+	// Notes are informational messages for the operator, as opposed to Problems.
 	Notes []string `json:",omitempty"`
 }

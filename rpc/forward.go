@@ -8,13 +8,14 @@ const (
 	InTarget Where = iota
 	// InPrimary means the primary datacenter, to which a secondary forwards the request. The request embeds Forwarding.
 	InPrimary
-	// ByHandler is like InPrimary, but the handler forwards the request. It may keep a write of a local token, or add to the reply.
+	// ByHandler is like InPrimary, but the handler forwards the request itself. The handler can thus write a local token without
+	// forwarding, or add to the reply.
 	ByHandler
 )
 
 // Forwarding is embedded in each request that a secondary datacenter may forward to its primary.
 type Forwarding struct {
-	Forwarded bool // a secondary has done so
+	Forwarded bool // a secondary datacenter has already forwarded the request
 }
 
 // Forwardable is a request that embeds Target and Forwarding.

@@ -22,7 +22,6 @@ type KeyApplyRequest struct {
 // as a CAS index or a lock, was not met.
 type KeyApplyReply struct{ Done bool }
 
-// KeyGetRequest asks for one key.
 type KeyGetRequest struct {
 	ReadOptions
 	Key string

@@ -24,7 +24,6 @@ type ACLMethodSetRequest struct {
 	Update bool
 }
 
-// ACLMethodReply carries the auth method that was read or written.
 type ACLMethodReply struct {
 	ReadMeta
 	Method *acl.AuthMethod
@@ -42,7 +41,6 @@ type ACLBindingSetRequest struct {
 	Set acl.BindingRule
 }
 
-// ACLBindingReply carries the binding rule that was read or written.
 type ACLBindingReply struct {
 	ReadMeta
 	Rule *acl.BindingRule

@@ -18,15 +18,15 @@ type ObjectApplyRequest struct {
 	CAS        *uint64 // the ModifyIndex that the object must have, or 0 if it must not exist; optional
 }
 
-// ObjectApplyReply has Done unless the CAS has failed.
+// ObjectApplyReply reports whether the write was applied. Done is false if the CAS check failed.
 type ObjectApplyReply struct{ Done bool }
 
-// ObjectListRequest asks for the objects of a kind, or for the one with Name.
+// ObjectListRequest asks for all objects of a kind or, if Name is set, for a single object.
 type ObjectListRequest struct {
 	ReadOptions
 	Kind, Name string
-	// Replicates asks for an empty list even without the right to read, so that a replication token needs no right for a kind
-	// that nobody uses.
+	// Replicates marks a request made by replication. If the kind has no objects, such a request succeeds without read permission.
+	// A replication token thus needs no permission for unused kinds.
 	Replicates bool
 }
 

@@ -68,7 +68,7 @@ type KeyFindReply struct {
 	ReadMeta
 	Keys    []KeyPreview
 	Matches int
-	Counts  map[string]int // the readable keys below a folder; see KeyFindRequest.Count
+	Counts  map[string]int // number of readable keys below each folder, if KeyFindRequest.Count is set
 }
 
 // KeyPreview is a key with the beginning of its value.
@@ -86,10 +86,10 @@ type PrimaryRequest struct{ ReadOptions }
 type PrimaryReply struct {
 	ReadMeta
 	Datacenter string
-	// DataID identifies the data of the answering datacenter. Only a consistent read has it.
+	// DataID identifies the data of the answering datacenter. It is set only for a consistent read.
 	DataID string `cbor:",omitempty"`
 	// Replication is set if the answering server leads a secondary datacenter.
 	Replication *condition.Replication `cbor:",omitempty" json:"-"`
-	// Configured is the primary that the answering server's files name.
+	// Configured is the primary_datacenter in the answering server's configuration.
 	Configured string `cbor:",omitempty"`
 }

@@ -15,7 +15,6 @@ type PingRequest struct {
 	Nodes []PingNode
 }
 
-// PingNode identifies a node.
 type PingNode struct{ Name, ID string }
 
 // PingReply has an entry for each node whose agent has answered.

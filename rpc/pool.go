@@ -11,7 +11,8 @@ import (
 var (
 	// PoolKeyring waits for all members to respond, which takes 5-16s per pool if a member is dead.
 	PoolKeyring = Method[KeyringRequest, KeyringReply]{Name: "Pool.Keyring", Idempotent: true, Takes: 50 * time.Second}
-	// PoolFlushDNS removes a name from the cache of each agent of a datacenter. It waits as PoolKeyring does.
+	// PoolFlushDNS removes a name from the DNS cache of each agent in a datacenter. Like PoolKeyring, it waits for all members to
+	// respond.
 	PoolFlushDNS = Method[FlushDNSRequest, FlushDNSReply]{Name: "Pool.FlushDNS", Idempotent: true, Takes: 30 * time.Second}
 	// ForgetDatacenter makes all agents forget a datacenter whose servers are gone.
 	ForgetDatacenter = Method[ForgetDatacenterRequest, Empty]{Name: "Pool.ForgetDatacenter", Idempotent: true}
@@ -22,7 +23,6 @@ var (
 // KeyringOp is an operation on the gossip keys.
 type KeyringOp string
 
-// The operations on gossip keys.
 const (
 	KeyringList    KeyringOp = "list"
 	KeyringInstall KeyringOp = "install"
@@ -37,7 +37,7 @@ type KeyringRequest struct {
 	Key string // base64; empty for KeyringList
 	// RelayFactor is the number of other members (0 to 5) through which each response is relayed.
 	RelayFactor uint8
-	// LocalOnly leaves out the WAN pool; for KeyringList only.
+	// LocalOnly omits the WAN pool. It applies only to KeyringList.
 	LocalOnly bool
 }
 
@@ -55,16 +55,16 @@ type KeyringPool struct {
 	Error       string // "" if all members succeeded
 }
 
-// FlushDNSRequest removes a name and all below it from the caches of outside names.
+// FlushDNSRequest removes a name and its subdomains from the agents' caches of upstream DNS answers.
 type FlushDNSRequest struct {
 	Target
-	Name string // "." empties them
+	Name string // "." empties the caches
 }
 
 // FlushDNSReply says which agents of a datacenter have flushed their cache.
 type FlushDNSReply struct {
 	Confirmed   int
-	Unconfirmed map[string]string `json:",omitempty"` // the other agents, each with the reason
+	Unconfirmed map[string]string `json:",omitempty"` // maps each agent that did not confirm to the reason
 }
 
 // ForceLeaveRequest removes a failed member from a pool.

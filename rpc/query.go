@@ -21,7 +21,6 @@ var (
 // QueryOp is a write operation on a prepared query.
 type QueryOp uint8
 
-// Values of QueryApplyRequest.Op.
 const (
 	QueryCreate QueryOp = iota
 	QueryUpdate
@@ -67,9 +66,10 @@ type QueryExecuteRequest struct {
 	// Brief allows check output to be omitted, which lets the server answer for remote datacenters
 	// from memory.
 	Brief bool
-	// NoFailover asks for the local result only, which comes quickly. The reply says whether a failover is due.
+	// NoFailover asks for the local result only, which is fast. NeedsFailover in the reply says whether the query would have failed
+	// over.
 	NoFailover bool `cbor:",omitempty"`
-	// Steers asks for QueryExecuteReply.Candidates.
+	// Steers says that the caller applies traffic policies itself, and asks for QueryExecuteReply.Candidates.
 	Steers bool `cbor:",omitempty"`
 }
 
@@ -100,17 +100,17 @@ type QueryExecuteReply struct {
 	Varies bool
 	// Stale reports that the instances are the last known answer from an unreachable datacenter.
 	Stale bool
-	// DataAge is the time since the instances of another datacenter were confirmed.
+	// DataAge is the time since the instances of a remote datacenter were last confirmed as current.
 	DataAge time.Duration `cbor:",omitempty"`
-	// NeedsFailover reports that the result is empty or drained only because of NoFailover.
+	// NeedsFailover reports that the local result is empty or drained, and that NoFailover prevented the failover.
 	NeedsFailover bool `cbor:",omitempty"`
-	// Unknown lists the datacenters that could not be asked, if no other has an instance. Only a Brief request
-	// gets it; others get an error.
+	// Unknown lists the datacenters that could not be queried, when no instance was found elsewhere. It is set only for a Brief
+	// request. Any other request fails with an error instead.
 	Unknown []string `cbor:",omitempty"`
-	// Reasons says what became of each datacenter after a failover.
+	// Reasons says why each datacenter was used or skipped in a failover.
 	Reasons []steer.Reason `cbor:",omitempty"`
-	// Candidates are set if a traffic policy or a drain applies, and the caller has asked for them. The caller then chooses among
-	// them. Instances obey only the drains and Limit.
+	// Candidates is set if the request has Steers, and a traffic policy or a drain applies. The caller then picks instances from
+	// Candidates. The Instances field reflects drains and Limit, but not traffic policies.
 	Candidates *steer.Candidates `cbor:",omitempty"`
 }
 

@@ -93,7 +93,7 @@ type RaftStatsReply struct {
 	LastTerm    uint64
 	LastIndex   uint64
 	ClusterID   string
-	HasID       bool `cbor:",omitempty"` // the server has the node ID of the request
+	HasID       bool `cbor:",omitempty"` // the server's node ID matches RaftStatsRequest.ID
 }
 
 // RaftDemoteRequest asks the leader to permit the repair of a damaged server.
@@ -155,7 +155,8 @@ type RaftServer struct {
 	ProtocolVersion string
 	Voter           bool
 	LastIndex       uint64
-	// Status is "alive", "failed" or "left" by gossip. It is "" if gossip does not know the server, and from earlier releases.
+	// Status is the server's gossip status: "alive", "failed" or "left". It is "" if the server is not in the gossip pool, or if an
+	// earlier release sent the reply.
 	Status string `cbor:",omitempty" json:"-"`
 }
 
@@ -174,7 +175,6 @@ type RaftPeerRequest struct {
 	Address string
 }
 
-// RaftTransferReply reports whether a leadership transfer succeeded.
 type RaftTransferReply struct{ Success bool }
 
 // AutopilotRequest asks for the configuration, health or state of autopilot.

@@ -55,13 +55,13 @@ func (c Consistency) String() string {
 	}
 }
 
-// Target is embedded in every request. It specifies the destination datacenter ("" means the
-// receiver's own) and the secret of the ACL token.
+// Target is embedded in every request. It specifies the destination datacenter ("" means the receiver's local datacenter) and the
+// secret of the ACL token.
 type Target struct {
 	Datacenter string
 	Token      string
-	// DataID makes the request fail unless the datacenter holds the data with this ID. Secondary
-	// datacenters set it when they copy from the primary; release 0.2.0 ignores it.
+	// DataID, if set, makes the request fail when the datacenter has a different data ID. Secondary datacenters set it when they
+	// replicate from the primary. Release 0.2.0 ignores it.
 	DataID string `cbor:",omitempty" json:"-"`
 }
 
@@ -77,7 +77,8 @@ type ReadOptions struct {
 	// MinIndex > 0 makes the read a blocking query: it returns when the index of its result is
 	// greater, or after MaxWait.
 	MinIndex uint64
-	// IndexOf is the raft cluster that MinIndex comes from, if the caller knows it. Another cluster does not wait.
+	// IndexOf is the ID of the raft cluster that MinIndex comes from, if known. It is used together with DataID. The leader of a
+	// different cluster answers at once instead of blocking.
 	IndexOf string `cbor:",omitempty" json:"-"`
 	// MaxWait is how long a blocking query may wait. Zero means DefaultWait, and the value is
 	// capped at the MaxWait constant.
@@ -109,13 +110,14 @@ type ReadMeta struct {
 	Consistency Consistency
 	// NotModified is set if a blocking query reached its time limit.
 	NotModified bool
-	// Filtered reports that the result leaves out items that the token may not read.
+	// Filtered reports that the result omits items that the token may not read.
 	Filtered bool
 	// Age is the maximum age of an answer from an agent's memory; 0 means current.
 	Age time.Duration
-	// DataChecked reports that the result comes from the data that Target.DataID names.
+	// DataChecked reports that the server has verified the request's Target.DataID against its own data.
 	DataChecked bool `cbor:",omitempty" json:"-"`
-	// DataCluster is the raft cluster that holds these data, and DataIndex its leader's applied index. Release 0.3.0 leaves them out.
+	// DataCluster is the ID of the raft cluster that holds the checked data, and DataIndex is its leader's applied index. Release
+	// 0.3.0 omits both.
 	DataCluster string `cbor:",omitempty" json:"-"`
 	DataIndex   uint64 `cbor:",omitempty" json:"-"`
 }

@@ -17,7 +17,6 @@ type SessionCreateRequest struct {
 	Session kv.Session
 }
 
-// SessionCreateReply carries the new session's ID.
 type SessionCreateReply struct{ ID string }
 
 // SessionRequest identifies the session to destroy or renew.
@@ -26,7 +25,6 @@ type SessionRequest struct {
 	ID string
 }
 
-// SessionGetRequest asks for one session.
 type SessionGetRequest struct {
 	ReadOptions
 	ID string

@@ -22,7 +22,7 @@ func (e *SetError) Error() string { return e.Key.String() + ": " + e.Reason }
 
 func (e *SetError) Unwrap() error { return fault.Invalid }
 
-// Refuse returns a *SetError.
+// Refuse returns a *SetError for s, with a formatted reason.
 func Refuse(s *Set, format string, args ...any) error {
 	return &SetError{s.Key(), fmt.Sprintf(format, args...)}
 }
@@ -56,7 +56,7 @@ func (e *Editor) checkName(name string) error {
 	return nil
 }
 
-// check checks a set of the zone with the given apex.
+// check validates s as a record set of the zone with the given apex.
 func (s *Set) check(apex string) error {
 	switch name, err := ParseName(s.Name); {
 	case err != nil || name != s.Name:
@@ -93,7 +93,7 @@ func validDatacenter(name string) bool {
 	return len(name) <= 63 && catalog.Fold(name) == name && catalog.ValidDNSLabel(strings.ReplaceAll(name, "_", "x"))
 }
 
-// wellFormed reports whether d is complete, and comes out of the library as it went in.
+// wellFormed reports whether d is complete, and survives a round trip through the DNS library unchanged.
 func (t Type) wellFormed(d Data) bool {
 	if t == ALIAS {
 		t = CNAME
@@ -105,10 +105,11 @@ func (t Type) wellFormed(d Data) bool {
 	return err == nil && bytes.Equal(again, d) && (!known || !raw && len(d) > 0) && len(d) > t.nameAt()
 }
 
-// MaxChain is how many CNAME records an answer follows.
+// MaxChain is the maximum number of CNAME records that are chased for one answer.
 const MaxChain = 16
 
-// checkLoops refuses a changed CNAME that leads back to its own name. Loops through wildcards or other zones end at MaxChain.
+// checkLoops refuses a changed CNAME that leads back to its own name. It misses loops through wildcards or other zones; MaxChain
+// ends such loops at query time.
 func (z *Zone) checkLoops(changed []*Set) error {
 	for _, first := range changed {
 		if first.Type != CNAME || len(first.Data) == 0 {

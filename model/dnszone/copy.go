@@ -11,13 +11,13 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// This file turns the records of a transfer into a change of a secondary zone. A record that a zone cannot have is left out.
+// This file turns the records of a transfer into a change of a secondary zone. Invalid and unsupported records are omitted.
 
 const (
 	maxNotes = 10
 	// typeSigning is the type in which BIND keeps the state of its signing.
 	typeSigning = 65534
-	// A transfer is held if it deletes more than a third of a zone with at least guardedRecords.
+	// A transfer needs an operator's approval if it deletes more than a third of a zone that has at least guardedRecords records.
 	guardedRecords = 100
 )
 
@@ -27,9 +27,9 @@ type Copy struct {
 	Signed  bool
 	LeftOut int
 	Notes   []string
-	Deletes int // by how many records the sets shrink
+	Deletes int // the number of records by which the sets shrink
 
-	base uint64 // the setSum of the zone that the sets change
+	base uint64 // the setSum of the zone version that sets applies to
 	sets []*Set
 }
 
@@ -60,7 +60,7 @@ func (r *Receiver) leaveOut(why error) {
 	}
 }
 
-// setOf returns an unpacked record as a set, or nil if the copy goes without it.
+// setOf converts an unpacked record to a set. It returns nil for DNSSEC records and invalid records, which the copy omits.
 func (r *Receiver) setOf(rr dns.RR) *Set {
 	h := *rr.Header()
 	if Type(h.Rrtype).bySigner() {
@@ -93,8 +93,8 @@ func (r *Receiver) setOf(rr dns.RR) *Set {
 	return s
 }
 
-// Add takes a record that was unpacked from a message, or a bare header if that has failed. It returns an error once the transfer
-// is larger than a zone may be.
+// Add adds a record of the transfer. If the record could not be unpacked, rr is only its header. Add returns an error once the
+// transfer exceeds the size limits of a zone.
 func (r *Receiver) Add(rr dns.RR) error {
 	s := r.setOf(rr)
 	if s == nil {
@@ -108,13 +108,14 @@ func (r *Receiver) Add(rr dns.RR) error {
 	switch old := r.e.Get(s.Key()); {
 	case old == nil && len(r.e.At(s.Name)) >= MaxNameSets:
 		r.leaveOut(Refuse(s, "the limit on types of one name is %d", MaxNameSets))
-	case r.e.sizes[old] <= MaxSetBytes: // otherwise Finish leaves the whole set out
+	case r.e.sizes[old] <= MaxSetBytes: // Finish omits a set that is already too large
 		r.e.Add(s)
 	}
 	return nil
 }
 
-// Remove deletes a record. It returns an error if the zone lacks it, which means that it is not the version that the source assumes.
+// Remove deletes a record. It returns an error if the zone lacks the record, because the copy then differs from the version that
+// the primary assumes.
 func (r *Receiver) Remove(rr dns.RR) error {
 	s := r.setOf(rr)
 	if s == nil {
@@ -127,7 +128,7 @@ func (r *Receiver) Remove(rr dns.RR) error {
 	return nil
 }
 
-// Finish ends the transfer with the zone's SOA record. The domain is the agent's.
+// Finish ends the transfer with the zone's SOA record. domain is the agent's DNS domain.
 func (r *Receiver) Finish(soa *dns.SOA, domain string) (*Copy, error) {
 	e := r.e
 	set := r.setOf(soa)
@@ -167,7 +168,8 @@ func (r *Receiver) Finish(soa *dns.SOA, domain string) (*Copy, error) {
 	return &c, nil
 }
 
-// withoutHidden leaves out the changed sets that conflict with a DNAME record. The DNAME records come last, so that they stay.
+// withoutHidden returns z without the changed sets that conflict with a DNAME record. DNAME sets are checked last, so that they win
+// a conflict between changed sets.
 func (r *Receiver) withoutHidden(z *Zone, changed []*Set) *Zone {
 	for _, dnames := range []bool{false, true} {
 		var gone []*Set
@@ -185,7 +187,8 @@ func (r *Receiver) withoutHidden(z *Zone, changed []*Set) *Zone {
 	return z
 }
 
-// Hold returns why a transfer from a primary must wait until somebody accepts it, and its description. The reason is "" if it need not.
+// Hold decides whether transfer c must wait until an operator accepts it. If so, Hold returns the reason and a description of the
+// transfer. Otherwise why is "".
 func (z *Zone) Hold(c *Copy, from string) (why string, _ Held) {
 	switch {
 	case z.Empty():
@@ -206,8 +209,8 @@ func (z *Zone) Hold(c *Copy, from string) (why string, _ Held) {
 	return fmt.Sprintf(`%s %s; correct the source, or take its version with "consul dns zone accept %s %s"`, from, why, Display(z.Name), h.ID), h
 }
 
-// Copied returns the patch that gives a secondary zone a status, and the zone after it. The patch also has the records and the
-// serial of a transfer, unless that is nil.
+// Copied returns a patch that sets the copy status of a secondary zone, and the patched zone. If c is not nil, the patch also has
+// the records and the serial of that transfer.
 func (z *Zone) Copied(c *Copy, status CopyStatus, at Stamp) (*Patch, *Zone, error) {
 	head := z.Head
 	head.Copy = status
@@ -222,7 +225,7 @@ func (z *Zone) Copied(c *Copy, status CopyStatus, at Stamp) (*Patch, *Zone, erro
 	return z.withHead(head, c.sets, at)
 }
 
-// Detached returns the patch that makes a secondary zone writable, and the zone after it.
+// Detached returns a patch that makes a secondary zone writable, and the patched zone.
 func (z *Zone) Detached(at Stamp) (*Patch, *Zone, error) {
 	if z.Empty() {
 		return nil, nil, fault.Newf(fault.Conflict, "DNS zone %s has not been copied yet, so it would have no records: "+
@@ -233,7 +236,7 @@ func (z *Zone) Detached(at Stamp) (*Patch, *Zone, error) {
 	return z.withHead(head, nil, at)
 }
 
-// withHead returns the patch with another head and with checked sets, and the zone after it.
+// withHead returns a patch that applies head and sets, and the patched zone. The caller must have validated the sets.
 func (z *Zone) withHead(head Head, sets []*Set, at Stamp) (*Patch, *Zone, error) {
 	head.ModifyIndex++
 	p, next := z.Edit().Restamp(&Patch{Head: head, Base: z.sum, Sets: sets}, at.Index)

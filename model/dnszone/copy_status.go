@@ -8,18 +8,19 @@ import (
 	"consul.internal/model/condition"
 )
 
-// CopyStatus says how the copying of a secondary zone goes. The leader of the primary datacenter writes it.
+// CopyStatus is the transfer status of a secondary zone. The leader of the primary datacenter writes it.
 type CopyStatus struct {
 	From        string   `cbor:",omitempty" json:",omitempty"` // the primary of the last transfer; "" after a restore of the zone alone
 	Transferred UnixTime `cbor:",omitempty" json:",omitempty"` // 0 before the first transfer
-	// Contact is when a primary last had the zone's serial. It lags while the checks succeed, so that they need no write.
+	// Contact is when a primary last confirmed the zone's serial. It may lag, because recording every successful check would cost a
+	// write.
 	Contact UnixTime `cbor:",omitempty" json:",omitempty"`
-	Expires UnixTime `cbor:",omitempty" json:",omitempty"` // agents mark their answers as stale from then on
+	Expires UnixTime `cbor:",omitempty" json:",omitempty"` // when agents start to mark their answers as stale
 	Error   string   `cbor:",omitempty" json:",omitempty"` // why the last check has failed
 	Held    Held     `cbor:",omitzero" json:",omitzero"`
 	Signed  bool     `cbor:",omitempty" json:",omitempty"` // the source has signatures, which are dropped
-	LeftOut int      `cbor:",omitempty" json:",omitempty"` // how many records of the source a zone cannot have
-	Notes   []string `cbor:",omitempty" json:",omitempty"` // names the first of them
+	LeftOut int      `cbor:",omitempty" json:",omitempty"` // the number of invalid or unsupported records omitted
+	Notes   []string `cbor:",omitempty" json:",omitempty"` // describes the first omitted records
 }
 
 // Held describes a transfer that waits until somebody accepts it.
@@ -27,7 +28,7 @@ type Held struct {
 	ID      string // a fingerprint of the transfer's result
 	From    string
 	Serial  uint32
-	Deletes int // records
+	Deletes int // the number of records that the transfer would delete
 }
 
 // UnixTime is a time in seconds. JSON has it in the format of RFC 3339.
@@ -35,10 +36,8 @@ type UnixTime int64
 
 func (t UnixTime) String() string { return time.Unix(int64(t), 0).UTC().Format(time.RFC3339) }
 
-// MarshalText implements encoding.TextMarshaler.
 func (t UnixTime) MarshalText() ([]byte, error) { return []byte(t.String()), nil }
 
-// UnmarshalText implements encoding.TextUnmarshaler.
 func (t *UnixTime) UnmarshalText(text []byte) error {
 	at, err := time.Parse(time.RFC3339, string(text))
 	*t = UnixTime(at.Unix())
@@ -48,7 +47,7 @@ func (t *UnixTime) UnmarshalText(text []byte) error {
 // CopyState sums up a CopyStatus.
 type CopyState string
 
-// The states of a secondary zone. The first one that applies counts.
+// The states of a secondary zone, in order of precedence.
 const (
 	CopyEmpty   CopyState = "empty"   // there has been no transfer, so the names are SERVFAIL
 	CopyExpired CopyState = "expired" // the answers are stale
@@ -57,7 +56,6 @@ const (
 	CopyOK      CopyState = "ok"
 )
 
-// State returns the state at a time.
 func (c *CopyStatus) State(now time.Time) CopyState {
 	switch {
 	case c.Transferred == 0:
@@ -72,7 +70,7 @@ func (c *CopyStatus) State(now time.Time) CopyState {
 	return CopyOK
 }
 
-// Remarks says what the copy lacks of the source's records.
+// Remarks describes which of the primary's records the copy omits.
 func (c *CopyStatus) Remarks() (lines []string) {
 	if c.Signed {
 		lines = append(lines, "the source signs the zone; its signatures and keys are dropped, so clients cannot validate the answers")
@@ -86,10 +84,11 @@ func (c *CopyStatus) Remarks() (lines []string) {
 	return lines
 }
 
-// Empty reports whether the zone is a secondary one that has had no transfer yet.
+// Empty reports whether the zone is a secondary zone that has never been transferred.
 func (h *Head) Empty() bool { return h.Settings.Type() == Secondary && h.Copy.Transferred == 0 }
 
-// Readiness reports whether the answers of a zone are stale because it has expired, or returns an error if it has none yet.
+// Readiness reports whether a secondary zone has expired, which makes its answers stale. It returns an error if the zone has never
+// been transferred.
 func (h *Head) Readiness() (expired bool, err error) {
 	if h.Empty() {
 		return false, fault.Newf(fault.Unavailable, `DNS zone %s has not been copied from its primary yet: see "consul dns zone status %[1]s"`,
@@ -98,8 +97,9 @@ func (h *Head) Readiness() (expired bool, err error) {
 	return h.Settings.Type() == Secondary && h.Copy.State(time.Now()) == CopyExpired, nil
 }
 
-// ForAgents returns the zone as it is pushed. Release 0.3.0 does not know an Empty zone, and would answer NXDOMAIN. Such a zone
-// therefore gets a wildcard that is a loop of CNAME records, which is SERVFAIL there.
+// ForAgents returns the zone in the form that is pushed to agents. Agents of release 0.3.0 do not recognize an Empty zone, and
+// would answer NXDOMAIN. An Empty zone therefore gets a wildcard CNAME that points to itself, which makes those agents answer
+// SERVFAIL.
 func (z *Zone) ForAgents() *Zone {
 	if z == nil || !z.Empty() {
 		return z
@@ -122,7 +122,7 @@ func (s CopyState) Severity() condition.Severity {
 	return condition.Degraded
 }
 
-// Conditions says how the copying of a secondary zone goes. Other zones have no conditions.
+// Conditions reports the health of a secondary zone's transfers. Other zones have no conditions.
 func (z Description) Conditions(now time.Time) (l condition.List) {
 	if z.Type() != Secondary {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// This file has the rules for the data of each record type. The DNS library takes much that its RFCs forbid, and BIND rejects
-// a whole transfer for one such record. The rules are those of BIND 9.18; test/interop/records compares them with it.
+// This file has the rules for the data of each record type. The DNS library accepts much data that the RFCs forbid, and BIND
+// rejects a whole transfer for one such record. The rules are those of BIND 9.18; test/interop/records tests them against BIND.
 
 // Types that BIND parses and the library does not know.
 const (
@@ -64,16 +64,16 @@ func (f *fields) uint16() int { return int(binary.BigEndian.Uint16(f.take(2))) }
 
 func (f *fields) all() []byte { return f.take(len(f.rest)) }
 
-// some takes the rest, which must not be empty.
+// some consumes the remaining bytes, and records an error if there are none.
 func (f *fields) some(what string) []byte {
 	f.require(f.more(), "the %s is missing", what)
 	return f.all()
 }
 
-// text takes a string that begins with its length.
+// text consumes a length-prefixed string.
 func (f *fields) text() string { return string(f.take(f.uint8())) }
 
-// name takes a name without compression.
+// name consumes an uncompressed domain name.
 func (f *fields) name() {
 	const maxLabel, maxName = 63, 255
 	for size, n := 0, -1; n != 0 && f.err == nil; {
@@ -84,7 +84,7 @@ func (f *fields) name() {
 	}
 }
 
-// read takes the data of a type. For a type without a case, wellFormed has checked all there is to check.
+// read consumes and validates the data of a record of type t. Types without a case need no checks beyond wellFormed.
 func (f *fields) read(t uint16) {
 	switch t {
 	case dns.TypeMD, dns.TypeMF:
@@ -200,10 +200,11 @@ const (
 	letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 )
 
-// only reports whether all characters of a text are among the given ones.
+// only reports whether text consists only of the given characters.
 func only(text, characters string) bool { return strings.Trim(text, characters) == "" }
 
-// digest takes the number of a hash function and its value. sizes has the bytes of those that secondaries know.
+// digest consumes a hash algorithm number and a digest. sizes maps the algorithms that secondaries support to their digest lengths
+// in bytes.
 func (f *fields) digest(what string, least int, sizes map[int]int) {
 	function := f.uint8()
 	value := f.some(what)
@@ -213,7 +214,7 @@ func (f *fields) digest(what string, least int, sizes map[int]int) {
 	f.require(len(value) >= least, "the %s needs at least %d hexadecimal digits", what, 2*least)
 }
 
-// key takes a public key (RFC 4034, section 2 and appendix A.1.1).
+// key consumes a public key (RFC 4034, section 2 and appendix A.1.1).
 func (f *fields) key(t uint16) {
 	const noKey = 0xc000 // RFC 2535, section 3.1.2
 	flags := f.uint16()
@@ -229,7 +230,7 @@ func (f *fields) key(t uint16) {
 	f.all()
 }
 
-// gateway takes the gateway of an IPSECKEY record (RFC 4025), or the relay of an AMTRELAY record.
+// gateway consumes the gateway of an IPSECKEY record (RFC 4025), or the relay of an AMTRELAY record.
 func (f *fields) gateway(kind uint8) {
 	switch kind {
 	case dns.IPSECGatewayNone:
@@ -249,11 +250,12 @@ const (
 	lostRelay = "the servers cannot store a relay together with the D bit (discovery optional): set that bit to 0"
 )
 
-// losesRelay reports whether the library drops the relay of an AMTRELAY record with the given second byte. It takes the D bit for
-// a part of the relay's type, so it can neither pack such a record nor verify the signature of a message that has one.
+// losesRelay reports whether the DNS library drops the relay field of an AMTRELAY record whose second byte is kind. The library
+// mistakes the D bit for a part of the relay type. It can therefore neither pack such a record nor verify the signature of a
+// message that contains one.
 func losesRelay(kind uint8) bool { return kind > discovery && kind <= discovery|dns.AMTRELAYHost }
 
-// hip takes a host identity (RFC 8005).
+// hip consumes the data of a HIP (host identity) record (RFC 8005).
 func (f *fields) hip() {
 	tag := int(f.take(2)[0])
 	key := f.uint16()
@@ -263,9 +265,9 @@ func (f *fields) hip() {
 	}
 }
 
-// location takes a place on earth (RFC 1876).
+// location consumes the data of a LOC record (RFC 1876).
 func (f *fields) location() {
-	if f.uint8() != 0 { // another version may have any form
+	if f.uint8() != 0 { // only version 0 has a defined format
 		f.all()
 		return
 	}
@@ -281,7 +283,7 @@ func (f *fields) location() {
 	f.take(4)
 }
 
-// a6 takes the end of an IPv6 address, and the name of its prefix (RFC 2874).
+// a6 consumes the data of an A6 record: an IPv6 address suffix and the name of its prefix (RFC 2874).
 func (f *fields) a6() {
 	prefix := f.uint8()
 	f.require(prefix <= 128, "the prefix can have 128 bits at most")

@@ -43,7 +43,7 @@ func checkSubstitution(text string) error {
 	}
 }
 
-// patternPart is what a pattern has before the present position.
+// patternPart is the kind of token that precedes the current position in a pattern.
 type patternPart uint8
 
 const (
@@ -54,8 +54,8 @@ const (
 	partAtom
 )
 
-// countGroups checks an extended regular expression of POSIX, and returns the number of its groups. The package regexp accepts
-// another language: it lacks back references, and allows empty alternatives.
+// countGroups validates a POSIX extended regular expression, and returns the number of its groups. Package regexp cannot do this,
+// because it lacks back references and allows empty alternatives.
 func countGroups(pattern string) (groups int, err error) {
 	last, open := partNothing, 0
 	for rest := pattern; rest != "" && err == nil; {
@@ -138,7 +138,7 @@ func skipBracket(text string) (rest string, err error) {
 	return "", errors.New("a bracket is not closed")
 }
 
-// cutElement cuts a character or a class such as "[:digit:]" from a list. A class is returned as -1.
+// cutElement cuts the first character, or a class such as "[:digit:]", from a bracket expression. A class is returned as -1.
 func cutElement(list string) (character int, rest string, err error) {
 	if list[0] != '[' {
 		return int(list[0]), list[1:], nil

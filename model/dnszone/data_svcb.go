@@ -9,8 +9,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// serviceBinding takes the data of an SVCB or HTTPS record (RFC 9460). The library has checked the order of the keys, and the
-// sizes of ports and addresses.
+// serviceBinding consumes the data of an SVCB or HTTPS record (RFC 9460). The DNS library has already checked the order of the
+// keys, and the sizes of ports and addresses.
 func (f *fields) serviceBinding() {
 	f.take(2)
 	f.name()
@@ -39,7 +39,7 @@ func (f *fields) serviceBinding() {
 	}
 }
 
-// mandatoryKeys takes the value of the parameter "mandatory".
+// mandatoryKeys consumes the value of the parameter "mandatory".
 func (f *fields) mandatoryKeys() (keys []dns.SVCBKey) {
 	f.require(f.more(), "it lists no key")
 	for last := dns.SVCB_MANDATORY; f.more(); {

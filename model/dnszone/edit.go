@@ -12,17 +12,17 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Editor collects the changes of one write. Finish checks them together, so their order matters only within a set. Its methods
-// copy the sets that they get. A set or a list that it returns is valid until the next change of that name.
+// Editor collects the changes of one write to a zone. Finish checks the changes together, so their order matters only within a set.
+// The methods copy the sets that are passed in. A returned set or slice is valid until the next change to the same DNS name.
 type Editor struct {
 	base     *Zone
 	name     string
 	settings Settings
 	changed  map[string][]*Set // all sets of the names that were touched
-	sizes    map[*Set]int      // the Size of the sets that belong to the editor, which it changes in place
+	sizes    map[*Set]int      // the Size of each set that the editor owns and may change in place
 	restores bool
 	touched  bool
-	least    uint32 // the serial that the zone gets at least, or 0
+	least    uint32 // lower bound for the new serial, or 0
 }
 
 // Edit begins a write to a zone.
@@ -53,7 +53,6 @@ func ParseZoneName(text string) (string, error) {
 	return name, nil
 }
 
-// Name returns the name of the zone.
 func (e *Editor) Name() string { return e.name }
 
 // Base returns the zone before the write, or nil if the write creates it.
@@ -62,13 +61,13 @@ func (e *Editor) Base() *Zone { return e.base }
 // Configure replaces the settings.
 func (e *Editor) Configure(s Settings) { e.settings = s }
 
-// Restore marks the records of the write as stored ones, which Finish takes without Zone.CheckNew.
+// Restore marks the write as a restore of previously stored records. Finish then ignores the errors of Zone.CheckNew.
 func (e *Editor) Restore() { e.restores = true }
 
 // Touch makes the write count as a change, even if the zone stays as it is.
 func (e *Editor) Touch() { e.touched = true }
 
-// RaiseSerial gives the zone at least this serial if the write changes it. 0 has no effect.
+// RaiseSerial sets a lower bound for the zone's new serial. The bound applies only if the write changes the zone. 0 has no effect.
 func (e *Editor) RaiseSerial(serial uint32) { e.least = latest(e.least, serial) }
 
 // At is Zone.At with the changes so far.
@@ -99,7 +98,7 @@ func (e *Editor) Put(s *Set) {
 	e.changed[s.Name], e.sizes[&own] = append(e.changed[s.Name], &own), own.Size()
 }
 
-// Add adds records to a set, which takes the TTL of s. They replace records that were made for the user.
+// Add adds the records of s to the set with the same key, which takes the TTL of s. A generated set is replaced instead.
 func (e *Editor) Add(s *Set) {
 	if old := e.Get(s.Key()); old == nil || old.Generated {
 		e.Put(s)
@@ -108,13 +107,13 @@ func (e *Editor) Add(s *Set) {
 	}
 }
 
-// extend is like Add for a set that exists, but keeps records that were made.
+// extend is like Add, but keeps generated records. The set must exist.
 func (e *Editor) extend(s *Set) {
 	own := e.own(s.Key())
 	if own.Generated = false; s.Type != ALIAS {
 		own.TTL = s.TTL
 	}
-	for _, d := range slices.SortedStableFunc(slices.Values(s.Data), s.Type.compare) { // in this order, only former records move
+	for _, d := range slices.SortedStableFunc(slices.Values(s.Data), s.Type.compare) { // sorted, so inserts shift only old records
 		if at, found := slices.BinarySearchFunc(own.Data, d, s.Type.compare); !found {
 			own.Data = slices.Insert(own.Data, at, d)
 			e.sizes[own] += d.size()
@@ -139,7 +138,6 @@ func (e *Editor) Remove(s *Set) {
 	}
 }
 
-// Delete deletes a set.
 func (e *Editor) Delete(k Key) {
 	sets, touched := e.changed[k.Name]
 	if !touched {
@@ -153,7 +151,7 @@ func (e *Editor) Delete(k Key) {
 	e.changed[k.Name] = sets
 }
 
-// own returns a set that exists, for a change in place. It copies the zone's set only once, so that many changes of one set do not
+// own returns the editor's mutable copy of an existing set. It copies each set only once, so that many changes to one set do not
 // take quadratic time.
 func (e *Editor) own(k Key) *Set {
 	s := e.Get(k)
@@ -164,15 +162,15 @@ func (e *Editor) own(k Key) *Set {
 	return s
 }
 
-// Stamp is what a write takes from the server that makes it.
+// Stamp holds the values that the server supplies for a write to a zone.
 type Stamp struct {
 	Index  uint64 // above the ModifyIndex of every zone that this datacenter has written
 	Now    time.Time
-	Domain string // the agent's, for the records that are made
+	Domain string // the agent's DNS domain, for generated SOA and NS records
 }
 
-// Finish checks the changes, and returns their patch and the zone after it. The patch is nil if nothing changes. An error about
-// a set is a *SetError.
+// Finish checks the changes, and returns them as a patch, together with the patched zone. The patch is nil if nothing changes. An
+// error about a set is a *SetError.
 func (e *Editor) Finish(at Stamp) (*Patch, *Zone, error) {
 	settings, err := e.settings.normalized()
 	if err != nil {
@@ -205,7 +203,7 @@ func (e *Editor) Finish(at Stamp) (*Patch, *Zone, error) {
 	head.Serial, head.Changed = nextSerial(head.Serial, at.Now, given, e.least), at.Now.Unix()
 	e.keepSerial(&head, given, at.Now)
 	next := e.base.with(head, p.Sets)
-	if err := next.checkLoops(p.Sets); err != nil && settings.Type() != Secondary { // a source may have loops
+	if err := next.checkLoops(p.Sets); err != nil && settings.Type() != Secondary { // a copied zone may have loops
 		return nil, nil, err
 	}
 	for _, s := range p.Sets {
@@ -252,7 +250,8 @@ func (e *Editor) appendChanges(out []*Set, name string, index uint64) []*Set {
 	return out
 }
 
-// completeApex makes the SOA and NS records that the zone lacks. It takes the serial out of a given SOA record, and returns it.
+// completeApex generates the SOA and NS records if the zone lacks them. It returns the serial of a supplied SOA record, and zeroes
+// the serial in that record.
 func (e *Editor) completeApex(domain string) (serial uint32, err error) {
 	const ttl, negativeTTL = 3600, 10
 	h := func(t Type) dns.RR_Header { return dns.RR_Header{Name: e.name, Rrtype: uint16(t), Ttl: ttl} }
@@ -268,7 +267,7 @@ func (e *Editor) completeApex(domain string) (serial uint32, err error) {
 			e.Put(generated)
 		}
 	}
-	const numbers = 20 // the serial is the first of five
+	const numbers = 20 // SOA data ends with five 32-bit numbers; the serial is the first
 	soa := *e.Get(Key{Name: e.name, Type: SOA})
 	if d := soa.Data[0]; len(soa.Data) == 1 && len(d) > numbers {
 		serial = binary.BigEndian.Uint32(d[len(d)-numbers:])

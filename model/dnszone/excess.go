@@ -5,7 +5,8 @@ import (
 	"iter"
 )
 
-// This file finds names with more data than BIND transfers by default. Such data is allowed, because other secondaries take it.
+// This file finds names that exceed BIND's default limits for transfers. Such names are allowed, because other secondaries accept
+// them.
 
 // BINDLimit is the default of max-records-per-type and of max-types-per-name, since BIND 9.18.28.
 const BINDLimit = 100
@@ -13,7 +14,7 @@ const BINDLimit = 100
 // ExcessRemedy says what to do about an Excess.
 const ExcessRemedy = "set max-records-per-type and max-types-per-name to 0 in the zone's block of named.conf"
 
-// Excess is a name that is above BINDLimit.
+// Excess is a name with more than BINDLimit record types, or with more than BINDLimit records of one type.
 type Excess struct {
 	Key       // without a type if the name has too many types
 	Count int // of records or types
@@ -27,7 +28,8 @@ func (e Excess) String() string {
 	return fmt.Sprintf("%s, and by default a BIND secondary rejects the whole zone for more than %d", what, BINDLimit)
 }
 
-// Excesses returns what is above BINDLimit in the Transferable ones of the sets. They must include all sets of their names.
+// Excesses returns the sets and names that exceed BINDLimit. It counts only Transferable sets. If sets yields any set of a name, it
+// must yield all sets of that name.
 func Excesses(sets iter.Seq[*Set], domain string) (all []Excess) {
 	types := map[string]int{}
 	var crowded []string

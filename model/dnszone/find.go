@@ -5,7 +5,6 @@ import "slices"
 // Outcome says how a zone matches a name.
 type Outcome uint8
 
-// Outcomes of Zone.Find.
 const (
 	Missing   Outcome = iota // the name does not exist
 	Exact                    // the name exists; it has no sets if only names below it have records
@@ -14,7 +13,7 @@ const (
 	Renamed                  // the name is below a name with a DNAME record
 )
 
-// Match is what a zone has for a name in one datacenter.
+// Match is the result of looking up a name in a zone, as one datacenter sees it.
 type Match struct {
 	Outcome Outcome
 	Name    string // the owner of the sets; for Missing, the closest name that exists
@@ -61,7 +60,7 @@ func (z *Zone) Find(name, datacenter string) Match {
 	return m
 }
 
-// Exactly is like Find, but ignores wildcards and the names above. It finds the addresses of a delegation's servers.
+// Exactly is like Find, but ignores wildcards, delegations and DNAME records. It can therefore find glue records.
 func (z *Zone) Exactly(name, datacenter string) (m Match, exists bool) {
 	m = Match{Outcome: Exact, Name: name}
 	n := z.names.get(name)
@@ -72,8 +71,8 @@ func (z *Zone) Exactly(name, datacenter string) (m Match, exists bool) {
 	return m, len(m.Sets) > 0 || n.hasBelow("") || n.hasBelow(datacenter)
 }
 
-// visible returns the sets of one name that a datacenter answers with. A set of that datacenter replaces the general one of its
-// type, and those that cannot stand beside it.
+// visible filters the sets of one name to those that a datacenter answers with. A set for that datacenter hides the all-datacenter
+// sets of the same type and of conflicting types.
 func visible(sets []*Set, datacenter string) []*Set {
 	if !slices.ContainsFunc(sets, func(s *Set) bool { return s.Datacenter != "" }) {
 		return sets

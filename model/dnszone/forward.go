@@ -16,13 +16,14 @@ import (
 // Forward names the servers that answer a forwarded zone. Each entry is a text that ParseServer reads.
 type Forward struct {
 	Servers     []string            `cbor:",omitempty" json:",omitempty"`
-	Datacenters map[string][]string `cbor:",omitempty" json:",omitempty"` // the agents of these datacenters ask other servers
+	Datacenters map[string][]string `cbor:",omitempty" json:",omitempty"` // overrides Servers for the agents of these datacenters
 }
 
-// Recursors is the only server of a forwarded zone that is an exception below another zone.
+// Recursors is a keyword that stands alone in a server list and sends the zone's names to the recursors. Such a forwarded zone
+// exempts a subtree from an enclosing zone.
 const Recursors = "recursors"
 
-// Limits of a Forward. Every agent has all forwarded zones in one message.
+// Limits of a Forward. All forwarded zones must fit into one message to an agent.
 const (
 	MaxForwardServers     = 16
 	MaxForwardDatacenters = 128
@@ -147,7 +148,8 @@ func (s Server) String() string {
 	return s.Name + ":" + strconv.Itoa(int(s.Port))
 }
 
-// checkForwarded refuses records in a forwarded zone, and a change of type that would hide records or answer from an empty zone.
+// checkForwarded refuses records in a forwarded zone. It also refuses to change an existing zone to or from a forwarded zone, which
+// would hide its records or leave an empty zone.
 func (e *Editor) checkForwarded(next Settings) error {
 	name, forwarded := Display(e.name), next.Type() == Forwarded
 	switch {
@@ -157,7 +159,7 @@ func (e *Editor) checkForwarded(next Settings) error {
 		return fault.Newf(fault.Conflict, "DNS zone %s is forwarded, and needs at least one server: delete it to end the forwarding", name)
 	case !forwarded || len(e.changed) == 0:
 		return nil
-	case e.restores: // a backup has the SOA and NS records that were made
+	case e.restores: // a backup includes the generated SOA and NS records
 		clear(e.changed)
 		return nil
 	}

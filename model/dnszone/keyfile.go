@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// ParseKeyFile returns the name, the algorithm and the secret of a TSIG key in a file of BIND, Knot or NSD, or in a line
-// "[ALGORITHM:]NAME:SECRET". If a name is given, it picks one of several keys, and the file may be a bare secret. No error quotes the text.
+// ParseKeyFile returns the name, the algorithm and the secret of a TSIG key. text is a key file of BIND, Knot or NSD, or a line
+// "[ALGORITHM:]NAME:SECRET". A non-empty name selects one of several keys, and also allows text to be a bare secret. Errors never
+// quote text.
 func ParseKeyFile(text, name string) (*TSIGKey, error) {
 	keys := keysIn(text)
 	if words := strings.Fields(text); name != "" && len(keys) == 0 && len(words) == 1 {
@@ -31,7 +32,7 @@ func ParseKeyFile(text, name string) (*TSIGKey, error) {
 
 // keysIn returns the keys that have a name and a secret. The formats differ only in their punctuation.
 func keysIn(text string) (keys []*TSIGKey) {
-	// A secret may begin with two slashes, so such a comment needs a space after them, or the start of a line before them.
+	// A secret may begin with "//", so "//" starts a comment only at the start of a line or before a space.
 	tokens := regexp.MustCompile(`(?sm)/\*.*?\*/|#[^\r\n]*|^\s*//[^\r\n]*|//\s[^\r\n]*|"([^"]*)"|'([^']*)'|([^\s{};:"']+)`)
 	var words []string
 	for _, m := range tokens.FindAllStringSubmatch(text, -1) {

@@ -2,18 +2,19 @@ package dnszone
 
 import "consul.internal/internal/fault"
 
-// Limits on what users write. Every agent may have to keep all of it in memory.
+// Limits on users' zones. Every agent may have to keep all zones in memory.
 const (
 	MaxZones       = 1000
 	MaxZoneRecords = 100_000
 	MaxRecords     = 200_000
 	MaxBytes       = 48 << 20 // the Size of all zones
 	MaxSetBytes    = 60_000   // the Size of a set, which must fit into one message
-	MaxNameSets    = 256      // types times datacenters
+	MaxNameSets    = 256      // sets of one name, over all types and datacenters
 	MaxTTL         = 1<<31 - 1
 )
 
-// CheckLimits returns an error if a new or changed zone takes all zones beyond a limit. A change that makes nothing larger passes.
+// CheckLimits returns an error if storing next, a new or changed zone, would exceed a limit. A change that makes nothing larger
+// always passes.
 func CheckLimits(all []*Zone, next *Zone) error {
 	zones, records, bytes, old := 1, next.records, next.bytes, new(Zone)
 	for _, z := range all {

@@ -7,23 +7,24 @@ import (
 
 // List names the zones that exist, so that an agent knows which names are not for the recursors. It is immutable.
 type List struct {
-	Zones []Listed // those with records, sorted by name
-	// Forwarded is sorted by name. It is a field of its own because release 0.3.0 would take these zones for empty ones.
+	Zones []Listed // the zones that are not forwarded, sorted by name
+	// Forwarded is sorted by name. It is separate from Zones because release 0.3.0 would mistake forwarded zones for empty zones.
 	Forwarded []Listed `cbor:",omitempty"`
 	unknown   bool
 }
 
-// UnknownList returns the list of a server that is still reading its data. Any name may be in a zone.
+// UnknownList returns the placeholder that a server uses while it is still loading its data. It means that any name may be in a
+// zone.
 func UnknownList() *List { return &List{unknown: true} }
 
 // Unknown reports whether l is an UnknownList. The list may be nil.
 func (l *List) Unknown() bool { return l != nil && l.unknown }
 
-// Listed is what an agent knows of a zone before it has the zone.
+// Listed is a zone's entry in a List: what an agent knows before it fetches the zone.
 type Listed struct {
 	Name        string
 	FallThrough bool     `cbor:",omitempty"`
-	Large       bool     `cbor:",omitempty"` // client agents do not fetch it before they are asked for one of its names
+	Large       bool     `cbor:",omitempty"` // client agents fetch the zone only at the first query for it
 	Forward     *Forward `cbor:",omitempty"` // set for a forwarded zone
 }
 
@@ -39,7 +40,7 @@ func (z *Zone) Listed() Listed {
 	return l
 }
 
-// ListOf returns the list of some zones, or nil if there are none.
+// ListOf returns the List of zones, or nil if zones is empty.
 func ListOf(zones []*Zone) *List {
 	listed := make([]Listed, len(zones))
 	for i, z := range zones {
@@ -48,7 +49,7 @@ func ListOf(zones []*Zone) *List {
 	return NewList(listed)
 }
 
-// NewList returns the list with some entries, or nil if there are none. It sorts its argument.
+// NewList returns a List with the given entries, or nil if there are none. It sorts its argument.
 func NewList(zones []Listed) *List {
 	if len(zones) == 0 {
 		return nil
@@ -65,7 +66,7 @@ func NewList(zones []Listed) *List {
 	return l
 }
 
-// Closest returns the longest zone that a name is within. The list may be nil.
+// Closest returns the most specific zone that contains name. The list may be nil.
 func (l *List) Closest(name string) (Listed, bool) {
 	if l == nil {
 		return Listed{}, false
@@ -73,7 +74,7 @@ func (l *List) Closest(name string) (Listed, bool) {
 	return closest(name, l.Zones, l.Forwarded)
 }
 
-// ClosestForwarded is like Closest, but passes over the zones with records.
+// ClosestForwarded is like Closest, but considers only forwarded zones.
 func (l *List) ClosestForwarded(name string) (Listed, bool) {
 	if l == nil {
 		return Listed{}, false

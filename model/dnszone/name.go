@@ -65,8 +65,8 @@ func Within(name, ancestor string) bool {
 // IsWildcard reports whether the first label of a name is an asterisk.
 func IsWildcard(name string) bool { return strings.HasPrefix(name, "*.") }
 
-// Reserved reports whether the catalog answers a name below the agent's domain, or may do so later. The labels are those before
-// the domain. The names of datacenters, and those below them, are reserved too, but the caller must check that.
+// Reserved reports whether a name below the agent's domain is reserved for current or future catalog lookups. labels is the name
+// without the domain. Datacenter names and their subdomains are reserved too, but the caller must check for them.
 func Reserved(labels []string) bool {
 	if len(labels) == 0 || strings.HasPrefix(labels[0], "_") {
 		return true

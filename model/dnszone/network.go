@@ -37,7 +37,7 @@ func RefuseNetwork(name string) error {
 		Display(name), zones)
 }
 
-// parseNetwork also takes short forms such as 10/8. An address stands for its /24 or /64 network.
+// parseNetwork parses a CIDR prefix, including short forms such as 10/8. A bare address stands for its /24 or /64 network.
 func parseNetwork(text string) (_ netip.Prefix, ok bool) {
 	address, bits, hasBits := strings.Cut(text, "/")
 	switch v6 := strings.Contains(address, ":"); {

@@ -6,7 +6,7 @@ import "slices"
 type Patch struct {
 	Head Head
 	Base uint64 `cbor:",omitempty"` // the Sum of the former version; 0 replaces any version
-	Sum  uint64 // of the result
+	Sum  uint64 // the Sum of the patched zone
 	Sets []*Set `cbor:",omitempty"`
 }
 
@@ -27,12 +27,12 @@ func (p *Patch) Valid() bool {
 	return p != nil && p.Head.Name != "" && !slices.ContainsFunc(p.Sets, func(s *Set) bool { return s == nil || !Within(s.Name, p.Head.Name) })
 }
 
-// PartSize is about the size of a part of a patch. It fits into every message and log entry.
+// PartSize is the approximate size in bytes of the parts that Patch.Parts returns. A part fits into any message or log entry.
 const PartSize = 256 << 10
 
-// Parts divides a patch. Each part has the head and both fingerprints, and there is at least one.
+// Parts splits p into one or more parts of about PartSize. Each part repeats Head, Base and Sum.
 func (p *Patch) Parts() []*Patch {
-	const framing = 24 // of a set
+	const framing = 24 // encoding overhead per set, in bytes
 	var parts []*Patch
 	for rest := p.Sets; len(rest) > 0 || parts == nil; {
 		n := 0

@@ -11,7 +11,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// This file has zones and records as the HTTP API shows and takes them. Names lack the final dot there.
+// This file has the HTTP API's representation of zones and records. In the API, names lack the final dot.
 
 // Description is a zone without its records.
 type Description struct {
@@ -23,10 +23,11 @@ type Description struct {
 	Copy                     CopyStatus `json:",omitzero"`
 }
 
-// Configuration is the body of a write to a zone's settings. A zone that was read can be written.
+// Configuration is the body of a write to a zone's settings. It embeds Description, so that a client can write back what it has
+// read.
 type Configuration struct {
 	Description
-	SourceKey *TSIGKey `json:",omitempty"` // is stored, and becomes Source.Key
+	SourceKey *TSIGKey `json:",omitempty"` // a key to store; Source.Key is set to its name
 }
 
 // Description returns the form for the HTTP API.
@@ -34,7 +35,8 @@ func (i Info) Description() Description {
 	return Description{Display(i.Name), i.Settings, i.Serial, i.Records, i.CreateIndex, i.ModifyIndex, i.Copy}
 }
 
-// RefuseRead returns an error if other servers have the zone's records and this cluster has none. Such a zone is not an empty one.
+// RefuseRead returns an error for a forwarded zone, and for a secondary zone that has never been transferred. The records of such a
+// zone are on other servers, so an empty listing would mislead.
 func (d Description) RefuseRead() error {
 	switch {
 	case d.Type() == Forwarded:
@@ -50,7 +52,7 @@ func Absent(zone string) error {
 	return fault.Newf(fault.NotFound, `DNS zone %s does not exist: "consul dns zone list" shows those that do`, Display(zone))
 }
 
-// Means reports whether settings, as a user has written them, are equal to those of a zone.
+// Means reports whether the user-written settings s equal stored once they are normalized.
 func (s Settings) Means(stored Settings) bool {
 	s, err := s.normalized()
 	return err == nil && s.Same(stored)
@@ -64,7 +66,7 @@ type Record struct {
 	Data       []string `json:",omitempty"`
 	Datacenter string   `json:",omitempty"`
 	Made       bool     `json:",omitempty"`
-	// ModifyIndex in a write is the CAS of its Change.
+	// ModifyIndex is the check-and-set index in a write; it becomes Change.CAS.
 	ModifyIndex *uint64 `json:",omitempty"`
 }
 
@@ -83,7 +85,7 @@ type Step struct {
 // Batch is the body of a write to records.
 type Batch struct {
 	Changes  []Step
-	Settings *Settings `json:",omitempty"` // replaces the zone's in the same write
+	Settings *Settings `json:",omitempty"` // if set, replaces the zone's settings in the same write
 }
 
 // Result describes a zone after a write, or before its deletion.
@@ -101,7 +103,7 @@ func (h Head) Record(s *Set) Record {
 	return r
 }
 
-// Set parses the record. Its TTL is 0 if the record has none.
+// Set parses r into a Set. A missing TTL becomes 0.
 func (r *Record) Set() (*Set, error) {
 	name, err := ParseName(r.Name)
 	if err != nil {

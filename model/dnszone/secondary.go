@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// This file finds the records at which a secondary stops. New ones are refused. Release 0.3.0 has stored them, so a zone may have some.
+// This file finds records that would make a secondary reject the zone. New records of that kind are refused. Release 0.3.0 accepted
+// them, so a stored zone may still have some.
 
-// CheckNew returns a *SetError if a set of the zone has a record that a secondary rejects, unless the set's old version, which
-// may be nil, has that record too.
+// CheckNew returns a *SetError if s adds a record that a secondary would reject. old is the previous version of s, or nil. Records
+// that old already has are not checked.
 func (z *Zone) CheckNew(s, old *Set) error {
 	added := false
 	stored := old.dataSet()
@@ -39,7 +40,8 @@ func (s *Set) dataSet() map[string]bool {
 	return all
 }
 
-// checkDNAME applies RFC 6672, sections 2.3 and 2.4. A DNAME of one datacenter may hide the records that the others answer with.
+// checkDNAME applies RFC 6672, sections 2.3 and 2.4. A DNAME for one datacenter is allowed to hide records that other datacenters
+// answer with.
 func (z *Zone) checkDNAME(s *Set) error {
 	hides := func(o *Set) bool { return o.Type == DNAME && (o.Datacenter == "" || o.Datacenter == s.Datacenter) }
 	for above := range Upwards(s.Name) {
@@ -63,13 +65,14 @@ func (z *Zone) checkDNAME(s *Set) error {
 	return nil
 }
 
-// hasBelow reports whether a name below one that exists has a set of a datacenter, or any set if the datacenter is "".
+// hasBelow reports whether any name below name has a set for the given datacenter. The datacenter "" matches any set. name must
+// exist in the zone.
 func (z *Zone) hasBelow(name, datacenter string) bool {
 	if name != z.Name {
 		n := z.names.get(name)
 		return datacenter == "" && len(n.below) > 0 || n.hasBelow(datacenter)
 	}
-	for s := range z.All() { // the apex has no tally
+	for s := range z.All() { // the apex keeps no count of the sets below it
 		if s.Name != name && (datacenter == "" || s.Datacenter == datacenter) {
 			return true
 		}
@@ -77,7 +80,7 @@ func (z *Zone) hasBelow(name, datacenter string) bool {
 	return false
 }
 
-// Rejected iterates over the errors that CheckNew has for the sets of a zone, in the order of a zone file.
+// Rejected runs CheckNew on all sets of a zone and yields the errors, in zone file order.
 func Rejected(zone string, sets []*Set) iter.Seq[error] {
 	return func(yield func(error) bool) {
 		z := (*Zone)(nil).with(Head{Name: zone}, sets)

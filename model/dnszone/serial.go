@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// This file chooses serial numbers. A number must never mean two contents, because a secondary would apply an IXFR to the wrong one.
+// This file chooses serial numbers. Two versions of a zone must never share a serial, because a secondary would apply an IXFR to
+// the wrong version.
 
 // Later reports whether serial a comes after b (RFC 1982). 0 is no serial, and comes before all others.
 func Later(a, b uint32) bool { return a != 0 && (b == 0 || int32(a-b) > 0) }
@@ -18,8 +19,8 @@ func latest(a, b uint32) uint32 {
 	return a
 }
 
-// nextSerial returns the serial after a change. It is not behind the clock or the given numbers, so that a zone which is created in
-// a new cluster overtakes the copies of its secondaries.
+// nextSerial returns the serial after a change. The result is at least the Unix time and at least each given serial. A zone that is
+// recreated in a new cluster thus overtakes the copies that its secondaries hold.
 func nextSerial(old uint32, now time.Time, given ...uint32) uint32 {
 	next := cmp.Or(old+1, 1)
 	if clock := uint32(now.Unix()); old == 0 || Later(clock, next) {
@@ -34,12 +35,13 @@ func nextSerial(old uint32, now time.Time, given ...uint32) uint32 {
 const (
 	minJump = 1_000_000
 	maxJump = 1 << 30 // half of what RFC 1982 allows, so that a secondary which is behind still sees an increase
-	// firstZones is a Unix time before the first release with DNS zones. It replaces a time that release 0.3.0 has not stored.
+	// firstZones is a Unix time before the first release with DNS zones. It stands in for Head.Changed, which release 0.3.0 did not
+	// store.
 	firstZones = 1796083200
 )
 
-// Jump returns by how much a serial grows when the changes after a Unix time, which is 0 if unknown, may have been lost. It grows
-// with the clock, so that a second restore of one backup overtakes the first.
+// Jump returns how much to add to a serial when changes may have been lost. changed is the Unix time of the last known change, or 0
+// if unknown. The result grows with the clock, so that a second restore of one backup overtakes the first.
 func Jump(changed int64, now time.Time) uint32 {
 	return uint32(minJump + min(max(now.Unix()-cmp.Or(changed, firstZones), 0), maxJump-minJump))
 }
@@ -51,10 +53,10 @@ type Mark struct {
 	Changed int64  `cbor:",omitempty" level:"8"` // as in Head
 }
 
-// Mark returns the zone's serial with its time.
+// Mark returns the zone's serial and the time of its last change.
 func (h *Head) Mark() Mark { return Mark{h.Name, h.Serial, h.Changed} }
 
-// Jumped returns a serial above all that the zone can have had since the mark. It returns 0 for the zero Mark.
+// Jumped returns a serial above any that the zone can have reached since m was recorded. It returns 0 for the zero Mark.
 func (m Mark) Jumped(now time.Time) uint32 {
 	if m.Serial == 0 {
 		return 0
@@ -62,14 +64,14 @@ func (m Mark) Jumped(now time.Time) uint32 {
 	return cmp.Or(m.Serial+Jump(m.Changed, now), 1)
 }
 
-// Collides reports whether the zone has used, or will soon use, a serial that another primary has given out. That is so unless
-// it has jumped past that serial. The serials of a secondary zone are its source's.
+// Collides reports whether the zone has used, or will soon use, a serial that another primary has issued. A writable zone collides
+// until its serial has jumped well past other.Serial. A secondary zone never collides, because its serials come from its source.
 func (z *Zone) Collides(other Mark) bool {
 	return other.Serial != 0 && z.Settings.Type() == Writable && int32(z.Serial-other.Serial) < minJump/2
 }
 
-// JumpPatch returns the patch that raises only the serial, after a promotion or a restore. The serial also overtakes that of the
-// version which the zone replaces, if the mark is not zero. The index is that of a Stamp.
+// JumpPatch returns a patch that only raises the serial, after a promotion or a restore. replaced is the Mark of the version that z
+// replaces, or zero; the new serial overtakes that version too. index has the meaning of Stamp.Index.
 func (z *Zone) JumpPatch(index uint64, now time.Time, replaced Mark) *Patch {
 	head := z.Head
 	head.Serial, head.Changed = z.Mark().Jumped(now), now.Unix()
@@ -77,13 +79,14 @@ func (z *Zone) JumpPatch(index uint64, now time.Time, replaced Mark) *Patch {
 	if other := replaced.Jumped(now); other != 0 && !(Later(head.Serial, other) && Later(head.Serial, replaced.Serial)) {
 		head.Serial = other
 	}
-	if head.Settings.Type() == Secondary { // its serials are the source's, and none of them is lost
+	if head.Settings.Type() == Secondary { // its serials come from the source, which has lost no changes
 		head.Serial = z.Serial
 	}
 	return &Patch{Head: head, Base: z.sum, Sum: z.with(head, nil).sum}
 }
 
-// Since returns the former version with a serial, for an IXFR. It returns nil if that is not in memory, or lies before a jump.
+// Since returns the version of the zone with the given serial, for an IXFR. It returns nil if that version is not in memory, or
+// precedes a serial jump (see Jump).
 func (z *Zone) Since(serial uint32) *Zone {
 	for v := range z.Versions() {
 		if v.Serial == serial {
@@ -97,10 +100,10 @@ func (z *Zone) Since(serial uint32) *Zone {
 	return nil
 }
 
-// Marks has the marks of some zones, the oldest first. It is immutable, and may be nil.
+// Marks holds the last known serials of zones, oldest first. It is immutable, and may be nil.
 type Marks struct{ List []Mark }
 
-// Of returns the mark of a zone, or the zero Mark.
+// Of returns the last known serial of a zone, or the zero Mark.
 func (m *Marks) Of(name string) Mark {
 	all := m.All()
 	if i := slices.IndexFunc(all, func(o Mark) bool { return o.Name == name }); i >= 0 {
@@ -117,7 +120,7 @@ func (m *Marks) All() []Mark {
 	return m.List
 }
 
-// With returns m with more marks, which replace those of their zones. It keeps the last MaxZones.
+// With returns m with more entries. A new entry replaces the old entry of the same zone. Only the newest MaxZones entries are kept.
 func (m *Marks) With(more ...Mark) *Marks {
 	if len(more) == 0 {
 		return m

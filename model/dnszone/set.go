@@ -37,22 +37,21 @@ func (k Key) compare(o Key) int {
 	return cmp.Or(strings.Compare(k.Name, o.Name), cmp.Compare(k.Type, o.Type), strings.Compare(k.Datacenter, o.Datacenter))
 }
 
-// Set has the records of one name and type. It is immutable once it is in a Zone or a Patch. In a Patch, a set without data
-// is a deletion. Its fields have short names in CBOR, because they would be most of a large zone.
+// Set has the records of one name and type. It is immutable once it is in a Zone or a Patch. In a Patch, a set without data is a
+// deletion. The CBOR field names are short, because full names would make up most of an encoded zone.
 type Set struct {
 	Name        string `cbor:"n"`
 	Type        Type   `cbor:"t"`
-	Generated   bool   `cbor:"m,omitempty"` // the SOA or NS record that a zone gets unless one is given
-	TTL         uint32 `cbor:"l,omitempty"` // in seconds; an ALIAS has its target's instead
-	Datacenter  string `cbor:"c,omitempty"` // the only one that answers with it; "" for all
+	Generated   bool   `cbor:"m,omitempty"` // a default SOA or NS record, which the user did not write
+	TTL         uint32 `cbor:"l,omitempty"` // in seconds; an ALIAS uses the TTL of its target
+	Datacenter  string `cbor:"c,omitempty"` // the only datacenter that serves the set; "" for all
 	Data        []Data `cbor:"d,omitempty"`
-	ModifyIndex uint64 `cbor:"i,omitempty"` // the zone's after the last change of the set
+	ModifyIndex uint64 `cbor:"i,omitempty"` // the zone's ModifyIndex after the last change to the set
 }
 
 // Data is the data of one record in wire format, without compression.
 type Data []byte
 
-// Key returns what identifies the set.
 func (s *Set) Key() Key { return Key{s.Name, s.Type, s.Datacenter} }
 
 // Same reports whether two sets of one key have the same records. Either may be nil.
@@ -63,7 +62,8 @@ func (s *Set) Same(o *Set) bool {
 	return s.TTL == o.TTL && s.Generated == o.Generated && slices.EqualFunc(s.Data, o.Data, func(a, b Data) bool { return bytes.Equal(a, b) })
 }
 
-// Has reports whether a set of a Zone or an Editor, which may be nil, has a record. The case of names in the data does not matter.
+// Has reports whether s contains the record d, ignoring the case of names in the data. s must be nil or come from a Zone or an
+// Editor, which keep the data sorted.
 func (s *Set) Has(d Data) bool {
 	if s == nil {
 		return false
@@ -112,7 +112,7 @@ func (t Type) rr(owner string, ttl uint32, d Data) dns.RR {
 	return rr
 }
 
-// Text returns the data of a record as a zone file has it.
+// Text returns the data of a record in zone file syntax.
 func (t Type) Text(d Data) string {
 	if t == ALIAS {
 		return t.Target(d)
@@ -168,7 +168,7 @@ func (t Type) ParseDataIn(text, origin string) (Data, error) {
 		return nil, bad("a semicolon would begin a comment; put the text into quotes")
 	}
 	if csync, ok := rr.(*dns.CSYNC); ok {
-		slices.Sort(csync.TypeBitMap) // the library packs the types only in their order
+		slices.Sort(csync.TypeBitMap) // the library can pack only a sorted list of types
 	}
 	d, err := DataOf(rr)
 	if err != nil {
@@ -177,7 +177,7 @@ func (t Type) ParseDataIn(text, origin string) (Data, error) {
 	return d, nil
 }
 
-// DataOf returns the data of a record. The library modifies its header.
+// DataOf returns the data of rr in wire format. Packing modifies the header of rr.
 func DataOf(rr dns.RR) (Data, error) {
 	wire := make([]byte, dns.Len(rr)+1)
 	end, err := dns.PackRR(rr, wire, 0, nil, false)
@@ -212,7 +212,7 @@ func (d Data) size() int {
 	return header + len(d)
 }
 
-// sum returns the set's share of Zone.Sum.
+// sum returns the set's contribution to Zone.Sum.
 func (s *Set) sum() uint64 {
 	b := append(append(append(make([]byte, 0, 128), s.Name...), 0), s.Datacenter...)
 	flags := uint64(s.Type)<<32 | uint64(s.TTL)

@@ -20,7 +20,6 @@ type Settings struct {
 // ZoneType says where the answers of a zone come from.
 type ZoneType string
 
-// The types of zones.
 const (
 	Writable  ZoneType = "writable"  // from the records that users write
 	Forwarded ZoneType = "forwarded" // from other servers, at each query
@@ -48,7 +47,8 @@ type Transfer struct {
 // maxSecondaries limits each list of a Transfer.
 const maxSecondaries = 64
 
-// appendTo appends the settings for a fingerprint. A field that is added later must append nothing while it is zero.
+// appendTo appends the settings to b, as input for the zone's fingerprint. A new field must append nothing while it is zero, so
+// that existing fingerprints stay the same.
 func (s Settings) appendTo(b []byte) []byte {
 	b = fmt.Appendf(b, "%t %q %q %q", s.FallThrough, s.Transfer.Allow, s.Transfer.Notify, s.Transfer.NotifyKey)
 	if s.Type() == Forwarded {
@@ -62,7 +62,8 @@ func (s Settings) Same(o Settings) bool {
 	return slices.Equal(s.appendTo(nil), o.appendTo(nil)) && s.Source.Same(o.Source)
 }
 
-// normalized checks the settings. A single address becomes a network, or gets port 53.
+// normalized validates the settings and returns their canonical form. A bare address becomes a network in Transfer.Allow, and gets
+// port 53 in Transfer.Notify.
 func (s Settings) normalized() (out Settings, err error) {
 	if s.Type() == Forwarded {
 		if !(Settings{FallThrough: s.FallThrough, Transfer: s.Transfer}).Same(Settings{}) || len(s.Source.Primaries) > 0 {

@@ -9,8 +9,8 @@ import (
 	"consul.internal/model/upstream"
 )
 
-// Source names the servers from which a secondary zone is copied. Like Head.Copy it is not in the zone's fingerprint, so that an
-// agent of release 0.3.0 takes the zone for an ordinary one. Each change of it has another ModifyIndex.
+// Source names the servers from which a secondary zone is copied. Like Head.Copy, it is excluded from the zone's fingerprint, so
+// that an agent of release 0.3.0 treats the zone as an ordinary zone. Every change of Source still raises the zone's ModifyIndex.
 type Source struct {
 	Primaries []string `cbor:",omitempty" json:",omitempty"` // addresses with ports
 	Key       string   `cbor:",omitempty" json:",omitempty"` // name of the TSIG key that signs all messages
@@ -43,7 +43,7 @@ func (s Source) normalized() (out Source, err error) {
 	return out, err
 }
 
-// RefuseWrite returns an error if the zone, which may be nil, is a secondary one.
+// RefuseWrite returns an error if z is a secondary zone. z may be nil.
 func (z *Zone) RefuseWrite() error {
 	if z == nil {
 		return nil
@@ -60,7 +60,8 @@ func (d Description) RefuseWrite() error {
 		`"consul dns zone detach %[1]s"`, d.Name, d.Source)
 }
 
-// checkSecondary refuses records in a secondary zone, and a change of type. Only a restore may create such a zone with records.
+// checkSecondary refuses writes to the records of a secondary zone. It also refuses to change an existing zone to or from a
+// secondary zone. Only a restore may create a secondary zone with records.
 func (e *Editor) checkSecondary(next Settings) error {
 	name, secondary := Display(e.name), next.Type() == Secondary
 	switch was := e.base.RefuseWrite(); {

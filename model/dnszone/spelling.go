@@ -11,7 +11,8 @@ import (
 
 // This file makes the DNS library read the text of a record as BIND does.
 
-// checkEscapes refuses a backslash before digits that are not the number of a byte. The library would read another byte.
+// checkEscapes refuses a numeric escape that is not three digits from \000 to \255. The DNS library would silently read a wrong
+// byte.
 func checkEscapes(text string) error {
 	for rest := text; ; rest = rest[1:] {
 		if _, rest, _ = strings.Cut(rest, `\`); rest == "" {
@@ -23,7 +24,7 @@ func checkEscapes(text string) error {
 	}
 }
 
-// respell returns the data of a record in a form that the library takes. It leaves all errors to the library.
+// respell rewrites the text of a record's data into a form that the DNS library accepts. It leaves error reporting to the library.
 func (t Type) respell(text string) string {
 	var change func(words []string) []string
 	switch uint16(t) {
@@ -66,9 +67,9 @@ func wordsOf(text string) (words []string) {
 	return slices.DeleteFunc(append(words, text[start:]), func(word string) bool { return word == "" })
 }
 
-// respellLocation adds the seconds after minutes (RFC 1876, section 3).
+// respellLocation adds the optional seconds to a LOC angle that has only degrees and minutes (RFC 1876, section 3).
 func respellLocation(words []string) (out []string) {
-	numbers := 0 // of the angle so far
+	numbers := 0 // counts the numbers of the current angle
 	for _, word := range words {
 		if numbers++; len(word) == 1 && strings.Contains("NSEWnsew", word) {
 			switch numbers - 1 {
@@ -84,7 +85,7 @@ func respellLocation(words []string) (out []string) {
 	return out
 }
 
-// exactSeconds adds half a thousandth, because the library rounds 1.001 down to 1.000.
+// exactSeconds adds 0.0005 to the seconds of a LOC angle, because the DNS library rounds 1.001 down to 1.000.
 func exactSeconds(word string) string {
 	_, fraction, ok := strings.Cut(word, ".")
 	if !ok || len(fraction) > 3 || word == "." || !only(word, digits+".") {

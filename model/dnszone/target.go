@@ -7,24 +7,24 @@ import (
 	"github.com/miekg/dns"
 )
 
-// This file finds mistakes in the names to which the records of a zone lead. The zone takes such records, as BIND does.
+// This file finds likely mistakes in the target names of records. Such records are still accepted, as in BIND.
 
-// Flaw is what is wrong with the name in the data of a record.
+// Flaw is a likely mistake in the target name of a record.
 type Flaw uint8
 
-// The flaws.
 const (
 	NoFlaw      Flaw = iota
 	NoDomain         // the name has one label
 	HostIsCNAME      // the host of an NS, MX or SRV record has a CNAME record (RFC 2181, section 10.3; RFC 2782)
-	NoAddress        // such a host is within the zone, and has no address there
-	LostDot          // another record leads to a missing name that looks like a whole name before the zone's
+	NoAddress        // the host of an NS, MX or SRV record is within the zone, but has no address
+	LostDot          // other types: the target is missing, and looks like a full name with the zone's name appended
 )
 
 // namesHost reports whether the data of the type names a host that must have addresses.
 func (t Type) namesHost() bool { return t == NS || uint16(t) == dns.TypeMX || uint16(t) == dns.TypeSRV }
 
-// Flaw returns the first flawed name in the data of a set. It passes over the names that something else answers.
+// Flaw returns the first flawed target name in s, with its flaw. It skips targets within the zone for which elsewhere reports that
+// something other than z answers them.
 func (z *Zone) Flaw(s *Set, elsewhere func(name string) bool) (Flaw, string) {
 	if s.Generated || s.Type.nameAt() < 0 {
 		return NoFlaw, ""
@@ -44,7 +44,8 @@ func (z *Zone) Flaw(s *Set, elsewhere func(name string) bool) (Flaw, string) {
 
 func (z *Zone) flawOf(s *Set, target string) Flaw {
 	relative := strings.TrimSuffix(target, z.Name)
-	// A wildcard or the recursors may answer for a name, but hardly for a name server or for the zone's name written twice.
+	// A wildcard or the recursors may answer for a missing target. That is unlikely to be intended for an NS target, or for a
+	// target that ends in the zone's name twice.
 	strict := s.Type == NS || Within(relative, z.Name)
 	m, sets := z.Find(target, s.Datacenter), z.At(target)
 	if m.Outcome == Wildcard && !strict {
@@ -64,7 +65,7 @@ func (z *Zone) flawOf(s *Set, target string) Flaw {
 	return NoFlaw
 }
 
-// NamingCNAMEs returns the NS, MX and SRV sets whose hosts have got a CNAME record by a patch of the zone.
+// NamingCNAMEs returns the NS, MX and SRV sets that point to a host for which p writes a CNAME record.
 func (z *Zone) NamingCNAMEs(p *Patch) (sets []*Set) {
 	names := map[string]bool{}
 	for _, s := range p.Sets {

@@ -15,13 +15,14 @@ func (t *Transfer) Allows(a netip.Addr) bool {
 	})
 }
 
-// Transferable reports whether secondaries get the set. They cannot follow an ALIAS, and have one copy for all datacenters. A
-// wildcard right below the agent's domain would answer there for the catalog's names that they lack, such as prepared queries.
+// Transferable reports whether zone transfers include the set. They omit ALIAS sets, which secondaries cannot resolve, and
+// per-datacenter sets, because a secondary has one copy for all datacenters. They also omit a wildcard directly below the agent's
+// domain: on a secondary, it would match the catalog names that are not transferred, such as prepared queries.
 func (s *Set) Transferable(domain string) bool {
 	return s.Type != ALIAS && s.Datacenter == "" && !(IsWildcard(s.Name) && s.Name[2:] == domain)
 }
 
-// Withheld returns how many of the sets with data are not Transferable, and the first of them by name, or nil.
+// Withheld counts the non-empty sets that are not Transferable. It also returns the first such set by name, or nil.
 func Withheld(sets iter.Seq[*Set], domain string) (n int, first *Set) {
 	for s := range sets {
 		if len(s.Data) == 0 || s.Transferable(domain) {

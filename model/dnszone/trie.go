@@ -15,7 +15,7 @@ type node struct {
 	below []tally // sorted by datacenter; without zeros
 }
 
-// tally counts the sets of one datacenter, or of all, that are below a name.
+// tally counts the sets below a name that have the same Set.Datacenter.
 type tally struct {
 	datacenter string
 	sets       int
@@ -23,7 +23,7 @@ type tally struct {
 
 func (n *node) empty() bool { return len(n.sets)+len(n.below) == 0 }
 
-// hasBelow reports whether a datacenter has sets of its own below the name. "" means the sets for all datacenters.
+// hasBelow reports whether any set below n has exactly this Set.Datacenter. "" matches only the all-datacenter sets.
 func (n *node) hasBelow(datacenter string) bool {
 	_, found := slices.BinarySearchFunc(n.below, datacenter, func(t tally, dc string) int { return strings.Compare(t.datacenter, dc) })
 	return found
@@ -42,8 +42,8 @@ func hashOf(name string) uint64 {
 	return h.Sum64() * 0x9e3779b97f4a7c15 // FNV alone spreads the last bytes poorly over the high bits
 }
 
-// trie is an immutable hash trie of nodes. A change copies one path of it, so two versions are compared by their pointers.
-// The radix tree that the state's tables use would take three times the memory, on every agent. A nil trie is empty.
+// trie is an immutable hash trie of nodes. A change copies only one path, so a diff of two versions can skip shared subtrees by
+// pointer. The radix tree of the state tables would take three times the memory, on every agent. A nil trie is empty.
 type trie struct {
 	children *[fanOut]*trie // nil in a leaf
 	nodes    []*node        // of a leaf; sorted
@@ -51,7 +51,7 @@ type trie struct {
 
 const (
 	fanOut   = 16
-	maxDepth = 16 // all bits of the hash are used then
+	maxDepth = 16 // this depth uses all 64 bits of the hash
 	maxLeaf  = 16
 )
 
@@ -72,7 +72,8 @@ func (t *trie) get(name string) *node {
 	return nil
 }
 
-// with returns the trie in which sorted nodes replace those of the same names. An empty node is a deletion.
+// with returns a trie in which the changed nodes replace the nodes with the same names. changed must be sorted. An empty node is a
+// deletion.
 func (t *trie) with(changed []*node, depth int) *trie {
 	if len(changed) == 0 {
 		return t
@@ -117,7 +118,8 @@ func (t *trie) appendTo(out []*node) []*node {
 	return append(out, t.nodes...)
 }
 
-// differences calls visit for the names whose nodes are not shared. One of its arguments may be nil.
+// differences calls visit for each name whose node differs between the two tries. If a trie lacks the name, visit gets nil for that
+// side.
 func differences(old, now *trie, visit func(old, now *node)) {
 	switch {
 	case old == now:
@@ -134,7 +136,8 @@ func differences(old, now *trie, visit func(old, now *node)) {
 	}
 }
 
-// pairs calls visit for each item of two sorted lists, together with its equal in the other list or with nil.
+// pairs walks two sorted lists and calls visit once for each pair of equal items. An item that is in only one list is paired with
+// nil.
 func pairs[T interface{ compare(T) int }](a, b []T, visit func(a, b T)) {
 	var none T
 	for len(a)+len(b) > 0 {

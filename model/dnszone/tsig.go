@@ -16,8 +16,8 @@ import (
 // Limits on TSIG keys. All keys must fit into one message between servers.
 const (
 	MaxKeys     = 1000
-	MaxKeyRules = 32   // names of one key, its types, and its zones
-	maxKeyNames = 4096 // characters in the names and further zones of one key
+	MaxKeyRules = 32   // limits the names, the types and the zones of one key, each separately
+	maxKeyNames = 4096 // total characters in the Names and MoreZones of one key
 	maxSecret   = 256  // bytes
 )
 
@@ -30,9 +30,10 @@ type TSIGKey struct {
 	Zone      string // "" if the key only signs the messages to the primaries of secondary zones
 	Algorithm string // hmac-sha256, hmac-sha384 or hmac-sha512
 	Secret    string `cbor:",omitempty" json:",omitempty"` // base64
-	// Names are those that the key may update. "*.a.example." covers all names below a.example. Without names it updates nothing.
+	// Names lists the names that the key may update. "*.a.example." covers all names below a.example. An empty list allows no
+	// updates.
 	Names []string `cbor:",omitempty"`
-	// Types are those that the key may update. Without types it updates all but SOA and NS, as in BIND.
+	// Types lists the record types that the key may update. An empty list allows all but SOA and NS, as in BIND.
 	Types    []Type `cbor:",omitempty"`
 	Transfer bool   `cbor:",omitempty"` // the key may transfer its zones
 	// MoreZones are the key's zones after the first.
@@ -50,7 +51,7 @@ func (k *TSIGKey) Zones() []string {
 // BelongsTo reports whether a zone is among Zones. The key may be nil.
 func (k *TSIGKey) BelongsTo(zone string) bool { return k != nil && slices.Contains(k.Zones(), zone) }
 
-// Extends reports whether the key has more zones than another one, and the same rights in the other's zones.
+// Extends reports whether k adds zones to those of o, and has the same rights as o in o's zones.
 func (k *TSIGKey) Extends(o *TSIGKey) bool {
 	if o.Zone == "" {
 		return true
@@ -64,7 +65,7 @@ func sameItems[T cmp.Ordered](a, b []T) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-// RefuseZone returns an error unless the key belongs to a zone.
+// RefuseZone returns an error if the key does not belong to the given zone.
 func (k *TSIGKey) RefuseZone(zone string) error {
 	switch {
 	case k.BelongsTo(zone):
@@ -75,7 +76,7 @@ func (k *TSIGKey) RefuseZone(zone string) error {
 	return fault.Newf(fault.Denied, "the key belongs to DNS zone %s", strings.Join(k.Displayed().Zones(), ", "))
 }
 
-// WithoutZone returns the key after the deletion of one of its zones, or nil if that was the last.
+// WithoutZone returns a copy of the key without the given zone, or nil if no zone remains.
 func (k TSIGKey) WithoutZone(zone string) *TSIGKey {
 	zones := slices.DeleteFunc(k.Zones(), func(name string) bool { return name == zone })
 	if len(zones) == 0 {
@@ -94,7 +95,8 @@ func (k *TSIGKey) invalid(format string, args ...any) (*TSIGKey, error) {
 	return nil, fault.Newf(fault.Invalid, "TSIG key %s: "+format, append([]any{Display(k.Name)}, args...)...)
 }
 
-// ForSource checks the key of a secondary zone's primaries, and returns its name, its algorithm and its secret.
+// ForSource validates a key that signs messages to the primaries of a secondary zone. The returned key has only the name, the
+// algorithm and the secret.
 func (k TSIGKey) ForSource() (*TSIGKey, error) {
 	out, err := k.bare()
 	if err == nil && out.Secret == "" {
@@ -123,12 +125,13 @@ func (k *TSIGKey) bare() (*TSIGKey, error) {
 	return out, nil
 }
 
-// SameSecret reports whether two normalized keys have the same secret and algorithm. The other one may be nil.
+// SameSecret reports whether two normalized keys have the same secret and algorithm. o may be nil.
 func (k *TSIGKey) SameSecret(o *TSIGKey) bool {
 	return o != nil && k.Algorithm == o.Algorithm && subtle.ConstantTimeCompare([]byte(k.Secret), []byte(o.Secret)) == 1
 }
 
-// Normalized checks a user's key, whose secret may be missing. A key without names gets its whole zones, unless it is only for transfers.
+// Normalized validates a user's key and returns its canonical form. The secret may be missing. Empty Names default to all names in
+// the key's zones. A transfer-only key keeps its empty Names.
 func (k TSIGKey) Normalized() (*TSIGKey, error) {
 	bare, err := k.bare()
 	if err != nil {
@@ -194,7 +197,7 @@ func (k *TSIGKey) Writes(t Type) bool {
 	return t != ALIAS && (slices.Contains(k.Types, t) || slices.Contains(k.Types, AnyType))
 }
 
-// Same reports whether two keys are equal. The other one may be nil.
+// Same reports whether two keys are equal. o may be nil.
 func (k *TSIGKey) Same(o *TSIGKey) bool {
 	return o != nil && k.Secret == o.Secret && k.Sum() == o.Sum()
 }
@@ -230,19 +233,19 @@ func (k TSIGKey) Displayed() *TSIGKey {
 	return &k
 }
 
-// WithoutSecret returns a copy for lists.
+// WithoutSecret returns a copy with an empty Secret, for listing keys.
 func (k TSIGKey) WithoutSecret() *TSIGKey {
 	k.Secret = ""
 	return &k
 }
 
-// MaxReceipts is how many receipts the servers keep. They refuse updates rather than forget one early.
+// MaxReceipts is how many receipts the servers keep. At the limit they refuse updates rather than drop an unexpired Receipt.
 const MaxReceipts = 100_000
 
-// Receipt records the reply to an UPDATE message, so that a repetition of the message changes nothing.
+// Receipt records the reply to an UPDATE message, so that a replay of the message changes nothing.
 type Receipt struct {
 	Message []byte // identifies the message
 	Rcode   int    `cbor:",omitempty"`
 	Time    int64  // when the leader has handled the message, in Unix seconds
-	Expires int64  // by then the message's signature is too old
+	Expires int64  // when the message's signature becomes too old to accept
 }

@@ -12,7 +12,7 @@ import (
 // Type is the type of a record. Its text is the usual name, such as "AAAA", or "TYPE65280" (RFC 3597).
 type Type uint16
 
-// Types with rules of their own.
+// Record types that need special handling.
 const (
 	NS    = Type(dns.TypeNS)
 	CNAME = Type(dns.TypeCNAME)
@@ -44,22 +44,21 @@ func (t Type) String() string {
 	if t == ALIAS {
 		return "ALIAS"
 	}
-	if uint16(t) == dns.TypeReserved { // the library cannot parse its own name for it
+	if uint16(t) == dns.TypeReserved { // the library prints a name for this type that it cannot parse
 		return "TYPE65535"
 	}
 	return dns.Type(t).String()
 }
 
-// MarshalText implements encoding.TextMarshaler.
 func (t Type) MarshalText() ([]byte, error) { return []byte(t.String()), nil }
 
-// UnmarshalText implements encoding.TextUnmarshaler.
 func (t *Type) UnmarshalText(text []byte) (err error) {
 	*t, err = ParseType(string(text))
 	return err
 }
 
-// IsSignature reports whether a signer makes the records of this type. They would not match the zone after its next change.
+// IsSignature reports whether a DNSSEC signer generates the records of this type. Such records would be outdated by the zone's next
+// change.
 func (t Type) IsSignature() bool {
 	switch uint16(t) {
 	case dns.TypeRRSIG, dns.TypeNSEC, dns.TypeNSEC3, dns.TypeNSEC3PARAM:
@@ -82,12 +81,12 @@ func (t Type) ByAlias() bool { return t.IsAddress() || uint16(t) == dns.TypeSRV 
 // Single reports whether a name may have only one record of this type.
 func (t Type) Single() bool { return t == CNAME || t == SOA || t == DNAME || t == ALIAS }
 
-// Excludes reports whether a name cannot have records of both types, which differ.
+// Excludes reports whether t and o are different types that cannot coexist at one name.
 func (t Type) Excludes(o Type) bool {
 	return t != o && (t == CNAME || o == CNAME || t == ALIAS && o.ByAlias() || o == ALIAS && t.ByAlias())
 }
 
-// nameAt returns where the names begin in the data of a record, or -1. Only they follow from there.
+// nameAt returns the offset of the target name in the data of a record, or -1. The name is the last field of the data.
 func (t Type) nameAt() int {
 	switch uint16(t) {
 	case dns.TypeNS, dns.TypeCNAME, dns.TypePTR, dns.TypeDNAME, uint16(ALIAS):

@@ -11,7 +11,7 @@ import (
 
 // This file carries out UPDATE messages (RFC 2136). Where the RFC leaves a choice, it follows BIND 9.18.
 
-// UpdateError says why an update changes nothing.
+// UpdateError says why an UPDATE message was rejected.
 type UpdateError struct {
 	Rcode  int
 	Reason string
@@ -19,7 +19,7 @@ type UpdateError struct {
 
 func (e *UpdateError) Error() string { return e.Reason }
 
-// record is a record of an UPDATE message. Its class says what it means.
+// record is a record of an UPDATE message. Its class selects the kind of change or prerequisite.
 type record struct {
 	Set   // with at most one Data
 	class uint16
@@ -58,8 +58,8 @@ func (z *Zone) recordOf(rr dns.RR) (*record, error) {
 	return r, nil
 }
 
-// Update checks the sections of an unpacked UPDATE message that a key has signed, and returns an editor with its changes. Records
-// that are limited to a datacenter take no part. The list has all zones, and may be nil. An error is an *UpdateError.
+// Update checks the sections of an unpacked UPDATE message that k has signed, and returns an editor with the changes. It ignores
+// per-datacenter records. zones lists all zones, and may be nil. An error is an *UpdateError.
 func (z *Zone) Update(k *TSIGKey, zones *List, prerequisites, updates []dns.RR) (*Editor, error) {
 	if err := cmp.Or(z.RefuseWrite(), k.RefuseZone(z.Name)); err != nil {
 		return nil, &UpdateError{dns.RcodeRefused, err.Error()}
@@ -105,7 +105,7 @@ func general(sets []*Set) []*Set {
 	return slices.DeleteFunc(slices.Clone(sets), func(s *Set) bool { return s.Datacenter != "" })
 }
 
-// prescan checks the form of a change (section 3.4.1), and the key's permission for it.
+// prescan checks that a change is well formed (RFC 2136, section 3.4.1) and that k permits it.
 func (z *Zone) prescan(k *TSIGKey, r *record) error {
 	switch {
 	case r.class != dns.ClassINET && r.class != dns.ClassANY && r.class != dns.ClassNONE:
@@ -136,7 +136,7 @@ func (z *Zone) prescan(k *TSIGKey, r *record) error {
 	return nil
 }
 
-// checkPrerequisites follows section 3.2. An ALIAS record keeps its name in use.
+// checkPrerequisites implements RFC 2136, section 3.2. A name with an ALIAS record counts as "in use".
 func (z *Zone) checkPrerequisites(prerequisites []dns.RR) error {
 	var exact []*record
 	wanted := map[Key][]Data{}
@@ -189,14 +189,14 @@ func (z *Zone) hasExactly(k Key, want []Data) bool {
 	return slices.EqualFunc(have, want, func(a, b Data) bool { return s.Type.compare(a, b) == 0 })
 }
 
-// updater makes the changes of an update, in their order (section 3.4.2).
+// updater applies the changes of an update in order (RFC 2136, section 3.4.2).
 type updater struct {
 	*Editor
 	serial uint32
 }
 
-// add adds a record, and gives its set the record's TTL. It ignores what the RFC or BIND ignore. A conflict with an ALIAS
-// record is left for Finish to refuse, because the client cannot see that record.
+// add adds a record, and gives its set the record's TTL. It skips the additions that RFC 2136 or BIND silently ignore. A conflict
+// with an ALIAS record is not skipped, because the client cannot see the ALIAS; Finish refuses the update instead.
 func (u *updater) add(r *record) {
 	apex, old := r.Name == u.name, u.Get(r.Key())
 	conflict := slices.ContainsFunc(general(u.At(r.Name)), func(s *Set) bool { return s.Type != ALIAS && s.Type.Excludes(r.Type) })
@@ -204,7 +204,7 @@ func (u *updater) add(r *record) {
 	case conflict, r.Type.obsolete(), t == dns.TypeDS && apex:
 	case IsWildcard(r.Name) && (r.Type == NS || r.Type == DNAME):
 	case r.Type == SOA:
-		const numbers = 20 // the serial is the first of five
+		const numbers = 20 // SOA data ends with five 32-bit numbers; the serial is the first
 		d := r.Data[0]
 		if serial := binary.BigEndian.Uint32(d[len(d)-numbers:]); apex && int32(serial-u.serial) > 0 {
 			u.serial = serial

@@ -8,8 +8,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// checkChildren refuses the changes of an update whose names belong to a zone further down, where they would have no effect. It
-// allows the delegation of that zone with its glue, and the deletion of records that this zone still has there.
+// checkChildren refuses updates to names that belong to a child zone, because they would have no effect. It allows the child's
+// delegation and glue records, and the deletion of records that z still has within the child.
 func (z *Zone) checkChildren(zones *List, records []*record) error {
 	servers := sync.OnceValue(func() map[string]bool { return z.nameServers(records) })
 	for _, r := range records {

@@ -8,10 +8,11 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// UnpackUpdate unpacks an UPDATE message into m, and returns the name of its zone. It makes the checks that need neither the
-// zone nor the key. Without an error the message has exactly one TSIG record, which is its last one.
+// UnpackUpdate unpacks an UPDATE message into m, and returns the name of its zone. It runs the checks that need neither the zone
+// nor the key. On success, the additional section has exactly one TSIG record, at its end.
 //
-// It also accepts a query for an SOA record, and returns its name. nsupdate finds the zone that way, and needs a signed reply.
+// UnpackUpdate also accepts an SOA query, and returns the queried name. nsupdate finds the zone with such a query, and needs a
+// signed reply.
 func UnpackUpdate(m *dns.Msg, wire []byte) (zone string, _ *UpdateError) {
 	if err := m.Unpack(wire); err != nil {
 		if hasLostRelay(wire) {

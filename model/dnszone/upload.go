@@ -7,7 +7,8 @@ import (
 	"strconv"
 )
 
-// A request stays within an agent's limits on the size and the items of a body. A Step has stepItems, and one for each record.
+// Limits on one request, which keep it within an agent's limits on the bytes and the JSON items of a body. A Step counts as
+// stepItems items, plus one for each record.
 const requestBytes, requestItems, stepItems = 512 << 10, 24_000, 12
 
 // Request is a PUT to the records of a zone.
@@ -16,7 +17,7 @@ type Request struct {
 	Batch Batch
 }
 
-// StepBetween returns the step that turns one version of a set into another. One of them may be nil.
+// StepBetween returns the step that turns the set old into the set now. Either old or now may be nil.
 func StepBetween(old, now *Set) Step {
 	if now == nil {
 		return Step{VerbDelete, Record{Name: old.Name, Type: old.Type, Datacenter: old.Datacenter}}
@@ -28,13 +29,13 @@ func StepBetween(old, now *Set) Step {
 	return step
 }
 
-// Divide returns the requests that write a batch of any size to the zone with a ModifyIndex. With 0 they create the zone. The
-// last request makes all of them take effect, or in a dry run has them checked.
+// Divide splits a batch of any size into requests. index is the ModifyIndex that the zone must have, or 0 to create the zone. The
+// last request commits the whole batch; in a dry run it only validates the batch.
 func (b Batch) Divide(index uint64, dryRun bool) []Request {
 	parts := []Request{{}}
 	var bytes, items int
 	for _, step := range b.Changes {
-		text, _ := json.Marshal(step) // it has only texts and numbers
+		text, _ := json.Marshal(step) // cannot fail: only strings and numbers
 		if bytes+len(text) > requestBytes || items+stepItems+len(step.Data) > requestItems {
 			parts, bytes, items = append(parts, Request{}), 0, 0
 		}

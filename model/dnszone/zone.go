@@ -16,12 +16,13 @@ import (
 type Head struct {
 	Name     string
 	Settings Settings
-	Serial   uint32 // replaces the one in the SOA record
-	// CreateIndex and ModifyIndex are chosen by the primary datacenter, and are the same in all others.
+	Serial   uint32 // overrides the serial in the stored SOA record
+	// CreateIndex and ModifyIndex are chosen by the primary datacenter, and are the same in every datacenter.
 	CreateIndex, ModifyIndex uint64
-	// Changed is the Unix time of the last change, or 0 if release 0.3.0 has dropped it. It is therefore not in the fingerprint.
+	// Changed is the Unix time of the last change, or 0 if unknown. Release 0.3.0 drops this field, so it is not part of the
+	// fingerprint.
 	Changed int64 `cbor:",omitempty" json:"-" level:"8"`
-	// Copy is set for a secondary zone. It is not in the fingerprint; see Source.
+	// Copy is the transfer status of a secondary zone. It is not part of the fingerprint, because release 0.3.0 lacks the field.
 	Copy CopyStatus `cbor:",omitzero" json:"-" level:"8"`
 }
 
@@ -38,7 +39,7 @@ type Zone struct {
 	records int
 	bytes   int
 	earlier *Zone // the former version, or nil
-	history int   // how many changes the former versions keep in memory
+	history int   // the number of changes retained in the chain of earlier versions
 }
 
 // Sum returns a fingerprint of the head and the records, which is never 0. It returns 0 for a nil zone.
@@ -62,7 +63,7 @@ func (z *Zone) root() *trie {
 	return z.names
 }
 
-// At returns the sets of a name for all datacenters. The caller must not modify the list.
+// At returns all sets of a name, including per-datacenter sets. The caller must not modify the list.
 func (z *Zone) At(name string) []*Set {
 	if n := z.root().get(name); n != nil {
 		return n.sets
@@ -82,7 +83,7 @@ func find(sets []*Set, k Key) *Set {
 	return nil
 }
 
-// All iterates over the sets. The order depends only on their keys, but means nothing to people.
+// All iterates over the sets in hash order, which depends only on their keys.
 func (z *Zone) All() iter.Seq[*Set] {
 	return func(yield func(*Set) bool) {
 		for _, n := range z.root().appendTo(nil) {
@@ -95,7 +96,7 @@ func (z *Zone) All() iter.Seq[*Set] {
 	}
 }
 
-// Sorted returns the sets as a zone file has them: each name before those below it, and the SOA record first.
+// Sorted returns the sets in zone file order: the SOA record first, and each name before the names below it.
 func (z *Zone) Sorted() []*Set {
 	nodes := z.root().appendTo(nil)
 	keys := make(map[*node]string, len(nodes))
@@ -152,7 +153,7 @@ func (z *Zone) Versions() iter.Seq[*Zone] {
 	}
 }
 
-// Version returns the one of Versions that has a fingerprint, or nil.
+// Version returns the version in Versions whose fingerprint is sum, or nil.
 func (z *Zone) Version(sum uint64) *Zone {
 	for v := range z.Versions() {
 		if v.sum == sum {
@@ -162,8 +163,8 @@ func (z *Zone) Version(sum uint64) *Zone {
 	return nil
 }
 
-// Changes calls visit for each set that differs from an old version, which may be nil. One of its arguments may be nil.
-// The cost grows with the number of changes if z was made from old by patches.
+// Changes calls visit for each set that differs between old and z. old may be nil. was is nil for an added set, and now is nil for
+// a deleted set. If z was derived from old by patches, the cost is proportional to the number of changes.
 func (z *Zone) Changes(old *Zone, visit func(was, now *Set)) {
 	sets := func(n *node) []*Set {
 		if n == nil {
@@ -207,8 +208,8 @@ func (z *Zone) Apply(p *Patch) (*Zone, error) {
 	return next, nil
 }
 
-// remember keeps the former versions of a new zone, for subscribers and secondaries that return. They are cut back to half when
-// they have more changes than an eighth of the zone.
+// remember links z to its former version, so that reconnecting subscribers and secondaries can catch up incrementally. The history
+// may hold as many changes as an eighth of the zone's records. Beyond that limit, it is trimmed to half the limit.
 func (z *Zone) remember(former *Zone, changes int) {
 	const least = 64
 	z.earlier, z.history = former, former.history+changes+1
@@ -223,12 +224,12 @@ func (z *Zone) remember(former *Zone, changes int) {
 			v.earlier = nil
 			break
 		}
-		v.earlier = new(*v.earlier) // others may still use the longer chain
+		v.earlier = new(*v.earlier) // copy, because older versions still use the untrimmed chain
 		v.earlier.history -= floor
 	}
 }
 
-// with returns a zone with another head and with changed sets.
+// with returns a new version of z that has the given head, and the changed sets applied.
 func (z *Zone) with(head Head, sets []*Set) *Zone {
 	next := &Zone{Head: head}
 	if z != nil {
@@ -271,7 +272,7 @@ func (z *Zone) with(head Head, sets []*Set) *Zone {
 	return next
 }
 
-// count adds a set to the totals, or takes it away.
+// count adds a set to the zone's totals if sign is 1, and subtracts it if sign is -1.
 func (z *Zone) count(s *Set, sign int) {
 	z.setSum += uint64(sign) * s.sum()
 	z.bytes += sign * s.Size()
@@ -280,7 +281,7 @@ func (z *Zone) count(s *Set, sign int) {
 	}
 }
 
-// countBelow notes a change of the sets below a name. The caller must call sumBelow after the last one.
+// countBelow adds growth to the number of a datacenter's sets below n. Call sumBelow after the last countBelow.
 func (n *node) countBelow(datacenter string, growth int) {
 	if last := len(n.below) - 1; last >= 0 && n.below[last].datacenter == datacenter {
 		n.below[last].sets += growth
@@ -289,7 +290,7 @@ func (n *node) countBelow(datacenter string, growth int) {
 	}
 }
 
-// sumBelow leaves one tally for each datacenter that has sets below the name.
+// sumBelow merges the counts that countBelow has appended into one tally per datacenter, and drops zero counts.
 func (n *node) sumBelow() {
 	counted := n.below
 	slices.SortFunc(counted, func(a, b tally) int { return strings.Compare(a.datacenter, b.datacenter) })

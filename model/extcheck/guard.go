@@ -9,11 +9,11 @@ import (
 // Guard decides where a checker may connect.
 type Guard struct {
 	Allow []netip.Prefix // an empty list allows nothing
-	// IsAgent reports whether an agent listens at an address, on a port that is not a default one. It may be nil.
+	// IsAgent reports whether an agent listens at an address with a non-default port. It may be nil.
 	IsAgent func(netip.AddrPort) bool
 }
 
-// Judge returns an error if a checker must not send to an address. It is asked for each connection, after name resolution.
+// Judge returns an error if a checker must not connect to an address. It is called for each connection, after name resolution.
 func (g Guard) Judge(to netip.AddrPort) error {
 	addr := to.Addr().Unmap().WithZone("")
 	if kind := AlwaysRefused(addr); kind != "" {
@@ -35,7 +35,8 @@ func IsDefaultPort(port uint16) bool {
 	return port >= 8300 && port <= 8302 || port >= 8500 && port <= 8503 || port == 8600
 }
 
-// AlwaysRefused returns the kind of an address that no list can allow, or else "".
+// AlwaysRefused returns a description, such as "a loopback address", if addr is refused regardless of Guard.Allow. Otherwise it
+// returns "".
 func AlwaysRefused(addr netip.Addr) string {
 	addr = embedded(addr)
 	first := addr.As16()[12]

@@ -1,6 +1,7 @@
-// Package extcheck has the rules for checks of things without an agent.
+// Package extcheck has the rules for external checks: health checks of nodes that run no agent.
 //
-// Such a check is stored in the catalog with its definition. The leader hands each run to an agent that is a checker.
+// Such a check is stored in the catalog with its definition. The leader assigns each run to a checker, which is an agent with
+// external checks enabled.
 package extcheck
 
 import (
@@ -19,11 +20,11 @@ import (
 // The metadata and the check ID that consul-esm uses.
 const (
 	MetaNode  = "external-node"  // "true" lets checkers run the node's checks
-	MetaProbe = "external-probe" // "true" also lets them ping the node
+	MetaProbe = "external-probe" // "true" also lets checkers ping the node
 	ProbeID   = "externalNodeHealth"
 )
 
-// ProbeType is the type of a check with ProbeID once checkers have written it.
+// ProbeType is the Type that checkers give to a node's ping check (ProbeID).
 const ProbeType = "ping"
 
 const (
@@ -43,7 +44,7 @@ type Key struct{ Node, CheckID string }
 
 func (k Key) String() string { return fmt.Sprintf("check %q of node %q", k.CheckID, k.Node) }
 
-// Task is what a checker does for a check: it pings a host, or else follows the definition.
+// Task is what a checker does for a check. The checker pings the host in Ping if that is set, and otherwise runs Definition.
 type Task struct {
 	Ping       string `cbor:",omitempty"`
 	Definition catalog.CheckDefinition
@@ -55,18 +56,19 @@ type Result struct {
 	Output string
 }
 
-// IsNode reports whether checkers may work on a node. A followed cluster checks its own nodes.
+// IsNode reports whether n is an external node whose checks the checkers may run. Nodes of a followed Consul cluster are excluded,
+// because that cluster checks them.
 func IsNode(n *catalog.Node) bool {
 	return n.Meta[MetaNode] == "true" && n.Meta[catalog.MetaFollowed] == ""
 }
 
-// ProbeOf returns the task that pings an external node. It reports false if the node does not ask for that.
+// ProbeOf returns the task that pings n. It reports false unless n is an external node with MetaProbe set.
 func ProbeOf(n *catalog.Node) (Task, bool) {
 	every := catalog.CheckDefinition{Interval: catalog.Duration(probeInterval), Timeout: catalog.Duration(probeTimeout)}
 	return Task{Ping: n.Address, Definition: every}, IsNode(n) && n.Meta[MetaProbe] == "true"
 }
 
-// NewProbe returns the check for the pings of a node, before their first result.
+// NewProbe returns a node's ping check in its initial state, before the first result.
 func NewProbe(node string) *catalog.Check {
 	return &catalog.Check{Node: node, CheckID: ProbeID, Name: "External Node Status", Type: ProbeType, Status: catalog.Critical}
 }
@@ -117,8 +119,8 @@ func TaskFor(c *definition.Check) (Task, error) {
 	return t, t.Validate()
 }
 
-// Validate returns an error unless checkers run tasks of this kind. The author of a check can make checkers send its
-// request, so that request must change nothing.
+// Validate returns an error if checkers must not or cannot run the task. Whoever writes a check can make checkers send its request,
+// so only requests without side effects are allowed.
 func (t *Task) Validate() error {
 	d := &t.Definition
 	target := t.Ping + d.HTTP + d.TCP + d.UDP + d.GRPC + d.H2PING

@@ -5,7 +5,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Warnings names the checks of a registration that have a definition, and that no checker will run.
+// Warnings returns a warning for each check in r that has a definition but that no checker will run.
 func Warnings(r *catalog.Registration) (list warning.List) {
 	for _, c := range r.Checks {
 		task, defined := TaskOf(c)

@@ -8,12 +8,13 @@ import (
 // authorKey is the context key for the accessor ID of a request's token.
 type authorKey struct{}
 
-// WithAuthor returns a context for one request, in which SetAuthor can note its token.
+// WithAuthor returns a context in which SetAuthor can record the accessor ID of one request's token.
 func WithAuthor(ctx context.Context) context.Context {
 	return context.WithValue(ctx, authorKey{}, new(atomic.Pointer[string]))
 }
 
-// SetAuthor notes the accessor ID of the request's token. The first call counts, because a request may go on to use other tokens.
+// SetAuthor records the accessor ID of the request's token. Only the first call has an effect, because a request may go on to use
+// other tokens.
 func SetAuthor(ctx context.Context, accessor string) {
 	if p, ok := ctx.Value(authorKey{}).(*atomic.Pointer[string]); ok {
 		p.CompareAndSwap(nil, new(accessor))
@@ -28,7 +29,7 @@ func AuthorOf(ctx context.Context) string {
 	return ""
 }
 
-// By returns c with another Accessor. It does not change c, which readers share.
+// By returns a Change like c with the given Accessor. It does not modify c, because readers share c.
 func (c *Change) By(accessor string) *Change {
 	if c.Accessor == accessor {
 		return c
@@ -38,8 +39,8 @@ func (c *Change) By(accessor string) *Change {
 	return &copied
 }
 
-// Attribute notes which token made the changes of a log entry that has just been applied. The log entry does not hold the token,
-// so that its format stays the same.
+// Attribute records which token made the changes of a raft log entry that has just been applied. The token is not in the entry
+// itself, so that the log format stays the same.
 func (l *Log) Attribute(entry uint64, accessor string) {
 	if accessor == "" {
 		return

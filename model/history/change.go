@@ -14,7 +14,6 @@ import (
 // Kind identifies the type of object that changed.
 type Kind string
 
-// Kinds of objects.
 const (
 	Check    Kind = "check"
 	Instance Kind = "instance"
@@ -27,7 +26,7 @@ const (
 	Token    Kind = "token"
 	Policy   Kind = "policy"
 	Role     Kind = "role"
-	Object   Kind = "object" // of a generic kind
+	Object   Kind = "object" // an object of a kind that package generic declares
 )
 
 // Values of Change.Verb.
@@ -52,10 +51,10 @@ type Change struct {
 	// From and To are a check's old and new status, or "" where the check does not exist.
 	From, To catalog.Status
 	Detail   string
-	// Accessor is the accessor ID of the token that made the change. Only the server that was the leader then knows it.
+	// Accessor is the accessor ID of the token that made the change. It is set only on the server that was the leader at the time.
 	Accessor string `cbor:",omitempty"`
-	// Entry is the index of the log entry that made the change, or 0 if that is not known. Committed is that of the
-	// last entry in the same transaction.
+	// Entry is the raft index of the log entry that made the change, or 0 if unknown. Committed is the index of the last log entry
+	// in the same transaction.
 	Entry, Committed uint64 `cbor:"-" json:"-"`
 }
 

@@ -13,7 +13,7 @@ import (
 const (
 	// queueBytes is the capacity of each of a Log's queues, enough for about 8,000 changes.
 	queueBytes = 2 << 20
-	// maxMarks is the capacity of each list of marks, enough for a week at one mark per minute.
+	// maxMarks limits each list that maps raft indexes to times. It is enough for a week at one entry per minute.
 	maxMarks = 7 * 24 * 60
 )
 
@@ -80,7 +80,6 @@ type Moment struct {
 	Before bool // the change is older than the history, which begins at At
 }
 
-// New returns an empty Log.
 func New(now func() time.Time) *Log {
 	l := &Log{now: now}
 	l.Reset()
@@ -95,8 +94,8 @@ func (l *Log) Reset() {
 	l.seconds, l.minutes, l.began, l.failing = nil, nil, l.now(), map[checkID]time.Time{}
 }
 
-// Record logs a change made by the transaction that begins at index. Of a change that is not
-// listed, it keeps only the time, for When.
+// Record logs a change made by the transaction that begins at index. If listed is false, Record keeps only the time of the index,
+// for When.
 func (l *Log) Record(index uint64, c Change, listed bool) {
 	c.At, c.Index = l.now(), index
 	l.mu.Lock()

@@ -25,16 +25,17 @@ func (d Default) With(servers Default) Default {
 	return d
 }
 
-// Decision is the verdict on connections from one service to another.
+// Decision says whether one service may connect to another, and why.
 type Decision struct {
 	Allowed bool
-	// Matched is true if the verdict came from an intention rather than from Default.
+	// Matched is true if an intention decided, and false if Default did.
 	Matched bool
 	// Intentions lists the matching intentions, starting with the one that decided. It is omitted
 	// if the token may not read them.
 	Intentions []*Intention `json:",omitempty"`
 	Default    Default
-	// TrialUntil is set while the destination is on trial. It does not change Allowed; see OnTrial.
+	// TrialUntil is the end of the destination's running trial, during which denied connections are let through. A trial does not
+	// change Allowed; use OnTrial.
 	TrialUntil *time.Time `json:",omitempty"`
 }
 

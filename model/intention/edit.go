@@ -25,8 +25,8 @@ const (
 	DeleteByID Op = "delete-id"
 )
 
-// SetTrial gives a destination the trial in the Meta of the operation's intention, or ends its trial if TrialKey is missing.
-// Unlike a write of the whole entry, it keeps the IDs of the intentions.
+// SetTrial starts or changes a destination's trial. The end time comes from the intention's Meta[TrialKey]; without that key,
+// SetTrial ends the trial. Unlike a write of the whole config entry, it keeps the IDs of the intentions.
 const SetTrial Op = "trial"
 
 // Edit applies op to a copy of old, the config entry for i's destination, and returns the copy.

@@ -10,30 +10,30 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// TrialKey is the key in the Meta of a service-intentions entry that holds the end of its trial, in the format of RFC 3339.
-// During a trial, connections to the entry's service are let through even if they are denied. Release 0.2.0 stores the key
-// and goes on denying.
+// TrialKey is the Meta key of a service-intentions entry that holds the end time of a trial, in RFC 3339 format. During a trial,
+// connections to the entry's service are let through even if they are denied. Release 0.2.0 stores the key, but still refuses such
+// connections.
 const TrialKey = "intentions-trial-until"
 
 // MaxTrial is how far ahead the end of a trial may be.
 const MaxTrial = 7 * 24 * time.Hour
 
-// clockSlack is added to MaxTrial, because the end is set by one clock and checked by others.
+// clockSlack is added to MaxTrial to allow for clock skew: one machine sets a trial's end time, and other machines check it.
 const clockSlack = time.Minute
 
-// placeholder names the only source of an entry that has a trial and no intention. Every release refuses an entry without
-// sources. The placeholder's action is deny, so it opens nothing in release 0.2.0, which takes it for an intention.
+// placeholder is the name of a dummy source in an entry that has a trial but no intentions. It is needed because every release
+// refuses an entry without sources. Release 0.2.0 treats the dummy as a real intention, so its action is deny.
 const placeholder = "(trial)"
 
 func isPlaceholder(s *configentry.Source) bool {
 	return s.Name == placeholder && s.Peer == "" && s.Action == Deny
 }
 
-// Trial is the end of a destination's trial. The zero value means that there is none.
+// Trial is a period in which denied connections to a destination are let through. The zero value means no trial.
 type Trial struct{ Until time.Time }
 
-// TrialOf returns the trial of a service-intentions entry, which may be nil. A server of release 0.2.0 stores any value, so
-// those that AdmitTrial refuses have no effect.
+// TrialOf returns the trial of a service-intentions entry, which may be nil. A server of release 0.2.0 stores TrialKey without
+// validation, so the value may be one that AdmitTrial refuses. Such a trial has no effect.
 func TrialOf(e *configentry.Entry) Trial {
 	if e == nil || e.Name == Wildcard {
 		return Trial{}
@@ -47,10 +47,10 @@ func (t Trial) Running(now time.Time) bool { return now.Before(t.Until) && !t.to
 
 func (t Trial) tooLong(now time.Time) bool { return t.Until.Sub(now) > MaxTrial+clockSlack }
 
-// String returns the end of the trial as TrialKey holds it.
+// String returns the end time in the format that is stored under TrialKey.
 func (t Trial) String() string { return t.Until.UTC().Format(time.RFC3339) }
 
-// During returns d with the end of t, if t is running at now.
+// During returns d with TrialUntil set, if t is running at now. Otherwise it returns d unchanged.
 func (d Decision) During(t Trial, now time.Time) Decision {
 	if t.Running(now) {
 		d.TrialUntil = &t.Until
@@ -61,8 +61,8 @@ func (d Decision) During(t Trial, now time.Time) Decision {
 // OnTrial reports whether the connection is denied, but a trial lets it through.
 func (d Decision) OnTrial() bool { return !d.Allowed && d.TrialUntil != nil }
 
-// AdmitTrial validates the trial of an entry that a user writes. The entry may be nil or of another kind. An end in the past
-// is valid, so that a file can be written again after its trial.
+// AdmitTrial validates the trial of an entry that a user writes. The entry may be nil or of another kind. An end time in the past
+// is valid, so that users can apply the same file again after the trial has ended.
 func AdmitTrial(e *configentry.Entry, now time.Time) error {
 	if e == nil || e.Kind != configentry.KindServiceIntentions {
 		return nil
@@ -83,7 +83,7 @@ func AdmitTrial(e *configentry.Entry, now time.Time) error {
 	return nil
 }
 
-// TrialWarnings tells the user who has replaced old by next that this has ended a trial. Both entries may be nil.
+// TrialWarnings returns a warning if replacing old with next ends a running trial. Both entries may be nil.
 func TrialWarnings(old, next *configentry.Entry, now time.Time) (list warning.List) {
 	if t := TrialOf(old); t.Running(now) && !TrialOf(next).Running(now) && old.Kind == configentry.KindServiceIntentions {
 		list.Addf("%s %.100q: the trial has ended, and denied connections are refused; to continue it, write the entry with "+
@@ -112,7 +112,7 @@ func setTrial(e *configentry.Entry, until string, now time.Time) error {
 	return nil
 }
 
-// keepTrial adds the placeholder to an entry that has a running trial and no source.
+// keepTrial adds the placeholder source to an entry that has a running trial and no sources, so that the entry is not deleted.
 func keepTrial(e *configentry.Entry, now time.Time) {
 	if body := e.Body.ServiceIntentions; len(body.Sources) == 0 && TrialOf(e).Running(now) {
 		body.Sources = []*configentry.Source{{Name: placeholder, Action: Deny, Description: "holds the entry during its trial"}}
@@ -124,7 +124,8 @@ func dropPlaceholder(body *configentry.ServiceIntentions) {
 	body.Sources = slices.DeleteFunc(body.Sources, isPlaceholder)
 }
 
-// withoutTrial returns the Meta that an entry's intentions show. Clients compare it with what they have written.
+// withoutTrial returns meta without TrialKey. Intentions hide that key, because clients compare their Meta with what they have
+// written.
 func withoutTrial(meta map[string]string) map[string]string {
 	if _, ok := meta[TrialKey]; ok {
 		meta = maps.Clone(meta)

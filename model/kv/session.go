@@ -32,7 +32,6 @@ type ServiceCheck struct {
 // Behavior determines what happens to a session's locked keys when the session ends.
 type Behavior string
 
-// Values of Behavior.
 const (
 	Release       Behavior = "release" // unlock the keys
 	DeleteEntries Behavior = "delete"  // delete the keys

@@ -24,20 +24,17 @@ type KeyOp struct {
 	Session string `cbor:",omitempty"`
 }
 
-// NodeOp is an operation on a node.
 type NodeOp struct {
 	Verb Verb
 	Node catalog.Node
 }
 
-// ServiceOp is an operation on a service of a node.
 type ServiceOp struct {
 	Verb    Verb
 	Node    string
 	Service catalog.Service
 }
 
-// CheckOp is an operation on a check.
 type CheckOp struct {
 	Verb  Verb
 	Check catalog.Check

@@ -16,16 +16,16 @@ func SumOf(data []byte) Sum {
 	return Sum(binary.BigEndian.Uint64(sum[:]) | 1)
 }
 
-// Digest has the sums of the key and the content of each object in a set, in 16 bytes an object.
+// Digest summarizes a set of objects. For each object it holds a hash of the key and a hash of the content, 16 bytes in all.
 type Digest []byte
 
 const (
 	digestEntry = 16
-	// maxDigest keeps a Record below the size of a raft command. It is enough for 196,608 objects.
+	// maxDigest keeps a Record below the size limit of a raft command. It is enough for 196,608 objects.
 	maxDigest = 3 << 20
 )
 
-// NewDigest encodes the sums of contents by the sums of their keys. It returns nil if they are too many.
+// NewDigest encodes a map from key hashes to content hashes. It returns nil if the entries exceed maxDigest.
 func NewDigest(sums map[Sum]Sum) Digest {
 	if len(sums)*digestEntry > maxDigest {
 		return nil
@@ -35,7 +35,8 @@ func NewDigest(sums map[Sum]Sum) Digest {
 		entries = append(entries, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(key)), uint64(content)))
 	}
 	slices.SortFunc(entries, bytes.Compare)
-	return append(make(Digest, digestEntry), slices.Concat(entries...)...) // the zero entry tells an empty set from no digest
+	// The leading zero entry distinguishes an empty set from a missing digest.
+	return append(make(Digest, digestEntry), slices.Concat(entries...)...)
 }
 
 // Sums decodes d. It returns nil if there is no digest.

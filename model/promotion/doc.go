@@ -1,3 +1,3 @@
-// Package promotion records which datacenter is the primary. It has the order of promotions, their proofs, and the rule
-// by which a promotion replaces the primary_datacenter of a server's files.
+// Package promotion records which datacenter is the primary. It defines how promotions are ordered and signed, and when a promotion
+// overrides primary_datacenter in a server's configuration.
 package promotion

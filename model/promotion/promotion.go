@@ -20,15 +20,17 @@ const (
 
 // Promotion makes a datacenter the primary. It is the same in every datacenter.
 type Promotion struct {
-	Generation uint64 // one more than that of the last promotion that the datacenter knew
+	Generation uint64 // the last generation that the promoted datacenter knew, plus one
 	Time       int64  // Unix milliseconds, by the clock of the promoted datacenter's leader
 	Datacenter string
 	Replaces   []string // the former primaries, oldest first
 	DataID     string   // identifies the data that the promoted datacenter held
-	Cluster    string   `cbor:",omitempty"` // its raft cluster, which tells it from a second cluster with its name
-	// Trial marks the promotion of a dry run, which is verified and never followed.
+	// Cluster is the promoted datacenter's raft cluster ID, which distinguishes it from a duplicate cluster.
+	Cluster string `cbor:",omitempty"`
+	// Trial marks a dry run. Other datacenters verify such a promotion, but never adopt it.
 	Trial bool `cbor:",omitempty"`
-	// Accessor names the promoting token, and Proof shows that the author had its secret. Both are empty without ACLs.
+	// Accessor is the accessor ID of the token that requested the promotion. Proof is the result of Sign with that token's secret.
+	// Both are empty without ACLs.
 	Accessor string `cbor:",omitempty"`
 	Proof    []byte `cbor:",omitempty"`
 }
@@ -43,18 +45,19 @@ func (p Promotion) Names(datacenter string) bool {
 	return datacenter == p.Datacenter || slices.Contains(p.Replaces, datacenter)
 }
 
-// Sign returns the proof of p for a token's secret. The proof does not reveal the secret, and fits no other promotion.
+// Sign returns an HMAC of p, keyed with a token's secret. This proof does not reveal the secret, and is valid for no other
+// promotion.
 func (p Promotion) Sign(secret string) []byte {
 	return mac(secret, fmt.Sprintf("promotion %d %d %q %q %q %q %t %q",
 		p.Generation, p.Time, p.Datacenter, p.Replaces, p.DataID, p.Cluster, p.Trial, p.Accessor))
 }
 
-// SignedBy reports whether proof is the proof of p for a secret.
+// SignedBy reports whether proof equals p.Sign(secret). An empty secret never matches.
 func (p Promotion) SignedBy(secret string, proof []byte) bool {
 	return secret != "" && hmac.Equal(proof, p.Sign(secret))
 }
 
-// Fingerprint identifies a token by its secret to those who have that secret.
+// Fingerprint returns a hash of a token's secret. Only holders of the secret can tell which token it identifies.
 func Fingerprint(secret string) []byte { return mac(secret, "fingerprint") }
 
 func mac(secret, text string) []byte {
@@ -63,7 +66,7 @@ func mac(secret, text string) []byte {
 	return h.Sum(nil)
 }
 
-// Validate returns an error if p cannot have come from a server.
+// Validate returns an error if p is malformed or too large.
 func (p Promotion) Validate() error {
 	badName := func(name string) bool {
 		return name == "" || len(name) > maxField || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-_") != ""
@@ -95,12 +98,12 @@ func (h History) Has(p Promotion) bool {
 	return slices.ContainsFunc(h, func(o Promotion) bool { return o.Compare(p) == 0 })
 }
 
-// With returns a history that ends with p, and has dropped the oldest promotion if h is full.
+// With returns a copy of h with p appended. It drops the oldest promotion if h is full.
 func (h History) With(p Promotion) History {
 	return append(slices.Clone(h[max(0, len(h)-MaxHistory+1):]), p)
 }
 
-// Validate returns an error if h cannot have come from a server.
+// Validate returns an error if h is too long or out of order, or contains a malformed promotion or a dry run.
 func (h History) Validate() error {
 	if len(h) > MaxHistory {
 		return fmt.Errorf("%d promotions are more than the limit of %d", len(h), MaxHistory)
@@ -116,8 +119,8 @@ func (h History) Validate() error {
 	return nil
 }
 
-// Replaced returns the former primaries for the promotion of a datacenter: those of h and the given ones. If they are
-// too many, it keeps the first, which most files name, and the newest.
+// Replaced returns the Replaces list for a new promotion: the former primaries in h, plus more, without promoted. If the list is
+// too long, Replaced keeps the newest names and the original primary, which most configuration files still name.
 func (h History) Replaced(promoted string, more ...string) (names []string) {
 	for _, name := range slices.Concat(h.Last().Replaces, more) {
 		if name != promoted && !slices.Contains(names, name) {
@@ -132,32 +135,33 @@ func (h History) Replaced(promoted string, more ...string) (names []string) {
 
 // Record is what a datacenter stores about promotions. It is replaced as a whole.
 type Record struct {
-	History History // ends with the promotion that this datacenter has followed last
-	// Overrides has the values of primary_datacenter that the promotion replaces. A value is dropped when no server's
-	// files have it any more, so that an operator can return to it by editing the files.
+	History History // ends with the last promotion that this datacenter has adopted
+	// Overrides lists the configured values of primary_datacenter that the promotion overrides. A value is dropped once no server
+	// is configured with it. An operator can then return to that primary by editing the configuration.
 	Overrides []string
-	// HeldData identifies the data that this datacenter held when it followed the promotion.
+	// HeldData is the ID of the data that this datacenter held when it adopted the promotion.
 	HeldData string
-	// WasPrimary makes this datacenter replicate tokens. It has all of them, and they must not outlive their deletion.
+	// WasPrimary marks a former primary, and forces token replication. A former primary holds all tokens, so it must learn when
+	// they are deleted.
 	WasPrimary bool `cbor:",omitempty"`
-	// Base has the objects that this datacenter held when it was promoted.
+	// Base is a digest of the objects that this datacenter held when it was promoted.
 	Base Digest `cbor:",omitempty"`
-	// Unsaved is set from the end of this datacenter's time as the primary until it has saved its uncopied changes.
+	// Unsaved is set when this datacenter stops being the primary. It is cleared once the unreplicated changes are saved.
 	Unsaved bool `cbor:",omitempty"`
-	// Saved describes those changes until an operator has accepted their loss.
+	// Saved describes the file with the unreplicated changes. It is cleared when an operator accepts their loss.
 	Saved *Saved `cbor:",omitempty"`
 }
 
-// Saved says where a datacenter has put the changes that its primary has never copied.
+// Saved describes a file in which a datacenter has saved unreplicated changes, which its new primary lacks.
 type Saved struct {
 	Node, File string `cbor:",omitempty" level:"6"`
 	Changes    int    `cbor:",omitempty" level:"6"`
-	Deletions  int    `cbor:",omitempty" level:"6"` // how many of the changes
-	// Copies is set if the datacenter was no primary. It is never set in a Record.
+	Deletions  int    `cbor:",omitempty" level:"6"` // how many of Changes are deletions
+	// Copies is set if the datacenter saved the changes as a secondary, not as the former primary. It is never set in a Record.
 	Copies bool `cbor:",omitempty" level:"8"`
 }
 
-// Last returns the promotion that this datacenter has followed last, or the zero value. r may be nil.
+// Last returns the last promotion that this datacenter has adopted, or the zero value. r may be nil.
 func (r *Record) Last() Promotion {
 	if r == nil {
 		return Promotion{}
@@ -165,8 +169,8 @@ func (r *Record) Last() Promotion {
 	return r.History.Last()
 }
 
-// InForce returns the history for a server whose files name the given primary. It returns nil if there was no promotion,
-// or if an operator has named another primary in the files since. r may be nil.
+// InForce returns the promotions that apply to a server with the given primary_datacenter setting. It returns nil if there was no
+// promotion, or if an operator has since configured a different primary. r may be nil.
 func (r *Record) InForce(configured string) History {
 	if r == nil || configured != r.Last().Datacenter && !slices.Contains(r.Overrides, configured) {
 		return nil
@@ -174,7 +178,7 @@ func (r *Record) InForce(configured string) History {
 	return r.History
 }
 
-// Refusal is the reason why a datacenter does not follow a promotion.
+// Refusal is the reason why a datacenter rejects a promotion.
 type Refusal string
 
 // The values are sent between datacenters.
@@ -184,10 +188,10 @@ const (
 	NoCopies Refusal = "no-copies"
 	Outdated Refusal = "outdated"
 	Unused   Refusal = "unused"
-	NoData   Refusal = "no-data" // of the promoted datacenter itself
+	NoData   Refusal = "no-data" // the promoted datacenter itself has lost its data
 )
 
-// Reason returns the refusal as a clause about the refusing datacenter.
+// Reason returns a description of r for error messages. In the text, "it" is the refusing datacenter.
 func (r Refusal) Reason() string {
 	switch r {
 	case NoToken:

@@ -2,10 +2,9 @@ package promotion
 
 import "slices"
 
-// Kind is a kind of object that secondary datacenters copy. The values are stored, and sent between datacenters.
+// Kind is a kind of object that secondary datacenters replicate. The values are stored, and sent between datacenters.
 type Kind string
 
-// The kinds of objects.
 const (
 	Token       Kind = "token"
 	Policy      Kind = "policy"
@@ -15,16 +14,14 @@ const (
 	TSIGKey     Kind = "tsig-key"
 )
 
-// Kinds is a set of kinds. Its methods never change it.
+// Kinds is an immutable set of kinds.
 type Kinds []Kind
 
-// Has reports whether kind is in the set.
 func (ks Kinds) Has(kind Kind) bool { return slices.Contains(ks, kind) }
 
-// With returns the set with more kinds.
+// With returns the union of ks and more.
 func (ks Kinds) With(more ...Kind) Kinds { return slices.Concat(ks, Kinds(more).Without(ks...)) }
 
-// Without returns the set without some kinds.
 func (ks Kinds) Without(some ...Kind) (rest Kinds) {
 	for _, kind := range ks {
 		if !slices.Contains(some, kind) {
@@ -34,40 +31,42 @@ func (ks Kinds) Without(some ...Kind) (rest Kinds) {
 	return rest
 }
 
-// maxReports is the number of files that a Replica names. The log names every file.
+// maxReports limits the number of files in Replica.Saved. The server's log still names every file.
 const maxReports = 16
 
-// Replica is what a datacenter stores about its copies of the primary's objects. It is replaced as a whole. The zero value
-// describes the data of release 0.3.0, which count as complete.
+// Replica is a datacenter's stored state of replication from the primary. It is replaced as a whole. Data written by release 0.3.0
+// has the zero Replica, and counts as completely replicated.
 type Replica struct {
-	// Cluster is the raft cluster of the primary that has answered last, or "" if that is not known.
+	// Cluster is the raft cluster ID from the primary's last reply, or "" if unknown.
 	Cluster string `cbor:",omitempty" level:"8"`
-	// Missing has the kinds of which the primary has or may have objects, and which were never copied from its data.
+	// Missing lists the kinds that have never been replicated from the primary's data, although the primary may have such objects.
 	Missing Kinds `cbor:",omitempty" level:"8"`
 
-	// Unsaved has the kinds whose objects come from an earlier primary. Each is compared with the present primary's, and the
-	// differences are saved, before it is replaced.
+	// Unsaved lists the kinds whose local objects come from an earlier primary. Before replication overwrites such objects, their
+	// differences from the current primary are saved.
 	Unsaved Kinds `cbor:",omitempty" level:"8"`
-	// Earlier is the term of that earlier primary. It is zero if that is not known, or if there were several.
+	// Earlier is the Term of the primary that the Unsaved kinds come from. It is zero if unknown, or if they come from several
+	// primaries.
 	Earlier Term `cbor:",omitzero" level:"8"`
-	// Saved describes the files with differences, until an operator has accepted their loss.
+	// Saved describes the files with unreplicated changes. It is cleared when an operator accepts the loss of the changes.
 	Saved []Saved `cbor:",omitempty" level:"8"`
 
-	// HandedOver has the terms of which a promoted datacenter has got every change, through one planned switch or several in a row.
+	// HandedOver lists the terms of former primaries whose changes this promoted datacenter has received in full, through one
+	// handover or a chain of handovers.
 	HandedOver []Term `cbor:",omitempty" level:"8"`
 }
 
-// Term is the time for which one cluster was the primary.
+// Term identifies a period in which one cluster was the primary. It is not a raft term.
 type Term struct {
 	Cluster  string `cbor:",omitempty" level:"8"`
-	Promoted int64  `cbor:",omitempty" level:"8"` // the Time of the promotion that began it, or 0
+	Promoted int64  `cbor:",omitempty" level:"8"` // Time of the promotion that began the term, or 0
 }
 
-// Change notes that the term which began with the promotion last has ended. The primary is now the given cluster, whose ID may
-// be "". The datacenter holds objects of the given kinds.
+// Change records that the primary has changed. cluster is the new primary's raft cluster ID, or "". held lists the kinds of objects
+// that this datacenter holds. last is the promotion that began the previous primary's term.
 func (r *Replica) Change(cluster string, held Kinds, last Promotion) {
 	switch {
-	case r.Cluster == "" && len(r.Unsaved) > 0: // nothing was copied in that term
+	case r.Cluster == "" && len(r.Unsaved) > 0: // nothing was replicated in the ended term, so keep Earlier
 	case r.Cluster == "" || len(r.Unsaved) > 0:
 		r.Earlier = Term{}
 	default:
@@ -76,7 +75,7 @@ func (r *Replica) Change(cluster string, held Kinds, last Promotion) {
 	r.Cluster, r.Unsaved, r.HandedOver = cluster, held, nil
 }
 
-// Report adds a file to Saved, or replaces its description.
+// Report adds saved to r.Saved, replacing any entry for the same file.
 func (r *Replica) Report(saved Saved) {
 	others := slices.DeleteFunc(slices.Clone(r.Saved), saved.SameFile)
 	r.Saved = append(others[max(0, len(others)-maxReports+1):], saved)

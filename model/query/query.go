@@ -47,7 +47,7 @@ type Service struct {
 	Failover       Failover `json:"Failover" hcl:"Failover"`
 	OnlyPassing    bool     `json:"OnlyPassing" hcl:"OnlyPassing"`       // also exclude instances with a warning status
 	IgnoreCheckIDs []string `json:"IgnoreCheckIDs" hcl:"IgnoreCheckIDs"` // checks to ignore
-	// node to sort by distance from: a name, NearAgent or NearIP
+	// Near is the node from which results are sorted by distance: a node name, NearAgent or NearIP.
 	Near        string            `json:"Near" hcl:"Near"`
 	Tags        []string          `json:"Tags" hcl:"Tags"` // required tags; a "!" prefix excludes the tag instead
 	NodeMeta    map[string]string `json:"NodeMeta" hcl:"NodeMeta"`
@@ -76,7 +76,6 @@ type Target struct {
 	Datacenter string `json:"Datacenter" hcl:"Datacenter"`
 }
 
-// IsTemplate reports whether the query is a template.
 func (q *Query) IsTemplate() bool { return q.Template.Type != "" }
 
 // Duration returns the parsed TTL. ok is false if the TTL is unset or invalid.

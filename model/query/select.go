@@ -66,9 +66,8 @@ func (f *Failover) Enabled() bool {
 	return f.NearestN > 0 || len(f.Datacenters) > 0 || len(f.Targets) > 0
 }
 
-// Plan returns the datacenters to fail over to, in order and without duplicates. The known slice
-// lists all datacenters, nearest first; targets that are not in it are skipped. A lost datacenter
-// does not use up one of the NearestN.
+// Plan returns the datacenters to fail over to, in order and without duplicates. known lists all datacenters, nearest first; other
+// targets are skipped. A datacenter for which lost returns true stays in the result, but does not count towards NearestN.
 func (f *Failover) Plan(local string, known []string, lost func(datacenter string) bool) []string {
 	var plan []string
 	add := func(dc string) bool {
@@ -114,7 +113,7 @@ func Brief(instances []*catalog.Instance) []*catalog.Instance {
 	return out
 }
 
-// Limited returns the first instances, or all if limit is not above 0.
+// Limited returns the first limit instances, or all instances if limit is not positive.
 func Limited(instances []*catalog.Instance, limit int) []*catalog.Instance {
 	if limit > 0 && limit < len(instances) {
 		return instances[:limit]

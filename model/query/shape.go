@@ -8,7 +8,7 @@ import (
 	"consul.internal/internal/shape"
 )
 
-// Each variable of a template can expand to the whole name.
+// These limits bound the size of a rendered template, because each variable can expand to the whole name.
 const maxVariables, maxTemplateName = 128, 4096
 
 // CheckShape returns an error if a template from a request would cost too much to render.

@@ -1,4 +1,4 @@
-// Package upstream names the DNS servers that the agent asks.
+// Package upstream parses and formats the addresses of upstream DNS servers.
 package upstream
 
 import (
@@ -24,7 +24,7 @@ const (
 type Address struct {
 	Transport Transport
 	Addr      netip.AddrPort
-	Name      string // the name that the certificate must have; if it is empty, the certificate must have the IP address
+	Name      string // the name to verify in the server's certificate; "" verifies the IP address instead
 	Path      string // of the URL, for HTTPS
 }
 
@@ -54,10 +54,8 @@ func (a Address) String() string {
 	return text
 }
 
-// MarshalText implements encoding.TextMarshaler.
 func (a Address) MarshalText() ([]byte, error) { return []byte(a.String()), nil }
 
-// UnmarshalText implements encoding.TextUnmarshaler.
 func (a *Address) UnmarshalText(text []byte) (err error) {
 	*a, err = Parse(string(text))
 	return err

@@ -13,12 +13,13 @@ type Difference struct{ Old, New *dnszone.Set }
 // Plan is what an import does to a zone.
 type Plan struct {
 	Differences []Difference
-	// Kept counts the ALIAS records and those of one datacenter that stay although the file lacks them.
+	// Kept counts the ALIAS and per-datacenter records that the import keeps although the file lacks them.
 	Kept int
 }
 
-// Compare returns the plan that gives a zone with the sets have the content of the file. It deletes only what the file's format can
-// express, and nothing if merge is set. It checks the result as a server will, so that an error can name its line.
+// Compare returns the changes that make a zone match the file. have holds the zone's current sets. Compare deletes only the records
+// that the file's format can express, and none if merge is set. It validates the result as a server will, so that an error can name
+// the line in the file.
 func (f *File) Compare(have []*dnszone.Set, merge bool) (*Plan, error) {
 	e, err := dnszone.Create(f.Zone)
 	if err != nil {
@@ -48,7 +49,7 @@ func (f *File) Compare(have []*dnszone.Set, merge bool) (*Plan, error) {
 			plan.Differences = append(plan.Differences, Difference{was, now})
 		}
 	}
-	e.Restore() // the editor takes all sets as new, so only the differences are checked
+	e.Restore() // Finish would check every set as new; the loop below checks only the differences
 	_, z, err := e.Finish(dnszone.Stamp{Index: 1, Domain: "consul."})
 	for _, d := range plan.Differences {
 		if err == nil && d.New != nil {
@@ -64,10 +65,10 @@ func (f *File) Compare(have []*dnszone.Set, merge bool) (*Plan, error) {
 	return plan, dnszone.CheckLimits(nil, z)
 }
 
-// special reports whether other programs cannot have such records.
+// special reports whether a record is an ALIAS or per-datacenter record, which other DNS software does not support.
 func special(t dnszone.Type, datacenter string) bool { return t == dnszone.ALIAS || datacenter != "" }
 
-// covers reports whether the file would have a set if the zone should keep it.
+// covers reports whether an import should delete s if the file lacks it.
 func (f *File) covers(s *dnszone.Set) bool {
 	switch {
 	case special(s.Type, s.Datacenter):
@@ -80,7 +81,8 @@ func (f *File) covers(s *dnszone.Set) bool {
 	return s.Type.IsAddress()
 }
 
-// same reports whether a set of the file changes nothing. The serial of an SOA record counts only if it is ahead.
+// same reports whether the file's set, now, equals the zone's set, was. A different SOA serial counts as a change only if the
+// file's serial is later.
 func same(was, now *dnszone.Set) bool {
 	if was == nil {
 		return false

@@ -10,7 +10,6 @@ import (
 // Format is a kind of file.
 type Format string
 
-// The formats.
 const (
 	Zone  Format = "zone"
 	Hosts Format = "hosts"
@@ -19,14 +18,15 @@ const (
 // rawFormat begins the binary files in which a BIND secondary keeps its zones.
 const rawFormat = "\x00\x00\x00\x02"
 
-// MaxText limits the size of a zone file, with all that it includes and generates. The text of the largest zone takes less.
+// MaxText limits the bytes of a zone file, including the text from $INCLUDE and $GENERATE. It is enough for the largest allowed
+// zone.
 const MaxText = 256 << 20
 
 // Source is a file to read. Texts are in UTF-8.
 type Source struct {
 	Name   string
 	Text   string
-	Format Format // "" means that the first entry decides
+	Format Format // "" detects the format from the first entry
 	// Include returns the text of a file that $INCLUDE names.
 	Include func(path string) (string, error)
 }
@@ -39,14 +39,15 @@ type Place struct {
 
 func (p Place) String() string { return fmt.Sprintf("%s, line %d", p.File, p.Line) }
 
-// Entry is a set with the place of its first record. If a name can have only one such record, it is the place of the last.
+// Entry is a record set with the file position of its first record. For types that allow only one record, such as CNAME, Place is
+// the position of the last record.
 type Entry struct {
 	dnszone.Set
 	Place   Place
-	KeepTTL bool // the file gives none
+	KeepTTL bool // the file gives no TTL
 }
 
-// File is the content of a file, with those that it includes.
+// File is the parsed content of a file and of the files that it includes.
 type File struct {
 	Zone    string
 	Format  Format
@@ -58,13 +59,13 @@ type File struct {
 	warnings []*warning
 }
 
-// warning is the first of its kind, and counts the others.
+// warning holds the first warning with a given format string, and counts the later ones.
 type warning struct {
 	format, text string
 	more         int
 }
 
-// Read parses a file for the zone with a canonical name. An error names the file and the line.
+// Read parses src for the given zone, whose name must be canonical. An error names the file and the line.
 func Read(zone string, src Source) (*File, error) {
 	f := &File{Zone: zone, Format: src.Format, byKey: map[dnszone.Key]*Entry{}}
 	if strings.HasPrefix(src.Text, rawFormat) {
@@ -135,7 +136,8 @@ func (f *File) add(e *Entry) error {
 	return nil
 }
 
-// Locate returns the place of the set that the text of a *dnszone.SetError is about. A server's error arrives as text only.
+// Locate returns the file position of the set that an error message names. message is the text of a *dnszone.SetError, because a
+// server's error arrives only as text.
 func (f *File) Locate(message string) (Place, bool) {
 	for _, e := range f.Entries {
 		if strings.HasPrefix(message, (&dnszone.SetError{Key: e.Key()}).Error()) {

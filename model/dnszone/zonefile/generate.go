@@ -11,13 +11,14 @@ import (
 )
 
 const (
-	// perGenerated is how much a generated record counts besides its text. That also limits the records which are skipped.
+	// perGenerated is how many bytes each generated record counts towards MaxText, on top of its text. The charge also bounds the
+	// number of generated records that are skipped.
 	perGenerated = 100
-	// maxWord is the length of the largest data with each byte as an escape.
+	// maxWord is the text length of the largest record data if every byte is escaped as \DDD.
 	maxWord = 4 * dnszone.MaxSetBytes
 )
 
-// generate follows "$GENERATE START-STOP[/STEP] NAME [TTL] [CLASS] TYPE DATA". The library's version ignores $TTL.
+// generate executes "$GENERATE START-STOP[/STEP] NAME [TTL] [CLASS] TYPE DATA". The DNS library's implementation ignores $TTL.
 func (p *parser) generate(at Place, args []string, in scope) error {
 	span, by, _ := strings.Cut(args[0], "/")
 	from, to, _ := strings.Cut(span, "-")
@@ -54,7 +55,7 @@ func (p *parser) generate(at Place, args []string, in scope) error {
 	return nil
 }
 
-// unquoted takes apart data of several words, which BIND wants in one pair of quotes after the type.
+// unquoted splits the quoted DATA argument of $GENERATE into words. BIND requires quotes around data that has several words.
 func unquoted(words []string) ([]string, error) {
 	last := len(words) - 1
 	data, quoted := strings.CutPrefix(words[last], `"`)
@@ -91,7 +92,7 @@ func substitute(word string, n int) (string, error) {
 	return out.String(), nil
 }
 
-// modified returns a number as "OFFSET[,WIDTH[,BASE]]" asks for it, or "" if that is malformed.
+// modified formats n according to a modifier "OFFSET[,WIDTH[,BASE]]". It returns "" if the modifier is malformed.
 func modified(modifier string, n int) string {
 	first, rest, _ := strings.Cut(modifier, ",")
 	second, base, _ := strings.Cut(rest, ",")

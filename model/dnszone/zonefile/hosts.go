@@ -22,7 +22,8 @@ func hostFields(line string) []string {
 	return strings.Fields(strings.TrimSuffix(line, "\x1a"))
 }
 
-// formatOf returns Hosts if the first entry of a file begins with an address. In a reverse zone, a name can look like one.
+// formatOf returns Hosts if the first entry of a file begins with an IP address, and otherwise Zone. A PTR record always means
+// Zone, because a name in a reverse zone can look like an address.
 func formatOf(text string) Format {
 	for line := range strings.Lines(text) {
 		if words := hostFields(line); len(words) > 0 {
@@ -36,7 +37,7 @@ func formatOf(text string) Format {
 	return Zone
 }
 
-// readHosts reads a hosts file. It skips what belongs to other zones, because such a file serves all of them.
+// readHosts reads a hosts file. It skips the entries outside f.Zone, because a hosts file mixes the names of many zones.
 func (f *File) readHosts(name, text string) error {
 	at := Place{File: name}
 	for line := range strings.Lines(text) {
@@ -116,7 +117,8 @@ func (f *File) addresses(at Place, a netip.Addr, names []string) error {
 	return nil
 }
 
-// pointer adds a PTR record for the first line of an address. It leads to the first name that has a domain, or else to the first.
+// pointer adds a PTR record for an address, if no earlier line has added one. The target is the first name with more than one
+// label, or else the first name.
 func (f *File) pointer(at Place, a netip.Addr, names []string) error {
 	owner, _ := dns.ReverseAddr(a.String()) // the address is valid
 	if !dnszone.Within(owner, f.Zone) {

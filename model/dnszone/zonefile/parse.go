@@ -14,29 +14,28 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// Limits on $INCLUDE, which end a file that includes itself.
+// Limits on $INCLUDE. They stop the recursion if a file includes itself.
 const maxDepth, maxIncludes = 16, 10_000
 
-// onlyIn begins the first word of a marked record for one datacenter.
+// onlyIn limits a record to one datacenter, as in ";consul: only-in=dc2 www A 10.0.0.1".
 const onlyIn = "only-in="
 
-// parser reads zone files.
 type parser struct {
 	*File
 	include  func(path string) (string, error)
 	includes int
 	text     int     // how many bytes were read and generated
-	ttl      *uint32 // for a record without one
-	fixed    bool    // ttl is the default; otherwise it is that of the last record
+	ttl      *uint32 // used for records that give no TTL
+	fixed    bool    // ttl is a fixed default, as from $TTL, rather than the previous record's TTL
 }
 
-// scope is what an included file inherits and cannot change for the file that includes it.
+// scope is the parser state that an included file inherits. The included file's changes to it do not affect the including file.
 type scope struct {
 	origin, owner string
 	depth         int
 }
 
-// placed is an error that names its place already.
+// placed is an error that already names its file and line.
 type placed struct{ error }
 
 // count notes that more text was read or generated.
@@ -90,7 +89,7 @@ func (p *parser) directive(at Place, words []string, in *scope) (err error) {
 	return err
 }
 
-// readIncluded reads an included file. A relative path begins at the folder of the file that names it.
+// readIncluded reads an included file. A relative path is resolved against the directory of the including file.
 func (p *parser) readIncluded(at Place, args []string, in scope) (err error) {
 	if len(args) == 2 {
 		if in.origin, err = absolute(args[1], in.origin); err != nil {
@@ -184,8 +183,8 @@ func (p *parser) record(at Place, st statement, in *scope) (err error) {
 	return p.add(e)
 }
 
-// foreign returns the type of a record that other programs put into their files although it is no data of the zone, and the
-// reason for skipping it. The type is "" for all other records.
+// foreign recognizes the WINS and TSIG records that other programs write into zone files, and that are not zone data. It returns
+// the record's type and the reason for skipping it, or "" for any other record.
 func foreign(words []string, indented bool) (t, why string) {
 	if !indented {
 		words = words[1:]

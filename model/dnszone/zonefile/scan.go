@@ -15,8 +15,8 @@ const noBreakSpace = "\u00a0"
 type statement struct {
 	line     int
 	words    []string // quotes and escapes are kept
-	indented bool     // the record has the name of the one before it
-	marked   bool     // it has followed ownMark
+	indented bool     // the record inherits the previous record's name
+	marked   bool     // the line began with ownMark
 }
 
 // scanner divides a zone file into statements.
@@ -25,7 +25,7 @@ type scanner struct {
 	line int
 }
 
-// next returns the next statement. It has no words at the end of the file. With an error, its line is that of the error.
+// next returns the next statement, or a statement without words at the end of the file. On error, st.line is the line of the error.
 func (s *scanner) next() (st statement, err error) {
 	for depth := 0; s.rest != "" || depth > 0; {
 		if s.rest == "" {

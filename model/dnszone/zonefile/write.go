@@ -10,7 +10,7 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// Write writes a zone file. ALIAS records and those of one datacenter are comments, which only Read understands.
+// Write writes a zone file. ALIAS and per-datacenter records are written as special comments, which only Read understands.
 func Write(to io.Writer, l *dnszone.Listing) error {
 	w := bufio.NewWriter(to) // Flush returns the first error
 	origin := l.Zone.Name + "."
@@ -19,7 +19,7 @@ func Write(to io.Writer, l *dnszone.Listing) error {
 		_, _ = fmt.Fprintf(w, "; Lines that begin with %q are records for \"consul dns zone import\". Other programs skip them.\n", ownMark)
 	}
 	for _, r := range l.Records {
-		// Only the agent's domain has such SOA and NS records. An import could not write them.
+		// Skip the generated SOA and NS records of a zone named like the agent's domain. An import could not write them.
 		if r.Made && len(r.Data) > 0 && strings.HasPrefix(r.Data[0], "ns."+origin) {
 			continue
 		}
@@ -37,7 +37,7 @@ func Write(to io.Writer, l *dnszone.Listing) error {
 		switch {
 		case r.Name == l.Zone.Name:
 			name = "@"
-		case name[0] == '$', strings.HasPrefix(name, onlyIn): // it would not be read as a name
+		case name[0] == '$', strings.HasPrefix(name, onlyIn): // would be misread as a directive or as onlyIn
 			name = `\` + name
 		}
 		for _, data := range r.Data {
