@@ -14,23 +14,23 @@ type StatusRequest struct {
 	// Awaited makes the call fail if there is no leader, so that the router retries until a leader
 	// is elected.
 	Awaited bool
-	// Remote asks for LeaderReply.Remote. Earlier releases ignore it.
+	// Remote asks for the state of the remote datacenters in LeaderReply.Remote. Earlier releases ignore it.
 	Remote bool `cbor:",omitempty"`
 }
 
 // LeaderReply carries the leader's address (host:port) and node ID, both empty if there is no leader.
 type LeaderReply struct {
 	Leader, ID string
-	// Remote has the state of the other datacenters by name, from the server's memory. It needs no token, because anybody may
-	// ask each of them for its leader.
+	// Remote lists the state of the remote datacenters by name, from the server's memory. Reading it needs no token, because anyone
+	// may ask any datacenter for its leader anyway.
 	Remote []RemoteState `cbor:",omitempty"`
 }
 
-// RemoteState says whether a server has current names of another datacenter.
+// RemoteState says whether a server's view of a remote datacenter is current.
 type RemoteState struct {
 	Datacenter string
 	State      condition.State
-	Connected  bool // a server there answers
+	Connected  bool // a server of that datacenter is reachable
 }
 
 // PeersReply lists the addresses of all Raft servers.

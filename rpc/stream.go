@@ -32,7 +32,7 @@ func ToDatacenter(ctx context.Context, datacenter string) context.Context {
 	return context.WithValue(ctx, datacenterKey{}, datacenter)
 }
 
-// DatacenterFrom returns the datacenter set by ToDatacenter; "" means the receiver's own.
+// DatacenterFrom returns the datacenter set by ToDatacenter; "" means the receiver's local datacenter.
 func DatacenterFrom(ctx context.Context) string {
 	dc, _ := ctx.Value(datacenterKey{}).(string)
 	return dc
@@ -67,5 +67,4 @@ func (t *TypedStream[Out, In]) Recv() (*In, error) {
 	return v, nil
 }
 
-// Close ends the stream.
 func (t *TypedStream[Out, In]) Close() error { return t.c.Close() }

@@ -13,14 +13,15 @@ var (
 	ZoneUpdate = Method[ZoneUpdateRequest, ZoneUpdateReply]{Name: "Zone.Update", Idempotent: true, Where: InPrimary}
 )
 
-// TSIGRequest creates a key, or deletes the one with its name. The leader chooses the secret unless one is given.
+// TSIGRequest creates Key, or deletes the key named Key.Name. If a new key has no secret, the leader generates one.
 type TSIGRequest struct {
 	Target
 	Forwarding
 	Key dnszone.TSIGKey
 }
 
-// TSIGReply has a new key with its secret, or a deleted one without it. Key is nil if there was none to delete.
+// TSIGReply carries the created key with its secret, or the deleted key without its secret. Key is nil if there was no key to
+// delete.
 type TSIGReply struct {
 	Key      *dnszone.TSIGKey
 	Warnings warning.List
@@ -29,7 +30,7 @@ type TSIGReply struct {
 // TSIGListRequest asks for the keys that a datacenter has.
 type TSIGListRequest struct {
 	ReadOptions
-	Secrets bool // for a secondary datacenter; they are left out unless the token has acl:write
+	Secrets bool // include the secrets, for replication; ignored without acl:write
 }
 
 // TSIGListReply lists keys, sorted by name.
@@ -38,8 +39,8 @@ type TSIGListReply struct {
 	Keys []*dnszone.TSIGKey
 }
 
-// ZoneUpdateRequest carries an UPDATE message (RFC 2136) as it was received. Its signature replaces a token. The message
-// may also be a signed query for an SOA record; see dnszone.UnpackUpdate.
+// ZoneUpdateRequest carries an UPDATE message (RFC 2136) as it was received. The message's TSIG signature authorizes the request
+// instead of an ACL token. The message may also be a signed SOA query; see dnszone.UnpackUpdate.
 type ZoneUpdateRequest struct {
 	Target
 	Forwarding

@@ -16,28 +16,30 @@ var (
 	ZoneFetch   = Method[ZoneFetchRequest, ZoneFetchReply]{Name: "Zone.Fetch", Idempotent: true}
 )
 
-// ZoneApplyRequest changes a DNS zone in one write, or not at all.
+// ZoneApplyRequest changes a DNS zone atomically.
 type ZoneApplyRequest struct {
 	Target
 	Forwarding
-	// Zone is a canonical name. If it is empty, the zone is the closest one above the name of the first change.
+	// Zone is a canonical name. If it is empty, the server uses the most specific zone that contains the name in the first change.
 	Zone      string
 	Create    bool              // creates the zone if it does not exist
-	Settings  *dnszone.Settings // replaces the zone's; optional
-	SourceKey *dnszone.TSIGKey  `cbor:",omitempty"` // is stored, and becomes Settings.Source.Key; optional
+	Settings  *dnszone.Settings // if set, replaces the zone's settings
+	SourceKey *dnszone.TSIGKey  `cbor:",omitempty"` // optional key to store and use as Settings.Source.Key
 	CAS       *uint64           // the ModifyIndex that the zone must have; 0 means that it must not exist
 	Changes   []dnszone.Change
 
-	// Restore says that the records come from a backup; see dnszone.Editor.Restore. The zone then gets at least the Serial.
+	// Restore says that the records come from a backup; see dnszone.Editor.Restore. Serial is then a lower bound for the zone's
+	// serial.
 	Restore bool   `cbor:",omitempty"`
 	Serial  uint32 `cbor:",omitempty"`
 
-	// A write that is too large for one request comes in parts with the same Upload, an ID that the caller has made up. Parts
-	// count from 0. Those with More only add their Changes, which the leader keeps in memory.
+	// Upload is a caller-chosen ID that groups the parts of a write that is too large for one request. Part counts from 0. If More
+	// is set, the leader only buffers the part's Changes in memory.
 	Upload string
 	Part   int
 	More   bool
-	// DryRun makes a part the last one, and the leader only checks the write. More is set too, so that release 0.3.0 writes nothing.
+	// DryRun marks the last part, and makes the leader validate the write without applying it. The caller also sets More, so that
+	// release 0.3.0, which ignores DryRun, writes nothing.
 	DryRun bool `cbor:",omitempty"`
 }
 
@@ -59,10 +61,11 @@ type ZoneDeleteRequest struct {
 // ZoneListRequest asks for the DNS zones that the token may read.
 type ZoneListRequest struct {
 	ReadOptions
-	Complete bool   `cbor:",omitempty"` // fails if the token may not read one of the zones
-	Since    uint64 `cbor:",omitempty"` // leaves out the zones whose ModifyIndex is not greater
-	// KnowsTypes is set by every caller since release 0.4.0. A list that is not Complete otherwise lacks the zones that the caller
-	// would take for empty ones; see dnszone.Description.RefuseRead.
+	Complete bool   `cbor:",omitempty"` // fail, rather than omit a zone that the token may not read
+	Since    uint64 `cbor:",omitempty"` // list only the zones with a greater ModifyIndex
+	// KnowsTypes says that the caller supports forwarded and secondary zones, as all callers do since release 0.4.0. If neither
+	// KnowsTypes nor Complete is set, the list omits the zones that an older caller would mistake for empty zones; see
+	// dnszone.Description.RefuseRead.
 	KnowsTypes bool `cbor:",omitempty"`
 }
 
@@ -70,8 +73,9 @@ type ZoneListRequest struct {
 type ZoneListReply struct {
 	ReadMeta
 	Zones []dnszone.Info
-	Sum   uint64 // the total of the zones' sums, including those that Since leaves out
-	// KeySum is the dnszone.SumOfKeys of all TSIG keys. Only a Complete request gets it, and ends when it changes.
+	Sum   uint64 // the sum of the zones' fingerprints, including the zones that Since omits
+	// KeySum is the dnszone.SumOfKeys of all TSIG keys. It is set only for a Complete request, whose blocking query also returns
+	// when KeySum changes.
 	KeySum uint64 `cbor:",omitempty"`
 }
 
@@ -79,17 +83,19 @@ type ZoneListReply struct {
 type ZoneRecordsRequest struct {
 	ReadOptions
 	Zone, Name string
-	KnowsTypes bool `cbor:",omitempty"` // without it, the request fails for the zones that a ZoneListRequest leaves out
+	// KnowsTypes is as in ZoneListRequest. Without it, the request fails for a zone that the caller would mistake for an empty
+	// zone.
+	KnowsTypes bool `cbor:",omitempty"`
 }
 
-// ZoneRecordsReply has the sets of a name for all datacenters.
+// ZoneRecordsReply has all record sets of a name, including per-datacenter sets.
 type ZoneRecordsReply struct {
 	ReadMeta
 	Zone dnszone.Info
 	Sets []*dnszone.Set
 }
 
-// ZoneFetchRequest asks for a part of the patch that takes the caller to a version of a zone; see FetchZone.
+// ZoneFetchRequest asks for a part of the patch from version Have to version Want of a zone. FetchZone fetches all parts.
 type ZoneFetchRequest struct {
 	ReadOptions
 	Zone string
@@ -98,7 +104,7 @@ type ZoneFetchRequest struct {
 	Part int
 }
 
-// ZoneFetchReply has some parts of a patch, beginning with the one that was asked for.
+// ZoneFetchReply has consecutive parts of a patch, starting at the requested Part.
 type ZoneFetchReply struct {
 	ReadMeta
 	Parts []*dnszone.Patch

@@ -7,8 +7,9 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// FetchZone returns the patch from a version of a zone, which may be nil, to the latest one. It fails with fault.NotFound if there
-// is no such zone, and with fault.Conflict if the server has forgotten that version before the last part.
+// FetchZone returns the patch that turns have, which may be nil, into the latest version of a zone. It fails with fault.NotFound if
+// there is no such zone. It fails with fault.Conflict if the server drops a version that the patch needs before the last part is
+// fetched.
 func FetchZone(ctx context.Context, c Caller, opts ReadOptions, name string, have *dnszone.Zone) (*dnszone.Patch, ReadMeta, error) {
 	const maxParts = 4 * dnszone.MaxBytes / dnszone.PartSize
 	in := &ZoneFetchRequest{ReadOptions: opts, Zone: name, Have: have.Sum()}

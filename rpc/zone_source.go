@@ -14,10 +14,11 @@ var (
 	ZoneNotify = Method[ZoneNotifyRequest, ZoneNotifyReply]{Name: "Zone.Notify", Idempotent: true, Where: InPrimary}
 )
 
-// ZoneOvertake asks the primary to raise a zone's serial above one that another datacenter has given out.
+// ZoneOvertake asks the primary datacenter to raise a zone's serial above a serial that another datacenter has issued.
 var ZoneOvertake = Method[ZoneSourceRequest, ZoneApplyReply]{Name: "Zone.Overtake", Idempotent: true, Where: InPrimary}
 
-// ZoneSourceRequest accepts the held transfer of a secondary zone, makes the zone writable, or raises a serial.
+// ZoneSourceRequest approves a secondary zone's held transfer (ZoneAccept), makes the zone writable (ZoneDetach), or raises a
+// zone's serial (ZoneOvertake).
 type ZoneSourceRequest struct {
 	Target
 	Forwarding

@@ -10,24 +10,25 @@ import (
 // ZoneUnanswered lists the agents that do not answer a DNS zone. It needs no leader, and waits OverviewWait for other servers.
 var ZoneUnanswered = Method[UnansweredRequest, UnansweredReply]{Name: "Zone.Unanswered", Idempotent: true, Takes: 2 * OverviewWait}
 
-// UnansweredRequest asks about the DNS zones for which the token has dns_zone:read, or about all with operator:read.
+// UnansweredRequest asks which agents cannot answer queries for DNS zones. It covers the zones for which the token has
+// dns_zone:read, or all zones if the token has operator:read.
 type UnansweredRequest struct {
 	Target
-	Names []string // canonical; if there are any, only the closest zone above each counts
+	Names []string // canonical; if set, check only the closest enclosing zone of each name
 
-	// A server that asks another one names what to look for, because a new zone may not have been replicated yet.
+	// Causes lists what to check for, in a request from one server to another. The receiver cannot derive the list itself, because
+	// a new zone may not have been replicated to it yet.
 	Causes []ZoneCause
 	Local  bool // the other servers of the datacenter are not asked
 }
 
-// Lack is what keeps an agent from answering a DNS zone.
+// Lack is the missing permission, token or upgrade that keeps an agent from answering queries for a DNS zone.
 type Lack string
 
-// The values of Lack.
 const (
 	LacksZone    Lack = "dns_zone:read"
-	LacksService Lack = "service:read" // for a server of a forwarded zone
-	LacksToken   Lack = "token"        // the anonymous token gets no forwarded zones unless it may read a service
+	LacksService Lack = "service:read" // needed when a zone is forwarded to a service
+	LacksToken   Lack = "token"        // the anonymous token gets forwarded zones only if it may read a service
 	LacksRelease Lack = "release"      // a client agent of 0.3.0 gets no forwarded zones
 )
 
@@ -42,8 +43,8 @@ type ZoneCause struct {
 type Unanswered struct {
 	ZoneCause
 	Datacenter string
-	Agents     int      // how many there are
-	Nodes      []string // the first of those whose nodes the token may read
+	Agents     int      // the number of affected agents
+	Nodes      []string // the first few of their node names that the token may read
 }
 
 // UnansweredReply is the reply of GET /v1/internal/dns/unanswered.
@@ -76,7 +77,7 @@ func (u *Unanswered) Problem() string {
 		u.Datacenter, who, u.Zone, why)
 }
 
-// Remedy says what to do.
+// Remedy tells the operator how to fix the cause.
 func (c ZoneCause) Remedy() string {
 	switch c.Lacks {
 	case LacksService:

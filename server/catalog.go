@@ -19,7 +19,8 @@ func (s *Server) catalogRegister(ctx context.Context, in *rpc.RegisterRequest) (
 	return new(rpc.Empty), err
 }
 
-// registerAt performs a registration and returns the index of its log entry. For agentID, see checkOwner.
+// registerAt performs a registration and returns the index of its log entry. agentID is the node ID of the sending agent, or "" if
+// unknown.
 func (s *Server) registerAt(ctx context.Context, in *rpc.RegisterRequest, agentID string) (uint64, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return 0, err
@@ -38,7 +39,7 @@ func (s *Server) registerAt(ctx context.Context, in *rpc.RegisterRequest, agentI
 	if err == nil {
 		err = v.Register(reg)
 	}
-	if err == nil && reg.SkipNodeUpdate { // the store judges a write of the node itself
+	if err == nil && reg.SkipNodeUpdate { // if the node itself is written, the store checks its ID
 		err = s.checkOwner(reg.Node.Name, agentID)
 	}
 	if err != nil {
@@ -55,7 +56,8 @@ func (s *Server) catalogDeregister(ctx context.Context, in *rpc.DeregisterReques
 	return new(rpc.Empty), err
 }
 
-// deregisterAt performs a deregistration and returns the index of its log entry. For agentID, see checkOwner.
+// deregisterAt performs a deregistration and returns the index of its log entry. agentID is the node ID of the sending agent, or ""
+// if unknown.
 func (s *Server) deregisterAt(ctx context.Context, in *rpc.DeregisterRequest, agentID string) (uint64, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return 0, err

@@ -8,10 +8,10 @@ import (
 	"consul.internal/rpc"
 )
 
-// maxDisconnectedSeries is the number of disconnected agents that the metrics name.
+// maxDisconnectedSeries limits how many disconnected agents get a metric series of their own.
 const maxDisconnectedSeries = 100
 
-// poolConnected tells the leader which agents have a session at this server.
+// poolConnected tells the leader which agents have a push session with this server.
 func (s *Server) poolConnected(_ context.Context, in *rpc.ConnectedRequest) (*rpc.ConnectedReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
@@ -42,7 +42,8 @@ func (s *Server) operatorDisconnected(ctx context.Context, in *rpc.DisconnectedR
 	return out, nil
 }
 
-// publishDisconnected makes the leader count and name the agents without a session.
+// publishDisconnected registers the metrics that count and name the agents that are connected to no server. Only the leader reports
+// such agents.
 func (s *Server) publishDisconnected(r *metrics.Registry, dc metrics.Label) {
 	r.OnCollect(func() { r.Gauge(metrics.DisconnectedAgents, dc).Set(float64(len(s.deps.Disconnected()))) })
 	r.GaugeSet(metrics.DisconnectedAgent, func() (out []metrics.Reading) {

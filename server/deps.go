@@ -26,7 +26,7 @@ type Router interface {
 	Connected() []string
 }
 
-// Views has the names of remote datacenters. It is implemented by datacenters.Views.
+// Views holds the in-memory catalogs of remote datacenters. It is implemented by datacenters.Views.
 type Views interface {
 	backend.Names
 	Status(datacenter string) view.MirrorStatus
@@ -42,7 +42,8 @@ func (s *Server) Attach(r Router, feed *view.Feed, v Views) error {
 	return s.deps.check()
 }
 
-// Deps are all required, except Primary. Attach sets those that cannot exist before the Server.
+// Deps holds the dependencies of a Server. All fields except Primary are required. Attach sets the fields whose values cannot be
+// created before the Server.
 type Deps struct {
 	Store       *store.Store
 	Feed        *view.Feed // pushes changes of the store to views
@@ -61,15 +62,15 @@ type Deps struct {
 	Names backend.Names
 	// Ping pings the agent of a node, and returns its last answer; see push.Server.Ping.
 	Ping func(node, nodeID string) (push.Heard, bool)
-	// Connected returns the folded names of the client agents that have a session at this server.
+	// Connected returns the case-folded names of the client agents that have a push session with this server.
 	Connected func() []string
-	// Disconnected returns the live client agents without a session while this server is the leader.
+	// Disconnected returns the live client agents that have no push session with any server. Only the leader tracks them.
 	Disconnected func() []rpc.DisconnectedAgent
-	// Outdated returns the client agents and the remote datacenters that are too old for a command level.
+	// Outdated returns the client agents and the remote datacenters whose release does not support a capability level.
 	Outdated func(level capability.Level) (agents, datacenters []string)
 	// RemoteServers returns the servers of the other datacenters.
 	RemoteServers func() []backend.RemoteServer
-	// TransfersDomain reports whether dns_config.transfer gives the agent's domain to secondaries.
+	// TransfersDomain reports whether dns_config.transfer lets secondary name servers transfer the agent's domain.
 	TransfersDomain func() bool
 	// Dial connects to the primary of a secondary zone by TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
@@ -83,7 +84,7 @@ type Deps struct {
 	LacksHealth func(node string)
 	// Followed returns the status of the external Consul datacenters being followed.
 	Followed func() []rpc.FollowedDatacenter
-	// DNSToken returns the token by which this server answers DNS.
+	// DNSToken returns the ACL token that this server uses for DNS queries.
 	DNSToken func() string
 	// Mirror returns the status of this server's view of a remote datacenter.
 	Mirror func(datacenter string) view.MirrorStatus
@@ -95,7 +96,7 @@ type Deps struct {
 	Problems func() []condition.FederationProblem
 	// FollowedFeed returns the Feed of a followed datacenter, or nil.
 	FollowedFeed func(datacenter string) *view.Feed
-	// Relay opens a session for the names of a remote datacenter; see datacenters.Views.Subscribe.
+	// Relay opens a subscription session that relays a remote datacenter's catalog; see datacenters.Views.Subscribe.
 	Relay func(ctx context.Context, datacenter string, limit *view.Detour, wake func()) (view.Subscriber, error)
 }
 

@@ -20,10 +20,11 @@ func handleExternal(s *Server) {
 	backend.Handle(s.Backend, rpc.ExternalStatus, s.externalStatus)
 }
 
-// RunCheckers hands external checks to checkers. It is a duty of the leader.
+// RunCheckers is the leader task that assigns external checks to checkers.
 func (s *Server) RunCheckers(ctx context.Context) { s.checkers.Run(ctx) }
 
-// externalSchedule returns the leader's schedule and the token's rights, if these include the given one.
+// externalSchedule returns the leader's schedule of external checks, and the token's ACL filter. It fails if the token lacks the
+// given permission, or if this server is not the leader.
 func (s *Server) externalSchedule(ctx context.Context, t rpc.Target, what acl.Resource, name string,
 	want acl.Access) (*checkscheduler.Schedule, *authz.Filter, error) {
 	if err := s.CheckDatacenter(t); err != nil {
@@ -40,7 +41,8 @@ func (s *Server) externalSchedule(ctx context.Context, t rpc.Target, what acl.Re
 	return schedule, v.Filter, err
 }
 
-// externalChecker is schedule for the calls of a checker. It returns the checker's name as the catalog spells it.
+// externalChecker is like externalSchedule, for calls from a checker. It requires node:write, and also returns the checker's node
+// name as the catalog spells it.
 func (s *Server) externalChecker(ctx context.Context, t rpc.Target,
 	node string) (*checkscheduler.Schedule, *authz.Filter, string, error) {
 	node = authz.CanonicalNode(s.Store.State(), node)
@@ -56,7 +58,8 @@ func (s *Server) externalTake(ctx context.Context, in *rpc.ExternalTakeRequest) 
 	if err != nil {
 		return nil, err
 	}
-	return schedule.Take(ctx, name, in.Room, func(node, service string) bool { // the rights to read and to register the check
+	return schedule.Take(ctx, name, in.Room, func(node, service string) bool {
+		// The checker's token must be allowed to read and to register the check.
 		if service == "" {
 			return v.Allowed(acl.Node, node, acl.Write)
 		}

@@ -8,7 +8,8 @@ import (
 	"consul.internal/model/condition"
 )
 
-// maxLabeled is how many datacenters get series of their own. Their five gauges then fill a third of the registry.
+// maxLabeled limits the datacenters that get their own metric series. At five gauges each, that many datacenters fill a third of
+// the registry.
 const maxLabeled = 256
 
 // federationGauges publishes the overview of the federation.
@@ -40,7 +41,7 @@ func (g *federationGauges) publish(o *condition.Overview) {
 	g.r.Gauge(metrics.FederationLinks, metrics.Label{Name: "state", Value: "up"}).Set(float64(up))
 	g.r.Gauge(metrics.FederationLinks, metrics.Label{Name: "state", Value: "down"}).Set(float64(len(o.Links) - up))
 	g.r.Gauge(metrics.FederationProblems).Set(float64(len(o.Problems)))
-	paths := []condition.Path{ // by the value of the gauge
+	paths := []condition.Path{ // the index is the gauge's value
 		condition.PathNone, condition.PathDirect, condition.PathLink, condition.PathRelayed, condition.PathForwarded,
 	}
 	for name := range g.labeled {
@@ -64,7 +65,7 @@ func (g *federationGauges) publish(o *condition.Overview) {
 	}
 }
 
-// label gives a datacenter series of its own, if there is room.
+// label enables the per-datacenter series for dc, unless maxLabeled is reached.
 func (g *federationGauges) label(dc string) {
 	if len(g.labeled) < maxLabeled {
 		g.labeled[dc] = true

@@ -15,8 +15,8 @@ import (
 	"consul.internal/view"
 )
 
-// federationOverview answers from this server's memory. It adds what the other servers of the datacenter and the
-// reachable datacenters say within rpc.OverviewWait.
+// federationOverview returns this server's view of the federation. It adds the reports that the other local servers and the
+// reachable datacenters send within rpc.OverviewWait.
 func (s *Server) federationOverview(ctx context.Context, in *rpc.FederationOverviewRequest) (*condition.Overview, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
@@ -66,8 +66,8 @@ func (s *Server) federationOverview(ctx context.Context, in *rpc.FederationOverv
 	return out, nil
 }
 
-// askDatacenter adds what the leader of dc knows of its replication, and measures the round trip. The calls need no
-// token, so the operator's token stays in this datacenter.
+// askDatacenter fills in dc's replication status from its leader, and measures the round-trip time. The calls need no token, so the
+// operator's token never leaves the local datacenter.
 func (s *Server) askDatacenter(ctx context.Context, dc *condition.Datacenter) error {
 	to := rpc.ReadOptions{Target: rpc.Target{Datacenter: dc.Datacenter}, Consistency: rpc.Consistent}
 	leader, err := rpc.Call(ctx, s.Remote, rpc.StatusPrimary, &rpc.PrimaryRequest{ReadOptions: to})
@@ -78,7 +78,7 @@ func (s *Server) askDatacenter(ctx context.Context, dc *condition.Datacenter) er
 	if dc.Path == condition.PathLocal {
 		return nil
 	}
-	// The first call has opened the connection, and any server answers this one by itself.
+	// Time a second call. The connection is open by now, and a stale read is not forwarded to the leader.
 	to.Consistency = rpc.Stale
 	began := time.Now()
 	if _, err := rpc.Call(ctx, s.Remote, rpc.StatusPrimary, &rpc.PrimaryRequest{ReadOptions: to}); err == nil {
@@ -87,7 +87,7 @@ func (s *Server) askDatacenter(ctx context.Context, dc *condition.Datacenter) er
 	return nil
 }
 
-// localOverview returns what this server knows without asking another.
+// localOverview builds the federation overview from this server's memory, without calling other servers.
 func (s *Server) localOverview() *condition.Overview {
 	out := &condition.Overview{
 		Server: s.Config.Node, Datacenter: s.Config.Datacenter, Primary: s.Primary(),

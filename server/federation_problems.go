@@ -13,7 +13,7 @@ import (
 	"consul.internal/view"
 )
 
-// linkProblems returns the problem of a link that is down or has one.
+// linkProblems returns a problem if l is down or has its Problem field set.
 func linkProblems(l condition.Link) []condition.FederationProblem {
 	if l.Up && l.Problem == "" {
 		return nil
@@ -53,9 +53,10 @@ func tokenProblems(dc string, m view.MirrorStatus) []condition.FederationProblem
 	return []condition.FederationProblem{{Datacenter: dc, Text: text}}
 }
 
-// lossProblems returns the problem of a remote datacenter whose drains and traffic policies are lost on the way.
+// lossProblems returns a problem if a relay of release 0.2.0 drops the drains and traffic policies of a remote datacenter.
 func (s *Server) lossProblems(dc string, m view.MirrorStatus) []condition.FederationProblem {
-	if !m.Lossy || slices.ContainsFunc(s.RemoteDatacenters()[dc], backend.RemoteServer.LacksPromotions) { // such a datacenter has none
+	if !m.Lossy || slices.ContainsFunc(s.RemoteDatacenters()[dc], backend.RemoteServer.LacksPromotions) {
+		// Either nothing is dropped, or dc is itself too old to have drains and traffic policies.
 		return nil
 	}
 	return []condition.FederationProblem{{Datacenter: dc, Text: fmt.Sprintf(
@@ -65,7 +66,7 @@ func (s *Server) lossProblems(dc string, m view.MirrorStatus) []condition.Federa
 		m.Via.Server, m.Via.Datacenter, dc)}}
 }
 
-// olderDataProblems returns the problem of a remote datacenter that has returned with older data.
+// olderDataProblems returns a problem if a remote datacenter has come back with older data than this server has already seen.
 func olderDataProblems(dc string, m view.MirrorStatus) []condition.FederationProblem {
 	if m.Behind == 0 || !m.Stale {
 		return nil
@@ -93,7 +94,7 @@ func replicationProblems(dc condition.Datacenter) []condition.ReportedProblem {
 	return []condition.ReportedProblem{{FederationProblem: condition.FederationProblem{Datacenter: dc.Datacenter, Text: text}}}
 }
 
-// mergeProblems sorts the problems, and makes one of those that several servers or links report.
+// mergeProblems sorts the problems, and merges the duplicates that several servers or links report.
 func mergeProblems(all []condition.ReportedProblem) (merged []condition.ReportedProblem) {
 	slices.SortFunc(all, func(a, b condition.ReportedProblem) int {
 		return cmp.Or(cmp.Compare(a.Datacenter, b.Datacenter), cmp.Compare(a.Text, b.Text))

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// followedServer serves catalog and health reads from a Followed replica.
+// followedServer serves catalog and health reads from the local replica of a followed Consul cluster.
 type followedServer struct{ *Server }
 
 // Serve returns a Caller that answers reads from f, authorizing them with local ACL tokens.
@@ -34,7 +34,6 @@ func (s *Server) Serve(f backend.Followed) rpc.Caller {
 	return followedServer{there}
 }
 
-// Call implements rpc.Caller.
 func (s followedServer) Call(ctx context.Context, name string, in, out any) error {
 	dc := s.Followed.Datacenter
 	switch read := rpc.ReadOf(in); {

@@ -29,7 +29,7 @@ func (s *Server) PublishMetrics(r *metrics.Registry) {
 	r.OnCollect(func() { federation.publish(s.localOverview()) })
 	r.OnCollect(func() { r.Gauge(metrics.ReplicationStopped).SetBool(s.Replicator.ReplicationStopped()) })
 	r.OnCollect(func() {
-		if !s.IsPrimary() || s.PromotionRecord() != nil { // a promoted datacenter must reset its lag
+		if !s.IsPrimary() || s.PromotionRecord() != nil { // a promoted primary must still publish, to reset its lag gauge
 			collectCopies(r, s.Replicator.Replications())
 		}
 	})

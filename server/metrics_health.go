@@ -9,7 +9,7 @@ import (
 // maxReported is the number of services whose health the leader reports. Each has four series.
 const maxReported = 2500
 
-// publishHealth makes the leader report the instances of each service by status.
+// publishHealth registers the gauges that count each service's instances by status. Only the leader reports them.
 func (s *Server) publishHealth(r *metrics.Registry, dc metrics.Label) {
 	r.GaugeSet(metrics.HealthInstances, func() []metrics.Reading {
 		omitted := r.Gauge(metrics.HealthOmitted, dc)
@@ -23,7 +23,8 @@ func (s *Server) publishHealth(r *metrics.Registry, dc metrics.Label) {
 	})
 }
 
-// healthReadings returns the series of at most so many services. Those that are down come first, then those with a failure.
+// healthReadings returns the health series of the services. The argument most limits the number of services. Services that are down
+// come first, then services with a warning or critical instance.
 func healthReadings(all []*summary.Item, dc metrics.Label, most int) (out []metrics.Reading) {
 	var ranks [3][]*summary.Item
 	for _, it := range all {

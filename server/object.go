@@ -13,7 +13,7 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// This file serves the objects of generic kinds.
+// This file serves the objects whose kinds are declared in package generic.
 
 func (s *Server) genericKind(name string) (generic.Kind, error) {
 	for _, k := range s.Config.Kinds {
@@ -92,7 +92,7 @@ func (s *Server) listObjects(ctx context.Context, in *rpc.ObjectListRequest) (*r
 		if err := v.Need(k.Rights, "", k.ReadAccess()); err != nil {
 			return 0, err
 		}
-		if s.Replicator.Lacks(k) { // an empty list would make a migration prune them all
+		if s.Replicator.Lacks(k) { // an empty list would make a migration prune all objects of this kind
 			return 0, fault.Newf(fault.Conflict, `datacenter %s has not copied the %s yet: read them in %s, or see "consul federation status"`,
 				s.Config.Datacenter, k.Name, s.Primary())
 		}

@@ -60,8 +60,8 @@ func (s *Server) catalogSummary(ctx context.Context, in *rpc.SummaryRequest) (*r
 	})
 }
 
-// history lists recent changes. It does not report that changes were filtered out, since searches
-// could then be used to guess hidden names.
+// history lists recent changes. Neither history nor keyFind reports that ACLs filtered out results, since searches could then be
+// used to guess hidden names.
 func (s *Server) history(ctx context.Context, in *rpc.HistoryRequest) (*rpc.HistoryReply, error) {
 	out := &rpc.HistoryReply{Now: time.Now()}
 	opts := in.ReadOptions
@@ -90,7 +90,7 @@ func (s *Server) history(ctx context.Context, in *rpc.HistoryRequest) (*rpc.Hist
 				(in.Service == "" || catalog.EqualFold(c.Service, in.Service) || c.Service == "" && hosts[c.Node]) &&
 				slices.ContainsFunc([]string{c.Name, c.Service, c.Node, c.ID}, found) && s.mayReadChange(v, c)
 		})
-		if !v.Authorizer.Allowed(acl.ACL, "", acl.Read) { // a dry run of the ACLs must not report this, since nothing is refused
+		if !v.Authorizer.Allowed(acl.ACL, "", acl.Read) { // bypass v, so that an ACL dry run does not report this as a denial
 			for i, c := range out.Changes {
 				out.Changes[i] = c.By("")
 			}
@@ -121,12 +121,11 @@ func (s *Server) mayReadChange(v *authz.Filter, c *history.Change) bool {
 	return v.MayRead(acl.ACL, "")
 }
 
-// find searches for keys. It does not report that keys were filtered out, since searches could
-// then be used to guess hidden names.
-// maxCounted bounds the work of countBelow. The folders that follow so many keys get no count.
+// maxCounted bounds the work of countBelow. After this many keys, the remaining folders get no count.
 const maxCounted = 200_000
 
-// countBelow returns the number of readable keys below each name that is a folder which the token may list.
+// countBelow returns the number of readable keys below each folder in names. It skips names that do not end in a slash, and folders
+// that the token may not list.
 func (s *Server) countBelow(names []string, v *authz.Filter) map[string]int {
 	counts, seen := map[string]int{}, 0
 	for _, folder := range names {

@@ -9,7 +9,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// poolPing tells the leader which agents answer at this server.
+// poolPing pings the requested agents over their connections to this server, and returns their last answers to the leader.
 func (s *Server) poolPing(_ context.Context, in *rpc.PingRequest) (*rpc.PingReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
@@ -26,7 +26,7 @@ func (s *Server) poolPing(_ context.Context, in *rpc.PingRequest) (*rpc.PingRepl
 	return out, nil
 }
 
-// MayWriteNode reports whether an agent with this token may speak for a node.
+// MayWriteNode reports whether token has node:write for node.
 func (s *Server) MayWriteNode(ctx context.Context, token, node string) bool {
 	return s.Authorize(ctx, rpc.Target{Token: token}, acl.Node, node, acl.Write) == nil
 }

@@ -18,7 +18,7 @@ type Pools interface {
 	// ForceLeave changes a failed member's status to left. It returns fault.NotFound for an
 	// unknown member.
 	ForceLeave(ctx context.Context, in *rpc.ForceLeaveRequest) error
-	// FlushDNS removes a name and all below it from the cache of each member of the LAN pool.
+	// FlushDNS removes a name and its subdomains from the DNS cache of each member of the LAN pool.
 	FlushDNS(ctx context.Context, name string) (*rpc.FlushDNSReply, error)
 	// Coordinates returns the network coordinates of the servers, by datacenter.
 	Coordinates() []rpc.CoordinateDatacenter

@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// AdoptNodes gives the nodes in the catalog this datacenter's name, if they have a former one. They would otherwise
-// count as remote, and get their WAN addresses in answers. It runs on the leader, and returns when no such node is left.
+// AdoptNodes updates the Datacenter field of the catalog's nodes after the datacenter was renamed. Nodes with the old name would
+// count as remote, and be answered with their WAN addresses. AdoptNodes runs on the leader, and returns when all nodes are updated.
 func (s *Server) AdoptNodes(ctx context.Context) {
 	for warned := false; ctx.Err() == nil; warned = true {
 		_, all := s.Store.State().Nodes(nil)

@@ -35,7 +35,7 @@ type Server struct {
 	authority   *authority.Authority
 	checkers    *checkscheduler.Scheduler
 	objectLock  backend.Lock // held while a generic object is checked against the limits and written
-	// unnamedSessions counts the open sessions of subscribeByStream.
+	// unnamedSessions counts the open gRPC sessions (subscribeByStream), which do not carry the agent's node name.
 	unnamedSessions atomic.Int64
 	streamWarning   rate.Sometimes
 }
@@ -43,7 +43,6 @@ type Server struct {
 // streamHandler serves a stream until it ends.
 type streamHandler func(ctx context.Context, c rpc.Stream) error
 
-// New returns a Server that performs operations on deps.Store.
 func New(cfg backend.Config, deps Deps) *Server {
 	b := backend.New(cfg, backend.Deps{
 		Store: deps.Store, Log: deps.Log, Remote: deps.Remote, Names: deps.Names, Peers: deps.Peers, Joining: deps.Joining,
@@ -52,7 +51,7 @@ func New(cfg backend.Config, deps Deps) *Server {
 	s := &Server{Backend: b, Entries: configops.New(b), Drains: drainops.New(b), deps: deps, streams: map[string]streamHandler{}}
 	s.Zones = zoneops.New(b, zoneops.Deps{
 		Dial: deps.Dial, TransfersDomain: deps.TransfersDomain, DNSToken: deps.DNSToken, Federated: s.federated,
-		// Attach sets these two later.
+		// These are closures because Attach sets Feed and Mirror later.
 		Subscribers: func() map[string]view.Filter { return s.deps.Feed.ZoneSubscribers() },
 		Mirror:      func(datacenter string) view.MirrorStatus { return s.deps.Mirror(datacenter) },
 	})

@@ -55,7 +55,7 @@ func (s *Server) sessionDestroy(ctx context.Context, in *rpc.SessionRequest) (*r
 		_, session := s.Store.State().Sessions().Get(nil, in.ID)
 		return session
 	})
-	if err != nil || old == nil { // a session that does not exist needs no right, so it must not reach the log
+	if err != nil || old == nil { // no ACL check is possible for a missing session, so skip the raft write
 		return new(rpc.Empty), err
 	}
 	if err := v.Need(acl.Session, authz.CanonicalNode(s.Store.State(), old.Node), acl.Write); err != nil {

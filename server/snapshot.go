@@ -102,7 +102,8 @@ func (s *Server) readSnapshot(ctx context.Context, target rpc.Target, r io.Reade
 	if err := s.Store.Restore(ctx, r); err != nil {
 		return err
 	}
-	// The archive may be older than a renaming. If the leadership ends meanwhile, the next leader adopts the nodes.
+	// The archive may predate a rename of the datacenter. If leadership is lost before the nodes are updated, the next leader
+	// updates them.
 	ctx, cancel := context.WithTimeout(ctx, s.Config.RPCHoldTimeout)
 	defer cancel()
 	s.AdoptNodes(ctx)

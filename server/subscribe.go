@@ -12,10 +12,10 @@ import (
 	"go.uber.org/zap"
 )
 
-// Subscribe opens another agent's session, whether it comes by push or by gRPC. The session is served from this
-// datacenter's names, from the copy of a followed Consul, or by the relay of a remote datacenter.
+// Subscribe opens a subscription session for another agent, over push or gRPC. Depending on r.Datacenter, the session is served
+// from the local catalog, from the replica of a followed Consul cluster, or by the relay of a remote datacenter.
 func (s *Server) Subscribe(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
-	ctx = acl.NoWait(ctx) // a DNS query waits for each new subscription
+	ctx = acl.NoWait(ctx) // a DNS query may be waiting for the subscription
 	if r.Datacenter == "" || r.Datacenter == s.Config.Datacenter {
 		return s.deps.Feed.SubscribeAs(ctx, r.Node, wake)
 	}
@@ -31,8 +31,8 @@ func (s *Server) Subscribe(ctx context.Context, r push.Request, wake func()) (vi
 // streamWarningEvery is the shortest time between two warnings about sessions by gRPC.
 const streamWarningEvery = time.Minute
 
-// subscribeByStream serves the session of an agent that uses gRPC for it. The stream does not name the agent's release, so
-// refusing 0.1.0 would also refuse the fallback of 0.2.0.
+// subscribeByStream serves a subscription session over gRPC, the protocol of the unsupported release 0.1.0. It warns instead of
+// refusing, because release 0.2.0 falls back to the same stream, and the stream does not identify the agent's release.
 func (s *Server) subscribeByStream(ctx context.Context, c rpc.Stream) error {
 	s.streamWarning.Do(func() {
 		s.Log.Warn("an agent subscribes with the protocol of release 0.1.0, which is no longer supported: "+

@@ -81,7 +81,8 @@ func (s *Server) syncChange(ctx context.Context, c rpc.SyncChange, agentID strin
 	return index, err
 }
 
-// senderOf returns the node ID of the agent that has sent a request. Only registrations have it, so it may be "".
+// senderOf returns the node ID of the agent that sent the request. It returns "" if the request has no registration, because only
+// registrations carry the ID.
 func senderOf(in *rpc.SyncRequest) string {
 	for _, c := range in.Changes {
 		if c.Register != nil && c.Register.Node != nil {
@@ -91,8 +92,9 @@ func senderOf(in *rpc.SyncRequest) string {
 	return ""
 }
 
-// checkOwner refuses an agent's change to a node that has another ID. The agent's services would be answered with that node's
-// address, and would replace that node's own. agentID is "" if the change is not known to come from an agent.
+// checkOwner refuses an agent's change to a node that is registered with a different node ID. Otherwise the agent's services would
+// resolve to the other node's address, and would replace the other node's services. agentID is "" if the change is not known to
+// come from an agent, which skips the check.
 func (s *Server) checkOwner(node, agentID string) error {
 	if agentID == "" {
 		return nil

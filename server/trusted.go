@@ -14,7 +14,6 @@ type trustedCaller struct{ s *Server }
 // Never pass it a request that came from the network.
 func (s *Server) TrustedCaller() rpc.Caller { return trustedCaller{s} }
 
-// Call implements rpc.Caller.
 func (o trustedCaller) Call(ctx context.Context, name string, in, out any) error {
 	return o.s.Call(authz.Trusted(ctx), name, in, out)
 }

@@ -63,7 +63,7 @@ func Serve(ctx context.Context, c net.Conn, servers rpc.Caller) error {
 	return send(c, out)
 }
 
-// checkAgent returns an error unless a request is for an agent of this datacenter.
+// checkAgent returns an error unless the request asks for the certificate of an agent in the local datacenter.
 func checkAgent(in *rpc.CASignRequest) error {
 	csr, err := ca.ParseCSR(in.CSR)
 	if err != nil {

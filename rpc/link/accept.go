@@ -19,8 +19,8 @@ const (
 	maxLinksPerDatacenter = 64
 )
 
-// Accept makes a link of a connection that has negotiated tlsx.LinkProtocol. The caller has set a deadline. Once the
-// certificate is verified, Accept calls admit, which removes that deadline. The caller closes c if Accept returns false.
+// Accept establishes a link on a connection that has negotiated tlsx.LinkProtocol. The caller must have set a deadline on c. Once
+// the certificate is verified, Accept calls admit, which removes that deadline. The caller closes c if Accept returns false.
 func (s *Links) Accept(c *tls.Conn, admit func(tlsx.Peer) error) bool {
 	h, err := readHello(c)
 	if err != nil {
@@ -30,7 +30,8 @@ func (s *Links) Accept(c *tls.Conn, admit func(tlsx.Peer) error) bool {
 	state := c.ConnectionState()
 	if err := s.check(h, state); err != nil {
 		s.noteRefused(from, h.Datacenter, err)
-		_ = writeHello(c, hello{Peer: Peer{Datacenter: s.cfg.Self.Datacenter}, Refusal: printable(err.Error(), maxText)}) // it is closed next
+		// c is closed next
+		_ = writeHello(c, hello{Peer: Peer{Datacenter: s.cfg.Self.Datacenter}, Refusal: printable(err.Error(), maxText)})
 		return false
 	}
 	var last [1]byte
@@ -67,7 +68,8 @@ func (s *Links) check(h hello, state tls.ConnectionState) error {
 	return s.room(h)
 }
 
-// room returns an error unless there is a place for the link. The caller holds s.mu.
+// room returns an error if the new link would exceed a limit, or if a duplicate server with the same node ID has a link that is up.
+// The caller holds s.mu.
 func (s *Links) room(h hello) error {
 	if old := s.links[key{h.Datacenter, h.ID, true}]; old != nil {
 		if old.process != h.Process && old.Up() {

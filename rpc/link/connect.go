@@ -17,22 +17,22 @@ import (
 const (
 	// dialTimeout bounds the TCP handshake. After that a new attempt is quicker than the kernel's next retry.
 	dialTimeout = 2500 * time.Millisecond
-	// handshakeTimeout bounds the rest: a proxy's answer, TLS and the hello.
+	// handshakeTimeout bounds the steps after the TCP handshake: a proxy's CONNECT reply, TLS and the hello.
 	handshakeTimeout = 5 * time.Second
 )
 
-// errLinked says that an address leads to a server to which a link is up.
+// errLinked means that this server already has a link to the dialed server.
 var errLinked = errors.New("a link to this server exists")
 
 var errStalled = errors.New("the connection was made, but the handshake got no answer: check that this is the server port of a running server")
 
-// refusal is a failure that the next attempt will meet again, unless an operator acts.
+// refusal is a permanent failure: retries will fail too until an operator acts.
 type refusal struct{ error }
 
 func refused(format string, args ...any) error { return refusal{fmt.Errorf(format, args...)} }
 
-// connect makes a link to the server at addr. host is the name under which it was found. The Peer is set if a server has
-// proved who it is, also with errLinked.
+// connect establishes a link to the server at addr. host is the name that resolved to addr. The Peer is set once the server is
+// authenticated, even if the error is errLinked.
 func (s *Links) connect(host, addr string, limit time.Duration) (Peer, error) {
 	if !s.deps.TLS.Incoming() {
 		return Peer{}, refused("links need TLS, and this server has no certificate: set ca_file, cert_file and key_file in tls.defaults")
@@ -62,7 +62,7 @@ func (s *Links) connect(host, addr string, limit time.Duration) (Peer, error) {
 	return peer, err
 }
 
-// handshake performs the handshake up to the dialer's last byte.
+// handshake performs the TLS handshake and exchanges hellos. It does not send the final confirm byte; adopt does.
 func (s *Links) handshake(c *tls.Conn) (Peer, error) {
 	const foreign = "check that federation.link names the server port (8300) of a server"
 	if err := c.Handshake(); err != nil {
@@ -98,7 +98,8 @@ func (s *Links) handshake(c *tls.Conn) (Peer, error) {
 	return h.Peer, nil
 }
 
-// adopt confirms a new link and starts it, unless one to that server is up or is being confirmed.
+// adopt sends the confirm byte and starts the link. It returns errLinked if another link to that server is up or is being
+// confirmed.
 func (s *Links) adopt(c *tls.Conn, l *Link) error {
 	s.mu.Lock()
 	old := s.links[l.key()]

@@ -14,17 +14,20 @@ import (
 )
 
 const (
-	// firstPause is the pause after the first failed attempt at an address. It doubles up to one of the next limits.
+	// firstPause is the backoff after the first failed attempt at an address. It doubles up to pauseAlone, pauseOther or
+	// pauseRefused.
 	firstPause = 100 * time.Millisecond
-	// pauseAlone applies while no link is up, pauseOther while one is, and pauseRefused after a refusal or a duplicate.
+	// pauseAlone caps the backoff while no outgoing link is up, and pauseOther caps it while some link is up. pauseRefused caps it
+	// after a refusal or errLinked.
 	pauseAlone   = time.Second
 	pauseOther   = 4 * time.Second
 	pauseRefused = 15 * time.Second
-	// steadyAfter is how long a link must last before the pauses of its address begin again with firstPause.
+	// steadyAfter is how long a link must last before the backoff of its address is reset to firstPause.
 	steadyAfter = 10 * time.Second
-	// reportAfter is how long attempts must fail before that is logged. Another address may lead to the server sooner.
+	// reportAfter is how long attempts must keep failing before a warning is logged. Meanwhile another address may reach the same
+	// server.
 	reportAfter = 3 * time.Second
-	// resolvePause is the least time between two lookups of a name, and lookupTimeout bounds each.
+	// resolvePause is the minimum time between two DNS lookups of a name. lookupTimeout bounds one lookup.
 	resolvePause  = time.Second
 	lookupTimeout = 5 * time.Second
 	// maxAddresses is how many addresses of one name are used.
@@ -38,7 +41,7 @@ type Server struct {
 	Alive          bool
 }
 
-// entry is an entry of federation.link.
+// entry is one "host:port" from the federation.link setting, with its resolved addresses.
 type entry struct {
 	text    string
 	addrs   []string      // from the last successful lookup
@@ -46,7 +49,8 @@ type entry struct {
 	again   chan struct{} // asks for a lookup
 }
 
-// target is an address to dial: one of an entry, or the one that a server of a hub advertises.
+// target is the dial state of one address. The address comes from federation.link, or is advertised by a server of a hub
+// datacenter.
 type target struct {
 	host        string // for the TLS server name
 	busy        bool
@@ -56,7 +60,8 @@ type target struct {
 	failures    int
 	peer        Peer // the server that has answered last
 	problem     string
-	// duplicate and hurried say that the last attempt has led to a server with a link, or may have had too little time.
+	// duplicate is set if the last attempt reached a server that already has a link. expedited is set if the last attempt stalled
+	// under the shortened timeout, so the next attempt gets the full timeout.
 	duplicate, expedited bool
 }
 
@@ -65,7 +70,7 @@ type dialer struct {
 	entries    []*entry
 	targets    map[string]*target // by address
 	hubs       map[string]bool    // datacenters to which a link was made
-	servers    []Server           // of the hubs
+	servers    []Server           // the servers of the hub datacenters
 	confirming map[key]bool
 }
 
@@ -84,7 +89,8 @@ func (s *Links) Hubs() []string {
 	return slices.Sorted(maps.Keys(s.hubs))
 }
 
-// SetServers names the servers of the WAN pool. This server dials those of its hubs to which no entry leads.
+// SetServers updates the list of servers in the WAN pool. This server also dials the servers of its hub datacenters that no
+// federation.link entry reaches.
 func (s *Links) SetServers(all []Server) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,7 +99,7 @@ func (s *Links) SetServers(all []Server) {
 		return
 	}
 	if slices.ContainsFunc(servers, func(sv Server) bool { return sv.Alive && !slices.Contains(s.servers, sv) }) {
-		for _, t := range s.targets { // any address may lead to the newcomer
+		for _, t := range s.targets { // reset all backoffs: any address may lead to the new server
 			t.failures, t.next = 0, time.Time{}
 		}
 	}
@@ -147,19 +153,19 @@ func (s *Links) lookup(text string) ([]string, error) {
 	return addrs, nil
 }
 
-// linked reports whether a link that this server has dialed is up. The caller holds s.mu.
+// linked reports whether the outgoing link to the given server is up. The caller holds s.mu.
 func (s *Links) linked(datacenter, id string) bool {
 	l := s.links[key{datacenter, id, false}]
 	return l != nil && l.Up()
 }
 
-// leads reports whether addr has led to a server whose link is up. The caller holds s.mu.
+// leads reports whether the link to the server that last answered at addr is up. The caller holds s.mu.
 func (s *Links) leads(addr string) bool {
 	t := s.targets[addr]
 	return t != nil && s.linked(t.peer.Datacenter, t.peer.ID)
 }
 
-// wanted returns the addresses that may lead to a missing link, each with its host name. The caller holds s.mu.
+// wanted returns the addresses to dial for the missing links, mapped to their host names. The caller holds s.mu.
 func (s *Links) wanted() map[string]string {
 	want := map[string]string{}
 	missing, missingAlive := false, false
@@ -174,7 +180,7 @@ func (s *Links) wanted() map[string]string {
 	for _, e := range s.entries {
 		served := slices.ContainsFunc(e.addrs, s.leads)
 		for _, addr := range e.addrs {
-			// An address that has a link already is tried for a live server too, because it may be a load balancer.
+			// While a live server lacks a link, also dial the addresses that already have one: they may be load balancers.
 			if !served || missingAlive || missing && !s.leads(addr) {
 				want[addr], _, _ = net.SplitHostPort(e.text)
 			}
@@ -183,7 +189,7 @@ func (s *Links) wanted() map[string]string {
 	return want
 }
 
-// keep dials the wanted addresses, each at its own pace.
+// keep dials the wanted addresses until s is closed. Each address has its own backoff.
 func (s *Links) keep() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -213,7 +219,7 @@ func (s *Links) dialDue() time.Duration {
 			t = &target{host: host}
 			s.targets[addr] = t
 		}
-		if t.duplicate && !s.leads(addr) { // that link has ended, so the long pause has lost its reason
+		if t.duplicate && !s.leads(addr) { // the existing link has ended, so cancel the long backoff
 			t.duplicate, t.next = false, time.Time{}
 		}
 		if left := time.Until(t.next); left > 0 {
@@ -221,7 +227,9 @@ func (s *Links) dialDue() time.Duration {
 		} else if !t.busy {
 			t.busy = true
 			limit := dialTimeout + handshakeTimeout
-			if t.peer.ID != "" && !t.expedited { // what has broken the link may stall this handshake too, and names wait for it (R3)
+			if t.peer.ID != "" && !t.expedited {
+				// Redial with a short timeout. Whatever broke the link may stall this handshake too, and catalog updates wait for the
+				// link (R3).
 				limit = dialTimeout
 			}
 			s.wg.Go(func() { s.attempt(addr, t, limit) })

@@ -10,9 +10,9 @@ import (
 	"unicode"
 )
 
-// After the TLS handshake the dialer sends a hello, and the hub answers with its own. Both then check the other's
-// certificate against the datacenter that it has named. The dialer sends one more byte if it wants the link, because it
-// may have one to that server already. yamux follows.
+// After the TLS handshake, the dialer and then the hub each send a hello. Each end checks the peer's certificate against the
+// datacenter in the peer's hello. The dialer then sends a confirm byte, or hangs up if it already has a link to that server. From
+// then on the connection carries yamux.
 
 // maxHello is the maximum size of a hello.
 const maxHello = 2 << 10
@@ -20,7 +20,8 @@ const maxHello = 2 << 10
 // confirm is the dialer's last byte of the handshake.
 const confirm = 1
 
-// hello is encoded as a length of two bytes and JSON. A hub that refuses names only its datacenter and the reason.
+// hello is the first message in each direction, encoded as a two-byte length followed by JSON. A hub that refuses the link sets
+// only Datacenter and Refusal.
 type hello struct {
 	Peer
 	Process string `json:",omitempty"`
@@ -41,7 +42,7 @@ func writeHello(w io.Writer, h hello) error {
 	return err
 }
 
-// readHello reads and validates a hello. Its texts are fit for logs and terminals.
+// readHello reads and validates a hello. It sanitizes the strings, so that they are safe in logs and terminals.
 func readHello(r io.Reader) (h hello, err error) {
 	var size uint16
 	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
@@ -64,7 +65,7 @@ func readHello(r io.Reader) (h hello, err error) {
 	return h, nil
 }
 
-// maxText is the maximum length of a text from the network in a problem.
+// maxText is the maximum length of peer-supplied text in an error message.
 const maxText = 400
 
 // printable shortens a text to limit characters, and replaces those that could control a terminal.

@@ -16,16 +16,17 @@ import (
 const (
 	// pingAfter is how long a link may be quiet before its other end is pinged.
 	pingAfter = time.Second
-	// minGrace is how long a ping may stay unanswered before the link counts as silent; far servers get three round trips.
-	// A silent link is avoided and dialed again, but stays open until the new one is ready.
+	// minGrace is how long a ping may stay unanswered before the link counts as unresponsive. Distant servers get three round trips
+	// instead. An unresponsive link is avoided and redialed, but stays open until its replacement is ready.
 	minGrace = time.Second
-	// maxGrace limits those round trips, because their average includes the pings that have waited for a frozen server.
+	// maxGrace caps the wait of three round trips, because pings that waited for a frozen server inflate the average round-trip
+	// time.
 	maxGrace = 2 * time.Second
 	// giveUpAfter is how long a ping or a write may take before the link is closed.
 	giveUpAfter = 10 * time.Second
 	// maxStreams is the number of streams that the other end may have open. A few are in constant use.
 	maxStreams = 512
-	// maxWindow is how much of one stream may be on its way: enough for 100 Mbit/s with a round trip of 150 ms.
+	// maxWindow limits the bytes in flight on one stream: enough for 100 Mbit/s with a round trip of 150 ms.
 	maxWindow = 2 << 20
 )
 
@@ -39,9 +40,9 @@ var (
 type Link struct {
 	Peer     Peer
 	Incoming bool   // the other server has dialed
-	Address  string // where this server has dialed, or from where the other one has
+	Address  string // the dialed address, or the source address of an incoming link
 
-	process string // of the other server, if it has dialed
+	process string // the peer's Links.process; set only for an incoming link
 	conn    *meter
 	session *yamux.Session
 	ctx     context.Context
@@ -65,7 +66,7 @@ func (l *Link) start(ctx context.Context, c net.Conn) (err error) {
 	return err
 }
 
-// Up reports whether the link is open and not silent.
+// Up reports whether the link is open and responsive.
 func (l *Link) Up() bool { return l.ctx.Err() == nil && l.conn.quiet() < pingAfter+l.grace() }
 
 // Age returns the time since the link was made.
@@ -82,8 +83,8 @@ func (l *Link) Open(ctx context.Context) (net.Conn, error) {
 	return &stream{Stream: s, link: l}, nil
 }
 
-// run hands the other end's streams to serve until the link ends, and returns why it has. It calls changed when the link
-// falls silent or recovers.
+// run passes incoming streams to serve until the link ends, and returns the reason for the end. It calls changed when the link
+// becomes unresponsive or recovers.
 func (l *Link) run(serve func(net.Conn), changed func()) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { l.watch(changed) })
@@ -103,7 +104,8 @@ func (l *Link) run(serve func(net.Conn), changed func()) error {
 	return context.Cause(l.ctx)
 }
 
-// watch pings the other end whenever the link is quiet. A connection whose address has changed at a NAT gets no error.
+// watch pings the other end whenever the link is quiet. Pings are needed because a NAT that remaps the address breaks the
+// connection without an error.
 func (l *Link) watch(changed func()) {
 	t := time.NewTimer(pingAfter)
 	defer t.Stop()

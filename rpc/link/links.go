@@ -22,20 +22,18 @@ type Peer struct {
 	Gossip     netip.AddrPort // its address in the WAN pool
 }
 
-// Config configures the links of a server.
 type Config struct {
 	Self Peer
 	// Hubs holds the entries of federation.link, each as "host:port". Without any, the server only accepts links.
 	Hubs []string
 }
 
-// Deps holds the dependencies of Links.
 type Deps struct {
 	TLS *tlsx.Protocol
 	// Dial opens a TCP connection.
 	Dial   func(ctx context.Context, addr string) (net.Conn, error)
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Proxy returns the HTTP proxy for a URL, or nil for a direct connection. It is nil unless Dial uses the machine's network.
+	// Proxy returns the HTTP proxy for a URL, or nil for a direct connection. The field is set only if Dial uses the real network.
 	Proxy func(*url.URL) (*url.URL, error)
 	// Serve takes a stream that the other end has opened. It may block for a few seconds.
 	Serve  func(net.Conn)
@@ -46,12 +44,12 @@ type Deps struct {
 type Links struct {
 	cfg     Config
 	deps    Deps
-	process string // tells this process from another one with the same node ID
+	process string // random ID that distinguishes processes with the same node ID
 	ctx     context.Context
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 	changed chan struct{}
-	wake    chan struct{} // makes keep look at the targets
+	wake    chan struct{} // wakes the dial loop, keep
 	index   atomic.Pointer[index]
 
 	mu    sync.Mutex // guards the fields below
@@ -60,19 +58,19 @@ type Links struct {
 	reports
 }
 
-// index has the present links for readers without the lock. It is never modified.
+// index is an immutable snapshot of the current links, for lock-free reads.
 type index struct {
 	all      []*Link
 	byGossip map[netip.AddrPort][]*Link
 }
 
-// key identifies a link. Two servers that both dial each other have two.
+// key identifies a link. Two servers that dial each other have two links.
 type key struct {
 	datacenter, id string
 	incoming       bool
 }
 
-// New returns Links that accept links at once. Open starts the dialing.
+// New returns a Links that can accept links immediately. It does not dial until Open is called.
 func New(cfg Config, deps Deps) *Links {
 	s := &Links{
 		cfg: cfg, deps: deps, process: rand.Text(), links: map[key]*Link{},
@@ -103,13 +101,13 @@ func (s *Links) Close() error {
 	return nil
 }
 
-// Dials reports whether this server has federation.link.
+// Dials reports whether federation.link is configured on this server.
 func (s *Links) Dials() bool { return len(s.cfg.Hubs) > 0 }
 
-// All returns the present links, also the silent ones. The slice must not be modified.
+// All returns the current links, including unresponsive ones. The slice must not be modified.
 func (s *Links) All() []*Link { return s.index.Load().all }
 
-// To returns a link that is up to the server with the given address in the WAN pool, or nil.
+// To returns a responsive link to the server with the given WAN gossip address, or nil.
 func (s *Links) To(gossip netip.AddrPort) *Link {
 	for _, l := range s.index.Load().byGossip[gossip] {
 		if l.Up() {
@@ -119,7 +117,7 @@ func (s *Links) To(gossip netip.AddrPort) *Link {
 	return nil
 }
 
-// Changed signals that a link was made or lost, or has fallen silent or recovered.
+// Changed signals that a link was established or lost, became unresponsive, or recovered.
 func (s *Links) Changed() <-chan struct{} { return s.changed }
 
 func (s *Links) notify() {
@@ -162,7 +160,7 @@ func (s *Links) add(c net.Conn, l *Link) error {
 	return nil
 }
 
-// publish replaces the index. The caller holds s.mu.
+// publish rebuilds s.index from s.links, and signals the change. The caller holds s.mu.
 func (s *Links) publish() {
 	x := &index{byGossip: make(map[netip.AddrPort][]*Link, len(s.links))}
 	for _, l := range s.links {

@@ -10,10 +10,10 @@ import (
 	"github.com/libp2p/go-yamux/v5"
 )
 
-// yamux sends the frames of all streams in the order in which they were written, and queues many. A heartbeat would wait
-// behind the whole window of a large transfer. Large writes therefore enter that queue in pieces, and only while it is short.
+// yamux sends the frames of all streams through one long FIFO queue, so a heartbeat could wait behind the whole window of a large
+// transfer. Large writes are therefore split into pieces, and a piece is queued only while the queue is short.
 const (
-	// smallWrite is the size up to which a write never waits for its turn.
+	// smallWrite is the size up to which a write does not wait for the queue to drain.
 	smallWrite = 2 << 10
 	// piece is how much of a large write is queued at once. It takes 65 ms at 1 Mbit/s.
 	piece = 8 << 10
@@ -23,13 +23,13 @@ const (
 	recordOverhead = 22
 )
 
-// meter is the connection below yamux. It notes when data arrives, and how much of the streams' data has left.
+// meter wraps the connection below yamux. It records when data last arrived, and how much stream data is still queued.
 type meter struct {
 	net.Conn
 	opened         time.Time
 	heard          atomic.Int64 // nanoseconds from opened to the last read
 	sent, received atomic.Uint64
-	gossip         atomic.Uint64 // the part of both that is on streams for gossip
+	gossip         atomic.Uint64 // the bytes of sent and received that belong to gossip streams
 
 	mu      sync.Mutex
 	backlog int           // bytes that streams have written, and that are not yet passed to the connection
@@ -74,7 +74,7 @@ func (m *meter) queue(n int) {
 	}
 }
 
-// full returns a channel to wait for, or nil if a piece may be queued now.
+// full returns nil if a piece may be queued now. Otherwise it returns a channel that is closed when the backlog has drained.
 func (m *meter) full() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -87,14 +87,14 @@ func (m *meter) full() <-chan struct{} {
 	return m.drained
 }
 
-// stream is a stream of a link.
 type stream struct {
 	*yamux.Stream
 	link   *Link
 	gossip atomic.Bool
 }
 
-// streamOverhead is what a stream takes before it can be counted: four frames to open and close it, its first byte and its header.
+// streamOverhead estimates the bytes of a stream that stream.count misses: four frames to open and close the stream, its first byte
+// and its header.
 const streamOverhead = 6*(frameHeader+recordOverhead) + 64
 
 // CountAsGossip adds the traffic of c to condition.Link.Gossip, if c is a stream of a link or wraps one.
@@ -108,7 +108,7 @@ func CountAsGossip(c net.Conn) {
 	}
 }
 
-// count counts a frame with n bytes.
+// count adds a frame of n bytes to the link's gossip traffic, if s is a gossip stream.
 func (s *stream) count(n int) {
 	if n > 0 && s.gossip.Load() {
 		s.link.conn.gossip.Add(uint64(n + frameHeader + recordOverhead))
@@ -121,7 +121,8 @@ func (s *stream) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write waits for its turn before each piece of a large p. The wait is bounded, because a link that cannot write is closed.
+// Write sends a large p in pieces, and waits for the link's backlog to drain before each piece. The wait is bounded, because a link
+// that cannot write is closed.
 func (s *stream) Write(p []byte) (written int, err error) {
 	for written < len(p) && err == nil {
 		if len(p) > smallWrite {

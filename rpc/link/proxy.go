@@ -40,7 +40,7 @@ func (s *Links) proxyFor(addr string) (*url.URL, error) {
 	return proxy, nil
 }
 
-// dial opens a TCP connection to addr, through the proxy if there is one for host, the name under which addr was found.
+// dial opens a TCP connection to addr. host is the name that resolved to addr; it decides whether an HTTP proxy is used.
 func (s *Links) dial(ctx context.Context, host, addr string) (net.Conn, error) {
 	_, port, _ := net.SplitHostPort(addr) // dialing reports a malformed address
 	proxy, err := s.proxyFor(net.JoinHostPort(host, port))
@@ -84,7 +84,7 @@ func tunnel(c net.Conn, user *url.Userinfo, addr string) error {
 	if err := req.Write(c); err != nil {
 		return err
 	}
-	// The buffer cannot swallow data of the hub, because a TLS server waits for its client.
+	// The buffered reader cannot consume the hub's data, because a TLS server sends nothing before the ClientHello.
 	reply, err := http.ReadResponse(bufio.NewReader(io.LimitReader(c, maxProxyReply)), req)
 	if err != nil {
 		return err

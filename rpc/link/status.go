@@ -12,14 +12,15 @@ import (
 )
 
 const (
-	// A link that is lost unsteadyLosses times within unsteadyWindow is reported once, instead of each loss.
+	// A link that is lost unsteadyLosses times within unsteadyWindow is flapping. It gets one warning instead of a log line for
+	// each loss.
 	unsteadyLosses = 3
 	unsteadyWindow = time.Minute
-	// refusalMemory is how long a hub lists a refused link. The site tries again sooner.
+	// refusalMemory is how long a hub lists a refused link in its status. It is longer than the dialer's retry interval.
 	refusalMemory = 4 * pauseRefused
 	// repeatWarning is the least time between two log lines about the same problem.
 	repeatWarning = 10 * time.Minute
-	// maxRefusals is how many refused links are listed and logged. Strangers can cause them.
+	// maxRefusals limits the refused links that are listed and logged, because unauthenticated peers can cause refusals.
 	maxRefusals = 64
 )
 
@@ -27,10 +28,10 @@ const (
 type reports struct {
 	losses   map[key]losses
 	refusals map[string]refusedLink
-	warned   map[string]time.Time // by subject and problem
+	warned   map[string]time.Time // when each problem was last logged, keyed by peer and problem
 }
 
-// losses records the last unsteadyLosses of the links with one server.
+// losses records when the link with one server was lost, for the last unsteadyLosses times.
 type losses struct {
 	at   []time.Time
 	last condition.Link
@@ -63,7 +64,7 @@ func (s *Links) noteRefused(from, datacenter string, err error) {
 	if _, listed := s.refusals[subject]; !listed && len(s.refusals) >= maxRefusals {
 		return
 	}
-	// The datacenter is only a claim, so it stays out of the field that says whose link this is.
+	// The peer's datacenter is unverified, so it appears only in the problem text, not in condition.Link.Datacenter.
 	problem := fmt.Sprintf("refused a server that names datacenter %s: %s", datacenter, printable(err.Error(), maxText))
 	s.refusals[subject] = refusedLink{condition.Link{Address: from, Incoming: true, Problem: problem}, time.Now()}
 	s.warn(subject, "refused a link", from, problem)
@@ -109,8 +110,8 @@ func (l *Link) describe() condition.Link {
 	return condition.Link{Address: l.Address, Datacenter: l.Peer.Datacenter, Server: l.Peer.Name, Incoming: l.Incoming}
 }
 
-// Status lists the present links, and those that could not be made or were refused. problem may add a problem to a
-// link that is up.
+// Status lists the current links, and the links that failed or were refused. It calls problem for each healthy link, so that the
+// caller can report a problem of its own.
 func (s *Links) Status(problem func(*Link) string) []condition.Link {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// limitUnsent keeps the kernel from queuing more than a piece beyond what it has sent, so that heartbeats wait in no long
-// queue there either. A link works without the limit, so errors are ignored.
+// limitUnsent limits the unsent data in the kernel's send buffer to piece bytes, so that heartbeats do not queue behind large
+// transfers. A link works without the limit, so errors are ignored.
 func limitUnsent(c net.Conn) {
 	for {
 		wrapper, ok := c.(interface{ NetConn() net.Conn })

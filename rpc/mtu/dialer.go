@@ -19,11 +19,11 @@ const (
 	answerTimeout = time.Second
 	// pause is the least time between two measurements of a path, and the interval at which its connections are examined.
 	pause = 10 * time.Second
-	// recheck is how often a limited path is tried with full packets.
+	// recheck is how often a path with a packet size limit is probed with full-size packets.
 	recheck = time.Minute
 	// memory is how long a path is remembered after its last connection.
 	memory = 10 * time.Minute
-	// maxPaths bounds the hosts that are watched. Others are dialed without a limit.
+	// maxPaths bounds the number of tracked hosts. Further hosts are dialed without a packet size limit.
 	maxPaths = 4096
 )
 
@@ -31,12 +31,12 @@ const (
 type sockets interface {
 	// dial connects with packets of at most size bytes; 0 leaves the size to the kernel.
 	dial(ctx context.Context, addr string, size int) (net.Conn, error)
-	// examine reports whether c is open, and whether the kernel repeats a segment of it in vain.
+	// examine reports whether c is open, and whether the kernel keeps retransmitting one of its segments.
 	examine(c net.Conn) (open, repeating bool)
 }
 
-// Dialer makes TCP connections to other datacenters. It sends no probe while its connections work. It measures the path
-// to a host when a connection has ended, or repeats a segment in vain.
+// Dialer makes TCP connections to other datacenters. It sends no probes while its connections work. It measures the path MTU to a
+// host when a connection has ended, or keeps retransmitting a segment.
 type Dialer struct {
 	sockets sockets
 	log     *zap.Logger
@@ -48,13 +48,13 @@ type Dialer struct {
 	paths map[string]*path // by host
 }
 
-// path is what a Dialer knows about the way to one host. The mutex of the Dialer guards it.
+// path is the MTU state of one remote host. Dialer.mu guards it.
 type path struct {
 	host       string
 	addr       string // where probes are sent
 	datacenter string // "" if no caller has named it
-	size       int    // the limit on packets; 0 for none
-	lasting    bool   // addr is that of a connection from Dial
+	size       int    // maximum packet size in bytes; 0 for no limit
+	lasting    bool   // addr comes from Dial, not from DialBrief
 	conns      []conn
 	used       time.Time     // when it last had a connection
 	suspect    chan struct{} // asks for a measurement; capacity 1
@@ -87,14 +87,15 @@ func (d *Dialer) Close() {
 	d.wg.Wait()
 }
 
-// Dial connects to the server port at addr, or to a proxy on the way there. The datacenter is "" if it is not known. The
-// Dialer closes the connection if it finds that its packets are too large.
+// Dial connects to addr, which is a server port or an HTTP proxy. datacenter is "" if unknown. The Dialer closes the connection if
+// its packets later turn out to be too large for the path.
 func (d *Dialer) Dial(ctx context.Context, datacenter, addr string) (net.Conn, error) {
 	return d.dial(ctx, datacenter, addr, false)
 }
 
-// DialBrief is like Dial for a single exchange at another port. Such a connection raises a doubt by lasting, not by ending.
-// That port gets probes only while the server port is not known.
+// DialBrief is like Dial, but for a short exchange at a port other than the server port. Such a connection is expected to end soon,
+// so it triggers a measurement by staying open rather than by closing. Probes go to addr only while the host's server port is
+// unknown.
 func (d *Dialer) DialBrief(ctx context.Context, addr string) (net.Conn, error) {
 	return d.dial(ctx, "", addr, true)
 }
@@ -123,7 +124,7 @@ func (d *Dialer) size(host string) int {
 	return 0
 }
 
-// track adds a new connection to its path. It returns false if the path has got another limit meanwhile.
+// track adds a new connection to its path. It returns false if the path's packet size limit has changed during the dial.
 func (d *Dialer) track(c conn, size int, host, datacenter, addr string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -153,7 +154,7 @@ func (p *path) doubt() {
 	}
 }
 
-// examine drops the closed connections of p, and doubts p if one may have stalled. The caller holds d.mu.
+// examine drops the closed connections of p, and requests a measurement if a connection may have stalled. The caller holds d.mu.
 func (d *Dialer) examine(p *path) {
 	p.conns = slices.DeleteFunc(p.conns, func(c conn) bool {
 		open, repeating := d.sockets.examine(c.Conn)
@@ -165,7 +166,7 @@ func (d *Dialer) examine(p *path) {
 	})
 }
 
-// watch measures p whenever it is in doubt, until it is forgotten.
+// watch measures the MTU of p on request, at most once per pause. It returns when p expires or the Dialer is closed.
 func (d *Dialer) watch(p *path) {
 	var measured time.Time
 	for d.ctx.Err() == nil {
@@ -186,7 +187,7 @@ func (d *Dialer) watch(p *path) {
 	}
 }
 
-// keep examines p, and forgets it if it is no longer used.
+// keep examines the connections of p, and reports whether p is still in use. It removes an unused p from the Dialer.
 func (d *Dialer) keep(p *path, measured time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -217,7 +218,7 @@ func (d *Dialer) measure(p *path) {
 		d.log.Info("the path to a remote server carries full packets again", zap.String("address", addr))
 		return
 	}
-	if problem := p.problem(); !slices.Contains(reported, problem) { // the servers of a datacenter share one
+	if problem := p.problem(); !slices.Contains(reported, problem) { // warn only once for all servers of a datacenter
 		d.log.Warn(problem.Text, zap.String("address", addr))
 	}
 	for _, c := range p.conns {
@@ -226,7 +227,7 @@ func (d *Dialer) measure(p *path) {
 	p.conns = nil
 }
 
-// Problems returns a problem for each datacenter or host whose path has a limit. A nil Dialer has none.
+// Problems returns a problem for each datacenter or host whose path has a packet size limit. It returns nil for a nil Dialer.
 func (d *Dialer) Problems() []condition.FederationProblem {
 	if d == nil {
 		return nil

@@ -9,7 +9,7 @@ import (
 
 const supported = false
 
-// kernel implements sockets with real TCP. No path gets a limit.
+// kernel implements sockets with real TCP. On this system it never limits the packet size.
 type kernel struct{ base net.Dialer }
 
 func (k kernel) dial(ctx context.Context, addr string, _ int) (net.Conn, error) {

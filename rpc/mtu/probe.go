@@ -10,33 +10,34 @@ import (
 	"time"
 )
 
-// FirstByte begins a probe at the server port.
+// FirstByte identifies a connection to the server port as an MTU probe.
 const FirstByte byte = 0xc8
 
 // outcome is the result of a probe.
 type outcome int
 
 const (
-	unconnected outcome = iota // says nothing about the size
+	unconnected outcome = iota // no connection, so nothing is known about the packet size
 	stalled                    // the connection was made, and nothing came back
 	passed
 )
 
-// padding returns the data of a probe, which fill at least one segment of any size. Line ends make a proxy or a web server
-// answer at once.
+// padding returns the payload of a probe, which fills at least one segment at any MTU. It consists of newlines, which make a proxy
+// or a web server answer at once.
 func padding() []byte { return bytes.Repeat([]byte{'\n'}, maxSize) }
 
-// Answer serves a probe whose first byte has been read. It sends full segments, and keeps the connection open until the
-// dialer ends it: a reset is a small packet, and would count as an answer. The caller sets a deadline and closes c.
+// Answer serves a probe whose first byte has been read. It replies with full-size segments, and waits until the dialer closes the
+// connection. Closing first would send a reset, which is small enough to pass and would count as an answer. The caller sets a
+// deadline and closes c.
 func Answer(c net.Conn) {
 	if _, err := c.Write(padding()); err == nil {
 		_, _ = io.CopyN(io.Discard, c, maxSize) // one byte more than the dialer sends
 	}
 }
 
-// probe tries whether packets of the given size pass in both directions; 0 leaves the size to the kernel. Any answer
-// shows that the first packet has arrived. That includes the end of the connection, with which other programs and
-// release 0.2.0 answer.
+// probe tests whether packets of the given size pass in both directions; 0 leaves the size to the kernel. Any response shows that
+// the first packet has arrived. Closing the connection counts as a response, because that is how other programs and release 0.2.0
+// react.
 func (d *Dialer) probe(ctx context.Context, addr string, size int) outcome {
 	began := time.Now()
 	dialing, cancel := context.WithTimeout(ctx, connectTimeout)
@@ -48,7 +49,7 @@ func (d *Dialer) probe(ctx context.Context, addr string, size int) outcome {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	if tcp, ok := c.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0) // otherwise the kernel repeats the lost packets for minutes
+		_ = tcp.SetLinger(0) // otherwise the kernel retransmits the lost packets for minutes
 	}
 	err = c.SetDeadline(time.Now().Add(answerTimeout + 2*time.Since(began)))
 	if data := padding(); err == nil {

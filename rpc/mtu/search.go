@@ -6,12 +6,12 @@ import (
 )
 
 const (
-	// minSize is the packet that every path must carry (RFC 791), and maxSize the largest jumbo frame.
+	// minSize is the packet size that every path must carry (RFC 791). maxSize is the size of the largest jumbo frame.
 	minSize = 576
 	maxSize = 9216
 	// ethernet is the size that most paths carry.
 	ethernet = 1500
-	// steps is into how many parts a round of probes divides the possible sizes. Three rounds find a size below ethernet.
+	// steps is the factor by which each round of probes narrows the range of sizes. Three rounds find an MTU below ethernet.
 	steps = 10
 )
 
@@ -29,8 +29,9 @@ func (p prober) all(sizes ...int) []outcome {
 	return out
 }
 
-// measure returns the size of the largest packet that passes, or 0 if the kernel's own choice does. It returns the known
-// size if the probes prove nothing else, as in an outage, with a frozen server, or on a path that loses packets of any size.
+// measure returns the size of the largest packet that passes, or 0 if the path needs no limit. It returns known, the previous
+// result, if the probes are inconclusive. That happens in an outage, with a frozen server, or on a path that loses packets of any
+// size.
 func (p prober) measure(known int) int {
 	switch p(0) {
 	case passed:
@@ -55,13 +56,14 @@ func (p prober) measure(known int) int {
 			sizes = append(sizes, size)
 		}
 		for i, result := range p.all(sizes...) {
-			if result == passed { // a smaller one that has stalled was lost by chance
+			if result == passed { // if a smaller probe stalled, that was random packet loss
 				passes = sizes[i]
 			}
 		}
 		stalls = min(stalls, passes+step)
 	}
-	// The server may have frozen or thawed meanwhile, so larger packets must stall at the very time when this size passes.
+	// The server may have frozen or recovered during the search. Confirm the result with simultaneous probes: this size must pass
+	// while larger packets stall.
 	last := p.all(passes, passes, passes+1, passes+1, passes+1, passes+1, 0, 0, 0)
 	if !slices.Contains(last[:2], passed) || slices.ContainsFunc(last[2:], func(o outcome) bool { return o != stalled }) {
 		return known

@@ -26,8 +26,8 @@ type Session struct {
 	codec   *codec.Codec
 	version int         // of the server's protocol
 	shared  bool        // the server has accepted a shared connection
-	full    bool        // see view.Peer
-	zones   bool        // see view.Peer
+	full    bool        // the server supports full copies; see view.Peer
+	zones   bool        // the server supports DNS zones; see view.Peer
 	pong    func() Pong // nil unless the session answers pings
 	stop    func() bool // cancels the context.AfterFunc that closes conn
 	once    sync.Once
@@ -67,7 +67,7 @@ func (cl *Client) open(ctx context.Context, c net.Conn, r Request, heartbeat tim
 	const buffer = 4 << 10 // a heartbeat is 60 bytes, and most events are a few hundred
 	s := &Session{conn: c, in: bufio.NewReaderSize(c, buffer), codec: cl.codec}
 	s.stop = context.AfterFunc(ctx, func() { _ = c.Close() }) // unblocks reads and writes
-	if r.Datacenter == "" {                                   // one session of an agent is enough
+	if r.Datacenter == "" {                                   // answering pings on the local datacenter's session is enough
 		s.pong = cl.Pong
 	}
 	if err := s.handshake(hello{version, r.Datacenter, r.Hop, heartbeat, r.Node, s.pong != nil, shared, r.Limit}); err != nil {
@@ -107,7 +107,7 @@ func (s *Session) send(v any) error {
 	return s.write(b)
 }
 
-// maxUnsent limits the frames that wait to be sent. It is twice the size of the Asks for all names that a server may keep.
+// maxUnsent limits the bytes queued for sending. It is twice the size of the Asks for the most subscriptions that a server allows.
 const maxUnsent = 32 << 20
 
 // write queues a frame. Frames queued while a write is in progress are batched, because a newly
@@ -154,10 +154,10 @@ func (s *Session) Send(a view.Ask) error {
 // Ping asks for a heartbeat.
 func (s *Session) Ping() error { return s.write(make([]byte, lengthSize)) }
 
-// Peer returns what the handshake has shown. Only the dialer knows the rest.
+// Peer returns the server's capabilities from the handshake. The other fields are empty, because only the dialer knows them.
 func (s *Session) Peer() view.Peer { return view.Peer{Full: s.full, Zones: s.zones} }
 
-// Responsive reports false, because the session has its own connection.
+// Responsive always reports false. Only a shared connection can show that the server is alive independently of the session.
 func (s *Session) Responsive() bool { return false }
 
 // Recv waits for the next event.
@@ -176,7 +176,6 @@ func readError(err error) error {
 	return fmt.Errorf("could not read catalog updates from the server: %w", fault.With(fault.Unavailable, err))
 }
 
-// Close ends the session.
 func (s *Session) Close() error {
 	var err error
 	s.once.Do(func() {

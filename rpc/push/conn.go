@@ -29,7 +29,7 @@ type conn struct {
 	writeState writeState    // guarded by writers.mu
 	queuedAt   time.Time     // guarded by writers.mu
 	pings      pings
-	shared     atomic.Pointer[sharedConn] // nil unless the connection is shared, and has a writer of its own
+	shared     atomic.Pointer[sharedConn] // set only for a shared connection, which has its own writer
 }
 
 // run serves the agent until either side ends the session.
@@ -107,16 +107,16 @@ func (c *conn) wakeBeat() {
 	c.wake()
 }
 
-// untilBeat returns the time until the next heartbeat, at most interval. The agents' heartbeats share a few slots
-// of each interval, because waking up costs the server more than sending a heartbeat.
+// untilBeat returns the time until the next heartbeat, at most interval. It aligns the heartbeats of all agents to a few time slots
+// per interval, because waking up costs the server more than sending a heartbeat.
 func untilBeat(now time.Time, interval time.Duration, agents int) time.Duration {
 	const agentsPerSlot, maxSlots = 50, 20
 	slots := min(1+agents/agentsPerSlot, maxSlots)
 	return interval - time.Duration(now.UnixNano())%(interval/time.Duration(slots))
 }
 
-// untilNextBeat returns the time from the heartbeat e to the next one. Names that have passed through several servers are
-// older on arrival, so their next heartbeat may have to come early to keep them from turning stale.
+// untilNextBeat returns the time from the heartbeat e to the next heartbeat. Data relayed through several servers has already aged
+// on arrival, so the next heartbeat may have to come early to keep the data from turning stale.
 func (c *conn) untilNextBeat(e *view.Event) time.Duration {
 	const margin = 300 * time.Millisecond // for a busy machine or network
 	next := untilBeat(time.Now(), c.interval, c.server.Sessions())

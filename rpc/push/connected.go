@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// unacknowledgedLimit is how long an agent's machine may leave data unacknowledged before its connection ends. The agent has
-// given the connection up long before. Behind a firewall its close does not arrive, and the kernel would retry for 15 minutes.
+// unacknowledgedLimit is how long data sent to an agent may stay unacknowledged before the connection is closed. By then the agent
+// has long abandoned the connection. If a firewall drops the agent's FIN, the kernel would otherwise retransmit for 15 minutes.
 const unacknowledgedLimit = 10 * time.Second
 
-// Connected returns the folded names of the client agents that have a session here, and can report their checks.
+// Connected returns the case-folded names of the client agents that have a session with this server and can report their check
+// results.
 func (s *Server) Connected() (names []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -23,8 +24,9 @@ func (s *Server) Connected() (names []string) {
 	return names
 }
 
-// canReport is false if the session has outlived its certificate, and the agent has unsent results. Such an agent cannot open the
-// connection for its calls again. The expiry alone shows nothing, because the agent may have a newer certificate.
+// canReport reports whether the agent can send its check results. It returns false if the session's certificate has expired and the
+// agent has unsent results, because such an agent cannot reopen its RPC connection. Expiry alone is not enough, because the agent
+// may have a newer certificate.
 func (c *conn) canReport() bool {
 	if c.expires.IsZero() || time.Now().Before(c.expires) || !c.pings.offered {
 		return true
@@ -33,7 +35,7 @@ func (c *conn) canReport() bool {
 	return nodeID == "" || last.Synced
 }
 
-// expiryOf returns the end of the peer's certificate, or zero if it has shown none.
+// expiryOf returns when the peer's certificate expires, or zero if the peer presented no certificate.
 func expiryOf(c net.Conn) time.Time {
 	for {
 		switch layer := c.(type) {

@@ -18,7 +18,8 @@ const (
 	lengthSize = 4
 	// version is the protocol version, which each side sends in its first frame. Both accept any version.
 	version = 2
-	// typedVersion is the first version with typed subjects for the mesh. An earlier peer gets view.ToLegacy.
+	// typedVersion is the first protocol version in which mesh subscriptions have a typed view.Subject. Events for older peers are
+	// converted with view.ToLegacy.
 	typedVersion = 2
 )
 
@@ -31,7 +32,7 @@ type hello struct {
 	Node       string        `cbor:",omitempty"` // the agent's name
 	Pings      bool          `cbor:",omitempty"` // the agent answers pings
 	Shared     bool          `cbor:",omitempty"` // offers a shared connection
-	Limit      view.Detour   `cbor:",omitempty"` // see Request
+	Limit      view.Detour   `cbor:",omitempty"` // longest accepted relay chain; see Request.Limit
 }
 
 // answer is the server's first frame.
@@ -41,10 +42,10 @@ type answer struct {
 	Error   string        `cbor:",omitempty"` // why the session was refused; empty if it was accepted
 	Later   time.Duration `cbor:",omitempty"` // retry delay; see view.LaterError.After
 	Shared  bool          `cbor:",omitempty"` // the connection is shared, and an opAnswer will answer the hello's request
-	Watched bool          `cbor:",omitempty"` // the refusal lasts until an opRetry
+	Watched bool          `cbor:",omitempty"` // the client should not retry until it receives an opRetry
 	Relayed bool          `cbor:",omitempty"` // the error is view.ErrRelayed
-	Full    bool          `cbor:",omitempty"` // see view.Peer
-	Zones   bool          `cbor:",omitempty"` // see view.Peer
+	Full    bool          `cbor:",omitempty"` // the server supports full copies; see view.Peer
+	Zones   bool          `cbor:",omitempty"` // the server supports DNS zones; see view.Peer
 }
 
 // answerOf returns the answer that refuses a session with err, or accepts it if err is nil.
@@ -59,7 +60,7 @@ func answerOf(err error) answer {
 	return a
 }
 
-// refusal is the error of an answer.
+// refusal marks an error with which the server has refused a session.
 type refusal struct{ error }
 
 func (r *refusal) Unwrap() error { return r.error }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// pongMark is the first byte of a Pong's frame. No CBOR value begins with it, and so no Ask.
+	// pongMark is the first byte of a Pong's frame. No CBOR value begins with this byte, so a Pong cannot be mistaken for an Ask.
 	pongMark = 0xff
 	// pingPause is the least time between an answer and the next ping on a connection.
 	pingPause = 150 * time.Millisecond
@@ -22,7 +22,7 @@ const (
 
 // Pong is an agent's answer to a ping.
 type Pong struct {
-	NodeID string // empty while the agent starts or leaves; the answer does not count then
+	NodeID string // empty while the agent starts or leaves; such a Pong does not count as an answer
 	Token  string `cbor:",omitempty"` // must have node:write for the agent's node
 	Synced bool   `cbor:",omitempty"` // the catalog has the current status of the agent's checks
 }
@@ -35,13 +35,13 @@ type Heard struct {
 
 // pings is the state of the pings on one connection.
 type pings struct {
-	offered bool        // in the hello
+	offered bool        // the agent's hello offered to answer pings
 	due     atomic.Bool // the next flush sends a ping
-	shown   bool        // the agent has shown node:write; used only by the reader
+	shown   bool        // the agent has presented a token with node:write; used only by the reader
 
 	mu       sync.Mutex
-	waiting  bool      // for a Pong
-	answered time.Time // by any Pong, also one that does not count
+	waiting  bool      // a ping is outstanding
+	answered time.Time // when the last Pong arrived, valid or not
 	nodeID   string
 	heard    Heard
 }
@@ -63,7 +63,7 @@ func (s *Server) Ping(node, nodeID string) (last Heard, ok bool) {
 	return last, ok
 }
 
-// list lets Ping and Connected find c, until the returned function is called.
+// list registers c under its node name, for Ping and Connected. The returned function unregisters c.
 func (s *Server) list(c *conn) (remove func()) {
 	name := catalog.Fold(c.node)
 	s.mu.Lock()
@@ -79,7 +79,7 @@ func (s *Server) list(c *conn) (remove func()) {
 	}
 }
 
-// ping queues a ping, unless one is under way or has just been answered.
+// ping queues a ping, and returns the agent's last answer. It sends nothing if a ping is outstanding or has just been answered.
 func (c *conn) ping() (last Heard, nodeID string) {
 	p := &c.pings
 	p.mu.Lock()
@@ -92,8 +92,8 @@ func (c *conn) ping() (last Heard, nodeID string) {
 	return p.heard, p.nodeID
 }
 
-// receivePong records an answer. The token is checked here rather than at the hello, so that agents
-// which are never pinged cost nothing, and a token that is set later counts.
+// receivePong records an agent's answer to a ping. It checks the token here rather than in the handshake. Agents that are never
+// pinged thus cost no ACL check, and a token that is set after the handshake still works.
 func (c *conn) receivePong(ctx context.Context, data []byte) error {
 	var pong Pong
 	if err := c.server.codec.Decode(data, &pong); err != nil {

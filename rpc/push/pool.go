@@ -27,8 +27,8 @@ type Pool struct {
 // dialing is an attempt to connect, for which other sessions wait.
 type dialing struct {
 	done     chan struct{}
-	err      error // nil also if the caller has given up
-	unshared bool  // the server is of a release without shared connections
+	err      error // nil on success, and if the dialing caller was canceled
+	unshared bool  // the server's release does not support shared connections
 }
 
 // Dial connects to one server.
@@ -105,7 +105,7 @@ func (p *Pool) handshake(ctx context.Context, dial Dial, r Request, shared bool)
 	return p.client.open(ctx, c, r, p.heartbeat, shared)
 }
 
-// connect offers a shared connection. A server that does not know the offer takes it for an ordinary session.
+// connect dials a server and offers a shared connection. A server that does not support sharing opens an ordinary session instead.
 func (p *Pool) connect(ctx context.Context, key string, dial Dial, r Request, d *dialing) (view.Session, error) {
 	var first *sharedSession
 	s, err := p.handshake(ctx, dial, r, true)
@@ -133,7 +133,8 @@ func (p *Pool) connect(ctx context.Context, key string, dial Dial, r Request, d 
 	return first.await(ctx)
 }
 
-// add replaces the connection to a server, and returns the session of the hello. The caller holds p.mu.
+// add makes s the shared connection to a server, and closes any previous one. It returns the first session, which the hello has
+// requested. The caller holds p.mu.
 func (p *Pool) add(key string, s *Session, r Request) *sharedSession {
 	if old := p.conns[key]; old != nil {
 		old.end()

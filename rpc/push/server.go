@@ -40,14 +40,13 @@ type Request struct {
 	Datacenter string // "" means the server's own
 	Hop        int    // number of servers on the session's path, including the receiver
 	Node       string // the agent's name; older agents leave it empty
-	// Limit is the longest detour that a server accepts from a relay. Release 0.3.0 takes it for zero.
+	// Limit is the longest relay chain (detour) that the subscribing server accepts. Release 0.3.0 treats it as zero.
 	Limit view.Detour `cbor:",omitempty"`
 }
 
 // Subscribe opens the server's side of a session; wake is as for view.Feed.Subscribe.
 type Subscribe func(ctx context.Context, r Request, wake func()) (view.Subscriber, error)
 
-// Deps are the dependencies of a Server.
 type Deps struct {
 	Subscribe Subscribe
 	// LeaderAge returns the time since this server last heard from a leader.
@@ -65,7 +64,7 @@ type Server struct {
 	deps    Deps
 	codec   *codec.Codec
 	writers writers
-	began   time.Time // the heartbeats of shared connections count from here
+	began   time.Time // common time base for the heartbeats of shared connections
 	wg      sync.WaitGroup
 
 	mu          sync.Mutex
@@ -183,7 +182,7 @@ func (s *Server) checkLeader() {
 			c.wakeBeat()
 		}
 	}
-	s.leaderTimer.Reset(max(left, leaderInterval)) // the leader cannot have been silent for long enough before that
+	s.leaderTimer.Reset(max(left, leaderInterval)) // the leader cannot count as lost any sooner
 }
 
 // admit opens a session unless the server is falling behind on its existing sessions.
@@ -222,7 +221,7 @@ func (c *conn) readHello() (h hello, err error) {
 	return h, nil
 }
 
-// answerHello ends the handshake.
+// answerHello sends the answer that completes the handshake, and clears the deadline.
 func (c *conn) answerHello(a answer) error {
 	out, err := appendMessage(nil, c.server.codec, a)
 	if err != nil {

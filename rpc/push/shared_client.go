@@ -25,10 +25,10 @@ type sharedClient struct {
 
 	mu       sync.Mutex // guards the fields below and those of the sessions
 	sessions map[uint64]*sharedSession
-	refused  map[Request]error // refusals that last until an opRetry
+	refused  map[Request]error // cached refusals, each kept until its opRetry
 	last     uint64            // number of the last session
 	heard    time.Time         // when the last frame arrived
-	pinged   bool              // since the last opBeat
+	pinged   bool              // a ping was sent since the last opBeat
 	wanted   bool              // a session was requested since the last check for idleness
 	err      error             // why the connection has ended
 }
@@ -46,8 +46,8 @@ func (c *sharedClient) responsive() bool {
 	return c.err == nil && c.life.Err() == nil && time.Since(c.heard) <= 2*c.heartbeat
 }
 
-// usableFor reports whether r needs no new connection. A request that is refused anyway does not replace a silent
-// connection, because the other sessions may want to wait longer on a lossy network.
+// usableFor reports whether c can handle r without a new connection. An unresponsive c still qualifies if it has other sessions and
+// a cached refusal for r. Redialing would end those sessions, which may prefer to keep waiting on a lossy network.
 func (c *sharedClient) usableFor(r Request) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -177,10 +177,10 @@ type sharedSession struct {
 	accepted bool
 	queue    []arrival
 	parts    []byte        // leading parts of the next event's content
-	unread   int           // see maxUnread; it includes read
-	read     int           // bytes that were read and not yet reported
+	unread   int           // received bytes not yet acknowledged by opRead, including read; see maxUnread
+	read     int           // bytes that Recv has consumed since the last opRead
 	position view.Position // of the last heartbeat or opJoin
-	joined   bool          // see opJoin
+	joined   bool          // each opBeat counts as a heartbeat of this session
 	heard    time.Time     // when the last event arrived
 	err      error         // why the session has ended
 }
@@ -190,7 +190,7 @@ type arrival struct {
 	head
 	content []byte
 	at      time.Time
-	cost    int // towards maxUnread; 0 for a heartbeat that comes from an opBeat
+	cost    int // bytes counted towards maxUnread; 0 for a heartbeat from an opBeat
 }
 
 // await waits for the server's answer.
@@ -270,8 +270,8 @@ func (s *sharedSession) receiveAnswer(f sharedFrame) error {
 	return nil
 }
 
-// beat queues the session's share of an opBeat. A session that waits for its turn behind other transfers gets a heartbeat
-// without a position, which shows only that the server is alive.
+// beat turns the connection's opBeat into a heartbeat event for s. A session that has not joined the opBeat, such as one that waits
+// behind other transfers, gets a heartbeat without a position. That shows only that the server is alive.
 func (s *sharedSession) beat(age time.Duration) {
 	a := arrival{at: s.client.heard}
 	switch {
@@ -281,7 +281,7 @@ func (s *sharedSession) beat(age time.Duration) {
 		return
 	}
 	if n := len(s.queue); n > 0 && s.queue[n-1].cost == 0 {
-		s.queue = s.queue[:n-1] // the reader is slow, and needs only the latest
+		s.queue = s.queue[:n-1] // a slow reader needs only the latest heartbeat
 	}
 	s.queue = append(s.queue, a)
 	signal(s.changed)
@@ -294,7 +294,7 @@ func (s *sharedSession) fail(err error) {
 	signal(s.changed)
 }
 
-// Recv waits for the next event. Its age includes the time since its arrival.
+// Recv waits for the next event. The event's LeaderAge includes the time that it has spent in the queue.
 func (s *sharedSession) Recv() (view.Event, error) {
 	a, err := s.next()
 	if err != nil {
@@ -343,7 +343,7 @@ func (s *sharedSession) Send(a view.Ask) error {
 	return c.send(sharedFrame{opAsk, s.id, body})
 }
 
-// Ping asks for a heartbeat. All sessions miss the same one, so one request is enough.
+// Ping asks for a heartbeat. All sessions of the connection share one heartbeat, so at most one ping is outstanding.
 func (s *sharedSession) Ping() error {
 	c := s.client
 	c.mu.Lock()
@@ -355,7 +355,7 @@ func (s *sharedSession) Ping() error {
 	return c.send(sharedFrame{op: opPing})
 }
 
-// Peer returns nothing, because only the dialer knows the server.
+// Peer returns the server's capabilities from the handshake of the shared connection.
 func (s *sharedSession) Peer() view.Peer { return s.client.wire.Peer() }
 
 // Close ends the session, and leaves the connection open.

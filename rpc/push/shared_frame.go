@@ -8,11 +8,11 @@ import (
 	"consul.internal/rpc/codec"
 )
 
-// A frame of a shared connection has an op, the number of a session as a varint, and a body. The number is 0 if the op
-// concerns the whole connection.
+// op is the type of a frame on a shared connection. A frame consists of an op, a session number as a varint, and a body. The
+// session number is 0 if the op concerns the whole connection.
 type op byte
 
-// Ops of the subscribing server. Their numbers are sent.
+// Ops that the subscribing side sends. The values are part of the wire protocol.
 const (
 	opOpen  op = iota + 1 // opens a session; the body is a Request
 	opAsk                 // the body is a view.Ask
@@ -22,33 +22,35 @@ const (
 	opEcho                // answers an opMark
 )
 
-// Ops of the serving server. Their numbers are sent.
+// Ops that the serving side sends. The values are part of the wire protocol.
 const (
 	opAnswer op = iota + 0x41 // answers an opOpen; the body is an answer
 	opPart                    // the body is a leading part of the next event's content
 	opEvent                   // the body is an event's head and the rest of its content; it implies opLeave
-	opJoin                    // opBeat confirms the session from now on; the body is its index in the life of its last heartbeat
-	opLeave                   // opBeat no longer confirms the session
+	opJoin                    // opBeat now covers the session; the body is its index (same cluster and epoch as before)
+	opLeave                   // opBeat no longer covers the session
 	opBeat                    // the heartbeat of all joined sessions; the body is their greatest age in milliseconds
 	opEnd                     // ends a session; the body is an answer
-	opRetry                   // withdraws a refusal that had answer.Watched; the body is the Request
-	opMark                    // asks for an opEcho; see window
+	opRetry                   // a request refused with answer.Watched may be retried; the body is the Request
+	opMark                    // asks for an opEcho, to measure queueing delay; see window
 )
 
 const (
 	// firstSession is the number of the session that the hello of a shared connection asks for.
 	firstSession = 1
-	// maxShared limits the sessions of one connection, and its watched refusals.
+	// maxShared limits the sessions of one connection. It also limits the refused requests that await an opRetry.
 	maxShared = 4096
-	// maxPerDatacenter limits the sessions of one connection for one datacenter. A mirror has one, and another while it searches.
+	// maxPerDatacenter limits the sessions of one connection for one datacenter. A view.Mirror uses one session, and a second while
+	// it searches for another server.
 	maxPerDatacenter = 4
 	// maxRequest is the maximum size of an encoded Request.
 	maxRequest = 1 << 10
 	// partSize is how many bytes of content a session sends before the next session has its turn.
 	partSize = 8 << 10
-	// maxUnread is the number of unread bytes at which a session starts no further event.
+	// maxUnread is the flow control limit of a session. The server starts no new event while the subscriber has this many unread
+	// bytes.
 	maxUnread = 512 << 10
-	// eventCost is what an event counts towards maxUnread besides its content.
+	// eventCost is the overhead in bytes that each event counts towards maxUnread, on top of its content.
 	eventCost = 128
 )
 
@@ -92,7 +94,7 @@ func (f sharedFrame) number(limit uint64) (uint64, error) {
 	return n, nil
 }
 
-// decode decodes a body that is a message.
+// decode decodes the frame's body as CBOR.
 func (f sharedFrame) decode(c *codec.Codec, into any) error {
 	if c.Decode(f.body, into) != nil {
 		return errSharedFrame
@@ -100,7 +102,7 @@ func (f sharedFrame) decode(c *codec.Codec, into any) error {
 	return nil
 }
 
-// beatFrame returns an opBeat. It rounds the age up, so that no name looks more current than it is.
+// beatFrame returns an opBeat. It rounds the age up, so that data never looks fresher than it is.
 func beatFrame(age time.Duration) sharedFrame {
 	return numberFrame(opBeat, 0, uint64((age + time.Millisecond - 1).Milliseconds()))
 }

@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	// maxQueuedAsks is the size of the waiting Asks of all sessions at which the connection stops reading.
+	// maxQueuedAsks limits the bytes of queued Asks across all sessions. Above the limit, the connection stops reading.
 	maxQueuedAsks = 4 << 20
-	// maxReplies is the size of the unsent answers at which the connection is closed. Only a peer that does not read reaches it.
+	// maxReplies limits the bytes of unsent answers. Above the limit, the connection is closed. That happens only if the peer stops
+	// reading.
 	maxReplies = 4 << 20
 )
 
@@ -24,10 +25,11 @@ type sharedConn struct {
 	woken chan struct{} // wakes the writer; capacity 1
 	wg    sync.WaitGroup
 
-	mu       sync.Mutex // guards the fields below; a subscriber's wake takes it, so it is never held during a call to one
+	// mu guards the fields below. Never hold it while calling a subscriber, because the subscriber's wake callback locks it.
+	mu       sync.Mutex
 	sessions map[uint64]*served
 	counts   map[string]int   // number of sessions by datacenter
-	watched  map[Request]bool // refusals that await an opRetry, with answer.Relayed
+	watched  map[Request]bool // refused requests that await an opRetry; the value is answer.Relayed
 	ready    []*served        // sessions that may have events
 	replies  []byte           // frames that the writer sends before any event
 	askBytes int              // size of the waiting Asks
@@ -42,11 +44,11 @@ type served struct {
 	subscriber view.Subscriber
 	cancel     context.CancelFunc
 	retry      *time.Timer  // wakes the session at the time requested by subscriber.Next
-	unread     atomic.Int64 // see maxUnread
+	unread     atomic.Int64 // event bytes not yet acknowledged by opRead; see maxUnread
 	ended      atomic.Bool
 
 	// guarded by sharedConn.mu
-	queued bool     // in ready
+	queued bool     // the session is in sharedConn.ready
 	asks   [][]byte // encoded Asks that wait for subscriber.Send
 	asking bool     // a goroutine sends the asks
 
@@ -62,7 +64,7 @@ func newSharedConn(c *conn) *sharedConn {
 	return s
 }
 
-// run serves the sessions, of which first came with the hello, until the connection ends.
+// run serves sessions until the connection ends. first is the session request from the hello.
 func (c *sharedConn) run(ctx context.Context, first Request) error {
 	ctx, cancel := context.WithCancel(ctx)
 	c.wg.Go(func() {
@@ -142,7 +144,7 @@ func (c *sharedConn) read(ctx context.Context) error {
 
 // open starts a session or refuses it. An error ends the connection.
 func (c *sharedConn) open(ctx context.Context, id uint64, r Request) error {
-	s := &served{id: id, datacenter: r.Datacenter, queued: true} // no wake queues it before it has a subscriber
+	s := &served{id: id, datacenter: r.Datacenter, queued: true} // queued keeps wakeSession from queuing s before it has a subscriber.
 	ctx, s.cancel = context.WithCancel(ctx)
 	err := c.room(r)
 	if err == nil {
@@ -164,7 +166,7 @@ func (c *sharedConn) open(ctx context.Context, id uint64, r Request) error {
 	return c.reply(opAnswer, id, a)
 }
 
-// room returns an error if the connection may have no further session for r.
+// room returns an error if a session for r would exceed the connection's limits.
 func (c *sharedConn) room(r Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -189,7 +191,7 @@ func (c *sharedConn) reply(o op, id uint64, message any) error {
 	return nil
 }
 
-// end ends a session. The peer gets why, unless it is nil.
+// end ends a session. If why is not nil, end sends it to the peer.
 func (c *sharedConn) end(s *served, why error) {
 	if s.ended.Swap(true) {
 		return
@@ -204,7 +206,7 @@ func (c *sharedConn) end(s *served, why error) {
 		delete(c.counts, s.datacenter)
 	}
 	if why != nil {
-		_ = c.reply(opEnd, s.id, answerOf(why)) // if the replies are too many, the next opOpen ends the connection
+		_ = c.reply(opEnd, s.id, answerOf(why)) // if maxReplies is exceeded, the next opOpen ends the connection
 	}
 }
 
@@ -251,7 +253,7 @@ func (c *sharedConn) wakeSession(s *served) {
 	}
 }
 
-// signal fills a channel of capacity 1, unless it is full.
+// signal does a non-blocking send on a channel of capacity 1.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

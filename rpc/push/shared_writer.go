@@ -11,22 +11,22 @@ import (
 	"consul.internal/view"
 )
 
-// maxSharedAge is the greatest age of a session in the shared heartbeat, which gives all sessions the age of the oldest.
-// It covers one interval and the age of a follower. It is below view.LeaderSilence, so that no session seems leaderless
-// because of another one.
+// maxSharedAge is the greatest LeaderAge with which a session may use the shared heartbeat (opBeat). The limit allows for one
+// heartbeat interval plus a follower's lag. An opBeat reports the greatest age for all its sessions. The limit is therefore below
+// view.LeaderSilence, so that one session cannot make the other sessions seem leaderless.
 const maxSharedAge = view.LeaderSilence - 40*time.Millisecond
 
 // sending is the writer's state of a session.
 type sending struct {
 	beatDue bool          // the next call of subscriber.Next asks for a heartbeat
 	last    view.Position // of the last heartbeat or opJoin
-	joined  bool          // see opJoin
+	joined  bool          // each opBeat counts as a heartbeat of this session
 	turn    uint64        // the last round in which the session had its turn
 
 	head    *head     // of the event that is being sent, or nil
-	content []byte    // what is left of that event
+	content []byte    // the unsent rest of the current event
 	since   time.Time // when the head's age was measured
-	split   bool      // the subscriber has further parts of that event
+	split   bool      // the subscriber has split the update, and more parts follow
 }
 
 // round collects the frames of one write.
@@ -34,14 +34,14 @@ type round struct {
 	number uint64
 	buf    []byte
 	beat   bool          // the round ends with an opBeat
-	began  time.Time     // before any age was measured
+	began  time.Time     // start of the round, before any age was measured
 	age    time.Duration // the greatest age of a joined session
 }
 
 // write sends frames until ctx is done or the connection fails.
 func (c *sharedConn) write(ctx context.Context) {
 	const keep = 32 << 10 // largest buffer to retain
-	// All connections beat at the same moments, because waking up costs more than sending a heartbeat.
+	// All connections send their heartbeats at the same time, because waking up costs more than sending a heartbeat.
 	untilBeat := func() time.Duration { return c.interval - time.Since(c.server.began)%c.interval }
 	tick := time.NewTimer(untilBeat())
 	defer tick.Stop()
@@ -71,7 +71,7 @@ func (c *sharedConn) write(ctx context.Context) {
 	}
 }
 
-// fill gives a turn to each session that is ready, and to all sessions if a heartbeat is due.
+// fill collects the frames for one write. It visits each ready session once, or every session if a heartbeat is due.
 func (c *sharedConn) fill(r *round) {
 	c.mu.Lock()
 	r.buf, c.replies = append(r.buf, c.replies...), nil
@@ -110,7 +110,7 @@ func (c *sharedConn) fill(r *round) {
 	c.requeue(append(starved, unfinished...))
 }
 
-// requeue queues sessions that have more to send. While the window is closed, the next echo wakes the writer.
+// requeue queues sessions that have more to send. It wakes the writer if the send window is open; otherwise the next opEcho does.
 func (c *sharedConn) requeue(list []*served) {
 	if len(list) == 0 {
 		return
@@ -127,8 +127,8 @@ func (c *sharedConn) requeue(list []*served) {
 	}
 }
 
-// turn appends about partSize bytes of a session's events. It reports whether the session has more to send, and whether
-// the round's opBeat confirms it.
+// turn appends about partSize bytes of a session's events to r. It reports whether the session has more to send, and whether the
+// round's opBeat serves as the session's heartbeat.
 func (c *sharedConn) turn(s *served, r *round) (more, confirmed bool) {
 	s.beatDue = s.beatDue || r.beat
 	for start := len(r.buf); len(r.buf)-start < partSize; {
@@ -199,8 +199,8 @@ func (c *sharedConn) begin(s *served, e view.Event) error {
 	return nil
 }
 
-// appendPart appends the next frame of the session's event. It reports false if the window is closed, which does not
-// stop a heartbeat. The head comes last, so that its age includes the time that the event has waited.
+// appendPart appends the next frame of the session's current event. It reports false if the send window is full; heartbeats ignore
+// the window. The event's head goes into the last frame, so that its age includes the time that the event has waited.
 func (c *sharedConn) appendPart(s *served, r *round) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -222,8 +222,8 @@ func (c *sharedConn) appendPart(s *served, r *round) bool {
 	return true
 }
 
-// checkRefusals tells the peer which of its refused requests are worth another try. The peer does not repeat them before
-// that, so a datacenter that is down causes no traffic.
+// checkRefusals sends an opRetry for each refused request that may now get a different answer. The peer waits for the opRetry
+// instead of polling, so a datacenter that is down causes no traffic.
 func (c *sharedConn) checkRefusals(ctx context.Context) {
 	c.mu.Lock()
 	watched := maps.Clone(c.watched)
@@ -238,7 +238,7 @@ func (c *sharedConn) checkRefusals(ctx context.Context) {
 		}
 		c.mu.Lock()
 		delete(c.watched, r)
-		_ = c.reply(opRetry, 0, r) // as in end
+		_ = c.reply(opRetry, 0, r) // if maxReplies is exceeded, the next opOpen ends the connection
 		c.mu.Unlock()
 	}
 }

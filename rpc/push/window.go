@@ -10,26 +10,26 @@ const (
 	maxQueueing = 100 * time.Millisecond
 )
 
-// window limits the bytes that are on their way on a shared connection. Without it a large transfer would fill the buffers
-// of a slow network, and the heartbeat would wait behind them. The sender puts a mark after each partSize bytes, and the
-// time until its echo shows how long data waits.
+// window limits the bytes in flight on a shared connection. Without it, a large transfer would fill the buffers of a slow network
+// and delay the heartbeat. The sender writes an opMark after every partSize bytes, and measures the queueing delay by the time
+// until the peer's opEcho.
 type window struct {
 	extra    int // the size beyond minWindow
-	flying   int // bytes without an echo
-	unmarked int // bytes since the last mark
+	flying   int // bytes in flight: sent, and not yet acknowledged by an opEcho
+	unmarked int // bytes sent since the last opMark
 	marks    []mark
 	fastest  time.Duration // the shortest round trip
 }
 
 type mark struct {
-	bytes  int // since the mark before
+	bytes  int // sent since the previous opMark
 	flying int // window.flying when the mark was sent
 	at     time.Time
 }
 
 func (w *window) open() bool { return w.flying < minWindow+w.extra }
 
-// sent counts n bytes, and reports whether a mark must follow them.
+// sent records n sent bytes, and reports whether the caller must send an opMark next.
 func (w *window) sent(n int) bool {
 	w.flying += n
 	if w.unmarked += n; w.unmarked < partSize {
@@ -40,7 +40,7 @@ func (w *window) sent(n int) bool {
 	return true
 }
 
-// echoed processes the echo of the oldest mark. It reports false if there is none.
+// echoed handles the opEcho for the oldest opMark, and resizes the window. It reports false if no opMark is outstanding.
 func (w *window) echoed() bool {
 	if len(w.marks) == 0 {
 		return false
@@ -51,7 +51,8 @@ func (w *window) echoed() bool {
 	if w.fastest == 0 || took < w.fastest {
 		w.fastest = took
 	}
-	// The network has delivered m.flying bytes in that time. At this rate, a window of fits bytes waits for maxQueueing.
+	// The network delivered m.flying bytes during this round trip. fits is the window size that causes a delay of maxQueueing at
+	// that rate.
 	fits := int(min(float64(m.flying)*float64(w.fastest+maxQueueing)/float64(took), maxWindow))
 	if took > w.fastest+maxQueueing {
 		w.extra = max(0, min(w.extra, fits-minWindow))

@@ -34,7 +34,6 @@ type Config struct {
 	SourceWriteRate float64
 }
 
-// Deps are the components that a Limiter uses.
 type Deps struct {
 	Log     *zap.Logger
 	Metrics *metrics.Registry
@@ -71,7 +70,6 @@ type class struct {
 	sources *connlimit.Sources
 }
 
-// New returns a Limiter that applies the rates in cfg.
 func New(cfg Config, deps Deps) *Limiter {
 	q := &Limiter{deps: deps, logRate: connlimit.NewRate(logsPerSecond, 0)}
 	q.Reload(cfg)

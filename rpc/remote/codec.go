@@ -32,7 +32,6 @@ type reply struct {
 	err error
 }
 
-// Marshal encodes a message.
 func (c grpcCodec) Marshal(v any) (mem.BufferSlice, error) {
 	req, ok := v.(*request)
 	if ok {
@@ -48,7 +47,6 @@ func (c grpcCodec) Marshal(v any) (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.SliceBuffer(b)}, nil
 }
 
-// Unmarshal decodes a message.
 func (c grpcCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	buf := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer buf.Free()

@@ -30,9 +30,8 @@ const (
 	// SYN. This is affordable because few agents connect over a WAN.
 	redialInterval = 300 * time.Millisecond
 	backoffWAN     = 300 * time.Millisecond
-	// redialTime is how long after its last call a Conn keeps dialing a server of its datacenter.
-	// gRPC would go on until idleTimeout: after an outage, 10,000 agents would then open thousands
-	// of connections a second that no call waits for.
+	// redialTime is how long a Conn keeps redialing a server of the local datacenter after its last call. gRPC would keep redialing
+	// until idleTimeout. After an outage, 10,000 agents would then open thousands of unneeded connections a second.
 	redialTime = 2 * time.Second
 	// handshakeTimeout is how long the server waits for a new connection's handshake.
 	handshakeTimeout = 5 * time.Second
@@ -58,8 +57,8 @@ const (
 	// closed after pingMisses silent intervals.
 	pingInterval = 500 * time.Millisecond
 	pingMisses   = 3
-	// quietFor is how long calls that are only waiting need no ping while ConnConfig.LastHeard shows that the server is alive.
-	// A ping is still needed then, because a firewall can drop a single connection.
+	// quietFor is how long a connection with only long-running calls may skip pings while ConnConfig.LastHeard shows that the
+	// server is alive. After that it must ping anyway, because a firewall can drop a single connection.
 	quietFor = 5 * time.Second
 )
 
@@ -71,7 +70,6 @@ type Handler interface {
 	ServeStream(ctx context.Context, name string, c rpc.Stream) error
 }
 
-// ServerDeps are the dependencies of a Server.
 type ServerDeps struct {
 	Handler Handler
 	// Contract lists the permitted operations.
@@ -88,6 +86,7 @@ type ConnConfig struct {
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// WAN indicates that the server is in a remote datacenter, where outages are more likely.
 	WAN bool
-	// LastHeard returns when the server last sent something on another connection. It is nil if there is no other.
+	// LastHeard returns when data last arrived from the server on another connection. The field is nil if there is no other
+	// connection.
 	LastHeard func() time.Time
 }

@@ -36,7 +36,7 @@ type Conn struct {
 	timer   *time.Timer    // schedules the next liveness check; nil if none is pending
 	missed  int            // number of intervals without received data
 	fresh   bool           // a call has begun since the last liveness check
-	proven  time.Time      // when a check last saw data that came after the start of all calls, or zero
+	proven  time.Time      // when a liveness check last saw data that arrived after the newest call began, or zero
 	retired bool
 	closed  bool
 }
@@ -104,11 +104,10 @@ func (c *Conn) dropUnused() bool {
 	}
 	old := c.channel
 	c.channel = idle
-	c.wg.Go(func() { _ = old.Close() }) // not here, because the caller is old's dialer
+	c.wg.Go(func() { _ = old.Close() }) // asynchronously, because the caller is old's dialer
 	return true
 }
 
-// Addr returns the server's address.
 func (c *Conn) Addr() string { return c.cfg.Addr }
 
 func (c *Conn) dial(ctx context.Context, addr string) (net.Conn, error) {
@@ -169,8 +168,8 @@ func (c *Conn) Stream(ctx context.Context, name string) (rpc.Stream, error) {
 		c.end()
 		return nil, err
 	}
-	// Context turns off gRPC's transparent retry, which would hold the stream's lock while it dials. The caller
-	// chooses another server instead.
+	// Calling s.Context turns off gRPC's transparent retry, which would hold the stream's lock while it dials. The caller chooses
+	// another server instead.
 	s.Context()
 	return &clientStream{conn: c, stream: s, ctx: ctx, cancel: cancel, end: sync.OnceFunc(c.end)}, nil
 }

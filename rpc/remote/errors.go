@@ -93,12 +93,12 @@ func newLostError(ctx context.Context, addr string, sent bool, err error) error 
 	return fault.With(kind, &LostError{Addr: addr, Sent: sent, Err: cause})
 }
 
-// unknownStream is how a server refuses an operation that it lacks, because it takes the call for a stream. Releases 0.2.0 and
-// 0.3.0 have this text.
+// unknownStream is the error text that servers of releases 0.2.0 and 0.3.0 return for an unsupported operation. It says "stream"
+// because they treat every unknown call as a stream.
 const unknownStream = "this server does not know the stream %q; it may run an older version than the caller"
 
-// explainUnknown rewords that refusal of method, and returns other errors as they are. A user would take "this server" for the
-// agent that was asked, which may be upgraded.
+// explainUnknown rewords the unknownStream error for method, and returns other errors unchanged. The original text says "this
+// server", which users would mistake for the agent that they called, although that agent may be up to date.
 func explainUnknown(method string, err error) error {
 	if !errors.Is(err, fault.NotFound) || err.Error() != fmt.Sprintf(unknownStream, method) {
 		return err

@@ -19,9 +19,9 @@ const datacenterHeader = "consul-datacenter"
 // originHeader carries the three fields of rpc.Origin. The "-bin" suffix allows arbitrary bytes.
 const originHeader = "consul-origin-bin"
 
-// MaxHop is the hop count at which a server must not forward a call any further. The usual path
-// has up to four hops: a server in the client's datacenter, a relay, a server in the remote datacenter,
-// and that datacenter's leader. Further relays count too, but only to end a loop.
+// MaxHop is the hop count at which a server must not forward a call any further. The usual path has up to four hops: a server in
+// the client's datacenter, a relay, a server in the remote datacenter, and that datacenter's leader. Additional relays are counted
+// only to break forwarding loops.
 const MaxHop = 4
 
 type hopKey struct{}

@@ -23,8 +23,8 @@ func (l *monitoredConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// begin registers an in-flight call, starts the liveness checks and returns the channel for the
-// call. It must be paired with end. If doubt is set, only data on this connection shows that the call has arrived.
+// begin registers an in-flight call, starts the liveness checks and returns the channel for the call. It must be paired with end.
+// If doubt is set, the checks ignore ConnConfig.LastHeard until this connection itself has received data.
 func (c *Conn) begin(doubt bool) *grpc.ClientConn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -59,7 +59,8 @@ func (c *Conn) scheduleCheck(d time.Duration) {
 	c.timer = time.AfterFunc(d, c.checkLiveness)
 }
 
-// heardElsewhere reports whether another connection replaces the ping. c.mu must be held.
+// heardElsewhere reports whether the ping can be skipped because the server has recently sent data on another connection. c.mu must
+// be held.
 func (c *Conn) heardElsewhere(now time.Time) bool {
 	return c.cfg.LastHeard != nil && c.missed == 0 && now.Sub(c.proven) < quietFor && now.Sub(c.cfg.LastHeard()) <= pingInterval
 }

@@ -8,7 +8,7 @@ import (
 	"consul.internal/rpc/mtu"
 )
 
-// across is the Network of a server with real TCP. It dials with packets that the path to another datacenter carries.
+// across is the Network that a server uses with real TCP. It limits the packet size to the path MTU of the remote datacenter.
 type across struct {
 	tcp
 	sizes *mtu.Dialer
@@ -18,7 +18,7 @@ func (a across) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return a.sizes.Dial(ctx, "", addr)
 }
 
-// useTCP makes the Mux use real sockets. Only servers dial other datacenters.
+// useTCP makes the Mux use real sockets. Only a server gets an mtu.Dialer, because only servers dial other datacenters.
 func (m *Mux) useTCP() {
 	m.deps.Network = tcp{}
 	if m.cfg.Addr != "" {
@@ -27,7 +27,7 @@ func (m *Mux) useTCP() {
 	}
 }
 
-// dialIn opens the bare connection to a server of the given datacenter; "" means the local one.
+// dialIn opens a raw connection, without TLS, to a server of the given datacenter; "" means the local datacenter.
 func (m *Mux) dialIn(ctx context.Context, datacenter, addr string) (net.Conn, error) {
 	switch {
 	case m.sizes == nil:
@@ -38,7 +38,7 @@ func (m *Mux) dialIn(ctx context.Context, datacenter, addr string) (net.Conn, er
 	return m.sizes.Dial(ctx, datacenter, addr)
 }
 
-// DialGossip opens a stream of the WAN pool, with packets that the path carries.
+// DialGossip opens a TCP connection for WAN gossip, with its packet size limited to the path MTU.
 func (m *Mux) DialGossip(ctx context.Context, addr string) (net.Conn, error) {
 	if m.sizes == nil {
 		return m.deps.Network.Dial(ctx, addr)

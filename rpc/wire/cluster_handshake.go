@@ -15,20 +15,20 @@ import (
 	"consul.internal/internal/tlsx"
 )
 
-// A greeting begins a connection for calls or names to a server of another datacenter. Two sites may use the same
-// addresses, and without TLS nothing else tells their servers apart.
+// firstHandshake is the first byte of the cluster handshake, which begins an RPC or subscription connection to a remote datacenter.
+// The handshake is needed because two sites may use the same addresses, and without TLS nothing else tells their servers apart.
 //
-// The dialer sends firstGreeting, the datacenter and the cluster ID with a 1-byte length each, and the first byte of the
-// protocol. It goes on sending without waiting. The server's answer precedes the server's data, so it costs no round trip.
+// The dialer sends firstHandshake, the datacenter and the cluster ID with a 1-byte length each, and the first byte of the protocol.
+// It then sends its data without waiting. The server's answer precedes the server's data, so the handshake costs no round trip.
 const firstHandshake byte = 0xc4
 
-// maxMisdirected bounds the wrong addresses that a Mux remembers to have logged.
+// maxMisdirected limits the size of an addressSet, in which a Mux remembers the wrong addresses that it has logged.
 const maxMisdirected = 4096
 
-// errMisdirected means that a connection was meant for another datacenter or cluster. The dialer logs that.
+// errMisdirected means that a connection was meant for another datacenter or cluster. Only the dialer logs the mismatch.
 var errMisdirected = errors.New("the connection was meant for another datacenter or cluster")
 
-// Remote is a server of another datacenter that knows the greeting.
+// Remote identifies a server of a remote datacenter. The server must support the cluster handshake.
 type Remote struct {
 	Addr       string
 	Datacenter string
@@ -64,13 +64,12 @@ func (m *Mux) dialRemote(ctx context.Context, to Remote, first byte) (net.Conn, 
 	return &handshakenConn{Conn: c, answered: sync.OnceValue(func() error { return m.readHandshakeReply(c, to) })}, nil
 }
 
-// handshakenConn reads the answer to its greeting before the first data.
+// handshakenConn is a connection whose first Read consumes and checks the reply to the cluster handshake.
 type handshakenConn struct {
 	net.Conn
 	answered func() error
 }
 
-// NetConn returns the underlying connection.
 func (c *handshakenConn) NetConn() net.Conn { return c.Conn }
 
 func (c *handshakenConn) Read(p []byte) (int, error) {
@@ -80,8 +79,8 @@ func (c *handshakenConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// readHandshakeReply returns an error unless the expected server has answered. A server of release 0.2.0 closes the
-// connection. That is a refusal too, because the expected server is known to be newer.
+// readHandshakeReply returns an error unless the expected server has answered. A server of release 0.2.0 closes the connection
+// instead of replying. That counts as a wrong server too, because the expected server is known to run a newer release.
 func (m *Mux) readHandshakeReply(c net.Conn, to Remote) error {
 	a, err := readAnswer(c)
 	switch {
@@ -96,7 +95,7 @@ func (m *Mux) readHandshakeReply(c net.Conn, to Remote) error {
 	case a.reason == OtherDatacenter:
 		err = fmt.Errorf("the server at %s belongs to datacenter %q instead of %s: "+
 			"give the servers of %[3]s an advertise_addr_wan that leads to them from here", to.Addr, a.id, to.Datacenter)
-	case a.reason == OtherCluster && a.id == "": // it is starting, so there is nothing to log
+	case a.reason == OtherCluster && a.id == "": // the server is still starting; not worth logging
 		return fault.Newf(fault.Unavailable, "the server at %s has not joined a cluster yet", to.Addr)
 	case a.reason == OtherCluster:
 		m.deps.Replaced(to.Addr)
@@ -111,8 +110,9 @@ func (m *Mux) readHandshakeReply(c net.Conn, to Remote) error {
 	return fault.With(fault.Unavailable, err)
 }
 
-// acceptHandshake reads the rest of a greeting, answers it, and returns the first byte of the protocol that follows.
-// A connection that lacks the required TLS (plain) learns nothing; the caller refuses it.
+// acceptHandshake reads the rest of a cluster handshake, answers it, and returns the first byte of the protocol that follows. plain
+// means that the connection lacks the required TLS. Such a connection gets no answer, so that it learns nothing; the caller refuses
+// it.
 func (m *Mux) acceptHandshake(c net.Conn, plain bool) (first byte, err error) {
 	datacenter, cluster, first, err := readHandshake(c)
 	switch {
@@ -155,13 +155,14 @@ func readHandshake(r io.Reader) (datacenter, cluster string, first byte, err err
 	return datacenter, cluster, next, nil
 }
 
-// addressSet holds the addresses at which a wrong server has answered last. The router tries them twice a second.
+// addressSet holds the addresses at which a wrong server answered the last dial. It suppresses repeated warnings, because the
+// router retries each address twice a second.
 type addressSet struct {
 	mu    sync.Mutex
 	addrs map[string]bool
 }
 
-// add reports whether addr is new.
+// add inserts addr, and reports whether it was new.
 func (s *addressSet) add(addr string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,7 +12,6 @@ import (
 	"consul.internal/internal/tlsx"
 )
 
-// Config configures a Mux.
 type Config struct {
 	// Addr is the "host:port" to listen on. If it is empty, as on client agents, the Mux only dials.
 	Addr string
@@ -70,7 +69,6 @@ type Network interface {
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// Deps are the components that a Mux uses.
 type Deps struct {
 	Network Network // optional; nil uses TCP
 	Logger  *zap.Logger
@@ -78,17 +76,17 @@ type Deps struct {
 	// ClusterID returns the ID of this server's raft cluster, or "" if it is unknown.
 	ClusterID  func() string
 	NodeID     string
-	Datacenter string // a greeting must name it
-	// Replaced gets the address of a remote server that has refused a greeting for its cluster, or has closed the connection as
-	// release 0.2.0 does. It must not block.
+	Datacenter string // the local datacenter; incoming cluster handshakes must name it
+	// Replaced is called with the address of a remote server that seems to have been replaced. That server has answered the cluster
+	// handshake with a different cluster ID, or has closed the connection as release 0.2.0 does. Replaced must not block.
 	Replaced func(addr string)
 	// Enroll serves connections that negotiate tlsx.EnrollProtocol. It is required if TLS offers
 	// that protocol.
 	Enroll func(context.Context, net.Conn) error
 	// Link takes the connections that negotiate tlsx.LinkProtocol; see link.Links.Accept. It is nil on a client agent.
 	Link func(c *tls.Conn, admit func(tlsx.Peer) error) bool
-	// Route may supply the connection to a server of another datacenter, such as a stream of a link. If it returns neither a
-	// connection nor an error, addr is dialed. It is nil on a client agent.
+	// Route may supply the connection to a server of another datacenter, such as a stream of a link. If it returns nil, nil, the
+	// Mux dials addr directly. The field is nil on a client agent.
 	Route func(ctx context.Context, datacenter, addr string) (net.Conn, error)
 }
 

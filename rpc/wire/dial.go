@@ -42,8 +42,8 @@ func (m *Mux) dial(ctx context.Context, datacenter, addr string, sendHandshake f
 	return m.dialPort(ctx, datacenter, addr, sendHandshake)
 }
 
-// dialPort connects, performs the TLS handshake if configured, and calls greet to send the first
-// bytes, all within the handshake timeout.
+// dialPort connects, performs the TLS handshake if configured, and calls sendHandshake to send the first bytes, all within the
+// handshake timeout.
 func (m *Mux) dialPort(ctx context.Context, datacenter, addr string, sendHandshake func(net.Conn) error) (net.Conn, error) {
 	if m.ctx.Err() != nil {
 		return nil, errClosed

@@ -8,14 +8,15 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// The first byte of a connection, or of the stream inside TLS, selects the protocol. Our values
-// cannot be confused with plain text, HTTP/2 or TLS, which all start with a byte below 0x80.
+// The first byte of a connection, or of the stream inside TLS, selects the protocol. This package's own values cannot be confused
+// with plain text, HTTP/2 or TLS, which all start with a byte below 0x80.
 const (
 	firstTLS   byte = 0x16 // TLS handshake record (RFC 8446, 5.1)
 	firstRaft  byte = 0xc1
 	firstCalls byte = 0xc2
 	firstNames byte = 0xc3 // package push session; older servers close the connection
-	// FirstPaths begins a connection of package wan/paths, which writes it itself on a link.
+	// FirstPaths selects the protocol of package wan/paths. It is exported because that package writes the byte itself on the
+	// streams of a link.
 	FirstPaths byte = 0xc5
 )
 
@@ -125,12 +126,12 @@ const (
 	Accepted        Reason = iota
 	OtherCluster           // the server belongs to another cluster
 	OtherNode              // another server has this address
-	OtherVersion           // the server does not know this version of the hello
+	OtherVersion           // the server does not support this version of the hello
 	Malformed              // the hello is invalid
 	NeedsTLS               // the server accepts only TLS
 	NotAServer             // the certificate does not belong to a server
 	Closing                // the server accepts no raft streams at the moment
-	OtherDatacenter        // the server is not of the datacenter that a greeting names
+	OtherDatacenter        // the cluster handshake names a different datacenter
 )
 
 // RefusedError is returned if a server has refused a raft stream.

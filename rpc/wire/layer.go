@@ -20,7 +20,6 @@ func newListener(m *Mux) *listener {
 	return &listener{mux: m, conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
-// Accept waits for a connection.
 func (b *listener) Accept() (net.Conn, error) {
 	if b.isClosed() {
 		return nil, net.ErrClosed

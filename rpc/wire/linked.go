@@ -40,12 +40,12 @@ func (m *Mux) serveLink(c *tlsx.Conn, t *tls.Conn) {
 	_ = t.Close() // the refusal was sent
 }
 
-// ServeLinked identifies a stream of a link, and hands it to its listener. It comes from another datacenter, so it never
-// carries raft and never passes RequireServer.
+// ServeLinked detects the protocol of a link's stream, and hands the stream to the matching listener. The stream comes from another
+// datacenter, so it never carries raft and never passes RequireServer.
 func (m *Mux) ServeLinked(c net.Conn) { m.serveRemote(c, true) }
 
-// ServeForwarded is like ServeLinked, for a connection that package wan/paths has brought here. It carries calls and
-// subscriptions only, because its sender may be a stranger and must not pass for the other end of a link.
+// ServeForwarded is like ServeLinked, for a connection that package wan/paths has forwarded to this server. It allows only RPC
+// calls and subscriptions, because the sender may be unauthenticated and must not be trusted like the peer of a link.
 func (m *Mux) ServeForwarded(c net.Conn) { m.serveRemote(c, false) }
 
 func (m *Mux) serveRemote(c net.Conn, link bool) {
@@ -105,8 +105,8 @@ func (m *Mux) DialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	return m.deps.Network.Dial(ctx, addr)
 }
 
-// CheckSender returns an error unless the peer of an accepted connection may be a server of the datacenter. Without
-// verify_incoming every peer may. linked reports that the connection is one of ServeLinked.
+// CheckSender verifies that the peer of an accepted connection is a server of the given datacenter. Without verify_incoming, every
+// peer passes. linked reports that the connection came from ServeLinked or ServeForwarded; such a connection is not checked here.
 func (m *Mux) CheckSender(c net.Conn, datacenter string) (linked bool, err error) {
 	if t, ok := c.(*tls.Conn); ok && m.deps.TLS.VerifyIncoming() {
 		return false, m.deps.TLS.RequireLink(t.ConnectionState(), datacenter, true)
@@ -115,7 +115,8 @@ func (m *Mux) CheckSender(c net.Conn, datacenter string) (linked bool, err error
 	return linked, nil
 }
 
-// dialRouted sends the first bytes on a connection from Deps.Route, if there is one. It needs no TLS of its own.
+// dialRouted gets a connection from Deps.Route, and calls sendHandshake on it. It returns nil, nil if there is no route. A routed
+// connection needs no additional TLS.
 func (m *Mux) dialRouted(ctx context.Context, datacenter, addr string, sendHandshake func(net.Conn) error) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.HandshakeTimeout)
 	defer cancel()

@@ -55,7 +55,7 @@ type Mux struct {
 // errClosed is returned for connections that are interrupted by Close.
 var errClosed = fmt.Errorf("the server port was closed, because this server shuts down: %w", net.ErrClosed)
 
-// errSilent means that the client closed the connection without sending anything but a probe of package mtu.
+// errSilent means that the client sent no data before closing the connection, or sent only an MTU probe.
 var errSilent = errors.New("the client closed its connection to the server port before the first byte")
 
 const (
@@ -147,8 +147,8 @@ func (m *Mux) Addr() net.Addr {
 	return m.listener.Addr()
 }
 
-// RequireServer returns an error unless the peer of an accepted connection could open a raft
-// stream. As for raft, every peer qualifies where connections without TLS are accepted.
+// RequireServer returns an error unless the peer of an accepted connection would be allowed to open a raft stream. As with raft,
+// any peer qualifies if the server accepts connections without TLS.
 func (m *Mux) RequireServer(c net.Conn) error {
 	switch c := c.(type) {
 	case *tls.Conn:
@@ -245,8 +245,8 @@ func (m *Mux) serve(raw net.Conn) {
 	}
 }
 
-// identify returns the listener for a connection, or an error if the connection is not
-// permitted. A link has no listener.
+// identify returns the listener for a connection, or an error if the connection is not permitted. The listener is nil for a
+// connection that has negotiated tlsx.LinkProtocol.
 func (m *Mux) identify(ctx context.Context, c net.Conn) (net.Conn, *listener, error) {
 	deadline, _ := ctx.Deadline()
 	if err := c.SetDeadline(deadline); err != nil {
@@ -390,7 +390,6 @@ type prefixConn struct {
 	prefix []byte
 }
 
-// NetConn returns the underlying connection.
 func (r *prefixConn) NetConn() net.Conn { return r.Conn }
 
 func (r *prefixConn) Read(p []byte) (int, error) {
@@ -413,7 +412,6 @@ type Stats struct {
 	Raft     uint64 // delivered to raft
 }
 
-// Stats returns the current counts.
 func (m *Mux) Stats() Stats {
 	return Stats{m.stats.accepted.Load(), m.stats.limited.Load(), m.stats.refused.Load(), m.stats.handed.Load(), m.stats.raft.Load()}
 }

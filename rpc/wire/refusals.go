@@ -14,11 +14,12 @@ import (
 const (
 	// refusalPeriod is the least time between two log lines about the same refusal. Agents dial several times a second.
 	refusalPeriod = time.Minute
-	// maxRefusals bounds the refusals that are remembered. Beyond it only logLimit applies.
+	// maxRefusals limits the refusals that are remembered to suppress repeated log lines. Further refusals are throttled only by
+	// logLimit.
 	maxRefusals = 1024
 )
 
-// refusal is a cause for which connections from a host have been closed.
+// refusal is the key by which log lines about refused connections are deduplicated.
 type refusal struct {
 	host  string
 	cause string // "" if the connection has stalled or broken
@@ -47,13 +48,13 @@ func (s *refusals) due(r refusal) bool {
 	return true
 }
 
-// logRefused logs why a connection was closed, unless one from the same host was closed for the same cause lately.
+// logRefused logs why a connection was closed. Repeats for the same host and cause within refusalPeriod are logged at debug level.
 func (m *Mux) logRefused(from net.Addr, err error) {
 	var r refusal
 	r.host, _, _ = net.SplitHostPort(from.String())
 	if !broken(err) {
 		r.cause = err.Error()
-		r.cause = r.cause[:min(len(r.cause), 256)] + "." // a copy, because the text may quote the peer at length
+		r.cause = r.cause[:min(len(r.cause), 256)] + "." // the concatenation copies, so a long error text is not retained
 	}
 	level := zap.DebugLevel
 	if m.refusals.due(r) {
@@ -62,7 +63,8 @@ func (m *Mux) logRefused(from net.Addr, err error) {
 	m.log.Log(level, "Connection refused", zap.Stringer("from", from), zap.Error(err))
 }
 
-// broken reports whether a connection has ended or timed out. Such errors vary by chance, and name the caller's port.
+// broken reports whether err means that a connection has ended or timed out. The text of such errors varies and includes the peer's
+// port, so it is useless for deduplication.
 func broken(err error) bool {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Op == "read" || op.Op == "write" // TLS reports its alerts as other operations

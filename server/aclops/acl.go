@@ -39,7 +39,8 @@ func (s *Ops) authorizeChange(ctx context.Context, t rpc.Target) error {
 	return s.authorize(t, acl.ACL, "", acl.Write)
 }
 
-// noteAuthor tells the history which token makes a change. The method authorize cannot, because it has no context.
+// noteAuthor records the request's token in ctx, for the change history. Ops.authorize cannot record it, because authorize takes no
+// context.
 func (s *Ops) noteAuthor(ctx context.Context, t rpc.Target) {
 	if b, err := s.Authenticate(ctx, t.Token); err == nil {
 		history.SetAuthor(ctx, b.Token.AccessorID)

@@ -107,7 +107,6 @@ func (o *loginOps) method(ctx context.Context, in *rpc.ACLGetRequest) (*rpc.ACLM
 	})
 }
 
-// methods returns all auth methods.
 func (o *loginOps) methods(ctx context.Context, in *rpc.ACLListRequest) (*rpc.ACLMethodsReply, error) {
 	out := new(rpc.ACLMethodsReply)
 	return out, o.readACLs(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (index uint64, _ error) {

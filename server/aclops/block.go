@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// blockGrace is how long a block outlives its token. Every agent must see in this time that the token is gone,
-	// and drop it from its cache.
+	// blockGrace is how long a token stays blocked after it has ceased to exist. Within this time, every agent must notice that the
+	// token is gone and drop it from its cache.
 	blockGrace = 24 * time.Hour
 	// maxBlockDescription limits the description of a block, in bytes.
 	maxBlockDescription = 256
@@ -76,7 +76,7 @@ func (s *Ops) block(ctx context.Context, in *rpc.ACLBlockRequest) (*rpc.ACLBlock
 	}
 	out.Block = withoutSecret(out.Block)
 	if agents, _ := s.Outdated(capability.Federation); len(agents) > 0 {
-		v, _ := s.Filter(ctx, in.Target) // without a filter, the warning names no agent
+		v, _ := s.Filter(ctx, in.Target) // on error, the warning omits the agents' names
 		out.Warnings.Addf("these client agents run an earlier release, and may accept the token for /v1/agent until they restart: %s",
 			backend.SomeNodes(v, agents))
 	}
@@ -136,13 +136,13 @@ func (s *Ops) blockDigests(ctx context.Context, in *rpc.ACLListRequest) (*rpc.AC
 		return index, nil
 	})
 	if out.Index == in.MinIndex {
-		out.Blocked, out.Gone = nil, nil // the agent has this list
+		out.Blocked, out.Gone = nil, nil // the agent already has these lists
 	}
 	return out, err
 }
 
-// suggestBlock adds the way out to the error of a deletion that did not reach the primary datacenter's leader. The
-// result is not retried, because the call to the primary has had its retries.
+// suggestBlock adds a hint to use "consul acl token block" if a token deletion did not reach the primary datacenter's leader. The
+// returned error is not retryable, because the call to the primary has already been retried.
 func (s *Ops) suggestBlock(err error) error {
 	switch kind := fault.Of(err); kind {
 	case fault.NoLeader, fault.Unavailable:
@@ -154,7 +154,7 @@ func (s *Ops) suggestBlock(err error) error {
 	return err
 }
 
-// ReapBlocks ends the blocks of tokens that no longer exist, until ctx is done. It runs on the leader.
+// ReapBlocks periodically removes the block records of tokens that no longer exist, until ctx is done. It runs on the leader.
 func (s *Ops) ReapBlocks(ctx context.Context) {
 	for s.Config.ACL.Enabled && sleep.For(ctx, expiryInterval) {
 		if err := s.reapBlocks(ctx); err != nil && ctx.Err() == nil {
@@ -189,7 +189,7 @@ func (s *Ops) reapBlocks(ctx context.Context) error {
 			continue
 		}
 		if s.Store.State().ACLs(nil).Block(b.AccessorID) != b {
-			continue // an operator has changed it meanwhile
+			continue // an operator has changed the block meanwhile
 		}
 		if err := s.changeBlock(ctx, c); err != nil {
 			return err
@@ -199,15 +199,16 @@ func (s *Ops) reapBlocks(ctx context.Context) error {
 	return nil
 }
 
-// goneTokens returns the accessor IDs of those blocks whose tokens are certain not to exist. A secondary datacenter
-// asks its primary through s.source, so a primary that has lost its data ends no block.
+// goneTokens returns the accessor IDs of the blocked tokens that certainly no longer exist. A secondary datacenter asks the primary
+// through Replicator.Source, which verifies the data ID. A primary that has lost its data therefore cannot cause tokens to be
+// unblocked.
 func (s *Ops) goneTokens(ctx context.Context, blocks []*acl.Block) (map[string]bool, error) {
 	now, gone := s.Store.State().ACLs(nil), map[string]bool{}
 	isPrimary := s.IsPrimary()
 	for _, b := range blocks {
 		switch {
 		case now.Token(b.AccessorID) != nil:
-		case isPrimary && b.Secret == "": // made before a promotion, for a token that only the former primary may have
+		case isPrimary && b.Secret == "": // blocked before a promotion; the token may exist only at the former primary
 		case isPrimary:
 			gone[b.AccessorID] = true
 		default:
@@ -225,7 +226,7 @@ func (s *Ops) goneTokens(ctx context.Context, blocks []*acl.Block) (map[string]b
 	if isPrimary || !slices.ContainsFunc(blocks, due) {
 		return gone, nil
 	}
-	// The primary denies a missing token as it denies a wrong replication token. Only the list is proof.
+	// The primary returns fault.Denied both for a missing token and for a bad replication token. Confirm with the token list.
 	in := &rpc.ACLTokenListRequest{ReadOptions: s.deps.Replicator.PrimaryReadOptions(0), Global: true}
 	list, err := rpc.Call(ctx, s.deps.Replicator.Source(), rpc.ACLTokenList, in)
 	if err != nil {

@@ -14,13 +14,13 @@ type Ops struct {
 	deps Deps
 }
 
-// Deps are the ways to the primary datacenter's tokens.
+// Deps gives Ops access to the primary datacenter's tokens.
 type Deps struct {
 	Replicator *replication.Replicator
 	Primary    *acl.Resolver // for tokens that are not replicated; nil if ACLs are disabled
 }
 
-// New registers the handlers at b.
+// New returns an Ops, and registers its handlers with b.
 func New(b *backend.Backend, deps Deps) *Ops {
 	s := &Ops{Backend: b, deps: deps}
 	backend.Handle(b, rpc.ACLBootstrap, s.bootstrap)

@@ -41,7 +41,7 @@ func (s *Ops) setPolicy(ctx context.Context, in *rpc.ACLPolicySetRequest) (*rpc.
 	return &rpc.ACLPolicyReply{Policy: s.Store.State().ACLs(nil).FindPolicy(p.ID), Warnings: warnings}, nil
 }
 
-// admitRules returns an error unless all servers can parse the rules of p, and warnings for the parts without effect.
+// admitRules checks that all servers can parse the rules of p. It returns warnings for the parts of the rules that have no effect.
 func (s *Ops) admitRules(p *acl.Policy) (warnings warning.List, err error) {
 	rules, err := acl.Parse(p.Rules)
 	if err != nil {
