@@ -26,7 +26,6 @@ type Options struct {
 	KeyListPolicy bool // listing keys requires "list"
 }
 
-// NewAuthorizer returns an Authorizer for the given rules.
 func NewAuthorizer(rules *Rules, o Options) *Authorizer {
 	rules = rules.folded()
 	a := &Authorizer{defaultAccess: Deny, rules: rules, keyListPolicy: o.KeyListPolicy}
@@ -72,8 +71,7 @@ func (a *Authorizer) Allowed(r Resource, name string, want Access) bool {
 	return enough(a.access(r, name), want)
 }
 
-// Under reports whether access is allowed to every name with the given prefix, as is required
-// to delete a tree of keys.
+// Under reports whether access is allowed to every name with the given prefix. Deleting a tree of keys requires such access.
 func (a *Authorizer) Under(r Resource, prefix string, want Access) bool {
 	if a.unguarded {
 		return true

@@ -13,8 +13,8 @@ import (
 type Proven struct {
 	Value map[string]string
 	List  map[string][]string
-	// AbsentValues and AbsentLists name the mapped claims that the JWT lacks. They are not in Value
-	// and List, but read as empty in comparisons and bind names.
+	// AbsentValues and AbsentLists name the mapped claims that the JWT lacks. Absent claims are not in Value or List. Comparisons
+	// and bind names treat them as empty.
 	AbsentValues, AbsentLists []string
 
 	ServiceAccount *ServiceAccount // set only by kubernetes auth methods
@@ -33,7 +33,7 @@ type (
 		Value map[string]string   `json:"value"`
 		List  map[string][]string `json:"list"`
 	}
-	// claimsOrEmpty adds the empty values that an absent claim is compared as.
+	// claimsOrEmpty is claims plus two empty fields, which stand in for absent claims in comparisons.
 	claimsOrEmpty struct {
 		Value   map[string]string   `json:"value"`
 		List    map[string][]string `json:"list"`
@@ -58,8 +58,8 @@ func (p *Proven) selector(text string) (match func() (bool, error), err error) {
 	return func() (bool, error) { return f.Match(claimsOrEmpty{Value: p.Value, List: p.List}) }, err
 }
 
-// redirectAbsent makes the selector of an absent claim read an empty value. A missing key would be
-// unequal to every string, so that value.x != "" would grant its role to a JWT without x.
+// redirectAbsent rewrites the selector path of an absent claim to point at an empty value. A missing map key is unequal to every
+// string, so value.x != "" would otherwise match a JWT without x.
 func (p *Proven) redirectAbsent(path []string) []string {
 	switch {
 	case len(path) != 2:

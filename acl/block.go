@@ -10,10 +10,11 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// MaxBlocks limits the blocks of a datacenter, because client agents keep the whole list.
+// MaxBlocks limits the number of blocked tokens in a datacenter, because client agents keep the whole list.
 const MaxBlocks = 256
 
-// Block makes one datacenter refuse a token. It needs no primary datacenter, and is not replicated to others.
+// Block makes one datacenter refuse a token. Creating a Block does not involve the primary datacenter, and it is not replicated to
+// other datacenters.
 type Block struct {
 	AccessorID  string
 	Description string
@@ -21,15 +22,14 @@ type Block struct {
 	CreateTime  time.Time
 	// TokenGoneTime is when the leader found that the token no longer exists.
 	TokenGoneTime *time.Time `json:",omitempty"`
-	// Secret is the digest of the token's secret, if the leader knew it. A server needs it to recognize a token
-	// that it has neither stored nor cached.
+	// Secret is the digest of the token's secret, or empty if the leader did not know the secret. It lets a server recognize a
+	// token that is neither stored nor cached on that server.
 	Secret Digest `json:"-" cbor:"Secret,omitempty"`
 }
 
 // Digest identifies an accessor ID or a secret without revealing it.
 type Digest string
 
-// SecretDigest returns the digest of a secret.
 func SecretDigest(secret string) Digest {
 	sum := sha256.Sum256([]byte(secret))
 	return Digest(hex.EncodeToString(sum[:16]))
@@ -38,12 +38,14 @@ func SecretDigest(secret string) Digest {
 // AccessorDigest returns the digest of an accessor ID, whose case does not matter.
 func AccessorDigest(accessor string) Digest { return SecretDigest(strings.ToLower(accessor)) }
 
-// ErrBlocked returns the error for a blocked token. It ends as ErrNoToken does, so that clients treat both alike.
+// ErrBlocked returns the error for a blocked token. Its text ends with the text of ErrNoToken, so that clients treat both errors
+// alike.
 func ErrBlocked(accessor, datacenter string) error {
 	return fault.Newf(fault.Denied, "the token with AccessorID '%s' is blocked in datacenter %s: ACL not found", accessor, datacenter)
 }
 
-// Forget drops the cached tokens for whose accessor IDs gone returns true. The down policy cannot revive them then.
+// Forget removes a token from the cache if gone returns true for its accessor ID. This keeps the down policy from using the token
+// while the servers are unreachable.
 func (r *Resolver) Forget(gone func(accessor string) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -12,7 +12,7 @@ func builtinRules(a Access) string {
 	for r := range resources {
 		switch {
 		case r == Intention: // part of the service rule
-		case r == DNSZone: // implied, because release 0.2.0 must be able to parse the text
+		case r == DNSZone: // omitted because release 0.2.0 cannot parse it; Policy.Parse adds the rule
 		case r == Service && a == Write: // also sets the access to intentions
 			text += "\nservice_prefix \"\" {\n\tpolicy = \"write\"\n\tintentions = \"write\"\n}"
 		case r.named():
@@ -38,7 +38,6 @@ func Builtin() []*Policy {
 	return all
 }
 
-// IsBuiltin reports whether a policy is built in.
 func IsBuiltin(id string) bool { return id == ManagementID || id == ReadOnlyID }
 
 // Anonymous returns the initial anonymous token, which applies to requests without a token.

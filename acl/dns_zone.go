@@ -8,8 +8,8 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// zoneKey returns the labels of a DNS zone in reverse, each with its dot. A rule for a zone and those below it is then
-// a prefix rule. The key of the root is empty.
+// zoneKey returns the labels of a DNS zone in reverse order, each followed by a dot. This lets a prefix rule match a zone and all
+// zones below it. The key of the root zone is empty.
 func zoneKey(name string) string {
 	canonical, err := dnszone.ParseName(name)
 	if err != nil { // only the rule for all zones applies to an empty or invalid name
@@ -39,11 +39,11 @@ func (r *Rules) addZone(name string, rule rule) error {
 	return r.add(DNSZone, true, name, rule)
 }
 
-// HasZones reports whether there is a dns_zone rule. Release 0.2.0 cannot parse a text that has one.
+// HasZones reports whether r has a dns_zone rule. Release 0.2.0 cannot parse policies with such rules.
 func (r *Rules) HasZones() bool { return len(r.names[DNSZone].prefix) > 0 }
 
-// impliedZones returns the access to all DNS zones that a built-in policy grants. Its text does not say so, because release
-// 0.2.0 must be able to parse it.
+// impliedZones returns the access that a built-in policy grants to all DNS zones. The policy text omits this rule, because release
+// 0.2.0 cannot parse dns_zone rules.
 func (p *Policy) impliedZones() Access {
 	switch {
 	case p.ID == ManagementID:

@@ -27,7 +27,6 @@ var (
 // maxIdentityName is the maximum length of a service or node identity's name.
 const maxIdentityName = 256
 
-// Validate returns an error if the name is invalid.
 func (s *ServiceIdentity) Validate() error {
 	switch {
 	case s.ServiceName == "":
@@ -39,7 +38,6 @@ func (s *ServiceIdentity) Validate() error {
 	return nil
 }
 
-// Validate returns an error if the name or the datacenter is invalid.
 func (n *NodeIdentity) Validate() error {
 	switch {
 	case n.NodeName == "":

@@ -14,9 +14,9 @@ import (
 // jsonComma matches a JSON string, or a comma before a closing bracket.
 var jsonComma = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|,\s*[}\]]`)
 
-// lenient reads what Consul accepts beyond the documented form of rules: keys and access levels in any
-// case, several rules for one name, trailing commas in JSON, and unknown keys, which have no effect.
-// Namespace and partition blocks are such keys, also the default ones: Consul's community edition ignores them.
+// lenient parses the undocumented rule syntax that Consul accepts: keys and access levels in any case, several rules for one name,
+// trailing commas in JSON, and unknown keys. Unknown keys have no effect. All namespace and partition blocks, even for "default",
+// count as unknown keys, because Consul's community edition ignores them.
 type lenient struct {
 	opts     hclconf.Options
 	parts    []*Rules
@@ -53,7 +53,7 @@ func parseLenient(text string) (*Rules, error) {
 	return r, nil
 }
 
-// resource reads each rule of a top-level field as a document of its own.
+// resource decodes each rule under the top-level field f as a separate document.
 func (l *lenient) resource(f hclconf.Field) error {
 	for _, block := range items(f.Value) {
 		if block.Kind != hclconf.Object { // such as operator = "read"
@@ -80,8 +80,8 @@ func (l *lenient) decode(tree *hclconf.Node) error {
 	return err
 }
 
-// tidy converts a rule's keys and access levels to lower case, and removes its unknown keys. A rule
-// without a policy keeps them, so that its error can name a misspelled one.
+// tidy converts a rule's keys and access levels to lower case, and removes unknown keys. If the rule has no "policy" key, the
+// unknown keys stay, so that the error can name the misspelled key.
 func (l *lenient) tidy(kind string, body *hclconf.Node) {
 	known := []string{"policy", "sentinel"}
 	if strings.TrimSuffix(kind, "_prefix") == Service.String() {
@@ -113,7 +113,7 @@ func (l *lenient) ignore(f hclconf.Field, known []string) {
 	l.warnings.Addf("%s: %.64q has no effect, and neither grants nor denies anything; %s", hclconf.Place(f.KeyRange), f.Key, advice)
 }
 
-// items returns the elements of a list, such as repeated blocks, or else n alone.
+// items returns the elements of n if n is a list, such as repeated blocks. Otherwise it returns n as the only element.
 func items(n *hclconf.Node) []*hclconf.Node {
 	if n.Kind == hclconf.List {
 		return n.Items
@@ -127,7 +127,8 @@ func objectWith(f hclconf.Field, value *hclconf.Node) *hclconf.Node {
 	return &hclconf.Node{Kind: hclconf.Object, Fields: []hclconf.Field{f}, Range: f.KeyRange}
 }
 
-// Portable returns p, or a copy with equivalent rules if release 0.2.0 cannot parse those of p. The copy has no dns_zone rules.
+// Portable returns a version of p that release 0.2.0 can parse: either p itself, or a copy with equivalent rules in the documented
+// syntax. The copy omits dns_zone rules.
 func (p *Policy) Portable() *Policy {
 	r, err := Parse(p.Rules)
 	if err != nil || !r.Lenient && !r.HasZones() {

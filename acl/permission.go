@@ -5,7 +5,6 @@ import "fmt"
 // Scope specifies which names a Permission covers.
 type Scope uint8
 
-// Values of Permission.Scope.
 const (
 	OneName  Scope = iota // Name itself
 	AllNames              // every name with the prefix Name

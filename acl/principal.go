@@ -14,7 +14,7 @@ type Principal struct {
 	Rules    string     // fingerprint of the rules; "" if ACLs are disabled
 
 	resolved *Resolved // the servers' reply; nil if the down policy produced this principal
-	dryRun   *dryRun   // optional; see DryRun
+	dryRun   *dryRun   // nil except in a principal that DryRun returned
 }
 
 // Policies returns the policies that a Resolver fetched for b, or nil if the down policy produced b.
@@ -40,7 +40,6 @@ func (b *Principal) Need(r Resource, name string, want Access) error {
 	return fault.Newf(fault.Denied, "%s", text)
 }
 
-// Expired reports whether the token has expired.
 func (b *Principal) Expired(now time.Time) bool { return b.Ends != nil && !now.Before(*b.Ends) }
 
 // ErrNoToken returns the error for an unknown secret. Clients match on its text.

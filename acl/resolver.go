@@ -38,10 +38,9 @@ type Resolved struct {
 	Accessor string
 	Ends     *time.Time
 	Policies []*Policy
-	Global   bool `cbor:",omitempty"` // the token is valid in other datacenters too; release 0.2.0 does not say so
+	Global   bool `cbor:",omitempty"` // the token is valid in all datacenters; release 0.2.0 never sets this field
 }
 
-// ResolverConfig configures a Resolver.
 type ResolverConfig struct {
 	Options
 	Datacenter string
@@ -128,8 +127,9 @@ func (r *Resolver) Close() error {
 
 type noWaitKey struct{}
 
-// NoWait marks a request that cannot wait for the servers, such as a DNS query. For it, DownExtend acts as
-// DownAsync during two more TTLs, and a token that is not cached fails at once if the servers have just failed.
+// NoWait marks a request that cannot wait for the servers, such as a DNS query. The mark has two effects. DownExtend acts like
+// DownAsync for two TTLs after a cache entry expires. An uncached token fails immediately if a request to the servers has just
+// failed.
 func NoWait(ctx context.Context) context.Context { return context.WithValue(ctx, noWaitKey{}, true) }
 
 // Principal returns the principal for a secret; "" is the anonymous token. If the secret is
@@ -154,7 +154,7 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 		return nil, ErrNoToken()
 	case old != nil && now.Sub(at0) < r.cfg.TTL:
 		return current(old.principal, now)
-	case old != nil && silent: // one waiting request is enough to notice that the servers are back
+	case old != nil && silent: // a lookup has just failed, so apply the down policy without waiting
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return current(r.fallback(old), now)
@@ -248,7 +248,7 @@ func (r *Resolver) finish(secret string, f *lookup, said *Resolved, err error) {
 		f.err = ErrNoToken()
 	default:
 		old := r.tokens[secret]
-		if old != nil && r.UsesExpired() { // later requests must not wait for servers that have just failed
+		if old != nil && r.UsesExpired() { // extend the entry, so that the next requests do not wait for the servers
 			old.at = now.Add(min(r.cfg.TTL, downPause) - r.cfg.TTL)
 		}
 		r.failedAt = now
@@ -256,7 +256,6 @@ func (r *Resolver) finish(secret string, f *lookup, said *Resolved, err error) {
 	}
 }
 
-// newPrincipal returns the principal for the servers' reply.
 func (r *Resolver) newPrincipal(said *Resolved) (*Principal, error) {
 	g := Grants{Policies: said.Policies}
 	a, err := g.Authorizer(r.cfg.Datacenter, r.cfg.Options)

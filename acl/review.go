@@ -26,10 +26,10 @@ type TokenUse struct {
 	Secret   string       `json:"-"` // secret of the token in use
 	Accessor string       // accessor ID of the token in use; "" if the token is invalid
 	Lacks    []Permission // permissions that would be missing under default deny
-	Refused  bool         // the duty also fails under the current default policy
+	Refused  bool         // the task also fails under the current default policy
 }
 
-// Problem describes why the duty fails. It assumes that d.Lacks is not empty.
+// Problem describes why the token is not sufficient for the task. d.Lacks must not be empty.
 func (d *TokenUse) Problem() string {
 	var lacks []string
 	for _, p := range d.Lacks {
@@ -55,7 +55,7 @@ func (d *TokenUse) Remedy(node string) string {
 	return "run: consul acl agent-token " + node
 }
 
-// Conditions names the agent's tokens that lack a permission.
+// Conditions returns a condition for each task whose token lacks a permission, or a single OK condition.
 func (r Review) Conditions() (l condition.List) {
 	for _, use := range r.Duties {
 		cure := use.Remedy(r.Node) + `; see "Tokens of the agent" in docs/acl.md`

@@ -55,7 +55,8 @@ var resourceNames = [resources]string{
 // String returns the resource as it is spelled in rules and error messages.
 func (r Resource) String() string { return resourceNames[r] }
 
-// keyword returns the name of the block for one name, or for a prefix. A dns_zone block is always for a prefix; see zoneKey.
+// keyword returns the block type of an exact or prefix rule, such as "key" or "key_prefix". dns_zone has no "_prefix" form, because
+// its rules always cover the zones below.
 func (r Resource) keyword(prefix bool) string {
 	if prefix && r != DNSZone {
 		return r.String() + "_prefix"
@@ -83,7 +84,7 @@ type Rules struct {
 	global [resources]Access // for resources without names
 	names  [resources]names  // for resources with names
 
-	// Lenient is set by Parse if the text departs from the documented form. Release 0.2.0 cannot parse such a text.
+	// Lenient is set by Parse if the policy uses undocumented syntax, which release 0.2.0 cannot parse.
 	Lenient bool
 	// Warnings are set by Parse for the parts of the text that have no effect.
 	Warnings warning.List
@@ -195,7 +196,7 @@ func Parse(text string) (*Rules, error) {
 	return parseLenient(text)
 }
 
-// decodeRules reads rules in the documented form.
+// decodeRules decodes rules that use only the documented syntax.
 func decodeRules(tree *hclconf.Node, opts hclconf.Options) (*Rules, error) {
 	var d document
 	if _, err := hclconf.Decode(tree, &d, opts); err != nil {
@@ -246,7 +247,7 @@ func (r *Rules) add(res Resource, prefix bool, name string, rule rule) error {
 	}
 	r.names[res].set(prefix, name, a)
 	if res != Service {
-		if rule.Intentions != "" { // parseLenient then drops the key
+		if rule.Intentions != "" { // Parse retries with parseLenient, which drops the key
 			return fmt.Errorf("Invalid %s policy: the rule for %q sets intentions, which only service rules can do", kind, name)
 		}
 		return nil

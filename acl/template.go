@@ -76,7 +76,6 @@ func Templates() []Template {
 	}
 }
 
-// FindTemplate looks up a template by name and reports whether it exists.
 func FindTemplate(name string) (Template, bool) {
 	for _, t := range Templates() {
 		if t.TemplateName == name {

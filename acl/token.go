@@ -42,7 +42,6 @@ type Token struct {
 	ModifyIndex       uint64
 }
 
-// Expired reports whether the token has expired.
 func (t *Token) Expired(now time.Time) bool {
 	return t.ExpirationTime != nil && !now.Before(*t.ExpirationTime)
 }
@@ -109,7 +108,6 @@ func appliesIn(datacenters []string, datacenter string) bool {
 	return len(datacenters) == 0 || slices.Contains(datacenters, datacenter)
 }
 
-// AppliesIn reports whether the policy applies in a datacenter.
 func (p *Policy) AppliesIn(datacenter string) bool { return appliesIn(p.Datacenters, datacenter) }
 
 // ManagesACLs reports whether the policy grants acl:write, with which a token can obtain every other right.

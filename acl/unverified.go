@@ -10,10 +10,10 @@ const byDefault = "by default"
 // the down policy is "deny".
 const byDenial = "nothing"
 
-// Assumed reports whether a fingerprint is that of rights which the down policy has put in place of the token's own.
+// Assumed reports whether rules is the fingerprint of permissions that the down policy substituted for a token's real permissions.
 func Assumed(rules string) bool { return rules == byDefault || rules == byDenial }
 
-// Cached returns the servers' last reply for a secret, or nil. It asks nobody.
+// Cached returns the servers' last reply for a secret, or nil. It never contacts a server.
 func (r *Resolver) Cached(secret string) *Resolved {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -23,6 +23,6 @@ func (r *Resolver) Cached(secret string) *Resolved {
 	return nil
 }
 
-// Unverified reports whether no server could verify the token, and the down policy
-// permits the use of its last known rights.
+// Unverified reports whether b has only the default policy, because its token is not cached and no server could be reached. This
+// happens only under the down policies that let a token keep its last known permissions.
 func (b *Principal) Unverified() bool { return b.Rules == byDefault }

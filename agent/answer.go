@@ -37,7 +37,8 @@ type ServiceInfo struct {
 	Caller            *CallerInfo                       `json:"Caller,omitempty"` // set only in single-service responses for a sidecar
 	// DestinationPorts are the named ports of a proxy's service. They are set only in single-service responses.
 	DestinationPorts catalog.ServicePorts `json:"DestinationPorts,omitempty"`
-	// RunByNomad lets "consul connect envoy -bootstrap" serve the sidecar. It is set only in single-service responses.
+	// RunByNomad reports that Nomad runs this sidecar, so "consul connect envoy -bootstrap" may serve it. The field is set only in
+	// single-service responses.
 	RunByNomad bool `json:"RunByNomad,omitempty"`
 }
 

@@ -7,9 +7,9 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Heartbeat is UpdateTTL for a client, whose token may write the check. If the servers refuse the check or its
-// service, typically because the token of the registration was deleted, the client's token replaces that one.
-// Heartbeat returns a RefusedError if they still refuse.
+// Heartbeat is like UpdateTTL, but also takes the client's token, which must have write access to the check. The servers may refuse
+// the check or its service, typically because the token that registered them was deleted. Heartbeat then registers both again with
+// the client's token, and returns a RefusedError if the servers still refuse.
 func (l *Local) Heartbeat(ctx context.Context, id string, status catalog.Status, output, token string) error {
 	err := l.UpdateTTL(ctx, id, status, output)
 	serviceID, refused := l.state.refusal(id)
@@ -21,13 +21,13 @@ func (l *Local) Heartbeat(ctx context.Context, id string, status catalog.Status,
 	}
 	if car, ok := l.sidecarOf(serviceID); ok && serviceID != "" {
 		if e, _ := l.state.service(car); e.lastRefused {
-			_ = l.registerWith(ctx, token, car) // the syncer logs a refusal, and the heartbeat itself has counted
+			_ = l.registerWith(ctx, token, car) // the heartbeat has succeeded, and the syncer logs a refused sidecar
 		}
 	}
 	return nil
 }
 
-// registerWith sends a service, its checks and further checks to the servers again, with another token.
+// registerWith registers a service, its checks and the checks in checkIDs again, using token in place of their current tokens.
 func (l *Local) registerWith(ctx context.Context, token, serviceID string, checkIDs ...string) error {
 	return l.change(ctx, serviceID, checkIDs, func() error {
 		now, next := l.reg.snapshot(serviceID, checkIDs...), l.reg.snapshot(serviceID, checkIDs...)
@@ -45,7 +45,7 @@ func (l *Local) registerWith(ctx context.Context, token, serviceID string, check
 	})
 }
 
-// refusal returns the service of a check, and whether the servers have refused either.
+// refusal returns the ID of a check's service, and reports whether the servers have refused the check or the service.
 func (s *state) refusal(checkID string) (serviceID string, refused bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -57,7 +57,7 @@ func (s *state) refusal(checkID string) (serviceID string, refused bool) {
 	return e.check.ServiceID, e.lastRefused || svc != nil && svc.lastRefused
 }
 
-// resend marks registrations as not synchronised.
+// resend marks the service and checks in f as out of sync, so that the syncer sends them again.
 func (s *state) resend(f previous) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -73,7 +73,8 @@ func (s *state) resend(f previous) {
 	s.changed()
 }
 
-// withdrawn records that the agent has taken a service out of the catalog, because no token may update its checks.
+// withdrawn records that the agent has removed a service from the catalog, because none of its tokens may update the service's
+// checks.
 func (s *state) withdrawn(serviceID string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

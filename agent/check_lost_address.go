@@ -9,11 +9,12 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// lostAddressType is the type of the checks that report a lost address.
+// lostAddressType is the type of the checks that report that an address is no longer on any network interface.
 const lostAddressType = "address"
 
-// SetLostAddresses tells the agent which of its addresses the machine has lost. The node, and each instance that names such an
-// address, gets a critical check. The node's tagged addresses leave it out. The call may precede Open.
+// SetLostAddresses sets the addresses that are no longer on any network interface of the machine. If the node or a service instance
+// uses a lost address, it gets a critical check. Lost addresses are also removed from the node's tagged addresses. SetLostAddresses
+// may be called before Open.
 func (l *Local) SetLostAddresses(lost []netip.Addr) {
 	s := l.state
 	s.mu.Lock()
@@ -31,7 +32,7 @@ func (l *Local) SetLostAddresses(lost []netip.Addr) {
 	s.changed()
 }
 
-// isLost reports whether an address is one of the lost ones. mu must be held.
+// isLost reports whether address is in the list given to SetLostAddresses. mu must be held.
 func (s *state) isLost(address string) bool {
 	if len(s.lost) == 0 {
 		return false
@@ -40,7 +41,8 @@ func (s *state) isLost(address string) bool {
 	return err == nil && slices.Contains(s.lost, a.Unmap().WithZone(""))
 }
 
-// showNode makes the configured node, without its lost tagged addresses, the one to synchronise. mu must be held.
+// showNode sets s.node to the configured node minus its lost tagged addresses. If that changes s.node, it triggers a
+// synchronisation. mu must be held.
 func (s *state) showNode() {
 	node := *s.configured
 	node.TaggedAddresses = maps.Clone(node.TaggedAddresses)
@@ -51,7 +53,8 @@ func (s *state) showNode() {
 	}
 }
 
-// markLost adds or removes the check for a lost address of a service, or of the node if serviceID is "". mu must be held.
+// markLost adds or removes the "Lost address" check of a service, depending on whether the machine has lost one of the service's
+// addresses. An empty serviceID selects the node. mu must be held.
 func (s *state) markLost(serviceID string) {
 	id, addresses := catalog.LostAddress, []string{s.node.Address}
 	remedy := "Bring the address back, or restart the agent with another one; its log says whether it moves by itself."
@@ -63,7 +66,7 @@ func (s *state) markLost(serviceID string) {
 		remedy = "Register the service with another address, or with none to use the node's."
 	}
 	switch i, old := slices.IndexFunc(addresses, s.isLost), s.checks[id]; {
-	case old != nil && old.from != fromAddress: // a definition has this ID
+	case old != nil && old.from != fromAddress: // a user-defined check has this ID; leave it alone
 	case i < 0:
 		s.dropCheck(id)
 	default:

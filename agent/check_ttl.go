@@ -67,9 +67,8 @@ func newTTLStates(reg *registrar) *ttlStates {
 	return t
 }
 
-// started queues the state of a new TTL check, so that it reaches the disk with the registration.
-// Without that file, a restart would grant the status of the definition for another TTL. The
-// registrar's mu must be held.
+// started queues the state file of a new TTL check, so that the file is written together with the registration. Without the file, a
+// restart would give the check its initial status for another full TTL. The registrar's mu must be held.
 func (t *ttlStates) started(c *catalog.Check, ttl time.Duration, restored bool) error {
 	deadline := time.Now().Add(ttl)
 	if c.Status != catalog.Critical {
@@ -78,7 +77,7 @@ func (t *ttlStates) started(c *catalog.Check, ttl time.Duration, restored bool) 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, replaces := t.written[c.CheckID]
-	delete(t.written, c.CheckID) // it describes an earlier check with this ID
+	delete(t.written, c.CheckID) // the entry belongs to an earlier check with this ID
 	if restored || c.Status == catalog.Critical && !replaces {
 		return nil
 	}
@@ -86,8 +85,8 @@ func (t *ttlStates) started(c *catalog.Check, ttl time.Duration, restored bool) 
 	return t.reg.files.saveState(savedState{ID: c.CheckID, Status: c.Status, Output: c.Output, Expires: deadline})
 }
 
-// UpdateCheck implements checks.Sink. It passes the result to the state, and saves TTL
-// checks that expire, so that they are critical after a restart.
+// UpdateCheck implements checks.Sink by recording the result in the agent's state. It also saves a TTL check that has expired, so
+// that the check is still critical after a restart.
 func (t *ttlStates) UpdateCheck(id string, status catalog.Status, output string) {
 	if status == catalog.Critical {
 		if e, ok := t.reg.state.check(id); ok && e.check.Status != status && e.def != nil && e.def.Kind() == definition.TTLCheck {
@@ -127,7 +126,7 @@ func (t *ttlStates) save(deadlines map[string]time.Time) error {
 	return errors.Join(errs...)
 }
 
-// put queues the state of a TTL check for writing, unless only its deadline has changed.
+// put queues the state of a TTL check for writing. It skips the write if the file is recent and has the same status.
 func (t *ttlStates) put(id string, deadline time.Time) (*fileGroup, error) {
 	t.reg.mu.Lock()
 	defer t.reg.mu.Unlock()

@@ -8,13 +8,13 @@ import (
 	"consul.internal/model/definition"
 )
 
-// unconfirmed reports whether the check has failed while the servers may still take it for unchecked.
-// It must then be sent even if its content is the same, so that its sessions end.
+// unconfirmed reports whether the check has run and failed, while the servers may still believe that it has not run yet. The check
+// must be sent even if its content is unchanged, so that the servers invalidate its sessions.
 func (e *checkEntry) unconfirmed() bool {
 	return e.graced && !e.unchecked && e.check.Status == catalog.Critical
 }
 
-// uncheckedOf returns the IDs of those checks that are unchecked. mu must be held.
+// uncheckedOf returns the IDs of the checks in all that have no result yet (see checkEntry.unchecked). mu must be held.
 func (s *state) uncheckedOf(all []*catalog.Check) (ids []string) {
 	for _, c := range all {
 		if s.checks[c.CheckID].unchecked {
@@ -24,8 +24,8 @@ func (s *state) uncheckedOf(all []*catalog.Check) (ids []string) {
 	return ids
 }
 
-// aliasesUnchecked reports whether alias is an alias check of this node that is critical only because
-// the checks that it depends on are unchecked. mu must be held.
+// aliasesUnchecked reports whether an alias check is critical only because the local checks that it depends on have not run yet. It
+// returns false for other kinds of checks. mu must be held.
 func (s *state) aliasesUnchecked(id string, alias *checkEntry) bool {
 	d := alias.def
 	if d == nil || d.Kind() != definition.AliasCheck || d.AliasNode != "" && !strings.EqualFold(d.AliasNode, s.node.Name) {
@@ -44,8 +44,8 @@ func (s *state) aliasesUnchecked(id string, alias *checkEntry) bool {
 	return found
 }
 
-// Synced reports whether the catalog has this node with the current status of every check. The leader
-// waits for that before it lets the node return to the answers.
+// Synced reports whether the catalog has this node and the current status of all its checks. The leader waits for Synced before it
+// puts a returning node back into query results.
 func (l *Local) Synced() bool {
 	s := l.state
 	s.mu.RLock()
@@ -58,11 +58,12 @@ func (l *Local) Synced() bool {
 	return s.nodeSynced
 }
 
-// resendDelay is the time after ReportUnsynced in which the leader marks this node's checks critical.
+// resendDelay is how long the agent waits after ReportUnsynced before it resends its checks. The leader needs this time to mark the
+// checks critical first.
 const resendDelay = 2 * time.Second
 
-// ReportUnsynced answers the leader, which has waited for Synced in vain. If it returns true, the leader
-// marks all checks critical, and so the agent sends them again after resendDelay.
+// ReportUnsynced reports whether the agent is still out of sync. The leader asks for this report when its wait for Synced times
+// out. A true result makes the leader mark all of the node's checks critical, so the agent resends them after resendDelay.
 func (l *Local) ReportUnsynced() bool {
 	if l.Synced() {
 		return false
@@ -73,7 +74,8 @@ func (l *Local) ReportUnsynced() bool {
 	return true
 }
 
-// resendChecks marks all checks as out of sync if ReportUnsynced has made that due. It reports whether it did.
+// resendChecks marks all checks as out of sync if the resend that ReportUnsynced scheduled is due. It reports whether the resend
+// was due.
 func (s *Syncer) resendChecks() bool {
 	due := s.resendAt.Load()
 	if due == nil || time.Now().Before(*due) || !s.resendAt.CompareAndSwap(due, nil) {

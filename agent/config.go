@@ -94,7 +94,7 @@ type Config struct {
 	NomadSidecars             bool          // Nomad runs the sidecars that it registers
 	ProxyStart                time.Duration // how long the built-in proxy may take to open a new sidecar's port
 
-	// Containers keeps the saved services of containers at the start, if BootID is still the same.
+	// Containers restores the saved services of containers at startup, provided that BootID has not changed.
 	Containers bool
 	BootID     string // changes when the machine restarts; optional
 
@@ -107,7 +107,7 @@ type Set struct {
 	Checks             []definition.Check
 	NodeMeta           map[string]string // replaces Config.NodeMeta; nil keeps it
 	DiscardCheckOutput bool
-	ContainerToken     string // registers the services of containers; "" is the anonymous token
+	ContainerToken     string // token for registering container services; "" is the anonymous token
 }
 
 // DefaultConfig returns the documented defaults.
@@ -196,7 +196,6 @@ func addressFamily(addr string) int {
 	}
 }
 
-// Deps are the components that a Local uses.
 type Deps struct {
 	Caller      rpc.Caller // calls the servers
 	Logger      *zap.Logger
@@ -207,7 +206,7 @@ type Deps struct {
 	Reachable func(context.Context) bool
 	// HasLeader reports, from cached state, whether the servers have a leader.
 	HasLeader func() bool
-	// Node returns this node as the agent's view has it, or nil. The flag is false unless the view is current.
+	// Node returns this node's entry in the agent's view of the catalog, or nil. The bool reports whether the view is current.
 	Node func(context.Context) (*catalog.Node, bool)
 	// Shown waits until this agent's DNS answers reflect all changes up to the given raft index.
 	Shown    func(ctx context.Context, index uint64) error

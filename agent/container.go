@@ -12,29 +12,30 @@ import (
 	"consul.internal/model/definition"
 )
 
-// containerCheck is the type of the check that shows a container's own health check, and the prefix of its ID.
+// containerCheck is the type and the ID prefix of the check that reports a container's built-in health check.
 const containerCheck = "container"
 
 // ContainerInstance is a service instance that a container offers. Values are shared and must not be modified.
 type ContainerInstance struct {
 	ContainerID   string
 	ContainerName string
-	Service       *definition.Service // with an ID
+	Service       *definition.Service // ID must be set
 	// Health is the result of the container's own health check, or "" if it has none.
 	Health       catalog.Status
 	HealthOutput string
-	// Incomplete is set by Owned if a check is missing, the servers have refused the service, or another has its ID in other case.
+	// Incomplete means that the instance must be registered again. Owned sets it if a check is missing, if the servers have refused
+	// the service, or if another service's ID differs only in case.
 	Incomplete bool `json:"-"`
 }
 
-// Containers is the reconcile.Target for the instances of containers, by service ID. It is the only way to register a service
-// with the origin fromContainer. A file or an HTTP request that uses the ID of such a service takes it over.
+// Containers is the reconcile.Target for container services, keyed by service ID. It is the only way to register a service with the
+// origin fromContainer. A configuration file or an HTTP request that registers the same ID takes the service over.
 type Containers struct{ l *Local }
 
-// Containers returns the target for the instances of containers. It must not be used before Open.
+// Containers returns the reconcile.Target for container services. The target must not be used before Open.
 func (l *Local) Containers() Containers { return Containers{l} }
 
-// Owned implements reconcile.Target.
+// Owned returns the registered container services, keyed by service ID.
 func (t Containers) Owned(context.Context) (map[string]*ContainerInstance, error) {
 	owned := map[string]*ContainerInstance{}
 	all, spellings := t.l.state.allServices(), map[string]int{}
@@ -57,8 +58,8 @@ func (t Containers) Owned(context.Context) (map[string]*ContainerInstance, error
 	return owned, nil
 }
 
-// Apply implements reconcile.Target. It writes all changes to the disk together, and waits for the servers as RegisterService
-// does. An instance that is refused is removed, because its earlier version may describe a container that has ended.
+// Apply implements reconcile.Target. It writes all changes to disk together, and waits for the servers as RegisterService does. A
+// refused instance is removed rather than rolled back, because its previous version may describe a container that has exited.
 func (t Containers) Apply(ctx context.Context, changes []reconcile.Change[string, *ContainerInstance]) map[string]error {
 	r, errs := t.l.reg, map[string]error{}
 	var keys []string
@@ -67,7 +68,7 @@ func (t Containers) Apply(ctx context.Context, changes []reconcile.Change[string
 	for _, c := range changes {
 		if !c.Remove {
 			if old, _ := r.state.service(c.Key); old.container.leavesTTLResultTo(c.Value) {
-				_ = t.remove(c.Key) // it can only fail to delete a file, which the registration writes again
+				_ = t.remove(c.Key) // the only possible error is an undeleted file, which putContainer overwrites
 			}
 			if errs[c.Key] = r.putContainer(c.Value); errs[c.Key] == nil {
 				keys = append(keys, serviceKey(c.Key))
@@ -98,13 +99,14 @@ func (t Containers) Apply(ctx context.Context, changes []reconcile.Change[string
 	return errs
 }
 
-// leavesTTLResultTo reports whether next, as another container, would inherit the result of a TTL check of in, which may be nil.
+// leavesTTLResultTo reports whether replacing the instance with next would pass a TTL check's result on to a different container.
+// The receiver may be nil.
 func (in *ContainerInstance) leavesTTLResultTo(next *ContainerInstance) bool {
 	return in != nil && in.ContainerID != next.ContainerID &&
 		slices.ContainsFunc(in.Service.Checks, func(c definition.Check) bool { return c.TTL > 0 })
 }
 
-// otherSpelling returns the key that differs from id only in case, or "". The catalog takes both for one ID.
+// otherSpelling returns the key of all that differs from id only in case, or "". The catalog treats the two as the same ID.
 func otherSpelling[V any](all map[string]V, id string) string {
 	for other := range all {
 		if other != id && catalog.EqualFold(other, id) {
@@ -114,7 +116,7 @@ func otherSpelling[V any](all map[string]V, id string) string {
 	return ""
 }
 
-// otherSpellings is otherSpelling for the IDs of services and of checks.
+// otherSpellings returns the service ID and the check ID that differ from id only in case. Each is "" if there is none.
 func (s *state) otherSpellings(id string) (service, check string) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -127,7 +129,7 @@ func (t Containers) remove(id string) error {
 		return nil
 	}
 	if other, _ := t.l.state.otherSpellings(id); other != "" {
-		defer t.l.SyncNow() // the catalog loses that one too
+		defer t.l.SyncNow() // the catalog ignores case, so it also drops the other service; restore it
 	}
 	return t.l.deregisterService(id)
 }
@@ -145,7 +147,7 @@ func (r *registrar) putContainer(in *ContainerInstance) error {
 	return r.start(c)
 }
 
-// planContainer validates an instance.
+// planContainer validates a container's instance and converts it to a servicePlan.
 func (c *Config) planContainer(in *ContainerInstance) (*servicePlan, error) {
 	p, err := c.planRegistered(in.Service)
 	if err != nil {
@@ -165,8 +167,9 @@ func (c *Config) planContainer(in *ContainerInstance) (*servicePlan, error) {
 	return p, nil
 }
 
-// containerChange returns the change that registers p, or an error if p would replace something that is not its own. A check
-// that was added to the service over HTTP stays, also in place of one of the container's. mu must be held.
+// containerChange returns the change that registers the container service p. It fails if p would replace a non-container service or
+// a check outside the service. Checks that were added to the service over HTTP are kept, and override container checks with the
+// same ID. mu must be held.
 func (r *registrar) containerChange(p *servicePlan) (change, error) {
 	id := p.service.ID
 	if e, ok := r.state.service(id); ok && e.container == nil {
@@ -189,8 +192,8 @@ func (r *registrar) containerChange(p *servicePlan) (change, error) {
 	return c, nil
 }
 
-// replaceContainer prepares a change that registers a service. It saves the instance of a container, and removes the file and
-// checks of the instance that had the ID before. mu must be held.
+// replaceContainer updates the container files before c registers a service. If a container had the service ID before, it removes
+// that container's file and obsolete checks. If the new service belongs to a container, it saves the instance. mu must be held.
 func (r *registrar) replaceContainer(c *change) error {
 	id := c.service.service.ID
 	var errs []error

@@ -9,8 +9,8 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// containersDir is the subdirectory of the data directory with the instances of containers. They are apart from the services
-// of the HTTP API, so that a release which knows no containers does not keep them forever.
+// containersDir is the subdirectory of the data directory in which container services are persisted. It is separate from
+// servicesDir, because a release without container support would load the services from there and never remove them.
 const containersDir = "containers"
 
 // savedContainer is the on-disk form of a container's instance. It has no token.
@@ -24,8 +24,8 @@ func (f *files) containerPath(id string) string {
 	return filepath.Join(f.dir, containersDir, fileName(id))
 }
 
-// readContainers returns the saved instances of containers. It deletes them if the agent follows no engine any more, or if the
-// machine has been restarted, which no container survives.
+// readContainers returns the saved container services. It deletes them instead if containers.enabled is false, or if the machine
+// has rebooted, since a reboot stops all containers.
 func (r *registrar) readContainers() (plans []*servicePlan, err error) {
 	var gone []error
 	err = r.files.each(containersDir, func(data []byte) (string, func(), error) {
@@ -36,7 +36,7 @@ func (r *registrar) readContainers() (plans []*servicePlan, err error) {
 		if s.Instance == nil || s.Instance.Service == nil {
 			return "", nil, errors.New("the file of a container's service contains no service: delete it")
 		}
-		s.Instance.Service.Proxy = catalog.Proxy{} // JSON has turned its nil maps into empty ones, which would count as a change
+		s.Instance.Service.Proxy = catalog.Proxy{} // decoding turned nil maps into empty maps, which would look like a change
 		p, err := r.cfg.planContainer(s.Instance)
 		if err != nil {
 			return "", nil, err
@@ -56,12 +56,13 @@ func (r *registrar) readContainers() (plans []*servicePlan, err error) {
 	return plans, errors.Join(append(gone, err)...)
 }
 
-// loadContainers registers saved instances, except those whose IDs are now in use by others. mu must be held.
+// loadContainers registers the saved container services. It drops a service whose ID or check IDs are now taken by another
+// registration. mu must be held.
 func (r *registrar) loadContainers(plans []*servicePlan, states map[string]savedState) error {
 	for _, p := range plans {
 		c, err := r.containerChange(p)
 		if err != nil {
-			err = r.files.remove(r.files.containerPath(p.service.ID)) // the source reports the conflict
+			err = r.files.remove(r.files.containerPath(p.service.ID)) // the next reconciliation reports the conflict
 		} else {
 			c.restored = states
 			err = r.start(c)

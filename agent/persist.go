@@ -57,7 +57,7 @@ type savedState struct {
 	Output  string
 	Expires time.Time // when the TTL expires; a later file modification time overrides it
 
-	unchecked bool // see checkEntry; takeResults sets it
+	unchecked bool // the check has no result yet; set by takeResults
 }
 
 // files persists the registrations from the HTTP API in the data directory. If dir is "",
@@ -341,7 +341,7 @@ func (f *files) loadFile(path string, e fs.DirEntry, read reader) error {
 	if err != nil {
 		return err
 	}
-	// A copy with another name would never be updated or deleted.
+	// Reject a renamed or copied file: the agent would never update or delete it.
 	if fileName(id) != e.Name() {
 		return fmt.Errorf("the file of the persisted service or check %q has the wrong name: rename it to %s", id, fileName(id))
 	}

@@ -95,13 +95,13 @@ func (r *registrar) removeOtherStates(states map[string]savedState, all []*check
 	return nil
 }
 
-// loadChecks registers persisted checks. It deletes those whose service does not exist
-// any more or is now defined in a file. mu must be held.
+// loadChecks registers persisted checks. It deletes a check if its service no longer exists, or if the check was part of a service
+// definition that a configuration file now overrides. mu must be held.
 func (r *registrar) loadChecks(saved []*checkPlan, states map[string]savedState) error {
 	var keep []*checkPlan
 	for _, p := range saved {
 		if e, ok := r.state.check(p.id); ok && e.from == fromFile {
-			continue // its file has been removed
+			continue // a configuration file overrides the check; the persisted copy is already removed
 		}
 		if id := p.check.ServiceID; id != "" {
 			e, ok := r.state.service(id)
@@ -119,7 +119,7 @@ func (r *registrar) loadChecks(saved []*checkPlan, states map[string]savedState)
 				}
 				continue
 			}
-			if p.token == "" && p.def != nil { // inherited as in registerCheck, and not persisted
+			if p.token == "" && p.def != nil { // inherit the service's token, as registerCheck does; it is not persisted
 				p.token = e.token
 			}
 		}

@@ -36,8 +36,7 @@ func (q *fileQueue) put(path string, data []byte) {
 	q.next.files[path] = data
 }
 
-// group returns the queued changes. The caller must hold the lock under which it queued
-// its own changes.
+// group returns the queued changes. The caller must still hold the lock that it held while calling put.
 func (q *fileQueue) group() *fileGroup {
 	q.mu.Lock()
 	defer q.mu.Unlock()

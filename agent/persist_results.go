@@ -30,10 +30,10 @@ type savedResults struct {
 }
 
 type savedResult struct {
-	Definition string // see definitionSum
+	Definition string // fingerprint from definitionSum
 	Status     catalog.Status
 	Output     string
-	Unchecked  bool `json:",omitempty"` // see checkEntry
+	Unchecked  bool `json:",omitempty"` // the check had no result yet
 }
 
 func (f *files) resultsPath() string { return filepath.Join(f.dir, "check-results.json") }
@@ -62,10 +62,9 @@ func (r *registrar) saveResults() error {
 	return errors.Join(r.files.write(r.files.resultsPath(), saved), r.files.queue.flush())
 }
 
-// takeResults adds to states what the checks begin with. After a quick restart that is the saved
-// result, if the definition has not changed. After a crash or a long stop the services may have
-// ended too, so every check is unchecked. The first checks of all, as many as persisted, came over HTTP
-// or from containers.
+// takeResults adds the initial state of each non-TTL check to states. After a quick restart, a check with an unchanged definition
+// starts from its saved result. After a crash or a long stop, the services may have stopped too, so every check starts as
+// unchecked. all[:persisted] are the checks that came from the HTTP API or from containers.
 func (r *registrar) takeResults(states map[string]savedState, all []*checkPlan, persisted int) error {
 	results, recent := r.readResults()
 	for i, p := range all {

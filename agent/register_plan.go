@@ -18,7 +18,7 @@ const (
 	fromFile origin = iota + 1
 	fromAPI
 	fromContainer
-	fromAddress // a check that stands for a lost address; it is not saved, and only state.markLost changes it
+	fromAddress // a "Lost address" check; never persisted, and changed only by state.markLost
 )
 
 // servicePlan is a validated service with its defaults, ready to be applied.
@@ -26,9 +26,9 @@ type servicePlan struct {
 	service *catalog.Service
 	token   string
 	checks  []*checkPlan
-	sidecar *definition.Sidecar // nil unless it comes from a sidecar_service block
+	sidecar *definition.Sidecar // set only for a service from a sidecar_service block
 
-	container *ContainerInstance // nil unless it comes from a container
+	container *ContainerInstance // set only for a container service
 }
 
 // checkPlan is a validated check with defaults applied.
@@ -47,7 +47,7 @@ type setPlan struct {
 	ids      map[string]bool // IDs of the services
 }
 
-// plan validates a Set. It returns the first error.
+// plan validates a Set, applies defaults and assigns sidecar ports. It returns the first error.
 func (c *Config) plan(set *Set, free *ports) (*setPlan, error) {
 	files := definition.Set{Services: slices.Clone(set.Services), Checks: slices.Clone(set.Checks)}
 	found := files.Examine(definition.Rules{Scripts: c.EnableScriptChecks || c.EnableLocalScriptChecks, Supports: c.Systemd.Supports})
@@ -122,7 +122,7 @@ func (c *Config) completeServerService(svc *catalog.Service) {
 	}
 }
 
-// planService returns the plan for a valid service.
+// planService converts a validated service definition to a servicePlan.
 func planService(def *definition.Service) *servicePlan {
 	p := &servicePlan{service: serviceOf(def), token: def.Token}
 	own := def.OwnChecks()

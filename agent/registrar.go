@@ -68,7 +68,7 @@ func (r *registrar) start(c change) error {
 		r.runner.Remove(id)
 	}
 	if len(add) == 0 && r.state.has(c) {
-		return nil // a reload skips unchanged services
+		return nil // skip an unchanged service on reload
 	}
 	r.state.apply(c)
 	if c.service != nil {

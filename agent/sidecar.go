@@ -11,8 +11,8 @@ import (
 	"consul.internal/model/definition"
 )
 
-// proxyStart returns the delay before the first check of a sidecar. An external process cannot start
-// until it has been registered.
+// proxyStart returns the delay before the first check of a sidecar. An external proxy gets 5 s, because its process can start only
+// after the sidecar is registered.
 func (r *registrar) proxyStart() time.Duration {
 	if r.proxy == nil {
 		return 5 * time.Second
@@ -66,8 +66,8 @@ func (c *Config) planSidecar(def *definition.Service, parent *servicePlan, free 
 	return p, nil
 }
 
-// refusesSocket reports whether the built-in proxy must not run p for a client of the HTTP API,
-// which could otherwise reach any socket that the agent can open, such as Docker's.
+// refusesSocket reports whether the built-in proxy must refuse to run p if p was registered over HTTP. Forwarding to a Unix socket
+// requires enable_script_checks, because it lets an HTTP client reach any socket that the agent can open, such as Docker's.
 func (c *Config) refusesSocket(p *catalog.Proxy) bool {
 	return p.LocalServiceSocketPath != "" && !c.EnableScriptChecks
 }
@@ -80,7 +80,7 @@ func (r *registrar) updateProxy(id string) {
 	case r.proxy == nil:
 	case e.sidecar == nil, r.cfg.runByNomad(&e):
 		r.proxy.Remove(id)
-	case e.from == fromAPI && r.cfg.refusesSocket(&e.base.Proxy): // it was saved under other settings
+	case e.from == fromAPI && r.cfg.refusesSocket(&e.base.Proxy): // the sidecar was persisted under settings that allowed it
 		r.log.Error("The built-in proxy does not run a sidecar that was registered over HTTP and connects to a Unix socket; "+
 			"define its service in the agent's configuration files", zap.String("service", id))
 		r.proxy.Remove(id)

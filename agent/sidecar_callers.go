@@ -10,12 +10,12 @@ import (
 // fileCaller holds the connect.unit and connect.user of a service in the configuration files.
 type fileCaller struct {
 	CallerInfo
-	service string // the name under which its sidecar connects
+	service string // service name that the sidecar uses as its identity
 }
 
-// fileCallers holds the fileCaller of each sidecar ID that has one. The HTTP API cannot set these
-// keys, so they outlive the registration: otherwise a service that registers itself again would
-// open its sidecar to every local user.
+// fileCallers maps sidecar IDs to the connect.unit and connect.user from the configuration files. The HTTP API cannot set these
+// keys, so they keep applying when a service re-registers over HTTP. Otherwise re-registering would open the sidecar to every local
+// user.
 type fileCallers map[string]fileCaller
 
 // callers returns the connect.unit and connect.user of the services in p.
@@ -29,8 +29,9 @@ func (p *setPlan) callers() fileCallers {
 	return all
 }
 
-// of returns the unit and user that apply to a proxy from the HTTP API. A proxy with an ID of its
-// own gets them only if it also names the service, for which its token needs service:write.
+// of returns the unit and user that apply to a proxy from the HTTP API. It first looks up the proxy's ID, then the sidecar ID of
+// the proxy's destination. In the second case the destination's service name must match too, because the proxy's token needs
+// service:write on that name.
 func (c fileCallers) of(proxy *catalog.Service) CallerInfo {
 	if own, ok := c[proxy.ID]; ok {
 		return own.CallerInfo
@@ -41,7 +42,7 @@ func (c fileCallers) of(proxy *catalog.Service) CallerInfo {
 	return CallerInfo{}
 }
 
-// callerOf returns the unit and user whose programs may use the proxy e. Both are empty if any may.
+// callerOf returns the systemd unit and the user whose programs may use the proxy e. Both are empty if the proxy is unrestricted.
 func (r *registrar) callerOf(e *serviceEntry) CallerInfo {
 	switch callers := r.callers.Load(); {
 	case e.from == fromAPI && callers != nil:
@@ -52,8 +53,8 @@ func (r *registrar) callerOf(e *serviceEntry) CallerInfo {
 	return CallerInfo{}
 }
 
-// setCallers applies the connect.unit and connect.user of plan to the proxies from the HTTP API
-// that plan does not replace. mu must be held.
+// setCallers records the connect.unit and connect.user settings in plan. If they have changed, it updates the proxies that were
+// registered over HTTP, except those that plan replaces. mu must be held.
 func (r *registrar) setCallers(plan *setPlan) {
 	next := plan.callers()
 	if old := r.callers.Swap(&next); old == nil || maps.Equal(*old, next) {

@@ -2,11 +2,13 @@ package agent
 
 import "strings"
 
-// nomadPrefix begins the ID of every service that Nomad registers for a job. Nomad itself knows its services by it.
+// nomadPrefix is the ID prefix of every service that Nomad registers for a job. Nomad also uses the prefix to recognize its
+// services.
 const nomadPrefix = "_nomad-task-"
 
-// runByNomad reports whether e is a sidecar that Nomad runs as a task. The built-in proxy must leave it alone: its addresses
-// are those of the allocation's network namespace, and on the machine its upstreams would be open to every local user.
+// runByNomad reports whether e is a sidecar that Nomad runs as a task. The built-in proxy must not run such a sidecar, because the
+// sidecar's addresses belong to the allocation's network namespace. On the host network, its upstream ports would be open to every
+// local user.
 func (c *Config) runByNomad(e *serviceEntry) bool {
 	return c.NomadSidecars && e.sidecar != nil && e.from == fromAPI && strings.HasPrefix(e.base.ID, nomadPrefix)
 }

@@ -102,8 +102,8 @@ func (p *ports) take(sidecar, check string, from PortRange, reserved map[int]boo
 		cmp.Or(check, sidecar), from.Min, from.Max, keys)
 }
 
-// release frees the ports that the given sidecars no longer use, which is all of them for a sidecar
-// that is not registered. If ids is empty, it considers every sidecar.
+// release frees the ports that the given sidecars no longer use. A sidecar that is not registered loses all its ports. If ids is
+// empty, release considers every sidecar.
 func (p *ports) release(ids ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -22,14 +22,14 @@ type state struct {
 	changed        func() // called when something must be synchronised; must not block
 	tokens         *tokens.Store
 
-	own *catalog.Service // see Config.Server
+	own *catalog.Service // this server's "consul" service; nil on client agents
 
 	mu             sync.RWMutex
 	closed         bool
 	discardOutput  bool
-	containerToken string        // see Set.ContainerToken
-	configured     *catalog.Node // node with all its tagged addresses
-	lost           []netip.Addr  // see Local.SetLostAddresses
+	containerToken string        // token for registering container services; "" is the anonymous token
+	configured     *catalog.Node // like node, but including lost tagged addresses
+	lost           []netip.Addr  // addresses that are no longer on any network interface
 	node           *catalog.Node
 	nodeSynced     bool
 	services       map[string]*serviceEntry
@@ -40,13 +40,13 @@ type state struct {
 	version        uint64        // increases with each change
 	updated        chan struct{} // closed and replaced at each change
 
-	defaultsVersion uint64 // incremented when the defaults may have changed on the servers
+	defaultsVersion uint64 // incremented when proxy-defaults or service-defaults may have changed
 }
 
 type serviceEntry struct {
 	service *catalog.Service
 	base    *catalog.Service    // as registered, without overridden tags or merged defaults
-	sidecar *definition.Sidecar // as in servicePlan
+	sidecar *definition.Sidecar // set only for a service from a sidecar_service block
 	token   string
 	from    origin
 	synced  bool
@@ -58,7 +58,7 @@ type serviceEntry struct {
 	// that its tags take precedence over those in the catalog.
 	changed bool
 
-	container *ContainerInstance // as in servicePlan
+	container *ContainerInstance // set only for a container service
 
 	defaults        defaults // merged into service
 	defaultsVersion uint64   // state.defaultsVersion when defaults was fetched; 0 if not yet fetched
@@ -66,24 +66,24 @@ type serviceEntry struct {
 
 type checkEntry struct {
 	check         *catalog.Check
-	def           *definition.Check // as in checkPlan
+	def           *definition.Check // nil if the agent does not run the check, as for maintenance mode
 	token         string
 	from          origin
 	ofService     bool // defined together with its service
 	synced        bool
 	pending       bool           // no result yet; the check is sent once it has one
-	refused       bool           // as in serviceEntry
-	lastRefused   bool           // likewise
+	refused       bool           // rejected by the servers; retried when registered again
+	lastRefused   bool           // like refused, but stays set during a retry
 	ran           bool           // the check has had a result since it was registered
 	known         *catalog.Check // the servers' copy, ignoring status and output; nil if they have none
 	criticalSince time.Time      // zero unless the check is critical
 	deferred      *time.Timer    // non-nil while an output update is being delayed
 	due           time.Time      // when deferred fires
 
-	// unchecked is true from a start without recent results until the check's first result. The check is
-	// critical meanwhile, but ends no sessions.
+	// unchecked is true if the agent started without a recent saved result for the check, and the check has not run since. An
+	// unchecked check does not invalidate sessions, even while it is critical.
 	unchecked bool
-	// graced is true while the servers may believe that the check is unchecked.
+	// graced is true while the servers may still treat the check as unchecked, and therefore keep its sessions alive.
 	graced bool
 }
 
@@ -226,7 +226,7 @@ func (s *state) apply(c change) {
 		for id := range maps.Clone(s.byService[c.dropService]) {
 			s.dropCheck(id)
 			if e != nil && e.container != nil && e.refused && !e.known {
-				delete(s.goneChecks, id) // the catalog never had it, and each retry would send its removal
+				delete(s.goneChecks, id) // the catalog never had the check; avoid a deregistration on every retry
 			}
 		}
 	}

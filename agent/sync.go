@@ -29,9 +29,10 @@ type Syncer struct {
 	// blocked is the set of ACL denials already logged. It is accessed only by the run goroutine.
 	blocked map[string]bool
 	watch   defaultsWatch
-	// resendAt is when all checks must be sent again, or nil; see Local.ReportUnsynced.
+	// resendAt is when all checks must be sent again. It is nil until Local.ReportUnsynced schedules a resend.
 	resendAt atomic.Pointer[time.Time]
-	// nameTaken is set while another node has this agent's name. Only the run goroutine accesses nameLogged.
+	// nameTaken is set while another node has this agent's name. nameLogged is when the conflict was last logged; only the run
+	// goroutine accesses it.
 	nameTaken  atomic.Bool
 	nameLogged time.Time
 }
@@ -73,7 +74,7 @@ func (s *Syncer) run(ctx context.Context) {
 	failures, compare := 0, true // compare with the catalog before sending any change
 	denials := 0                 // consecutive passes in which ACLs denied a change
 	for {
-		for _, c := range []chan struct{}{s.changes, s.asked} { // this pass includes all changes so far
+		for _, c := range []chan struct{}{s.changes, s.asked} { // drain pending wake-ups: this pass covers them
 			select {
 			case <-c:
 			default:
@@ -87,7 +88,7 @@ func (s *Syncer) run(ctx context.Context) {
 			return
 		}
 		taken := s.noteName(err)
-		// A denied comparison does not prevent changes from being sent.
+		// If ACLs denied only the catalog read, the changes were still sent, so the pass has not failed.
 		s.passes.end(err != nil && !errors.Is(err, fault.Denied))
 		if err != nil {
 			if progress {
@@ -97,7 +98,7 @@ func (s *Syncer) run(ctx context.Context) {
 			wait := s.backoff(failures)
 			if taken {
 				compare, wait = true, min(wait, nameRetryMax)
-			} else if !errors.Is(err, fault.Denied) { // already logged
+			} else if !errors.Is(err, fault.Denied) { // ACL denials are already logged
 				s.deps.Logger.Warn(
 					"Could not synchronise services and checks with the servers; retrying. If it persists, run \"consul doctor\"",
 					zap.Duration("retry_in", wait), zap.Error(err))
@@ -223,7 +224,7 @@ func (s *Syncer) compare(ctx context.Context) error {
 		if err := s.claimName(ctx, node.Node); err != nil {
 			return err
 		}
-		node, err = rpc.Call(ctx, s.deps.Caller, rpc.CatalogNode, req) // the former node's services must go
+		node, err = rpc.Call(ctx, s.deps.Caller, rpc.CatalogNode, req) // read again, to find and remove the previous node's services
 	}
 	if err != nil {
 		return err
@@ -232,7 +233,7 @@ func (s *Syncer) compare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.isOtherNode(node.Node) { // it has taken the name back
+	if s.isOtherNode(node.Node) { // the other agent has taken the name back
 		return errNameTaken
 	}
 	s.state.compare(node.Node, node.Services, checks.Checks)

@@ -22,10 +22,10 @@ import (
 // causes only a few reads.
 const defaultsPause = time.Second
 
-// defaults is a list of proxy-defaults and service-defaults config entries. The agent merges them
-// into the proxies and gateways it reports, as Consul's clients expect, but persists those services as
-// they were registered. The built-in proxy merges the pushed entries itself, because those outlive
-// the servers.
+// defaults is a list of proxy-defaults and service-defaults config entries. The agent merges them into the proxies and gateways
+// that it reports, as Consul's clients expect. It persists those services without the defaults.
+//
+// The built-in proxy does its own merge, using the entries pushed to the agent, which stay available while the servers are down.
 type defaults []*configentry.Entry
 
 // merge returns svc with the applicable defaults merged in.

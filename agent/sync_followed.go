@@ -6,9 +6,9 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// withoutFollowed filters out services, and their checks, that were copied from a followed cluster
-// and are not registered at this agent. The leader moves them to another node; deregistering them
-// would briefly drop them from query results.
+// withoutFollowed filters out the services that were copied from a followed Consul cluster and are not registered at this agent,
+// along with their checks. The leader will move these services to another node. Deregistering them here would briefly drop them
+// from query results.
 func (s *state) withoutFollowed(services []*catalog.Service, checks []*catalog.Check) ([]*catalog.Service, []*catalog.Check) {
 	if !slices.ContainsFunc(services, (*catalog.Service).Followed) {
 		return services, checks

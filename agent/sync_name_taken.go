@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// nameRetryMax bounds the pause between attempts to get a name that another node has. After a reinstallation or a swap of
-	// names, the name is free within seconds.
+	// nameRetryMax is the maximum backoff between attempts to claim a node name that is in use. It is short, because after a
+	// reinstallation or a swap of names, the name becomes free within seconds.
 	nameRetryMax = 2 * time.Second
-	// nameLogPause is the minimum interval between log lines about that.
+	// nameLogPause is the minimum interval between warnings that the node name is in use.
 	nameLogPause = time.Minute
 
 	nameTakenMessage = "Another node has this agent's name in the catalog, so this agent's services and checks are not registered; " +
@@ -31,13 +31,13 @@ var errNameTaken = errors.New("the node name is taken")
 // NameTaken reports whether the servers last refused this agent because another node has its name.
 func (l *Local) NameTaken() bool { return l.syncer.nameTaken.Load() }
 
-// isOtherNode reports whether a node of this agent's name, which may be nil, belongs to another agent.
+// isOtherNode reports whether n, the catalog entry with this agent's node name, has another agent's node ID. n may be nil.
 func (s *Syncer) isOtherNode(n *catalog.Node) bool {
 	return n != nil && n.ID != "" && !strings.EqualFold(n.ID, s.cfg.NodeID)
 }
 
-// claimName writes this agent's node over another of its name. The servers allow that unless the other is alive. If the agent's
-// token may not write the node, the leader replaces it when this agent has joined the pool.
+// claimName registers this agent's node in place of holder, which has the same name. The servers refuse while holder is alive. If
+// the agent's token lacks node:write, the leader makes the replacement instead, once this agent has joined the LAN pool.
 func (s *Syncer) claimName(ctx context.Context, holder *catalog.Node) error {
 	s.state.mu.RLock()
 	j := &job{node: s.state.node}
@@ -49,7 +49,7 @@ func (s *Syncer) claimName(ctx context.Context, holder *catalog.Node) error {
 	case err == nil:
 		s.log(nil, j)
 	case errors.Is(err, fault.Conflict), errors.Is(err, fault.Denied):
-		// The cause is not wrapped, because a denied comparison would let the changes be sent.
+		// Do not wrap err: after a fault.Denied error, sync would go on to send the changes.
 		return fmt.Errorf("%w by the node %s (%s): %s", errNameTaken, holder.ID, holder.Address, err.Error())
 	}
 	return err

@@ -8,11 +8,14 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// nodeLook is how often the agent looks for its own node in its view.
+// nodeLook is how often the agent checks that its node is still in its view of the catalog.
 const nodeLook = 2 * time.Second
 
-// watchNode triggers a comparison when this node has left the catalog, until ctx is done. The view also lacks a node that the
-// DNS token may not read, so the looks become rarer while the node stays away, and then leave it to the regular comparisons.
+// watchNode triggers a full synchronisation when this node disappears from the catalog. It polls the agent's view until ctx is
+// done.
+//
+// The node is also missing from the view if the DNS token may not read it. Polling therefore backs off while the node is missing,
+// and stops triggering synchronisations once the backoff reaches SyncInterval.
 func (s *Syncer) watchNode(ctx context.Context) {
 	var created uint64
 	for misses := 0; ; {
@@ -22,20 +25,21 @@ func (s *Syncer) watchNode(ctx context.Context) {
 		}
 		node, known := s.deps.Node(ctx)
 		if known && isAgentsNode(node) {
-			if created != 0 && node.CreateIndex != created { // any write of this agent brings a deleted node back, but not its services
+			if created != 0 && node.CreateIndex != created { // The node was deleted, and a later write recreated it without its services.
 				s.Now()
 			}
 			misses, created = 0, node.CreateIndex
 			continue
 		}
 		misses++
-		if known && misses > 1 && pause < s.cfg.SyncInterval { // at the first miss, the view may only lag behind
+		if known && misses > 1 && pause < s.cfg.SyncInterval { // ignore the first miss: the view may be lagging
 			s.Now()
 		}
 	}
 }
 
-// isAgentsNode reports whether an agent has written a node, which may be nil. The leader puts a deleted node back without metadata.
+// isAgentsNode reports whether n was registered by an agent rather than by the leader, which restores a deleted node without
+// metadata. n may be nil.
 func isAgentsNode(n *catalog.Node) bool {
 	return n != nil && n.Meta[catalog.VersionMetaKey] != ""
 }

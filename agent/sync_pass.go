@@ -12,8 +12,8 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// passes lets requests wait for the synchronisation that sends their change. Each pass
-// links to the next one, so that requests do not miss any.
+// passes lets requests wait for the synchronisation pass that sends their change. Each pass links to the next, so that a waiting
+// request sees every pass.
 type passes struct {
 	mu      sync.Mutex
 	current *pass // running pass, or nil
@@ -127,7 +127,7 @@ func (s *Syncer) waitSynced(ctx context.Context, p *pass, version uint64, keys .
 	return nil
 }
 
-// waitOutcome is like waitSynced, but returns what the servers have answered for each of keys.
+// waitOutcome is like waitSynced, but returns the servers' result for each key.
 func (s *Syncer) waitOutcome(ctx context.Context, p *pass, version uint64, keys ...string) map[string]error {
 	if p == nil {
 		return nil
@@ -153,7 +153,7 @@ func (s *Syncer) waitOutcome(ctx context.Context, p *pass, version uint64, keys 
 			wg.Go(func() { s.checkReachable(bounded, cancel) })
 			continue
 		case <-bounded.Done():
-			if ctx.Err() == nil && s.passes.giveUp() { // otherwise the client has disconnected
+			if ctx.Err() == nil && s.passes.giveUp() { // do not give up because of a client that disconnected
 				s.deps.Logger.Warn(
 					"The servers did not accept a registration in time. " +
 						"It is kept at this agent and synchronised when they answer; until then requests do not wait for them")
@@ -219,7 +219,6 @@ type RefusedError struct{ Err error }
 
 func (e *RefusedError) Error() string { return e.Err.Error() }
 
-// Unwrap returns the underlying error from the servers.
 func (e *RefusedError) Unwrap() error { return e.Err }
 
 // serviceKey and checkKey return the keys of the results in pass.outcome.

@@ -35,10 +35,9 @@ func (s *Syncer) write(ctx context.Context, jobs []*job, p *pass) (progress bool
 	return progress, err
 }
 
-// retryDenied retries denied jobs with the agent's own token, because their token may
-// have been deleted. The agent's token may deregister services and update results of
-// known checks. If that is denied too and a check is critical, the service is
-// deregistered, so that DNS does not return a failed instance.
+// retryDenied retries jobs that ACLs denied, because the jobs' tokens may have been deleted. The retry uses the agent token, which
+// may deregister services and update the results of existing checks. If the retry is denied too and a check is critical, the
+// check's service is deregistered, so that DNS does not return a failed instance.
 func (s *Syncer) retryDenied(ctx context.Context, jobs []*job, errs []error, p *pass) {
 	own := s.target("").Token
 	var again []*job

@@ -19,12 +19,12 @@ type job struct {
 	node         *catalog.Node // if service and checks are nil, only the node is written
 	service      *catalog.Service
 	checks       []*catalog.Check
-	grace        []string // see catalog.Registration
+	grace        []string // IDs of checks that have not run yet and must not invalidate sessions
 	token        string
 	dropService  string
 	dropCheck    string
 	skipNodeInfo bool
-	quiet        bool // a refusal is not logged, because the source of containers reports it
+	quiet        bool // do not log a refusal; package containers reports it
 }
 
 // jobs returns the changes not yet sent to the servers, and the state version they correspond to.
@@ -84,9 +84,8 @@ func (s *state) jobs() ([]*job, uint64) {
 	return out, s.version
 }
 
-// tokenFor returns the token to use for a registration: the registration's own token if set,
-// otherwise the agent token if agents is true, otherwise the token configured for its origin.
-// mu must be held.
+// tokenFor returns the token for a registration. The registration's own token has priority. Without one, it returns the agent token
+// if agents is true, or else the token configured for the origin from. mu must be held.
 func (s *state) tokenFor(own string, from origin, agents bool) string {
 	switch {
 	case own != "":
@@ -96,12 +95,12 @@ func (s *state) tokenFor(own string, from origin, agents bool) string {
 	case from == fromFile:
 		return s.tokens.FileServices()
 	case from == fromContainer:
-		return cmp.Or(s.containerToken, acl.AnonymousSecret) // "" would stand for the agent's token
+		return cmp.Or(s.containerToken, acl.AnonymousSecret) // "" would select the agent token
 	}
 	return s.tokens.Default()
 }
 
-// removalToken returns the token with which a deregistration is tried first; "" is the agent's. mu must be held.
+// removalToken returns the token for the first attempt at a deregistration; "" means the agent token. mu must be held.
 func (s *state) removalToken(own string, from origin) string {
 	if from == fromContainer {
 		return s.tokenFor(own, from, false)
@@ -179,7 +178,7 @@ func (s *state) done(j *job, refused bool) {
 		switch {
 		case e.check == c:
 			e.synced, e.refused = true, refused
-		case e.unconfirmed(), c.Output == "": // a first output is not delayed
+		case e.unconfirmed(), c.Output == "": // send a first failure or a first output without delay
 		case !refused && !e.synced && e.deferred == nil && s.updateInterval > 0 && e.check.Status == c.Status && sameButResult(e.check, c):
 			e.synced = true // only the output is newer
 			s.deferOutput(c.CheckID, e, s.outputWait())
@@ -203,7 +202,8 @@ func (s *state) compareServices(services []*catalog.Service) {
 	for _, svc := range services {
 		remote[svc.ID] = svc
 		if _, ok := s.services[svc.ID]; !ok && (svc.ID != catalog.ServiceConsul || svc.EnableTagOverride) {
-			// see Config.completeServerService
+			// Deregister the unknown service. The "consul" service belongs to the leader, unless EnableTagOverride shows that it
+			// came from a local definition; see Config.completeServerService.
 			if _, ok := s.goneServices[svc.ID]; !ok {
 				s.goneServices[svc.ID] = ""
 			}
@@ -256,7 +256,7 @@ func (s *state) compareChecks(checks []*catalog.Check) {
 			s.notify()
 		}
 		if e.unchecked && r != nil && e.known == nil && e.check.Status != catalog.Critical {
-			next := *e.check // the check is not new, so the status of its definition does not apply
+			next := *e.check // the check existed before the restart, so its initial status does not apply
 			next.Status = catalog.Critical
 			e.check, e.criticalSince = &next, time.Now()
 			s.notify()

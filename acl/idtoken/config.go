@@ -62,7 +62,6 @@ const (
 // Leeway is a duration that decodes from a JSON number of nanoseconds or a string such as "150s".
 type Leeway time.Duration
 
-// UnmarshalJSON implements json.Unmarshaler.
 func (l *Leeway) UnmarshalJSON(data []byte) error {
 	var v any
 	if err := json.Unmarshal(data, &v); err != nil {

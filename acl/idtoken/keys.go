@@ -135,7 +135,7 @@ func (r *remote) get(ctx context.Context, url string, v any) error {
 	return nil
 }
 
-// fetch downloads the key set and replaces the cached keys. The caller must hold r.turn.
+// fetch downloads the key set and replaces the cached keys. The caller must hold r.lock.
 func (r *remote) fetch(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()

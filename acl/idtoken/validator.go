@@ -194,7 +194,7 @@ func (v *Validator) mapClaims(all map[string]any) (*acl.Proven, error) {
 	return p, nil
 }
 
-// absentNames returns the names in mappings that no claim has given a value.
+// absentNames returns the names that mappings defines but present lacks.
 func absentNames[T any](mappings map[string]string, present map[string]T) (names []string) {
 	for _, name := range mappings {
 		if _, ok := present[name]; !ok {

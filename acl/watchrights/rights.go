@@ -1,4 +1,4 @@
-// Package watchrights detects watch results that ACLs have cut.
+// Package watchrights detects watch results that are incomplete because of ACL filtering.
 package watchrights
 
 import (
@@ -22,7 +22,7 @@ import (
 // token, and always sent for a token that is deliberately limited to some of the items.
 func Check(ctx context.Context, client *api.Client, q *watch.Query, last, value any) error {
 	if events, _ := value.([]*api.UserEvent); len(events) > 0 {
-		return nil // new events do not replace earlier ones
+		return nil // earlier events are expected to be missing from a new result
 	}
 	var doubted []acl.Permission
 	now := shown(value)
@@ -63,7 +63,7 @@ func read(r acl.Resource, name string, scope acl.Scope) acl.Permission {
 	return acl.Permission{Resource: r, Name: name, Access: acl.Read, Scope: scope}
 }
 
-// needs returns the permissions without which the answer is always empty.
+// needs returns the minimum permissions that q needs to return a non-empty result.
 func needs(q *watch.Query) []acl.Permission {
 	anyNode := read(acl.Node, "", acl.AnyName)
 	switch {

@@ -1,7 +1,7 @@
-// Package advertised notices lost advertised addresses.
+// Package advertised detects when the machine loses an advertised address.
 //
-// An address is lost if an interface of this machine has had it, and none has it now. An address behind NAT was never on an
-// interface, so it is never lost.
+// An address is lost if it used to be on a network interface of this machine and no longer is. A public address behind NAT is never
+// on an interface, so it is never lost.
 package advertised
 
 import (
@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// maxFormer is how many addresses from before its moves an agent remembers.
+	// maxFormer is how many previous addresses an agent keeps watching after it moves to a new address.
 	maxFormer = 16
-	// maxOverlap is how long the machine may hold a new address together with the one that it replaces. A DHCP client may add
-	// the new address before it removes the old one.
+	// maxOverlap is how long a new address may coexist with an old address and still count as its replacement. A DHCP client may
+	// add the new address before it removes the old one.
 	maxOverlap = 3 * time.Second
 )
 
-// Effect says what the loss of an address means for DNS. The log and "consul doctor" both use it.
+// Effect describes how a lost address affects DNS. The log and "consul doctor" both print this text.
 const Effect = "services at that address leave DNS, but the node's name and a LastResort may still give it"
 
 // Machine reads the addresses of this machine.
@@ -31,22 +31,24 @@ type Machine interface {
 	InterfaceOf(netip.Addr) string
 }
 
-// Watch knows which of an agent's present and former addresses are lost. It is safe for concurrent use.
+// Watch tracks which of an agent's current and previous addresses are no longer on any interface. It is safe for concurrent use.
 type Watch struct {
 	machine    Machine
 	advertised []netip.Addr
-	first      []netip.Addr // the advertised addresses before any move
-	watched    []netip.Addr // the advertised addresses, then the former ones from the newest on
+	first      []netip.Addr // advertised addresses before the first address change
+	watched    []netip.Addr // current advertised addresses, then previous ones, newest first
 
-	mu     sync.Mutex
-	seen   map[netip.Addr]string       // the interface that has had each address last
-	lost   []netip.Addr                // replaced, never modified
-	since  map[netip.Addr]time.Time    // when each address of the last look appeared; zero for those of the first look
-	beside map[netip.Addr][]netip.Addr // the addresses older than maxOverlap at the last look that found each watched one
+	mu    sync.Mutex
+	seen  map[netip.Addr]string    // interface on which each address was last seen
+	lost  []netip.Addr             // replaced, never modified
+	since map[netip.Addr]time.Time // when each current address appeared; zero if present at the first Look
+	// beside maps each watched address to the addresses that the machine had when the watched address was last seen. It omits
+	// addresses that were newer than maxOverlap.
+	beside map[netip.Addr][]netip.Addr
 }
 
-// New returns a Watch of the advertised addresses. before is the Watch from before a move, or nil. Its lost addresses stay
-// watched, because a service may still name them.
+// New returns a Watch of the advertised addresses. If the agent has moved to a new address, before is its previous Watch; otherwise
+// before is nil. The addresses that before reports as lost stay watched, because a service may still use them.
 func New(machine Machine, advertised []netip.Addr, before *Watch) *Watch {
 	w := &Watch{
 		machine: machine, advertised: advertised, first: advertised,
@@ -69,7 +71,7 @@ func New(machine Machine, advertised []netip.Addr, before *Watch) *Watch {
 	return w
 }
 
-// Look reads the machine's addresses, and returns the lost ones. After an error it returns those of the last look.
+// Look reads the machine's addresses and returns the watched addresses that are lost. On error it also returns the previous result.
 func (w *Watch) Look() ([]netip.Addr, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -113,9 +115,11 @@ func (w *Watch) age(have []netip.Addr) (established []netip.Addr) {
 	return established
 }
 
-// CheckMove returns an error if a move would replace a lost address with one that the machine has held beside it. Such an
-// address has another purpose, as a floating one does. The agent may always return to its first address. to has the order of
-// the addresses given to New.
+// CheckMove returns an error if the agent must not switch to the addresses in to, where to[i] replaces the i-th address given to
+// New.
+//
+// A lost address must not be replaced by an address that the machine had at the same time, because the latter serves another
+// purpose, such as a floating IP. The agent may always return to its original address.
 func (w *Watch) CheckMove(to []netip.Addr) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -131,20 +135,20 @@ func (w *Watch) CheckMove(to []netip.Addr) error {
 	return nil
 }
 
-// IsLost looks again, and reports whether a is lost.
+// IsLost rereads the machine's addresses and reports whether a is lost.
 func (w *Watch) IsLost(a netip.Addr) bool {
-	lost, _ := w.Look() // the periodic look reports the error
+	lost, _ := w.Look() // the periodic caller of Look reports errors
 	return slices.Contains(lost, a.WithZone(""))
 }
 
-// Lost returns the result of the last look. It must not be modified.
+// Lost returns the lost addresses that the last call to Look found. The caller must not modify the slice.
 func (w *Watch) Lost() []netip.Addr {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.lost
 }
 
-// Interface returns the interface that has had a watched address last, or "".
+// Interface returns the name of the interface on which a watched address was last seen, or "".
 func (w *Watch) Interface(a netip.Addr) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()

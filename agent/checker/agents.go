@@ -10,12 +10,13 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// agentsAge is how long Agents uses one list of members.
+// agentsAge is how long Agents caches the list of gossip members.
 const agentsAge = time.Second
 
-// Agents knows where agents listen, for extcheck.Guard.
+// Agents tracks the addresses on which agents listen, so that extcheck.Guard can keep external checks from connecting to them.
 type Agents struct {
-	// Ports are those of this agent. Other agents are taken to use them too, because gossip tells only two of theirs.
+	// Ports are the ports on which this agent listens. Other agents are assumed to use the same ports, because gossip reveals only
+	// their gossip and server ports.
 	Ports   []int
 	Members func() []catalog.Member
 	Own     func() ([]net.Addr, error) // the addresses of this machine, as net.InterfaceAddrs returns them
@@ -54,7 +55,7 @@ func (a *Agents) refresh() {
 			a.told[netip.AddrPortFrom(addr, uint16(port))] = true
 		}
 	}
-	own, _ := a.Own() // without them, the advertised address remains
+	own, _ := a.Own() // on error, Members still supplies this agent's advertised address
 	for _, addr := range own {
 		if prefix, err := netip.ParsePrefix(addr.String()); err == nil {
 			a.hosts[prefix.Addr().Unmap()] = true

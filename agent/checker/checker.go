@@ -20,14 +20,13 @@ import (
 	"consul.internal/rpc"
 )
 
-// Config is the block external_checks.
+// Config is the external_checks configuration block.
 type Config struct {
 	Enabled bool
 	Allow   []netip.Prefix
 	Token   string // "" means the agent token
 }
 
-// Deps are the components that a Checker uses.
 type Deps struct {
 	Node    string
 	Caller  rpc.Caller
@@ -38,20 +37,22 @@ type Deps struct {
 }
 
 const (
-	// Each job needs a socket. Together they get a quarter of the open file limit, up to mostJobs.
+	// Each job needs a socket, so concurrent jobs are limited to a quarter of the open file limit, and to at most mostJobs.
 	jobParts, mostJobs = 4, 8192
-	// gather is how long a result waits for others, so that they share a call.
+	// gather is how long results are batched before they are reported in one call.
 	gather = 10 * time.Millisecond
-	// firstRetry and longestRetry bound the pause after a failed call. A new leader waits longer than that for its checkers.
+	// firstRetry and longestRetry bound the backoff after a failed call. longestRetry is shorter than the time that a new leader
+	// waits for checkers to connect.
 	firstRetry, longestRetry = 100 * time.Millisecond, 2 * time.Second
-	// warnAfter is how long calls must fail before that is logged. An election or the start of the agent takes less.
+	// warnAfter is how long calls must keep failing before a warning is logged. It is longer than an election or the agent's
+	// startup.
 	warnAfter = 10 * time.Second
 )
 
 // Checker takes jobs from the leader, runs each once, and reports the results.
 type Checker struct {
 	deps    Deps
-	slots   chan struct{} // has an element for each job, until its result is sent
+	slots   chan struct{} // semaphore; each job holds a slot until its result is sent
 	results chan result   // has the capacity of slots, so a send never blocks
 	stop    context.CancelFunc
 	wg      sync.WaitGroup
@@ -65,13 +66,13 @@ type result struct {
 	extcheck.Result
 }
 
-// New returns a Checker that does nothing before Open.
+// New returns a Checker. Call Open to start it.
 func New(deps Deps) *Checker {
 	n := connlimit.FileShare(jobParts, mostJobs)
 	return &Checker{deps: deps, slots: make(chan struct{}, n), results: make(chan result, n), stop: func() {}}
 }
 
-// Open starts the work, and does not wait for a leader.
+// Open starts fetching and running jobs in the background. It does not wait for a leader.
 func (c *Checker) Open(ctx context.Context) error {
 	ctx, c.stop = context.WithCancel(ctx)
 	c.wg.Go(func() { c.take(ctx) })
@@ -79,14 +80,14 @@ func (c *Checker) Open(ctx context.Context) error {
 	return nil
 }
 
-// Close cancels the running jobs. They have no result, so the leader asks another checker.
+// Close cancels the running jobs without reporting results, so the leader reassigns them to another checker.
 func (c *Checker) Close() error {
 	c.stop()
 	c.wg.Wait()
 	return nil
 }
 
-// Status says whether the leader hands jobs to this checker. Its entries are the checks that all checkers share.
+// Status reports whether this checker can fetch jobs from the leader. Entries is the total number of checks across all checkers.
 func (c *Checker) Status() reconcile.Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -120,13 +121,13 @@ func (c *Checker) take(ctx context.Context) {
 			select {
 			case c.slots <- struct{}{}:
 				c.wg.Go(func() { c.results <- result{job.ID, c.deps.Run(ctx, &job.Task)} })
-			default: // the leader asks another checker after a second
+			default: // no free slot: drop the job, and the leader reassigns it after a second
 			}
 		}
 	}
 }
 
-// note records the outcome of a call for jobs, and adds to an error what to do.
+// note records the result of an ExternalTake call in c.status. It returns err, with a remedy added for known causes.
 func (c *Checker) note(out *rpc.ExternalTakeReply, err error) error {
 	switch {
 	case errors.Is(err, fault.NotFound):
@@ -160,7 +161,7 @@ func (c *Checker) report(ctx context.Context) {
 		for len(c.results) > 0 && len(in.Results) < rpc.MaxExternalJobs {
 			c.add(in, <-c.results)
 		}
-		if ctx.Err() != nil { // a canceled job looks like a failure
+		if ctx.Err() != nil { // do not report canceled jobs, which would look like failed checks
 			return
 		}
 		if _, err := rpc.Call(ctx, c.deps.Caller, rpc.ExternalReport, in); err != nil {

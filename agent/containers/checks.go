@@ -15,18 +15,18 @@ import (
 
 const (
 	defaultInterval = 10 * time.Second
-	// maxTimeout keeps a container from holding the agent's slots for probes.
+	// maxTimeout caps a check's timeout, so that one container cannot tie up the agent's probe slots.
 	maxTimeout = time.Minute
 )
 
-// take returns a setting of checks and removes it, so that those without an effect remain.
+// take removes the setting CHECK_<name> and returns its value. Check settings that are never taken are later reported as unused.
 func (s settings) take(name string) string {
 	value := s["CHECK_"+name]
 	delete(s, "CHECK_"+name)
 	return value
 }
 
-// duration takes a duration. It returns 0 if it is not set.
+// duration is like take, but parses the value as a duration. It returns 0 if the setting is absent.
 func (s settings) duration(name string) (time.Duration, error) {
 	text := s.take(name)
 	d, err := time.ParseDuration(text)
@@ -36,7 +36,8 @@ func (s settings) duration(name string) (time.Duration, error) {
 	return d, nil
 }
 
-// checks returns the checks that values define for the service at e. No setting can change the address that they connect to.
+// checks returns the checks that the settings in values define for the service at e. Network checks always connect to e; no setting
+// can change the address.
 func (r *reading) checks(values settings, e endpoint) ([]definition.Check, error) {
 	all, err := r.probes(values, e)
 	if err != nil {
@@ -56,7 +57,7 @@ func (r *reading) checks(values settings, e endpoint) ([]definition.Check, error
 	if status != "" && !status.Valid() {
 		return nil, errors.New("SERVICE_CHECK_INITIAL_STATUS must be passing, warning or critical")
 	}
-	for i := range all { // the ID makes the checks of a new container run at once
+	for i := range all { // The container ID in Notes changes the definition, so a new container's checks run immediately.
 		all[i].Status, all[i].Notes = status, fmt.Sprintf("Defined by the container %.12s", r.container.ID)
 	}
 	for _, name := range values.sorted() {
@@ -87,7 +88,7 @@ func (r *reading) probes(values settings, e endpoint) (all []definition.Check, e
 			return nil, fmt.Errorf("SERVICE_CHECK_%s_METHOD must be GET or HEAD", scheme)
 		}
 		d := definition.Check{HTTP: strings.ToLower(scheme) + "://" + addr + path, Method: method, Interval: defaultInterval}
-		if d.Validate() != nil { // its text has the path
+		if d.Validate() != nil { // drop the error, whose text contains the path
 			return nil, fmt.Errorf("SERVICE_CHECK_%s has an invalid escape sequence: write %% as %%25", scheme)
 		}
 		all = append(all, d)

@@ -13,18 +13,18 @@ import (
 // maxPorts limits the ports of one container that are registered.
 const maxPorts = 64
 
-// endpoint is a port of a container, and where clients reach it.
+// endpoint is a container port and the address at which clients reach it.
 type endpoint struct {
-	port string // in the container
+	port string // port number inside the container
 	udp  bool
-	at   netip.AddrPort // without an address if the node has none of the family that is served
-	// hosts is true if the container is in the host's network. Then nothing shows that the port is the container's.
+	at   netip.AddrPort // the IP is unset if the node has no address of the published IP family
+	// hosts is true if the container uses host networking. The port may then belong to any program on the host.
 	hosts bool
-	// oneFamily is true if the node has an address of the other IP family too, at which the port is not published.
+	// oneFamily is true if the node has both an IPv4 and an IPv6 address, but the port is not published on Config.OtherAddress.
 	oneFamily bool
 }
 
-// parsePort returns the number of a port, or 0 if text is not one in its usual form.
+// parsePort parses a decimal port number. It returns 0 if text is invalid or has a leading zero.
 func parsePort(text string) uint16 {
 	n, err := strconv.ParseUint(text, 10, 16)
 	if err != nil || text[0] == '0' {
@@ -59,7 +59,7 @@ func (r *reading) endpoints() ([]endpoint, error) {
 	return r.published(c), nil
 }
 
-// suffix returns the end of the endpoint's default ID.
+// suffix returns the port suffix of the endpoint's default service ID, such as ":53:udp".
 func (e endpoint) suffix() string {
 	if e.udp {
 		return ":" + e.port + ":udp"
@@ -67,7 +67,7 @@ func (e endpoint) suffix() string {
 	return ":" + e.port
 }
 
-// declared returns the ports that a container exposes or publishes, such as 80/tcp, and those that values name.
+// declared returns the set of ports, such as 80/tcp, that c exposes or publishes, or that a per-port setting in values mentions.
 func declared(c *container, values settings) settings {
 	specs := settings{}
 	for spec := range c.Config.ExposedPorts {
@@ -85,7 +85,8 @@ func declared(c *container, values settings) settings {
 	return specs
 }
 
-// exposed returns the declared ports at addr. A container that declares none has those of owner, whose network it uses.
+// exposed returns an endpoint at addr for each port that the container declares. If it declares no ports, exposed uses the ports of
+// owner, the container whose network namespace it shares.
 func (r *reading) exposed(owner *container, addr netip.Addr, hosts bool) (all []endpoint) {
 	specs := declared(r.container, r.values)
 	if len(specs) == 0 {
@@ -100,8 +101,8 @@ func (r *reading) exposed(owner *container, addr netip.Addr, hosts bool) (all []
 	return all
 }
 
-// published returns the ports that the engine forwards from the host to the network of owner. If that is another container,
-// they are only the declared ones, unless there are none.
+// published returns an endpoint for each port that owner publishes on the host. owner is the container that owns the network
+// namespace. If r.container only shares that namespace and declares its own ports, the result is limited to those ports.
 func (r *reading) published(owner *container) (all []endpoint) {
 	ports, own := owner.NetworkSettings.Ports, map[string]bool{}
 	if owner != r.container {
@@ -129,7 +130,8 @@ func (r *reading) published(owner *container) (all []endpoint) {
 	return all
 }
 
-// reach returns the address of a binding, and a rank that is higher if it suits clients better. An invalid binding has rank 0.
+// reach returns the address at which clients reach a published port, and a rank for choosing among bindings. A higher rank is
+// better, and 0 means that the binding is invalid.
 func (r *reading) reach(b binding) (at netip.AddrPort, rank int) {
 	port := parsePort(b.HostPort)
 	addr, err := netip.ParseAddr(cmp.Or(b.HostIP, r.cfg.Address.String()))

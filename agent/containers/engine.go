@@ -13,9 +13,10 @@ import (
 	"time"
 )
 
-// engine reads the API of Docker, which Podman also has. Its paths have no version, so that every release accepts them.
+// engine is a client for the Docker API, which Podman also implements. Request paths omit the API version, so that every engine
+// release accepts them.
 type engine struct {
-	transport *http.Transport // unlike a client, it follows no redirects
+	transport *http.Transport // used instead of an http.Client, so that redirects are not followed
 }
 
 func newEngine(socket string, deps Deps) engine {
@@ -25,14 +26,15 @@ func newEngine(socket string, deps Deps) engine {
 	}}
 }
 
-// statusError is a reply with a status other than 200. Its body is left out, because it could quote a container's environment.
+// statusError is an HTTP status other than 200 from the engine. It omits the response body, which could quote a container's
+// environment.
 type statusError int
 
 func (e statusError) Error() string {
 	return fmt.Sprintf("the engine answered with status %d; see its log", int(e))
 }
 
-// get sends the only kind of request that the engine ever gets, and returns the body of the reply.
+// get sends a GET request and returns the response body. The agent never uses any other HTTP method with the engine.
 func (e engine) get(ctx context.Context, path string) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://engine"+path, nil)
 	if err != nil {
@@ -40,7 +42,7 @@ func (e engine) get(ctx context.Context, path string) (io.ReadCloser, error) {
 	}
 	resp, err := e.transport.RoundTrip(req)
 	if err != nil {
-		e.transport.CloseIdleConnections() // also ends a dial, which net/http continues after the request
+		e.transport.CloseIdleConnections() // also cancels a pending dial, which would outlive the request
 		return nil, fmt.Errorf("no answer from the engine; check that it runs, and that the agent may use containers.socket: %w", err)
 	}
 	if resp.StatusCode != http.StatusOK {
@@ -107,10 +109,11 @@ type container struct {
 	}
 
 	origin origin
-	owners []*container // the one whose network it uses, then the one whose network that one uses, and so on
+	owners []*container // chain of containers whose network namespace this one shares, nearest first
 }
 
-// variables are the labels and the environment of a container or image. Those of a container include those of its image.
+// variables holds the labels and environment variables of a container or image. A container's variables include those inherited
+// from its image.
 type variables struct {
 	Labels map[string]string
 	Env    []string

@@ -18,16 +18,17 @@ import (
 )
 
 const (
-	// firstRedial and lastRedial bound the pause before the events are requested again.
+	// firstRedial and lastRedial bound the backoff before reconnecting to the event stream.
 	firstRedial, lastRedial = 100 * time.Millisecond, time.Second
-	// streamLife is when a stream of events is replaced. A stream that hangs looks like one without news.
+	// streamLife is how long an event stream is used before reconnecting, because a hung stream cannot be told from an idle one.
 	streamLife = 10 * time.Minute
-	// healthDelay is when a container is inspected a second time after an event about its health. Podman sends that event
-	// before it stores the result.
+	// healthDelay is the delay between a health event and a second inspection of the container. Podman sends the event before it
+	// stores the result.
 	healthDelay = time.Second
-	// replay is how far back events are requested. Only an event shows that a container was told to stop while nobody listened.
+	// replay is how far into the past a new event stream starts. Past events are the only way to learn that a container received a
+	// stop signal while the agent was disconnected.
 	replay = 10 * time.Minute
-	// maxEventID limits the ID of a container that only events have named. The engines use 64 characters.
+	// maxEventID is the maximum length of an unknown container's ID in an event. Real IDs have 64 characters.
 	maxEventID = 128
 )
 
@@ -41,13 +42,13 @@ type event struct {
 	TimeNano int64
 }
 
-// watch triggers a comparison after each event, and whenever events may have been missed.
+// watch triggers a reconciliation after each engine event, and whenever events may have been missed.
 func (s *Source) watch(ctx context.Context) {
 	logged := false
 	for failures := 1; ; failures++ {
 		begun := time.Now()
 		err := s.stream(ctx)
-		if _, refused := errors.AsType[statusError](err); refused && !logged { // the comparison reports all other errors
+		if _, refused := errors.AsType[statusError](err); refused && !logged { // the reconciliation reports other errors
 			s.log.Warn("the container engine refuses to send events, so changes are noticed late; allow GET /events",
 				zap.String("socket", s.cfg.Socket), zap.Duration("compared_every", compareEvery), zap.Error(err))
 			logged = true
@@ -61,11 +62,12 @@ func (s *Source) watch(ctx context.Context) {
 	}
 }
 
-// stream follows the events until the connection ends. It returns an error if it could not begin.
+// stream handles engine events until the connection ends. It returns an error only if the stream could not be opened.
 func (s *Source) stream(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, streamLife)
 	defer cancel()
-	begun := time.Now().Add(-time.Second) // Podman answers before it listens, so the events of that gap count as new
+	// Treat the last second's events as new, because Podman replies before it starts listening for events.
+	begun := time.Now().Add(-time.Second)
 	filters := url.QueryEscape(`{"type":["container","network"]}`)
 	body, err := s.engine.get(ctx, fmt.Sprintf("/events?since=%d&filters=%s", begun.Add(-replay).Unix(), filters))
 	if err != nil {
@@ -73,7 +75,7 @@ func (s *Source) stream(ctx context.Context) error {
 	}
 	defer body.Close() //nolint:errcheck // nothing was written
 	s.outdateAll()
-	defer s.loop.Trigger() // finds out whether the engine has gone
+	defer s.loop.Trigger() // the reconciliation detects whether the engine is down
 	lines := bufio.NewScanner(body)
 	lines.Buffer(nil, maxEvent)
 	for lines.Scan() {
@@ -81,14 +83,14 @@ func (s *Source) stream(ctx context.Context) error {
 		switch err := json.Unmarshal(lines.Bytes(), &e); {
 		case err != nil:
 			s.outdateAll()
-		case !strings.HasPrefix(e.Action, "exec"): // each run of a health check has three of those
+		case !strings.HasPrefix(e.Action, "exec"): // skip exec events: each health check run causes three
 			s.note(&e, e.TimeNano != 0 && e.TimeNano < begun.UnixNano())
 		}
 	}
 	return nil
 }
 
-// outdateAll triggers a comparison that inspects all containers.
+// outdateAll expires all cached inspection results and triggers a reconciliation.
 func (s *Source) outdateAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,15 +100,16 @@ func (s *Source) outdateAll() {
 	s.loop.Trigger()
 }
 
-// note records what an event reports, and triggers a comparison that inspects its container. Of a past event only the signal
-// counts, because an inspection shows all the rest.
+// note records an event and triggers a reconciliation that inspects the event's container. For a replayed event (past is true),
+// note only tracks signals, because the inspection shows everything else.
 func (s *Source) note(e *event, past bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer s.loop.Trigger()
 	k := cmp.Or(s.known[e.Actor.ID], s.known[e.Actor.Attributes.Container])
 	if k == nil {
-		// Its instances may be from before the agent's start, and no list may have succeeded since.
+		// An unknown container may still have services: they were restored from disk, and listing the containers may have failed
+		// ever since.
 		matters := e.Action == "kill" || !past && new(report).note(e.Action)
 		if !matters || len(s.known) >= 2*maxContainers || len(e.Actor.ID) > maxEventID {
 			return
@@ -119,7 +122,7 @@ func (s *Source) note(e *event, past bool) {
 	switch e.Action {
 	case "kill":
 		k.noteSignal(e.Actor.Attributes.Signal, at)
-	case "start": // the times alone would mislead if the clock was set back
+	case "start": // clear old signals: their timestamps mislead if the clock was set back
 		k.signals = nil
 	}
 	if past {
@@ -136,7 +139,7 @@ func (s *Source) note(e *event, past bool) {
 		if other.running != nil && slices.Contains(other.running.owners, k.ID) {
 			other.expires = time.Time{}
 			if e.Action == "die" {
-				other.report.note(e.Action) // it has lost its network
+				other.report.note(e.Action) // other shared the network of the dead container
 			}
 		}
 	}

@@ -13,21 +13,22 @@ import (
 	"consul.internal/model/definition"
 )
 
-// maxImages is how many images are remembered, unless the running containers have more.
+// maxImages is the size of the image cache. Images of running containers are kept even beyond this limit.
 const maxImages = 1024
 
 var errImageGone = errors.New("the engine does not have its image any more")
 
-// image has the settings of an image. They never change for one ID, and the engine can drop the image while containers use it.
+// image holds the cached settings of an image. They are cached because they never change for an image ID, and because the engine
+// can delete an image that containers still use.
 type image struct {
 	ID      string
-	Digests []string // of its settings, sorted; the values of variables may be secret
+	Digests []string // sorted digests of the settings, whose plain values may be secret
 }
 
 func newImage(id string, v variables) *image {
 	im := &image{ID: id}
 	for _, s := range v.all() {
-		if len(im.Digests) <= maxSettings { // a container with more is refused
+		if len(im.Digests) <= maxSettings { // containers with more than maxSettings are refused anyway
 			im.Digests = append(im.Digests, s.digest())
 		}
 	}
@@ -45,15 +46,16 @@ func (im *image) has(s setting) bool {
 	return found
 }
 
-// origin tells which settings of a container count as its image's.
+// origin determines which of a container's settings are inherited from its image.
 type origin struct {
 	image      *image
-	err        error                 // why the image is not known
-	registered []*definition.Service // the container's instances, if the image is not known
+	err        error                 // why image is nil
+	registered []*definition.Service // the container's registered services; set only if image is nil
 }
 
-// inherits reports whether a setting counts as the image's. The engine does not tell them apart, so that is so if the image has
-// the same one. An unknown image may have any, except for the names and IDs that were accepted before.
+// inherits reports whether the container inherits s from its image. The engine does not record where a setting came from, so s
+// counts as inherited if the image has an identical setting. If the image is unknown, every setting counts as inherited, except for
+// service names and IDs that are already registered.
 func (o origin) inherits(s setting) bool {
 	if o.image != nil {
 		return o.image.has(s)
@@ -71,7 +73,7 @@ func (o origin) inherits(s setting) bool {
 	})
 }
 
-// originOf returns what is known about the image of c.
+// originOf looks up the image of c, first in the cache and then at the engine.
 func (s *Source) originOf(ctx context.Context, c *container) origin {
 	if c.Image == "" || len(c.Config.all()) == 0 {
 		return origin{image: &image{}}
@@ -81,7 +83,7 @@ func (s *Source) originOf(ctx context.Context, c *container) origin {
 	}
 	v, err := s.engine.image(ctx, c.Image)
 	if errors.Is(err, statusError(http.StatusNotFound)) && c.Config.Image != "" {
-		// With Docker's containerd store, a build drops the image that had the name. The new one takes its place here.
+		// With Docker's containerd store, a rebuild deletes the previous image of the same name. Use the new image instead.
 		v, err = s.engine.image(ctx, c.Config.Image)
 	}
 	switch {
@@ -109,7 +111,8 @@ func (s *Source) remembered(id string) *image {
 	return nil
 }
 
-// remember adds an image. It stays after its last container has stopped, because that container may start again.
+// remember adds im to the image cache. An image stays cached after its last container has stopped, because the container may start
+// again.
 func (s *Source) remember(im *image) *image {
 	s.mu.Lock()
 	defer s.mu.Unlock()

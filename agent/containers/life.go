@@ -10,29 +10,29 @@ import (
 const (
 	// defaultStopTimeout is how long the engines wait before they kill a container.
 	defaultStopTimeout = 10 * time.Second
-	// stopMargin is added to that time before a container that has survived its stop signal is reported.
+	// stopMargin is how long a container may keep running past its stop timeout before it is reported as a problem.
 	stopMargin = time.Minute
 	sigKill    = "9"
 	maxSignal  = 64
 )
 
-// life is what the engine has said about one start of a container, and does not say again.
+// life holds facts about one run of a container that cannot be read from the engine again later.
 type life struct {
 	Started    time.Time
 	StopSignal string
-	Stopped    time.Time `json:",omitzero"`  // when it was told to stop
-	Health     string    `json:",omitempty"` // the last result of its own health check
+	Stopped    time.Time `json:",omitzero"`  // when the container received its stop signal
+	Health     string    `json:",omitempty"` // last result of the container's built-in health check
 }
 
-// noteHealth records a status if it is a result.
+// noteHealth records status if it is a check result. It ignores other values, such as "starting".
 func (l *life) noteHealth(status string) {
 	if status == "healthy" || status == "unhealthy" {
 		l.Health = status
 	}
 }
 
-// noteLife records what an inspection shows. Docker 25 and later calls a container "starting" again after a live restore, so
-// that status is replaced in c by the last result.
+// noteLife updates k.life from the inspected container c. It also replaces the health status "starting" in c with the last known
+// result, because Docker 25 and later report "starting" again after a live restore.
 func (k *known) noteLife(c *container) {
 	if !k.life.Started.Equal(c.State.StartedAt) {
 		k.life = life{Started: c.State.StartedAt}
@@ -45,7 +45,8 @@ func (k *known) noteLife(c *container) {
 	k.life.noteHealth(c.State.Health.Status)
 }
 
-// noteSignal records that the container was sent a signal. Its stop signal may not be known yet.
+// noteSignal records that the container was sent a signal. All signals are recorded, because the container's stop signal is unknown
+// until it has been inspected.
 func (k *known) noteSignal(signal string, at time.Time) {
 	if n, err := strconv.Atoi(signal); err != nil || n < 1 || n > maxSignal || strconv.Itoa(n) != signal {
 		return
@@ -57,8 +58,8 @@ func (k *known) noteSignal(signal string, at time.Time) {
 	k.noteStop()
 }
 
-// noteStop marks the container's life if a signal has told it to stop. No event says how long the engine waits, as with
-// "docker stop -t 150", so the mark lasts until the next start.
+// noteStop sets k.life.Stopped if the container has received its stop signal or SIGKILL. Stopped stays set until the next start,
+// because events do not reveal a custom timeout such as "docker stop -t 150".
 func (k *known) noteStop() {
 	if k.life.StopSignal == "" || !k.life.Stopped.IsZero() {
 		return
@@ -70,7 +71,7 @@ func (k *known) noteStop() {
 	}
 }
 
-// stopSignal returns the signal that tells the container to stop, as Docker's events name it: by its number on Linux.
+// stopSignal returns the container's stop signal as a Linux signal number, which is the form that Docker's events use.
 func (c *container) stopSignal() string {
 	numbers := map[string]string{
 		"HUP": "1", "INT": "2", "QUIT": "3", "USR1": "10", "USR2": "12", "TERM": "15", "WINCH": "28", "PWR": "30", "RTMIN+3": "37",

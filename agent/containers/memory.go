@@ -13,13 +13,13 @@ import (
 	"consul.internal/internal/durable"
 )
 
-// memory is the content of Config.File: what the source knows and could not ask the engine for after a restart.
+// memory is the content of Config.File. It holds the facts that the agent cannot read from the engine again after a restart.
 type memory struct {
 	Lives  map[string]life `json:",omitempty"` // by the container's ID
 	Images []*image        `json:",omitempty"`
 }
 
-// load reads the file. The source works without it.
+// load restores the state saved in Config.File. A missing or damaged file is not fatal.
 func (s *Source) load() {
 	s.saved = []byte("{}")
 	if s.cfg.File == "" {
@@ -43,7 +43,7 @@ func (s *Source) load() {
 	}
 }
 
-// save writes the file if its content has changed. Calls must not overlap.
+// save writes the current state to Config.File if it has changed. It must not be called concurrently.
 func (s *Source) save() {
 	if s.cfg.File == "" || s.saved == nil {
 		return

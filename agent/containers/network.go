@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// maxOwners limits a chain of containers of which each uses the network of the next.
+// maxOwners is the maximum length of a chain of --network container:NAME references.
 const maxOwners = 4
 
-// sharedWith returns the name or ID of the container whose network c uses, as with --network container:NAME. It returns "" if
-// c shows that network itself, as in Podman.
+// sharedWith returns the name or ID of the container whose network c uses, as with --network container:NAME. It returns "" if c has
+// its own network, or if the engine reports the shared addresses on c itself, as Podman does.
 func (c *container) sharedWith() string {
 	other, shared := strings.CutPrefix(c.HostConfig.NetworkMode, "container:")
 	if !shared || len(c.NetworkSettings.Networks)+len(c.NetworkSettings.Ports) > 0 {
@@ -20,7 +20,7 @@ func (c *container) sharedWith() string {
 	return other
 }
 
-// inspectOwners sets c.owners.
+// inspectOwners inspects the chain of containers whose network c shares, and stores them in c.owners.
 func (e engine) inspectOwners(ctx context.Context, c *container) error {
 	for last := c; last.sharedWith() != "" && len(c.owners) < maxOwners; {
 		next, err := e.inspect(ctx, last.sharedWith())
@@ -39,7 +39,7 @@ func (e engine) inspectOwners(ctx context.Context, c *container) error {
 func (c *container) network() (*container, error) {
 	last := c
 	for _, next := range c.owners {
-		// A container that starts again gets a new network. Those that shared the old one are left without a connection.
+		// A restarted container gets a new network namespace. Containers that shared its old namespace lose connectivity.
 		if !next.State.Running || next.State.Restarting || next.State.StartedAt.After(last.State.StartedAt) {
 			return nil, fmt.Errorf("it has lost its network, because the container %s has stopped or restarted: restart both, that one first",
 				next.name())
@@ -55,7 +55,7 @@ func (c *container) network() (*container, error) {
 	return nil, errors.New("the container whose network it uses is gone: create it anew with another network")
 }
 
-// howToPublish says how the container gets a port that can be registered.
+// howToPublish returns advice for the user on how to publish port so that it can be registered.
 func (c *container) howToPublish(port string) string {
 	switch {
 	case c.Config.Labels["com.docker.swarm.task.id"] != "":

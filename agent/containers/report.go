@@ -6,24 +6,24 @@ import (
 	"consul.internal/agent"
 )
 
-// report is what events have said about a container since it was last inspected. It counts until the next inspection, which an
-// engine that shuts down no longer answers.
+// report is the state of a container according to the events since its last inspection. It applies until the next inspection
+// succeeds. This matters while the engine shuts down, when it still sends events but does not answer inspections.
 type report struct {
-	events int // counts the events that were noted, so that an inspection knows whether one has overtaken it
+	events int // number of events recorded; detects an event that arrives during an inspection
 	ended  bool
 	paused bool
-	health string // as in the container's state; "" if no event has named it
+	health string // the engine's health status; "" if no event has reported one
 }
 
-// note records the action of an event, and reports whether it says anything about the container's instances. A start does not,
-// because only an inspection has the new ports.
+// note records an event's action, and reports whether the action affects the container's services. It ignores "start", because only
+// an inspection reveals the new ports.
 func (r *report) note(action string) bool {
 	switch kind, status, _ := strings.Cut(action, ": "); {
 	case kind == "die", kind == "stop", kind == "destroy":
 		r.ended = true
 	case kind == "pause", kind == "unpause":
 		r.paused = kind == "pause"
-	case kind == "health_status" && status != "" && status != "starting": // Podman 4 names no status
+	case kind == "health_status" && status != "" && status != "starting": // Podman 4 omits the status
 		r.health = status
 	default:
 		return false
@@ -32,7 +32,7 @@ func (r *report) note(action string) bool {
 	return true
 }
 
-// withHealth returns in with the reported health.
+// withHealth returns the instance with the health status from the latest event applied. It does not modify its argument.
 func (r *report) withHealth(in *agent.ContainerInstance) *agent.ContainerInstance {
 	status, output := health(r.health)
 	if status == "" || status == in.Health && output == in.HealthOutput {
@@ -43,7 +43,8 @@ func (r *report) withHealth(in *agent.ContainerInstance) *agent.ContainerInstanc
 	return &next
 }
 
-// reported implements reconcile.Deps.Reported.
+// reported applies recent events to an instance. It returns false if the container has exited, is paused or is stopping. It
+// implements reconcile.Deps.Reported.
 func (s *Source) reported(in *agent.ContainerInstance) (*agent.ContainerInstance, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

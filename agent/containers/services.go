@@ -14,7 +14,7 @@ import (
 	"consul.internal/model/definition"
 )
 
-// Limits on one service, which every agent that serves DNS keeps in memory.
+// Per-service limits. They are needed because every agent that serves DNS may keep the service in memory.
 const (
 	maxID   = 256 // bytes
 	maxTags = 64
@@ -22,16 +22,16 @@ const (
 	maxNotes = 3
 )
 
-// reading turns one container into instances. It does no I/O.
+// reading holds the state for converting one container to service instances. It does no I/O.
 type reading struct {
 	cfg       *Config
 	container *container
-	values    settings // those that count
+	values    settings // effective settings, from the container and its image
 	notes     []string
 }
 
-// instances returns the instances that a container offers. The error says what was left out or has no effect; the instances are
-// valid even then. It quotes no values other than names.
+// instances returns the service instances of a container. The error describes skipped ports and unused settings, and the instances
+// are valid even if it is non-nil. The error quotes names, but no other setting values.
 func instances(cfg *Config, c *container) ([]*agent.ContainerInstance, error) {
 	r := &reading{cfg: cfg, container: c, values: settings{}}
 	var out []*agent.ContainerInstance
@@ -51,7 +51,8 @@ func instances(cfg *Config, c *container) ([]*agent.ContainerInstance, error) {
 
 func (c *container) name() string { return strings.TrimPrefix(c.Name, "/") }
 
-// health returns the result of a container's own health check, if it has one. The output of its command could hold secrets.
+// health converts the engine's health status to a check status and output. Both are empty if the container has no health check. The
+// output is a fixed text, because the real output could contain secrets.
 func health(status string) (catalog.Status, string) {
 	switch status {
 	case "", "none":
@@ -75,7 +76,7 @@ func (r *reading) services() (out []*definition.Service) {
 	for key, value := range inherited {
 		switch _, name := split(key); {
 		case !r.cfg.ImageNames && (name == "NAME" || name == "ID"):
-		case name == "IGNORE" && isOn(own["IGNORE"]): // an image cannot except its ports
+		case name == "IGNORE" && isOn(own["IGNORE"]): // the image cannot exempt ports from the container's SERVICE_IGNORE
 		default:
 			r.values[key] = value
 		}
@@ -129,7 +130,8 @@ func (r *reading) services() (out []*definition.Service) {
 	return out
 }
 
-// takesImageName reports whether a port without a name gets that of the image. The ports of another container's network do not.
+// takesImageName reports whether services without a SERVICE_NAME are named after the image. This never applies to a container that
+// shares another container's network.
 func (r *reading) takesImageName() bool { return r.cfg.Unnamed && r.container.sharedWith() == "" }
 
 func (r *reading) noteUnknownImage() {
@@ -155,7 +157,8 @@ func (r *reading) notePorts(own settings, endpoints []endpoint) {
 	}
 }
 
-// nameAt returns the name of the service at an endpoint, or "" if it has none. several says that the container has more ports.
+// nameAt returns the service name for e, or "" if the port is unnamed or ignored. several is true if the container has more than
+// one endpoint.
 func (r *reading) nameAt(e endpoint, several bool) string {
 	if r.values.ignores(e.port) {
 		return ""
@@ -170,7 +173,7 @@ func (r *reading) nameAt(e endpoint, several bool) string {
 	return cmp.Or(r.values[e.port+"_NAME"], name)
 }
 
-// service returns the service at an endpoint.
+// service builds and validates the service definition for e.
 func (r *reading) service(name string, e endpoint, several bool) (*definition.Service, error) {
 	values := r.values.forPort(e.port)
 	s := &definition.Service{Name: name, ID: values["ID"], Tags: taglist.Split(values["TAGS"]), Port: int(e.at.Port())}
@@ -207,7 +210,7 @@ func imageName(image string) string {
 	return name
 }
 
-// meta returns the settings that have no other meaning. They all come from labels.
+// meta returns the service metadata, which consists of the SERVICE_ labels with no predefined meaning.
 func (r *reading) meta(values settings) (meta map[string]string) {
 	for _, name := range values.sorted() {
 		if !isMeta(name) {

@@ -15,10 +15,11 @@ const (
 
 const prefix = "SERVICE_"
 
-// settings are the values of SERVICE_ labels and variables. A key is the rest of the name in upper case, such as 80_NAME.
+// settings holds the values of SERVICE_ labels and environment variables. Keys are upper case and omit the SERVICE_ prefix, as in
+// 80_NAME.
 type settings map[string]string
 
-// split returns the port in a key, or "" if it is for all ports, and the rest of the key.
+// split splits a key such as 80_NAME into port and name. The port is "" if the key applies to all ports.
 func split(key string) (port, name string) {
 	port, name, found := strings.Cut(key, "_")
 	if !found || port == "" || strings.Trim(port, "0123456789") != "" {
@@ -27,7 +28,7 @@ func split(key string) (port, name string) {
 	return port, name
 }
 
-// isMeta reports whether a name has no meaning of its own, so that a label with it is metadata.
+// isMeta reports whether name is not a predefined setting. Labels with such names become service metadata.
 func isMeta(name string) bool {
 	return !slices.Contains([]string{"NAME", "ID", "TAGS", "IGNORE", "NETWORK"}, name) && !strings.HasPrefix(name, "CHECK_")
 }
@@ -51,7 +52,8 @@ func (s settings) hasName() bool {
 	return false
 }
 
-// forPort returns the settings for one port, without the port in their keys. They override the general ones.
+// forPort returns the settings that apply to port, with the port prefix removed from their keys. Per-port settings override general
+// settings.
 func (s settings) forPort(port string) settings {
 	out := settings{}
 	for key, value := range s {
@@ -66,11 +68,11 @@ func (s settings) forPort(port string) settings {
 // setting is a label or variable that begins with SERVICE_.
 type setting struct {
 	label      bool
-	key, value string // the key is the rest of the name, in the case that it was given in
+	key, value string // key omits the SERVICE_ prefix and keeps its original case
 }
 
-// all returns the variables and then the labels that begin with SERVICE_, each sorted. It leaves out variables that would be
-// metadata, because they can hold secrets.
+// all returns the SERVICE_ environment variables, sorted, followed by the SERVICE_ labels, sorted. It omits environment variables
+// that would become metadata, because they can contain secrets.
 func (v variables) all() (all []setting) {
 	env, labels := settings{}, settings{}
 	for _, line := range v.Env {
@@ -94,8 +96,8 @@ func (v variables) all() (all []setting) {
 	return all
 }
 
-// settings returns the settings that a container was given, and those that it has taken over from its image. Labels override
-// variables.
+// settings splits a container's settings into those set on the container and those inherited from its image. Labels override
+// environment variables.
 func (c *container) settings() (own, inherited settings, withinLimits bool) {
 	all := c.Config.all()
 	own, inherited, withinLimits = settings{}, settings{}, len(all) <= maxSettings
@@ -110,7 +112,7 @@ func (c *container) settings() (own, inherited settings, withinLimits bool) {
 	return own, inherited, withinLimits
 }
 
-// ignores reports whether SERVICE_IGNORE or its form for the port leaves a port out.
+// ignores reports whether port is excluded from registration. SERVICE_<port>_IGNORE overrides SERVICE_IGNORE.
 func (s settings) ignores(port string) bool {
 	value, given := s[port+"_IGNORE"]
 	if !given {
@@ -119,7 +121,7 @@ func (s settings) ignores(port string) bool {
 	return isOn(value)
 }
 
-// ignoresAll reports whether SERVICE_IGNORE is set, and no port is excepted from it.
+// ignoresAll reports whether SERVICE_IGNORE is on and no per-port setting turns it off.
 func (s settings) ignoresAll() bool {
 	for key, value := range s {
 		if _, name := split(key); name == "IGNORE" && !isOn(value) {

@@ -21,52 +21,52 @@ import (
 
 type list = reconcile.List[string, *agent.ContainerInstance]
 
-// Source keeps the services of this agent equal to the running containers.
+// Source keeps this agent's container services in sync with the running containers.
 type Source struct {
 	cfg    Config
 	engine engine
 	target reconcile.Target[string, *agent.ContainerInstance]
 	log    *zap.Logger
 	loop   *reconcile.Loop[string, *agent.ContainerInstance]
-	retry  *time.Timer // triggers a comparison when a container must be inspected again early
+	retry  *time.Timer // triggers an early reconciliation to inspect a container again
 	stop   context.CancelFunc
 	wg     sync.WaitGroup
 
 	mu     sync.Mutex
-	known  map[string]*known // the containers of the last list, and those that events have reported on since, by ID
+	known  map[string]*known // by ID; containers from the last listing and from later events
 	images []*image          // oldest first
 
 	saved   []byte // the content of Config.File; nil before Open
-	unsaved bool   // the last write of that file has failed
+	unsaved bool   // the last write of Config.File failed
 }
 
-// known is what was last read about a listed container. Podman needs milliseconds for each, so it is reused until an event
-// names the container.
+// known is the cached state of a container. An inspection takes milliseconds in Podman, so its result is reused until it expires or
+// an event mentions the container.
 type known struct {
 	listed
-	running  *running // nil if it does not run, or was never read
-	err      error    // of the last attempt to read it
+	running  *running // nil if the container is not running or was never inspected
+	err      error    // non-nil if the last inspection failed
 	failures int
-	expires  time.Time // when it must be read again
-	settles  time.Time // a reply before this time may not have its latest health
-	image    string    // the ID of its image
+	expires  time.Time // when the container must be inspected again
+	settles  time.Time // an inspection before this time may miss the latest health status
+	image    string    // image ID
 	life     life
-	signals  map[string]time.Time // when it was last sent each signal
+	signals  map[string]time.Time // when each signal was last sent to the container
 	report   report
 }
 
-// running is what the source keeps of a running container. It has none of its environment.
+// running is the result of inspecting a running container. It omits the container's environment.
 type running struct {
 	id, name    string
 	started     time.Time
-	owners      []string // the IDs of the containers through which it has its network
+	owners      []string // IDs of the containers whose network this container shares
 	stopTimeout time.Duration
 	instances   []*agent.ContainerInstance
 	problem     error
-	awaitsImage bool // the engine has failed to show its image, and is asked again soon
+	awaitsImage bool // the image lookup failed and will be retried soon
 }
 
-// New returns a Source that does nothing before Open.
+// New returns a Source. Call Open to start it.
 func New(cfg Config, deps Deps) *Source {
 	s := &Source{cfg: cfg, engine: newEngine(cfg.Socket, deps), target: deps.Target, log: deps.Logger}
 	s.stop, s.known = func() {}, map[string]*known{}
@@ -84,7 +84,7 @@ func New(cfg Config, deps Deps) *Source {
 
 func object(name string) string { return "container " + name }
 
-// Open starts to follow the engine, and does not wait for it.
+// Open starts watching the container engine in the background. It does not wait for the engine to respond.
 func (s *Source) Open(ctx context.Context) error {
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.load()
@@ -92,7 +92,7 @@ func (s *Source) Open(ctx context.Context) error {
 	return s.loop.Open(ctx)
 }
 
-// Close stops following the engine. The services stay registered.
+// Close stops watching the engine. The services stay registered.
 func (s *Source) Close() error {
 	s.stop()
 	s.wg.Wait()
@@ -101,12 +101,12 @@ func (s *Source) Close() error {
 	return s.loop.Close()
 }
 
-// Status returns the outcome of the comparisons so far.
+// Status returns the status of the reconciliation loop.
 func (s *Source) Status() reconcile.Status { return s.loop.Status() }
 
 // list returns the instances of all running containers.
 func (s *Source) list(ctx context.Context) (list, error) {
-	s.save() // the engine may hang
+	s.save() // save first too, in case the engine hangs
 	defer s.save()
 	all, err := s.engine.list(ctx)
 	if err != nil {
@@ -125,7 +125,8 @@ func (s *Source) list(ctx context.Context) (list, error) {
 	return s.wanted(), nil
 }
 
-// track makes all the known containers, and returns those that must be inspected. New ones come first.
+// track replaces s.known with the listed containers. It returns a closed channel of the containers that need an inspection, with
+// new containers first.
 func (s *Source) track(all []listed) <-chan *known {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,7 +144,7 @@ func (s *Source) track(all []listed) <-chan *known {
 		case !time.Now().Before(k.expires):
 			old = append(old, k)
 		}
-		k.Names = l.Names // an event has none
+		k.Names = l.Names // an entry created by an event has no names yet
 		next[l.ID] = k
 	}
 	for _, k := range old {
@@ -153,10 +154,10 @@ func (s *Source) track(all []listed) <-chan *known {
 	return due
 }
 
-// inspect reads a container. After a failure, what was known before stays.
+// inspect refreshes k from the engine. On failure it keeps the previous result and schedules a retry.
 func (s *Source) inspect(ctx context.Context, k *known) {
 	s.mu.Lock()
-	k.expires = time.Now().Add(compareEvery) // before the request, so that an event during it is not lost
+	k.expires = time.Now().Add(compareEvery) // set first, so that an event during the request can expire k again
 	if time.Now().Before(k.settles) {
 		k.expires = k.settles
 	}
@@ -175,7 +176,8 @@ func (s *Source) inspect(ctx context.Context, k *known) {
 			return
 		}
 	} else {
-		k.err = cmp.Or(k.err, fmt.Errorf("it cannot be inspected, so its services stay as they are: %w", err)) // one text, one log line
+		// Keep the first error, so that repeated failures are logged only once.
+		k.err = cmp.Or(k.err, fmt.Errorf("it cannot be inspected, so its services stay as they are: %w", err))
 	}
 	k.failures++
 	if retry := time.Now().Add(sleep.Doubled(k.failures, time.Second, compareEvery)); err != nil || retry.Before(k.expires) {
@@ -183,7 +185,8 @@ func (s *Source) inspect(ctx context.Context, k *known) {
 	}
 }
 
-// read asks the engine for all that the instances of a container depend on. It returns nil if the container does not run.
+// read inspects a container, its image and the containers whose network it shares, and builds its service instances. It returns nil
+// if the container is not running.
 func (s *Source) read(ctx context.Context, k *known) (*running, error) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
@@ -213,10 +216,10 @@ func (s *Source) read(ctx context.Context, k *known) (*running, error) {
 	return r, nil
 }
 
-// out reports whether events have said that the container has ended, is paused, or was told to stop.
+// out reports whether the container is out of service: events show that it has exited, is paused or has received its stop signal.
 func (k *known) out() bool { return !k.life.Stopped.IsZero() || k.report.ended || k.report.paused }
 
-// survivesStop reports whether a container with instances runs long after its stop signal.
+// survivesStop reports whether a container with services is still running long after its stop signal.
 func (k *known) survivesStop() bool {
 	if k.running == nil || len(k.running.instances) == 0 || k.life.Stopped.IsZero() {
 		return false
@@ -224,7 +227,8 @@ func (k *known) survivesStop() bool {
 	return time.Since(k.life.Stopped) > k.running.stopTimeout+stopMargin
 }
 
-// wanted returns the instances of the known containers. Of two containers with one ID, the one that started first has it.
+// wanted returns the instances that should be registered. If two containers use the same service ID, the container that started
+// first wins.
 func (s *Source) wanted() list {
 	s.mu.Lock()
 	defer s.mu.Unlock()

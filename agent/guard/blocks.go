@@ -13,29 +13,31 @@ import (
 )
 
 const (
-	// blocksWait is the time limit of one blocking query, and how long the blocks are followed after the last check of a
-	// token. An open call costs the servers a ping each second, which thousands of idle agents must not cause.
+	// blocksWait is the wait time of a blocking query for the blocked tokens. It is also how long the agent keeps watching the list
+	// after its last token check. Idle agents stop watching, because each open call costs the servers one ping per second, and
+	// there may be thousands of agents.
 	blocksWait = 5 * time.Second
-	// blocksHold is how long the first check after a pause waits for the list.
+	// blocksHold is how long the first token check after an idle period waits for the list of blocked tokens.
 	blocksHold = 100 * time.Millisecond
-	// blocksMaxStale is the age of a server's state above which another server must answer.
+	// blocksMaxStale is how stale a server's list may be. If it is staler, another server must answer.
 	blocksMaxStale = 5 * time.Second
-	// blocksPause is the shortest time between two queries, and blocksRetry the longest after failures.
+	// blocksPause is the minimum interval between queries. blocksRetry is the maximum backoff after failures.
 	blocksPause = 100 * time.Millisecond
 	blocksRetry = 10 * time.Second
 )
 
-// blocks has the blocked tokens of the datacenter, which the agent's caches do not know of.
+// blocks tracks the tokens that are blocked in the local datacenter. The agent's token caches do not reflect blocks.
 type blocks struct {
-	wake    chan struct{} // signals that the blocks are to be followed; capacity 1
+	wake    chan struct{} // tells WatchBlocks to start watching; capacity 1
 	blocked atomic.Pointer[[]acl.Digest]
 
 	mu    sync.Mutex
 	used  time.Time     // when a token was last checked
-	asked chan struct{} // closed after the first attempt to get the list; nil while the blocks are not followed
+	asked chan struct{} // closed after the first attempt to fetch the list; nil while not watching
 }
 
-// await makes sure that the blocks are followed, and waits briefly for the list if they were not.
+// await keeps the watch of blocked tokens running. If the watch was stopped, await starts it and waits up to blocksHold for the
+// list.
 func (b *blocks) await(ctx context.Context) {
 	b.mu.Lock()
 	if b.used = time.Now(); b.asked == nil {
@@ -52,12 +54,12 @@ func (b *blocks) await(ctx context.Context) {
 	select {
 	case <-asked:
 	case <-time.After(blocksHold):
-		b.endWait() // the requests of an agent without servers wait only once
+		b.endWait() // do not delay later requests too; the servers may be unreachable
 	case <-ctx.Done():
 	}
 }
 
-// endWait ends the wait of await.
+// endWait releases the callers that are blocked in await.
 func (b *blocks) endWait() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -70,7 +72,7 @@ func (b *blocks) endWait() {
 	}
 }
 
-// needed reports whether a token was checked lately. Otherwise the blocks count as not followed from now on.
+// needed reports whether a token was checked within the last blocksWait. If not, it marks the watch as stopped.
 func (b *blocks) needed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -80,7 +82,7 @@ func (b *blocks) needed() bool {
 	return b.asked != nil
 }
 
-// WatchBlocks follows the blocked tokens while the agent checks tokens, until ctx is done.
+// WatchBlocks keeps the list of blocked tokens up to date until ctx is done. It pauses while the agent is not checking any tokens.
 func (g *Guard) WatchBlocks(ctx context.Context) {
 	for {
 		select {
@@ -113,7 +115,8 @@ func (g *Guard) watchBlocks(ctx context.Context) {
 	}
 }
 
-// ended returns the known blocks that a new list lacks. Their tokens may have been deleted while the agent was idle.
+// ended returns the tokens that were in the previous block list but are missing from the new list now. These tokens may have been
+// deleted while the agent was not watching.
 func (b *blocks) ended(now []acl.Digest) []acl.Digest {
 	before := b.blocked.Load()
 	if before == nil {
@@ -122,7 +125,7 @@ func (b *blocks) ended(now []acl.Digest) []acl.Digest {
 	return slices.DeleteFunc(slices.Clone(*before), func(d acl.Digest) bool { return slices.Contains(now, d) })
 }
 
-// forget drops tokens from all caches, so that none outlives its block.
+// forget removes the given tokens from all caches, so that a deleted token does not work again when its block ends.
 func (g *Guard) forget(gone []acl.Digest) {
 	if len(gone) == 0 {
 		return
@@ -138,10 +141,10 @@ func (g *Guard) forget(gone []acl.Digest) {
 	}
 }
 
-// unlessBlocked resolves a token through one of the agent's caches, and refuses it if it is blocked.
+// unlessBlocked resolves a token through cache. It returns acl.ErrBlocked if the token is blocked.
 func (g *Guard) unlessBlocked(ctx context.Context, cache *acl.Resolver, secret string) (*acl.Principal, error) {
 	g.blocks.await(ctx)
-	// The principal of a down policy does not have the token's accessor ID, but the cache has.
+	// Take the accessor ID from the cache, because a principal that the down policy produced lacks it.
 	said, blocked := cache.Cached(secret), g.blocks.blocked.Load()
 	if said != nil && blocked != nil && len(*blocked) > 0 && slices.Contains(*blocked, acl.AccessorDigest(said.Accessor)) {
 		return nil, acl.ErrBlocked(said.Accessor, g.cfg.Datacenter)

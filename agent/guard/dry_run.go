@@ -34,7 +34,6 @@ type DryRun struct {
 // cannot exhaust dryRunLines.
 type dryRunKey struct{ accessor, permission, node, address string }
 
-// NewDryRun returns a DryRun that has logged nothing yet.
 func NewDryRun(log *zap.Logger, m *metrics.Registry) *DryRun { return &DryRun{log: log, metrics: m} }
 
 // Report records that the current request would lack permission p under a default policy of "deny".

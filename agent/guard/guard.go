@@ -1,5 +1,5 @@
-// Package guard checks tokens on an agent. It resolves those of requests to the agent's own endpoints, reviews whether the
-// agent's own tokens suffice, and logs what the default policy "deny" would refuse.
+// Package guard checks ACL tokens on an agent. It resolves the tokens of requests to the agent's endpoints, and verifies that the
+// agent's own tokens have enough permissions. It also logs the requests that the default policy "deny" would refuse.
 package guard
 
 import (
@@ -20,17 +20,16 @@ type Config struct {
 	DNS              bool // the agent answers DNS queries
 	TokenReplication bool
 	Persistent       bool // tokens that are set through the API survive a restart
-	// Resolver has the default policy and, for a client agent, the settings of its cache of tokens.
+	// Resolver holds the default policy and the settings of the token caches.
 	Resolver acl.ResolverConfig
 }
 
-// Resolver turns tokens into rights.
+// Resolver resolves token secrets to permissions.
 type Resolver interface {
 	Principal(ctx context.Context, secret string) (*acl.Principal, error)
 	SetDefault(allow bool)
 }
 
-// Deps holds the dependencies of a Guard.
 type Deps struct {
 	Tokens *tokens.Store
 	Caller rpc.Caller
@@ -38,7 +37,7 @@ type Deps struct {
 	DryRun *DryRun
 	// TokenUses lists the tokens and permissions that the agent's services and checks need.
 	TokenUses func() []acl.TokenUse
-	// Primary returns the primary datacenter, which a promotion changes.
+	// Primary returns the current primary datacenter. It changes when a secondary datacenter is promoted.
 	Primary func(context.Context) string
 }
 
@@ -88,7 +87,8 @@ func (g *Guard) Close() error {
 	return g.cache.Close()
 }
 
-// Principal returns the rights of a token. Under the default policy "allow", they report to the DryRun what "deny" would refuse.
+// Principal returns the permissions of a token. If the default policy is "allow", the principal reports to Deps.DryRun any access
+// that "deny" would refuse.
 func (g *Guard) Principal(ctx context.Context, secret string) (*acl.Principal, error) {
 	if secret != "" && g.deps.Tokens.IsRecovery(secret) {
 		return g.recovery, nil

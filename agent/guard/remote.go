@@ -17,8 +17,8 @@ type remoteRights struct {
 	closed bool
 }
 
-// PrincipalIn returns the rights of a token in a datacenter, which must exist. The own servers supply the policies, so the
-// datacenter need not be reachable. It is assumed to have the same default policy.
+// PrincipalIn returns the permissions of a token in the given datacenter, which must exist. The local servers supply the policies,
+// so a remote datacenter need not be reachable. Its default policy is assumed to match the local one.
 func (g *Guard) PrincipalIn(ctx context.Context, datacenter, secret string) (*acl.Principal, error) {
 	if catalog.EqualFold(datacenter, g.cfg.Datacenter) {
 		return g.Principal(ctx, secret)

@@ -24,14 +24,15 @@ func (g *Guard) tokenUses(primary string) []acl.TokenUse {
 	if c.DNS {
 		all = append(all, acl.TokenUse{
 			What: "DNS", Kind: string(tokens.DNS), Secret: g.deps.Tokens.DNS(),
-			// Limiting the token to some names may be deliberate, so that sets Lacks but not Refused.
+			// Access to any name is enough, because a limited DNS token may be deliberate. Review reports such a token in Lacks,
+			// but does not set Refused.
 			Needs: []acl.Permission{{Resource: acl.Service, Access: acl.Read, Scope: acl.AnyName},
 				{Resource: acl.Node, Access: acl.Read, Scope: acl.AnyName}},
 		})
 	}
 	if c.Server && primary != c.Datacenter {
 		need := acl.Permission{Resource: acl.ACL, Access: acl.Read}
-		if c.TokenReplication || c.PrimaryDatacenter == c.Datacenter { // a former primary copies tokens
+		if c.TokenReplication || c.PrimaryDatacenter == c.Datacenter { // a former primary also replicates tokens
 			need.Access = acl.Write
 		}
 		all = append(all, acl.TokenUse{
@@ -90,7 +91,8 @@ func (g *Guard) Review(ctx context.Context) (*acl.Review, error) {
 	return out, nil
 }
 
-// lackedZones returns the permission that a DNS token lacks, if there is a DNS zone that its rights do not cover.
+// lackedZones returns the permission to read all DNS zones if the DNS token cannot read some existing zone. Otherwise it returns
+// nil.
 func (g *Guard) lackedZones(ctx context.Context, secret string, rights *acl.Authorizer) []acl.Permission {
 	lacks := rights.Lacks(acl.Permission{Resource: acl.DNSZone, Access: acl.Read, Scope: acl.AllNames})
 	if lacks == nil {
@@ -102,7 +104,7 @@ func (g *Guard) lackedZones(ctx context.Context, secret string, rights *acl.Auth
 	if errors.Is(err, fault.Denied) || err == nil && slices.ContainsFunc(out.Zones, hidden) {
 		return lacks
 	}
-	return nil // a server of release 0.2.0 does not know the operation, and has no zones
+	return nil // ignore other errors: release 0.2.0 supports neither ZoneList nor zones
 }
 
 // ReportTokenUses periodically reports the permissions that the agent's own tokens lack, until ctx is
@@ -118,7 +120,7 @@ func (g *Guard) ReportTokenUses(ctx context.Context) {
 		}
 		for _, use := range review.Duties {
 			if use.Refused {
-				continue // already denied today, and logged at the point of failure
+				continue // denied under the current policy too, and logged where it fails
 			}
 			for _, p := range use.Lacks {
 				g.deps.DryRun.Report(rpc.WithOrigin(ctx, rpc.Origin{Node: review.Node, Request: use.What}), use.Accessor, p)

@@ -18,9 +18,10 @@ import (
 type Caller struct {
 	Next                 rpc.Caller
 	Names                Names
-	Datacenter           string        // the agent's own
-	DefaultWait, MaxWait time.Duration // of a blocking query
-	// Token returns the token by which Names is filtered; only that token may read it. It is nil without ACLs.
+	Datacenter           string        // the local datacenter
+	DefaultWait, MaxWait time.Duration // default and maximum wait time of a blocking query
+	// Token returns the ACL token that filters the data in Names. Only requests with the same token are answered from Names. Token
+	// is nil if ACLs are disabled.
 	Token func() string
 	// Choose applies the request's tags and filters, as a server does.
 	Choose func(*rpc.ServiceRequest, []*catalog.Instance) ([]*catalog.Instance, error)
@@ -31,7 +32,6 @@ type Names interface {
 	WaitService(ctx context.Context, service string, after uint64) (*view.Service, view.State, error)
 }
 
-// Call implements rpc.Caller.
 func (r *Caller) Call(ctx context.Context, method string, in, out any) error {
 	req, isRead := in.(*rpc.ServiceRequest)
 	reply, fits := out.(*rpc.InstancesReply)

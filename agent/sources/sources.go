@@ -1,4 +1,4 @@
-// Package sources reports the state of an agent's sources, such as its container engine.
+// Package sources reports the status of an agent's sources of catalog entries, such as its container engine.
 package sources
 
 import (
@@ -35,7 +35,7 @@ func (s *Set) Add(name string, status func() reconcile.Status) {
 	s.all = append(s.all, entry{name, status})
 }
 
-// List returns the sources in the order in which they were added. No list in the result is nil.
+// List returns the sources in the order in which they were added. Neither the result nor any Problems slice is nil.
 func (s *Set) List() []Source {
 	s.mu.Lock()
 	all := slices.Clone(s.all)
@@ -48,7 +48,7 @@ func (s *Set) List() []Source {
 	return out
 }
 
-// PublishMetrics reports the state of every source to r, also of those that are added later.
+// PublishMetrics exports the status of every source to r, including sources that are added later.
 func (s *Set) PublishMetrics(r *metrics.Registry) {
 	r.OnCollect(func() {
 		for _, source := range s.List() {
@@ -66,7 +66,7 @@ func (s *Set) PublishMetrics(r *metrics.Registry) {
 	})
 }
 
-// Conditions says whether the source can be read, and names the objects that it cannot use.
+// Conditions reports whether the source can be read, and lists its objects that have a problem.
 func (s Source) Conditions() (l condition.List) {
 	switch {
 	case s.Error != "":

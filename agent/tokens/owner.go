@@ -5,11 +5,11 @@ import (
 	"encoding/hex"
 )
 
-// Nobody is the Owner of no token.
+// Nobody is an owner value that matches no token: Owner never returns it.
 const Nobody = "nobody"
 
-// Owner returns a hash of secret. Saved names are tagged with it, so that data read with one
-// token is never served under another.
+// Owner returns a hash of secret. Catalog data that is cached on disk is tagged with this hash, so that data read with one token is
+// never served under another.
 func Owner(secret string) string {
 	if secret == "" {
 		return "anonymous" // like Nobody, it cannot collide with a hash

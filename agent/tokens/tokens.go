@@ -47,7 +47,7 @@ type savedTokens struct {
 type Store struct {
 	log *zap.Logger
 
-	changed func() // see Changed
+	changed func() // optional; called after each token change
 
 	mu    sync.RWMutex
 	path  string // path of the file; "" disables persistence
@@ -87,7 +87,7 @@ func New(files map[Kind]string, dataDir string, persist bool, log *zap.Logger) (
 	return t, nil
 }
 
-// Inherit takes over the tokens that were set through the HTTP API of an earlier agent in this process.
+// Inherit copies the tokens that were set through the HTTP API from earlier, the Store of a previous agent in this process.
 func (t *Store) Inherit(earlier *Store) {
 	earlier.mu.RLock()
 	defer earlier.mu.RUnlock()

@@ -190,9 +190,8 @@ func remedy(kind Kind) string {
 	return "set it with `consul acl set-agent-token " + string(kind) + " SECRET` or in acl.tokens." + string(kind)
 }
 
-// RefusedDNS records and logs that a datacenter rejected the DNS token, and returns the token's
-// accessor ID. If own is true, meaning the local datacenter, and the token has never been valid,
-// the token is rechecked before anything is logged.
+// RefusedDNS logs that a datacenter rejected the DNS token, and returns the token's accessor ID. own is true for the local
+// datacenter. If the local datacenter rejects a token that has never been valid, the token is rechecked before anything is logged.
 func (w *Watcher) RefusedDNS(datacenter string, own bool, err error) (accessor string) {
 	kind := DNS
 	if w.store.Get(DNS) == "" {
@@ -224,7 +223,7 @@ func (w *Watcher) RefusedDNS(datacenter string, own bool, err error) (accessor s
 	return s.name()
 }
 
-// OnRefusedDNS returns the callback to run when a datacenter rejects the DNS token of an agent in the datacenter own. The
+// OnRefusedDNS returns the callback to run when a datacenter rejects the DNS token. own is the name of the local datacenter. The
 // callback logs the rejection and adds the token's accessor ID to the error that DNS clients get.
 func (w *Watcher) OnRefusedDNS(own string) func(datacenter string, err error) error {
 	return func(datacenter string, err error) error {

@@ -26,7 +26,6 @@ type Watch struct {
 	URL   *watch.URL
 }
 
-// Deps holds the dependencies of a Runner.
 type Deps struct {
 	Client *api.Client
 	Token  func() string // returns the token that Client uses for watches without one
@@ -61,7 +60,7 @@ func (w *Runner) Close() error {
 	return nil
 }
 
-// TokenChanged makes the watches read again if Deps.Token returns another token than before.
+// TokenChanged restarts the watches' queries if the token from Deps.Token has changed.
 func (w *Runner) TokenChanged() { w.token.update(w.deps.Token) }
 
 // defaultToken tells watches when the agent's default token changes.
