@@ -25,11 +25,11 @@ const (
 	DefaultScriptTimeout = 30 * time.Second
 	// MinInterval is the minimum interval between probes. It keeps a typo from causing high load.
 	MinInterval = time.Second
-	// Each network probe needs a socket. Together they get an eighth of the open file limit,
-	// within these bounds.
+	// Each network probe needs a socket, so concurrent probes are limited to an eighth of the open file limit, clamped to these
+	// bounds.
 	probeParts, leastProbes, mostProbes = 8, 512, 8192
-	// Each script needs up to four descriptors, a thread and its processes. The upper bound
-	// leaves room below the TasksMax of the systemd unit.
+	// Concurrent scripts are limited to a sixteenth of the open file limit, clamped to these bounds. Each script needs up to four
+	// descriptors, a thread and its processes. The upper bound stays below the systemd unit's TasksMax.
 	scriptParts, leastScripts, mostScripts = 16, 128, 512
 )
 
@@ -37,12 +37,11 @@ const (
 type Config struct {
 	OutputMaxSize int // bytes of output per check; 0 means DefaultOutputMaxSize
 	MaxProbes     int // concurrent network probes; 0 derives it from the open file limit
-	MaxScripts    int // concurrent scripts and commands in containers; 0 as for MaxProbes
+	MaxScripts    int // concurrent script and Docker checks; 0 derives it from the open file limit
 	Docker        Docker
 	Systemd       Systemd
 }
 
-// Validate returns an error if a setting is invalid.
 func (c *Config) Validate() error {
 	if c.OutputMaxSize < 0 || c.MaxProbes < 0 || c.MaxScripts < 0 {
 		return errors.New("bug: checks: Config.OutputMaxSize, MaxProbes and MaxScripts must not be negative")
@@ -85,11 +84,10 @@ type AliasFunc func(ctx context.Context, id string, d *definition.Check, last ui
 // the result.
 type TLSFunc func() *tls.Config
 
-// Deps are the components that a Runner uses.
 type Deps struct {
 	Sink    Sink
 	Aliased AliasFunc
-	TLS     TLSFunc // nil without enable_agent_tls_for_checks: the system's root CAs and no client certificate
+	TLS     TLSFunc // nil without enable_agent_tls_for_checks; checks then use the system CAs and no client certificate
 	Logger  *zap.Logger
 	Rand    func(int64) int64 // returns a number in [0, n); nil means math/rand/v2
 }

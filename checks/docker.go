@@ -129,7 +129,7 @@ func (e *engine) call(ctx context.Context, method, path string, body any) (*http
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := e.client.Do(req)
 	if err != nil {
-		e.client.CloseIdleConnections() // also ends a dial or TLS handshake, which net/http continues after the request
+		e.client.CloseIdleConnections() // also cancels a pending dial or TLS handshake, which would outlive the request
 		return nil, fmt.Errorf("could not connect to the Docker engine: %w", err)
 	}
 	if resp.StatusCode >= 200 && resp.StatusCode <= 299 {

@@ -16,8 +16,8 @@ import (
 	"consul.internal/model/extcheck"
 )
 
-// Guarded runs a task whose author is not trusted, once and within its timeout. Judge is asked for each address before anything
-// is sent to it. The probe presents no client certificate, and its output repeats nothing that the target has sent as data.
+// Guarded runs an untrusted external check once, within its timeout. The judge function must approve each address before anything
+// is sent there. The probe presents no client certificate, and its output never includes response data from the target.
 func Guarded(ctx context.Context, task *extcheck.Task, judge func(netip.AddrPort) error) extcheck.Result {
 	if err := task.Validate(); err != nil {
 		return extcheck.Result{Output: err.Error()}
@@ -44,28 +44,28 @@ func Guarded(ctx context.Context, task *extcheck.Task, judge func(netip.AddrPort
 	switch refusal := g.refusal.Load(); {
 	case refusal == nil:
 		return r
-	case g.connected.Load(): // the target has answered, so it must not keep its status as if nobody had asked
+	case g.connected.Load(): // the target answered before the refusal, so the check must get a new status
 		return extcheck.Result{Status: catalog.Critical, Output: "The target redirects to a refused address: " + (*refusal).Error()}
 	default:
 		return extcheck.Result{Output: (*refusal).Error()}
 	}
 }
 
-// guardedDialer opens the connections of one run.
+// guardedDialer opens the connections for one Guarded call, and only to addresses that judge allows.
 type guardedDialer struct {
 	judge     func(netip.AddrPort) error
 	connected atomic.Bool           // a connection was opened
-	refusal   atomic.Pointer[error] // why no address of a host was tried
+	refusal   atomic.Pointer[error] // set if judge refused every address of a host
 	failure   atomic.Pointer[error] // why the last connection could not be opened
 }
 
-// dial judges each address when the socket for it exists, so no later lookup can change it. A host that has allowed and
-// refused addresses is judged by the allowed ones.
+// dial calls g.judge on each resolved address just before connecting, so that a later DNS lookup cannot change the address. It
+// records a refusal only if judge refused all addresses of the host.
 func (g *guardedDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	var allowed atomic.Bool
 	var refusal atomic.Pointer[error]
 	dialer := net.Dialer{Control: func(_, address string, _ syscall.RawConn) error {
-		to, _ := netip.ParseAddrPort(address) // the zero value is refused
+		to, _ := netip.ParseAddrPort(address) // on error, judge refuses the zero address
 		if err := g.judge(to); err != nil {
 			refusal.Store(&err)
 			return err
@@ -85,7 +85,8 @@ func (g *guardedDialer) dial(ctx context.Context, network, addr string) (net.Con
 	return nil, err
 }
 
-// quiet runs a probe whose errors can quote the target, and replaces them.
+// quiet runs p and hides its failure output, which could quote the target's response. The output becomes the dial error if there
+// was one, or else the text in failed.
 func (g *guardedDialer) quiet(ctx context.Context, p probe, failed string) extcheck.Result {
 	status, output := p(ctx)
 	if err := g.failure.Load(); status != catalog.Passing && err != nil {
@@ -96,8 +97,8 @@ func (g *guardedDialer) quiet(ctx context.Context, p probe, failed string) extch
 	return extcheck.Result{Status: status, Output: output}
 }
 
-// quietHTTP runs an HTTP check, and reports only the code of the response. The errors of net/http can quote a reply, or the
-// address of a redirect, so only those of the connection are kept.
+// quietHTTP runs an HTTP check and reports only the status code of the response. It passes on only connection and certificate
+// errors, because other net/http errors can quote the response or a redirect URL.
 func quietHTTP(ctx context.Context, d *definition.Check, n network) (catalog.Status, string) {
 	resp, err := request(ctx, d, &http.Client{Transport: newTransport(d, n), CheckRedirect: redirects(d)})
 	what := fmt.Sprintf("HTTP %s %s", methodOf(d), catalog.WithoutSecrets(d.HTTP, d.HTTP))

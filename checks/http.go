@@ -72,7 +72,7 @@ func redirects(d *definition.Check) func(*http.Request, []*http.Request) error {
 				"stopped after %d redirects of the check's URL: set it to the final address, or set disable_redirects", maxRedirects)
 		}
 		if via[0].Header.Get("Referer") == "" {
-			req.Header.Del("Referer") // net/http sets it to the former URL, whose query may be secret
+			req.Header.Del("Referer") // net/http sets Referer to the previous URL, whose query may be secret
 		}
 		to := req.URL
 		upgrade := first.Scheme == "http" && to.Scheme == "https" && to.Hostname() == first.Hostname()
@@ -105,8 +105,8 @@ func httpProbe(d *definition.Check, client *http.Client, maxSize int) probe {
 	}
 }
 
-// withoutSecrets keeps the credentials in a check's URL out of its output. So it does with the query of an untrusted check, which may
-// come from a container's environment.
+// withoutSecrets wraps p to remove the credentials in the check's URL from the output. For an untrusted check it also removes the
+// URL's query, which may come from a container's environment.
 func withoutSecrets(d *definition.Check, p probe) probe {
 	return func(ctx context.Context) (catalog.Status, string) {
 		status, output := p(ctx)
@@ -119,7 +119,6 @@ func withoutSecrets(d *definition.Check, p probe) probe {
 
 func methodOf(d *definition.Check) string { return cmp.Or(d.Method, http.MethodGet) }
 
-// request sends the request of an HTTP check.
 func request(ctx context.Context, d *definition.Check, client *http.Client) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, methodOf(d), d.HTTP, strings.NewReader(d.Body))
 	if err != nil {
@@ -139,7 +138,7 @@ func request(ctx context.Context, d *definition.Check, client *http.Client) (*ht
 	}
 	resp, err := client.Do(req)
 	if err != nil {
-		client.CloseIdleConnections() // also ends a dial or TLS handshake, which net/http continues after the request
+		client.CloseIdleConnections() // also cancels a pending dial or TLS handshake, which would outlive the request
 	}
 	return resp, err
 }

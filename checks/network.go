@@ -12,7 +12,7 @@ import (
 // DialFunc opens a connection, as net.Dialer.DialContext does.
 type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// network is how probes reach their targets. No probe opens a connection in another way.
+// network holds the dialer and TLS settings that all network probes use to reach their targets.
 type network struct {
 	dial DialFunc
 	tls  TLSFunc
@@ -25,11 +25,11 @@ func (n network) connect(ctx context.Context, d *definition.Check, addr string, 
 		return conn, err
 	}
 	cfg := n.tlsConfig(d)
-	host, _, _ := net.SplitHostPort(addr) // it was dialed, so it is valid
+	host, _, _ := net.SplitHostPort(addr) // cannot fail after a successful dial
 	cfg.NextProtos, cfg.ServerName = protos, cmp.Or(cfg.ServerName, host)
 	secure := tls.Client(conn, cfg)
 	if err := secure.HandshakeContext(ctx); err != nil {
-		_ = conn.Close() // the handshake's error says more
+		_ = conn.Close() // report the handshake error instead
 		return nil, err
 	}
 	return secure, nil

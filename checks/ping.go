@@ -16,18 +16,17 @@ import (
 )
 
 const (
-	// unusedPort is the first port of traceroute, on which no host listens.
+	// unusedPort is the base port of traceroute, on which hosts are not expected to listen.
 	unusedPort = "33434"
 	// pingAgain is how long a probe waits before it repeats its packet.
 	pingAgain = 700 * time.Millisecond
 )
 
-// pingProbe returns a probe that needs no privilege. It sends an ICMP echo request if the kernel lets this user do so
-// (net.ipv4.ping_group_range). Otherwise it sends UDP to an unused port, and takes the host's own "port unreachable" for a
-// sign of life.
+// pingProbe returns a probe that pings host without special privileges. It sends an ICMP echo request if net.ipv4.ping_group_range
+// allows that. Otherwise it sends UDP to an unused port, and passes if the host itself answers "port unreachable".
 func pingProbe(host string, n network) probe {
 	return func(ctx context.Context) (catalog.Status, string) {
-		conn, err := n.dial(ctx, "udp", net.JoinHostPort(host, unusedPort)) // resolves and judges the address, and sends nothing
+		conn, err := n.dial(ctx, "udp", net.JoinHostPort(host, unusedPort)) // only resolves and vets the address; sends nothing
 		if err != nil {
 			return catalog.Critical, err.Error()
 		}
@@ -62,7 +61,7 @@ func pingUDP(conn *net.UDPConn, until time.Time) error {
 	if err := keepICMPErrors(conn); err != nil {
 		return err
 	}
-	_ = conn.SetDeadline(until) // if it fails, so does the write
+	_ = conn.SetDeadline(until) // the write below reports any error
 	_, err := conn.Write([]byte("ping"))
 	if err == nil {
 		_, err = conn.Read(make([]byte, 1))
@@ -76,7 +75,7 @@ func pingUDP(conn *net.UDPConn, until time.Time) error {
 	return err
 }
 
-// listenICMP opens an unprivileged socket for the family of an address, and returns an echo request for it.
+// listenICMP opens an unprivileged ICMP socket for the IP family of to. It also returns an encoded echo request for that family.
 func listenICMP(to net.IP) (*icmp.PacketConn, []byte, error) {
 	network, local, message := "udp4", "0.0.0.0", icmp.Message{Type: ipv4.ICMPTypeEcho, Body: &icmp.Echo{Seq: 1}}
 	if to.To4() == nil {
@@ -90,9 +89,10 @@ func listenICMP(to net.IP) (*icmp.PacketConn, []byte, error) {
 	return conn, request, err
 }
 
-// pingICMP sends one request. The kernel delivers only the replies to this socket's requests, but from any sender.
+// pingICMP sends one echo request and waits for the reply. The kernel matches replies to this socket's requests but does not check
+// the sender, so pingICMP does.
 func pingICMP(conn *icmp.PacketConn, request []byte, to net.IP, until time.Time) error {
-	_ = conn.SetDeadline(until) // if it fails, so does the write
+	_ = conn.SetDeadline(until) // the write below reports any error
 	_, err := conn.WriteTo(request, &net.UDPAddr{IP: to})
 	for err == nil {
 		var from net.Addr

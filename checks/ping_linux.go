@@ -31,14 +31,14 @@ func refusedByPeer(conn *net.UDPConn) (refused bool) {
 	if err != nil {
 		return false
 	}
-	_ = raw.Control(func(fd uintptr) { // a closed socket has no errors
+	_ = raw.Control(func(fd uintptr) { // fails only if the socket is closed
 		oob := make([]byte, 512)
 		for {
 			_, n, _, _, err := unix.Recvmsg(int(fd), make([]byte, 1), oob, unix.MSG_ERRQUEUE|unix.MSG_DONTWAIT)
 			if err != nil {
 				return
 			}
-			messages, _ := unix.ParseSocketControlMessage(oob[:n]) // the kernel's are valid
+			messages, _ := unix.ParseSocketControlMessage(oob[:n]) // messages from the kernel are well-formed
 			for _, m := range messages {
 				refused = refused || refuser(m.Data) == peerOf(conn)
 			}
@@ -50,7 +50,7 @@ func refusedByPeer(conn *net.UDPConn) (refused bool) {
 // refuser returns the sender of a "port unreachable", or else the zero Addr. The data is a sock_extended_err, followed by the
 // sender's socket address; see ip(7).
 func refuser(data []byte) netip.Addr {
-	const size = 16 // of sock_extended_err
+	const size = 16 // sizeof(struct sock_extended_err)
 	if len(data) < size+unix.SizeofSockaddrInet4 || syscall.Errno(binary.NativeEndian.Uint32(data)) != unix.ECONNREFUSED {
 		return netip.Addr{}
 	}

@@ -64,7 +64,7 @@ type check struct {
 	maxSize  int
 	probe    probe
 	slots    *slots
-	slow     bool // the last run took quickRun or timed out; only the current run uses it
+	slow     bool // the last run took at least quickRun or timed out; accessed only by the current run
 	ctx      context.Context
 	cancel   context.CancelFunc
 

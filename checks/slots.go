@@ -13,14 +13,14 @@ import (
 const (
 	// quickRun is how long a run may hold a reserved slot.
 	quickRun = 500 * time.Millisecond
-	// reservedParts makes a quarter of the slots reserved ones.
+	// reservedParts sets the fraction of slots that are reserved for quick runs: one in four.
 	reservedParts = 4
 	// fullWarningInterval is the minimum time between warnings that checks wait for slots.
 	fullWarningInterval = time.Minute
 )
 
-// slots limits concurrent runs. Some slots are reserved for quick runs, so that any number of
-// hanging checks leaves room for the others.
+// slots limits concurrent check runs. Some slots are reserved for quick runs, so that hanging checks cannot starve responsive
+// checks.
 type slots struct {
 	general, reserved chan struct{}
 	warning           logx.Throttle
@@ -30,8 +30,8 @@ func newSlots(n int) *slots {
 	return &slots{general: make(chan struct{}, n-n/reservedParts), reserved: make(chan struct{}, n/reservedParts)}
 }
 
-// take waits for a slot, and returns the channel to receive from to release it. It prefers a general
-// slot, and returns nil if ctx is done first.
+// take waits for a free slot, preferring a general slot to a reserved one. The caller releases the slot by receiving from the
+// returned channel. take returns nil if ctx is done first.
 func (s *slots) take(ctx context.Context, reserved chan struct{}) chan struct{} {
 	select {
 	case s.general <- struct{}{}:
@@ -78,7 +78,7 @@ func (c *check) probeOnce(quick bool) (status catalog.Status, output string, fin
 	ctx, cancel := context.WithTimeout(c.ctx, limit)
 	defer cancel()
 	status, output = c.probe(ctx)
-	// The clock decides, not ctx.Err: a socket's deadline can fire before the context's timer.
+	// Use the elapsed time rather than ctx.Err, because a socket's deadline can fire before the context's timer.
 	c.slow = time.Since(began) >= min(c.timeout, quickRun)
 	return status, output, limit == c.timeout || !c.slow
 }

@@ -8,11 +8,11 @@ import (
 // threshold delays a status change until the configured number of consecutive successes or failures.
 type threshold struct {
 	successes, failures int
-	critical            bool // see Runner.StayCritical
+	critical            bool // do not soften failures to a warning; set by Runner.StayCritical
 }
 
-// StayCritical keeps failures of a new check from being reported as a warning before its first success.
-// A warning would bring back into the answers an instance that has never passed.
+// StayCritical keeps a new check critical for as long as its runs fail. Otherwise failures_before_warning could turn the first
+// failures into a warning, which would put an instance that has never passed back into query results.
 func (r *Runner) StayCritical(id string) {
 	r.mu.Lock()
 	c := r.checks[id]

@@ -9,13 +9,13 @@ import (
 	"consul.internal/internal/client/consulhttp"
 )
 
-// maxAnswer limits an answer of the agent, in bytes.
+// maxAnswer is the maximum size of a response from the agent, in bytes.
 const maxAnswer = 256 << 20
 
-// agent is the HTTP API of an agent.
+// agent is a client for the Consul agent's HTTP API.
 type agent struct {
 	client    consulhttp.Client
-	tokenFile string // read for each request, so that a Secret can change
+	tokenFile string // reread for each request, so that the Kubernetes Secret can be rotated
 }
 
 func (a agent) do(ctx context.Context, method, path string, in, out any) (consulhttp.Meta, error) {

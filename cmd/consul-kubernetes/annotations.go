@@ -20,7 +20,7 @@ const (
 	labelRule        = "use at most 63 letters, digits and inner hyphens"
 )
 
-// Metadata of every instance. It tells the program's own instances from others on its node.
+// Metadata that this program sets on every instance. It distinguishes the program's instances from other services on the same node.
 const (
 	metaSource       = "external-source"
 	sourceKubernetes = "kubernetes"
@@ -28,7 +28,7 @@ const (
 	metaService      = "external-k8s-service"
 )
 
-// Metadata of the instances of pods and nodes, with the keys of consul-k8s.
+// Metadata keys for instances that represent pods or nodes. They match the keys that consul-k8s uses.
 const (
 	metaRefKind = "external-k8s-ref-kind"
 	metaRefName = "external-k8s-ref-name"
@@ -36,11 +36,11 @@ const (
 	metaZone    = "external-k8s-topology-zone"
 )
 
-// annotations are those of a service that start with annotationPrefix, without it.
+// annotations holds the service annotations that start with annotationPrefix. The keys omit the prefix.
 type annotations map[string]string
 
-// UnmarshalJSON drops all other annotations, which can be large. It also drops empty ones, which templates leave behind, except
-// for metadata.
+// UnmarshalJSON keeps only annotations with annotationPrefix, because the rest can be large. It drops empty values, which templates
+// often leave behind, except in "meta-" annotations.
 func (a *annotations) UnmarshalJSON(text []byte) error {
 	var all map[string]string
 	err := json.Unmarshal(text, &all)
@@ -57,7 +57,8 @@ func (a annotations) invalid(key, rule string) error {
 	return fmt.Errorf("the annotation %s%s is %.80q: %s", annotationPrefix, key, a[key], rule)
 }
 
-// weight returns the weight of a passing instance. Like consul-k8s, it falls back to the default, also with an error.
+// weight returns the weight of a passing instance. If the annotation is invalid, it falls back to the default weight, as consul-k8s
+// does, and also returns an error.
 func (a annotations) weight() (int, error) {
 	weight, err := strconv.ParseUint(cmp.Or(a["weight"], "0"), 10, 16)
 	switch {
@@ -135,8 +136,8 @@ func (r *rules) template(s *service) (*catalog.Service, error) {
 	return t, nil
 }
 
-// defaultPort returns the port that DNS answers with: a port of the service, whose number depends on the kind of instance,
-// or else an exact number.
+// defaultPort selects the port for DNS answers. It returns either the name of one of the service's ports or an exact port number.
+// The number behind a name depends on the kind of instance.
 func defaultPort(s *service) (name string, exact int, err error) {
 	text, given := s.Metadata.Annotations["port"]
 	switch {

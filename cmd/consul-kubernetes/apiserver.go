@@ -18,7 +18,7 @@ import (
 // requestTimeout bounds a request to the API server or to the agent, except for a watch.
 const requestTimeout = 20 * time.Second
 
-// loadAccess returns the address and credentials of the cluster. Without a kubeconfig it looks where kubectl does.
+// loadAccess returns the address and credentials of the cluster. If kubeconfig is "", it searches the same locations as kubectl.
 func loadAccess(kubeconfig string, log *zap.Logger) (*rest.Config, error) {
 	sources := clientcmd.NewDefaultClientConfigLoadingRules()
 	sources.ExplicitPath = kubeconfig
@@ -29,25 +29,25 @@ func loadAccess(kubeconfig string, log *zap.Logger) (*rest.Config, error) {
 	return access, err
 }
 
-// newAPIServer returns a client that decodes only errors itself, so that objects.go decides which fields take memory.
+// newAPIServer returns a REST client that decodes only error responses. Callers decode objects into the minimal types in
+// objects.go, to save memory.
 func newAPIServer(access *rest.Config) (*rest.RESTClient, error) {
 	scheme := runtime.NewScheme()
 	metav1.AddToGroupVersion(scheme, schema.GroupVersion{Version: "v1"})
 	access = rest.CopyConfig(access)
 	access.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
 	access.UserAgent, access.WarningHandler = "consul-kubernetes", rest.NoWarnings{}
-	access.QPS = -1 // requests are few, and each caller has its own backoff
+	access.QPS = -1 // no rate limit: requests are few, and each caller backs off
 	return rest.UnversionedRESTClientFor(access)
 }
 
-// tokenSaver writes refreshed tokens to the kubeconfig, as kubectl does. That file may be read-only, as in a Secret, and the
-// plug-in would then throw the new tokens away.
+// tokenSaver writes refreshed tokens to the kubeconfig, as kubectl does, but only logs a failed write. The file may be read-only,
+// as in a mounted Secret, and an error would make the auth plugin discard the new tokens.
 type tokenSaver struct {
 	file rest.AuthProviderConfigPersister
 	log  *zap.Logger
 }
 
-// Persist implements rest.AuthProviderConfigPersister.
 func (s tokenSaver) Persist(tokens map[string]string) error {
 	if err := s.file.Persist(tokens); err != nil {
 		s.log.Warn("cannot save refreshed tokens, so the next start may have none that is valid; make the kubeconfig writable", zap.Error(err))
@@ -59,7 +59,7 @@ func (s tokenSaver) Persist(tokens map[string]string) error {
 func fetch(ctx context.Context, r *rest.Request, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	body, err := r.Stream(ctx) // unlike Do, it writes no log lines of its own
+	body, err := r.Stream(ctx) // Stream does not log errors, unlike Do
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ type rules struct {
 
 	prefix, tag   string
 	allow, deny   []string // namespaces; "*" is all
-	nodeAddresses []string // the types of a node's address that NodePort services use, best first
+	nodeAddresses []string // node address types for NodePort services, in order of preference
 }
 
 func parseConfig(args []string, getenv func(string) string, usage io.Writer) (*config, error) {

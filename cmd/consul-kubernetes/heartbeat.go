@@ -12,14 +12,14 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// heartbeatEvery is the time between two heartbeats, and heartbeatTimeout bounds one.
+// heartbeatEvery is the interval between heartbeats. heartbeatTimeout is the time limit for sending one.
 const heartbeatEvery, heartbeatTimeout = 2 * time.Second, 5 * time.Second
 
-// cutOffAfter is how long the active copy tries to reach a leader before it leaves the Lease to another. That one is then active
-// before the instances turn stale.
+// cutOffAfter is how long the active replica tries to reach the Consul leader before it gives up the Lease. It is short enough for
+// another replica to take over before the instances turn stale.
 const cutOffAfter = 10 * time.Second
 
-// support says whether the agent and the leader take heartbeats. It is zero until one of them has answered.
+// support records whether the agent and the Consul leader support heartbeats. Zero means not yet known.
 type support int32
 
 const (
@@ -27,7 +27,8 @@ const (
 	unsupported
 )
 
-// heartbeat tells the leader that the program is alive; see catalog.MetaHeartbeat.
+// heartbeat periodically tells the Consul leader that this program is alive. Without heartbeats, the leader marks the cluster's
+// node stale and then critical; see catalog.MetaHeartbeat.
 type heartbeat struct {
 	consul agent
 	node   string
@@ -41,13 +42,14 @@ type heartbeat struct {
 
 func (h *heartbeat) support() support { return support(h.state.Load()) }
 
-// run sends heartbeats until ctx is done. It calls changed when their support has changed.
+// run sends heartbeats until ctx is done. It calls changed whenever the result of h.support changes.
 func (h *heartbeat) run(ctx context.Context, current func() status, changed func()) {
 	var accepted time.Time
 	reached := time.Now()
 	var failing bool
 	for ; ctx.Err() == nil; h.pause(ctx) {
-		// Without an API server nobody has the Lease. Every copy then keeps the instances from turning critical.
+		// A standby replica sends heartbeats only if it cannot use the Lease. During an API server outage no replica is active, and
+		// these heartbeats keep the instances from turning critical.
 		s := current()
 		if !s.Active && s.LeaseError == "" {
 			reached = time.Now()
@@ -71,7 +73,8 @@ func (h *heartbeat) run(ctx context.Context, current func() status, changed func
 					zap.String("node", h.node), zap.Error(err))
 			}
 			failing = true
-		case time.Since(accepted) > catalog.HeartbeatStaleAfter/2: // old and new agents may take turns behind one address
+		case time.Since(accepted) > catalog.HeartbeatStaleAfter/2:
+			// Only a lasting 404 counts, because a load balancer may alternate between old and new agents.
 			now = unsupported
 		}
 		if now == was {

@@ -15,15 +15,16 @@ import (
 )
 
 const (
-	// leaseEvery is the time between two renewals of the Lease. A waiting copy tries to take it after up to 2.2 times as long.
-	// leaseTimeout bounds one request.
+	// leaseEvery is the interval between renewals of the Lease. A standby replica tries to acquire the Lease at up to 2.2 times
+	// this interval. leaseTimeout bounds one request.
 	leaseEvery, leaseTimeout = time.Second, 4 * time.Second
-	// renewDeadline is how long the active copy repeats a renewal, and leaseDuration how long the others wait for one.
+	// renewDeadline is how long the active replica retries a failed renewal. leaseDuration is how long standby replicas wait for a
+	// renewal before they take over.
 	renewDeadline, leaseDuration = 10 * time.Second, 15 * time.Second
 )
 
-// lease is the lock of client-go's leader election. The library's own lock needs the right to update, and the manifest grants
-// only that to patch. Calls must not overlap.
+// lease implements resourcelock.Interface for client-go's leader election. The library's LeaseLock needs the RBAC verb "update",
+// but the manifest grants only "patch". A lease is not safe for concurrent use.
 type lease struct {
 	kube     *rest.RESTClient
 	name     objectName
@@ -55,7 +56,7 @@ func (l *lease) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []
 	return record, []byte("version " + l.last.Metadata.ResourceVersion), nil
 }
 
-// Update implements resourcelock.Interface. It fails if the Lease has changed since the last answer.
+// Update implements resourcelock.Interface. It fails if the Lease has changed since l last read or wrote it.
 func (l *lease) Update(ctx context.Context, record resourcelock.LeaderElectionRecord) error {
 	o := l.last
 	o.Spec.Holder, o.Spec.Duration, o.Spec.Renewed = record.HolderIdentity, int(leaseDuration.Seconds()), metav1.NowMicro()
@@ -66,15 +67,15 @@ func (l *lease) Update(ctx context.Context, record resourcelock.LeaderElectionRe
 	return l.send(ctx, l.kube.Patch(types.MergePatchType).Body(patch), &l.writeErr)
 }
 
-// send makes a request for the Lease, and keeps its error in failure. A failed write counts until the Lease changes, because
-// the reads between two attempts say nothing about the right to write.
+// send performs a request for the Lease and stores its error in *failure. A successful read clears a write error only if the Lease
+// has changed, because a read does not prove that writing is permitted.
 func (l *lease) send(ctx context.Context, r *rest.Request, failure *error) error {
 	limited, cancel := context.WithTimeout(ctx, leaseTimeout)
 	defer cancel()
 	var o leaseObject
 	err := fetch(limited, r.AbsPath("/apis/coordination.k8s.io/v1/namespaces", l.name.namespace, "leases", l.name.name).MaxRetries(0), &o)
 	if ctx.Err() != nil && err != nil || apierrors.IsConflict(err) {
-		return err // the election has ended, or another copy was quicker
+		return err // the election has ended, or another replica wrote first
 	}
 	if *failure = err; err == nil {
 		if o.Metadata != l.last.Metadata {
@@ -86,7 +87,8 @@ func (l *lease) send(ctx context.Context, r *rest.Request, failure *error) error
 	return err
 }
 
-// release lets another copy take over at once. The election could do that too, but would not wait for the end of the term.
+// release clears the Lease's holder, so that another replica can take over immediately. client-go's ReleaseOnCancel is not used,
+// because it would not wait for this replica to stop writing to the catalog.
 func (l lease) release(ctx context.Context) error {
 	l.observe = func(string, error) {}
 	record, _, err := l.Get(ctx)
@@ -96,16 +98,12 @@ func (l lease) release(ctx context.Context) error {
 	return l.Update(ctx, resourcelock.LeaderElectionRecord{})
 }
 
-// Create implements resourcelock.Interface.
 func (*lease) Create(context.Context, resourcelock.LeaderElectionRecord) error {
 	return errors.New("only the manifest creates the Lease")
 }
 
-// RecordEvent implements resourcelock.Interface.
 func (*lease) RecordEvent(string) {}
 
-// Identity implements resourcelock.Interface.
 func (l *lease) Identity() string { return l.identity }
 
-// Describe implements resourcelock.Interface.
 func (l *lease) Describe() string { return l.name.String() }

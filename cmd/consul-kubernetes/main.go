@@ -1,5 +1,5 @@
-// Command consul-kubernetes keeps the services of a Kubernetes cluster in the catalog; see docs/kubernetes.md. It is a module of
-// its own, so that the agent does not link client-go.
+// Command consul-kubernetes syncs the services of a Kubernetes cluster to the catalog; see docs/kubernetes.md. It is a separate
+// module, so that the agent does not link client-go.
 package main
 
 import (
@@ -28,7 +28,7 @@ func main() {
 	}
 }
 
-// run works until ctx is done. It fails only at the start, for a mistake in the configuration.
+// run syncs services until ctx is done. It returns an error only at startup, for an invalid configuration.
 func run(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error {
 	cfg, err := parseConfig(args, getenv, stderr)
 	if err != nil {

@@ -12,10 +12,12 @@ import (
 	"consul.internal/model/kv"
 )
 
-// nodeAddress is the address of the cluster's node. Nothing is reached at it, because every instance has its own.
+// nodeAddress is a placeholder address for the catalog node that represents the cluster. Clients never connect to it, because every
+// instance has its own address.
 const nodeAddress = "kubernetes.invalid"
 
-// readNode returns the cluster's node or nil, and an index that changes with the node and with any of its services.
+// readNode returns the catalog node that represents the cluster, or nil. It also returns an index that changes whenever the node or
+// one of its services changes.
 func (t *target) readNode(ctx context.Context) (*catalog.Node, uint64, error) {
 	var out struct{ Node *catalog.Node }
 	meta, err := t.consul.do(ctx, http.MethodGet, "/v1/catalog/node-services/"+t.node+"?consistent&filter=Port==-1", nil, &out)
@@ -46,7 +48,7 @@ func (t *target) ensureNode(ctx context.Context) (uint64, error) {
 	maps.Copy(meta, want.Meta)
 	want.Meta = meta
 	var ops []kv.Op
-	// The node asks for heartbeats only while they arrive. Otherwise an old agent on their way would turn the cluster critical.
+	// Require heartbeats only if they are supported. Otherwise an old agent that cannot forward them would make the node critical.
 	switch t.heart.support() {
 	case supported:
 		meta[catalog.MetaHeartbeat] = t.criticalAfter.String()

@@ -1,7 +1,7 @@
 package main
 
-// These types have only those fields of Kubernetes' objects that the program reads. Decoding drops the rest, so the lists in
-// memory stay small, and a change of any other field triggers nothing.
+// These types declare only the Kubernetes fields that the program reads. Decoding drops the rest, which saves memory and keeps
+// changes to other fields from triggering a reconciliation.
 
 // objectName identifies an object among those of its kind.
 type objectName struct{ namespace, name string }
@@ -10,7 +10,7 @@ type objectMeta struct{ Name, Namespace string }
 
 func (m objectMeta) id() objectName { return objectName{m.Namespace, m.Name} }
 
-// object is a kind of object that a watcher follows.
+// object is a Kubernetes object that a watcher can track.
 type object interface{ id() objectName }
 
 type service struct {
@@ -48,7 +48,7 @@ type endpointSlice struct {
 }
 
 type endpoint struct {
-	Addresses  []string // only the first has a meaning
+	Addresses  []string // only the first address is used
 	Conditions struct {
 		Ready       *bool // nil means ready
 		Terminating bool

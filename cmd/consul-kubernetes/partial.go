@@ -2,7 +2,8 @@ package main
 
 import "consul.internal/model/catalog"
 
-// complete adds to wanted what only the registered instances tell, because a kind of object was never listed.
+// complete fills the gaps in wanted when services, EndpointSlices or nodes could not be listed yet. It takes the missing data from
+// the instances that are already registered.
 func (c cluster) complete(wanted, registered map[string]instance) {
 	slicesOf := c.slicesByService()
 	for id, have := range registered {
@@ -10,7 +11,7 @@ func (c cluster) complete(wanted, registered map[string]instance) {
 		want, translated := wanted[id]
 		switch {
 		case translated:
-			want.Locality = have.Locality // it comes from the nodes
+			want.Locality = have.Locality // locality comes from the node list, which is missing
 		case c.services != nil && service == nil:
 		case c.slices == nil:
 			wanted[id] = have
@@ -22,10 +23,12 @@ func (c cluster) complete(wanted, registered map[string]instance) {
 	}
 }
 
-// revised returns the instance as the slices of its service alone show it, or false if its pod has ended.
+// revised updates the instance's status using only the EndpointSlices of its service. It returns false if the instance's pod is
+// gone.
 func (i instance) revised(slices []*endpointSlice) (instance, bool) {
 	node := i.Meta[metaNode]
-	var own, ownReady, near, nearReady bool // own: its own endpoint; near: one that it may lead to
+	// own: an endpoint has the instance's address. near: the instance may forward traffic to an endpoint.
+	var own, ownReady, near, nearReady bool
 	for _, s := range slices {
 		for e := range s.live {
 			if e.Addresses[0] == i.Address {

@@ -14,19 +14,20 @@ import (
 	"consul.internal/internal/reconcile"
 )
 
-// status is the state of a copy, as /health shows it.
+// status is the state of this replica, as reported by /health.
 type status struct {
 	ClusterID  string // the UID of the namespace kube-system; "" until the API server has answered
-	Active     bool   // the copy holds the Lease
+	Active     bool   // this replica holds the Lease
 	LeaseError string // why the last attempt to read or renew the Lease failed
 	reconcile.Status
 	HeartbeatFailures uint64
 }
 
-// current reports whether this copy keeps the catalog up to date.
+// current reports whether this replica is keeping the catalog up to date.
 func (s status) current() bool { return s.Active && s.healthy() && !s.Compared.IsZero() }
 
-// healthy reports whether the copy does its part. A problem of a single service does not count.
+// healthy reports whether the last Lease request and the last reconciliation succeeded. It ignores problems with individual
+// services.
 func (s status) healthy() bool { return s.LeaseError == "" && s.Error == "" }
 
 // serveStatus serves /health and /metrics until stop is called.

@@ -18,7 +18,7 @@ import (
 	"consul.internal/internal/sleep"
 )
 
-// syncer is one copy of the program. It competes for the Lease, and runs a term while it holds it.
+// syncer is one replica of the program. It competes for the Lease, and syncs the catalog while it is the holder.
 type syncer struct {
 	cfg       *config
 	kube      *rest.RESTClient
@@ -30,14 +30,14 @@ type syncer struct {
 	wg        sync.WaitGroup
 
 	mu       sync.Mutex
-	term     *term  // nil on standby; only run changes it, so it reads it without the lock
+	term     *term  // nil on standby; only run writes it, so run may read it without mu
 	past     status // the cluster's ID, and the counters of former terms
-	leaseErr error  // of the last request for the Lease
-	warned   bool   // that outage is in the log
+	leaseErr error  // error from the last Lease request
+	warned   bool   // the current outage has been logged
 }
 
 func newSyncer(cfg *config, kube *rest.RESTClient, log *zap.Logger) *syncer {
-	host, _ := os.Hostname() // only for people who look at the Lease
+	host, _ := os.Hostname() // only makes the holder identity readable
 	return &syncer{
 		cfg: cfg, kube: kube, log: log,
 		lease: lease{kube: kube, name: objectName{cfg.leaseNamespace, cfg.leaseName}, identity: host + "_" + rand.Text()[:8]},
@@ -45,7 +45,7 @@ func newSyncer(cfg *config, kube *rest.RESTClient, log *zap.Logger) *syncer {
 	}
 }
 
-// Open starts the work, which goes on until Close.
+// Open starts the leader election and the heartbeats, which run until Close.
 func (s *syncer) Open(ctx context.Context) error {
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.wg.Go(func() { s.run(ctx) })
@@ -53,7 +53,7 @@ func (s *syncer) Open(ctx context.Context) error {
 	return nil
 }
 
-// Close ends the work and releases the Lease. The instances stay in the catalog.
+// Close stops syncing and releases the Lease. The instances stay in the catalog.
 func (s *syncer) Close() error {
 	s.stop()
 	s.wg.Wait()
@@ -61,7 +61,7 @@ func (s *syncer) Close() error {
 	return nil
 }
 
-// resign ends the term, if there is one, and releases the Lease.
+// resign stops syncing and releases the Lease. It does nothing on a standby replica.
 func (s *syncer) resign() {
 	if s.term == nil {
 		return
@@ -88,7 +88,8 @@ func (s *syncer) run(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case s.heart.cutOff.Load():
-			// The error comes first, because it keeps the heartbeats going, and only they show that the agent is back.
+			// Record the error before resigning. A standby replica sends heartbeats only while it has a Lease error, and only a
+			// heartbeat can detect that the agent is back.
 			s.skipWarning()
 			s.noteLease(errors.New("this copy leaves the Lease to others, because it reaches no agent with a leader"))
 			s.resign()
@@ -103,7 +104,7 @@ func (s *syncer) run(ctx context.Context) {
 	}
 }
 
-// identify reads the ID of the cluster, unless that is known.
+// identify sets s.clusterID to the UID of the kube-system namespace, if it is not set yet.
 func (s *syncer) identify(ctx context.Context) error {
 	if s.clusterID != "" {
 		return nil
@@ -118,12 +119,12 @@ func (s *syncer) identify(ctx context.Context) error {
 	return err
 }
 
-// campaign waits for the Lease, begins a term, and renews the Lease. It returns when that is lost, when the copy is cut off from
-// the agent, or when ctx is done. The caller ends the term.
+// campaign acquires the Lease, starts syncing and keeps renewing the Lease. It returns when the Lease is lost, when heartbeats stop
+// reaching the Consul leader, or when ctx is done. The caller must end s.term afterwards.
 func (s *syncer) campaign(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	ctx, cancel := context.WithCancel(klog.NewContext(ctx, logr.Discard())) // noteLease logs an outage once
+	ctx, cancel := context.WithCancel(klog.NewContext(ctx, logr.Discard())) // Silence client-go, because noteLease logs each outage once.
 	defer cancel()
 	var previous string
 	s.lease.observe = func(holder string, err error) {
@@ -135,7 +136,7 @@ func (s *syncer) campaign(ctx context.Context) {
 		switch {
 		case holder == previous:
 		case previous == s.lease.identity:
-			cancel() // after a freeze the election would go on for renewDeadline, although another copy has been active
+			cancel() // Another replica took over, for example while this process was frozen. Stop now rather than after renewDeadline.
 		case holder != "" && holder != s.lease.identity:
 			s.log.Info("this copy waits, because another holds the Lease", zap.String("holder", holder))
 		}
@@ -143,7 +144,7 @@ func (s *syncer) campaign(ctx context.Context) {
 	}
 	elected := make(chan struct{}, 1)
 	wg.Go(func() {
-		leaderelection.RunOrDie(ctx, leaderelection.LeaderElectionConfig{ // it panics only for these constants
+		leaderelection.RunOrDie(ctx, leaderelection.LeaderElectionConfig{ // panics only on an invalid config
 			Lock: &s.lease, LeaseDuration: leaseDuration, RenewDeadline: renewDeadline, RetryPeriod: leaseEvery,
 			Callbacks: leaderelection.LeaderCallbacks{
 				OnStartedLeading: func(context.Context) { elected <- struct{}{} },
@@ -162,8 +163,8 @@ func (s *syncer) campaign(ctx context.Context) {
 	}
 }
 
-// noteLease keeps the outcome of a request, and logs an outage once. During a term a failure is none yet, because the renewal is
-// repeated.
+// noteLease records the result of a Lease request and logs each outage once. It does not log a failure while this replica is
+// active, because the renewal is still being retried.
 func (s *syncer) noteLease(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,7 +179,7 @@ func (s *syncer) noteLease(err error) {
 	}
 }
 
-// skipWarning keeps noteLease from logging an outage that another line has reported.
+// skipWarning keeps noteLease from logging an outage that has already been logged elsewhere.
 func (s *syncer) skipWarning() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -192,7 +193,7 @@ func (s *syncer) beginTerm(ctx context.Context) {
 	defer s.mu.Unlock()
 	s.term = t
 	select {
-	case s.heart.early <- struct{}{}: // the answer decides the metadata of the node
+	case s.heart.early <- struct{}{}: // send a heartbeat now: the node's metadata depends on heartbeat support
 	default:
 	}
 }

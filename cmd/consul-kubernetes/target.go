@@ -23,38 +23,38 @@ import (
 )
 
 const (
-	// checkPrefix, followed by the ID of an instance, is the ID of its check.
+	// checkPrefix is prepended to an instance's ID to form the ID of its check.
 	checkPrefix = "ready:"
-	// auditEvery is how long the target trusts its copy of the catalog while the node's index shows no foreign write.
+	// auditEvery is how often the cached instances are reread from the catalog, even if the node's index is unchanged.
 	auditEvery = time.Minute
-	// maxBatch limits the bytes of a transaction, to half of what an agent accepts by default.
+	// maxBatch is the maximum size of a transaction in bytes. It is half of an agent's default limit.
 	maxBatch = 256 << 10
 )
 
 type change = reconcile.Change[string, instance]
 
-// target is the cluster's node in the catalog. It implements reconcile.Target. It keeps a copy of the node's instances, because
-// reading 10,000 of them for each event would delay that event.
+// target is the reconcile.Target for the catalog node that represents the cluster. It caches the node's instances, because reading
+// 10,000 instances for each event would be too slow.
 type target struct {
 	*config
 	clusterID string
 	heart     *heartbeat
 	log       *zap.Logger
-	hidden    atomic.Bool // ACLs have hidden instances
+	hidden    atomic.Bool // ACLs filtered some instances out of the last read
 
 	mu sync.Mutex
 	content
-	index   uint64          // the node's, when content was last known to be right
-	written map[string]bool // the IDs that were changed since audit began to read; nil if its result is not wanted
+	index   uint64          // the node's index when content was last known to be current
+	written map[string]bool // IDs written during audit's read; nil makes audit discard its result
 }
 
 // content is what is registered on the node.
 type content struct {
-	owned   map[string]instance // nil if it must be read again
-	foreign map[string]bool     // the folded IDs of what others have registered
+	owned   map[string]instance // this program's instances; nil if they must be read again
+	foreign map[string]bool     // case-folded IDs of services registered by other programs
 }
 
-// Owned implements reconcile.Target.
+// Owned returns the instances that this program has registered. It rereads them if the node's index has changed.
 func (t *target) Owned(ctx context.Context) (map[string]instance, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -69,14 +69,14 @@ func (t *target) Owned(ctx context.Context) (map[string]instance, error) {
 	return t.owned, err
 }
 
-// audit reads the node again at intervals, until ctx is done. It finds what the index misses: a changed check, and a foreign
-// write in the middle of Apply. Events do not wait for it.
+// audit periodically rereads the node's instances until ctx is done. It catches changes that the node's index does not reveal: a
+// modified check, or another program's write during Apply. It reads without the lock, so events are not delayed.
 func (t *target) audit(ctx context.Context) {
 	for sleep.For(ctx, auditEvery) {
 		t.mu.Lock()
 		t.written = map[string]bool{}
 		t.mu.Unlock()
-		found, err := t.read(ctx) // the comparisons report an agent that does not answer
+		found, err := t.read(ctx) // the reconciliation loop reports an unresponsive agent
 		t.mu.Lock()
 		if err == nil && t.owned != nil && t.written != nil {
 			for id := range t.written {
@@ -92,7 +92,8 @@ func (t *target) audit(ctx context.Context) {
 	}
 }
 
-// read reads the node consistently, because an old list would hide instances that must go, and repeat writes.
+// read fetches the node's instances with a consistent read. A stale read could miss instances that must be removed, or cause
+// repeated writes.
 func (t *target) read(ctx context.Context) (content, error) {
 	var node struct{ Services []*catalog.Service }
 	meta, err := t.consul.do(ctx, http.MethodGet, "/v1/catalog/node-services/"+t.node+"?consistent", nil, &node)
@@ -127,7 +128,6 @@ func (t *target) read(ctx context.Context) (content, error) {
 	return found, nil
 }
 
-// Apply implements reconcile.Target.
 func (t *target) Apply(ctx context.Context, changes []change) map[string]error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -155,14 +155,15 @@ func (t *target) Apply(ctx context.Context, changes []change) map[string]error {
 	return w.failed
 }
 
-// writer makes the changes of one Apply.
+// writer holds the state of one Apply call.
 type writer struct {
 	*target
 	failed map[string]error
-	broken error // a request has failed with an unknown outcome; no further one is sent
+	broken error // a request failed with an unknown outcome; no more requests are sent
 }
 
-// write makes changes in one transaction. If that is refused, it finds out by smaller ones which services are at fault.
+// write applies batch in one transaction. If the transaction is refused, write retries it in smaller parts to isolate the offending
+// services.
 func (w *writer) write(ctx context.Context, batch []change) {
 	err := w.broken
 	if err == nil {
@@ -203,7 +204,8 @@ func (w *writer) write(ctx context.Context, batch []change) {
 	}
 }
 
-// firstRefusal returns the first reason in the answer to a transaction. That answer may have been cut short.
+// firstRefusal returns the first error message in a transaction's response. It parses token by token, because the response may be
+// truncated.
 func firstRefusal(err error) string {
 	answer := json.NewDecoder(strings.NewReader(consulhttp.Status(err).Text))
 	for previous := json.Token(nil); ; {

@@ -13,10 +13,12 @@ import (
 	"consul.internal/internal/reconcile"
 )
 
-// compareEvery is the longest time between two comparisons. It bounds how long an emptied or restored catalog stays wrong.
+// compareEvery is the maximum interval between reconciliations. It bounds how long the catalog stays wrong after it is wiped or
+// restored.
 const compareEvery = 10 * time.Second
 
-// term is the work of a copy while it holds the Lease. It starts from new lists, so it never undoes what another copy has written.
+// term syncs the catalog for one period in which this replica holds the Lease. Each term lists the Kubernetes objects afresh, so it
+// never overwrites another replica's writes with stale data.
 type term struct {
 	*reconcile.Loop[string, instance]
 	target   *target
@@ -43,7 +45,7 @@ func newTerm(kube *rest.RESTClient, to *target, log *zap.Logger) *term {
 	return t
 }
 
-// Open starts the watchers and the comparisons, which run until Close.
+// Open starts the watchers and the reconciliation loop, which run until Close.
 func (t *term) Open(ctx context.Context) error {
 	ctx, t.stop = context.WithCancel(context.WithoutCancel(ctx))
 	t.wg.Go(func() { t.services.run(ctx, t.Trigger) })
@@ -60,12 +62,13 @@ func (t *term) Close() error {
 	return t.Loop.Close()
 }
 
-// hasLoggedOutage reports whether the closed term had lost the API server, and has said so.
+// hasLoggedOutage reports whether t has already logged an API server outage. It must be called after Close.
 func (t *term) hasLoggedOutage() bool {
 	return t.Status().Error != "" && cmp.Or(t.services.err, t.slices.err, t.nodes.err) != nil
 }
 
-// list returns the instances. While a watch fails, its last known objects count, so that the changes of the other kinds apply.
+// list returns the instances that should be registered. If the watch for one kind of object fails, list uses that watch's last
+// known objects, so that changes to the other kinds still apply.
 func (t *term) list(ctx context.Context) (reconcile.List[string, instance], error) {
 	services, servicesErr := t.services.current(ctx)
 	slices, slicesErr := t.slices.current(ctx)

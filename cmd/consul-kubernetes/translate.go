@@ -16,7 +16,7 @@ import (
 // maxInstances limits the instances of a cluster, so that their list fits into maxAnswer.
 const maxInstances = 100_000
 
-// maxMetaPairs is the catalog's limit for one instance.
+// maxMetaPairs is the maximum number of metadata pairs that the catalog accepts for an instance.
 const maxMetaPairs = 64
 
 // instance is a service in the catalog with the status of its one check.
@@ -32,14 +32,13 @@ func (i instance) origin() objectName { return objectName{i.Meta[metaNamespace],
 
 func serviceObject(n objectName) string { return "service " + n.String() }
 
-// cluster is the content of a cluster. A kind that was never listed is nil.
+// cluster is a snapshot of the Kubernetes objects. A map is nil if listing its kind has not succeeded yet.
 type cluster struct {
 	services map[objectName]*service
 	slices   map[objectName]*endpointSlice
 	nodes    map[objectName]*node
 }
 
-// slicesByService returns the slices of each service.
 func (c cluster) slicesByService() map[objectName][]*endpointSlice {
 	all := map[objectName][]*endpointSlice{}
 	for _, s := range c.slices {
@@ -49,11 +48,11 @@ func (c cluster) slicesByService() map[objectName][]*endpointSlice {
 	return all
 }
 
-// translate returns the instances of a cluster by their IDs. A service with an invalid annotation keeps the instances that it has,
-// for as long as they lead to a ready pod.
+// translate converts Kubernetes objects to catalog instances, keyed by ID. A service with an invalid annotation keeps its
+// registered instances for as long as they route to a ready pod.
 func (r *rules) translate(c cluster) (reconcile.List[string, instance], error) {
 	slicesOf := c.slicesByService()
-	invalid := map[objectName]map[string]bool{} // the addresses that may stay
+	invalid := map[objectName]map[string]bool{} // for each invalid service, the addresses to keep
 	list := reconcile.List[string, instance]{
 		Wanted: map[string]instance{}, Problems: map[string]error{},
 		Keep: func(_ string, i instance) bool { return invalid[i.origin()][i.Address] },
@@ -84,7 +83,7 @@ type translation struct {
 	common    *catalog.Service
 	portName  string
 	exactPort int
-	warning   error // what has no effect
+	warning   error // non-fatal problem, such as an ignored annotation
 }
 
 func (t *translation) run() error {
@@ -107,7 +106,7 @@ func (t *translation) run() error {
 	}
 	t.common.Weights.Passing, err = s.Metadata.Annotations.weight()
 	t.warning = cmp.Or(err, s.Metadata.Annotations.unknown())
-	// The order decides between slices that have the same endpoint, and must not change from one comparison to the next.
+	// If several slices have the same endpoint, their order decides which is used. Sort them to keep the result stable.
 	slices.SortFunc(t.slices, func(a, b *endpointSlice) int { return cmp.Compare(a.Metadata.Name, b.Metadata.Name) })
 	switch {
 	case len(s.Spec.ExternalIPs) > 0:
@@ -122,7 +121,8 @@ func (t *translation) run() error {
 	return nil
 }
 
-// readyAddresses returns the addresses that lead to a ready pod, for every type of service and whatever its annotations say.
+// readyAddresses returns the pod, node, external and load balancer addresses that route to a ready pod. It ignores the service's
+// type and annotations.
 func (t *translation) readyAddresses() map[string]bool {
 	ready := map[string]bool{}
 	for _, s := range t.slices {
@@ -152,7 +152,8 @@ func (t *translation) balancers() (addresses []string) {
 	return addresses
 }
 
-// addFronts adds addresses that lead to all pods. They are healthy while any pod is ready.
+// addFronts adds an instance for each external IP or load balancer address. These addresses route to all pods, so they are healthy
+// while any pod is ready.
 func (t *translation) addFronts(addresses []string) {
 	ready := false
 	for _, s := range t.slices {
@@ -166,14 +167,15 @@ func (t *translation) addFronts(addresses []string) {
 	}
 }
 
-// addNodes adds the nodes that have a pod of the service. A node port leads only to pods of the IP family that it is called in.
+// addNodes adds an instance for each node that runs a pod of the service. It picks a node address in the pod's IP family, because a
+// NodePort does not forward between families.
 func (t *translation) addNodes() {
 	base := t.withPorts(t.service.Spec.Ports, t.portName, func(p port) int { return p.NodePort })
 	for _, s := range t.slices {
 		for e := range s.live {
 			n := t.nodes[objectName{name: e.NodeName}]
 			if n == nil {
-				continue // it has been deleted before its pods
+				continue // the node was deleted before its pods
 			}
 			family, served := familyOf(e.Addresses[0]), t.service.Spec.IPFamilies
 			if family != "" && len(served) > 0 && !slices.Contains(served, family) {
@@ -200,7 +202,8 @@ func (t *translation) addPods() {
 		ports := t.service.Spec.Ports
 		base := t.withPorts(ports, t.portName, number)
 		if base.Port == 0 && len(ports) > 0 {
-			// The pods lack the default port, or their slice does not show a change of the service yet. They still serve.
+			// The pods lack the default port, or their slice lags behind a change to the service. They still serve traffic, so try
+			// another port.
 			has := func(p port) bool { return number(p) != 0 }
 			if !slices.ContainsFunc(ports, has) {
 				ports = s.Ports
@@ -223,7 +226,8 @@ func (t *translation) addPods() {
 	}
 }
 
-// withPorts returns the common fields with ports, of which one is the default. number translates each of them, or returns 0 to omit it.
+// withPorts returns a copy of t.common with the given ports. byDefault is the name of the default port. The number function returns
+// the port number to register, or 0 to omit the port.
 func (t *translation) withPorts(ports []port, byDefault string, number func(port) int) *catalog.Service {
 	s := *t.common
 	s.Meta, s.Port = maps.Clone(s.Meta), t.exactPort
@@ -238,14 +242,14 @@ func (t *translation) withPorts(ports []port, byDefault string, number func(port
 			s.Meta["port-"+p.Name] = strconv.Itoa(n)
 		}
 	}
-	if len(s.Ports) > 0 && s.Ports.Default() == 0 { // the catalog wants the default among the named ports
+	if len(s.Ports) > 0 && s.Ports.Default() == 0 { // the catalog requires one named port to be the default
 		s.Ports = append(s.Ports, catalog.ServicePort{Name: "_default", Port: s.Port, Default: true})
 	}
 	return &s
 }
 
-// add adds an instance. If several endpoints lead to the same one, it is healthy while any of them is ready. A pair of
-// meta is left out if it is empty, if an annotation has its key, or if the catalog would refuse one more.
+// add adds an instance to t.wanted. If several endpoints map to the same instance, it is healthy while any of them is ready. A pair
+// in meta is omitted if its value is empty, if an annotation sets the same key, or if maxMetaPairs is reached.
 func (t *translation) add(base *catalog.Service, address string, ready bool, at *catalog.Locality, meta [][2]string) {
 	id := t.service.Metadata.Namespace + "_" + t.service.Metadata.Name + "_" + address + "_" + strconv.Itoa(base.Port)
 	if address == "" || t.wanted[id].status == catalog.Passing {
@@ -298,7 +302,8 @@ func familyOf(address string) string {
 	return "IPv6"
 }
 
-// address returns the node's first address of the first type that it has in a family, or "". The family "" is any.
+// address returns an address of the node in the given IP family, trying types in order. It returns "" if there is none. An empty
+// family matches any address.
 func (n *node) address(types []string, family string) string {
 	for _, kind := range types {
 		for _, a := range n.Status.Addresses {

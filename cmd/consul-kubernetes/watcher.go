@@ -23,16 +23,17 @@ import (
 
 const (
 	pageSize = 250
-	// watchSeconds is how long the API server keeps a watch open. A watch that outlasts it by requestTimeout hangs.
+	// watchSeconds is how long the API server keeps a watch open. A watch that is still open requestTimeout later is treated as
+	// hung.
 	watchSeconds = 60
-	// relistEvery is how often a list is read again, which repairs a dropped event.
+	// relistEvery is how often all objects are listed again, to recover from dropped events.
 	relistEvery = 5 * time.Minute
 	// firstRetry and lastRetry bound the pause before a watch is opened again, or a list is read again.
 	firstRetry, lastRetry = 250 * time.Millisecond, 10 * time.Second
 )
 
-// watcher keeps the list of all objects of one kind. Unlike an informer it never starts from a server's cache, which can be
-// older than the catalog, and it tells when its list is not current.
+// watcher keeps an up-to-date list of all Kubernetes objects of one kind. Unlike a client-go informer, it never lists from the API
+// server's cache, which can be older than the catalog. It also reports when its list is stale.
 type watcher[T object] struct {
 	kube    *rest.RESTClient
 	path    string
@@ -42,15 +43,15 @@ type watcher[T object] struct {
 
 	mu      sync.Mutex
 	objects map[objectName]*T // the objects are never modified
-	err     error             // why they are not current
+	err     error             // why objects is stale; nil if it is current
 }
 
 func newWatcher[T object](kube *rest.RESTClient, path string, log *zap.Logger) *watcher[T] {
 	return &watcher[T]{kube: kube, path: path, log: log, tried: make(chan struct{})}
 }
 
-// current returns the last known objects, or nil if there never was a list. The error says that the API server does not confirm
-// them.
+// current returns the last known objects, or nil if listing has never succeeded. A non-nil error means that the objects may be
+// stale.
 func (w *watcher[T]) current(ctx context.Context) (map[objectName]*T, error) {
 	select {
 	case <-w.tried:
@@ -70,7 +71,8 @@ func (w *watcher[T]) run(ctx context.Context, changed func()) {
 		began := time.Now()
 		objects, version, err := w.list(ctx)
 		if err == nil {
-			// The list is current once its watch is open. Otherwise a missing right to watch would be logged at each attempt.
+			// Clear the error only once the watch is open. Otherwise, if RBAC allows "list" but not "watch", the error would be
+			// logged again on every attempt.
 			opened := sync.OnceFunc(func() {
 				w.set(objects, nil)
 				tried()
@@ -101,7 +103,7 @@ func (w *watcher[T]) run(ctx context.Context, changed func()) {
 	}
 }
 
-// set keeps the former objects if objects is nil.
+// set stores objects and err, and calls w.changed. If objects is nil, the previous objects are kept.
 func (w *watcher[T]) set(objects map[objectName]*T, err error) {
 	w.mu.Lock()
 	if objects != nil {

@@ -118,18 +118,19 @@ func agent(a *command.App, args []string) (code int, err error) {
 	}
 }
 
-// agentRun is what lasts as long as the process. A client agent that moves to another address is built again.
+// agentRun holds the state that lasts for the whole process. It outlives the agent, which is rebuilt when a client agent moves to
+// another address.
 type agentRun struct {
 	out      io.Writer
 	args     []string
 	log      *logx.Logger
-	warnings []string // about the configuration
+	warnings []string // configuration warnings
 	signals  chan os.Signal
-	changed  chan struct{} // see process.changed
+	changed  chan struct{} // signals a changed configuration file; nil without auto_reload_config
 	wrotePID bool
 }
 
-// run builds an agent, and supervises it until it ends. move is nil for the first one.
+// run builds an agent and supervises it until it stops. move is non-nil if the agent is being rebuilt at a new address.
 func (r *agentRun) run(settings *configs.Settings, move *daemon.Move) (code int, err error) {
 	log := r.log
 	registry, err := openMetrics(settings, log)
@@ -146,7 +147,7 @@ func (r *agentRun) run(settings *configs.Settings, move *daemon.Move) (code int,
 	files.apply = d.Reload
 	if move == nil {
 		if !settings.Log.JSON { // programs that read JSON logs expect nothing but log lines
-			_, _ = io.WriteString(r.out, banner(settings, d.Info().NodeID)) // ignored as in command.App.Say
+			_, _ = io.WriteString(r.out, banner(settings, d.Info().NodeID)) // write errors are ignored, as in command.App.Say
 		}
 		for _, w := range r.warnings {
 			log.Warn(w)

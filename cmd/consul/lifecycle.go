@@ -23,7 +23,7 @@ func reloadCommand(a *command.App) *command.Command {
 	return c.DoWithClient(func(client *api.Client) error {
 		var result struct{ Changed, NeedRestart []string }
 		client.AddHeader("Accept", "application/json")
-		// A bare io.EOF means an empty response from an older agent; a wrapped one, a lost connection.
+		// An unwrapped io.EOF is an empty response from an older agent. A wrapped io.EOF is a lost connection.
 		if _, err := client.Raw().Write("/v1/agent/reload", nil, &result, nil); err != nil && err != io.EOF {
 			return command.Failure("Error reloading the agent's configuration: %s", err)
 		}

@@ -46,7 +46,6 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	return commands().Run(&command.App{In: stdin, Out: stdout, Err: stderr}, versionText(), args)
 }
 
-// commands returns all commands.
 func commands() command.Set {
 	own := command.Set{
 		"agent":    agentCommand,

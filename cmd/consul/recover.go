@@ -10,8 +10,8 @@ import (
 	"consul.internal/store"
 )
 
-// raftRecoverCommand returns the "operator raft recover" command. It is not in package operate,
-// because it works directly on a server's files.
+// raftRecoverCommand returns the "operator raft recover" command. It is not in package operator, because it works directly on a
+// server's files.
 func raftRecoverCommand(a *command.App) *command.Command {
 	c := a.New("consul operator raft recover [options]", "Recovers a cluster that has lost most of its servers",
 		`Makes the remaining servers the only voters, after a majority is lost for good. Writes

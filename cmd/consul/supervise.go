@@ -29,16 +29,15 @@ type process struct {
 	leaveOnInterrupt, leaveOnTerminate bool
 }
 
-// restartSignal stops the agent for an immediate restart, without leaving the cluster. It is a signal
-// of its own, because SIGTERM must go on making a client agent leave.
+// restartSignal stops the agent for an immediate restart, without leaving the cluster. SIGTERM cannot serve this purpose, because
+// it makes a client agent leave.
 const restartSignal = syscall.SIGUSR2
 
 // errForced is returned when a second signal interrupts the shutdown.
 var errForced = errors.New("the agent was ended by a second signal before it had shut down")
 
-// supervise starts the agent, handles signals until it stops, and returns the exit code. The error
-// is non-nil if the agent failed to start or a second signal forced it to exit. It is a daemon.Move if
-// the process must go on with another agent.
+// supervise starts the agent, handles signals until it stops, and returns the exit code. The error is non-nil if the agent failed
+// to start or a second signal forced it to exit. A *daemon.Move error tells the caller to rebuild the agent at a new address.
 func (p *process) supervise(signals <-chan os.Signal) (int, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -75,7 +74,7 @@ func (p *process) handleEvents(ctx context.Context, cancel context.CancelFunc, w
 				startReload()
 			}
 		case <-done:
-			if move, ok := errors.AsType[*daemon.Move](p.err()); ok { // signals wait for the next agent
+			if move, ok := errors.AsType[*daemon.Move](p.err()); ok { // pending signals stay queued for the rebuilt agent
 				if err := p.close(); err != nil {
 					p.log.Warn("The agent did not close cleanly before its move, and moves all the same", zap.Error(err))
 				}

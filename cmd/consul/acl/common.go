@@ -47,11 +47,11 @@ func readValue(c *command.Command, v string) (string, error) {
 		}
 		return string(text), nil
 	}
-	text, err := hclconf.Text("the flag's value", []byte(v)) // a shell may have filled it from a file
+	text, err := hclconf.Text("the flag's value", []byte(v)) // the shell may have read v from a file
 	return string(text), err
 }
 
-// readRules is readValue for the rules of a policy. It warns about an empty file.
+// readRules reads a policy's rules with readValue. It warns if the file or standard input is empty.
 func readRules(c *command.Command, v string) (string, error) {
 	rules, err := readValue(c, v)
 	if err == nil && strings.TrimSpace(rules) == "" && strings.TrimSpace(v) != "" {

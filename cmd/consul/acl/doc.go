@@ -3,7 +3,6 @@ package acl
 
 import "consul.internal/cmd/consul/command"
 
-// Commands returns the commands of this package.
 func Commands() command.Set {
 	return command.Set{
 		"acl":                          parent("acl", "Manages tokens, policies, roles and logins"),

@@ -57,7 +57,7 @@ func (g *grants) empty() bool {
 // templated reports whether any templated policy was given, by name or in a file.
 func (g *grants) templated() bool { return len(g.templates) > 0 || g.templateFile != "" }
 
-const idLength = 36 // length of a complete ID
+const idLength = 36 // length of a full UUID
 
 // completeIDs expands policy and role ID prefixes to full IDs.
 func (g *grants) completeIDs(client *api.Client, c *command.Command) error {

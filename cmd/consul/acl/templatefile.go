@@ -35,7 +35,6 @@ func (v *templateVariables) toAPI() *api.ACLTemplatedPolicyVariables {
 	return &api.ACLTemplatedPolicyVariables{Name: v.Name}
 }
 
-// readTemplates returns the templated policies in a file.
 func readTemplates(path string) (out []*api.ACLTemplatedPolicy, err error) {
 	src, err := hclconf.ReadFile(path)
 	if err != nil {

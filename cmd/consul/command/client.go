@@ -76,14 +76,15 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 			return nil, Failure("Error connecting to Consul agent: Error loading token file %s : %s", cfg.TokenFile, err)
 		}
 	}
-	// The library would read the token file again, and let the environment's take precedence over -token.
+	// Hide the token file from the API client. It would read the file again, and would let CONSUL_HTTP_TOKEN_FILE override -token.
 	defer unsetEnv(api.HTTPTokenFileEnvName)()
 	cfg.TokenFile = ""
 	if c.client.caPath != "" { // a CA file in the environment would take precedence
 		defer unsetEnv(api.HTTPCAFile)()
 		cfg.TLSConfig.CAFile = ""
 	}
-	// The library reads no byte order mark and no UTF-16. It still reports the files that cannot be read.
+	// Read the PEM files here, because the API client does not support byte order marks or UTF-16. Unreadable files are left for
+	// the client to report.
 	t := &cfg.TLSConfig
 	if ca, _ := hclconf.ReadPEM(t.CAFile); len(ca) > 0 {
 		defer unsetEnv(api.HTTPCAFile)()

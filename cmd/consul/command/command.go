@@ -27,7 +27,7 @@ type Command struct {
 	// Raw is optional and replaces Do. It receives all arguments, with the flags
 	// unparsed.
 	Raw func(args []string) int
-	// Service is set for a command that a unit runs. A wrong flag then ends it with MistakeCode.
+	// Service marks a command that runs as a systemd service. An invalid flag makes such a command exit with MistakeCode.
 	Service bool
 
 	synopsis string       // one-line summary for the command list

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// failure is an error that holds all that a command ends with.
+// failure is an error that carries a command's final message and exit code.
 type failure struct {
 	text string // already escaped; empty if there is nothing to print
 	code int
@@ -13,8 +13,8 @@ type failure struct {
 
 func (f failure) Error() string { return f.text }
 
-// Failure returns an error that ends a command with a message and the exit code 1. It escapes each argument as Fail does,
-// which is no longer possible after fmt.Errorf has joined them. The message is complete, so return the error unwrapped.
+// Failure returns an error that ends a command with a message and exit code 1. Unlike fmt.Errorf, it escapes control characters in
+// each argument separately, as Fail does. The message is final, so do not wrap the error.
 func Failure(format string, args ...any) error {
 	return failure{fmt.Sprintf(format, escapeAll(args)...), 1}
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/mattn/go-isatty"
 )
 
-// Say prints a line to standard output; Fail prints one to standard error. Write errors are
-// ignored, because there is no other stream to report them on.
+// Say prints a line to standard output; Fail prints one to standard error. Write errors are ignored, because there is no other
+// stream to report them on.
 //
-// Control characters in the arguments are escaped, so that text written by other users cannot
-// control a terminal or inject lines, also behind a pipe. Pass multi-line arguments as Lines.
+// Control characters in the arguments are escaped, even if the output is a pipe. This keeps text written by other users from
+// controlling a terminal or injecting lines. Pass multi-line arguments as Lines.
 func (a *App) Say(format string, args ...any)  { say(a.Out, format, args) }
 func (a *App) Fail(format string, args ...any) { say(a.Err, format, args) }
 
@@ -24,7 +24,8 @@ func say(w io.Writer, format string, args []any) {
 	_, _ = fmt.Fprintf(w, format+"\n", escapeAll(args)...)
 }
 
-// Data is Say for the keys and values that programs read: files and pipes get them unchanged.
+// Data is like Say, but escapes control characters only if standard output is a terminal. Use it for keys and values that other
+// programs read.
 func (a *App) Data(format string, args ...any) {
 	if isTerminal(a.Out) {
 		args = escapeAll(args)
@@ -32,8 +33,8 @@ func (a *App) Data(format string, args ...any) {
 	_, _ = fmt.Fprintf(a.Out, format+"\n", args...)
 }
 
-// Table prints rows in aligned columns. The first row is the header. Cells are escaped as in Say.
-// The table is one write. Otherwise a reader that ends early, such as "grep -q", could end the command by SIGPIPE.
+// Table prints rows in aligned columns. The first row is the header. Cells are escaped as in Say. The table is printed with a
+// single write, so that a reader that exits early, such as "grep -q", does not kill the command with SIGPIPE.
 func (a *App) Table(rows [][]string) {
 	var text strings.Builder
 	// Separate columns by two spaces, because cells may contain single spaces.

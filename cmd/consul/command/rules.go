@@ -56,8 +56,8 @@ func (c *Command) flagError() string {
 	return ""
 }
 
-// RefuseEmpty returns an error if one of the flags was given without a value. An unset variable in a script must
-// not widen what a command does.
+// RefuseEmpty returns an error if one of the named flags was given an empty value. Otherwise an unset shell variable could silently
+// make the command affect more than intended.
 func (c *Command) RefuseEmpty(names ...string) (err error) {
 	c.Flags.Visit(func(f *flag.Flag) {
 		if slices.Contains(names, f.Name) && f.Value.String() == "" {

@@ -13,11 +13,10 @@ type warningPrinter struct {
 	http.RoundTripper
 	app *App
 	mu  sync.Mutex // a command may send several requests at once
-	// last has the warnings of the previous response. A write that follows its dry run does not repeat them.
+	// last holds the warnings of the previous response, so that a write does not repeat the warnings of its dry run.
 	last warning.List
 }
 
-// RoundTrip implements http.RoundTripper.
 func (p *warningPrinter) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := p.RoundTripper.RoundTrip(r)
 	if err != nil {

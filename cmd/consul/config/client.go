@@ -17,7 +17,7 @@ func get(client *api.Client, kind, name string, q *api.QueryOptions) (api.Config
 	}
 	e := new(configentry.Entry)
 	_, err := client.Raw().Query(policiesPath+"/"+name, e, q)
-	e.Hash = 0 // the official client omits it for the other kinds
+	e.Hash = 0 // the official client omits Hash for all other kinds
 	return e, err
 }
 

@@ -57,7 +57,7 @@ func parse(name string, text []byte) (*configentry.Entry, error) {
 	if !ok {
 		return nil, errors.New("the config entry is a list or a single value: write one object with Kind and Name")
 	}
-	delete(tree, "Hash") // the servers compute it, and HCL reads a large one as a float
+	delete(tree, "Hash") // the servers compute Hash, and HCL would parse a large value as a float
 	return configentry.Decode(tree)
 }
 

@@ -11,7 +11,6 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-// Commands returns the commands of this package.
 func Commands() command.Set {
 	return command.Set{
 		"connect": func(a *command.App) *command.Command {
@@ -68,8 +67,8 @@ Changing the provider, key, root certificate or RootGeneration rotates the root.
 		if err := cmp.Or(hclconf.CheckJSON(*file, data), dec.Decode(&config)); err != nil {
 			return command.Failure("Error parsing config file: %s", err)
 		}
-		// Ignore the file's value: get-config prints the one used for the last change, and that must
-		// not force the next rotation.
+		// Ignore ForceWithoutCrossSigning in the file. get-config prints the value from the last change, which must not carry over
+		// to the next rotation.
 		config.ForceWithoutCrossSigning = *force
 		if _, err := client.Connect().CASetConfig(&config, c.Write()); err != nil {
 			return command.Failure("Error setting CA configuration: %s", err)

@@ -16,14 +16,14 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// agent calls the endpoints below /v1/dns.
+// agent is a client for the agent's /v1/dns endpoints.
 type agent struct {
 	c   *command.Command
 	raw *api.Raw
 }
 
-// withAgent sets what a command does. It takes from least to most arguments, or any number above least if most is -1. An error is
-// printed after "Error " and the words in doing.
+// withAgent sets c.Do to check the arguments, connect to the agent and call do. The parameters least and most bound the number of
+// arguments; most is -1 for no limit. An error is printed as "Error <doing>: <error>".
 func withAgent(c *command.Command, doing string, least, most int, do func(agent, []string) error) *command.Command {
 	c.Do = func(args []string) error {
 		for _, arg := range args {
@@ -56,15 +56,16 @@ func withAgent(c *command.Command, doing string, least, most int, do func(agent,
 	return c
 }
 
-// errDeclined ends a command that has already said why, such as one that the user has not confirmed.
+// errDeclined ends a command with exit code 1 and no further message. Return it after printing the reason, for example when the
+// user does not confirm.
 var errDeclined = errors.New("not confirmed")
 
-// withParameters adds the parameters in a request's context to its URL. The official client has no other way to do that.
+// withParameters is a transport that adds query parameters from a request's context to its URL. The official client does not
+// support arbitrary parameters.
 type withParameters struct{ http.RoundTripper }
 
 type parametersKey struct{}
 
-// RoundTrip implements http.RoundTripper.
 func (t withParameters) RoundTrip(r *http.Request) (*http.Response, error) {
 	if q, _ := r.Context().Value(parametersKey{}).(url.Values); len(q) > 0 {
 		r = r.Clone(r.Context())
@@ -97,7 +98,8 @@ type refusal api.StatusError
 
 func (r refusal) Error() string { return r.Body }
 
-// refusalOf returns the agent's own words for an error. Every release with DNS zones answers their list with another status than 404.
+// refusalOf converts an HTTP status error to a refusal, whose text is the agent's response body. After a 404 it also requests the
+// zone list. If that is a 404 too, the agent does not support DNS zones, and the error says so.
 func (a agent) refusalOf(err error) error {
 	status, ok := errors.AsType[api.StatusError](err)
 	if !ok {
@@ -105,7 +107,7 @@ func (a agent) refusalOf(err error) error {
 	}
 	if status.Code == http.StatusNotFound {
 		q := a.c.Query()
-		q.AllowStale = true // release 0.3.0 passes on the 404 of an older leader
+		q.AllowStale = true // bypass the leader: a 0.3.0 agent would pass on an older leader's 404
 		_, err := a.raw.Query(zonesPath, new([]dnszone.Description), q)
 		if command.HTTPStatus(err) == http.StatusNotFound {
 			return errors.New("the agent runs a release without DNS zones: upgrade it, or name another one with -http-addr")
@@ -114,7 +116,7 @@ func (a agent) refusalOf(err error) error {
 	return refusal(status)
 }
 
-// warnOfRelease3 warns if the agent does not know the types of zones.
+// warnOfRelease3 warns if the agent runs release 0.3.0, which does not support forwarded or secondary zones.
 func (a agent) warnOfRelease3() {
 	var v struct{ HumanVersion string }
 	if _, err := a.raw.Query("/v1/agent/version", &v, nil); err == nil && version.IsRelease3(v.HumanVersion) {
@@ -131,10 +133,10 @@ func statusOf(err error) int {
 
 const zonesPath = "/v1/dns/zones"
 
-// zonePath returns the path of a zone with a canonical name.
+// zonePath returns the API path of a zone. The zone name must be canonical.
 func zonePath(zone string) string { return zonesPath + "/" + dnszone.Display(zone) }
 
-// parseZone returns the canonical name of a zone. It refuses the root, which a path cannot name.
+// parseZone returns the canonical name of a zone. It rejects the root zone, which cannot be written in an API path.
 func parseZone(text string) (string, error) {
 	e, err := dnszone.Create(text)
 	if err != nil {

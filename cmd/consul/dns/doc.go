@@ -3,7 +3,6 @@ package dns
 
 import "consul.internal/cmd/consul/command"
 
-// Commands returns the commands of this package.
 func Commands() command.Set {
 	parent := func(name, synopsis, about string) func(*command.App) *command.Command {
 		return func(a *command.App) *command.Command {

@@ -52,7 +52,7 @@ func (a agent) flush(path string, q url.Values, out any) error {
 	return err
 }
 
-// flushAll flushes all agents, and prints which have confirmed it.
+// flushAll flushes the DNS caches of all agents. For each datacenter it prints how many agents have confirmed, and lists the rest.
 func (a agent) flushAll(q url.Values) error {
 	var all []struct {
 		Datacenter, Error string

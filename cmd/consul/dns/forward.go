@@ -11,7 +11,8 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// forwardFlags is the part of settingFlags for forwarded zones.
+// forwardFlags registers -forward and -forward-in. The returned function applies them to a zone's settings and reports whether
+// either flag was given.
 func forwardFlags(c *command.Command) (apply func(*dnszone.Forward) bool) {
 	var servers command.List
 	in := map[string][]string{}

@@ -14,7 +14,7 @@ import (
 	"consul.internal/model/dnszone/zonefile"
 )
 
-// shownLines is how many lines of the difference an import shows before it asks.
+// shownLines is the maximum number of diff lines that an import prints before it asks for confirmation.
 const shownLines = 100
 
 func importCommand(a *command.App) *command.Command {
@@ -67,7 +67,7 @@ It needs dns_zone:write. It creates a zone that does not exist, which needs oper
 			return errDeclined
 		}
 		out, err := a.upload(f.Zone, index, plan, *dry)
-		if *dry && statusOf(err) == http.StatusForbidden { // a token that only reads may compare
+		if *dry && statusOf(err) == http.StatusForbidden { // a read-only token is enough for a dry run
 			c.Fail("Warning: the import would fail with this token: %s", err)
 			err = nil
 		}
@@ -116,7 +116,8 @@ func readPath(path string) (string, error) {
 	return readText(path, f)
 }
 
-// readText decodes UTF-16, and strips a byte order mark. It keeps bytes that are not UTF-8, which old files have in their comments.
+// readText reads r as text, converting UTF-16 and stripping a byte order mark. It tolerates invalid UTF-8, which occurs in the
+// comments of old zone files.
 func readText(name string, r io.Reader) (string, error) {
 	src, err := io.ReadAll(io.LimitReader(r, zonefile.MaxText+1))
 	if len(src) > zonefile.MaxText {
@@ -128,7 +129,7 @@ func readText(name string, r io.Reader) (string, error) {
 	return string(src), err
 }
 
-// current returns the index and the sets of a writable zone. The index is 0 if it does not exist.
+// current returns the ModifyIndex and the record sets of a writable zone. The index is 0 if the zone does not exist.
 func (a agent) current(zone string) (index uint64, sets []*dnszone.Set, err error) {
 	var l dnszone.Listing
 	if err := a.get(zonePath(zone)+"/records", nil, &l); err != nil && statusOf(err) != http.StatusNotFound {
@@ -186,7 +187,8 @@ func showPlan(c *command.Command, zone string, plan *zonefile.Plan, create, whol
 	}
 }
 
-// upload sends a plan for the zone with an index.
+// upload sends the record changes in plan to the agent, in several parts if necessary. index is the zone's expected ModifyIndex, or
+// 0 for a new zone.
 func (a agent) upload(zone string, index uint64, plan *zonefile.Plan, dryRun bool) (out dnszone.Result, err error) {
 	var all dnszone.Batch
 	for _, d := range plan.Differences {

@@ -13,7 +13,7 @@ import (
 
 const keysPath = "/v1/dns/keys"
 
-// keyPath returns the path of the key that a user has named.
+// keyPath parses a TSIG key name from the command line and returns the key's API path.
 func keyPath(text string) (string, error) {
 	name, err := dnszone.ParseName(text)
 	return keysPath + "/" + dnszone.Display(name), err

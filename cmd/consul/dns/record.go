@@ -13,7 +13,7 @@ import (
 	"consul.internal/model/dnszone/zonefile"
 )
 
-// recordsPath serves the records of the closest zone above a name.
+// recordsPath is the endpoint for records by name. The agent picks the closest enclosing zone.
 const recordsPath = "/v1/dns/records"
 
 func recordSetCommand(a *command.App) *command.Command {
@@ -85,7 +85,8 @@ func parseRecord(r *dnszone.Record, args []string) (err error) {
 	if len(r.Data) > 1 && r.Type.IsText() && (r.Data[0] == "v=spf1" || strings.HasSuffix(r.Data[0], ";")) {
 		return errors.New("each word would become a record of its own: put the whole text into quotes")
 	}
-	if _, err = r.Set(); err != nil && len(r.Data) > 1 && !r.Type.IsText() { // one record without quotes, as in: MX 10 mail.example
+	if _, err = r.Set(); err != nil && len(r.Data) > 1 && !r.Type.IsText() {
+		// Try the arguments as one unquoted record, as in: MX 10 mail.example
 		whole := strings.Join(r.Data, " ")
 		if _, joined := r.Type.ParseInput(whole); joined == nil {
 			r.Data, err = []string{whole}, nil

@@ -31,7 +31,7 @@ func sourceFlags(c *command.Command) *sourceOptions {
 
 func (o *sourceOptions) given() bool { return isSet(o.c, "primary") || isSet(o.c, "key-file") }
 
-// body returns the body that writes settings, with the options that were given.
+// body returns the request body for a zone with the settings s, after applying -primary and -key-file.
 func (o *sourceOptions) body(s dnszone.Settings) (body dnszone.Configuration, err error) {
 	body.Settings = s
 	if isSet(o.c, "primary") {
@@ -50,7 +50,7 @@ func (o *sourceOptions) body(s dnszone.Settings) (body dnszone.Configuration, er
 	return body, err
 }
 
-// readKeyFile returns the key in a file; see dnszone.ParseKeyFile.
+// readKeyFile reads a TSIG key from a file. dnszone.ParseKeyFile describes the formats and the name parameter.
 func readKeyFile(path, name string) (*dnszone.TSIGKey, error) {
 	const limit = 1 << 20
 	f, err := os.Open(path)
@@ -69,7 +69,8 @@ func readKeyFile(path, name string) (*dnszone.TSIGKey, error) {
 	return k, nil
 }
 
-// reportCopy says how the check after a write of a zone's settings has ended. It returns an error if the check has failed.
+// reportCopy prints the result of the transfer attempt that follows a change to a secondary zone's settings. It returns an error if
+// the attempt failed.
 func (a agent) reportCopy(z dnszone.Description) error {
 	switch {
 	case z.Type() != dnszone.Secondary:
@@ -96,7 +97,7 @@ func (a agent) sayRemarks(z dnszone.Description) {
 	}
 }
 
-// typeOf returns the type of a zone for a list, with the state of a secondary one unless all is well.
+// typeOf returns a zone's type for "consul dns zone list". For a secondary zone with a problem, it appends the transfer state.
 func typeOf(z dnszone.Description) string {
 	if state := z.Copy.State(time.Now()); z.Type() == dnszone.Secondary && state != dnszone.CopyOK {
 		return fmt.Sprintf("%s (%s)", z.Type(), state)

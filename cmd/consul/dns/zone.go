@@ -13,7 +13,8 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// settingFlags registers the flags for a zone's settings. The result copies those that were given, and reports whether there were any.
+// settingFlags registers the flags for a zone's settings. The returned function applies the flags that were given, and reports
+// whether there were any.
 func settingFlags(c *command.Command) (apply func(*dnszone.Settings) bool) {
 	var allow, notify command.List
 	fallThrough := c.Flags.Bool("fall-through", false, "Send the names that the DNS zone lacks to the recursors.")
@@ -41,7 +42,7 @@ func settingFlags(c *command.Command) (apply func(*dnszone.Settings) bool) {
 	}
 }
 
-// items returns the values of a flag that may be repeated, or have commas.
+// items returns the values of a repeatable flag, splitting them at commas and spaces.
 func items(l command.List) []string { return strings.Fields(strings.ReplaceAll(l.String(), ",", " ")) }
 
 func zoneCreateCommand(a *command.App) *command.Command {
@@ -69,7 +70,8 @@ the first transfer. If that fails, the zone stays, and the exit code is 1.
 		}
 		var settings dnszone.Settings
 		given := apply(&settings)
-		if isSet(c, "forward") && len(settings.Forward.Servers) == 0 { // a zone without records would hide the names
+		if isSet(c, "forward") && len(settings.Forward.Servers) == 0 {
+			// Without servers this would create an empty writable zone, which would shadow the real names.
 			return errors.New("-forward names no server")
 		}
 		body, err := source.body(settings)
@@ -127,7 +129,7 @@ a setting. It needs operator:write, and dns_zone:read for the zone.
 	})
 }
 
-// describe reads the zone that a user has named.
+// describe parses a zone name from the command line and fetches the zone's description.
 func (a agent) describe(text string) (z dnszone.Description, err error) {
 	zone, err := parseZone(text)
 	if err == nil {

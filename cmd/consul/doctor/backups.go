@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// backups checks a server's automatic backups. A running agent knows better than the files whether they are on.
+// backups checks a server's automatic backups. If the agent is running, its settings take precedence over the configuration files.
 func (p *checker) backups(context.Context) {
 	if !p.Server.Enabled || p.Dev && p.Snapshots.Interval == 0 {
 		return
@@ -19,7 +19,7 @@ func (p *checker) backups(context.Context) {
 	path, interval := p.Snapshots.Path, p.Snapshots.Interval
 	if p.self != nil {
 		path = text("path")
-		interval, _ = time.ParseDuration(text("interval")) // 0 if they are off
+		interval, _ = time.ParseDuration(text("interval")) // 0 if backups are off
 	}
 	age, _ := time.ParseDuration(text("age"))
 	saved := text("saved") == "true"

@@ -11,10 +11,10 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// maxChains limits the findings of longChains.
+// maxChains is the maximum number of faults that longChains reports.
 const maxChains = 10
 
-// longChains names the stored splits and redirects that DNS does not follow to their end.
+// longChains reports config entries whose chain of splits and redirects is too long for DNS to resolve completely.
 func (p *checker) longChains(ctx context.Context) {
 	if !p.hasLeader {
 		return
@@ -23,7 +23,7 @@ func (p *checker) longChains(ctx context.Context) {
 	for _, kind := range []string{configentry.KindTrafficPolicy, configentry.KindServiceResolver} {
 		var entries []*configentry.Entry
 		if _, err := p.client.Raw().Query("/v1/config/"+kind, &entries, (&api.QueryOptions{AllowStale: true}).WithContext(ctx)); err != nil {
-			continue // release 0.2.0 has no policies
+			continue // release 0.2.0 has no traffic policies
 		}
 		set[kind] = map[string]*configentry.Entry{}
 		for _, e := range entries {

@@ -157,7 +157,7 @@ func (p *checker) datacenters(ctx context.Context) {
 	remote := map[string][]*api.AgentMember{}
 	dials := slices.ContainsFunc(p.wan, func(m *api.AgentMember) bool { return m.Tags["dc"] == p.Node.Datacenter && onlyDials(m) })
 	for _, m := range p.wan {
-		linked := dials || onlyDials(m) // the check of the federation has these
+		linked := dials || onlyDials(m) // p.federation checks datacenters that use federation.link
 		if dc := m.Tags["dc"]; dc != "" && dc != p.Node.Datacenter && m.Status != memberLeft && !linked {
 			remote[dc] = append(remote[dc], m)
 		}
@@ -179,7 +179,8 @@ func (p *checker) datacenters(ctx context.Context) {
 	}
 }
 
-// checkOutwardPath dials the servers of dc, unless this server reaches dc through a relay. It reports whether it does.
+// checkOutwardPath checks that this server can connect to the servers of dc. It reports whether dc is reached through a relay, in
+// which case closed ports are not a fault.
 func (p *checker) checkOutwardPath(ctx context.Context, dc string, servers []*api.AgentMember) (relayed bool) {
 	if isRelayed(statusOf(p.overview, dc)) {
 		return true
@@ -194,11 +195,11 @@ func (p *checker) checkOutwardPath(ctx context.Context, dc string, servers []*ap
 	if _, err := p.measuredBy(ctx, dc); err != nil {
 		return false
 	}
-	p.found = p.found[:before] // no port is open, so a relay has carried that call
+	p.found = p.found[:before] // drop the dial faults: the call succeeded, so it went through a relay
 	return true
 }
 
-// onlyDials reports whether a member of the WAN pool has federation.link.
+// onlyDials reports whether a member of the WAN pool only makes outbound connections, because it has federation.link set.
 func onlyDials(m *api.AgentMember) bool {
 	a, err := netip.ParseAddr(m.Addr)
 	return err == nil && gossip.IsPlaceholder(a) && m.Tags[gossip.TagReach] == ""
@@ -244,8 +245,9 @@ func (p *checker) measuredBy(ctx context.Context, dc string) (bool, error) {
 	}), err
 }
 
-// checkReturnPath checks that the servers of dc reach this server, or get the names of its datacenter while a relay is in use.
-// relayed says that this server uses a relay to dc. The result says that dc uses one.
+// checkReturnPath checks that the servers of dc can reach this server. If a relay is in use, it is enough that they receive current
+// catalog data from the local datacenter. relayed is true if this server reaches dc through a relay. The result reports whether dc
+// uses a relay in the other direction.
 func (p *checker) checkReturnPath(ctx context.Context, dc string, relayed bool, deadline time.Time) (relayedBack bool) {
 	var err, unasked error
 	var measured bool
@@ -257,7 +259,7 @@ func (p *checker) checkReturnPath(ctx context.Context, dc string, relayed bool, 
 		there, unasked = p.overviewOf(ctx, dc)
 		back := statusOf(there, p.Node.Datacenter)
 		relayedBack = isRelayed(back)
-		if back.Path == condition.PathNone { // probes may pass a firewall that stops connections
+		if back.Path == condition.PathNone { // gossip probes may pass a firewall that blocks TCP connections
 			return false
 		}
 		return measured || relayedBack || relayed && (unasked != nil || back.State.Current())

@@ -10,7 +10,7 @@ import (
 	"consul.internal/view/datacenters"
 )
 
-// show adds the conditions that a component has declared to the findings.
+// show converts a component's conditions to findings.
 func (p *checker) show(all condition.List) {
 	for _, c := range all {
 		level := OK
@@ -23,7 +23,7 @@ func (p *checker) show(all condition.List) {
 	}
 }
 
-// components shows the conditions of the components whose status is one route of the HTTP API.
+// components fetches the status of several components, each from its HTTP endpoint, and reports their conditions.
 func (p *checker) components(ctx context.Context) {
 	running := p.self != nil
 	for _, c := range []struct {

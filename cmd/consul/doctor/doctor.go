@@ -46,7 +46,6 @@ type Finding struct {
 	Remedy string `json:",omitempty"` // what to do; empty for OK
 }
 
-// Commands returns the commands of this package.
 func Commands() command.Set {
 	return command.Set{"doctor": func(a *command.App) *command.Command { return doctorCommand(a, systemMachine()) }}
 }
@@ -108,9 +107,9 @@ type checker struct {
 	wan     []*api.AgentMember // only if this agent is a server
 	found   []Finding
 
-	overview *condition.Overview // nil if no server has given it
+	overview *condition.Overview // federation status; nil if it could not be fetched
 
-	fromAgent bool // the settings are the running agent's, without its secrets
+	fromAgent bool // Settings came from the running agent, so secrets are missing
 	answers   bool // an agent responded, even if only to deny access
 	noServer  bool // the agent cannot reach any server
 	hasLeader bool
@@ -128,8 +127,8 @@ func (p *checker) fault(check, cure, format string, args ...any) {
 	p.found = append(p.found, Finding{check, Fault, fmt.Sprintf(format, args...), cure})
 }
 
-// runChecks runs all checks. unnamed says that the user has not named the files of in. It fails
-// only if it cannot create the API client.
+// runChecks runs all checks. unnamed is true if the user gave neither -config-dir nor -config-file. runChecks fails only if it
+// cannot create the API client.
 func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.Input, unnamed bool) ([]Finding, error) {
 	p := &checker{machine: m}
 	if unnamed {
@@ -161,7 +160,8 @@ func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.I
 	return p.found, nil
 }
 
-// readFiles sets p.Settings, unless the configuration has errors.
+// readFiles loads the configuration into p.Settings. If the configuration is invalid, it reports the errors as faults and leaves
+// p.Settings nil.
 func (p *checker) readFiles(in *configs.Input) {
 	s, warnings, err := configs.Resolve(in, p.host)
 	if err == nil {
@@ -259,7 +259,7 @@ func (p *checker) describe(ctx context.Context) (self map[string]map[string]any,
 	return self, err
 }
 
-// unanswered reports an error of describe.
+// unanswered records a finding for a failed /v1/agent/self request.
 func (p *checker) unanswered(err error) {
 	switch status, _ := errors.AsType[api.StatusError](err); {
 	case absent(err):

@@ -11,7 +11,7 @@ import (
 	"consul.internal/model/condition"
 )
 
-// federation reports the remote datacenters whose names are not current, and the problems that the servers have found.
+// federation reports remote datacenters whose catalog data is stale, and any federation problems that the servers have found.
 func (p *checker) federation(ctx context.Context) {
 	if !p.answers || p.noServer {
 		return
@@ -19,7 +19,7 @@ func (p *checker) federation(ctx context.Context) {
 	o, err := p.overviewOf(ctx, "")
 	if err != nil {
 		federated := slices.ContainsFunc(p.wan, func(m *api.AgentMember) bool { return m.Tags["dc"] != p.Node.Datacenter })
-		if federated && command.HTTPStatus(err) != http.StatusNotFound { // 404 is release 0.2.0
+		if federated && command.HTTPStatus(err) != http.StatusNotFound { // release 0.2.0 lacks the endpoint
 			p.advise("wan", "set a token that has operator:read", "could not ask a server about the other datacenters: %v", err)
 		}
 		return
@@ -28,7 +28,7 @@ func (p *checker) federation(ctx context.Context) {
 	p.show(o.Conditions())
 }
 
-// overviewOf returns the federation as a server of dc sees it. An empty dc is the agent's own.
+// overviewOf returns the federation status as seen by a server of dc. An empty dc means the local datacenter.
 func (p *checker) overviewOf(ctx context.Context, dc string) (*condition.Overview, error) {
 	o := new(condition.Overview)
 	if _, err := p.client.Raw().Query("/v1/operator/federation/status", o, (&api.QueryOptions{Datacenter: dc}).WithContext(ctx)); err != nil {
@@ -37,7 +37,7 @@ func (p *checker) overviewOf(ctx context.Context, dc string) (*condition.Overvie
 	return o, nil
 }
 
-// statusOf returns the line of an overview for dc. It is empty if the overview is nil or lacks dc.
+// statusOf returns the entry for dc in o. It returns the zero value if o is nil or has no such entry.
 func statusOf(o *condition.Overview, dc string) condition.Datacenter {
 	if o != nil {
 		for _, d := range o.Datacenters {
@@ -49,7 +49,7 @@ func statusOf(o *condition.Overview, dc string) condition.Datacenter {
 	return condition.Datacenter{}
 }
 
-// isRelayed reports whether current names of a datacenter arrive through another server.
+// isRelayed reports whether a datacenter's catalog data is current and arrives through an intermediate server.
 func isRelayed(d condition.Datacenter) bool {
 	return d.State.Current() && (d.Path == condition.PathRelayed || d.Path == condition.PathForwarded)
 }

@@ -20,7 +20,7 @@ const tokenNotice = 7 * 24 * time.Hour
 // and then by asking the leader for its status.
 func (p *checker) followed(ctx context.Context) {
 	for _, cfg := range p.Federation.Followed {
-		if p.fromAgent { // it hides the token, so only the leader's status is checked
+		if p.fromAgent { // the agent does not reveal the token, so check only the leader's status
 			break
 		}
 		transport, err := cfg.Transport(nil)

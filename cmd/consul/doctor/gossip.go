@@ -11,14 +11,14 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// maxBlocked is how many members a finding about blocked gossip names.
+// maxBlocked is the maximum number of members listed in a finding about blocked gossip.
 const maxBlocked = 10
 
-// blockedGossip reports and returns the members that have failed for this agent's gossip, although the
-// leader finds them alive.
+// blockedGossip finds members that this agent's gossip marks as failed but the leader considers alive. It reports them as a fault
+// and returns them.
 func (p *checker) blockedGossip(ctx context.Context) map[*api.AgentMember]bool {
 	failed := slices.DeleteFunc(slices.Clone(p.members), func(m *api.AgentMember) bool {
-		return m.Status != memberFailed || m.Tags["restart"] != "" // the leader waits for a member that restarts
+		return m.Status != memberFailed || m.Tags["restart"] != "" // skip restarting members, which the leader keeps passing
 	})
 	if !p.hasLeader || len(failed) == 0 {
 		return nil
@@ -46,7 +46,7 @@ func (p *checker) blockedGossip(ctx context.Context) map[*api.AgentMember]bool {
 	if more := len(blocked) - len(names); more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
-	if len(blocked) > 0 && len(p.lostAddresses()) == 0 { // otherwise the answers go to an address that this machine has lost
+	if len(blocked) > 0 && len(p.lostAddresses()) == 0 { // a lost local address would be the cause, and is reported elsewhere
 		cure := fmt.Sprintf(
 			`allow TCP and UDP to the gossip port (here %d) between all agents; see "When gossip is blocked" in docs/cluster.md`,
 			p.Ports.SerfLAN)

@@ -9,7 +9,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// kubernetes says for each Kubernetes cluster in the catalog whether consul-kubernetes keeps it up to date.
+// kubernetes checks that consul-kubernetes is keeping each Kubernetes cluster in the catalog up to date.
 func (p *checker) kubernetes(ctx context.Context) {
 	if !p.hasLeader {
 		return

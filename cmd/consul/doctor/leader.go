@@ -85,7 +85,7 @@ func (p *checker) membership(ctx context.Context) {
 			continue
 		}
 		cure := "check that machine"
-		if p.hasLeader { // otherwise the member may be needed for a majority
+		if p.hasLeader { // without a leader, the member may be needed to regain a quorum
 			cure += "; if it will not return: consul force-leave " + m.Name
 		}
 		p.advise("agent", cure, "member %s at %s has failed", m.Name, m.Addr)

@@ -7,13 +7,14 @@ import (
 	"consul.internal/agent/advertised"
 )
 
-// lostAddresses returns the interface of each advertised address that the running agent has lost.
+// lostAddresses returns the running agent's advertised addresses that are no longer on any interface. It maps each address to its
+// last interface.
 func (p *checker) lostAddresses() map[string]any {
 	lost, _ := p.self["Stats"]["lost_addresses"].(map[string]any)
 	return lost
 }
 
-// reportLostAddresses reports the lost addresses, and whether there are any.
+// reportLostAddresses records a fault for each advertised address that the machine has lost. It returns true if there are any.
 func (p *checker) reportLostAddresses() bool {
 	lost := p.lostAddresses()
 	cure := "bring the address back, or restart the agent with a new one; its log says why it has not moved by itself"

@@ -107,7 +107,7 @@ func (p *checker) addresses(context.Context) {
 			"set bind_addr or advertise_addr to an address that the other machines can reach, such as \"{{ GetPrivateIP }}\"",
 			"the agent advertises %s, which other machines cannot reach", a)
 	}
-	if !bad && p.Addresses.AdvertiseLAN.IsValid() { // p.configuration has reported an address that was not found
+	if !bad && p.Addresses.AdvertiseLAN.IsValid() { // p.configuration reports an undetermined advertise address
 		p.ok("addresses", "bound to %s, %s is advertised", p.Addresses.Bind, p.Addresses.AdvertiseLAN)
 	}
 }

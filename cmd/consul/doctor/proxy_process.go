@@ -5,7 +5,7 @@ import (
 	"consul.internal/mesh/proxy"
 )
 
-// proxyProcesses checks the processes of a proxy outside the agent, and reports whether one of them listens.
+// proxyProcesses checks the proxy processes that run outside the agent. It reports whether any process is accepting connections.
 func (p *checker) proxyProcesses(status *proxy.Status) bool {
 	listening := 0
 	for _, one := range status.Processes {

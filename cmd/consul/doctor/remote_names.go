@@ -8,11 +8,12 @@ import (
 	"github.com/miekg/dns"
 )
 
-// maxAskedDatacenters limits the remote datacenters that are asked for, because the agent subscribes to each.
+// maxAskedDatacenters limits how many remote datacenters remoteNames queries, because each query makes the agent subscribe to that
+// datacenter.
 const maxAskedDatacenters = 3
 
-// remoteNames checks that the DNS tokens of this agent and of its server give it the names of remote datacenters. It needs
-// no token of its own.
+// remoteNames checks that the DNS tokens of this agent and its server can resolve names in remote datacenters. The check uses DNS
+// queries, so doctor needs no token for it.
 func (p *checker) remoteNames(ctx context.Context) {
 	if p.self == nil || p.noServer || !p.ACL.Enabled || len(p.Addresses.DNS) == 0 {
 		return

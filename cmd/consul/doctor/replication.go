@@ -6,7 +6,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// replication checks whether a secondary datacenter has stopped copying from its primary.
+// replication checks whether a secondary datacenter has stopped replicating from the primary.
 func (p *checker) replication(ctx context.Context) {
 	if !p.hasLeader {
 		return

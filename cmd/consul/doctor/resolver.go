@@ -26,7 +26,7 @@ type resolver struct {
 	write  string         // path of the suggested configuration file
 	text   string         // suggested file contents
 	reload string         // command that applies the new configuration
-	others []string       // servers that are asked for the domain beside the agent
+	others []string       // non-agent servers that also receive queries for the domain
 }
 
 // localResolver checks whether programs on this machine can resolve the agent's names
@@ -126,12 +126,12 @@ func (p *checker) forwardsTo(r *resolver, at netip.AddrPort, domain string) (ok 
 	return false, wrong
 }
 
-// contents returns the texts of a resolver's files, in the order in which it reads them.
+// contents returns the contents of r's configuration files, in the order in which the resolver reads them.
 func (p *checker) contents(r *resolver) (texts []string) {
 	for _, pattern := range r.files {
 		files, _ := filepath.Glob(p.etc(pattern)) // the patterns are constant
 		for _, file := range files {
-			if text, err := os.ReadFile(file); err == nil { // else a directory, or not readable
+			if text, err := os.ReadFile(file); err == nil { // skip directories and unreadable files
 				texts = append(texts, string(text))
 			}
 		}
@@ -139,8 +139,8 @@ func (p *checker) contents(r *resolver) (texts []string) {
 	return texts
 }
 
-// otherServers returns the servers in the files of systemd-resolved that are not agents. Each DNS= line adds to the list, and an
-// empty one clears it. A server at the agent's port counts as a second agent, unless that port is 53.
+// otherServers returns the DNS servers in systemd-resolved's configuration, excluding Consul agents. Each DNS= line adds to the
+// list, and an empty DNS= line clears it. If the agent's port is not 53, every server on that port is assumed to be an agent.
 func otherServers(files []string, agent netip.AddrPort) (others []string) {
 	for line := range strings.SplitSeq(strings.Join(files, "\n"), "\n") {
 		key, value, _ := strings.Cut(line, "=")

@@ -10,7 +10,8 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// waitingEntries lists the config entries whose settings for connections act only after they are written again.
+// waitingEntries reports config entries that were stored before all servers ran release 0.3.0. Their connection routing settings
+// take effect only after the entries are written again.
 func (p *checker) waitingEntries(ctx context.Context) {
 	if !p.hasLeader {
 		return

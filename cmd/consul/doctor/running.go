@@ -12,8 +12,8 @@ import (
 	"consul.internal/gossip/cloudjoin"
 )
 
-// takeRunning takes the settings from the running agent if the package's files cannot be its configuration: they
-// do not exist, or it reads no files. It reports whether the files are still to be checked.
+// takeRunning takes p.Settings from the running agent if /etc/consul.d does not exist or the agent uses no configuration files. It
+// returns true if the caller should read the configuration files instead.
 func (p *checker) takeRunning(ctx context.Context) (useFiles bool) {
 	_, err := os.Stat(p.etc(packageConfig))
 	packaged := !errors.Is(err, fs.ErrNotExist)
@@ -34,8 +34,8 @@ func (p *checker) takeRunning(ctx context.Context) (useFiles bool) {
 	return false
 }
 
-// hidesCredentials reports whether list came from the running agent and has a cloud join string. The agent hides the
-// secrets in those, so doctor cannot ask the provider.
+// hidesCredentials reports whether list came from the running agent and contains a cloud auto-join string. The agent redacts the
+// secrets in such strings, so doctor cannot query the provider.
 func (p *checker) hidesCredentials(list []string) bool {
 	return p.fromAgent && slices.ContainsFunc(list, cloudjoin.Is)
 }

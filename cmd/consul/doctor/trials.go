@@ -10,10 +10,11 @@ import (
 	"consul.internal/model/intention"
 )
 
-// trials names the services whose intentions are on trial, because every service of the mesh can connect to them.
+// trials warns about services whose intentions are in trial mode. A trial lets denied connections through, so any service in the
+// mesh can connect.
 func (p *checker) trials(ctx context.Context) {
 	var entries []*configentry.Entry
-	q := (&api.QueryOptions{AllowStale: true}).WithContext(ctx) // a trial goes on without a leader
+	q := (&api.QueryOptions{AllowStale: true}).WithContext(ctx) // a trial stays in effect without a leader
 	if _, err := p.client.Raw().Query("/v1/config/"+configentry.KindServiceIntentions, &entries, q); err != nil {
 		return // other checks report that no server answers
 	}

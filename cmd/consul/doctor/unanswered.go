@@ -9,7 +9,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// unansweredZones names the agents of all datacenters that do not answer a DNS zone.
+// unansweredZones reports the agents, in any datacenter, that do not answer queries for one of the user's DNS zones.
 func (p *checker) unansweredZones(ctx context.Context) {
 	if !p.hasLeader {
 		return
@@ -21,7 +21,7 @@ func (p *checker) unansweredZones(ctx context.Context) {
 			p.advise("zones", "upgrade the agent, or run this command at another one",
 				"the agent runs release 0.3.0, so it does not forward zones, and forwarded and secondary zones are not checked")
 		}
-		return // the release has no such list
+		return // the agent predates this endpoint
 	}
 	if err != nil {
 		out.NotAsked = []string{err.Error()}

@@ -10,10 +10,10 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// maxRejected limits the records that are named for one DNS zone.
+// maxRejected is the maximum number of problem records that are listed for one DNS zone.
 const maxRejected = 20
 
-// zones names the stored records at which a secondary stops.
+// zones reports the problems of each DNS zone, including records that would make a secondary name server reject a zone transfer.
 func (p *checker) zones(ctx context.Context) {
 	if !p.hasLeader {
 		return
@@ -21,7 +21,7 @@ func (p *checker) zones(ctx context.Context) {
 	q := (&api.QueryOptions{AllowStale: true}).WithContext(ctx)
 	var all []dnszone.Description
 	if _, err := p.client.Raw().Query("/v1/dns/zones", &all, q); err != nil {
-		return // the release has no DNS zones
+		return // the agent may predate DNS zones
 	}
 	for _, z := range all {
 		p.show(z.Conditions(time.Now()))
@@ -61,7 +61,8 @@ func (p *checker) zoneRecords(z dnszone.Description, records []dnszone.Record) e
 	return nil
 }
 
-// rejectedRecords names the records that are refused in new writes. Release 0.3.0 has accepted them.
+// rejectedRecords reports stored records that make BIND or Knot reject a zone transfer. Release 0.3.0 accepted such records, but
+// they can no longer be written.
 func (p *checker) rejectedRecords(zone, apex string, sets []*dnszone.Set) {
 	n := 0
 	for err := range dnszone.Rejected(apex, sets) {

@@ -18,7 +18,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// listWait is how long a datacenter has to list its drains.
+// listWait is the timeout for reading a datacenter's drains.
 const listWait = 4 * time.Second
 
 // located is a drain with the datacenter that stores it.
@@ -27,8 +27,8 @@ type located struct {
 	*catalog.Drain
 }
 
-// readAll returns the drains of the datacenter that -datacenter names, or else of all. It prints an error for each
-// datacenter that does not answer, and returns their number.
+// readAll returns the drains of all datacenters, or only of -datacenter if the flag is set. It prints an error for each datacenter
+// that does not answer, and counts those datacenters in failed.
 func readAll(c *command.Command, client *api.Client) (all []located, failed int, err error) {
 	names := []string{catalog.Fold(c.Query().Datacenter)}
 	if names[0] == "" {
@@ -56,7 +56,7 @@ func readAll(c *command.Command, client *api.Client) (all []located, failed int,
 		switch {
 		case errs[i] == nil:
 			continue
-		case status.Code == http.StatusConflict: // an earlier release, or a followed Consul
+		case status.Code == http.StatusConflict: // an older release or a followed Consul cluster, which has no drains
 			c.Fail("Datacenter %s is left out: %s", dc, status.Body)
 			continue
 		case errors.Is(errs[i], context.DeadlineExceeded):

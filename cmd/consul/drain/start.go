@@ -69,7 +69,7 @@ with nowhere to go is still answered with its drained instances.
 	})
 }
 
-// explained replaces the error of an agent that does not have the endpoint.
+// explained replaces a 404 with an error saying that the agent does not support drains. It returns other errors unchanged.
 func explained(err error) error {
 	if command.HTTPStatus(err) == http.StatusNotFound {
 		return errors.New("the agent runs a release without drains: upgrade it, or name another one with -http-addr")
@@ -77,7 +77,8 @@ func explained(err error) error {
 	return err
 }
 
-// once is a flag that counts its uses. Set returns no error for a repetition, because the flag package would add the whole help.
+// once is a flag that must not be repeated. Set only counts the uses and check reports a repetition, because an error from Set
+// would make the flag package print the full usage.
 type once struct {
 	text  string
 	given int
@@ -91,7 +92,7 @@ func (o *once) Set(text string) error {
 	return nil
 }
 
-// check refuses wrong flags and sets o.For. Only the flag -datacenter selects a whole datacenter, and never a default.
+// check validates the flags and sets o.For. Draining a whole datacenter requires an explicit -datacenter flag.
 func check(c *command.Command, o *catalog.DrainOrder, dc, lasts string) (err error) {
 	if err := c.RefuseEmpty("zone", "datacenter", "service"); err != nil {
 		return err

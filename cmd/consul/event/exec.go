@@ -110,7 +110,8 @@ func (x *execution) job(args []string, shell bool) (*remoteexec.Job, error) {
 	return job, nil
 }
 
-// run executes the job on the nodes and returns the exit code. It prints errors at once, because the cleanup may wait or fail too.
+// run executes the job on the nodes and returns the exit code. It prints errors instead of returning them, because the deferred
+// cleanup may be slow or fail too.
 func (x *execution) run(ctx context.Context, job *remoteexec.Job) (code int) {
 	if err := x.open(ctx); err != nil {
 		x.Fail("Failed to create session for the job: %s", err)

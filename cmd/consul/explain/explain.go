@@ -20,7 +20,7 @@ import (
 
 const explainPath = "/v1/internal/dns/explain"
 
-// whatIf is the request for an explanation with assumptions.
+// whatIf is a request to explain a DNS answer for a hypothetical client or traffic policy.
 type whatIf struct {
 	Name, Type, Zone, Region, Client string
 	Policy                           *configentry.Entry `json:",omitempty"`
@@ -177,7 +177,7 @@ func printExplanation(c *command.Command, e *explanation) {
 	c.Say("\n%s", command.Lines(strings.TrimSpace(e.Answer)))
 }
 
-// recordFacts returns what a user's DNS zone has for the name.
+// recordFacts returns output rows for the user-defined DNS zone and records that match the queried name.
 func recordFacts(e *explanation) (rows [][]string) {
 	r := e.Record
 	if r == nil {
@@ -198,7 +198,7 @@ func recordFacts(e *explanation) (rows [][]string) {
 	return rows
 }
 
-// printSelection prints the targets and the instances of a name without shares.
+// printSelection prints the targets and instances of a name whose answer does not use traffic shares.
 func printSelection(c *command.Command, e *explanation) {
 	if len(e.Targets) > 0 {
 		c.Say("")

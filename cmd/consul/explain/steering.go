@@ -13,7 +13,7 @@ import (
 	"consul.internal/steer"
 )
 
-// steeringFacts returns the lines for the policy, the client and the drains.
+// steeringFacts returns output rows for the traffic policy, the client's locality and the drains.
 func steeringFacts(e *explanation) (rows [][]string) {
 	a := e.Steering
 	if a == nil {
@@ -52,7 +52,7 @@ func steeringFacts(e *explanation) (rows [][]string) {
 	return rows
 }
 
-// describePolicy lists the fields that are in effect. The legs of a split have a table of their own.
+// describePolicy lists the fields of a traffic policy that are in effect. It omits the details of a split, which printShares shows.
 func describePolicy(p *catalog.Policy) string {
 	var fields []string
 	add := func(set bool, format string, args ...any) {
@@ -77,7 +77,7 @@ func describePolicy(p *catalog.Policy) string {
 	return strings.Join(fields, " ")
 }
 
-// printShares prints the legs, the levels and the instances of a steered name.
+// printShares prints how a name's traffic is divided among the parts of a split (legs), the locality levels and the instances.
 func printShares(c *command.Command, e *explanation) {
 	legs := [][]string{{"Leg", "Weight", "Share", "Reason"}}
 	levels := [][]string{{"Leg", "Target", "State", "Level", "Healthy", "Keeps", "Share", "Reason"}}
@@ -114,7 +114,7 @@ func printShares(c *command.Command, e *explanation) {
 	c.Table(table)
 }
 
-// levelRows returns a row for each level of a target. Only the first names the target.
+// levelRows returns a table row for each locality level of a target. Only the first row shows the target's name.
 func levelRows(leg string, t *steer.TargetAccount) (rows [][]string) {
 	name, state, why := targetName(t.Service, t.Subset, t.Datacenter), t.State, t.Why
 	if len(t.Levels) == 0 {
@@ -138,7 +138,7 @@ func targetName(service, subset, datacenter string) string {
 	return strings.TrimSpace(service)
 }
 
-// percent rounds to a tenth, but never shows a share as 0%.
+// percent formats a fraction as a percentage with at most one decimal. A non-zero fraction is never shown as 0%.
 func percent(part float64) string {
 	if part > 0 && part < 0.0005 {
 		return "<0.1%"

@@ -37,7 +37,7 @@ agent has connect.nomad_sidecars = true, the command prints the file from which
 	for _, name := range []string{"admin-bind", "address", "grpc-ca-file"} {
 		c.Flags.String(name, "", "Accepted because Nomad passes it; it has no effect.")
 	}
-	c.Flags.Usage = func() { c.Fail(noEnvoy) } // after one of Envoy's other flags
+	c.Flags.Usage = func() { c.Fail(noEnvoy) } // called for an unknown flag, which is probably meant for Envoy
 	c.Do = func(args []string) error {
 		if !*prints || b.ProxyID == "" || *gateway != "" || len(args) > 0 {
 			return command.Failure(noEnvoy)
@@ -46,7 +46,8 @@ agent has connect.nomad_sidecars = true, the command prints the file from which
 		if err != nil {
 			return err
 		}
-		// The service's token cannot read the agent's settings, so the registration tells.
+		// Learn connect.nomad_sidecars from the sidecar's registration, because the service's token cannot read the agent's
+		// settings.
 		var got struct{ RunByNomad bool }
 		if _, err := client.Raw().Query("/v1/agent/service/"+b.ProxyID, &got, nil); err != nil {
 			return command.Failure("Error reading the sidecar %s from the agent: %s\n%s", b.ProxyID, err, noEnvoy)
@@ -59,8 +60,8 @@ agent has connect.nomad_sidecars = true, the command prints the file from which
 	return c
 }
 
-// readBootstrap takes the proxy's ID and the agent's address from the file of -bootstrap-file, if there is one.
-// CONSUL_HTTP_ADDR does not apply, because a task may inherit it from a Nomad in another network namespace.
+// readBootstrap reads the proxy ID and the agent's address from -bootstrap-file, if the flag is set. The address overrides
+// CONSUL_HTTP_ADDR, which the task may have inherited from a Nomad agent in another network namespace.
 func (o *options) readBootstrap(cfg *api.Config) error {
 	if o.bootstrapFile == "" {
 		return nil
@@ -78,7 +79,8 @@ func (o *options) readBootstrap(cfg *api.Config) error {
 			"check which consul is first in Nomad's PATH", o.bootstrapFile, err)
 	}
 	o.proxyID = b.ProxyID
-	// Nomad names its socket from the root of a container. Other drivers have the directory elsewhere.
+	// Nomad gives the socket path relative to a container's root. Resolve it through NOMAD_ALLOC_DIR, because other task drivers
+	// put the directory elsewhere.
 	if rest, ok := strings.CutPrefix(b.Agent, "unix://alloc/"); ok {
 		dir := os.Getenv("NOMAD_ALLOC_DIR")
 		if dir == "" {

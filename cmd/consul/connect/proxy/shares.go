@@ -13,7 +13,8 @@ import (
 	"consul.internal/steer"
 )
 
-// sharesWait is how long a connection waits for the first shares of a service. It leaves time for the other lookups.
+// sharesWait is how long a connection waits for the first lookup of a service's traffic shares. It is short enough to leave time
+// for the connection's other lookups.
 const sharesWait = time.Second
 
 // steering is an HTTP transport that adds ?steered to a request whose context has the key steered. The API client has no
@@ -22,7 +23,6 @@ type steering struct{ http.RoundTripper }
 
 type steered struct{}
 
-// RoundTrip implements http.RoundTripper.
 func (s steering) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Context().Value(steered{}) != nil {
 		r = r.Clone(r.Context())
@@ -33,8 +33,8 @@ func (s steering) RoundTrip(r *http.Request) (*http.Response, error) {
 	return s.RoundTripper.RoundTrip(r)
 }
 
-// shares implements proxy.Deps.Shares. It returns nil if the agent answers with an error or is too old for ?steered, so that
-// the proxy falls back to the result of Endpoints.
+// shares returns the traffic share of each instance of a service; it implements proxy.Deps.Shares. It returns nil if the agent
+// answers with an error or does not support ?steered. The proxy then falls back to the result of Endpoints.
 func (s *source) shares(ctx context.Context, datacenter, service string) []steer.Share {
 	ctx, cancel := context.WithTimeout(ctx, sharesWait)
 	defer cancel()

@@ -32,7 +32,6 @@ const (
 	heartbeat = 10 * time.Second
 )
 
-// Commands returns the commands of this package.
 func Commands() command.Set {
 	return command.Set{"connect proxy": proxyCommand, "connect envoy": envoyCommand}
 }

@@ -96,7 +96,6 @@ func (s *source) run(w *watch, fetch func(*api.QueryOptions) (any, *api.QueryMet
 	}
 }
 
-// Identity implements proxy.Source.
 func (s *source) Identity(ctx context.Context, service, _ string) (proxy.Identity, error) {
 	leaf, err := watched(ctx, s, "leaf/"+service, func(q *api.QueryOptions) (*tls.Certificate, *api.QueryMeta, error) {
 		l, meta, err := s.client.Agent().ConnectCALeaf(service, q)
@@ -116,7 +115,7 @@ func (s *source) Identity(ctx context.Context, service, _ string) (proxy.Identit
 		}
 		id := &proxy.Identity{Roots: x509.NewCertPool(), TrustDomain: list.TrustDomain}
 		for _, r := range list.Roots {
-			if root, err := ca.ParseCert(r.RootCertPEM); err == nil { // its issuers may follow, and are not trusted
+			if root, err := ca.ParseCert(r.RootCertPEM); err == nil { // trust only the first certificate, not its issuers
 				id.Roots.AddCert(root)
 			}
 		}
@@ -131,7 +130,7 @@ func (s *source) Identity(ctx context.Context, service, _ string) (proxy.Identit
 // entries holds all config entries of one kind.
 type entries struct {
 	list     []*configentry.Entry
-	fallback intention.Default // for service-intentions
+	fallback intention.Default // default decision; set only for service-intentions
 }
 
 // entries returns all config entries of a kind. It watches the whole list, because a query for a
@@ -156,7 +155,6 @@ func (s *source) entries(ctx context.Context, kind, service string) (*entries, e
 	})
 }
 
-// Policy implements proxy.Source.
 func (s *source) Policy(ctx context.Context, service string) (_ *proxy.Policy, err error) {
 	var all [len(s.madeOf)]*entries
 	for i, kind := range []string{configentry.KindServiceIntentions,
@@ -174,14 +172,13 @@ func (s *source) Policy(ctx context.Context, service string) (_ *proxy.Policy, e
 	return s.policy, nil
 }
 
-// Endpoints implements proxy.Source.
 func (s *source) Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error) {
 	st := s.stateOf(datacenter)
 	resolvers, err := s.entries(ctx, configentry.KindServiceResolver, "")
 	if err != nil {
 		return nil, st, err
 	}
-	if st.Lost && st.Stale { // do not wait for instances that are not known yet
+	if st.Lost && st.Stale { // the datacenter is unreachable, so use only cached instances
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, 0)
 		defer cancel()

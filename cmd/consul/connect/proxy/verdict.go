@@ -16,14 +16,14 @@ import (
 // leaderPause is the time between two requests for the leader of a remote datacenter.
 const leaderPause = 500 * time.Millisecond
 
-// verdict is the proxy's verdict on a remote datacenter. A blocking query cannot tell a quiet datacenter
-// from a frozen one, so the proxy asks for its leader.
+// verdict tracks whether the proxy considers a remote datacenter lost. The proxy polls the datacenter for its leader, because a
+// blocking query cannot tell an idle datacenter from a frozen one.
 type verdict struct {
 	steer.Verdict
-	blind bool // the agent itself does not answer
+	blind bool // the local agent is unreachable, so the datacenter's state is unknown
 }
 
-// stateOf returns how current a datacenter is. The first call for a remote one starts to watch it.
+// stateOf reports whether a datacenter is stale or lost. The first call for a remote datacenter starts polling its leader.
 func (s *source) stateOf(datacenter string) view.State {
 	if datacenter == "" {
 		return view.State{}
@@ -45,7 +45,7 @@ func (s *source) stateOf(datacenter string) view.State {
 	return view.State{Stale: !v.Current(now), Lost: v.Lost, LastCurrent: v.LastCurrent}
 }
 
-// watchLeader confirms v whenever the datacenter names a leader.
+// watchLeader polls a remote datacenter, and marks v as current each time the datacenter reports a leader.
 func (s *source) watchLeader(datacenter string, v *verdict) {
 	for ; s.life.Err() == nil; sleep.For(s.life, leaderPause) {
 		ctx, cancel := context.WithTimeout(s.life, steer.StaleAfter)

@@ -20,7 +20,6 @@ import (
 // drainTime is how long open connections get to finish at shutdown. It matches the agent's default.
 const drainTime = 5 * time.Second
 
-// Commands returns the commands of this package.
 func Commands() command.Set { return command.Set{"connect sidecars": sidecarsCommand} }
 
 func sidecarsCommand(a *command.App) *command.Command {
@@ -63,9 +62,10 @@ with its last connection. On SIGTERM open connections get five seconds.
 	return c
 }
 
-// work runs the proxy until it is stopped, or has been replaced and has finished its connections.
+// work runs the proxy in a worker process. It returns after a stop signal, or once a successor has taken over and the remaining
+// connections have ended.
 func work(cfg proxyprocess.Config, log *logx.Logger) error {
-	signal.Ignore(syscall.SIGHUP) // it is meant for the supervisor
+	signal.Ignore(syscall.SIGHUP) // only the supervisor handles SIGHUP
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	supervisor := os.NewFile(supervisorFile, "supervisor")

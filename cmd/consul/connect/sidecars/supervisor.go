@@ -12,13 +12,13 @@ import (
 	"go.uber.org/zap"
 )
 
-// The process that the operator starts carries no traffic. It starts workers, so that the service keeps one process ID through
-// all upgrades. It is never upgraded itself, so what it shares with its workers must not change.
+// The protocol between the supervisor and its workers. The supervisor carries no traffic. It only starts workers, so that the
+// service keeps its PID across upgrades. An old supervisor thus runs newer workers, and these values must never change.
 const (
 	workerVariable = "CONSUL_PROXY_WORKER" // set in a worker's environment
-	supervisorFile = 3                     // a worker's descriptor for the bytes below
+	supervisorFile = 3                     // file descriptor to which a worker writes the messages below
 
-	sayReady   = 'r' // the worker has taken over
+	sayReady   = 'r' // the worker has taken over the listeners
 	sayReplace = 'n' // the worker asks for a successor
 	sayDone    = 'd' // the worker has a successor, and has finished its connections
 )
@@ -30,7 +30,7 @@ const (
 	startTime = 15 * time.Second
 )
 
-// event is a byte that a worker has said, or its end.
+// event reports a one-byte message from a worker, or the worker's exit.
 type event struct {
 	worker *exec.Cmd
 	said   byte
@@ -46,8 +46,8 @@ type supervisor struct {
 	watchers sync.WaitGroup
 	current  *exec.Cmd        // the worker that has the listeners, or nil
 	starting *exec.Cmd        // the worker that is taking over, or nil
-	overdue  <-chan time.Time // fires when that has had its time
-	again    bool             // start another worker after that one
+	overdue  <-chan time.Time // fires startTime after the starting worker was launched
+	again    bool             // start another worker once the starting worker is ready or has failed
 	stopping bool
 	status   int
 }
@@ -56,7 +56,7 @@ type supervisor struct {
 func supervise(log *zap.Logger) int {
 	s := &supervisor{log: log, events: make(chan event), workers: map[*exec.Cmd]bool{}}
 	var err error
-	// Unlike os.Executable, this follows no symbolic link, which an upgrade may point at another file.
+	// Prefer LookPath, because os.Executable resolves symbolic links, and an upgrade may point the link at a new binary.
 	if s.binary, err = exec.LookPath(os.Args[0]); err != nil {
 		s.binary, _ = os.Executable()
 	}
@@ -90,7 +90,7 @@ func supervise(log *zap.Logger) int {
 	return s.status
 }
 
-// handle reports whether the worker with the listeners has failed.
+// handle processes an event from a worker. It reports whether the current worker has exited unexpectedly and must be restarted.
 func (s *supervisor) handle(e event) (failed bool) {
 	switch {
 	case e.said == sayReady:
@@ -98,7 +98,7 @@ func (s *supervisor) handle(e event) (failed bool) {
 		_, _ = daemon.SdNotify(false, daemon.SdNotifyReady)
 	case e.said == sayReplace:
 		s.again = true
-	case e.said == sayDone && e.worker == s.current: // the successor is another supervisor's, or has yet to speak
+	case e.said == sayDone && e.worker == s.current: // The successor belongs to another supervisor, or has not sent sayReady yet.
 		s.current = nil
 	case e.ended:
 		delete(s.workers, e.worker)
