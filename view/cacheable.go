@@ -10,13 +10,13 @@ import (
 // Cacheable is a view whose answers can be cached. It reports changes, and none of its methods
 // block.
 type Cacheable interface {
-	// Validity returns the current validity for a datacenter; "" means the local datacenter.
+	// Validity reports which cached answers for a datacenter are still valid; "" means the local datacenter.
 	Validity(datacenter string) Validity
-	// Lacks reports whether the case-folded service or node name is known not to exist. For a node,
-	// no name may exist below it either. A false result is inconclusive and requires a full lookup.
+	// Lacks reports whether the case-folded service or node name is known not to exist. For a node, true also means that no node
+	// name is a subdomain of name. A false result is inconclusive and requires a full lookup.
 	Lacks(datacenter string, k Kind, name []byte) bool
-	// OnChange registers a callback that runs after a subject changes, but before the change counts
-	// as applied. The callback must not block or call into the view.
+	// OnChange registers a callback that runs after the data of a Subject change, but before the change counts as applied. The
+	// callback must not block or call into the view.
 	OnChange(changed func(datacenter string, s Subject))
 }
 
@@ -79,14 +79,13 @@ func (n *nameHashes) lacks(kind Kind, name []byte) bool {
 	return !s.has(hash) && (kind != KindNode || !n.parents.has(hash))
 }
 
-// OnChange registers a function that is called after each change of a subject.
+// OnChange registers a function that is called after each change of a Subject, such as a service or a node.
 func (d *Directory) OnChange(changed func(Subject)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.listeners = d.listeners.with(changed)
 }
 
-// Validity implements Cacheable.
 func (l *Local) Validity(datacenter string) Validity {
 	lf := l.currentFilter()
 	st, err := l.state(datacenter, lf.session)
@@ -96,17 +95,14 @@ func (l *Local) Validity(datacenter string) Validity {
 	return Validity{Index: st.Index, Session: st.Session, Stale: st.Stale, source: lf.session, age: st.Age, staleAfter: l.staleAfter}
 }
 
-// Lacks implements Cacheable.
 func (l *Local) Lacks(datacenter string, k Kind, name []byte) bool {
 	return l.dir.Ready() && l.own(datacenter) && l.currentFilter().err == nil && l.dir.names.lacks(k, name)
 }
 
-// OnChange implements Cacheable.
 func (l *Local) OnChange(changed func(datacenter string, s Subject)) {
 	l.dir.OnChange(func(s Subject) { changed("", s) })
 }
 
-// Validity implements Cacheable.
 func (m *Mirror) Validity(datacenter string) Validity {
 	if m.own(datacenter) != nil {
 		return Validity{}
@@ -135,7 +131,7 @@ const touchesPerIdle = 10
 type cacheHints struct {
 	mentioned *nameSet                // hashes of names known from events to exist, even if not yet in the name index
 	absence   atomic.Pointer[absence] // nil without a name index
-	names     atomic.Uint64           // counts the changes of absence and of its hashes
+	names     atomic.Uint64           // incremented whenever the absence field or its hashes change
 	listeners listeners               // guarded by the mirror's mu
 }
 
@@ -148,7 +144,6 @@ type absence struct {
 	parents bool     // whether any node name contains a dot
 }
 
-// Lacks implements Cacheable.
 func (m *Mirror) Lacks(datacenter string, k Kind, name []byte) bool {
 	a := m.cache.absence.Load()
 	if a == nil || a.proof.session == nil || a.proof.session != m.upstream.session.Load() ||
@@ -164,7 +159,6 @@ func (m *Mirror) Lacks(datacenter string, k Kind, name []byte) bool {
 		!a.hashes.has(hash) && !m.cache.mentioned.has(hash) && !(k == KindNode && a.parents && a.hashes.has(hashOf(kindParent, name)))
 }
 
-// OnChange implements Cacheable.
 func (m *Mirror) OnChange(changed func(datacenter string, s Subject)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -8,8 +8,10 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Validity tells a cache which of the answers it got from a view are still valid. An answer is valid while the Stamp is
-// the one from before its lookup, no change of its subject is reported, and the time from Lasts has not passed.
+// Validity tells a cache which of the answers it got from a view are still valid. An answer is valid while all of these hold:
+//   - Stamp returns the same value as before the lookup.
+//   - OnChange has reported no change of the answer's Subject.
+//   - The duration from Lasts has not passed.
 type Validity struct {
 	Index uint64 // the view's current index; see State.Index
 	// Session identifies the session that keeps the view current. It is 0 while the view is stale or not yet loaded.
@@ -17,10 +19,10 @@ type Validity struct {
 	// Touch is how often a cached answer that is in use must be looked up again, so
 	// that the view keeps its subscription; 0 means never.
 	Touch    time.Duration
-	Stale    bool          // see State.Stale
+	Stale    bool          // whether the view is stale; see State.Stale
 	MaxStale time.Duration // the age at which a stale answer becomes an error; 0 means never
 
-	source     uint64 // identifies the session, also while it is stale; 0 if there is none
+	source     uint64 // like Session, but also set while the view is stale; 0 if there is no session
 	names      uint64 // counts the changes of the name index
 	lost       bool
 	age        time.Duration
@@ -28,8 +30,9 @@ type Validity struct {
 	lostAfter  time.Duration
 }
 
-// Stamp returns a number that changes with the view's session, with its staleness and with the verdict on its datacenter.
-// The stamp for an absent name also changes with the name index, because a mirror reports no change of such a name.
+// Stamp returns a number that changes when the view changes its session, turns stale or current, or when its datacenter is lost or
+// recovers. Set absent for a name that does not exist. That stamp also changes with the name index, because a mirror reports no
+// changes for nonexistent names.
 func (v *Validity) Stamp(absent bool) uint64 {
 	stamp := v.source
 	if absent {
@@ -51,8 +54,8 @@ func (v *Validity) Stamp(absent bool) uint64 {
 const (
 	// Forever is the result of Lasts for an answer that does not expire.
 	Forever = time.Duration(math.MaxInt64)
-	// recheck is how long an answer lasts that no session keeps current. It covers what a stamp leaves out, such as the order
-	// of lost datacenters, which cannot change twice in this time.
+	// recheck is how long an answer may be cached if no session keeps it current. The expiry catches changes that Stamp misses,
+	// such as the order of lost datacenters. That order cannot change twice within recheck.
 	recheck = time.Second
 )
 
@@ -75,13 +78,14 @@ func (v *Validity) Lasts(st State, err error) time.Duration {
 	return lasts
 }
 
-// ErrWouldWait is the error of a lookup with the context of NoWait, if the same lookup with another context would wait.
+// ErrWouldWait is returned by a lookup that would have to wait, but whose context comes from NoWait.
 var ErrWouldWait = fault.Newf(fault.Unavailable, "the name is not in this agent's memory yet")
 
 type noWaitKey struct{}
 
-// NoWait returns a canceled context for lookups whose results are cached. A lookup with an ordinary canceled context falls back
-// to a last known answer or fails, which a cache must not repeat to clients that could have had a current answer.
+// NoWait returns a canceled context for lookups whose results are cached. A lookup that would have to wait returns ErrWouldWait.
+// With an ordinary canceled context, the lookup would return a last known answer or fail. A cache must not serve that result to
+// clients that could have waited for a current answer.
 func NoWait() context.Context {
 	ctx, cancel := context.WithCancel(context.WithValue(context.Background(), noWaitKey{}, true))
 	cancel()

@@ -17,7 +17,7 @@ type Service struct {
 	Rules     *Rules              // compiled service resolver, or nil
 	Index     uint64              // index of the last batch that changed the service
 
-	endpoints bool // this is the content of a KindEndpoints subject
+	endpoints bool // Instances are the service's mesh endpoints (KindEndpoints)
 }
 
 // Node pairs a catalog node with the index of its last change. It is immutable.
@@ -59,7 +59,7 @@ func NewDirectory() *Directory {
 // Service returns the named service, or nil. The lookup is case-insensitive.
 func (d *Directory) Service(name string) *Service { return d.services.load(catalog.Fold(name)) }
 
-// service returns the content of a subject of KindService or KindEndpoints, or nil.
+// service returns the service that s names, or nil. s.Kind must be KindService or KindEndpoints.
 func (d *Directory) service(s Subject) *Service { return d.servicesOf(s.Kind).load(s.Name) }
 
 func (d *Directory) servicesOf(k Kind) *table[string, Service] {
@@ -96,5 +96,6 @@ func (d *Directory) SetReady() {
 	d.ready.Store(true)
 }
 
-// SetReplaying says whether the server is reading its own data. Meanwhile it does not know which DNS zones exist.
+// SetReplaying records whether the server is still loading its state from disk. During that time, the directory does not know which
+// DNS zones exist.
 func (d *Directory) SetReplaying(replaying bool) { d.replaying.Store(replaying) }

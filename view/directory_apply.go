@@ -153,7 +153,7 @@ func (u *update) dropNode(name string) {
 
 func (u *update) setInstance(i *catalog.Instance) {
 	node, id := catalog.Fold(i.Node.Name), catalog.Fold(i.Service.ID)
-	u.dropInstance(node, id) // its name or address may have changed
+	u.dropInstance(node, id) // the instance's service name or address may have changed
 	byID := u.d.instances[node]
 	if byID == nil {
 		byID = map[string]*catalog.Instance{}

@@ -28,7 +28,8 @@ type State struct {
 	// is none.
 	Session uint64
 	From    string // human-readable description of the server that supplied the answer
-	// Lost and LastCurrent are those of the steer.Verdict on a remote datacenter. They are also set if a lookup fails.
+	// Lost reports whether failover skips the remote datacenter, and LastCurrent is when its data were last current. Both come from
+	// steer.Verdict, and are set even if the lookup fails.
 	Lost        bool
 	LastCurrent time.Time
 }
@@ -56,7 +57,6 @@ type localFilter struct {
 	session uint64
 }
 
-// NewLocal returns a Local that serves the given datacenter from dir.
 func NewLocal(datacenter string, dir *Directory) *Local {
 	return &Local{datacenter: datacenter, dir: dir, age: func() time.Duration { return 0 }}
 }

@@ -10,7 +10,7 @@ import (
 // non-terminal, even though no node has that name (RFC 8020). Such parent names are
 // reference-counted and have their own kind in the name index.
 
-// kindParent is the kind of parents in the name index. It is not valid in a
+// kindParent is the Kind under which the name index stores the parent names of dotted node names. It is not valid in a
 // subscription.
 const kindParent = KindNode | 0x80
 
@@ -47,7 +47,7 @@ func parentHashes(name string) iter.Seq[uint64] {
 
 var anyParent = hashOf(kindParent, "")
 
-// hashes iterates over all hashes of a subject in the name index.
+// hashes iterates over the hashes that s contributes to the name index: the hash of s and, for a node, those of its parent names.
 func (s Subject) hashes() iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		if yield(s.hash()) && s.Kind == KindNode {

@@ -1,16 +1,16 @@
-// Package view keeps a datacenter's catalog in memory, indexed for DNS lookups. Readers get
-// immutable values and never wait for a writer.
+// Package view keeps a datacenter's catalog in memory, indexed for DNS lookups. Readers get immutable values and never wait for a
+// writer.
 //
-// A Directory holds every name. A single writer applies batches of catalog changes in order, and
-// each batch replaces only the names that it changes.
+// A Directory holds every name. A single writer applies batches of catalog changes in order, and each batch replaces only the names
+// that it changes.
 //
-// A Feed serves subscriptions to the names in a Directory. A session receives each name's full
-// content first, followed by changes and periodic heartbeats. A Mirror is the subscribing side:
-// it subscribes to the names that callers look up, and serves the last known answers while
-// disconnected. It opens sessions through a Source, which picks the server.
+// A Feed serves subscriptions to the names in a Directory. A session receives each name's full content first, followed by changes
+// and periodic heartbeats. A Mirror is the subscribing side: it subscribes to the names that callers look up, and serves the last
+// known answers while disconnected. It opens sessions through a Source, which picks the server.
 //
-// The files of Directory, Feed, Mirror and Relay begin with these names. The prefix session marks the protocol between them,
-// service and document mark the content, and cacheable marks what tells a cache that an answer is still valid.
+// Files are grouped by prefix. The directory*, feed*, mirror* and relay* files implement the types with those names. The session*
+// files define the protocol between them, and service* and document* define the content. The cacheable* files let a cache check
+// that an answer is still valid.
 //
 // The package relies on its caller to resolve ACL tokens, and does not handle DNS messages.
 package view

@@ -11,14 +11,16 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// Feeds, mirrors, relays and saved names treat all documents alike. A new kind of document needs a field in
-// changefeed.Document, a Kind with its cases in String and Valid, and a case in each switch of this file.
-// A server ends a session that asks for a Kind which it does not know, so it also needs a field in Peer.
+// Feeds, mirrors, relays and the on-disk cache treat all documents alike. A new kind of document needs:
+//   - a field in changefeed.Document
+//   - a Kind, with cases in Kind.String and Subject.Valid
+//   - a case in each switch of this file
+//   - a field in Peer that announces support, because a server ends a session that asks for an unsupported Kind
 
-// PolicySubject returns the Subject for the policy of a service, or of catalog.AllServices.
+// PolicySubject returns the Subject for a service's mesh policy (changefeed.Policy). service may be catalog.AllServices.
 func PolicySubject(service string) Subject { return Subject{KindPolicy, catalog.Fold(service)} }
 
-// isDocument reports whether the content of a subject of this kind is a changefeed.Document.
+// isDocument reports whether subscriptions of kind k carry a changefeed.Document.
 func (k Kind) isDocument() bool {
 	switch k {
 	case KindPolicy, KindOwner, KindZones, KindZone:
@@ -46,7 +48,7 @@ func documentSubject(d *changefeed.Document) Subject {
 	return Subject{}
 }
 
-// document returns what the token may read of d, or nil.
+// document returns the part of d that the token may read, or nil.
 func (f *Filter) document(d *changefeed.Document) *changefeed.Document {
 	switch {
 	case d == nil:
@@ -62,8 +64,8 @@ func (f *Filter) document(d *changefeed.Document) *changefeed.Document {
 	return nil
 }
 
-// policy returns nil if the token may not read the service's intentions. It adds the default ACL policy to the policy
-// of all services, because that setting is not replicated.
+// policy returns the mesh policy d, or nil if the token may not read the service's intentions. For catalog.AllServices, it adds the
+// default ACL policy to the result, because that setting is not part of the replicated state.
 func (f *Filter) policy(d *changefeed.Document) *changefeed.Document {
 	switch service := d.Policy.Service; {
 	case f.Intentions != nil && !f.Intentions(service):
@@ -76,8 +78,8 @@ func (f *Filter) policy(d *changefeed.Document) *changefeed.Document {
 	return &changefeed.Document{Policy: &p}
 }
 
-// mayRelay reports whether the right to read all names includes subjects of this kind. It includes neither intentions
-// nor DNS zones.
+// mayRelay reports whether a Relay may serve subscriptions of kind k. A Relay serves only data covered by the right to read all
+// services and nodes, which excludes intentions and DNS zones.
 func (k Kind) mayRelay() bool { return k != KindPolicy && !k.isZone() }
 
 // Document looks up a document. An empty datacenter means the local one.
@@ -99,7 +101,7 @@ func documentChanges(d *changefeed.Document) []changefeed.Change {
 	return []changefeed.Change{{Op: changefeed.DocumentSet, Document: d}}
 }
 
-// nextDocument returns the document that e leaves. It returns old if the content is the same.
+// nextDocument returns the document that results from applying e. It returns old if the content is unchanged.
 func nextDocument(old *changefeed.Document, e *Event) (now *changefeed.Document) {
 	if n := len(e.Changes); n > 0 && e.Changes[n-1].Op == changefeed.DocumentSet {
 		now = e.Changes[n-1].Document
@@ -110,8 +112,8 @@ func nextDocument(old *changefeed.Document, e *Event) (now *changefeed.Document)
 	return now
 }
 
-// weighDocument estimates the memory used by d from the length of its text. DNS zones have limits of their own, and count
-// for little.
+// weighDocument estimates the memory used by d from the length of its JSON encoding. A DNS zone counts as a small constant, because
+// zones have separate size limits.
 func weighDocument(d *changefeed.Document) int {
 	if d.Zone != nil {
 		return sizeNode

@@ -11,12 +11,12 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// A DNS zone is a document that is too large to be sent whole. Its events carry patches instead. A subscriber that returns
-// names its version by Ask.Sum, and gets the changes since then while the server remembers that version.
+// A DNS zone is too large to resend on every change, so its events carry patches. A reconnecting subscriber identifies its version
+// of the zone in Ask.Sum. If the server still has that version, it sends only the later changes.
 //
-// Every datacenter has its own copy of all zones, so these subjects are never relayed.
+// Every datacenter has its own copy of all zones, so zone subscriptions are never relayed.
 
-// ZoneSubject returns the Subject for the DNS zone with a canonical name.
+// ZoneSubject returns the Subject for the DNS zone with the given canonical name.
 func ZoneSubject(name string) Subject { return Subject{KindZone, name} }
 
 // ZonesSubject returns the Subject for the list of DNS zones.
@@ -38,7 +38,8 @@ func listOf(d *changefeed.Document) *dnszone.List {
 	return d.Zones
 }
 
-// zones returns the part of a list of zones that may be read, or nil. Forwarded zones need no right.
+// zones returns the part of the DNS zone list d that the token may read, or nil. Forwarded zones require no permission; only
+// HidesForwarded hides them.
 func (f *Filter) zones(d *changefeed.Document) *changefeed.Document {
 	if f.Zone == nil {
 		return d
@@ -58,8 +59,8 @@ func (f *Filter) zones(d *changefeed.Document) *changefeed.Document {
 	return &changefeed.Document{Zones: &list}
 }
 
-// Zones returns the DNS zones that the token may read, or nil. While the token's rights are unknown it returns all zones,
-// whose lookups then fail. Their names must not go to the recursors.
+// Zones returns the DNS zones that the token may read, or nil. While the token's rights are unknown, it returns all zones. Lookups
+// in those zones then fail instead of leaking to the recursors.
 func (l *Local) Zones(context.Context) *dnszone.List {
 	if l.dir.replaying.Load() {
 		return dnszone.UnknownList()
@@ -76,8 +77,8 @@ func (l *Local) Zones(context.Context) *dnszone.List {
 	return readable
 }
 
-// Zone returns the DNS zone with the given apex, or nil. All its names come together. While the token is refused, it returns
-// the last copy with the error.
+// Zone returns the complete DNS zone with the given apex, or nil. While the token is refused, it returns the last known copy of the
+// zone along with the error.
 func (l *Local) Zone(ctx context.Context, apex, _ string) (*dnszone.Zone, State, error) {
 	return lookupZone(ctx, l, apex)
 }
@@ -111,33 +112,36 @@ func lookupZone(ctx context.Context, v zoneView, apex string) (*dnszone.Zone, St
 	return d.Zone, st, err
 }
 
-// lastZone returns a DNS zone whatever the token's rights are, or nil. It tells which names of a zone that falls through are public.
+// lastZone returns a DNS zone regardless of the token's rights, or nil. For a fall-through zone, callers need it to tell which
+// names are not in the zone and may go to the recursors.
 func (l *Local) lastZone(apex string) *dnszone.Zone {
 	return zoneOf(l.dir.documents.load(ZoneSubject(apex)))
 }
 
-// lastZone returns the copy of a zone that falls through which the mirror had when it lost its token, or nil.
+// lastZone returns the copy of a fall-through DNS zone that the mirror kept when its token was refused or replaced, or nil.
 func (m *Mirror) lastZone(apex string) *dnszone.Zone {
 	z, _ := m.lastZones.Load(apex)
 	last, _ := z.(*dnszone.Zone)
 	return last
 }
 
-// keepLastZone notes the content of an entry that is removed because of the token. The caller holds m.mu.
+// keepLastZone saves e's content for lastZone if e holds a fall-through DNS zone. It is called when e is removed because the token
+// was refused or replaced. The caller holds m.mu.
 func (m *Mirror) keepLastZone(e *entry) {
 	if v := e.value.Load(); v != nil && zoneOf(v.document) != nil && v.document.Zone.Settings.FallThrough {
 		m.lastZones.Store(e.subject.Name, v.document.Zone)
 	}
 }
 
-// readableZones is the last result of Local.Zones, which every query for the recursors needs.
+// readableZones caches the last result of Local.Zones, which is needed for every query that may go to the recursors.
 type readableZones struct {
 	all      *changefeed.Document
 	session  uint64
 	readable *dnszone.List
 }
 
-// zonePatch returns the changes that take a subscriber to the zone now, which may be nil. reset says that they replace its content.
+// zonePatch returns the changes that update a subscriber's copy of a DNS zone. now is the current version of the zone, or nil.
+// reset reports whether the changes replace the subscriber's copy.
 func (s *feedSession) zonePatch(sub *feedSubscription, now *dnszone.Zone) (reset bool, changes []changefeed.Change) {
 	if now == nil {
 		return true, nil
@@ -151,7 +155,7 @@ func (s *feedSession) zonePatch(sub *feedSubscription, now *dnszone.Zone) (reset
 	return old == nil, PatchChanges(now.ForAgents().PatchFrom(old))
 }
 
-// PatchChanges returns a change for each part of a patch.
+// PatchChanges splits a DNS zone patch into parts, and returns one feed change per part.
 func PatchChanges(p *dnszone.Patch) (changes []changefeed.Change) {
 	for _, part := range p.Parts() {
 		changes = append(changes, changefeed.Change{Op: changefeed.ZonePatch, Patch: part})
@@ -159,7 +163,8 @@ func PatchChanges(p *dnszone.Patch) (changes []changefeed.Change) {
 	return changes
 }
 
-// Patched returns a zone, which may be nil, after valid changes of its subject. It is the inverse of PatchChanges.
+// Patched applies changes, as produced by PatchChanges, to the DNS zone z and returns the result. z may be nil. The changes must
+// already be validated.
 func Patched(z *dnszone.Zone, changes []changefeed.Change) (*dnszone.Zone, error) {
 	if len(changes) == 0 {
 		return nil, nil
@@ -175,8 +180,9 @@ func Patched(z *dnszone.Zone, changes []changefeed.Change) (*dnszone.Zone, error
 	return z.Apply(p)
 }
 
-// patch applies the event of a DNS zone to old, which may be nil, and returns an event that has the result as its document. It
-// releases m.mu meanwhile, because a large zone takes longer than lookups may wait. The result is nil if e is outdated by then.
+// patch applies the DNS zone patch in e to old, which may be nil. It returns an event that carries the resulting zone as a
+// document. patch releases m.mu while it works, because patching a large zone takes longer than lookups may wait. It returns nil if
+// the subscription was replaced or ended in the meantime.
 func (m *Mirror) patch(en *entry, old *value, e *Event) (*Event, error) {
 	var d *changefeed.Document
 	if old != nil {
@@ -202,9 +208,9 @@ func (m *Mirror) patch(en *entry, old *value, e *Event) (*Event, error) {
 	return &out, nil
 }
 
-// Zones returns the DNS zones that the token may read, as far as they are known. It waits only for a server that is connected and
-// has yet to answer, so the recursors work without servers. While the token is refused it returns the last list, whose lookups
-// then fail: private names must not go to the recursors.
+// Zones returns the known DNS zones that the token may read. It waits only if a server is connected and has not sent the list yet,
+// so recursion works without servers. While the token is refused, Zones returns the last known list. Lookups in those zones then
+// fail instead of leaking private names to the recursors.
 func (m *Mirror) Zones(ctx context.Context) *dnszone.List {
 	e := m.zones.Load()
 	if e == nil {
@@ -224,24 +230,24 @@ func (m *Mirror) Zones(ctx context.Context) *dnszone.List {
 // zonesRetry is how often the list of DNS zones is asked for while the servers refuse the token.
 const zonesRetry = 5 * time.Second
 
-// subscribeZones subscribes to the list of DNS zones for good, unless that is done. The caller holds m.mu.
+// subscribeZones starts a permanent subscription to the list of DNS zones, if there is none yet. The caller holds m.mu.
 func (m *Mirror) subscribeZones() {
 	if e := m.zones.Load(); !m.cfg.Zones || e != nil && !e.removed {
 		return
 	}
 	m.zonesAsked = time.Now()
-	if e, err := m.want(ZonesSubject()); err == nil { // else a later heartbeat tries again
+	if e, err := m.want(ZonesSubject()); err == nil { // on error, a later heartbeat retries
 		e.pins++
 		delete(m.pending, e) // a server of release 0.2.0 never answers
 		m.zones.Store(e)
 	}
 }
 
-// eagerZones is how many small zones an agent fetches before it is asked for them.
+// eagerZones is the maximum number of small DNS zones that an agent prefetches.
 const eagerZones = 64
 
-// keepZones removes the zones that a new list lacks, so that they do not return from the disk. An agent that keeps a full copy
-// also subscribes to the first small zones. The caller holds m.mu.
+// keepZones removes the DNS zones that are missing from the latest zone list, so that a restart does not reload them from disk. If
+// the agent keeps a full copy, keepZones also prefetches up to eagerZones small zones. The caller holds m.mu.
 func (m *Mirror) keepZones() {
 	e := m.zones.Load()
 	if e == nil || e.value.Load() == nil {
@@ -276,12 +282,12 @@ func (m *Mirror) keepZones() {
 	}
 }
 
-// A change of some records is reported to the listeners of a Cacheable by these subjects, instead of the zone's.
+// When only some records of a DNS zone change, Cacheable.OnChange reports the Subjects below instead of the zone's Subject.
 
-// RecordSubject changes with the records of one name. Nobody can subscribe to it.
+// RecordSubject returns the Subject that OnChange reports when the DNS records of name change. It is not valid in a subscription.
 func RecordSubject(name string) Subject { return Subject{kindRecord, name} }
 
-// SerialSubject changes with every record of a zone. Nobody can subscribe to it.
+// SerialSubject returns the Subject that OnChange reports when any record of a DNS zone changes. It is not valid in a subscription.
 func SerialSubject(apex string) Subject { return Subject{kindSerial, apex} }
 
 // notifyDocument reports a change of a document. Either version may be nil.
@@ -294,7 +300,7 @@ func (l listeners) notifyDocument(s Subject, old, now *changefeed.Document) {
 	is.Changes(was, func(a, b *dnszone.Set) {
 		set := cmp.Or(a, b)
 		l.notify(kindRecord, set.Name)
-		if set.Type == dnszone.NS || set.Type == dnszone.DNAME { // it hides or shows the names below it
+		if set.Type == dnszone.NS || set.Type == dnszone.DNAME { // these records hide or expose all names below them
 			l.notify(s.Kind, s.Name)
 		}
 	})

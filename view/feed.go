@@ -46,9 +46,8 @@ type FeedDeps struct {
 	// LeaderAge returns the time since this server heard from a leader; 0 on the
 	// leader.
 	LeaderAge func() time.Duration
-	// Applied returns the index of the last applied log entry. It may be higher than
-	// that of the last batch, because some entries change no names. It is nil for a followed
-	// datacenter, which has no log.
+	// Applied returns the index of the last applied log entry. That index may exceed the last batch's, because some entries change
+	// no names. Applied is nil for a followed Consul cluster, for which there is no log.
 	Applied func() uint64
 	// FilterFor resolves a subscriber's ACL token to a Filter. It may block. It is nil unless acl.enabled
 	// is set; subscribers may then read all names.
@@ -145,8 +144,8 @@ type nameAnnouncement struct {
 }
 
 const (
-	// nameCost is the delay that each subscriber adds between announcements. It is ten times the
-	// cost of notifying one subscriber, and means that 10,000 are notified once a second.
+	// nameCost is the delay that each subscriber adds between announcements of name index changes. It is ten times the cost of
+	// notifying one subscriber. With 10,000 subscribers, there is one announcement per second.
 	nameCost = 100 * time.Microsecond
 	// nameBurst is the subscriber count up to which announcements are never delayed.
 	nameBurst = 50
@@ -357,7 +356,7 @@ func (f *Feed) Subscribe(ctx context.Context, wake func()) (Subscriber, error) {
 	return f.SubscribeAs(ctx, "", wake)
 }
 
-// SubscribeAs is Subscribe for an agent that has given the name of its node.
+// SubscribeAs is like Subscribe, but also records the subscriber's node name.
 func (f *Feed) SubscribeAs(ctx context.Context, node string, wake func()) (Subscriber, error) {
 	s := &feedSession{feed: f, ctx: ctx, node: node, subscriptions: map[Subject]*feedSubscription{}}
 	s.wake, s.ended = wake, make(chan struct{})
@@ -407,7 +406,6 @@ type FeedStats struct {
 	Batches  int // batches retained for reconnecting subscribers
 }
 
-// Stats returns the current session, subject and batch counts.
 func (f *Feed) Stats() FeedStats {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -8,11 +8,11 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// FullLimits says up to which size a Feed keeps the full copies of client agents current. Servers of other datacenters are
-// few, and always get theirs.
+// FullLimits sets the limits beyond which a Feed stops serving full copies of the catalog to client agents. Servers of remote
+// datacenters are exempt, because there are few of them.
 type FullLimits struct {
 	Names  int // maximum size of the name index: services, nodes and addresses
-	Pushes int // maximum number of changed names a second, times the client agents at this server
+	Pushes int // limit on changed names per second, multiplied by this server's client agents
 }
 
 // DefaultFullLimits returns the default limits of a server.
@@ -26,28 +26,28 @@ func DefaultFullLimits() FullLimits {
 const (
 	// pushWindow is the time over which pushes are averaged, so that a deployment may exceed the limit for a moment.
 	pushWindow = time.Minute
-	// pushCalm is how long the pushes must stay below half of the limit before client agents get their copies again.
+	// pushCalm is how long the push rate must stay below half of FullLimits.Pushes before client agents get full copies again.
 	pushCalm = 30 * time.Minute
-	// transferCost is the delay that each transferred name adds before the next client agent may begin to load.
+	// transferCost paces the loading of full copies: each transferred name delays the next client agent's transfer by this much.
 	transferCost = 50 * time.Microsecond
-	// transferBurst is how much of that delay may build up.
+	// transferBurst is how much transferCost delay may accumulate before client agents are told to retry later.
 	transferBurst = time.Second
 )
 
 // fullFeed is a Feed's state for full copies. The feed's mu guards it.
 type fullFeed struct {
-	sending map[*feedSubscription]struct{} // the subscriptions that are not refused
-	clients int                            // subscriptions of client agents, refused or not
-	refusal FullState                      // why client agents get no copy, or ""
-	large   bool                           // the names are beyond the limit
-	pushes  float64                        // what copies cost or would cost, decaying with pushWindow
+	sending map[*feedSubscription]struct{} // full-copy subscriptions that are being served
+	clients int                            // number of client agents' subscriptions, including refused ones
+	refusal FullState                      // why client agents get no full copy, or ""
+	large   bool                           // the name index exceeds FullLimits.Names
+	pushes  float64                        // pushes that full copies need, counted even while refused; decays over pushWindow
 	counted time.Time                      // when pushes was updated
-	calm    time.Time                      // until when the pushes count as beyond the limit
-	timer   *time.Timer                    // fires at calm, or is nil
-	free    time.Time                      // when the transfers that have begun are paid for; see transferCost
+	calm    time.Time                      // FullLimits.Pushes counts as exceeded until this time
+	timer   *time.Timer                    // calls judgeFull at the time in calm; may be nil
+	free    time.Time                      // when the accumulated transferCost delay ends
 }
 
-// content returns what the directory has of a subject of a full copy.
+// content returns the directory's data for s, whose kind must be part of full copies.
 func (d *Directory) content(s Subject) content {
 	switch s.Kind {
 	case KindService, KindEndpoints:
@@ -58,7 +58,7 @@ func (d *Directory) content(s Subject) content {
 	return content{document: d.documents.load(s)}
 }
 
-// contents iterates over the names of a full copy. It may miss concurrent changes.
+// contents iterates over all names that belong in a full copy, with their data. It may miss concurrent changes.
 func (d *Directory) contents() iter.Seq2[Subject, content] {
 	return func(yield func(Subject, content) bool) {
 		for _, k := range []Kind{KindService, KindEndpoints} {
@@ -86,7 +86,8 @@ func (f *Filter) content(c content) content {
 	return content{service: f.service(c.service), node: f.node(c.node), document: f.document(c.document)}
 }
 
-// beforeBatch returns the content of the names that a batch is about to change, if anybody needs it.
+// beforeBatch returns the current content of the names that a batch is about to change. It returns nil if there are no full-copy
+// subscribers.
 func (f *Feed) beforeBatch(t *touched) map[Subject]*content {
 	if t == nil || len(f.subscriptions[fullSubject()]) == 0 {
 		return nil
@@ -100,7 +101,7 @@ func (f *Feed) beforeBatch(t *touched) map[Subject]*content {
 	return before
 }
 
-// afterBatch queues the changes of a batch for the full copies.
+// afterBatch queues a batch's changes for the full-copy subscribers.
 func (f *Feed) afterBatch(before map[Subject]*content) {
 	f.judgeFull(len(before))
 	if len(before) == 0 {
@@ -117,8 +118,8 @@ func (f *Feed) afterBatch(before map[Subject]*content) {
 	}
 }
 
-// judgeFull counts changed names, and decides whether client agents get full copies. Both limits have a lower threshold for
-// the way back, because a copy costs most when it is loaded.
+// judgeFull adds the number of changed names to the push rate, and decides whether client agents get full copies. Both FullLimits
+// have hysteresis, because the initial load is the most expensive part of a copy.
 func (f *Feed) judgeFull(changes int) {
 	g, limits, now := &f.full, f.cfg.Full, time.Now()
 	g.pushes = g.pushes*math.Exp(-float64(now.Sub(g.counted))/float64(pushWindow)) + float64(changes*g.clients)
@@ -192,7 +193,7 @@ func (s *feedSession) startFull(sub *feedSubscription, a Ask) error {
 		return s.end(again)
 	}
 	g.sending[sub] = struct{}{}
-	// Pay for the most that can follow, because other subscribers come while the lock is released.
+	// Charge transferCost for the worst case now, because other subscribers may arrive while the lock is released.
 	most := len(f.counts)
 	g.free = later(g.free, now).Add(time.Duration(most) * transferCost)
 	filter, life := sub.filter, f.life
@@ -213,7 +214,7 @@ func (s *feedSession) startFull(sub *feedSubscription, a Ask) error {
 	return nil
 }
 
-// continueFull handles an Ask.More.
+// continueFull handles Ask.More, a subscriber's request for the next chunk of a full copy.
 func (s *feedSession) continueFull(a Ask) {
 	sub := s.subscriptions[fullSubject()]
 	if _, sending := s.feed.full.sending[sub]; sending && sub.seq == a.Seq && sub.full.sent == FullLoading {
@@ -247,7 +248,8 @@ func (s *feedSession) fullEvents(sub *feedSubscription) []Event {
 	return events
 }
 
-// fullReply returns the update of one name. A change is encoded once for all subscribers.
+// fullReply returns the reply that updates one name of a full copy. Replies are cached, so that a change is encoded once for all
+// subscribers.
 func (f *Feed) fullReply(subject Subject, old *content, filter *Filter) *reply {
 	now := f.dir.content(subject)
 	what := change{subject: subject, to: now, rules: filter.Rules}

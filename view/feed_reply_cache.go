@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// change identifies a reply that is the same for all subscribers in the same state.
+// change is the key of the reply cache. It identifies a reply that is the same for all subscribers in the same state.
 type change struct {
 	subject  Subject
 	from, to any    // old and new versions of the subject; the old may also be nil (send everything) or an Ask.Sum
@@ -16,7 +16,7 @@ type change struct {
 type reply struct {
 	events  []Event
 	service *Service
-	visible bool // the subject has content for the subscriber
+	visible bool // the subscriber may read some of the content
 }
 
 // replyCache caches recent replies, so that a change to a service with thousands of subscribers

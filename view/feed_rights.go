@@ -1,6 +1,6 @@
 package view
 
-// ZoneSubscribers returns the filters of the agents that follow the list of DNS zones, by the name of their node.
+// ZoneSubscribers returns the ACL filters of the agents that subscribe to the list of DNS zones, keyed by node name.
 func (f *Feed) ZoneSubscribers() map[string]Filter {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -43,7 +43,7 @@ func (e *ringEntry) growth() (sum uint64) {
 	return sum
 }
 
-// reset empties the ring and restarts it at the given position, given all name hashes at that point.
+// reset empties the ring and restarts it at index. names must yield all hashes in the name index at that point.
 func (r *ring) reset(index uint64, names iter.Seq[uint64]) {
 	*r = ring{floor: index}
 	for h := range names {

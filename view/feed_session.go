@@ -15,7 +15,7 @@ import (
 type feedSession struct {
 	feed *Feed
 	ctx  context.Context
-	node string // the subscriber's, or ""
+	node string // the subscriber's node name, or ""
 	once sync.Once
 	outbox[*feedSubscription]
 
@@ -35,7 +35,7 @@ type feedSubscription struct {
 	sent    any    // the version that was sent last; see change.to
 	index   uint64 // position up to which name index changes have been sent
 
-	server bool // Ask.Server
+	server bool // the subscriber is a server (Ask.Server)
 }
 
 // Send starts, replaces or stops a subscription, as the Ask requests.
@@ -121,7 +121,6 @@ func (s *feedSession) wait(sub *feedSubscription) {
 	s.wake()
 }
 
-// drop removes a subscription.
 func (s *feedSession) drop(sub *feedSubscription) {
 	if sub.full != nil && !sub.ended {
 		s.feed.dropFull(sub)
@@ -139,8 +138,8 @@ func (s *feedSession) drop(sub *feedSubscription) {
 	s.unmark(sub)
 }
 
-// markChanged marks a subject whose content may have changed. It does nothing while the
-// subscription waits for this server to catch up.
+// markChanged queues an update for sub, whose content may have changed. It does nothing while sub waits for this server to catch
+// up.
 func (s *feedSession) markChanged(sub *feedSubscription) {
 	if sub.subject == probeSubject() {
 		s.markNames() // the probe's reply implies that the name index is current too
@@ -170,7 +169,6 @@ func (s *feedSession) restart() {
 	s.wake()
 }
 
-// Next implements Subscriber.
 func (s *feedSession) Next(beat bool) (e Event, ok bool, again time.Time, err error) {
 	f := s.feed
 	f.mu.Lock()
@@ -254,7 +252,8 @@ func (s *feedSession) events(sub *feedSubscription) []Event {
 	return a.eventsFor(sub.seq, f.life, f.deps.LeaderAge())
 }
 
-// mayRead reports whether a service, endpoints or a document exist, and the subscriber may read a part of them.
+// mayRead reports whether the service, endpoints or document that sub names exists and is at least partly readable by the
+// subscriber.
 func (s *feedSession) mayRead(sub *feedSubscription) bool {
 	if sub.subject.Kind.isDocument() {
 		return sub.filter.document(s.feed.dir.documents.load(sub.subject)) != nil
@@ -290,7 +289,7 @@ func (s *feedSession) change(sub *feedSubscription) (c change, shared bool) {
 		return c, true
 	default:
 		c.to = f.dir.documents.load(sub.subject)
-		return c, true // a document is always sent whole
+		return c, true // a document is always sent in full
 	}
 	switch {
 	case sub.answered:
@@ -340,7 +339,7 @@ func (s *feedSession) answer(sub *feedSubscription) *reply {
 func (s *feedSession) mustForget(sub *feedSubscription) bool {
 	dir := s.feed.dir
 	switch {
-	case sub.subject.Kind == KindZones: // an empty list replaces it
+	case sub.subject.Kind == KindZones: // the subscriber gets a filtered or empty list instead
 		return false
 	case sub.filter.allowsAll() && sub.subject.Kind != KindZone:
 		return false
@@ -361,9 +360,9 @@ func (s *feedSession) mustForget(sub *feedSubscription) bool {
 	return s.feed.present(sub.subject) && !s.mayRead(sub)
 }
 
-// resumes reports whether a subscriber has content from an earlier session, and the ring has
-// all changes since then. A fingerprint takes precedence: after the servers' disks have been put back, the subscriber's
-// position belongs to another history.
+// resumes reports whether a subscriber can resume from its position in an earlier session. The ring must hold all changes since
+// that position. If the subscriber sent a fingerprint, the fingerprint is used instead: after the servers' disks are rolled back,
+// the position refers to a different history.
 func (s *feedSession) resumes(sub *feedSubscription) bool {
 	// With ACL filtering, the old content may omit names that have since become readable.
 	return s.feed.deps.FilterFor == nil && !sub.complete && sub.sum == 0 && sub.from.Cluster != "" &&
@@ -451,7 +450,6 @@ func (s *feedSession) Refused() error {
 	return nil
 }
 
-// Close ends the session.
 func (s *feedSession) Close() error {
 	s.once.Do(func() {
 		close(s.ended)

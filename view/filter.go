@@ -13,13 +13,14 @@ type Filter struct {
 	// Service and Node report whether a name, as spelled in the catalog, may be read. Set both or
 	// neither.
 	Service, Node func(name string) bool
-	// Defaults allows the rules of catalog.AllServices although Service refuses that name.
+	// Defaults allows reading the default rules, stored under catalog.AllServices, even if the Service function rejects that name.
 	Defaults bool
 	// Intentions reports whether the changefeed.Policy of a service may be read; nil allows all.
 	Intentions func(service string) bool
-	// Zone reports whether the DNS zone with a canonical name may be read; nil allows all.
+	// Zone reports whether the DNS zone with the given canonical name may be read; nil allows all.
 	Zone func(name string) bool
-	// HidesForwarded is set for a caller without a token that may read no service. It has an effect only with Zone.
+	// HidesForwarded hides the forwarded DNS zones. It is set for an anonymous caller that may not read any service. It is ignored
+	// if Zone is nil.
 	HidesForwarded bool
 	// DefaultDeny is set if the default ACL policy is "deny".
 	DefaultDeny bool

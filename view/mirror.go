@@ -41,13 +41,13 @@ type MirrorConfig struct {
 	Confirm int
 	// ConfirmPause is the minimum interval between Confirm checks of the same name.
 	ConfirmPause time.Duration
-	// LostAfter is how long the names may be stale before the datacenter is lost. It is 0 for the own
-	// datacenter, which is never lost.
+	// LostAfter is how long the mirror may be stale before its datacenter counts as lost, so that failover skips it. It is 0 for
+	// the local datacenter, which is never lost.
 	LostAfter time.Duration
-	// Relayed says that the mirror's servers are those of the own datacenter. While it has none, it cannot tell
-	// how the mirrored one is doing.
+	// Relayed is set if the mirror receives a remote datacenter's names through the local servers. While no local server is
+	// reachable, the mirror cannot tell whether the remote datacenter is up.
 	Relayed bool
-	// Zones makes the mirror follow the list of DNS zones.
+	// Zones makes the mirror subscribe to the list of DNS zones.
 	Zones bool
 }
 
@@ -74,16 +74,15 @@ func RemoteMirrorConfig(datacenter string) MirrorConfig {
 	return c
 }
 
-// MirrorDeps are the dependencies of a Mirror.
 type MirrorDeps struct {
 	Source Source
 	Budget *Budget     // shared by all mirrors of the agent
 	Saved  Storage     // nil without data_dir, and on a server with -dev
-	Full   *FullBudget // shared like Budget; nil if full_copy.memory_mb is 0, and for remote names on a client agent
+	Full   *FullBudget // shared by all mirrors; nil if full_copy.memory_mb is 0, and for a client agent's mirrors of remote datacenters
 	Logger *zap.Logger
-	Clock  boottime.Clock // measures all ages and verdicts; the same for all mirrors of an agent; nil means the machine's
-	// Members returns the number of agents in the datacenter, which scales the backoff. In a small
-	// datacenter, new names are announced immediately, so MirrorConfig.Confirm is ignored. It is nil on a server.
+	Clock  boottime.Clock // measures data ages and when a datacenter is lost; shared by all mirrors of an agent; nil means the system clock
+	// Members returns the number of agents in the datacenter, which scales the backoff. In a small datacenter, new names are
+	// announced immediately, so MirrorConfig.Confirm is ignored. Members is nil on a server.
 	Members func() int
 	// Refused is called with ErrNoToken or ErrOtherToken when a server rejects the mirror's token,
 	// and returns the error to report to lookups. It must not call into the mirror.
@@ -91,45 +90,45 @@ type MirrorDeps struct {
 	// Replaced is called when the servers have been replaced by a new cluster or have restored a
 	// snapshot. It must not block or call into the mirror. It is nil for a remote datacenter.
 	Replaced func()
-	// Own is a client agent's mirror of its own datacenter, whose servers relay this one. It is nil for that mirror
-	// itself, and on a server.
+	// Own is a client agent's mirror of the local datacenter, whose servers relay the remote datacenter's names. Own is nil for the
+	// local mirror itself, and on a server.
 	Own *Mirror
-	// Verdict is the verdict on the datacenter from the agent's last run, by the wall clock, if it has saved one.
+	// Verdict records whether the datacenter was lost in the agent's last run, with wall-clock times. It is zero if nothing was
+	// saved.
 	Verdict steer.Verdict
-	// Judged is called when the datacenter is lost, and when it counts again. It gets the next run's Verdict, and must
-	// not block or call into the mirror. It is nil for the own datacenter, and if Saved is.
+	// Judged is called when the datacenter is lost and when it recovers. v is the Verdict to save for the agent's next run. Judged
+	// must not block or call into the mirror. It is nil for the local datacenter, and if Saved is nil.
 	Judged func(datacenter string, v steer.Verdict)
-	// Removed is called when a server says that the datacenter has been removed. It must not wait for the
-	// mirror to close. It is nil for the own datacenter.
+	// Removed is called when a server reports that the datacenter has been removed. It must not wait for the mirror to close. It is
+	// nil for the local datacenter.
 	Removed func(datacenter string)
 }
 
-// Mirror caches the names that callers have looked up in one datacenter. It keeps them current by
-// subscribing through a Source, and serves the last known answers while disconnected. Its lookup
-// methods match those of Local.
+// Mirror caches the names that callers have looked up in one datacenter. It keeps them current by subscribing through a Source, and
+// serves the last known answers while disconnected. Its lookup methods match those of Local.
 //
-// Between Open and Close (see phase), the connector opens one session after the other. Each takes upstream through
-// these states, and can end in any of them:
+// Between Open and Close, the connector opens one session at a time. The upstream field tracks these states, and a session can end
+// in any of them:
 //
-//   - Disconnected: there is no session. A lookup gets the last known answer, from its entry or from the full copy.
-//   - Connected: a session is active, and all names are subscribed to again. Its heartbeats confirm only the values
-//     that have arrived in it, so the others go on aging.
-//   - Serving: connected, and the server has answered an Ask. Only now do heartbeats confirm the datacenter for the
-//     judge and for a Relay's subscribers, and only now does the full copy subscribe.
-//   - Held: a relay refuses the names because of a token. The session stays open as the path of calls, but for names
-//     the mirror is disconnected. The session ends when the relay serves again; see mirror_hold.go.
+//   - Disconnected: there is no session. A lookup gets the last known answer, from the name's entry or from the full copy.
+//   - Connected: a session is active, and the mirror resubscribes to all names. Heartbeats confirm only the values received in this
+//     session, so older values keep aging.
+//   - Serving: connected, and the server has answered an Ask. Only in this state do heartbeats prove to the judge and to a Relay's
+//     subscribers that the datacenter is current. The full copy also waits for this state before it subscribes.
+//   - Held: a relay refuses to serve names because of a DNS token. The session stays open because RPC calls take the same route,
+//     but lookups behave as if disconnected. The session ends when the relay serves names again; see mirror_hold.go.
 //
 // Four more states outlast a session:
 //
-//   - Stale: nothing has confirmed a value for MirrorConfig.StaleAfter. Lookups compute that from its age.
-//   - Lost: a remote datacenter has been stale for MirrorConfig.LostAfter, and failover passes over it; see judge.
-//   - Behind: the servers have a leader, but older data than the mirror has seen. Their heartbeats do not confirm the
-//     datacenter; see upstream.awaited.
-//   - Awaiting a restore: the servers are a new cluster, and names that it lacks stay as stale; see restoreWindow.
+//   - Stale: nothing has confirmed a value for MirrorConfig.StaleAfter. Lookups compute this from the value's age.
+//   - Lost: a remote datacenter has been stale for MirrorConfig.LostAfter, and failover skips it; see judge.
+//   - Behind: the servers have a leader, but older data than the mirror has seen. Their heartbeats do not confirm the datacenter;
+//     see upstream.awaited.
+//   - Awaiting a restore: the servers form a new cluster. Names missing from that cluster are served as stale; see restoreWindow.
 //
-// The full copy has its own FullState. All parts share mu, because one event changes several of them together.
+// The full copy has its own FullState. All parts of a Mirror share mu, because one event changes several parts together.
 type Mirror struct {
-	cfg  MirrorConfig // never changes; upstream has the current Secret
+	cfg  MirrorConfig // immutable; upstream.secret holds the current token
 	deps MirrorDeps
 	life context.Context // canceled by Close
 	end  context.CancelFunc
@@ -141,11 +140,11 @@ type Mirror struct {
 	cache     cacheHints
 
 	sweepWanted chan struct{} // requests a sweep; capacity 1
-	far         atomic.Bool   // see Far
+	far         atomic.Bool   // the server's round trip needs a longer wait than cfg.Wait
 
 	last   atomic.Pointer[value] // latest confirmation from a server, or nil if there is none yet; written under mu
-	zones  atomic.Pointer[entry] // of the list of DNS zones, or nil
-	listed atomic.Pointer[value] // the last value of such an entry, or nil
+	zones  atomic.Pointer[entry] // entry for the list of DNS zones, or nil
+	listed atomic.Pointer[value] // last known list of DNS zones, or nil; outlives the zones entry
 
 	mu            sync.Mutex // guards the fields below, upstream and all entries
 	entries       map[Subject]*entry
@@ -157,7 +156,7 @@ type Mirror struct {
 	judge         judge
 	distance      distance
 	unshared      time.Time // when a Relay last refused a subscriber because of the mirror's own token
-	unserved      error     // why the last server could not serve the token; nil once a server has served it
+	unserved      error     // why the last relay refused to serve this mirror's token; nil once a server answers
 	unservedAt    time.Time
 	rightsVersion uint64 // incremented by each Relay.Reauthorize call
 	phase         phase
@@ -168,15 +167,15 @@ type Mirror struct {
 	relaySessions map[*relaySession]struct{} // sessions of the mirror's Relay
 	eager         map[*entry]bool            // DNS zones that are pinned by keepZones
 	zonesAsked    time.Time
-	lastZones     sync.Map // see lastZone
-	hadZones      bool     // there may be entries of DNS zones
+	lastZones     sync.Map // fall-through DNS zones kept after losing the token, by apex
+	hadZones      bool     // entries may contain DNS zones
 }
 
 // phase says how far a Mirror is in its life cycle.
 type phase uint8
 
 const (
-	phaseNew    phase = iota // a Relay already accepts sessions
+	phaseNew    phase = iota // before Open; a Relay already accepts sessions
 	phaseOpen                // the only phase in which lookups add names
 	phaseClosed              // known names are still answered
 )
@@ -214,26 +213,27 @@ type entry struct {
 	renewed    atomic.Int64          // when the subscription began, in Unix nanoseconds
 	used       atomic.Int64          // last lookup, in Unix seconds
 
-	builtin  bool          // the entry of the name index or of reach, which needs no subscription slot
+	builtin  bool          // entry for the name index or the WaitIndex probe; needs no subscription slot
 	reserved bool          // holds a subscription slot in the budget; if false, unsubscribes after the first answer
 	removed  bool          // no longer in the mirror
 	charged  bool          // counts against the budget's name and byte limits, and is saved to disk
-	noWait   bool          // the datacenter is lost, and the relay has yet to say whether it knows the name
+	noWait   bool          // the datacenter is lost, and the relay has not yet reported whether it has the name
 	queued   bool          // in the outbox
 	stop     bool          // the server still has a subscription that must be ended
 	seq      uint64        // sequence number of the entry's Ask in this session; 0 if none was sent
-	floor    Position      // the mirror's floor when that Ask was sent; a new name's first answer must not be older
+	floor    Position      // upstream.floor when the Ask was sent; a new name's first answer must not be older
 	waiters  int           // number of lookups waiting for an answer
 	pins     int           // number of holders keeping the subscription alive, even if the name does not exist
 	since    time.Time     // time of the first lookup
 	asked    time.Time     // when the Ask was sent, if its reply measures the round trip
 	changed  chan struct{} // closed by the next event; nil if nothing waits for it
 	failed   error         // error returned to waiting lookups once the entry is removed
-	actual   *value        // what the server has sent, while value is kept from a former cluster; its next changes refer to this
-	parts    *Event        // received parts of a large event
-	weight   int           // estimated size of parts in bytes
-	summed   *Service      // the last argument of sumOf
-	sum      uint64        // its fingerprint
+	// the server's version while value is kept from a former cluster; the server's next changes apply to this version
+	actual *value
+	parts  *Event   // received parts of a large event
+	weight int      // estimated size of parts in bytes
+	summed *Service // the last argument of sumOf
+	sum    uint64   // cached fingerprint of summed
 
 	relayed map[*relaySubscription]struct{} // downstream subscriptions served through the Relay
 }
@@ -340,8 +340,8 @@ func (m *Mirror) load() (excess []*entry) {
 	return excess
 }
 
-// dateLoaded converts the time of a saved value. It backdates a recent one, so that it counts as stale: no server has
-// confirmed it since the agent started.
+// dateLoaded converts the timestamp of a value loaded from disk from wall-clock time to MirrorDeps.Clock. A recent value is
+// backdated so that it counts as stale, because no server has confirmed it since the agent started.
 func (m *Mirror) dateLoaded(v *value) {
 	v.learned, v.asOf = v.asOf, m.deps.Clock.FromWall(v.asOf)
 	if latest := m.deps.Clock.Now().Add(-2 * m.cfg.StaleAfter); v.asOf.After(latest) {
@@ -450,7 +450,7 @@ func (m *Mirror) State(_ context.Context, datacenter string) (State, error) {
 // none, only Stale is set.
 func (m *Mirror) freshness() State { return m.freshnessAt(m.deps.Clock.Now()) }
 
-// freshnessAt is freshness at a time of MirrorDeps.Clock.
+// freshnessAt is like freshness, but takes the time, which must come from MirrorDeps.Clock.
 func (m *Mirror) freshnessAt(now time.Time) State {
 	if session := m.upstream.session.Load(); session != nil && session.beat.Load() != nil {
 		h := value{session: session}
@@ -470,8 +470,8 @@ func (m *Mirror) own(datacenter string) error {
 	return fault.Newf(fault.NotFound, "no datacenter %q is known here: \"consul catalog datacenters\" lists the known ones", datacenter)
 }
 
-// answer returns e's value and marks e as used. It returns nil if e is nil or not subscribed, and
-// for a last known answer that a new subscription is about to replace.
+// answer returns e's value and marks e as used. It returns nil if e is nil or not subscribed. It also returns nil if the value is
+// only a last known answer that a new subscription is about to replace.
 func (e *entry) answer(now time.Time) *value {
 	if e == nil || !e.subscribed.Load() {
 		return nil
@@ -505,7 +505,7 @@ func (m *Mirror) Stats() MirrorStats {
 	st.Connected, st.Relayed = m.upstream.connected(), len(m.relaySessions)
 	st.Names, st.Pending, st.Index = len(m.entries)-len(m.pending), len(m.pending), m.index.hashes.len()
 	if e := m.zones.Load(); e != nil && !e.removed {
-		st.Names-- // every agent follows that list
+		st.Names-- // exclude the list of DNS zones, to which every agent subscribes
 	}
 	st.Full = FullStats{m.full.state, m.full.proof != nil, len(m.full.names), m.full.bytes}
 	return st

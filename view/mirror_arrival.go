@@ -5,26 +5,27 @@ import (
 	"time"
 )
 
-// errHeldUp has no kind, because the server is not at fault.
+// errHeldUp ends a session after this agent was frozen. It has no fault kind, because the server is not to blame.
 var errHeldUp = errors.New("this agent was frozen or suspended, so the events that have waited for it are of unknown age; it connects again")
 
-// backlogTime is how long it may take to read the events that have waited during a short hold-up.
+// backlogTime is the time allowed for reading the events that queued up while the agent was briefly stalled.
 const backlogTime = 100 * time.Millisecond
 
-// arrivals dates the events of a session. An event carries its age when it was sent, and may have waited in the socket since.
-// While the agent runs, connector.watch limits that wait, because it ends a silent session. A longer gap between two events
-// thus shows that the agent itself was held up. All times are those of MirrorDeps.Clock.
+// arrivals estimates when a session's events arrived. An event carries its age at the time of sending, but may then wait in the
+// socket. While the agent runs, connector.watch bounds that wait by ending an unresponsive session. A longer gap between two events
+// therefore means that the agent itself was stalled. All times come from MirrorDeps.Clock.
 type arrivals struct {
 	last      time.Time // when the previous event was read, or the session was opened
-	heldSince time.Time // the value of last before the latest hold-up
-	heldUntil time.Time // the end of that hold-up's backlog
+	heldSince time.Time // when the last event before the agent's latest stall was read
+	heldUntil time.Time // events read before this time count as that stall's backlog
 
 	beat    time.Time     // when the previous heartbeat was read
-	longest time.Duration // the longest gap between two events since then
+	longest time.Duration // the longest gap between two events since the previous heartbeat
 }
 
-// date returns when an event that is read now has arrived. After a short hold-up that is the earliest possible time, which spares
-// an overloaded agent a new session. After a long one, only a new session shows that an event is not old.
+// date estimates the arrival time of an event that is read at now. If the agent was stalled briefly, date returns the earliest
+// possible time, so that an overloaded agent need not reconnect. After a long stall it returns errHeldUp, because only a new
+// session can prove that events are fresh.
 func (a *arrivals) date(now time.Time, silenceLimit, staleAfter time.Duration) (time.Time, error) {
 	if gap := now.Sub(a.last); gap > max(silenceLimit, staleAfter) {
 		return time.Time{}, errHeldUp
@@ -38,8 +39,9 @@ func (a *arrivals) date(now time.Time, silenceLimit, staleAfter time.Duration) (
 	return now, nil
 }
 
-// dateHeartbeat corrects the result of date for a heartbeat that is overdue. It may have waited in the network, or during a hold-up
-// that was too short for date. It is dated back to when it was due, unless other events show that the session was flowing.
+// dateHeartbeat corrects the estimated arrival time of an overdue heartbeat. The heartbeat may have been delayed by the network, or
+// by a stall too short for the date method to detect. It is backdated to when it was due, unless other events kept arriving in the
+// meantime.
 func (a *arrivals) dateHeartbeat(arrived time.Time, dueAfter time.Duration) time.Time {
 	if !a.beat.IsZero() {
 		waited := min(a.last.Sub(a.beat)-dueAfter, a.longest)

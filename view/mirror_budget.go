@@ -32,7 +32,6 @@ type Budget struct {
 	subscribed map[*entry]struct{}
 }
 
-// NewBudget returns an empty Budget with the given limits.
 func NewBudget(cfg BudgetConfig) *Budget {
 	return &Budget{cfg: cfg, bytes: map[*entry]int{}, subscribed: map[*entry]struct{}{}}
 }

@@ -15,12 +15,12 @@ import (
 	"consul.internal/internal/sleep"
 )
 
-// connector keeps a session open: it connects with backoff, passes events and Asks, ends a silent session, and searches
-// for a better server. It knows nothing of names, and takes no lock.
+// connector keeps a Mirror's session open. It connects with backoff, carries events and Asks, ends an unresponsive session, and
+// searches for a better server. It does not interpret catalog data, and takes no lock.
 type connector struct {
 	cfg     *MirrorConfig
 	source  Source
-	members func() int // see MirrorDeps.Members
+	members func() int // returns the number of agents in the datacenter; nil on a server
 	clock   boottime.Clock
 	log     *zap.Logger
 	handler sessionHandler
@@ -31,7 +31,7 @@ type connector struct {
 	silent atomic.Int32 // short sessions that timed out since the last healthy one; written only by run
 }
 
-// sessionHandler is what a connector needs of a Mirror. Each method takes the mirror's mu.
+// sessionHandler is the part of a Mirror that a connector calls. Each method locks the mirror's mu.
 type sessionHandler interface {
 	attach(Peer) *serverSession
 	handle(session *serverSession, e Event, arrived time.Time) (excess []*entry, err error)
@@ -100,8 +100,8 @@ func (c *connector) run(ctx context.Context) {
 	}
 }
 
-// succeeded reports whether a session worked for long enough to reset the backoff. An overloaded
-// server accepts sessions and soon falls silent, so one that ends in silence must have lasted longer.
+// succeeded reports whether a session worked for long enough to reset the backoff. A session that timed out must also have lasted
+// at least herdTime, because an overloaded server accepts sessions and soon stops responding.
 func (c *connector) succeeded(err error, lived time.Duration) bool {
 	if errors.Is(err, errSilent) && lived < c.herdTime() {
 		return false
@@ -109,9 +109,9 @@ func (c *connector) succeeded(err error, lived time.Duration) bool {
 	return c.heard && lived > 2*c.cfg.RetryMax
 }
 
-// backoff returns the pause after the given number of consecutive failed sessions. It doubles up to
-// RetryMax. Agents that lose their servers fail at the same moments, so from the third failure on
-// they spread evenly over herdTime: a burst of reconnects could keep the servers from recovering.
+// backoff returns the pause after the given number of consecutive failed sessions. The pause doubles up to RetryMax. From the third
+// failure on, retries are also spread evenly over herdTime. Agents that lose their servers all fail together, and a burst of
+// reconnects could keep the servers from recovering.
 func (c *connector) backoff(failures int) time.Duration {
 	pause := sleep.Backoff(failures, firstPause, c.cfg.RetryMax)
 	switch failures {
@@ -123,7 +123,7 @@ func (c *connector) backoff(failures int) time.Duration {
 	return max(pause, rand.N(c.herdTime()+1))
 }
 
-// herdTime returns how long all agents of the datacenter may take to reconnect.
+// herdTime returns the period over which the datacenter's agents spread their reconnects, to avoid a thundering herd.
 func (c *connector) herdTime() time.Duration {
 	if c.members == nil {
 		return 0
@@ -172,7 +172,7 @@ func (c *connector) runSession(ctx context.Context) error {
 	began := c.clock.Now()
 	s, err := c.open(ctx)
 	opened := c.clock.Now()
-	if late := !limit.Stop() || opened.Sub(began) > c.cfg.Connect; late && err == nil { // no timer notices a suspend
+	if late := !limit.Stop() || opened.Sub(began) > c.cfg.Connect; late && err == nil { // timers do not count suspended time
 		err = errors.Join(errConnect, s.Close())
 	}
 	if err != nil {
@@ -197,7 +197,7 @@ func (c *connector) runSession(ctx context.Context) error {
 	return errors.Join(context.Cause(ctx), cerr)
 }
 
-// open opens a session at the server that a search has found, or else where the Source chooses.
+// open opens a session with the server that the last search found. If there is none, the Source picks a server.
 func (c *connector) open(ctx context.Context) (Session, error) {
 	if better := c.better; better != nil {
 		c.better = nil

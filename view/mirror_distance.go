@@ -6,7 +6,8 @@ const (
 	// maxWait is the longest wait for a name that is not in memory. It is just under the 500 ms that a DNS
 	// query may take, leaving slack for a busy machine.
 	maxWait = 450 * time.Millisecond
-	// noWaitTimeout is the longest wait for a relay to answer a name of a lost datacenter, or to say that it cannot.
+	// noWaitTimeout is the longest wait for a relay's reply about a name in a lost datacenter. The relay either answers from memory
+	// or reports that it has no answer.
 	noWaitTimeout = 250 * time.Millisecond
 	// waitSlack is added to the round trips that a lookup waits for.
 	waitSlack = 10 * time.Millisecond
@@ -15,7 +16,7 @@ const (
 // distance holds the last two measurements of the round trip to the server. The mirror's mu guards it.
 type distance struct {
 	samples [2]time.Duration
-	at      time.Time // when the last one was taken
+	at      time.Time // when the latest sample was taken
 }
 
 // allowance returns how long the server may take for a reply. It uses the lesser measurement, because one slow
@@ -27,8 +28,8 @@ func (d *distance) allowance() time.Duration {
 // Far reports whether the server is so far away that lookups wait longer than MirrorConfig.Wait.
 func (m *Mirror) Far() bool { return m.far.Load() }
 
-// measure records the round trip of an Ask that was sent at the given time. Asks that overlap count once, because one
-// stall delays them all. A reply that no lookup could wait for does not count. The caller holds m.mu.
+// measure records the round-trip time of an Ask that was sent at the given time. Overlapping Asks count once, because one stall
+// delays them all. Samples above maxWait are ignored, because no lookup waits that long. The caller holds m.mu.
 func (m *Mirror) measure(asked time.Time, sample time.Duration) {
 	d := &m.distance
 	if asked.Before(d.at) || sample > maxWait {
@@ -41,9 +42,9 @@ func (m *Mirror) measure(asked time.Time, sample time.Duration) {
 	m.far.Store(d.allowance() > m.cfg.Wait)
 }
 
-// waitUntil returns when a lookup that began at the given time gives up on e. While the datacenter is lost, only a
-// server that is connected now can answer, from its memory, and one round trip shows that for all lookups. The caller
-// holds m.mu.
+// waitUntil returns the deadline for a lookup of e that started at began. While the datacenter is lost, the wait is shorter: only
+// an already connected server can answer, from memory. One round trip shows whether that server has the name, so all lookups of a
+// new name share one deadline. The caller holds m.mu.
 func (m *Mirror) waitUntil(e *entry, began time.Time) time.Time {
 	now := time.Now()
 	at := m.deps.Clock.At(now)

@@ -35,7 +35,7 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 		}
 	}
 	if m.full.former.Load() && m.full.lastKnown(s, &m.index) != nil {
-		return m.fetch(ctx, s) // the name index of the new cluster does not count yet
+		return m.fetch(ctx, s) // ignore the new cluster's name index, because a restore may still come
 	}
 	if !m.upstream.connected() && m.entries[s] == nil {
 		if absent := m.knownAbsent(s); absent != nil {
@@ -191,9 +191,9 @@ func (m *Mirror) want(s Subject) (*entry, error) {
 	return e, nil
 }
 
-// await blocks until e's value satisfies done, a lookup that began at the given time gives up (never,
-// if it is zero), or ctx is canceled. It returns the current value, or an error if there is none. The
-// caller holds m.mu, which await releases while blocked.
+// await blocks until e's value satisfies done, the lookup times out, or ctx is canceled. began is the lookup's start time; zero
+// disables the timeout. await returns the current value, or an error if there is none. The caller holds m.mu, which await releases
+// while blocked.
 func (m *Mirror) await(ctx context.Context, e *entry, began time.Time, done func(*value) bool) (*value, error) {
 	e.waiters++
 	defer func() {
@@ -293,8 +293,9 @@ func (m *Mirror) dropPending() bool {
 	return false
 }
 
-// dropAbsent removes the last known answer of a name that the name index lacks. It returns false if the
-// entry is in use and keeps that answer. The index must not answer then: a later lookup would go back.
+// dropAbsent removes the last known answer for a name that is missing from the name index. If the entry is in use, it keeps the
+// answer and returns false. The caller must then not answer from the index, because a later lookup would return the older answer
+// again.
 func (m *Mirror) dropAbsent(e *entry) bool {
 	if e == nil {
 		return true
@@ -336,7 +337,8 @@ func (m *Mirror) remove(e *entry, failed error) {
 	if e.charged {
 		e.charged = false
 		m.deps.Budget.release(e)
-		if e.subject != ZonesSubject() || e.value.Load().absent() { // only a newer list replaces that one; see Zones
+		if e.subject != ZonesSubject() || e.value.Load().absent() {
+			// Keep the saved list of DNS zones until a newer list replaces it, so that private names do not go to the recursors.
 			m.deps.Saved.Drop(m.cfg.Datacenter, e.subject, failed != nil)
 		}
 	}
@@ -451,7 +453,8 @@ func forget(excess []*entry) {
 	}
 }
 
-// wakePending makes the lookups of new names check their deadlines, because they wait less for a lost datacenter.
+// wakePending wakes the lookups of pending names so that they recompute their deadlines, which are shorter once the datacenter is
+// lost.
 func (m *Mirror) wakePending() {
 	for e := range m.pending {
 		e.wake()

@@ -20,9 +20,8 @@ import (
 // after the last chunk.
 type image struct{ codec codec }
 
-// imageLevel returns the level that a server needs to read snap. The level rises only if snap
-// contains data that older releases cannot read, so that older followers can accept snapshots from
-// a newer leader during an upgrade.
+// imageLevel returns the capability level that a server needs to read snap. The level rises only if snap contains data that older
+// releases cannot read, so that older followers can accept snapshots from a newer leader during an upgrade.
 func imageLevel(snap *state.Snapshot) capability.Level {
 	if snap.Cluster().Promotion != nil {
 		return max(snap.Level(), capability.Federation)
@@ -105,7 +104,7 @@ func (im image) read(r io.Reader, st *state.State) (index uint64, err error) {
 // checksum.
 type Checked interface{ Checked() }
 
-// recordChunk is the number of records that are decoded at once; see readChunk.
+// recordChunk is the number of records that are decoded at once. The comment on readChunk explains the size.
 const recordChunk = 256
 
 // readRecords reads all records and the trailer. Records are decoded on all processors, and

@@ -71,7 +71,6 @@ func changeKey(tx *state.Txn, op *kv.KeyOp) (ok any, err error) {
 	return done, err
 }
 
-// keyCommands returns the KV and session commands.
 func keyCommands(c codec) map[Type]command {
 	return map[Type]command{
 		TypeKey: newCommand(capability.First, c, changeKey).asPlain(),

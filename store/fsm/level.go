@@ -5,8 +5,9 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// LevelFor returns the level that a server needs to apply a command. A traffic policy or an active entry raises the level
-// of its whole command, so that Encode refuses one that Trim has emptied.
+// LevelFor returns the capability level that a server needs to apply a command. Writing a traffic policy, or a config entry with
+// Active set, raises the level of the entire command. While older servers remain, Encode therefore rejects the command instead of
+// logging an entry that Trim has emptied.
 func (f *FSM) LevelFor(t Type, body any) capability.Level {
 	if c, ok := body.(*ChangeObject); ok {
 		return max(f.commands[t].level, c.Object.Level)
@@ -22,7 +23,8 @@ func (f *FSM) LevelFor(t Type, body any) capability.Level {
 	return f.commands[t].level
 }
 
-// ChangesHealth reports whether a command of type t can make an instance healthy. A session can, through a session check.
+// ChangesHealth reports whether a command of type t can make an instance healthy. TypeSession counts, because a new session can
+// make a session check pass.
 func (t Type) ChangesHealth() bool {
 	return t == TypeRegister || t == TypeDeregister || t == TypeTxn || t == TypeSession
 }

@@ -9,7 +9,8 @@ import (
 type SetPromotion struct {
 	Record promotion.Record
 	Source string `cbor:",omitempty"` // replaces state.Cluster.Source
-	// JumpDue sets state.Cluster.JumpDue. The jump itself consists of ordinary patches, which release 0.3.0 can replay.
+	// JumpDue sets state.Cluster.JumpDue, which means that the DNS zones' serials must be raised. They are raised later by ordinary
+	// zone patches, which release 0.3.0 can replay.
 	JumpDue bool `cbor:",omitempty" level:"8"`
 }
 

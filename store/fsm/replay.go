@@ -10,7 +10,7 @@ import (
 
 // ReplayLog gives Replay access to a range of log entries.
 type ReplayLog struct {
-	First, Last uint64 // indexes of its first and last entry
+	First, Last uint64 // indexes of the first and last entry of the range
 	Committed   uint64 // highest index known to be committed
 	// Read reads and verifies an entry. It is called from several goroutines.
 	Read func(index uint64, into *raft.Log) error

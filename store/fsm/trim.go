@@ -8,15 +8,14 @@ import (
 	"consul.internal/model/capability"
 )
 
-// When a release adds a field to a command body, the field declares its level in a struct tag, such
-// as `level:"2"`, and is not encoded while empty. Older servers ignore unknown fields, so sending
-// them such a field would make their state diverge.
+// When a release adds a field to a command body, the field declares its capability level in a struct tag, such as `level:"2"`, and
+// is not encoded while empty. Older servers ignore unknown fields, so sending them the new field would make their state diverge.
 
-// NewestField returns the highest level of any field in the body of command type t.
+// NewestField returns the highest capability level of any field in the body of command type t.
 func (f *FSM) NewestField(t Type) capability.Level { return f.trimmer.of(f.commands[t].body).level }
 
-// Trim returns a copy of body with the fields above the shared level cleared, and the names of the
-// cleared fields. If no such field is set, it returns body itself.
+// Trim returns a copy of body without the fields whose capability level exceeds shared, the level that all servers support. It also
+// returns the names of the cleared fields. If there is nothing to clear, it returns body itself.
 func (f *FSM) Trim(body any, shared capability.Level) (trimmed any, left []string, err error) {
 	v := reflect.ValueOf(body)
 	f.trimmer.clear(v, shared, false, &left)
@@ -43,17 +42,17 @@ func (f *FSM) Trim(body any, shared capability.Level) (trimmed any, left []strin
 // trimmer finds and clears struct fields that have a level tag.
 type trimmer struct{ plans sync.Map } // reflect.Type to *plan
 
-// plan lists a type's level-tagged fields.
+// plan lists the fields of a type that have a capability level tag, directly or in a nested type.
 type plan struct {
-	level  capability.Level // highest level in the type, including nested types; at least capability.First
+	level  capability.Level // highest capability level in the type or its nested types; at least capability.First
 	fields []leveledField
 }
 
-// leveledField is a field with a level, or one whose type has such fields.
+// leveledField is a struct field that has a capability level tag, or whose type contains tagged fields.
 type leveledField struct {
 	index int
 	name  string
-	level capability.Level // the field's own level, ignoring nested types
+	level capability.Level // from the field's own tag, ignoring nested types
 }
 
 func (t *trimmer) of(typ reflect.Type) *plan { return t.plan(typ, map[reflect.Type]bool{}) }
@@ -86,14 +85,14 @@ func (t *trimmer) plan(typ reflect.Type, above map[reflect.Type]bool) *plan {
 		}
 	}
 	delete(above, typ)
-	if len(above) == 0 { // otherwise the plan of a recursive type may be incomplete
+	if len(above) == 0 { // cache only the outermost type: with recursive types, a nested plan may be incomplete
 		t.plans.Store(typ, p)
 	}
 	return p
 }
 
-// clear finds the non-zero fields of v above the shared level and appends their names to *left. If
-// empty is true, it also zeroes them.
+// clear finds the non-zero fields of v whose capability level exceeds shared, and appends their names to *left. If empty is true,
+// it also zeroes these fields.
 func (t *trimmer) clear(v reflect.Value, shared capability.Level, empty bool, left *[]string) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:

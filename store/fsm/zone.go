@@ -8,19 +8,19 @@ import (
 
 // ChangeZone is the body of a TypeZone command, which changes or deletes a DNS zone. The leader has checked the change.
 type ChangeZone struct {
-	Patch  *dnszone.Patch `cbor:",omitempty"` // or a part of it; see state.Txn.PatchZone
+	Patch  *dnszone.Patch `cbor:",omitempty"` // a complete patch, or one part of a large patch; see state.Txn.PatchZone
 	Part   int            `cbor:",omitempty"`
 	More   bool           `cbor:",omitempty"`
 	Delete string         `cbor:",omitempty"` // the name of a zone
-	// Remember makes a deletion keep the zone's serial.
+	// Remember makes a deletion record the zone's last serial, so that a recreated zone can start above that serial.
 	Remember bool `cbor:",omitempty" level:"8"`
-	// Receipt is that of the UPDATE message which has caused the patch. It comes alone if the message changes nothing.
+	// Receipt records the DNS UPDATE message that caused Patch. If the message changed nothing, Receipt is the only field set.
 	Receipt *dnszone.Receipt `cbor:",omitempty"`
 }
 
 func applyZone(tx *state.Txn, c *ChangeZone) (_ any, err error) {
 	switch {
-	case c.Receipt != nil && tx.HasReceipt(c.Receipt.Message): // the leader has given up on a write that was committed later
+	case c.Receipt != nil && tx.HasReceipt(c.Receipt.Message): // an earlier attempt committed after the leader gave up on it
 		err = fault.Newf(fault.Unavailable, "an earlier attempt of the DNS update has just been written; send it again")
 	case c.Patch != nil:
 		err = tx.PatchZone(c.Patch, max(c.Part, 0), c.More)

@@ -101,9 +101,9 @@ func (r ACLs) Bootstrapped() uint64 {
 	return row.Index
 }
 
-// ResetIndex returns the index that an operator must present to bootstrap ACLs, or 0 if anyone may
-// bootstrap them. It is the index of the last bootstrap. A former secondary datacenter never had
-// one, and uses the index of its oldest token that is valid at now and may write ACLs.
+// ResetIndex returns the index that an operator must present to bootstrap ACLs, or 0 if anyone may bootstrap them. Normally this is
+// the index of the last bootstrap. A former secondary datacenter was never bootstrapped, so it uses the CreateIndex of its oldest
+// unexpired token that may write ACLs.
 func (r ACLs) ResetIndex(now time.Time) uint64 {
 	if index := r.Bootstrapped(); index > 0 {
 		return index
@@ -211,8 +211,7 @@ func deleteRow[T any](t ACLWriter, table, key string) bool {
 	return ok
 }
 
-// Bootstrap creates the first token. It succeeds once, and again only if reset is the index of
-// the last bootstrap.
+// Bootstrap creates the first token. A repeated bootstrap succeeds only if reset is the index of the previous bootstrap.
 func (t ACLWriter) Bootstrap(token *acl.Token, reset uint64) error {
 	if last, ok := get[*indexRow](t, tableIndexes, joinKey(keyBootstrap)); ok {
 		if err := MayBootstrap(last.Index, reset); err != nil {
@@ -222,13 +221,13 @@ func (t ACLWriter) Bootstrap(token *acl.Token, reset uint64) error {
 	if err := t.PutToken(token, false); err != nil {
 		return err
 	}
-	// Write the index now rather than at commit, as raise would: the next entry in this transaction
-	// may be another bootstrap.
+	// Write the index now, because the next entry in this transaction may be another bootstrap. The raise method would defer the
+	// write until commit.
 	t.putIndex(indexRow{Key: keyBootstrap, Index: t.index})
 	return nil
 }
 
-// MayBootstrap returns an error if a bootstrap needs a reset index, and reset is not that index.
+// MayBootstrap returns an error if reset differs from needed, the required reset index. If needed is 0, any bootstrap is allowed.
 func MayBootstrap(needed, reset uint64) error {
 	if needed > 0 && needed != reset {
 		return fault.Newf(fault.Denied, "Permission denied: ACL bootstrap no longer allowed (reset index: %d)", needed)
@@ -236,7 +235,6 @@ func MayBootstrap(needed, reset uint64) error {
 	return nil
 }
 
-// HasToken reports whether a token with the given accessor ID exists.
 func (t ACLWriter) HasToken(accessor string) bool {
 	_, ok := get[*acl.Token](t, tableTokens, idKey(accessor))
 	return ok

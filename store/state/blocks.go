@@ -24,23 +24,23 @@ func blockTable() table {
 	}
 }
 
-// Block returns the block of the token with the given accessor ID, or nil.
+// Block returns the record that blocks the token with the given accessor ID, or nil.
 func (r ACLs) Block(accessor string) *acl.Block {
 	b, _ := firstWatched[*acl.Block](r.tx, r.ws, tableBlocks, primary, idKey(accessor))
 	return b
 }
 
-// BlockBySecret returns the block that has recorded the given secret, or nil.
+// BlockBySecret returns the token block that stores the digest of the given secret, or nil.
 func (r ACLs) BlockBySecret(secret string) *acl.Block {
 	b, _ := firstWatched[*acl.Block](r.tx, r.ws, tableBlocks, bySecret+"_prefix", joinKey(string(acl.SecretDigest(secret))))
 	return b
 }
 
-// Blocks returns the index of the last change to a block, and all blocks, sorted by accessor ID.
+// Blocks returns the index of the last change to any token block, and all token blocks, sorted by accessor ID.
 func (r ACLs) Blocks() (uint64, []*acl.Block) { return allOf[*acl.Block](r, tableBlocks) }
 
-// PutBlock creates or replaces a validated block. It refuses one from a blocked token, so that two operators who
-// block each other at the same time cannot both succeed.
+// PutBlock creates or replaces a token block, which must already be validated. It fails if the requesting token is itself blocked,
+// so that two operators who block each other at the same time cannot both succeed.
 func (t ACLWriter) PutBlock(in *acl.Block) error {
 	if _, blocked := get[*acl.Block](t, tableBlocks, idKey(in.BlockedBy)); blocked {
 		return acl.ErrNoToken()
@@ -56,7 +56,7 @@ func (t ACLWriter) PutBlock(in *acl.Block) error {
 	return nil
 }
 
-// MarkBlock records since when the token of a block no longer exists. The argument is nil if the token exists again.
+// MarkBlock records the time since which a blocked token has been missing. gone is nil if the token exists again.
 func (t ACLWriter) MarkBlock(accessor string, gone *time.Time) {
 	if old, ok := get[*acl.Block](t, tableBlocks, idKey(accessor)); ok {
 		next := *old
@@ -71,7 +71,7 @@ func (t ACLWriter) replaceBlock(b *acl.Block) {
 	t.changed(tableBlocks)
 }
 
-// DeleteBlock deletes a block, if it exists.
+// DeleteBlock unblocks a token. It does nothing if the token is not blocked.
 func (t ACLWriter) DeleteBlock(accessor string) {
 	if deleteRow[acl.Block](t, tableBlocks, idKey(accessor)) {
 		t.changed(tableBlocks)

@@ -69,11 +69,11 @@ func (s *State) ChecksInState(ws memdb.WatchSet, status catalog.Status) (uint64,
 	return indexAt(tx, ws, keyState+string(status), nil), checks
 }
 
-// WatchChecks adds to ws what fires when any check changes.
+// WatchChecks makes ws fire when any check changes.
 func (s *State) WatchChecks(ws memdb.WatchSet) { indexAt(s.read(ws), ws, keyChecks, nil) }
 
-// ensureCheck writes a check of a node, unless it is unchanged. A critical check ends the sessions that
-// depend on it, unless grace is set; see catalog.Registration.
+// ensureCheck writes a node's check if it is new or changed. A critical check ends the sessions that depend on it. If grace is
+// true, those sessions are kept; see catalog.Registration.
 func (t *Txn) ensureCheck(node *catalog.Node, in *catalog.Check, grace bool) error {
 	c := *in
 	c.Node = node.Name
@@ -107,7 +107,7 @@ func (t *Txn) ensureCheck(node *catalog.Node, in *catalog.Check, grace bool) err
 	} else if !old.SameContent(&c) {
 		t.putCheck(&c, old)
 	}
-	if c.Status == catalog.Critical && !grace { // also if unchanged: it may have been written with grace before
+	if c.Status == catalog.Critical && !grace { // even for an unchanged check: an earlier write with grace kept the sessions
 		SessionWriter{t}.destroyOfCheck(&c)
 	}
 	return nil

@@ -20,40 +20,44 @@ type Cluster struct {
 	Expect int
 	// Autopilot is nil until a user sets it.
 	Autopilot *catalog.Autopilot
-	// Origin is the ID of the cluster that created the data, if they were restored into another one.
+	// Origin is the ID of the cluster that created the data. It is set when the data are restored into a different cluster.
 	Origin string `cbor:",omitempty"`
-	// Source is the DataID of the primary datacenter from which a secondary copies.
+	// Source is the DataID of the primary datacenter from which this secondary datacenter replicates.
 	Source string `cbor:",omitempty"`
-	// Replica describes the copies of a secondary.
+	// Replica is a secondary datacenter's replication status.
 	Replica promotion.Replica `cbor:",omitzero"`
-	// Promotion is nil until this datacenter has followed a promotion.
+	// Promotion records which datacenters were promoted to primary. It is nil until this datacenter has adopted a promotion.
 	Promotion *promotion.Record `cbor:",omitempty"`
-	// DeletedZones has the last serials of deleted DNS zones. It is no table, so that release 0.3.0 can skip it.
+	// DeletedZones holds the last serials of deleted DNS zones. It is a field rather than a table, because release 0.3.0 skips
+	// unknown fields but rejects unknown tables.
 	DeletedZones *dnszone.Marks `cbor:",omitempty"`
-	// JumpDue is set from this datacenter's promotion until the serials of all DNS zones have jumped.
+	// JumpDue is set when this datacenter is promoted to primary. It is cleared once the serials of all DNS zones have been raised
+	// by a large step (the jump).
 	JumpDue bool `cbor:",omitempty"`
-	// RestoredAt is State.Restored for servers that start after the last restore. Release 0.3.0 skips it.
+	// RestoredAt persists the value of State.Restored for servers that start after the last restore. Release 0.3.0 ignores this
+	// field.
 	RestoredAt uint64 `cbor:",omitempty"`
-	// Restoring is set from just before a leader restores a snapshot. The restored state does not have it.
+	// Restoring is set just before a leader restores a snapshot. It is nil in the restored state.
 	Restoring *Restoring `cbor:",omitempty"`
 }
 
-// Restoring describes a restored state that some server may have, and may have shown to others.
+// Restoring describes an unfinished snapshot restore. Some server may already have installed and served the restored state.
 type Restoring struct {
 	Epoch   uint64         `cbor:",omitempty" level:"8"`
 	Index   uint64         `cbor:",omitempty" level:"8"`
 	Serials []dnszone.Mark `cbor:",omitempty" level:"8"`
-	// Attempt is 1 for the user's restore, and 0 in a command that clears the field.
+	// Attempt counts restore attempts, starting at 1 for the user's restore. A command with Attempt 0 clears Cluster.Restoring.
 	Attempt int `cbor:",omitempty" level:"8"`
 }
 
 // FirstID returns the ID of the cluster that created the data.
 func (c Cluster) FirstID() string { return cmp.Or(c.Origin, c.ID) }
 
-// DataID identifies the ACLs and config entries. It follows them into snapshots and into secondary
-// datacenters, so that neither a restore nor the promotion of a secondary changes it. It is the ID
-// of the cluster that created the data, which needs no write in the primary and is in the snapshots of
-// every release. Release 0.2.0 skips Origin and Source, so both datacenters can go back to it.
+// DataID identifies the set of ACLs and config entries. Snapshots and secondary datacenters carry the ID along with the data, so
+// neither a restore nor the promotion of a secondary changes it.
+//
+// The value is the ID of the cluster that created the data. That ID needs no extra write in the primary, and is in the snapshots of
+// every release. Release 0.2.0 ignores Origin and Source, so both primary and secondary can be downgraded to it.
 func (c Cluster) DataID() string { return cmp.Or(c.Source, c.FirstID()) }
 
 const tableCluster = "cluster"
@@ -91,21 +95,21 @@ func (t *Txn) InitCluster(id string, expect int) string {
 	return c.ID
 }
 
-// SetSource records the ID of the data that this datacenter copies from its primary.
+// SetSource records the DataID of the primary datacenter from which this datacenter replicates.
 func (t *Txn) SetSource(id string) {
 	c := t.cluster()
 	c.Source = id
 	t.putCluster(c)
 }
 
-// SetReplica replaces the description of this datacenter's copies.
+// SetReplica replaces this datacenter's replication status.
 func (t *Txn) SetReplica(r promotion.Replica) {
 	c := t.cluster()
 	c.Replica = r
 	t.putCluster(c)
 }
 
-// SetRestoring sets or clears Cluster.Restoring.
+// SetRestoring sets Cluster.Restoring to r, or clears it if r.Attempt is 0.
 func (t *Txn) SetRestoring(r *Restoring) {
 	c := t.cluster()
 	if c.Restoring = r; r.Attempt == 0 {
@@ -114,8 +118,9 @@ func (t *Txn) SetRestoring(r *Restoring) {
 	t.putCluster(c)
 }
 
-// RuleOutRestore gives a cluster that was never restored the epoch changefeed.EpochAccepted. The feed
-// hears of it, so that it reaches every subscriber.
+// RuleOutRestore records that this cluster will not be restored from a former cluster's data, by setting the epoch to
+// changefeed.EpochAccepted. The commit notifies the feed, so the new epoch reaches every subscriber. RuleOutRestore does nothing if
+// the cluster was already restored.
 func (t *Txn) RuleOutRestore() {
 	if c := t.cluster(); c.Epoch == 0 {
 		c.Epoch, t.newEpoch = changefeed.EpochAccepted, true

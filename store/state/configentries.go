@@ -33,7 +33,6 @@ func configKey(kind, name string) string { return joinKey(kind) + nameKey(name) 
 // ConfigEntries provides read access to the stored config entries.
 type ConfigEntries struct{ s *State }
 
-// ConfigEntries returns a reader for the config entries in s.
 func (s *State) ConfigEntries() ConfigEntries { return ConfigEntries{s} }
 
 // List returns the entries of the given kind, or of all kinds if kind is "", sorted by kind and name.
@@ -72,11 +71,11 @@ func (c currentEntries) List(kind string) iter.Seq[*configentry.Entry] {
 	return slices.Values(all)
 }
 
-// HasPolicies reports whether there is a traffic policy or an active entry, which release 0.2.0 cannot read.
+// HasPolicies reports whether there is a traffic policy, or a config entry with Active set. Release 0.2.0 can read neither.
 func (s *State) HasPolicies() bool { return hasPolicies(s.read(nil)) }
 
-// configLevel returns the level of the config entries. Release 0.2.0 cannot read what HasPolicies looks for, and 0.3.0 would ignore
-// Everywhere.
+// configLevel returns the capability level that a server needs to read the stored config entries. Release 0.2.0 cannot read traffic
+// policies or entries with Active set. Release 0.3.0 would ignore a policy's Everywhere field.
 func configLevel(tx *memdb.Txn) capability.Level {
 	all, _ := first[*configentry.Entry](tx, tableConfig, primary, configKey(configentry.KindTrafficPolicy, catalog.AllServices))
 	switch {
@@ -103,9 +102,9 @@ func hasPolicies(tx *memdb.Txn) bool {
 // ConfigWriter changes config entries in a transaction.
 type ConfigWriter struct{ *Txn }
 
-// Put creates or replaces an already validated entry. If cas is non-nil, Put returns false unless
-// *cas equals the stored ModifyIndex, or is 0 and the entry does not exist. If copied is true, the
-// entry is not checked against related entries, which may not have been replicated yet.
+// Put creates or replaces an already validated entry. If cas is non-nil, *cas must equal the stored ModifyIndex (0 for a new
+// entry), or Put returns false. If copied is true, the entry is not checked against related entries, which may not have been
+// replicated yet.
 func (t ConfigWriter) Put(in *configentry.Entry, cas *uint64, copied bool) (bool, error) {
 	e := *in
 	key := configKey(e.Kind, e.Name)

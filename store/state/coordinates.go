@@ -107,7 +107,6 @@ func (c Coordinates) Update(updates []catalog.NodeCoordinate) {
 	}
 }
 
-// removeNode deletes the coordinates of a node.
 func (c Coordinates) removeNode(node string) {
 	for _, row := range slices.Collect(withPrefix[*coordinateRow](c.reader(tableCoordinates), tableCoordinates, primary, nodeKey(node))) {
 		c.remove(tableCoordinates, coordinateKey(row.Node, row.Segment), row)

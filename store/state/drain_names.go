@@ -6,18 +6,18 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// This file lets a drain keep the names of the services whose instances are deregistered under it, as when their machines are
-// shut down. The Failover of the policy "*" then still applies to them.
+// This file lets a drain remember service names. Drained instances are often deregistered, for example when their machines shut
+// down. The drain keeps their service names, so that the Failover of the traffic policy "*" still applies to those services.
 
-// maxKeptNames limits the names that one drain keeps.
+// maxKeptNames limits how many names of deregistered services one drain keeps.
 const maxKeptNames = 20_000
 
 // drainRow is a stored drain. Release 0.3.0 reads it as a catalog.Drain, and skips the other fields.
 type drainRow struct {
 	*catalog.Drain
-	// KeepsNames is set by a leader whose servers all maintain Names.
+	// KeepsNames enables Names. The leader sets it only if all servers support Names.
 	KeepsNames bool     `cbor:",omitempty"`
-	Names      []string `cbor:",omitempty"` // case-folded and sorted
+	Names      []string `cbor:",omitempty"` // services that lost a drained instance; case-folded and sorted
 }
 
 func (r *drainRow) keeps(service string) bool {
@@ -25,7 +25,8 @@ func (r *drainRow) keeps(service string) bool {
 	return found
 }
 
-// inheritedNames returns the names that a new drain takes over from those within it, because that is how a drain is extended.
+// inheritedNames returns the kept service names that the new drain d inherits from the existing drains that it includes. Names are
+// inherited because users extend a drain by starting a new drain over the same instances.
 func inheritedNames(d *catalog.Drain, others []*drainRow) (names []string) {
 	for _, o := range others {
 		if d.Includes(o.Drain) {
@@ -38,17 +39,18 @@ func inheritedNames(d *catalog.Drain, others []*drainRow) (names []string) {
 	return slices.Clone(names[:min(len(names), maxKeptNames)])
 }
 
-// InheritsNames reports whether a drain takes over names that other drains keep.
+// InheritsNames reports whether the new drain d would inherit service names that existing drains keep.
 func (s *State) InheritsNames(d *catalog.Drain) bool {
 	return len(inheritedNames(d, drainRows(s.read(nil)))) > 0
 }
 
-// namesOf returns the case-folded names of an instance in DNS and in the mesh. The second may be "".
+// namesOf returns an instance's case-folded service names: first for DNS, then for the mesh. The mesh name may be "".
 func namesOf(row *serviceRow) [2]string {
 	return [2]string{catalog.Fold(row.Service.Name), catalog.Fold(row.Service.MeshService())}
 }
 
-// namesReturn feeds the ordinary rules for the names of a new instance, if a drain has kept them.
+// namesReturn handles a new instance whose service name a drain has kept. It makes the commit send that service's ordinary rules to
+// the feed again.
 func (t *Txn) namesReturn(row *serviceRow) {
 	for _, r := range drainRows(t.reader(tableDrains)) {
 		for _, name := range namesOf(row) {
@@ -59,7 +61,8 @@ func (t *Txn) namesReturn(row *serviceRow) {
 	}
 }
 
-// keepNames adds the names of an instance that is about to lose them to the drains that cover it.
+// keepNames records an instance's service names in the drains that cover the instance. Call it before deleting or renaming the
+// instance.
 func (t *Txn) keepNames(row *serviceRow) {
 	for _, r := range drainRows(t.reader(tableDrains)) {
 		if !r.KeepsNames || !r.Covers(t.bareInstance(row)) {
@@ -76,7 +79,7 @@ func (t *Txn) keepNames(row *serviceRow) {
 	}
 }
 
-// keptBy returns the drain that keeps the name of a service longest, or nil.
+// keptBy returns the drain that keeps the given service name, or nil. Among several drains, it picks the last to end.
 func (r ruleReader) keptBy(service string) (longest *catalog.Drain) {
 	for _, row := range drainRows(r.read(tableDrains)) {
 		if row.keeps(service) && (longest == nil || row.Until.After(longest.Until)) {
@@ -86,7 +89,7 @@ func (r ruleReader) keptBy(service string) (longest *catalog.Drain) {
 	return longest
 }
 
-// addKept adds the names that drains keep.
+// addKept adds to the set all service names that drains keep.
 func (r ruleReader) addKept(to *ordered) {
 	for _, row := range drainRows(r.read(tableDrains)) {
 		for _, name := range row.Names {
@@ -95,7 +98,7 @@ func (r ruleReader) addKept(to *ordered) {
 	}
 }
 
-// keptNamesChanged updates the feed and the virtual addresses after a drain has begun or ceased to keep its names.
+// keptNamesChanged updates the feed and the virtual addresses for the service names that r keeps, after r has started or ended.
 func (t *Txn) keptNamesChanged(r *drainRow) {
 	for _, name := range r.Names {
 		t.releaseVirtual(name)

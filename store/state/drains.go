@@ -25,7 +25,8 @@ func drainTable() table {
 	}
 }
 
-// Drains returns the drains of this datacenter, sorted by ID. Some may have ended, because the state has no clock.
+// Drains returns the drains of this datacenter, sorted by ID. The result may include expired drains, because the state reads no
+// clock.
 func (s *State) Drains(ws memdb.WatchSet) (uint64, []*catalog.Drain) {
 	tx := s.read(ws)
 	return indexAt(tx, ws, keyDrains, nil), allDrains(tx)
@@ -42,7 +43,8 @@ func drainRows(tx *memdb.Txn) []*drainRow {
 	return slices.Collect(withPrefix[*drainRow](tx, tableDrains, primary, ""))
 }
 
-// StartDrain stores a validated drain with a new ID. See drainRow for keepNames.
+// StartDrain stores a validated drain, whose ID must be unused. If keepNames is true, the drain remembers the service names of
+// drained instances that are deregistered.
 func (t *Txn) StartDrain(d *catalog.Drain, keepNames bool) error {
 	others := drainRows(t.reader(tableDrains))
 	if len(others) >= catalog.MaxDrains {

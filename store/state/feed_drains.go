@@ -7,13 +7,14 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// This file decides which drains travel with the name of a service. A drain of some nodes travels only with the services that have
-// an instance there, so that it costs the other names no memory and no push.
+// This file decides which drains the feed attaches to a service's rules. A drain that selects only some nodes is attached only to
+// the services with an instance on those nodes. Other services thus need no extra memory and no push.
 
-// ofSomeNodes reports whether the instances decide which services d travels with.
+// ofSomeNodes reports whether d drains all services on a subset of the nodes. The feed attaches such a drain only to the services
+// with an instance on those nodes.
 func ofSomeNodes(d *catalog.Drain) bool { return d.Service == "" && !d.Whole() }
 
-// drains returns the drains that travel with the name of a service, in DNS and in the mesh.
+// drains returns the drains that the feed attaches to a service's rules, for both DNS and the mesh.
 func (r ruleReader) drains(service string) []*catalog.Drain {
 	all := slices.DeleteFunc(allDrains(r.read(tableDrains)), func(d *catalog.Drain) bool { return !d.Affects(service) })
 	unmatched := slices.DeleteFunc(slices.Clone(all), func(d *catalog.Drain) bool { return !ofSomeNodes(d) })
@@ -45,7 +46,8 @@ func (r ruleReader) instances(service string) iter.Seq[*catalog.Instance] {
 	}
 }
 
-// coverageChanged makes the commit feed the rules of the services with an instance that has come under a drain, or left it.
+// coverageChanged finds the instances that have moved into or out of a drain's scope. It makes the commit send their services'
+// rules to the feed.
 func (t *Txn) coverageChanged() {
 	drains := slices.DeleteFunc(allDrains(t.reader(tableDrains)), func(d *catalog.Drain) bool { return !ofSomeNodes(d) })
 	if len(drains) == 0 {
@@ -70,13 +72,13 @@ func (t *Txn) coverageChanged() {
 	}
 }
 
-// placement is an instance with its names; see namesOf. The zero value is an instance that does not exist.
+// placement pairs an instance with its DNS and mesh service names. The zero value stands for an instance that does not exist.
 type placement struct {
 	names    [2]string
 	instance *catalog.Instance
 }
 
-// under returns the names with which d travels because of p.
+// under returns p's service names if d covers p's instance, and empty names otherwise.
 func (p placement) under(d *catalog.Drain) (names [2]string) {
 	if p.instance != nil && d.Covers(p.instance) {
 		return p.names

@@ -30,17 +30,18 @@ func (t ConfigWriter) entryChanged(kind, name string) {
 	}
 }
 
-// routingChanged is like entryChanged, for an entry that is or was active.
+// routingChanged is like entryChanged, for a config entry whose Active flag is or was set.
 func (t ConfigWriter) routingChanged(kind, name string) {
 	switch kind {
 	case configentry.KindServiceSplitter:
-		t.entryChanged(configentry.KindServiceResolver, name) // both keep a service in the mesh, and are part of its rules
+		// Like a resolver, a splitter keeps a service in the mesh and is part of the service's rules.
+		t.entryChanged(configentry.KindServiceResolver, name)
 	case configentry.KindProxyDefaults:
 		t.allRulesChanged()
 	}
 }
 
-// changes returns what the feed says about r's service in the mesh. r may be nil.
+// changes returns the feed changes that describe r's service in the mesh. r may be nil.
 func (r *virtualRow) changes(rules ruleReader) []changefeed.Change {
 	if r == nil {
 		return nil
@@ -66,13 +67,13 @@ func (r *virtualRow) changes(rules ruleReader) []changefeed.Change {
 	}
 }
 
-// Mesh returns a new copy of the rules by which the mesh reaches a service, without its virtual address.
+// Mesh returns a new copy of a service's mesh routing rules. The virtual address is not filled in.
 func (s *State) Mesh(service string) *changefeed.Mesh {
 	rules := s.ruleReader()
 	return &changefeed.Mesh{Service: service, Resolver: rules.rules(service, true), Routing: configentry.RoutingOf(rules.entry, service)}
 }
 
-// meshChange returns the change that says how the mesh reaches r's service.
+// meshChange returns the feed change that sets the mesh routing rules of r's service.
 func (r *virtualRow) meshChange(rules ruleReader) changefeed.Change {
 	mesh := &changefeed.Mesh{Service: r.Service, Virtual: r.address(), Resolver: rules.rules(r.Service, true)}
 	mesh.Routing = configentry.RoutingOf(rules.entry, r.Service)
@@ -82,7 +83,8 @@ func (r *virtualRow) meshChange(rules ruleReader) changefeed.Change {
 	return changefeed.Change{Op: changefeed.MeshSet, Mesh: mesh}
 }
 
-// defaultsInMesh returns the change that gives the mesh the policy "*" if that has Everywhere, or else takes it away.
+// defaultsInMesh returns the feed change for the default traffic policy "*" in the mesh. The change sets the policy if its
+// Everywhere field is true, and removes the policy otherwise.
 func (r ruleReader) defaultsInMesh() changefeed.Change {
 	c := changefeed.Change{Op: changefeed.MeshGone, Mesh: &changefeed.Mesh{Service: catalog.AllServices}}
 	if p := configentry.PolicyOf(r.entry, catalog.AllServices); p != nil && p.Everywhere {

@@ -11,7 +11,7 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// ruleReader builds the rules of services for the feed: the resolver, the traffic policy and the drains of each.
+// ruleReader builds each service's rules for the feed. The rules are the service's resolver, traffic policy and drains.
 type ruleReader struct {
 	read func(table string) *memdb.Txn
 }
@@ -21,15 +21,17 @@ func (r ruleReader) entry(kind, name string) *configentry.Entry {
 	return e
 }
 
-// shared reports whether there are rules that attach to a name only while it exists.
+// shared reports whether there is a drain or a traffic policy "*". These rules apply to a service only while the service exists.
 func (r ruleReader) shared() bool {
 	_, drained := first[*drainRow](r.read(tableDrains), tableDrains, primary+"_prefix", "")
 	return drained || r.entry(configentry.KindTrafficPolicy, catalog.AllServices) != nil
 }
 
-// rules returns the rules of a service for DNS, or for the mesh if the service is in it. It returns nil if there are none.
-// The policy "*" and drains create no name: they need an instance, a resolver, a policy of the service's own, or a drain that keeps
-// the name. With Everywhere, agents find the policy "*" as the rules of a service with that name.
+// rules returns a service's rules for DNS or, if mesh is true, for the mesh. It returns nil if there are none.
+//
+// The traffic policy "*" and drains do not make a service name exist. They apply only if the service has an instance, a resolver or
+// its own policy, or if a drain keeps its name. If the policy "*" sets Everywhere, agents receive it as the rules of a service
+// named "*".
 func (r ruleReader) rules(service string, mesh bool) *catalog.Resolver {
 	var out *catalog.Resolver
 	if e := r.entry(configentry.KindServiceResolver, service); e != nil && (mesh || e.AffectsDNS()) {
@@ -53,7 +55,7 @@ func (r ruleReader) rules(service string, mesh bool) *catalog.Resolver {
 	return out
 }
 
-// withoutInstances returns the rules of a service that has neither instances nor entries, or nil. The policy may be nil.
+// withoutInstances returns the rules of a service that has neither instances nor config entries, or nil. policy may be nil.
 func (r ruleReader) withoutInstances(service string, policy *catalog.Policy) *catalog.Resolver {
 	if policy == nil || len(policy.Failover) == 0 {
 		return nil
@@ -67,14 +69,14 @@ func (r ruleReader) withoutInstances(service string, policy *catalog.Policy) *ca
 	return nil
 }
 
-// inMesh reports whether the mesh has a reason of its own for the rules of a service: a proxy, or an entry that routes it.
+// inMesh reports whether a service is in the mesh because it has a proxy, a resolver or an active splitter.
 func (r ruleReader) inMesh(service string) bool {
 	_, proxied := first[*serviceRow](r.read(tableServices), tableServices, byConnect, nameKey(service))
 	return proxied || r.entry(configentry.KindServiceResolver, service) != nil ||
 		r.entry(configentry.KindServiceSplitter, service).IsActive()
 }
 
-// Rules returns a new copy of the rules that the feed has for a service in DNS, or nil.
+// Rules returns a new copy of a service's DNS rules, as sent to the feed, or nil.
 func (s *State) Rules(service string) *catalog.Resolver { return s.ruleReader().rules(service, false) }
 
 func (s *State) ruleReader() ruleReader {
@@ -87,7 +89,7 @@ func (r ruleReader) hasInstance(service string) bool {
 	return ok
 }
 
-// change returns the change that sets or removes the rules of a service in DNS. See virtualRow.changes for the mesh.
+// change returns the feed change that sets or removes a service's DNS rules. virtualRow.changes is the equivalent for the mesh.
 func (r ruleReader) change(service string) changefeed.Change {
 	rules := r.rules(service, false)
 	c := changefeed.Change{Op: changefeed.ResolverSet, Resolver: cmp.Or(rules, &catalog.Resolver{Service: service})}
@@ -97,7 +99,7 @@ func (r ruleReader) change(service string) changefeed.Change {
 	return c
 }
 
-// addConfigured adds the folded names of the services that have a resolver or a policy of their own.
+// addConfigured adds to the set the case-folded names of the services that have their own resolver or traffic policy.
 func (r ruleReader) addConfigured(to *ordered) {
 	for _, kind := range []string{configentry.KindServiceResolver, configentry.KindTrafficPolicy} {
 		for e := range withPrefix[*configentry.Entry](r.read(tableConfig), tableConfig, primary, joinKey(kind)) {
@@ -106,7 +108,7 @@ func (r ruleReader) addConfigured(to *ordered) {
 	}
 }
 
-// addRegistered adds the folded names of the services that have an instance, or that a drain keeps.
+// addRegistered adds to the set the case-folded names of all registered services, and the service names that drains keep.
 func (r ruleReader) addRegistered(to *ordered) {
 	r.addKept(to)
 	for row := range withPrefix[*nameRow](r.read(tableNames), tableNames, primary, "") {
@@ -114,7 +116,7 @@ func (r ruleReader) addRegistered(to *ordered) {
 	}
 }
 
-// appendAll appends the rules of all services in DNS.
+// appendAll appends a feed change for each service that has DNS rules.
 func (r ruleReader) appendAll(changes []changefeed.Change) []changefeed.Change {
 	var services ordered
 	r.addConfigured(&services)
@@ -129,21 +131,21 @@ func (r ruleReader) appendAll(changes []changefeed.Change) []changefeed.Change {
 	return changes
 }
 
-// ruleChanges records whose rules a transaction may have changed.
+// ruleChanges records the services whose rules a transaction may have changed.
 type ruleChanges struct {
 	all      bool
-	defaults bool     // the policy "*" has changed; all is set too
+	defaults bool     // the traffic policy "*" has changed; implies that the field all is true
 	services ordered  // folded names
 	listed   []string // services that got their first instance or lost their last
 }
 
-// rulesChanged makes the commit feed the rules of a service, in DNS and in the mesh.
+// rulesChanged makes the commit send a service's DNS and mesh rules to the feed.
 func (t *Txn) rulesChanged(service string) { t.rules.services.add(catalog.Fold(service)) }
 
-// allRulesChanged makes the commit feed the rules of all services, in DNS and in the mesh.
+// allRulesChanged makes the commit send every service's DNS and mesh rules to the feed.
 func (t *Txn) allRulesChanged() { t.rules.all = true }
 
-// appendRules appends the changed rules, and all else that has changed in the mesh.
+// appendRules appends the feed changes for modified service rules and for all other modified mesh data.
 func (t *Txn) appendRules(changes []changefeed.Change) []changefeed.Change {
 	r, services := ruleReader{t.reader}, &t.rules.services
 	t.coverageChanged()
@@ -157,7 +159,8 @@ func (t *Txn) appendRules(changes []changefeed.Change) []changefeed.Change {
 			inMesh = append(inMesh, t.virtual(service))
 		}
 	}
-	// The transaction may have removed the last shared rule together with a name, which then is in no table.
+	// Include the services that appeared or disappeared. With rules.all, do so even if r.shared is false: the transaction may have
+	// removed both the last shared rule and a service, and no table lists that service any more.
 	if t.rules.all || len(t.rules.listed) > 0 && r.shared() {
 		for _, service := range t.rules.listed {
 			services.add(catalog.Fold(service))

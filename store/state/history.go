@@ -127,7 +127,7 @@ func describe(before, after any) (history.Change, bool) {
 		return c, r.Name != "" // an unnamed query's ID is a secret
 	case *drainRow:
 		c.Kind, c.ID, c.Name, c.Service, c.Detail = history.Drain, r.ID, r.Selection(), r.Service, r.Reason
-		return c, before == nil || after == nil // only the names that it keeps can change
+		return c, before == nil || after == nil // skip updates, which change only the drain's kept service names
 	case *acl.Token:
 		c.Kind, c.ID, c.Name = history.Token, r.AccessorID, cmp.Or(r.Name, r.Description)
 	case *acl.Policy:

@@ -34,7 +34,7 @@ const (
 	keyConnect     = "connect/"      // a service's proxies and native instances in the mesh
 	keyNode        = "node/"         // a node and its services
 	keyNodeChecks  = "node-checks/"  // a node's checks
-	keyState       = "state/"        // checks with one status
+	keyState       = "state/"        // all checks with a given status
 	keyCoordinates = "coordinates"   // any node's coordinates
 	keyFloor       = "tombstones-to" // highest index among deleted tombstones
 	keyTombstones  = "tombstones"    // special row whose Index field counts the tombstones

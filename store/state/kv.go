@@ -48,7 +48,6 @@ func delayTable() table {
 // Keys provides read access to the key/value store.
 type Keys struct{ s *State }
 
-// Keys returns a reader for the key/value store in s.
 func (s *State) Keys() Keys { return Keys{s} }
 
 // Get returns the entry for key, or nil, and the index at which the key was last changed or deleted.
@@ -77,7 +76,6 @@ func (r Keys) List(ws memdb.WatchSet, prefix string) (uint64, []*kv.Entry) {
 	return index, out
 }
 
-// Count returns the number of keys.
 func (r Keys) Count() int { return r.CountUnder("") }
 
 // CountUnder returns the number of keys that start with prefix.
@@ -142,7 +140,6 @@ func (r Keys) Delays(ws memdb.WatchSet) []*LockDelay {
 // KeyWriter changes keys in a transaction.
 type KeyWriter struct{ *Txn }
 
-// entry returns the current value of a key.
 func (t KeyWriter) entry(key string) (*kv.Entry, bool) { return get[*kv.Entry](t, tableKeys, key) }
 
 // put writes e in place of old, which may be nil. An unchanged entry keeps its ModifyIndex.
@@ -207,7 +204,6 @@ func (t KeyWriter) Lock(op *kv.KeyOp) (*kv.Entry, bool, error) {
 	return t.put(e, old), true, nil
 }
 
-// Delayed reports whether a key has a lock delay.
 func (t KeyWriter) Delayed(key string) bool {
 	_, ok := get[*LockDelay](t, tableDelays, key)
 	return ok

@@ -8,8 +8,8 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// destinationInMaintenance reports whether row is a sidecar whose service is in maintenance mode. The sidecar's own alias
-// check is only critical then, as after any failure.
+// destinationInMaintenance reports whether row is a sidecar whose service is in maintenance mode. The sidecar's alias check cannot
+// tell: it turns critical for maintenance just as for any failure.
 func destinationInMaintenance(tx *memdb.Txn, row *serviceRow) bool {
 	id := row.Service.Proxy.DestinationServiceID
 	if id == "" {
@@ -19,7 +19,7 @@ func destinationInMaintenance(tx *memdb.Txn, row *serviceRow) bool {
 	return found
 }
 
-// maintenanceChanged publishes the sidecars of a service, if c is its maintenance check.
+// maintenanceChanged publishes a service's sidecars to the feed if c is that service's maintenance check.
 func (t *Txn) maintenanceChanged(c *catalog.Check) {
 	id, ok := strings.CutPrefix(catalog.Fold(c.CheckID), catalog.ServiceMaintenancePrefix)
 	if !ok {

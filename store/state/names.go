@@ -83,7 +83,7 @@ func (r *nameRow) updateTags(old, row *serviceRow) {
 	}
 }
 
-// unusedTags returns the set of those tags that no instance has.
+// unusedTags returns the subset of tags that no instance of the service has.
 func (r *nameRow) unusedTags(tags []string) map[string]bool {
 	unused := make(map[string]bool, len(tags))
 	for _, tag := range tags {

@@ -46,7 +46,7 @@ func (s *State) Nodes(ws memdb.WatchSet) (uint64, []*catalog.Node) {
 // Node returns a node by its name or its full ID.
 func (s *State) Node(name string) (*catalog.Node, bool) { return findNode(s.read(nil), name) }
 
-// Located reports whether any node or service has a zone, and whether any has a region.
+// Located reports whether the Locality of any node or service sets a zone, and whether any sets a region.
 func (s *State) Located() (zone, region bool) {
 	tx := s.read(nil)
 	note := func(l *catalog.Locality) {

@@ -11,7 +11,7 @@ import (
 
 const tableObjects = "objects"
 
-// objectTable has the objects of all generic kinds.
+// objectTable defines the table that stores the objects of all kinds declared in package generic.
 func objectTable() table {
 	return table{
 		record: func() any { return new(generic.Object) },
@@ -35,17 +35,18 @@ func (s *State) Objects(ws memdb.WatchSet, kind string) (uint64, []*generic.Obje
 	return indexAt(tx, ws, keyObjects(kind), nil), slices.Collect(withPrefix[*generic.Object](tx, tableObjects, primary, joinKey(kind)))
 }
 
-// Object returns an object of a generic kind, or nil. The index is that of Objects.
+// Object returns an object of a generic kind, or nil, and the index of the last change to any object of that kind.
 func (s *State) Object(ws memdb.WatchSet, kind, name string) (uint64, *generic.Object) {
 	tx := s.read(ws)
 	o, _ := first[*generic.Object](tx, tableObjects, primary, joinKey(kind, name))
 	return indexAt(tx, ws, keyObjects(kind), nil), o
 }
 
-// ChangeObject writes an object, or deletes it if it has no value. It reports false if cas is set, and is not the object's
-// ModifyIndex, or 0 for an object that does not exist.
+// ChangeObject writes an object, or deletes it if its value is empty. If cas is non-nil, *cas must equal the stored ModifyIndex (0
+// for a missing object), or ChangeObject returns false.
 //
-// A copy keeps the indexes that it brings from the primary, which compares the CAS of a client that has read the copy.
+// A replicated object keeps its indexes from the primary datacenter. A client may read the replica and then send a CAS write, which
+// the primary checks against its own indexes.
 func (t *Txn) ChangeObject(next generic.Object, cas *uint64) bool {
 	key := joinKey(next.Kind, next.Name)
 	old, exists := get[*generic.Object](t, tableObjects, key)
@@ -62,7 +63,8 @@ func (t *Txn) ChangeObject(next generic.Object, cas *uint64) bool {
 	case len(next.Value) == 0:
 		t.remove(tableObjects, key, old)
 	default:
-		next.CreateIndex, next.ModifyIndex = old.CreateIndex, max(t.index, old.ModifyIndex+1) // a promoted datacenter may have lower indexes
+		// In a promoted datacenter, the raft index may be lower than the ModifyIndex replicated from the former primary.
+		next.CreateIndex, next.ModifyIndex = old.CreateIndex, max(t.index, old.ModifyIndex+1)
 		t.put(tableObjects, key, &next)
 	}
 	t.raise(keyObjects(next.Kind))

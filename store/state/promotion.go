@@ -6,7 +6,8 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// Promotion returns the record of promotions, or nil if there was none. The read is watched through ws, which may be nil.
+// Promotion returns the record of datacenters promoted to primary, or nil if none was promoted. The read is watched through ws,
+// which may be nil.
 func (s *State) Promotion(ws memdb.WatchSet) *promotion.Record {
 	if c, ok := firstWatched[*Cluster](s.read(ws), ws, tableCluster, primary, "the"); ok {
 		return c.Promotion
@@ -14,7 +15,7 @@ func (s *State) Promotion(ws memdb.WatchSet) *promotion.Record {
 	return nil
 }
 
-// SetPromotion replaces the record of promotions, unless the stored one has a later promotion.
+// SetPromotion replaces the promotion record with r. It fails if the stored record has a later promotion than r.
 func (t *Txn) SetPromotion(r *promotion.Record) error {
 	c := t.cluster()
 	if last := c.Promotion.Last(); last.Compare(r.Last()) > 0 {

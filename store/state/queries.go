@@ -42,7 +42,6 @@ func templateKey(name string) string { return ":" + catalog.Fold(name) }
 // Queries provides read access to the stored prepared queries.
 type Queries struct{ s *State }
 
-// Queries returns a reader for the prepared queries in s.
 func (s *State) Queries() Queries { return Queries{s} }
 
 // List returns all queries, sorted by ID.
@@ -51,7 +50,6 @@ func (r Queries) List(ws memdb.WatchSet) (uint64, []*prepared.Query) {
 	return indexAt(tx, ws, keyQueries, nil), slices.Collect(withPrefix[*prepared.Query](tx, tableQueries, primary, ""))
 }
 
-// Count returns the number of queries.
 func (r Queries) Count() int { return r.s.db.Load().counts.Load().queries }
 
 // Get returns the query with the given ID, or nil.

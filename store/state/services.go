@@ -13,13 +13,13 @@ import (
 type serviceRow struct {
 	Node         string
 	Service      *catalog.Service
-	HealthySince int64 `cbor:",omitempty"` // see catalog.Instance
+	HealthySince int64 `cbor:",omitempty"` // start of the instance's warmup, in Unix milliseconds; see catalog.Instance
 }
 
 // nameRow groups the instances and tags of one service name. Snapshots store only the name; the
 // rest is rebuilt from the instances.
 type nameRow struct {
-	Name string // as first registered
+	Name string // spelled as in the first registration
 	rows rowList
 	tags []string // sorted, without duplicates
 }
@@ -75,8 +75,8 @@ func (s *State) CatalogService(ws memdb.WatchSet, name string, connect bool) (ui
 	return s.instances(ws, name, keyCatalog, connect, bareInstance)
 }
 
-// ServiceInstances is like CatalogService but includes each instance's service and node checks.
-// Callers share the instances of one index, so that they are joined and encoded once. They must not change them.
+// ServiceInstances is like CatalogService but includes each instance's service and node checks. The result is cached per raft
+// index, so that the instances are joined and encoded only once. Callers share the instances and must not modify them.
 func (s *State) ServiceInstances(ws memdb.WatchSet, name string, connect bool) (uint64, []*catalog.Instance) {
 	if connect {
 		return s.instances(ws, name, keyHealth, connect, instance)

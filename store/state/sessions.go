@@ -36,7 +36,6 @@ func sessionKey(id string) string { return joinKey(strings.ToLower(id)) }
 // Sessions provides read access to the stored sessions.
 type Sessions struct{ s *State }
 
-// Sessions returns a reader for the sessions in s.
 func (s *State) Sessions() Sessions { return Sessions{s} }
 
 // Get returns the session with the given ID, or nil.
@@ -104,7 +103,6 @@ func (t SessionWriter) Create(in *kv.Session) error {
 // never change, because updateChecks compares it with stored outputs.
 func noSession(name string) string { return fmt.Sprintf("there is no session with the name %q", name) }
 
-// nameExists reports whether any session has the given name.
 func (t SessionWriter) nameExists(name string) bool {
 	_, ok := first[*kv.Session](t.reader(tableSessions), tableSessions, bySessionName, joinKey(name))
 	return ok
@@ -160,7 +158,6 @@ func (t SessionWriter) destroy(s *kv.Session) {
 	t.updateChecks(s.Name)
 }
 
-// ofNode returns the sessions of a node.
 func (t SessionWriter) ofNode(node string) []*kv.Session {
 	return slices.Collect(matching[*kv.Session](t.reader(tableSessions), tableSessions, byNode, nodeKey(node)))
 }

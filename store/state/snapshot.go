@@ -30,7 +30,6 @@ func (s *State) Snapshot() *Snapshot {
 // Index returns the index of the last transaction in the snapshot.
 func (s *Snapshot) Index() uint64 { return s.index }
 
-// Cluster returns the cluster's record in the snapshot.
 func (s *Snapshot) Cluster() Cluster { return cluster(s.tx) }
 
 // Records iterates over all records with the names of their tables, in the order of Tables.
@@ -46,7 +45,7 @@ func (s *Snapshot) Records() iter.Seq2[string, any] {
 	}
 }
 
-// yieldRecords yields what a snapshot has for a row.
+// yieldRecords yields the snapshot records for a row: the row itself or, for a DNS zone, the parts of a patch that builds the zone.
 func yieldRecords(table string, row any, yield func(string, any) bool) bool {
 	z, ok := row.(*dnszone.Zone)
 	if !ok {
@@ -67,7 +66,7 @@ type Restore struct {
 	catalogJoined bool                        // join was called
 }
 
-// inCatalog reports whether join needs the records of a table.
+// inCatalog reports whether Restore.join needs the records of a table.
 func inCatalog(table string) bool {
 	switch table {
 	case tableNodes, tableServices, tableNames, tableChecks, tableZones:
@@ -76,7 +75,7 @@ func inCatalog(table string) bool {
 	return false
 }
 
-// afterCatalog reports whether, in a snapshot, table follows all the tables that DNS answers need.
+// afterCatalog reports whether a snapshot stores table after all the tables that DNS answers need.
 func afterCatalog(table string) bool {
 	return table == tableSessions || table == tableKeys || table == tableTombstones || table == tableDelays
 }
@@ -127,7 +126,7 @@ func (r *Restore) Add(table string, record any) error {
 		n.rows = append(n.rows, []*serviceRow{rec})
 	case *nameRow:
 		r.name(rec.Name).Name = rec.Name
-		return nil // join inserts it when all instances are known
+		return nil // Restore.join inserts the row once all instances are known
 	case *dnszone.Patch:
 		r.zones[rec.Head.Name] = append(r.zones[rec.Head.Name], rec)
 		return nil
@@ -202,7 +201,6 @@ func (r *Restore) Commit(index uint64) error {
 	return nil
 }
 
-// count counts the restored records.
 func (r *Restore) count() *counts {
 	c := new(counts)
 	for range withPrefix[*prepared.Query](r.tx, tableQueries, primary, "") {

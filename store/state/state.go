@@ -28,11 +28,11 @@ type database struct {
 	*memdb.MemDB
 	replaced  chan struct{}   // closed when a restore replaces the database, so that every query runs again
 	immediate map[string]bool // tables with a unique secondary index; see records.immediate
-	restored  uint64          // see Restored
+	restored  uint64          // lowest index that a read may report; see State.Restored
 	counts    atomic.Pointer[counts]
 	summary   summaryCache
-	warmup    atomic.Pointer[warmupUse]                       // see UsesWarmup
-	joined    memo.Table[serviceVersion, []*catalog.Instance] // see ServiceInstances
+	warmup    atomic.Pointer[warmupUse]                       // cached result of UsesWarmup
+	joined    memo.Table[serviceVersion, []*catalog.Instance] // cached results of ServiceInstances
 }
 
 // New returns an empty state. It calls feed, which may be nil, after each commit that changed
@@ -69,7 +69,7 @@ func (s *State) Index() uint64 { return s.index.Load() }
 // old indexes, so without this floor a blocking query would miss the restore.
 func (s *State) Restored() uint64 { return s.db.Load().restored }
 
-// counts has the numbers of records that are maintained with each write.
+// counts holds the record counts, which each write keeps up to date.
 type counts struct {
 	catalog.Counts
 	queries, configEntries int

@@ -7,8 +7,8 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// Steering returns the traffic policy of a service, which may be nil, and the drains that affect it. Some drains may have
-// ended. The index is that of the last change to any policy or drain.
+// Steering returns a service's traffic policy, which may be nil, and the drains that affect the service. Some drains may have
+// expired. index is the raft index of the last change to any traffic policy or drain.
 func (s *State) Steering(ws memdb.WatchSet, service string) (index uint64, _ *catalog.Policy, drains []*catalog.Drain) {
 	tx := s.read(ws)
 	index = max(indexAt(tx, ws, keyDrains, nil), indexAt(tx, ws, keyKind+configentry.KindTrafficPolicy, nil))

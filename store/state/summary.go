@@ -11,17 +11,17 @@ import (
 	"consul.internal/model/changefeed"
 )
 
-// maxOutdated limits how many changed names are tracked. Beyond it, commits stop tracking names,
-// and the next read rebuilds the summary from scratch.
+// maxOutdated limits how many changed service and node names the summary cache tracks. Beyond the limit, commits stop tracking
+// names, and the next read rebuilds the summary from scratch.
 const maxOutdated = 2048
 
-// summaryCache keeps the last summary, so that a read recomputes only what has changed. Nothing is
-// counted until a web page asks. Servers filter and page the lists, so that an agent gets only one page.
+// summaryCache keeps the last catalog summary, so that a read recomputes only what has changed. Nothing is computed until the web
+// UI asks for a summary. Servers filter and paginate the lists, so that an agent receives only one page.
 type summaryCache struct {
 	counting sync.Mutex // serializes readers, so that they do not repeat each other's work
 	last     summary.Catalog
 
-	mu              sync.Mutex      // held during a commit, so that the names match the tables
+	mu              sync.Mutex      // held during a commit, so that the maps below match the tables
 	services, nodes map[string]bool // names changed since the last summary; nil forces a full rebuild
 }
 

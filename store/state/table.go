@@ -13,9 +13,9 @@ import (
 type table struct {
 	schema *memdb.TableSchema
 	record func() any // returns a pointer to an empty record
-	// level is what a server needs to read any row; 0 if every release can.
+	// level is the capability level that a server needs to read this table's rows; 0 if every release can read them.
 	level capability.Level
-	// rowLevel returns the highest level that some rows need because of their content; optional.
+	// rowLevel, if non-nil, returns the highest capability level that the content of any row requires.
 	rowLevel func(*memdb.Txn) capability.Level
 }
 
@@ -62,7 +62,7 @@ func Tables() []string {
 	return names
 }
 
-// Level returns what a server needs to read the rows of the snapshot, apart from a promotion in the cluster's record.
+// Level returns the capability level that a server needs to read the snapshot. It does not take Cluster.Promotion into account.
 func (s *Snapshot) Level() capability.Level {
 	level := capability.First
 	for _, t := range tables() {

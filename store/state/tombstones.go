@@ -52,7 +52,6 @@ func (t KeyWriter) removeTombstone(key string) {
 	}
 }
 
-// Tombstones returns the number of tombstones.
 func (r Keys) Tombstones() (count int) {
 	for range withPrefix[*tombstone](r.s.read(nil), tableTombstones, byAge, "") {
 		count++

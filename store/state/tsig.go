@@ -32,13 +32,13 @@ func (s *State) TSIGKeys(ws memdb.WatchSet) (uint64, []*dnszone.TSIGKey) {
 	return indexAt(tx, ws, tableTSIG, nil), slices.Collect(withPrefix[*dnszone.TSIGKey](tx, tableTSIG, primary, ""))
 }
 
-// TSIGKey returns the key with a canonical name, or nil.
+// TSIGKey returns the key with the given canonical name, or nil.
 func (s *State) TSIGKey(name string) *dnszone.TSIGKey {
 	k, _ := first[*dnszone.TSIGKey](s.read(nil), tableTSIG, primary, joinKey(name))
 	return k
 }
 
-// PutTSIGKey creates or replaces a normalized key.
+// PutTSIGKey creates or replaces a key, which must already be normalized.
 func (t *Txn) PutTSIGKey(k *dnszone.TSIGKey) {
 	t.put(tableTSIG, joinKey(k.Name), k)
 	t.raise(tableTSIG)
@@ -52,8 +52,9 @@ func (t *Txn) DeleteTSIGKey(name string) {
 	}
 }
 
-// afterZoneDeleted deletes the keys that have no other zone. One that a secondary zone is copied with only loses its rights.
-// The receipts go with the last zone, so that release 0.2.0 can read the data again.
+// afterZoneDeleted removes a deleted DNS zone from all TSIG keys, and deletes the keys that have no zone left. A key that a
+// secondary zone uses for transfers is kept, but loses its rights. When the last zone is deleted, the UPDATE receipts are deleted
+// too, so that release 0.2.0 can read the data again.
 func (t *Txn) afterZoneDeleted(zone string) {
 	for _, k := range slices.Collect(withPrefix[*dnszone.TSIGKey](t.reader(tableTSIG), tableTSIG, primary, "")) {
 		if !k.BelongsTo(zone) {
@@ -74,7 +75,8 @@ func (t *Txn) afterZoneDeleted(zone string) {
 	}
 }
 
-// receiptRow is a receipt in a queue. The numbers have no gaps, so that the first and the last one give the length.
+// receiptRow is an entry in the queue of DNS UPDATE receipts. Rows are numbered consecutively, so the first and last Number give
+// the queue's length.
 type receiptRow struct {
 	Number  uint64
 	Receipt dnszone.Receipt
@@ -93,7 +95,7 @@ func receiptTable() table {
 	}
 }
 
-// Receipt returns the receipt of an UPDATE message, or nil.
+// Receipt returns the record of an already processed DNS UPDATE message, or nil.
 func (s *State) Receipt(message []byte) *dnszone.Receipt {
 	if r, ok := first[*receiptRow](s.read(nil), tableReceipts, byMessage, joinKey(string(message))); ok {
 		return &r.Receipt
@@ -101,7 +103,8 @@ func (s *State) Receipt(message []byte) *dnszone.Receipt {
 	return nil
 }
 
-// HasRoomForReceipt reports whether one more receipt at the given Unix time keeps their number within a limit.
+// HasRoomForReceipt reports whether another DNS UPDATE receipt can be stored without exceeding limit. now is the Unix time, which
+// decides whether the oldest receipt has expired.
 func (s *State) HasRoomForReceipt(now int64, limit uint64) bool {
 	tx := s.read(nil)
 	oldest, some := first[*receiptRow](tx, tableReceipts, primary+"_prefix", "")
@@ -117,20 +120,21 @@ func nextReceipt(tx *memdb.Txn) uint64 {
 	return last.(*receiptRow).Number + 1
 }
 
-// HasReceipt reports whether an UPDATE message has a receipt.
+// HasReceipt reports whether a DNS UPDATE message is recorded as already processed.
 func (t *Txn) HasReceipt(message []byte) bool {
 	_, ok := first[*receiptRow](t.reader(tableReceipts), tableReceipts, byMessage, joinKey(string(message)))
 	return ok
 }
 
-// AddReceipt stores a receipt, and deletes the oldest ones as far as they have expired by its time.
+// AddReceipt appends r to the queue of DNS UPDATE receipts. It first removes from the front of the queue the receipts that expired
+// before r.Time.
 func (t *Txn) AddReceipt(r *dnszone.Receipt) {
 	t.dropReceipts(func(old *receiptRow) bool { return old.Receipt.Expires < r.Time })
 	row := &receiptRow{nextReceipt(t.reader(tableReceipts)), *r}
 	t.put(tableReceipts, row.key(), row)
 }
 
-// dropReceipts deletes the oldest receipts, up to the first one that is to stay.
+// dropReceipts deletes receipts, oldest first, until drop returns false.
 func (t *Txn) dropReceipts(drop func(*receiptRow) bool) {
 	var rows []*receiptRow
 	for r := range withPrefix[*receiptRow](t.reader(tableReceipts), tableReceipts, primary, "") {

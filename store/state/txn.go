@@ -14,7 +14,7 @@ import (
 // applies all of its changes, and Abort discards them.
 type Txn struct {
 	several  bool // the transaction has more than one log entry
-	newEpoch bool // the feed gets a batch even if no name changes
+	newEpoch bool // the epoch changed, so the commit sends the feed a batch even without other changes
 
 	s *State
 	indexWriter
@@ -35,9 +35,8 @@ type Txn struct {
 type records struct {
 	tx   *memdb.Txn
 	base *memdb.Txn // the state at Begin
-	// written holds the records written so far; nil marks a deletion. The get function reads from
-	// it and from base, because every read through memdb's write transaction makes memdb copy the
-	// tree path to a record again.
+	// written holds the records written so far; nil marks a deletion. The get function reads from written and base instead of tx,
+	// because every read through a write transaction makes memdb copy the tree path to a record again.
 	written map[string]map[string]any // by table and primary key
 	// pending holds the writes not yet flushed to memdb. A record written repeatedly is flushed
 	// only once, when its table is searched or at commit.
@@ -104,7 +103,6 @@ func (t *Txn) endEntry() {
 	}
 }
 
-// Abort discards the transaction.
 func (t *Txn) Abort() { t.tx.Abort() }
 
 // Commit makes the transaction visible. If anything changed, it also wakes blocking queries and
@@ -208,7 +206,8 @@ func (t *records) flush(table string) {
 		l := of[key]
 		if !l.gone {
 			must(t.tx.Insert(table, l.rec))
-		} else if _, there := first[any](t.tx, table, primary, key); there { // otherwise it was created and deleted in this transaction
+		} else if _, there := first[any](t.tx, table, primary, key); there {
+			// a record created and deleted in the buffer never reached memdb
 			must(t.tx.Delete(table, l.rec))
 		}
 	}

@@ -120,7 +120,8 @@ func (t *Txn) tagVirtual(s *catalog.Service) {
 	}
 }
 
-// releaseVirtual frees the address of a service that has no instance or proxy left, unless it is routed or a drain keeps it.
+// releaseVirtual frees the virtual address of a service that has no instance or proxy left. The address stays assigned while a
+// config entry routes the service or a drain keeps its name.
 func (t *Txn) releaseVirtual(service string) {
 	r := t.virtual(service)
 	if r == nil || r.Number == 0 {
@@ -140,7 +141,6 @@ func (t *Txn) releaseVirtual(service string) {
 	t.removed = append(t.removed, r.removals()...)
 }
 
-// ManualResult is the result of SetManual.
 type ManualResult struct {
 	Found bool     // the service has a virtual address
 	From  []string // services from which an address was taken

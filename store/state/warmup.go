@@ -8,10 +8,10 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// This file keeps serviceRow.HealthySince. The state reads no clock, so the leader sends its time with each log entry
-// that can make an instance healthy, while any traffic policy has a Warmup.
+// This file maintains serviceRow.HealthySince. The state reads no clock, so the time comes from the leader. While any traffic
+// policy has a Warmup, the leader adds its time to each log entry that can make an instance healthy.
 
-// warmupUse caches whether any traffic policy has a Warmup, at one index of the policies.
+// warmupUse caches whether any traffic policy has a Warmup. It is valid while the traffic policies' change index equals index.
 type warmupUse struct {
 	index uint64
 	used  bool
@@ -37,16 +37,16 @@ func (s *State) UsesWarmup() bool {
 	return use.used
 }
 
-// stamping holds what the current log entry needs to stamp instances.
+// stamping holds what is needed to set HealthySince on the instances that the current log entry makes healthy.
 type stamping struct {
-	now        int64           // 0 if the entry has no time
-	wasHealthy map[string]bool // of the instances with a Warmup that the entry has touched, by serviceKey
+	now        int64           // the leader's time in Unix milliseconds; 0 if the log entry has none
+	wasHealthy map[string]bool // previous health of the instances with a Warmup that the log entry touched, by serviceKey
 }
 
 // SetTime gives the current log entry the leader's time, in Unix milliseconds.
 func (t *Txn) SetTime(now int64) { t.stamping = stamping{now, map[string]bool{}} }
 
-// warmsUp reports whether the policy of an instance has a Warmup. A sidecar has the policy of its destination.
+// warmsUp reports whether an instance's traffic policy has a Warmup. A sidecar uses the policy of its destination service.
 func (t *Txn) warmsUp(row *serviceRow) bool {
 	p := configentry.PolicyOf(configSet{ConfigWriter{t}}.Get, cmp.Or(row.Service.MeshService(), row.Service.Name))
 	return p != nil && p.Warmup > 0
@@ -72,8 +72,8 @@ func (t *Txn) beforeCheckChange(c *catalog.Check) {
 	}
 }
 
-// beforeRowChange passes the stamp of old, which may be nil, on to row. If row is new to its service, it counts as not
-// having been healthy.
+// beforeRowChange copies HealthySince from old, which may be nil, to row. If the instance is new to its service, it is instead
+// recorded as previously unhealthy.
 func (t *Txn) beforeRowChange(old, row *serviceRow) {
 	switch {
 	case old != nil && catalog.EqualFold(old.Service.Name, row.Service.Name) &&
@@ -84,7 +84,7 @@ func (t *Txn) beforeRowChange(old, row *serviceRow) {
 	}
 }
 
-// stampHealthy stamps the instances that the current log entry has made healthy.
+// stampHealthy sets HealthySince on the instances that the current log entry has made healthy.
 func (t *Txn) stampHealthy() {
 	for key, was := range t.stamping.wasHealthy {
 		if row, ok := get[*serviceRow](t, tableServices, key); ok && !was && t.warmsUp(row) && t.healthy(row) {
@@ -94,8 +94,8 @@ func (t *Txn) stampHealthy() {
 	t.stamping = stamping{}
 }
 
-// dropStamps removes the stamps of the instances that have no Warmup any more, after the named policy has changed. A
-// state without policies is then equal to what release 0.2.0 reads from it.
+// dropStamps clears HealthySince on the instances that no longer have a Warmup after the named traffic policy changed. Release
+// 0.2.0 ignores HealthySince, so this keeps a state without policies identical to what that release reads.
 func (t *Txn) dropStamps(policy string) {
 	var rows []*serviceRow
 	if policy == catalog.AllServices {
@@ -112,7 +112,7 @@ func (t *Txn) dropStamps(policy string) {
 	}
 }
 
-// setStamp replaces a row. The service keeps its record and its ModifyIndex.
+// setStamp sets an instance's HealthySince by replacing its row. The service record and its ModifyIndex do not change.
 func (t *Txn) setStamp(old *serviceRow, since int64) {
 	row := &serviceRow{Node: old.Node, Service: old.Service, HealthySince: since}
 	t.put(tableServices, row.key(), row)

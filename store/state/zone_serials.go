@@ -9,20 +9,21 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// JumpDue returns Cluster.JumpDue. The read is watched through ws, which may be nil.
+// JumpDue reports whether the DNS zones' serials must still be raised after this datacenter's promotion. The read is watched
+// through ws, which may be nil.
 func (s *State) JumpDue(ws memdb.WatchSet) bool {
 	c, ok := firstWatched[*Cluster](s.read(ws), ws, tableCluster, primary, "the")
 	return ok && c.JumpDue
 }
 
-// SetJumpDue sets Cluster.JumpDue.
 func (t *Txn) SetJumpDue(due bool) {
 	c := t.cluster()
 	c.JumpDue = due
 	t.putCluster(c)
 }
 
-// RememberZone stores the serial of a DNS zone that is about to be deleted, so that a new zone of its name can overtake it.
+// RememberZone stores the serial of a DNS zone that is about to be deleted, so that a new zone with the same name can start at a
+// higher serial.
 func (t *Txn) RememberZone(name string) {
 	if z, ok := get[*dnszone.Zone](t, tableZones, joinKey(name)); ok {
 		c := t.cluster()
@@ -31,7 +32,7 @@ func (t *Txn) RememberZone(name string) {
 	}
 }
 
-// ZoneMarks returns the last serials of the deleted DNS zones, followed by those of the present ones.
+// ZoneMarks returns the last serial of each DNS zone: deleted zones first, then existing zones.
 func (s *State) ZoneMarks() []dnszone.Mark {
 	tx := s.read(nil)
 	marks := slices.Clone(cluster(tx).DeletedZones.All())
@@ -41,8 +42,8 @@ func (s *State) ZoneMarks() []dnszone.Mark {
 	return marks
 }
 
-// JumpSerials raises the serials of all DNS zones in a state that is about to be restored. The list replaced has the
-// ZoneMarks of the present state. If allKnow is false, nothing is stored that release 0.3.0 would drop.
+// JumpSerials raises the serials of all DNS zones in a state that is about to be restored. replaced holds the ZoneMarks of the
+// state that the restore replaces. If allKnow is false, JumpSerials omits the fields that release 0.3.0 would drop.
 func (t *Txn) JumpSerials(now time.Time, replaced []dnszone.Mark, allKnow bool) error {
 	marks := map[string]dnszone.Mark{}
 	for _, m := range replaced {

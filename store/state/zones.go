@@ -18,7 +18,8 @@ const (
 	keyZones       = "dns-zones" // any zone
 )
 
-// zoneTable has one row for each zone, which the views share. A snapshot has the parts of its patch instead.
+// zoneTable defines the DNS zone table. Each row is a *dnszone.Zone that is shared with the views. A snapshot instead stores each
+// zone as the parts of a patch that builds it.
 func zoneTable() table {
 	return table{
 		level:  capability.Zones,
@@ -53,7 +54,7 @@ func (s *State) Zones(ws memdb.WatchSet) (uint64, []*dnszone.Zone) {
 	return indexAt(tx, ws, keyZones, nil), allZones(tx)
 }
 
-// Zone returns the DNS zone with a canonical name, or nil. The index is that of Zones.
+// Zone returns the DNS zone with the given canonical name, or nil, and the index of the last change to any zone.
 func (s *State) Zone(ws memdb.WatchSet, name string) (uint64, *dnszone.Zone) {
 	tx := s.read(ws)
 	z, _ := first[*dnszone.Zone](tx, tableZones, primary, joinKey(name))
@@ -64,8 +65,8 @@ func allZones(tx *memdb.Txn) []*dnszone.Zone {
 	return slices.Collect(withPrefix[*dnszone.Zone](tx, tableZones, primary, ""))
 }
 
-// PatchZone takes the part of a patch with the given number, counted from 0. The patch is applied with the part for which more is
-// false. Part 0 discards the parts of a patch that was never finished.
+// PatchZone adds one part of a patch to a DNS zone. Parts are numbered from 0. While more is true, the part is only staged; the
+// last part applies the complete patch. Part 0 discards the staged parts of any unfinished patch.
 func (t *Txn) PatchZone(part *dnszone.Patch, number int, more bool) error {
 	staged := slices.Collect(withPrefix[*zonePart](t.reader(tableZoneParts), tableZoneParts, primary, ""))
 	if !part.Valid() || number > 0 && (number != len(staged) || staged[0].Patch.Sum != part.Sum) {
@@ -99,7 +100,7 @@ func (t *Txn) dropZoneParts(parts []*zonePart) {
 	}
 }
 
-// DeleteZone deletes a DNS zone, if it exists, its TSIG keys, and the parts of a patch that was never finished.
+// DeleteZone deletes a DNS zone, if it exists, and the zone's TSIG keys. It also discards the staged parts of any unfinished patch.
 func (t *Txn) DeleteZone(name string) {
 	t.dropZoneParts(slices.Collect(withPrefix[*zonePart](t.reader(tableZoneParts), tableZoneParts, primary, "")))
 	if z, ok := get[*dnszone.Zone](t, tableZones, joinKey(name)); ok {
@@ -109,7 +110,7 @@ func (t *Txn) DeleteZone(name string) {
 	t.afterZoneDeleted(name)
 }
 
-// zoneChanges notes what a transaction has to tell the feed about DNS zones.
+// zoneChanges records a transaction's DNS zone changes for the feed.
 type zoneChanges struct {
 	names ordered
 	list  bool
@@ -156,7 +157,7 @@ func appendAllZones(tx *memdb.Txn, changes []changefeed.Change) []changefeed.Cha
 	return changes
 }
 
-// joinZones builds the zones from the parts that a snapshot has.
+// joinZones builds the DNS zones from the patch parts read from the snapshot.
 func (r *Restore) joinZones() error {
 	for name, parts := range r.zones {
 		z, err := (*dnszone.Zone)(nil).Apply(dnszone.Join(parts))

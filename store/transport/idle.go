@@ -7,17 +7,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raft sends each follower an empty message every few milliseconds, because only such a message tells the
-// follower that the last entry is committed. It has no setting to stop once the follower knows. A pipeline
-// therefore holds a repeated message back, and raft's sending goroutine with it, until the log grows.
+// raft sends each follower an empty AppendEntries message every few milliseconds, because that is the only way a follower learns
+// that the last entry is committed. raft has no setting to stop once the follower knows. The pipeline therefore delays a repeated
+// message until the log grows, which also blocks raft's sending goroutine.
 const (
-	// IdleInterval is the longest hold. Two of them fit into raft's timeouts, so that a stall of the heartbeats'
-	// connection causes no election. It is also the highest age of an idle follower's state.
+	// IdleInterval is the longest time that a repeated empty message is delayed. Two intervals fit into raft's timeouts, so a
+	// stalled heartbeat connection causes no election. IdleInterval is also the maximum age of an idle follower's state.
 	IdleInterval = 300 * time.Millisecond
-	// Series is how many messages in a row a follower needs after a pause, to be sure that they are not old
-	// ones which TCP has kept. It exceeds what a pipeline and the idle connections can have in flight.
+	// Series is the number of consecutive messages that a follower must receive after a pause, to rule out old messages that TCP
+	// had buffered. It exceeds the number that a pipeline and the idle connections can have in flight.
 	Series = 8
-	// SeriesGap is the pause after which a follower restarts that count.
+	// SeriesGap is the pause between messages after which a follower restarts counting towards Series.
 	SeriesGap = time.Second
 )
 
@@ -25,7 +25,7 @@ const (
 type logEnd struct {
 	mu    sync.Mutex
 	index uint64
-	moved chan struct{} // closed by the next set; nil if nothing waits
+	moved chan struct{} // closed by the next call of set; nil if there is no waiter
 }
 
 func (e *logEnd) set(index uint64) {
@@ -38,7 +38,7 @@ func (e *logEnd) set(index uint64) {
 	}
 }
 
-// after returns a channel that is closed when the log changes, or nil if it does not end at index.
+// after returns a channel that is closed when the log changes. It returns nil if the log does not end at index.
 func (e *logEnd) after(index uint64) <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -51,13 +51,15 @@ func (e *logEnd) after(index uint64) <-chan struct{} {
 	return e.moved
 }
 
-// watchedLog reports the end of a log before the disk has it, so that no write waits for a held message.
+// watchedLog updates logEnd before it writes entries to disk. This releases delayed empty messages early, so that no write waits
+// behind them.
 type watchedLog struct {
 	raft.LogStore
 	end *logEnd
 }
 
-// Watch wraps the log that raft is given. Without it, no message is held.
+// Watch wraps raft's log store, so that the Guard sees the log grow. Without the wrapper, repeated empty messages are never
+// delayed.
 func (d *Guard) Watch(log raft.LogStore) raft.LogStore { return watchedLog{log, &d.logEnd} }
 
 func (l watchedLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
@@ -75,14 +77,14 @@ func (l watchedLog) IsMonotonic() bool {
 	return ok && m.IsMonotonic()
 }
 
-// pace is what one pipeline has sent. Only raft's sending goroutine uses it.
+// pace tracks what one pipeline has sent, to throttle repeated empty messages. Only raft's sending goroutine uses it.
 type pace struct {
 	committed uint64    // the commit index of the last message
-	sent      time.Time // when it was handed to the pipeline
+	sent      time.Time // when the last message was handed to the pipeline
 	series    int       // number of messages since the pipeline was last slow
 }
 
-// hold waits before a message that tells the follower nothing new.
+// hold delays a message that tells the follower nothing new, until the log grows or IdleInterval has passed.
 func (p *pace) hold(in *raft.AppendEntriesRequest, end *logEnd, closed <-chan struct{}) {
 	if time.Since(p.sent) > SeriesGap/4 || in.LeaderCommitIndex == 0 { // the follower may have seen a pause
 		p.series = 0

@@ -96,7 +96,6 @@ func (s streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.C
 	return c, nil
 }
 
-// Config configures a Guard.
 type Config struct {
 	Transport raft.Transport
 	Gate      *disklog.Gate                      // shut while the disk accepts no writes
@@ -106,15 +105,15 @@ type Config struct {
 	Elections Elections
 	// Redial reports whether the leader for term should keep retrying an unreachable follower.
 	Redial func(id raft.ServerID, addr raft.ServerAddress, term uint64) bool
-	// CheckVote returns an error if no vote or pre-vote may be requested or granted for a candidate
-	// whose log ends in lastTerm.
+	// CheckVote returns an error if a candidate whose log ends in lastTerm must not be elected. It applies to votes and pre-votes,
+	// both sent and received.
 	CheckVote func(lastTerm uint64) error
-	// Committed is called with the term and the commit index of each leader's message that has one.
+	// Committed is called for each message from a leader that carries a commit index, with the message's term and that index.
 	Committed func(term, index uint64)
-	// Outdated reports whether no majority has confirmed this leader lately. Its messages then carry no commit index, which
-	// a follower would take as proof that it is current.
+	// Outdated reports whether this leader lacks a recent confirmation by a majority. An outdated leader omits the commit index
+	// from its messages, because a follower treats a commit index as proof of being up to date.
 	Outdated func() bool
-	// Clock gives the send times for Elections.Answered; nil means the machine's.
+	// Clock provides the send times for Elections.Answered; nil means the system clock.
 	Clock boottime.Clock
 }
 
@@ -193,8 +192,7 @@ func (d *Guard) dispatch(call raft.RPC) {
 	}
 }
 
-// checkVote applies Config.CheckVote to a message that is sent or received. An election that the
-// leader has asked for is exempt.
+// checkVote applies Config.CheckVote to an incoming or outgoing vote request. Leadership transfers are exempt.
 func (d *Guard) checkVote(message any) error {
 	switch in := message.(type) {
 	case *raft.RequestPreVoteRequest:
@@ -253,7 +251,6 @@ func (d *Guard) currentAddress(id raft.ServerID, addr raft.ServerAddress) raft.S
 	return addr
 }
 
-// Consumer implements raft.Transport.
 func (d *Guard) Consumer() <-chan raft.RPC { return d.in }
 
 // SetHeartbeatHandler implements raft.Transport. The handler runs concurrently with raft's main
@@ -285,7 +282,6 @@ func (d *Guard) SetHeartbeatHandler(handle func(raft.RPC)) {
 	})
 }
 
-// AppendEntriesPipeline implements raft.Transport.
 func (d *Guard) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddress) (raft.AppendPipeline, error) {
 	if d.cfg.Gate.IsShut() {
 		return nil, disklog.ErrGateShut
@@ -330,7 +326,7 @@ func (d *Guard) appendEntries(id raft.ServerID, addr raft.ServerAddress,
 	return err
 }
 
-// vouched returns in, without its commit index if Config.Outdated says so.
+// vouched returns the request to send. If Config.Outdated reports true, the result is a copy without the commit index.
 func (d *Guard) vouched(in *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	if in.LeaderCommitIndex == 0 || !d.cfg.Outdated() {
 		return in
@@ -340,7 +336,6 @@ func (d *Guard) vouched(in *raft.AppendEntriesRequest) *raft.AppendEntriesReques
 	return &out
 }
 
-// RequestVote implements raft.Transport.
 func (d *Guard) RequestVote(id raft.ServerID, addr raft.ServerAddress, in *raft.RequestVoteRequest, out *raft.RequestVoteResponse) error {
 	if d.cfg.Gate.IsShut() {
 		return disklog.ErrGateShut
@@ -375,7 +370,6 @@ func (d *Guard) RequestPreVote(id raft.ServerID, addr raft.ServerAddress,
 	return t.RequestPreVote(id, d.currentAddress(id, addr), in, out)
 }
 
-// InstallSnapshot implements raft.Transport.
 func (d *Guard) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress,
 	in *raft.InstallSnapshotRequest, out *raft.InstallSnapshotResponse, data io.Reader) error {
 	if d.cfg.Gate.IsShut() {
@@ -384,7 +378,6 @@ func (d *Guard) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress,
 	return d.Transport.InstallSnapshot(id, d.currentAddress(id, addr), in, out, data)
 }
 
-// TimeoutNow implements raft.Transport.
 func (d *Guard) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, in *raft.TimeoutNowRequest, out *raft.TimeoutNowResponse) error {
 	d.cfg.Elections.Revoke()
 	return d.Transport.TimeoutNow(id, d.currentAddress(id, addr), in, out)
@@ -406,8 +399,8 @@ func (d *Guard) Close() error {
 	return nil
 }
 
-// pipeline is a raft.AppendPipeline that sends nothing while the gate is shut, because even an
-// empty message tells a follower that its leader is alive.
+// pipeline is a raft.AppendPipeline that sends nothing while the disk accepts no writes, because even an empty message tells a
+// follower that its leader is alive.
 type pipeline struct {
 	raft.AppendPipeline
 	guard *Guard
