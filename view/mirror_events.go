@@ -119,7 +119,7 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 		m.endRefusal(session)
 	}
 	if old != nil && old.position.sameLife(complete.Position) {
-		// The server's state is no older than this one, whatever it knows of its age.
+		// The new value is at least as fresh as the old value, even if the server reports a greater age.
 		asOf = later(asOf, old.confirmed())
 	}
 	now := cmp.Or(en.actual, old).next(complete, session, asOf)
@@ -130,7 +130,8 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 	}
 	en.actual = nil
 	if en == m.zones.Load() {
-		if now.absent() && !en.charged && m.hadZones && m.listed.Load() != nil { // the list of an earlier entry; see remove
+		if now.absent() && !en.charged && m.hadZones && m.listed.Load() != nil {
+			// Delete the zone list that Mirror.remove left on disk for an earlier entry.
 			m.deps.Saved.Drop(m.cfg.Datacenter, en.subject, false)
 		}
 		defer m.keepZones()
@@ -138,12 +139,12 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 	return m.setValue(en, old, now), nil
 }
 
-// noteReply records that a server has answered the Ask of e, which shows that it can check the token.
+// noteReply records that the server has answered e's Ask. Any answer shows that the server is able to resolve the ACL token.
 func (m *Mirror) noteReply(session *serverSession, e *entry, refused bool) {
 	if !e.asked.IsZero() {
 		sample := time.Since(e.asked)
-		// A server that is starting holds the index back, and one in a secondary datacenter may ask the primary about a new token.
-		// No round trip is longer than the handshake.
+		// This reply may have taken longer than a round trip: a starting server delays the name index, and a server in a secondary
+		// datacenter may ask the primary about a new token. Use the handshake time as an upper bound.
 		if e == m.index.entry || !session.accepts {
 			sample = min(sample, session.handshake)
 		}
@@ -211,7 +212,7 @@ func (m *Mirror) handleEnd(session *serverSession, e *entry, why Event) error {
 		}
 		own := m.deps.Own
 		if why.Refused == RefusedToken && e.value.Load() != nil && own != nil && own.restore.awaitsToken(own.upstream.cluster()) {
-			return err // likewise for the servers that relay the name, which becomes stale
+			return err // the local servers, which relay the name, may be a new cluster too; keep the name as stale
 		}
 		e.seq = 0 // the server has ended the subscription
 		m.remove(e, err)
@@ -223,14 +224,14 @@ func (m *Mirror) handleEnd(session *serverSession, e *entry, why Event) error {
 		e.seq = 0
 		if e.value.Load() != nil {
 			m.unsubscribe(e)
-			e.endRelayed(Event{End: EndLimit}) // heartbeats would go on confirming the last value
+			e.endRelayed(Event{End: EndLimit}) // otherwise heartbeats would keep confirming the last value
 			e.wake()
 			break
 		}
 		m.remove(e, fault.Newf(fault.Unavailable,
 			"the server accepts no more catalog subscriptions of this agent; try the query again later"))
 	default:
-		if why.Refused != "" { // the fault is the server's, so the known names stay
+		if why.Refused != "" { // the server is at fault, so keep the known names
 			m.noteUnserved(session, why.Refused)
 			if session.detour.Relays > 0 {
 				m.hold(session)
@@ -283,7 +284,7 @@ func (en *entry) join(e Event, limit int) (*Event, error) {
 	return p, nil
 }
 
-// belongs reports whether a valid change belongs to a subject.
+// belongs reports whether the change c, which must be valid, applies to s.
 func belongs(c changefeed.Change, s Subject) bool {
 	switch s.Kind {
 	case KindService:
@@ -368,7 +369,8 @@ func (m *Mirror) setValue(e *entry, old, now *value) []*entry {
 		m.uncharge(e)
 	} else {
 		m.lookup.set(e, true)
-		if !same || !e.charged || old.position.Cluster != now.position.Cluster { // a restart must not take it for a lost cluster's
+		if !same || !e.charged || old.position.Cluster != now.position.Cluster {
+			// Also save an unchanged value from a new cluster. Otherwise a restart would attribute it to the former cluster.
 			e.charged = true
 			excess = m.deps.Budget.charge(e, now.weight())
 			m.deps.Saved.Put(now.record(m.cfg.Datacenter, e.subject, m.deps.Clock))

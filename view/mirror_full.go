@@ -16,13 +16,13 @@ import (
 	"consul.internal/internal/sleep"
 )
 
-// FullBudget limits the full copies of all of an agent's mirrors. It is separate from Budget, so a name that nobody has
-// asked for never displaces one that is in use.
+// FullBudget limits the memory for the full copies of all of an agent's mirrors. It is separate from Budget, so that unused names
+// never displace names in use.
 type FullBudget struct {
 	limit   int
 	server  bool
 	saved   Storage
-	loading chan struct{} // holds a value for each mirror that is loading
+	loading chan struct{} // semaphore that limits how many mirrors load their copy at once
 
 	mu   sync.Mutex // may be locked while a mirror's mu is held, never the other way round
 	used int
@@ -38,7 +38,8 @@ func NewFullBudget(bytes int, server bool, saved Storage) *FullBudget {
 	return &FullBudget{limit: bytes, server: server, saved: saved, loading: make(chan struct{}, loading)}
 }
 
-// resize changes a reservation, and reports false if the new one does not fit.
+// resize changes the memory reservation *reserved to the given number of bytes. It reports false if the new size exceeds the
+// budget.
 func (b *FullBudget) resize(reserved *int, to int) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -57,43 +58,42 @@ type FullStats struct {
 	Bytes    int // estimated memory
 }
 
-// fullCopy is a mirror's copy of all names; see session_full.go. Lookups use it only when no server answers them; see
-// mirror_recall.go. The mirror's mu guards it, and the caller holds that unless a method says otherwise.
+// fullCopy is a mirror's copy of all names in its datacenter; session_full.go describes the protocol. Lookups use the copy only
+// when no server answers (see mirror_recall.go). The caller of each method holds the mirror's mu, unless the method says otherwise.
 type fullCopy struct {
 	fullDeps
 
 	state    FullState
 	names    map[Subject]*fullName
 	sums     [fullBuckets]uint64
-	proof    *value // says when the copy was last complete, or is nil; it has a session while the state is FullCurrent
-	complete uint64 // versions at proof
+	proof    *value // position and time at which the copy was last complete, or nil; its session is set while the state is FullCurrent
+	complete uint64 // value of versions when proof was set
 	versions uint64 // sum of the versions of all names
 	derived  *derivedNames
-	seen     map[Subject]Position // lookups have seen the name at this position, so an older copy must not answer
-	dotted   int                  // nodes with a dot in their name
+	seen     map[Subject]Position // latest position at which lookups saw each name; an older copy must not answer
+	dotted   int                  // number of nodes with a dot in their name
 	bytes    int
-	expected int         // the size that the server has announced, until the copy is current
-	reserved int         // in the budget
-	former   atomic.Bool // the copy is of a cluster that has been replaced, and is kept until the new one has its data
+	expected int         // size in bytes that the server announced; 0 once the copy is current
+	reserved int         // bytes reserved in the FullBudget
+	former   atomic.Bool // the copy comes from a replaced cluster, and is kept until the new cluster has restored the data
 	relayed  map[*relaySubscription]struct{}
-	dropped  bool // a refusal has deleted the copy, and it has not been current since
+	dropped  bool // the copy was deleted after a refusal, and has not been current since
 
-	seq      uint64 // of the subscription in this session, or 0
+	seq      uint64 // Ask.Seq of the subscription in this session, or 0
 	asks     []Ask  // not sent yet
 	large    entry  // collects the parts of a large event
 	doubtful map[Subject]struct{}
 	due      time.Time     // when to subscribe; zero for never
 	failures int           // subscriptions that have ended since the copy was current
-	wake     chan struct{} // signals a change of due or of the state; capacity 1
+	wake     chan struct{} // signals that the due or state field changed; capacity 1
 }
 
-// fullDeps is what a fullCopy needs of its mirror.
 type fullDeps struct {
 	datacenter string
 	budget     *FullBudget // nil if the agent keeps no full copies
 	upstream   *upstream
-	restore    *restoreWindow       // only read
-	herdTime   func() time.Duration // see connector.herdTime
+	restore    *restoreWindow       // read-only
+	herdTime   func() time.Duration // returns the period over which agents spread their reconnects
 	clock      boottime.Clock
 	log        *zap.Logger
 }
@@ -116,18 +116,19 @@ type fullName struct {
 }
 
 const (
-	// fullSpread is how many times longer than herdTime the agents of a datacenter take to compare their copies.
+	// fullSpread staggers full-copy subscriptions: a datacenter's agents spread them over fullSpread times connector.herdTime.
 	fullSpread = 10
 	// fullRetryMax is the longest backoff after a server has ended the subscription.
 	fullRetryMax = 30 * time.Second
 	// fullTokenRetry is the longest backoff while the token is refused.
 	fullTokenRetry = 5 * time.Minute
-	// fullMemoryRetry is how often a mirror asks whether a datacenter fits into the budget now.
+	// fullMemoryRetry is how often a mirror rechecks whether a full copy that was too large fits into the memory budget.
 	fullMemoryRetry = time.Hour
-	// fullReturnFirst and fullReturnMax bound the backoff for a copy that has outgrown the budget, which is often for a short time.
+	// fullReturnFirst and fullReturnMax bound the backoff for reloading a full copy that outgrew the memory budget. Such growth is
+	// often temporary.
 	fullReturnFirst = 5 * time.Second
 	fullReturnMax   = 10 * time.Minute
-	// fullSlotTime is how long a mirror that is loading makes others wait.
+	// fullSlotTime is the longest time that a mirror occupies a slot of FullBudget.loading, for which other mirrors may be waiting.
 	fullSlotTime = 10 * time.Second
 )
 
@@ -138,8 +139,8 @@ func (f *fullCopy) content(s Subject) content {
 	return content{}
 }
 
-// version returns a number that changes whenever the name is received again. Unlike its digest, it does not depend on how the
-// content is saved.
+// version returns a number that changes whenever the name is received again. Unlike the digest, the version does not depend on how
+// the content is saved.
 func (n *fullName) version(s Subject) uint64 { return s.hash() * (2*n.position.Index + 1) }
 
 // set replaces a name, or deletes it if v is absent.
@@ -167,8 +168,9 @@ func (f *fullCopy) set(s Subject, v *value) {
 	f.versions += n.version(s)
 }
 
-// load reads the saved copy. It is complete only if the versions of its names add up to the saved sum.
-// The result says when the copy was complete, also if it no longer fits into the budget, or is nil.
+// load reads the full copy from disk. The copy counts as complete only if the versions of its names add up to the saved sum. load
+// returns the position and time at which the copy was complete, or nil. It returns them even if the copy is dropped for exceeding
+// the budget.
 func (f *fullCopy) load(date func(*value)) (complete *value) {
 	var proof *Record
 	for _, r := range f.budget.saved.Load(f.datacenter) {
@@ -191,7 +193,7 @@ func (f *fullCopy) load(date func(*value)) (complete *value) {
 	return complete
 }
 
-// saveProof saves when the copy was complete.
+// saveProof persists the position and time at which the full copy was last complete.
 func (f *fullCopy) saveProof() {
 	if f.proof != nil {
 		f.budget.saved.Put(Record{
@@ -201,7 +203,8 @@ func (f *fullCopy) saveProof() {
 	}
 }
 
-// run subscribes to the full copy whenever that is due, until ctx is done. It takes mu, which is the mirror's.
+// run subscribes to the full copy each time f.due is reached, until ctx is done. mu is the mirror's mutex, which run locks as
+// needed.
 func (f *fullCopy) run(ctx context.Context, mu sync.Locker) {
 	for {
 		mu.Lock()
@@ -220,7 +223,8 @@ func (f *fullCopy) run(ctx context.Context, mu sync.Locker) {
 	}
 }
 
-// subscribeInSlot subscribes when few other mirrors are loading, and returns when the next one may. It takes mu.
+// subscribeInSlot waits for a free loading slot and then subscribes. It releases the slot and returns when loading ends, or after
+// fullSlotTime. It locks mu.
 func (f *fullCopy) subscribeInSlot(ctx context.Context, mu sync.Locker) {
 	select {
 	case f.budget.loading <- struct{}{}:
@@ -245,8 +249,8 @@ func (f *fullCopy) subscribeInSlot(ctx context.Context, mu sync.Locker) {
 	}
 }
 
-// plan schedules a subscription after the given pause, if the session serves names. The more agents there are, the longer
-// they wait.
+// plan schedules the full-copy subscription after pause, plus a jitter that grows with the number of agents. It does nothing until
+// the session's server has answered an Ask.
 func (f *fullCopy) plan(pause time.Duration) {
 	if f.budget == nil || !f.upstream.serving() {
 		return
@@ -258,7 +262,8 @@ func (f *fullCopy) plan(pause time.Duration) {
 	signal(f.wake)
 }
 
-// noteHistory keeps the copy of a former cluster for as long as the mirror keeps its other names.
+// noteHistory handles a change of the servers' cluster or epoch. A full copy from a former cluster is kept until the restoreWindow
+// closes, like the mirror's other names.
 func (f *fullCopy) noteHistory() {
 	former := f.proof != nil && f.proof.position.Cluster != f.restore.position.Cluster
 	if f.former.Swap(former) || former {
@@ -267,7 +272,7 @@ func (f *fullCopy) noteHistory() {
 	}
 }
 
-// subscribe subscribes, if that is still due.
+// subscribe requests the full copy from the server, if f.due has been reached.
 func (f *fullCopy) subscribe() {
 	session := f.upstream.session.Load()
 	if f.due.IsZero() || time.Now().Before(f.due) {
@@ -276,7 +281,7 @@ func (f *fullCopy) subscribe() {
 	f.due = time.Time{}
 	f.former.Store(false)
 	if !session.full {
-		f.drop(FullOldServer) // nobody would tell it of changes and of lost rights
+		f.drop(FullOldServer) // this server would report neither changes nor revoked rights
 		return
 	}
 	f.seq = f.upstream.nextSeq()
@@ -302,7 +307,7 @@ func (f *fullCopy) nextAsk() (a Ask, ok bool) {
 	return a, true
 }
 
-// setState sets the state. Heartbeats confirm the copy only while it is FullCurrent.
+// setState changes the full copy's state and notifies relay subscribers. Heartbeats confirm the copy only in the state FullCurrent.
 func (f *fullCopy) setState(state FullState) {
 	if state != FullCurrent && f.proof != nil && f.proof.session != nil {
 		f.proof = f.proof.lastKnown()
@@ -355,7 +360,7 @@ func (f *fullCopy) forget() {
 	}
 }
 
-// detach keeps the copy as it is when a session has ended.
+// detach handles the end of a session: it stops the subscription but keeps the full copy.
 func (f *fullCopy) detach() {
 	switch state := f.state; {
 	case f.budget == nil:
@@ -366,7 +371,7 @@ func (f *fullCopy) detach() {
 	}
 }
 
-// retry ends the subscription, and plans the next one with backoff.
+// retry ends the subscription and schedules a new attempt with backoff.
 func (f *fullCopy) retry(state FullState, longest time.Duration) {
 	f.failures++
 	f.stop(state)
@@ -418,7 +423,7 @@ func (f *fullCopy) change(s Subject, now *value, scrub bool) {
 	}
 }
 
-// reserve reserves memory for the copy. If there is none, it gives the copy up and reports false.
+// reserve reserves memory for the full copy. If the budget is exceeded, it drops the copy, schedules a retry and reports false.
 func (f *fullCopy) reserve(bytes int) bool {
 	if f.budget.resize(&f.reserved, bytes) {
 		return true
@@ -474,7 +479,7 @@ func (f *fullCopy) handleProgress(session *serverSession, e Event, asOf time.Tim
 	f.setState(p.State)
 }
 
-// doubt notes the names in the given buckets. Those that the server does not send no longer exist.
+// doubt marks the names in the given buckets as doubtful. A doubtful name that the server does not resend no longer exists.
 func (f *fullCopy) doubt(buckets []byte) {
 	var differs [fullBuckets]bool
 	for _, b := range buckets {

@@ -5,26 +5,28 @@ import (
 	"time"
 )
 
-// A server holds its session with a relay that refuses to serve it because of a DNS token. The session is also the path of
-// calls, for this server and for those that subscribe at it, and calls must not depend on that token. For names, the mirror is
-// without a session: it gives last known answers, searches for another server, and asks the relay again.
+// When a relay refuses to serve names because of a DNS token, the subscribing server keeps the session open as a "held" session.
+// The session also determines the route of RPC calls, for this server and its subscribers, and calls must not depend on the DNS
+// token. For lookups, the mirror acts as if disconnected: it serves last known answers, searches for another server, and
+// periodically retries the relay.
 
-// heldRetry is how often a held session asks whether the relay serves it.
+// heldRetry is how often a mirror retries a relay that refuses to serve names because of a DNS token.
 const heldRetry = time.Second
 
-// errServed ends a held session, so that the next one subscribes to all names. It is not of the kind fault.Unavailable,
-// for which the Source would avoid the relay.
+// errServed ends a heldSession once the relay serves names again, so that the next session resubscribes to all names. Its kind must
+// not be fault.Unavailable, or the Source would avoid the relay.
 var errServed = errors.New("the server passes on the names again")
 
-// heldSession is the state of a held session. The mirror's mu guards it.
+// heldSession is a session with a relay that refuses to serve names. It stays open as the route of RPC calls. The mirror's mu
+// guards it.
 type heldSession struct {
 	*serverSession
 	asked time.Time // when the relay was last asked
 	due   bool      // the next Ask is yet to be sent
-	seq   uint64    // of the last Ask
+	seq   uint64    // Seq of the last Ask
 }
 
-// path returns the active or the held session, or nil.
+// path returns the open session, whether it is active or held open only for RPC calls, or nil.
 func (u *upstream) path() *serverSession {
 	if u.held != nil {
 		return u.held.serverSession
@@ -32,7 +34,7 @@ func (u *upstream) path() *serverSession {
 	return u.session.Load()
 }
 
-// hold turns the active session into a held one. The caller holds m.mu.
+// hold stops using the active session for names, but keeps it open as the route of RPC calls. The caller holds m.mu.
 func (m *Mirror) hold(session *serverSession) {
 	m.deactivate()
 	m.upstream.held = &heldSession{serverSession: session, asked: time.Now()}
@@ -40,7 +42,8 @@ func (m *Mirror) hold(session *serverSession) {
 	signal(session.doubt)
 }
 
-// handleHeld handles an event of the held session. An error ends the session. The caller holds m.mu.
+// handleHeld handles an event from a relay that has refused to serve names (see heldSession). An error ends the session. The caller
+// holds m.mu.
 func (m *Mirror) handleHeld(e Event) error {
 	h := m.upstream.held
 	switch {
@@ -50,7 +53,7 @@ func (m *Mirror) handleHeld(e Event) error {
 			h.asked, h.due = time.Now(), true
 			signal(m.upstream.send)
 		}
-	case h.seq == 0 || e.Seq != h.seq: // left from the time when the session was active
+	case h.seq == 0 || e.Seq != h.seq: // ignore replies to Asks sent while the session was active
 	case e.End != EndUnavailable:
 		return errServed
 	case e.Refused != "":
@@ -59,7 +62,7 @@ func (m *Mirror) handleHeld(e Event) error {
 	return nil
 }
 
-// nextHeldAsk returns the Ask of the held session, if one is due.
+// nextHeldAsk returns the Ask that tests whether the relay serves names again, if a retry is due.
 func (u *upstream) nextHeldAsk() (Ask, bool) {
 	h := u.held
 	if !h.due {

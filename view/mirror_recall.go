@@ -7,11 +7,11 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// The full copy supplies the last known answer of a name when no server does. From then on the name is an entry like one that
-// was saved. The mirror's mu is held in all functions of this file.
+// When no server answers a lookup, the full copy supplies the last known answer. The name then becomes an ordinary entry, like an
+// entry loaded from disk. The mirror's mu is held in all functions of this file.
 
-// derivedNames holds the names that follow from the nodes and services of a full copy. They are computed when a lookup needs
-// them, which is during an outage.
+// derivedNames holds the addresses and parent names derived from the nodes and services of a full copy. They are computed on
+// demand, because lookups need them only during an outage.
 type derivedNames struct {
 	addrs   map[netip.Addr]*Address
 	parents map[string]bool
@@ -55,8 +55,8 @@ func (f *fullCopy) derive() *derivedNames {
 	return d
 }
 
-// lastKnown returns what the full copy knows of a subject, which may be that it does not exist. It returns nil if the copy cannot
-// tell, or if lookups may have seen something newer.
+// lastKnown returns the full copy's answer for s. The answer may be that s does not exist. lastKnown returns nil if the copy has no
+// answer, or if lookups may already have seen newer data.
 func (f *fullCopy) lastKnown(s Subject, x *nameIndex) *value {
 	v := f.value(s)
 	if v == nil {
@@ -74,7 +74,7 @@ func (f *fullCopy) lastKnown(s Subject, x *nameIndex) *value {
 	return nil
 }
 
-// value returns the content of a subject with the latest position at which it is known, or nil.
+// value returns the full copy's content for s, with the latest position at which that content is known to be valid, or nil.
 func (f *fullCopy) value(s Subject) (v *value) {
 	if f.proof != nil {
 		v = f.proof.lastKnown()
@@ -86,7 +86,7 @@ func (f *fullCopy) value(s Subject) (v *value) {
 			v.learned = n.learned
 		}
 		v.content, v.changed = n.content, n.changed
-	case v != nil && s.Kind == KindAddress && f.versions == f.complete: // half a transfer could give a state that never existed
+	case v != nil && s.Kind == KindAddress && f.versions == f.complete: // a partial transfer could yield a state that never existed
 		a, _ := parseAddr(s.Name) // the subject is valid
 		v.address = f.derive().addrs[a]
 	case !s.Kind.inFull():
@@ -95,8 +95,8 @@ func (f *fullCopy) value(s Subject) (v *value) {
 	return v
 }
 
-// knownAbsent returns the proof that a name without an entry does not exist, or nil. There is none for a remote datacenter,
-// which may have registered the name since it was cut off.
+// knownAbsent returns a negative answer if the full copy shows that s does not exist, and nil otherwise. It always returns nil for
+// a remote datacenter, which may have registered the name since it became unreachable.
 func (m *Mirror) knownAbsent(s Subject) *value {
 	if v := m.full.lastKnown(s, &m.index); v != nil && v.absent() && m.cfg.LostAfter == 0 {
 		return v
@@ -104,8 +104,8 @@ func (m *Mirror) knownAbsent(s Subject) *value {
 	return nil
 }
 
-// recall gives e the value of the full copy, if that is newer than its own. The value is not charged to the Budget before a
-// server confirms it, because it shares its memory with the copy.
+// recall replaces e's value with the full copy's value, if the copy is newer. The value shares memory with the copy, so it is not
+// charged to the Budget until a server confirms it.
 func (m *Mirror) recall(e *entry) {
 	old := e.value.Load()
 	if m.deps.Full == nil || e.removed || old != nil && m.upstream.current(old) {
@@ -119,7 +119,7 @@ func (m *Mirror) recall(e *entry) {
 		return
 	}
 	if e.seq != 0 && e.actual == nil {
-		e.actual = old // the reply to its Ask refers to this
+		e.actual = old // the reply to e's outstanding Ask is relative to old
 	}
 	e.value.Store(v)
 	delete(m.pending, e)
@@ -137,7 +137,7 @@ func (m *Mirror) recall(e *entry) {
 	m.relayEntry(e)
 }
 
-// recallAll answers the subscriptions that a session has left unanswered.
+// recallAll uses the full copy to answer the subscriptions that the ended session left unanswered.
 func (m *Mirror) recallAll(ended *serverSession) {
 	if m.deps.Full == nil {
 		return
@@ -152,9 +152,10 @@ func (m *Mirror) recallAll(ended *serverSession) {
 	}
 }
 
-// outdate records that lookups have seen v, which may be nil, of a subject that has no entry to remember it.
+// outdate records that lookups have seen the value v for s, so that the full copy does not later answer with older data. It is
+// needed when s has no entry to remember v. v may be nil.
 func (f *fullCopy) outdate(s Subject, v *value) {
-	const most = 1 << 12 // the copy is usually current again after a few names
+	const most = 1 << 12 // the copy usually catches up after only a few names are recorded
 	if v == nil || len(f.seen) >= most || v.resume().before(f.seen[s]) {
 		return
 	}

@@ -32,7 +32,7 @@ type Record struct {
 
 // Valid reports whether r is well formed. Use it on records read from outside the process.
 func (r *Record) Valid() bool {
-	if r.Subject == fullSubject() { // says when a full copy was complete; Changed is fullCopy.versions
+	if r.Subject == fullSubject() { // this record marks when a full copy was complete; Changed holds fullCopy.versions
 		return r.Datacenter != "" && len(r.Changes) == 0
 	}
 	if r.Zone != nil {

@@ -21,18 +21,23 @@ const (
 
 var errKept = fault.Newf(fault.Unavailable, "the remote datacenter is a new cluster that lacks names of the former one; subscribe again")
 
-// restoreWindow decides for how long the names of a former cluster outlive it. The window opens when an event shows a new
-// cluster. It closes soon after that cluster has restored a snapshot, at once when the operator accepts it as it is, and
-// otherwise after restoreWait. The mirror's mu guards all fields except acceptedBy.
+// restoreWindow decides how long a mirror keeps serving the names of a cluster that has been replaced. The window opens when an
+// event comes from a new cluster. It closes:
+//   - resyncWait after the new cluster restores a snapshot
+//   - immediately when the operator accepts the new cluster without a restore
+//   - otherwise after restoreWait
+//
+// The mirror's mu guards all fields except acceptedBy.
 type restoreWindow struct {
 	position Position  // has the cluster and the epoch of the latest event
 	until    time.Time // when to stop serving names inherited from a previous cluster
-	kept     bool      // whether any inherited entry is being served
+	kept     bool      // whether any entry from a previous cluster is being served
 
 	acceptedBy atomic.Pointer[string] // ID of the cluster that last accepted the token
 }
 
-// note records the cluster and the epoch of an event. It reports whether they are new, and whether they replace others.
+// note records the cluster and epoch of an event. changed reports whether either is new. replaced additionally requires that an
+// earlier cluster and epoch were known.
 func (w *restoreWindow) note(t Position) (changed, replaced bool) {
 	if t == (Position{}) || t.sameLife(w.position) {
 		return false, false
@@ -48,12 +53,12 @@ func (w *restoreWindow) note(t Position) (changed, replaced bool) {
 	return true, replaced
 }
 
-// isFormer reports whether the servers are known to be another cluster than the given one.
+// isFormer reports whether the given cluster is known to have been replaced by a different cluster.
 func (w *restoreWindow) isFormer(cluster string) bool {
 	return w.position.Cluster != "" && cluster != w.position.Cluster
 }
 
-// isOpen reports whether the servers may still get the data of a former cluster.
+// isOpen reports whether the mirror is still waiting for the servers to restore a former cluster's data.
 func (w *restoreWindow) isOpen() bool { return time.Now().Before(w.until) }
 
 // inherited reports whether e, which may be nil, holds content from a previous cluster.
@@ -65,8 +70,8 @@ func (w *restoreWindow) inherited(e *entry) bool {
 	return v != nil && !v.absent() && w.isFormer(v.position.Cluster)
 }
 
-// lacks reports whether v has nothing of what old has. The resolver alone does not count, because a new cluster copies it
-// from the primary datacenter.
+// lacks reports whether v is absent, or is a service that has lost all the instances of old. A remaining service resolver does not
+// count as content, because a new cluster replicates resolvers from the primary datacenter.
 func (v *value) lacks(old *value) bool {
 	if v.service == nil || old == nil || old.service == nil {
 		return v.absent()
@@ -88,14 +93,14 @@ func (w *restoreWindow) noteAccepted(cluster string) {
 	}
 }
 
-// awaitsToken reports whether the servers may have replaced the cluster that last accepted the token. Their refusal
-// is then no revocation.
+// awaitsToken reports whether sessionCluster differs from the cluster that last accepted the token. If so, a refusal does not mean
+// that the token was revoked: the new cluster may not have the token yet.
 func (w *restoreWindow) awaitsToken(sessionCluster string) bool {
 	accepted := w.acceptedBy.Load()
 	return accepted != nil && *accepted != sessionCluster
 }
 
-// noteHistory tells the parts of the mirror when an event is of a new cluster or epoch. The caller holds m.mu.
+// noteHistory updates the mirror if the event position t belongs to a new cluster or epoch. The caller holds m.mu.
 func (m *Mirror) noteHistory(t Position) {
 	changed, replaced := m.restore.note(t)
 	if changed {
@@ -117,8 +122,8 @@ func (m *Mirror) Cluster() string {
 	return m.restore.position.Cluster
 }
 
-// AwaitsRestore reports whether the servers may have replaced the given cluster without restoring
-// its data yet. It assumes so until the current session has reported its cluster ID.
+// AwaitsRestore reports whether the servers may have replaced the given cluster without restoring its data yet. The result is also
+// true until the current session has reported its cluster ID.
 func (m *Mirror) AwaitsRestore(cluster string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -127,7 +132,7 @@ func (m *Mirror) AwaitsRestore(cluster string) bool {
 	return cluster != "" && (unknown || cluster != m.restore.position.Cluster && m.restore.isOpen())
 }
 
-// keep serves an inherited entry's stale value to the lookups waiting on it. The caller holds m.mu.
+// keep answers the lookups waiting on e with e's stale value from a former cluster. The caller holds m.mu.
 func (m *Mirror) keep(e *entry) {
 	if !m.restore.kept {
 		m.restore.kept = true
@@ -141,15 +146,15 @@ func (m *Mirror) keep(e *entry) {
 	e.value.Store(&same)
 	e.wake()
 	for sub := range e.relayed {
-		if sub.unconfirmed { // it will never be confirmed; in a new session it holds up no heartbeat
+		if sub.unconfirmed {
+			// sub will never be confirmed, so its session's heartbeats would confirm nothing. Make the subscriber reconnect.
 			sub.session.failed = errKept
 			sub.session.wake()
 		}
 	}
 }
 
-// sweepKept resubscribes to inherited entries once their grace period has expired. The caller
-// holds m.mu.
+// sweepKept resubscribes to the entries kept from a former cluster once their grace period has expired. The caller holds m.mu.
 func (m *Mirror) sweepKept(now time.Time) {
 	if !m.restore.kept || now.Before(m.restore.until) {
 		return

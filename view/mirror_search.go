@@ -12,16 +12,17 @@ import (
 )
 
 const (
-	// searchPause is the least time between two searches for a better server. With the two seconds that it takes to
-	// become stale, it keeps a name stale for less than five.
+	// searchPause is the minimum time between two searches for a better server. Added to the two seconds after which a name turns
+	// stale, it keeps staleness under five seconds.
 	searchPause = time.Second
 	// searchStagger is the head start that each server gets over the next one.
 	searchStagger = 100 * time.Millisecond
-	// searchTimeout bounds the trial of one server: a connection, TLS and one subscription across a WAN.
+	// searchTimeout bounds the probe of one server: a connection, TLS and one subscription across a WAN.
 	searchTimeout = 2 * time.Second
 	// maxSearch is how many servers one search tries.
 	maxSearch = 8
-	// lossyPause is the time between two searches of a session whose Detour is lossy.
+	// lossyPause is the time between searches for a better server while the session's relay chain drops drains and traffic policies
+	// (Detour.Lossy).
 	lossyPause = 5 * time.Second
 )
 
@@ -29,15 +30,16 @@ var errBetter = fault.Newf(fault.Unavailable, "the server's names are stale or i
 
 var errLossy = fault.Newf(fault.Unavailable, "the server gets the names through a server that drops drains and traffic policies")
 
-// search ends a session that stays stale when another server has proved that it can do better. The mirror keeps its
-// session meanwhile, so agents do not move while there is no leader anywhere. The more agents there are, the less
-// often each one looks. A session with a lossy Detour also ends when a server without one is current.
+// search looks for a better server while the session is stale, and returns the first server that proves to be current. The session
+// stays open during the search, so agents do not switch servers while there is no leader anywhere. Agents in larger datacenters
+// search less often. If the session's relay chain is lossy (Detour.Lossy), search also looks for a current server with a lossless
+// chain.
 func (c *connector) search(ctx context.Context, session *serverSession, others func() []Opener) Opener {
 	var lossy <-chan time.Time
 	if session.detour.Lossy {
 		lossy = time.After(lossyPause)
 	}
-	tried := 0 // the servers that earlier searches of an unfit session have covered
+	tried := 0 // number of servers that earlier searches have tried while the relay refuses the token
 	for {
 		select {
 		case <-session.doubt:
@@ -68,7 +70,7 @@ func (c *connector) search(ctx context.Context, session *serverSession, others f
 	}
 }
 
-// lossless returns Openers that fail where those of servers open a session with a lossy Detour.
+// lossless wraps each Opener so that it fails if the session's relay chain drops drains and traffic policies (Detour.Lossy).
 func lossless(servers []Opener) (strict []Opener) {
 	for _, open := range servers {
 		strict = append(strict, func(ctx context.Context) (Session, error) {
@@ -82,7 +84,8 @@ func lossless(servers []Opener) (strict []Opener) {
 	return strict
 }
 
-// doubts reports whether the session's names are stale or refused. A new session gets a heartbeat's time to show its position.
+// doubts reports whether the session is stale, or its relay refuses to serve names. A new session has about one heartbeat interval
+// to report its position before it counts as stale.
 func (c *connector) doubts(session *serverSession) bool {
 	if session.unfit.Load() {
 		return true
@@ -117,8 +120,8 @@ func (c *connector) firstCurrent(ctx context.Context, servers []Opener) Opener {
 	return nil
 }
 
-// isCurrent subscribes to a name that cannot exist. A fresh answer shows that the server accepts the mirror's token,
-// has a leader, and is not behind what the mirror has seen.
+// isCurrent probes a server by subscribing to a name that cannot exist. A fresh answer shows that the server accepts the mirror's
+// token, has a leader, and has data at least as new as the mirror's.
 func (c *connector) isCurrent(ctx context.Context, open Opener) bool {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
@@ -126,7 +129,7 @@ func (c *connector) isCurrent(ctx context.Context, open Opener) bool {
 	if err != nil {
 		return false
 	}
-	defer s.Close() // the outcome does not depend on it
+	defer s.Close() // an error from Close does not affect the result
 	if s.Send(c.handler.probeAsk()) != nil {
 		return false
 	}

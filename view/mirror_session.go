@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// This file has the Mirror's side of sessionHandler, except for handle.
+// This file implements sessionHandler for Mirror. The handle method is in mirror_events.go.
 
 // attach makes the session with peer the active one. It resubscribes to the name index first, then to names with
 // waiting lookups, then to the remaining names.
@@ -37,7 +37,7 @@ func (m *Mirror) attach(peer Peer) *serverSession {
 	return session
 }
 
-// detach ends the active or the held session.
+// detach cleans up after a session has ended, whether it was active or held open only for RPC calls.
 func (m *Mirror) detach() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -56,7 +56,6 @@ func (m *Mirror) deactivate() {
 	m.relaySessionLost()
 }
 
-// nextAsk returns the next Ask to send.
 func (m *Mirror) nextAsk() (Ask, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -92,8 +91,8 @@ func (m *Mirror) nextAsk() (Ask, bool) {
 	return a, true
 }
 
-// measures reports whether the reply to an Ask for e takes one round trip to the server. Known names are asked for in
-// bulk, and a relay may have to ask its own source.
+// measures reports whether an Ask for e is suitable for measuring the round trip to the server. Asks for known names are not,
+// because they are sent in bulk. Nor are Asks to a relay, which may have to ask its own upstream server.
 func (m *Mirror) measures(e *entry) bool {
 	if m.cfg.Relayed {
 		return false
@@ -111,7 +110,7 @@ func (m *Mirror) sessionEnded(err error) {
 	m.judge.noteEnd(err)
 }
 
-// probeAsk returns the Ask with which a search tries another server.
+// probeAsk returns the Ask that connector.search sends to test whether another server is current.
 func (m *Mirror) probeAsk() Ask {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -5,26 +5,27 @@ import "time"
 // MirrorStatus describes where a Mirror gets its names, and how current they are.
 type MirrorStatus struct {
 	State
-	Heard     bool  // a server has confirmed the names at some time, so that Age is known
+	Heard     bool  // a server has confirmed the names at least once, so Age is valid
 	Connected bool  // a session is open and has had a heartbeat
-	Via       Via   // the relay of that session; zero if it has none
-	Lossy     bool  // see Detour
+	Via       Via   // the session's relay; zero if it has none
+	Lossy     bool  // an old relay on the path drops drains and traffic policies
 	Refused   error // why the last server did not serve the mirror's token, or nil
 	// InvalidToken says that the datacenter does not accept the mirror's token.
 	InvalidToken bool
-	// Unshared says that a Relay has lately refused a subscriber, because the mirror's token may not read all names.
+	// Unshared is set if this mirror's Relay recently refused a subscriber because the mirror's token may not read all names.
 	Unshared bool
-	// Behind is the raft index that the mirror has seen, while the servers have a leader and only older data. Otherwise it is 0.
+	// Behind is nonzero while the servers have a leader but older data than the mirror. It is the raft index that they must reach.
 	Behind uint64
 }
 
 // Via names a server that forwards the names of another datacenter.
 type Via struct {
 	Server, Datacenter string
-	Forwarded          bool // in place of such a server, a hub forwards the whole connection
+	Forwarded          bool // there is no relay; a hub datacenter forwards the connection itself
 }
 
-// unsharedFor is how long MirrorStatus.Unshared and MirrorStatus.Refused last. A subscriber that was refused tries again sooner.
+// unsharedFor is how long MirrorStatus.Unshared and MirrorStatus.Refused stay set after a refusal. A refused subscriber retries
+// within this time, so a lasting problem stays visible.
 const unsharedFor = 15 * time.Second
 
 // Status returns the state of the mirror for operators.
@@ -46,7 +47,7 @@ func (m *Mirror) Status() MirrorStatus {
 	m.mu.Unlock()
 	st := MirrorStatus{State: m.judged(fresh, nil), Heard: fresh != State{Stale: true}, Refused: refused, Behind: behind}
 	st.InvalidToken, st.Unshared = invalid, unshared
-	// A relay without a source accepts sessions too, and ends them before their first heartbeat.
+	// Require a heartbeat: a relay without an upstream server also accepts sessions, but ends them before the first heartbeat.
 	if held || session != nil && session.beat.Load() != nil {
 		st.Connected, st.Via, st.Lossy = true, session.via, session.detour.Lossy
 	}

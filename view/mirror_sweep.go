@@ -2,8 +2,8 @@ package view
 
 import "time"
 
-// sweep removes unused entries and subscriptions until Close. It wakes every second only while
-// there are pending or inherited entries, because wakeups dominate an idle agent's CPU time.
+// sweep removes unused entries and subscriptions until Close. It wakes every second only while entries are pending or kept from a
+// former cluster, because wakeups dominate an idle agent's CPU time.
 func (m *Mirror) sweep() {
 	idle := time.NewTicker(max(m.cfg.Idle/8, time.Second)) // precise enough for the Idle timeout
 	defer idle.Stop()
@@ -31,10 +31,10 @@ func (m *Mirror) sweep() {
 	}
 }
 
-// sweepSoon schedules a sweep of the pending and inherited entries.
+// sweepSoon schedules a sweep of the entries that are pending or kept from a former cluster.
 func (m *Mirror) sweepSoon() { signal(m.sweepWanted) }
 
-// signal fills a channel of capacity 1, unless it is full.
+// signal does a non-blocking send on a channel of capacity 1.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -56,7 +56,7 @@ func (m *Mirror) sweepIdle(now time.Time) {
 	for _, e := range m.entries {
 		if e.subscribed.Load() && e.waiters == 0 && e.pins == 0 && e.value.Load() != nil && e.used.Load() < limit {
 			m.unsubscribe(e)
-			if !e.charged { // it was recalled, and the full copy still has it
+			if !e.charged { // the value came from the full copy, which still has it
 				m.remove(e, nil)
 			}
 		}

@@ -20,14 +20,14 @@ var ErrOtherToken = refusal(
 	"the servers subscribe to this datacenter's names with another token: " +
 		"set the same acl.tokens.dns on all agents, or run consul acl agent-token at each")
 
-// ErrNarrowToken is returned for names in a remote datacenter if a relay does not share them with a server's token. It
+// ErrNarrowToken is returned for names in a remote datacenter if a relay refuses a server's DNS token for having too few rights. It
 // matches ErrOtherToken under errors.Is.
 var ErrNarrowToken = fault.With(fault.Unavailable, otherToken(
 	"a relay shares names only between global DNS tokens that may read all services and nodes, "+
 		"and the token of the server behind the relay is not such a one"))
 
-// errRelayToken returns the error for names in a remote datacenter if the fault is with the token of the server that passes
-// them on. Client agents have no Via.
+// errRelayToken returns the error for names in a remote datacenter if the relay's own DNS token is invalid or has too few rights.
+// via identifies the relay, and is zero on client agents.
 func errRelayToken(via Via) error {
 	server, where := "the server that passes on this datacenter's names", "each server; consul federation status names those that need it"
 	if via.Server != "" {
@@ -85,11 +85,11 @@ func (m *Mirror) noteUnserved(session *serverSession, why string) {
 	m.unserved, m.unservedAt = err, time.Now()
 }
 
-// tokenRetry is how often a server asks a remote datacenter whether it still refuses the token.
+// tokenRetry is how often a server retries a token that a remote datacenter has refused.
 const tokenRetry = 5 * time.Second
 
-// retryToken asks for the name index again, so that a server's MirrorStatus learns without a lookup when its token has become
-// valid. mu is held.
+// retryToken periodically resubscribes to the name index while a server's token is refused. MirrorStatus thus shows when the token
+// has become valid, even if there are no lookups. mu is held.
 func (m *Mirror) retryToken() {
 	x := &m.index
 	if (x.refused || m.upstream.isNarrow()) && m.cfg.MayShare != nil && x.entry.seq == 0 && time.Since(x.refusedAt) >= tokenRetry {

@@ -11,19 +11,19 @@ import (
 type serverSession struct {
 	beat      atomic.Pointer[heartbeat] // latest heartbeat, or nil if none has arrived
 	detour    Detour                    // zero if connected to a server in the mirrored datacenter rather than to a relay
-	full      bool                      // see Peer.Full
-	zones     bool                      // see Peer.Zones
+	full      bool                      // the server supports full copies and Ask.Hurry
+	zones     bool                      // the server supports DNS zone subscriptions
 	id        uint64                    // random, never 0
 	peer      string                    // human-readable description of the server
 	via       Via                       // the relay, unless the session is direct
 	opened    time.Time
 	handshake time.Duration // how long this server took to accept the session; 0 if unknown
-	doubt     chan struct{} // signals a heartbeat that leaves the names stale; capacity 1
+	doubt     chan struct{} // wakes connector.search if the names are still stale after a heartbeat; capacity 1
 	serves    bool          // the server has answered an Ask; guarded by the mirror's mu
 	accepts   bool          // the server has accepted the token of an Ask; guarded by the mirror's mu
-	unfit     atomic.Bool   // the server is a relay, and does not share its names with the mirror's token
+	unfit     atomic.Bool   // the server is a relay that refuses to serve names to the mirror's token
 	ping      chan struct{} // signals that a heartbeat is wanted now; capacity 1
-	pinged    Position      // the mirror's floor at the last such signal; guarded by the mirror's mu
+	pinged    Position      // upstream.floor when ping was last signaled; guarded by the mirror's mu
 }
 
 type heartbeat struct {
@@ -32,8 +32,8 @@ type heartbeat struct {
 	hasLeader bool // the server has heard from a leader recently
 }
 
-// upstream is what a mirror knows of its servers: the session, the Asks that wait for it, and the positions seen so far.
-// Mirror describes its states. The mirror's mu guards it, but session may be read without.
+// upstream is a mirror's connection state: the session, the queued Asks, and the positions seen so far. The comment on Mirror lists
+// the possible states. The mirror's mu guards all fields, but session may be read without the lock.
 type upstream struct {
 	session atomic.Pointer[serverSession] // the active session, or nil
 	held    *heldSession                  // set only while session is nil
@@ -44,7 +44,7 @@ type upstream struct {
 	seq     uint64
 	secret  string   // the ACL token of all Asks
 	floor   Position // highest position seen from any server; see entry.floor
-	awaited Position // the floor when a server with a leader stayed behind it; zero once a server has reached it
+	awaited Position // value of floor that a server failed to reach despite having a leader; zero once any server reaches it
 }
 
 func newUpstream(secret string) upstream {
@@ -96,7 +96,7 @@ func (u *upstream) cluster() string {
 	return ""
 }
 
-// isNarrow reports whether the relay of the active session denies the mirror's token, although it is valid.
+// isNarrow reports whether the active session's relay refuses the mirror's token as valid but insufficient.
 func (u *upstream) isNarrow() bool {
 	session := u.session.Load()
 	return session != nil && session.unfit.Load()
@@ -105,14 +105,15 @@ func (u *upstream) isNarrow() bool {
 // behind reports whether the servers have older data than the mirror has seen.
 func (u *upstream) behind() bool { return u.awaited != Position{} }
 
-// confirms reports whether a heartbeat confirms the datacenter, which it does only in a session that serves names. One
-// without a position comes from a relay that has lost its source.
+// confirms reports whether a heartbeat at position t proves that the datacenter is current. The session's server must have answered
+// an Ask, and must not be behind the mirror. A heartbeat without a position never counts: it comes from a relay that has lost its
+// upstream server.
 func (u *upstream) confirms(session *serverSession, t Position) bool {
 	return t != Position{} && session.serves && !u.behind()
 }
 
-// catchUp asks the server for a heartbeat if it has sent changes since its last one. Only a heartbeat shows that the other
-// names are as new, and the next regular one may come later than a DNS query waits.
+// catchUp requests a heartbeat if the server has sent changes since its last heartbeat. Only a heartbeat advances the position of
+// the unchanged names, and the next regular heartbeat may come too late for a waiting DNS query.
 func (u *upstream) catchUp() {
 	session := u.session.Load()
 	if session == nil || session.pinged == u.floor {
@@ -141,7 +142,8 @@ func (u *upstream) enqueue(e *entry) {
 	signal(u.send)
 }
 
-// dequeue returns the next entry whose subscription must be started or stopped, or nil. One to be started has its new seq.
+// dequeue returns the next entry whose subscription must be started or stopped, or nil. For a start, it assigns the entry a new
+// seq.
 func (u *upstream) dequeue() (next *entry, stop bool) {
 	for len(u.outbox) > 0 {
 		e := u.outbox[0]
@@ -150,7 +152,7 @@ func (u *upstream) dequeue() (next *entry, stop bool) {
 		e.queued = false
 		subscribed := e.subscribed.Load()
 		if e.subject.Kind.isZone() && !u.session.Load().zones {
-			continue // the server would end the session
+			continue // a server that does not support DNS zones would end the session
 		}
 		if subscribed && e.seq == 0 && !u.mayAsk(e) {
 			e.queued = true

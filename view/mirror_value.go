@@ -9,7 +9,7 @@ import (
 	"consul.internal/model/changefeed"
 )
 
-// content is what a subject holds. At most one field is set. Unchanged content keeps its pointer.
+// content holds the data of one Subject. At most one field is set. Unchanged content keeps its pointer.
 type content struct {
 	service  *Service // also for endpoints
 	node     *Node
@@ -25,10 +25,10 @@ type value struct {
 	asOf     time.Time      // when the value was last known to be current, by MirrorDeps.Clock
 	learned  time.Time      // Record.Learned, if the value is from disk
 	session  *serverSession // session that keeps the value current, or nil
-	earlier  time.Time      // asOf of the session's last heartbeat before the value
+	earlier  time.Time      // asOf of the session's last heartbeat before this value arrived
 }
 
-// newValue returns a value without content that has just arrived in session, which may be nil.
+// newValue returns an empty value at position t. session is the session that delivered the value, or nil.
 func newValue(t Position, session *serverSession, asOf time.Time) *value {
 	v := &value{position: t, changed: t.Index, asOf: asOf, session: session}
 	if b := v.beat(); b != nil {
@@ -37,8 +37,8 @@ func newValue(t Position, session *serverSession, asOf time.Time) *value {
 	return v
 }
 
-// beat returns the latest heartbeat that confirms v, or nil. One from before v does not: a relay that has lost its
-// source sends last known answers, which may be older than its last heartbeat. Nor does one from another cluster.
+// beat returns the latest heartbeat that confirms v, or nil. Heartbeats from another cluster do not count. Heartbeats received
+// before v do not count either: a disconnected relay sends last known answers, which may be older than its last heartbeat.
 func (v *value) beat() *heartbeat {
 	if v.session == nil {
 		return nil
@@ -52,11 +52,11 @@ func (v *value) beat() *heartbeat {
 // absent reports whether the name does not exist.
 func (v *value) absent() bool { return v.content == content{} }
 
-// state reports how fresh v is at a time of MirrorDeps.Clock. The last heartbeat of v's session counts as a
+// state reports how fresh v is at now, which must come from MirrorDeps.Clock. The last heartbeat of v's session counts as a
 // confirmation, even after that session has ended.
 func (v *value) state(now time.Time, limit time.Duration) State {
 	age := max(0, now.Sub(v.confirmed()))
-	if !v.learned.IsZero() { // the wall clock may have been behind at the start
+	if !v.learned.IsZero() { // the wall clock may have been behind when the agent loaded v
 		age = max(age, time.Since(v.learned))
 	}
 	st := State{Index: v.position.Index, Age: age, Stale: age > limit}
@@ -77,7 +77,7 @@ func (v *value) confirmed() time.Time {
 	return v.asOf
 }
 
-// lastKnown returns a value without content or session that has the position and the age of v.
+// lastKnown returns a new value with v's position and age, but no content and no session.
 func (v *value) lastKnown() *value {
 	known := newValue(v.resume(), nil, v.confirmed())
 	known.learned = v.learned

@@ -12,27 +12,28 @@ import (
 	"consul.internal/steer"
 )
 
-// judge keeps the verdict on a mirror's datacenter. The caller holds the mirror's mu, except for lostAt.
+// judge decides whether a mirror's datacenter is lost, so that failover skips it. The caller of every method except lostAt holds
+// the mirror's mu.
 type judge struct {
-	published atomic.Pointer[judgement] // a copy for lostAt; nil for the own datacenter
+	published atomic.Pointer[judgement] // lock-free copy for lostAt; nil for the local datacenter
 
 	datacenter string
-	lostAfter  time.Duration // see MirrorConfig.LostAfter
-	relayed    bool          // see MirrorConfig.Relayed
+	lostAfter  time.Duration // how long the mirror may be stale before the datacenter is lost
+	relayed    bool          // the names arrive through the local servers
 	heartbeat  time.Duration
 	clock      boottime.Clock
 	log        *zap.Logger
 	onLost     func()
-	onChange   func(datacenter string, v steer.Verdict) // see MirrorDeps.Judged
+	onChange   func(datacenter string, v steer.Verdict) // called when the datacenter is lost or recovers
 
 	judgement
-	reported bool // the verdict that was last logged and passed to onChange
+	reported bool // value of Lost that was last logged and passed to onChange
 }
 
-// judgement is the state from which the verdict at any later time follows.
+// judgement holds the state needed to compute whether the datacenter is lost at any later time.
 type judgement struct {
 	steer.Verdict
-	heard time.Time // when a server last said how the datacenter is doing
+	heard time.Time // when a server last reported on the datacenter's state
 }
 
 func newJudge(cfg MirrorConfig, deps MirrorDeps, onLost func()) judge {
@@ -42,7 +43,7 @@ func newJudge(cfg MirrorConfig, deps MirrorDeps, onLost func()) judge {
 	}
 }
 
-// open starts from the verdict of the agent's last run.
+// open initializes j from the steer.Verdict that the agent's last run saved.
 func (j *judge) open(saved steer.Verdict) {
 	j.Verdict, j.reported = saved, saved.Lost
 	j.LastCurrent = j.clock.FromWall(j.LastCurrent)
@@ -58,14 +59,14 @@ func (j *judge) advance(v *judgement, now time.Time) {
 	v.Advance(now, j.lostAfter, blind)
 }
 
-// publish copies the judgement for lostAt, if it has changed.
+// publish stores a copy of j.judgement for the lock-free lostAt, if the judgement has changed.
 func (j *judge) publish() {
 	if known := j.published.Load(); j.lostAfter != 0 && (known == nil || *known != j.judgement) {
 		j.published.Store(new(j.judgement))
 	}
 }
 
-// lostAt reports whether verdict would call the datacenter lost. It needs no lock.
+// lostAt reports whether the datacenter counts as lost at now. Unlike the verdict method, it needs no lock.
 func (j *judge) lostAt(now time.Time) bool {
 	known := j.published.Load()
 	if known == nil {
@@ -76,7 +77,8 @@ func (j *judge) lostAt(now time.Time) bool {
 	return v.Lost
 }
 
-// verdict returns the verdict at a time of MirrorDeps.Clock. It needs no timer, because nobody sees it without advancing it.
+// verdict returns the decision whether the datacenter is lost at now, which must come from MirrorDeps.Clock. No timer is needed,
+// because every read brings the decision up to date.
 func (j *judge) verdict(now time.Time) *steer.Verdict {
 	if j.lostAfter == 0 {
 		return &j.Verdict
@@ -100,8 +102,8 @@ func (j *judge) verdict(now time.Time) *steer.Verdict {
 	return &j.Verdict
 }
 
-// noteHeartbeat updates the verdict. A relay's heartbeat that does not confirm the datacenter tells for how long that
-// has been silent.
+// noteHeartbeat updates the decision whether the datacenter is lost. If a relay's heartbeat does not confirm the datacenter, asOf
+// is the time since which the datacenter has been unresponsive.
 func (j *judge) noteHeartbeat(confirms bool, asOf time.Time) {
 	now := j.clock.Now()
 	v := j.verdict(now)
@@ -118,8 +120,8 @@ func (j *judge) noteHeartbeat(confirms bool, asOf time.Time) {
 	j.verdict(now)
 }
 
-// noteEnd updates the verdict after a session has ended or could not be opened. A server that does not know the
-// datacenter shows that the silence is not this agent's.
+// noteEnd updates the decision whether the datacenter is lost, after a session has ended or failed to open. If a local server
+// replies that it does not know the datacenter, then the outage is not caused by this agent's own connection.
 func (j *judge) noteEnd(err error) {
 	now := j.clock.Now()
 	if j.relayed && errors.Is(err, fault.NotFound) {
@@ -131,8 +133,8 @@ func (j *judge) noteEnd(err error) {
 	j.verdict(now)
 }
 
-// judged adds the verdict to the state of v, which may be nil. A name that is left from a former cluster is lost
-// too, however current the new cluster is.
+// judged returns st with Lost and LastCurrent filled in. v is the value that st describes, or nil. A value kept from a former
+// cluster counts as lost once it is old enough, even if the new cluster is current.
 func (m *Mirror) judged(st State, v *value) State {
 	if m.cfg.LostAfter == 0 {
 		return st
@@ -141,7 +143,7 @@ func (m *Mirror) judged(st State, v *value) State {
 	defer m.mu.Unlock()
 	verdict := m.judge.verdict(m.deps.Clock.Now())
 	st.Lost, st.LastCurrent = verdict.Lost, verdict.LastCurrent
-	if st.LastCurrent.IsZero() { // this agent has only its server's word
+	if st.LastCurrent.IsZero() { // this agent never saw the datacenter current, so rely on its server's report
 		st.LastCurrent = verdict.Since()
 	}
 	if v != nil && m.restore.isFormer(v.position.Cluster) {

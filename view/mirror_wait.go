@@ -33,7 +33,7 @@ func (r *reach) from(session *serverSession) Position {
 	return t
 }
 
-// restart discards the Ask of the previous session.
+// restart discards the outstanding probe, such as that of a previous session.
 func (r *reach) restart() {
 	r.entry.seq, r.entry.queued = 0, false
 	r.entry.subscribed.Store(false)

@@ -22,12 +22,15 @@ func NewRelay(m *Mirror, cfg FeedConfig) *Relay { return &Relay{m, cfg} }
 var errNotDirect = fault.Newf(fault.Unavailable,
 	"this server cannot pass on catalog updates of the remote datacenter, because it is not connected to it; use another server")
 
-// ErrRelayed is like errNotDirect, from a relay whose Detour exceeds the subscriber's limit. It shows that the datacenter is up.
+// ErrRelayed is returned by a relay whose own relay chain (Detour) exceeds the subscriber's limit. Unlike errNotDirect, it shows
+// that the remote datacenter is up.
 var ErrRelayed = fault.Newf(fault.Unavailable,
 	"this server cannot pass on catalog updates of the remote datacenter, because it gets them from a third one; use another server")
 
 // Subscribe opens a non-blocking session for a transport to drive. See Feed.Subscribe for the constraints on wake.
-// A server names a limit for the mirror's Detour, and its session ends when the mirror's does. A client agent's limit is nil.
+//
+// A subscribing server passes limit, the longest relay chain (Detour) that this relay's mirror may use. That server's session ends
+// when the mirror's upstream session ends. For a client agent, limit is nil.
 func (r *Relay) Subscribe(ctx context.Context, limit *Detour, wake func()) (Subscriber, error) {
 	m := r.m
 	s := &relaySession{m: m, cfg: r.cfg, ctx: ctx, server: limit != nil, subscriptions: map[Subject]*relaySubscription{}}
@@ -57,7 +60,7 @@ type relaySubscription struct {
 	unconfirmed bool   // answered earlier, but not reconfirmed since the mirror reconnected
 	last        *value
 	index       indexChanges // unsent changes to the name index
-	sending     bool         // for KindFull: changes are noted
+	sending     bool         // for KindFull: the copy is being served, so changes are queued
 }
 
 // indexChanges accumulates changes to the name index since the last event.
@@ -107,7 +110,7 @@ func (m *Mirror) relayNewSession() {
 	}
 }
 
-// relaySessionLost serves the last known answers to the subscriptions that wait.
+// relaySessionLost serves last known answers to the unanswered relay subscriptions, after the mirror has lost its session.
 func (m *Mirror) relaySessionLost() {
 	for s := range m.relaySessions {
 		for _, sub := range s.subscriptions {
@@ -118,7 +121,8 @@ func (m *Mirror) relaySessionLost() {
 	}
 }
 
-// relayPathLost ends the relay sessions of other servers, because the next Detour may exceed their limits.
+// relayPathLost ends the relay sessions of other servers when the mirror's upstream session ends. The mirror's next relay chain
+// (Detour) may exceed those servers' limits.
 func (m *Mirror) relayPathLost() {
 	for s := range m.relaySessions {
 		if s.server {
@@ -147,7 +151,7 @@ func (m *Mirror) relayNames(reset bool, added, removed []uint64) {
 		}
 		if m.index.absent == nil {
 			s.drop(sub)
-			_ = s.end(m.indexEnd(sub)) // see endRelayed
+			_ = s.end(m.indexEnd(sub)) // if the outbox is full, the missing heartbeats end the session
 			continue
 		}
 		sub.confirmed(m.upstream.current(m.index.absent))
@@ -161,13 +165,13 @@ func (m *Mirror) relayNames(reset bool, added, removed []uint64) {
 	}
 }
 
-// indexEnded reports whether the mirror has no index and waits for none. The caller holds m.mu.
+// indexEnded reports whether the mirror has no name index and is not waiting for a server to send it. The caller holds m.mu.
 func (m *Mirror) indexEnded() bool {
 	e := m.index.entry
 	return !e.subscribed.Load() || m.index.absent == nil && m.upstream.connected() && e.seq == 0 && !e.queued
 }
 
-// indexEnd returns the event that tells a subscriber why the relay has no index.
+// indexEnd returns the event that tells a subscriber why the relay has no name index.
 func (m *Mirror) indexEnd(sub *relaySubscription) Event {
 	switch {
 	case m.index.refused:

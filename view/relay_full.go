@@ -2,8 +2,8 @@ package view
 
 import "time"
 
-// A Relay serves full copies from the mirror's own, and only while that one is current. The mirror's mu is held in all
-// functions of this file.
+// A Relay serves full copies from its mirror's full copy, and only while the mirror's copy is current. The mirror's mu is held in
+// all functions of this file.
 
 // startFull starts a subscription of KindFull.
 func (s *relaySession) startFull(sub *relaySubscription, a Ask) error {
@@ -31,7 +31,8 @@ func (s *relaySession) startFull(sub *relaySubscription, a Ask) error {
 	return nil
 }
 
-// refusalFor returns the state for sub while the servers refuse the full copy. A subscriber with a good token keeps its copy.
+// refusalFor returns the FullState to send to sub while the relay itself has no full copy. If only the relay's token was refused, a
+// subscriber with a different token gets FullWaiting and so keeps its copy.
 func (f *fullCopy) refusalFor(sub *relaySubscription) FullState {
 	if f.state == FullToken && sub.hasOtherToken() {
 		return FullWaiting
@@ -39,7 +40,7 @@ func (f *fullCopy) refusalFor(sub *relaySubscription) FullState {
 	return FullNoRelay
 }
 
-// continueFull handles an Ask.More.
+// continueFull handles Ask.More, a subscriber's request for the next chunk of a full copy.
 func (s *relaySession) continueFull(a Ask) {
 	if sub := s.subscriptions[fullSubject()]; sub != nil && sub.sending && sub.seq == a.Seq && sub.full.sent == FullLoading {
 		sub.full.paused = false
@@ -47,7 +48,7 @@ func (s *relaySession) continueFull(a Ask) {
 	}
 }
 
-// relayChange records a change of the mirror's copy. It is sent when the copy is current again.
+// relayChange queues a change of the mirror's full copy for relay subscribers. The change is sent once the copy is current again.
 func (f *fullCopy) relayChange(subject Subject, old, now content) {
 	for sub := range f.relayed {
 		if sub.sending {
@@ -56,7 +57,7 @@ func (f *fullCopy) relayChange(subject Subject, old, now content) {
 	}
 }
 
-// relayState tells the subscribers of the mirror's copy about its state.
+// relayState notifies relay subscribers of the state of the mirror's full copy.
 func (f *fullCopy) relayState() {
 	for sub := range f.relayed {
 		s := sub.session
@@ -71,7 +72,7 @@ func (f *fullCopy) relayState() {
 			s.drop(sub)
 			again := askAgain()
 			again.Seq = sub.seq
-			_ = s.end(again) // see endRelayed
+			_ = s.end(again) // if the outbox is full, the missing heartbeats end the session
 		}
 	}
 }

@@ -15,16 +15,16 @@ type relaySession struct {
 	m      *Mirror
 	cfg    FeedConfig
 	ctx    context.Context
-	server bool // the subscriber is a server, which may pass the names on
+	server bool // the subscriber is a server, which may relay the names in turn
 	once   sync.Once
 	outbox[*relaySubscription]
 
 	subscriptions map[Subject]*relaySubscription
 	unconfirmed   int      // number of subscriptions that are unconfirmed
-	deferred      bool     // a subscription may be waiting for its first event outside the queue
+	deferred      bool     // an unanswered subscription may have left the queue; relayHeartbeat requeues it
 	failed        error    // if non-nil, why the session must end
-	newest        Position // of the events so far
-	beaten        Position // of the last heartbeat
+	newest        Position // highest position of the changes sent so far
+	beaten        Position // position of the last heartbeat sent
 }
 
 // Send starts, replaces or stops a subscription, as the Ask requests.
@@ -67,7 +67,7 @@ func (s *relaySession) Send(a Ask) error {
 		return s.startFull(sub, a)
 	}
 	if a.Subject.Kind == KindIndex {
-		if m.indexEnded() { // without an answer, the subscriber would take the datacenter for lost
+		if m.indexEnded() { // without a reply, the subscriber would consider the datacenter lost
 			return s.end(m.indexEnd(sub))
 		}
 	} else {
@@ -95,7 +95,6 @@ func (s *relaySession) Send(a Ask) error {
 	return nil
 }
 
-// drop removes a subscription.
 func (s *relaySession) drop(sub *relaySubscription) {
 	delete(s.subscriptions, sub.subject)
 	delete(s.m.full.relayed, sub)
@@ -111,7 +110,6 @@ func (s *relaySession) drop(sub *relaySubscription) {
 	}
 }
 
-// Next implements Subscriber.
 func (s *relaySession) Next(beat bool) (e Event, ok bool, again time.Time, err error) {
 	m := s.m
 	m.mu.Lock()
@@ -141,9 +139,9 @@ func (s *relaySession) noteSent(e Event) {
 	}
 }
 
-// heartbeat returns a heartbeat carrying the mirror's position. The position is omitted while no
-// server serves the mirror or any subscription is unconfirmed. Such a heartbeat shows that this
-// server is alive, and for how long the datacenter has been silent.
+// heartbeat returns a heartbeat carrying the mirror's position. The position is omitted while no server serves the mirror or any
+// subscription is unconfirmed. A heartbeat without a position shows only that this server is alive, and how long the remote
+// datacenter has been unresponsive.
 func (s *relaySession) heartbeat(now time.Time) *pendingBeat {
 	session := s.m.upstream.session.Load()
 	if session == nil || !session.serves || s.unconfirmed > 0 || session.beat.Load() == nil {
@@ -223,7 +221,8 @@ func (s *relaySession) events(sub *relaySubscription, now time.Time) []Event {
 	return split(e)
 }
 
-// sumOf returns the fingerprint of e's service s. It is computed once for all agents that reconnect.
+// sumOf returns the fingerprint of s, a version of e's service. The result is cached, so that it is computed once for all
+// reconnecting agents.
 func (e *entry) sumOf(s *Service) uint64 {
 	if e.summed != s {
 		e.summed, e.sum = s, s.sum()
@@ -253,12 +252,13 @@ func (x *nameIndex) everyName() []uint64 {
 	return x.all
 }
 
-// relayHeartbeat requeues all subscriptions still awaiting their first event. If first is set, it
-// also sends each relay session an immediate heartbeat.
+// relayHeartbeat requeues all subscriptions still awaiting their first event. If first is set, it also sends each relay session an
+// immediate heartbeat.
 //
-// A server that has got a change since its last heartbeat gets one at once too. Until then it holds back the first answers for
-// its own subscribers, and two heartbeat intervals in a row are longer than a DNS query waits.
-// If this mirror has a relay itself, servers get every heartbeat at once, so that a longer chain does not make the names older.
+// A subscribing server gets an immediate heartbeat in two more cases:
+//   - It has received a change since its last heartbeat. It delays first answers to its own subscribers until the next heartbeat,
+//     and a DNS query cannot wait for two heartbeat intervals.
+//   - This mirror itself subscribes through a relay. Forwarding every heartbeat at once keeps a longer chain from aging the names.
 func (m *Mirror) relayHeartbeat(first bool) {
 	session := m.upstream.session.Load()
 	chained := session != nil && session.detour.Relays > 0
@@ -291,7 +291,6 @@ func (s *relaySession) cause() error {
 	return errSessionClosed
 }
 
-// Refused implements Subscriber.
 func (s *relaySession) Refused() error {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
@@ -301,7 +300,6 @@ func (s *relaySession) Refused() error {
 	return s.failed
 }
 
-// Close ends the session.
 func (s *relaySession) Close() error {
 	s.once.Do(func() {
 		close(s.ended)

@@ -6,14 +6,15 @@ import (
 	"time"
 )
 
-// ErrServerToken is the error of MirrorConfig.MayShare if the fault is with the relay's own token. The subscriber
-// then keeps its names and tries another server.
+// ErrServerToken is returned by MirrorConfig.MayShare if the relay's own token is at fault. The subscriber then keeps its cached
+// names and tries another server.
 var ErrServerToken = errors.New("this server's DNS token cannot read the names of the remote datacenter")
 
 // refusal returns the event that rejects a relay subscriber's ACL token, or nil if the token is
 // accepted. The caller holds m.mu, which is released while the token is resolved.
 func (m *Mirror) refusal(ctx context.Context, secret string) *Event {
-	if m.cfg.CheckSecret && m.cfg.Blocked != nil && secret == m.upstream.secret { // the remote datacenter still accepts it
+	if m.cfg.CheckSecret && m.cfg.Blocked != nil && secret == m.upstream.secret {
+		// Check for a local block here, because the remote datacenter still accepts a token that is blocked in this one.
 		if err := m.cfg.Blocked(secret); err != nil {
 			return new(endWithoutFilter(err))
 		}
@@ -43,14 +44,15 @@ func (m *Mirror) refusal(ctx context.Context, secret string) *Event {
 	return nil
 }
 
-// hasOtherToken reports whether a refusal of the mirror's token says nothing about that of sub.
+// hasOtherToken reports whether sub uses a different ACL token than the mirror. If so, a refusal of the mirror's token does not
+// apply to sub.
 func (sub *relaySubscription) hasOtherToken() bool {
 	m := sub.session.m
 	return m.cfg.CheckSecret && sub.secret != m.upstream.secret
 }
 
-// endEvent returns the event that ends sub because the mirror's own subscription has ended. A subscriber with another token keeps
-// its names if the mirror's token was refused.
+// endEvent returns the event that ends sub because the mirror's own subscription has ended. If the mirror's token was refused and
+// sub uses a different token, the event is EndUnavailable, so that the subscriber keeps its cached names.
 func (sub *relaySubscription) endEvent(why Event) Event {
 	if why.End == EndDenied && why.Refused != "" && sub.hasOtherToken() {
 		why = Event{End: EndUnavailable, Refused: RefusedOther}

@@ -8,14 +8,14 @@ import (
 	"consul.internal/model/changefeed"
 )
 
-// This file keeps the definitions of checks out of the views, which every agent copies to its disk. Their URLs and headers may be
-// secret, and only checkers need them.
+// This file strips check definitions from the views, because every agent saves its views to disk. A definition's URL and headers
+// may be secret, and only the agents that run external checks need them.
 
 func hasDefinition(c *catalog.Check) bool {
 	return c != nil && !reflect.ValueOf(&c.Definition).Elem().IsZero()
 }
 
-// HasDefinitions reports whether r has the definition of a check, as release 0.3.0 has saved them.
+// HasDefinitions reports whether r contains a check definition. Records saved by release 0.3.0 can contain them.
 func (r *Record) HasDefinitions() bool {
 	return slices.ContainsFunc(r.Changes, func(c changefeed.Change) bool {
 		return c.Instance != nil && slices.ContainsFunc(c.Instance.Checks, hasDefinition)
@@ -33,16 +33,16 @@ func withoutDefinitions(i *catalog.Instance) *catalog.Instance {
 		if hasDefinition(c) {
 			out.Checks[n] = new(*c)
 			out.Checks[n].Definition = catalog.CheckDefinition{}
-			out.Checks[n].Output = catalog.WithoutSecrets(c.Definition.HTTP, c.Output) // a checker of release 0.3.0 quotes the URL
+			out.Checks[n].Output = catalog.WithoutSecrets(c.Definition.HTTP, c.Output) // release 0.3.0 puts the URL in the output
 		}
 	}
 	return &out
 }
 
-// instanceOf returns the instance of a change for a mirror. Servers of release 0.3.0 send definitions.
+// instanceOf returns c's instance without check definitions, which servers of release 0.3.0 still send.
 func instanceOf(c changefeed.Change) *catalog.Instance { return withoutDefinitions(c.Instance) }
 
-// scrubDefinitions replaces a record with definitions by its value.
+// scrubDefinitions erases r from disk if it contains check definitions, and saves it again from v, which has none.
 func scrubDefinitions(in Storage, r Record, v *value) {
 	if r.HasDefinitions() {
 		in.Drop(r.Datacenter, r.Subject, true)

@@ -8,19 +8,19 @@ import (
 	"consul.internal/model/changefeed"
 )
 
-// The content of a KindEndpoints subject is a Service that has the name of the destination. Its instances are proxies and
-// native instances, which keep the names that they were registered with.
+// A KindEndpoints subscription carries a Service that is named after the destination service. Its instances are proxies and
+// mesh-native instances, which keep their registered names.
 
 // EndpointsSubject returns the Subject for the mesh endpoints of a service.
 func EndpointsSubject(service string) Subject { return Subject{KindEndpoints, catalog.Fold(service)} }
 
-// endpointsOf returns the subject under which i is listed in the mesh. It reports false if i is not an endpoint.
+// endpointsOf returns the KindEndpoints Subject that lists i. It reports false if i is not a mesh endpoint.
 func endpointsOf(i *catalog.Instance) (Subject, bool) {
 	s := EndpointsSubject(i.Service.MeshService())
 	return s, s.Name != ""
 }
 
-// NewEndpoints returns endpoints that belong to no view. The argument mesh may be nil.
+// NewEndpoints builds a standalone Service of mesh endpoints, outside any Directory or Mirror. mesh may be nil.
 func NewEndpoints(service string, instances []*catalog.Instance, mesh *changefeed.Mesh) *Service {
 	return &Service{Name: service, Instances: instances, Rules: newMeshRules(mesh), endpoints: true}
 }
@@ -35,7 +35,7 @@ func newMeshRules(m *changefeed.Mesh) *Rules {
 	return r
 }
 
-// Mesh returns how the mesh reaches these endpoints, or nil. The receiver may be nil.
+// Mesh returns the mesh routing settings for these endpoints, or nil. The receiver may be nil.
 func (s *Service) Mesh() *changefeed.Mesh {
 	if s == nil || s.Rules == nil {
 		return nil

@@ -12,7 +12,7 @@ import (
 // Rules is a service resolver with its subset filters compiled. It is immutable.
 type Rules struct {
 	*catalog.Resolver
-	Mesh    *changefeed.Mesh                             // nil unless the rules belong to endpoints
+	Mesh    *changefeed.Mesh                             // set only for the rules of mesh endpoints
 	filters map[string]*filter.Filter[*catalog.Instance] // keyed by subset name
 }
 
@@ -65,7 +65,7 @@ func (r *Rules) Default() string {
 	return r.DefaultSubset
 }
 
-// Routing returns what Consul's config entries say about connections, or nil. The rules of a name in DNS have none.
+// Routing returns the routing of mesh connections that Consul's config entries define, or nil. It is always nil for DNS rules.
 func (r *Rules) Routing() *catalog.Routing {
 	if r == nil || r.Mesh == nil {
 		return nil
@@ -94,8 +94,9 @@ func (s *Service) rulesChange() changefeed.Change {
 	return changefeed.Change{Op: changefeed.ResolverSet, Resolver: s.Rules.Resolver}
 }
 
-// withRules adds the rules of s to the changes for a subscriber that resumes. Its rules may differ although its position is
-// current: release 0.2.0 drops policies, drains and routing, and a server of release 0.3.0 sends each drain with every name.
+// withRules appends the rules of s to the changes for a resuming subscriber. The subscriber's rules may be wrong even if its
+// position is current: release 0.2.0 drops policies, drains and routing, and a server of release 0.3.0 sends each drain with every
+// name.
 func (s *Service) withRules(changes []changefeed.Change) []changefeed.Change {
 	rules := s.rulesChange()
 	if slices.ContainsFunc(changes, func(c changefeed.Change) bool { return c.Op == rules.Op }) {
@@ -141,7 +142,7 @@ func weighResolver(r *catalog.Resolver) int {
 // absent reports whether the service has neither instances nor rules.
 func (s *Service) absent() bool { return len(s.Instances) == 0 && s.Rules == nil }
 
-// named sets s.Name to the service's registered spelling. Endpoints get the name of their subject.
+// named sets s.Name to the service's registered spelling. For mesh endpoints, it uses subject.Name.
 func (s *Service) named(subject Subject) {
 	if subject.Kind == KindEndpoints {
 		s.Name, s.endpoints = subject.Name, true

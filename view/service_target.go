@@ -10,11 +10,11 @@ import (
 	"consul.internal/steer"
 )
 
-// maxFailovers is the number of a resolver's failover targets that count.
+// maxFailovers limits a service resolver's failover targets. Further targets are ignored.
 const maxFailovers = 32
 
-// Target returns what the outcome of a lookup means for steering; the caller adds the names and the instances. A
-// datacenter that does not exist and a name that the token may not read are known to have no instances.
+// Target converts a lookup's State and error to a steer.Target. The caller fills in the names and instances. A nonexistent
+// datacenter or an unreadable name counts as having no instances, rather than as unknown.
 func (st State) Target(err error) steer.Target {
 	t := steer.Target{Age: st.Age, Lost: st.Lost, LastCurrent: st.LastCurrent}
 	switch {
@@ -27,16 +27,19 @@ func (st State) Target(err error) steer.Target {
 	return t
 }
 
-// ErrJoining is the error for a datacenter that may exist, while the servers have not joined the WAN pool yet.
+// ErrJoining is returned for an unknown datacenter while the servers have not joined the WAN pool yet. The datacenter may still
+// exist.
 var ErrJoining = fault.Newf(fault.Unavailable,
 	"the servers have not reached an address of retry_join_wan yet, and do not know the other datacenters")
 
-// Unlisted is a steer.Lookup that returns one unknown target for all datacenters that ErrJoining hides.
+// Unlisted is a steer.Lookup for use before the servers have joined the WAN pool. It returns a single placeholder target, in the
+// state Unknown, for all datacenters that cannot be listed yet.
 func Unlisted(context.Context) steer.Target {
 	return steer.Target{Datacenter: "(others)", State: steer.Unknown, Err: ErrJoining}
 }
 
-// FailoverOf returns the failover targets of home, which is the service that has these rules, with every field filled in.
+// FailoverOf returns the failover targets of home, the service that r belongs to. Fields that a target omits are filled in from
+// home.
 func (r *Rules) FailoverOf(home catalog.Target) []catalog.Target {
 	if r == nil {
 		return nil
@@ -52,8 +55,9 @@ func (r *Rules) FailoverOf(home catalog.Target) []catalog.Target {
 	return out
 }
 
-// Defining returns the rules that define a subset of a failover target: r, which are the target's, or else those of
-// the same service at home. Datacenters without a common primary do not share their resolvers.
+// Defining returns the rules in which to look up a failover target's subset. It prefers r, the target's rules. If r lacks the
+// subset, it falls back to home, the same service's rules in the original datacenter. The fallback is needed because datacenters
+// without a common primary do not share resolvers.
 func (r *Rules) Defining(subset string, home *Rules) *Rules {
 	if r.Defines(subset) {
 		return r
@@ -61,7 +65,7 @@ func (r *Rules) Defining(subset string, home *Rules) *Rules {
 	return cmp.Or(home, r)
 }
 
-// Defines reports whether r, which may be nil, has a subset.
+// Defines reports whether r defines the named subset. r may be nil.
 func (r *Rules) Defines(subset string) (ok bool) {
 	if r != nil {
 		_, ok = r.Subsets[subset]
@@ -69,8 +73,8 @@ func (r *Rules) Defines(subset string) (ok bool) {
 	return ok
 }
 
-// Redirect returns where a redirect or a failover leads. What it does not name stays as it is in from, except that
-// another service begins with its own default subset.
+// Redirect returns the destination of a redirect or failover. Fields that the target "to" leaves empty are inherited from "from".
+// The subset is inherited only within the same service; a different service uses its own default subset.
 func Redirect(from, to catalog.Target) catalog.Target {
 	next := catalog.Target{Service: catalog.Fold(cmp.Or(to.Service, from.Service)), Subset: to.Subset, Datacenter: from.Datacenter}
 	if to.Datacenter != "" {

@@ -112,7 +112,7 @@ const (
 func split(e Event) []Event {
 	changes := partChanges
 	if e.Subject.Kind == KindZone {
-		changes = 1 // see dnszone.PartSize
+		changes = 1 // each change is already a patch part, bounded by dnszone.PartSize
 	}
 	if len(e.Changes) <= changes && len(e.Added) <= partHashes && len(e.Removed) <= partHashes {
 		return []Event{e}

@@ -1,20 +1,21 @@
 package view
 
-// Detour describes the relays between a server and a remote datacenter. The zero value is a direct connection.
+// Detour describes the chain of relays between a server and a remote datacenter. The zero value is a direct connection.
 //
-// A server that subscribes at a relay names a limit for the relay's own Detour, and counts one relay more than that for
-// itself. Its session ends when the relay's does. The count therefore falls along every chain, so relays form no loops.
+// A server that subscribes to a relay sends a limit for the relay's own Detour. The server's Detour is then that limit plus one
+// relay. The server's session ends when the relay's upstream session ends. The relay count therefore strictly decreases towards the
+// remote datacenter, so relays cannot form a loop.
 type Detour struct {
 	Relays int  `cbor:",omitempty"`
-	Lossy  bool `cbor:",omitempty"` // one of them runs release 0.2.0 or earlier, and drops drains and traffic policies
+	Lossy  bool `cbor:",omitempty"` // a relay runs release 0.2.0 or earlier, which drops drains and traffic policies
 }
 
-// within reports whether d keeps a subscriber's limit.
+// within reports whether d satisfies a subscriber's limit.
 func (d Detour) within(limit Detour) bool {
 	return d.Relays <= limit.Relays && (limit.Lossy || !d.Lossy)
 }
 
-// Detour returns the detour of a session with p.
+// Detour returns the relay chain of a session with p.
 func (p Peer) Detour() Detour {
 	if !p.Relayed {
 		return Detour{}

@@ -20,22 +20,22 @@ import (
 //  4. At FullCurrent the subscriber deletes those names of the differing buckets that were not sent. Later changes come in
 //     chunks too, and heartbeats confirm the copy in between.
 
-// FullState is the state of a full copy, or the reason why there is none. The values are sent, and shown in the API.
+// FullState is the state of a full copy, or the reason why there is no copy. The values are part of the wire protocol and the HTTP
+// API.
 type FullState string
 
-// States of a full copy.
 const (
 	FullCurrent FullState = "current" // the copy is complete, and changes are pushed to it
 	FullLoading FullState = "loading" // names are being transferred
 	FullWaiting FullState = "waiting" // no server keeps the copy current at the moment
 	FullAgain   FullState = "again"   // the server has ended the subscription, and the subscriber should ask again later
 
-	FullOff       FullState = "off"        // the agent is configured to keep none
+	FullOff       FullState = "off"        // full copies are disabled in the agent's configuration
 	FullNames     FullState = "names"      // the datacenter has too many names for client agents
 	FullPushes    FullState = "pushes"     // the datacenter has too many changes for its number of client agents
 	FullMemory    FullState = "memory"     // the copy does not fit into the agent's budget
 	FullToken     FullState = "token"      // the server refuses the token
-	FullOldServer FullState = "old_server" // the server is of a release without full copies
+	FullOldServer FullState = "old_server" // the server's release does not support full copies
 	FullNoRelay   FullState = "relay"      // the relaying server has no copy
 )
 
@@ -46,13 +46,13 @@ func FullStates() []FullState {
 	}
 }
 
-// Refusal reports whether s is a reason why there is no copy.
+// Refusal reports whether s means that the agent cannot have a full copy, as opposed to having one or waiting for one.
 func (s FullState) Refusal() bool {
 	return s != FullCurrent && s != FullLoading && s != FullWaiting && s != FullAgain
 }
 
-// Progress tells a subscriber the state of its full copy. After a refusal the subscription stays, and the server sends
-// FullAgain when the reason is gone. Nobody has to poll.
+// Progress tells a subscriber the state of its full copy. A refused subscription stays open, and the server sends FullAgain once it
+// can serve the copy, so subscribers need not poll.
 type Progress struct {
 	State  FullState
 	Bytes  int    `cbor:",omitempty"` // in the first reply: the estimated memory of the whole copy
@@ -60,29 +60,30 @@ type Progress struct {
 }
 
 const (
-	// fullBuckets is the number of buckets. The fingerprints of all take 2 KB.
+	// fullBuckets is the number of hash buckets into which a full copy's names are divided. The buckets' fingerprints total 2 KB.
 	fullBuckets = 256
-	// chunkWeight is the estimated memory of the names in one chunk. They take about a third of that on the wire.
+	// chunkWeight is the size of one chunk of a full copy, in bytes of estimated memory. A chunk is about a third as large on the
+	// wire.
 	chunkWeight = 128 << 10
 )
 
 func fullSubject() Subject { return Subject{Kind: KindFull} }
 
-// inFull reports whether a full copy holds the subjects of this kind. Addresses are derived from nodes and services.
-// Intentions are not DNS names, and need a right of their own.
+// inFull reports whether a full copy includes data of kind k. Addresses are omitted because they are derived from nodes and
+// services. Intentions are omitted because they are not DNS names and need a separate permission.
 func (k Kind) inFull() bool {
 	return k == KindService || k == KindNode || k == KindEndpoints || k == KindOwner
 }
 
-// digest describes one name of a full copy.
+// digest holds the bucket, fingerprint and estimated size of one name in a full copy.
 type digest struct {
 	bucket byte
 	sum    uint64
 	weight int
 }
 
-// digestOf returns the digest of a name's content at a position. The fingerprint covers the cluster and the epoch, because
-// Service.sum is unique only within them.
+// digestOf returns the digest of a name's content at position t. The fingerprint includes the cluster and epoch, because
+// Service.sum is unique only within one cluster and epoch.
 func digestOf(s Subject, c content, t Position) digest {
 	v := value{content: c}
 	hash, instances := s.hash(), c.service.sum()
@@ -93,10 +94,10 @@ func digestOf(s Subject, c content, t Position) digest {
 	case c.service.Rules != nil:
 		rest = append(rest, c.service.rulesChange())
 	}
-	_, saved := ToLegacy(s, rest) // this form is the same after a restart
+	_, saved := ToLegacy(s, rest) // hash the on-disk form, which is the same after a restart
 	b, err := json.Marshal(saved)
 	if err != nil {
-		instances = rand.Uint64() // the name is sent again in each session
+		instances = rand.Uint64() // never matches, so the name is resent in each session
 	}
 	for _, n := range [...]uint64{hash, instances, t.Epoch} {
 		b = binary.BigEndian.AppendUint64(b, n)
@@ -105,7 +106,7 @@ func digestOf(s Subject, c content, t Position) digest {
 	return digest{byte(hash), binary.BigEndian.Uint64(sum[:]), v.weight()}
 }
 
-// survey lists the names that a server has for a subscriber.
+// survey lists, by bucket, the names and fingerprints that a subscriber's full copy should have.
 type survey struct {
 	sums     [fullBuckets]uint64
 	subjects [fullBuckets][]Subject
@@ -120,10 +121,10 @@ func (v *survey) add(s Subject, d digest) {
 
 // fullSender is the server's side of a subscription of KindFull. The lock of its Feed or Mirror guards it.
 type fullSender struct {
-	unsent map[Subject]*content // names that may have changed, with what the subscriber has; nil if that is not known
+	unsent map[Subject]*content // maps each possibly changed name to the subscriber's version, or to nil if unknown
 	notice *Progress            // to be sent before anything else
 	sent   FullState            // the state that the subscriber has
-	paused bool                 // nothing is sent before an Ask.More
+	paused bool                 // nothing is sent until the subscriber sends Ask.More
 }
 
 // note records that a subject has changed from old to now.
@@ -139,8 +140,8 @@ func (s *fullSender) note(subject Subject, old *content, now content) {
 	}
 }
 
-// begin compares the subscriber's fingerprints with a survey, and queues the first reply. The survey may have missed the
-// changes that were noted so far, so their buckets count as different.
+// begin compares the subscriber's bucket fingerprints, sums, with the server's in v, and queues the first reply. v may have missed
+// the changes already in s.unsent, so the buckets of those changes count as different.
 func (s *fullSender) begin(sums []uint64, v *survey) {
 	var differs [fullBuckets]bool
 	unsent := map[Subject]*content{}
@@ -172,8 +173,8 @@ func (s *fullSender) stop(why FullState) {
 	s.unsent, s.notice, s.paused = nil, &Progress{State: why}, true
 }
 
-// chunk returns the next events and the Progress that follows them, which is nil if there is nothing to say. The update
-// function returns the events of one subject.
+// chunk returns the next events of a full copy, and the Progress to send after them. p is nil if there is nothing to send. update
+// returns the events for one name.
 func (s *fullSender) chunk(update func(Subject, *content) []Event) (events []Event, p *Progress) {
 	if s.notice != nil {
 		p, s.notice, s.sent = s.notice, nil, s.notice.State
@@ -205,8 +206,9 @@ func (s *fullSender) chunk(update func(Subject, *content) []Event) (events []Eve
 	return events, &Progress{State: FullCurrent}
 }
 
-// fullUpdate returns the event that turns a subscriber's content into now, or false if it needs none. A subscriber whose
-// content is not known (old is nil) deletes a missing name by itself.
+// fullUpdate returns the event that changes a subscriber's content for s from old to now, or false if no event is needed. old is
+// nil if the subscriber's content is unknown. In that case a deletion needs no event, because the subscriber deletes the names that
+// were not sent.
 func fullUpdate(s Subject, old *content, now content) (Event, bool) {
 	e := Event{Subject: s}
 	switch {

@@ -10,11 +10,12 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// This file translates for release 0.2.0, which has no KindEndpoints, KindPolicy or KindOwner. It sends and saves these
-// subjects as services whose names begin with a NUL byte, with the payload inside the resolver.
+// This file converts to and from the format of release 0.2.0, which has no KindEndpoints, KindPolicy or KindOwner. That release
+// sends and saves these kinds as services whose names begin with a NUL byte, with the payload inside the resolver.
 //
-// The legacy form is used in sessions with such agents, by gRPC, in the name index, and in the file of saved names,
-// which a downgraded agent must read. Other kinds are the same in both forms, so a reader always calls FromLegacy.
+// The legacy form is used in sessions with 0.2.0 agents, over gRPC, and in the name index. It is also used in the file of saved
+// names, which a downgraded agent must be able to read. Other kinds are the same in both forms, so a reader always calls
+// FromLegacy.
 
 // legacyPrefix returns the prefix of the legacy names of a kind, or "" if the kind is not translated.
 func legacyPrefix(k Kind) string {
@@ -29,7 +30,7 @@ func legacyPrefix(k Kind) string {
 	return ""
 }
 
-// Translated reports whether the legacy form of s and of its changes differs from the current one.
+// Translated reports whether release 0.2.0 encodes s and its changes differently from the current release.
 func (s Subject) Translated() bool { return legacyPrefix(s.Kind) != "" }
 
 // ToLegacy returns s as release 0.2.0 names it.
@@ -53,7 +54,7 @@ func (s Subject) FromLegacy() Subject {
 	return s
 }
 
-// LegacyChange is the encoded form of a change. It decodes the changes of every release.
+// LegacyChange is the encoded form of a changefeed.Change. A change written by any release can be decoded into it.
 type LegacyChange struct {
 	changefeed.Change
 	Resolver *legacyResolver `cbor:",omitempty"` // hides Change.Resolver
@@ -69,7 +70,7 @@ type legacyMesh struct {
 	Service          string
 	Virtual          string           `cbor:",omitempty"`
 	ConnectTimeout   time.Duration    `cbor:",omitempty"`
-	Routing          *catalog.Routing `cbor:",omitempty"` // release 0.2.0 skips it
+	Routing          *catalog.Routing `cbor:",omitempty"` // ignored by release 0.2.0
 	Entries          string           `cbor:",omitempty"` // a JSON list of config entries
 	DefaultIntention string           `cbor:",omitempty"`
 	ACLDeny          bool             `cbor:",omitempty"`
@@ -113,7 +114,7 @@ func legacyPayload(c changefeed.Change) LegacyChange {
 	return LegacyChange{changefeed.Change{Op: changefeed.ResolverSet}, r}
 }
 
-// FromLegacy is the inverse of ToLegacy. What is in the current form passes unchanged.
+// FromLegacy is the inverse of ToLegacy. Input that is already in the current form is returned unchanged.
 func FromLegacy(old Subject, changes []LegacyChange) (Subject, []changefeed.Change) {
 	s := old.FromLegacy()
 	if len(changes) == 0 {
@@ -133,7 +134,8 @@ func FromLegacy(old Subject, changes []LegacyChange) (Subject, []changefeed.Chan
 	return s, out
 }
 
-// payload unwraps the Mesh or Document of s. One that cannot be read counts as deleted, so that proxies fail closed.
+// payload extracts the Mesh or Document change for s from c's resolver. An unreadable payload counts as a deletion, so that proxies
+// fail closed.
 func (c LegacyChange) payload(s Subject) changefeed.Change {
 	m := c.Resolver.Mesh
 	set := c.Op == changefeed.ResolverSet && m != nil
@@ -164,7 +166,7 @@ func (c LegacyChange) payload(s Subject) changefeed.Change {
 	return changefeed.Change{Op: changefeed.DocumentSet, Document: d}
 }
 
-// legacyEvent is an Event on a Stream.
+// legacyEvent is an Event in the format of release 0.2.0, as sent on a Stream.
 type legacyEvent struct {
 	Event
 	Changes []LegacyChange // hides Event.Changes

@@ -16,7 +16,7 @@ type subscription struct {
 	from     Position    // the subscriber's starting position; used until the first event is sent
 	sum      uint64      // Ask.Sum; used until the first event is sent
 	deadline time.Time   // when to stop waiting for this server to catch up with the subscriber
-	complete bool        // the subscriber has no content, so it needs all of it and its position is only a lower bound
+	complete bool        // Ask.Whole: the subscriber needs the complete content, and from is only a lower bound
 	answered bool        // the first event has been sent
 	queued   bool
 }
@@ -31,8 +31,8 @@ func errInvalidSubject(s Subject) error {
 
 func (t *subscription) base() *subscription { return t }
 
-// pendingBeat is a queued heartbeat. A heartbeat confirms all earlier changes, so it is sent only
-// after the subjects that were already queued when it became due.
+// pendingBeat is a queued heartbeat. A heartbeat confirms all earlier changes, so it waits until the updates queued before it have
+// been sent.
 type pendingBeat struct {
 	position Position
 	age      time.Duration
@@ -44,9 +44,8 @@ type pendingBeat struct {
 // reading reaches this limit.
 const maxEnds = 1024
 
-// outbox queues a session's outgoing work. A changed subject is merely marked, and its event is
-// built when the transport asks for it, so a slow subscriber gets only the latest state. The
-// owner's lock guards every field except the ended channel.
+// outbox queues a session's outgoing work. A change only queues the affected subscription. The event is built when the transport
+// asks for it, so a slow subscriber gets only the latest state. The owner's lock guards every field except the ended channel.
 type outbox[T interface {
 	comparable
 	base() *subscription
@@ -54,17 +53,16 @@ type outbox[T interface {
 	wake  func()        // tells the transport that there may be an event; must not block
 	ended chan struct{} // closed when the session ends
 
-	queue   []T     // marked subjects, oldest first, without duplicates
+	queue   []T     // subscriptions that need an update, oldest first, without duplicates
 	ends    []Event // events that end subscriptions
 	parts   []Event // remaining parts of a large event
 	beat    *pendingBeat
 	beatNow bool // send a heartbeat without waiting for the next interval
 }
 
-// Done implements Subscriber.
 func (o *outbox[T]) Done() <-chan struct{} { return o.ended }
 
-// mark queues a subject whose content may have changed.
+// mark queues a subscription whose content may have changed.
 func (o *outbox[T]) mark(t T) {
 	if b := t.base(); !b.queued {
 		b.queued = true
@@ -73,8 +71,8 @@ func (o *outbox[T]) mark(t T) {
 	}
 }
 
-// unmark removes a subject and the remaining parts of its event, so that repeated Asks
-// do not fill the queue.
+// unmark removes a subscription from the queue, along with any unsent parts of its event, so that repeated Asks do not fill the
+// queue.
 func (o *outbox[T]) unmark(t T) {
 	b := t.base()
 	if b.queued {
@@ -102,14 +100,14 @@ func (o *outbox[T]) end(e Event) error {
 	return nil
 }
 
-// next returns the next event, if there is one. It calls events for one marked subject after the other, until one has
-// something to send. See due for beat and pulse.
+// next returns the next event, if there is one. It calls the events function for each queued subscription in turn, until one has
+// something to send. If beat is set, next first queues a heartbeat built by pulse.
 func (o *outbox[T]) next(now time.Time, beat bool, pulse func(time.Time) *pendingBeat, events func(T) []Event) (Event, bool) {
 	for {
 		if e, ok := o.due(now, beat, pulse); ok {
 			return e, true
 		}
-		beat = false // due has queued the heartbeat
+		beat = false // o.due has already queued the heartbeat
 		t, ok := o.take()
 		if !ok {
 			return Event{}, false
@@ -118,8 +116,8 @@ func (o *outbox[T]) next(now time.Time, beat bool, pulse func(time.Time) *pendin
 	}
 }
 
-// due returns the next event that takes priority over marked subjects: a subscription end, part
-// of a large event, or a heartbeat. If beat is set, it first queues a heartbeat built by pulse.
+// due returns the next event that takes priority over queued subscriptions: a subscription end, part of a large event, or a
+// heartbeat. If beat is set, it first queues a heartbeat built by pulse.
 func (o *outbox[T]) due(now time.Time, beat bool, pulse func(now time.Time) *pendingBeat) (Event, bool) {
 	if o.beat == nil && (beat || o.beatNow) {
 		o.beatNow = false
@@ -139,7 +137,8 @@ func (o *outbox[T]) due(now time.Time, beat bool, pulse func(now time.Time) *pen
 	return Event{}, false
 }
 
-// pop removes and returns the first event. An empty list becomes nil, or an idle session would keep its last transfer in memory.
+// pop removes and returns the first event. It sets an emptied list to nil, so that an idle session does not keep its last transfer
+// in memory.
 func pop(list *[]Event) Event {
 	e := (*list)[0]
 	if *list = (*list)[1:]; len(*list) == 0 {
@@ -148,7 +147,7 @@ func pop(list *[]Event) Event {
 	return e
 }
 
-// take removes and returns the oldest marked subject.
+// take removes and returns the oldest queued subscription.
 func (o *outbox[T]) take() (t T, ok bool) {
 	if len(o.queue) == 0 {
 		return t, false

@@ -18,7 +18,7 @@ import (
 // Kind identifies what a Subject refers to.
 type Kind uint8
 
-// Kinds of subjects. Their numbers are sent and saved.
+// The numeric values of Kind are part of the wire and disk formats.
 const (
 	KindService Kind = iota + 1
 	KindNode
@@ -27,12 +27,12 @@ const (
 	KindEndpoints // a service's proxies and native instances, with its changefeed.Mesh
 	KindPolicy    // the changefeed.Policy of a service
 	KindOwner     // the changefeed.Owner of a virtual address
-	KindFull      // all names; see session_full.go
+	KindFull      // a full copy of all names; see session_full.go
 	KindZones     // the list of DNS zones
 	KindZone      // a DNS zone; see document_zones.go
 )
 
-// Kinds that only listeners get; see RecordSubject.
+// These kinds appear only in OnChange callbacks, never in subscriptions; see RecordSubject and SerialSubject.
 const (
 	kindRecord Kind = 0xf0 + iota
 	kindSerial
@@ -151,10 +151,10 @@ type Ask struct {
 	Stop    bool     // end the subscription; all other fields except Subject are ignored
 	Secret  string   // the ACL token of the subscription
 	Seq     uint64   // echoed in events, to distinguish them from replies to an earlier Ask
-	// Sum is a fingerprint of the service, DNS zone or name index that the subscriber has, or 0. Unlike
-	// From, it stays useful when the server has restarted or lost changes, or rights have changed.
+	// Sum is a fingerprint of the subscriber's copy of the service, DNS zone or name index, or 0. Unlike From, it stays useful
+	// after the server has restarted or lost changes, and after ACLs have changed.
 	Sum uint64 `cbor:"NameSum,omitempty"`
-	// Hurry asks a relay to reply with Event.Unknown if it has no answer in memory. The subscription goes on.
+	// Hurry asks a relay to reply immediately with Event.Unknown if it has no answer in memory. The subscription stays active.
 	Hurry bool `cbor:",omitempty"`
 
 	Sums   []uint64 `cbor:",omitempty"` // for KindFull: the fingerprint of each bucket
@@ -170,19 +170,19 @@ type Event struct {
 	Subject   Subject
 	Heartbeat bool          // confirms that all changes up to Position have been sent
 	Seq       uint64        // Seq of the Ask that this event answers
-	Position  Position      `cbor:"Token"` // after this event
+	Position  Position      `cbor:"Token"` // the subscriber's position after this event
 	LeaderAge time.Duration // time since the server heard from a leader; 0 on the leader
 	Reset     bool          // the event carries the full content, replacing any earlier state
 	Changes   []changefeed.Change
 	Added     []uint64 // for KindIndex: hashes of added names
 	Removed   []uint64 // for KindIndex: hashes of removed names
 	End       string   // if set, why the subscription ended; one of the End constants
-	// Refused explains an EndDenied with one of the Refused constants. It is empty if the ACL token
-	// is valid but may not read the subject. With EndUnavailable it says what this server lacks.
+	// Refused explains an EndDenied with one of the Refused constants. It is empty if the ACL token is valid but may not read the
+	// subject. With EndUnavailable, it names the token problem that keeps this server from serving the subject.
 	Refused string `cbor:",omitempty"`
-	// Unknown is the reply to Ask.Hurry. Such an event has no content.
+	// Unknown is set in reply to Ask.Hurry if the relay has no answer in memory. The event has no content.
 	Unknown bool `cbor:",omitempty"`
-	// Full is set in the events whose subject is of KindFull.
+	// Full reports the state of a full copy. It is set only if Subject.Kind is KindFull.
 	Full *Progress `cbor:",omitempty"`
 	// Shared caches the encoded content for all subscribers that receive this event. It is nil if the
 	// event is not shared.
@@ -217,8 +217,8 @@ const (
 const (
 	RefusedToken = "token" // the token is not valid: deleted, expired or never created
 	RefusedOther = "other" // the subscriber's ACL token differs from the relay's
-	// RefusedNarrow is never sent. A Source turns a denial for RefusedOther into EndUnavailable with this reason if the mirror
-	// shall keep its names, because another path may serve its token.
+	// RefusedNarrow is never sent on the wire. A Source may rewrite EndDenied with RefusedOther to EndUnavailable with
+	// RefusedNarrow. The mirror then keeps its cached names, because another route may accept its token.
 	RefusedNarrow = "narrow"
 )
 
@@ -231,21 +231,21 @@ type Session interface {
 	// Ping asks for a heartbeat now. It does nothing if the transport cannot ask.
 	Ping() error
 	Peer() Peer
-	// Responsive reports whether the session is on a shared connection whose heartbeats arrive. The end of such a session
-	// says nothing about the server's other sessions.
+	// Responsive reports whether the session uses a shared connection that still receives heartbeats. If so, the end of this
+	// session does not imply that other sessions with the server have failed.
 	Responsive() bool
 	Close() error
 }
 
-// Peer describes the server at the other end of a Session. What the transport does not know is zero.
+// Peer describes the server at the other end of a Session. Fields that the transport cannot determine are zero.
 type Peer struct {
-	Description string        // for people
-	Relayed     bool          // the server is outside the session's datacenter, and forwards its data
-	Via         Via           // names that server, if Relayed is set
-	Limit       Detour        // what the session allows for that server's own detour
+	Description string        // human-readable
+	Relayed     bool          // the server is a relay outside the subscribed datacenter
+	Via         Via           // identifies the relay, if Relayed is set
+	Limit       Detour        // longest relay chain that the relay itself may use for this session
 	Handshake   time.Duration // how long the server took to accept the session
-	Full        bool          // the server knows KindFull and Ask.Hurry
-	Zones       bool          // the server knows KindZones and KindZone
+	Full        bool          // the server supports KindFull and Ask.Hurry
+	Zones       bool          // the server supports KindZones and KindZone
 	// Others returns the other servers that can serve the datacenter, the most promising first. Optional.
 	Others func() []Opener
 }
@@ -259,8 +259,9 @@ type Source interface {
 	Session(ctx context.Context, datacenter string) (Session, error)
 }
 
-// ErrRemoved is how a server refuses a session for a datacenter that has been removed. Only its kind crosses the
-// network. It differs from fault.NotFound, with which a server that has just started refuses one that it does not know yet.
+// ErrRemoved is the error with which a server refuses a session for a removed datacenter. It is a fault kind, because only the kind
+// crosses the network. It differs from fault.NotFound, which a newly started server returns for a datacenter that it has not
+// discovered yet.
 const ErrRemoved = fault.Conflict
 
 // LaterError indicates that a server cannot accept a session now and the caller should retry.

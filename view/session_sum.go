@@ -9,9 +9,11 @@ import (
 	"consul.internal/model/changefeed"
 )
 
-// sum returns a fingerprint of the service's instances and whether it has rules. Keys and ModifyIndexes determine a record's
-// content within a cluster epoch, unless the servers' disks have been put back: the same indexes are then used again. The
-// fingerprint therefore also covers what DNS answers depend on. It is 0 if s is nil or any instance lacks a ModifyIndex.
+// sum returns a fingerprint of the service's instances and of whether it has rules. It returns 0 if s is nil or any instance lacks
+// a ModifyIndex.
+//
+// Within a cluster epoch, a key and a ModifyIndex normally determine a record's content. But indexes are reused if the servers'
+// disks are rolled back, so the fingerprint also covers the fields that DNS answers depend on.
 func (s *Service) sum() uint64 {
 	if s == nil {
 		return 0
@@ -32,10 +34,10 @@ func (s *Service) sum() uint64 {
 		for _, c := range i.Checks {
 			b = appendTexts(appendVersion(b, c.CheckID, c.ModifyIndex), string(c.Status))
 		}
-		if i.HealthySince != 0 { // release 0.2.0 drops the stamp, so its copy must not match
+		if i.HealthySince != 0 { // release 0.2.0 drops HealthySince, so a copy from that release must not match
 			b = binary.AppendVarint(b, i.HealthySince)
 		}
-		if i.DestinationInMaintenance { // it changes no index of the instance
+		if i.DestinationInMaintenance { // this flag changes without raising any ModifyIndex of the instance
 			b = append(b, 1)
 		}
 		h.Write(b)
@@ -43,7 +45,7 @@ func (s *Service) sum() uint64 {
 	return binary.BigEndian.Uint64(h.Sum(b[:0]))
 }
 
-// appendAnswer appends the fields of an instance's node and service that make up an answer or select it.
+// appendAnswer appends the node and service fields that appear in a DNS answer or decide whether the instance is selected.
 func appendAnswer(b []byte, i *catalog.Instance) []byte {
 	s, at := i.Service, i.Locality()
 	b = appendTexts(b, i.Node.Address, s.Address, at.Region, at.Zone)
@@ -84,7 +86,8 @@ func appendTexts(b []byte, texts ...string) []byte {
 	return b
 }
 
-// unchanged returns the changes for a subscriber whose fingerprint matches. That does not cover the content of the rules.
+// unchanged returns the changes for a subscriber whose fingerprint matches. Only the rules are resent, because the fingerprint does
+// not cover their content.
 func (s *Service) unchanged() []changefeed.Change {
 	if s.Rules == nil {
 		return nil

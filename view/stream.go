@@ -15,8 +15,8 @@ type Stream interface {
 	Close() error
 }
 
-// ServeStream serves a session over c until either side ends it, and closes c. The subscribe function opens the
-// session, as Feed.Subscribe does. Only earlier releases have the other side; see rpc.ViewSubscribe.
+// ServeStream serves a session over c until either side ends it, and closes c. The subscribe function opens the session, as
+// Feed.Subscribe does. Only agents of earlier releases subscribe this way; see rpc.ViewSubscribe.
 func ServeStream(ctx context.Context, c Stream, subscribe func(ctx context.Context, wake func()) (Subscriber, error)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -11,14 +11,15 @@ import (
 	"consul.internal/model/capability"
 )
 
-// Two raft clusters may have the same datacenter name, for example after a template was cloned. Each server chooses one
-// cluster for each name, and calls the servers of any other cluster rivals. This file has the rules for one name.
+// Two raft clusters may have the same datacenter name, for example after a machine template was cloned. Each server chooses one
+// cluster for each datacenter name, and treats the servers of any other cluster as duplicates. This file has the rules for that
+// choice.
 
-// claim is a server that claims a datacenter's name. It fits into a gossip event.
+// claim describes a server that claims to belong to a datacenter. It is small enough for a gossip event.
 type claim struct {
 	remoteServer
-	Cluster string // "" if it has none yet, runs release 0.2.0, or is known from the disk only
-	Origin  string `json:",omitempty"` // see gossip.Identity
+	Cluster string // raft cluster ID; "" if the server has none yet, runs release 0.2.0, or is known only from disk
+	Origin  string `json:",omitempty"` // ID of the cluster that created the server's data, if restored
 }
 
 func toClaim(m gossip.AgentMember) claim {
@@ -30,58 +31,61 @@ func (c claim) alive() bool { return c.pooled == gossip.StatusAlive }
 // origin returns the ID of the cluster that created the server's data.
 func (c claim) origin() string { return cmp.Or(c.Origin, c.Cluster) }
 
-// seat is the place of a chosen server in the pool.
+// seat records the node ID and WAN gossip address of a server of the chosen cluster.
 type seat struct {
 	ID   string
 	Addr netip.AddrPort
 }
 
-// has reports whether a server at addr is on the seat's machine. A placeholder is made from the node ID, which a clone may
-// have too.
+// has reports whether a server at addr runs on the machine that s records. A placeholder address never matches: it is derived from
+// the node ID, which a cloned machine may share.
 func (s seat) has(addr netip.AddrPort) bool {
 	return s.Addr == addr && !gossip.IsPlaceholder(addr.Addr())
 }
 
-// choice is the cluster that a datacenter's name means.
+// choice records which raft cluster this server uses for a datacenter name.
 type choice struct {
-	Cluster string // "" after the datacenter has ended
-	Origin  string // the cluster that created its data; a cluster with the same origin was restored from its backup
-	// Rank decides between the choices of two servers: the higher one wins. A first meeting has the negative time, so that
-	// the earliest wins. A replacement has the positive time, so that the latest wins.
+	Cluster string // ID of the chosen cluster; "" after the datacenter has left or was removed
+	Origin  string // ID of the cluster that created the data; clusters restored from a backup share it
+	// Rank decides between conflicting choices of two servers: the higher rank wins. The first choice for a datacenter uses the
+	// negated time, so that the earliest wins. A replacement uses the positive time, so that the latest wins.
 	Rank int64
-	// Restored is the time in Unix milliseconds at which a restored cluster first followed the one that got the rank, or 0.
-	// Other servers may still announce that one with a higher rank. Only a choice made after this time replaces the heir.
+	// Restored is when a cluster restored from backup first took over from the originally chosen cluster, in Unix milliseconds, or
+	// 0. Other servers may still announce the original cluster with a higher Rank. Only a choice made after this time replaces the
+	// restored cluster.
 	Restored int64 `json:",omitempty"`
 
-	Before   string          `json:",omitempty"` // the origin before the datacenter was rebuilt in place
-	Replaced string          `json:",omitempty"` // the cluster that an operator has replaced by this one
-	Seats    map[string]seat `json:",omitempty"` // by member name
-	Left     bool            `json:",omitempty"` // its last server has left
-	// Contested is a time in Unix seconds until which a rival is assumed to run. It outlasts a restart, after which a rival
-	// may stay unseen for a minute.
+	Before   string          `json:",omitempty"` // value of Origin before the datacenter was rebuilt on the same machines
+	Replaced string          `json:",omitempty"` // ID of the cluster that an operator replaced with Cluster
+	Seats    map[string]seat `json:",omitempty"` // the chosen cluster's servers, by member name
+	Left     bool            `json:",omitempty"` // the chosen cluster's last server has left
+	// Contested is the time, in Unix seconds, until which a duplicate cluster is assumed to be running. It is persisted, because
+	// after a restart this server may not notice the duplicate for a minute.
 	Contested int64 `json:",omitempty"`
 }
 
-// duplicate reports whether a server is known to be of another cluster.
+// duplicate reports whether s is known to belong to a different cluster than the chosen cluster.
 func (c choice) duplicate(s claim) bool {
 	return c.Cluster != "" && s.Cluster != "" && s.Cluster != c.Cluster
 }
 
-// heir reports whether a server's cluster was restored from a backup of the chosen one.
+// heir reports whether s belongs to a different cluster that was restored from a backup of the chosen cluster.
 func (c choice) heir(s claim) bool {
 	return c.duplicate(s) && s.Cluster != c.Replaced && slices.Contains([]string{c.Cluster, c.Origin, c.Before}, s.origin())
 }
 
-// inPlace reports whether a rival has the name and the address of a chosen server, as a rebuilt machine does.
+// inPlace reports whether s belongs to a different cluster but has the name and address of a server of the chosen cluster. This
+// happens when a machine is rebuilt.
 func (c choice) inPlace(s claim) bool { return c.duplicate(s) && c.Seats[s.Name].has(s.Addr) }
 
-// onLink reports whether a server has the name and the link of a chosen server. A hub has one link for each node ID, so the
-// newcomer answers the probes for the chosen server, which the pool would go on listing as alive.
+// onLink reports whether s has the same name, and connects over the same link, as a server of the chosen cluster. A hub keeps one
+// link per node ID, so s answers the probes meant for the old server. The pool would therefore keep listing the old server as
+// alive.
 func (c choice) onLink(s claim) bool {
 	return c.Seats[s.Name].Addr == s.Addr && gossip.IsPlaceholder(s.Addr.Addr()) && s.Reach == ""
 }
 
-// clashes reports whether a server has the name or the node ID of a chosen server, at another address.
+// clashes reports whether s has the name or node ID of a server of the chosen cluster, but runs on a different machine.
 func (c choice) clashes(s claim) bool {
 	for name, at := range c.Seats {
 		if (name == s.Name || at.ID == s.ID) && !at.has(s.Addr) {
@@ -94,16 +98,17 @@ func (c choice) clashes(s claim) bool {
 // nextRank returns a rank that wins over every choice made so far.
 func (c choice) nextRank() int64 { return max(time.Now().UnixMilli(), c.Rank+1, c.Restored+1) }
 
-// adopt returns the choice after another server has announced its own.
+// adopt merges c with the choice that another server has announced, and returns the winning choice.
 func (c choice) adopt(other choice) choice {
 	switch {
 	case c.Rank != 0 && other.Rank <= c.Rank:
 	case other.Cluster == c.Cluster:
 		c.Rank, c.Restored = other.Rank, max(c.Restored, other.Restored)
-	case other.Rank > max(c.Rank, -c.Rank, c.Restored): // it was made after this one
+	case other.Rank > max(c.Rank, -c.Rank, c.Restored): // other was made later than c
 		other.Replaced = c.Cluster
 		return other
-	case c.Restored != 0 && other.Cluster != c.Replaced: // decide returns to the heir if that cluster is still down
+	case c.Restored != 0 && other.Cluster != c.Replaced:
+		// choice.decide switches back to the restored cluster if other.Cluster is still down.
 		other.Restored, other.Replaced = c.Restored, c.Replaced
 		return other
 	default:
@@ -117,11 +122,13 @@ func (c choice) running(servers []claim) bool {
 	return slices.ContainsFunc(servers, func(s claim) bool { return s.alive() && s.Cluster != "" && s.Cluster == c.Cluster })
 }
 
-// decide returns the choice for a remote datacenter with these servers. While patient is set, a restored cluster does not
-// replace the chosen one, which may only not have been reached yet.
+// decide returns the cluster to use for a remote datacenter, given that datacenter's servers. patient is set shortly after startup,
+// when the chosen cluster may simply not have been reached yet. During that time, a restored cluster takes over only if it runs on
+// the same machines.
 func (c choice) decide(servers []claim, patient bool) choice {
 	if c.Cluster == "" {
-		// A server of release 0.2.0 names no cluster, so a rival could be the only one that does.
+		// Wait while any server runs release 0.2.0. Such servers announce no cluster ID, so the only announced ID could be a
+		// duplicate's.
 		old := slices.ContainsFunc(servers, func(s claim) bool { return s.Level < capability.Federation })
 		if s, ok := largest(servers, func(s claim) bool { return s.Cluster != "" }); ok && !old {
 			return choice{Cluster: s.Cluster, Origin: s.origin(), Rank: cmp.Or(c.Rank, -time.Now().UnixMilli())}
@@ -137,10 +144,11 @@ func (c choice) decide(servers []claim, patient bool) choice {
 		return c
 	}
 	if s, ok := largest(servers, func(s claim) bool { return c.heir(s) && (!patient || c.inPlace(s)) }); ok {
-		// The rank decreases, so that a server which is cut off from the chosen cluster convinces no other server.
+		// Lower the rank. This server may merely be cut off from the chosen cluster, so its choice must not override other servers'
+		// choices.
 		next := choice{Cluster: s.Cluster, Origin: s.origin(), Rank: c.Rank - 1, Restored: c.Restored, Replaced: c.Replaced}
 		switch {
-		case next.Origin == c.Before && next.Origin != c.Origin: // not all servers know Before
+		case next.Origin == c.Before && next.Origin != c.Origin: // raise the rank, because not all servers have recorded c.Before
 			next.Rank, next.Restored = c.nextRank(), 0
 		case c.Restored <= max(c.Rank, 0):
 			next.Restored = c.nextRank()
@@ -153,7 +161,7 @@ func (c choice) decide(servers []claim, patient bool) choice {
 	return c
 }
 
-// largest returns a server of the cluster that has the most live servers which match.
+// largest groups the live servers that satisfy match by cluster, and returns a server from the largest group.
 func largest(servers []claim, match func(claim) bool) (best claim, ok bool) {
 	size := map[string]int{}
 	for _, s := range servers {
@@ -167,7 +175,8 @@ func largest(servers []claim, match func(claim) bool) (best claim, ok bool) {
 	return best, ok
 }
 
-// seat returns the choice with the present seats of its servers. A server that has only failed keeps its seat.
+// seat returns c with Seats updated to the chosen cluster's current servers. A server that has failed, but not left, stays in
+// Seats.
 func (c choice) seat(servers []claim, left func(name string) bool) choice {
 	if c.Cluster == "" {
 		return c
@@ -186,7 +195,7 @@ func (c choice) seat(servers []claim, left func(name string) bool) choice {
 	return c
 }
 
-// contest returns the choice after a sign of a live rival.
+// contest returns c with Contested extended. Call it when a duplicate cluster shows signs of life.
 func (c choice) contest() choice {
 	if now := time.Now(); c.Contested < now.Add(excludedLife).Unix() {
 		c.Contested = now.Add(2 * excludedLife).Unix()
@@ -194,8 +203,8 @@ func (c choice) contest() choice {
 	return c
 }
 
-// end returns the choice for a datacenter that has left or was removed. The next cluster of that name gets its rank, and
-// so wins against a server that has missed the end.
+// end returns the choice for a datacenter that has left or was removed: no cluster, but a new highest rank. The next cluster with
+// that datacenter name inherits the rank, and so overrides the choice of any server that missed the removal.
 func (c choice) end() choice {
 	if c.Cluster == "" {
 		return c

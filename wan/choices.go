@@ -12,22 +12,23 @@ import (
 	"consul.internal/model/capability"
 )
 
-// tagChosen lists a server's choices for the datacenters that are disputed. A new server thus has them as soon as it has
-// the members.
+// tagChosen is the gossip tag in which a server lists its chosen cluster for each datacenter name that several clusters claim. A
+// new server thus learns the choices along with the member list.
 const tagChosen = "chosen"
 
-// choices holds a server's choice for each datacenter. Its methods never call the pool, because memberlist calls some.
+// choices records which cluster this server has chosen for each datacenter. Its methods must never call the pool, because some of
+// them run in memberlist callbacks.
 type choices struct {
 	path string // "" keeps nothing on disk
 	own  string // the local datacenter
 
 	mu         sync.Mutex
-	chosen     map[string]choice         // by datacenter; for the own one it is this server's cluster
+	chosen     map[string]choice         // by datacenter; the local datacenter maps to this server's cluster
 	held       map[string]bool           // datacenters whose chosen cluster runs, or may not have been reached yet
 	excluded   map[string]excludedServer // by claim.key
-	duplicates map[string][]claim        // live or sighted ones, by datacenter
+	duplicates map[string][]claim        // live servers of duplicate clusters, including excluded servers, by datacenter
 	disputed   []string                  // entries for tagChosen, the most urgent first
-	verdict    announcement              // the other datacenters' choice for the own one, if it is another cluster
+	verdict    announcement              // set if remote servers have chosen a different cluster for the local datacenter
 	dirty      bool                      // chosen differs from the file
 	erased     bool                      // this server has left the pool
 }
@@ -72,7 +73,7 @@ func (k *choices) save() error {
 	return err
 }
 
-// erase makes the file empty from the next save on.
+// erase makes all later saves write an empty file.
 func (k *choices) erase() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -85,7 +86,7 @@ func (k *choices) get(dc string) choice {
 	return k.chosen[dc]
 }
 
-// put stores a choice if there is room. The caller holds k.mu.
+// put stores the choice for dc. A new datacenter is ignored once there are maxKnown. The caller holds k.mu.
 func (k *choices) put(dc string, c choice) {
 	if old, ok := k.chosen[dc]; !old.equal(c) && (ok || len(k.chosen) < maxKnown) {
 		k.chosen[dc], k.dirty = c, k.dirty || dc != k.own
@@ -101,11 +102,11 @@ func (k *choices) setOwn(cluster string) {
 	}
 }
 
-// announcement is an entry of tagChosen.
+// announcement is a server's choice of cluster for one datacenter, as published in the gossip tag tagChosen.
 type announcement struct {
 	choice
 	datacenter string
-	clash      bool // rivals have the names of chosen servers
+	clash      bool // servers of a duplicate cluster use the names of the chosen cluster's servers
 }
 
 func (a announcement) String() string {
@@ -128,7 +129,7 @@ func parseAnnouncement(entry string) (announcement, bool) {
 	if len(f) < 5 || !gossip.ValidID(f[1]) {
 		return announcement{}, false
 	}
-	const rankBits = 56 // leaves room to count on
+	const rankBits = 56 // leaves room to increment a rank without overflow
 	rank, err := strconv.ParseInt(f[3], 36, rankBits)
 	a := announcement{choice{Cluster: f[1], Origin: f[1], Rank: rank}, f[0], f[4] != ""}
 	if gossip.ValidID(f[2]) {
@@ -140,7 +141,8 @@ func parseAnnouncement(entry string) (announcement, bool) {
 	return a, err == nil && rank != 0
 }
 
-// parseAnnouncements returns the valid entries of the live members' tags, by datacenter. No server speaks for its own.
+// parseAnnouncements returns the valid tagChosen entries of the live members, by datacenter. It ignores a server's entry about its
+// own datacenter.
 func parseAnnouncements(members []gossip.AgentMember) map[string][]announcement {
 	all := map[string][]announcement{}
 	for _, m := range members {
@@ -153,8 +155,8 @@ func parseAnnouncements(members []gossip.AgentMember) map[string][]announcement 
 	return all
 }
 
-// inherit takes the choice of another server of this datacenter, if this server has made none. It takes the reported
-// server's seat too, which keeps a clone from taking that name.
+// inherit adopts the cluster choice that another local server has reported, if this server has not chosen yet. It also adds the
+// reported server to Seats, which keeps a clone from taking that server's name.
 func (k *choices) inherit(in serverReport) {
 	a, ok := parseAnnouncement(in.Chosen)
 	if !ok || a.datacenter == k.own {
@@ -174,16 +176,16 @@ func (k *choices) inherit(in serverReport) {
 	k.put(a.datacenter, c)
 }
 
-// poolState is what update needs to know of the pool.
+// poolState is the snapshot of the WAN pool that choices.update works from.
 type poolState struct {
 	servers   map[string][]claim        // alive, leaving or failed; by datacenter
-	announced map[string][]announcement // by the other servers
+	announced map[string][]announcement // the other servers' choices, by datacenter
 	left      func(name string) bool
 	removed   func(dc string) bool
-	patient   bool // see choice.decide
+	patient   bool // this server has just started, and may not have reached every chosen cluster
 }
 
-// update brings the choices up to date, and reports whether that changes the remote servers.
+// update recomputes the chosen cluster of each datacenter, and reports whether the list of remote servers changes as a result.
 func (k *choices) update(now poolState) (changed bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -230,7 +232,8 @@ func (k *choices) update(now poolState) (changed bool) {
 	return changed
 }
 
-// dispute adds a datacenter to k.disputed if it has rivals, or if another server has a weaker choice. The caller holds k.mu.
+// dispute adds dc to k.disputed if dc has a duplicate cluster, or if another server announces a different cluster with a lower
+// rank. The caller holds k.mu.
 func (k *choices) dispute(dc string, servers []claim, announced []announcement) {
 	c := k.chosen[dc]
 	if c.Cluster == "" {
@@ -257,8 +260,9 @@ func (k *choices) dispute(dc string, servers []claim, announced []announcement) 
 	}
 }
 
-// admits reports whether a server may enter the pool. A rival may, unless it would take a chosen server's name: that
-// server could not return. A server that has no cluster yet waits until it has one.
+// admits reports whether s may enter the pool. A server of a duplicate cluster is normally admitted. It is excluded if it would
+// take the name of a server of the chosen cluster, which then could not rejoin. A clashing server without a cluster ID must wait
+// until it has an ID.
 func (k *choices) admits(s claim) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -26,20 +26,21 @@ type Config struct {
 	// KnownPath is the file that persists the servers of other datacenters. If empty, a restart
 	// forgets those that cannot be reached.
 	KnownPath string
-	// ChoicesPath is the file that persists which cluster each datacenter's name means. If empty, a restart forgets that.
+	// ChoicesPath is the file that persists which cluster is chosen for each datacenter name. If empty, the choices are kept only
+	// in memory.
 	ChoicesPath string
 }
 
 const (
 	// DefaultPort is the default port of the WAN pool.
 	DefaultPort = 8302
-	// LinkRetransmits is gossip.Timers.RetransmitMult for a server with links. They lose no packets, and the hub must forward
-	// each repetition of each site.
+	// LinkRetransmits is the gossip.Timers.RetransmitMult for a server that uses federation links. It is low because links lose no
+	// packets, and because the hub must forward every retransmission from every site.
 	LinkRetransmits = 4
 	// label keeps the WAN and LAN pools separate even if they share an encryption key.
 	label = "wan"
-	// indirectChecks is higher than in the LAN pool: when two datacenters are connected only through
-	// a third, few members can relay a probe between them.
+	// indirectChecks is higher than in the LAN pool: when two datacenters are connected only through a third, few members can
+	// forward a probe between them.
 	indirectChecks = 8
 	// joinInterval is how often to check for local servers missing from the WAN pool. Changes in
 	// the LAN pool trigger a check immediately.
@@ -78,7 +79,6 @@ func (c Config) gossip() gossip.Config {
 	return g
 }
 
-// Deps holds the dependencies of a Pool.
 type Deps struct {
 	Logger  *zap.Logger
 	Network gossip.Network // optional; the default is the system's network
@@ -90,6 +90,6 @@ type Deps struct {
 	Paths *paths.Paths
 	// OwnServers lists the servers of the agent's datacenter, which Pool adds to the WAN pool.
 	OwnServers func() []gossip.ServerMember
-	// Cluster returns the Cluster and the Origin of the server's gossip.Identity as they are now.
+	// Cluster returns the current values for gossip.Identity.Cluster and gossip.Identity.Origin.
 	Cluster func() (id, origin string)
 }

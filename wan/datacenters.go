@@ -98,8 +98,8 @@ func (p *Pool) RTT(name string) time.Duration {
 
 // Joining reports whether this server has retry_join_wan or federation.link, but has yet to learn the remote datacenters.
 func (p *Pool) Joining() bool {
-	// A state exchange is refused while the other side lists a server of this name as alive. Gossip meanwhile brings some
-	// members, but not all.
+	// A state exchange is refused while the remote side lists another live server with this server's name. In the meantime, gossip
+	// delivers only some of the members.
 	if p.newcomer.Load() && (p.hasHub() || p.isRefused()) {
 		return true
 	}
@@ -125,15 +125,16 @@ type RemoteServer struct {
 	gossip.ServerMember
 	RTT    time.Duration // 0 if unknown
 	Failed bool
-	// LastLevel is Level, or the saved level of a server that gossip has not seen since the start.
+	// LastLevel is the server's capability level. If gossip has not seen the server since startup, it is the level saved on disk.
 	LastLevel capability.Level
-	// Indirect, Spoke and Contested are as in federation.Server.
+	// Indirect means that the server is reachable only through a hub. Spoke means that it uses this datacenter as its hub.
+	// Contested means that a duplicate cluster has its datacenter's name.
 	Indirect, Spoke, Contested bool
 }
 
-// RemoteServers returns the servers in remote datacenters, without rivals. It includes failed servers, because
-// after a partition heals, RPCs succeed before gossip notices the recovery. A server that has not named its
-// cluster gets the chosen one, which the greeting then verifies.
+// RemoteServers returns the servers in remote datacenters, excluding duplicate clusters. It includes failed servers, because after
+// a partition heals, RPCs succeed before gossip notices the recovery. A server that has announced no cluster ID is assumed to be in
+// the chosen cluster, which the cluster handshake later verifies.
 func (p *Pool) RemoteServers() (out []RemoteServer) {
 	own := p.cfg.Identity.Datacenter
 	for _, m := range withoutFormerNames(p.Members()) {
@@ -156,7 +157,8 @@ func (p *Pool) RemoteServers() (out []RemoteServer) {
 	return out
 }
 
-// withoutFormerNames deletes the members that are not alive, and whose server is under another name. They may have an old address.
+// withoutFormerNames removes the stale entries of renamed servers: members that are not alive, but whose node ID is alive under
+// another name. Such entries may have an outdated address.
 func withoutFormerNames(members []gossip.AgentMember) []gossip.AgentMember {
 	type server struct{ datacenter, id string }
 	alive := map[server]bool{}

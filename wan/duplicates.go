@@ -15,20 +15,23 @@ import (
 	"go.uber.org/zap"
 )
 
-// This file connects the choices with the pool. It announces them, reports rivals, and lets an operator accept one.
+// This file applies the cluster choices from choice.go to the pool. It announces the choices, reports duplicate clusters, and lets
+// an operator accept a duplicate as the replacement.
 
 const (
-	// firstClusterTick is how often a server looks for its cluster's ID until it has one, and clusterTick how often it
-	// looks for the change that a restore makes.
+	// firstClusterTick is how often a server polls for its cluster ID until the ID is known. After that, it polls every clusterTick
+	// to notice a snapshot restore.
 	firstClusterTick = 250 * time.Millisecond
 	clusterTick      = 2 * time.Second
-	// patience is how long a server that has started looks for a chosen cluster before it takes a restored one.
+	// patience is how long a newly started server tries to reach a datacenter's chosen cluster before it switches to a cluster
+	// restored from backup.
 	patience = 10 * time.Second
 	// maxTags is serf's limit on the size of a member's tags.
 	maxTags = 512
 )
 
-// updateChoices brings the choices up to date with the members, and saves them. The caller holds p.remembering.
+// updateChoices recomputes each datacenter's chosen cluster from the pool's members, and saves the result. The caller holds
+// p.remembering.
 func (p *Pool) updateChoices() error {
 	members := slices.DeleteFunc(p.Members(), func(m gossip.AgentMember) bool { return m.Server == nil || m.Status == gossip.StatusLeft })
 	now := poolState{
@@ -71,10 +74,10 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// admit implements gossip.Deps.Admit.
+// admit reports whether m may enter the pool, and records a duplicate server that it excludes. It implements gossip.Deps.Admit.
 func (p *Pool) admit(m gossip.Member) bool {
-	s := toClaim(gossip.ReadAgent(m)) // check has accepted its tags
-	if m.Name == p.cfg.name() {       // at another address: this server before it moved, or a rival
+	s := toClaim(gossip.ReadAgent(m)) // Pool.check has validated m's tags
+	if m.Name == p.cfg.name() {       // m is this server at a former address, or a duplicate server
 		return s.Cluster == "" || s.Cluster == p.choices.get(s.Datacenter).Cluster
 	}
 	if p.choices.admits(s) {
@@ -84,14 +87,15 @@ func (p *Pool) admit(m gossip.Member) bool {
 	return false
 }
 
-// displaces implements gossip.Deps.Displaces.
+// displaces lets a server of the chosen cluster take over a member name held by a duplicate server. It implements
+// gossip.Deps.Displaces.
 func (p *Pool) displaces(claimant, holder map[string]string) bool {
 	chosen := p.choices.get(claimant["dc"]).Cluster
 	return chosen != "" && claimant[gossip.TagCluster] == chosen && !slices.Contains([]string{"", chosen}, holder[gossip.TagCluster])
 }
 
-// sightNamesake records a live rival that has this server's name. Package gossip refuses to merge with its pool, so no
-// other sign of it arrives.
+// sightNamesake records m if it is a live duplicate server with this server's name. This is the only chance to notice m, because
+// package gossip refuses to merge with m's pool.
 func (p *Pool) sightNamesake(m gossip.Member) {
 	if m.Name != p.cfg.name() || m.Status != gossip.StatusAlive || m.AddrPort() == p.Advertised() {
 		return
@@ -101,7 +105,7 @@ func (p *Pool) sightNamesake(m gossip.Member) {
 	}
 }
 
-// announce keeps this server's cluster and its disputed choices in its tags.
+// announce keeps this server's gossip tags up to date with its cluster ID and its choices for disputed datacenter names.
 func (p *Pool) announce(ctx context.Context) {
 	cfg := p.cfg
 	tick, impatient := time.NewTicker(firstClusterTick), time.After(patience)
@@ -129,19 +133,19 @@ func (p *Pool) announce(ctx context.Context) {
 			maps.Copy(tags, cfg.gossip().Tags)
 			p.addChoices(tags)
 		})
-		if err != nil { // the tags are set, and spread with the next state exchange
+		if err != nil { // the tags are still set locally, and spread with the next state exchange
 			p.deps.Logger.Debug("could not announce this server's tags in the WAN pool", zap.Error(err))
 		}
 	}
 }
 
-// addChoices puts as many disputed choices into tags as fit.
+// addChoices sets tags[tagChosen] to this server's cluster choices for disputed datacenters, omitting those that do not fit.
 func (p *Pool) addChoices(tags map[string]string) {
-	const framing = 4 // of a name and a value
+	const framing = 4 // encoding overhead per tag, in bytes
 	delete(tags, tagChosen)
 	room := maxTags - len(tagChosen) - framing
 	if p.dials() {
-		room -= maxVia - len(tags[gossip.TagVia]) // that tag may grow
+		room -= maxVia - len(tags[gossip.TagVia]) // reserve room for TagVia to grow
 	}
 	for name, value := range tags {
 		room -= len(name) + len(value) + framing
@@ -155,12 +159,13 @@ func (p *Pool) addChoices(tags map[string]string) {
 	}
 }
 
-// IsDuplicate reports whether a server belongs to another cluster than the one that its datacenter's name means here.
+// IsDuplicate reports whether sv belongs to a cluster other than the cluster that this server has chosen for sv's datacenter.
 func (p *Pool) IsDuplicate(sv *gossip.ServerMember) bool {
 	return sv != nil && p.choices.get(sv.Datacenter).duplicate(claim{Cluster: sv.Cluster})
 }
 
-// isUsurper reports whether the other datacenters know servers of this server's names as those of another cluster.
+// isUsurper reports whether remote datacenters regard this cluster as a duplicate whose server names clash with those of their
+// chosen cluster.
 func (p *Pool) isUsurper() bool {
 	k := p.choices
 	k.mu.Lock()
@@ -169,7 +174,8 @@ func (p *Pool) isUsurper() bool {
 	return k.verdict.clash || k.verdict.Cluster != "" && namesake
 }
 
-// isRefused reports whether the other datacenters use another cluster, in which another node has this server's name.
+// isRefused reports whether remote datacenters have chosen a different cluster for this datacenter, and a node of that cluster has
+// this server's name.
 func (p *Pool) isRefused() bool {
 	k := p.choices
 	k.mu.Lock()
@@ -185,7 +191,7 @@ type duplicateReport struct {
 	text string
 }
 
-// duplicateClusters describes the clusters that have running rivals.
+// duplicateClusters describes each duplicate cluster that has running servers.
 func (p *Pool) duplicateClusters() (out []duplicateReport) {
 	k := p.choices
 	k.mu.Lock()
@@ -218,7 +224,7 @@ func (p *Pool) duplicateClusters() (out []duplicateReport) {
 	return out
 }
 
-// Unused reports whether a cluster may run beside the one that a datacenter's name means here.
+// Unused reports whether cluster may be a duplicate, running beside the cluster that this server uses for dc.
 func (p *Pool) Unused(dc, cluster string) bool {
 	k := p.choices
 	k.mu.Lock()
@@ -227,7 +233,7 @@ func (p *Pool) Unused(dc, cluster string) bool {
 		slices.ContainsFunc(k.duplicates[dc], func(s claim) bool { return s.Cluster == cluster })
 }
 
-// Problems returns a line for each second cluster of a datacenter's name.
+// Problems returns one problem for each duplicate cluster.
 func (p *Pool) Problems() (out []condition.FederationProblem) {
 	for _, r := range p.duplicateClusters() {
 		out = append(out, condition.FederationProblem{Datacenter: r.datacenter, Text: r.text})
@@ -235,7 +241,7 @@ func (p *Pool) Problems() (out []condition.FederationProblem) {
 	return out
 }
 
-// running returns the rivals of a datacenter that are known to run. The caller holds k.mu.
+// running returns the servers of dc's duplicate clusters that are known to be running. The caller holds k.mu.
 func (k *choices) running(dc string) []claim {
 	return slices.DeleteFunc(slices.Clone(k.duplicates[dc]), func(s claim) bool {
 		seen, keptOut := k.excluded[s.key()]
@@ -243,8 +249,8 @@ func (k *choices) running(dc string) []claim {
 	})
 }
 
-// candidates returns the rivals that AcceptCluster would accept. A cluster that was replaced is none while its successor
-// runs, so that a repeated command changes nothing. The caller holds k.mu.
+// candidates returns the duplicate servers whose cluster AcceptCluster would accept. It omits a replaced cluster while the
+// replacement is running, so that repeating the command does not switch back. The caller holds k.mu.
 func (k *choices) candidates(dc string) []claim {
 	return slices.DeleteFunc(k.running(dc), func(s claim) bool {
 		c := k.chosen[dc]
@@ -273,7 +279,8 @@ func (p *Pool) Successor(dc string) (RemoteServer, bool) {
 	return RemoteServer{}, false
 }
 
-// entering returns the servers of accepted clusters that were kept out, and are not in the pool yet. They are used at once.
+// entering returns the excluded servers whose cluster has since been accepted, but that have not joined the pool yet. Calls use
+// these servers without waiting for the join.
 func (p *Pool) entering() (out []claim) {
 	p.choices.sighted(func(s *excludedServer, chosen choice, _ bool) {
 		if s.Datacenter != p.cfg.Identity.Datacenter && s.Cluster == chosen.Cluster {
@@ -283,7 +290,7 @@ func (p *Pool) entering() (out []claim) {
 	return out
 }
 
-// keptOut reports whether the server with a node ID is a rival that may not enter the pool.
+// keptOut reports whether the server with the given node ID is excluded from the pool as a duplicate.
 func (p *Pool) keptOut(id string) (found bool) {
 	p.choices.sighted(func(s *excludedServer, _ choice, _ bool) { found = found || s.ID == id })
 	return found
@@ -295,14 +302,14 @@ func (c claim) remote() RemoteServer {
 	return RemoteServer{ServerMember: sv, LastLevel: c.Level, Contested: true}
 }
 
-// AcceptCluster makes the second cluster of a remote datacenter's name the chosen one, on all servers. It returns the
-// cluster that is chosen afterwards, also if there is no second one.
+// AcceptCluster makes all servers switch to the duplicate cluster of the remote datacenter dc. It returns the ID of the cluster
+// that is now chosen. If there is no duplicate, the chosen cluster stays the same.
 func (p *Pool) AcceptCluster(dc string) (string, error) {
 	k := p.choices
 	k.mu.Lock()
 	was, duplicates := k.chosen[dc], k.candidates(dc)
 	if len(duplicates) == 0 {
-		was.Before = "" // no restore will come
+		was.Before = "" // the operator has ruled out a restore of the former data
 		k.put(dc, was)
 		k.mu.Unlock()
 		return was.Cluster, nil

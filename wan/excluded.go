@@ -12,59 +12,61 @@ import (
 	"consul.internal/internal/sleep"
 )
 
-// The pool does not probe a rival that it keeps out, and gossip about a dead server goes on for a while. This file records
-// such rivals, and finds out whether they run.
+// This file tracks the duplicate servers that are excluded from the pool, and finds out whether they are running. Gossip cannot
+// tell: the pool does not probe excluded servers, and messages about a dead server keep circulating for a while.
 
 const (
-	// duplicateEvent is the name of the gossip event that carries a sightingReport.
+	// duplicateEvent is the name of the gossip event that carries an excludedReport.
 	duplicateEvent = "consul:rival"
-	// excludedLife is how long a rival that is kept out of the pool is remembered after its last message.
+	// excludedLife is how long an excluded duplicate server is remembered after the last message about it.
 	excludedLife = 5 * time.Minute
-	// excludedRenewal is how often the other servers hear of it again.
+	// excludedRenewal is how often an excluded server is reported to the other servers again.
 	excludedRenewal = time.Minute
-	// maxExcluded is the maximum number of such servers.
+	// maxExcluded is the maximum number of excluded servers that are remembered.
 	maxExcluded = 256
-	// duplicateProbePause is the time between the probes of one, and rivalProbeTimeout how long it may take to answer.
+	// duplicateProbePause is the time between probes of an excluded server. duplicateProbeTimeout bounds each probe.
 	duplicateProbePause   = 2 * time.Second
 	duplicateProbeTimeout = 5 * time.Second
-	// rumorLife is the longest time for which the pool lists a dead server as alive. A rival whose messages go on for longer
-	// runs, although a firewall may drop the probes.
+	// rumorLife is the longest time for which the pool lists a dead server as alive. If gossip about an excluded server lasts
+	// longer, that server must be running, even if a firewall drops the probes.
 	rumorLife = 90 * time.Second
-	// duplicateJoins is how often a server joins a former rival, a second apart. It takes two joins to pass a name on.
+	// duplicateJoins is the number of attempts, one second apart, to join an excluded server that may now enter the pool. Taking
+	// over a member name requires two joins.
 	duplicateJoins = 5
 )
 
-// evidence is what a server knows of a rival.
+// evidence indicates whether an excluded server is running.
 type evidence int
 
 const (
-	answering evidence = iota // it answers probes; reports of release 0.3.0 count as this
-	mentioned                 // a gossip message says that it is alive
-	silent                    // it has stopped answering probes
+	answering evidence = iota // the server answers probes; also the default for reports from release 0.3.0
+	mentioned                 // a gossip message says that the server is alive
+	silent                    // the server has stopped answering probes
 )
 
-// excludedReport tells the other servers about a sighting. They may have no path to the rival.
+// excludedReport tells the other servers about an excluded server, which they may be unable to reach themselves.
 type excludedReport struct {
 	claim
 	Evidence evidence `json:",omitempty"`
 }
 
-// excludedServer is a rival that is kept out of the pool, because it would take the name of a chosen server.
+// excludedServer is a server of a duplicate cluster that is kept out of the pool, because it would take the name of a server of the
+// chosen cluster.
 type excludedServer struct {
 	claim
-	runs  bool      // it is reported, and an operator can accept it
-	since time.Time // of the first message, or of the end of its answers
+	runs  bool      // known to be running, so it is reported and an operator can accept its cluster
+	since time.Time // when the server was first mentioned, or stopped answering probes
 
-	probeDue bool     // this server has got a message, and does not probe the rival yet
-	probed   bool     // watchRival runs
-	own      evidence // what this server has found itself
-	unsent   bool     // the other servers have not heard of that yet
-	joins    int      // attempts to join it since its cluster was chosen
+	probeDue bool     // gossip has mentioned the server, and probing has not started yet
+	probed   bool     // watchDuplicate is running
+	own      evidence // the local server's own observation
+	unsent   bool     // that observation has not been sent to the other servers yet
+	joins    int      // attempts to join the server since its cluster was chosen
 }
 
 func (c claim) key() string { return c.Name + " " + c.Cluster }
 
-// learn applies evidence of this or another server.
+// learn updates s.runs from a local observation or from another server's report.
 func (s *excludedServer) learn(e evidence) {
 	if e == silent {
 		s.runs, s.since = false, time.Now()
@@ -73,7 +75,8 @@ func (s *excludedServer) learn(e evidence) {
 	s.runs = s.runs || e == answering || time.Since(s.since) > rumorLife
 }
 
-// renew returns the sighting of a rival after a message about it. ok is false if there is no room. The caller holds k.mu.
+// renew returns the refreshed record of an excluded server that a message has mentioned. ok is false if the server has no cluster
+// ID or the table is full. The caller holds k.mu.
 func (k *choices) renew(c claim) (s excludedServer, ok bool) {
 	s, ok = k.excluded[c.key()]
 	if !ok {
@@ -84,8 +87,8 @@ func (k *choices) renew(c claim) (s excludedServer, ok bool) {
 	return s, c.Cluster != "" && (ok || len(k.excluded) < maxExcluded)
 }
 
-// sight records a gossip message about a rival that is kept out, and reports whether there is work to do. The other
-// servers hear of it if tell is set.
+// sight records a gossip message about an excluded server, and reports whether that requires a probe or an update of the choices.
+// If tell is set, the other servers are notified too.
 func (k *choices) sight(c claim, tell bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -103,7 +106,7 @@ func (k *choices) sight(c claim, tell bool) bool {
 	return ok
 }
 
-// hear records the report of another server, and reports whether there was room.
+// hear records another server's report about an excluded server. It returns false if the table is full.
 func (k *choices) hear(in excludedReport) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -115,8 +118,8 @@ func (k *choices) hear(in excludedReport) bool {
 	return ok
 }
 
-// noteProbe records the result of a probe. It reports whether that is news, and whether the probes go on. A rival that has
-// never answered this server may still answer others.
+// noteProbe records the result of probing an excluded server. news reports whether the server's state changed, and again whether to
+// keep probing. A failed probe counts only if the server answered earlier, because it may be reachable only from other servers.
 func (k *choices) noteProbe(c claim, answered bool) (news, again bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -138,7 +141,7 @@ func (k *choices) noteProbe(c claim, answered bool) (news, again bool) {
 	return news, answered
 }
 
-// sighted calls visit for each sighting, which it may change.
+// sighted calls visit for each excluded server. visit may modify the record.
 func (k *choices) sighted(visit func(s *excludedServer, chosen choice, held bool)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -150,7 +153,7 @@ func (k *choices) sighted(visit func(s *excludedServer, chosen choice, held bool
 
 func (p *Pool) sight(s claim, tell bool) {
 	if p.choices.sight(s, tell) {
-		signal(p.resync) // updates the choices
+		signal(p.resync) // triggers updateChoices
 	}
 }
 
@@ -164,7 +167,8 @@ func (p *Pool) receiveExcluded(payload []byte) {
 	}
 }
 
-// watchExcluded probes the rivals that are kept out, tells the other servers about them, and joins those that may now enter.
+// watchExcluded probes the excluded servers and reports them to the other servers. It also joins any excluded server that may now
+// enter the pool.
 func (p *Pool) watchExcluded(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
@@ -187,7 +191,7 @@ func (p *Pool) watchExcluded(ctx context.Context) {
 			if s.unsent {
 				s.unsent, unsent = false, append(unsent, excludedReport{s.claim, s.own})
 			}
-			if s.own == silent { // that is said once
+			if s.own == silent { // report an unresponsive server only once
 				s.own = mentioned
 			}
 			if again == nil && s.joins < duplicateJoins && (s.Cluster == chosen.Cluster || chosen.heir(s.claim) && !held) {
@@ -213,7 +217,7 @@ func (p *Pool) watchExcluded(ctx context.Context) {
 	}
 }
 
-// watchDuplicate probes a rival until it fails to answer, or its sighting ends.
+// watchDuplicate probes an excluded server until a probe fails or the server's record is removed.
 func (p *Pool) watchDuplicate(ctx context.Context, duplicate claim) {
 	for {
 		probe, cancel := context.WithTimeout(ctx, duplicateProbeTimeout)

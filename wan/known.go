@@ -15,7 +15,7 @@ import (
 const (
 	// maxKnown is the maximum number of remote servers that are remembered.
 	maxKnown = 4096
-	// seenInterval is how often the time at which live servers were seen is written to disk.
+	// seenInterval is how often the last-seen times of live servers are written to disk.
 	seenInterval = time.Hour
 )
 
@@ -25,11 +25,11 @@ type remoteServer struct {
 	Addr                        netip.AddrPort   // for gossip
 	Port                        uint16           // for calls
 	Seen                        time.Time        // when it was last alive, or when it left
-	Reach                       string           `json:",omitempty"` // see gossip.TagReach
+	Reach                       string           `json:",omitempty"` // "host:port" at which other datacenters reach the RPC port
 	Left                        bool             `json:",omitempty"`
-	Level                       capability.Level `json:",omitempty"` // when it was last seen; it may have changed since
+	Level                       capability.Level `json:",omitempty"` // capability level when last seen; may be outdated
 
-	pooled gossip.Status // its last status in the pool; StatusNone if the pool has not had it since the start
+	pooled gossip.Status // last status in the pool; StatusNone if not in the pool since this agent started
 }
 
 func toRemote(m gossip.AgentMember, seen time.Time) remoteServer {
@@ -57,11 +57,11 @@ func (r remoteServer) member() gossip.AgentMember {
 	})
 }
 
-// knownServers remembers the servers of other datacenters on disk. The gossip library keeps failed
-// members in memory only, so a restart would forget a datacenter that is cut off.
+// knownServers remembers the servers of other datacenters on disk. The gossip library keeps failed members in memory only, so a
+// restart would forget a datacenter that is cut off.
 //
-// A server is remembered until it has not been seen for reconnect_timeout_wan. One that left is
-// remembered equally long, so that the record of a server that missed the leave can be corrected.
+// A server is forgotten once it has not been seen for reconnect_timeout_wan. A server that left is remembered just as long, so that
+// peers that missed the leave can be corrected.
 type knownServers struct {
 	path    string // "" keeps nothing on disk
 	own     string // the local datacenter
@@ -79,8 +79,8 @@ func newKnownServers(cfg Config) *knownServers {
 	}
 }
 
-// SavedDatacenters returns the sorted names of the remote datacenters that a Pool with this
-// configuration will start with. Open reports the files that cannot be read.
+// SavedDatacenters returns the sorted names of the remote datacenters that a Pool with this configuration will start with. If a
+// file cannot be read, it returns nil and leaves the error for Pool.Open to report.
 func SavedDatacenters(cfg Config) []string {
 	known, removed := newKnownServers(cfg), newRemovedDatacenters(cfg.RemovedPath)
 	if known.load() != nil || removed.load() != nil {
@@ -129,7 +129,7 @@ func (k *knownServers) save() error {
 	return err
 }
 
-// erase makes the file empty from the next save on.
+// erase makes all later saves write an empty file.
 func (k *knownServers) erase() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -163,13 +163,13 @@ func (k *knownServers) put(r remoteServer) {
 	}
 }
 
-// adopt stores a record from the disk or from another server, unless it is invalid or expired, or
-// this server knows better.
+// adopt stores a record from disk or from another server. It ignores a record that is invalid or expired, or if this server has
+// newer or first-hand information.
 func (k *knownServers) adopt(r remoteServer) {
 	if !r.valid() || r.Datacenter == k.own || time.Since(r.Seen) > k.timeout {
 		return
 	}
-	if now := time.Now(); r.Seen.After(now) { // a clock that was ahead must not keep the server for longer
+	if now := time.Now(); r.Seen.After(now) { // a timestamp in the future must not delay expiry
 		r.Seen = now
 	}
 	k.mu.Lock()
@@ -180,7 +180,7 @@ func (k *knownServers) adopt(r remoteServer) {
 	}
 }
 
-// markLeft records that a server which the pool lacks will not return.
+// markLeft marks a server as left if it is known from disk but missing from the pool.
 func (k *knownServers) markLeft(name string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -190,8 +190,8 @@ func (k *knownServers) markLeft(name string) {
 	}
 }
 
-// update brings the records up to date with the members of the pool and the removed datacenters.
-// It renews the time of live servers that is older than renewAfter.
+// update brings the records up to date with the pool's members and the removed datacenters. It refreshes a live server's Seen time
+// once that time is older than renewAfter.
 func (k *knownServers) update(members []gossip.AgentMember, removed func(dc string) bool, renewAfter time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

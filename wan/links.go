@@ -26,7 +26,7 @@ const (
 	maxVia = 80
 )
 
-// setPaths tells the paths the members of the pool.
+// setPaths passes the pool's current members to Deps.Paths.
 func (p *Pool) setPaths() {
 	if p.deps.Paths != nil {
 		p.settingPaths.Lock()
@@ -39,15 +39,15 @@ func (p *Pool) setPaths() {
 	}
 }
 
-// dials reports whether this server has federation.link.
+// dials reports whether this server dials links to a hub, that is, whether federation.link is configured.
 func (p *Pool) dials() bool { return p.deps.Paths != nil && p.deps.Paths.Links().Dials() }
 
-// direct is paths.Paths.Direct.
+// direct reports whether this server reaches sv without a hub forwarding the connection.
 func (p *Pool) direct(sv gossip.ServerMember) bool {
 	return p.deps.Paths == nil || p.deps.Paths.Direct(sv)
 }
 
-// watchLinks makes the reader of Events look at the servers again when a link has changed.
+// watchLinks triggers a gossip.Resync event whenever a link changes, so that the reader of Events rereads the servers.
 func (p *Pool) watchLinks(ctx context.Context) {
 	for {
 		select {
@@ -61,8 +61,8 @@ func (p *Pool) watchLinks(ctx context.Context) {
 	}
 }
 
-// joinOverPaths exchanges the pool's state with each server to which this one has made a link, and again while that server
-// is not alive in the pool. It does the same for the servers that paths.Paths.Resync names.
+// joinOverPaths exchanges gossip state with each server to which this server has dialed a link. It repeats the exchange until the
+// pool lists that peer as alive. It also exchanges state with the servers received from paths.Paths.Resync.
 func (p *Pool) joinOverPaths(ctx context.Context) {
 	tried := map[netip.AddrPort]time.Time{}
 	var joined []*link.Link
@@ -122,7 +122,8 @@ func (p *Pool) hasAlive(peer link.Peer) bool {
 	return ok && m.ID == peer.ID && m.Status == gossip.StatusAlive
 }
 
-// announceHubs names this server's hubs in its tags, so that other datacenters know where to send what is meant for it.
+// announceHubs lists this server's hubs in its gossip tags, so that other datacenters can route traffic to this server through
+// them.
 func (p *Pool) announceHubs() {
 	hubs := p.deps.Paths.Links().Hubs()
 	for len(strings.Join(hubs, ",")) > maxVia {
@@ -133,7 +134,7 @@ func (p *Pool) announceHubs() {
 		return
 	}
 	p.via = via
-	if err := p.SetTag(gossip.TagVia, via); err != nil { // the tag is set, and spreads with the next state exchange
+	if err := p.SetTag(gossip.TagVia, via); err != nil { // the tag is still set locally, and spreads with the next state exchange
 		p.deps.Logger.Debug("could not announce this server's hubs at once", zap.Error(err))
 	}
 }
@@ -149,7 +150,7 @@ func (p *Pool) Links() []condition.Link {
 	}
 	return p.deps.Paths.Links().Status(func(l *link.Link) string {
 		switch {
-		case alive[l.Peer.ID] || l.Age() < joinGrace || p.keptOut(l.Peer.ID): // Problems has the last case
+		case alive[l.Peer.ID] || l.Age() < joinGrace || p.keptOut(l.Peer.ID): // Pool.Problems reports excluded servers
 			return ""
 		case p.removed.has(l.Peer.Datacenter):
 			return fmt.Sprintf("datacenter %s was forgotten; to add it again, run \"consul join -wan %s\" at server %s",

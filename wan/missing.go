@@ -12,18 +12,17 @@ import (
 	"go.uber.org/zap"
 )
 
-// A missing server is one that knownServers remembers and the pool lacks, because this server has
-// restarted since the two last met. This file lists missing servers as failed, joins them again, and
-// compares them with what the other servers know.
+// A missing server is in knownServers but not in the pool, because this server has restarted since their last contact. This file
+// lists missing servers as failed, rejoins them, and reconciles their records with the other servers.
 
 const (
 	// serverNotice is the name of the gossip event that carries a serverReport.
 	serverNotice = "consul:remote-server"
-	// maxReport is the maximum payload size of that event. serf limits an encoded event to 512 bytes.
+	// maxReport is the maximum size of an encoded serverReport. serf limits an encoded event to 512 bytes.
 	maxReport = 450
-	// reportRounds is how often reports are sent after a join, since a joining server may miss events.
+	// reportRounds is how many times reports are sent after a join, since a joining server may miss events.
 	reportRounds = 3
-	// reportDelay is the time between those rounds. Most servers are found again before the first.
+	// reportDelay is the delay before each round of reports. Most missing servers are found again before the first round.
 	reportDelay = 2 * time.Second
 	// expiryInterval is how often missing servers are checked for expiry.
 	expiryInterval = time.Minute
@@ -34,13 +33,13 @@ type serverReport struct {
 	Server remoteServer
 	From   string // the sender's datacenter
 	Prune  bool   `json:",omitempty"` // an operator has removed the server from the list of members
-	Chosen string `json:",omitempty"` // the announcement for its datacenter, whose servers a new server cannot ask
-	Seated bool   `json:",omitempty"` // the server belongs to that cluster
+	Chosen string `json:",omitempty"` // the sender's cluster choice for Server's datacenter, which a new server may be unable to reach
+	Seated bool   `json:",omitempty"` // Server belongs to the cluster in Chosen
 }
 
-// Members returns all members regardless of status, sorted by name. Missing servers are failed.
+// Members returns all members regardless of status, sorted by name. Servers known only from disk are listed as failed.
 func (p *Pool) Members() []gossip.AgentMember {
-	missing := p.known.list(remoteServer.missing) // first, so that a server which joins meanwhile is in one of the lists
+	missing := p.known.list(remoteServer.missing) // read this list first, so that a server that joins meanwhile is in at least one list
 	members := p.AgentPool.Members()
 	for _, r := range missing {
 		pooled := slices.ContainsFunc(members, func(m gossip.AgentMember) bool { return m.Name == r.Name || m.ID == r.ID })
@@ -52,21 +51,21 @@ func (p *Pool) Members() []gossip.AgentMember {
 	return members
 }
 
-// Leave announces that this server is leaving. It then starts without the other datacenters,
-// unless rejoin_after_leave is set.
+// Leave announces that this server is leaving. Unless rejoin_after_leave is set, it also erases the saved remote datacenters, so
+// that the next start does not rejoin them.
 func (p *Pool) Leave(ctx context.Context) error {
 	if !p.cfg.Gossip.RejoinAfterLeave {
 		p.known.erase()
 		p.choices.erase()
 		p.remember(seenInterval)
 	}
-	if p.isUsurper() { // the others would take it for the leave of their server of this name
+	if p.isUsurper() { // remote servers would attribute the leave to the chosen cluster's server of the same name
 		return nil
 	}
 	return p.AgentPool.Leave(ctx)
 }
 
-// remember updates the known servers and the choices from the pool, and saves them.
+// remember updates the known servers and the cluster choices from the pool, and saves both.
 func (p *Pool) remember(renewAfter time.Duration) {
 	p.remembering.Lock()
 	defer p.remembering.Unlock()
@@ -80,13 +79,13 @@ func (p *Pool) remember(renewAfter time.Duration) {
 	p.saveFailed = err != nil
 }
 
-// missingChanged saves the known servers and makes the reader of Events look at the members again.
+// missingChanged saves the known servers and triggers a gossip.Resync event, so that the reader of Events rereads the members.
 func (p *Pool) missingChanged() {
 	p.remember(seenInterval)
 	signal(p.resync)
 }
 
-// keepKnown expires missing servers, and saves when the live ones were seen.
+// keepKnown periodically expires missing servers and saves the last-seen times of live servers.
 func (p *Pool) keepKnown(ctx context.Context) {
 	tick := time.NewTicker(expiryInterval)
 	defer tick.Stop()
@@ -111,7 +110,7 @@ func (p *Pool) joinKnown(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		for _, addr := range p.Reachable(ctx, p.missingAddresses()) {
-			if !slices.Contains(p.missingAddresses(), addr) { // an earlier join has brought it along
+			if !slices.Contains(p.missingAddresses(), addr) { // an earlier join has already found this server
 				continue
 			}
 			if _, err := p.Pool.Join(ctx, []string{addr}, true); err != nil {
@@ -143,9 +142,9 @@ func (p *Pool) missingAddresses() (addrs []string) {
 	return addrs
 }
 
-// reportAfterJoins sends reports after a server has joined or restarted. It reports the missing
-// servers, so that a server that saw them leave can report it. For a server of the own datacenter, which
-// may have an empty disk, it reports the failed ones too.
+// reportAfterJoins gossips serverReports after a server has joined or restarted. It reports the servers known only from disk, so
+// that any peer that saw them leave can send a correction. If the joining server is in the local datacenter, it may have an empty
+// disk, so failed servers are reported too.
 func (p *Pool) reportAfterJoins(ctx context.Context) {
 	var rounds, localRounds int
 	var next <-chan time.Time
@@ -179,7 +178,7 @@ func (p *Pool) noteEvent(e gossip.Event) {
 	}
 	select {
 	case p.joined <- e.Member.Tags["dc"] == p.cfg.Identity.Datacenter:
-	default: // the server is leaving
+	default: // nothing drains the channel once this server is leaving
 	}
 }
 
@@ -190,7 +189,7 @@ func (p *Pool) report(r remoteServer, prune bool) {
 		out.Seated = c.Seats[r.Name] == seat{r.ID, r.Addr}
 	}
 	payload, err := json.Marshal(out)
-	if len(payload) > maxReport { // very long names
+	if len(payload) > maxReport { // happens only with very long names
 		out.Chosen, out.Seated = "", false
 		payload, err = json.Marshal(out)
 	}
@@ -202,7 +201,7 @@ func (p *Pool) report(r remoteServer, prune bool) {
 	}
 }
 
-// receiveReport adopts a report, or answers it if this server knows that it is outdated.
+// receiveReport applies another server's serverReport. If the report is outdated, it gossips a correction instead.
 func (p *Pool) receiveReport(payload []byte) {
 	var in serverReport
 	if json.Unmarshal(payload, &in) != nil {
@@ -244,7 +243,7 @@ func (p *Pool) ForceLeave(name string, prune bool) error {
 			return err
 		}
 	}
-	if known && r.pooled != gossip.StatusAlive { // other servers may know it from their disks only
+	if known && r.pooled != gossip.StatusAlive { // other servers may know this member only from disk, where serf's leave does not reach
 		r.Left, r.Seen = true, time.Now()
 		p.report(r, prune)
 	}

@@ -27,22 +27,22 @@ type Pool struct {
 
 	known  *knownServers
 	resync chan struct{} // signals a change of the missing servers
-	joined chan bool     // a server has joined or restarted; true if it is of the own datacenter
+	joined chan bool     // a server has joined or restarted; true if it is in the local datacenter
 
 	relinked     chan struct{} // signals a change of the links
 	via          string        // the value of gossip.TagVia; used only by joinOverPaths
-	newcomer     atomic.Bool   // this server has started without other datacenters, and has joined none over a link
+	newcomer     atomic.Bool   // this server started with no saved remote servers, and has not yet joined over a link
 	settingPaths sync.Mutex    // serializes setPaths
 
 	choices *choices
-	retag   chan struct{} // signals that the disputed choices may have changed
-	sighted chan struct{} // signals that the sightings may have changed
-	recheck chan string   // see Recheck
+	retag   chan struct{} // signals that the tagChosen gossip tag may need an update
+	sighted chan struct{} // signals that the excluded servers may have changed
+	recheck chan string   // server addresses queued by Recheck
 	opened  time.Time
 
 	remembering sync.Mutex // serializes remember, and guards the fields below
 	saveFailed  bool
-	reported    map[duplicateCluster]bool // those that are logged
+	reported    map[duplicateCluster]bool // duplicate clusters that have already been logged
 }
 
 // New returns a Pool that does nothing until Open is called.
@@ -189,7 +189,7 @@ func (p *Pool) broadcast() {
 // maxNotice is the maximum payload size of a notice. serf limits an encoded event to 512 bytes.
 const maxNotice = 400
 
-// send gossips marks, split into as many events as their size requires.
+// send gossips datacenter removals and readmissions, split into as many events as their size requires.
 func (p *Pool) send(marks map[string]mark) error {
 	payload, err := json.Marshal(marks)
 	if err != nil {

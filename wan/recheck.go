@@ -11,25 +11,27 @@ import (
 )
 
 const (
-	// maxRechecks is how many calls of Recheck may wait.
+	// maxRechecks is the capacity of the queue of Recheck requests.
 	maxRechecks = 64
-	// recheckTries is how often a recheck is tried, recheckPause apart. A server opens its server port before its gossip port.
+	// recheckTries is the maximum number of attempts per Recheck, recheckPause apart. Retries are needed because a starting server
+	// opens its server port before its gossip port.
 	recheckTries = 5
 	recheckPause = time.Second
 )
 
-// Recheck exchanges the pool's state with the member that has this server port, which may belong to a new cluster. A machine
-// that was rebuilt quickly answers the probes for its former self. For minutes, the pool would not notice the change, and
-// the machine would know no other datacenter.
+// Recheck schedules a gossip state exchange with the member whose server port is at addr, because that member may now belong to a
+// new cluster. A machine that is rebuilt quickly answers the probes meant for the old server. Without the exchange, the pool would
+// not notice the change for minutes, and the rebuilt server would not learn of other datacenters.
 func (p *Pool) Recheck(addr string) {
 	select {
 	case p.recheck <- addr:
-	default: // the periodic exchange remains
+	default: // the queue is full; rely on the periodic state exchange
 	}
 }
 
-// recheckSuccessors calls Recheck for the servers of each remote datacenter whose chosen cluster is another one than in before.
-// The tags of a rebuilt server can arrive with its answer to a probe, which tells that server nothing about the pool.
+// recheckSuccessors calls Recheck for the servers of each newly chosen remote cluster. before maps each datacenter to its
+// previously chosen cluster. This server can learn a rebuilt server's tags from a probe reply, but a probe tells the rebuilt server
+// nothing about the pool.
 func (p *Pool) recheckSuccessors(members []gossip.AgentMember, before map[string]string) {
 	for _, m := range members {
 		dc, cluster := m.Server.Datacenter, m.Server.Cluster
@@ -39,9 +41,10 @@ func (p *Pool) recheckSuccessors(members []gossip.AgentMember, before map[string
 	}
 }
 
-// serveRechecks serves Recheck. A call within rejoinPause after the last try at its address waits for the end of that pause.
+// serveRechecks processes the requests that Recheck queues. A repeated request for an address is delayed until rejoinPause after
+// the previous request ended.
 func (p *Pool) serveRechecks(ctx context.Context) {
-	tries, ended := map[string]int{}, map[string]time.Time{} // by address; tries has those that are due
+	tries, ended := map[string]int{}, map[string]time.Time{} // by address; tries holds the pending requests
 	var again <-chan time.Time
 	try := func(addr string) {
 		maps.DeleteFunc(ended, func(_ string, at time.Time) bool { return time.Since(at) >= rejoinPause })
@@ -74,7 +77,7 @@ func (p *Pool) serveRechecks(ctx context.Context) {
 	}
 }
 
-// exchangeWith joins the live members that have a server port. It returns false if one of them did not answer.
+// exchangeWith joins the live members whose server port is at addr. It returns false if any of them did not answer.
 func (p *Pool) exchangeWith(ctx context.Context, addr string) bool {
 	done := true
 	for _, m := range p.AgentPool.Members() {

@@ -30,7 +30,7 @@ type removedDatacenters struct {
 	mu    sync.Mutex
 	marks map[string]mark
 	joins int             // number of operator-initiated joins in progress
-	met   map[string]bool // removed datacenters encountered during those joins
+	met   map[string]bool // removed datacenters encountered during operator-initiated joins
 }
 
 func newRemovedDatacenters(path string) *removedDatacenters {
@@ -118,8 +118,8 @@ func (f *removedDatacenters) set(dc string, gone bool) error {
 	return f.save()
 }
 
-// merge adopts any newer marks from another server and returns the datacenters that they remove.
-// Marks for the local datacenter are ignored.
+// merge adopts newer removals and readmissions from another server, and returns the newly removed datacenters. Entries for the
+// local datacenter are ignored.
 func (f *removedDatacenters) merge(marks map[string]mark, own string) (fresh []string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -23,15 +23,15 @@ type Agent struct {
 	Server    bool
 	ACL       bool
 	Token     func() string // returns the DNS token
-	LostAfter time.Duration // see view.MirrorConfig
-	// MayShare and Blocked are those of view.MirrorConfig; for servers only.
+	LostAfter time.Duration // how long a remote datacenter may be stale before failover skips it
+	// MayShare and Blocked are copied to view.MirrorConfig. Only servers use them.
 	MayShare func(ctx context.Context, datacenter, own, subscriber string) (bool, error)
 	Blocked  func(secret string) error
 }
 
-// Heartbeat returns the heartbeat interval that an agent requests for its subscriptions. Servers
-// use a shorter one, because they relay remote names and pass any staleness on to their subscribers.
-// Client agents are too numerous for that rate. Two servers in a row and a follower add up to 1.1 s.
+// Heartbeat returns the heartbeat interval that an agent requests for its subscriptions. Servers use a shorter interval, because
+// they relay remote names and pass any staleness on to their subscribers. Client agents are too numerous for that rate. Data that
+// come from a raft follower and pass through two subscribing servers are up to 1.1 s old.
 func Heartbeat(server bool) time.Duration {
 	if server {
 		return 400 * time.Millisecond
@@ -48,7 +48,7 @@ func (a Agent) NewBudget() *view.Budget {
 	return view.NewBudget(limits)
 }
 
-// OwnMirror returns the configuration for a client agent's mirror of its own datacenter.
+// OwnMirror returns the configuration for a client agent's mirror of the local datacenter.
 func (a Agent) OwnMirror(datacenter string) view.MirrorConfig {
 	c := view.DefaultMirrorConfig(datacenter)
 	c.Secret, c.Heartbeat, c.Zones = a.Token(), Heartbeat(a.Server), true

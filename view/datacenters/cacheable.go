@@ -18,7 +18,6 @@ func (w *Views) cacheable(dc string) view.Cacheable {
 	return nil
 }
 
-// Validity implements view.Cacheable.
 func (w *Views) Validity(dc string) view.Validity {
 	p := w.cacheable(dc)
 	if p == nil {
@@ -31,13 +30,11 @@ func (w *Views) Validity(dc string) view.Validity {
 	return v
 }
 
-// Lacks implements view.Cacheable.
 func (w *Views) Lacks(dc string, k view.Kind, name []byte) bool {
 	p := w.cacheable(dc)
 	return p != nil && p.Lacks("", k, name)
 }
 
-// OnChange implements view.Cacheable.
 func (w *Views) OnChange(changed func(dc string, s view.Subject)) {
 	if p := w.cacheable(""); p != nil {
 		p.OnChange(changed)

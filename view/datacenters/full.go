@@ -14,8 +14,8 @@ type FullCopy struct {
 	view.FullStats
 }
 
-// FullCopies describes the copies that the agent should have: that of its own datacenter on a client agent, and those of all
-// others on a server.
+// FullCopies describes the full copies that the agent should have. A client agent copies the local datacenter, and a server copies
+// every remote datacenter.
 func (w *Views) FullCopies() []FullCopy {
 	if own, client := w.deps.Own.(*view.Mirror); client {
 		return []FullCopy{{w.cfg.Datacenter, own.Stats().Full}}
@@ -47,7 +47,7 @@ func (w *Views) PublishMetrics(r *metrics.Registry) {
 // FullCopies is the body of GET /v1/agent/full-copies.
 type FullCopies []FullCopy
 
-// Conditions says whether the agent would answer all names during an outage, or only those that it was asked for.
+// Conditions reports whether the agent could answer all names during an outage, or only the names that were looked up before.
 func (copies FullCopies) Conditions() (l condition.List) {
 	byState := map[view.FullState][]string{}
 	names, bytes := 0, 0

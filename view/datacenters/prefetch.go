@@ -80,7 +80,7 @@ type prefetcher struct {
 	pinned map[string]func() // unpin functions, by service name
 }
 
-// pin subscribes to a name. It replaces a subscription that a server may have ended.
+// pin subscribes to a service. It replaces any earlier pin, because a server may have ended that subscription.
 func (pf *prefetcher) pin(name string) error {
 	pf.mu.Lock()
 	defer pf.mu.Unlock()

@@ -48,7 +48,6 @@ type Own interface {
 	Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error)
 }
 
-// Deps are the dependencies of Views.
 type Deps struct {
 	Own    Own
 	Source view.Source
@@ -61,18 +60,20 @@ type Deps struct {
 	// past the given index. It serves the prefix patterns in Config.Prefetch.
 	Services func(ctx context.Context, datacenter, token string, after uint64) (names []string, index uint64, err error)
 	Logger   *zap.Logger
-	Clock    boottime.Clock // see view.MirrorDeps
-	// Refused is passed to the mirrors; see view.MirrorDeps.
+	Clock    boottime.Clock // measures data ages in all mirrors; nil means the system clock
+	// Refused is called when a server rejects a mirror's token; see view.MirrorDeps.Refused.
 	Refused func(datacenter string, err error) error
-	// Members returns the number of agents that subscribe at the same servers; see view.MirrorDeps. It is nil on a server.
+	// Members returns the number of agents that subscribe to the same servers, which scales the mirrors' backoff. It is nil on a
+	// server.
 	Members func() int
-	// Verdicts keeps the verdicts on the datacenters over a restart. It is nil if Saved is.
+	// Verdicts remembers across restarts which datacenters are lost. It is nil if Saved is nil.
 	Verdicts Verdicts
-	// Removed is called when a server has said that a datacenter was removed, before its names are deleted. It is nil on a server.
+	// Removed is called when a server reports that a datacenter was removed, before the datacenter's cached names are deleted. It
+	// is nil on a server.
 	Removed func(datacenter string)
 }
 
-// Verdicts stores the verdict on each remote datacenter. Its methods do not block.
+// Verdicts stores whether each remote datacenter is lost, meaning that failover skips it. Its methods do not block.
 type Verdicts interface {
 	Get(datacenter string) steer.Verdict
 	Put(datacenter string, v steer.Verdict)
@@ -199,11 +200,11 @@ func (w *Views) SetDatacenters(names []string) {
 	}
 }
 
-// removalMemory is how long a server tells subscribers that a datacenter was removed. Agents that were away for longer
-// learn it from the list of datacenters.
+// removalMemory is how long a server tells subscribers that a datacenter was removed. Agents that were offline for longer learn of
+// the removal from the list of datacenters.
 const removalMemory = 24 * time.Hour
 
-// drop closes the mirror of a datacenter, and deletes its names and its verdict.
+// drop closes a datacenter's mirror, deletes its cached names, and forgets whether it was lost.
 func (w *Views) drop(dc string) {
 	w.mu.Lock()
 	next := maps.Clone(*w.mirrors.Load())
@@ -222,7 +223,8 @@ func (w *Views) drop(dc string) {
 	}
 }
 
-// dropRemoved drops a datacenter that a server has called removed. Its mirror is the caller, so this cannot wait.
+// dropRemoved drops a datacenter that a server has reported as removed. It works in the background, because the caller is the
+// mirror that must be closed.
 func (w *Views) dropRemoved(dc string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -236,7 +238,8 @@ func (w *Views) dropRemoved(dc string) {
 	})
 }
 
-// relay returns the relay for a subscriber. It tells a datacenter that was removed from one that is not known.
+// relay returns the Relay for the remote datacenter dc. The error is view.ErrRemoved if dc was removed, and fault.NotFound if dc is
+// unknown.
 func (w *Views) relay(ctx context.Context, dc string) (*view.Relay, error) {
 	w.mu.Lock()
 	_, removed := w.removed[dc]
@@ -395,8 +398,8 @@ func (w *Views) Address(ctx context.Context, dc string, a netip.Addr) (at *view.
 	return at, followedState(st, at != nil && (catalog.AnyStale(at.Services) || slices.ContainsFunc(at.Nodes, (*catalog.Node).Stale))), err
 }
 
-// followedState marks st as stale if the answer includes stale records copied from a followed
-// Consul cluster, or those of a node that misses its heartbeats.
+// followedState marks st as stale if the answer includes stale records. Such records come from a followed Consul cluster, or from a
+// Kubernetes cluster whose node misses its heartbeats.
 func followedState(st view.State, stale bool) view.State {
 	if stale && !st.Stale {
 		st.Stale, st.From = true, `a followed cluster of Consul or a cluster of Kubernetes; see "consul doctor"`
@@ -429,8 +432,9 @@ func lookup[T any](ctx context.Context, w *Views, dc string, look func(*view.Mir
 	return v, st, nil
 }
 
-// connected reports whether a mirror has a session. If its names are still current, it may be moving to another
-// server, and gets the time for that. This includes a datacenter that is back and still lost for failover.
+// connected reports whether a mirror has a session. A disconnected mirror whose names are still current may be switching servers,
+// so connected waits briefly for the new session. It also waits for a datacenter that has recovered but that failover still treats
+// as lost.
 func connected(ctx context.Context, m *view.Mirror, st view.State) bool {
 	const step, moveTime = 20 * time.Millisecond, 300 * time.Millisecond
 	for waited := time.Duration(0); !m.Stats().Connected; waited += step {

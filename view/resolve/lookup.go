@@ -14,17 +14,17 @@ import (
 	"consul.internal/view"
 )
 
-// found is a target after its redirects.
+// found is the result of looking up a target and following its redirects.
 type found struct {
 	steer.Target
 	at      catalog.Target
-	rules   *view.Rules // those whose failover applies, or nil
+	rules   *view.Rules // the resolver rules whose failover applies, or nil
 	missing bool        // the service is absent or unknown
 
-	splitter *splitter // of the service that was looked up, or nil; a redirect does not lead to another one
+	splitter *splitter // splitter of the service before any redirect, or nil; redirect targets' splitters are ignored
 }
 
-// behind marks f as stale if the rules that have led to it are.
+// behind returns f, marked as stale if from is stale. from is the lookup whose rules led to f.
 func (f found) behind(from found) found {
 	if f.State == steer.Current && from.State == steer.Stale {
 		f.State = steer.Stale
@@ -32,7 +32,7 @@ func (f found) behind(from found) found {
 	return f
 }
 
-// own returns the policy of f's own entry if f is another service than from, and else nil.
+// own returns f's traffic policy if f and from are different services and f has its own policy entry. Otherwise it returns nil.
 func (f *found) own(from *found) *catalog.Policy {
 	if f.Policy == nil || !f.Policy.Own || catalog.EqualFold(f.Service, from.Service) {
 		return nil
@@ -40,7 +40,8 @@ func (f *found) own(from *found) *catalog.Policy {
 	return f.Policy
 }
 
-// limited returns the target of f, to which from has led. No name gets around the MaxStale of another service.
+// limited returns f's target with the applicable MaxStale. from is the lookup that led to f. A service's own MaxStale applies even
+// if the service is reached through another name.
 func (f found) limited(from *found) steer.Target {
 	if p := f.own(from); p != nil {
 		f.MaxStale = p.MaxStale
@@ -50,9 +51,9 @@ func (f found) limited(from *found) steer.Target {
 	return f.Target
 }
 
-// lookUp follows the redirects of a target; the subset "" selects the default. The policy of the result is that of the first
-// service on the way with an entry of its own, or else the last one's. The home rules are those that have led to the
-// target, if any. It may be called concurrently.
+// lookUp looks up a target and follows its redirects. The subset "" selects the default subset. The result has the traffic policy
+// of the first service in the redirect chain that has its own policy entry, or else the last service's policy. home holds the rules
+// that led to the target, or is nil. lookUp may be called concurrently.
 func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Rules) (f found) {
 	var policy *catalog.Policy
 	var first *splitter
@@ -110,7 +111,8 @@ func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Ru
 	return f
 }
 
-// service is Source without the names that only a drain has kept, once that has ended by this agent's clock. It applies LocalUntil.
+// service looks up a service through n.Source, applying the LocalUntil deadline. If only a drain keeps the service's name, and that
+// drain has expired by this agent's clock, the service counts as absent.
 func (n *Name) service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error) {
 	if datacenter != "" && !catalog.EqualFold(datacenter, n.Client.Datacenter) {
 		atomic.StoreInt32(&n.left, 1)
@@ -126,8 +128,8 @@ func (n *Name) service(ctx context.Context, datacenter, name string) (*view.Serv
 	return svc, st, err
 }
 
-// start is lookUp for the first target of a name or a leg. If that is a remote service which is not known, it gets the policy
-// that the service has here, because config entries are the same everywhere.
+// start is like lookUp, for the first target of a name or of one leg of a split. If the target is an unknown remote service, start
+// uses that service's traffic policy from the local datacenter, because config entries are the same in all datacenters.
 func (n *Name) start(ctx, far context.Context, at catalog.Target, home *view.Rules) found {
 	f := n.lookUp(ctx, far, at, home)
 	switch {
@@ -141,12 +143,13 @@ func (n *Name) start(ctx, far context.Context, at catalog.Target, home *view.Rul
 	return f
 }
 
-// addDefaults gives a service that the local datacenter lacks the policy "*", if that has Everywhere.
+// addDefaults applies the default traffic policy "*" to a service that does not exist in the local datacenter. It does so only if
+// the policy sets Everywhere.
 func (n *Name) addDefaults(ctx context.Context, f *found) {
 	all, st, err := n.Source(ctx, "", catalog.AllServices)
 	switch {
 	case errors.Is(err, fault.NotFound), errors.Is(err, fault.Denied):
-	case err != nil: // the name may lead elsewhere
+	case err != nil: // the policy is unknown, and might fail over to another datacenter
 		f.State, f.Err = steer.Unknown, err
 	case all != nil && st.Stale:
 		f.State = steer.Stale
@@ -164,12 +167,12 @@ func (n *Name) policyOf(service string, svc *view.Service) (p *catalog.Policy) {
 		p = n.Policy(service, p)
 	}
 	if svc == nil && p != nil && !p.Own && !p.Everywhere {
-		return nil // without Everywhere, the entry "*" creates no names
+		return nil // without Everywhere, the policy "*" applies only to existing services
 	}
 	return p
 }
 
-// classify adds the instances to t that match its subset and the name.
+// classify adds to t, by health, the instances that are in t's subset and pass n.Narrow.
 func (n *Name) classify(t *steer.Target, all []*catalog.Instance, rules *view.Rules) {
 	if t.Subset != "" {
 		t.Undefined = !rules.Defines(t.Subset)

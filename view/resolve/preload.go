@@ -14,29 +14,30 @@ import (
 )
 
 const (
-	// preloadAgain is the time after which a service is loaded again although its rules are the same. Those of its targets
-	// may have changed.
+	// preloadAgain is the time after which a service is reloaded even if its rules are unchanged, because its targets' rules may
+	// have changed.
 	preloadAgain = time.Minute
 	// maxPreloads limits the services that wait to be loaded, and those that a Preloader remembers.
 	maxPreloads = 4096
 	// preloaders is the number of services that are loaded at once, so that a slow datacenter does not hold up the others.
 	preloaders = 4
-	// preloadTries is how often a load is tried. The views wait only briefly for each name, but keep a late answer.
+	// preloadTries is the maximum number of attempts to load a service. A lookup times out quickly, but the view caches a late
+	// answer for the next attempt.
 	preloadTries = 3
 )
 
-// Views has the names of the mesh.
+// Views looks up mesh endpoints and documents in any datacenter.
 type Views interface {
 	Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error)
 	Document(ctx context.Context, datacenter string, s view.Subject) (*changefeed.Document, view.State, error)
 }
 
-// Preloader looks up what the proxy needs for a virtual address, when DNS answers with that address. The views then have it
-// even if the servers are lost before the first connection.
+// Preloader prefetches the data that the mesh proxy needs for a virtual address, as soon as DNS answers with that address. The data
+// are thus cached even if the servers become unreachable before the first connection.
 type Preloader struct {
 	views Views
 	name  Name
-	wake  chan struct{} // capacity preloaders
+	wake  chan struct{} // wakes the workers; buffers one signal per worker
 
 	mu      sync.Mutex
 	waiting map[catalog.Target]bool
@@ -49,7 +50,7 @@ type preload struct {
 	at    time.Time
 }
 
-// NewPreloader returns a Preloader for an agent. Of agent, it uses Client, Datacenters and Joining.
+// NewPreloader returns a Preloader. agent is the template for lookups, and supplies Client, Datacenters and Joining.
 func NewPreloader(views Views, agent Name) *Preloader {
 	return &Preloader{
 		views: views, name: agent, wake: make(chan struct{}, preloaders),
@@ -57,7 +58,7 @@ func NewPreloader(views Views, agent Name) *Preloader {
 	}
 }
 
-// Want asks for the service with the given endpoints to be loaded. It does not wait.
+// Want queues the service with the given endpoints for preloading. It does not block.
 func (p *Preloader) Want(datacenter string, endpoints *view.Service) {
 	to, now := catalog.Target{Service: catalog.Fold(endpoints.Name)}, time.Now()
 	if !catalog.EqualFold(datacenter, p.name.Client.Datacenter) {
@@ -109,8 +110,8 @@ func (p *Preloader) next() (catalog.Target, bool) {
 	return catalog.Target{}, false
 }
 
-// load looks up the owner of a service's address, all its targets, and their intentions for "consul explain". It returns
-// false if an answer is still missing.
+// load prefetches the owner record of a service's virtual address and all the service's targets. It also fetches the targets'
+// intentions, which "consul explain" needs. It returns false if an answer is still missing.
 func (p *Preloader) load(ctx context.Context, to catalog.Target) bool {
 	var late atomic.Bool
 	note := func(err error) {
@@ -130,7 +131,7 @@ func (p *Preloader) load(ctx context.Context, to catalog.Target) bool {
 		note(err)
 	}
 	for _, t := range n.Route(ctx, ctx).Exhaust(ctx).Used {
-		_, _, _ = p.views.Document(ctx, "", view.PolicySubject(t.Service)) // connections do not need it
+		_, _, _ = p.views.Document(ctx, "", view.PolicySubject(t.Service)) // ignore errors: only "consul explain" needs this
 	}
 	return !late.Load()
 }

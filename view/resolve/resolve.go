@@ -15,47 +15,50 @@ import (
 	"consul.internal/view"
 )
 
-// Name is a lookup of a service, with all that its outcome depends on.
+// Name describes one lookup of a service, with all the inputs that determine the result.
 type Name struct {
 	// Source looks up a service or its mesh endpoints. An empty datacenter means the local one.
 	Source     func(ctx context.Context, datacenter, service string) (*view.Service, view.State, error)
 	Service    string
-	Datacenter string       // empty unless the name spells out its datacenter
-	Client     steer.Client // its Datacenter is the local one
+	Datacenter string       // set only if the queried name includes a datacenter
+	Client     steer.Client // Client.Datacenter is the local datacenter
 	Now        time.Time
-	// LocalUntil ends the lookups of legs and failover targets too, until one has left the local datacenter (G1). Optional.
+	// LocalUntil is the deadline for lookups in the local datacenter, including those of split legs and failover targets. It stops
+	// applying once any lookup has gone to a remote datacenter. Optional.
 	LocalUntil time.Time
-	left       int32 // atomic, and not an atomic.Bool, because an unused Name may be copied
+	// left is 1 once a lookup has gone to a remote datacenter. It is accessed atomically, but is not an atomic.Bool because an
+	// unused Name may be copied.
+	left int32
 
 	// Datacenters lists all known datacenters, nearest first. Optional.
 	Datacenters func() []string
-	// Joining reports whether Datacenters may lack some. Optional.
+	// Joining reports whether the list from Datacenters may still be incomplete. Optional.
 	Joining func() bool
-	// Narrow returns the instances of a datacenter that match the name, without changing its argument. Optional.
+	// Narrow filters a datacenter's instances down to those that match the query. It must not modify its argument. Optional.
 	Narrow func(datacenter string, all []*catalog.Instance) []*catalog.Instance
 	// Order sorts or shuffles the healthy instances of a datacenter. Optional.
 	Order func(datacenter string, healthy []*catalog.Instance)
-	// Policy returns the policy to use in place of that of a service, which may be nil. Optional.
+	// Policy returns the traffic policy to use instead of a service's stored policy. stored may be nil. Optional.
 	Policy func(service string, stored *catalog.Policy) *catalog.Policy
 
-	Tagged      bool // the name has a tag
+	Tagged      bool // the query filters by a service tag
 	OnlyPassing bool // a warning counts as a failure
-	OneHop      bool // a redirect to another datacenter is the last, and the resolver's failover there does not apply
+	OneHop      bool // after a redirect to another datacenter, ignore further redirects and that resolver's failover
 }
 
-// maxFailovers is the number of datacenters in a policy's failover that count.
+// maxFailovers limits the datacenters in a traffic policy's failover. Further datacenters are ignored.
 const maxFailovers = 32
 
-// Route is where a name leads, before any failover target has been looked up.
+// Route holds the targets that a name resolves to, before any failover target has been looked up.
 type Route struct {
 	Policy steer.Policy
 	Legs   []steer.Leg
-	Rules  *view.Rules // of the service at the end of the name's redirects, or nil
+	Rules  *view.Rules // rules of the service at the end of the redirect chain, or nil
 
-	unsplit func() steer.Leg // the service itself, if it has a split
+	unsplit func() steer.Leg // returns the service as a single leg; nil if its traffic policy has no split
 }
 
-// Choose looks up the failover targets that matter and divides the traffic.
+// Choose looks up as many failover targets as needed, and divides the traffic.
 func (r *Route) Choose(ctx context.Context) steer.Choice {
 	return r.orUnsplit(func(legs []steer.Leg) steer.Choice { return steer.Split(ctx, r.Policy, legs) })
 }
@@ -69,8 +72,8 @@ func (r *Route) Exhaust(ctx context.Context) steer.Choice {
 	})
 }
 
-// orUnsplit chooses among the legs. If they are known to have nothing to answer, as after the deletion of their subsets, it
-// chooses as if the name had no split.
+// orUnsplit calls choose with the legs of the split. If the legs are known to have no usable instances, for example because their
+// subsets were deleted, it chooses again as if the service had no split.
 func (r *Route) orUnsplit(choose func([]steer.Leg) steer.Choice) steer.Choice {
 	c := choose(r.Legs)
 	if len(c.Used) > 0 || c.Err != nil || r.unsplit == nil {
@@ -87,7 +90,8 @@ func (r *Route) orUnsplit(choose func([]steer.Leg) steer.Choice) steer.Choice {
 	return whole
 }
 
-// Route looks up the name and its legs. The context near bounds lookups in the name's own datacenter, and far all others.
+// Route looks up the service and the legs of its split, if any. The context near bounds lookups in the queried datacenter, and far
+// bounds all other lookups.
 func (n *Name) Route(near, far context.Context) *Route {
 	home := n.start(near, far, catalog.Target{Service: n.Service, Datacenter: n.Datacenter}, nil)
 	r := &Route{Policy: steer.Policy{Traffic: home.Policy, Client: n.Client, Now: n.Now}, Rules: home.rules}
@@ -107,11 +111,11 @@ func (n *Name) Route(near, far context.Context) *Route {
 	return r
 }
 
-// leg adds the failover targets to a part of a split. If the part is another service with a policy of its own, that policy's
-// Failover applies, unless the entry of the queried service lists datacenters.
+// leg turns one part of a split into a steer.Leg by adding its failover targets. If the queried service's own policy lists failover
+// datacenters, they apply. Otherwise, a part that is a different service with its own policy uses that policy's Failover.
 func (n *Name) leg(p part, home found) steer.Leg {
 	if n.spells(p.Datacenter) {
-		p.Lost = false // a name that spells out its datacenter keeps its last known answer
+		p.Lost = false // a query that names its datacenter still gets the last known answer
 	}
 	policy := home.Policy
 	if own := p.own(&home); own != nil && (policy == nil || policy.DefaultFailover || len(policy.Failover) == 0) {
@@ -121,8 +125,8 @@ func (n *Name) leg(p part, home found) steer.Leg {
 	return steer.Leg{Weight: p.weight, First: p.Target, Further: n.failover(p.found, policy)}
 }
 
-// Everywhere looks up the name in the local datacenter, to be followed by all others, the nearest first. If all is set, every
-// one that has instances answers. Name.Datacenter must be empty.
+// Everywhere returns a Route that tries the local datacenter first and then all other datacenters, nearest first. If all is set,
+// the answer includes every datacenter that has instances. Name.Datacenter must be empty.
 func (n *Name) Everywhere(near, far context.Context, all bool) *Route {
 	home := n.lookUp(near, far, catalog.Target{Service: n.Service, Datacenter: n.Client.Datacenter}, nil)
 	from := found{Target: steer.Target{Service: home.Service}, at: catalog.Target{Service: n.Service}}
@@ -133,14 +137,14 @@ func (n *Name) Everywhere(near, far context.Context, all bool) *Route {
 	}
 }
 
-// part is a leg of a split.
+// part is one weighted branch (leg) of a traffic split.
 type part struct {
 	weight float64
 	found
 }
 
-// split looks up the legs of the policy of whole. A leg that leads to another service with a split is divided further, unless
-// that service is one of those above it.
+// split looks up the legs of the split in whole.Policy. A leg that points to another service with a split is divided recursively.
+// To prevent cycles, the services listed in above, which are already being split, are not divided again.
 func (n *Name) split(ctx context.Context, whole part, above []string) (parts []part) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -157,7 +161,7 @@ func (n *Name) split(ctx context.Context, whole part, above []string) (parts []p
 	for i, l := range legs {
 		p := part{whole.weight * l.Weight / cmp.Or(total, 1), waits[i]()}
 		if l.To.Service == "" {
-			p.splitter = nil // the policy has won over it
+			p.splitter = nil // the traffic policy's split overrides the same service's splitter
 		}
 		if l.To.Datacenter == "" && l.To.Subset == "" {
 			parts = append(parts, n.divide(ctx, p, above, len(parts))...)
@@ -168,7 +172,8 @@ func (n *Name) split(ctx context.Context, whole part, above []string) (parts []p
 	return parts
 }
 
-// failover returns the failover targets of a leg: those of its resolver, or else those of the name's policy.
+// failover returns the failover targets for one leg of a name. Targets in the leg's service resolver take precedence over those in
+// the traffic policy p.
 func (n *Name) failover(from found, p *catalog.Policy) []steer.Lookup {
 	if targets := from.rules.FailoverOf(from.at); len(targets) > 0 {
 		return n.lookups(targets, from)
@@ -179,7 +184,7 @@ func (n *Name) failover(from found, p *catalog.Policy) []steer.Lookup {
 	return n.inDatacenters(from, p.Failover, maxFailovers)
 }
 
-// inDatacenters returns the lookups of a target in at most limit datacenters other than its own.
+// inDatacenters returns a lookup of from's service in each of the named datacenters, up to limit. It skips from's own datacenter.
 func (n *Name) inDatacenters(from found, names []string, limit int) []steer.Lookup {
 	var targets []catalog.Target
 	seen := map[string]bool{n.datacenter(from.at.Datacenter): true}
@@ -217,10 +222,10 @@ func (n *Name) datacenters() []string {
 	return n.Datacenters()
 }
 
-// datacenter returns the case-folded name of a datacenter, also if it is given as "".
+// datacenter returns the case-folded name of a datacenter; "" means the local datacenter.
 func (n *Name) datacenter(name string) string { return catalog.Fold(cmp.Or(name, n.Client.Datacenter)) }
 
-// spells reports whether the name spells out the given datacenter.
+// spells reports whether the query explicitly names the given datacenter.
 func (n *Name) spells(datacenter string) bool {
 	return n.Datacenter != "" && n.datacenter(datacenter) == n.datacenter(n.Datacenter)
 }

@@ -21,8 +21,8 @@ func (n *Name) hasSplit(f *found) bool {
 	return n.Datacenter == "" && f.Policy != nil && len(f.Policy.Split) > 0
 }
 
-// divide returns the parts of a leg that names only another service: those of its policy's split, or else of its splitter.
-// The list above has the services whose splits have led to it, and parts is the number of legs so far.
+// divide expands a split leg that points to another service. It uses that service's traffic policy split or, failing that, its
+// service-splitter. above lists the services whose splits led to p, and parts is the number of legs so far.
 func (n *Name) divide(ctx context.Context, p part, above []string, parts int) []part {
 	switch {
 	case len(above) >= catalog.MaxNesting || parts >= catalog.MaxParts:
@@ -34,8 +34,8 @@ func (n *Name) divide(ctx context.Context, p part, above []string, parts int) []
 	return []part{p}
 }
 
-// bySplitter looks up the legs of the splitter of whole. As in Consul, the splitter comes before the service's redirect, and
-// its legs are in the datacenter in which the service was looked up.
+// bySplitter looks up the legs of whole.splitter. As in Consul, a service-splitter applies before the service's redirect, and its
+// legs stay in the datacenter in which the service was looked up.
 func (n *Name) bySplitter(ctx context.Context, whole part, above []string) (parts []part) {
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -29,7 +29,7 @@ type body struct {
 	Datacenter string              `cbor:"d"`
 	Kind       view.Kind           `cbor:"k"`
 	Name       string              `cbor:"n"`
-	Owner      string              `cbor:"o,omitempty"` // see Config.Owner
+	Owner      string              `cbor:"o,omitempty"` // identifies the ACL token that read the name; see Config.Owner
 	Gone       bool                `cbor:"g,omitempty"`
 	Position   view.Position       `cbor:"t"`
 	Changed    uint64              `cbor:"x,omitempty"`

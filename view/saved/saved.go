@@ -29,7 +29,7 @@ type Config struct {
 	Retry   time.Duration // pause after a failed write
 	Records int           // maximum number of names in the file
 	Bytes   int64         // maximum size of a file that is read
-	Rate    rate.Limit    // bytes a second that are appended in the long run; 0 means no limit
+	Rate    rate.Limit    // sustained limit on appended bytes per second; 0 means no limit
 	Owner   string        // identifies the agent's ACL token; names saved under a different owner are deleted
 }
 
@@ -44,10 +44,10 @@ func DefaultConfig(path string) Config {
 	}
 }
 
-// FullConfig returns the settings for the file of full copies that take the given memory. Its names change although nobody
-// uses them, so it limits the load on the disk.
+// FullConfig returns the settings for the file that stores full copies of the catalog. memory is the copies' memory budget in
+// bytes. Writes are rate-limited, because a full copy changes even if nobody uses its names.
 func FullConfig(path string, memory int) Config {
-	const smallestName = 512 // the least that a name counts in a view.FullBudget
+	const smallestName = 512 // minimum size that view.FullBudget charges for a name
 	c := DefaultConfig(path)
 	c.Records += memory / smallestName
 	c.Bytes = max(c.Bytes, 4*int64(memory)) // half of the file may be unused
@@ -81,7 +81,7 @@ type Saved struct {
 	current map[key]*entry
 	pending map[key]*entry // changes not yet merged into s.current; a nil value is a removal
 	rewrite bool           // the file must be replaced
-	leaving bool           // see KeepPolicies
+	leaving bool           // the agent is leaving, so Drop keeps mesh policies; see KeepPolicies
 	state   int            // 0: new, 1: open, 2: closed
 	size    int            // file size in bytes
 	unused  int            // bytes of replaced and removed records
@@ -89,7 +89,7 @@ type Saved struct {
 	// Accessed only by the run goroutine.
 	out     file
 	failing bool
-	credit  *rate.Limiter // of bytes; see Config.Rate
+	credit  *rate.Limiter // enforces Config.Rate; one token is one byte
 }
 
 type file interface {
@@ -107,7 +107,7 @@ type entry struct {
 	view.Record
 	owner string
 	size  int           // encoded size in the file; 0 until written
-	base  *dnszone.Zone // the version of a DNS zone that the file has, until this one is written
+	base  *dnszone.Zone // the DNS zone version that is on disk; nil once this entry is written
 }
 
 // New validates cfg and returns an empty Saved. The file is not read until Open is called.
@@ -169,7 +169,7 @@ func (s *Saved) read() {
 		old, e := s.current[k], &entry{Record: *r.record(), owner: r.Owner, size: size}
 		erase = erase || e.HasDefinitions()
 		if !r.Gone && r.Owner == s.owner && !e.patch(old) {
-			s.rewrite = true // the version before a damaged record stays
+			s.rewrite = true // keep the zone version from before the damaged record
 			return
 		}
 		if old != nil {
@@ -185,7 +185,7 @@ func (s *Saved) read() {
 			kept += e.size
 		}
 	})
-	if erase { // other owners' records, or the earlier versions of a name that had secrets
+	if erase { // the file has records of another token, or check definitions that may hold secrets
 		s.rewrite = true
 		signal(s.wake)
 		signal(s.urgent)
@@ -222,8 +222,8 @@ func (s *Saved) Datacenters() []string {
 	return slices.Sorted(maps.Keys(set))
 }
 
-// Put stores the last known answer for a name. It does not wait for the disk. Intentions are written without the
-// delay, so that a crash does not undo a denial.
+// Put stores the last known answer for a name. It does not wait for the disk. Intentions skip the batching delay, so that a crash
+// does not lose a new deny rule.
 func (s *Saved) Put(r view.Record) {
 	s.queue(key{r.Datacenter, r.Subject}, &entry{Record: r}, false)
 	if r.Subject.Kind == view.KindPolicy {
@@ -251,8 +251,8 @@ func (s *Saved) Drop(datacenter string, subject view.Subject, scrub bool) {
 	s.queue(key{datacenter, subject}, nil, scrub)
 }
 
-// KeepPolicies makes Drop leave the policies of services alone, unless it scrubs. An agent that leaves takes its services out
-// of the catalog, and their policies with them. Its sidecars need those if it returns while the servers are away.
+// KeepPolicies makes Drop keep services' mesh policies, except when scrub is set. A leaving agent deregisters its services, which
+// also removes their policies. The agent's sidecars need those policies if it restarts while the servers are unreachable.
 func (s *Saved) KeepPolicies() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -441,7 +441,7 @@ func (s *Saved) append(changes map[key]*entry) error {
 	s.size += len(buf)
 	s.unused += removals
 	for e, size := range sizes {
-		if e.base != nil { // changes count as unused, so that they are compacted
+		if e.base != nil { // count a zone patch as garbage, so that patches trigger compaction
 			s.unused, size = s.unused+size, e.size
 		}
 		e.size, e.base = size, nil
@@ -449,7 +449,8 @@ func (s *Saved) append(changes map[key]*entry) error {
 	return nil
 }
 
-// body returns the record for an entry, or for its removal if e is nil. If appended is set, it follows what the file has.
+// body returns the record for an entry, or for its removal if e is nil. If appended is set, a DNS zone is encoded as a patch
+// against the version that is already in the file.
 func (e *entry) body(k key, appended bool) *body {
 	if e == nil {
 		return bodyOf(k, nil)

@@ -15,8 +15,8 @@ import (
 	"consul.internal/steer"
 )
 
-// Verdicts keeps the lost datacenters in a file, so that an agent which restarts without its
-// servers does not return to one. It implements datacenters.Verdicts.
+// Verdicts records in a file which datacenters are lost. An agent that restarts while its servers are unreachable thus does not
+// send traffic back to a lost datacenter. It implements datacenters.Verdicts.
 type Verdicts struct {
 	path  string
 	log   *zap.Logger
@@ -26,7 +26,7 @@ type Verdicts struct {
 	lost map[string]time.Time // when each lost datacenter was last current
 }
 
-// ReadVerdicts loads the file. A damaged one costs only the verdicts.
+// ReadVerdicts loads the list of lost datacenters from path. A damaged file is logged and treated as empty.
 func ReadVerdicts(path string, log *zap.Logger) *Verdicts {
 	s := &Verdicts{path: path, log: log, dirty: make(chan struct{}, 1)}
 	data, err := os.ReadFile(path)
@@ -42,7 +42,7 @@ func ReadVerdicts(path string, log *zap.Logger) *Verdicts {
 	return s
 }
 
-// Get returns the verdict on a datacenter.
+// Get returns whether a datacenter is recorded as lost and, if so, when it was last current.
 func (s *Verdicts) Get(datacenter string) steer.Verdict {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -50,7 +50,7 @@ func (s *Verdicts) Get(datacenter string) steer.Verdict {
 	return steer.Verdict{Lost: lost, LastCurrent: last}
 }
 
-// Put records a verdict without waiting for the disk.
+// Put records whether a datacenter is lost. It does not wait for the disk.
 func (s *Verdicts) Put(datacenter string, v steer.Verdict) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

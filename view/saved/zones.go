@@ -4,13 +4,14 @@ import (
 	"consul.internal/view"
 )
 
-// A DNS zone is written whole once. Its later records have only the changes, until the file is rewritten.
+// The first file record for a DNS zone holds the complete zone. Later records hold only patches, until the file is rewritten.
 
-// outlastsOwner reports whether a record stays when the token changes. The list of DNS zones has no answers. It keeps private names
-// from the recursors until the new token has a list of its own.
+// outlastsOwner reports whether a record is kept when the ACL token changes. Only the list of DNS zones is kept, since it contains
+// no answers. The old list keeps private names away from the recursors until the new token has fetched a new list.
 func (k key) outlastsOwner() bool { return k.subject.Kind == view.KindZones }
 
-// continues makes e a change of the entry that the file has for the same DNS zone, if it is one. The argument may be nil.
+// continues reports whether e is a newer version of the DNS zone in old, which may be nil. If so, it prepares e to be written as a
+// patch against the version on disk.
 func (e *entry) continues(old *entry) bool {
 	if old == nil || old.Zone == nil || e.Zone == nil || old.owner != e.owner {
 		return false
@@ -22,7 +23,8 @@ func (e *entry) continues(old *entry) bool {
 	return true
 }
 
-// patch turns the changes of a zone's record into the zone. The record before it may be nil. It reports false if they do not fit.
+// patch builds e.Zone by applying e's changes to before, the previous record of the DNS zone, which may be nil. It reports false if
+// the changes do not apply to that version. Other kinds of records are left unchanged.
 func (e *entry) patch(before *entry) bool {
 	if e.Subject.Kind != view.KindZone {
 		return true

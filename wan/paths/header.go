@@ -11,11 +11,12 @@ import (
 type kind byte
 
 const (
-	// kindPackets carries gossip packets in one direction. At a server port, the receiver answers with a byte after each batch.
+	// kindPackets carries gossip packets in one direction. On a connection to a server port, the receiver acknowledges each batch
+	// with one byte.
 	kindPackets kind = iota + 1
 	// kindGossip is a gossip stream. The receiver first answers with a byte: reached or unreached.
 	kindGossip
-	// kindServer is like kindGossip, but continues like a connection for calls or subscriptions.
+	// kindServer carries RPC calls or subscriptions. As with kindGossip, the receiver first answers with one byte.
 	kindServer
 )
 
@@ -44,7 +45,7 @@ func (a address) decode() netip.AddrPort {
 // header begins each connection. The name of the sender's datacenter follows it.
 type header struct {
 	Kind     kind
-	Hops     uint8 // how often the connection was forwarded
+	Hops     uint8 // number of times the connection was forwarded
 	To, From address
 	NameSize uint8
 }
@@ -70,7 +71,7 @@ func readHeader(r io.Reader) (h header, datacenter string, err error) {
 	return h, string(name), err
 }
 
-// packet is a gossip packet. peer is where it goes, or, in this server's inbox, where it comes from.
+// packet is a gossip packet. peer is the destination, except in the queue Paths.packets, where it is the source.
 type packet struct {
 	peer netip.AddrPort
 	hops uint8
@@ -78,10 +79,10 @@ type packet struct {
 	data []byte
 }
 
-// packetHeader is the size of what precedes a packet's data: the address, the hops and the data's size.
+// packetHeader is the size of an encoded packet's header: IP address, port, hop count and data length.
 const packetHeader = 16 + 2 + 1 + 2
 
-// deafBit is set in the byte of the hops for packet.deaf.
+// deafBit encodes packet.deaf in the hop count byte.
 const deafBit = 0x80
 
 func (p packet) append(b []byte) []byte {

@@ -16,7 +16,7 @@ import (
 // acceptPause is the delay after an error of the gossip listener, such as too many open files.
 const acceptPause = 50 * time.Millisecond
 
-// network is the network of the WAN pool: the plain one, and the paths besides.
+// network is the WAN pool's gossip.Network. It extends the plain network with tunneling over links and server ports.
 type network struct {
 	gossip.Network
 	p   *Paths
@@ -30,7 +30,7 @@ func (n *network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if to, err := netip.ParseAddrPort(addr); err == nil {
 		if ways, plain := n.p.hops(to); !plain {
 			c, err := n.p.open(ctx, ways, header{Kind: kindGossip, To: encode(to)})
-			if err != nil { // of this type, the gossip library does not log it as a fault of its own
+			if err != nil { // return a net.OpError, so that the gossip library does not log a local fault
 				return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: net.TCPAddrFromAddrPort(to), Err: err}
 			}
 			return c, nil
@@ -39,7 +39,7 @@ func (n *network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return n.Network.Dial(ctx, addr)
 }
 
-// merged is what a listener and a packet connection share: a goroutine that reads the plain one.
+// merged runs the goroutine that reads from the underlying socket. Both listener and packetConn embed it.
 type merged struct {
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -99,7 +99,7 @@ func (l *listener) Accept() (net.Conn, error) {
 
 func (l *listener) Close() error { return l.stop(l.Listener.Close) }
 
-// packetConn supports what the pool uses of a net.PacketConn. It has no deadlines.
+// packetConn implements the part of net.PacketConn that the pool uses. It does not support deadlines.
 type packetConn struct {
 	net.PacketConn
 	merged

@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	// heardLately is how long after a member's last UDP packet an unanswered probe counts as a loss, and not as a blocked port.
+	// heardLately is how long UDP is assumed to work after a member's last UDP packet. During that time, an unanswered probe counts
+	// as packet loss rather than as a blocked port.
 	heardLately = 10 * time.Second
-	// senderIdle is how long a connection for packets stays open without any.
+	// senderIdle is how long an idle connection for gossip packets stays open.
 	senderIdle = 5 * time.Minute
 	// ackTimeout is how long a server port may leave packets unacknowledged before it is dialed again.
 	ackTimeout = 5 * time.Second
@@ -25,12 +26,13 @@ const (
 	firstPause      = 250 * time.Millisecond
 	maxPause        = 2 * time.Second
 	maxPauseBlocked = 30 * time.Second
-	// maxBatch is the size from which queued packets are written. It keeps them from waiting for their turn on a link.
+	// maxBatch is the size in bytes at which a batch of packets is written. Small batches do not have to queue behind other streams
+	// on a link.
 	maxBatch = 512
 )
 
-// Unanswered notes that a member has not answered a probe over UDP. Until a packet of that member arrives, packets for it
-// are also sent to its server port.
+// Unanswered records that a member has not answered a probe over UDP. Until a UDP packet from that member arrives, gossip packets
+// to the member are also tunneled to its server port.
 func (p *Paths) Unanswered(at netip.AddrPort) {
 	m := p.table.Load().byGossip[at]
 	p.mu.Lock()
@@ -49,7 +51,8 @@ func (p *Paths) heardFrom(at netip.AddrPort) {
 	}
 }
 
-// isBlocked reports whether UDP fails in either direction between this server and a member, and whether it fails from there.
+// isBlocked reports whether UDP is blocked between this server and a member. The result either is true if any direction is blocked.
+// The result from is true if the member's packets do not reach this server.
 func (p *Paths) isBlocked(at netip.AddrPort) (either, from bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -65,7 +68,7 @@ func (p *Paths) noteDeaf(at netip.AddrPort) {
 	}
 }
 
-// send sends a packet on the first of the ways, or by UDP if plain is set. Like UDP, it may lose the packet.
+// send sends a packet through the first hop in ways, or by UDP if plain is set. Like UDP, it may lose the packet.
 func (p *Paths) send(pk packet, ways []hop, plain bool) error {
 	if len(ways) > 0 {
 		p.queue(ways[0], netip.AddrPort{}, pk)
@@ -89,7 +92,7 @@ func (p *Paths) send(pk packet, ways []hop, plain bool) error {
 // sender writes the packets for one hop.
 type sender struct {
 	way     hop
-	blocked netip.AddrPort // the member at the other end, if the sender exists because it does not answer over UDP
+	blocked netip.AddrPort // the peer's gossip address if this sender is a fallback for blocked UDP; otherwise zero
 	queue   chan packet
 }
 
@@ -111,7 +114,7 @@ func (p *Paths) queue(way hop, blocked netip.AddrPort, pk packet) {
 	}
 }
 
-// runSender keeps a connection while there are packets for it.
+// runSender keeps a connection to s's next hop open while there are packets to send.
 func (p *Paths) runSender(s *sender) {
 	defer func() {
 		p.mu.Lock()
@@ -132,7 +135,7 @@ func (p *Paths) runSender(s *sender) {
 		if s.way.link != nil || !sleep.For(p.ctx, sleep.Backoff(failures, firstPause, longest)) || len(s.queue) == 0 && failures == 0 {
 			return
 		}
-		for len(s.queue) > 0 { // they are outdated
+		for len(s.queue) > 0 { // discard the packets that queued up during the backoff
 			<-s.queue
 		}
 		pk, ok := p.await(s, nil)
@@ -157,8 +160,8 @@ func (p *Paths) await(s *sender, ended <-chan struct{}) (packet, bool) {
 	return packet{}, false
 }
 
-// write sends packets on c until it fails or is idle, and closes it. It reports whether the other end has acknowledged any.
-// A link notices by itself when it is silent, so it has no acknowledgements.
+// write sends packets on c until c fails or is idle, and then closes c. It reports whether the peer acknowledged any packet. Links
+// use no acknowledgements, because they detect an unresponsive peer themselves.
 func (p *Paths) write(c net.Conn, s *sender) (acknowledged bool) {
 	var waiting atomic.Bool
 	var wg sync.WaitGroup
@@ -192,7 +195,7 @@ func (p *Paths) write(c net.Conn, s *sender) (acknowledged bool) {
 			batch = (<-s.queue).append(batch)
 		}
 		if s.way.link == nil && !waiting.Swap(true) {
-			_ = c.SetReadDeadline(time.Now().Add(ackTimeout)) // likewise
+			_ = c.SetReadDeadline(time.Now().Add(ackTimeout)) // if it fails, the next read fails too
 		}
 		if _, err := c.Write(batch); err != nil {
 			return
@@ -200,13 +203,13 @@ func (p *Paths) write(c net.Conn, s *sender) (acknowledged bool) {
 	}
 }
 
-// receive reads packets from c until it ends. from is the gossip address that the sender names.
+// receive reads packets from c until c ends. from is the gossip address that the sender claims.
 func (p *Paths) receive(c net.Conn, from netip.AddrPort, linked bool) {
 	defer c.Close() // nothing is left to send
 	defer context.AfterFunc(p.ctx, func() { _ = c.Close() })()
 	source := from
 	if !linked {
-		// As with UDP, serf_wan_allowed_cidrs sees the real source.
+		// Use the real source IP, so that serf_wan_allowed_cidrs applies as it does to UDP.
 		if at, err := netip.ParseAddrPort(c.RemoteAddr().String()); err == nil {
 			source = netip.AddrPortFrom(at.Addr().Unmap(), from.Port())
 		}
@@ -219,7 +222,7 @@ func (p *Paths) receive(c net.Conn, from netip.AddrPort, linked bool) {
 		if err != nil {
 			return
 		}
-		if pk.deaf && pk.peer == p.cfg.Self { // the answer would be lost
+		if pk.deaf && pk.peer == p.cfg.Self { // a reply over UDP would not reach the sender
 			p.noteDeaf(from)
 		}
 		if pk.peer == p.cfg.Self {

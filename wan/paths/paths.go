@@ -16,7 +16,7 @@ import (
 // Config describes this server.
 type Config struct {
 	Datacenter string
-	Self       netip.AddrPort // its address in the WAN pool
+	Self       netip.AddrPort // this server's address in the WAN pool
 }
 
 // Port is the server port; see wire.Mux.
@@ -27,7 +27,6 @@ type Port interface {
 	CheckSender(c net.Conn, datacenter string) (linked bool, err error)
 }
 
-// Deps holds the dependencies of Paths.
 type Deps struct {
 	Port   Port
 	Links  *link.Links
@@ -35,11 +34,11 @@ type Deps struct {
 }
 
 const (
-	// inboxSize is how many packets may wait for the pool, and queueSize how many for one connection. A key query makes
-	// every member answer at once.
+	// inboxSize limits the incoming packets queued for the pool, and queueSize the outgoing packets queued for one connection. Both
+	// are large because all members answer a keyring query at once.
 	inboxSize = 1024
 	queueSize = 1024
-	// maxResyncs is how many state exchanges may wait.
+	// maxResyncs is the capacity of the Resync channel.
 	maxResyncs = 64
 )
 
@@ -49,8 +48,8 @@ type Paths struct {
 	deps    Deps
 	table   atomic.Pointer[table]
 	plain   atomic.Pointer[network] // nil until the pool has opened its port
-	packets chan packet             // for this server's pool
-	streams chan net.Conn           // likewise
+	packets chan packet             // incoming gossip packets for this server's pool
+	streams chan net.Conn           // incoming gossip streams for this server's pool
 	resync  chan netip.AddrPort
 
 	ctx    context.Context
@@ -62,7 +61,7 @@ type Paths struct {
 	heard   map[netip.AddrPort]time.Time // when a member's last UDP packet arrived
 	blocked map[netip.AddrPort]bool      // members that do not answer over UDP
 	deaf    map[netip.AddrPort]time.Time // when a member last said that it gets no UDP packets from this server
-	failed  map[netip.AddrPort]time.Time // until when no connection to a member is forwarded
+	failed  map[netip.AddrPort]time.Time // when Route may retry a member after forwarding to it failed
 }
 
 // New returns Paths that know no members yet.
@@ -114,9 +113,8 @@ func (p *Paths) run(f func()) bool {
 	return true
 }
 
-// Links returns this server's links.
 func (p *Paths) Links() *link.Links { return p.deps.Links }
 
-// Resync names members that have become reachable over the server port. They have missed this server's gossip until then,
-// so the pool exchanges its state with them.
+// Resync returns a channel of members that have become reachable through their server port. These members have missed this server's
+// gossip, so the pool exchanges state with them.
 func (p *Paths) Resync() <-chan netip.AddrPort { return p.resync }

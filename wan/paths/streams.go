@@ -18,19 +18,19 @@ import (
 )
 
 const (
-	// openTimeout bounds the beginning of an accepted connection, including the search for its onward path.
+	// openTimeout bounds the setup of an accepted connection, including finding the next hop.
 	openTimeout = 5 * time.Second
-	// hopTimeout is how long one of several ways may take before the next is tried.
+	// hopTimeout is how long to try one of several possible next hops before moving on to the next.
 	hopTimeout = 2 * time.Second
-	// routePause is how long Route fails at once after forwarding has failed, unless the members change. The router asks
-	// several times a second, and each try may cost every server of a hub a TLS handshake.
+	// routePause is how long Route fails fast after forwarding has failed. A membership change ends the pause early. The router
+	// retries several times a second, and each attempt may cost a TLS handshake with every server of a hub.
 	routePause = 2 * time.Second
 )
 
 var errNoPath = fault.Newf(fault.Unavailable, "no link leads to that server: see \"consul federation status\"")
 
-// Route is wire.Deps.Route. It connects to the server that federation.Router has chosen: over a link, or through a hub if that
-// server is not Direct. It returns neither a connection nor an error if addr is to be dialed.
+// Route implements wire.Deps.Route. It connects to the server that federation.Router has chosen, over a link or through a hub. It
+// returns nil, nil if the caller should dial addr directly.
 func (p *Paths) Route(ctx context.Context, datacenter, addr string) (net.Conn, error) {
 	m := p.table.Load().byPlace[place{datacenter, addr}]
 	if m == nil || datacenter == p.cfg.Datacenter {
@@ -58,7 +58,7 @@ func (p *Paths) Route(ctx context.Context, datacenter, addr string) (net.Conn, e
 	return c, err
 }
 
-// open tries the ways until one reaches the server that h names.
+// open tries each next hop in ways until it reaches the server h.To.
 func (p *Paths) open(ctx context.Context, ways []hop, h header) (net.Conn, error) {
 	err := errNoPath
 	for i, way := range ways {
@@ -76,14 +76,15 @@ func (p *Paths) open(ctx context.Context, ways []hop, h header) (net.Conn, error
 	return nil, err
 }
 
-// begin opens a connection to the next server and sends the header. Unless it is for packets, it waits for the answer.
+// begin opens a connection to the next hop and sends the header. For every kind except kindPackets, it then waits for the one-byte
+// reply.
 func (p *Paths) begin(ctx context.Context, way hop, h header) (net.Conn, error) {
-	var c net.Conn // not a named result, which a return would set to nil while ctx closes it
+	var c net.Conn // not a named result: "return nil" would race with the AfterFunc that closes c
 	var err error
 	if way.link == nil {
 		c, err = p.deps.Port.DialPaths(ctx, way.datacenter, way.addr)
 	} else if c, err = way.link.Open(ctx); err == nil {
-		_, _ = c.Write([]byte{wire.FirstPaths}) // the header fails too
+		_, _ = c.Write([]byte{wire.FirstPaths}) // on error, writing the header fails too
 	}
 	if err != nil {
 		return nil, err
@@ -105,7 +106,7 @@ func (p *Paths) begin(ctx context.Context, way hop, h header) (net.Conn, error) 
 	return c, nil
 }
 
-// serve handles a connection of another server.
+// serve handles an incoming connection from another server.
 func (p *Paths) serve(c net.Conn) {
 	ctx, cancel := context.WithTimeout(p.ctx, openTimeout)
 	defer cancel()
@@ -117,7 +118,7 @@ func (p *Paths) serve(c net.Conn) {
 	}
 	if !stop() || err != nil {
 		p.deps.Logger.Debug("refused a connection for gossip or forwarding", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
-		_ = c.Close() // the peer reports it
+		_ = c.Close() // the peer reports the failure
 		return
 	}
 	if h.Kind != kindServer {
@@ -135,7 +136,7 @@ func (p *Paths) serve(c net.Conn) {
 
 // deliver hands a connection to this server's pool or server port.
 func (p *Paths) deliver(ctx context.Context, c net.Conn, k kind) {
-	_, _ = c.Write([]byte{reached}) // the next read fails too
+	_, _ = c.Write([]byte{reached}) // on error, the next read fails too
 	if k == kindServer {
 		p.deps.Port.ServeForwarded(c)
 		return
@@ -147,7 +148,8 @@ func (p *Paths) deliver(ctx context.Context, c net.Conn, k kind) {
 	}
 }
 
-// onward returns the ways for a packet or connection that is forwarded, like hops.
+// onward is like Paths.hops, but for a packet or connection that this server forwards. Traffic that did not arrive over a link is
+// forwarded only into links.
 func (p *Paths) onward(to netip.AddrPort, hops uint8, linked bool) (ways []hop, plain bool) {
 	if hops >= maxHops || !linked && !gossip.IsPlaceholder(to.Addr()) {
 		return nil, false
@@ -159,9 +161,9 @@ func (p *Paths) onward(to netip.AddrPort, hops uint8, linked bool) (ways []hop, 
 	return ways, plain && p.table.Load().byGossip[to] != nil
 }
 
-// forward connects c with the server that h names, and copies between the two until one ends.
+// forward connects c to the server h.To, and copies data in both directions until either side closes.
 func (p *Paths) forward(ctx context.Context, c net.Conn, h header, linked bool) {
-	defer c.Close() // all is sent
+	defer c.Close() // nothing is left to send
 	to := h.To.decode()
 	ways, plain := p.onward(to, h.Hops, linked)
 	h.Hops++
@@ -170,18 +172,18 @@ func (p *Paths) forward(ctx context.Context, c net.Conn, h header, linked bool) 
 	switch n, m := p.plain.Load(), p.table.Load().byGossip[to]; {
 	case plain && h.Kind == kindGossip && n != nil:
 		next, err = n.Network.Dial(ctx, to.String())
-	case plain && m != nil: // with a header, so that the sender does not get the rights of this server's certificate
+	case plain && m != nil: // Send a forwarding header, so that the original sender does not gain the rights of this server's certificate.
 		next, err = p.open(ctx, []hop{m.hop()}, h)
 	default:
 		next, err = p.open(ctx, ways, h)
 	}
 	if err != nil {
-		_, _ = c.Write([]byte{unreached}) // closing says the same
+		_, _ = c.Write([]byte{unreached}) // on error, closing c also signals the failure
 		return
 	}
-	_, _ = c.Write([]byte{reached}) // the copying fails too
+	_, _ = c.Write([]byte{reached}) // on error, io.Copy below fails too
 	end := func() {
-		_ = c.Close() // each ends the copying in one direction
+		_ = c.Close() // each Close ends one direction of the copy
 		_ = next.Close()
 	}
 	defer context.AfterFunc(p.ctx, end)()

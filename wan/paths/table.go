@@ -16,14 +16,14 @@ import (
 type member struct {
 	gossip     netip.AddrPort
 	datacenter string
-	port       string   // where its server port can be dialed; "" if nowhere
+	port       string   // address of the server port; "" if it cannot be dialed
 	via        []string // the datacenters to which it has links
 	alive      bool
-	duplicate  bool // of a second cluster with its datacenter's name
-	tunnels    bool // it takes gossip at its server port
+	duplicate  bool // belongs to a duplicate cluster with the same datacenter name
+	tunnels    bool // accepts gossip at its server port
 }
 
-// place is a server port as the router names it.
+// place identifies a server port as federation.Router does, by datacenter and address.
 type place struct{ datacenter, addr string }
 
 // table holds the members. It is never modified.
@@ -33,8 +33,8 @@ type table struct {
 	byDatacenter map[string][]*member // live members only
 }
 
-// SetMembers replaces the known servers: the members of the WAN pool, and the servers in the LAN pool. A rival can be
-// reached, but is neither a hub nor a server of the own datacenter.
+// SetMembers replaces the known servers: the members of the WAN pool, and the servers in the LAN pool. A server of a duplicate
+// cluster stays reachable, but is never used as a hub or treated as a local server.
 func (p *Paths) SetMembers(pool []gossip.AgentMember, own []gossip.ServerMember, duplicate func(*gossip.ServerMember) bool) {
 	t := &table{map[netip.AddrPort]*member{}, map[place]*member{}, map[string][]*member{}}
 	var remote []link.Server
@@ -85,16 +85,18 @@ func (p *Paths) SetMembers(pool []gossip.AgentMember, own []gossip.ServerMember,
 	clear(p.failed)
 }
 
-// hop is the next server on a path: the other end of a link, or one whose server port is dialed.
+// hop is the next server on a path. It is reached over a link or, if link is nil, by dialing its server port.
 type hop struct {
 	link *link.Link
 	place
 }
 
-// maxHops is how often a packet or a connection may be forwarded: by the hubs of two sites, each time with a detour.
+// maxHops is how many times a packet or connection may be forwarded. It allows for the hubs of two sites, with one extra hop at
+// each.
 const maxHops = 4
 
-// hops returns the ways to the server with a gossip address, in random order. plain says that the address is used as it is.
+// hops returns the possible next hops towards the server with the given gossip address, in random order. plain is true if the
+// address should be used directly instead.
 func (p *Paths) hops(to netip.AddrPort) (ways []hop, plain bool) {
 	if l := p.deps.Links.To(to); l != nil {
 		return []hop{{link: l}}, false
@@ -118,7 +120,8 @@ func (p *Paths) hops(to netip.AddrPort) (ways []hop, plain bool) {
 
 func (m *member) hop() hop { return hop{place: place{m.datacenter, m.port}} }
 
-// linksTowards returns the links to the datacenter of m or to its hubs, or else those to this server's hubs. m may be nil.
+// linksTowards returns the links that lead to m's datacenter or to m's hubs. If there are none, it returns the links to this
+// server's own hubs. m may be nil.
 func (p *Paths) linksTowards(m *member) []hop {
 	var near, up []hop
 	for _, l := range p.deps.Links.All() {
@@ -136,7 +139,8 @@ func (p *Paths) linksTowards(m *member) []hop {
 	return up
 }
 
-// hubsOf returns the ways to the live servers of the hubs of m. If those only dial out too, it follows their hubs.
+// hubsOf returns a hop for each reachable live server in m's hub datacenters. If a hub's servers also only dial out, hubsOf
+// recurses into that hub's own hubs.
 func (p *Paths) hubsOf(t *table, m *member, depth int) (ways []hop) {
 	for _, dc := range m.via {
 		var behind *member
@@ -158,18 +162,17 @@ func (p *Paths) hubsOf(t *table, m *member, depth int) (ways []hop) {
 	return ways
 }
 
-// Direct reports whether this server reaches a server of another datacenter without the help of a third one. It does so
-// over a link, or at that server's own address.
+// Direct reports whether this server reaches the remote server sv without forwarding by a third server: either over a link, or by
+// dialing sv's address.
 func (p *Paths) Direct(sv gossip.ServerMember) bool {
 	m := p.table.Load().byPlace[place{sv.Datacenter, sv.Address()}]
 	return m == nil || p.linkTo(m) != nil || p.mayDial(m)
 }
 
-// mayDial reports whether this server dials the server port of m, which is of another datacenter. A server that has a hub
-// uses only its links.
+// mayDial reports whether this server may dial the server port of the remote member m. A server that has a hub uses only its links.
 func (p *Paths) mayDial(m *member) bool { return m.port != "" && !p.deps.Links.Dials() }
 
-// linkTo returns the link whose other end has proved that it is of the datacenter of m, or nil.
+// linkTo returns the link to m, or nil. The link's peer must have authenticated as a server of m's datacenter.
 func (p *Paths) linkTo(m *member) *link.Link {
 	if l := p.deps.Links.To(m.gossip); l != nil && l.Peer.Datacenter == m.datacenter {
 		return l
