@@ -21,7 +21,7 @@ import (
 // contain servers from several clusters.
 type clusterChoice struct {
 	ID      string
-	Servers []string // names of its servers, including failed ones
+	Servers []string // names of the cluster's servers, including failed ones
 	Foreign []string // IDs of other clusters seen while this one was alive
 }
 

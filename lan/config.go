@@ -12,8 +12,8 @@ import (
 
 // Config configures the agent's membership in the LAN pool.
 type Config struct {
-	// Gossip configures addresses, timers, keys and files. Its name, node ID and tags are overwritten
-	// from Identity, and its label is set by this package.
+	// Gossip configures addresses, timers, keys and files. This package sets the label, and overwrites the name, node ID and tags
+	// with values from Identity.
 	Gossip   gossip.Config
 	Identity Identity
 
@@ -46,7 +46,6 @@ func (c Config) gossip() gossip.Config {
 	return g
 }
 
-// Deps holds the dependencies of a Pool.
 type Deps struct {
 	Logger  *zap.Logger
 	Network gossip.Network // optional; the default is the system's network
@@ -56,6 +55,6 @@ type Deps struct {
 	Expand func(text string) (string, error)
 	// Unsynced reports whether the catalog lacks results of this agent's checks; see gossip.Deps.
 	Unsynced func() bool
-	// Requests is gossip.Deps.Requests.
+	// Requests holds the handlers for requests from other members; see gossip.Deps.Requests.
 	Requests map[string]func(payload []byte)
 }

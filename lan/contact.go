@@ -10,34 +10,36 @@ import (
 )
 
 const (
-	// contactTimeout bounds a call to a server that gossip has lost, and so the time for which a dead
-	// one stays in use.
+	// contactTimeout limits a probe of a server that gossip reports as failed. It therefore also limits how long a dead server
+	// stays in use.
 	contactTimeout = time.Second
-	// contactPause is the time between such calls. Client agents wait contactPerMember for each member
-	// if that is longer, and contactSlower times as long while gossip reaches another server.
+	// contactPause is the interval between probes of a server that gossip reports as failed. On client agents the interval is at
+	// least contactPerMember times the pool size. Client agents also multiply it by contactSlower while gossip reaches another
+	// server.
 	contactPause, contactPerMember, contactSlower = time.Second, 2 * time.Millisecond, 10
-	// contactMemory is how long a silent server is still called after the pool has forgotten it.
+	// contactMemory is how long an unresponsive server is still probed after the gossip pool has dropped it.
 	contactMemory = time.Hour
-	// contactWarning is the least time between warnings about such servers.
+	// contactWarning is the minimum interval between warnings that a server answers RPC but not gossip.
 	contactWarning = time.Minute
 )
 
-// contact is a server that gossip has lost. It counts as alive while it answers at its server port,
-// because a firewall may block the gossip port alone.
+// contact tracks a server that gossip cannot reach. The server counts as alive while it answers on its server port, because a
+// firewall may block only the gossip port.
 type contact struct {
 	server     Server
 	usable     bool
-	inPool     bool      // the pool has it as failed
+	inPool     bool      // the gossip pool still lists the server, as failed
 	answered   time.Time // zero until the first answer
 	called     time.Time
-	remembered time.Time // when it was read from serversFile; zero if the pool had it
+	remembered time.Time // when the server was loaded from serversFile; zero if it came from the pool
 }
 
 func (c *contact) expired() bool {
 	return min(time.Since(c.answered), time.Since(c.remembered)) > contactMemory
 }
 
-// withContacts returns the pool's servers, with those that answer marked as alive. l.mu must be held.
+// withContacts returns the pool's servers, corrected by the probes: a failed or missing server that answers on its server port is
+// listed as alive. l.mu must be held.
 func (l *ServerList) withContacts(servers []Server) []Server {
 	before := l.All()
 	for _, c := range l.contacts {
@@ -49,7 +51,8 @@ func (l *ServerList) withContacts(servers []Server) []Server {
 	}
 	for i, sv := range servers {
 		if sv.Status != gossip.StatusFailed {
-			// A renamed server may have failed under one name and left under the other. Its contact must not be made anew each time.
+			// A renamed server can be listed twice: as failed under one name and as left under the other. Keep its contact, or
+			// every Refresh would recreate it.
 			if !failed[sv.ID] {
 				delete(l.contacts, sv.ID)
 			}
@@ -57,7 +60,7 @@ func (l *ServerList) withContacts(servers []Server) []Server {
 		}
 		c := l.contacts[sv.ID]
 		if c == nil {
-			c = &contact{usable: before[sv.ID].Status == gossip.StatusAlive} // no gap until the first call has ended
+			c = &contact{usable: before[sv.ID].Status == gossip.StatusAlive} // keep using a live server until the first probe ends
 			l.contacts[sv.ID] = c
 			l.wakeContacts()
 		}
@@ -98,8 +101,9 @@ func (l *ServerList) anyLeaving() bool {
 	return false
 }
 
-// KeepContacts calls the servers that gossip has lost, until ctx is done. It calls changed when Refresh would
-// return another list. It also does so while a server is leaving, because the pool sends no event if that server refutes the leave.
+// KeepContacts probes the servers that gossip cannot reach, until ctx is done. It calls changed when the result of Refresh would
+// change. It also calls changed periodically while a server is leaving, because the pool sends no event if that server refutes the
+// leave.
 func (l *ServerList) KeepContacts(ctx context.Context, changed func()) {
 	for {
 		due, some := l.dueContacts()
@@ -132,7 +136,7 @@ func (l *ServerList) KeepContacts(ctx context.Context, changed func()) {
 	}
 }
 
-// dueContacts returns the contacts to call now, and whether there are any at all.
+// dueContacts returns the contacts that are due for a probe. some reports whether any contact exists, due or not.
 func (l *ServerList) dueContacts() (due []contact, some bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -179,7 +183,7 @@ func (l *ServerList) recordContacts(called []contact, answers []bool) (changed b
 	return changed
 }
 
-// gossipPortOf returns the gossip port of a member, or this agent's own if the pool lacks the member.
+// gossipPortOf returns a member's gossip port. For an unknown member it returns this agent's gossip port.
 func (l *ServerList) gossipPortOf(name string) int {
 	if m, ok := l.pool.Member(name); ok {
 		return int(m.Port)

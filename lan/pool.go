@@ -103,7 +103,7 @@ const TagPings = "pings"
 // TagRestart is the tag of a member that is about to restart. Its value differs for each restart.
 const TagRestart = "restart"
 
-// AnnounceRestart sets TagRestart, and waits until the message is sent.
+// AnnounceRestart sets TagRestart and waits until the tag update has been broadcast.
 func (p *Pool) AnnounceRestart() error {
 	tags := maps.Clone(p.Local().Tags)
 	tags[TagRestart] = strconv.FormatInt(time.Now().UnixMilli(), 10)

@@ -39,8 +39,8 @@ func (p *Pool) Reachable(ctx context.Context, name, address string) bool {
 	return err == nil
 }
 
-// absentReachable pings a node that the pool lacks. The catalog has no gossip ports, so it tries this
-// server's, and those that the pool knew at the node's address before the restart.
+// absentReachable pings a node that is not in the pool. The catalog stores no gossip ports, so the ping goes to this server's port
+// number and to any ports known for the node's address from before this server restarted.
 func (p *Pool) absentReachable(ctx context.Context, name, address string) bool {
 	ip, err := netip.ParseAddr(address)
 	if err != nil {

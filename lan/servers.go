@@ -13,20 +13,20 @@ import (
 	"consul.internal/internal/logx"
 )
 
-// ServerListDeps holds the dependencies of a ServerList.
 type ServerListDeps struct {
 	Logger *zap.Logger
 	// ClusterID returns the ID of this server's raft cluster, "" if there is none yet. Client agents do not call it.
 	ClusterID func() string
-	// Answers reports whether the very same server answers at its server port; see contact. inUse is true
-	// if Refresh lists the server as alive.
+	// Answers reports whether sv itself, rather than another server at its address, responds on the server port. inUse is true if
+	// Refresh lists sv as alive.
 	Answers func(ctx context.Context, sv Server, inUse bool) bool
-	// AddressLost reports whether this machine has lost the agent's address. Gossip then fails without any firewall.
+	// AddressLost reports whether the agent's advertised address has disappeared from this machine. If so, gossip failures do not
+	// point to a firewall.
 	AddressLost func() bool
 }
 
-// ServerList decides which servers of the datacenter an agent uses. It adds those that gossip has lost but
-// that still answer, and leaves out those of another raft cluster.
+// ServerList decides which of the datacenter's servers an agent uses. It includes servers that answer RPC although gossip cannot
+// reach them, and omits servers of other raft clusters.
 type ServerList struct {
 	pool    *Pool
 	self    Identity
@@ -39,7 +39,7 @@ type ServerList struct {
 	chooser    *clusterChooser     // nil on servers
 	foreign    map[string]bool     // IDs of servers that belong to other raft clusters
 	contacts   map[string]*contact // by node ID
-	wake       chan struct{}       // see wakeContacts
+	wake       chan struct{}       // starts the next pass of KeepContacts
 	contactLog logx.Throttle
 	file       serversFile
 }
@@ -61,8 +61,8 @@ func NewServerList(pool *Pool, dataDir string, deps ServerListDeps) *ServerList 
 // All returns the servers of the last Refresh by node ID, in any status and of any raft cluster. The map must not be modified.
 func (l *ServerList) All() map[string]Server { return *l.servers.Load() }
 
-// Refresh reads the pool. It returns the live servers of the agent's raft cluster, and whether a server is new, has
-// returned or has moved.
+// Refresh updates the list from the gossip pool and returns the live servers of the agent's raft cluster. found reports whether any
+// server has joined, recovered or changed its address.
 func (l *ServerList) Refresh() (usable []Server, found bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -92,7 +92,7 @@ func (l *ServerList) Refresh() (usable []Server, found bool) {
 	return usable, found
 }
 
-// withoutFormerNames leaves out the servers that have failed or left, and are alive under another name.
+// withoutFormerNames removes the old entries of renamed servers: entries that are not alive but share a node ID with a live server.
 func withoutFormerNames(servers []Server) []Server {
 	alive := map[string]bool{}
 	for _, sv := range servers {

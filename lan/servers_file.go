@@ -16,17 +16,17 @@ import (
 	"go.uber.org/zap"
 )
 
-// joinWait is how long after the start gossip may take to find the remembered servers before they are called.
+// joinWait is how long after startup the agent waits for gossip to find the saved servers before probing them directly.
 const joinWait = 2 * time.Second
 
-// serversFile keeps the datacenter's servers over a restart, for an agent that cannot gossip with them.
-// It is guarded by ServerList.mu.
+// serversFile persists the datacenter's servers, so that a restarted agent finds them even if gossip is blocked. It is guarded by
+// ServerList.mu.
 type serversFile struct {
 	path  string // empty without a data directory, and after a leave
 	saved []byte
 }
 
-// loadContacts makes a contact of each remembered server.
+// loadContacts creates a contact for each server saved in servers.json.
 func (l *ServerList) loadContacts() {
 	if l.dataDir == "" {
 		return
@@ -52,7 +52,7 @@ func (l *ServerList) loadContacts() {
 	}
 }
 
-// saveServers remembers the other servers that have not left. l.mu must be held.
+// saveServers writes all other servers that have not left to servers.json. l.mu must be held.
 func (l *ServerList) saveServers(servers []Server) {
 	if l.file.path == "" {
 		return
@@ -69,7 +69,9 @@ func (l *ServerList) saveServers(servers []Server) {
 	var list []Server
 	for _, id := range slices.Sorted(maps.Keys(byID)) {
 		sv := byID[id]
-		sv.Status = gossip.StatusFailed // until it answers; and a failure then rewrites no file
+		// A loaded server counts as failed until it answers. Saving a fixed status also avoids rewriting the file when a server
+		// fails.
+		sv.Status = gossip.StatusFailed
 		list = append(list, sv)
 	}
 	data, _ := json.Marshal(list) // a Server always marshals
@@ -83,7 +85,7 @@ func (l *ServerList) saveServers(servers []Server) {
 	}
 }
 
-// Forget removes the files of servers and of failed members, so that an agent that has left does not return by itself.
+// Forget deletes the saved lists of servers and failed members, so that an agent that has left does not rejoin automatically.
 func (l *ServerList) Forget() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

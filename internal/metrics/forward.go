@@ -10,13 +10,13 @@ type Delta struct {
 	Kind    uint8
 	Name    string
 	Labels  []Label
-	Sum     float64   // how much a counter or a gauge has changed; the sum of a timer's samples
+	Sum     float64   // the change of a counter or gauge, or the sum of a timer's samples
 	Count   uint64    // how many samples a timer has taken
-	Samples []float32 // the most recent of them
+	Samples []float32 // a timer's most recent samples
 }
 
-// Take returns the changes of all counters, gauges and timers since its last call. The registry must have no prefix, and
-// no other reader. If whole is true, it returns gauges as changes from zero.
+// Take returns the changes of all counters, gauges and timers since the previous call. If whole is true, it returns each gauge's
+// full value instead of its change. The registry must have no prefix and no other reader.
 func (r *Registry) Take(whole bool) (all []Delta) {
 	for _, s := range r.visible() {
 		s.mu.Lock()
@@ -39,7 +39,7 @@ func (r *Registry) Take(whole bool) (all []Delta) {
 	return all
 }
 
-// Add records what another registry's Take has returned.
+// Add records a Delta that was taken from another registry.
 func (r *Registry) Add(d Delta) {
 	if kind(d.Kind) > sample || !finite(d.Sum) {
 		return
@@ -65,5 +65,4 @@ func (r *Registry) Add(d Delta) {
 	}
 }
 
-// IsGauge reports whether d is the change of a gauge.
 func (d Delta) IsGauge() bool { return kind(d.Kind) == gauge }

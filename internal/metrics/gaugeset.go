@@ -8,9 +8,9 @@ type Reading struct {
 	Value  float64
 }
 
-// GaugeSet registers gauges whose label values come and go. At each collection, the result of read replaces all series of
-// the name. They do not count towards the limit of the registry, so read must bound them. It is not called while the filter
-// excludes the name.
+// GaugeSet registers a gauge whose label values change over time. At each collection, the result of read replaces all series with
+// that name. These series do not count towards maxSeries, so read must limit their number. While the filter excludes the name, read
+// is not called.
 func (r *Registry) GaugeSet(name string, read func() []Reading) {
 	if r == nil {
 		return

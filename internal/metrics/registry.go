@@ -25,7 +25,7 @@ type Registry struct {
 
 	mu     sync.RWMutex
 	series map[string]*series
-	sets   []*series // see GaugeSet
+	sets   []*series // the series that GaugeSet callbacks returned last
 	pruned time.Time // when prune last ran
 
 	collect    sync.Mutex // held while collectors run
@@ -34,7 +34,6 @@ type Registry struct {
 	process    process
 }
 
-// New returns an empty registry.
 func New(cfg Config) *Registry {
 	r := &Registry{prefix: cfg.Prefix, hostname: cfg.Hostname, retention: cfg.Retention, series: map[string]*series{}}
 	r.filter.Store(&cfg.Filter)
@@ -110,7 +109,7 @@ func (r *Registry) get(k kind, name string, labels []Label, own bool) *series {
 	s := r.series[string(id)]
 	r.mu.RUnlock()
 	if s != nil {
-		if own && !s.own.Load() { // a library created it first
+		if own && !s.own.Load() { // a library created the series first
 			s.own.Store(true)
 		}
 		return s

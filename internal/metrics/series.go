@@ -8,7 +8,6 @@ import (
 	"time"
 )
 
-// kind is the metric type of a series.
 type kind uint8
 
 const (
@@ -163,7 +162,6 @@ func (c *Counter) Add(n float64) {
 	}
 }
 
-// Inc increments the counter by 1.
 func (c *Counter) Inc() { (*series)(c).add(1) }
 
 // Reach raises the counter to total, for mirroring a count that is maintained elsewhere.
@@ -208,7 +206,6 @@ func (g *Gauge) Unset() {
 // Timer measures durations. A nil Timer records nothing.
 type Timer series
 
-// Observe records a duration.
 func (t *Timer) Observe(d time.Duration) { (*series)(t).add(milliseconds(d)) }
 
 // Since records the time since start.

@@ -19,10 +19,8 @@ func (s sink) get(k kind, key []string, labels []Label) *series {
 	return s.r.get(k, name, labels, lasting(name))
 }
 
-// SetGauge implements gometrics.MetricSink.
 func (s sink) SetGauge(key []string, v float32) { s.SetGaugeWithLabels(key, v, nil) }
 
-// SetGaugeWithLabels replaces a gauge's value.
 func (s sink) SetGaugeWithLabels(key []string, v float32, labels []Label) {
 	s.get(gauge, key, labels).set(float64(v))
 }
@@ -30,7 +28,6 @@ func (s sink) SetGaugeWithLabels(key []string, v float32, labels []Label) {
 // EmitKey is a no-op, since none of the libraries use it.
 func (s sink) EmitKey([]string, float32) {}
 
-// IncrCounter implements gometrics.MetricSink.
 func (s sink) IncrCounter(key []string, v float32) { s.IncrCounterWithLabels(key, v, nil) }
 
 // IncrCounterWithLabels adds to a counter. Negative values are ignored.
@@ -38,10 +35,8 @@ func (s sink) IncrCounterWithLabels(key []string, v float32, labels []Label) {
 	(*Counter)(s.get(counter, key, labels)).Add(float64(v))
 }
 
-// AddSample implements gometrics.MetricSink.
 func (s sink) AddSample(key []string, v float32) { s.AddSampleWithLabels(key, v, nil) }
 
-// AddSampleWithLabels implements gometrics.MetricSink.
 func (s sink) AddSampleWithLabels(key []string, v float32, labels []Label) {
 	s.get(sample, key, labels).add(float64(v))
 }

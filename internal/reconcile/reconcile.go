@@ -1,7 +1,9 @@
-// Package reconcile keeps a target equal to the list of a source.
+// Package reconcile keeps the entries of a target in sync with the list that a source provides.
 //
-// It follows three rules. An event only triggers a comparison with the full list, so a missed event does no harm. A source that
-// does not answer deletes nothing, except what it has itself reported as ended. Only what the target reports as its own is ever removed.
+// It has three rules:
+//   - An event only triggers a comparison with the full list, so a missed event does no harm.
+//   - While the source is unresponsive, an entry is removed only if the source has reported that it ended.
+//   - Only entries that Target.Owned returns are ever removed.
 package reconcile
 
 import (
@@ -19,11 +21,12 @@ import (
 // List is the complete content of a source.
 type List[K comparable, V any] struct {
 	Wanted map[K]V
-	// Keep reports whether an entry that is not wanted stays, because its object could not be read. It may be nil.
+	// Keep reports whether to keep an entry that is missing from Wanted because its source object could not be read. Keep may be
+	// nil.
 	Keep func(K, V) bool
-	// Problems says what is wrong with single objects, by their names for people, such as "container web".
+	// Problems holds the errors of individual objects, keyed by a readable name such as "container web".
 	Problems map[string]error
-	// Outdated says why a part of the list is only the last known state. The list applies, but the comparison counts as failed.
+	// Outdated, if non-nil, says why part of the list is stale. The list is still applied, but the comparison counts as failed.
 	Outdated error
 }
 
@@ -34,9 +37,9 @@ type Change[K comparable, V any] struct {
 	Remove bool
 }
 
-// Target holds the entries of a source.
+// Target is the store to which a source's entries are written.
 type Target[K comparable, V any] interface {
-	// Owned returns the entries that were written for this source, also by an earlier process, and no others.
+	// Owned returns exactly the entries that were written for this source, including those written before a restart.
 	Owned(ctx context.Context) (map[K]V, error)
 	// Apply makes the changes, and returns the errors of those that failed. Removals come last in the list, so that an entry is
 	// replaced without a gap.
@@ -47,21 +50,21 @@ type Target[K comparable, V any] interface {
 type Config struct {
 	Source  string        // the name of the source in logs, such as "the container engine at /run/docker.sock"
 	Every   time.Duration // the longest time between two comparisons
-	Gap     time.Duration // the shortest time between two, which collects bursts of events
-	Timeout time.Duration // bounds the reading of both lists, and again the changes
+	Gap     time.Duration // the shortest time between two comparisons; batches bursts of events
+	Timeout time.Duration // limits reading both lists and, separately, applying the changes
 }
 
-// Deps are the two sides of a Loop. The loop calls them from one goroutine, except that List may run during the others
-// if Reported is set.
+// Deps connects a Loop to its source and target. The loop makes all calls from one goroutine, with one exception: if Reported is
+// set, List may run concurrently with the other calls.
 type Deps[K comparable, V any] struct {
-	// List returns the full list of the source. After an error only Reported changes entries.
+	// List returns the full list of the source. While List fails, entries change only through Reported.
 	List func(ctx context.Context) (List[K, V], error)
-	// Reported returns an entry as the source's events have left it, or false if it has ended. It applies while List fails or
-	// is slow, and to the entries that List.Keep keeps. It may be nil.
+	// Reported returns an entry updated with the source's latest events, or false if an event has ended the entry. The loop calls
+	// it for all entries while List fails or is slow, and otherwise for the entries that List.Keep retains. It may be nil.
 	Reported func(V) (V, bool)
 	Target   Target[K, V]
 	Equal    func(a, b V) bool
-	// Object names the object that an entry comes from, as in List.Problems. All its entries share one log line.
+	// Object returns the name of an entry's source object, as used in List.Problems. All entries of an object share one log line.
 	Object func(K, V) string
 	Logger *zap.Logger
 }
@@ -69,7 +72,7 @@ type Deps[K comparable, V any] struct {
 // firstRetry is the first pause after a comparison or a change has failed. It doubles up to Config.Every.
 const firstRetry = 500 * time.Millisecond
 
-// slowList is how often Deps.Reported is applied while a list is awaited.
+// slowList is how often Deps.Reported is applied while a call of Deps.List is pending.
 const slowList = time.Second
 
 // Loop compares a source with its target, after each trigger and at intervals.
@@ -207,7 +210,8 @@ func (l *Loop[K, V]) read(ctx context.Context) (List[K, V], map[K]V, error) {
 	return list, owned, nil
 }
 
-// list calls Deps.List. A source that shuts down can leave the request hanging, so its events apply meanwhile.
+// list calls Deps.List, and applies the source's events while it waits. A source that is shutting down can leave the request
+// hanging.
 func (l *Loop[K, V]) list(ctx context.Context) (list List[K, V], err error) {
 	if l.deps.Reported == nil {
 		return l.deps.List(ctx)
@@ -222,12 +226,12 @@ func (l *Loop[K, V]) list(ctx context.Context) (list List[K, V], err error) {
 		case <-listed:
 			return list, err
 		case <-time.After(slowList):
-			_ = l.applyReported(ctx) // the end of the comparison repeats a change that has failed, and reports it
+			_ = l.applyReported(ctx) // compare retries and reports failed changes afterwards
 		}
 	}
 }
 
-// applyReported changes the entries as the source's events say, without a list. It adds none.
+// applyReported updates or removes entries based on the source's events alone. It never adds an entry.
 func (l *Loop[K, V]) applyReported(ctx context.Context) error {
 	if l.deps.Reported == nil || ctx.Err() != nil {
 		return nil

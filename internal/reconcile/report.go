@@ -12,26 +12,26 @@ import (
 // MaxProblems is how many problems a Status lists.
 const MaxProblems = 20
 
-// Status is the state of a Loop, for doctor and for metrics.
+// Status is the state of a Loop, as shown by "consul doctor" and the metrics.
 type Status struct {
-	Compared time.Time // the end of the last comparison that had both lists; zero before the first
+	Compared time.Time // when the last successful comparison ended; zero before the first
 	Error    string    // why the last comparison failed, or ""
 	Entries  int       // how many entries the source wanted
 	Troubled int       // how many objects have a problem
-	Problems []Problem // the first MaxProblems of them, by name
+	Problems []Problem // the first MaxProblems problems, sorted by object name
 
-	Written, Removed, Failures uint64 // entries that were written and removed, and comparisons that failed, since the start
+	Written, Removed, Failures uint64 // totals of entries written, entries removed and failed comparisons
 }
 
-// Problem says why an object is not in the target, or not all of it.
+// Problem says why some or all of an object's entries are missing from the target.
 type Problem struct{ Object, Error string }
 
-// outcome is the result of a comparison that had both lists.
+// outcome is the result of a comparison that could read both the source and the target.
 type outcome struct {
 	entries          int
 	written, removed uint64
-	invalid, refused map[string]error // the problems that the source and the target found, by object
-	outdated         bool             // see List.Outdated
+	invalid, refused map[string]error // errors by object: invalid from the source, refused from the target
+	outdated         bool             // part of the source's list was stale
 }
 
 // report keeps the Status, and logs each problem once for as long as it lasts.
@@ -58,7 +58,7 @@ func (r *report) failed(err error) {
 	r.current.Failures++
 }
 
-// applied counts changes that were made without a list.
+// applied counts the changes that were made from events alone, without the source's list.
 func (r *report) applied(o outcome) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -75,7 +75,7 @@ func (r *report) compared(o outcome) {
 	texts := map[string]string{}
 	for object, err := range o.refused {
 		texts[object] = err.Error()
-		if r.last.refused[object] == nil { // the text can differ with each attempt
+		if r.last.refused[object] == nil { // log only the first error: its text can differ with each attempt
 			r.logger.Warn("a change failed and is repeated; other objects are not affected", zap.String("object", object), zap.Error(err))
 		}
 	}

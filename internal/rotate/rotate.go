@@ -82,16 +82,17 @@ func (l *File) Write(p []byte) (int, error) {
 		}
 	}
 	n, err := l.f.Write(p)
-	if err != nil && n > 0 && l.f.Truncate(l.end()-int64(n)) == nil { // on a full disk, the next line must not continue a torn one
+	if err != nil && n > 0 && l.f.Truncate(l.end()-int64(n)) == nil {
+		// Remove a partial write (full disk), so that the next line is not appended to half a line.
 		n = 0
 	}
 	l.size += int64(n)
 	return n, err
 }
 
-// end returns the offset after the last write. It differs from size if another program has emptied the file.
+// end returns the file offset after the last write. The offset differs from l.size if another program has truncated the file.
 func (l *File) end() int64 {
-	offset, _ := l.f.Seek(0, io.SeekCurrent) // after an error, the negative size is refused
+	offset, _ := l.f.Seek(0, io.SeekCurrent) // on error the offset is 0, so Write's Truncate fails harmlessly
 	return offset
 }
 

@@ -1,7 +1,7 @@
-// Package shape limits input before it is decoded.
+// Package shape limits the complexity of input before it is decoded.
 //
-// A decoder needs hundreds of bytes for an item that takes three bytes to write, so a limit on the
-// size of a request does not limit its cost. The functions of this package count items and nesting
-// first. Their errors are of kind fault.Invalid. They are for requests only: stored data must load
-// whatever its shape. docs/api.md states the limits.
+// A decoder allocates hundreds of bytes for an item that takes three bytes of input, so limiting a request's size does not limit
+// its cost. This package therefore counts items and nesting first. Its errors are of kind fault.Invalid.
+//
+// Use it for requests only: stored data must always load. docs/api.md states the limits.
 package shape

@@ -12,12 +12,12 @@ const (
 	maxDepth = 64
 	// A document may have freeItems items, and one more for every bytesPerItem bytes, up to maxItems.
 	freeItems, bytesPerItem, maxItems = 24576, 16, 65536
-	// containerItems is the weight of an object or list, which is decoded into a struct or map. A
-	// null in a list has it too, because it decodes to an empty object.
+	// containerItems is how many items an object or list counts as, because it is decoded into a struct or map. A null in a list
+	// counts the same, because it decodes to an empty object.
 	containerItems = 3
 	// maxTokens limits the words and punctuation marks of an HCL document.
 	maxTokens = 32 << 10
-	// maxRuleTokens is the same limit for ACL rules. It allows for 13,000 rules.
+	// maxRuleTokens replaces maxTokens for ACL rules. It allows for 13,000 rules.
 	maxRuleTokens = 192 << 10
 	// maxParameters limits the parameters of a URL or form.
 	maxParameters = 2048
@@ -52,7 +52,7 @@ func JSON(text []byte) error {
 			}
 		}
 		if c > ' ' {
-			inList = c == '[' || c == ',' // in an object, a key would follow
+			inList = c == '[' || c == ',' // a comma in an object also matches, but is never followed by null
 		}
 	}
 	return checkItems(items, len(text))
@@ -67,7 +67,7 @@ func checkItems(items, size int) error {
 	return nil
 }
 
-// Document is like JSON for a text that is JSON if it begins with "{", and HCL otherwise.
+// Document returns an error if a JSON or HCL document is too complex to decode. Text that begins with "{" is treated as JSON.
 func Document(text []byte) error { return document(text, maxTokens) }
 
 // Rules is like Document for the rules of an ACL policy, which may have more items.

@@ -13,12 +13,11 @@ const (
 	maxBrackets = 16
 	// maxOperators limits "and", "or" and "not" in a filter. Its parser recurses for each.
 	maxOperators = 2048
-	// maxWork limits the combined work of several filters; see scan.work.
+	// maxWork limits the estimated parsing cost (scan.work) of all filters in a request.
 	maxWork = 64 << 10
-	// maxProgram limits the size of regular expressions with their repetitions written out.
+	// maxProgram limits the total size of regular expressions after repetitions such as x{100} are expanded.
 	maxProgram = 32 << 10
-	// classSize is what a Unicode class such as \pL counts toward maxProgram. It is a table of
-	// hundreds of ranges.
+	// classSize is how much a Unicode class such as \pL counts toward maxProgram. Such a class is a table of hundreds of ranges.
 	classSize = 512
 )
 
@@ -26,7 +25,7 @@ const (
 // the parser.
 func Filter(expr string) error { return new(scan).filter(expr) }
 
-// Filters is like Filter for the expressions of one request, which share their limits.
+// Filters is like Filter, but applies the limits to all expressions of a request together.
 func Filters(exprs []string) error {
 	var s scan
 	for _, expr := range exprs {
@@ -44,10 +43,10 @@ func Filters(exprs []string) error {
 // to the compiler.
 func Regexp(expr string) error { return new(scan).regexp(expr) }
 
-// scan holds the totals of the expressions that it has read.
+// scan accumulates the cost of one or more expressions.
 type scan struct {
 	operators, program int
-	// work counts each byte four times for each bracket around it, because the parser backtracks.
+	// work estimates the parsing cost. Each enclosing bracket multiplies a byte's cost by four, because the parser backtracks.
 	work int64
 }
 
@@ -118,8 +117,8 @@ func (s *scan) regexp(expr string) error {
 	return nil
 }
 
-// writtenOut returns the size of re without counted repetitions. It cannot overflow: the parser
-// limits nested counts to a product of 1,000.
+// writtenOut returns the size of re after repetitions such as x{100} are expanded. The result cannot overflow: the parser limits
+// nested counts to a product of 1,000.
 func writtenOut(re *syntax.Regexp) int {
 	size := 1
 	if re.Op == syntax.OpLiteral {

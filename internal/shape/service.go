@@ -5,12 +5,11 @@ import "consul.internal/internal/fault"
 const (
 	// maxCopied limits what the checks of one registration copy from their service and node, in bytes.
 	maxCopied = 4 << 20
-	// perText is what each copied text counts in addition to its length.
+	// perText is the overhead in bytes that is counted for each copied string.
 	perText = 8
 )
 
-// Checks returns an error if a registration has too many checks for its tags and names, of which
-// each check carries a copy.
+// Checks returns an error if a registration's checks would use too much memory. Each check carries its own copy of tags and names.
 func Checks(checks int, tags []string, names ...string) error {
 	size := 0
 	for _, texts := range [][]string{tags, names} {

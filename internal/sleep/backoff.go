@@ -10,7 +10,8 @@ func Backoff(failures int, first, longest time.Duration) time.Duration {
 	return Jitter(Doubled(failures, first, longest))
 }
 
-// Doubled returns first for up to one failure and twice as much for each further one, but at most longest.
+// Doubled returns an exponential backoff delay without jitter. The delay starts at first (for zero or one failures), doubles with
+// each further failure, and is capped at longest.
 func Doubled(failures int, first, longest time.Duration) time.Duration {
 	pause := first
 	for ; failures > 1 && pause < longest; failures-- {

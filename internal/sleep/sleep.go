@@ -18,8 +18,9 @@ func For(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Aligned shortens d so that it ends at a multiple of 200 ms, unless that leaves nothing. It is for watchdogs that mostly find
-// nothing to do, and wait again if they are early. Hundreds of them then wake the process five times a second in all.
+// Aligned shortens d so that a wait starting now ends on a 200 ms boundary of the clock. If no boundary falls within d, it returns
+// d. Hundreds of aligned timers together wake the process only five times a second. Use Aligned for mostly idle watchdogs that wait
+// again if they wake early.
 func Aligned(d time.Duration) time.Duration {
 	const step = 200 * time.Millisecond
 	if early := d - time.Duration(time.Now().Add(d).UnixNano())%step; early > 0 {

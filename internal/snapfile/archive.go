@@ -21,15 +21,16 @@ import (
 // Meta describes a snapshot.
 type Meta struct {
 	Version int    // archive format version
-	ID      string // identifier; see Taken
+	ID      string // ends with the time at which the snapshot was taken
 	Index   uint64 // index of the last log entry included in the state
 	Term    uint64 // term of that log entry
 	Size    int64  // size of the state in bytes
 }
 
-// Taken returns the Unix time at which the snapshot was taken, or 0 if unknown. Every release ends the ID with it, in milliseconds.
+// Taken returns when the snapshot was taken, in Unix seconds, or 0 if unknown. In every release, m.ID ends with this time in
+// milliseconds.
 func (m Meta) Taken() int64 {
-	millis, _ := strconv.ParseInt(m.ID[strings.LastIndexByte(m.ID, '-')+1:], 10, 64) // 0 without digits
+	millis, _ := strconv.ParseInt(m.ID[strings.LastIndexByte(m.ID, '-')+1:], 10, 64) // 0 if the ID does not end with a number
 	return millis / 1000
 }
 
@@ -200,7 +201,7 @@ type unpacker struct {
 	state  io.Writer
 	limit  int64
 	sums   map[string]string
-	consul bool // meta.json is Consul's
+	consul bool // HashiCorp Consul wrote the archive
 }
 
 func (u *unpacker) file(name string, size int64, r io.Reader) error {

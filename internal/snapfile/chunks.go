@@ -39,7 +39,6 @@ func NewChunkWriter(w io.Writer) *ChunkWriter {
 	return c
 }
 
-// Write implements io.Writer.
 func (c *ChunkWriter) Write(p []byte) (int, error) { return c.out.Write(p) }
 
 // Close writes the final chunk. It does not close the underlying writer.
@@ -102,7 +101,6 @@ func NewCheckedChunkReader(r io.Reader) *ChunkReader {
 	return &ChunkReader{r: bufio.NewReaderSize(r, chunkSize)}
 }
 
-// Read implements io.Reader.
 func (c *ChunkReader) Read(p []byte) (int, error) {
 	for len(c.left) == 0 {
 		if c.done {

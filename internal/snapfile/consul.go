@@ -20,14 +20,14 @@ If it has ACLs, put one of its management tokens into CONSUL_SOURCE_TOKEN, and a
     to "OLD agent":            -hcl="acl { enabled = true tokens { master = \"$CONSUL_SOURCE_TOKEN\" } }"
     to "OLD snapshot restore": -token="$CONSUL_SOURCE_TOKEN"`)
 
-// ofConsul reports whether the content of meta.json is Consul's, which lists the raft servers there.
+// ofConsul reports whether HashiCorp Consul wrote the given meta.json. Only Consul includes the raft configuration in that file.
 func ofConsul(meta []byte) bool {
 	var m struct{ Configuration *struct{} }
 	return json.Unmarshal(meta, &m) == nil && m.Configuration != nil
 }
 
-// Recognize returns nil if the file at path is no intact archive, and otherwise an error that says
-// how to use it. It serves commands that expect something else.
+// Recognize detects a snapshot that was passed to a command expecting something else. If the file at path is an intact archive,
+// Recognize returns an error that says how to restore it. Otherwise it returns nil.
 func Recognize(path string) error {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return nil

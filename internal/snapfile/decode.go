@@ -10,11 +10,11 @@ import (
 // typeHeader is the kind under which Decode reports the snapshot's Meta.
 const typeHeader = "SnapshotHeader"
 
-// maxNesting is more than the servers allow in a record.
+// maxNesting limits the CBOR nesting depth of a record. It is higher than the limit that servers enforce.
 const maxNesting = 128
 
-// Decode verifies f as Inspect does and passes its contents to visit as values suitable for
-// encoding/json: first the Meta, then each record with its type name. A table's function in readers decodes its records.
+// Decode verifies f as Inspect does and passes its contents to visit as values suitable for encoding/json: first the Meta, then
+// each record with its type name. readers holds optional custom decoders, keyed by table name.
 func Decode(f *os.File, readers map[string]func(Record) (any, error), visit func(kind string, data any) error) error {
 	meta, state, done, err := read(f)
 	if err != nil {
@@ -40,7 +40,7 @@ func Decode(f *os.File, readers map[string]func(Record) (any, error), visit func
 	return err
 }
 
-// Decode decodes the record's row into v, with the options of the servers that wrote it.
+// Decode decodes the record's row into v, using CBOR options that match the servers'.
 func (r Record) Decode(v any) error {
 	mode, err := cbor.DecOptions{
 		UTF8: cbor.UTF8DecodeInvalid, DefaultMapType: reflect.TypeFor[map[string]any](), MaxNestedLevels: maxNesting,

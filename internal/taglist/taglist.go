@@ -3,7 +3,7 @@ package taglist
 
 import "strings"
 
-// Split splits a list at its commas, and drops empty tags. A backslash before a comma makes it part of a tag.
+// Split splits a comma-separated list and drops empty tags. A backslash escapes a comma.
 func Split(list string) (tags []string) {
 	begun := ""
 	for part := range strings.SplitSeq(list, ",") {

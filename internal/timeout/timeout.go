@@ -1,4 +1,4 @@
-// Package timeout limits calls that rarely wait.
+// Package timeout provides a cheap timeout context for calls that rarely block.
 package timeout
 
 import (
@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// Context is like the result of context.WithTimeout, but sets its timer only when somebody waits for it. Most DNS queries are
-// answered from memory, and the timers would cost them more than the lookup.
+// Context is like the result of context.WithTimeout, but starts its timer only when Done is called. Most DNS queries are answered
+// from memory, where a timer would cost more than the lookup.
 type Context struct {
 	parent   context.Context
 	deadline time.Time
 
 	mu       sync.Mutex
 	canceled bool
-	timed    context.Context // made when it is first needed
+	timed    context.Context // the context with the timer; created on first use
 	cancel   context.CancelFunc
 }
 
@@ -34,7 +34,8 @@ func (c *Context) Cancel() {
 	}
 }
 
-// current returns the context that has the state of c. That is the parent while c has not ended and nobody waits for it.
+// current returns the context that c delegates to. This is the parent until a caller waits on c, c is canceled, or the deadline
+// passes. From then on it is c.timed.
 func (c *Context) current(waits bool) context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -51,7 +52,6 @@ func (c *Context) current(waits bool) context.Context {
 	return c.timed
 }
 
-// Deadline implements context.Context.
 func (c *Context) Deadline() (time.Time, bool) {
 	if end, ok := c.parent.Deadline(); ok && end.Before(c.deadline) {
 		return end, true
@@ -59,11 +59,8 @@ func (c *Context) Deadline() (time.Time, bool) {
 	return c.deadline, true
 }
 
-// Done implements context.Context.
 func (c *Context) Done() <-chan struct{} { return c.current(true).Done() }
 
-// Err implements context.Context.
 func (c *Context) Err() error { return c.current(false).Err() }
 
-// Value implements context.Context.
 func (c *Context) Value(key any) any { return c.current(false).Value(key) }

@@ -16,7 +16,7 @@ type Peer struct {
 	TLS    *tls.ConnectionState // nil for plain text
 	Dialed string               // server name of an outgoing connection; "" for an incoming one
 	Server bool                 // the peer of an incoming TLS connection must pass RequireServer
-	Link   string               // datacenter at the other end of a link, which must pass RequireLink
+	Link   string               // the peer's datacenter if the connection is a hub link; the peer must pass RequireLink
 }
 
 // Conn is a tracked connection that CloseRefused can close. It sits beneath any TLS layer.
@@ -126,8 +126,8 @@ func (c *Conn) check() error {
 	l := d.load()
 	// Most reloads change no rule, and verifying thousands of certificates takes seconds.
 	if !l.sameRules(c.checked.Load()) {
-		// Ignore expiry since the handshake: a reload must not close the connections that keep a
-		// cluster with expired certificates running.
+		// Accept a certificate that has expired since the handshake. Existing connections keep a cluster with expired certificates
+		// running, so a reload must not close them.
 		if err := l.permit(d.kind, c.peer, c.opened); err != nil && l.permit(d.kind, c.peer, time.Now()) != nil {
 			return err
 		}
@@ -148,7 +148,7 @@ func (l *current) permit(k kind, p Peer, now time.Time) error {
 	outgoing := p.Dialed != ""
 	switch {
 	case outgoing && !l.part.VerifyOutgoing && p.Link == "":
-		return nil // even plain text would do
+		return nil // verify_outgoing is off, so any connection is allowed
 	case p.TLS == nil && outgoing:
 		return fault.Newf(fault.Denied, "the connection is not encrypted, but verify_outgoing requires TLS; new connections use it")
 	case p.TLS == nil && l.part.VerifyIncoming:

@@ -11,19 +11,19 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// LinkProtocol is the ALPN name of a link between the servers of two datacenters. Its handshake verifies no certificate,
-// because the datacenters are named only afterwards. Both ends then call RequireLink.
+// LinkProtocol is the ALPN name of a link between the servers of two datacenters. The TLS handshake verifies no certificate,
+// because the peers exchange their datacenter names only afterwards. Both ends then call RequireLink.
 const LinkProtocol = "consul-link"
 
-// LinkClient returns the configuration for dialing a link. host is only sent, for load balancers on the way.
+// LinkClient returns the configuration for dialing a link to a hub. host is sent as SNI for load balancers, but is not verified.
 func (d *Protocol) LinkClient(host string) *tls.Config {
 	c := d.Client(host)
 	c.NextProtos, c.VerifyConnection = []string{LinkProtocol}, nil
 	return c
 }
 
-// RequireLink returns an error unless the peer has a certificate of a trusted CA for the servers of a datacenter. The
-// settings verify_incoming, verify_outgoing and verify_server_hostname do not matter. incoming says that the peer has dialed.
+// RequireLink returns an error unless the peer has a server certificate for datacenter, signed by a trusted CA. The check applies
+// regardless of verify_incoming, verify_outgoing and verify_server_hostname. incoming is true if the peer dialed.
 func (d *Protocol) RequireLink(cs tls.ConnectionState, datacenter string, incoming bool) error {
 	return d.load().verifyLink(cs, datacenter, incoming, time.Now())
 }
@@ -51,8 +51,8 @@ func (l *current) verifyLink(cs tls.ConnectionState, datacenter string, incoming
 	return err
 }
 
-// IsServer reports whether the peer of an outgoing connection has a certificate with the name of some datacenter's
-// servers. It verifies nothing, and only serves to choose an error message.
+// IsServer reports whether the peer of an outgoing connection presented a certificate for server.*.DOMAIN. It does not verify the
+// certificate, so use it only to choose an error message.
 func (d *Protocol) IsServer(cs tls.ConnectionState) bool {
 	return len(cs.PeerCertificates) > 0 && slices.ContainsFunc(cs.PeerCertificates[0].DNSNames, func(name string) bool {
 		return strings.HasPrefix(name, "server.") && strings.HasSuffix(name, "."+d.load().cfg.Domain)

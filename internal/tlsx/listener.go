@@ -111,7 +111,8 @@ func Drain(c net.Conn) {
 	_ = c.Close() // the client is gone
 }
 
-// drain discards input until the client closes or is silent for pause, for at most refusalDelay.
+// drain discards input until the client closes the connection or sends nothing for pause. It returns after refusalDelay at the
+// latest.
 func drain(c net.Conn, pause time.Duration) {
 	buf := make([]byte, 4<<10)
 	for end := time.Now().Add(refusalDelay); ; {

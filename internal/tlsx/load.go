@@ -26,7 +26,7 @@ type kind struct {
 	asks bool
 }
 
-// wrap attributes err to the protocol's block.
+// wrap attributes err to the protocol's configuration block.
 func (k kind) wrap(err error) error { return fault.InKey(k.block, "%s: %w", k.block, err) }
 
 // loaded holds one protocol's parsed and validated settings. It is immutable.

@@ -18,8 +18,8 @@ const EnrollProtocol = "consul-enroll"
 type Mesh struct {
 	// Certificate returns the agent's certificate for Part.UseAutoCert, or nil.
 	Certificate func() *tls.Certificate
-	// Issued reports whether a certificate carries a mesh identity. Between agents such a
-	// certificate is never verified against ca_file, which may contain the mesh's root too.
+	// Issued reports whether a certificate carries a mesh identity. Internal RPC never verifies a mesh certificate against ca_file,
+	// even though that file may contain the mesh's root.
 	Issued func(*x509.Certificate) bool
 	// VerifyAgent verifies a client's mesh certificate. If it is nil, all mesh certificates are
 	// rejected and EnrollProtocol is disabled.

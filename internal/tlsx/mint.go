@@ -29,7 +29,6 @@ type Authority struct {
 	key  crypto.Signer
 }
 
-// AuthorityRequest describes an authority to create.
 type AuthorityRequest struct {
 	CommonName string // defaults to "Consul Agent CA" followed by the serial number
 	Domain     string

@@ -3,13 +3,12 @@ package version
 import "strings"
 
 const (
-	// API is the release of Consul whose interfaces this program has.
+	// API is the Consul release whose interfaces this program implements.
 	API = "1.21.0"
-	// Release is this program's own release. CHANGELOG.md has a section for each.
+	// Release is this program's own version number. CHANGELOG.md has a section for each release.
 	Release = "0.4.0"
-	// Version is what the program reports. Clients compare it with versions of Consul, so Release
-	// is build metadata, which comparisons ignore. A prerelease suffix would fail constraints
-	// such as ">= 1.8.0" in Nomad.
+	// Version is the version that the program reports. Clients compare it with Consul versions, so Release is appended as semver
+	// build metadata, which comparisons ignore. A prerelease suffix would fail constraints such as ">= 1.8.0" in Nomad.
 	Version = API + "+" + Release
 )
 
@@ -27,10 +26,10 @@ var (
 // gossip tags and /v1/agent/self.
 func Build() string { return Version + ":" + shortRevision() }
 
-// NamesRelease reports whether a Version includes a Release, as it does since 0.3.0. Earlier releases report "1.21.0-dev".
+// NamesRelease reports whether version has the "+Release" suffix, which exists since 0.3.0. Earlier releases report "1.21.0-dev".
 func NamesRelease(version string) bool { return strings.Contains(version, "+") }
 
-// IsRelease3 reports whether a Version or a Build is of release 0.3.0, or of a correction of it.
+// IsRelease3 reports whether a Version or Build string belongs to a 0.3.x release.
 func IsRelease3(version string) bool { return strings.Contains(version, "+0.3.") }
 
 func shortRevision() string {

@@ -1,7 +1,7 @@
-// Package warning reports accepted input without effect.
+// Package warning tells users about input that was accepted but has no effect.
 //
-// The code that knows the input returns a List. An HTTP handler adds it to its response, the HTTP
-// server logs what the response carries, and commands print it on standard error.
+// The code that interprets the input returns a List. The HTTP handler adds the warnings to its response, the HTTP server logs them,
+// and CLI commands print them on standard error.
 package warning
 
 import (
@@ -20,10 +20,10 @@ const (
 	maxBytes    = 384
 )
 
-// Warning names an object, the part of it that has no effect, and what to do.
+// Warning is a message that says which part of an object has no effect, and what to do about it.
 type Warning string
 
-// List holds the warnings about one write: the first maxWarnings, and then one that says that there are more.
+// List holds the warnings about one write. After maxWarnings entries, a final entry says that further warnings were omitted.
 type List []Warning
 
 // Addf appends a warning as one line of at most maxBytes.

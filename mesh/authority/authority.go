@@ -15,17 +15,15 @@ import (
 	"go.uber.org/zap"
 )
 
-// Config configures an Authority.
 type Config struct {
 	Disabled    bool
 	Datacenter  string
-	Primary     func() string // the primary datacenter. Lead must start again when it changes
+	Primary     func() string // returns the primary datacenter; restart Lead when the result changes
 	Domain      string        // DNS domain
 	AutoEncrypt bool          // issue certificates to client agents
-	// File is the optional CA configuration from the agent's config files. If it is set, the first
-	// leader creates the CA immediately. Otherwise the CA is created on first use, so that earlier
-	// releases can still read the data of a cluster without a mesh, and a new cluster stays empty for
-	// its restore.
+	// File is the optional CA configuration from the agent's config files. If it is set, the first leader creates the CA
+	// immediately. Otherwise the CA is created on first use. Waiting keeps the data of a cluster without a mesh readable by earlier
+	// releases. It also keeps a new cluster empty for a snapshot restore.
 	File *ca.Config
 }
 
@@ -46,7 +44,6 @@ type Store interface {
 	LastContact() time.Duration
 }
 
-// Deps are the components that an Authority uses.
 type Deps struct {
 	Store            Store
 	Remote           rpc.Caller // for calls to the primary datacenter
@@ -61,14 +58,14 @@ type Authority struct {
 	cfg  Config
 	deps Deps
 
-	changing chan struct{}        // held during a change, which may wait for the network
+	changing chan struct{}        // lock held during a CA change, which may wait for the network
 	retiring map[string]time.Time // result of retireDeadlines; guarded by changing
 	limit    limiter
 	cached   atomic.Pointer[issuer]
 
 	mu       sync.Mutex
-	failures map[string]outcome   // by duty
-	warned   map[string]time.Time // see warn
+	failures map[string]outcome   // last result of each task, by task name
+	warned   map[string]time.Time // when each provider warning was last logged
 }
 
 // New returns an Authority for this server. The caller must run Lead while the server is leader.
@@ -170,7 +167,7 @@ func (a *Authority) create(ctx context.Context) error {
 	})
 }
 
-// notCreated wraps an error from create, unless a retry or another server might succeed.
+// notCreated wraps an error from create as a fault.Conflict. If a retry or another server might succeed, it returns err unchanged.
 func notCreated(err error) error {
 	if err == nil || errors.Is(err, fault.NotLeader) || errors.Is(err, fault.NoLeader) ||
 		errors.Is(err, fault.Unknown) || errors.Is(err, fault.Unavailable) {

@@ -52,7 +52,7 @@ func (a *Authority) signIntermediate(ctx context.Context, s *ca.State, role, tex
 		return "", err
 	}
 	template := caTemplate(s, role, settings.IntermediateCertTTL, root)
-	// A secondary cross-signs a new root if it is promoted.
+	// Allow CAs below a secondary's intermediate: after a promotion, that intermediate must cross-sign the new root.
 	template.MaxPathLenZero = role != "sec" || !secondariesMayCrossSign(s.Roots.Active())
 	text, err := p.SignIntermediate(ctx, s.RootSigner(), csr, template)
 	if err != nil {
@@ -191,7 +191,7 @@ type secondary struct {
 	*Authority
 	index    uint64 // index of the primary's roots as last processed
 	reported uint64 // index of the local state last reported to the primary
-	upgraded bool   // an intermediate that may not cross-sign was replaced in this term
+	upgraded bool   // this leader has already replaced an intermediate that could not cross-sign
 }
 
 // step waits up to rpc.MaxWait for the primary's roots to change, then updates the local CA.

@@ -174,8 +174,8 @@ func (a *Authority) setFailure(task string, err error) (began bool) {
 	return began
 }
 
-// failure returns the error from a task's last attempt. Errors expire after failureMemory,
-// because a server may go for days without a signing request to clear them.
+// failure returns the error from a task's last attempt. Errors expire after failureMemory, because the next signing request, which
+// would clear the error, may be days away.
 func (a *Authority) failure(task string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"consul.internal/model/ca"
 )
 
-// limitWait is how long a signing request waits for its turn before it is refused.
+// limitWait is how long a signing request may wait for the rate limit or the concurrency limit before it is refused.
 const limitWait = 500 * time.Millisecond
 
 // limiter enforces CSRMaxPerSecond and CSRMaxConcurrent.

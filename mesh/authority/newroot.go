@@ -9,8 +9,8 @@ import (
 	"consul.internal/model/ca"
 )
 
-// checkNewRoot returns an error if a root must not join the mesh. It does not apply to roots that are already trusted,
-// which an earlier release may have accepted.
+// checkNewRoot returns an error if a new root is unsuitable for the mesh. Do not call it for roots that are already trusted: an
+// earlier release may have accepted them without these checks.
 func checkNewRoot(root ca.Root, provider string, s ca.Settings) error {
 	c, err := ca.ParseCert(root.RootCert)
 	if err != nil {
@@ -19,8 +19,8 @@ func checkNewRoot(root ca.Root, provider string, s ca.Settings) error {
 	if lacks := strictlyNeeded(c); lacks != "" {
 		return fmt.Errorf("strict verifiers would refuse all leaves below the certificate %q (RFC 5280): create it with %s", c.Subject, lacks)
 	}
-	// Vault shortens a root to the limit of its mount without saying so. The check holds for a second attempt too,
-	// which finds that root in the mount.
+	// Vault silently caps a root's lifetime at the mount's max lease TTL. Checking the certificate itself also catches a retry,
+	// which finds the shortened root already in the mount.
 	if life := c.NotAfter.Sub(c.NotBefore); provider == ca.Vault && life+2*backdate < s.IntermediateCertTTL {
 		return fmt.Errorf("the root %q in Vault lasts only %s, less than IntermediateCertTTL (%s); RootCertTTL is %s: "+
 			"raise the limit with \"vault secrets tune -max-lease-ttl\" and replace the root in %s, or lower IntermediateCertTTL",
@@ -29,7 +29,8 @@ func checkNewRoot(root ca.Root, provider string, s ca.Settings) error {
 	return nil
 }
 
-// strictlyNeeded returns what a CA certificate lacks for "openssl verify -x509_strict", or "".
+// strictlyNeeded returns the extension or field that a CA certificate needs to pass "openssl verify -x509_strict", or "" if nothing
+// is missing.
 func strictlyNeeded(c *x509.Certificate) string {
 	switch {
 	case c.KeyUsage == 0:

@@ -21,8 +21,8 @@ const (
 	maxRoots = 32
 )
 
-// rotate obtains a root from the provider configured in next and activates it. Unless force is
-// set, the previous root cross-signs it, so peers that trust only that root accept the new leaves.
+// rotate obtains a root from the provider configured in next and activates it. The previous root cross-signs the new root, so that
+// peers that trust only the previous root accept new leaves. force skips the cross-signing.
 func (a *Authority) rotate(ctx context.Context, old, next *ca.State, force bool) error {
 	p, settings, err := a.open(next.Config)
 	if err != nil {
@@ -102,7 +102,9 @@ func (a *Authority) crossSign(ctx context.Context, old *ca.State, next ca.Config
 	}
 	template := newTemplate(max(minCrossTTL, 2*former.LeafTTL), issuer)
 	if len(old.Secondaries) > 0 {
-		template.NotAfter = issuer.NotAfter // a datacenter may be partitioned indefinitely, and the old key is discarded
+		// Use the longest lifetime. A datacenter may be partitioned indefinitely, and the old key is discarded, so it cannot sign
+		// again.
+		template.NotAfter = issuer.NotAfter
 	}
 	text, err := p.CrossSign(ctx, old.RootSigner(), other, template)
 	if err != nil {
@@ -121,8 +123,8 @@ func (a *Authority) crossSign(ctx context.Context, old *ca.State, next ca.Config
 	return []string{ca.Encode(cross)}, nil
 }
 
-// crossSigner returns the configuration that reaches the former root. After a rotation within one mount of Vault that is
-// the next one, whose token may be the only valid one.
+// crossSigner returns the configuration to use for signing with the former root. That is normally old. If both use the same Vault
+// mount it is next, because the old Vault token may no longer be valid.
 func crossSigner(old, next ca.Config) ca.Config {
 	a, errOld := old.Settings()
 	b, errNext := next.Settings()

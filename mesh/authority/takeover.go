@@ -8,11 +8,12 @@ import (
 	"go.uber.org/zap"
 )
 
-// lacksRootKey reports whether s is the state of a secondary that would keep the root's key itself. With Vault, a
-// datacenter that becomes the primary signs with the root at its RootPKIPath.
+// lacksRootKey reports whether s uses the built-in provider but has no root key, as in a current or just promoted secondary. The
+// Vault provider needs no stored key: a promoted datacenter signs with the root at its RootPKIPath.
 func lacksRootKey(s *ca.State) bool { return s.Config.Provider != ca.Vault && s.RootKey == "" }
 
-// takeOver gives a former secondary a root of its own. The earlier roots stay until every other datacenter has moved.
+// takeOver creates a new root for a secondary datacenter that was promoted to primary. The earlier roots stay trusted until all
+// other datacenters have switched to the new root.
 func (a *Authority) takeOver(ctx context.Context, next *ca.State) error {
 	if next.Secondaries == nil {
 		next.Secondaries = map[string]string{}
@@ -34,8 +35,8 @@ func (a *Authority) takeOver(ctx context.Context, next *ca.State) error {
 	return nil
 }
 
-// crossDepth is the number of CA certificates below an intermediate that has cross-signed a root: that root, and the
-// intermediate of another datacenter.
+// crossDepth is the path length that an intermediate needs in order to cross-sign a root. Two CA certificates come below it: the
+// cross-signed root, and another datacenter's intermediate.
 const crossDepth = 2
 
 // mayCrossSign reports whether the path length of an intermediate lets it cross-sign a root.
@@ -48,11 +49,11 @@ func allowsDepth(c *x509.Certificate, depth int) bool {
 	return c.MaxPathLen < 0 || c.MaxPathLen >= depth
 }
 
-// secondariesMayCrossSign reports whether a root leaves room for intermediates that cross-sign.
+// secondariesMayCrossSign reports whether root's path length constraint allows its intermediates to cross-sign another root.
 func secondariesMayCrossSign(root *ca.Root) bool { return checkDepth(*root, crossDepth+1) == nil }
 
-// crossSignByIntermediate returns the certificates that chain a new root to the former ones, through the intermediate
-// of old. It returns none if that intermediate cannot do it.
+// crossSignByIntermediate cross-signs a new root with old.Intermediate, and returns the certificates that chain the new root to the
+// former roots. It returns nil if the intermediate's path length forbids cross-signing.
 func crossSignByIntermediate(ctx context.Context, old *ca.State, root ca.Root) ([]string, error) {
 	if !mayCrossSign(old.Intermediate.Cert) {
 		return nil, nil
@@ -71,6 +72,6 @@ func crossSignByIntermediate(ctx context.Context, old *ca.State, root ca.Root) (
 	if err != nil {
 		return nil, err
 	}
-	// Both certificates are one element, because retire drops one element with each root.
+	// Store both certificates in one element, because retire drops one element for each root that it removes.
 	return append([]string{cross + old.Intermediate.Cert}, old.Roots.Active().CrossSigned...), nil
 }

@@ -9,13 +9,14 @@ import (
 )
 
 const (
-	// repeatWarning is the minimum interval between equal warnings of the provider, which may come with every leaf.
+	// repeatWarning is the minimum interval between log lines for the same provider warning. A provider may repeat a warning for
+	// every leaf.
 	repeatWarning = time.Hour
 	// maxWarnings limits the warnings that are remembered.
 	maxWarnings = 64
 )
 
-// warn logs a warning of the provider. Warnings that differ only in their numbers count as equal.
+// warn logs a provider warning at most once per repeatWarning. Warnings that differ only in their digits count as the same.
 func (a *Authority) warn(text string) {
 	key := strings.Join(strings.FieldsFunc(text, unicode.IsDigit), "")
 	a.mu.Lock()

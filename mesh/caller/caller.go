@@ -13,10 +13,11 @@ import (
 // overflowUID is the UID that the kernel reports for users in another user namespace.
 const overflowUID = 65534
 
-// unknownUID stands for a user above 65535 that no rule names. No user has this number.
+// unknownUID is the placeholder for a caller whose UID cannot be recovered from its hash: the UID is above 65535 and appears in no
+// Rule. No real user has this number.
 const unknownUID = 1<<32 - 1
 
-// Finding is a shortcoming of the host that affects how callers are identified.
+// Finding describes a problem with the host's setup that affects caller identification, and how to fix it.
 type Finding struct{ Problem, Cure string }
 
 // Caller identifies the local process that opened a connection.

@@ -16,9 +16,11 @@ import (
 // maxEnded is the number of removed cgroups that are remembered.
 const maxEnded = 4096
 
-// cgroups finds cgroup paths by the hash of their ID, which is the inode number of the cgroup's
-// directory. The kernel neither reuses an ID nor renames a cgroup. A unit can end before the proxy
-// accepts its connection, so cgroups learns of each new cgroup by inotify and remembers it for a while.
+// cgroups maps the hash of a cgroup's ID to the cgroup's path. The ID is the inode number of the cgroup's directory. The kernel
+// never reuses an ID or renames a cgroup.
+//
+// A systemd unit can exit before the proxy accepts its connection. New cgroups are therefore detected by inotify, and removed
+// cgroups are remembered for a while.
 type cgroups struct {
 	wg sync.WaitGroup
 
@@ -26,8 +28,8 @@ type cgroups struct {
 	root    string            // mount point of the hierarchy; "" if there is none
 	paths   map[uint64]string // by hash; "" if two cgroups have that hash
 	live    map[string]cgroup // by path
-	ended   []uint64          // hashes, oldest first
-	missing uint64            // the hash that the last scan did not find
+	ended   []uint64          // hashes of removed cgroups, oldest first
+	missing uint64            // the unknown hash that caused the last scan; prevents repeated scans
 	events  *os.File          // nil while not watching
 	inotify int               // the descriptor of events
 	watched map[int]string    // paths by watch descriptor
@@ -77,7 +79,7 @@ func (c *cgroups) scanAll() {
 	}
 }
 
-// scan adds a cgroup and all below it, and returns their paths.
+// scan adds the cgroup top and its descendants, and returns their paths.
 func (c *cgroups) scan(top string) map[string]bool {
 	found := map[string]bool{}
 	_ = fs.WalkDir(os.DirFS(c.root+top), ".", func(name string, d fs.DirEntry, err error) error {
@@ -125,7 +127,7 @@ func (c *cgroups) end(name string) {
 	delete(c.live, name)
 	delete(c.watched, g.watch)
 	if g.watch >= 0 && c.events != nil {
-		_, _ = unix.InotifyRmWatch(c.inotify, uint32(g.watch)) // not all kernels do this for a removed cgroup
+		_, _ = unix.InotifyRmWatch(c.inotify, uint32(g.watch)) // some kernels keep the watch of a removed cgroup
 	}
 	if c.ended = append(c.ended, g.hash); len(c.ended) > maxEnded {
 		delete(c.paths, c.ended[0])
@@ -133,7 +135,7 @@ func (c *cgroups) end(name string) {
 	}
 }
 
-// watch follows the hierarchy until close is called. It does nothing if it is already following.
+// watch tracks cgroup creation and removal with inotify until close is called. It does nothing if the watch is already running.
 func (c *cgroups) watch() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// CheckCgroups reports what keeps this process from seeing the cgroups of callers, or returns nil.
+// CheckCgroups returns a Finding if this process cannot see or watch the cgroups of callers, and nil otherwise.
 func (k *Kernel) CheckCgroups() *Finding {
 	root := mountPoint()
 	exists := func(name string) bool {
@@ -24,7 +24,7 @@ func (k *Kernel) CheckCgroups() *Finding {
 			Problem: "the proxy sees no cgroup v2 in /sys/fs/cgroup, so connect.unit never matches and connect.user also matches in containers",
 			Cure:    "boot with systemd.unified_cgroup_hierarchy=1; in a container, mount the host's /sys/fs/cgroup read-only",
 		}
-	// Only the true root lacks cgroup.type. A container with a systemd of its own counts as a whole machine.
+	// Only the host's root cgroup lacks cgroup.type. A container that runs systemd (init.scope) is treated as a separate machine.
 	case exists("/cgroup.type") && !exists("/init.scope"):
 		return &Finding{
 			Problem: "the proxy has a cgroup namespace of its own, so it refuses all callers outside of its container",
@@ -42,7 +42,7 @@ func (k *Kernel) CheckCgroups() *Finding {
 
 var errNoStamp = errors.New("the rules of consul-mesh do not tell the proxy who is calling")
 
-// CheckStamps reports what keeps the proxy from learning its callers when they connect, or returns nil.
+// CheckStamps returns a Finding if the proxy cannot identify callers from their SYN packets (see stamp), and nil otherwise.
 func (k *Kernel) CheckStamps() *Finding {
 	err := k.testStamps()
 	if err == nil {
@@ -59,7 +59,8 @@ func (k *Kernel) CheckStamps() *Finding {
 	return f
 }
 
-// trustsStamps reports whether testStamps has ever succeeded. It repeats a failed test at most once a second.
+// trustsStamps reports whether the self-test of SYN stamps (testStamps) has ever passed. It retries a failed test at most once a
+// second.
 func (k *Kernel) trustsStamps() bool {
 	if k.trusted.Load() {
 		return true
@@ -72,12 +73,12 @@ func (k *Kernel) trustsStamps() bool {
 	return k.trusted.Load()
 }
 
-// testStamps connects to a listener of its own and compares the stamp with what sock_diag says.
-// They differ if this process has a user namespace of its own, or if nft orders bytes differently.
+// testStamps checks that SYN stamps work: it opens a loopback connection to itself and compares the stamp with the owner that
+// sock_diag reports. The two differ if this process runs in a separate user namespace, or if nft uses another byte order.
 func (k *Kernel) testStamps() error {
 	const timeout = 2 * time.Second
 	var plain net.ListenConfig
-	plain.SetMultipathTCP(false) // such a listener cannot save SYNs
+	plain.SetMultipathTCP(false) // an MPTCP listener cannot save SYNs
 	l, err := plain.Listen(context.Background(), "tcp4", "127.0.0.1:0")
 	if err != nil {
 		return err
@@ -112,7 +113,8 @@ func (k *Kernel) testStamps() error {
 	return k.announce()
 }
 
-// announce tells the rules whether the listener for virtual addresses reads stamps.
+// announce tells the nftables rules whether the proxy reads SYN stamps, by setting the IP TTL of the listener for virtual
+// addresses.
 func (k *Kernel) announce() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -134,8 +136,8 @@ func saveSYNs(l net.Listener) error {
 	return control(l, func(fd int) error { return unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_SAVE_SYN, 1) })
 }
 
-// Prepare sets up a listener whose connections will be passed to Of. The listener for virtual
-// addresses is the redirected one. If Prepare fails, Of identifies only callers that are still connected.
+// Prepare sets up a listener whose connections will be passed to Of. redirected is true for the listener for virtual addresses. If
+// Prepare fails, Of identifies only callers that are still connected.
 func (k *Kernel) Prepare(l net.Listener, redirected bool) error {
 	_ = k.cgroups.watch() // CheckCgroups reports a failure
 	if l.Addr().Network() != "tcp" {
@@ -147,7 +149,7 @@ func (k *Kernel) Prepare(l net.Listener, redirected bool) error {
 	k.mu.Lock()
 	k.redirect = l
 	k.mu.Unlock()
-	_ = k.testStamps() // the rules may be loaded later
+	_ = k.testStamps() // failure is fine: the nftables rules may be loaded later
 	return k.announce()
 }
 

@@ -29,7 +29,7 @@ type Kernel struct {
 	trusted atomic.Bool // testStamps has succeeded
 
 	testing sync.Mutex // guards failed
-	failed  time.Time  // when trustsStamps last ran testStamps in vain
+	failed  time.Time  // when testStamps last failed in trustsStamps
 
 	mu       sync.Mutex   // guards the fields below
 	redirect net.Listener // the listener for virtual addresses; may be nil
@@ -75,9 +75,9 @@ func Destination(c net.Conn) (to netip.AddrPort, err error) {
 	return to, err
 }
 
-// Of identifies the caller of an accepted TCP or Unix connection, once. The dialed address is the
-// result of Destination, or zero if the connection was not redirected. The rules are those that the
-// caller will be matched against.
+// Of identifies the caller of an accepted TCP or Unix connection. Call it only once per connection. dialed is the result of
+// Destination, or zero if the connection was not redirected. Pass the same rules as to Match: Of needs them to recognize UIDs above
+// 65535.
 func (k *Kernel) Of(c net.Conn, dialed netip.AddrPort, rules []Rule) (Caller, error) {
 	if c.LocalAddr().Network() != "tcp" {
 		return k.ofUnix(c)
@@ -101,7 +101,7 @@ func (k *Kernel) Of(c net.Conn, dialed netip.AddrPort, rules []Rule) (Caller, er
 	case !isLocal(from.Addr(), dialed.Addr()):
 		return Caller{}, fmt.Errorf("the caller at %s is on another machine or in another network namespace", from)
 	default:
-		if uid = k.users.uid(s.user, rules); uid == unknownUID { // the log should name the user
+		if uid = k.users.uid(s.user, rules); uid == unknownUID { // look up the real UID, so that the log can name the user
 			if owner, _, err := k.lookUp(from, cmp.Or(dialed, local)); err == nil && userHash(owner) == s.user {
 				uid = owner
 			}
@@ -114,7 +114,7 @@ func (k *Kernel) Of(c net.Conn, dialed netip.AddrPort, rules []Rule) (Caller, er
 	return k.withCgroup(uid, s.cgroup)
 }
 
-// withCgroup returns the caller with a cgroup's hash, which is 0 if the kernel reports no cgroups.
+// withCgroup returns the Caller for a UID and a cgroup hash. A hash of 0 means that the kernel reports no cgroups.
 func (k *Kernel) withCgroup(uid uint32, hash uint64) (Caller, error) {
 	if hash == 0 {
 		return Caller{UID: uid}, nil
@@ -164,9 +164,9 @@ const (
 	loopbackIndex   = 1  // LOOPBACK_IFINDEX
 )
 
-// lookUp returns the UID and cgroup ID of the TCP socket with the given local (from) and
-// remote (to) addresses. A socket with SO_BINDTODEVICE is found only under its device, which is
-// loopback or the one that has the remote address.
+// lookUp returns the UID and cgroup ID of the TCP socket with the given local (from) and remote (to) addresses. The kernel finds a
+// socket with SO_BINDTODEVICE only if the query names its device. lookUp therefore tries loopback first, and then the device that
+// has the remote address.
 func (k *Kernel) lookUp(from, to netip.AddrPort) (uid uint32, cgroup uint64, err error) {
 	uid, cgroup, err = k.lookUpAt(loopbackIndex, from, to)
 	if err == errVanished && !to.Addr().IsLoopback() && !virtual(to.Addr()) {

@@ -28,7 +28,7 @@ func (*Kernel) CheckCgroups() *Finding {
 	return &Finding{"the proxy can identify calling programs only on Linux", "remove connect.user and connect.unit"}
 }
 
-// CheckStamps returns nil: CheckCgroups has the finding for this platform.
+// CheckStamps returns nil, because CheckCgroups already reports that this platform is unsupported.
 func (*Kernel) CheckStamps() *Finding { return nil }
 
 // Destination is not supported on this platform and always returns an error.

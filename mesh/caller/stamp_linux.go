@@ -11,15 +11,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stamp identifies a caller as it was when it connected. The rules of systemd/mesh-redirect write
-// it into every SYN to a loopback address, and the listener saves the SYN. It consists of hashes,
-// because nft cannot copy the values themselves. The zero stamp means that the SYN had none.
+// stamp identifies a caller's user and cgroup at connect time. The nftables rules in systemd/mesh-redirect write a stamp into every
+// SYN to a loopback address, and the listener saves the SYN. The fields are hashes, because nft cannot copy the values themselves.
+// The zero value means that the SYN had no stamp.
 type stamp struct {
-	user   uint32 // in the IPv4 ID or the IPv6 flow label, and the window
+	user   uint32 // carried in the IPv4 ID (or IPv6 flow label) and the TCP window
 	cgroup uint64 // 48 bits, in the urgent pointer and the acknowledgment number
 }
 
-// readsStamps is the TTL with which a listener tells the rules that it reads stamps.
+// readsStamps is the IP TTL that the listener sets to tell the nftables rules that the proxy reads SYN stamps.
 const readsStamps = 239
 
 func userHash(uid uint32) uint32 {
@@ -34,8 +34,8 @@ func cgroupHash(id uint64) uint64 {
 	return uint64(jhash(key[:], 2)>>16)<<32 | uint64(jhash(key[:], 3))
 }
 
-// jhash computes nft's "jhash KEY mod 4294967295 seed SEED offset 1" for a key of 4 or 8 bytes.
-// That is Bob Jenkins' lookup3, with 1 in place of 0.
+// jhash computes nft's "jhash KEY mod 4294967295 seed SEED offset 1" for a key of 4 or 8 bytes. This is Bob Jenkins' lookup3 hash,
+// except that a result of 0 becomes 1.
 func jhash(key []byte, seed uint32) uint32 {
 	c := 0xdeadbeef + uint32(len(key)) + seed
 	a, b := c+binary.LittleEndian.Uint32(key), c
@@ -48,7 +48,7 @@ func jhash(key []byte, seed uint32) uint32 {
 	return max(b, 1)
 }
 
-// savedStamp returns the stamp of an accepted socket. The kernel hands out a SYN only once.
+// savedStamp returns the stamp in an accepted socket's saved SYN. The kernel returns the saved SYN only once.
 func savedStamp(fd int) stamp {
 	var syn [128]byte
 	size := uint32(len(syn))
@@ -60,7 +60,8 @@ func savedStamp(fd int) stamp {
 	return parseStamp(syn[:size])
 }
 
-// parseStamp reads the IP and TCP headers of a SYN. Without the rules the acknowledgment number is 0.
+// parseStamp extracts the stamp from the IP and TCP headers of a SYN. An acknowledgment number of 0 means that the SYN was not
+// stamped.
 func parseStamp(syn []byte) stamp {
 	const ipv6Header, tcpHeader = 40, 20
 	var high, tcp []byte
@@ -81,24 +82,23 @@ func parseStamp(syn []byte) stamp {
 	}
 }
 
-// isLocal reports whether from is an address of this machine. Other machines and containers can
-// write any stamp, and they reach a loopback address where route_localnet is set.
+// isLocal reports whether from is an address of this machine. Only local stamps can be trusted: other machines and containers can
+// forge a stamp, and can reach a loopback address if route_localnet is set.
 func isLocal(from, dialed netip.Addr) bool {
-	if from.IsLoopback() || from == dialed { // the route to a virtual address makes it the source too
+	if from.IsLoopback() || from == dialed { // a local connection to a virtual address has that address as its source
 		return true
 	}
 	own, _ := net.InterfaceAddrs()
 	return contains(own, from)
 }
 
-// users caches the UIDs behind hashes.
+// users caches the mapping from user hashes to UIDs.
 type users struct {
 	mu   sync.Mutex
 	uids map[uint32]uint32
 }
 
-// uid returns the user with the given hash, or unknownUID. It tries all UIDs of 16 bits,
-// and those that the rules name.
+// uid returns the UID with the given hash, or unknownUID. It tries all 16-bit UIDs, and then the UIDs in rules.
 func (u *users) uid(hash uint32, rules []Rule) uint32 {
 	if uid := u.small(hash); uid != unknownUID {
 		return uid

@@ -9,11 +9,12 @@ import (
 	"go.uber.org/zap"
 )
 
-// peerMargin is how long after its start a leaf from the future replaces a valid one. It allows for the clocks of peers.
+// peerMargin is how long past its NotBefore a new leaf is held back if it arrived before it was valid. The margin allows for peers
+// whose clocks are behind.
 const peerMargin = 10 * time.Second
 
-// awaitValidity waits while next is not yet valid and e's present leaf is, which happens if the signer's clock is
-// ahead. checkLeaf limits the wait to ca.MaxSkew. m.mu must be held; it is released during the wait.
+// awaitValidity waits for next to become valid, as long as e's current leaf is still usable. A leaf arrives early if the signer's
+// clock is ahead. checkLeaf limits that skew, and thus the wait, to ca.MaxSkew. m.mu must be held; it is released during the wait.
 func (m *Manager) awaitValidity(e *entry, next *Leaf) error {
 	serves := func() bool { return m.usable(e.value) && !time.Now().Before(e.value.TLS.Leaf.NotBefore) }
 	start := next.TLS.Leaf.NotBefore
@@ -51,8 +52,8 @@ func (m *Manager) compareClocks() error {
 	return m.noteClock(clocks.Compare(m.ctx, m.deps.Peers()))
 }
 
-// fromFuture reports whether the clock was set back since the leaf was signed, and no renewal
-// has been tried since.
+// fromFuture reports whether the leaf is not yet valid because the clock was set back after signing. It returns false once a
+// renewal has failed.
 func (e *entry) fromFuture() bool {
 	return e.err == nil && e.value != nil && time.Until(e.value.TLS.Leaf.NotBefore) > ca.MaxSkew
 }

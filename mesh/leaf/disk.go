@@ -32,7 +32,7 @@ type savedLeaf struct {
 	Index                          uint64
 	LastRead                       time.Time
 	Grants                         map[string]grant
-	Recorded                       bool // the opposite of entry.unrecorded
+	Recorded                       bool // Grants is complete; the inverse of entry.unrecorded
 }
 
 // leafFile returns a leaf's file name. Service names are hashed, as they may contain any character.

@@ -17,18 +17,18 @@ const (
 	maxGrants = 1024
 	// recheckPause is the minimum interval between checks of a token that was refused or could not be checked.
 	recheckPause = time.Second
-	// recheckWait is how long a token that has worked before waits for its check against a new leaf.
+	// recheckWait is how long a request with a previously accepted token waits for the token to be rechecked after a renewal.
 	recheckWait = 500 * time.Millisecond
 )
 
-// grant records whether a token may use a service's leaf. A token is checked once for each leaf. A later refusal
-// cannot take that leaf away, because servers that have lost their data refuse every token.
+// grant records whether a token may use a service's leaf. Once accepted for a leaf, the token is not checked again until that leaf
+// is renewed. Otherwise servers that have lost their data, and so refuse every token, would cut off access to a valid leaf.
 type grant struct {
 	Allowed bool
-	Index   uint64 // of the last leaf for which the servers accepted the token
+	Index   uint64 // index of the last leaf for which the servers accepted the token
 
 	err      error         // result of the last check
-	assumed  bool          // the down policy allowed the token at the last check; this is not saved
+	assumed  bool          // the ACL down policy allowed the token at the last check; not saved
 	checking chan struct{} // closed when the check in progress ends; nil between checks
 	waitFor  uint64        // index of the leaf that waitEnd belongs to
 	waitEnd  time.Time
@@ -84,7 +84,7 @@ func (m *Manager) admit(ctx context.Context, e *entry, l *Leaf, token string) er
 		g.waitFor, g.waitEnd = l.Index, time.Now().Add(recheckWait)
 	}
 	if g.checking != nil {
-		if g.Allowed || g.assumed { // servers that are away must not delay every connection
+		if g.Allowed || g.assumed { // limit the wait: unreachable servers must not delay every connection
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithDeadline(ctx, g.waitEnd)
 			defer cancel()

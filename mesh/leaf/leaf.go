@@ -66,8 +66,8 @@ type entry struct {
 	lastRead  time.Time
 
 	grants map[string]*grant // by the SHA-256 of the token
-	// unrecorded says that release 0.2.0 saved the leaf, without the tokens that used it. Until the next renewal, a token
-	// counts as one of them unless the servers refuse it.
+	// unrecorded is true if the leaf was saved by release 0.2.0, which did not record the tokens that used it. Until the next
+	// renewal, any token may use the leaf unless the servers refuse that token.
 	unrecorded bool
 	saving     sync.Mutex // serializes writes of the leaf's file; acquired before Manager.mu
 }

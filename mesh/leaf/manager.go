@@ -19,7 +19,6 @@ import (
 // maxLeaves limits the leaves cached per agent. At the limit, the least recently read is evicted.
 const maxLeaves = 4096
 
-// Config configures a Manager.
 type Config struct {
 	Disabled   bool
 	Datacenter string
@@ -30,7 +29,6 @@ type Config struct {
 	IPs      []net.IP
 }
 
-// Deps are the components that a Manager uses.
 type Deps struct {
 	Caller rpc.Caller
 	// Enroll calls the servers without a client certificate. It is required if Config.Agent is set.
@@ -39,8 +37,8 @@ type Deps struct {
 	Peers func() []rpc.Caller
 	// AgentToken returns the token for the agent's certificate; required with Config.Agent.
 	AgentToken func() string
-	// Permit returns an error unless a token has service:write, and whether the servers are the source of that answer.
-	// It is nil without acl.enabled.
+	// Permit returns an error unless token has service:write on service. verified is true if the answer came from the servers
+	// rather than from the ACL down policy. Permit is nil if ACLs are disabled.
 	Permit    func(ctx context.Context, service, token string) (verified bool, err error)
 	Log       *zap.Logger
 	WriteFile func(path string, data []byte) error // optional; nil uses package durable
@@ -150,13 +148,14 @@ func (m *Manager) pause(d time.Duration, c <-chan struct{}) {
 	m.wait(ctx, c)
 }
 
-// Leaf returns a valid certificate for service, if token may use it; see grant. If the certificate's
-// index equals the after argument, Leaf blocks until it is replaced or ctx is done.
+// Leaf returns a valid certificate for service, provided that token has service:write (see grant). If the certificate's index
+// equals after, Leaf blocks until the certificate is replaced or ctx is done.
 func (m *Manager) Leaf(ctx context.Context, service, token string, after uint64) (*Leaf, error) {
 	return m.leaf(ctx, service, token, after, true)
 }
 
-// UncheckedLeaf is like Leaf, but uses token only for signing requests. The caller must authorize the reader.
+// UncheckedLeaf is like Leaf, but does not check whether token may read the certificate; the caller must authorize the request. The
+// token is used only for signing requests.
 func (m *Manager) UncheckedLeaf(ctx context.Context, service, token string, after uint64) (*Leaf, error) {
 	return m.leaf(ctx, service, token, after, false)
 }

@@ -11,8 +11,8 @@ import (
 // removed. Further services share the label "(other)", which reports the earliest expiry among them.
 const maxCertificateSeries = 256
 
-// Collector returns a function that publishes the lifetimes of the agent's certificates, and of those of the authority.
-// authority is nil on a client agent.
+// Collector returns a function that publishes lifetime metrics for the agent's and the CA's certificates. authority is nil on a
+// client agent.
 func (m *Manager) Collector(r *metrics.Registry, authority func() ca.ServerStatus) func() {
 	type key struct{ kind, name string }
 	series := map[key]ca.Lifetime{}

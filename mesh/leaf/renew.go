@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// retryMin and retryMax bound the renewal backoff during a leaf's last hour. Earlier, the upper
-	// bound is 1/32 of the remaining lifetime, capped at one hour.
+	// retryMin and retryMax bound the renewal backoff. While a leaf has more than about an hour left, the upper bound is instead
+	// 1/32 of the remaining lifetime, capped at one hour.
 	retryMin, retryMax = time.Second, 2 * time.Minute
 	// urgentRetryMax replaces retryMax while a certificate is needed and no valid one is available.
 	urgentRetryMax = 10 * time.Second
@@ -63,8 +63,8 @@ func (m *Manager) keep(e *entry) {
 			longest, quiet = urgentRetryMax, urgentWarnInterval
 		}
 		e.due = time.Now().Add(sleep.Backoff(failures, retryMin, longest))
-		// Do not log errors that a service's first reader receives directly, or a first failure,
-		// which is normal at startup.
+		// Skip the warning if the service has no leaf yet, because the waiting reader receives the error. Also skip a first
+		// failure, which is normal at startup.
 		if (e.value != nil || e.id.Agent != "") && (failures > 1 || e.denied) && time.Since(warned[fault.Of(err)]) >= quiet {
 			warned[fault.Of(err)] = time.Now()
 			m.deps.Log.Warn("could not get a new certificate; retrying", zap.String(e.kind(), e.name()),
@@ -108,8 +108,8 @@ func (m *Manager) renew(e *entry) error {
 	if err != nil {
 		m.deps.Log.Error("could not save a certificate; it is used from memory, and lost at a restart. Check the disk of data_dir", zap.String(e.kind(), e.name()), zap.Error(err))
 	}
-	// Renew after retryMax if the leaf is very short-lived, as happens when its issuer is about to
-	// expire, or if a partitioned server signed it under an old root.
+	// Renew again after retryMax in two cases: the leaf is very short-lived because its issuer is about to expire, or a partitioned
+	// server signed it under an old root.
 	if soon := time.Now().Add(retryMax); e.due.Before(soon) || next.rootID != m.roots.value.ActiveRootID {
 		e.due = soon
 	}

@@ -13,13 +13,13 @@ import (
 const (
 	// chunk is the maximum size of a single read: eight TLS records.
 	chunk = 128 << 10
-	// smallChunk is the read size that a direction uses until a read fills the buffer. While the
-	// garbage collector stalls goroutines that hold pooled buffers, other directions must allocate
-	// their own, and large allocations would stall them too.
+	// smallChunk is the read size that each direction of a connection uses until a read fills the buffer. A small size matters
+	// during garbage collection: stalled goroutines hold on to the pooled buffers, so other goroutines must allocate, and large
+	// allocations would stall them too.
 	smallChunk = 4 << 10
 )
 
-// buffer is the scratch space that a direction borrows while copying. Idle connections hold none.
+// buffer is the scratch space that one direction of a connection borrows while copying. Idle connections hold no buffers.
 type buffer struct{ plain, cipher []byte }
 
 func newBuffer(size int) *buffer {
@@ -139,12 +139,13 @@ type writeError struct{ error }
 
 func (e writeError) Unwrap() error { return e.error }
 
-// timedOut reports whether the kernel has given up on a peer. It then returns the last ICMP error, if there was one.
+// timedOut reports whether err means that the kernel has given up on a peer. The kernel reports the last ICMP error instead of
+// ETIMEDOUT if it received one.
 func timedOut(err error) bool {
 	return errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
 }
 
-// direction is one half of an established link.
+// direction is one half of a proxied connection: application to peer, or peer to application.
 type direction struct {
 	*link
 	from stream
@@ -156,7 +157,7 @@ type direction struct {
 // start runs d in a fresh goroutine, to avoid holding on to the handshake's large stack.
 func (d *direction) start() { d.p.wg.Go(d.carry) }
 
-// carry moves data until the direction ends or is parked.
+// carry copies data until the direction ends, or until it is idle and handed to epoll (parked).
 func (d *direction) carry() {
 	raw, err := d.from.SyscallConn()
 	var wakes int
@@ -199,7 +200,7 @@ func (d *direction) park(raw syscall.RawConn) bool {
 func (d *direction) ended(err error) {
 	l := d.link
 	switch _, writing := err.(writeError); {
-	case writing && timedOut(err): // the write has consumed the error, so the socket's reader would see a clean end
+	case writing && timedOut(err): // Abort the link: the write consumed the socket error, so the socket's reader would see a clean EOF.
 		l.end(refuse(reasonBroken, "the receiver has vanished: %w", err))
 	case err == io.EOF || writing:
 	case timedOut(err), err == io.ErrUnexpectedEOF:

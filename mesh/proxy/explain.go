@@ -14,12 +14,12 @@ import (
 // ExplainRequest names the services at both ends of a connection.
 type ExplainRequest struct{ Source, Destination string }
 
-// Explanation says where the proxy sends new connections, from what it has in memory.
+// Explanation describes where the proxy would send new connections, based on its in-memory data.
 type Explanation struct {
-	Rules   []string // what has led to the targets, such as "service-splitter"
+	Rules   []string // the routing rules that selected the targets, such as "service-splitter"
 	Targets []ExplainedTarget
-	Stale   bool   // the outcome rests on data that may be outdated
-	Error   string // why no target has a share
+	Stale   bool   // the result is based on data that may be outdated
+	Error   string // why no target receives traffic
 }
 
 // ExplainedTarget is a service, or a subset of it, in one datacenter.
@@ -27,7 +27,7 @@ type ExplainedTarget struct {
 	Datacenter, Service, Subset string
 
 	Share     float64
-	Balance   string              // how its instances get connections
+	Balance   string              // the load-balancing algorithm for the instances
 	Decision  *intention.Decision // nil if this proxy does not know the intentions of Service
 	Instances []ExplainedInstance
 }
@@ -37,18 +37,18 @@ type ExplainedInstance struct {
 	Node, Name, ID, Address string
 
 	Share float64
-	State string // the level that serves it (see steer.Choice.Source), or why it has no share
+	State string // the instance's locality level (see steer.Choice.Source), or why it gets no traffic
 }
 
-// Explain returns the decision for the next connections from a service to another. If the source has a sidecar here, its
-// locality and its upstream of that name apply.
+// Explain describes how the proxy would route new connections from in.Source to in.Destination. If the source has a sidecar on this
+// machine, Explain uses that sidecar's locality and its upstream for the destination.
 func (p *Proxy) Explain(ctx context.Context, in ExplainRequest) Explanation {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.Wait)
 	defer cancel()
 	s, to := p.callerOf(in)
 	r := p.routeOf(ctx, s, to)
 	c, ejected := r.Choose(ctx), s.ejected(to)
-	if len(ejected) > 0 { // as a connection does
+	if len(ejected) > 0 { // include the failover targets, as a real connection would
 		c = r.Exhaust(ctx)
 	}
 	out := Explanation{Rules: rulesOf(&c, to), Stale: c.Stale}
@@ -98,7 +98,8 @@ func (p *Proxy) Explain(ctx context.Context, in ExplainRequest) Explanation {
 	return out
 }
 
-// callerOf returns the sidecar of the source, or one without settings, and the target of its connections.
+// callerOf returns the source's sidecar and the target that it would connect to. If the source has no sidecar here, callerOf
+// returns an empty placeholder sidecar.
 func (p *Proxy) callerOf(in ExplainRequest) (*sidecar, target) {
 	caller := &sidecar{name: in.Source, service: new(catalog.Service), usage: new(usage)}
 	for _, s := range p.allSidecars() {
@@ -113,8 +114,8 @@ func (p *Proxy) callerOf(in ExplainRequest) (*sidecar, target) {
 	return caller, to
 }
 
-// firstWithout returns the first group that has an instance which is not ejected, with only those and with shares that add up
-// to 1. If all are ejected, it returns the first group.
+// firstWithout removes the ejected instances and returns the first group that still has an instance, with its traffic shares
+// rescaled to add up to 1. If all instances are ejected, it returns the first group unchanged.
 func (p *Proxy) firstWithout(found []group, ejected map[instance]bool) group {
 	for _, g := range found {
 		var left group
@@ -134,7 +135,8 @@ func (p *Proxy) firstWithout(found []group, ejected map[instance]bool) group {
 	return found[0]
 }
 
-// firstShares returns the part of a sidecar's connections that each instance of the first group gets while none is open.
+// firstShares returns the fraction of s's connections that each instance in first would receive, assuming that no connections are
+// open.
 func (p *Proxy) firstShares(s *sidecar, first group) map[instance]float64 {
 	out, source := map[instance]float64{}, p.sourceOf(s)
 	for n, drawn := range first {
@@ -144,7 +146,7 @@ func (p *Proxy) firstShares(s *sidecar, first group) map[instance]float64 {
 	return out
 }
 
-// ejected returns the instances that the sidecar's route to a target avoids.
+// ejected returns the target's instances that s currently avoids because connections to them have failed.
 func (s *sidecar) ejected(to target) map[instance]bool {
 	to.home = false
 	s.mu.Lock()
@@ -164,7 +166,7 @@ func (s *sidecar) ejected(to target) map[instance]bool {
 	return out
 }
 
-// rulesOf names what has led from a target to a choice.
+// rulesOf returns the names of the routing rules that shaped c, such as "redirect" or "failover".
 func rulesOf(c *steer.Choice, to target) (rules []string) {
 	add := func(applies bool, rule string) {
 		if applies {
@@ -188,7 +190,7 @@ func rulesOf(c *steer.Choice, to target) (rules []string) {
 // attempted.
 func (p *Proxy) preload(ctx context.Context, s *sidecar, to target) {
 	c := p.routeOf(ctx, s, to).Exhaust(ctx)
-	if p.deps.Shares != nil { // such a Source has the policy of one service only
+	if p.deps.Shares != nil { // "consul connect proxy" knows only its own service's policy
 		return
 	}
 	for _, t := range c.Used {

@@ -6,8 +6,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// assess records whether a sidecar has its certificate and intentions. One that has lacked them for Config.Wait closes its
-// port. So its check turns critical, and peers go to another instance without waiting.
+// assess records whether a sidecar has its certificate and intentions. If either has been missing for Config.Wait, assess closes
+// the sidecar's inbound port. The sidecar's check then turns critical, and peers fail over to another instance without waiting.
 func (p *Proxy) assess(s *sidecar, err error) {
 	p.setup.Lock()
 	defer p.setup.Unlock()

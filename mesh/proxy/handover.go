@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// Listeners returns the open listeners by address, for another process's Inherit. They stay this Proxy's.
+// Listeners returns the open listeners by address, to be passed to Inherit in another process. p still owns the listeners.
 func (p *Proxy) Listeners() map[string]syscall.Conn {
 	p.setup.Lock()
 	defer p.setup.Unlock()
@@ -20,8 +20,8 @@ func (p *Proxy) Listeners() map[string]syscall.Conn {
 	return open
 }
 
-// Inherit offers the Listeners of another process. Open and Set use them instead of opening their addresses again. Inherit
-// closes those that are left of its previous call.
+// Inherit accepts the Listeners of another process. Open and Set reuse these listeners instead of binding their addresses again.
+// Inherit closes any unused listeners from the previous call.
 func (p *Proxy) Inherit(listeners map[string]net.Listener) {
 	p.setup.Lock()
 	defer p.setup.Unlock()
@@ -33,12 +33,13 @@ func (p *Proxy) Inherit(listeners map[string]net.Listener) {
 
 // QueryResult is the last result of a prepared_query upstream.
 type QueryResult struct {
-	Sidecar  string // its ID
-	Upstream int    // its position among the sidecar's upstreams
+	Sidecar  string // the sidecar's service ID
+	Upstream int    // index into the sidecar's upstreams
 	Result   *Result
 }
 
-// QueryResults returns the results that would bridge an outage, for another process's Remember.
+// QueryResults returns the prepared query results that the proxy caches for server outages, to be passed to Remember in another
+// process.
 func (p *Proxy) QueryResults() (all []QueryResult) {
 	for _, s := range p.allSidecars() {
 		for n, to := range s.upstreams {
@@ -53,7 +54,7 @@ func (p *Proxy) QueryResults() (all []QueryResult) {
 	return all
 }
 
-// Remember takes the QueryResults of a process with the same sidecars.
+// Remember seeds the prepared query cache with the QueryResults of another process that has the same sidecars.
 func (p *Proxy) Remember(results []QueryResult) {
 	p.setup.Lock()
 	defer p.setup.Unlock()
@@ -64,8 +65,8 @@ func (p *Proxy) Remember(results []QueryResult) {
 	}
 }
 
-// Retire leaves all listeners to the process that has inherited them. Open connections go on, and are still closed when
-// an intention denies them.
+// Retire stops accepting connections after another process has inherited the listeners. Open connections continue, and are still
+// closed if an intention denies them.
 func (p *Proxy) Retire() {
 	p.setup.Lock()
 	defer p.setup.Unlock()
@@ -74,7 +75,7 @@ func (p *Proxy) Retire() {
 		if l.socket == nil {
 			return
 		}
-		if u, ok := l.socket.Listener.(unixListener); ok { // its file stays
+		if u, ok := l.socket.Listener.(unixListener); ok { // keep the socket file for the new process
 			_, _ = u.dir.Close(), u.UnixListener.Close()
 		} else {
 			_ = l.socket.Close()

@@ -8,11 +8,11 @@ import (
 	"consul.internal/mesh/caller"
 )
 
-// HostStatus lists what the host lacks for identifying callers. A field is nil if all is well, or if
-// no service has connect.unit or connect.user.
+// HostStatus lists the host problems that keep the proxy from identifying callers. A field is nil if there is no problem, or if no
+// service sets connect.unit or connect.user.
 type HostStatus struct {
 	Cgroups *caller.Finding `json:",omitempty"` // the proxy cannot see the cgroups of callers
-	Stamps  *caller.Finding `json:",omitempty"` // the proxy does not learn its callers when they connect
+	Stamps  *caller.Finding `json:",omitempty"` // the proxy cannot identify callers from their SYN packets
 }
 
 func (p *Proxy) hostStatus() HostStatus {

@@ -12,10 +12,9 @@ import (
 	"consul.internal/model/intention"
 )
 
-// protocol is the ALPN name negotiated between two built-in proxies. After the handshake, the
-// inbound proxy sends a status byte saying whether it reached its application. The outbound proxy
-// sends no data before that, so it can still fail over to another instance. That costs a round trip,
-// and covers an application that has died before any check knows.
+// protocol is the ALPN name negotiated between two built-in proxies. After the handshake, the inbound proxy sends a status byte
+// saying whether it reached its application. The outbound proxy sends no data before that byte, so it can still fail over to
+// another instance. The extra round trip detects a dead application before any health check does.
 const protocol = "consul-mesh/1"
 
 // Values of the status byte.
@@ -34,7 +33,8 @@ type denial struct {
 
 func (d denial) Unwrap() error { return d.error }
 
-// authorize returns an error unless the intentions allow connections from source, or are on trial.
+// authorize returns an error if the intentions deny connections from source. During a trial (a dry run of the intentions), denials
+// return no error.
 func (p *Policy) authorize(source string) (intention.Decision, error) {
 	d := p.Decide(source)
 	if !d.Allowed && !d.OnTrial() {
@@ -158,15 +158,15 @@ func (l *link) reachProgram(st *state) error {
 	return err
 }
 
-// ruling is what the intentions say about the inbound connections of one pair.
+// ruling is the intention decision for inbound connections from one source to one destination.
 type ruling struct {
 	intention.Decision
 	known   bool  // false if the intentions are unavailable
 	refusal error // nil if the connections may go on
 }
 
-// judge applies the current intentions to a pair. If they are unavailable, for example after the agent has left the
-// catalog, it applies fallback, which may be nil.
+// judge evaluates the current intentions for pair. If the intentions are unavailable, for example after the agent has left the
+// catalog, it evaluates fallback instead. fallback may be nil.
 func (p *Proxy) judge(pair Pair, fallback *Policy) ruling {
 	policy, err := p.deps.Source.Policy(p.life, pair.Destination)
 	if err != nil {
@@ -179,7 +179,8 @@ func (p *Proxy) judge(pair Pair, fallback *Policy) ruling {
 	return ruling{d, true, err}
 }
 
-// obey returns an error if r denies an inbound link. Without intentions the previous decision stands, but a trial still ends.
+// obey returns an error if r denies the inbound connection. If the intentions are unavailable, the previous decision stands.
+// However, a connection that only an intention trial allowed is still denied when the trial ends.
 func (l *link) obey(r ruling) error {
 	if !r.known {
 		return l.trialOver()
@@ -188,7 +189,8 @@ func (l *link) obey(r ruling) error {
 	return r.refusal
 }
 
-// enforce closes the inbound connections that the intentions deny. It also runs once per Config.Sweep, which ends trials.
+// enforce closes the inbound connections that the intentions deny. It runs after each policy change, and once per Config.Sweep to
+// catch expired intention trials.
 func (p *Proxy) enforce() {
 	p.enforced.Add(1)
 	rulings := map[Pair]ruling{}

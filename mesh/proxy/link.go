@@ -30,7 +30,7 @@ type link struct {
 	began     time.Time
 	handshake *list.Element // element of Proxy.handshakes; guarded by Proxy.mu
 	limit     *atomic.Int64 // connection counter to decrement on release; may be nil
-	load      *atomic.Int64 // likewise, of the instance that was dialed
+	load      *atomic.Int64 // the dialed instance's connection counter, decremented on release; may be nil
 
 	// The following fields are set before established becomes true.
 	pair    Pair
@@ -47,12 +47,12 @@ type link struct {
 	active      atomic.Bool  // data was transferred since the last call to inspect
 	plainFailed atomic.Bool  // a write consumed plain's ECONNRESET, so its reader will see a clean EOF
 
-	trialUntil atomic.Pointer[time.Time] // set while only a trial lets the link through
+	trialUntil atomic.Pointer[time.Time] // end of the intention trial that lets this denied connection through, or nil
 
 	// The following fields are used only by inspect.
 	silentSince time.Time
 	orphaned    bool
-	unanswered  time.Time // when inspect first saw that the peer does not acknowledge; zero if it does
+	unanswered  time.Time // when inspect first saw unacknowledged data; zero if the peer is acknowledging
 
 	mu      sync.Mutex
 	dialed  stream // the outgoing socket; nil until dial succeeds
@@ -120,8 +120,8 @@ func (l *link) dial(to address, deadline time.Time) (stream, error) {
 	return l.dialed, nil
 }
 
-// dialWithin dials an address. At a loopback address the timeout counts only if the kernel has not
-// connected by then: on a busy machine the proxy itself can take longer to notice the connection.
+// dialWithin dials an address with a timeout. A loopback dial times out only if the kernel has not completed the connection in
+// time. On a busy machine, the proxy may notice an established connection only after the timeout.
 func dialWithin(ctx context.Context, to address, timeout time.Duration) (net.Conn, error) {
 	d := net.Dialer{KeepAlive: -1}
 	if at, err := netip.ParseAddrPort(to.at); err != nil || !at.Addr().IsLoopback() {
@@ -132,7 +132,7 @@ func dialWithin(ctx context.Context, to address, timeout time.Duration) (net.Con
 	defer cancel(nil)
 	var timer *time.Timer
 	d.Control = func(_, _ string, socket syscall.RawConn) error {
-		if timer != nil { // the dialer tries again after connecting to itself
+		if timer != nil { // net.Dialer retries after a TCP self-connect
 			timer.Stop()
 		}
 		timer = time.AfterFunc(timeout, func() {
@@ -245,15 +245,16 @@ func keepAlive(c stream, idle, interval time.Duration, count int) {
 // vanished peer is noticed within 14s.
 const maxUnanswered = 9 * time.Second
 
-// vanished reports whether the peer has stopped acknowledging; silence is the result of unansweredFor.
-// Keepalives cover only connections with nothing to send, and TCP_USER_TIMEOUT would also cut
-// a peer that is merely slow to read. Two inspections must agree, because after a long pause the
-// first one may catch a packet whose acknowledgment is on its way.
+// vanished reports whether the peer has stopped acknowledging data; silence is the result of unansweredFor. The kernel's options do
+// not suffice: keepalives cover only idle connections, and TCP_USER_TIMEOUT would also cut off a slow reader.
+//
+// Two inspections must agree. After a long idle period, a single inspection may see a packet whose acknowledgment is still in
+// flight.
 func (l *link) vanished(now time.Time, silence time.Duration) bool {
 	switch waited := now.Sub(l.unanswered); {
 	case silence == 0:
 		l.unanswered = time.Time{}
-	case silence < waited: // the peer has answered in between, or this is the first time
+	case silence < waited: // first unacknowledged data, or the peer has answered since l.unanswered
 		l.unanswered = now
 	default:
 		return silence >= maxUnanswered && waited >= maxUnanswered/3

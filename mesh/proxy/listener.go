@@ -21,7 +21,7 @@ type listener struct {
 	mode          os.FileMode // Unix socket permissions; 0 leaves them to the umask
 	service, role string      // used in log and error messages
 	serve         func(*link)
-	usage         *usage // of the sidecar, for the role Inbound
+	usage         *usage // the sidecar's usage; read only if role is Inbound
 
 	socket *socket // nil while not listening
 	err    error   // error from the last attempt to listen
@@ -82,7 +82,7 @@ func (p *Proxy) open(l *listener) (net.Listener, error) {
 	if l.network == "unix" {
 		return listenUnix(l.at, l.mode)
 	}
-	lc := net.ListenConfig{KeepAlive: -1} // see link.inspect
+	lc := net.ListenConfig{KeepAlive: -1} // link.inspect enables keepalives later
 	lc.SetMultipathTCP(false)
 	opened, err := lc.Listen(p.life, l.network, l.at)
 	if errors.Is(err, syscall.EADDRNOTAVAIL) && l.fallback != "" {

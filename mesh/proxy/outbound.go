@@ -139,11 +139,11 @@ type attempts struct {
 	route  *route
 	limits limits
 
-	reserve    bool // there are further instances than find has returned
+	reserve    bool // more instances exist than find has returned
 	lastResort bool // find has returned failing instances
 	failed     map[*endpoint]bool
 	rejections int
-	kept       *steer.Share // the first instance that has turned the caller away, or nil
+	kept       *steer.Share // the first instance that rejected the caller, or nil; retries stay within its target
 	last       error
 }
 
@@ -208,10 +208,10 @@ func (a *attempts) exhausted() bool {
 	return a.rejections >= maxRejections || time.Since(a.began) > maxSetup || a.p.life.Err() != nil
 }
 
-// try dials instances until one accepts the connection. If none does, it returns the last error, and prefers that
-// of an instance which has turned the caller away.
+// try dials instances until one accepts the connection. If all fail, it returns the last rejection of the caller, or the last error
+// if there was no rejection.
 func (a *attempts) try(found []group) error {
-	var skipped []group // preferred to the instance that has turned the caller away; one of them gets a try
+	var skipped []group // groups ranked above the instance that rejected the caller; they get one attempt in total
 	for {
 		if a.kept != nil {
 			found = within(found, a.kept)

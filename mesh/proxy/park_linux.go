@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// parking polls the sockets of idle directions so that they need no goroutines. Goroutine stacks
-// would otherwise account for half of an idle connection's memory.
+// parking watches the sockets of idle connections with epoll, so that their directions need no goroutines. Goroutine stacks would
+// otherwise account for half of an idle connection's memory.
 type parking struct {
 	epoll *os.File // nil before open
 	fd    int
@@ -25,7 +25,7 @@ func (k *parking) open() (err error) {
 	if k.fd, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return err
 	}
-	if err := unix.SetNonblock(k.fd, true); err != nil { // the runtime then polls it like a socket
+	if err := unix.SetNonblock(k.fd, true); err != nil { // lets the Go runtime poll the epoll descriptor like a socket
 		return errors.Join(err, unix.Close(k.fd))
 	}
 	k.epoll, k.parked = os.NewFile(uintptr(k.fd), "epoll"), map[int32]*direction{}

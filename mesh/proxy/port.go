@@ -9,10 +9,12 @@ import (
 	"consul.internal/steer"
 )
 
-// portProtocol, followed by the name of a port, is the ALPN name that asks for this port. Otherwise it is like protocol.
+// portProtocol is the ALPN prefix for requesting a named port; the port's name is appended. The connection otherwise works as
+// described at protocol.
 const portProtocol = protocol + ";port="
 
-// errNoPorts ends a handshake before the peer has the caller's certificate, so that the peer does not dial its default port.
+// errNoPorts returns the error for a peer that does not support named ports. The error aborts the handshake before the caller's
+// certificate is sent, so the peer never dials its default port.
 func errNoPorts(port string) error {
 	return refuse(reasonNoInstance, "the sidecar cannot select the port %q: upgrade it to release 0.3.0", port)
 }
@@ -25,7 +27,8 @@ func (r *route) protocol() string {
 	return portProtocol + r.port
 }
 
-// instanceOf is like Proxy.instanceOf, but gives a native instance the route's named port, or 0 if it has none.
+// instanceOf is like Proxy.instanceOf, but for a Connect-native instance it uses the route's named port. The port is 0 if the
+// instance has no port with that name.
 func (r *route) instanceOf(p *Proxy, s steer.Share) instance {
 	i := p.instanceOf(s.Target, s.Instance)
 	if named := s.Instance.Service.Ports.Named(r.port); r.port != "" && i.native && !named.Default {
@@ -34,8 +37,8 @@ func (r *route) instanceOf(p *Proxy, s steer.Share) instance {
 	return i
 }
 
-// forPort returns a copy of config that accepts the client's request for a named port, or nil if there is no request. It accepts
-// every name, so that only a verified caller learns which ports exist.
+// forPort returns a copy of config that accepts the client's ALPN request for a named port, or nil if the client made no such
+// request. Every port name is accepted here, so that unverified callers cannot learn which ports exist.
 func forPort(config *tls.Config, hello *tls.ClientHelloInfo) *tls.Config {
 	for _, offered := range hello.SupportedProtos {
 		if strings.HasPrefix(offered, portProtocol) {

@@ -36,7 +36,7 @@ type Config struct {
 	TranslateWAN bool   // reach remote datacenters at their WAN addresses
 	PostQuantum  bool   // offer a post-quantum key exchange to peers
 
-	// Node, NodeID and Locality are the agent's. Traffic policies use them for Prefer and Sticky.
+	// Node, NodeID and Locality describe the local agent. Traffic policies use them for Prefer and Sticky.
 	Node, NodeID string
 	Locality     *catalog.Locality // optional
 
@@ -47,17 +47,16 @@ type Config struct {
 	MaxConnections int
 }
 
-// Deps are the components that a Proxy uses.
 type Deps struct {
 	Source  Source
 	Owner   OwnerFunc // required with Config.Redirect
 	Log     *zap.Logger
 	Metrics *metrics.Registry // optional
 
-	Datacenters func() []string // see resolve.Name; nil in "consul connect proxy"
-	Joining     func() bool     // see resolve.Name; nil in "consul connect proxy"
-	// Shares returns how the agent divides a service's traffic, or nil. It is for a Source whose endpoints lack policies and
-	// drains. The datacenter is empty unless the upstream spells it out. Only "consul connect proxy" sets it.
+	Datacenters func() []string // lists the known datacenters, nearest first; nil in "consul connect proxy"
+	Joining     func() bool     // reports whether Datacenters may be incomplete; nil in "consul connect proxy"
+	// Shares returns the traffic shares that the agent computed for a service, or nil. Only "consul connect proxy" sets Shares,
+	// because its Source provides no traffic policies or drains. datacenter is empty unless the upstream names one explicitly.
 	Shares func(ctx context.Context, datacenter, service string) []steer.Share
 }
 
@@ -84,7 +83,7 @@ type Proxy struct {
 	setup    sync.Mutex // guards the fields below, and the listeners of all sidecars
 	sidecars map[string]*sidecar
 	redirect *listener
-	departed map[departure]*usage // of removed sidecars whose connections may still be open
+	departed map[departure]*usage // usage of removed sidecars whose connections may still be open
 	draining atomic.Bool
 	callers  atomic.Pointer[callers]
 
@@ -178,7 +177,7 @@ func (p *Proxy) SetDraining(on bool) {
 // PolicyChanged tells the proxy to close connections that are no longer allowed. It does not block.
 func (p *Proxy) PolicyChanged() { signal(p.changed) }
 
-// Prepare tells the proxy that a certificate or a policy which it lacked may have arrived. It does not block.
+// Prepare tells the proxy that a missing certificate or policy may have arrived. It does not block.
 func (p *Proxy) Prepare() { signal(p.added) }
 
 func signal(wake chan struct{}) {

@@ -24,8 +24,8 @@ const (
 	maxAnswer = 1 << 20
 	// tokenWarning is how long before expiry a non-renewable token is reported.
 	tokenWarning = 72 * time.Hour
-	// A node of Vault that has not yet seen an earlier write answers with status 412. The request is repeated after
-	// firstRetry, and then with doubled pauses up to lastRetry.
+	// firstRetry and lastRetry bound the exponential backoff after status 412. A Vault node returns 412 if it has not yet seen an
+	// earlier write.
 	firstRetry, lastRetry = 50 * time.Millisecond, time.Second
 
 	lookupPath = "auth/token/lookup-self"
@@ -39,8 +39,8 @@ type Provider struct {
 	warn func(string)
 }
 
-// New returns a Provider for the Vault server configured in s. It does not contact Vault.
-// The Provider passes Vault's warnings and its own to warn.
+// New returns a Provider for the Vault server configured in s. It does not contact Vault. The Provider calls warn for each warning,
+// including those in Vault's responses.
 func New(s ca.Settings, warn func(string)) *Provider { return &Provider{s, warn} }
 
 // params is the body of a request.
@@ -53,7 +53,7 @@ type answer struct {
 		Certificate, CSR string
 		KeyID            string            `json:"key_id"`
 		Mapping          map[string]string // key IDs by issuer ID; since Vault 1.11
-		Keys             []string          // of a list
+		Keys             []string          // result of a list request
 		TTL              json.Number
 		CreationTTL      int64 `json:"creation_ttl"`
 		Renewable        bool
@@ -109,7 +109,7 @@ func (p *Provider) send(ctx context.Context, namespace, path string, body params
 	}
 }
 
-// printable returns a text from Vault on one line, without the token.
+// printable collapses a message from Vault to one line and redacts the Vault token.
 func (p *Provider) printable(text string) string {
 	return strings.ReplaceAll(strings.Join(strings.Fields(text), " "), p.s.Token, "hidden")
 }
@@ -134,7 +134,7 @@ func (p *Provider) request(ctx context.Context, method, namespace, path string, 
 	if err != nil {
 		return nil, fmt.Errorf("could not read the TLS files for Vault: %w", err)
 	}
-	if deadline, ok := ctx.Deadline(); ok { // time out before the caller does, so that it learns the cause
+	if deadline, ok := ctx.Deadline(); ok { // time out first, so that the caller learns that Vault is the cause
 		client.Timeout = min(requestTimeout, time.Until(deadline)*3/4)
 	}
 	resp, err := client.Do(req)

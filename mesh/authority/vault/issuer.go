@@ -10,12 +10,12 @@ import (
 	"consul.internal/model/ca"
 )
 
-// defaultIssuer begins the paths that sign with a mount's default issuer.
+// defaultIssuer is the API path prefix for signing with a mount's default issuer.
 const defaultIssuer = "root"
 
-// issuerOf returns the beginning of the paths in the root mount that sign with root. Vault's own rotation changes the
-// default issuer, so issuerOf finds the issuer by its certificate; Vault serves those without a token. It prefers the
-// default issuer's paths, because a policy may grant no others.
+// issuerOf returns the API path prefix, within the root mount, for signing with root. A rotation inside Vault changes the default
+// issuer, so issuerOf finds the issuer by comparing certificates, which Vault serves without a token. If the default issuer
+// matches, it returns defaultIssuer, because the token's policy may grant no other paths.
 func (p *Provider) issuerOf(ctx context.Context, root ca.Signer) (string, error) {
 	want, err := ca.ParseCert(root.Cert)
 	if err != nil {

@@ -113,8 +113,8 @@ func (p *Provider) NewIntermediate(ctx context.Context, template *x509.Certifica
 	return signer, nil
 }
 
-// createRole creates the role for leaves if it is missing. An existing one may hold an operator's restrictions, and so
-// may one that the token cannot read.
+// createRole creates the Vault role for leaf certificates if it is missing. It never overwrites a role, which may hold an
+// operator's restrictions. If the token cannot read the role, createRole assumes that the role exists.
 func (p *Provider) createRole(ctx context.Context) error {
 	_, err := p.send(ctx, p.s.IntermediatePKINamespace, p.s.IntermediatePKIPath+"/roles/"+role, nil)
 	switch statusOf(err) {
@@ -134,7 +134,7 @@ func (p *Provider) createRole(ctx context.Context) error {
 // deleteKey removes a key that was never certified, so that retries do not fill the mount.
 func (p *Provider) deleteKey(ctx context.Context, id string) {
 	if id != "" {
-		// an unused key does no harm
+		// Ignore errors: an unused key does no harm.
 		_, _ = p.request(ctx, http.MethodDelete, p.s.IntermediatePKINamespace, p.s.IntermediatePKIPath+"/key/"+id, nil)
 	}
 }
@@ -145,7 +145,7 @@ func (p *Provider) SignIntermediate(ctx context.Context, root ca.Signer,
 	body := names(template)
 	body["csr"], body["max_path_length"] = ca.EncodeCSR(csr), 0
 	if !template.MaxPathLenZero {
-		body["max_path_length"] = -1 // as long as the root allows
+		body["max_path_length"] = -1 // limited only by the root's path length
 	}
 	issuer, err := p.issuerOf(ctx, root)
 	if err != nil {
@@ -189,8 +189,8 @@ func (p *Provider) CrossSign(ctx context.Context, root ca.Signer, other, _ *x509
 	return cert, err
 }
 
-// compareLifetime warns if Vault has signed a certificate that ends much earlier than its template. Vault does not
-// always report that itself.
+// compareLifetime warns if a certificate from Vault expires much earlier than its template requested. Vault does not always warn
+// when it shortens a lifetime.
 func (p *Provider) compareLifetime(text string, template *x509.Certificate, kind, mount string) {
 	if c, err := ca.ParseCert(text); err == nil && template.NotAfter.Sub(c.NotAfter) > ca.MaxSkew {
 		p.warn(fmt.Sprintf("Vault has signed a new %s that ends at %s instead of %s; check max_lease_ttl of the mount %s",
