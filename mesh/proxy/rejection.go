@@ -10,8 +10,8 @@ import (
 	"consul.internal/steer"
 )
 
-// rejection is the error of a healthy instance that has turned the caller away: for an intention, for the caller's
-// certificate, or for a limit.
+// rejection wraps the error from a healthy instance that refused the caller because of an intention, the caller's certificate or a
+// limit.
 type rejection struct{ error }
 
 func (r rejection) Unwrap() error { return r.error }
@@ -21,7 +21,7 @@ func turnedAway(err error) bool {
 	return is
 }
 
-// shareOf returns the share for which e was picked, and the groups before its own.
+// shareOf returns e's entry in found, and the groups that precede e's group.
 func (a *attempts) shareOf(e *endpoint, found []group) (_ *steer.Share, before []group) {
 	for at, g := range found {
 		for n := range g {
@@ -33,8 +33,8 @@ func (a *attempts) shareOf(e *endpoint, found []group) (_ *steer.Share, before [
 	return nil, nil
 }
 
-// within returns the instances that may be tried after that of kept has turned the caller away. Only health leads to another
-// target or to a drained instance.
+// within returns the instances that may be tried after the instance kept has rejected the caller. A rejection must not cause
+// failover to another target or to a drained instance; only bad health may.
 func within(found []group, kept *steer.Share) []group {
 	drained := func(s *steer.Share) bool { return s.Target.DrainOf(s.Instance) != nil }
 	out := make([]group, len(found))
@@ -46,7 +46,7 @@ func within(found []group, kept *steer.Share) []group {
 	return out
 }
 
-// The TLS alerts that concern the caller, from RFC 8446, section 6.
+// TLS alerts with which a peer rejects the caller, from RFC 8446, section 6.
 const (
 	alertBadCertificate         = 42
 	alertUnsupportedCertificate = 43
@@ -66,7 +66,8 @@ func (a *attempts) alerted(peer net.Addr, service string, alert error) error {
 	}
 	switch code {
 	case alertBadCertificate, alertAccessDenied:
-		// A proxy of any release sends bad_certificate for a denial too, because crypto/tls offers no other alert.
+		// Built-in proxies of all releases also send bad_certificate when an intention denies the caller, because crypto/tls offers
+		// no other alert.
 		if own := a.state.Leaf.Leaf; own != nil && (time.Now().Before(own.NotBefore) || time.Now().After(own.NotAfter)) {
 			return rejection{refuse(reasonCertificate, "%s rejects the certificate of %s, which is valid from %s to %s; "+
 				"check the clock, the servers and the service's token", peer, a.pair.Source, own.NotBefore.UTC(), own.NotAfter.UTC())}

@@ -19,7 +19,7 @@ type target struct {
 	datacenter, peer, name string // case-folded
 	port                   string // a named port, or ""
 	query                  bool
-	home                   bool // the upstream spells out the local datacenter, so datacenter is ""
+	home                   bool // the upstream explicitly names the local datacenter; datacenter is then ""
 }
 
 func (p *Proxy) targetOf(u definition.Upstream) target {
@@ -27,7 +27,7 @@ func (p *Proxy) targetOf(u definition.Upstream) target {
 	return target{dc, u.Peer, catalog.Fold(u.Name), u.Port, u.Type == definition.UpstreamQuery, dc == "" && u.Datacenter != ""}
 }
 
-// spelled returns the datacenter that a target spells out, or "".
+// spelled returns the datacenter that the upstream names explicitly, or "" if it names none.
 func (p *Proxy) spelled(to target) string {
 	if to.home {
 		return catalog.Fold(p.cfg.Datacenter)
@@ -43,13 +43,13 @@ func (p *Proxy) datacenter(name string) string {
 	return catalog.Fold(name)
 }
 
-// clientOf returns where the programs behind a sidecar are.
+// clientOf returns the datacenter, node and locality of a sidecar's application.
 func (p *Proxy) clientOf(s *sidecar) steer.Client {
 	at := catalog.Instance{Node: &catalog.Node{Locality: p.cfg.Locality}, Service: s.service}
 	return steer.Client{Datacenter: p.cfg.Datacenter, Node: p.cfg.Node, Locality: at.Locality()}
 }
 
-// routeOf looks up where a service leads for the programs behind a sidecar.
+// routeOf resolves a target's redirects, splits and failover for connections from s.
 func (p *Proxy) routeOf(ctx context.Context, s *sidecar, to target) *resolve.Route {
 	name := &resolve.Name{
 		Source: func(ctx context.Context, datacenter, service string) (*view.Service, view.State, error) {
@@ -61,8 +61,9 @@ func (p *Proxy) routeOf(ctx context.Context, s *sidecar, to target) *resolve.Rou
 	return name.Route(ctx, ctx)
 }
 
-// resolve returns a service's instances in the groups in which they are tried. If the all flag is false, it returns only
-// those with a share, unless these may be outdated. It returns an error if no instance is found.
+// resolve returns a service's instances, grouped in the order in which they are tried. Normally it returns only the instances with
+// a traffic share. It adds the fallback instances if all is true, or if the first target is remote and its data is stale. It
+// returns an error if no instance is found.
 func (a *attempts) resolve(ctx context.Context, to target, all bool) ([]group, error) {
 	p := a.p
 	r := p.routeOf(ctx, a.sidecar, to)
@@ -72,7 +73,7 @@ func (a *attempts) resolve(ctx context.Context, to target, all bool) ([]group, e
 	var c steer.Choice
 	if !all {
 		c = r.Choose(ctx)
-		// With more to try, a dead instance gets less time.
+		// Stale remote data may list dead instances. Add the fallbacks, so that each attempt uses the short timeout.
 		all = len(c.Used) > 0 && c.Used[0].State != steer.Current && p.datacenter(c.Used[0].Datacenter) != ""
 	}
 	if all {
@@ -89,15 +90,15 @@ func (a *attempts) resolve(ctx context.Context, to target, all bool) ([]group, e
 	return found, nil
 }
 
-// errNoInstance says why a choice has no instance.
+// errNoInstance returns an error that explains why c contains no instance.
 func errNoInstance(r *resolve.Route, c *steer.Choice) error {
 	home := r.Legs[0].First
 	return cmp.Or(c.Err, home.Err,
 		fmt.Errorf("%s has no healthy instance in the mesh of %s; see: consul explain SOURCE %[1]s", home.Service, home.Datacenter))
 }
 
-// firstGroups returns the instances that have a share. With Sticky, the one that DNS gives this agent's loopback clients comes
-// first, and then the one that it would give them without the first.
+// firstGroups returns the instances that have a traffic share, normally as one group. A Sticky policy moves up to two instances
+// into groups at the front: the instance that DNS gives this agent's loopback clients, and then DNS's second choice.
 func (p *Proxy) firstGroups(c steer.Choice) (found []group) {
 	shares := c.Shares(true)
 	for c.Policy.Traffic != nil && c.Policy.Traffic.Sticky && len(found) < 2 && len(shares) > 1 && len(c.Used) > 0 {
@@ -114,7 +115,7 @@ func (p *Proxy) firstGroups(c steer.Choice) (found []group) {
 	return append(found, shares)
 }
 
-// sharesOf returns the result of Deps.Shares, if that is set.
+// sharesOf calls Deps.Shares for a target. It returns nil if Deps.Shares is not set.
 func (p *Proxy) sharesOf(ctx context.Context, to target) group {
 	if p.deps.Shares == nil {
 		return nil
@@ -122,7 +123,7 @@ func (p *Proxy) sharesOf(ctx context.Context, to target) group {
 	return p.deps.Shares(ctx, p.spelled(to), to.name)
 }
 
-// ledBy returns the given shares, followed by the other instances of found.
+// ledBy returns shares as the first group, followed by the groups in found without the instances in shares.
 func (a *attempts) ledBy(shares group, found []group) []group {
 	first := map[instance]bool{}
 	for _, s := range shares {

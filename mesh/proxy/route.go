@@ -31,7 +31,7 @@ const (
 type route struct {
 	open, pending atomic.Int64
 	lastQuery     atomic.Pointer[Result]
-	port          string // as in the target
+	port          string // the target's named port, or ""
 	source        uint64 // the steer.Key of the caller
 	first         int    // random starting offset, so that machines do not all pick the same instance first
 
@@ -43,7 +43,8 @@ type route struct {
 	ejected   time.Time // when the most recent ejection ends
 }
 
-// group is a set of instances that divide connections by their shares. A later group is tried only if none of them is left.
+// group is a set of instances among which connections are divided by traffic share. The next group is tried only when this group
+// has no usable instance left.
 type group = []steer.Share
 
 // limits holds an upstream's connection limits and timeouts. A zero value means unset.
@@ -66,7 +67,7 @@ type instance struct {
 // endpoint tracks an instance's failures, load-balancing credit and TLS session.
 type endpoint struct {
 	instance
-	open     atomic.Int64 // connections, with those that are being set up
+	open     atomic.Int64 // open connections, including those still being set up
 	offered  time.Time
 	credit   float64 // current weight in the smooth weighted round-robin
 	failures int     // consecutive failures
@@ -78,7 +79,7 @@ type endpoint struct {
 
 // routeTo returns s's route to a target, creating it if needed.
 func (p *Proxy) routeTo(s *sidecar, to target) *route {
-	to.home = false // limits count the connections to a service, however its datacenter is written
+	to.home = false // use the same route and limits whether or not the upstream names the local datacenter
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.routes[to]
@@ -110,8 +111,8 @@ func (p *Proxy) route(s *sidecar, to target, st *state) (*route, limits) {
 	return r, r.limits
 }
 
-// sourceOf returns the key that stands for a sidecar's programs where Consul hashes the source address. That address is
-// 127.0.0.1 on every machine.
+// sourceOf returns the hash key that replaces the source IP in hash-based load balancing. The real source address, which Consul
+// hashes, is 127.0.0.1 on every machine.
 func (p *Proxy) sourceOf(s *sidecar) uint64 { return steer.Key(p.cfg.Datacenter, p.cfg.Node, s.name) }
 
 // limitsOf merges the settings of an upstream with those in service-defaults.
@@ -221,8 +222,7 @@ func (p *Proxy) instanceOf(t *steer.Target, i *catalog.Instance) instance {
 	return out
 }
 
-// report records the result of a connection attempt. An instance that turns the caller away
-// is still healthy and is not ejected.
+// report records the result of a connection attempt. An instance that rejects the caller is still healthy and is not ejected.
 func (r *route) report(e *endpoint, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -240,7 +240,7 @@ func (r *route) report(e *endpoint, err error) {
 	}
 }
 
-// keyExchanges returns what the proxy offers to its peers. It accepts all that Go does.
+// keyExchanges returns the TLS key exchanges that outbound connections offer. Inbound connections accept all of Go's defaults.
 func (p *Proxy) keyExchanges() []tls.CurveID {
 	if p.cfg.PostQuantum {
 		return []tls.CurveID{tls.X25519MLKEM768, tls.X25519, tls.CurveP256}

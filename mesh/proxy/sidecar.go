@@ -52,8 +52,8 @@ type usage struct {
 
 	// Proxy.setup guards these fields.
 	removedAt    time.Time
-	lackingSince time.Time // since when the certificate or the intentions are missing
-	unfit        bool      // see Proxy.assess
+	lackingSince time.Time // when the certificate or the intentions went missing; zero if both are present
+	unfit        bool      // Proxy.assess has closed the inbound port
 
 	mu     sync.Mutex
 	routes map[target]*route
@@ -113,7 +113,7 @@ func (p *Proxy) Set(svc *catalog.Service, local definition.Sidecar, token func()
 		previous = old.listeners
 	} else {
 		p.remove(svc.ID)
-		if back := (departure{svc.ID, s.name}); p.departed[back] != nil { // it keeps the connections that are still open
+		if back := (departure{svc.ID, s.name}); p.departed[back] != nil { // a re-registered sidecar keeps its open connections
 			s.usage = p.departed[back]
 			s.removed.Store(false)
 			delete(p.departed, back)
@@ -125,7 +125,7 @@ func (p *Proxy) Set(svc *catalog.Service, local definition.Sidecar, token func()
 	signal(p.added)
 }
 
-// expose changes the exposed paths of a sidecar, unless it has been replaced or removed.
+// expose sets s's exposed paths. It does nothing if s has been replaced or removed.
 func (p *Proxy) expose(s *sidecar, paths []definition.Exposed) {
 	p.setup.Lock()
 	defer p.setup.Unlock()
@@ -235,7 +235,8 @@ func hostPort(host string, port int) address {
 	return address{"tcp", net.JoinHostPort(host, strconv.Itoa(port))}
 }
 
-// current returns s's state, rebuilding it if the Source's Identity or Policy has changed. The side is the one that needs it.
+// current returns s's state, rebuilding it if the Source's Identity or Policy has changed. side is the direction of the connection
+// that needs the state: Inbound or Outbound.
 func (p *Proxy) current(ctx context.Context, s *sidecar, side string) (*state, error) {
 	id, err := p.deps.Source.Identity(ctx, s.name, s.token())
 	if err != nil {
@@ -244,8 +245,8 @@ func (p *Proxy) current(ctx context.Context, s *sidecar, side string) (*state, e
 	policy, err := p.deps.Source.Policy(ctx, s.name)
 	old := s.state.Load()
 	if err != nil && old != nil && (p.draining.Load() || side == Outbound && errors.Is(err, errNoPolicy)) {
-		// The policy is gone while the service has no instance in the catalog, as around a leave. The program still
-		// needs its upstreams, whose own proxies apply the intentions.
+		// Keep the old policy. Servers send none while the service has no instance in the catalog, for example during a leave. The
+		// application still needs its upstreams, and the upstreams' proxies enforce the intentions.
 		policy, err = old.policy, nil
 	}
 	if err != nil {

@@ -31,8 +31,8 @@ func writeNow(fd uintptr, p []byte) (int, error) {
 	return int(n), nil
 }
 
-// unansweredFor returns how long c's peer has been silent, if it owes an acknowledgment, and otherwise 0.
-// A peer with a full buffer owes none: it answers the kernel's window probes, which become rare.
+// unansweredFor returns the time since c's peer last sent anything, or 0 if no acknowledgment is outstanding. It also returns 0 for
+// a peer with a full receive buffer that still answers the kernel's increasingly rare window probes.
 func unansweredFor(c stream) (silence time.Duration) {
 	raw, err := c.SyscallConn()
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 type Source interface {
 	Identity(ctx context.Context, service, token string) (Identity, error)
 	Policy(ctx context.Context, service string) (*Policy, error)
-	// Endpoints returns a service's proxies, native instances and resolver rules, or nil, and how current they are.
+	// Endpoints returns a service's proxies, native instances and resolver rules, or nil. The State says how fresh the data is.
 	Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error)
 	// Query executes a prepared query.
 	Query(ctx context.Context, datacenter, name, token string) (Result, error)
@@ -35,11 +35,12 @@ type OwnerFunc func(ctx context.Context, a netip.Addr) (datacenter, service stri
 type Result struct {
 	Datacenter, Service string
 	Instances           []*catalog.Instance
-	Candidates          *steer.Candidates // optional; see rpc.QueryExecuteReply
-	Sorted              bool              // the query's Near has sorted Instances
+	Candidates          *steer.Candidates // optional input for applying the traffic policy locally; see rpc.QueryExecuteReply
+	Sorted              bool              // Instances are sorted by the query's Near option
 }
 
-// shuffled returns r in a new order, as a server would. Instances that Near has sorted keep theirs.
+// shuffled returns a copy of r with the instances shuffled, as a server would return them. Instances sorted by Near keep their
+// order.
 func (r Result) shuffled() Result {
 	shuffle := func(list []*catalog.Instance, sorted bool) []*catalog.Instance {
 		if !sorted {
@@ -95,7 +96,8 @@ func (p *Policy) entry(kind, name string) *configentry.Entry {
 	return nil
 }
 
-// Decide determines whether source may connect to the policy's service now. A trial ends by this machine's clock.
+// Decide determines whether source may connect to the policy's service now. The local clock decides whether an intention trial has
+// ended.
 func (p *Policy) Decide(source string) intention.Decision {
 	return intention.Decide(p.intentions, source, p.service, p.fallback).During(p.trial, time.Now())
 }

@@ -21,8 +21,8 @@ type Status struct {
 	Sidecars []SidecarStatus
 	Traffic  []PairStatus
 	Host     HostStatus
-	// Socket is where the agent waits for a separate proxy, or "" if the proxy runs inside the agent. Processes lists those
-	// that are connected, oldest first.
+	// Socket is the path on which the agent listens for separate proxy processes, or "" if the proxy runs inside the agent.
+	// Processes lists the connected proxy processes, oldest first.
 	Socket    string          `json:",omitempty"`
 	Processes []ProcessStatus `json:",omitempty"`
 }
@@ -32,11 +32,11 @@ type ProcessStatus struct {
 	PID         int
 	Version     string
 	Started     time.Time
-	Retired     bool // it has handed over its listeners, and only finishes its connections
+	Retired     bool // the process has handed over its listeners and is draining its connections
 	Connections int
 }
 
-// Reporter is a Proxy as the HTTP API sees it. It may run in another process.
+// Reporter is the part of a Proxy that the HTTP API uses. The Proxy may run in another process.
 type Reporter interface {
 	Status(context.Context) *Status
 	Explain(context.Context, ExplainRequest) Explanation
@@ -54,7 +54,7 @@ type PairStatus struct {
 	Open                                int64
 	Connections, Errors, Sent, Received uint64
 	LastError                           string
-	OnTrial                             uint64 `json:",omitempty"` // denied connections that a trial has let through
+	OnTrial                             uint64 `json:",omitempty"` // denied connections that an intention trial let through
 	Failing                             bool   `json:",omitempty"` // the last connection was refused
 }
 

@@ -89,11 +89,11 @@ type failure struct {
 // counts holds the statistics for one Pair. Sent and received are relative to this machine.
 type counts struct {
 	labels                        []metrics.Label
-	destination                   string // as in labels
+	destination                   string // value of the destination label
 	setup                         *metrics.Timer
 	open                          atomic.Int64
 	total, failed, sent, received atomic.Uint64
-	trial                         atomic.Uint64 // denied connections that a trial has let through
+	trial                         atomic.Uint64 // denied connections that an intention trial let through
 	failing                       atomic.Bool   // the last connection was refused
 	lastError                     atomic.Pointer[string]
 }

@@ -10,8 +10,8 @@ import (
 	"consul.internal/model/intention"
 )
 
-// noteTrial records whether only a trial lets an inbound link through. It counts the link when that begins, which is
-// also when an intention starts to deny an open connection.
+// noteTrial records whether an inbound connection is denied but let through by an intention trial. It counts the connection on
+// entering that state: either at setup, or when a changed intention starts to deny it.
 func (l *link) noteTrial(d intention.Decision) {
 	if !d.OnTrial() {
 		l.trialUntil.Store(nil)
@@ -20,7 +20,7 @@ func (l *link) noteTrial(d intention.Decision) {
 	}
 }
 
-// trialOver returns an error if only a trial has let l through, and that trial has ended.
+// trialOver returns an error if l was allowed only by an intention trial that has now ended.
 func (l *link) trialOver() error {
 	if until := l.trialUntil.Load(); until != nil && !time.Now().Before(*until) {
 		return refuse(reasonDenied, "the trial of the intentions of %s ended at %s", l.pair.Destination, intention.Trial{Until: *until})
@@ -28,22 +28,22 @@ func (l *link) trialOver() error {
 	return nil
 }
 
-// onTrial counts and logs a denied connection that a trial lets through.
+// onTrial counts and logs a denied connection that an intention trial lets through.
 func (t *traffic) onTrial(p Pair, d intention.Decision) {
 	c := t.of(p)
 	c.trial.Add(1)
-	t.metrics.Counter(metrics.MeshTrial, c.labels[1:]...).Inc() // the side is always inbound
+	t.metrics.Counter(metrics.MeshTrial, c.labels[1:]...).Inc() // omit the side label, which is always inbound
 	if why := d.Why(); t.first(failure{Pair: p, detail: why}) {
 		t.log.Warn("a trial lets a denied connection through; allow the source before the trial ends",
 			append(p.fields(), zap.String("denied_by", why))...)
 	}
 }
 
-// TrialRecorder returns a function that counts and logs, as a Proxy does, the denied connections that a trial lets
-// through to programs that do TLS themselves.
+// TrialRecorder returns a function that counts and logs a denied connection that an intention trial lets through. It is for
+// Connect-native applications, whose connections bypass the Proxy.
 func TrialRecorder(log *zap.Logger, registry *metrics.Registry) func(source, destination string, d intention.Decision) {
 	t := &traffic{log: log, metrics: registry}
 	return func(source, destination string, d intention.Decision) {
-		t.onTrial(Pair{Inbound, fmt.Sprintf("%.256s", source), destination}, d) // no certificate vouches for source
+		t.onTrial(Pair{Inbound, fmt.Sprintf("%.256s", source), destination}, d) // truncate source: it is unverified input
 	}
 }

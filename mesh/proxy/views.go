@@ -36,20 +36,19 @@ type AgentSource struct {
 	Leaves      *leaf.Manager
 	Caller      rpc.Caller
 	Node        string
-	Default     func() intention.Default // returns the agent's locally configured default
+	Default     func() intention.Default // returns the default intention policy from the agent's configuration
 	Datacenters func() []string
 
 	mu       sync.Mutex
 	policies map[string]compiled
 }
 
-// compiled is a Policy with the pushed values that it was built from.
+// compiled is a cached Policy, together with the server-pushed values that it was built from.
 type compiled struct {
 	own, all *changefeed.Policy
 	*Policy
 }
 
-// Identity implements Source.
 func (s *AgentSource) Identity(ctx context.Context, service, token string) (Identity, error) {
 	var roots *leaf.Roots
 	own, err := s.Leaves.Leaf(ctx, service, token, 0)
@@ -76,7 +75,6 @@ var errNoPolicy = errors.New(
 		"its sidecar must be in the catalog, this agent's DNS token must read the service and its intentions, " +
 		"and all servers must run this release")
 
-// Policy implements Source.
 func (s *AgentSource) Policy(ctx context.Context, service string) (*Policy, error) {
 	own, err := s.pushedPolicy(ctx, service)
 	if err != nil {
@@ -99,12 +97,10 @@ func (s *AgentSource) Policy(ctx context.Context, service string) (*Policy, erro
 	return s.policies[service].Policy, nil
 }
 
-// Endpoints implements Source.
 func (s *AgentSource) Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error) {
 	return s.Names.Endpoints(ctx, datacenter, service)
 }
 
-// Query implements Source.
 func (s *AgentSource) Query(ctx context.Context, datacenter, name, token string) (Result, error) {
 	out, err := rpc.Call(ctx, s.Caller, rpc.QueryExecute, &rpc.QueryExecuteRequest{
 		ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: datacenter, Token: token}, Consistency: rpc.Stale},

@@ -13,13 +13,15 @@ import (
 // pingInterval is the pause between two pings of the agent.
 const pingInterval = beat / 2
 
-// contact tracks when the agent last kept the answers up to date. The agent sends only changes, so its silence shows nothing.
+// contact tracks when the agent last confirmed that the proxy's cached data is current. Pings are needed because the agent sends
+// only changes, so a hung agent looks like an idle one.
 type contact struct {
 	clock     boottime.Clock
 	confirmed atomic.Pointer[time.Time]
 }
 
-// begin counts the answers of a predecessor as confirmed now, because they have their age in them.
+// begin sets the confirmation time to now. This also suits data inherited from the previous process, which already includes its
+// age.
 func (c *contact) begin(clock boottime.Clock) {
 	c.clock = clock
 	c.confirmed.Store(new(clock.Now()))
@@ -27,10 +29,11 @@ func (c *contact) begin(clock boottime.Clock) {
 
 func (c *contact) last() time.Time { return *c.confirmed.Load() }
 
-// watch calls ping, which waits for the agent's reply, until ctx is done. A reply confirms the time of its request, because it may
-// have waited in the socket. After a silence, replies count only once the agent has had a beat to revise its answers.
+// watch pings the agent until ctx is done; ping blocks until the agent replies. A reply confirms the data as of the time the ping
+// was sent, because the reply may have waited in the socket. After the agent has been unresponsive, replies are ignored for one
+// beat interval, so that it can send its updates first.
 func (c *contact) watch(ctx context.Context, ping func(context.Context)) {
-	var previous, steady time.Time // the last request, and the first one since the last silence
+	var previous, steady time.Time // send times of the last ping, and of the first ping after the last gap
 	for ; ctx.Err() == nil; sleep.For(ctx, pingInterval) {
 		asked := c.clock.Now()
 		ping(ctx)

@@ -24,9 +24,8 @@ import (
 	"consul.internal/view"
 )
 
-// FeedDeps are the components that a Feed uses.
 type FeedDeps struct {
-	Source   proxy.Source // its Policy is not used
+	Source   proxy.Source // Source.Policy is not called
 	Document func(ctx context.Context, datacenter string, s view.Subject) (*changefeed.Document, view.State, error)
 	Roots    func(context.Context) (*ca.Roots, error)
 	Settings func() Settings
@@ -34,7 +33,8 @@ type FeedDeps struct {
 	Metrics  *metrics.Registry
 }
 
-// Feed stands in for the proxy inside the agent. It passes sidecars and what they need to the processes that connect to it.
+// Feed replaces the proxy inside the agent when the proxy runs as a separate process. It sends the sidecars, certificates,
+// intentions and instances to each connected proxy process.
 type Feed struct {
 	socket   string
 	deps     FeedDeps
@@ -44,7 +44,7 @@ type Feed struct {
 	listener net.Listener
 	opened   time.Time
 
-	mu       sync.Mutex // guards the fields below, and those of the clients
+	mu       sync.Mutex // guards the fields below, and the fields of each client
 	sidecars map[string]*sidecar
 	tokens   map[string]func() string
 	left     bool
@@ -52,8 +52,8 @@ type Feed struct {
 	watchers map[view.Subject][]chan struct{}
 }
 
-// NewFeed returns a Feed for the socket at a path. It takes sidecars at once, but passes them on only after Open, so that a
-// process never sees half of the agent's services.
+// NewFeed returns a Feed for the given socket path. Sidecars can be added immediately, but are sent only after Open, so that a
+// proxy process never sees a partial list.
 func NewFeed(socket string, deps FeedDeps) *Feed {
 	f := &Feed{
 		socket: socket, deps: deps, sidecars: map[string]*sidecar{}, tokens: map[string]func() string{},
@@ -63,7 +63,7 @@ func NewFeed(socket string, deps FeedDeps) *Feed {
 	return f
 }
 
-// Open starts to listen.
+// Open starts to accept proxy processes on the socket.
 func (f *Feed) Open(context.Context) error {
 	with, err := codec.New()
 	if err = errors.Join(err, checkDirectory(f.socket)); err == nil {
@@ -85,7 +85,7 @@ func (f *Feed) Open(context.Context) error {
 	return nil
 }
 
-// Close disconnects the processes, which go on with what they know.
+// Close disconnects the proxy processes, which keep running on their cached data.
 func (f *Feed) Close() (err error) {
 	f.end()
 	if f.listener != nil {
@@ -113,7 +113,7 @@ func (f *Feed) Remove(id string) {
 	})
 }
 
-// Leave tells the processes that the agent has left the cluster. They accept no inbound connections until it is back.
+// Leave tells the proxy processes that the agent has left the cluster. They accept no inbound connections until the agent returns.
 func (f *Feed) Leave() { f.change(func() { f.left = true }) }
 
 func (f *Feed) change(do func()) {
@@ -125,7 +125,7 @@ func (f *Feed) change(do func()) {
 	}
 }
 
-// Changed tells the Feed that a subject has changed in some datacenter. It does not block.
+// Changed tells the Feed that the view's data for s has changed in some datacenter. It does not block.
 func (f *Feed) Changed(s view.Subject) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

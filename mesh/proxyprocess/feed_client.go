@@ -32,7 +32,7 @@ const (
 type client struct {
 	*session
 	changed chan struct{}       // the Settings may have changed
-	status  proxy.ProcessStatus // its PID is 0 until the first report
+	status  proxy.ProcessStatus // status.PID is 0 until the first report
 }
 
 func (f *Feed) serve(s *session) {
@@ -65,7 +65,8 @@ func (f *Feed) serve(s *session) {
 	}
 }
 
-// record takes a client's report. In gauges it keeps the changes that take back the client's part of each gauge.
+// record stores a client's status and adds its metrics to the agent's. gauges accumulates the deltas that undo the client's
+// contribution to each gauge when it disconnects.
 func (f *Feed) record(c *client, r *report, gauges map[string]metrics.Delta) {
 	if c.status.PID == 0 {
 		f.deps.Log.Info("the proxy's process has connected", zap.Int("pid", r.Process.PID), zap.String("version", r.Process.Version))
@@ -107,7 +108,7 @@ func pause(ctx context.Context, wake <-chan struct{}, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// serveKey sends the answer for a key, and again whenever it changes.
+// serveKey sends the answer for k, and resends it whenever it changes, until ctx is done.
 func (f *Feed) serveKey(ctx context.Context, s *session, k key) {
 	wake, stop := f.watch(k.Subject)
 	defer stop()
@@ -147,14 +148,15 @@ func (f *Feed) lookUp(ctx context.Context, k key) *answer {
 	default:
 		a.Document, st, err = f.deps.Document(ctx, k.Datacenter, k.Subject)
 	}
-	if st.Stale || st.Lost || err != nil { // the times of a current answer change all the time, and decide nothing
+	if st.Stale || st.Lost || err != nil {
+		// Send State only in these cases. For current data, its times change constantly and affect no decision.
 		a.State = view.State{Stale: st.Stale, Lost: st.Lost, Age: st.Age.Truncate(beat), LastCurrent: st.LastCurrent.Truncate(beat)}
 	}
 	a.Err, a.Loading = failureOf(err), err != nil && !errors.Is(err, fault.Denied) && !st.Lost && time.Since(f.opened) < loadTime
 	return a
 }
 
-// identify puts the certificate of a sidecar into a.
+// identify fills in the certificate, private key and roots for the sidecar in a.Key.
 func (f *Feed) identify(ctx context.Context, a *answer) error {
 	service, token, err := f.credentials(a.Key.Sidecar)
 	if err != nil {
@@ -175,7 +177,8 @@ func (f *Feed) identify(ctx context.Context, a *answer) error {
 	return err
 }
 
-// after returns a without the instances that the previous answer had too. The argument may be nil.
+// after delta-encodes a against previous, which may be nil. In the result, each unchanged instance is nil, and Kept lists its
+// position in previous.
 func (a *answer) after(previous *answer) *answer {
 	if previous == nil {
 		return a
@@ -194,7 +197,8 @@ func (a *answer) after(previous *answer) *answer {
 	return &out
 }
 
-// complete is the reverse of after. It reports false if a does not fit the previous instances.
+// complete undoes the delta encoding of answer.after by filling in the unchanged instances from previous. It reports false if
+// a.Kept does not match previous.
 func (a *answer) complete(previous []*catalog.Instance) bool {
 	for n, i := range a.Instances {
 		if i != nil {

@@ -9,10 +9,11 @@ import (
 	"consul.internal/mesh/proxy"
 )
 
-// askTime is how long the agent waits for the replies of the processes. It is longer than their probe of the redirect.
+// askTime is how long the agent waits for the proxy processes' status. It exceeds the timeout with which they probe the virtual
+// address redirect.
 const askTime = 3 * time.Second
 
-// connected returns the processes that have reported, newest first.
+// connected returns the proxy processes that have sent at least one report, newest first.
 func (f *Feed) connected() (all []client) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -25,7 +26,8 @@ func (f *Feed) connected() (all []client) {
 	return all
 }
 
-// Status implements proxy.Reporter. It has the sidecars of the process that listens, and the traffic of all that answer.
+// Status implements proxy.Reporter. It returns the sidecars of the active proxy process, and the combined traffic of all processes
+// that reply, including retired ones.
 func (f *Feed) Status(ctx context.Context) *proxy.Status {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
@@ -46,7 +48,7 @@ func (f *Feed) Status(ctx context.Context) *proxy.Status {
 	return out
 }
 
-// Explain implements proxy.Reporter. It asks the process that listens.
+// Explain implements proxy.Reporter. It forwards the request to the active proxy process.
 func (f *Feed) Explain(ctx context.Context, in proxy.ExplainRequest) (out proxy.Explanation) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

@@ -15,20 +15,25 @@ import (
 	"consul.internal/mesh/proxy"
 )
 
-// In a handover the old process sends a snapshot, followed by a file descriptor for each listener and one for the handover
-// socket. The new process starts to accept, and says so. The old one stops accepting, and says so too. The listeners are
-// open all the time, so no connection is refused. If either side hears nothing, the old process goes on and the new one ends.
+// A handover moves the listeners from an old proxy process to a new one:
+//
+//  1. The old process sends a snapshot, then the file descriptors of its listeners and of the handover socket.
+//  2. The new process starts accepting and sends a confirmation.
+//  3. The old process confirms in turn and stops accepting.
+//
+// The listeners stay open throughout, so no connection is refused. If either side gets no reply, the old process keeps running and
+// the new process exits.
 
-// snapshot is all that a process knows.
+// snapshot is the state that a proxy process passes to its successor.
 type snapshot struct {
-	Settings  *Settings // nil if the agent has never been there
+	Settings  *Settings // nil if no settings were ever received from the agent
 	Answers   []*answer
 	Queries   []proxy.QueryResult
 	Listeners []string
-	Parent    int // the ID of the process that has started it, or 0 if that has ended
+	Parent    int // PID of the sender's parent process, or 0 if the parent has exited
 }
 
-// succeed takes over from the process at the handover socket. If there is none, it only creates the socket.
+// succeed takes over from the process that listens on the handover socket. If no process listens, succeed only creates the socket.
 func (p *Process) succeed() (err error) {
 	c, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: p.cfg.Handover})
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
@@ -45,7 +50,7 @@ func (p *Process) succeed() (err error) {
 		return err
 	}
 	if known.Parent != 0 && known.Parent != p.parent {
-		// That parent would not take the listeners back when this process ends.
+		// The running proxy has a different parent, which would not take the listeners back when this process exits.
 		return fmt.Errorf("the proxy is running already, as process %d; send that SIGHUP to upgrade it", known.Parent)
 	}
 	p.inherited = map[string]net.Listener{}
@@ -71,14 +76,15 @@ func (p *Process) succeed() (err error) {
 		err = old.receive(new(bool))
 	}
 	if running := p.proxy.Load(); err != nil && running != nil {
-		running.Retire() // closing would remove the files of the other's Unix sockets
+		running.Retire() // Close would remove the socket files that the old process still uses
 	} else if err == nil {
 		p.deps.Log.Info("took over from the previous process", zap.Int("listeners", len(known.Listeners)))
 	}
 	return err
 }
 
-// awaitSuccessor hands over to the first process that completes a handover, and then waits for the open connections.
+// awaitSuccessor accepts new processes until one completes a handover. It then waits for the open connections to end, and closes
+// p.done.
 func (p *Process) awaitSuccessor() {
 	for !p.retired.Load() {
 		c, err := p.successor.Accept()
@@ -97,7 +103,7 @@ func (p *Process) awaitSuccessor() {
 	p.deps.Log.Info("handed over to a new process; this one ends with its last connection", zap.Int("connections", p.status().Connections))
 	for running := p.proxy.Load(); sleep.For(p.life, beat); {
 		if running == nil || !running.Busy() {
-			// The registry collects its counters at most once per beat.
+			// Wait before the final report: the metrics registry refreshes its counters at most once per beat interval.
 			if agent := p.memory.session(); agent != nil && sleep.For(p.life, beat) {
 				p.report(agent, false)
 			}

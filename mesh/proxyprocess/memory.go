@@ -19,28 +19,28 @@ import (
 	"consul.internal/view"
 )
 
-// idleTime is how long an answer that no connection needs is kept up to date. It is that of the agent's views.
+// idleTime is how long an unused cache entry stays subscribed. It matches the idle time of the agent's views.
 const idleTime = 10 * time.Minute
 
 var errAway = fault.Newf(fault.Unavailable, "the agent is away, and the proxy has not needed this before; see: systemctl status consul")
 
-// memory holds the agent's last answers, and asks for those that it lacks.
+// memory caches the agent's latest answers, and subscribes to missing keys on demand.
 type memory struct {
 	changed func(key) // called after an answer has changed; it must not block
 	contact contact
 
 	mu        sync.RWMutex
 	entries   map[key]*entry
-	agent     *session  // nil while the agent is away
+	agent     *session  // nil while disconnected from the agent
 	connected time.Time // when agent was set
 }
 
 type entry struct {
 	value   atomic.Pointer[value] // nil until the first answer
 	arrived chan struct{}         // closed by the first answer
-	used    atomic.Bool           // since the last call of forget
+	used    atomic.Bool           // read since the last call of forget
 
-	previous []*catalog.Instance // of the last answer, even if that replaced nothing
+	previous []*catalog.Instance // base for delta decoding: the last answer's instances, even if put discarded it
 }
 
 // value is an answer in the form that the proxy uses.
@@ -49,8 +49,8 @@ type value struct {
 	err      error
 	service  *view.Service
 	identity proxy.Identity
-	asked    time.Time // when the session that brought the answer began
-	kept     time.Time // the last confirmation of an answer that a loading agent has not replaced; otherwise zero
+	asked    time.Time // start of the agent session that delivered the answer
+	kept     time.Time // if a still-loading agent could not replace the answer, when it was last confirmed; otherwise zero
 }
 
 func valueOf(a *answer) *value {
@@ -115,7 +115,8 @@ func (k key) String() string {
 	return k.Subject.String()
 }
 
-// add returns the entry for k, which it creates if there is room, and the session that must learn of a new one.
+// add returns the entry for k, creating it if the cache has room. If added is true, the caller must subscribe to k on the returned
+// session, which is nil while disconnected.
 func (m *memory) add(k key) (_ *entry, agent *session, added bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -125,7 +126,7 @@ func (m *memory) add(k key) (_ *entry, agent *session, added bool) {
 	return m.entries[k], m.agent, added
 }
 
-// put takes an answer of the agent. It reports false if the answer is malformed. Calls must not overlap.
+// put stores an answer from the agent. It reports false if the answer is malformed. It must not be called concurrently.
 func (m *memory) put(a *answer) bool {
 	m.mu.RLock()
 	e, connected := m.entries[a.Key], m.connected
@@ -157,7 +158,7 @@ func (m *memory) put(a *answer) bool {
 	return true
 }
 
-// connect makes s, which may be nil, the session that keeps the answers up to date. It returns the keys that s must ask for.
+// connect sets the session to the agent; nil means disconnected. It returns the keys that the caller must subscribe to on s.
 func (m *memory) connect(s *session) (all []key) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -174,7 +175,7 @@ func (m *memory) session() *session {
 	return m.agent
 }
 
-// forget drops the answers that were not used since its last call.
+// forget drops and unsubscribes from the entries that were not read since the previous call.
 func (m *memory) forget(s *session) {
 	m.mu.Lock()
 	defer m.mu.Unlock() // held while sending, so that no Want for the same key overtakes the Drop
@@ -186,7 +187,7 @@ func (m *memory) forget(s *session) {
 	}
 }
 
-// answers returns all answers, for another process's restore.
+// answers returns all cached answers, to be passed to restore in the next process.
 func (m *memory) answers() (all []*answer) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -207,7 +208,7 @@ func (m *memory) restore(all []*answer) {
 	}
 }
 
-// confirmed returns the latest time at which v is known to have been the agent's answer.
+// confirmed returns the last time at which v was known to match the agent's data.
 func (m *memory) confirmed(v *value) time.Time {
 	last := m.contact.last()
 	switch {
@@ -219,7 +220,8 @@ func (m *memory) confirmed(v *value) time.Time {
 	return last
 }
 
-// state returns the State of v, which ages while the agent does not keep v up to date.
+// state returns v's State. If the agent has not confirmed v within steer.StaleAfter, the result is marked stale and its age
+// includes that gap.
 func (m *memory) state(v *value) view.State {
 	st := v.State
 	if silence := m.contact.clock.Since(m.confirmed(v)); silence > steer.StaleAfter {
@@ -246,13 +248,13 @@ func (m *memory) Document(ctx context.Context, datacenter string, s view.Subject
 	return v.Document, m.state(v), v.err
 }
 
-// source is the proxy.Source of a Process. In place of an ACL token it gets the ID of a sidecar.
+// source implements proxy.Source for a Process. Its token arguments carry a sidecar ID instead, because ACL tokens stay in the
+// agent.
 type source struct {
-	*proxy.AgentSource // reads from memory
+	*proxy.AgentSource // reads from the memory cache below
 	memory             *memory
 }
 
-// Identity implements proxy.Source.
 func (s source) Identity(ctx context.Context, service, sidecar string) (proxy.Identity, error) {
 	v, err := s.memory.get(ctx, key{Sidecar: sidecar, Subject: view.Subject{Name: service}})
 	switch {
@@ -264,7 +266,6 @@ func (s source) Identity(ctx context.Context, service, sidecar string) (proxy.Id
 	return v.identity, v.err
 }
 
-// Query implements proxy.Source.
 func (s source) Query(ctx context.Context, datacenter, name, sidecar string) (out proxy.Result, err error) {
 	agent := s.memory.session()
 	if agent == nil {

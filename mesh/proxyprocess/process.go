@@ -28,22 +28,21 @@ import (
 // redialTime is the interval at which a Process tries to reach the agent.
 const redialTime = 50 * time.Millisecond
 
-// Config configures a Process.
 type Config struct {
 	Agent    string // path of the agent's socket
-	Handover string // path of the socket at which the next process finds this one
+	Handover string // path of the socket on which this process waits for its successor
 }
 
-// Deps are the components that a Process uses.
 type Deps struct {
 	Log      *zap.Logger
 	SetLevel func(zapcore.Level) // called with the agent's log level
-	Clock    boottime.Clock      // measures how long the agent is silent; optional
-	// Replace asks for a successor. It is called when the agent's proxy.Config has changed, which a proxy cannot follow.
+	Clock    boottime.Clock      // measures how long the agent has been unresponsive; optional
+	// Replace requests that a new process take over. It is called when the agent sends a different proxy.Config, which a running
+	// proxy cannot apply.
 	Replace func()
 }
 
-// Process runs a proxy.Proxy for the sidecars of an agent in another process.
+// Process runs a proxy.Proxy for an agent's sidecars, outside the agent's process.
 type Process struct {
 	cfg     Config
 	deps    Deps
@@ -55,15 +54,15 @@ type Process struct {
 	memory  memory
 	done    chan struct{}
 	started time.Time
-	parent  int // the ID of the process that has started this one
+	parent  int // PID of the parent process at startup
 
-	settings atomic.Pointer[Settings]    // the latest; nil until the agent or a predecessor has sent any
+	settings atomic.Pointer[Settings]    // nil until received from the agent or the previous process
 	proxy    atomic.Pointer[proxy.Proxy] // nil until there are settings
 	retired  atomic.Bool
 
 	mu        sync.Mutex // held while settings are applied, and during a handover
 	running   proxy.Config
-	sidecars  map[string]*sidecar // those that the proxy has
+	sidecars  map[string]*sidecar // the sidecars currently set on the proxy
 	inherited map[string]net.Listener
 	stopping  bool
 	successor net.Listener
@@ -79,8 +78,8 @@ func New(cfg Config, deps Deps) *Process {
 	return p
 }
 
-// Open takes over from the process that runs now, if there is one, and connects to the agent. It does not wait for an
-// agent that is away. After an error, the other process goes on.
+// Open takes over from the running proxy process, if any, and connects to the agent in the background. If Open fails, the old
+// process keeps running.
 func (p *Process) Open(context.Context) (err error) {
 	p.codec, err = codec.New()
 	if err = errors.Join(err, p.cfg.Validate()); err != nil {
@@ -97,7 +96,7 @@ func (p *Process) Open(context.Context) (err error) {
 // Done is closed when a successor has taken over, and the last connection has ended.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
-// Drain is proxy.Proxy.Drain.
+// Drain stops accepting inbound connections and waits until all connections have closed or ctx is done.
 func (p *Process) Drain(ctx context.Context) {
 	p.mu.Lock()
 	p.stopping = true
@@ -127,7 +126,7 @@ func (p *Process) answered(k key) {
 	}
 }
 
-// apply makes the proxy follow s, and starts it if this is the first call.
+// apply updates the proxy with the settings s. The first call starts the proxy.
 func (p *Process) apply(s *Settings) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -140,7 +139,7 @@ func (p *Process) apply(s *Settings) error {
 		defer running.Inherit(nil)
 		p.running, p.inherited = s.Config, nil
 		p.proxy.Store(running)
-		p.setSidecars(running, s) // before virtual addresses are served, which needs the callers
+		p.setSidecars(running, s) // must precede Open: virtual addresses need the sidecars' caller rules
 		return running.Open(p.life)
 	}
 	if !reflect.DeepEqual(s.Config, p.running) && !reflect.DeepEqual(s.Config, before.Config) && !p.retired.Load() {
@@ -167,7 +166,7 @@ func (p *Process) newProxy(cfg proxy.Config) *proxy.Proxy {
 	})
 }
 
-// setSidecars gives the proxy the sidecars of s. p.mu must be held.
+// setSidecars makes the proxy's sidecars match s.Sidecars. p.mu must be held.
 func (p *Process) setSidecars(running *proxy.Proxy, s *Settings) {
 	running.SetDraining(s.Left || p.stopping)
 	for id := range p.sidecars {
@@ -185,7 +184,7 @@ func (p *Process) setSidecars(running *proxy.Proxy, s *Settings) {
 	p.sidecars = s.Sidecars
 }
 
-// stayConnected stays connected to the agent.
+// stayConnected connects to the agent, and reconnects after each failure until p is closed.
 func (p *Process) stayConnected() {
 	for said, forbidden := false, false; p.life.Err() == nil; sleep.For(p.life, redialTime) {
 		c, err := net.DialTimeout("unix", p.cfg.Agent, beat)
@@ -223,7 +222,7 @@ func (p *Process) talk(s *session) error {
 	})
 	return s.run(p.answerCall, func(m *message) {
 		if m.Answer != nil && !p.memory.put(m.Answer) {
-			s.end() // the next session starts with whole answers
+			s.end() // reconnect: a new session starts with complete answers instead of deltas
 		}
 		if m.Settings == nil {
 			return

@@ -1,10 +1,10 @@
-// Package proxyprocess runs the proxy for all sidecars of a machine in a process of its own.
+// Package proxyprocess runs the proxy for all of a machine's sidecars in a separate process.
 //
-// The agent's Feed listens on a Unix socket. A Process connects to it, gets the sidecars, and asks for the certificates,
-// intentions and instances that they need. It keeps the last answers, and works from them while the agent is away. A new
-// Process takes over the listeners and the answers of the old one, which then finishes its connections.
+// The agent's Feed listens on a Unix socket. A Process connects to the Feed, receives the sidecars, and subscribes to the
+// certificates, intentions and instances that they need. The Process caches these answers and keeps using them while the agent is
+// down. A new Process takes over the listeners and the cache of the old Process, which then drains its connections.
 //
-// Agents and processes of different releases talk to each other. So a message may gain fields, but none may change its meaning.
+// The agent and the proxy may run different releases. A message may therefore gain fields, but no field may change its meaning.
 package proxyprocess
 
 import (
@@ -29,33 +29,33 @@ import (
 )
 
 const (
-	// patience is how long one side waits for the other to read a message, or to go on with a handover.
+	// patience is the timeout for sending a message, answering a call, or completing a handover.
 	patience = 10 * time.Second
 	// maxFrame is the maximum size of a message. The largest is the snapshot of a handover.
 	maxFrame = 1 << 30
-	// maxKeys is the number of answers that a Process keeps up to date.
+	// maxKeys limits the number of keys that a Process subscribes to.
 	maxKeys = 16384
-	// beat is the interval at which both sides look for changes that nothing has announced.
+	// beat is the interval at which the agent and the proxy poll for changes that trigger no notification.
 	beat = time.Second
 )
 
-// message is one unit on a connection. One of its parts is set.
+// message is one frame between the agent and a Process. Exactly one field is set.
 type message struct {
 	Settings *Settings `cbor:",omitempty"` // from the agent
 	Answer   *answer   `cbor:",omitempty"` // from the agent
-	Want     *key      `cbor:",omitempty"` // to the agent: send the answer, and each later one
-	Drop     *key      `cbor:",omitempty"` // to the agent: stop that
+	Want     *key      `cbor:",omitempty"` // to the agent: subscribe to a key
+	Drop     *key      `cbor:",omitempty"` // to the agent: unsubscribe from a key
 	Report   *report   `cbor:",omitempty"` // to the agent
 	Call     *call     `cbor:",omitempty"`
 	Reply    *call     `cbor:",omitempty"`
 }
 
-// Settings is what the agent tells a Process without being asked.
+// Settings is the configuration that the agent pushes to a Process on connect and after each change.
 type Settings struct {
 	Config   proxy.Config
 	LogLevel int8
 	Default  intention.Default
-	// Datacenters and Joining are for proxy.Deps. Known is for proxy.AgentSource.
+	// Datacenters and Joining supply the proxy.Deps fields with the same names. Known supplies proxy.AgentSource.Datacenters.
 	Datacenters, Known []string
 	Joining            bool
 
@@ -63,14 +63,15 @@ type Settings struct {
 	Left     bool                // the agent has left the cluster; set by the Feed
 }
 
-// sidecar holds the arguments of proxy.Proxy.Set. Its ACL token stays in the agent.
+// sidecar holds the arguments of proxy.Proxy.Set, except for the ACL token, which stays in the agent.
 type sidecar struct {
 	Service    *catalog.Service
 	Local      definition.Sidecar
-	Unit, User string // Local does not encode them
+	Unit, User string // sent separately, because Local's encoding omits them
 }
 
-// key names something that a Process needs: a subject of a view, or the certificate of the sidecar with an ID.
+// key identifies data that a Process subscribes to. If Sidecar is set, the key stands for the certificate of the sidecar with that
+// ID. Otherwise it stands for Subject in the view of Datacenter.
 type key struct {
 	Datacenter string
 	Subject    view.Subject
@@ -82,14 +83,16 @@ type answer struct {
 	Key   key
 	State view.State
 	Err   *failure
-	// Loading says that Err may only mean that the agent has just started. It then replaces no earlier answer.
+	// Loading is true if the agent has just started, so that Err may be temporary. Such an error does not replace a valid cached
+	// answer.
 	Loading bool
 
 	Found     bool // the service has endpoints
 	Name      string
 	Mesh      *changefeed.Mesh
 	Instances []*catalog.Instance
-	// Kept has an element for each nil in Instances: the position of that instance in the connection's previous answer.
+	// Kept delta-encodes unchanged instances. For each nil in Instances, it holds that instance's index in the previous answer for
+	// Key on this connection.
 	Kept []int
 
 	Document *changefeed.Document
@@ -99,7 +102,7 @@ type answer struct {
 	Roots      *ca.Roots
 }
 
-// report is what a Process tells the agent once per beat.
+// report holds the status and metrics that a Process sends to the agent every second.
 type report struct {
 	Process proxy.ProcessStatus
 	Metrics []metrics.Delta
@@ -109,7 +112,7 @@ type report struct {
 type call struct {
 	ID     uint64
 	Method string
-	Body   []byte // encoded by itself
+	Body   []byte // the arguments or result, encoded separately
 	Err    *failure
 }
 
@@ -117,13 +120,13 @@ type call struct {
 const (
 	methodStatus  = "status"  // to a Process
 	methodExplain = "explain" // to a Process
-	methodPing    = "ping"    // to the agent; the error of a release without it is a reply too
+	methodPing    = "ping"    // to the agent; an older agent's "unknown method" error also counts as a reply
 	methodQuery   = "query"   // to the agent
 )
 
 type query struct{ Datacenter, Name, Sidecar string }
 
-// failure is an error on its way to the other side.
+// failure is the wire form of an error.
 type failure struct {
 	Kind fault.Kind
 	Text string
@@ -143,8 +146,8 @@ func (f *failure) err() error {
 	return fault.With(f.Kind, errors.New(f.Text))
 }
 
-// framer sends and receives values, each as its length and its CBOR encoding. It reads no further than a value's end, so
-// that file descriptors may follow.
+// framer sends and receives length-prefixed CBOR values. It never reads past the end of a value, so that file descriptors can be
+// sent next.
 type framer struct {
 	net.Conn
 	codec   *codec.Codec

@@ -28,7 +28,7 @@ func newSession(ctx context.Context, c net.Conn, with *codec.Codec) *session {
 	return s
 }
 
-// method answers a call. It gets the arguments by calling decode.
+// method is a handler for incoming calls. It obtains a call's arguments by calling decode.
 type method func(ctx context.Context, name string, decode func(any) error) (any, error)
 
 func unknownMethod(name string) error {
@@ -75,7 +75,7 @@ func (s *session) reply(c *call, answer method) {
 	_ = s.send(message{Reply: reply})
 }
 
-// call asks the other side, and decodes its reply into out.
+// call invokes the named method on the peer and decodes the reply into out.
 func (s *session) call(ctx context.Context, name string, in, out any) error {
 	body, err := s.codec.Encode(in)
 	if err != nil {

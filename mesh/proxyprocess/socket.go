@@ -11,8 +11,8 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// listenPrivate listens on a Unix socket that only this user and root can connect to. If this is root, the socket gets the
-// owner of its directory. It replaces the socket of a process that has ended. Closing the listener leaves the file.
+// listenPrivate listens on a Unix socket that only its owner and root can connect to. The owner is the current user or, when
+// running as root, the owner of the directory. A stale socket at path is replaced. Closing the listener does not remove the file.
 func listenPrivate(path string) (net.Listener, error) {
 	if info, err := os.Lstat(path); err == nil && info.Mode().Type() != os.ModeSocket {
 		return nil, fmt.Errorf("%s exists and is no socket; choose another path", path)
@@ -21,7 +21,7 @@ func listenPrivate(path string) (net.Listener, error) {
 		_ = c.Close()
 		return nil, fmt.Errorf("another process listens on %s; give each agent a socket of its own", path)
 	}
-	// The socket gets its mode in a directory that nobody else can enter.
+	// Create the socket in a private directory, so that nobody can connect before its mode is set.
 	dir, err := os.MkdirTemp(filepath.Dir(path), "")
 	if err != nil {
 		return nil, err
@@ -39,7 +39,8 @@ func listenPrivate(path string) (net.Listener, error) {
 	return l, nil
 }
 
-// publish gives a socket its mode, owner and name. The owner of dir cannot use a link to redirect that to a file outside.
+// publish sets the mode and owner of the socket hidden, and renames it to name. It uses os.Root, so that dir's owner cannot
+// redirect these operations outside dir with a symlink.
 func publish(dir, hidden, name string) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -59,7 +60,8 @@ func publish(dir, hidden, name string) error {
 	return root.Rename(hidden, name)
 }
 
-// checkDirectory returns an error if every user could put a socket at path, and so pose as the agent or as the old proxy.
+// checkDirectory returns an error if path's directory is world-writable. Any user could then create the socket and pose as the
+// agent or the old proxy.
 func checkDirectory(path string) error {
 	if info, err := os.Stat(filepath.Dir(path)); err == nil && info.Mode()&0o002 != 0 {
 		return fault.Mistake(fmt.Errorf(
@@ -69,7 +71,7 @@ func checkDirectory(path string) error {
 	return nil
 }
 
-// Validate returns an error if another user could take the place of a socket.
+// Validate returns an error if either socket is in a world-writable directory.
 func (c Config) Validate() error {
 	return errors.Join(checkDirectory(c.Agent), checkDirectory(c.Handover))
 }

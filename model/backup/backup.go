@@ -3,7 +3,7 @@ package backup
 
 import "time"
 
-// Archive is one file that a server has saved by itself.
+// Archive describes one automatic backup file.
 type Archive struct {
 	File       string // absolute path on the server
 	Time       time.Time
@@ -18,7 +18,7 @@ type Archive struct {
 // List is the content of a server's backup directory, with the newest archive first.
 type List struct {
 	Node     string
-	Cluster  string // as in Archive; empty until the server belongs to a cluster
+	Cluster  string // first eight characters of the cluster's ID; empty until the server belongs to a cluster
 	Path     string
 	Enabled  bool
 	Problem  string `json:",omitempty"` // why the latest backup was not saved or not copied

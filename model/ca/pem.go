@@ -122,7 +122,6 @@ func Verify(chain []*x509.Certificate, roots *x509.CertPool, at time.Time) error
 	return err
 }
 
-// Pool returns a new x509.CertPool containing certs.
 func Pool(certs ...*x509.Certificate) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, c := range certs {

@@ -1,41 +1,48 @@
-// Package capability lists what each release can do.
+// Package capability lists the features that each release supports.
 //
-// An agent announces its Level in its gossip tags, and each log command and snapshot carries the level that it needs. A server stops
-// at a command above its own level, because it cannot know what it would miss. A leader therefore writes no command above the level
-// that all servers share, and omits newer fields (see fsm.Trim).
+// An agent announces its capability Level in its gossip tags. Each raft command and snapshot carries the level that it requires. A
+// server stops at a command above its own level, because it cannot know what skipping the command would lose. The leader therefore
+// writes only commands that all servers support, and omits newer fields (see fsm.Trim).
 package capability
 
-// Level orders the capabilities: an agent has all up to its own level. 0 means unknown. The numbers are stored and sent.
+// Level is a capability level. An agent supports the features of its level and of all lower levels; 0 means unknown. The numbers
+// are persisted and sent between agents, so they must not change.
 type Level uint16
 
-// A release takes a new level if it adds a command, a field of a command, or a guarantee that agents rely on from each other.
+// Capability levels. A release needs a new level if it adds a raft command, a field in a command, or a guarantee that other agents
+// rely on.
 const (
 	// First is what every release supports.
 	First Level = 1
 	// Lease means that followers withhold their votes as leader leases require. It adds no commands.
 	Lease Level = 2
-	// Mesh has the commands and tables of the service mesh.
+	// Mesh adds the commands and tables of the service mesh.
 	Mesh Level = 3
-	// Outage has the ID of the replicated data and the grace of sessions.
+	// Outage adds the data ID that identifies replicated ACLs and config entries, and the grace period for sessions of unresponsive
+	// nodes.
 	Outage Level = 4
 	// LenientRules means that servers parse all ACL rules that Consul accepts. It adds no commands.
 	LenientRules = Outage
-	// Steering has traffic policies, drains and the stamps of Warmup.
+	// Steering adds traffic policies, drains, and the HealthySince timestamps that Warmup uses.
 	Steering Level = 5
-	// Federation has promotions, blocked tokens, and the protocols for real networks: links, gossip over the server port, the
-	// handshake that names a datacenter, and shared heartbeats.
+	// Federation adds datacenter promotion, blocked tokens, and these WAN protocols: hub links, gossip over the server port, the
+	// cluster handshake, and shared heartbeats.
 	Federation Level = 6
-	// Zones has DNS zones and the ACL rule for them.
+	// Zones adds DNS zones and their ACL rule.
 	Zones Level = 7
-	// Continuity has forwarded and secondary zones, the jumps of zones' serials, the names that drains keep, the field Everywhere of
-	// traffic policies, and a secondary's description of its copies.
+	// Continuity adds:
+	//   - forwarded and secondary DNS zones
+	//   - jumps of a zone's serial number after changes may have been lost
+	//   - keeping the name of a drained service that has lost its instances
+	//   - the Everywhere field of traffic policies
+	//   - a secondary datacenter's record of the data that it has replicated
 	Continuity Level = 8
 
 	// Latest is the level of this release.
 	Latest = Continuity
 )
 
-// Release returns the first release that has the level.
+// Release returns the first release that supports l.
 func (l Level) Release() string {
 	switch {
 	case l <= First:

@@ -31,8 +31,8 @@ const (
 	// ServiceMaintenancePrefix, followed by a service ID, is the check that puts a service into
 	// maintenance mode.
 	ServiceMaintenancePrefix = "_service_maintenance:"
-	// LostAddress is the critical check of a node whose machine has lost its address. Followed by ":" and a service ID, it is
-	// that of an instance which names such an address.
+	// LostAddress is the critical check on a node whose advertised address has disappeared from its machine. Followed by ":" and a
+	// service ID, it is the check on an instance that is registered with the lost address.
 	LostAddress = "_lost_address"
 )
 
@@ -135,10 +135,8 @@ func (d *CheckDefinition) same(o *CheckDefinition) bool {
 // accepts an integer number of nanoseconds.
 type Duration time.Duration
 
-// MarshalJSON implements json.Marshaler.
 func (d Duration) MarshalJSON() ([]byte, error) { return json.Marshal(time.Duration(d).String()) }
 
-// UnmarshalJSON implements json.Unmarshaler.
 func (d *Duration) UnmarshalJSON(b []byte) error {
 	if len(b) > 0 && b[0] == '"' {
 		var s string

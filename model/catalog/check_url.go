@@ -2,11 +2,12 @@ package catalog
 
 import "strings"
 
-// WithoutCredentials masks the password of a check's URL in a text, or else its user, which is then a token.
+// WithoutCredentials returns text with the password of url masked. If url has a user name but no password, the user name is assumed
+// to be a token and is masked instead.
 func WithoutCredentials(url, text string) string {
 	scheme := "://"
 	_, rest, found := strings.Cut(url, scheme)
-	if !found { // an error quotes such a URL
+	if !found { // a URL without a scheme can still appear in an error message
 		scheme, rest = "", url
 	}
 	end := strings.LastIndex(rest[:strings.IndexAny(rest+"/", "/?#")], "@")

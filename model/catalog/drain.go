@@ -6,11 +6,11 @@ import (
 	"consul.internal/model/condition"
 )
 
-// MaxDrain is the longest time for which a drain lasts.
+// MaxDrain is the maximum duration of a drain.
 const MaxDrain = 72 * time.Hour
 
-// Drain takes instances of the datacenter that stores it out of the answers, until it ends. An instance must match all
-// of Zone, NodeMeta and Service that are set. It is immutable.
+// Drain temporarily removes instances from DNS answers. It applies only to the datacenter that stores it. An instance is drained if
+// it matches every selector that is set: Zone, NodeMeta and Service. A Drain is immutable.
 type Drain struct {
 	ID       string
 	Zone     string            `json:",omitempty"`
@@ -21,13 +21,13 @@ type Drain struct {
 	Until    time.Time         // in whole seconds
 }
 
-// Whole reports whether d takes the whole datacenter out, for all services or for one.
+// Whole reports whether d drains the whole datacenter rather than a zone or some nodes. d may still be limited to one service.
 func (d *Drain) Whole() bool { return d.Zone == "" && len(d.NodeMeta) == 0 }
 
 // Affects reports whether d applies to a service.
 func (d *Drain) Affects(service string) bool { return d.Service == "" || EqualFold(d.Service, service) }
 
-// Covers reports whether d applies to an instance of a service that it affects.
+// Covers reports whether i matches d's Zone and NodeMeta. It does not check the service; use Affects for that.
 func (d *Drain) Covers(i *Instance) bool {
 	for key, want := range d.NodeMeta {
 		if have, ok := i.Node.Meta[key]; !ok || have != want {
@@ -37,12 +37,12 @@ func (d *Drain) Covers(i *Instance) bool {
 	return d.Zone == "" || EqualFold(d.Zone, i.Locality().Zone)
 }
 
-// Includes reports whether d covers every instance that o covers, of a service that both affect.
+// Includes reports whether d covers every instance that o covers. It ignores the Service of both drains.
 func (d *Drain) Includes(o *Drain) bool {
 	return d.Covers(&Instance{Node: &Node{Meta: o.NodeMeta}, Service: &Service{Locality: &Locality{Zone: o.Zone}}})
 }
 
-// Conditions names the drain, because it explains instances that are missing in DNS.
+// Conditions returns an advisory about the drain, so that operators can see why instances are missing from DNS.
 func (d *Drain) Conditions() (l condition.List) {
 	l.Add(condition.Advice, "drains", "if the work is done, run: consul drain cancel "+d.ID,
 		"a drain takes %s out of the answers until %s", d.Selection(), d.Until.UTC().Format(time.RFC3339))

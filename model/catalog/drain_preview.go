@@ -1,12 +1,12 @@
 package catalog
 
-// DrainPreview says what a drain does to the services of its datacenter, together with the active drains.
+// DrainPreview describes how a drain, combined with the active drains, would affect the datacenter's services.
 type DrainPreview struct {
 	Datacenter string
 	Affected   int // services that lose a healthy instance
-	Nowhere    int // those of them whose outcome is DrainNowhere
-	Unknown    int // those of them whose outcome is DrainUnknown
-	// Services lists the affected services that the token may read, the worst first. Its length is limited.
+	Nowhere    int // affected services with the outcome DrainNowhere
+	Unknown    int // affected services with the outcome DrainUnknown
+	// Services lists the affected services that the token may read, worst outcome first. The list may be truncated.
 	Services []DrainEffect
 }
 
@@ -22,11 +22,10 @@ type DrainEffect struct {
 // DrainOutcome says where the traffic of a drained service goes.
 type DrainOutcome string
 
-// Values of DrainEffect.Outcome.
 const (
-	DrainStays   DrainOutcome = "stays"   // to the instances that the service keeps
-	DrainPartly  DrainOutcome = "partly"  // in part to the instances that the service keeps, and in part as for DrainMoves
-	DrainMoves   DrainOutcome = "moves"   // to a failover target, or to another leg of a split
-	DrainNowhere DrainOutcome = "nowhere" // to the drained instances, because there are no others
+	DrainStays   DrainOutcome = "stays"   // traffic goes to the service's remaining instances
+	DrainPartly  DrainOutcome = "partly"  // some traffic stays, and the rest moves as for DrainMoves
+	DrainMoves   DrainOutcome = "moves"   // traffic goes to a failover target or to another part of a split
+	DrainNowhere DrainOutcome = "nowhere" // traffic still goes to the drained instances, because no others exist
 	DrainUnknown DrainOutcome = "unknown" // a target could not be looked up
 )

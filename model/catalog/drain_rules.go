@@ -10,10 +10,10 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Limits of drains. They are small, because a drain travels with the name of every service that it affects.
+// Limits on drains. They are small because each drain is pushed to agents with every service that it affects.
 const (
 	MaxDrains     = 64  // in one datacenter
-	maxDrainText  = 256 // bytes of Zone, of Service, of Reason, and of all of NodeMeta
+	maxDrainText  = 256 // maximum bytes for each of Zone, Service, Reason and the combined NodeMeta
 	maxDrainPairs = 8
 )
 
@@ -22,11 +22,12 @@ func TooManyDrains() error {
 	return fault.Newf(fault.Conflict, "the datacenter has %d drains, which is the limit; cancel one with \"consul drain cancel\"", MaxDrains)
 }
 
-// DrainOrder is a drain as an operator asks for it.
+// DrainOrder is an operator's request for a drain.
 type DrainOrder struct {
 	Zone     string
 	NodeMeta map[string]string
-	// WholeDatacenter must be set instead of Zone and NodeMeta, so that a forgotten field does not drain everything.
+	// WholeDatacenter drains all nodes, and cannot be combined with Zone or NodeMeta. It must be explicit, so that a forgotten
+	// selector does not drain everything.
 	WholeDatacenter bool
 	Service         string
 	Reason          string
@@ -69,7 +70,8 @@ func (o *DrainOrder) Validate() error {
 	return nil
 }
 
-// At returns the drain that begins at now, without an ID. Its end is rounded up, but is within MaxDrain.
+// At returns the requested Drain, starting at now and without an ID. The end time is rounded up to a whole second, and the duration
+// is capped at MaxDrain.
 func (o *DrainOrder) At(now time.Time) *Drain {
 	since := now.UTC().Truncate(time.Second)
 	lasts := (now.Sub(since) + o.For + time.Second - 1).Truncate(time.Second)
@@ -79,7 +81,7 @@ func (o *DrainOrder) At(now time.Time) *Drain {
 	}
 }
 
-// Selection describes what d takes out, such as "service web in zone b".
+// Selection describes which instances d drains, such as "service web in zone b".
 func (d *Drain) Selection() string {
 	var parts []string
 	if d.Service != "" {
@@ -105,7 +107,7 @@ func pairs(meta map[string]string) string {
 	return strings.Join(list, ",")
 }
 
-// ActiveDrains returns a new list of the drains that have not ended at now. The one that ends next is the first.
+// ActiveDrains returns a new slice of the drains that are still active at now, sorted by end time.
 func ActiveDrains(all []*Drain, now time.Time) []*Drain {
 	active := slices.DeleteFunc(slices.Clone(all), func(d *Drain) bool { return !now.Before(d.Until) })
 	slices.SortStableFunc(active, func(a, b *Drain) int { return a.Until.Compare(b.Until) })

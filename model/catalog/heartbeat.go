@@ -5,27 +5,31 @@ import (
 	"time"
 )
 
-// A node without an agent can expect heartbeats from the program that keeps its services up to date. The leader marks the node
-// when they stop. The marks are metadata and a check, so they reach agents and the next leader without a format of their own.
+// Node heartbeats. A node without an agent can expect heartbeats from the program that syncs its services. When the heartbeats
+// stop, the leader marks the node with metadata and a check. Both are ordinary catalog data, so they reach agents and the next
+// leader without a new message format.
 const (
-	// MetaHeartbeat makes a node expect heartbeats. Its value is the silence after which the node turns critical, such as "10m".
-	// With "0s" it only turns stale.
+	// MetaHeartbeat is the node metadata key that enables heartbeats. Its value, such as "10m", is how long the node may go without
+	// a heartbeat before it turns critical. With "0s" the node turns stale but never critical.
 	MetaHeartbeat = "consul-heartbeat"
-	// MetaStale is the leader's mark on such a node. Its value is StaleSilent or StaleOutdated.
+	// MetaStale is the metadata key with which the leader marks a heartbeat node as stale. Its value is StaleSilent or
+	// StaleOutdated.
 	MetaStale     = "consul-stale"
 	StaleSilent   = "silent"   // no heartbeat arrives
 	StaleOutdated = "outdated" // heartbeats arrive, but their sender cannot keep the node up to date
-	// HeartbeatCheck is the ID of the critical check that the leader adds to a silent node.
+	// HeartbeatCheck is the ID of the critical check that the leader adds to a node whose heartbeats have stopped.
 	HeartbeatCheck = "_heartbeat"
-	// HeartbeatStaleAfter is how long a node stays current after a heartbeat. It outlasts the takeover of a Kubernetes Lease.
+	// HeartbeatStaleAfter is how long after its last heartbeat a node turns stale. It is longer than a standby needs to take over a
+	// Kubernetes Lease.
 	HeartbeatStaleAfter = 30 * time.Second
 )
 
-// MetaKubernetes marks the node of a Kubernetes cluster. Its value is the UID of that cluster's namespace kube-system.
+// MetaKubernetes marks the catalog node that represents a Kubernetes cluster. Its value is the UID of the cluster's kube-system
+// namespace.
 const MetaKubernetes = "external-k8s-cluster"
 
-// Heartbeat reports whether the node expects heartbeats, and after what silence it turns critical. Zero means never. The copy
-// of another cluster's node expects none, because they go to the original.
+// Heartbeat reports whether the node expects heartbeats, and how long it may go without one before it turns critical; zero means
+// never. A node copied from another cluster expects no heartbeats, because they are sent to that cluster.
 func (n *Node) Heartbeat() (criticalAfter time.Duration, expected bool) {
 	text := n.Meta[MetaHeartbeat]
 	if text == "" || n.Meta[MetaFollowed] != "" || n.Meta[MetaPublished] != "" {
@@ -38,8 +42,8 @@ func (n *Node) Heartbeat() (criticalAfter time.Duration, expected bool) {
 	return max(d, HeartbeatStaleAfter), true
 }
 
-// missesHeartbeats reports whether the instance is stale for lack of heartbeats. It no longer is once the leader has made it
-// critical, or a dead cluster would mark the answers of those that share its names for good.
+// missesHeartbeats reports whether the instance is stale for lack of heartbeats. It returns false once the leader has made the node
+// critical. Otherwise a dead cluster would permanently mark as stale the answers for services that also run elsewhere.
 func (i *Instance) missesHeartbeats() bool {
 	return i.Node.Meta[MetaStale] != "" && !slices.ContainsFunc(i.Checks, func(c *Check) bool { return c.CheckID == HeartbeatCheck })
 }

@@ -11,14 +11,15 @@ type Instance struct {
 	Node    *Node    `json:"Node"`
 	Service *Service `json:"Service"`
 	Checks  []*Check `json:"Checks"`
-	// HealthySince is the Unix time in milliseconds at which the instance became healthy, by the leader's clock. It is 0
-	// unless the service's policy had a warmup then.
+	// HealthySince is the Unix time in milliseconds at which the instance became healthy, by the leader's clock. It is 0 if the
+	// service's traffic policy had no Warmup at that time.
 	HealthySince int64 `json:"-" bexpr:"-" cbor:"HealthySince,omitempty"`
-	// DestinationInMaintenance is set for a sidecar whose service is in maintenance mode. The state derives it from the checks.
+	// DestinationInMaintenance is set for a sidecar whose service is in maintenance mode. The state store derives it from the
+	// checks.
 	DestinationInMaintenance bool `json:"-" bexpr:"-" cbor:"DestinationInMaintenance,omitempty"`
 }
 
-// Locality returns the region and zone of the service, or else those of its node.
+// Locality returns the service's region and zone. An empty field falls back to the node's value.
 func (i *Instance) Locality() (l Locality) {
 	if own := i.Service.Locality; own != nil {
 		l = *own

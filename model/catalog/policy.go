@@ -2,36 +2,36 @@ package catalog
 
 import "time"
 
-// Policy says how the traffic of a service is divided. It is the service's traffic-policy entry, merged with the
-// defaults of the entry "*". A zero field is turned off. It is immutable.
+// Policy says how a service's traffic is divided. It is the service's traffic-policy config entry, merged with the defaults in the
+// "*" entry. A zero field disables its feature. A Policy is immutable.
 type Policy struct {
-	Weighted   bool          `cbor:",omitempty"` // address records follow the instances' weights
+	Weighted   bool          `cbor:",omitempty"` // choose address records by instance weight
 	Answers    int           `cbor:",omitempty"` // addresses in a reply; see AnswerCount
-	Prefer     Nearness      `cbor:",omitempty"` // the first level
+	Prefer     Nearness      `cbor:",omitempty"` // the locality level that gets traffic first
 	Failover   []string      `cbor:",omitempty"` // datacenters, or Nearest
-	SpillBelow int           `cbor:",omitempty"` // percent of healthy instances below which a level passes a share on
-	MinHealthy int           `cbor:",omitempty"` // the same as a number of instances
+	SpillBelow int           `cbor:",omitempty"` // below this percentage of healthy instances, traffic spills to the next locality level
+	MinHealthy int           `cbor:",omitempty"` // like SpillBelow, but a number of instances
 	Split      []Leg         `cbor:",omitempty"`
 	Sticky     bool          `cbor:",omitempty"`
 	Warmup     time.Duration `cbor:",omitempty"`
 	LastResort LastResort    `cbor:",omitempty"`
 	MaxStale   time.Duration `cbor:",omitempty"`
-	Everywhere bool          `cbor:",omitempty"` // the Failover of "*" also answers the services that the datacenter lacks
+	Everywhere bool          `cbor:",omitempty"` // the "*" entry's Failover also covers services that this datacenter lacks
 
-	Own             bool `cbor:",omitempty"` // the service has an entry of its own
-	DefaultFailover bool `cbor:",omitempty"` // Failover is that of "*", which skips names with a tag
+	Own             bool `cbor:",omitempty"` // the service has its own traffic-policy entry
+	DefaultFailover bool `cbor:",omitempty"` // Failover comes from the "*" entry, so it does not apply to lookups by tag
 }
 
-// Leg is one part of a split.
+// Leg is one weighted destination of a traffic split.
 type Leg struct {
-	Weight float64 // relative to those of the other legs
+	Weight float64 // relative to the other weights in the split
 	To     Target
 }
 
-// Nearest in Policy.Failover is replaced by all datacenters that the list does not name before it, the nearest first.
+// Nearest is a placeholder in Policy.Failover. It expands to all datacenters that do not appear earlier in the list, nearest first.
 const Nearest = "nearest"
 
-// Nearness names the instances that a client prefers.
+// Nearness says which instances a client prefers: those on its node, in its zone or in its region.
 type Nearness string
 
 // Values of Policy.Prefer.
@@ -41,13 +41,13 @@ const (
 	PreferRegion Nearness = "region"
 )
 
-// LastResort names the failing instances that are answered if no instance is healthy.
+// LastResort selects which failing instances are returned if no instance is healthy.
 type LastResort string
 
 // Values of Policy.LastResort.
 const (
-	ResortUnreachable LastResort = "unreachable" // only the liveness check of the instance's agent fails
-	ResortCritical    LastResort = "critical"    // any check fails
+	ResortUnreachable LastResort = "unreachable" // instances whose only failing check is their agent's liveness check
+	ResortCritical    LastResort = "critical"    // instances with any failing check
 )
 
 // AnswerCount returns the number of addresses in a reply, or 0 for all.

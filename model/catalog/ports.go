@@ -26,7 +26,7 @@ func (p ServicePorts) Default() int {
 	return 0
 }
 
-// Named returns the port with a name, or the zero value. A name that differs only in case counts if there is no exact match.
+// Named returns the port with the given name, or the zero value. It prefers an exact match and falls back to ignoring case.
 func (p ServicePorts) Named(name string) (found ServicePort) {
 	for _, one := range p {
 		if one.Name == name || found.Port == 0 && EqualFold(one.Name, name) {

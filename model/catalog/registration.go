@@ -16,8 +16,8 @@ type Registration struct {
 	SkipNodeUpdate bool
 	Service        *Service // optional
 	Checks         []*Check
-	// Grace has the IDs of those Checks that are critical for lack of news: the node is silent, or the
-	// check has not run yet. They do not end sessions.
+	// Grace lists the IDs of Checks that are critical only because their result is unknown: the node is unresponsive, or the check
+	// has not run yet. These checks do not invalidate sessions.
 	Grace []string `cbor:",omitempty" json:"-" level:"4"`
 }
 

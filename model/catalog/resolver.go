@@ -4,13 +4,14 @@ import "time"
 
 // Limits of one lookup of a service.
 const (
-	MaxRedirects = 7  // in a row
-	MaxNesting   = 4  // splits in a row
-	MaxParts     = 64 // legs of a split, beyond which no leg is divided further
+	MaxRedirects = 7  // length of a redirect chain
+	MaxNesting   = 4  // depth of nested splits
+	MaxParts     = 64 // once a split has this many parts, nested splits are not expanded
 )
 
-// Resolver has all that determines which instances a service name resolves to: that part of its service-resolver config
-// entry, its traffic policy and its drains. It travels with the name, so an agent never has the instances without it.
+// Resolver holds the rules that determine which instances a service name resolves to: the relevant part of the service-resolver
+// config entry, the traffic policy and the drains. Servers push it together with the instances, so an agent never has instances
+// without their rules.
 type Resolver struct {
 	Service       string // name of the service
 	DefaultSubset string // "" means all instances
@@ -19,12 +20,13 @@ type Resolver struct {
 	Failover      map[string][]Target // targets to try in order if no instance is healthy, by subset ("*" is the default)
 
 	Policy *Policy  `json:",omitempty" cbor:",omitempty"`
-	Drains []*Drain `json:",omitempty" cbor:",omitempty"` // those that can cover an instance; they may have ended
-	// Kept says that the service has lost its instances under Drains, and has a name only until they have ended.
+	Drains []*Drain `json:",omitempty" cbor:",omitempty"` // drains that may cover an instance; can include expired drains
+	// Kept is true if the service lost all its instances while it was drained. Its name then stays resolvable until all Drains have
+	// ended.
 	Kept bool `json:",omitempty" cbor:",omitempty"`
 }
 
-// Ended reports whether only drains have kept the service's name, and all have ended at now.
+// Ended reports whether the service's name has expired: it was kept only for its drains (see Kept), and they have all ended by now.
 func (r *Resolver) Ended(now time.Time) bool { return r.Kept && len(ActiveDrains(r.Drains, now)) == 0 }
 
 // Subset selects some of a service's instances.

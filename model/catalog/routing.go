@@ -1,8 +1,8 @@
 package catalog
 
-// Routing is what Consul's config entries say about the mesh's connections to a service. DNS ignores it.
+// Routing holds the settings from Consul's config entries that affect only mesh connections to a service. DNS ignores them.
 type Routing struct {
-	Split   []Leg   `cbor:",omitempty"` // from the service-splitter; no leg has the weight 0 or a datacenter
+	Split   []Leg   `cbor:",omitempty"` // from the service-splitter; weights are non-zero, and no target names a datacenter
 	Nearby  bool    `cbor:",omitempty"` // from PrioritizeByLocality; it means PreferZone
 	Balance Balance `cbor:",omitempty"` // from the service-resolver's LoadBalancer
 }
@@ -10,7 +10,6 @@ type Routing struct {
 // Balance says which of several equally suitable instances gets a connection.
 type Balance uint8
 
-// Values of Balance.
 const (
 	RoundRobin Balance = iota
 	LeastConnections

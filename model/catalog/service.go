@@ -75,7 +75,6 @@ type Proxy struct {
 // Object is a JSON object that is stored as given. A nil Object is encoded as {}.
 type Object map[string]any
 
-// MarshalJSON implements json.Marshaler.
 func (o Object) MarshalJSON() ([]byte, error) {
 	if o == nil {
 		return []byte("{}"), nil

@@ -1,6 +1,7 @@
 package catalog
 
-// TaggedAddress returns the node's address with a tag, or "" if it has none; see yields.
+// TaggedAddress returns the node's address for tag, or "". If a "wan" address is set, it ignores a wan_ipv4 or wan_ipv6 address
+// that only repeats the LAN address.
 func (n *Node) TaggedAddress(tag string) string {
 	a := n.TaggedAddresses[tag]
 	if yields(tag, a, n.Address) && n.TaggedAddresses[TaggedWAN] != "" {
@@ -9,7 +10,8 @@ func (n *Node) TaggedAddress(tag string) string {
 	return a
 }
 
-// TaggedAddress returns the service's address with a tag, or "" if it has none; see yields.
+// TaggedAddress returns the service's address for tag, or "". If a "wan" address is set, it ignores a wan_ipv4 or wan_ipv6 address
+// that only repeats the LAN address.
 func (s *Service) TaggedAddress(tag string) string {
 	a := s.TaggedAddresses[tag].Address
 	if yields(tag, a, s.Address) && s.TaggedAddresses[TaggedWAN].Address != "" {
@@ -18,8 +20,8 @@ func (s *Service) TaggedAddress(tag string) string {
 	return a
 }
 
-// yields reports whether a tagged address gives way to the tag "wan". Agents fill in wan_ipv4 and wan_ipv6
-// with the LAN address, which must not hide a WAN address that the user has set.
+// yields reports whether the "wan" address takes precedence over a tagged address. Agents default wan_ipv4 and wan_ipv6 to the LAN
+// address, and that default must not hide a WAN address that the user has set.
 func yields(tag, tagged, lan string) bool {
 	return (tag == TaggedWANIPv4 || tag == TaggedWANIPv6) && tagged == lan
 }

@@ -29,9 +29,9 @@ const (
 	MeshGone
 	// DocumentSet means that a Document was added or changed.
 	DocumentSet
-	// DocumentGone means that a Document was deleted. Only the field that names it is set.
+	// DocumentGone means that a Document was deleted. Only the field that identifies the document is set.
 	DocumentGone
-	// ZonePatch is a part of the change of a DNS zone. It takes the place of DocumentSet between processes and on disk.
+	// ZonePatch carries one part of a change to a DNS zone. On the wire and on disk, zones use ZonePatch instead of DocumentSet.
 	ZonePatch
 )
 
@@ -59,7 +59,7 @@ type Batch struct {
 	Changes []Change
 }
 
-// EpochAccepted is the epoch of a cluster whose operator has said that it will not get the data of a former one. A new
-// cluster has epoch 0, and each restore adds 1, so restores never reach this number from below. As an epoch, the
-// operator's decision reaches all subscribers in the same way as a restore.
+// EpochAccepted is the epoch of a rebuilt cluster whose operator has accepted the loss of the former cluster's data. Encoding that
+// decision as an epoch lets it reach all subscribers in the same way as a restore. A new cluster has epoch 0 and each restore adds
+// 1, so restores alone never reach this value.
 const EpochAccepted = 1 << 32

@@ -1,2 +1,2 @@
-// Package changefeed defines the changes that the state sends to views, and that servers push to agents.
+// Package changefeed defines the changes that the state store sends to in-memory views, and that servers push to agents.
 package changefeed

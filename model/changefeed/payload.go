@@ -9,28 +9,29 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// Mesh says how the mesh reaches a service, apart from its instances.
+// Mesh holds what proxies need to reach a service, other than its instances.
 type Mesh struct {
 	Service        string
 	Virtual        string            `cbor:",omitempty"` // the virtual address
 	ConnectTimeout time.Duration     `cbor:",omitempty"` // from the service-resolver
-	Resolver       *catalog.Resolver `cbor:",omitempty"` // nil if the service-resolver selects no instances
+	Resolver       *catalog.Resolver `cbor:",omitempty"` // nil if the service has no rules that select instances
 	Routing        *catalog.Routing  `cbor:",omitempty"`
 }
 
-// Document is pushed data that is replaced as a whole. Exactly one field is set, and each field has a view.Kind.
+// Document is a value that servers push to agents, and that each update replaces entirely. Exactly one field is set. Each field
+// corresponds to a view.Kind.
 type Document struct {
 	Policy *Policy       `cbor:",omitempty"`
 	Owner  *Owner        `cbor:",omitempty"`
 	Zones  *dnszone.List `cbor:",omitempty"`
-	Zone   *dnszone.Zone `cbor:"-"` // never leaves its process; see ZonePatch
+	Zone   *dnszone.Zone `cbor:"-"` // never encoded; zones are sent as ZonePatch changes
 }
 
-// Policy holds the config entries for the proxies of one service, or of catalog.AllServices. Every service of the mesh
-// has a Policy, even without entries, because a proxy must distinguish "no intentions" from "unknown".
+// Policy holds the config entries for the proxies of one service, or of catalog.AllServices. Every mesh service has a Policy, even
+// without entries, because a proxy must distinguish "no intentions" from "unknown".
 //
-// An agent skips fields that it does not know. A new field that narrows an intention therefore needs a new version of
-// the protocol in package push.
+// Older agents ignore unknown fields, so they would allow too much if a new field restricted an intention. Such a field therefore
+// needs a new protocol version in package push.
 type Policy struct {
 	Service string
 	Entries []*configentry.Entry `cbor:",omitempty"`
@@ -39,12 +40,12 @@ type Policy struct {
 	ACLDeny          bool   `cbor:",omitempty"` // for AllServices: the server's acl.default_policy is deny
 }
 
-// Same reports whether two policies of a service have the same defaults and share their entries.
+// Same reports whether p and o have equal defaults and identical entry pointers. It does not compare Service.
 func (p *Policy) Same(o *Policy) bool {
 	return p.DefaultIntention == o.DefaultIntention && p.ACLDeny == o.ACLDeny && slices.Equal(p.Entries, o.Entries)
 }
 
-// Owner names the service that has a virtual address.
+// Owner maps a virtual address to the service that it is assigned to.
 type Owner struct {
 	Address string
 	Service string `cbor:",omitempty"`

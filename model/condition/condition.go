@@ -1,8 +1,8 @@
-// Package condition describes what is wrong, and the remedy.
+// Package condition describes a component's problems and their remedies.
 //
-// The status type of a component has a method Conditions, which decides the severity and has the texts. "consul doctor",
-// "consul federation status" and the web UI only show the result. The methods work on the JSON of released routes, so a new
-// command can also judge an older agent.
+// Each component's status type has a Conditions method, which chooses the severity and the messages. "consul doctor", "consul
+// federation status" and the web UI only display the result. The methods use only the JSON of already released HTTP endpoints, so a
+// newer CLI can also diagnose an older agent.
 package condition
 
 import (
@@ -13,12 +13,11 @@ import (
 // Severity says how bad a condition is. A greater value is worse.
 type Severity int
 
-// The values of Severity.
 const (
 	OK       Severity = iota
-	Advice            // it works, but an operator should know
-	Degraded          // a part has failed, or it will stop working
-	Down              // it does not work
+	Advice            // the component works, but an operator should know
+	Degraded          // the component has partly failed, or will stop working
+	Down              // the component does not work
 )
 
 // IsFault reports whether an operator must act.
@@ -32,10 +31,9 @@ type Condition struct {
 	Remedy   string // empty for OK
 }
 
-// Reporter is the status of a component.
+// Reporter is implemented by the status type of each component.
 type Reporter interface{ Conditions() List }
 
-// List is a sequence of conditions.
 type List []Condition
 
 // Add appends a condition with a formatted text.
@@ -48,7 +46,7 @@ func (l List) Faults() List {
 	return slices.DeleteFunc(slices.Clone(l), func(c Condition) bool { return !c.Severity.IsFault() })
 }
 
-// Each is the status of several objects of one type.
+// Each combines a slice of Reporters into a single Reporter.
 type Each[R Reporter] []R
 
 // Conditions returns the conditions of all objects, in their order.

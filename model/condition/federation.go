@@ -9,13 +9,13 @@ import (
 // It travels as CBOR and JSON, so never rename a field of the types in this file.
 type Overview struct {
 	Server      string // node name of the answering server
-	Datacenter  string // its datacenter
+	Datacenter  string // the answering server's datacenter
 	Primary     string
-	Follows     bool              // the answering server follows a cluster of Consul
-	Datacenters []Datacenter      // the own datacenter, then the others by name
-	Links       []ServerLink      // of all servers of the own datacenter
-	Problems    []ReportedProblem // of all servers of the own datacenter, those of their links included
-	Notes       []string          // say why a part of the overview is missing
+	Follows     bool              // the answering server follows a HashiCorp Consul cluster
+	Datacenters []Datacenter      // the local datacenter first, then the remote ones by name
+	Links       []ServerLink      // the links of all local servers
+	Problems    []ReportedProblem // problems found by any local server, including link problems
+	Notes       []string          // reasons why parts of the overview are missing
 }
 
 // Datacenter describes one datacenter. A pointer is nil if the value is not known.
@@ -26,24 +26,23 @@ type Datacenter struct {
 	ViaDatacenter string `json:",omitempty"` // the datacenter of the relay
 	ViaServer     string `json:",omitempty"` // the node name of the relay
 	RTT           *time.Duration
-	NamesAge      *time.Duration // time since its names were last confirmed
-	Primary       string         // the datacenter that it names as its primary; "" if it has not answered
-	Replication   *Replication   // nil also in a primary datacenter
+	NamesAge      *time.Duration // time since this datacenter's catalog data was last confirmed as current
+	Primary       string         // the primary according to this datacenter; "" if it has not answered
+	Replication   *Replication   // always nil for the primary datacenter
 }
 
-// State says whether the names of a datacenter are current.
+// State says whether a server's copy of a datacenter's catalog data is current.
 type State string
 
-// The values of State.
 const (
 	StateOK         State = "ok"
-	StateStale      State = "stale"      // its names are not current, and it is not lost yet
-	StateLost       State = "lost"       // failover passes over it
-	StateRecovering State = "recovering" // its names are current again, and failover still passes over it
-	StateNoLeader   State = "no leader"  // only for the own datacenter
+	StateStale      State = "stale"      // the data is stale, but the datacenter does not count as lost yet
+	StateLost       State = "lost"       // failover skips the datacenter
+	StateRecovering State = "recovering" // the data is current again, but failover still skips the datacenter
+	StateNoLeader   State = "no leader"  // only for the local datacenter
 )
 
-// Current reports whether the datacenter's names are current.
+// Current reports whether the datacenter's catalog data is current.
 func (s State) Current() bool {
 	return s == StateOK || s == StateRecovering
 }
@@ -61,30 +60,29 @@ func (s State) Severity() Severity {
 	return Degraded
 }
 
-// Path says how a server gets the names of a datacenter.
+// Path is the route by which a server receives a datacenter's catalog data.
 type Path string
 
-// The values of Path.
 const (
 	PathNone    Path = "none"
 	PathLocal   Path = "local"
 	PathDirect  Path = "direct"
 	PathLink    Path = "link"
 	PathRelayed Path = "relayed"
-	// PathForwarded is a connection of its own that a hub forwards.
+	// PathForwarded is an end-to-end connection to the remote server that a hub forwards.
 	PathForwarded Path = "forwarded"
 )
 
-// Replication describes how a secondary datacenter copies from its primary.
+// Replication is the status of a secondary datacenter's replication from the primary.
 type Replication struct {
-	Lag     time.Duration // the longest among the kinds of data; 0 while the primary answers
+	Lag     time.Duration // the largest lag of any replicated kind; 0 while the primary answers
 	Failing []string      `json:",omitempty"` // the kinds whose last request failed, such as "ACL tokens"
-	Stopped bool          // the primary does not hold the data that were copied from it
+	Stopped bool          // replication has stopped because the primary no longer has the data that was replicated
 }
 
-// Link describes a connection that a server keeps with a server of another datacenter, or tries to make.
+// Link describes a persistent connection to a server in another datacenter. The connection may be down.
 type Link struct {
-	Address    string // the address that is dialed, or from which the other server has dialed
+	Address    string // the dialed address, or the peer's address if Incoming
 	Datacenter string // "" if no server has answered yet
 	Server     string // the other server's node name; "" if none has answered yet
 	Incoming   bool   // the other server has dialed
@@ -93,10 +91,10 @@ type Link struct {
 	Sent       uint64 // bytes, including TLS, since the connection was made
 	Received   uint64
 	Gossip     uint64 // the part of Sent and Received that is WAN gossip
-	Problem    string `json:",omitempty"` // one line with the cause and what to do; a link that is up can have one too
+	Problem    string `json:",omitempty"` // one line with the cause and the remedy; can be set even if Up
 }
 
-// ServerLink is a Link of a server of the own datacenter.
+// ServerLink is a Link together with the local server that holds it.
 type ServerLink struct {
 	Link
 	LocalServer string
@@ -104,11 +102,11 @@ type ServerLink struct {
 
 // FederationProblem is a fault between datacenters that an operator must correct.
 type FederationProblem struct {
-	Datacenter string // the remote datacenter that it concerns; "" if that is not known
+	Datacenter string // the affected remote datacenter; "" if unknown
 	Text       string // one line with the cause and what to do
 }
 
-// ReportedProblem is a FederationProblem with the servers of the own datacenter that have found it.
+// ReportedProblem is a FederationProblem together with the local servers that reported it.
 type ReportedProblem struct {
 	FederationProblem
 	Servers []string `json:",omitempty"`
@@ -126,7 +124,7 @@ func (p ReportedProblem) String() string {
 	return text
 }
 
-// Conditions names the remote datacenters whose names are not current, and the problems that the servers have found.
+// Conditions reports each remote datacenter that is stale, lost or recovering, and each problem that the servers have found.
 func (o *Overview) Conditions() (l List) {
 	for _, dc := range o.Datacenters {
 		switch dc.State {

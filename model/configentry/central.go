@@ -8,7 +8,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Kinds of services that use central settings.
+// The service kinds to which proxy-defaults and service-defaults apply: proxies and gateways.
 const (
 	kindProxy    = "connect-proxy"
 	suffixOfGate = "-gateway"

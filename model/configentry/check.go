@@ -115,7 +115,8 @@ func (c *chain) walk() error {
 	if err := c.descend(c.name, ""); err != nil {
 		return err
 	}
-	// Only an active splitter may divide TCP connections. Release 0.2.0 has refused the others, and its log must replay alike.
+	// Only a splitter marked Active may split a TCP service. Release 0.2.0, which never sets Active, rejected TCP splitters, and
+	// replaying its raft log must give the same result.
 	splitter := c.set.Get(KindServiceSplitter, c.name)
 	advanced := c.set.Get(KindServiceRouter, c.name) != nil || splitter != nil && !splitter.Active
 	if advanced && !protocolOfHTTP(c.protocol) {

@@ -52,8 +52,9 @@ type Entry struct {
 	Hash        uint64 `json:",omitempty"`
 	CreateIndex uint64
 	ModifyIndex uint64
-	// Active says that the entry was written when splitters, PrioritizeByLocality and LoadBalancer took effect. Release 0.2.0
-	// only stored them, and an upgrade must not move traffic. The servers set it, and the API does not show it. See Routes.
+	// Active enables the entry's splits, PrioritizeByLocality and LoadBalancer settings (see Routes). Release 0.2.0 stored these
+	// settings but ignored them. Its entries stay inactive until they are rewritten, so that an upgrade does not move traffic.
+	// Servers set Active on write, and the API does not show it.
 	Active bool `json:",omitempty" level:"5"`
 }
 
@@ -156,11 +157,12 @@ func CheckKind(name string) error {
 	return nil
 }
 
-// NewerPolicy is the kind that a server of release 0.3.0 sees in the write of a traffic policy with Everywhere.
+// NewerPolicy is a pseudo-kind for writing a traffic policy that sets Everywhere. A 0.3.0 server rejects the unknown kind instead
+// of silently dropping the field.
 const NewerPolicy = KindTrafficPolicy + " with Everywhere"
 
-// ExplainOldServer adds the cause to the error with which a server of an earlier release refuses a traffic policy. It returns
-// other errors unchanged. Only the text identifies that refusal.
+// ExplainOldServer adds upgrade advice to the error with which an older server rejects a traffic policy. It recognizes that error
+// by its text, since nothing else identifies it. Other errors are returned unchanged.
 func ExplainOldServer(err error) error {
 	if err != nil && strings.HasSuffix(err.Error(), "invalid config entry kind: "+NewerPolicy) {
 		return fmt.Errorf("a server of this or the primary datacenter runs a release before 0.4.0: upgrade all servers first (%w)", err)
@@ -180,7 +182,7 @@ func (e *Entry) definition() definition {
 	return k.get(&e.Body)
 }
 
-// Complete reports whether e has every pointer that its readers follow. Use it on entries from another process.
+// Complete reports whether e can be read without a nil dereference. Use it on entries received from another process.
 func (e *Entry) Complete() bool {
 	if e == nil || e.definition() == nil {
 		return false
@@ -232,7 +234,6 @@ func (e *Entry) MarshalJSON() ([]byte, error) {
 	return append(append(body[:len(body)-1], ','), front[1:]...), nil
 }
 
-// UnmarshalJSON implements json.Unmarshaler.
 func (e *Entry) UnmarshalJSON(data []byte) error {
 	in, err := DecodeJSON(data)
 	if err != nil {
@@ -262,7 +263,7 @@ func (e *Entry) Sum() uint64 {
 	bare.Hash, bare.CreateIndex, bare.ModifyIndex = 0, 0, 0
 	text, err := json.Marshal(&bare)
 	if err != nil {
-		return 0 // such an entry is never stored
+		return 0 // an entry that cannot be encoded is never stored
 	}
 	h := fnv.New64a()
 	_, _ = h.Write(text)

@@ -2,8 +2,8 @@ package configentry
 
 import "consul.internal/model/catalog"
 
-// MetaAffectsDNS is the Meta key whose value "false" limits a service-resolver to the mesh, as every
-// resolver of Consul is. "consul migrate" sets it in its copies.
+// MetaAffectsDNS is a Meta key of service-resolver entries. With the value "false", the resolver applies only to the mesh and not
+// to DNS, as in Consul. "consul migrate" sets this value on the resolvers that it copies.
 const MetaAffectsDNS = "affects-dns"
 
 // AffectsDNS reports whether a service-resolver entry applies to the service's name in DNS.

@@ -10,9 +10,10 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// This file finds the splits and redirects that a lookup would not follow, because they are beyond a limit of package catalog.
+// This file finds chains of splits and redirects that exceed catalog.MaxRedirects, MaxNesting or MaxParts. A lookup would stop
+// partway through such a chain.
 
-// overreach is a way from a service to a split or a redirect that does not count.
+// overreach is a chain of services whose last split or redirect exceeds a limit, so that lookups ignore it.
 type overreach struct {
 	services []string
 	limit    string
@@ -26,15 +27,15 @@ func (o *overreach) String() string {
 	return fmt.Sprintf("%s, and a lookup would end early on its way through %s", o.limit, strings.Join(quoted, ", "))
 }
 
-// walker follows splits as package resolve does.
+// walker traverses splits and redirects in the same way as package resolve, and records a chain that exceeds a limit.
 type walker struct {
 	set   Set
 	mesh  bool
 	found *overreach
 }
 
-// redirected returns the service at the end of the redirects of a service, or "" if a lookup does not reach it. Redirects to
-// another datacenter count too, because it has the same entries.
+// redirected follows a service's redirects and returns the final service, or "" if the chain loops or is too long. It also follows
+// redirects to other datacenters, because all datacenters have the same config entries.
 func (w *walker) redirected(service string) string {
 	way := []string{catalog.Fold(service)}
 	for {
@@ -50,17 +51,17 @@ func (w *walker) redirected(service string) string {
 			return ""
 		case next == service:
 			return service
-		case slices.Contains(way, next): // see Check
+		case slices.Contains(way, next): // a loop, which Check reports
 			return ""
 		}
 		way = append(way, next)
 	}
 }
 
-// legs returns the targets of the split that a lookup of a service finds, and the service that has this split.
+// legs returns the targets of the split that applies to service, and the name of the service that the split belongs to.
 func (w *walker) legs(service string) (of string, legs []catalog.Target) {
 	end := w.redirected(service)
-	for _, of := range []string{service, end} { // the first service on the way with a policy decides
+	for _, of := range []string{service, end} { // the service's own policy takes precedence over the redirect target's
 		if e := w.set.Get(KindTrafficPolicy, of); e != nil {
 			for _, leg := range valueOf(e.policy().Split) {
 				legs = append(legs, leg.target(of))
@@ -77,8 +78,9 @@ func (w *walker) legs(service string) (of string, legs []catalog.Target) {
 	return catalog.Fold(service), legs
 }
 
-// divide returns into how many parts a leg to a service is divided. The list above has the services whose splits have led to
-// it, and before is the number of parts that the last of them has so far.
+// divide returns the number of parts into which nested splits divide the traffic to service. It sets w.found if a limit is
+// exceeded. above lists the services of the enclosing splits, outermost first. before is the number of parts that the innermost
+// enclosing split has so far.
 func (w *walker) divide(service string, above []string, before int) (parts int) {
 	of, legs := w.legs(service)
 	way := append(slices.Clip(above), of)
@@ -109,18 +111,18 @@ func overreachOf(s Set, service string, mesh bool) *overreach {
 	return w.found
 }
 
-// leadsOn reports whether e, which may be nil, can pass a lookup on to another service.
+// leadsOn reports whether e has a split or a redirect. e may be nil.
 func (e *Entry) leadsOn() bool {
 	b := valueOf(e).Body
 	return len(valueOf(e.policy().Split)) > 0 || b.ServiceSplitter != nil || valueOf(b.ServiceResolver).Redirect != nil
 }
 
-// ChainKinds returns the kinds of entries that lead from one service to another.
+// ChainKinds returns the kinds of entries that can split or redirect traffic to another service.
 func ChainKinds() []string {
 	return []string{KindTrafficPolicy, KindServiceSplitter, KindServiceResolver}
 }
 
-// leading returns the services whose entries lead to others.
+// leading returns the services that have a split or a redirect.
 func leading(s Set) (services []string) {
 	for _, kind := range ChainKinds() {
 		for e := range s.List(kind) {
@@ -132,7 +134,7 @@ func leading(s Set) (services []string) {
 	return services
 }
 
-// Overreaches describes each name in DNS whose splits or redirects are beyond a limit.
+// Overreaches returns a message for each service whose DNS lookups would exceed a limit on splits or redirects.
 func Overreaches(s Set) (texts []string) {
 	for _, service := range slices.Compact(slices.Sorted(slices.Values(leading(s)))) {
 		if o := overreachOf(s, service, false); o != nil {
@@ -142,7 +144,8 @@ func Overreaches(s Set) (texts []string) {
 	return texts
 }
 
-// newOverreach returns the overreach of a service that has none before a change, or nil.
+// newOverreach returns a chain of splits or redirects that exceeds a limit after the change, or nil. It ignores services that
+// already exceeded a limit before the change.
 func newOverreach(after replaced, mesh bool) *overreach {
 	before := after.Set
 	if !slices.Contains(ChainKinds(), after.kind) ||
@@ -157,8 +160,9 @@ func newOverreach(after replaced, mesh bool) *overreach {
 	return nil
 }
 
-// AdmitNesting refuses an entry if DNS would not follow it or another one to its end afterwards. What is beyond a limit already
-// can be written again. A deletion, for which put is nil, only gets a warning. So do splitters, which Consul does not limit.
+// AdmitNesting rejects a write that would make any service's DNS lookups exceed a limit on splits or redirects. Services that
+// already exceed a limit are ignored, so their entries can be rewritten. A deletion (put is nil) gets only a warning. Mesh-only
+// chains such as service-splitters also get only a warning, because Consul does not limit them.
 func AdmitNesting(s Set, kind, name string, put *Entry, shows func(service string) bool) (warnings warning.List, err error) {
 	text := func(o *overreach) string {
 		if slices.ContainsFunc(o.services, func(service string) bool { return !shows(service) }) {

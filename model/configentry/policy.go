@@ -8,8 +8,8 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// TrafficPolicy says how the traffic of a service is divided. A nil field is taken from the entry "*". A field that points
-// to an empty value is turned off. See catalog.Policy for the meaning of each field.
+// TrafficPolicy says how a service's traffic is divided. A nil field inherits its value from the "*" entry. A pointer to a zero
+// value disables the feature. See catalog.Policy for the meaning of each field.
 type TrafficPolicy struct {
 	Weighted   *bool               `json:",omitempty" level:"5"`
 	Answers    *int                `json:",omitempty" level:"5"`
@@ -22,7 +22,7 @@ type TrafficPolicy struct {
 	Warmup     *Duration           `json:",omitempty" level:"5"`
 	LastResort *catalog.LastResort `json:",omitempty" level:"5"`
 	MaxStale   *Duration           `json:",omitempty" level:"5"`
-	Everywhere bool                `json:",omitempty" level:"8"` // only in "*"
+	Everywhere bool                `json:",omitempty" level:"8"` // allowed only in the "*" entry
 }
 
 // Leg is one part of a traffic policy's split.
@@ -33,7 +33,7 @@ type Leg struct {
 	Datacenter    string   `json:",omitempty" level:"5"`
 }
 
-// target returns the destination of a leg in the split of a service.
+// target returns l's destination. The result's Service is empty if l points to service, the owner of the split.
 func (l Leg) target(service string) catalog.Target {
 	if catalog.EqualFold(l.Service, service) {
 		l.Service = ""
@@ -52,16 +52,17 @@ func valueOf[T any](p *T) (v T) {
 // policy returns the fields of a traffic-policy entry. They are all unset if e is nil or of another kind.
 func (e *Entry) policy() TrafficPolicy { return valueOf(valueOf(e).Body.TrafficPolicy) }
 
-// Leads reports whether e is a traffic policy that can lead to other instances than the service's local ones. e may be nil.
+// Leads reports whether e is a traffic policy with a Failover or a Split, and so can send traffic beyond the service's local
+// instances. e may be nil.
 func (e *Entry) Leads() bool {
 	p := e.policy()
 	return len(valueOf(p.Failover))+len(valueOf(p.Split)) > 0
 }
 
-// Everywhere reports whether e is a traffic policy with that field, which release 0.3.0 does not know. e may be nil.
+// Everywhere reports whether e is a traffic policy that sets Everywhere, a field that release 0.3.0 does not support. e may be nil.
 func (e *Entry) Everywhere() bool { return e.policy().Everywhere }
 
-// WithoutEverywhere returns a copy of a traffic policy that release 0.3.0 can read.
+// WithoutEverywhere returns a copy of the traffic policy e with Everywhere cleared, so that release 0.3.0 can read it.
 func (e *Entry) WithoutEverywhere() *Entry {
 	out, p := *e, e.policy()
 	p.Everywhere = false
@@ -73,7 +74,7 @@ func (e *Entry) WithoutEverywhere() *Entry {
 // It returns nil if no field is in effect.
 func EffectivePolicy(service string, own, defaults *Entry) *catalog.Policy {
 	if catalog.EqualFold(service, catalog.ServiceConsul) {
-		defaults = nil // agents and operators find the servers by this name
+		defaults = nil // "*" must not affect this service: agents and operators use it to find the servers
 	}
 	if own == nil && defaults == nil {
 		return nil
@@ -102,8 +103,8 @@ func EffectivePolicy(service string, own, defaults *Entry) *catalog.Policy {
 	return p
 }
 
-// DraftPolicy is like EffectivePolicy, but as if the prepared entry draft had been written. A draft for another service
-// changes nothing.
+// DraftPolicy is like EffectivePolicy, but previews the result of writing draft, which must have passed Entry.Prepare. A draft for
+// another service has no effect.
 func DraftPolicy(service string, draft, own, defaults *Entry) *catalog.Policy {
 	switch {
 	case draft.Name == catalog.AllServices:

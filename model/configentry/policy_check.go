@@ -17,7 +17,7 @@ const (
 	maxLegWeight = 1_000_000
 	maxInstances = 65535 // for Answers and MinHealthy
 	maxWarmup    = time.Hour
-	minMaxStale  = 2 * time.Second // no answer is stale earlier
+	minMaxStale  = 2 * time.Second // data counts as stale only after this long
 )
 
 func (p *TrafficPolicy) normalize() {
@@ -145,17 +145,18 @@ func (l Leg) check() error {
 	return nil
 }
 
-// checkSplitLoop returns an error if the splits and redirects in s lead from a service back to it. A loop of redirects
-// alone is left to Check.
+// checkSplitLoop returns an error if the splits and redirects in s form a loop through service. Loops that consist only of
+// redirects are reported by Check.
 func checkSplitLoop(s Set, service string) error {
 	type step struct {
 		service string
-		split   bool // the path to the service has a leg
+		split   bool // the path to the service includes a split
 	}
 	seen := map[step]bool{}
 	var path, services []string
 	var loops func(from step) bool
-	// follow reports whether the target leads back. A target in a named datacenter, or in the same service, ends a path.
+	// follow reports whether the target leads back to the starting service. The search stops at a target that names a datacenter or
+	// stays within the same service.
 	follow := func(from step, to catalog.Target, field string) bool {
 		next := step{catalog.Fold(to.Service), from.split}
 		if to.Service == "" || to.Datacenter != "" || next.service == from.service || seen[next] {

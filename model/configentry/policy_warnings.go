@@ -9,21 +9,22 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Surroundings is what a server knows when an entry is written.
+// Surroundings is the server state that WarningsIn checks an entry against.
 type Surroundings struct {
-	Datacenters []string // see Entry.Warnings
-	Entries     Set      // with the written entry
+	Datacenters []string // the known datacenters; nil disables warnings about unknown ones
+	Entries     Set      // all entries, including the one being written
 	// Located reports whether any node or service has a zone, and whether any has a region.
 	Located func() (zone, region bool)
 	// Registered reports whether a service has an instance in the datacenter.
 	Registered func(service string) bool
-	// Hidden reports whether the writer may not read the entries of a service. Entries may lack them. Optional.
+	// Hidden reports whether the request's token is denied read access to a service's config entries. Such entries may be missing
+	// from Entries. Hidden may be nil.
 	Hidden func(service string) bool
 }
 
 func (s *Surroundings) hides(service string) bool { return s.Hidden != nil && s.Hidden(service) }
 
-// WarningsIn is like Warnings, but also reports what has no effect because of other entries or the catalog.
+// WarningsIn is like Warnings, but also reports settings that have no effect because of other entries or the catalog.
 func (e *Entry) WarningsIn(s Surroundings) warning.List {
 	w := &inspector{entry: e, list: e.Warnings(s.Datacenters)}
 	switch e.Kind {
@@ -86,10 +87,11 @@ func (w *inspector) hiddenFailover(s Set) {
 	}
 }
 
-// emptyLeg says what happens to the traffic of a leg without instances.
+// emptyLeg is the warning text that says where traffic goes if a split's target has no instances.
 const emptyLeg = "the other legs get this share, or the split is ignored if no leg is usable"
 
-// DeletionWarnings returns what has no effect since an entry was deleted. It uses the Entries and Hidden of s.
+// DeletionWarnings returns warnings about settings in other entries that stop working because the named entry was deleted. It uses
+// only s.Entries and s.Hidden.
 func DeletionWarnings(s Surroundings, kind, name string) warning.List {
 	if kind != KindServiceResolver {
 		return nil
@@ -97,7 +99,7 @@ func DeletionWarnings(s Surroundings, kind, name string) warning.List {
 	return brokenLegs(nil, s, name)
 }
 
-// brokenLegs adds a warning to list for each leg of any policy whose subset the resolver of a service lacks.
+// brokenLegs appends a warning to list for each traffic policy split that refers to a subset of service that DNS cannot resolve.
 func brokenLegs(list warning.List, s Surroundings, service string) warning.List {
 	hidden := false
 	for e := range s.Entries.List(KindTrafficPolicy) {
@@ -122,7 +124,7 @@ func brokenLegs(list warning.List, s Surroundings, service string) warning.List 
 	return list
 }
 
-// leg warns if leg i of the policy leads nowhere.
+// leg warns if the policy's Split[i] refers to an unknown service or subset.
 func (w *inspector) leg(s Surroundings, i int, leg Leg) {
 	if s.hides(cmp.Or(leg.Service, w.entry.Name)) {
 		return
@@ -137,14 +139,14 @@ func (w *inspector) leg(s Surroundings, i int, leg Leg) {
 	w.subset(s.Entries, i, leg)
 }
 
-// subset warns if leg i of the policy names a subset that DNS does not have.
+// subset warns if the policy's Split[i] names a subset that is undefined, or defined only for the mesh.
 func (w *inspector) subset(s Set, i int, leg Leg) {
 	service := cmp.Or(leg.Service, w.entry.Name)
 	e, r := resolverOf(s, service)
 	_, defined := r.Subsets[leg.ServiceSubset]
 	switch {
 	case leg.ServiceSubset == "":
-	case r.Redirect != nil: // the subset is that of the target
+	case r.Redirect != nil: // the subset belongs to the redirect's target
 	case !defined:
 		w.addf("Split[%d].ServiceSubset: the service-resolver of %.64q has no subset %q, so %s; define it in Subsets",
 			i, service, leg.ServiceSubset, emptyLeg)
@@ -154,7 +156,7 @@ func (w *inspector) subset(s Set, i int, leg Leg) {
 	}
 }
 
-// spill warns of SpillBelow and MinHealthy if the service has only one level.
+// spill warns if SpillBelow or MinHealthy is set but traffic has no other locality level or failover target to spill to.
 func (w *inspector) spill(s Set) {
 	p := valueOf(PolicyOf(s.Get, w.entry.Name))
 	_, r := resolverOf(s, w.entry.Name)

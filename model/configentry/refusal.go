@@ -2,9 +2,10 @@ package configentry
 
 import "consul.internal/internal/fault"
 
-// Refusal is an error that comes from the entries of services. The writer may lack the right to read some of them.
+// Refusal is a validation error whose message reveals details of services' config entries. It lists those services, because the
+// request's token may not be allowed to read all of them.
 type Refusal struct {
-	Services []string // all that the text names
+	Services []string // the services that the message mentions
 	err      error
 }
 

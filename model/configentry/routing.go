@@ -14,7 +14,7 @@ const (
 	localityNone     = "none"
 )
 
-// MaxSplits is the number of a splitter's legs that count.
+// MaxSplits is how many of a service-splitter's non-zero splits take effect. Further splits are ignored.
 const MaxSplits = 64
 
 // RoutingKinds returns the kinds of entries for which Routes can be true.
@@ -22,13 +22,14 @@ func RoutingKinds() []string {
 	return []string{KindServiceSplitter, KindServiceResolver, KindProxyDefaults}
 }
 
-// Routes reports whether e has settings for connections that act only if e is Active. e may be nil.
+// Routes reports whether e has mesh routing settings: splits, PrioritizeByLocality or LoadBalancer. These settings take effect only
+// if e is Active. e may be nil.
 func (e *Entry) Routes() bool {
 	b := valueOf(e).Body
 	return b.ServiceSplitter != nil || e.locality() == localityFailover || e.balance() != catalog.RoundRobin
 }
 
-// Waits reports whether e has settings that act only after it is written again.
+// Waits reports whether e has mesh routing settings that stay inactive until the entry is rewritten; see Entry.Active.
 func (e *Entry) Waits() bool { return e.Routes() && !e.Active }
 
 // IsActive reports whether e is Active. e may be nil.
@@ -40,7 +41,7 @@ func (e *Entry) locality() string {
 	return valueOf(cmp.Or(valueOf(b.ServiceResolver).PrioritizeByLocality, valueOf(b.ProxyDefaults).PrioritizeByLocality)).Mode
 }
 
-// balance returns what a resolver's LoadBalancer means for connections. e may be nil.
+// balance returns the load-balancing algorithm that a service-resolver's LoadBalancer selects. e may be nil.
 func (e *Entry) balance() catalog.Balance {
 	lb := valueOf(valueOf(valueOf(e).Body.ServiceResolver).LoadBalancer)
 	switch {
@@ -52,8 +53,8 @@ func (e *Entry) balance() catalog.Balance {
 	return catalog.RoundRobin
 }
 
-// RoutingOf returns what the active entries say about connections to a service, or nil. A field that the service's traffic
-// policy sets wins, also if it is empty. The function get looks up an entry, as Set.Get does.
+// RoutingOf returns a service's mesh routing settings from the Active entries, or nil if there are none. A field set in the
+// service's traffic policy overrides the corresponding setting, even if the field is empty. get looks up an entry, as Set.Get does.
 func RoutingOf(get func(kind, name string) *Entry, service string) *catalog.Routing {
 	var r catalog.Routing
 	own, all := get(KindTrafficPolicy, service).policy(), get(KindTrafficPolicy, catalog.AllServices).policy()
@@ -120,7 +121,7 @@ func (w *inspector) loadBalancer(lb *LoadBalancer) {
 	}
 }
 
-// overruled warns of the settings of a service's splitter and resolver over which its traffic policy wins.
+// overruled warns about service-splitter and service-resolver settings that the service's traffic policy overrides.
 func (w *inspector) overruled(s Set) {
 	const wins = "%s has no effect, because a traffic-policy sets %s; remove one of them"
 	name := w.entry.Name

@@ -6,7 +6,7 @@ import (
 	"consul.internal/internal/shape"
 )
 
-// CheckShape returns an error if an entry from a request would cost too much to prepare.
+// CheckShape returns an error if e's subset filters are too expensive to parse. Call it on entries from requests, before Prepare.
 func (e *Entry) CheckShape() error {
 	if e.Body.ServiceResolver == nil {
 		return nil

@@ -11,8 +11,8 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Warnings returns the parts of a prepared entry that have no effect. It reports targets outside the
-// given datacenters, unless that list is nil.
+// Warnings returns a warning for each setting that has no effect; e must have passed Prepare. If datacenters is non-nil, Warnings
+// also reports targets in datacenters that are not listed.
 func (e *Entry) Warnings(datacenters []string) warning.List {
 	w := &inspector{entry: e, datacenters: datacenters}
 	switch b := e.Body; e.Kind {
@@ -63,7 +63,8 @@ func (w *inspector) ignored(field string) {
 	w.addf("%s is stored, but has no effect; docs/mesh.md says what is obeyed", field)
 }
 
-// only warns of each field that is set in the struct at block, except the obeyed ones. block may be a nil pointer.
+// only adds a "no effect" warning for each field that is set in the struct *block and not listed in obeyed. block may be a nil
+// pointer.
 func (w *inspector) only(path string, block any, obeyed ...string) {
 	v := reflect.ValueOf(block).Elem()
 	if !v.IsValid() {
@@ -78,7 +79,7 @@ func (w *inspector) only(path string, block any, obeyed ...string) {
 	}
 }
 
-// isDefault reports whether a field only spells out what happens without it.
+// isDefault reports whether v is the default value of the named field.
 func isDefault(field string, v reflect.Value) bool {
 	if gateway, ok := v.Interface().(MeshGateway); ok {
 		return gateway.Mode == "none"

@@ -62,7 +62,8 @@ type Check struct {
 	OutputMaxSize int `hcl:"output_max_size" doc:"bytes of output to keep"`
 	ExposedPort   int `hcl:"exposed_port" doc:"port on which a proxy exposes the check"`
 
-	// Untrusted marks a check that a container's labels define. It follows no redirects and presents no client certificate.
+	// Untrusted marks a check that was defined by a container's labels. Such a check follows no redirects and presents no client
+	// certificate.
 	Untrusted bool `json:",omitempty"`
 
 	_ struct{}  `hcl:"script" removed:"use args, such as [\"/bin/sh\", \"-c\", \"...\"]"`

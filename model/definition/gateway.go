@@ -11,8 +11,8 @@ const kindMeshGateway = "mesh-gateway"
 
 func isGateway(kind string) bool { return strings.HasSuffix(kind, "-gateway") }
 
-// ValidateGateway returns the first error that Consul finds in the registration of a gateway, or nil for
-// other services. It applies only to new registrations, because earlier releases accepted these errors.
+// ValidateGateway applies Consul's rules to a gateway's registration and returns the first error. It returns nil for other kinds of
+// services. Enforce it only for new registrations, because earlier releases accepted invalid gateways.
 func ValidateGateway(kind string, port int, p *catalog.Proxy) error {
 	if !isGateway(kind) {
 		return nil
@@ -31,7 +31,7 @@ func ValidateGateway(kind string, port int, p *catalog.Proxy) error {
 	return nil
 }
 
-// ValidateGateway is like the function of that name, and also refuses a sidecar.
+// ValidateGateway applies the package-level ValidateGateway to s, and also rejects a gateway that has a sidecar.
 func (s *Service) ValidateGateway() error {
 	if isGateway(s.Kind) && s.Connect.SidecarService != nil {
 		return fault.Newf(fault.Invalid, "Validation failed: a %s cannot have a sidecar service defined: remove it", s.Kind)

@@ -18,7 +18,7 @@ const (
 	UpstreamQuery   = "prepared_query"
 )
 
-// maxPortName limits the name of an upstream's port, which must fit into a protocol name of TLS.
+// maxPortName limits the length of an upstream's port name, which must fit into a TLS ALPN name.
 const maxPortName = 200
 
 // Upstream is a destination that a proxy makes available on a local address.

@@ -91,7 +91,7 @@ func (e *examiner) service(s *Service) {
 			e.failf(s.Pos, "service %q: %s", s.Name, err)
 		}
 	}
-	if err := s.ValidateGateway(); err != nil { // no error: an agent must start with the files of an earlier release
+	if err := s.ValidateGateway(); err != nil { // only warn: the agent must still start with files that an earlier release accepted
 		e.warnf(s.Pos, "service %q: %s", s.Name, err)
 	}
 	for _, w := range unmarkedWarnings(s.Name, s.Kind, &s.Proxy) {

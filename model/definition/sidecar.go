@@ -25,7 +25,7 @@ type Connect struct {
 type Sidecar struct {
 	Unit, User string               `json:"-"`
 	Checks     []Exposed            `json:",omitempty"`
-	Ports      catalog.ServicePorts `json:",omitempty"` // of the proxied service
+	Ports      catalog.ServicePorts `json:",omitempty"` // the proxied service's named ports
 }
 
 const (

@@ -10,7 +10,7 @@ import (
 
 const noEffect = "service %.100q: %.100s is stored, but has no effect; docs/mesh.md says what the built-in proxy obeys"
 
-// Warnings returns the parts of a service's registration that have no effect.
+// Warnings returns a warning for each setting in a service's registration that has no effect.
 func Warnings(name, kind string, p *catalog.Proxy) warning.List {
 	list := unmarkedWarnings(name, kind, p)
 	add := func(is bool, field string) {
@@ -27,7 +27,7 @@ func Warnings(name, kind string, p *catalog.Proxy) warning.List {
 	return list
 }
 
-// Warnings returns the parts of s and of its sidecar that have no effect.
+// Warnings returns a warning for each setting in s or its sidecar that has no effect.
 func (s *Service) Warnings() warning.List {
 	list := Warnings(s.Name, s.Kind, &s.Proxy)
 	if car := s.SidecarService("", 1); car != nil {
@@ -38,7 +38,8 @@ func (s *Service) Warnings() warning.List {
 	return list
 }
 
-// unmarkedWarnings returns the warnings that no `later` tag gives for a configuration file.
+// unmarkedWarnings returns the "no effect" warnings for settings without a `later` struct tag. For configuration files, the decoder
+// already warns about the tagged fields.
 func unmarkedWarnings(name, kind string, p *catalog.Proxy) (list warning.List) {
 	if isGateway(kind) {
 		list.Addf("service %.100q: it is registered, but no %.64s runs here and no connection uses one; see docs/mesh.md", name, kind)
@@ -48,13 +49,13 @@ func unmarkedWarnings(name, kind string, p *catalog.Proxy) (list warning.List) {
 		"LocalBindAddress", "LocalBindPort", "LocalBindSocketPath", "LocalBindSocketMode",
 	}
 	for _, u := range catalog.Objects(p.Upstreams) {
-		var keys []string // only these are sorted, because a request may have thousands of upstreams
+		var keys []string // sort only the keys that get a warning: a request may have thousands of upstreams
 		for key := range u {
 			unused := !slices.Contains(obeyed, key) && isSet(u[key])
 			switch key {
 			case "DestinationNamespace", "DestinationPartition":
 				unused = unused && u.Text(key) != "default"
-			case "MeshGateway": // completeProxy copies the proxy's mode, which has a warning of its own
+			case "MeshGateway": // skip a mode inherited from the proxy, which gets a separate warning
 				unused = usesGateway(u.Child(key)) && u.Child(key).Text("Mode") != p.MeshGateway.Text("Mode")
 			}
 			if unused {
@@ -71,7 +72,7 @@ func unmarkedWarnings(name, kind string, p *catalog.Proxy) (list warning.List) {
 
 func usesGateway(o catalog.Object) bool { return o.Text("Mode") != "" && o.Text("Mode") != "none" }
 
-// isSet reports whether a decoded value has anything but zero values, which clients send for unset fields.
+// isSet reports whether a decoded value contains any non-zero value. Clients send zero values for unset fields.
 func isSet(value any) bool {
 	switch v := reflect.ValueOf(value); v.Kind() {
 	case reflect.Invalid:

@@ -6,8 +6,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// EscapeBackslashes makes an unpacked record pack to the same data. The library unpacks the text of these two types
-// without escapes, but interprets escapes when it packs it.
+// EscapeBackslashes doubles the backslashes in an unpacked CAA or URI record, so that it packs back to the same bytes. miekg/dns
+// does not escape these records' text when unpacking, but interprets escapes when packing.
 func EscapeBackslashes(rr dns.RR) {
 	switch rr := rr.(type) {
 	case *dns.CAA:

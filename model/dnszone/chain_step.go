@@ -2,12 +2,11 @@ package dnszone
 
 import "fmt"
 
-// This file has the steps of an explanation, which commands and the web UI print.
+// This file defines the steps that explain how a DNS name was resolved. The CLI and the web UI print them.
 
-// StepSource says who answers a name.
+// StepSource says where the answer for a name came from.
 type StepSource string
 
-// The values of StepSource.
 const (
 	FromCatalog     StepSource = "catalog"
 	FromWritable    StepSource = StepSource(Writable)
@@ -19,35 +18,36 @@ const (
 	FromFallThrough StepSource = "fall-through" // the recursors, because the zone lacks the name
 )
 
-// ChainStep says how one name of a chain was answered. The names that other servers have resolved in one answer are one step.
+// ChainStep describes how one name in a CNAME chain was answered. Names that an upstream server resolved in a single answer share
+// one step.
 type ChainStep struct {
 	Name, Type string
 	Source     StepSource
 	Zone       string `json:",omitempty"` // the DNS zone, or the name that is delegated
 	InFile     bool   `json:",omitempty"` // the agent's configuration forwards the zone
-	ServerOf   string `json:",omitempty"` // the name is not in the chain, but is that of a server of this zone
+	ServerOf   string `json:",omitempty"` // if set, Name is not part of the chain but was resolved to find a server for this zone
 	Status     string // the response code
 
-	// These are set if other servers were asked.
-	Server string `json:",omitempty"` // who has answered, now or when the answer was cached
-	Error  string `json:",omitempty"` // why none has answered
+	// The following fields are set if the answer comes from an upstream DNS server.
+	Server string `json:",omitempty"` // the server that answered, now or when the answer was cached
+	Error  string `json:",omitempty"` // why no server answered
 	Cache  string `json:",omitempty"` // "miss", "hit" or "stale"
 	Age    int    `json:",omitempty"` // seconds since the server answered
 	Left   int    `json:",omitempty"` // seconds until the cached answer expires
 
-	Reads []StepRead `json:"-"` // what the agent has read for a name that the chain has led to
+	Reads []StepRead `json:"-"` // the objects that the agent read to answer a CNAME target
 }
 
 // StepRead is a DNS zone, a service or a node that an answer depends on.
 type StepRead struct {
-	Kind string // as in authdns.Lookup
-	Name string // as ACL rules have it
+	Kind string // same values as authdns.Lookup.Kind
+	Name string // the name that ACL rules are matched against
 }
 
-// Asked reports whether the step belongs to other servers.
+// Asked reports whether the step was left to upstream DNS servers, including answers from the cache.
 func (s ChainStep) Asked() bool { return s.Cache != "" }
 
-// Who names the step's source in words.
+// Who returns a human-readable description of the step's source.
 func (s ChainStep) Who() string {
 	who := string(s.Source)
 	switch s.Source {
@@ -70,7 +70,7 @@ func (s ChainStep) Who() string {
 	return who
 }
 
-// CacheText describes the cache's part, or returns "".
+// CacheText describes the step's cache status, or returns "" if no upstream server was involved.
 func (s ChainStep) CacheText() string {
 	switch {
 	case s.Cache == "hit":

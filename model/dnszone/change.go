@@ -9,24 +9,25 @@ import (
 // Verb says what a Change does.
 type Verb string
 
-// The verbs.
 const (
-	VerbSet    Verb = "set"    // replaces the records of a name and type
-	VerbAdd    Verb = "add"    // adds records to them
-	VerbDelete Verb = "delete" // deletes the given records; without data all of the type, and without a type all of the name
+	VerbSet Verb = "set" // replaces the records of a name and type
+	VerbAdd Verb = "add" // adds records to the set with that name and type
+	// VerbDelete deletes the given records. Without data it deletes the whole record set. Without a type it deletes all of the
+	// name's sets.
+	VerbDelete Verb = "delete"
 )
 
-// Change is one step of a write, as a user asks for it.
+// Change is one operation in a user's write to a DNS zone.
 type Change struct {
 	Verb Verb
 	Set  Set
-	// KeepTTL says that the user has given no TTL. The set keeps its own, or gets DefaultTTL if it is new.
+	// KeepTTL is true if the user gave no TTL. An existing record set keeps its TTL, and a new set gets DefaultTTL.
 	KeepTTL bool `cbor:",omitempty"`
-	// CAS is the ModifyIndex that the set must have before the write. 0 means that it must not exist.
+	// CAS is the ModifyIndex that the record set must have before the write. 0 means that the set must not exist.
 	CAS *uint64 `cbor:",omitempty"`
 }
 
-// Do makes a change. If the check of its CAS fails, the error is a fault.Conflict.
+// Do applies c to the zone. It returns a fault.Conflict error if c.CAS does not match.
 func (e *Editor) Do(c *Change) error {
 	s := c.Set
 	s.Generated, s.ModifyIndex = false, 0
@@ -65,19 +66,19 @@ func (e *Editor) Do(c *Change) error {
 			}
 		}
 	}
-	// Finish checks the limits too, but each further change of such a name would take longer.
+	// Fail early if the name exceeds its limits. Finish checks them too, but until then each further change to an oversized name
+	// would be slower.
 	if now := e.Get(s.Key()); now != nil && (e.sizes[now] > MaxSetBytes || len(e.At(s.Name)) > 2*MaxNameSets) {
 		return e.checkName(s.Name)
 	}
 	return nil
 }
 
-// Info describes a zone in a list.
+// Info summarizes a zone for zone listings.
 type Info struct {
 	Head
 	Records int
 	Sum     uint64
 }
 
-// Info returns the zone's description.
 func (z *Zone) Info() Info { return Info{z.Head, z.records, z.sum} }

@@ -67,7 +67,8 @@ func (c Catalog) causes(since func(*catalog.Check) history.Moment) (all []*Cause
 		}
 		return groups[k]
 	}
-	// The other checks of an instance in maintenance may fail, and that of its sidecar always does.
+	// For instances in maintenance, report only the maintenance check. Their other checks may fail as a result, and their sidecar's
+	// check always fails.
 	planned := map[[2]string]bool{}
 	for _, service := range c.Services {
 		for _, i := range service.instances {
@@ -119,7 +120,8 @@ func (c Catalog) causes(since func(*catalog.Check) history.Moment) (all []*Cause
 	return all
 }
 
-// Compare orders causes by severity: failures by the services that they take down, then warnings, then maintenance.
+// Compare orders causes by severity: failures first, then warnings, then maintenance. Within a severity, the cause that takes down
+// more services comes first.
 func (c *Cause) Compare(o *Cause) int {
 	severity := func(c *Cause) int {
 		var h Health

@@ -16,15 +16,17 @@ const minOutputSearch = 3
 // excerptBytes is how much of a check's output a Finding has on each side of the match.
 const excerptBytes = 40
 
-// Finding is an instance with the address and port of a search, or a check with the search in its output.
+// Finding is a search result: an instance that listens on the searched address and port, or a check whose output contains the
+// search term.
 type Finding struct {
-	Node, Service, ServiceID string // the last two are empty for the check of a node
-	Check                    string // its name; empty for an instance
-	Excerpt                  string // of the check's output
+	Node, Service, ServiceID string // Service and ServiceID are empty for a node check
+	Check                    string // the check's name; empty for an instance
+	Excerpt                  string // the check's output around the match
 	Status                   catalog.Status
 }
 
-// find returns a page of the findings for a search in lower case, and their total. Instances come first, and then failing checks.
+// find returns one page of the results for q.Search, which must be lower case, and the total number of results. Instances come
+// first, then failing checks, then passing checks.
 func (c Catalog) find(q Query) (found []Finding, total int) {
 	type match struct {
 		instance *catalog.Instance
@@ -63,7 +65,7 @@ func (c Catalog) find(q Query) (found []Finding, total int) {
 	return found, len(all)
 }
 
-// listensAt reports whether an instance has a port at one of its addresses. An empty host matches all.
+// listensAt reports whether i is registered at host and port. An empty host matches any address.
 func listensAt(i *catalog.Instance, host string, port int) bool {
 	same := func(address string) bool {
 		ip := net.ParseIP(host)
@@ -79,9 +81,9 @@ func listensAt(i *catalog.Instance, host string, port int) bool {
 	return (s.Port == port || named) && same(cmp.Or(s.Address, i.Node.Address))
 }
 
-// excerpt returns the part of output around the first match of a search in lower case.
+// excerpt returns the part of output around the first case-insensitive match of lower, which must be lower case.
 func excerpt(output, lower string) string {
-	at := min(max(0, strings.Index(strings.ToLower(output), lower)), len(output)) // lower case can have another length
+	at := min(max(0, strings.Index(strings.ToLower(output), lower)), len(output)) // ToLower can change the length in bytes
 	from, to := max(0, at-excerptBytes), min(len(output), at+min(len(lower), excerptBytes)+excerptBytes)
 	part := strings.ToValidUTF8(output[from:to], "")
 	if from > 0 {

@@ -5,7 +5,7 @@ import "consul.internal/model/catalog"
 // Health counts checks or instances by status. Maintenance is planned, and does not count as critical.
 type Health struct{ Passing, Warning, Critical, Maintenance int }
 
-// OfCheck returns the status of c, which is catalog.Maintenance for the check of maintenance mode.
+// OfCheck returns c's status, or catalog.Maintenance if c is a maintenance mode check.
 func OfCheck(c *catalog.Check) catalog.Status {
 	if c.IsMaintenance() {
 		return catalog.Maintenance
@@ -13,7 +13,7 @@ func OfCheck(c *catalog.Check) catalog.Status {
 	return c.Status
 }
 
-// OfInstance returns the status of i. In maintenance mode that is catalog.Maintenance, whatever its other checks say.
+// OfInstance returns i's status, or catalog.Maintenance if i is in maintenance mode, regardless of its other checks.
 func OfInstance(i *catalog.Instance) catalog.Status {
 	if i.InMaintenance() {
 		return catalog.Maintenance
@@ -38,7 +38,7 @@ func (h *Health) Add(s catalog.Status) {
 // All returns the total of all statuses.
 func (h Health) All() int { return h.Passing + h.Warning + h.Critical + h.Maintenance }
 
-// Down reports whether something has failed and nothing works.
+// Down reports whether at least one counted item is critical and none is passing or warning.
 func (h Health) Down() bool { return h.Critical > 0 && h.Passing+h.Warning == 0 }
 
 // State returns the worst status counted, or "none" if all counts are zero.

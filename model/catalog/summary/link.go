@@ -10,7 +10,7 @@ import (
 // Link records that Source's sidecar has Destination as an upstream.
 type Link struct {
 	Source, Destination string
-	Datacenter          string // as the upstream names it
+	Datacenter          string // as written in the upstream; may be empty
 }
 
 func (c Catalog) links(search string) (all []Link) {

@@ -14,7 +14,7 @@ func Natural(name string) string {
 		for digits > 1 && name[i-digits] == '0' {
 			digits--
 		}
-		if digits > 0 { // the shorter number is the smaller one
+		if digits > 0 { // prefix the digit count, so that shorter numbers sort first
 			key = append(append(key, '0', byte(min(digits, 255))), name[i-digits:i]...)
 		}
 		if digits = 0; i < len(name) {

@@ -91,13 +91,14 @@ func (r *Result) selectRows(all []*Item, q Query) {
 	case "address":
 		parsed := make(map[*Item]netip.Addr, len(list))
 		for _, it := range list {
-			parsed[it], _ = netip.ParseAddr(it.Address) // host names come first
+			parsed[it], _ = netip.ParseAddr(it.Address) // host names fail to parse, so they sort first
 		}
 		order = func(a, b *Item) int { return cmp.Or(parsed[a].Compare(parsed[b]), cmp.Compare(a.Address, b.Address)) }
 	default:
 		order = func(a, b *Item) int { return cmp.Or(a.rank-b.rank, b.Failing.Count-a.Failing.Count) }
 	}
-	slices.SortStableFunc(list, func(a, b *Item) int { return strings.Compare(a.order, b.order) }) // it is nearly in that order
+	// cheap: the list is already nearly sorted by name
+	slices.SortStableFunc(list, func(a, b *Item) int { return strings.Compare(a.order, b.order) })
 	slices.SortStableFunc(list, order)
 	if reversed {
 		slices.Reverse(list)
@@ -108,7 +109,8 @@ func (r *Result) selectRows(all []*Item, q Query) {
 	}
 }
 
-// withSidecars returns the wanted items. The sidecars of a wanted service are left out, and counted in its Sidecars.
+// withSidecars returns the items that wanted accepts. A returned service's sidecars get no separate item; their health is counted
+// in the service's Sidecars field.
 func withSidecars(all []*Item, wanted func(*Item) bool) []*Item {
 	list := slices.Clone(all)
 	for n, it := range all {

@@ -1,5 +1,5 @@
-// Package summary condenses the catalog for the web pages: lists of services and nodes with
-// their health, and the causes of failures. It does no I/O.
+// Package summary condenses the catalog for the web UI: lists of services and nodes with their health, and the causes of failures.
+// It does no I/O.
 package summary
 
 import (
@@ -16,15 +16,15 @@ type Row struct {
 
 	Tags     []string // services only
 	Nodes    int      // number of nodes running the service
-	Sidecars Health   // of the service's sidecars; set by Catalog.Select
+	Sidecars Health   // health of the service's sidecars; set by Catalog.Select
 
 	ID, Address, Zone string // nodes only
 	Maintenance       bool
-	Own               *Health // the checks of the node itself; nil from an older server
+	Own               *Health // counts node-level checks only; nil in replies from older servers
 	Failing           Names   // the services that have a critical check on the node
 }
 
-// deciding returns the counts that decide how the row is shown and sorted.
+// deciding returns the health counts that determine the row's displayed state and sort order.
 func (r *Row) deciding() Health {
 	switch {
 	case r.Maintenance:
@@ -45,9 +45,9 @@ func (r Row) State() string { return r.deciding().State() }
 // Item is a Row together with the records it was computed from. It is immutable.
 type Item struct {
 	Row
-	order     string // the Natural key of the name
+	order     string // sort key: Natural(Name)
 	rank      int    // the severity of Row.State
-	proxies   string // the folded name of the service for which all instances are sidecars, or ""
+	proxies   string // if all instances are sidecars of one service, that service's lower-case name; otherwise ""
 	instances []*catalog.Instance
 	node      *catalog.Node
 	checks    []*catalog.Check
@@ -82,7 +82,7 @@ func Node(n *catalog.Node, checks []*catalog.Check) *Item {
 		it.Zone = n.Locality.Zone
 	}
 	var failing []string
-	planned := func(c *catalog.Check) bool { // the checks alone do not name a sidecar's service, but its usual ID does
+	planned := func(c *catalog.Check) bool { // Checks do not say which service a sidecar belongs to, so rely on the default sidecar ID.
 		return slices.ContainsFunc(checks, func(m *catalog.Check) bool {
 			return m.IsMaintenance() && (m.ServiceID == "" || m.ServiceID == c.ServiceID || m.ServiceID+"-sidecar-proxy" == c.ServiceID)
 		})
