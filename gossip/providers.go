@@ -13,7 +13,7 @@ const (
 	// providerPause is the minimum interval between requests to cloud providers, whose rate
 	// limits apply to a whole account.
 	providerPause = 5 * time.Second
-	// providerRest replaces providerPause once the agent has joined.
+	// providerRest is the minimum interval between requests to cloud providers after the agent has joined.
 	providerRest = 10 * time.Minute
 	// providerWait is how long a join attempt waits for the providers before going on without them.
 	providerWait = 2 * time.Second
@@ -34,7 +34,8 @@ type providers struct {
 	err   error
 }
 
-// hosts returns the cached result, first starting a refresh if it is older than maxAge.
+// hosts returns the cached addresses. If they are older than maxAge, it first starts a refresh and waits up to providerWait for the
+// result.
 func (p *providers) hosts(ctx context.Context, maxAge time.Duration) ([]string, error) {
 	if len(p.items) == 0 {
 		return nil, nil

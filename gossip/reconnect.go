@@ -15,9 +15,8 @@ type reconnectTimeouts struct{}
 
 var _ serf.ReconnectTimeoutOverrider = reconnectTimeouts{}
 
-// ReconnectTimeout implements serf.ReconnectTimeoutOverrider. Serf also calls it for members that
-// left. They keep the pool's timeout, so that delayed messages do not bring them back. An invalid
-// tag is ignored.
+// ReconnectTimeout returns how long serf remembers m. A failed member can override the pool's timeout with a valid TagReconnect. A
+// member that left always gets the pool's timeout, so that delayed messages do not bring the member back.
 func (reconnectTimeouts) ReconnectTimeout(m *serf.Member, otherwise time.Duration) time.Duration {
 	if m.Status != serf.StatusFailed {
 		return otherwise

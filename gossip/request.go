@@ -11,14 +11,14 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// A request goes to all members, and each confirms it. It is a query of serf, which is another type of message than a user event.
-// Only a member can therefore send one.
+// A request is broadcast to all members, and each member acknowledges it. Requests are sent as serf queries rather than user
+// events, so only a member of the pool can send them.
 
-// maxRequests is how many requests may wait for their handler. Further ones are not confirmed.
+// maxRequests limits the queue of requests that wait for their handler. Further requests are dropped without an acknowledgment.
 const maxRequests = 64
 
-// Request calls Deps.Requests[name] at all members, including this one. It waits for the given members, and returns those that have
-// not confirmed in time, sorted.
+// Request runs the handler Deps.Requests[name] on all members, including the local one. It waits for the given members to
+// acknowledge, and returns the sorted names of the members that did not answer in time.
 func (p *Pool) Request(ctx context.Context, name string, payload []byte, members []string) (silent []string, err error) {
 	if err := p.usable(); err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func (p *Pool) queueRequest(e serf.Event) {
 	}
 }
 
-// serveRequests handles and confirms one request at a time, until the pool is closed.
+// serveRequests handles and acknowledges one request at a time, until the pool is closed.
 func (p *Pool) serveRequests() {
 	for {
 		select {

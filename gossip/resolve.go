@@ -88,7 +88,7 @@ func (r Resolver) all(ctx context.Context, items []string) ([]netip.AddrPort, er
 }
 
 func (r Resolver) one(ctx context.Context, item string) ([]netip.AddrPort, error) {
-	if cloudjoin.Is(item) { // a request must not make the agent use its credentials
+	if cloudjoin.Is(item) { // an API request must not make the agent use its cloud credentials
 		return nil, fault.Newf(fault.Invalid,
 			"%s: cloud providers can only be named in retry_join and retry_join_wan", cloudjoin.Describe(item))
 	}

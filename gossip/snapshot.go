@@ -48,8 +48,8 @@ func prepareSnapshot(path string, rejoinAfterLeave bool) ([]netip.AddrPort, erro
 	return known, nil
 }
 
-// keepSnapshot creates the snapshot file again if it was deleted. serf panics if the file is missing when it compacts it. Until
-// that compaction, serf goes on writing to the deleted file.
+// keepSnapshot recreates serf's snapshot file if it was deleted, because serf panics if the file is missing during a compaction.
+// Until the next compaction, serf keeps writing to the deleted file.
 func (p *Pool) keepSnapshot() {
 	path := p.cfg.SnapshotPath
 	if path == "" {

@@ -45,10 +45,10 @@ type transport struct {
 	// probeUnanswered is called when memberlist falls back to a stream after an unanswered probe.
 	// Such a dial is recognized by its timeout, which is shorter than the usual streamTimeout.
 	probeUnanswered func(name string)
-	unanswered      func(netip.AddrPort) // the same by address; may be nil
+	unanswered      func(netip.AddrPort) // like probeUnanswered, but takes the member's address; may be nil
 	streamTimeout   time.Duration
-	// living reports whether a member is alive. A dial to a live member with streamTimeout is
-	// always memberlist's periodic state exchange, which pace may postpone.
+	// living reports whether a member is alive. It helps to recognize memberlist's periodic state exchange, which is the only dial
+	// to a live member that uses streamTimeout. The pace field may postpone that exchange.
 	living   func(name string) bool
 	pace     *pace
 	verifier *verifier
@@ -187,17 +187,14 @@ func (t *transport) receive() {
 	}
 }
 
-// FinalAdvertiseAddr implements memberlist.Transport.
 func (t *transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return t.advertise.Addr().AsSlice(), int(t.advertise.Port()), nil
 }
 
-// WriteTo implements memberlist.Transport.
 func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return t.WriteToAddress(b, memberlist.Address{Addr: addr})
 }
 
-// WriteToAddress implements memberlist.NodeAwareTransport.
 func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
 	addr, err := netip.ParseAddrPort(to.Addr)
 	if err != nil {
@@ -213,25 +210,21 @@ func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, 
 	return time.Now(), err
 }
 
-// PacketCh implements memberlist.Transport.
 func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packetCh }
 
-// StreamCh implements memberlist.Transport.
 func (t *transport) StreamCh() <-chan net.Conn { return t.streamCh }
 
-// DialTimeout implements memberlist.Transport.
 func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	return t.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
-// DialAddressTimeout implements memberlist.NodeAwareTransport.
 func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	if !t.waitStarted() {
 		return nil, errEnded
 	}
 	exchange := false
 	switch {
-	case to.Name == "" || t.probeUnanswered == nil: // a join
+	case to.Name == "" || t.probeUnanswered == nil: // the dial is for a join
 	case timeout != t.streamTimeout:
 		t.probeUnanswered(to.Name)
 		if at, err := netip.ParseAddrPort(to.Addr); err == nil && t.unanswered != nil {
@@ -255,7 +248,6 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	return t.track(t.verifier.dialed(c)), nil
 }
 
-// Shutdown implements memberlist.Transport.
 func (t *transport) Shutdown() error {
 	t.cancel()
 	errs := []error{t.listener.Close(), t.packets.Close()}
@@ -275,7 +267,7 @@ func (t *transport) track(c net.Conn) net.Conn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.conns == nil {
-		_ = c.Close() // after Shutdown
+		_ = c.Close() // the transport has already shut down
 		return tc
 	}
 	t.conns[c] = struct{}{}

@@ -84,7 +84,7 @@ func (v *verifier) decryptPacket(packet []byte) ([]byte, error) {
 	return slices.Concat(v.header, msg), nil
 }
 
-// accepted wraps an incoming stream. memberlist rejects it unless it begins with v.header.
+// accepted wraps an incoming stream. It assumes that the stream begins with v.header, because memberlist rejects any other stream.
 func (v *verifier) accepted(c net.Conn) net.Conn {
 	if v == nil {
 		return c
@@ -100,8 +100,8 @@ func (v *verifier) dialed(c net.Conn) net.Conn {
 	return &verifiedConn{Conn: c, v: v}
 }
 
-// verifiedConn applies a verifier to a stream. Checking the type byte of the single incoming
-// message is enough, because memberlist never accepts an encrypted frame that it cannot decrypt.
+// verifiedConn applies a verifier to a stream. A stream carries a single incoming message, and verifiedConn checks only that its
+// type byte says "encrypted". That is enough, because memberlist rejects an encrypted frame that fails to decrypt.
 type verifiedConn struct {
 	net.Conn
 	v      *verifier
@@ -129,7 +129,7 @@ func (c *verifiedConn) Read(p []byte) (int, error) {
 	return 0, errPlainStream
 }
 
-// Write relies on memberlist writing each frame in one call.
+// Write sends p, decrypting it first if VerifyOutgoing is off. It relies on memberlist writing each frame in one call.
 func (c *verifiedConn) Write(p []byte) (int, error) {
 	if c.v.outgoing.Load() || len(p) == 0 || p[0] != encryptedFrame {
 		return c.Conn.Write(p)

@@ -35,8 +35,8 @@ func (s agentGuard) operatorWrite(next edge.Handler) edge.Handler {
 	return s.need(acl.Operator, acl.Write, next)
 }
 
-// need wraps next so that it requires the given access to a resource. Permissions are checked
-// against this node's name, except for the operator resource, which is unnamed.
+// need wraps next so that it requires the given access to a resource. The resource's name is this node's name, or empty for the
+// operator resource.
 func (s agentGuard) need(what acl.Resource, want acl.Access, next edge.Handler) edge.Handler {
 	return func(w http.ResponseWriter, r *http.Request) (any, error) {
 		name := s.config().NodeName
@@ -83,8 +83,8 @@ func (s agentGuard) needServiceWrite(r *http.Request, id, name string) error {
 	return nil
 }
 
-// needServiceIDWrite returns an error unless the token may write the service with the given ID.
-// An unknown ID is left for the subsequent operation to report.
+// needServiceIDWrite returns an error unless the token may write the service with the given ID. It accepts an unknown ID, which the
+// operation itself reports later.
 func (s agentGuard) needServiceIDWrite(r *http.Request, id string) error {
 	if have, ok := s.deps.Local.NameOf(id); ok {
 		return s.Need(r, acl.Service, have, acl.Write)

@@ -21,7 +21,6 @@ type Pool interface {
 	Join(ctx context.Context, addrs []string, wan bool) (int, error)
 }
 
-// Member describes a gossip pool member.
 type Member = catalog.Member
 
 func (s agentAPI) members(w http.ResponseWriter, r *http.Request) (any, error) {

@@ -64,9 +64,8 @@ func (s agentAPI) reload(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return result, nil
 }
 
-// LeaveResult is the outcome of a leave.
 type LeaveResult struct {
-	Unheard bool // no server knows of it, so the node stays in the catalog
+	Unheard bool // no server learned of the leave, so the node stays in the catalog
 }
 
 // leave makes the agent leave. The response is empty, as in Consul, unless the client asks for JSON.

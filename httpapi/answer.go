@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// maxErrorText limits an error in a reply and in the log, because errors quote their input.
+// maxErrorText limits the length of an error message in a response and in the log, because errors quote their input.
 const maxErrorText = 16 << 10
 
 // fail writes err as a plain-text response with the matching HTTP status.
@@ -88,7 +88,7 @@ func encode(v any, pretty bool) ([]byte, error) {
 		return raw, nil
 	}
 	if shared, ok := v.(*edge.Encoded); ok && !pretty {
-		return shared.MarshalJSON() // json.Marshal would scan and copy it
+		return shared.MarshalJSON() // json.Marshal would scan and copy the encoded bytes
 	}
 	if !pretty {
 		return json.Marshal(v)

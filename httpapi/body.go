@@ -79,7 +79,7 @@ func (b *bodies) read(w http.ResponseWriter, r *http.Request, limit bodyLimit) (
 		return func() {}, nil
 	}
 	if enc := r.Header.Get("Content-Encoding"); enc != "" && !strings.EqualFold(enc, "identity") {
-		// Consul does not decompress bodies either, and a small one could expand to a large one.
+		// Consul does not decompress bodies either, and a small compressed body could expand to a huge size.
 		return func() {}, edge.BadRequest("a body with Content-Encoding " + strconv.Quote(enc) + " is not accepted; send it uncompressed")
 	}
 	rc := http.NewResponseController(w)

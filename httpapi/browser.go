@@ -82,7 +82,7 @@ func (n *hostNames) knowsHost(hostport string) bool {
 		return false
 	}
 	if !strings.Contains(host, ".") {
-		return true // such as "localhost"; public DNS zones have no such names
+		return true // a name without dots, such as "localhost", cannot be in a public DNS zone
 	}
 	if strings.EqualFold(host, strings.TrimSuffix(n.Node, ".")) {
 		return true

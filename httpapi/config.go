@@ -11,7 +11,6 @@ import (
 	"consul.internal/httpapi/ui"
 )
 
-// Config configures the HTTP API server.
 type Config struct {
 	edge.Settings
 	// Addrs lists the "host:port" addresses on which to serve plain HTTP.
@@ -90,7 +89,6 @@ func DefaultConfig() Config {
 // On reports whether there is an address to listen on.
 func (c *Config) On() bool { return len(c.Addrs)+len(c.SecureAddrs)+len(c.Sockets) > 0 }
 
-// Validate returns an error if a setting is invalid.
 func (c *Config) Validate() error {
 	if c.DefaultQueryTime <= 0 || c.MaxQueryTime <= 0 {
 		return fmt.Errorf("default_query_time and max_query_time must be greater than 0")

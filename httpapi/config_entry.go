@@ -97,7 +97,7 @@ func (a configHandlers) below(w http.ResponseWriter, r *http.Request) (any, erro
 	return out.Entries[0], nil
 }
 
-// waiting lists the entries of a kind whose settings for connections act only after they are written again.
+// waiting lists the config entries of one kind that must be written again before the mesh proxy applies their settings.
 func (a configHandlers) waiting(w http.ResponseWriter, r *http.Request) (any, error) {
 	opts, err := a.ReadOptions(r)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// flushedName returns the canonical name in ?name, or the root.
+// flushedName returns the ?name parameter as a canonical DNS name. The default is the root, ".".
 func flushedName(r *http.Request) (string, error) {
 	name, err := dnszone.ParseName(cmp.Or(r.URL.Query().Get("name"), "."))
 	if err != nil {
@@ -31,10 +31,11 @@ func (s agentAPI) flushDNS(_ http.ResponseWriter, r *http.Request) (any, error) 
 type flushedDatacenter struct {
 	Datacenter string
 	rpc.FlushDNSReply
-	Error string `json:",omitempty"` // why none of its agents was asked
+	Error string `json:",omitempty"` // why the flush did not reach the datacenter's agents
 }
 
-// flushDNS serves PUT /v1/operator/dns/flush. It fails only if the first datacenter does.
+// flushDNS serves PUT /v1/operator/dns/flush, which flushes the DNS caches in all datacenters. A failure in the target datacenter
+// fails the request. Failures in other datacenters are listed in the response.
 func (s operatorAPI) flushDNS(_ http.ResponseWriter, r *http.Request) (any, error) {
 	name, err := flushedName(r)
 	if err != nil {
@@ -60,7 +61,7 @@ func (s operatorAPI) flushDNS(_ http.ResponseWriter, r *http.Request) (any, erro
 		switch {
 		case errs[i] != nil:
 			out = append(out, flushedDatacenter{Datacenter: dc, Error: edge.TextOf(r, errs[i])})
-		case replies[i].Confirmed+len(replies[i].Unconfirmed) > 0: // a followed cluster of Consul has no agent to report
+		case replies[i].Confirmed+len(replies[i].Unconfirmed) > 0: // omit followed Consul clusters, which report no agents
 			out = append(out, flushedDatacenter{Datacenter: dc, FlushDNSReply: *replies[i]})
 		}
 	}

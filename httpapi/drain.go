@@ -15,7 +15,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// drainLeaderWait is how long a drain waits for the leader of its datacenter. It covers an election.
+// drainLeaderWait is how long a drain request waits for the target datacenter to have a leader. It is long enough for an election.
 const drainLeaderWait = 3 * time.Second
 
 // drain serves PUT /v1/drain.
@@ -49,7 +49,7 @@ func (s operatorAPI) drain(w http.ResponseWriter, r *http.Request) (any, error) 
 	return out.Drain, nil
 }
 
-// drainTarget is like edge.Target, but accepts the name of the datacenter in any case, as traffic policies do.
+// drainTarget is like edge.Target, but treats the datacenter name as case-insensitive, as traffic policies do.
 func drainTarget(r *http.Request) rpc.Target {
 	t := edge.Target(r)
 	t.Datacenter = catalog.Fold(t.Datacenter)
@@ -60,10 +60,11 @@ func drainTarget(r *http.Request) rpc.Target {
 type drainBody struct {
 	catalog.DrainOrder
 	For    string
-	DryRun bool // the official client cannot add a parameter to a write
+	DryRun bool // same as ?dry-run, because the official client cannot add a query parameter to a write
 }
 
-// decode reads and validates the body. It refuses unknown fields, because a misspelled one could widen the drain.
+// decode reads and validates the body. It rejects unknown fields, because ignoring a misspelled field could drain more than
+// intended.
 func (b *drainBody) decode(r *http.Request) (err error) {
 	dec := json.NewDecoder(r.Body)
 	dec.DisallowUnknownFields()
@@ -92,7 +93,8 @@ func (s operatorAPI) drainable(ctx context.Context, dc string) error {
 	return nil
 }
 
-// leaderless reports whether a datacenter has no leader or does not answer. It needs no token, and every release relays it.
+// leaderless reports whether a datacenter has no leader or does not answer. It calls StatusLeader, which needs no token and which
+// servers of every release relay.
 func (s operatorAPI) leaderless(ctx context.Context, dc string) bool {
 	ctx, cancel := context.WithTimeout(ctx, drainLeaderWait)
 	defer cancel()
@@ -100,17 +102,18 @@ func (s operatorAPI) leaderless(ctx context.Context, dc string) bool {
 	return slices.Contains([]fault.Kind{fault.NoLeader, fault.NotLeader, fault.NoRoute, fault.Unavailable, fault.Unknown}, fault.Of(err))
 }
 
-// drainError returns status 409 for a datacenter that cannot have drains, and other errors unchanged.
+// drainError converts err to status 409 if it means that the datacenter does not support drains. Unrelated errors are returned
+// unchanged.
 func (s operatorAPI) drainError(r *http.Request, err error) error {
 	if errors.Is(err, fault.Conflict) {
-		return edge.Failed(http.StatusConflict, err.Error()) // edge.Read would make it 500
+		return edge.Failed(http.StatusConflict, err.Error()) // override the status 500 that edge.Read sets
 	}
 	if !errors.Is(err, fault.NotFound) {
 		return err
 	}
 	where := s.config().Datacenter
 	if dc := drainTarget(r).Datacenter; dc != "" && dc != where {
-		if s.leaderless(r.Context(), dc) { // the refusal came from a server that was tried as a relay
+		if s.leaderless(r.Context(), dc) { // dc is unreachable, so err came from a server that was tried as a relay
 			return fault.Newf(fault.NoRoute, "datacenter %s has no leader or does not answer: see \"consul members -wan\"", dc)
 		}
 		where = dc + ", or on the way there,"

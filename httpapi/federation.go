@@ -41,7 +41,7 @@ func (s operatorAPI) promote(_ http.ResponseWriter, r *http.Request) (any, error
 	if err != nil {
 		return nil, err
 	}
-	if len(body) > 0 { // strictly, because a misspelled DryRun must not promote
+	if len(body) > 0 { // reject unknown fields, so that a misspelled DryRun does not cause a real promotion
 		dec := json.NewDecoder(bytes.NewReader(body))
 		dec.DisallowUnknownFields()
 		if err := dec.Decode(&options); err != nil {
@@ -126,8 +126,8 @@ func (s operatorAPI) remoteKeyrings(ctx context.Context, in *rpc.KeyringRequest)
 	return pools, nil
 }
 
-// addRemoteUsage adds the usage of other datacenters. It fails if one of them does not
-// answer, because an incomplete total would be misleading.
+// addRemoteUsage adds the counts of the other datacenters to usage. It fails if any datacenter does not answer, because an
+// incomplete total would be misleading.
 func (s operatorAPI) addRemoteUsage(ctx context.Context, opts rpc.ReadOptions, usage map[string]rpc.Usage) error {
 	names, err := s.otherDatacenters(ctx, opts.Target)
 	if err != nil {

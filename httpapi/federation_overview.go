@@ -12,7 +12,7 @@ import (
 // federationOverview serves GET /v1/operator/federation/status.
 func (s operatorAPI) federationOverview(_ http.ResponseWriter, r *http.Request) (any, error) {
 	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.FederationOverview, &rpc.FederationOverviewRequest{Target: edge.Target(r)})
-	if errors.Is(err, fault.NotFound) { // an agent of release 0.2.0 answers with the same status
+	if errors.Is(err, fault.NotFound) { // answer 404, as an agent of release 0.2.0 does for this path
 		return nil, edge.Failed(http.StatusNotFound, "the server is too old to report on the federation: upgrade it to release 0.3.0")
 	}
 	if err != nil {

@@ -56,7 +56,8 @@ func (s healthAPI) instances(w http.ResponseWriter, r *http.Request, set func(*r
 	}), nil
 }
 
-// presentInstances returns instances as the API shows them. It changes copies, because the state shares the originals.
+// presentInstances returns instances as the API shows them. It modifies copies, because the originals are shared with the state
+// store.
 func presentInstances(t edge.Translator, list []*catalog.Instance) []*catalog.Instance {
 	instances := make([]*catalog.Instance, len(list))
 	for i, inst := range list {

@@ -24,7 +24,7 @@ func (s catalogAPI) heartbeat(_ http.ResponseWriter, r *http.Request) (any, erro
 	in := &rpc.HeartbeatRequest{Target: edge.Target(r), Node: body.Node, Meta: body.Meta, Outdated: body.Outdated}
 	_, err := rpc.Call(r.Context(), s.deps.Caller, rpc.CatalogHeartbeat, in)
 	switch {
-	case errors.Is(err, fault.NotFound): // an agent of release 0.2.0 answers with the same status
+	case errors.Is(err, fault.NotFound): // answer 404, as an agent of release 0.2.0 does for this path
 		return nil, fault.Newf(fault.NotFound, "the leader takes no heartbeats: upgrade all servers")
 	case err != nil:
 		return nil, edge.Remote(err)

@@ -21,7 +21,7 @@ type InProcess struct {
 	node, datacenter string
 }
 
-// NewInProcess returns a client with a Server of its own. token supplies the ACL token for requests that do not set one.
+// NewInProcess returns a client backed by a dedicated Server. token supplies the ACL token for requests that have none.
 func NewInProcess(cfg Config, deps Deps, token func() string) (*InProcess, error) {
 	deps.Metrics, deps.TLS, deps.Audit = nil, nil, nil // only needed for external clients
 	s, err := New(inProcessConfig(cfg), deps)
@@ -47,7 +47,7 @@ func (c *InProcess) Reload(cfg Config) error {
 func inProcessConfig(cfg Config) Config {
 	cfg.Addrs, cfg.Sockets, cfg.SecureAddrs = nil, nil, nil
 	cfg.WriteFrom, cfg.BlockEndpoints, cfg.ResponseHeaders = nil, nil, nil
-	cfg.UI, cfg.Metrics = false, metricsproxy.Config{} // watches need no web pages
+	cfg.UI, cfg.Metrics = false, metricsproxy.Config{} // in-process clients, such as watches, do not need the web UI
 	return cfg
 }
 

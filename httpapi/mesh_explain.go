@@ -10,7 +10,8 @@ import (
 	"consul.internal/mesh/proxy"
 )
 
-// explainRoute returns where the built-in proxy sends the connections of SOURCE/DESTINATION, as far as the token may read it.
+// explainRoute reports where the built-in proxy sends connections from SOURCE to DESTINATION, the two services in the path. It
+// omits what the token may not read.
 func (s agentAPI) explainRoute(_ http.ResponseWriter, r *http.Request) (any, error) {
 	source, destination, _ := strings.Cut(r.PathValue("item"), "/")
 	if source == "" || destination == "" {
@@ -32,7 +33,7 @@ func hideUnreadable(out *proxy.Explanation, reads func(acl.Resource, string) boo
 		if !reads(acl.Service, t.Service) {
 			*t = proxy.ExplainedTarget{Share: t.Share}
 			if out.Error != "" {
-				out.Error = "no target has a healthy instance" // the text may name this one
+				out.Error = "no target has a healthy instance" // the original error may name the hidden service
 			}
 			continue
 		}

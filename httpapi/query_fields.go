@@ -14,7 +14,7 @@ import (
 	"consul.internal/model/query"
 )
 
-// maxHinted is the number of fields above which a body is no misspelled query.
+// maxHinted is the maximum number of JSON fields that explain searches for a misspelling. No real prepared query has more.
 const maxHinted = 64
 
 // queryBody is the JSON of a prepared query. As in Consul, unknown fields are ignored.
@@ -37,7 +37,7 @@ func (b *queryBody) explain(err error) error {
 		return err
 	}
 	raw := b.raw
-	for range 2 { // Service and Service.Service
+	for range 2 { // check two nesting depths: Service and Service.Service
 		var fields map[string]json.RawMessage
 		_ = json.Unmarshal(raw, &fields) // ignore the error: a non-object simply has no fields
 		if len(fields) > maxHinted {

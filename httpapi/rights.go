@@ -48,8 +48,8 @@ func (s agentAPI) reviewTokens(_ http.ResponseWriter, r *http.Request) (any, err
 	return review, edge.Remote(err)
 }
 
-// withOrigin records the client and path in r's context for the ACL dry run. It does nothing
-// unless ACLs are enabled with a default policy of "allow".
+// withOrigin records the client's address and the request's path in r's context, so that the ACL dry run can report who made the
+// request. It applies only when ACLs are enabled with a default policy of "allow".
 func (s *Server) withOrigin(r *http.Request) *http.Request {
 	cfg := s.config()
 	if !cfg.ACLs || !cfg.DefaultAllow() {

@@ -59,9 +59,8 @@ func (s *Server) Handler() http.Handler {
 	})
 }
 
-// verbatim bypasses http.ServeMux for paths that it would clean and redirect, such as those
-// ending in the keys "a//b" and "a/../b" or the service ID "web_https://host". The handler
-// receives the rest of the path unchanged.
+// verbatim bypasses http.ServeMux for paths that the mux would clean and redirect. Examples are paths that end in the KV keys
+// "a//b" and "a/../b", or in the service ID "web_https://host". The route's handler receives the rest of the path unchanged.
 func verbatim(items map[string]http.Handler, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p := r.URL.Path

@@ -38,7 +38,6 @@ import (
 	"go.uber.org/zap"
 )
 
-// Deps are the components that the HTTP API uses.
 type Deps struct {
 	Caller  rpc.Caller
 	Local   *agent.Local
@@ -65,23 +64,23 @@ type Deps struct {
 	Events keys.Events
 	// DNS backs the DNS-over-HTTPS and explain endpoints. It is nil if ports.dns turns DNS off.
 	DNS dns.Server
-	// FlushDNS removes a name and all below it from the cache of outside names.
+	// FlushDNS removes a name and its subdomains from the cache of upstream DNS answers.
 	FlushDNS func(name string) (removed int)
-	// OwnDNS lets a write to a DNS zone wait until this agent answers with it.
+	// OwnDNS lets a write to a DNS zone wait until this agent's DNS server serves the change.
 	OwnDNS records.Own
 	// Steered answers health requests with ?steered.
 	Steered *steered.Handler
-	// FullCopies describes the agent's copies of all names.
+	// FullCopies describes the agent's full copies, each of which holds all names of one datacenter for use during an outage.
 	FullCopies func() []datacenters.FullCopy
-	// Sources are the sources that the agent runs.
+	// Sources are the catalog sources that the agent runs, such as the container engine watcher.
 	Sources *sources.Set
 	// Proxy is the built-in proxy. It is nil unless connect.builtin_proxy or connect.proxy_socket is set.
 	Proxy proxy.Reporter
-	// Place is where this agent runs. The traffic policies of prepared queries prefer instances near it.
+	// Place is this agent's location. The traffic policies of prepared queries prefer instances near that location.
 	Place steer.Client
 	// Connect provides the agent's service mesh certificates.
 	Connect connect.Deps
-	// TestKinds are served beside generic.Kinds.
+	// TestKinds are object kinds that tests add to generic.Kinds.
 	TestKinds []generic.Kind
 }
 
@@ -176,7 +175,7 @@ func (s *Server) newHTTP(ctx context.Context, handler http.Handler, begin time.D
 	}
 }
 
-// track is called when the state of a connection changes.
+// track is the http.Server.ConnState hook.
 func (s *Server) track(c net.Conn, state http.ConnState) {
 	s.newConns.stateChanged(c, state)
 	s.conns.stateChanged(c, state)
@@ -217,8 +216,7 @@ func listen(ctx context.Context, cfg *Config) (listeners []net.Listener, err err
 // Addrs returns the addresses that the server listens on.
 func (s *Server) Addrs() []net.Addr { return slices.Clone(s.addrs) }
 
-// Reload applies a new configuration. It leaves the routes unchanged, as well as all ACL
-// settings other than the default policy.
+// Reload applies a new configuration. It does not change the routes. Of the ACL settings, it applies only the default policy.
 func (s *Server) Reload(cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err

@@ -7,8 +7,8 @@ import (
 	"consul.internal/internal/shape"
 )
 
-// checkShape refuses a request that would cost far more to decode than its size. It runs before
-// the handler of every route, and so before the token is checked.
+// checkShape rejects a request whose decoding cost would be out of proportion to its size. It runs before every route's handler,
+// and therefore before the token is checked.
 func checkShape(rt edge.Route, r *http.Request) error {
 	if err := shape.Parameters(r.URL.RawQuery); err != nil {
 		return err

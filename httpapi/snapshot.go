@@ -68,7 +68,7 @@ func (s snapshotAPI) save(w http.ResponseWriter, r *http.Request) (any, error) {
 			return edge.Sent{}, nil // the client has disconnected
 		}
 		switch {
-		case err == io.EOF: // a wrapped EOF reports a truncated archive
+		case err == io.EOF: // not errors.Is: a wrapped EOF means a truncated archive
 			return edge.Sent{}, nil
 		case err != nil:
 			s.log.Error("could not send a complete snapshot to a client, which must request it again",

@@ -131,7 +131,8 @@ func (a legacyHandlers) deletePolicy(r *http.Request, policy string) {
 	_, _ = rpc.Call(ctx, a.Caller, rpc.ACLPolicyDelete, &rpc.ACLDeleteRequest{ACLWrite: write(r), ID: policy})
 }
 
-// cheapRules is the size in bytes up to which rules are parsed before the token is checked.
+// cheapRules is the maximum size in bytes of rules that are parsed without authorization. For larger rules, the token is checked
+// first.
 const cheapRules = 4 << 10
 
 // setRules stores rules in a token's dedicated policy. It updates the policy with the given id,
@@ -155,7 +156,7 @@ func (a legacyHandlers) setRules(w http.ResponseWriter, r *http.Request, accesso
 	if err != nil {
 		return nil, failed(err)
 	}
-	if given, err := acl.Parse(rules); err == nil { // the translation leaves out what has no effect
+	if given, err := acl.Parse(rules); err == nil { // warn about the original rules, because Translate drops rules that have no effect
 		given.Warnings.AddTo(w.Header())
 	}
 	return out.Policy, nil

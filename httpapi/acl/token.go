@@ -86,7 +86,6 @@ type tokenBody struct {
 // ttl is a duration that decodes from a JSON string such as "8h" or a number of nanoseconds.
 type ttl time.Duration
 
-// UnmarshalJSON implements json.Unmarshaler.
 func (s *ttl) UnmarshalJSON(b []byte) error {
 	var v any
 	if err := json.Unmarshal(b, &v); err != nil {

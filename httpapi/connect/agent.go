@@ -72,8 +72,8 @@ func (h handlers) leaf(w http.ResponseWriter, r *http.Request) (any, error) {
 		l.ID.URI().String(), c.NotBefore, c.NotAfter, l.Index, l.Index}, nil
 }
 
-// authorize returns an error unless r may obtain the service's private key. If the agent has not
-// reached a server since startup, it accepts only the token that originally requested the leaf.
+// authorize returns an error unless r may obtain the service's private key. If the agent has not reached a server since startup, it
+// cannot verify tokens. In that case authorize accepts the token that originally requested the leaf certificate.
 func (h handlers) authorize(r *http.Request, service string) error {
 	who, err := h.Principal(r)
 	if err != nil || who.Unverified() && h.Leaves.IssuedTo(service, edge.Token(r)) {

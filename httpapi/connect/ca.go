@@ -13,11 +13,10 @@ import (
 	"consul.internal/rpc"
 )
 
-// Deps holds the agent components that the endpoints depend on.
 type Deps struct {
 	Leaves    *leaf.Manager
 	HasLeader func() bool
-	// Servers returns a new list of the datacenter's servers, and To the Caller that reaches one by its ID.
+	// Servers returns the local datacenter's servers in a new slice. To returns a Caller for the server with the given ID.
 	Servers func() []federation.Server
 	To      func(id string) rpc.Caller
 }

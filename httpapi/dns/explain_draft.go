@@ -20,15 +20,15 @@ import (
 	"consul.internal/rpc"
 )
 
-// ExplainPath is the path of explanations. A PUT to it changes nothing.
+// ExplainPath is the path of the endpoint that explains DNS answers. The endpoint is read-only, even for PUT.
 const ExplainPath = "/v1/internal/dns/explain"
 
 // WhatIf is the body of a PUT to ExplainPath. Only the name is required.
 type WhatIf struct {
 	Name, Type   string
-	Zone, Region string          // where the client is
+	Zone, Region string          // the client's locality
 	Client       string          // the client's IP address
-	Policy       json.RawMessage `json:",omitempty"` // a traffic-policy entry, as if it had been written
+	Policy       json.RawMessage `json:",omitempty"` // a traffic-policy entry to assume, without storing it
 }
 
 // whatIf explains an answer for another client, or under a policy that is not written yet.
@@ -78,14 +78,15 @@ func (a handlers) whatIf(w http.ResponseWriter, r *http.Request, b *edge.Base) (
 	return e, nil
 }
 
-// draft is a traffic policy that is not written yet. As a configentry.Set, it has the entries as they would be afterwards.
+// draft is a traffic policy that is not stored yet. It implements configentry.Set, and presents the config entries as they would be
+// after the policy was stored.
 type draft struct {
 	entry  *configentry.Entry
 	stored []*configentry.Entry // the policies and resolvers that the request's token may read
-	used   atomic.Bool          // the name has led to a service that the entry applies to
+	used   atomic.Bool          // the explained name resolved to a service that entry applies to
 }
 
-// newDraft decodes an entry, and refuses it as a write would.
+// newDraft decodes a traffic-policy entry and validates it as a real write would.
 func newDraft(r *http.Request, b *edge.Base, text []byte) (*draft, error) {
 	e, err := configentry.DecodeJSON(text)
 	if err == nil && e.Kind != configentry.KindTrafficPolicy {
@@ -110,7 +111,8 @@ func newDraft(r *http.Request, b *edge.Base, text []byte) (*draft, error) {
 		}
 		d.stored = append(d.stored, out.Entries...)
 	}
-	_, err = configentry.AdmitNesting(d, e.Kind, e.Name, e, func(string) bool { return true }) // the draft has only what the token may read
+	// The callback allows every service, because d holds only entries that the token may read.
+	_, err = configentry.AdmitNesting(d, e.Kind, e.Name, e, func(string) bool { return true })
 	if err := cmp.Or(configentry.Admit(d, e.Kind, e.Name, e), err); err != nil {
 		return nil, edge.BadRequest("the policy is not valid: " + err.Error())
 	}
@@ -121,7 +123,6 @@ func staleRead(r *http.Request) rpc.ReadOptions {
 	return rpc.ReadOptions{Target: rpc.Target{Token: edge.Token(r)}, Consistency: rpc.Stale}
 }
 
-// Get implements configentry.Set.
 func (d *draft) Get(kind, name string) *configentry.Entry {
 	for e := range d.List(kind) {
 		if catalog.EqualFold(e.Name, name) {
@@ -131,7 +132,6 @@ func (d *draft) Get(kind, name string) *configentry.Entry {
 	return nil
 }
 
-// List implements configentry.Set.
 func (d *draft) List(kind string) iter.Seq[*configentry.Entry] {
 	return func(yield func(*configentry.Entry) bool) {
 		if kind == d.entry.Kind && !yield(d.entry) {
@@ -146,7 +146,7 @@ func (d *draft) List(kind string) iter.Seq[*configentry.Entry] {
 	}
 }
 
-// policy is the Policy of a dnsserver.Assumption.
+// policy returns the traffic policy that service would have if the draft were stored. It serves as dnsserver.Assumption.Policy.
 func (d *draft) policy(service string, stored *catalog.Policy) *catalog.Policy {
 	if d.entry.Name != catalog.AllServices && !catalog.EqualFold(d.entry.Name, service) {
 		return stored
@@ -156,7 +156,7 @@ func (d *draft) policy(service string, stored *catalog.Policy) *catalog.Policy {
 	return configentry.DraftPolicy(service, d.entry, d.Get(kind, service), d.Get(kind, catalog.AllServices))
 }
 
-// warnings returns what a write of the entry would warn of. It leaves out what the servers cannot be asked about.
+// warnings returns the warnings that storing the entry would produce. It skips a check if the RPC for that check fails.
 func (d *draft) warnings(r *http.Request, b *edge.Base, e *dnsserver.Explanation) warning.List {
 	ctx, cancel := context.WithTimeout(r.Context(), hiddenTimeout)
 	defer cancel()

@@ -16,8 +16,8 @@ import (
 	"consul.internal/steer"
 )
 
-// needZone returns an error if a DNS zone has answered that the request's token may not read. The explanation shows records of
-// all types, and where an ALIAS leads.
+// needZone returns an error if the answer came from a DNS zone that the request's token may not read. The permission is needed
+// because the explanation reveals records of all types and the targets of ALIAS records.
 func needZone(r *http.Request, b *edge.Base, e *dnsserver.Explanation) error {
 	if b.Guard == nil || e.Record == nil {
 		return nil
@@ -31,8 +31,8 @@ func needZone(r *http.Request, b *edge.Base, e *dnsserver.Explanation) error {
 	return who.Need(acl.DNSZone, e.Record.Zone, acl.Read)
 }
 
-// withholdChain removes the answer if its CNAME or ALIAS records lead on to something that may not be read. An explanation's Label
-// is named by a record that may be read.
+// withholdChain removes the answer from e if its CNAME or ALIAS chain leads to a DNS zone, service or node that the token may not
+// read. e.Label stays, because it appears in a record that the token may read.
 func withholdChain(e *dnsserver.Explanation, reads func(acl.Resource, string) bool) {
 	resources := map[string]acl.Resource{authdns.LookupZone: acl.DNSZone, authdns.LookupService: acl.Service, authdns.LookupNode: acl.Node}
 	hidden := func(r dnszone.StepRead) bool {
@@ -51,7 +51,8 @@ func withholdChain(e *dnsserver.Explanation, reads func(acl.Resource, string) bo
 	}
 }
 
-// withholdServers removes the servers of the forwarded zones that may not be read. Errors name them too.
+// withholdServers removes from e the upstream servers of the forwarded zones that the token may not read. It also replaces the
+// error messages for these zones, which would reveal the servers.
 func withholdServers(e *dnsserver.Explanation, reads func(acl.Resource, string) bool) {
 	hidden := func(zone string) bool { return hidesServers(zone, reads) }
 	e.Steps = slices.DeleteFunc(e.Steps, func(s dnsserver.ExplainedStep) bool { return s.ServerOf != "" && hidden(s.ServerOf) })
@@ -72,8 +73,9 @@ func withholdServers(e *dnsserver.Explanation, reads func(acl.Resource, string) 
 	}
 }
 
-// withhold removes from an explanation what the request's token may not read. Policies and drains need service:read for each
-// service that the name leads to. A drain also needs node:read for an instance that it covers.
+// withhold removes from an explanation what the request's token may not read. To see traffic policies and drains, the token needs
+// service:read for each service that the name resolves to. To see a drain, the token also needs node:read for at least one drained
+// instance.
 func withhold(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
 	if b.Guard == nil || e.Steering == nil && e.Kind != "service" && e.Record == nil && len(e.Steps) == 0 {
 		return
@@ -102,7 +104,8 @@ func withhold(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
 	e.Instances = slices.DeleteFunc(e.Instances, func(i dnsserver.ExplainedInstance) bool {
 		return i.Service != "" && !(reads(i.Datacenter, acl.Service, i.Service) && reads(i.Datacenter, acl.Node, i.Node))
 	})
-	e.Targets = slices.DeleteFunc(slices.Clone(e.Targets), hidesTarget) // those of a prepared query belong to its cache
+	// Clone, because a prepared query's targets are shared with its cached result.
+	e.Targets = slices.DeleteFunc(slices.Clone(e.Targets), hidesTarget)
 	e.Views = slices.DeleteFunc(e.Views, func(v dnsserver.ExplainedView) bool {
 		return v.Kind == authdns.LookupService && !catalog.EqualFold(v.Subject, e.Label) && !reads(own, acl.Service, v.Subject)
 	})

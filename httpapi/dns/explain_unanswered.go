@@ -16,13 +16,14 @@ import (
 	"consul.internal/rpc"
 )
 
-// AsksServers reports whether an explanation asks all datacenters for the agents that ignore a DNS zone. The plain names of the
-// catalog are in no zone.
+// AsksServers reports whether completing e requires asking the servers of all datacenters which agents ignore a DNS zone. Plain
+// catalog names, such as web.service.consul, belong to no user-defined zone and need no such call.
 func AsksServers(b *edge.Base, e *dnsserver.Explanation) bool {
 	return b.Settings().ACLs && (e.Label == "" || e.Record != nil || len(e.Steps) > 0)
 }
 
-// addUnanswered names the agents that ignore the DNS zones of a chain. This agent may be one of them, so only the servers know the zones.
+// addUnanswered adds warnings about agents that ignore a DNS zone of the explained name or of its CNAME chain. It asks the servers
+// which zones exist, because the local agent may itself be ignoring a zone.
 func addUnanswered(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
 	if !AsksServers(b, e) {
 		return

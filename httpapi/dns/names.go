@@ -23,7 +23,7 @@ type Server interface {
 	Assuming(dnsserver.Assumption) dnsserver.Direct
 }
 
-// Counters reports which queries the agent's DNS server has answered. A reader needs agent:read.
+// Counters reports which queries the agent's DNS server has answered. Show the data only to tokens with agent:read.
 type Counters interface {
 	Top(n int) observe.Summary
 	Traffic() observe.Traffic

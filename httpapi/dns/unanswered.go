@@ -9,7 +9,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// Unanswered returns a handler that lists the agents that do not answer a DNS zone. The servers check the token.
+// Unanswered returns a handler that lists the agents that fail to serve a user-defined DNS zone. The servers authorize the request.
 func Unanswered(b *edge.Base) edge.Handler {
 	return func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		out, err := rpc.Call(r.Context(), b.Caller, rpc.ZoneUnanswered, &rpc.UnansweredRequest{Target: edge.Target(r)})

@@ -10,14 +10,15 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// Prober reports on the recursors and the servers of the forwarded zones. A reader needs agent:read.
+// Prober reports the status of the upstream DNS servers: the recursors and the servers of forwarded zones. Show the data only to
+// tokens with agent:read.
 type Prober interface {
 	Upstreams(context.Context) []recurse.Status
 	ProbeUpstreams(context.Context) ([]recurse.Status, error)
 }
 
-// Upstreams returns a handler that lists the upstream DNS servers. With probe it asks each of them first. The caller must enforce
-// agent:read.
+// Upstreams returns a handler that lists the upstream DNS servers. If probe is set, the handler first sends a test query to each
+// server. The caller must enforce agent:read.
 func Upstreams(b *edge.Base, dns Server, probe bool) edge.Handler {
 	a := handlers{dns}
 	return func(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -37,7 +38,8 @@ func Upstreams(b *edge.Base, dns Server, probe bool) edge.Handler {
 	}
 }
 
-// ReadableUpstreams returns the recursors, and the servers of the forwarded zones that a token may see. The zones lack the final dot.
+// ReadableUpstreams filters all down to the recursors and the servers of the forwarded zones that a token may see. Zone names in
+// the result have no trailing dot.
 func ReadableUpstreams(all []recurse.Status, reads func(acl.Resource, string) bool) []recurse.Status {
 	some := []recurse.Status{}
 	for _, u := range all {

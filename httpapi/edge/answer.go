@@ -124,7 +124,8 @@ func List[T any](items []T) []T {
 	return items
 }
 
-// Reply is a pointer to the reply of a read RPC. The compiler infers it from the method.
+// Reply constrains a type parameter to a pointer to the reply of a read RPC. The compiler infers the type from the rpc.Method
+// argument.
 type Reply[Resp any] interface {
 	*Resp
 	Meta() *rpc.ReadMeta

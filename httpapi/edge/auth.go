@@ -10,7 +10,7 @@ import (
 // Guard resolves a token secret to its permissions. An empty secret means the anonymous token.
 type Guard interface {
 	Principal(ctx context.Context, secret string) (*acl.Principal, error)
-	// PrincipalIn returns the permissions in a datacenter, which must exist.
+	// PrincipalIn returns the token's permissions in the given datacenter. The datacenter must exist.
 	PrincipalIn(ctx context.Context, datacenter, secret string) (*acl.Principal, error)
 }
 

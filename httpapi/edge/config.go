@@ -13,8 +13,8 @@ type Settings struct {
 	NodeName   string
 	// TranslateWANAddrs makes responses use WAN addresses for remote datacenters.
 	TranslateWANAddrs bool
-	// DiscoveryMaxStale lets any server that has heard from the leader within this duration
-	// answer reads that specify no consistency mode. If it is zero, such reads go to the leader.
+	// DiscoveryMaxStale applies to reads that specify no consistency mode. Any server may answer such a read if its last contact
+	// with the leader is within this duration. Zero sends these reads to the leader.
 	DiscoveryMaxStale time.Duration
 	// DefaultQueryTime is the timeout for blocking queries that do not specify ?wait.
 	DefaultQueryTime time.Duration

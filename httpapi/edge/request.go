@@ -149,8 +149,8 @@ func SetMeta(w http.ResponseWriter, r *http.Request, m *rpc.ReadMeta) {
 		h.Set("X-Consul-Results-Filtered-By-Acls", "true")
 	}
 	if Has(r, "cached") {
-		// Servers push updates to views, so there are no cache misses, and the age is
-		// nonzero only while the stream is interrupted.
+		// The servers push updates to the agent, so there are no cache misses. The age is nonzero only while the update stream is
+		// interrupted.
 		h.Set("X-Cache", "HIT")
 		h.Set("Age", strconv.FormatInt(int64(m.Age/time.Second), 10))
 		return
@@ -215,9 +215,9 @@ func Bool(r *http.Request, name string) (bool, error) {
 	return set, nil
 }
 
-// Restores reports whether the request has ?restore, with which a write keeps the IDs of a backup.
+// Restores reports whether the request has ?restore. The parameter makes a write keep the object's original IDs from a backup.
 func Restores(r *http.Request) bool {
-	set, _ := Bool(r, "restore") // an invalid value makes an ordinary write
+	set, _ := Bool(r, "restore") // an invalid value counts as false
 	return set
 }
 
@@ -225,7 +225,7 @@ func Restores(r *http.Request) bool {
 // limited its size.
 func Body(r *http.Request) ([]byte, error) {
 	if b, ok := r.Body.(interface{ Bytes() []byte }); ok {
-		return b.Bytes(), nil // no copy, see httpapi.bufferedBody
+		return b.Bytes(), nil // the body is already in memory (httpapi.bufferedBody), so avoid a copy
 	}
 	if r.Body == nil || r.Body == http.NoBody {
 		return nil, nil

@@ -16,7 +16,6 @@ type Route struct {
 	Opaque bool
 }
 
-// WithOpaqueBody returns rt with Opaque set.
 func (rt Route) WithOpaqueBody() Route {
 	rt.Opaque = true
 	return rt
@@ -27,13 +26,10 @@ func On(path string, handle Handler, methods ...string) Route {
 	return Route{Path: path, Methods: methods, Handle: handle}
 }
 
-// Get returns a route for GET.
 func Get(path string, handle Handler) Route { return On(path, handle, http.MethodGet) }
 
-// Put returns a route for PUT.
 func Put(path string, handle Handler) Route { return On(path, handle, http.MethodPut) }
 
-// GetPut returns a route for GET and PUT.
 func GetPut(path string, handle Handler) Route {
 	return On(path, handle, http.MethodGet, http.MethodPut)
 }

@@ -25,14 +25,14 @@ func NewEncoded(body []byte) *Encoded {
 // MarshalJSON implements json.Marshaler. The result is shared and must not be changed.
 func (e *Encoded) MarshalJSON() ([]byte, error) { return e.json() }
 
-// Compressed returns what compress writes. It calls compress only the first time.
+// Compressed returns the compressed response. The first call runs compress to produce the bytes, and later calls reuse them.
 func (e *Encoded) Compressed(compress func(io.Writer)) []byte {
 	e.once.Do(func() { compress(&e.compressed) })
 	return e.compressed.Bytes()
 }
 
-// Shared gives the same Encoded to all requests that have read the same records. Records are immutable, so equal
-// pointers mean equal content. Each request still does its own read, with its own token.
+// Shared caches encoded responses, so that requests that read the same records share one Encoded. Records are immutable, so equal
+// pointers mean equal content. Each request still performs the read itself, with the request's token.
 type Shared[T any] struct {
 	recent memo.Table[listKey[T], sharedList[T]]
 }
@@ -47,8 +47,8 @@ type sharedList[T any] struct {
 	encoded *Encoded
 }
 
-// Encode returns the response for a list of records, or an empty list. present turns the records into the value to
-// encode, and must depend on nothing else.
+// Encode returns the cached or new response for records. If there are no records, it returns an empty list. present converts the
+// records to the value to encode. Its result is cached, so it must depend only on its argument.
 func (s *Shared[T]) Encode(records []*T, present func([]*T) []*T) any {
 	if len(records) == 0 {
 		return List(records)

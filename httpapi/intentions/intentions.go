@@ -13,8 +13,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// Routes returns the routes for managing and evaluating intentions. The authorize route calls onTrial for each denied
-// connection that a trial lets through.
+// Routes returns the routes for managing and evaluating intentions. During a trial period, the authorize route admits connections
+// that the intentions deny, and calls onTrial for each of them.
 func Routes(b *edge.Base, onTrial func(source, destination string, d intention.Decision)) []edge.Route {
 	a := handlers{b, onTrial}
 	return []edge.Route{

@@ -10,8 +10,8 @@ import (
 	"consul.internal/model/intention"
 )
 
-// trial puts the intentions of the destination in the path on trial for the duration in the body (PUT), or ends the trial
-// (DELETE).
+// trial starts (PUT) or ends (DELETE) a trial period for the destination service in the path. During a trial, denied connections
+// are logged but let through. The body of a PUT gives the duration.
 func (a handlers) trial(_ http.ResponseWriter, r *http.Request) (any, error) {
 	peer, name, err := intention.ParseName(r.PathValue("item"))
 	if err != nil || peer != "" {
@@ -34,7 +34,8 @@ func (a handlers) trial(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	_, err = a.apply(r, intention.SetTrial, i)
 	switch {
-	case err != nil && strings.Contains(err.Error(), "Invalid Intention operation"): // only the text identifies this refusal
+	case err != nil && strings.Contains(err.Error(), "Invalid Intention operation"):
+		// an older leader's error can be recognized only by its text
 		return nil, fmt.Errorf("the leader of the primary datacenter runs a release without trials: upgrade all servers first (%w)", err)
 	case r.Method == http.MethodDelete:
 		return true, err

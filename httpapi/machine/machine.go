@@ -197,7 +197,7 @@ func system(root fs.FS) (host, error) {
 	if release, err := fs.ReadFile(root, "etc/os-release"); err == nil { // absent in a bare container
 		h.Platform, h.PlatformFamily, h.PlatformVersion = osRelease(release)
 	}
-	// Use the boot ID, which is also unique, because machine-id(5) must stay confidential.
+	// Use the boot ID as the host ID, because machine-id(5) must stay confidential. The boot ID is unique too.
 	if id, err := fs.ReadFile(root, "proc/sys/kernel/random/boot_id"); err == nil {
 		h.HostID = strings.TrimSpace(string(id))
 	}

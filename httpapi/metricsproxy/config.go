@@ -40,7 +40,6 @@ type Config struct {
 // DefaultPaths returns the Prometheus API paths needed to draw charts.
 func DefaultPaths() []string { return []string{"/api/v1/query_range", "/api/v1/query"} }
 
-// Validate returns an error if a setting is invalid.
 func (c *Config) Validate() error {
 	if c.Base == "" {
 		return nil

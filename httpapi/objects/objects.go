@@ -1,4 +1,4 @@
-// Package objects serves the HTTP resource of each generic kind.
+// Package objects serves the HTTP endpoints for each kind of object that package generic declares.
 package objects
 
 import (
@@ -62,7 +62,7 @@ func (h handlers) read(w http.ResponseWriter, r *http.Request, name string) ([]*
 	return edge.List(out.Objects), nil
 }
 
-// write reports false if ?cas has failed.
+// write stores or deletes an object. It returns false if the ?cas index does not match.
 func (h handlers) write(r *http.Request, name string) (done bool, err error) {
 	in := &rpc.ObjectApplyRequest{Target: edge.Target(r), Kind: h.kind, Name: name, Delete: r.Method == http.MethodDelete}
 	if edge.Has(r, "cas") {

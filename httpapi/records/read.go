@@ -34,7 +34,7 @@ func (h handlers) readOptions(r *http.Request) (rpc.ReadOptions, error) {
 	return h.ReadOptions(r)
 }
 
-// lookup reads the head of a zone and the sets of a name. It blocks if the request asks for that.
+// lookup reads a zone's metadata and the record sets of one name. It supports blocking queries.
 func (h handlers) lookup(w http.ResponseWriter, r *http.Request, zone, name string) (*rpc.ZoneRecordsReply, error) {
 	opts, err := h.readOptions(r)
 	if err != nil {
@@ -57,7 +57,7 @@ func (h handlers) get(w http.ResponseWriter, r *http.Request, zone string) (any,
 	return out.Zone.Description(), nil
 }
 
-// read serves GET for records.
+// read serves GET requests for a zone's records, optionally filtered by ?name and ?type.
 func (h handlers) read(w http.ResponseWriter, r *http.Request, zone string) (_ any, err error) {
 	var name string
 	var only dnszone.Type
@@ -100,7 +100,7 @@ func (h handlers) read(w http.ResponseWriter, r *http.Request, zone string) (_ a
 
 // fetch reads a whole zone without blocking.
 func (h handlers) fetch(w http.ResponseWriter, r *http.Request, zone string) (*rpc.ZoneRecordsReply, error) {
-	opts, _ := h.ReadOptions(r) // lookup has checked them
+	opts, _ := h.ReadOptions(r) // lookup has already validated the options
 	opts.MinIndex = 0
 	p, meta, err := rpc.FetchZone(r.Context(), h.Caller, opts, zone, nil)
 	if err != nil {

@@ -12,18 +12,18 @@ import (
 	"consul.internal/rpc"
 )
 
-// Own is this agent's DNS, for which a write waits.
+// Own lets a write wait until the local agent's DNS server serves the change.
 type Own struct {
 	// Token returns the agent's DNS token.
 	Token func() string
-	// WaitIndex waits until DNS has all changes up to a raft index of this datacenter.
+	// WaitIndex waits until the DNS server has all changes up to the given raft index of the local datacenter.
 	WaitIndex func(ctx context.Context, index uint64) error
 }
 
 type handlers struct {
 	*edge.Base
 	own Own
-	// fetches limits how many whole zones are put together at once.
+	// fetches is a semaphore that limits concurrent reads of complete zones.
 	fetches chan struct{}
 }
 
@@ -67,7 +67,7 @@ func (h handlers) zone(w http.ResponseWriter, r *http.Request) (any, error) {
 	return h.get(w, r, zone)
 }
 
-// records serves the records of a zone, or of the closest one if zone is empty.
+// records reads or writes the records of a zone. If zone is "", the closest zone that encloses the record's name is used.
 func (h handlers) records(w http.ResponseWriter, r *http.Request, zone string) (any, error) {
 	switch r.Method {
 	case http.MethodGet:
@@ -79,14 +79,15 @@ func (h handlers) records(w http.ResponseWriter, r *http.Request, zone string) (
 	return nil, edge.Failed(http.StatusMethodNotAllowed, `method DELETE not allowed: PUT a change with the verb "delete"`)
 }
 
-// explained replaces the error of a server that does not know the operations, which has the same kind as that for a missing zone.
+// explained wraps handle to return a clear error if a server is too old to support DNS zones. Such a server returns fault.NotFound,
+// just as for a missing zone, so the wrapper calls ZoneList to tell the two cases apart.
 func (h handlers) explained(handle edge.Handler) edge.Handler {
 	return func(w http.ResponseWriter, r *http.Request) (any, error) {
 		v, err := handle(w, r)
 		if !errors.Is(err, fault.NotFound) {
 			return v, err
 		}
-		in := &rpc.ZoneListRequest{ReadOptions: rpc.ReadOptions{Target: edge.Target(r)}} // for the leader, as a write is
+		in := &rpc.ZoneListRequest{ReadOptions: rpc.ReadOptions{Target: edge.Target(r)}} // by default ask the leader, as a write does
 		if read, invalid := h.ReadOptions(r); invalid == nil && r.Method == http.MethodGet {
 			in.Consistency = read.Consistency
 		}

@@ -21,14 +21,14 @@ import (
 )
 
 const (
-	// ownWait limits how long a write waits for this agent's DNS.
+	// ownWait limits how long a write waits for the change to reach this agent's DNS server.
 	ownWait = 2 * time.Second
 	// maxUploadID limits the length of ?upload.
 	maxUploadID = 64
 )
 
-// decode reads the only document of a body, and reports whether there is one. It refuses unknown fields, because a misspelled
-// one could widen a deletion.
+// decode decodes a body with a single JSON document into v. given is false if the body is empty. Unknown fields are rejected,
+// because ignoring a misspelled field could delete more than intended.
 func decode(r *http.Request, v any) (given bool, err error) {
 	dec := json.NewDecoder(r.Body)
 	dec.DisallowUnknownFields()
@@ -61,7 +61,7 @@ func (h handlers) put(w http.ResponseWriter, r *http.Request, zone string) (any,
 	if err != nil {
 		return nil, err
 	}
-	if name, _ := dnszone.ParseName(body.Name); body.Name != "" && name != zone { // "" on error
+	if name, _ := dnszone.ParseName(body.Name); body.Name != "" && name != zone { // name is "" if body.Name is invalid
 		return nil, fault.Newf(fault.Invalid, "the body names the DNS zone %.100q, and the path %s", body.Name, dnszone.Display(zone))
 	}
 	if given {
@@ -73,7 +73,7 @@ func (h handlers) put(w http.ResponseWriter, r *http.Request, zone string) (any,
 	return h.apply(w, r, in, nil)
 }
 
-// write serves PUT for records.
+// write serves PUT requests that change a zone's records.
 func (h handlers) write(w http.ResponseWriter, r *http.Request, zone string) (any, error) {
 	in := &rpc.ZoneApplyRequest{Target: edge.Target(r), Zone: zone}
 	if err := writeOptions(r, in); err != nil {
@@ -160,14 +160,16 @@ func (h handlers) delete(w http.ResponseWriter, r *http.Request, zone string) (a
 	return dnszone.Result{Zone: out.Zone.Description(), Changed: true}, nil
 }
 
-// await waits until this agent's DNS has a write, and adds a warning if that takes too long. It first waits for the copy in this
-// datacenter, and then for the raft index of that copy. So it needs no subscription to the zone.
+// await waits until a write to zone z has reached this agent's DNS server, and adds a warning after ownWait. It first polls until
+// the write is replicated to the local datacenter. It then waits for the agent to reach the local raft index of the write, which
+// works without a subscription to the zone.
 func (h handlers) await(ctx context.Context, w http.ResponseWriter, z dnszone.Info, deleted bool) {
 	ctx, cancel := context.WithTimeout(ctx, ownWait)
 	defer cancel()
 	for tries := 0; ctx.Err() == nil; tries++ {
 		index, err := h.copied(ctx, z, deleted)
-		if errors.Is(err, fault.Denied) || index > 0 && h.own.WaitIndex(ctx, index) == nil { // DNS never gets what its token may not read
+		if errors.Is(err, fault.Denied) || index > 0 && h.own.WaitIndex(ctx, index) == nil {
+			// If the DNS token may not read the zone, the write never arrives, so don't wait for it.
 			return
 		}
 		sleep.For(ctx, sleep.Doubled(tries, 5*time.Millisecond, 100*time.Millisecond))
@@ -177,7 +179,7 @@ func (h handlers) await(ctx context.Context, w http.ResponseWriter, z dnszone.In
 	late.AddTo(w.Header())
 }
 
-// copied returns a raft index of this datacenter that includes a write, or 0 if the datacenter lacks the write.
+// copied returns a raft index of the local datacenter that includes the write to zone z, or 0 if the write is not replicated yet.
 func (h handlers) copied(ctx context.Context, z dnszone.Info, deleted bool) (uint64, error) {
 	opts := rpc.ReadOptions{Target: rpc.Target{Token: h.own.Token()}, Consistency: rpc.Stale}
 	out, err := rpc.Call(ctx, h.Caller, rpc.ZoneRecords, &rpc.ZoneRecordsRequest{ReadOptions: opts, Zone: z.Name, KnowsTypes: true})

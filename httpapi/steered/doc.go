@@ -1,5 +1,5 @@
-// Package steered serves a service's instances with their shares, for /v1/health/service/NAME?steered.
+// Package steered serves /v1/health/service/NAME?steered, which lists a service's instances with their traffic shares.
 //
-// The answer comes from the views of this agent, as that of DNS does. Requests with the same question share one watch,
-// so the shares are computed and encoded once for all of them.
+// Like DNS answers, the responses come from the agent's in-memory views. Identical requests use the same watch, so the traffic
+// shares are computed and encoded only once.
 package steered

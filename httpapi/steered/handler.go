@@ -17,28 +17,27 @@ import (
 	"consul.internal/view"
 )
 
-// StaleHeader is "true" in a reply whose shares rest on data that may be outdated.
+// StaleHeader is set to "true" if the response's traffic shares were computed from stale data.
 const StaleHeader = "X-Consul-Stale"
 
-// Views has the names of all datacenters, as far as the agent's DNS token may read them.
+// Views looks up services of any datacenter in the agent's memory. It holds only what the agent's DNS token may read.
 type Views interface {
 	Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
 	Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error)
 	OnChange(changed func(datacenter string, s view.Subject))
 }
 
-// DNS has the settings that the shares have in common with DNS answers.
+// DNS provides the DNS server's settings that also affect the traffic shares.
 type DNS interface {
 	ClientAt(netip.Addr) steer.Client
 	OnlyPassing() bool
 }
 
-// Deps are the components that a Handler uses.
 type Deps struct {
 	Views Views
 	Agent steer.Client // where this agent runs
 	DNS   DNS          // nil if ports.dns turns DNS off
-	// Datacenters and Joining are those of resolve.Name.
+	// Datacenters and Joining are passed to the fields of the same names in resolve.Name.
 	Datacenters func() []string
 	Joining     func() bool
 	// Rights returns what a token may do in a datacenter. It is nil unless acl.enabled is set.
@@ -46,19 +45,18 @@ type Deps struct {
 	DNSToken func() string
 }
 
-// Handler answers requests with ?steered. It has no goroutines of its own.
+// Handler answers health requests that have ?steered. It runs no background goroutines.
 type Handler struct {
 	deps   Deps
-	listen sync.Once // an agent that gets no such request pays nothing for changes
+	listen sync.Once // calls Views.OnChange on first use, so an unused Handler costs nothing
 
 	mu       sync.Mutex
-	watches  map[digest]*watch                    // by question, while a request uses them
-	readers  map[view.Subject]map[*watch]struct{} // the watches that have looked up a subject
-	versions map[digest]version                   // by question; they outlast the watches
-	index    uint64                               // the highest that was given out
+	watches  map[digest]*watch                    // keyed by question.key; removed when no request uses the watch
+	readers  map[view.Subject]map[*watch]struct{} // the watches to wake when a service (subject) changes
+	versions map[digest]version                   // keyed by question.key; kept after the watch is removed
+	index    uint64                               // highest index assigned to a result so far
 }
 
-// New returns a Handler without watches.
 func New(deps Deps) *Handler {
 	return &Handler{
 		deps: deps, watches: map[digest]*watch{}, readers: map[view.Subject]map[*watch]struct{}{}, versions: map[digest]version{},
@@ -87,7 +85,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, b *edge.Base, in
 	if err := q.compile(); err != nil {
 		return nil, err
 	}
-	const jitterFraction = 16 // as for the blocking queries of the servers
+	const jitterFraction = 16 // the same jitter as for blocking queries on the servers
 	res, err := h.await(r.Context(), &q, in.MinIndex, in.MaxWait+rand.N(in.MaxWait/jitterFraction+1))
 	if err != nil {
 		return nil, err
@@ -101,7 +99,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, b *edge.Base, in
 	case res.err == nil:
 	case kind == fault.Denied, kind == fault.Invalid:
 		return nil, res.err
-	case kind == fault.NotFound: // an unknown datacenter, with the status that other reads have for it
+	case kind == fault.NotFound: // unknown datacenter: respond with status 500, as other reads do
 		return nil, edge.Remote(res.err)
 	default:
 		return nil, edge.Failed(http.StatusServiceUnavailable, res.err.Error())

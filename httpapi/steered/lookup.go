@@ -13,7 +13,7 @@ import (
 	"consul.internal/view"
 )
 
-// lookup is what the views have said about a service, and what the request's token may read of it.
+// lookup is the result of looking up one service in the views, together with the permissions of the request's token.
 type lookup struct {
 	datacenter, service string
 
@@ -22,7 +22,7 @@ type lookup struct {
 	err   error
 	who   *acl.Principal // nil without ACLs
 
-	filtered bool // the token may not read all that was found
+	filtered bool // ACLs hide at least part of found from the token
 }
 
 func (l *lookup) isOf(t steer.Target) bool {
@@ -57,8 +57,8 @@ func (h *Handler) lookUp(ctx context.Context, q *question, datacenter, service s
 	return l
 }
 
-// readable returns the part of the service that the token may read. Hidden instances take no part in steering, so that
-// neither the shares nor a filter reveal anything about them.
+// readable returns the part of the service that the token may read. Hidden instances are removed before the traffic is divided, so
+// that neither the traffic shares nor a ?filter reveal anything about them.
 func (l *lookup) readable() *view.Service {
 	if l.who == nil {
 		return l.found
@@ -71,14 +71,14 @@ func (l *lookup) readable() *view.Service {
 	return f.Readable(l.found)
 }
 
-// restrict is like readable, and also notes whether something was left out.
+// restrict is like readable, but also sets l.filtered if anything was omitted.
 func (l *lookup) restrict() *view.Service {
 	svc := l.readable()
 	l.filtered = l.filtered || l.found != nil && (svc == nil || len(svc.Instances) < len(l.found.Instances))
 	return svc
 }
 
-// equal reports whether two lookups of a service lead to the same shares.
+// equal reports whether two lookups of a service yield the same traffic shares.
 func (l *lookup) equal(o lookup) bool {
 	switch {
 	case l.state.Stale != o.state.Stale, l.state.Lost != o.state.Lost:
@@ -90,18 +90,19 @@ func (l *lookup) equal(o lookup) bool {
 	case l.found == nil || o.found == nil || l.found == o.found:
 		return l.found == o.found
 	}
-	return l.found.Rules == o.found.Rules && slices.Equal(l.found.Instances, o.found.Instances) // a filtered view returns copies
+	// Compare the contents, because a filtered view returns a new copy each time.
+	return l.found.Rules == o.found.Rules && slices.Equal(l.found.Instances, o.found.Instances)
 }
 
-// doubt returns an error if a result without instances must not be called empty. The views hold only what the agent's DNS
-// token may read, and the request's token may be allowed more.
+// doubt returns an error if an empty result cannot be trusted. The views hold only what the agent's DNS token may read, so they can
+// lack instances that the request's token may read.
 func (h *Handler) doubt(ctx context.Context, q *question, lookups []lookup) error {
 	asked := cmp.Or(q.Datacenter, q.Client.Datacenter)
-	slices.SortFunc(lookups, func(a, b lookup) int { // the error must not depend on which lookup was first
+	slices.SortFunc(lookups, func(a, b lookup) int { // sort, so that the error does not depend on which lookup finished first
 		return cmp.Or(cmp.Compare(a.datacenter, b.datacenter), cmp.Compare(a.service, b.service))
 	})
 	for _, l := range lookups {
-		if l.who == nil { // no ACLs, an unknown datacenter, or a token that is not valid there
+		if l.who == nil { // ACLs are off, the datacenter is unknown, or the token is invalid in that datacenter
 			if l.err != nil && catalog.EqualFold(l.datacenter, asked) {
 				return l.err
 			}
@@ -123,7 +124,8 @@ func (h *Handler) doubt(ctx context.Context, q *question, lookups []lookup) erro
 	return nil
 }
 
-// readsAll reports whether a token may read every instance that a service can have. Its proxies can have any name.
+// readsAll reports whether a token may read every possible instance of a service. A Connect request needs read access to all
+// services, because a proxy can have any service name.
 func readsAll(who *acl.Principal, q *question, service string) bool {
 	a := who.Authorizer
 	return a.Allowed(acl.Service, service, acl.Read) && a.Under(acl.Node, "", acl.Read) &&

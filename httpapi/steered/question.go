@@ -14,7 +14,7 @@ import (
 // digest identifies a question or the content of a result.
 type digest [sha256.Size]byte
 
-// question is all of a request that its result depends on.
+// question holds all request parameters that affect the result.
 type question struct {
 	Service, Datacenter string
 	Connect             bool
@@ -35,12 +35,13 @@ type question struct {
 
 // compile sets the filter and the key.
 func (q *question) compile() (err error) {
-	q.key = sha256.Sum256(fmt.Appendf(nil, "%#v", *q)) // quotes strings and sorts maps
+	q.key = sha256.Sum256(fmt.Appendf(nil, "%#v", *q)) // %#v is unambiguous: it quotes strings and sorts maps
 	q.filter, err = filter.New[*catalog.Instance](q.Filter)
 	return err
 }
 
-// narrows reports whether the question selects some of the instances. It then counts as a name with a tag.
+// narrows reports whether q filters the instances by tags, node metadata or an expression. A filtered request is steered like a DNS
+// name with a tag.
 func (q *question) narrows() bool { return len(q.Tags) > 0 || len(q.NodeMeta) > 0 || q.Filter != "" }
 
 // matching returns the instances that the question selects, whatever their health.
@@ -55,7 +56,8 @@ func (q *question) matching(all []*catalog.Instance) ([]*catalog.Instance, error
 	}))
 }
 
-// withoutLastResort is the policy for ?passing, which never returns a failing instance.
+// withoutLastResort returns a copy of the stored traffic policy with LastResort cleared, because ?passing must never return a
+// failing instance.
 func withoutLastResort(_ string, stored *catalog.Policy) *catalog.Policy {
 	if stored == nil {
 		return nil

@@ -19,31 +19,31 @@ import (
 	"consul.internal/view/resolve"
 )
 
-// Entry is an element of the reply.
+// Entry is one instance in the response, with its traffic share.
 type Entry struct {
 	*catalog.Instance
 	Share float64
-	Level string // steer.Choice.Source
+	Level string // a locality level, or "drained", "lost" or "last_resort" (steer.Choice.Source)
 }
 
-// result is the answer to a question. It is immutable once it has its index.
+// result is the answer to a question. It is immutable once publish has set index.
 type result struct {
 	body      *edge.Encoded
 	err       error
 	stale     bool
-	confirmed time.Time // when the oldest of the stale data was current
-	filtered  bool      // the token may not read all that the name leads to
+	confirmed time.Time // when the oldest stale data was last known to be current
+	filtered  bool      // ACLs hide some of the targets' instances from the token
 	sum       digest
 	index     uint64
 
-	// What the result depends on.
+	// The inputs of the result, which Handler.holds checks for changes.
 	lookups     []lookup
-	datacenters []string // nil if the list did not matter
+	datacenters []string // nil if the computation did not use the list of datacenters
 	joining     bool
 	until       time.Time
 }
 
-// compute divides the traffic. It calls reading before each lookup.
+// compute calculates the traffic shares for q. It calls the reading callback before each service lookup.
 func (h *Handler) compute(ctx context.Context, q *question, reading func(view.Subject)) *result {
 	res := new(result)
 	var mu sync.Mutex // lookups are concurrent
@@ -57,7 +57,7 @@ func (h *Handler) compute(ctx context.Context, q *question, reading func(view.Su
 		svc := l.restrict()
 		mu.Lock()
 		defer mu.Unlock()
-		if !errors.Is(ctx.Err(), context.Canceled) { // else an earlier target has decided
+		if !errors.Is(ctx.Err(), context.Canceled) { // a lookup is canceled when an earlier target makes it unnecessary
 			res.lookups = append(res.lookups, l)
 		}
 		return svc, l.state, l.err
@@ -99,7 +99,7 @@ func (h *Handler) compute(ctx context.Context, q *question, reading func(view.Su
 	return res
 }
 
-// entries returns copies of the instances that have a share, with the weights that SRV records have.
+// entries returns copies of the instances that get traffic. Their weights are the same as in SRV records.
 func entries(c *steer.Choice, q *question) []Entry {
 	shares := c.Shares(true)
 	out := make([]Entry, len(shares))
@@ -118,7 +118,7 @@ func entries(c *steer.Choice, q *question) []Entry {
 	return out
 }
 
-// holds reports whether computing the result again would give the same. It costs a lookup for each target.
+// holds reports whether res is still valid, meaning that compute would return the same result. It costs one lookup per target.
 func (h *Handler) holds(ctx context.Context, q *question, res *result) bool {
 	switch {
 	case res.err != nil, !res.until.IsZero() && !time.Now().Before(res.until):
@@ -127,7 +127,8 @@ func (h *Handler) holds(ctx context.Context, q *question, res *result) bool {
 		return false
 	}
 	return !slices.ContainsFunc(res.lookups, func(old lookup) bool {
-		failed := old.err != nil && fault.Of(old.err) != fault.Denied // such lookups may wait, and compute runs them side by side
+		// Retrying a failed lookup may block, so leave the retry to compute, which runs lookups concurrently.
+		failed := old.err != nil && fault.Of(old.err) != fault.Denied
 		return failed || !old.equal(h.lookUp(ctx, q, old.datacenter, old.service))
 	})
 }

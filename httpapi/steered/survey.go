@@ -13,29 +13,31 @@ import (
 	"consul.internal/view/resolve"
 )
 
-// SurveyRequest asks where the lookups of a service's plain name go.
+// SurveyRequest asks how the traffic for a service's name, without a tag, is divided.
 type SurveyRequest struct {
 	Service, Token string
-	// Datacenter is where the client is. For another one than the agent's, distances and lost datacenters are still the agent's.
+	// Datacenter is the client's datacenter. Even for a remote datacenter, the survey uses this agent's knowledge of distances and
+	// of lost datacenters.
 	Datacenter string
-	// From is the client's locality. If it is nil, the client is at this agent, or nowhere in particular in another datacenter.
+	// From is the client's locality. If From is nil, a client in the local datacenter is assumed to run on this agent's node, and a
+	// remote client has no locality.
 	From *catalog.Locality
-	// Connect asks for the instances of the mesh, and Spelled is the datacenter that an upstream names.
+	// Connect selects the service's mesh instances. Spelled is the datacenter that a proxy upstream names explicitly, if any.
 	Connect bool
 	Spelled string
-	// Policy is that of resolve.Name. Optional.
+	// Policy optionally overrides the stored traffic policies, like resolve.Name.Policy.
 	Policy func(service string, stored *catalog.Policy) *catalog.Policy
 }
 
-// Survey has the shares of a name, and also the failover targets that get no traffic.
+// Survey holds the traffic shares of a service name, including the failover targets that get no traffic.
 type Survey struct {
 	steer.Choice
-	Filtered bool  // the token may not read all that the name leads to
-	Doubt    error // why a choice without instances may be wrong
+	Filtered bool  // ACLs hide some of the targets' instances from the token
+	Doubt    error // if Choice has no instances, why that result may be wrong
 }
 
-// Survey divides the traffic as DNS does, among the instances that the token may read. A target that is not known when ctx
-// is done counts as unknown.
+// Survey divides the traffic as DNS does, among the instances that the token may read. If ctx ends before a target's lookup
+// finishes, the target is reported as unknown.
 func (h *Handler) Survey(ctx context.Context, in SurveyRequest) *Survey {
 	q := &question{Service: catalog.Fold(in.Service), Connect: in.Connect, Token: in.Token, Client: h.deps.Agent}
 	remote := !catalog.EqualFold(in.Datacenter, q.Client.Datacenter)
@@ -58,7 +60,7 @@ func (h *Handler) Survey(ctx context.Context, in SurveyRequest) *Survey {
 		}
 		l := h.lookUp(ctx, q, datacenter, service)
 		svc := l.restrict()
-		l.state.Lost = l.state.Lost && !catalog.EqualFold(l.datacenter, in.Datacenter) // no datacenter is lost to itself
+		l.state.Lost = l.state.Lost && !catalog.EqualFold(l.datacenter, in.Datacenter) // a client never sees its local datacenter as lost
 		mu.Lock()
 		defer mu.Unlock()
 		lookups = append(lookups, l)

@@ -11,36 +11,38 @@ import (
 const (
 	// lookupTimeout bounds the lookups for one result.
 	lookupTimeout = 2 * time.Second
-	// recheck is how often a watch looks for what the views do not report: staleness, verdicts and rights. These lookups
-	// also keep the subscriptions alive.
+	// recheck is how often a watch polls for changes that the views do not announce: staleness, lost datacenters and ACL
+	// permissions. The polling also keeps the subscriptions alive.
 	recheck = time.Second
-	// maxVersions is the number of questions whose index is remembered between requests. A forgotten one gets a higher index.
+	// maxVersions limits how many questions have their index remembered between requests. An evicted question gets a new, higher
+	// index at its next request.
 	maxVersions = 1 << 16
 )
 
-// version is the latest result of a question.
+// version is the hash and index of a question's latest result.
 type version struct {
 	sum   digest
 	index uint64
 }
 
-// watch is shared by the requests that have the same question. One of those that are blocked keeps it up to date.
+// watch holds the current result for all requests with the same question. One of the blocked requests, the keeper, refreshes the
+// result.
 type watch struct {
 	q       *question
-	wake    chan struct{} // a subject has changed
-	keeper  chan struct{} // held by the request that waits for changes
-	working chan struct{} // held during a refresh
+	wake    chan struct{} // signals that a watched service has changed
+	keeper  chan struct{} // lock held by the request that waits for changes
+	working chan struct{} // lock held during a refresh
 	begun   atomic.Uint64 // the number of refreshes that have begun
 
 	// Handler.mu guards these.
 	users    int
-	subjects map[view.Subject]bool // true if the latest computation has looked it up
+	subjects map[view.Subject]bool // watched services; true if looked up since the last dropUnread
 	res      *result
-	next     chan struct{} // closed when res gets another index
+	next     chan struct{} // closed when the index of res changes
 }
 
-// await returns the result as soon as its index differs from the known one, or else after wait. An index that this agent
-// has not given out does not block, because it says nothing about what the caller has.
+// await returns the result for q as soon as its index differs from known, or after wait at the latest. If known was issued by
+// another agent, await returns at once, because such an index does not tell which result the caller has.
 func (h *Handler) await(ctx context.Context, q *question, known uint64, wait time.Duration) (*result, error) {
 	h.listen.Do(func() { h.deps.Views.OnChange(h.changed) })
 	w := h.join(q)
@@ -84,13 +86,13 @@ func (h *Handler) keep(ctx context.Context, w *watch, next <-chan struct{}) {
 			return
 		}
 		if h.refresh(ctx, w) != nil {
-			w.signal() // for the next keeper
+			w.signal() // make the next keeper retry the refresh
 			return
 		}
 	}
 }
 
-// refresh returns when the result of w has all changes from before the call. Callers that arrive together share the work.
+// refresh updates w's result to include all changes made before the call. Concurrent callers share one computation.
 func (h *Handler) refresh(ctx context.Context, w *watch) error {
 	arrived := w.begun.Load()
 	select {
@@ -117,8 +119,8 @@ func (h *Handler) refresh(ctx context.Context, w *watch) error {
 	return nil
 }
 
-// publish gives a result its index and wakes the blocked requests if that is new. An index is the time in microseconds, so
-// that it also grows over a restart.
+// publish stores res in w and assigns its index. If the content has changed, res gets a new index and the blocked requests wake up.
+// An index is the Unix time in microseconds, so that indexes keep growing across restarts.
 func (h *Handler) publish(w *watch, res *result) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -172,7 +174,7 @@ func (h *Handler) leave(w *watch) {
 	}
 }
 
-// reading makes the changes of a subject wake w. It precedes the lookup, so that no change is missed.
+// reading subscribes w to changes of s. It must be called before s is looked up, so that no change is missed.
 func (h *Handler) reading(w *watch, s view.Subject) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -182,7 +184,7 @@ func (h *Handler) reading(w *watch, s view.Subject) {
 	h.readers[s][w], w.subjects[s] = struct{}{}, true
 }
 
-// dropUnread undoes reading for the subjects that w has not looked up since the previous call. The caller holds h.mu.
+// dropUnread unsubscribes w from the services that it has not looked up since the previous call. The caller holds h.mu.
 func (h *Handler) dropUnread(w *watch) {
 	for s, read := range w.subjects {
 		if read {

@@ -13,15 +13,15 @@ import (
 	"consul.internal/rpc"
 )
 
-// availabilityTimeout is how long a page waits for the availability.
+// availabilityTimeout is how long a page waits for readAvailability.
 const availabilityTimeout = time.Second
 
-// availability is what every page knows about the quorum and the other datacenters. A server of the agent's own datacenter answers
-// from memory, so that a dead datacenter costs no time.
+// availability holds the state of the local quorum and of the remote datacenters, which every page needs. A local server reports
+// both from memory, so an unreachable datacenter does not delay the page.
 type availability struct {
 	answered   bool
 	leaderless bool
-	remote     []rpc.RemoteState // empty from a server of an earlier release
+	remote     []rpc.RemoteState // empty if the server runs an earlier release
 }
 
 func (a *app) readAvailability(ctx context.Context) *availability {
@@ -34,7 +34,7 @@ func (a *app) readAvailability(ctx context.Context) *availability {
 	return &availability{answered: true, leaderless: out.Leader == "", remote: out.Remote}
 }
 
-// of returns the state of a remote datacenter. Its State is "" if that is not known.
+// of returns the state of a remote datacenter, or the zero value if the state is unknown.
 func (k *availability) of(dc string) rpc.RemoteState {
 	if i := slices.IndexFunc(k.remote, func(r rpc.RemoteState) bool { return r.Datacenter == dc }); i >= 0 {
 		return k.remote[i]
@@ -48,13 +48,15 @@ func (k *availability) silent(dc string) bool {
 	return r.State == condition.StateLost && !r.Connected
 }
 
-// lacksLeader reports whether a read from the leader of the page's datacenter would only wait.
+// lacksLeader reports whether the page's datacenter is known to have no reachable leader. A read that needs the leader would time
+// out.
 func (c *call) lacksLeader() bool {
 	k := c.availability
 	return k != nil && (k.leaderless && c.dc == c.Settings().Datacenter || k.of(c.dc).State == condition.StateLost)
 }
 
-// patience returns the context for loading a page. A datacenter that is known to be silent gets only a short try.
+// patience returns the context for loading a page. The context has a short timeout if the page's datacenter is known to be
+// unresponsive.
 func (c *call) patience() (context.Context, context.CancelFunc) {
 	if c.availability.silent(c.dc) && c.section() != "datacenters" {
 		return context.WithTimeout(c.r.Context(), probeTimeout)
@@ -62,11 +64,12 @@ func (c *call) patience() (context.Context, context.CancelFunc) {
 	return context.WithCancel(c.r.Context())
 }
 
-// explainOutage replaces the text of p, which may be an error of the transport, if the servers of the page do not answer.
+// explainOutage rewrites p in plain words if the servers that the page needs do not answer. The original text may be a raw
+// transport error.
 func (c *call) explainOutage(p *problem) {
 	own := c.Settings().Datacenter
 	switch {
-	case c.availability == nil: // an editor has failed
+	case c.availability == nil: // an editor's error page, for which availability was not read
 	case !c.availability.answered:
 		p.Title = "Not reachable"
 		p.Text = "No server of " + own + " answers this agent. DNS goes on with the last known names. " +
@@ -80,12 +83,12 @@ func (c *call) explainOutage(p *problem) {
 // alarm is the data of the banners at the top of every page.
 type alarm struct {
 	Own      string
-	NoQuorum []string      // the agent's datacenter, and that of the page
+	NoQuorum []string      // datacenters without a leader; only the agent's and the page's are checked
 	Lost     summary.Names // remote datacenters
-	AtLinks  bool          // the page is the one that shows the links
+	AtLinks  bool          // the current page is the datacenter overview, which lists the links
 }
 
-// addAlarm renders the banners of pg, and makes it update when they change.
+// addAlarm renders the outage banners of pg, and arranges a live update of the page when they change.
 func (c *call) addAlarm(pg *page) error {
 	k, d := c.availability, alarm{Own: c.Settings().Datacenter, AtLinks: c.section() == "datacenters" && len(c.at) == 1}
 	if !pg.headline || pg.Problem != nil {

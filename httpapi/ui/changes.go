@@ -22,7 +22,8 @@ type changesData struct {
 	Tokens       bool      // the reader may see which tokens made the changes
 }
 
-// read asks the leader if the tokens are wanted, because only it knows them. Otherwise, or if that fails, any server answers.
+// read fetches the change history. If d.Tokens is set, it tries the leader first, because only the leader knows which token made
+// each change. In all other cases, and as a fallback, any server answers.
 func (d *changesData) read(c *call, pg *page, in rpc.HistoryRequest) (*rpc.HistoryReply, error) {
 	if d.Tokens && !c.lacksLeader() {
 		ctx, cancel := context.WithTimeout(c.r.Context(), probeTimeout)

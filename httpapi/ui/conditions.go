@@ -11,8 +11,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// componentFaults returns the faults that components have declared, as far as the token may read them. "consul doctor" prints
-// the same conditions. A call that fails leaves its component out.
+// componentFaults returns the faults that components report and that the token may read. "consul doctor" prints the same
+// conditions. A component is omitted if its RPC fails.
 func componentFaults(c *call) (all []finding) {
 	add := func(l condition.List, title, section, action string) {
 		faults := l.Faults()

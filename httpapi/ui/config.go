@@ -18,7 +18,6 @@ import (
 // DefaultPath is the default URL prefix of the web UI, as in Consul.
 const DefaultPath = "/ui/"
 
-// Config configures the web UI.
 type Config struct {
 	// Path is the UI's URL prefix, with leading and trailing slashes; "" means DefaultPath.
 	Path string
@@ -38,7 +37,6 @@ func (c *Config) At() string {
 	return DefaultPath
 }
 
-// Validate returns an error if a setting is invalid.
 func (c *Config) Validate() error {
 	at := c.At()
 	if strings.ContainsAny(at, "{}?#%\\ ") || strings.Contains(at, "//") || strings.Contains(at, "/.") ||
@@ -59,15 +57,14 @@ type Events interface {
 	List(ctx context.Context, name string, pass func(*kv.Event) bool, min uint64) (uint64, []*kv.Event)
 }
 
-// Deps are the components that the pages use.
 type Deps struct {
 	*edge.Base
 	Events    Events
 	Local     Local
 	Shares    Surveyor
 	DNS       dnsnames.Explainer // nil if ports.dns turns DNS off
-	Counts    dnsnames.Counters  // nil like DNS
-	Upstreams dnsnames.Prober    // nil like DNS
+	Counts    dnsnames.Counters  // nil if DNS is off
+	Upstreams dnsnames.Prober    // nil if DNS is off
 	Proxy     proxy.Reporter     // nil unless connect.builtin_proxy or connect.proxy_socket is set
 	Log       *zap.Logger
 	// Blocked reports whether the configuration blocks a path of the HTTP API.

@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// sitesShown is the maximum number of datacenters in the picture and in its table.
+	// sitesShown is the maximum number of datacenters in the federation diagram and its table.
 	sitesShown = 128
-	// fanSize is the maximum number of remote datacenters that the picture draws large, one below the other.
+	// fanSize is the maximum number of remote datacenters that the diagram draws as a single column. With more, it uses a grid.
 	fanSize = 6
-	// matrixSize is the maximum number of datacenters for the table of all round trips.
+	// matrixSize is the maximum number of datacenters for which the page shows the matrix of round-trip times.
 	matrixSize = 12
-	// linksShown limits the list of links, and that of problems.
+	// linksShown is the maximum number of server links, and of problems, that a page lists.
 	linksShown = 24
 	// datacentersInterval and serversInterval are the polling intervals for data that does not
 	// support blocking queries.
@@ -27,14 +27,14 @@ const (
 
 type datacentersData struct {
 	*federation
-	Shown, Remote []*site // with and without the hub
+	Shown, Remote []*site // Remote is Shown without the diagram's central datacenter (Hub)
 	Farther       int     // number of datacenters that are not shown
-	Fan           []curve // nil if the picture is a grid
+	Fan           []curve // nil if the diagram is a grid
 	Matrix        [][]time.Duration
 	linkLists
 }
 
-// curve leads from the hub to a datacenter, in a picture of 100 by 100.
+// curve is the SVG line from the diagram's central datacenter to a remote datacenter, on a 100 by 100 canvas.
 type curve struct {
 	wire
 	Line string
@@ -47,7 +47,7 @@ type linkLists struct {
 	MoreLinks, MoreProblems int
 }
 
-// linkLists returns the links and problems that concern a datacenter. All of them concern the hub.
+// linkLists returns the server links and problems that involve the given datacenter. For f.Hub it returns all links and problems.
 func (f *federation) linkLists(c *call, of *site) (l linkLists) {
 	for _, link := range f.Links {
 		if of.Here || link.Datacenter == of.Name {
@@ -65,7 +65,7 @@ func (f *federation) linkLists(c *call, of *site) (l linkLists) {
 	return l
 }
 
-// datacenters loads the picture of the federation. A datacenter's place depends only on its name.
+// datacenters loads the federation diagram. A datacenter's position in the diagram depends only on its name.
 func datacenters(c *call, pg *page) error {
 	pg.Title = "Datacenters"
 	places, err := readPlaces(c)
@@ -106,7 +106,7 @@ type datacenterData struct {
 	linkLists
 }
 
-// datacenter loads the page of one datacenter. It works while that datacenter does not answer.
+// datacenter loads the page of one datacenter. The page works even if the datacenter does not answer.
 func datacenter(c *call, pg *page) error {
 	pg.Title, pg.interval = c.part(1), datacentersInterval
 	places, err := readPlaces(c)
@@ -123,7 +123,7 @@ func datacenter(c *call, pg *page) error {
 	f.estimate(places)
 	d := &datacenterData{Site: s, Hub: f.Hub, linkLists: f.linkLists(c, s)}
 	if pg.Data = d; !s.Silent() {
-		leaderless := pg.Leaderless // that is about the datacenter of the address
+		leaderless := pg.Leaderless // restored below: the flag describes c.dc, but drainsOf reads from s
 		d.Drains = drainsOf(c, pg, s.Name)
 		pg.Leaderless = leaderless
 	}
@@ -144,7 +144,7 @@ func readPlaces(c *call) (map[string][]*catalog.NodeCoordinate, error) {
 	return places, nil
 }
 
-// estimate fills in the numbers of servers and the round trips that are not known, from the coordinates.
+// estimate uses the network coordinates to fill in missing server counts and round-trip times.
 func (f *federation) estimate(places map[string][]*catalog.NodeCoordinate) {
 	for _, s := range f.Sites {
 		if s.Servers == 0 {

@@ -19,14 +19,14 @@ type namesData struct {
 	*dnsserver.Explanation
 	More      int // number of instances that are not shown
 	Diagnosis diagnosis
-	Traffic   *queryTraffic // set if there is no name, and the token may see it
-	Upstreams upstreamList  // with Traffic
+	Traffic   *queryTraffic // set if Name is empty and the token has agent:read
+	Upstreams upstreamList  // set together with Traffic
 }
 
 // explainInterval is how often the explanation is updated.
 const explainInterval = time.Second
 
-// names loads the explanation of a DNS answer, or without a name the agent's DNS traffic.
+// names loads the DNS page. The page explains the answer for ?name, or shows the agent's DNS traffic if no name is given.
 func names(c *call, pg *page) error {
 	pg.Title = "DNS"
 	d := &namesData{Name: strings.TrimSpace(c.q.Get("name")), Type: strings.ToUpper(cmp.Or(c.q.Get("type"), "A")), Off: c.DNS == nil}
@@ -68,7 +68,7 @@ func names(c *call, pg *page) error {
 // domain returns the agent's DNS domain, without the final dot.
 func (c *call) domain() string { return strings.Trim(cmp.Or(c.cfg.Domain, "consul"), ".") }
 
-// completeName takes a name without a dot for a service of the page's datacenter.
+// completeName expands a name without dots to the DNS name of a service in the page's datacenter.
 func (c *call) completeName(name string) string {
 	switch {
 	case strings.Contains(name, ".") || strings.EqualFold(name, c.domain()):
@@ -79,10 +79,10 @@ func (c *call) completeName(name string) string {
 	return c.dnsName(name, "service")
 }
 
-// explainLink returns the address of the explanation of a name.
+// explainLink returns the URL of the page that explains the DNS answer for name.
 func (c *call) explainLink(name, qtype string) string {
 	if name = strings.TrimSuffix(name, "."); !strings.Contains(name, ".") {
-		name += "." // completeName must leave it alone
+		name += "." // keep completeName from expanding the name
 	}
 	return c.link(c.dc, "dns") + "?" + url.Values{"name": {name}, "type": {qtype}}.Encode()
 }

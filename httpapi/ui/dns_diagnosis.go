@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	// nearNames is how many similar names a diagnosis offers.
+	// nearNames is how many similar names a diagnosis suggests.
 	nearNames = 3
-	// warningsShown limits the warnings of an explanation. The command shows all.
+	// warningsShown limits how many warnings of an explanation the page shows. The CLI shows all of them.
 	warningsShown = 8
-	// nearTimeout limits the reads for these names. A diagnosis does without them if no server answers.
+	// nearTimeout bounds the RPCs that look for similar names. If no server answers in time, the diagnosis has no suggestions.
 	nearTimeout = time.Second
 )
 
@@ -32,20 +32,20 @@ const (
 type diagnosis struct {
 	State, Title string
 	Lines        []string
-	Near, Links  []pair // texts with their addresses
+	Near, Links  []pair // link texts with their URLs
 }
 
 func (d *diagnosis) say(format string, args ...any) {
 	d.Lines = append(d.Lines, shorten(fmt.Sprintf(format, args...), 2*outputShort))
 }
 
-// diagnose sums up an explanation. It reads the names that it offers with the request's token.
+// diagnose summarizes a DNS explanation. It looks up similar names to suggest, using the request's token.
 func (c *call) diagnose(pg *page, e *dnsserver.Explanation) diagnosis {
 	ctx, cancel := context.WithTimeout(c.r.Context(), nearTimeout)
 	defer cancel()
 	c = c.with(ctx)
 	d := diagnosis{State: "warning", Title: "No such name"}
-	var last dnsserver.ExplainedStep // the step that has decided
+	var last dnsserver.ExplainedStep // the resolution step that determined the answer
 	if len(e.Steps) > 0 {
 		last = e.Steps[len(e.Steps)-1]
 	}
@@ -111,12 +111,12 @@ func (c *call) diagnose(pg *page, e *dnsserver.Explanation) diagnosis {
 		d.Links = append(d.Links, pair{"Open the service", c.link(dc, "services", e.Label)})
 	}
 	if e.Records == 0 && len(e.Instances) == 0 {
-		pg.interval = trafficInterval // each rendering reads a list of names
+		pg.interval = trafficInterval // update less often, because each rendering fetches a list of names
 	}
 	return d
 }
 
-// diagnoseUpstream handles a name for which other servers have given no record.
+// diagnoseUpstream diagnoses a name for which the upstream DNS servers returned no record.
 func (c *call) diagnoseUpstream(d *diagnosis, e *dnsserver.Explanation, last dnsserver.ExplainedStep) {
 	who := "recursors"
 	switch last.Source {
@@ -133,7 +133,7 @@ func (c *call) diagnoseUpstream(d *diagnosis, e *dnsserver.Explanation, last dns
 	case e.Status == "SERVFAIL":
 		d.State, d.Title = "critical", "The agent cannot look up the name"
 		d.say("%s", cmp.Or(e.Note, "The "+who+" have answered, but the agent could not follow the name to its end."))
-	case last.Status == "NOERROR" && e.Status != "NOERROR": // the steps after it are withheld
+	case last.Status == "NOERROR" && e.Status != "NOERROR": // a later step failed, but ACLs hide it
 		d.Title = "The name leads to one that does not exist"
 	default:
 		d.Title = "The " + who + " have no answer"
@@ -178,7 +178,7 @@ func diagnoseInstances(d *diagnosis, e *dnsserver.Explanation) {
 	}
 }
 
-// diagnoseAbsent handles the name of a service, node or prepared query that has led to nothing.
+// diagnoseAbsent diagnoses the name of a service, node or prepared query that matched nothing.
 func (c *call) diagnoseAbsent(d *diagnosis, e *dnsserver.Explanation) {
 	dc := c.datacenterOf(e)
 	if e.Record != nil {
@@ -226,12 +226,12 @@ func (c *call) diagnoseAbsent(d *diagnosis, e *dnsserver.Explanation) {
 	}
 }
 
-// offerInstead offers the explained name with one of its labels replaced.
+// offerInstead suggests variants of the explained name, replacing label with each element of others.
 func (c *call) offerInstead(d *diagnosis, e *dnsserver.Explanation, label string, others []string) {
 	name := "." + catalog.Fold(e.Name)
 	for _, other := range others {
 		near := strings.Replace(name, "."+label+".", "."+other+".", 1)
-		if near == name { // the form of RFC 2782
+		if near == name { // try the RFC 2782 form, _label
 			near = strings.Replace(name, "._"+label+".", "._"+other+".", 1)
 		}
 		if near = strings.Trim(near, "."); e.Record == nil {
@@ -242,7 +242,7 @@ func (c *call) offerInstead(d *diagnosis, e *dnsserver.Explanation, label string
 	}
 }
 
-// offerServices offers the services that resemble the first label of a name.
+// offerServices suggests services whose names resemble the first label of the explained name.
 func (c *call) offerServices(d *diagnosis, e *dnsserver.Explanation) {
 	names, err := c.namesOf(acl.Service, c.dc)
 	if err != nil {
@@ -255,14 +255,15 @@ func (c *call) offerServices(d *diagnosis, e *dnsserver.Explanation) {
 	}
 }
 
-// nameable removes the names that are no host names, apart from underscores. That of a service must be a single label.
+// nameable returns the names that DNS can serve: valid host names, with underscores allowed. A service name must also be a single
+// label.
 func nameable(what acl.Resource, names []string) []string {
 	return slices.DeleteFunc(names, func(n string) bool {
 		return !catalog.ValidDNSName(strings.ReplaceAll(n, "_", "x")) || what == acl.Service && strings.Contains(n, ".")
 	})
 }
 
-// namesOf returns the folded and sorted names of the services, nodes or prepared queries that the token may read.
+// namesOf returns the case-folded, sorted names of the services, nodes or prepared queries that the token may read.
 func (c *call) namesOf(what acl.Resource, dc string) (names []string, err error) {
 	ctx, opts := c.r.Context(), c.options()
 	opts.Datacenter = dc
@@ -296,9 +297,10 @@ func (c *call) namesOf(what acl.Resource, dc string) (names []string, err error)
 	return slices.Compact(names), nil
 }
 
-// nearest returns the names that a user may have meant: first those within a few edits, then those that contain the word.
+// nearest returns the names that a user may have meant by word. Names within a small edit distance come first, followed by names
+// that contain word.
 func nearest(word string, names []string) (near []string) {
-	const maxEdits = 3 // hclconf.Nearest allows no more
+	const maxEdits = 3 // the largest edit distance that hclconf.Nearest accepts
 	alike := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return max(len(n)-len(word), len(word)-len(n)) > maxEdits })
 	for len(near) < nearNames {
 		best := hclconf.Nearest(word, alike)

@@ -17,32 +17,32 @@ const (
 	trafficInterval = 5 * time.Second
 	// namesPerList limits each list of queried names.
 	namesPerList = 10
-	// The chart's own coordinates. The browser stretches them to the available room.
+	// The chart's size in SVG units. The browser scales the chart to the available space.
 	chartWidth, chartHeight = 720, 200
 	// chartRows is the number of rows in the table of the chart.
 	chartRows = 12
 )
 
-// queryTraffic is what this agent's DNS server has answered.
+// queryTraffic holds the query statistics of this agent's DNS server.
 type queryTraffic struct {
 	Node                        string
 	Now                         queryRates
-	Total                       string // replies in the time of the chart
+	Total                       string // number of replies in the period that the chart covers
 	Chart                       queryChart
 	Rows                        []queryRates // the chart as a table, newest first
 	Busiest, Failing, StaleOnes nameList
 }
 
-// queryRates has the formatted numbers a second of a period.
+// queryRates holds the formatted per-second rates for one period.
 type queryRates struct {
 	Until                           string
 	Replies, Missing, Failed, Stale string
 }
 
-// queryChart has the paths of the chart. Those of replies that did not occur are empty.
+// queryChart holds the chart's labels and SVG paths. A path is empty if no reply of its kind occurred.
 type queryChart struct {
-	Span, Half                      string // how far the left edge and the middle lie back
-	Top, Middle, Peak               string // rates
+	Span, Half                      string // time labels for the left edge and the middle, such as "30 min ago"
+	Top, Middle, Peak               string // rates at the top and middle of the scale, and the highest rate
 	Replies, Missing, Failed, Stale string
 	Before                          int  // width of the part before the agent's start
 	Young                           bool // the agent has run for less than an hour
@@ -57,22 +57,23 @@ type nameList struct {
 type nameRow struct {
 	observe.Count
 	Link, Queries string
-	Percent       uint64 // of the list's largest count
+	Percent       uint64 // relative to the largest count in the list
 }
 
-// mayCount reports whether the token may see what the DNS server has counted. The rule is that of /v1/internal/dns/top.
+// mayCount reports whether the token may see the DNS query statistics. Like /v1/internal/dns/top, it requires agent:read.
 func (c *call) mayCount() bool {
 	return c.Counts != nil && c.allowed(acl.Agent, c.Settings().NodeName, acl.Read)
 }
 
-// queryTraffic returns nil if the DNS server is off, or if the token lacks agent:read.
+// queryTraffic returns the DNS query statistics, or nil if the DNS server is off or the token lacks agent:read.
 func (c *call) queryTraffic() *queryTraffic {
 	if !c.mayCount() {
 		return nil
 	}
 	samples, top := c.Counts.Traffic(), c.Counts.Top(observe.MaxNames)
 	if n := len(samples); n > 2 && samples[n-1].At.Sub(samples[n-2].At) < observe.Step {
-		samples = append(samples[:n-2:n-2], samples[n-1]) // the chart's last period is that of the current rates
+		// Merge the last two periods, so that the end of the chart matches the current rates.
+		samples = append(samples[:n-2:n-2], samples[n-1])
 	}
 	hour := samples.Last(observe.Span)
 	t := &queryTraffic{
@@ -100,7 +101,8 @@ func (c *call) queryTraffic() *queryTraffic {
 	return t
 }
 
-// addName appends a name to a list. It shows the count that is certain, which also decides the order.
+// addName appends a queried name to l. Query counts are estimates, so the row shows the guaranteed minimum, by which the names are
+// also sorted.
 func (c *call) addName(l *nameList, n observe.Count) {
 	if len(l.Rows) == c.limit(namesPerList) {
 		l.More++
@@ -122,7 +124,7 @@ func ratesOf(p observe.Period) queryRates {
 	}
 }
 
-// ago names a time by its distance from now.
+// ago formats an age, for example as "5 min ago".
 func ago(d time.Duration) string {
 	switch d = d.Round(time.Second); {
 	case d == 0:
@@ -152,7 +154,7 @@ func chartOf(samples observe.Traffic) (ch queryChart) {
 	ch.Span, ch.Half, ch.Top, ch.Middle, ch.Peak = ago(span), ago(span/2), perSecond(top), perSecond(top/2), perSecond(peak)
 	x := func(at time.Time) float64 { return chartWidth * max(0, 1-whole.To.Sub(at).Seconds()/span.Seconds()) }
 	ch.Before = int(x(whole.From))
-	// A path follows the baseline only below a count, so that an hour without failures has no red line.
+	// A path skips periods whose count is zero, so that an hour without failures has no red line along the baseline.
 	path := func(count func(observe.Period) uint64) string {
 		var b strings.Builder
 		var open bool
@@ -190,8 +192,8 @@ func roundUp(peak float64) float64 {
 	return 10 * unit
 }
 
-// queryRate returns the DNS queries a second that this agent answers now, formatted for a page. It returns "" if the DNS server
-// is off, or if the token lacks agent:read.
+// queryRate returns this agent's current DNS queries per second, formatted for a page. It returns "" if the DNS server is off or
+// the token lacks agent:read.
 func (c *call) queryRate() string {
 	if !c.mayCount() {
 		return ""

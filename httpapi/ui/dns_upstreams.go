@@ -13,18 +13,18 @@ import (
 // upstreamRow is a recursor or a server of forwarded zones, as this agent sees it.
 type upstreamRow struct {
 	recurse.Status
-	State, Delay string // the class of the health, and the formatted delay
+	State, Delay string // CSS class for the server's health, and its formatted latency
 	UsedFor      string
 }
 
-// upstreamList has the first rows, of which the failing ones come first.
+// upstreamList holds the rows to show, failing servers first. More counts the omitted rows.
 type upstreamList struct {
 	Rows []upstreamRow
 	More int
 }
 
-// upstreams returns what the token may see of this agent's upstreams. The servers of a forwarded zone need the same rights as in
-// an explanation.
+// upstreams returns the agent's upstream DNS servers that the token may see. The token needs agent:read. For the servers of a
+// forwarded zone, it also needs dns_zone:read or operator:read.
 func (c *call) upstreams() []recurse.Status {
 	if c.Upstreams == nil || !c.allowed(acl.Agent, c.Settings().NodeName, acl.Read) {
 		return nil

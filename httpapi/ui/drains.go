@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	// asideTimeout bounds the reads for a part of a page that the rest can do without.
+	// asideTimeout bounds the reads for an optional part of a page.
 	asideTimeout = time.Second
-	// drainTimeout bounds the preview, start or end of a drain. It covers an election.
+	// drainTimeout bounds the RPC that previews, starts or ends a drain. It is long enough for a leader election.
 	drainTimeout = 8 * time.Second
-	// zonesShown limits the zones that a page offers.
+	// zonesShown limits how many locality zones a page offers to drain.
 	zonesShown = 24
 )
 
@@ -34,13 +34,13 @@ type drainsSection struct {
 	More        int
 	Note        string // why the drains are not known
 	MayWrite    bool
-	Offers      []pair // what can be drained, with the address of its preview
-	Other       string // the address of the form for other drains
+	Offers      []pair // what can be drained, each with the URL of its preview
+	Other       string // URL of the form for a custom drain
 
-	active []*catalog.Drain // all of the datacenter
+	active []*catalog.Drain // all active drains in the datacenter
 }
 
-// drainsOf loads the drains section for a datacenter, which may differ from that of the page. It takes at most asideTimeout.
+// drainsOf loads the drains section for dc, which need not be the page's datacenter. It takes at most asideTimeout.
 func drainsOf(c *call, pg *page, dc string) *drainsSection {
 	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
 	defer cancel()
@@ -72,7 +72,7 @@ func zoneOf(l *catalog.Locality) string {
 	return l.Zone
 }
 
-// readDrains lists the active drains. For a service, it lists those that cover one of its instances.
+// readDrains lists the active drains. If service is set, it lists only the drains that cover one of the service's instances.
 func readDrains(c *call, pg *page, service string, instances []*catalog.Instance) *drainsSection {
 	s := &drainsSection{DC: c.dc, Service: service, Back: c.r.URL.EscapedPath()}
 	out, err := readLive(c, pg, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: c.options()})
@@ -102,7 +102,8 @@ func readDrains(c *call, pg *page, service string, instances []*catalog.Instance
 	return s
 }
 
-// inEffect returns the drains of the datacenter. If they cannot be listed, it returns those that the diagram of the service shows.
+// inEffect returns the datacenter's active drains. If listing them failed, it falls back to the drains shown in the service's
+// traffic diagram.
 func (s *drainsSection) inEffect(c *call, pg *page) []*catalog.Drain {
 	if s.Note == "" {
 		return s.active
@@ -122,7 +123,7 @@ func isDrained(i *catalog.Instance, drains []*catalog.Drain) bool {
 	return slices.ContainsFunc(drains, func(d *catalog.Drain) bool { return d.Affects(i.Service.Name) && d.Covers(i) })
 }
 
-// has reports whether an active drain takes out all that the offer for a zone would. The zone "" is the whole datacenter.
+// has reports whether an active drain already covers all of zone for s.Service. The zone "" means the whole datacenter.
 func (s *drainsSection) has(zone string) bool {
 	return slices.ContainsFunc(s.active, func(d *catalog.Drain) bool {
 		return d.Affects(s.Service) && len(d.NodeMeta) == 0 && (d.Zone == "" || catalog.EqualFold(d.Zone, zone))
@@ -152,7 +153,7 @@ func (s *drainsSection) offer(c *call, zones []string) {
 	}
 }
 
-// distinct returns the first of the sorted names, without repeated, empty and very long ones.
+// distinct returns up to most unique names, sorted. It skips empty and very long names.
 func distinct(names []string, most int) []string {
 	set := map[string]struct{}{}
 	for _, name := range names {
@@ -166,7 +167,7 @@ func distinct(names []string, most int) []string {
 type drainsData struct {
 	Section *drainsSection
 	Form    url.Values // the selection, as the user has entered it
-	Open    bool       // show the form for other drains
+	Open    bool       // show the form for a custom drain
 	Error   string
 
 	Preview   *catalog.DrainPreview
@@ -176,7 +177,7 @@ type drainsData struct {
 	Back      string
 }
 
-// drains loads the list of drains, or the preview of the one that the address describes.
+// drains loads the list of drains. If the URL's parameters describe a new drain, it loads a preview of that drain instead.
 func drains(c *call, pg *page) error {
 	d := &drainsData{Form: c.q, Open: c.q.Has("other"), Back: c.afterDrain(c.q)}
 	pg.Title, pg.Data = "Drains", d
@@ -247,7 +248,7 @@ func drainOrder(f url.Values) (o catalog.DrainOrder, err error) {
 	return o, o.Validate()
 }
 
-// drainError explains the refusal of a server that does not know drains.
+// drainError returns a clear error if err came from a server that is too old to support drains.
 func (c *call) drainError(err error) error {
 	if errors.Is(err, fault.NotFound) {
 		return fault.Newf(fault.Invalid, "A server in %s, or on the way there, runs a release without drains: upgrade it first.", c.dc)
@@ -255,7 +256,7 @@ func (c *call) drainError(err error) error {
 	return err
 }
 
-// afterDrain returns the page at which the user has begun.
+// afterDrain returns the URL to go to after a drain form: the page that the user came from, or else the list of drains.
 func (c *call) afterDrain(f url.Values) string {
 	if back := f.Get("back"); c.next(back) == back {
 		return back
@@ -289,6 +290,6 @@ func changeDrain(c *call) (any, error) {
 	if err != nil {
 		return c.failed(c.drainError(err))
 	}
-	out.Warnings.AddTo(c.w.Header()) // the preview has shown them
+	out.Warnings.AddTo(c.w.Header()) // the user has already seen the warnings in the preview
 	return c.redirect(withNotice(c.afterDrain(f), said))
 }

@@ -21,7 +21,7 @@ type field struct {
 	Kind                     string   // "" (text), "hidden", "code", "one" or "many"
 	Options                  []string // choices for the "one" and "many" kinds
 	Tall                     bool     // a text field that takes several lines
-	Focus                    bool     // a text field of one line that has the cursor at first
+	Focus                    bool     // a single-line text field that gets the initial focus
 	Line                     int      // line number of the error in a "code" field, or 0
 	Theirs                   *string  // after a conflict, the stored value if it differs from the user's
 }
@@ -29,7 +29,7 @@ type field struct {
 // Has reports whether option is selected.
 func (f field) Has(option string) bool { return slices.Contains(words(f.Value), option) }
 
-// Lines reports whether f is a text field with several lines, which an input element would join.
+// Lines reports whether f is a multi-line text field. Such a field needs a textarea, because an input element drops line breaks.
 func (f field) Lines() bool { return f.Kind == "" && (f.Tall || strings.ContainsAny(f.Value, "\r\n")) }
 
 // words splits a list at commas and spaces.
@@ -48,8 +48,8 @@ type draft struct {
 	Conflict   bool
 	Uncertain  bool         // the write may have happened despite Error
 	Secret     string       // secret of a newly created token
-	Warnings   warning.List // about a write that has succeeded
-	Loses      string       // what a deletion takes with it; optional
+	Warnings   warning.List // warnings from a successful write
+	Loses      string       // what else is lost when the object is deleted; optional
 
 	list     string // URL to redirect to after a deletion
 	endpoint string // equivalent API path, checked against http_config.block_endpoints
@@ -61,7 +61,8 @@ type draft struct {
 // Removable reports whether the editor offers to delete the object.
 func (d *draft) Removable() bool { return d.remove != nil && d.Index != 0 }
 
-// keepLines undoes what a browser does to the line endings of text fields. A text that the user has not changed stays as it is.
+// keepLines converts the CRLF line endings that browsers send in text fields to LF. A field that the user did not change keeps its
+// original line endings.
 func (d *draft) keepLines(form url.Values) {
 	lines := strings.NewReplacer("\r\n", "\n", "\r", "\n")
 	for _, f := range d.Fields {
