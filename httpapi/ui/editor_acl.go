@@ -64,8 +64,8 @@ func policyDraft(c *call) (*draft, error) {
 	return d, nil
 }
 
-// checkRules parses rules, so that the editor can show the line of a mistake. Parsing is costly, so it
-// leaves users without acl:write to the refusal of the server.
+// checkRules parses rules, so that the editor can show the line of a syntax error. Parsing is costly, so checkRules skips it for
+// users without acl:write. The server rejects their writes anyway.
 func (c *call) checkRules(rules string) error {
 	if err := shape.Rules(rules); err != nil || !c.Settings().ACLs || !c.allowed(acl.ACL, "", acl.Write) {
 		return err

@@ -44,7 +44,7 @@ func zoneDraft(c *call) (*draft, error) {
 	switch {
 	case c.q.Has("new") && err == nil:
 		return newRecordDraft(c, zone), refuseRecords(out.Zone)
-	case c.q.Has("new"): // the zone of the agent's domain is created by its first record
+	case c.q.Has("new"): // the zone may not exist yet: the zone of the agent's domain is created with its first record
 		return newRecordDraft(c, zone), nil
 	case err != nil:
 		return nil, err
@@ -57,7 +57,7 @@ func (c *call) readRecords(zone, name string) (*rpc.ZoneRecordsReply, error) {
 	return rpc.Call(c.r.Context(), c.Caller, rpc.ZoneRecords, in)
 }
 
-// applyZone makes a write, unless the configuration blocks one of the endpoints that can make it.
+// applyZone writes to a DNS zone, unless http_config.block_endpoints blocks the equivalent API endpoint.
 func (c *call) applyZone(d *draft, in *rpc.ZoneApplyRequest) error {
 	endpoint := "/v1/dns/zones/" + dnszone.Display(in.Zone)
 	if len(in.Changes) > 0 {
@@ -74,7 +74,7 @@ func (c *call) applyZone(d *draft, in *rpc.ZoneApplyRequest) error {
 	return err
 }
 
-// asConflict returns errConflict if a write has failed because the object of a draft has another index by now.
+// asConflict returns errConflict if a write failed because the object was modified after d was loaded. Otherwise it returns err.
 func (c *call) asConflict(d *draft, err error) error {
 	if errors.Is(err, fault.Conflict) {
 		if now, again := zoneDraft(c); again == nil && now.Index != d.Index {
@@ -84,7 +84,7 @@ func (c *call) asConflict(d *draft, err error) error {
 	return err
 }
 
-// settingsDraft returns the form for a zone. Without a name it creates one.
+// settingsDraft returns the form for a zone's settings. If z has no name, the form creates a new zone.
 func settingsDraft(c *call, t dnszone.ZoneType, z dnszone.Info) *draft {
 	list, name := c.link(c.dc, "zones"), dnszone.Display(z.Name)
 	d := &draft{Noun: "DNS zone", Name: name, Index: z.ModifyIndex, Back: list, list: list, endpoint: "/v1/dns/zones/" + name, primary: true}
@@ -128,7 +128,8 @@ func valueField(hint string, texts ...string) field {
 	return field{Name: "value", Label: "Value", Hint: "one record a line" + hint, Tall: true, Value: strings.Join(texts, "\n")}
 }
 
-// newRecordDraft returns the form that adds records to a zone, or to the closest one if zone is empty. It keeps existing records.
+// newRecordDraft returns the form that adds records to a zone, keeping the existing records. If zone is "", the records go to the
+// closest zone that encloses their name.
 func newRecordDraft(c *call, zone string) *draft {
 	d := &draft{Noun: "record", Back: c.link(c.dc, "zones"), endpoint: "/v1/dns/records", primary: true}
 	hint := "the full name, such as printer.corp.example or git." + c.domain()
@@ -171,13 +172,14 @@ func newRecordDraft(c *call, zone string) *draft {
 	return d
 }
 
-// chooseZone directs a write to the closest zone above its name. If there is none, it adds a field to d that offers to create one.
-// The write creates that zone once the user has agreed.
+// chooseZone sets in.Zone to the closest zone that encloses the new record's name. If no such zone exists, chooseZone adds a
+// checkbox to d that offers to create the zone. Once the user has ticked the box (agreed), the write also creates the zone.
 func (c *call) chooseZone(d *draft, in *rpc.ZoneApplyRequest, agreed string) error {
 	name := in.Changes[0].Set.Name
 	out, err := c.readRecords("", name)
 	if err == nil {
-		in.Zone = cmp.Or(out.Zone.Name, strings.ToLower(c.domain())+".") // the zone of the domain is created by its first record
+		// The zone of the agent's domain may not exist yet. It is created with its first record.
+		in.Zone = cmp.Or(out.Zone.Name, strings.ToLower(c.domain())+".")
 	}
 	if !errors.Is(err, fault.NotFound) {
 		return err
@@ -189,7 +191,7 @@ func (c *call) chooseZone(d *draft, in *rpc.ZoneApplyRequest, agreed string) err
 	if !c.allowed(acl.Operator, "", acl.Write) {
 		return fault.Newf(fault.Invalid, "%s is in no DNS zone, and creating one needs operator:write", dnszone.Display(name))
 	}
-	if in.Zone = above[1]; len(above) == 2 { // a zone for a top-level domain is rarely meant
+	if in.Zone = above[1]; len(above) == 2 { // users rarely want a zone for a top-level domain
 		in.Zone = name
 	}
 	zone := dnszone.Display(in.Zone)
@@ -203,7 +205,8 @@ func (c *call) chooseZone(d *draft, in *rpc.ZoneApplyRequest, agreed string) err
 	return nil
 }
 
-// zoneLinkAfter returns the address of a zone's page after a write. If the zone has several pages, a filter selects the name.
+// zoneLinkAfter returns the URL of the zone's page to show after a write. If the zone has more than half a page of records, the URL
+// filters them by name.
 func (c *call) zoneLinkAfter(zone, name string) string {
 	link := c.link(c.dc, "zones", dnszone.Display(zone))
 	if zone == "" {
@@ -215,10 +218,10 @@ func (c *call) zoneLinkAfter(zone, name string) string {
 	return link
 }
 
-// nameIn completes a name that a user has typed for a zone, which may be empty.
+// nameIn returns the full form of a record name that the user typed relative to zone. If zone is "", the name is not expanded.
 func nameIn(zone, typed string) string {
 	typed = strings.TrimSpace(typed)
-	full, _ := dnszone.ParseName(typed) // "" is within no zone
+	full, _ := dnszone.ParseName(typed) // on error full is "", which is in no zone
 	switch {
 	case zone == "" || typed == "" || strings.HasSuffix(typed, ".") || dnszone.Within(full, zone):
 		return typed
@@ -228,7 +231,7 @@ func nameIn(zone, typed string) string {
 	return typed + "." + zone
 }
 
-// changeOf returns the change that writes the value and the TTL of a form.
+// changeOf returns the change that writes r with the value and the TTL from form f.
 func changeOf(verb dnszone.Verb, r dnszone.Record, f url.Values) (dnszone.Change, error) {
 	for line := range strings.Lines(f.Get("value")) {
 		if line = strings.TrimSpace(line); line != "" {
@@ -274,11 +277,11 @@ func recordDraft(c *call, zone string) (*draft, error) {
 	if at := slices.IndexFunc(out.Sets, func(s *dnszone.Set) bool { return s.Key() == wanted.Key() }); at >= 0 {
 		stored = out.Zone.Record(out.Sets[at])
 		d.Index, ttl.Value = out.Sets[at].ModifyIndex, strconv.FormatUint(uint64(out.Sets[at].TTL), 10)
-	} else if !c.r.PostForm.Has("action") { // otherwise the editor reports the deletion as a conflict, and keeps the input
+	} else if !c.r.PostForm.Has("action") { // for a submitted form, go on: the editor reports a conflict and keeps the input
 		return nil, missing("This record does not exist.")
 	}
 	d.Fields = []field{valueField("", stored.Data...)}
-	if qtype != dnszone.ALIAS { // it has the TTL of its target
+	if qtype != dnszone.ALIAS { // an ALIAS uses the TTL of its target
 		d.Fields = append(d.Fields, ttl)
 	}
 	apply := func(change dnszone.Change) error {
@@ -294,7 +297,7 @@ func recordDraft(c *call, zone string) (*draft, error) {
 	if len(stored.Data) > 1 {
 		d.Loses = "all " + count(len(stored.Data), "value")
 	}
-	if !stored.Made { // the zone would get it again
+	if !stored.Made { // a generated record cannot be deleted, because it would be generated again
 		d.remove = func() error { return apply(dnszone.Change{Verb: dnszone.VerbDelete, Set: *wanted, CAS: &d.Index}) }
 	}
 	return d, nil

@@ -11,9 +11,9 @@ import (
 	"consul.internal/rpc"
 )
 
-// This file has the fields of a zone's form that depend on its type.
+// This file implements the form fields that depend on a DNS zone's type.
 
-// The choices for names that a DNS zone lacks.
+// The options for how a DNS zone answers names that have no record.
 const (
 	hideOthers    = "NXDOMAIN"
 	forwardOthers = "recursors"
@@ -54,7 +54,7 @@ func typeFields(t dnszone.ZoneType, s dnszone.Settings) []field {
 	return []field{others}
 }
 
-// serversByDatacenter returns a line for each datacenter that has servers of its own.
+// serversByDatacenter returns a line such as "dc2 = 10.2.0.10" for each datacenter that overrides the forwarded zone's servers.
 func serversByDatacenter(f dnszone.Forward) (lines []string) {
 	for _, dc := range slices.Sorted(maps.Keys(f.Datacenters)) {
 		lines = append(lines, dc+" = "+strings.Join(f.Datacenters[dc], " "))
@@ -62,7 +62,7 @@ func serversByDatacenter(f dnszone.Forward) (lines []string) {
 	return lines
 }
 
-// readTypeFields changes the settings of a write that typeFields has offered, and keeps the others.
+// readTypeFields copies the form fields from typeFields into the request in. Settings without a form field stay unchanged.
 func readTypeFields(t dnszone.ZoneType, f url.Values, in *rpc.ZoneApplyRequest) (err error) {
 	s := in.Settings
 	if t == dnszone.Forwarded {
@@ -74,7 +74,7 @@ func readTypeFields(t dnszone.ZoneType, f url.Values, in *rpc.ZoneApplyRequest) 
 		return nil
 	}
 	s.Source.Primaries, s.Source.Key = words(f.Get("primaries")), strings.TrimSpace(f.Get("keyname"))
-	if len(s.Source.Primaries) == 0 { // the zone would be a writable one
+	if len(s.Source.Primaries) == 0 { // without primaries, the zone would become a writable zone
 		return fault.Newf(fault.Invalid, "a secondary zone needs at least one primary")
 	}
 	if strings.TrimSpace(f.Get("key")) == "" {
@@ -89,7 +89,7 @@ func readTypeFields(t dnszone.ZoneType, f url.Values, in *rpc.ZoneApplyRequest) 
 
 func forwardOf(f url.Values) (dnszone.Forward, error) {
 	out := dnszone.Forward{Servers: serversIn(f.Get("servers")), Datacenters: map[string][]string{}}
-	if len(out.Servers) == 0 { // the zone would be a writable one
+	if len(out.Servers) == 0 { // without servers, the zone would become a writable zone
 		return out, fault.Newf(fault.Invalid, "a forwarded zone needs at least one server")
 	}
 	for line := range strings.Lines(f.Get("datacenters")) {
@@ -103,7 +103,7 @@ func forwardOf(f url.Values) (dnszone.Forward, error) {
 	return out, nil
 }
 
-// serversIn splits a list at spaces and commas. The path of an HTTPS server may have a comma.
+// serversIn splits a list of servers at spaces and commas. An https:// URL is not split, because its path may contain a comma.
 func serversIn(text string) (servers []string) {
 	for word := range strings.FieldsSeq(text) {
 		if strings.HasPrefix(word, "https://") {

@@ -17,24 +17,25 @@ import (
 	"consul.internal/steer"
 )
 
-// Surveyor divides the traffic of a name as this agent's DNS server does.
+// Surveyor computes how this agent's DNS server divides a service's traffic among its instances.
 type Surveyor interface {
 	Survey(context.Context, steered.SurveyRequest) *steered.Survey
 }
 
 const (
-	// surveyTimeout is how long a diagram waits for a datacenter that this agent has not asked before.
+	// surveyTimeout is how long the traffic diagram waits for data from a datacenter that this agent has not queried before.
 	surveyTimeout = 500 * time.Millisecond
-	// flowInterval is how often a diagram is updated.
+	// flowInterval is how often the traffic diagram is updated.
 	flowInterval = 2 * time.Second
-	// flowInstances is the number of instances up to which a diagram names each. More are grouped by their state.
+	// flowInstances is the maximum number of instances that the traffic diagram shows individually. Above it, instances are grouped
+	// by state.
 	flowInstances = 14
 )
 
-// flowState says what a part of a diagram does. It is also the part's CSS class.
+// flowState is the state of a node in the traffic diagram. It is also the node's CSS class.
 type flowState string
 
-// The states of instances come first, in the order in which a zone lists its groups.
+// The first five states apply to instances. The diagram lists groups of instances in this order.
 const (
 	flowServing     flowState = "serving"
 	flowStandby     flowState = "standby"
@@ -51,20 +52,21 @@ func instanceStates() []flowState {
 	return []flowState{flowServing, flowStandby, flowDrained, flowMaintenance, flowFailing}
 }
 
-// flowNode is the name, a target, a zone, or instances. Its share is the sum of those of its children.
+// flowNode is a node in the traffic diagram's tree: the service name (the root), a target, a zone, or one or more instances. A
+// node's traffic share is the sum of its children's shares.
 type flowNode struct {
 	Title, Role string
-	Why, Link   string // only for the table
+	Why, Link   string // shown only in the diagram's table
 	State       flowState
 	Share       float64
 	Depth       int
 
-	instances bool // it stands for one instance, or for several in the same state
+	instances bool // the node represents one instance, or several instances in the same state
 	count     map[flowState]int
 	children  []*flowNode
 }
 
-// Percent returns the share as text.
+// Percent formats n's traffic share as a percentage.
 func (n *flowNode) Percent() string {
 	if n.State == flowHidden {
 		return "?"
@@ -79,7 +81,7 @@ func shareText(share float64) string {
 	return strings.TrimSuffix(fmt.Sprintf("%.1f", 100*share), ".0") + "%"
 }
 
-// Counts says how many instances below n are in which state, such as "3 healthy, 1 failing".
+// Counts summarizes the states of the instances below n, such as "3 healthy, 1 failing".
 func (n *flowNode) Counts() string {
 	if n.instances {
 		return ""
@@ -96,7 +98,7 @@ func (n *flowNode) Counts() string {
 	return strings.Join(parts, ", ")
 }
 
-// absorb adds the share and the instances of o to n, and updates the state of n.
+// absorb adds o's traffic share and instance counts to n, and updates n's state.
 func (n *flowNode) absorb(o *flowNode) {
 	if n.count == nil {
 		n.count = map[flowState]int{}
@@ -118,20 +120,20 @@ func (n *flowNode) adopt(child *flowNode) {
 	n.absorb(child)
 }
 
-// flow is the diagram of where the lookups of a name go.
+// flow is the traffic diagram of a service. It shows how DNS lookups are divided among the instances.
 type flow struct {
 	Name         string
-	From         []choice // the places from which the user can look; nil if there is only one
-	Wide, Narrow *picture // nil if DNS cannot name the service
+	From         []choice // client locations that the user can select; nil if there is no choice
+	Wide, Narrow *picture // nil if the service's name cannot be a DNS label
 	Rows         []*flowNode
 	More         int      // rows that are not shown
-	Notes        []string // what is wrong
-	Remote       bool     // the clients are in another datacenter than this agent
+	Notes        []string // problems to point out
+	Remote       bool     // the diagram is for clients in a remote datacenter
 	Draft        bool
 	Unplaced     bool // the policy prefers near instances, and the client has no locality
 }
 
-// policyFunc returns the policy to use in place of the stored one of a service.
+// policyFunc returns the traffic policy to use for a service instead of its stored policy.
 type policyFunc = func(service string, stored *catalog.Policy) *catalog.Policy
 
 func survey(c *call, service string, from *catalog.Locality, draft policyFunc) *steered.Survey {
@@ -142,14 +144,15 @@ func survey(c *call, service string, from *catalog.Locality, draft policyFunc) *
 	})
 }
 
-// leadsOn reports whether the name of a service without instances is answered with others.
+// leadsOn reports whether a service that has no instances still resolves, for example through a redirect or a failover.
 func leadsOn(c *call, service string) bool {
 	s := survey(c, service, nil, nil)
 	return len(s.Used) > 0 || s.Filtered && c.allowed(acl.Service, service, acl.Read) &&
 		slices.ContainsFunc(s.Targets, func(t steer.Target) bool { return !catalog.EqualFold(t.Service, service) })
 }
 
-// fitsLabel reports whether a query can name a service. DNS also answers for labels that are not those of a host name, such as my_svc.
+// fitsLabel reports whether a service name fits in one DNS label. The label need not be valid in a host name: DNS also serves names
+// such as my_svc.
 func fitsLabel(service string) bool { return len(service) <= 63 && !strings.Contains(service, ".") }
 
 // readsAll reports whether the user's token may read every instance that a service can have.
@@ -158,7 +161,8 @@ func (c *call) readsAll(service string) bool {
 	return err == nil && who.Authorizer.Allowed(acl.Service, service, acl.Read) && who.Authorizer.Under(acl.Node, "", acl.Read)
 }
 
-// flowOf draws the diagram of a service for a client in the zone of the parameter "from". The draft may be nil.
+// flowOf draws a service's traffic diagram for a client in the zone given by ?from. If draft is not nil, it overrides the stored
+// traffic policy.
 func flowOf(c *call, pg *page, service string, local []*catalog.Instance, draft policyFunc, width int) *flow {
 	suffix := ".service." + c.domain()
 	f := &flow{Name: service + suffix, Remote: c.dc != c.Settings().Datacenter, Draft: draft != nil}
@@ -208,7 +212,7 @@ func (f *flow) chooseZone(c *call, local []*catalog.Instance) (from *catalog.Loc
 	for _, i := range local {
 		at := i.Locality()
 		zones = append(zones, at.Zone)
-		if from != nil && (at.Zone == chosen || from.Region == "") { // a zone without instances is taken to be in their region
+		if from != nil && (at.Zone == chosen || from.Region == "") { // if the zone has no instances, assume the other instances' region
 			from.Region = at.Region
 		}
 	}
@@ -227,7 +231,7 @@ func (f *flow) chooseZone(c *call, local []*catalog.Instance) (from *catalog.Loc
 	return from
 }
 
-// list adds n and all below it to the table.
+// list adds n and its descendants to the diagram's table.
 func (f *flow) list(n *flowNode, depth, most int) {
 	if n.Depth = depth; len(f.Rows) < most {
 		f.Rows = append(f.Rows, n)
@@ -242,7 +246,7 @@ func (f *flow) list(n *flowNode, depth, most int) {
 // flowDetail says whether a diagram has zones, and whether it groups the instances.
 type flowDetail struct{ zoned, grouped bool }
 
-// flowTree arranges a choice by target, zone and instance. It is filtered if the token may not read all of its instances.
+// flowTree arranges ch into a tree of targets, zones and instances. filtered means that ACLs hide some instances from the token.
 func flowTree(c *call, service string, ch *steer.Choice, filtered bool) *flowNode {
 	root := &flowNode{Title: service}
 	var detail flowDetail
@@ -253,7 +257,7 @@ func flowTree(c *call, service string, ch *steer.Choice, filtered bool) *flowNod
 			detail = flowDetail{zoned: detail.zoned || o.Instance.Locality().Zone != "", grouped: total > flowInstances}
 		}
 	}
-	var reserves []*flowNode // the failover targets that get nothing
+	var reserves []*flowNode // failover targets that get no traffic
 	legs, n := ch.Account().Legs, 0
 	for _, leg := range legs {
 		for at, account := range leg.Targets {
@@ -276,7 +280,7 @@ func flowTree(c *call, service string, ch *steer.Choice, filtered bool) *flowNod
 			}
 		}
 	}
-	for _, node := range reserves { // several legs may have the same one
+	for _, node := range reserves { // several legs of a split may have the same failover target
 		if !slices.ContainsFunc(root.children, func(o *flowNode) bool { return o.Title == node.Title }) {
 			root.adopt(node)
 		}
@@ -292,7 +296,7 @@ func flowTree(c *call, service string, ch *steer.Choice, filtered bool) *flowNod
 	return root
 }
 
-// targetTitle names a target. It leaves out the name of the page's own service.
+// targetTitle returns a target's display name. It omits the target's service name if that equals service.
 func targetTitle(t *steer.Target, service string) string {
 	to := catalog.Target{Service: t.Service, Subset: t.Subset, Datacenter: t.Datacenter}
 	if catalog.EqualFold(t.Service, service) {
@@ -310,12 +314,13 @@ func members(t *steer.Target) []steer.Other {
 	return all
 }
 
-// sharesOf returns what the instances get through one target. Other targets may lead to the same instances.
+// sharesOf returns the traffic share that each instance gets through the given target. An instance may get more traffic through
+// other targets.
 func sharesOf(ch *steer.Choice, target int) map[*catalog.Instance]float64 {
 	one := *ch
 	one.Levels = slices.DeleteFunc(slices.Clone(ch.Levels), func(l steer.Level) bool { return l.Target != target })
 	shares := map[*catalog.Instance]float64{}
-	for _, s := range one.Shares(ch.Policy.Traffic != nil && ch.Policy.Traffic.Weighted) { // as for address records
+	for _, s := range one.Shares(ch.Policy.Traffic != nil && ch.Policy.Traffic.Weighted) { // apply weights as A and AAAA answers do
 		shares[s.Instance] = s.Share
 	}
 	return shares
@@ -358,7 +363,7 @@ func targetNode(c *call, service string, t *steer.Target, shares map[*catalog.In
 	switch {
 	case t.Lost:
 		if n.State = flowLost; n.Share == 0 {
-			n.children, n.count = nil, map[flowState]int{} // its last known instances would look healthy
+			n.children, n.count = nil, map[flowState]int{} // hide the last known instances, which would look healthy
 		}
 	case t.State == steer.Unknown:
 		n.State = flowUnknown

@@ -6,27 +6,27 @@ import (
 	"strings"
 )
 
-// Limits of a diagram. Its table has what they leave out.
+// Size limits of the traffic diagram. Omitted nodes still appear in the diagram's table.
 const (
 	flowTargets = 8
-	flowZones   = 6  // of one target
-	flowLeaves  = 24 // with more, the diagram ends at the zones
+	flowZones   = 6  // per target
+	flowLeaves  = 24 // with more leaves, the diagram shows zones but no instances
 )
 
-// Sizes in a diagram. One unit is a pixel at the width for which it is drawn.
+// Sizes in the traffic diagram, in SVG units. One unit is one pixel when the diagram is not scaled.
 const (
 	wideFlow, besideFlow, narrowFlow = 1020, 730, 340
 
 	cardHeight, instanceHeight = 48, 28
 	cardPadding                = 11
 	headingHeight              = 28
-	wholeBand                  = 64 // the thickness of the band for all lookups
+	wholeBand                  = 64 // thickness of a band that carries 100% of the traffic
 	outlineIndent              = 22
 
-	titleLetter, smallLetter = 8.2, 5.7 // the mean widths in the widest of the pages' fonts
+	titleLetter, smallLetter = 8.2, 5.7 // average character widths in the UI's widest font
 )
 
-// picture is a diagram with its coordinates.
+// picture is a traffic diagram laid out for rendering as SVG.
 type picture struct {
 	Width, Height int
 	Headings      []flowCard
@@ -34,13 +34,13 @@ type picture struct {
 	Cards         []flowCard
 }
 
-// flowBand joins two cards.
+// flowBand is the SVG path that connects two flowCards.
 type flowBand struct {
 	Class, Path string
 	Stroke      int
 }
 
-// flowCard shows a flowNode. Its texts are cut to fit.
+// flowCard is the box that represents a flowNode in the diagram. Its texts are truncated to fit.
 type flowCard struct {
 	X, Y, W, H           int
 	Line1, Line2, Right  int // positions of the texts within the card
@@ -50,7 +50,7 @@ type flowCard struct {
 	State                flowState
 }
 
-// pruned returns a copy of the root that is small enough to draw.
+// pruned returns a copy of the tree at n, reduced so that it is small enough to draw.
 func (n *flowNode) pruned(targets, zones int) *flowNode {
 	root := n.limited(targets, "destination")
 	for i, t := range root.children {
@@ -73,7 +73,8 @@ func (n *flowNode) pruned(targets, zones int) *flowNode {
 	return root
 }
 
-// limited copies n and its children. If these are too many, those with the smallest shares are merged into one node.
+// limited returns a copy of n with no more than most children. If n has more, the children with the smallest traffic shares are
+// merged into one node.
 func (n *flowNode) limited(most int, noun string) *flowNode {
 	ranked := slices.Clone(n.children)
 	slices.SortStableFunc(ranked, func(a, b *flowNode) int { return int(1e9 * (b.Share - a.Share)) })
@@ -102,7 +103,8 @@ func (n *flowNode) leaves() (sum int) {
 	return max(1, sum)
 }
 
-// fit cuts the middle out of a text that is wider than width, because names often differ at their end.
+// fit shortens s to the given width, where letter is the width of one character. It removes the middle, because names often differ
+// at the end.
 func fit(s string, width, letter float64) string {
 	most, letters := max(3, int(width/letter)), []rune(s)
 	if len(letters) <= most {
@@ -178,7 +180,7 @@ func (n *flowNode) gap() int {
 	return 14
 }
 
-// below returns the height of all that is to the right of n.
+// below returns the total height of n's descendants, which are drawn to the right of n.
 func (n *flowNode) below() (sum int) {
 	for i, child := range n.children {
 		sum += max(child.height(), child.below()) + min(i, 1)*n.gap()
@@ -186,7 +188,7 @@ func (n *flowNode) below() (sum int) {
 	return sum
 }
 
-// drawColumns draws the tree from left to right, with bands as thick as their shares.
+// drawColumns draws the tree from left to right. Each band's thickness is proportional to its traffic share.
 func drawColumns(root *flowNode, width int) *picture {
 	titles := []string{"Name", "Destination"}
 	for _, t := range root.children {
@@ -218,7 +220,7 @@ func drawColumns(root *flowNode, width int) *picture {
 	return p
 }
 
-// place adds n and its children below top, and returns the middle of its card.
+// place lays out n and its descendants, starting at the y coordinate top. It returns the y coordinate of the center of n's card.
 func (p *picture) place(n *flowNode, top int) (middle int) {
 	column, space := p.Headings[n.Depth], max(n.height(), n.below())
 	middle, top = top+space/2, top+(space-n.below())/2
@@ -246,7 +248,7 @@ func drawOutline(root *flowNode) *picture {
 	return p
 }
 
-// outline adds n and its children at the bottom of p, and returns the middle of its card.
+// outline appends n and its descendants at the bottom of p. It returns the y coordinate of the center of n's card.
 func (p *picture) outline(n *flowNode) (middle int) {
 	x, h := 1+n.Depth*outlineIndent, cardHeight
 	if n.instances {
@@ -262,7 +264,7 @@ func (p *picture) outline(n *flowNode) (middle int) {
 		if child.Share > 0 {
 			b.Class, b.Stroke = "pipe", 2+int(6*child.Share)
 		}
-		p.Bands = slices.Insert(p.Bands, 0, b) // the longer ones lie beneath
+		p.Bands = slices.Insert(p.Bands, 0, b) // prepend, so that longer bands are drawn beneath shorter bands
 	}
 	return top + h/2
 }

@@ -15,7 +15,7 @@ import (
 	"consul.internal/model/catalog/summary"
 )
 
-// briefID is how much of a UUID a list shows.
+// briefID is how many characters of a UUID a list shows.
 const briefID = 8
 
 func text(n int) string { return strconv.Itoa(n) }
@@ -75,11 +75,11 @@ func plainText(output string) string {
 		if b.WriteString(text); !found {
 			return strings.TrimSpace(b.String())
 		}
-		first, last := '0', '~' // the range of the code's final character
+		first, last := '0', '~' // the range of characters that end the escape sequence
 		switch {
 		case strings.HasPrefix(code, "["):
 			code, first = code[1:], '@'
-		case strings.HasPrefix(code, "]"): // ends with BEL, or with another code
+		case strings.HasPrefix(code, "]"): // an OSC sequence, which ends with BEL or at the next ESC
 			end := strings.IndexAny(code+"\a", "\a\x1b")
 			output = strings.TrimPrefix(code[end:], "\a")
 			continue

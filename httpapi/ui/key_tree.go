@@ -13,7 +13,8 @@ import (
 // maxOpenFolders limits the number of expanded folders in the tree, since each costs an RPC.
 const maxOpenFolders = 16
 
-// maxNaturalKeys is the size of the largest folder in which numbers sort by value. Larger ones keep the order of the store.
+// maxNaturalKeys is the maximum size of a folder that is sorted in natural order ("a2" before "a10"). Larger folders keep the KV
+// store's order.
 const maxNaturalKeys = 2000
 
 type keyRow struct {
@@ -23,7 +24,7 @@ type keyRow struct {
 	Depth        int
 	Toggle       string          // query string that expands or collapses the folder
 	Value        *rpc.KeyPreview // nil for folders, or if the previews could not be read
-	Below        string          // the number of keys in a folder, in words; "" if it is not known
+	Below        string          // a folder's key count, such as "3 keys"; "" if unknown
 }
 
 // Preview returns the beginning of the value on one line, unless the key's name or the value suggests a secret.

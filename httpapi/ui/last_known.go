@@ -22,8 +22,8 @@ type knownPage struct {
 	at    time.Time
 }
 
-// remember caches the rendered page d for use during outages. If d is an error page that no outage
-// caused, remember evicts the cached copy instead.
+// remember caches the rendered page d for use during outages. If d shows an error other than an outage, remember evicts the cached
+// copy instead.
 func (c *call) remember(d *drawing) {
 	if d.outage() || d.static {
 		return

@@ -91,7 +91,8 @@ type chip struct {
 	Chosen      bool
 }
 
-// Chips returns filter badges for the counts in h. Maintenance has one only while it is in use.
+// Chips returns filter badges for the counts in h. The maintenance badge appears only if its count is nonzero or its filter is
+// active.
 func (l *layoutData) Chips(h health) []chip {
 	all := []chip{{State: "passing", Count: h.Passing}, {State: "warning", Count: h.Warning}, {State: "critical", Count: h.Critical}}
 	if h.Maintenance > 0 || l.Query.Get("state") == "maintenance" {
@@ -113,7 +114,7 @@ type tagLinks struct {
 func (l *layoutData) TagLinks(tags []string) tagLinks {
 	t := tagLinks{More: few(tags).More()}
 	from := l
-	if len(l.Query.Encode()) > outputShort { // too long to repeat for every tag of every row
+	if len(l.Query.Encode()) > outputShort { // the query string is too long to repeat in every tag's link
 		from = &layoutData{Query: url.Values{"tag": l.Query["tag"]}}
 	}
 	for _, tag := range few(tags).First {
@@ -138,7 +139,7 @@ func sortRows[T any](c *call, pg *page, rows []T, cell func(row T, column string
 	}
 }
 
-// naturally compares two names as summary.Natural orders them.
+// naturally compares two names in natural order, so that "a2" sorts before "a10".
 func naturally(a, b string) int { return cmp.Compare(summary.Natural(a), summary.Natural(b)) }
 
 // summaryData is one page of a list that was filtered and paginated by a server.

@@ -87,8 +87,8 @@ func loginPage(c *call, pg *page) error {
 	return nil
 }
 
-// user names the token of the request: its description, or else the beginning of its accessor ID.
-// It returns "" if the agent does not accept the token.
+// user returns a display name for the request's token: the token's description, or else the start of its accessor ID. It returns ""
+// if the agent does not accept the token.
 func (c *call) user(pg *page) string {
 	who, err := c.Principal(c.r)
 	if err != nil {

@@ -5,7 +5,7 @@ import "slices"
 // section is an entry in the navigation menu.
 type section struct{ Path, Title string }
 
-// menuGroup is a heading of the menu with its entries. A phone shows the entries of the current group only.
+// menuGroup is a menu heading with its entries. On a phone, only the current group's entries are shown.
 type menuGroup struct {
 	Title    string
 	Sections []section

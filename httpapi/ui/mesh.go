@@ -14,23 +14,23 @@ import (
 
 const (
 	connectionsPerPage = 30
-	// judgeTime bounds the lookups for all connections of the page, and judges is the number that are made at once.
+	// judgeTime bounds the time for checking all connections on the page. judges is how many connections are checked concurrently.
 	judgeTime = 2 * time.Second
 	judges    = 32
 )
 
 // connection is a pair of services linked by a configured upstream or by observed traffic.
 type connection struct {
-	summary.Link // its Datacenter is empty for that of the page
+	summary.Link // Datacenter is "" for the page's datacenter
 	Upstream     bool
 	Traffic      []proxy.PairStatus // as seen by this agent, one entry for each side of the connection
 
 	Reach      standing // whether the destination has instances
-	Verdict    standing // the worst of Reach, the intentions and the traffic
+	Verdict    standing // overall status: the worst of Reach, intentions and observed traffic
 	Deciders   []decider
-	Registered bool // the destination has instances of its own, and thus a page
+	Registered bool // the destination service itself has instances, so it has a page to link to
 
-	named string // the datacenter as the upstream spells it
+	named string // the datacenter as written in the upstream's definition
 }
 
 type meshData struct {
@@ -38,7 +38,7 @@ type meshData struct {
 	pager
 	Rows    []*connection
 	Graph   *graph
-	Health  health // the connections by their verdict
+	Health  health // number of connections by overall status
 	Counted string // the node whose traffic is shown, or ""
 	Omitted int
 }
@@ -79,14 +79,16 @@ func mesh(c *call, pg *page) error {
 	return nil
 }
 
-// addTraffic adds what this agent's proxy has carried. It requires the same permissions as /v1/internal/connect/proxy.
+// addTraffic adds the traffic statistics of this agent's built-in proxy to all. It requires the same permissions as
+// /v1/internal/connect/proxy.
 func (d *meshData) addTraffic(c *call, all map[summary.Link]*connection) {
 	own := c.Settings()
 	if c.Proxy == nil || c.dc != own.Datacenter || !c.allowed(acl.Agent, own.NodeName, acl.Read) {
 		return
 	}
 	d.Counted = own.NodeName
-	// The proxy counts without datacenters, so a pair's traffic is shown at its first upstream.
+	// The proxy's counters do not distinguish datacenters. If two services are linked by upstreams in several datacenters, all
+	// their traffic is shown in the row whose datacenter sorts first.
 	first := map[summary.Link]*connection{}
 	for l, row := range all {
 		if l.Datacenter = ""; first[l] == nil || row.Datacenter < first[l].Datacenter {

@@ -14,23 +14,23 @@ const (
 	vertexLetters             = 19
 )
 
-// graph is a picture of connections. Callers are left of their destinations, except in a cycle.
+// graph is the diagram of mesh connections. Callers are drawn to the left of their destinations, except in a cycle.
 type graph struct {
 	Width, Height int
 	Vertices      []*vertex
 	Arrows        []*arrow
 }
 
-// vertex is a service. One without a name keeps a lane free for an arrow that passes its column.
+// vertex is a service in the graph. A vertex without a name is a placeholder that reserves space for an arrow crossing the column.
 type vertex struct {
 	Name, Datacenter string
 	Reach            standing
-	X, Y             int // of the left end of its middle line
+	X, Y             int // midpoint of the box's left edge
 
 	column int
 	out    []*arrow
-	left   []*vertex // its neighbours in the column before
-	visit  int       // 1 while turnCycles is below it, and 2 afterwards
+	left   []*vertex // connected vertices in the previous column
+	visit  int       // depth-first search state in turnCycles: 1 in progress, 2 done
 }
 
 // Label returns the name, cut to the width of the box.
@@ -41,24 +41,25 @@ func (v *vertex) Label() string {
 	return v.Name
 }
 
-// arrow is a connection.
+// arrow is a connection as drawn in the graph.
 type arrow struct {
 	*connection
 	Path         string
-	Back         bool // it points to the left
-	MarkX, MarkY int  // where its sign is
+	Back         bool // the arrow points to the left
+	MarkX, MarkY int  // position of the arrow's status icon
 
-	from, to *vertex   // from left to right
-	way      []*vertex // all vertices along it, with both ends
+	from, to *vertex   // the left and the right end, whichever way the arrow points
+	way      []*vertex // all vertices on the arrow's path, including both ends
 }
 
 // Denied reports whether an intention stops the connection.
 func (a *arrow) Denied() bool { return a.Verdict.Text == denied || a.Verdict.Text == partlyDenied }
 
-// graphOf lays out connections in columns. It leaves out those of a service with itself, and returns nil if none is left.
+// graphOf lays out connections in columns. It omits connections from a service to itself, and returns nil if no others remain.
 func graphOf(rows []*connection) *graph {
 	g, rows := new(graph), slices.Clone(rows)
-	slices.SortFunc(rows, func(a, b *connection) int { return a.Compare(b.Link) }) // so that a failure moves nothing
+	// Sort by name, so that the layout does not change when a connection fails.
+	slices.SortFunc(rows, func(a, b *connection) int { return a.Compare(b.Link) })
 	vertexOf := func(name, dc string) *vertex {
 		name = cmp.Or(name, "(unknown)")
 		at := slices.IndexFunc(g.Vertices, func(v *vertex) bool { return v.Name == name && v.Datacenter == dc })
@@ -83,7 +84,7 @@ func graphOf(rows []*connection) *graph {
 	return g
 }
 
-// turnCycles reverses the arrows below v that close a cycle.
+// turnCycles searches depth-first from v and reverses each arrow that closes a cycle.
 func (v *vertex) turnCycles() {
 	v.visit = 1
 	for _, a := range v.out {
@@ -97,7 +98,8 @@ func (v *vertex) turnCycles() {
 	v.visit = 2
 }
 
-// columns puts each vertex right of its callers, and adds the lanes.
+// columns assigns each vertex to a column to the right of its callers. It adds a placeholder vertex wherever an arrow crosses a
+// column.
 func (g *graph) columns() (columns [][]*vertex) {
 	for _, v := range g.Vertices {
 		if v.visit == 0 {
@@ -130,7 +132,8 @@ func (g *graph) columns() (columns [][]*vertex) {
 	return columns
 }
 
-// place sorts each column by the height of its callers, which avoids most crossings, and centres it.
+// place assigns coordinates to the vertices and centers each column. Within a column, vertices are sorted by the average y
+// coordinate of their callers, which avoids most crossings.
 func (g *graph) place(columns [][]*vertex) {
 	tall := func(v *vertex) int {
 		if v.Name == "" {
@@ -159,7 +162,7 @@ func (g *graph) place(columns [][]*vertex) {
 	}
 }
 
-// trace sets the path of a, and puts its sign in the middle of the last curve.
+// trace computes the arrow's SVG path, and puts its status icon in the middle of the last curve.
 func (a *arrow) trace() {
 	a.Path = fmt.Sprintf("M%d %d", a.from.X+vertexWidth, a.from.Y)
 	for n, v := range a.way[1:] {

@@ -16,22 +16,22 @@ import (
 	"consul.internal/steer"
 )
 
-// standing is a state, as a CSS class, with a few words for it.
+// standing is a status to display: a CSS class and a short label.
 type standing struct{ State, Text string }
 
-// decider is a service that gets a part of a connection's traffic, with the decision of its intentions.
+// decider pairs a service that receives part of a connection's traffic with the intention decision for that service.
 type decider struct {
 	Service  string
-	Decision *intention.Decision // nil if the token may not check it
+	Decision *intention.Decision // nil if the token may not check the intentions
 }
 
 // maxDeciders is the number of services behind a splitter whose intentions are checked.
 const maxDeciders = 4
 
-// Words of verdicts that the graph draws differently.
+// Status labels of the connections that the graph draws as denied.
 const denied, partlyDenied = "denied", "partly denied"
 
-// judgeAll judges the connections of a page. It takes at most judgeTime.
+// judgeAll determines the status of each connection in rows. It takes at most judgeTime.
 func judgeAll(c *call, pg *page, rows []*connection) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(c.r.Context(), judgeTime)
@@ -41,13 +41,13 @@ func judgeAll(c *call, pg *page, rows []*connection) {
 	for _, row := range rows {
 		g.Go(func() error { row.judge(c.with(ctx)); return nil })
 	}
-	_ = g.Wait() // a row that could not be judged says so
+	_ = g.Wait() // failures are shown in the affected rows
 	if ctx.Err() != nil {
 		pg.waited = time.Since(began)
 	}
 }
 
-// judge finds out where the connection leads, and whether it can work.
+// judge resolves the connection's destination and sets the row's status from instance health, intentions and observed traffic.
 func (row *connection) judge(c *call) {
 	row.Reach = standing{"none", "unknown"}
 	if unnamed(row.Destination) || unnamed(row.Source) {
@@ -60,7 +60,7 @@ func (row *connection) judge(c *call) {
 	row.Reach = reachOf(s)
 	used := s.Used
 	if len(used) == 0 {
-		used = s.Targets[:min(1, len(s.Targets))] // the end of the name's redirects
+		used = s.Targets[:min(1, len(s.Targets))] // the first target, after any redirects
 	}
 	row.Registered = slices.ContainsFunc(s.Targets, func(t steer.Target) bool {
 		return strings.EqualFold(t.Service, row.Destination) && strings.EqualFold(t.Datacenter, cmp.Or(row.Datacenter, c.dc)) &&
@@ -71,7 +71,7 @@ func (row *connection) judge(c *call) {
 	}
 	for _, t := range used {
 		if len(row.Deciders) < maxDeciders && !slices.ContainsFunc(row.Deciders, func(d decider) bool { return d.Service == t.Service }) {
-			decision, _ := decideConnection(c, row.Source, t.Service) // without one the row says "unknown"
+			decision, _ := decideConnection(c, row.Source, t.Service) // on error the row shows "unknown"
 			row.Deciders = append(row.Deciders, decider{t.Service, decision})
 		}
 	}
@@ -90,7 +90,7 @@ func (row *connection) judge(c *call) {
 // unnamed reports whether name is one of the proxy's placeholders, such as "(unknown)".
 func unnamed(name string) bool { return name == "" || strings.HasPrefix(name, "(") }
 
-// permission sums up the decisions of the intentions.
+// permission combines the intention decisions in row.Deciders into one status.
 func (row *connection) permission() standing {
 	v, denials := standing{"passing", "allowed"}, 0
 	for _, d := range row.Deciders {
@@ -112,7 +112,7 @@ func (row *connection) permission() standing {
 	return standing{"critical", partlyDenied}
 }
 
-// reachOf says whether a survey has found instances that can take connections.
+// reachOf returns a status that says whether s has instances that can accept connections.
 func reachOf(s *steered.Survey) standing {
 	healthy, failing, planned := 0, 0, 0
 	for _, t := range s.Used {

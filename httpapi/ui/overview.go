@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// causesPerPage is the number of causes that the overview reads, before it groups them.
+	// causesPerPage is how many failure causes the overview fetches per page, before grouping them.
 	causesPerPage = 40
 	// sitesOnOverview is the maximum number of datacenters in the overview's table.
 	sitesOnOverview = 6
@@ -55,7 +55,7 @@ func overview(c *call, pg *page) error {
 	now := situation{call: c, federation: f, overviewData: d}
 	now.readVoters(c.with(ctx))
 	if c.allowed(acl.Operator, "", acl.Read) {
-		// The watch that a drain would need is left out, because the page is read again at each interval.
+		// No watch is needed for drains, because the page is polled anyway.
 		if out, err := rpc.Call(ctx, c.Caller, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: c.options()}); err == nil {
 			now.drains, now.knowsDrains = out.Drains, true
 		}
@@ -68,11 +68,11 @@ func overview(c *call, pg *page) error {
 	return nil
 }
 
-// causeGroup is one or more causes with the same error.
+// causeGroup combines failure causes that have the same error message.
 type causeGroup struct {
 	summary.Cause
 	State, Text string
-	Services    summary.Names // whose own checks fail
+	Services    summary.Names // services with a failing service-level check
 }
 
 // groupCauses merges the causes whose checks have the same status and output. It returns the most severe first.
@@ -105,7 +105,7 @@ func groupCauses(causes []*summary.Cause) (groups []*causeGroup) {
 	return groups
 }
 
-// union merges two lists. Names that a list has left out may be the same ones, so the count is the least possible.
+// union merges two truncated lists of names. The omitted names of a and b may overlap, so the resulting Count is a lower bound.
 func union(a, b summary.Names) summary.Names {
 	all := slices.Concat(a.First, b.First)
 	slices.Sort(all)
@@ -113,7 +113,7 @@ func union(a, b summary.Names) summary.Names {
 	return summary.Names{First: all, Count: max(len(all), a.Count, b.Count)}
 }
 
-// Few returns the first names of a list, for one line.
+// Few truncates a list of names to fit on one line.
 func (*causeGroup) Few(n summary.Names) summary.Names {
 	return summary.Names{First: few(n.First).First, Count: n.Count}
 }

@@ -29,7 +29,7 @@ type call struct {
 	shrink int
 	// afterWrite sends reads to the leader, so that the page reflects a form just submitted.
 	afterWrite bool
-	// availability is read before the page is loaded.
+	// availability says which datacenters are reachable. It is set before the page is loaded.
 	availability *availability
 }
 
@@ -117,7 +117,7 @@ type page struct {
 	order    string        // default sort column when ?sort is absent
 	waited   time.Duration // load time spent idle, excluded from the render cost
 	times    map[uint64]history.Moment
-	// recheck waits until the availability of the federation changes.
+	// recheck blocks until the local quorum or the state of a remote datacenter changes.
 	recheck watch
 }
 

@@ -20,30 +20,32 @@ import (
 )
 
 const (
-	// maxFormLegs is one more than a split may have, so that the entry's own check names the limit.
+	// maxFormLegs is the maximum number of split rows in the form. It is one more than a traffic split may have, so that the config
+	// entry's validation reports the limit.
 	maxFormLegs = 33
-	// maxLegOptions limits the datacenters in the lists of all legs together. With more, their names are typed.
+	// maxLegOptions limits the total number of options in the datacenter drop-downs of all split rows. Above it, the form uses text
+	// inputs.
 	maxLegOptions = 600
 )
 
-// policyForm edits the split, Prefer and Failover of a service's traffic policy. An unsaved policy is in the page's address,
-// with the parameter "index" for the version at which the user has begun.
+// policyForm edits the Split, Prefer and Failover fields of a service's traffic policy. Unsaved edits are kept in the page's URL.
+// The URL's ?index is the ModifyIndex of the version that the user started from.
 type policyForm struct {
-	Note      string // why there is no form
+	Note      string // why the form cannot be shown
 	MayWrite  bool
 	Index     string
 	Legs      []legRow
-	Unit      string // of the weights
+	Unit      string // unit of the weights: "%" or "parts"
 	Prefer    []choice
 	Failover  string
-	Inherited string   // the failover of "*"
-	Others    []string // the fields that are set, and that the form lacks
-	Editor    string   // the address of the whole entry's editor, if it exists
+	Inherited string   // failover inherited from the default policy "*"
+	Others    []string // policy fields that are set but cannot be edited in this form
+	Editor    string   // URL of the config entry's full editor; "" if no entry is stored
 	Edited    bool
 	Error     string
 	Warnings  warning.List
-	Theirs    string // the stored policy, if it has changed since the user has begun
-	Current   uint64 // its index
+	Theirs    string // the stored policy, if it changed after the user started editing
+	Current   uint64 // ModifyIndex of the stored policy
 }
 
 type legRow struct {
@@ -52,7 +54,7 @@ type legRow struct {
 	Datacenters                               []choice
 }
 
-// Row returns the position of the leg, counted from 1.
+// Row returns the 1-based row number in the split form.
 func (l legRow) Row() int { return l.N + 1 }
 
 // readEntry returns a config entry, or nil if there is none.
@@ -67,7 +69,8 @@ func readEntry(c *call, opts rpc.ReadOptions, kind, name string) (*configentry.E
 	return out.Entries[0], nil
 }
 
-// inPrimary returns a copy of c for the primary datacenter. Other datacenters have config entries later, and with other indexes.
+// inPrimary returns a copy of c that reads from the primary datacenter. Config entries in other datacenters are replicas, which lag
+// and have different indexes.
 func (c *call) inPrimary() *call {
 	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.StatusPrimary, &rpc.PrimaryRequest{ReadOptions: c.options()})
 	if err != nil || out.Datacenter == "" {
@@ -89,7 +92,8 @@ func policyIn(e *configentry.Entry) configentry.TrafficPolicy {
 
 func weightText(w float64) string { return strconv.FormatFloat(math.Round(w*1e9)/1e9, 'f', -1, 64) }
 
-// policyFields returns the values with which the form shows a policy. If the weights are percentages, the first leg has none.
+// policyFields converts a traffic policy to form values. If the split's weights add up to 100, the first weight is left empty,
+// which stands for the remainder.
 func policyFields(e *configentry.Entry) url.Values {
 	p := policyIn(e)
 	f := url.Values{"index": {strconv.FormatUint(orZero(e).ModifyIndex, 10)}, "failover": {strings.Join(orZero(p.Failover), ", ")}}
@@ -109,7 +113,8 @@ func policyFields(e *configentry.Entry) url.Values {
 	return f
 }
 
-// splitOf reads the legs of a form. It leaves out those without a weight, except the first, which then gets the rest of 100.
+// splitOf parses the traffic split from a form, one leg per row. If the first row has no weight, it gets 100 minus the other
+// weights. Other rows without a weight are skipped.
 func splitOf(f url.Values) (legs []configentry.Leg, err error) {
 	get := func(name string, i int) string { return strings.TrimSpace(f.Get(name + text(i))) }
 	rest := 100.0
@@ -138,10 +143,10 @@ func splitOf(f url.Values) (legs []configentry.Leg, err error) {
 	return legs, nil
 }
 
-// stays reports whether a leg names no destination.
+// stays reports whether a leg of a split sets no datacenter, service or subset, so that its traffic stays with the local service.
 func stays(l configentry.Leg) bool { return l.Datacenter+l.Service+l.ServiceSubset == "" }
 
-// sameSplit reports whether two forms have the same texts in their legs.
+// sameSplit reports whether two forms have identical values in their split rows.
 func sameSplit(a, b url.Values) bool {
 	for i := range maxFormLegs {
 		for _, name := range []string{"w", "dc", "service", "subset"} {
@@ -153,10 +158,11 @@ func sameSplit(a, b url.Values) bool {
 	return true
 }
 
-// editedPolicy returns the stored entry, which may be nil, with the fields of a form.
+// editedPolicy returns a copy of the stored entry with the form's fields applied. stored may be nil.
 func editedPolicy(service string, stored *configentry.Entry, f url.Values) (*configentry.Entry, error) {
 	p := policyIn(stored)
-	if !sameSplit(f, policyFields(stored)) { // the form cannot tell every split from none, and rounds weights
+	if !sameSplit(f, policyFields(stored)) {
+		// Parse the split only if the user changed it, because the form rounds weights and shows some splits as no split.
 		legs, err := splitOf(f)
 		if err != nil {
 			return nil, err
@@ -175,7 +181,7 @@ func editedPolicy(service string, stored *configentry.Entry, f url.Values) (*con
 	}
 	if list := words(f.Get("failover")); len(list) > 0 {
 		p.Failover = &list
-	} else if len(orZero(p.Failover)) > 0 { // a stored empty list stays, because it turns off the failover of "*"
+	} else if len(orZero(p.Failover)) > 0 { // keep a stored empty list, which turns off the failover inherited from "*"
 		p.Failover = nil
 	}
 	e := &configentry.Entry{Kind: configentry.KindTrafficPolicy, Name: cmp.Or(orZero(stored).Name, service), Meta: orZero(stored).Meta}
@@ -190,7 +196,8 @@ func editedPolicy(service string, stored *configentry.Entry, f url.Values) (*con
 	return e, nil
 }
 
-// policyFormOf loads the form. It also returns the unsaved policy, if the address has a valid one.
+// policyFormOf loads the form for a service's traffic policy. If the URL holds valid unsaved edits, draft applies them. Otherwise
+// draft is nil.
 func policyFormOf(c *call, service string) (form *policyForm, draft policyFunc) {
 	const kind = configentry.KindTrafficPolicy
 	known := c.datacenters(c)
@@ -240,7 +247,7 @@ func policyFormOf(c *call, service string) (form *policyForm, draft policyFunc) 
 	return form, draft
 }
 
-// otherFields names the fields of p that are set and that the form lacks.
+// otherFields returns the names of the fields that are set in p but cannot be edited in the form.
 func otherFields(p configentry.TrafficPolicy) (names []string) {
 	for name, set := range map[string]bool{
 		"Weighted": p.Weighted != nil, "Answers": p.Answers != nil, "SpillBelow": p.SpillBelow != nil, "MinHealthy": p.MinHealthy != nil,
@@ -255,7 +262,7 @@ func otherFields(p configentry.TrafficPolicy) (names []string) {
 	return names
 }
 
-// show fills the form. It has one empty row for another leg.
+// show fills the form from f, and adds an empty row for extending the split.
 func (form *policyForm) show(f url.Values, defaults configentry.TrafficPolicy, datacenters []string) {
 	form.Index, form.Failover, form.Inherited = f.Get("index"), f.Get("failover"), strings.Join(orZero(defaults.Failover), ", ")
 	form.Prefer = []choice{
@@ -296,7 +303,7 @@ func (form *policyForm) show(f url.Values, defaults configentry.TrafficPolicy, d
 	}
 }
 
-// savePolicy writes the policy of the form, if nobody else has changed it meanwhile.
+// savePolicy stores the submitted traffic policy, unless the stored policy changed after the form was loaded.
 func savePolicy(c *call) (any, error) {
 	const kind = configentry.KindTrafficPolicy
 	ctx, cancel := context.WithTimeout(c.r.Context(), pageTimeout)
@@ -319,7 +326,7 @@ func savePolicy(c *call) (any, error) {
 	if from := c.q.Get("from"); from != "" {
 		f.Set("from", from)
 	}
-	unsaved := withNotice(here+"?"+f.Encode(), "unsaved") // that page says why
+	unsaved := withNotice(here+"?"+f.Encode(), "unsaved") // the form at this URL shows the reason
 	e, err := editedPolicy(service, stored, f)
 	if err != nil || index != orZero(stored).ModifyIndex {
 		return c.redirect(unsaved)
@@ -338,7 +345,7 @@ func savePolicy(c *call) (any, error) {
 	})
 	switch {
 	case err != nil:
-		f.Set("value", documentOf(e)) // the error page shows it
+		f.Set("value", documentOf(e)) // the error page shows "value" as the unsaved input
 		return c.failed(configentry.ExplainOldServer(err))
 	case !out.Done:
 		return c.redirect(unsaved)

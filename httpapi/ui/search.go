@@ -26,8 +26,8 @@ type hitGroup struct {
 	Link    string // the list of all matches; optional
 	Hits    []hit
 	Matches int
-	Gap     string // what was not searched
-	exact   bool   // the first hit is what the user has asked for
+	Gap     string // note on what could not be searched
+	exact   bool   // the first hit matches the search term exactly
 }
 
 // finder searches one kind of object.
@@ -45,7 +45,7 @@ func search(c *call, pg *page) error {
 	d := &searchData{filters: filtersOf(c)}
 	pg.Data = d
 	q := strings.TrimSpace(d.Search)
-	// The DNS name of a service, node or prepared query finds that object too.
+	// If the search term is the DNS name of a service, node or prepared query, search for the object that it names.
 	name, isName := c.catalogName(q)
 	byLabel := func(kind authdns.Kind, dc string, find finder) finder {
 		return func(q string) (hitGroup, error) {
@@ -92,7 +92,7 @@ func search(c *call, pg *page) error {
 			g.Hits = g.Hits[:min(len(g.Hits), c.limit(hitsPerKind))]
 		}
 		for i, h := range g.Hits {
-			if c.shrink > hitsPerKind && len(h.Link) > outputLong { // even one hit of each kind has made the page too large
+			if c.shrink > hitsPerKind && len(h.Link) > outputLong { // the page is too large even with one hit per kind, so drop long links
 				g.Hits[i].Link = cmp.Or(g.Link, c.link(c.dc, "services"))
 			}
 		}
@@ -116,7 +116,7 @@ func (c *call) findRows(title, list, q string) (hitGroup, error) {
 	return c.rowHits(title, list, q, out), err
 }
 
-// rowHits returns the rows of a list of services or nodes, the best matches first.
+// rowHits converts rows of services or nodes to search results, best matches first.
 func (c *call) rowHits(title, list, q string, out summary.Result) hitGroup {
 	g := hitGroup{Title: title, Link: listLink(c.link(c.dc, list), q), Matches: out.Matches}
 	for _, r := range out.Rows {
@@ -164,7 +164,7 @@ func (c *call) findQueries(q string) (hitGroup, error) {
 	return g, nil
 }
 
-// listLink returns the address of a list with a filter.
+// listLink returns the URL of a list page filtered by q.
 func listLink(list, q string) string { return list + "?q=" + url.QueryEscape(q) }
 
 func (c *call) findKeys(q string) (hitGroup, error) {

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// A search asks the nearest remoteSearches datacenters at once, and waits remoteSearchTime for them.
+	// A search queries up to remoteSearches of the nearest datacenters concurrently, and waits at most remoteSearchTime.
 	remoteSearches   = 32
 	remoteSearchTime = 500 * time.Millisecond
 	// A search reads at most searchedZones DNS zones in full, with searchedRecords records in total.
@@ -26,7 +26,7 @@ const (
 	searchedRecords = 5000
 )
 
-// catalogName returns the meaning of a search that is the DNS name of a service, a node or a prepared query. The domain may be missing.
+// catalogName parses the search term q as the DNS name of a service, node or prepared query. q may omit the agent's domain.
 func (c *call) catalogName(q string) (n authdns.Name, ok bool) {
 	parser, ok := c.DNS.(interface{ Parse(string) authdns.Name })
 	if _, err := dnszone.ParseName(q); !ok || err != nil {
@@ -38,14 +38,15 @@ func (c *call) catalogName(q string) (n authdns.Name, ok bool) {
 	return n, n.Label != ""
 }
 
-// findRecords searches the DNS zones. It looks a whole name up in its zone, and a part of a name or value in the small zones.
+// findRecords searches the DNS zones. In small zones, q may match any part of a record's name or value. In zones beyond the search
+// limits, only a complete name matches.
 func (c *call) findRecords(q string) (hitGroup, error) {
 	g := hitGroup{Title: "DNS zones and records"}
 	list, err := rpc.Call(c.r.Context(), c.Caller, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: c.options(), KnowsTypes: true})
 	if err != nil {
 		return g, err
 	}
-	name, _ := dnszone.ParseName(q) // "" is within no zone
+	name, _ := dnszone.ParseName(q) // on error name is "", which is in no zone
 	add := func(h hit) {
 		if g.Matches++; h.is(q) {
 			g.Hits = slices.Insert(g.Hits, 0, h)
@@ -54,7 +55,7 @@ func (c *call) findRecords(q string) (hitGroup, error) {
 		}
 		g.Hits = g.Hits[:min(len(g.Hits), c.limit(hitsPerKind))]
 	}
-	// The zones of the name come first, because the limits may leave out the last ones.
+	// Sort the zones that contain name first, because the search limits may exclude zones at the end.
 	slices.SortStableFunc(list.Zones, func(a, b dnszone.Info) int {
 		return cmp.Or(boolFirst(dnszone.Within(name, a.Name), dnszone.Within(name, b.Name)), a.Records-b.Records)
 	})
@@ -90,7 +91,7 @@ func (c *call) findRecords(q string) (hitGroup, error) {
 	return g, nil
 }
 
-// wildcardFor returns the sets of the wildcard that answers for a name, if one does.
+// wildcardFor returns the wildcard record sets that match name, or nil if no wildcard applies.
 func wildcardFor(z *dnszone.Zone, name, dc string) []*dnszone.Set {
 	if !dnszone.Within(name, z.Name) {
 		return nil
@@ -101,7 +102,7 @@ func wildcardFor(z *dnszone.Zone, name, dc string) []*dnszone.Set {
 	return nil
 }
 
-// findElsewhere searches the services of the other datacenters. Those of the preferred one come first.
+// findElsewhere searches the services of the other datacenters. Results from the preferred datacenter come first.
 func (c *call) findElsewhere(q, preferred string) (hitGroup, error) {
 	g := hitGroup{Title: "Services in other datacenters"}
 	ctx, cancel := context.WithTimeout(c.r.Context(), remoteSearchTime)
@@ -118,7 +119,7 @@ func (c *call) findElsewhere(q, preferred string) (hitGroup, error) {
 	found, errs := make([]hitGroup, len(asked)), make([]error, len(asked))
 	var wg sync.WaitGroup
 	for i, dc := range asked {
-		if c.availability.silent(dc) { // waiting for it would delay every search of an outage
+		if c.availability.silent(dc) { // skip an unresponsive datacenter, which would delay every search
 			errs[i] = fault.Unavailable
 			continue
 		}
@@ -153,7 +154,8 @@ func (c *call) findElsewhere(q, preferred string) (hitGroup, error) {
 	return g, nil
 }
 
-// findRemoteServices is like findServices, but fetches little, and never the whole catalog of a server without summaries.
+// findRemoteServices is like findServices, but transfers less data. If the server is too old for catalog summaries, it fetches only
+// the service names instead of the whole catalog.
 func (c *call) findRemoteServices(q string) (hitGroup, error) {
 	const rows = 50 // more than are shown, because the server does not put exact matches first
 	in := &rpc.SummaryRequest{ReadOptions: c.options(), Query: summary.Query{List: summary.Services, Search: q, Sort: "name", Size: rows}}

@@ -37,16 +37,17 @@ func (d *serversData) LeaderName() string {
 	return ""
 }
 
-// votersOf counts the voters, and names those that gossip finds dead or that are among the unhealthy.
+// votersOf returns the number of raft voters and the names of the dead voters. A voter is dead if gossip does not report it as
+// alive, or if it is listed in unhealthy.
 func votersOf(raft *rpc.RaftConfigurationReply, unhealthy []string) (voters int, dead []string) {
-	// Only a server of an earlier release reports no status at all.
+	// If no server has a gossip status, the reply came from an earlier release that does not report it.
 	told := slices.ContainsFunc(raft.Servers, func(s *rpc.RaftServer) bool { return s.Status != "" })
 	for _, s := range raft.Servers {
 		if !s.Voter {
 			continue
 		}
 		voters++
-		if told && s.Status == "" { // gossip has no name for it
+		if told && s.Status == "" { // gossip does not know the server, so show its address
 			dead = append(dead, s.Address)
 		} else if told && s.Status != "alive" || slices.Contains(unhealthy, s.Node) {
 			dead = append(dead, s.Node)

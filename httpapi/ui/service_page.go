@@ -17,7 +17,7 @@ type serviceData struct {
 	pager
 	Name    string
 	Tab     string // the path segment after the name; "" for the summary
-	DNSName string // empty if DNS cannot name the service
+	DNSName string // empty if Name cannot be a DNS label
 	Charts  string // dashboard URL; optional
 	Health  health // counts the instances that match every filter except State
 	Total   health
@@ -40,7 +40,7 @@ type servedRow struct {
 	Drained bool
 }
 
-// Tabs returns the tabs of the page. Their paths are those of Consul's pages, where those have one.
+// Tabs returns the tabs of the service page. Tabs that also exist in Consul's UI use the same paths.
 func (d *serviceData) Tabs() []choice {
 	tabs := []choice{
 		{"", "Summary", false}, {"routing", "Routing", false}, {"topology", "Connections", false}, {"elsewhere", "Elsewhere", false},
@@ -89,7 +89,7 @@ func service(c *call, pg *page) error {
 		d.loadElsewhere(c, pg)
 	default:
 		drains := readDrains(c, pg, name, out.Instances)
-		if d.State == "" { // with a filter by state, the diagram would push the matches down
+		if d.State == "" { // omit the diagram when filtering by state, so that the matches stay at the top
 			d.Flow, d.Drains = flowOf(c, pg, name, out.Instances, nil, wideFlow), drains
 		}
 		d.loadInstances(c, out.Instances, drains.inEffect(c, pg))

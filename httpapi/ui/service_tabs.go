@@ -84,7 +84,7 @@ func resolverFacts(r *catalog.Resolver) (facts []pair) {
 	return facts
 }
 
-// servicePeers is a service's part of the mesh. Each list has at most instancesPerPage entries.
+// servicePeers holds a service's sidecars, callers, upstreams and intentions. Each list has at most instancesPerPage entries.
 type servicePeers struct {
 	Sidecars           []*sidecarRow
 	Callers, Upstreams peerList
@@ -93,7 +93,7 @@ type servicePeers struct {
 	IntentionsHidden   bool
 }
 
-// sidecarRow counts the proxies that have one name, or the native instances.
+// sidecarRow counts, by health, the sidecar proxies or Connect-native instances that share a service name.
 type sidecarRow struct {
 	Name   string
 	Native bool
@@ -107,12 +107,12 @@ type peerList struct {
 
 type peerRow struct {
 	connection
-	Name  string // of the other end
-	In    string // its datacenter
-	Query bool   // it is a prepared query, which is not judged
+	Name  string // name of the other service
+	In    string // datacenter of the other service
+	Query bool   // the upstream is a prepared query, for which no status is computed
 }
 
-// add adds a row, unless the list has it or is full.
+// add appends row, unless it is a duplicate or the list is full.
 func (l *peerList) add(row peerRow, most int) {
 	switch {
 	case slices.ContainsFunc(l.Rows, func(r *peerRow) bool { return r.Name == row.Name && r.In == row.In && r.Query == row.Query }):
@@ -197,7 +197,8 @@ func healthThere(c *call, service string) serviceThere {
 	return row
 }
 
-// loadElsewhere asks one page of datacenters at once, and waits at most asideTimeout for them.
+// loadElsewhere loads the service's health in the other datacenters. It queries the datacenters on the current page concurrently,
+// and waits at most asideTimeout.
 func (d *serviceData) loadElsewhere(c *call, pg *page) {
 	names := slices.DeleteFunc(c.datacenters(c), func(dc string) bool { return dc == c.dc })
 	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(summary.Natural(a), summary.Natural(b)) })

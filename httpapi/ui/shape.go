@@ -11,25 +11,26 @@ import (
 )
 
 const (
-	// maxParameters limits the query string of a page in bytes, because each of its links repeats it.
+	// maxParameters is the maximum length in bytes of a page's query string, which is repeated in each link on the page.
 	maxParameters = 4 << 10
-	// maxPath and maxSegments limit the path of a page, which has a link for each folder of a key.
+	// maxPath and maxSegments limit a page's URL path, because a KV page has a breadcrumb link for each path segment.
 	maxPath, maxSegments = 4 << 10, 64
-	// maxFields limits the fields of a form in bytes, except for the one with the document or value.
+	// maxFields limits the total size in bytes of a form's fields. The "value" field, which holds a document or KV value, is not
+	// counted.
 	maxFields = 64 << 10
-	// maxUnencoded limits the characters that browsers percent-encode in a form. A refused form is
-	// shown again, and HTML needs five bytes for each.
+	// maxUnencoded limits how many raw quotes, angle brackets and NULs a form may contain. Browsers percent-encode these
+	// characters. A rejected form is displayed again, and HTML escaping expands each of them to as many as five bytes.
 	maxUnencoded = 32 << 10
 )
 
-// checkAddress returns an error if the address of a page is too long to be repeated in its links.
+// checkAddress returns an error if a page's URL is too long to be repeated in the page's links.
 func checkAddress(r *http.Request, q url.Values) error {
 	if len(url.PathEscape(r.URL.Path)) > maxPath || strings.Count(r.URL.Path, "/") > maxSegments {
 		return edge.BadRequest(fmt.Sprintf("the path of a web page may have at most %d bytes and %d segments; use the HTTP API",
 			maxPath, maxSegments))
 	}
 	most := maxParameters
-	if strings.HasSuffix(r.URL.Path, "/.login") { // ?next holds the address of another page
+	if strings.HasSuffix(r.URL.Path, "/.login") { // ?next holds the URL of another page
 		most += 2 * (maxPath + maxParameters)
 	}
 	if len(q.Encode()) > most {
@@ -38,7 +39,7 @@ func checkAddress(r *http.Request, q url.Values) error {
 	return nil
 }
 
-// readForm sets r.PostForm.
+// readForm parses the request body into r.PostForm, and enforces the size limits for forms.
 func readForm(r *http.Request) error {
 	body, err := edge.Body(r)
 	if err != nil {

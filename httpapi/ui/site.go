@@ -16,10 +16,10 @@ import (
 	"consul.internal/rpc"
 )
 
-// probeTimeout bounds the questions to other datacenters, so that an unreachable one does not hold up a page.
+// probeTimeout bounds RPCs to other datacenters, so that an unreachable datacenter does not hold up a page.
 const probeTimeout = 1500 * time.Millisecond
 
-// The states of what the status pages show. They are classes of the style sheet.
+// Health states on the status pages. The values are CSS classes.
 const (
 	broken   = "critical"
 	degraded = "warning"
@@ -28,7 +28,7 @@ const (
 	unknown  = "none"
 )
 
-// classOf returns the state that shows a severity.
+// classOf returns the CSS class for a severity.
 func classOf(s condition.Severity) string {
 	switch s {
 	case condition.OK:
@@ -47,10 +47,10 @@ func rankOf(state string) int {
 	return 3
 }
 
-// badge is a state with the words that show it.
+// badge is a datacenter's health state and its label.
 type badge struct{ State, Text string }
 
-// The texts of the two ways in which a datacenter fails.
+// Badge labels for a failed datacenter.
 const (
 	noAnswer = "no answer"
 	noQuorum = "no quorum"
@@ -59,7 +59,7 @@ const (
 // Silent reports whether no server of the datacenter answers.
 func (b badge) Silent() bool { return b.Text == noAnswer }
 
-// Word returns the state as the pages name it. A silent datacenter is lost, as in "consul federation status".
+// Word returns the label to display. An unresponsive datacenter is labeled "lost", as in "consul federation status".
 func (b badge) Word() string {
 	if b.Silent() {
 		return "lost: " + noAnswer
@@ -67,7 +67,7 @@ func (b badge) Word() string {
 	return cmp.Or(b.Text, "unknown")
 }
 
-// NoQuorum reports whether the servers of the datacenter answer, and have no leader.
+// NoQuorum reports whether the datacenter's servers answer but have no leader.
 func (b badge) NoQuorum() bool { return b.Text == noQuorum }
 
 // site is one datacenter on the status pages.
@@ -77,7 +77,7 @@ type site struct {
 	Here, Primary bool
 	Servers       int                   // 0 if not known
 	Members       []rpc.AutopilotServer // sorted by name; nil without a leader or operator:read
-	Tolerance     int                   // how many of the Members may fail
+	Tolerance     int                   // how many servers can fail without losing quorum
 	Services      *serviceCounts        // nil if not known
 	Wire          wire
 	Status        condition.Datacenter
@@ -104,7 +104,7 @@ func (s *site) Worst() string {
 	return s.State
 }
 
-// wire is the connection from the datacenter of the page to another one.
+// wire describes the connection from the page's datacenter to a remote datacenter.
 type wire struct {
 	State, Path string
 	Relayed     bool
@@ -115,12 +115,13 @@ type wire struct {
 type serviceCounts struct {
 	All            int
 	Down, Degraded summary.Names
-	AtLeast        bool // more services are down than were counted
+	AtLeast        bool // Down is a lower bound, because the list was truncated
 	Maintenance    int
-	Hidden         bool // the token sees no service, and may not read all
+	Hidden         bool // the token sees no services, but ACLs may hide some
 }
 
-// countServices reads the list of services, which has the failing ones first.
+// countServices counts a datacenter's services by health, or returns nil on error. It relies on failing services being listed
+// first.
 func countServices(c *call) *serviceCounts {
 	q := summary.Query{List: summary.Services, Size: tagsShown}
 	r, err := summarize(c, new(page), q)
@@ -149,18 +150,18 @@ func countServices(c *call) *serviceCounts {
 	return n
 }
 
-// federation is the state of all datacenters, as one of them sees it.
+// federation is the state of all datacenters, as seen from the datacenter Hub.
 type federation struct {
 	Hub      *site
 	Sites    []*site // all, in the natural order of their names
 	Links    []condition.ServerLink
 	Problems []condition.ReportedProblem
-	Server   string // the server that reported the paths; "" if none did
-	Denied   bool   // the token may not read the paths
+	Server   string // the server that reported the paths between datacenters; "" if none did
+	Denied   bool   // the token lacks operator:read, which is needed to see the paths
 }
 
-// readFederation returns the datacenters with the states that the availability has. The hub is the datacenter of the address.
-// If that is silent, the Datacenters pages show the view of the agent's datacenter.
+// readFederation returns all datacenters with their states from c.availability. Hub is the datacenter in the URL. If that
+// datacenter is unresponsive, the Datacenters pages use the local datacenter as Hub instead.
 func readFederation(c *call) *federation {
 	f, own := new(federation), c.Settings().Datacenter
 	hub, names := c.dc, c.datacenters(c)
@@ -184,7 +185,7 @@ func readFederation(c *call) *federation {
 	return f
 }
 
-// badgeOf returns the zero value for an unknown state.
+// badgeOf returns the badge for a remote datacenter's state, or the zero value if the state is unknown.
 func badgeOf(r rpc.RemoteState) badge {
 	switch {
 	case r.State == "":
@@ -197,7 +198,7 @@ func badgeOf(r rpc.RemoteState) badge {
 	return badge{classOf(r.State.Severity()), string(r.State)}
 }
 
-// worst returns up to n of the sites. It prefers the hub and those in trouble, and keeps their order.
+// worst returns up to n datacenters, preferring f.Hub and the least healthy. The result keeps the order of f.Sites.
 func (f *federation) worst(n int) []*site {
 	ranked := slices.Clone(f.Sites)
 	slices.SortStableFunc(ranked, func(a, b *site) int { return cmp.Or(boolFirst(a.Here, b.Here), rankOf(a.State)-rankOf(b.State)) })
@@ -205,8 +206,8 @@ func (f *federation) worst(n int) []*site {
 	return slices.DeleteFunc(slices.Clone(f.Sites), func(s *site) bool { return !slices.Contains(ranked, s) })
 }
 
-// inspect adds the paths, and the servers and services of the given sites. All calls run at once, and a failed one only leaves
-// its facts out.
+// inspect fetches the paths between datacenters, and the servers and services of the given sites. The RPCs run concurrently. If an
+// RPC fails, its data is omitted.
 func (f *federation) inspect(c *call, pg *page, sites []*site) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(c.r.Context(), probeTimeout)
@@ -246,7 +247,7 @@ func (s *site) inspect(c *call, operator bool) {
 	ctx := c.r.Context()
 	if s.State != healthy && !s.NoQuorum() {
 		switch out, err := rpc.Call(ctx, c.Caller, rpc.StatusLeader, &rpc.StatusRequest{Target: c.target()}); {
-		case errors.Is(err, fault.Invalid): // a followed datacenter supports only catalog reads
+		case errors.Is(err, fault.Invalid): // a followed Consul cluster supports only catalog reads
 			s.badge, operator = badge{unknown, "followed"}, false
 		case err != nil:
 			s.badge = badge{broken, noAnswer}
@@ -288,7 +289,7 @@ func (f *federation) wireTo(s *site) wire {
 	case path == "":
 		w.Path = "up"
 	case path == condition.PathRelayed && (s.Status.ViaDatacenter == f.Hub.Name || s.Status.ViaDatacenter == s.Name):
-		// No third datacenter is involved.
+		// The relay is in one of the two datacenters, so don't show the path as relayed.
 		if w.Path = string(condition.PathDirect); down < all {
 			w.Path = string(condition.PathLink)
 		}

@@ -11,7 +11,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// situation turns the facts of the overview into its headline and tiles.
+// situation holds the data from which the overview page's headline and tiles are built.
 type situation struct {
 	call *call
 	*federation
@@ -20,16 +20,16 @@ type situation struct {
 	dead        []string // the voters that are down
 	drains      []*catalog.Drain
 	knowsDrains bool
-	faults      []finding // of other components
+	faults      []finding // faults that components report (componentFaults)
 }
 
-// finding is something that the reader should know, in plain words.
+// finding is a plain-language status message on the overview page.
 type finding struct{ State, Title, Text, Link, Action string }
 
-// tile is one figure of the status strip.
+// tile is one box in the row of key figures on the overview page.
 type tile struct{ State, Label, Value, Text, Link string }
 
-// readVoters asks any server, so that it works without a leader.
+// readVoters counts the raft voters and finds the dead voters. It asks any server, so it works without a leader.
 func (s *situation) readVoters(c *call) {
 	if c.allowed(acl.Operator, "", acl.Read) {
 		in := &rpc.RaftConfigurationRequest{ReadOptions: c.options()}
@@ -50,7 +50,7 @@ func naming(noun string, names summary.Names, one, many string) string {
 	return text(names.Count) + " " + noun + "s " + many
 }
 
-// listing joins the first names of a list.
+// listing formats names as in "a, b and 3 more".
 func listing(names summary.Names) string {
 	list := shorten(strings.Join(names.First, ", "), shortText)
 	if names.More() > 0 {
@@ -70,7 +70,8 @@ func (s *situation) elsewhere(match func(*site) bool) summary.Names {
 	return few(names)
 }
 
-// findings returns what is wrong or planned, the worst first, or else one finding that says so.
+// findings returns the current problems and drains, worst first. If there are none, it returns a single finding that reports no
+// failures.
 func (s *situation) findings() (all []finding) {
 	to := func(section string) string { return s.call.link(s.call.dc, section) }
 	here, services := shorten(s.call.dc, shortText), cmp.Or(s.Hub.Services, new(serviceCounts))
@@ -151,7 +152,7 @@ func (s *situation) about(state string, n summary.Names, one, many, why string) 
 	return f
 }
 
-// tiles returns the status strip, the worst first.
+// tiles returns the key figures of the overview page, worst state first.
 func (s *situation) tiles() []tile {
 	to := func(section string) string { return s.call.link(s.call.dc, section) }
 	quorum := tile{healthy, "Quorum", "OK", "needs " + text(s.voters/2+1) + " of " + count(s.voters, "server"), to("servers")}

@@ -88,7 +88,7 @@ func (c *call) decider(p acl.Permission) func(acl.Grants) verdict {
 			if !policy.AppliesIn(c.dc) {
 				continue
 			}
-			key := [2]string{policy.ID, policy.Rules} // the ID may imply rules
+			key := [2]string{policy.ID, policy.Rules} // include the ID, because a built-in policy's ID can add implicit rules
 			if parsed[key] == nil {
 				rules, err := policy.Parse()
 				if err != nil {

@@ -15,7 +15,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// valuesShown limits the records that a row shows of one name and type.
+// valuesShown limits how many values of a record set a row shows.
 const valuesShown = 6
 
 type zonesData struct {
@@ -25,10 +25,10 @@ type zonesData struct {
 	Total   int
 	Domain  string
 	MayAdd  bool // the token may write records
-	Earlier bool // the servers have no DNS zones
+	Earlier bool // the servers are too old to support DNS zones
 }
 
-// zones loads the list of DNS zones. The filter also matches a zone that it is a name of.
+// zones loads the list of DNS zones. The search term matches part of a zone's name, or any name within the zone.
 func zones(c *call, pg *page) error {
 	pg.Title = "DNS zones"
 	d := &zonesData{filters: filtersOf(c), Domain: c.domain()}
@@ -41,7 +41,7 @@ func zones(c *call, pg *page) error {
 	if err != nil {
 		return err
 	}
-	name, _ := dnszone.ParseName(strings.TrimSpace(d.Search)) // "" is within no zone
+	name, _ := dnszone.ParseName(strings.TrimSpace(d.Search)) // on error name is "", which is in no zone
 	d.Total = len(out.Zones)
 	var rows []dnszone.Info
 	for _, z := range out.Zones {
@@ -65,16 +65,16 @@ type zoneData struct {
 	pager
 	Zone         zoneRow
 	Upstreams    upstreamList
-	Remarks      []string // what a secondary zone lacks of its source
+	Remarks      []string // notes on what a secondary zone did not copy from its primary
 	Rows         []recordRow
 	MayConfigure bool
-	held         *sortedZone // stays in the zoneCache while the page has viewers
+	held         *sortedZone // keeps the zoneCache's weak pointer alive while the page has viewers
 }
 
 // recordRow has the records of one name and type.
 type recordRow struct {
 	dnszone.Record
-	More          int // number of records that Data lacks
+	More          int // number of values omitted from Data
 	Edit, Explain string
 }
 
@@ -92,7 +92,9 @@ func dnsZone(c *call, pg *page) error {
 	if err != nil {
 		return err
 	}
-	upstreams := c.upstreamsFor(pg, head.Zone) // the head is newer than a cached zone, whose fingerprint ignores the state of a copy
+	// Use head.Zone rather than the cached zone. The cache can have an old transfer state, which the zone's fingerprint does not
+	// cover.
+	upstreams := c.upstreamsFor(pg, head.Zone)
 	d := &zoneData{
 		filters: filtersOf(c), Zone: c.zoneRow(head.Zone, upstreams), MayConfigure: c.allowed(acl.Operator, "", acl.Write),
 		Upstreams: c.upstreamList(serving(upstreams, pg.Title)), Remarks: head.Zone.Copy.Remarks(),
@@ -124,7 +126,7 @@ func dnsZone(c *call, pg *page) error {
 	return nil
 }
 
-// matchingSets returns the sets that have the text in their name or data, or as their type.
+// matchingSets returns the record sets whose name or data contains search, or whose type equals search.
 func matchingSets(all []*dnszone.Set, search string) []*dnszone.Set {
 	if search = strings.TrimSpace(search); search == "" {
 		return all
@@ -134,7 +136,7 @@ func matchingSets(all []*dnszone.Set, search string) []*dnszone.Set {
 	})
 }
 
-// recordLink returns the address of the editor for a set.
+// recordLink returns the URL of the editor for a record set.
 func (c *call) recordLink(zone string, k dnszone.Key) string {
 	parts := []string{c.dc, "zones", dnszone.Display(zone), dnszone.Display(k.Name), k.Type.String()}
 	if k.Datacenter != "" {
@@ -143,7 +145,7 @@ func (c *call) recordLink(zone string, k dnszone.Key) string {
 	return c.link(parts...) + "?edit"
 }
 
-// sortedZone is a DNS zone with its sets in the order of a zone file. It is immutable.
+// sortedZone is a DNS zone with its record sets in zone file order. It is immutable.
 type sortedZone struct {
 	*dnszone.Zone
 	sets []*dnszone.Set
@@ -153,7 +155,7 @@ type sortedZone struct {
 // frees the zone once no page shows it. The zero value is empty.
 type zoneCache struct {
 	once sync.Once
-	// lock lets one request at a time put a zone together, because that can take 48 MiB.
+	// lock allows only one request at a time to fetch a complete zone, because a fetch can use 48 MiB.
 	lock chan struct{}
 	mu   sync.Mutex
 	last weak.Pointer[sortedZone]
@@ -168,8 +170,8 @@ func (z *zoneCache) get(name string) *sortedZone {
 	return new(sortedZone)
 }
 
-// wholeZone returns the version of a zone that has the given fingerprint, or a later one. The caller must have read the
-// fingerprint with the request's token, which proves the right to see a cached copy.
+// wholeZone returns the complete zone at the version with the given fingerprint, or at a later version. A cached zone is returned
+// without an ACL check, so the caller must have read the fingerprint with the request's token.
 func (c *call) wholeZone(name string, sum uint64) (*sortedZone, error) {
 	cache, ctx := &c.zones, c.r.Context()
 	if have := cache.get(name); have.Zone != nil && have.Sum() == sum {
@@ -193,7 +195,7 @@ func (c *call) wholeZone(name string, sum uint64) (*sortedZone, error) {
 	return next, nil
 }
 
-// fetchZone reads the changes since a version of a zone, which may be nil, and returns the latest one.
+// fetchZone returns the latest version of a zone by fetching the changes since have. If have is nil, it fetches the complete zone.
 func (c *call) fetchZone(name string, have *dnszone.Zone) (*dnszone.Zone, error) {
 	patch, _, err := rpc.FetchZone(c.r.Context(), c.Caller, c.options(), name, have)
 	if err != nil {

@@ -12,16 +12,17 @@ import (
 // zoneRow is a DNS zone with its servers and their state.
 type zoneRow struct {
 	dnszone.Description
-	Servers      []string // of a forwarded zone in the page's datacenter, or the primaries of a secondary one
-	ByDatacenter []string // the datacenters that have other servers
-	State, Class string   // "" if there is nothing to say
+	Servers      []string // a forwarded zone's servers for the page's datacenter, or a secondary zone's primaries
+	ByDatacenter []string // per-datacenter overrides of a forwarded zone's servers
+	State, Class string   // status text and CSS class; "" if there is no status
 }
 
 // Writable and Forwarded report the zone's type to the templates.
 func (z zoneRow) Writable() bool  { return z.Type() == dnszone.Writable }
 func (z zoneRow) Forwarded() bool { return z.Type() == dnszone.Forwarded }
 
-// zoneRow describes a zone. The state of a forwarded one is that of this agent's upstreams.
+// zoneRow returns the row for a zone. A forwarded zone's state is derived from the health of its upstream servers, as seen by this
+// agent.
 func (c *call) zoneRow(z dnszone.Info, upstreams []recurse.Status) zoneRow {
 	row := zoneRow{Description: z.Description()}
 	switch z.Settings.Type() {
@@ -47,7 +48,8 @@ func (c *call) zoneRow(z dnszone.Info, upstreams []recurse.Status) zoneRow {
 	return row
 }
 
-// upstreamsFor returns this agent's upstreams if some zones need them, and makes the page follow states that change without a write.
+// upstreamsFor returns this agent's upstream DNS servers if zones includes a forwarded or secondary zone. It also makes the page
+// poll, because the state of such zones can change without a write.
 func (c *call) upstreamsFor(pg *page, zones ...dnszone.Info) []recurse.Status {
 	if !slices.ContainsFunc(zones, func(z dnszone.Info) bool { return z.Settings.Type() != dnszone.Writable }) {
 		return nil

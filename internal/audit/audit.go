@@ -34,7 +34,6 @@ type Sink struct {
 	RotateMaxFiles int           // 0 keeps all rotated files
 }
 
-// Deps holds the dependencies of a Log.
 type Deps struct {
 	// Accessor returns the accessor ID for a token secret, or "" if there is no such token.
 	// It may have to query a server.
@@ -199,7 +198,7 @@ func (l *Log) Begin(r *http.Request, secret string) *Entry {
 	}
 	id, err := uuid.GenerateUUID()
 	if err != nil {
-		id = "" // the line matters more than its ID
+		id = "" // on error, log the event without an ID
 	}
 	now := time.Now()
 	e := &Entry{l, secret, event{now, "audit", payload{

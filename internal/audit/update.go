@@ -12,21 +12,22 @@ type Update struct {
 	Key        string // the name of the TSIG key
 	RemoteAddr string
 	Zone       string
-	Names      []string // of the changes
-	Status     string   // the code of the reply, such as NOERROR
+	Names      []string // the names that the update changes
+	Status     string   // response code, such as NOERROR
 	Outcome    string
 }
 
-// maxNames is how many bytes of names one line has, apart from its last name. JSON may write a byte as six, and a sink cuts a line
-// at 16 KiB.
+// maxNames limits the total bytes of names in one log line. The last name may exceed the limit. The limit is low because JSON
+// escaping can expand one byte to six, and a sink truncates lines at 16 KiB.
 const maxNames = 1024
 
-// Update logs a DNS update. One with many names takes several lines with the same ID. On a nil Log it does nothing.
+// Update logs a DNS update. An update with many names is split over several lines with the same ID. On a nil Log, Update does
+// nothing.
 func (l *Log) Update(u Update) {
 	if l == nil {
 		return
 	}
-	id, _ := uuid.GenerateUUID() // the line matters more than its ID
+	id, _ := uuid.GenerateUUID() // on error, log the event without an ID
 	now := time.Now()
 	e := &Entry{l: l, e: event{now, "audit", payload{
 		ID: id, Version: "1", Type: "DNSUpdateEvent", Timestamp: u.Began, Auth: auth{Key: bounded(u.Key)},

@@ -1,6 +1,6 @@
-// Package boottime measures ages across a suspend.
+// Package boottime measures elapsed time, including the time during which the machine was suspended.
 //
-// Go's monotonic clock stands still while the machine is suspended, and the wall clock can be stepped. Neither tells how old data is.
+// Go's monotonic clock stops during a suspend, and the wall clock can be stepped. Neither clock reliably tells how old data is.
 package boottime
 
 import (
@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// UnknownAge is the age of data of which nobody knows when it was current. It is below the ten years that
-// dns_config.max_stale allows by default.
+// UnknownAge is the age assumed for data whose real age is unknown. It is less than ten years, the default of dns_config.max_stale.
 const UnknownAge = 365 * 24 * time.Hour
 
-// Clock returns how long the machine has been suspended in all, given the result of time.Now. A nil Clock knows no suspend.
+// Clock returns the total time that the machine has been suspended. The argument is the result of time.Now. A nil Clock ignores
+// suspends.
 //
-// The times of a Clock are comparable only with each other. Wall and FromWall convert them for files.
+// Times from a Clock are comparable only with each other. Use Wall and FromWall to store them in files.
 type Clock func(now time.Time) time.Duration
 
-// At returns the Clock's time, given the result of time.Now.
+// At converts now, a result of time.Now, to the Clock's time by adding the suspended time.
 func (c Clock) At(now time.Time) time.Time {
 	if c == nil {
 		return now
@@ -34,7 +34,7 @@ func (c Clock) Now() time.Time { return c.At(time.Now()) }
 // Since returns the time that has passed since the Clock's time t.
 func (c Clock) Since(t time.Time) time.Duration { return c.Now().Sub(t) }
 
-// Wall converts the Clock's time t to that of the wall clock. The zero time stays zero.
+// Wall converts t from the Clock's time to wall-clock time. The zero time stays zero.
 func (c Clock) Wall(t time.Time) time.Time {
 	if t.IsZero() {
 		return t
@@ -43,7 +43,7 @@ func (c Clock) Wall(t time.Time) time.Time {
 	return now.Round(0).Add(t.Sub(c.At(now)))
 }
 
-// FromWall is the reverse of Wall. A time in the future shows that the wall clock was or is wrong, so it gets UnknownAge.
+// FromWall is the inverse of Wall. If t is in the future, the wall clock is or was wrong, and FromWall treats t as UnknownAge old.
 func (c Clock) FromWall(t time.Time) time.Time {
 	if t.IsZero() {
 		return t
@@ -56,7 +56,7 @@ func (c Clock) FromWall(t time.Time) time.Time {
 	return c.At(now).Add(-age)
 }
 
-// System returns the Clock of this machine, which counts from this call. Outside Linux it knows no suspend.
+// System returns a Clock that counts this machine's suspends from now on. It detects suspends only on Linux.
 func System() Clock {
 	k := &kernel{read: suspendCounter()}
 	start := time.Now()
@@ -66,16 +66,19 @@ func System() Clock {
 }
 
 const (
-	// maxDrift is how far the wall clock may move against the monotonic clock before the kernel is asked.
+	// maxDrift is how far the wall clock may drift from the monotonic clock before the suspended time is read from the kernel
+	// again.
 	maxDrift = 10 * time.Millisecond
-	// maxUse is how long a reading lasts. It limits the error if a step of the wall clock hides a suspend of the same length.
+	// maxUse is how long a reading from the kernel is cached. It bounds the error if a backward step of the wall clock hides a
+	// suspend of the same length.
 	maxUse = 100 * time.Millisecond
 )
 
-// kernel caches the kernel's count of suspended time, which costs two system calls. A suspend advances the wall clock and
-// not the monotonic one, so their difference tells when to ask again. The wall clock never changes the result.
+// kernel caches the kernel's total of suspended time, because reading it costs two system calls. A suspend advances the wall clock
+// but not the monotonic clock, so a change in their difference triggers a new reading. The wall clock is only a trigger and never
+// affects the result.
 type kernel struct {
-	read func() time.Duration // never too high
+	read func() time.Duration // returns the suspended time; never overestimates
 	last atomic.Pointer[reading]
 }
 

@@ -6,8 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// suspendCounter returns a function that tells for how long the machine has been suspended since this call. Only
-// CLOCK_BOOTTIME counts a suspend. The clocks are read in such an order that a delay between two readings never looks like one.
+// suspendCounter returns a function that reports how long the machine has been suspended since this call. CLOCK_BOOTTIME advances
+// during a suspend, and CLOCK_MONOTONIC does not. The order of the reads ensures that a delay between them is never mistaken for a
+// suspend.
 func suspendCounter() func() time.Duration {
 	monotonic := read(unix.CLOCK_MONOTONIC)
 	before := read(unix.CLOCK_BOOTTIME) - monotonic

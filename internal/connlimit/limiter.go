@@ -21,21 +21,21 @@ import (
 type Limits struct {
 	Total      int
 	PerAddress int
-	// Replace evicts an idle connection instead of refusing the new one when Total is reached.
-	// The victim comes from an address with more idle connections than the newcomer's or, failing
-	// that, from any address if the newcomer's has few. The protocol must call Conn.Busy.
+	// Replace makes the Limiter evict an idle connection, rather than refuse a new connection, when Total is reached. The Limiter
+	// prefers to evict from an address that has more idle connections than the new client. Failing that, a client with few idle
+	// connections may evict from any address. The server must call Conn.Busy to protect active connections.
 	Replace bool
 	// WaitingBytes limits the total number of bytes read from idle connections.
 	WaitingBytes int64
 }
 
-// fairShare is how many bytes an idle connection may send regardless of WaitingBytes. It fits an
-// ordinary request header, so that during a flood only the flood's own connections are closed.
+// fairShare is how many bytes an idle connection may send regardless of WaitingBytes. An ordinary request header fits, so normal
+// clients keep their connections during a flood.
 const fairShare = 8 << 10
 
 const (
-	// few is the idle connection count below which an address may evict the longest-idle
-	// connection, even if no address with more idle connections is found.
+	// few is a threshold of idle connections. A client below it may always evict the longest-idle connection, whichever address
+	// that connection comes from.
 	few = 8
 	// looked is how many of the longest-idle connections are considered for eviction.
 	looked = 32
@@ -145,9 +145,9 @@ func (d *Limiter) enter(raw net.Conn) *Conn {
 	return c
 }
 
-// yielding returns the idle connection to evict for a new one from newcomer, or nil. An address
-// with many idle connections loses one to an address with fewer, but never to itself, since a
-// flood would then keep the process busy evicting. d.mu must be held.
+// yielding returns the idle connection to evict to make room for newcomer, or nil. It prefers an address that has more idle
+// connections than newcomer. A newcomer with many idle connections may not evict from its own address, because a flood would keep
+// the process busy evicting. d.mu must be held.
 func (d *Limiter) yielding(newcomer netip.Addr) *Conn {
 	if !d.limits.Replace {
 		return nil

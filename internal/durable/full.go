@@ -5,5 +5,5 @@ import (
 	"syscall"
 )
 
-// IsFull reports whether err says that a disk or a quota has no space.
+// IsFull reports whether err means that the disk is full or a quota is exceeded.
 func IsFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }

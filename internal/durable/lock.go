@@ -36,8 +36,7 @@ func LockDir(dir string) (*Lock, error) {
 		}
 		return nil, fmt.Errorf("could not lock %s: %w", path, err)
 	}
-	// The PID is recorded only for the error message above.
-	// The process ID only explains a conflict, so the lock also holds on a full disk.
+	// The PID is recorded only for the error message above, so locking succeeds even if the disk is too full to write it.
 	if err := errors.Join(f.Truncate(0), writeAt(f, strconv.Itoa(os.Getpid())+"\n")); err != nil && !IsFull(err) {
 		return nil, fmt.Errorf("could not write %s: %w", path, errors.Join(err, f.Close()))
 	}

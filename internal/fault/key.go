@@ -31,7 +31,8 @@ func Split(err error) (parts []error) {
 		return nil
 	}
 	joined, ok := err.(interface{ Unwrap() []error })
-	// An error with several %w also has this method, but its message is more than its parts.
+	// An fmt.Errorf error with several %w verbs also has this method. Don't split it, because the text around the verbs would be
+	// lost.
 	if !ok || errors.Join(joined.Unwrap()...).Error() != err.Error() {
 		return []error{err}
 	}

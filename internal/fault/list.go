@@ -9,8 +9,8 @@ import (
 // contain thousands of mistakes.
 const MaxListed = 20
 
-// List returns an error in Consul's format for several errors. It names the first MaxListed of
-// lines; total also counts errors that the caller has not kept.
+// List returns an error in Consul's multi-error format. The message includes up to MaxListed lines. total is the number of errors,
+// which may exceed len(lines).
 func List(kind Kind, total int, lines []string) error {
 	noun, more := "errors", ""
 	if total == 1 {

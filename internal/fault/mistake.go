@@ -6,13 +6,13 @@ import (
 	"slices"
 )
 
-// mistake marks an error without changing its message.
+// mistake marks an error as a configuration mistake without changing its message.
 type mistake struct{ error }
 
 func (m mistake) Unwrap() error { return m.error }
 
-// Mistake marks err as a mistake in a program's configuration: another start fails in the same way until somebody corrects it.
-// It returns nil if err is nil.
+// Mistake marks err as a configuration mistake, which means that restarting the program will not help. It returns nil if err is
+// nil.
 func Mistake(err error) error {
 	if err == nil {
 		return nil
@@ -20,8 +20,8 @@ func Mistake(err error) error {
 	return mistake{err}
 }
 
-// MistakeIfRead is Mistake for an error about files that the configuration names. A file that cannot be opened or read is no
-// mistake, because a mount or another program may still provide it.
+// MistakeIfRead is like Mistake, for errors about files named in the configuration. If err reports only that files could not be
+// opened or read, it is returned unmarked, because a mount or another program may still provide the files.
 func MistakeIfRead(err error) error {
 	wrong := slices.ContainsFunc(Split(err), func(part error) bool {
 		_, unread := errors.AsType[*fs.PathError](part)

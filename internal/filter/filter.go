@@ -120,7 +120,7 @@ func (s scope) with(name string, t reflect.Type) scope {
 type rewriter struct {
 	strings.Builder
 	bound    int
-	guard    bool     // see absent
+	guard    bool     // write a check that each path element exists; see absent
 	redirect Redirect // optional
 }
 

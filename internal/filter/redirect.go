@@ -1,6 +1,6 @@
 package filter
 
-// Redirect returns the path that a comparison reads instead of the path that the expression names.
+// Redirect maps a selector path in a filter expression to the path that is actually compared.
 type Redirect func(path []string) []string
 
 // NewRedirected is like New, but passes the selector of each comparison through redirect. Selectors
@@ -9,7 +9,7 @@ func NewRedirected[T any](expr string, redirect Redirect) (*Filter[T], error) {
 	return newFilter[T](expr, redirect)
 }
 
-// redirected returns the path that a comparison with the given selector reads.
+// redirected applies w.redirect to a selector path, unless the path starts with a bound variable.
 func (w *rewriter) redirected(path []string, s scope) []string {
 	if w.redirect == nil || len(path) == 0 {
 		return path

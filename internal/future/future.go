@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// Go starts f in wg and returns a function that waits for its result. If f panics, that function panics, because the
-// caller's goroutine has the handler.
+// Go runs f in a goroutine of wg, and returns a function that waits for f's result. If f panics, wait panics too, so that the
+// caller's goroutine can recover.
 func Go[T any](wg *sync.WaitGroup, f func() T) (wait func() T) {
 	var result T
 	var panicked string

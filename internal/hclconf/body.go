@@ -62,8 +62,8 @@ func DecodeBody(body []byte, into any) error {
 	return nil
 }
 
-// synonym reports whether f should overwrite old, which sets the same field. It records an error
-// unless they use different aliases and their values agree or one is empty.
+// synonym handles two keys, old and f, that set the same struct field, and reports whether f should overwrite old. Repeating the
+// same key is an error. Two different aliases are an error only if both are non-empty and their values differ.
 func (d *decoder) synonym(full string, m *field, f, old Field) bool {
 	name := func(key string) string {
 		for _, n := range m.names {

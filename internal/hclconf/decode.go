@@ -13,7 +13,6 @@ import (
 	"github.com/hashicorp/hcl/v2"
 )
 
-// Options configure Decode.
 type Options struct {
 	// Loose ignores case and underscores in keys, so that "EnableTagOverride" matches
 	// enable_tag_override.
@@ -24,7 +23,7 @@ type Options struct {
 	// Seen, if non-nil, is called for each key in the input, with the struct field it matches.
 	Seen func(name string, field reflect.StructField, key Field)
 
-	types map[reflect.Type][]field // see Many
+	types map[reflect.Type][]field // cache of struct fields, set by Many
 }
 
 // Many returns a copy of o that caches struct field information across calls to Decode.
@@ -73,13 +72,13 @@ type decoder struct {
 	root   reflect.Type
 	types  map[reflect.Type][]field
 	inList int
-	body   bool // see DecodeBody
+	body   bool // decoding an HTTP request body, by the rules of DecodeBody
 }
 
 // field is a struct field with its key.
 type field struct {
 	names   []string // the canonical key, then its aliases
-	plain   []string // names without case and underscores
+	plain   []string // names, lower-cased and without underscores
 	index   []int    // for reflect.Value.FieldByIndex
 	removed string
 	ignored bool // the field is called _: any value is accepted and dropped
@@ -159,7 +158,7 @@ func join(path, key string) string {
 	return path + "." + key
 }
 
-// maxShownKey limits a key in an error. Each item below the key has a copy of it in its path.
+// maxShownKey limits the length of a key in error messages, because the key is copied into the path of every item nested under it.
 const maxShownKey = 128
 
 func shown(key string) string {
@@ -490,7 +489,7 @@ func (d *decoder) slice(path string, n *Node, v reflect.Value) {
 		d.mismatch(path, n, "list of "+TypeName(elem))
 		return
 	}
-	if d.body && elem.Kind() == reflect.Struct { // allocate no structs for the items after an error
+	if d.body && elem.Kind() == reflect.Struct { // drop the items after the first invalid item, to avoid allocating their structs
 		if bad := slices.IndexFunc(items, func(i *Node) bool { return i.Kind != Object && i.Kind != Null }); bad >= 0 {
 			items = items[:bad+1]
 		}

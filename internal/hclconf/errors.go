@@ -49,7 +49,7 @@ func place(r hcl.Range) string {
 type collector struct {
 	errs    Errors
 	dropped int
-	warn    func(hcl.Range, string) // see Options.Warn
+	warn    func(hcl.Range, string) // if set, repeated keys are warnings rather than errors
 	flat    bool                    // keep repeated keys as separate fields; see DecodeBody
 }
 
@@ -66,7 +66,7 @@ func (c *collector) repeated(key string, r hcl.Range, first Field) {
 	c.add(r, "%s is set twice; the first time%s at %s", key, as, place(first.KeyRange))
 }
 
-// full reports whether add would only count a further error.
+// full reports whether c holds maxErrors errors. Further errors are counted but not stored.
 func (c *collector) full() bool { return len(c.errs) >= maxErrors }
 
 func (c *collector) add(r hcl.Range, format string, args ...any) {

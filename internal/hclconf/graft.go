@@ -1,7 +1,7 @@
 package hclconf
 
-// Graft inserts f's value at path under n, creating objects as needed. It returns false if the
-// path already has a value, unless both are lists, which it concatenates.
+// Graft inserts f's value at path under n, creating objects as needed. If the existing and the new value are both lists, Graft
+// concatenates them. If path has any other value already, Graft returns false.
 func (n *Node) Graft(path []string, f Field) bool {
 	name := path[0]
 	at := n.Get(name)
@@ -33,7 +33,7 @@ func (n *Node) Graft(path []string, f Field) bool {
 		at = at.Items[0]
 	}
 	if at.Kind != Object {
-		return false // the decoder will report it
+		return false // the decoder will report the wrong type
 	}
 	return at.Graft(path[1:], f)
 }

@@ -13,7 +13,6 @@ type Range = hcl.Range
 // Kind is the type of a Node.
 type Kind uint8
 
-// The kinds of a Node.
 const (
 	Null Kind = iota
 	Bool
@@ -117,7 +116,7 @@ func (o *object) add(f Field) {
 			o.index[f.Key] = len(o.node.Fields)
 		}
 		if n := len(o.node.Fields); n == cap(o.node.Fields) {
-			o.node.Fields = slices.Grow(o.node.Fields, n) // append grows long slices in small steps
+			o.node.Fields = slices.Grow(o.node.Fields, n) // double the capacity; append grows long slices in small steps
 		}
 		o.node.Fields = append(o.node.Fields, f)
 		return

@@ -16,16 +16,16 @@ import (
 	"github.com/hashicorp/hcl/v2"
 )
 
-// Text returns the content of a file that a person wrote as UTF-8. It strips a byte order mark, decodes
-// UTF-16 (as written by PowerShell), and converts CR-only line endings to LF, since a comment on
-// the first line would otherwise swallow the whole file. Any other encoding is refused with its position.
+// Text converts the content of a hand-written file to UTF-8. It strips a byte order mark and decodes UTF-16, which PowerShell
+// writes. It also converts CR-only line endings to LF, because a comment on the first line would otherwise swallow the whole file.
+// For any other encoding, it returns an error with the position of the first invalid byte.
 func Text(name string, src []byte) ([]byte, error) {
 	errs := &collector{}
 	src, _ = decodeText(name, src, errs)
 	return src, errs.err()
 }
 
-// Read reads up to MaxInput bytes from r and returns their Text.
+// Read reads up to MaxInput bytes from r and converts them to UTF-8, as Text does.
 func Read(name string, r io.Reader) ([]byte, error) {
 	src, err := io.ReadAll(io.LimitReader(r, MaxInput+1))
 	if err != nil {
@@ -36,7 +36,7 @@ func Read(name string, r io.Reader) ([]byte, error) {
 	return src, errs.err()
 }
 
-// ReadFile returns the Text of the file at path. Use it for every file that a person writes.
+// ReadFile reads the file at path and converts it to UTF-8, as Text does. Use it for every hand-written file.
 func ReadFile(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -69,8 +69,8 @@ func ReadPEM(path string) ([]byte, error) {
 	return ToUTF8(src), err
 }
 
-// IsMacMetadata reports whether path names one of the files that macOS adds to archives and foreign
-// disks, such as "._a.hcl" beside "a.hcl".
+// IsMacMetadata reports whether path names an AppleDouble file, such as "._a.hcl" beside "a.hcl". macOS adds these files to
+// archives and to non-Apple file systems.
 func IsMacMetadata(path string) bool { return strings.HasPrefix(filepath.Base(path), "._") }
 
 // CheckJSON returns an error with the position if text is not one JSON value.
@@ -83,7 +83,7 @@ func CheckJSON(name string, text []byte) error {
 	return p.errs.err()
 }
 
-// checkText is decodeText for input of a limited size.
+// checkText is like decodeText, but rejects input larger than MaxInput.
 func checkText(name string, src []byte, errs *collector) ([]byte, bool) {
 	if len(src) > MaxInput {
 		errs.add(hcl.Range{Filename: name}, "the file is larger than %d MiB", MaxInput>>20)
@@ -110,7 +110,8 @@ func decodeText(name string, src []byte, errs *collector) ([]byte, bool) {
 	return nil, false
 }
 
-// ToUTF8 returns a text as UTF-8 without a byte order mark, and with line feeds if it has only carriage returns.
+// ToUTF8 decodes UTF-16 text that starts with a byte order mark, and strips a UTF-8 byte order mark. It also converts CR-only line
+// endings to LF.
 func ToUTF8(src []byte) []byte {
 	switch {
 	case bytes.HasPrefix(src, []byte("\xff\xfe")):
@@ -133,8 +134,8 @@ func fromUTF16(src []byte, order binary.ByteOrder) []byte {
 	return []byte(string(utf16.Decode(units)))
 }
 
-// foreignCharacter describes the character at the start of src if JSON has no use for it outside of
-// strings, and returns "" otherwise. encoding/json would name only its first byte.
+// foreignCharacter describes the first character of src for an error message, if that character is NUL or not ASCII. Otherwise it
+// returns "". encoding/json would report only the character's first byte.
 func foreignCharacter(src []byte) string {
 	r, size := utf8.DecodeRune(src)
 	switch {

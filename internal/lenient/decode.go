@@ -20,7 +20,7 @@ import (
 type Decoder struct {
 	wrong  []string // the first fault.MaxListed errors
 	errors int
-	fields map[reflect.Type]map[string]int // results of Fields
+	fields map[reflect.Type]map[string]int // cached results of Fields
 }
 
 // Fail records an error.
@@ -133,7 +133,8 @@ func (d *Decoder) structure(to reflect.Value, v any, path string) {
 	}
 }
 
-// hint names the field of t that an unknown key resembles. It returns "" if there is none, or if the error is not listed.
+// hint returns an error suffix that suggests the field of t closest to an unknown key. It returns "" if no field is close, or if
+// the error list is already full.
 func (d *Decoder) hint(t reflect.Type, key string) string {
 	if d.errors >= fault.MaxListed {
 		return ""
@@ -160,7 +161,7 @@ func (d *Decoder) mapping(to reflect.Value, v any, path string) {
 	to.Set(out)
 }
 
-// maxPath limits the path in an error. Each item below a key has a copy of it.
+// maxPath limits the length of a key path in error messages, because the path is copied for every nested item.
 const maxPath = 160
 
 func joinPath(path, key string) string {
@@ -297,5 +298,4 @@ func typeName(v any) string {
 // time.Duration are encoded as nanoseconds instead, as in Consul.
 type Duration time.Duration
 
-// MarshalJSON implements json.Marshaler.
 func (d Duration) MarshalJSON() ([]byte, error) { return json.Marshal(time.Duration(d).String()) }

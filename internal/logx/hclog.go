@@ -36,7 +36,6 @@ func zapLevel(l hclog.Level) zapcore.Level {
 	}
 }
 
-// Log implements hclog.Logger.
 func (a *adapter) Log(level hclog.Level, msg string, args ...any) {
 	if level == hclog.Off {
 		return
@@ -46,50 +45,36 @@ func (a *adapter) Log(level hclog.Level, msg string, args ...any) {
 	}
 }
 
-// Trace implements hclog.Logger.
 func (a *adapter) Trace(msg string, args ...any) { a.Log(hclog.Trace, msg, args...) }
 
-// Debug implements hclog.Logger.
 func (a *adapter) Debug(msg string, args ...any) { a.Log(hclog.Debug, msg, args...) }
 
-// Info implements hclog.Logger.
 func (a *adapter) Info(msg string, args ...any) { a.Log(hclog.Info, msg, args...) }
 
-// Warn implements hclog.Logger.
 func (a *adapter) Warn(msg string, args ...any) { a.Log(hclog.Warn, msg, args...) }
 
-// Error implements hclog.Logger.
 func (a *adapter) Error(msg string, args ...any) { a.Log(hclog.Error, msg, args...) }
 
-// IsTrace implements hclog.Logger.
 func (a *adapter) IsTrace() bool { return a.enabled(hclog.Trace) }
 
-// IsDebug implements hclog.Logger.
 func (a *adapter) IsDebug() bool { return a.enabled(hclog.Debug) }
 
-// IsInfo implements hclog.Logger.
 func (a *adapter) IsInfo() bool { return a.enabled(hclog.Info) }
 
-// IsWarn implements hclog.Logger.
 func (a *adapter) IsWarn() bool { return a.enabled(hclog.Warn) }
 
-// IsError implements hclog.Logger.
 func (a *adapter) IsError() bool { return a.enabled(hclog.Error) }
 
 func (a *adapter) enabled(l hclog.Level) bool { return a.l.Core().Enabled(zapLevel(l)) }
 
-// ImpliedArgs implements hclog.Logger.
 func (a *adapter) ImpliedArgs() []any { return a.implied }
 
-// With implements hclog.Logger.
 func (a *adapter) With(args ...any) hclog.Logger {
 	return &adapter{l: a.l.With(fields(args)...), implied: append(a.implied[:len(a.implied):len(a.implied)], args...)}
 }
 
-// Name implements hclog.Logger.
 func (a *adapter) Name() string { return a.l.Name() }
 
-// Named implements hclog.Logger.
 func (a *adapter) Named(name string) hclog.Logger {
 	return &adapter{l: a.l.Named(name), implied: a.implied}
 }
@@ -100,7 +85,6 @@ func (a *adapter) ResetNamed(name string) hclog.Logger { return a.Named(name) }
 // SetLevel implements hclog.Logger. It is a no-op because the zap logger controls the level.
 func (a *adapter) SetLevel(hclog.Level) {}
 
-// GetLevel implements hclog.Logger.
 func (a *adapter) GetLevel() hclog.Level {
 	for _, l := range []hclog.Level{hclog.Trace, hclog.Debug, hclog.Info, hclog.Warn, hclog.Error} {
 		if a.enabled(l) {
@@ -110,10 +94,8 @@ func (a *adapter) GetLevel() hclog.Level {
 	return hclog.Off
 }
 
-// StandardLogger implements hclog.Logger.
 func (a *adapter) StandardLogger(*hclog.StandardLoggerOptions) *log.Logger { return Std(a.l) }
 
-// StandardWriter implements hclog.Logger.
 func (a *adapter) StandardWriter(*hclog.StandardLoggerOptions) io.Writer { return stdWriter{a.l} }
 
 // fields converts hclog's alternating keys and values to zap fields.

@@ -22,11 +22,11 @@ const (
 type taps struct {
 	mu   sync.Mutex // serializes updates to list
 	list atomic.Pointer[[]*Listener]
-	// least is the lowest level of all listeners plus offset; 0 if there are none.
+	// least is offset plus the lowest log level of any listener, or 0 if there are no listeners.
 	least atomic.Int64
 }
 
-// offset makes every level greater than zero.
+// offset is added to a log level to make it positive, so that 0 in taps.least can mean "no listeners".
 const offset = math.MaxInt8 + 2
 
 func (t *taps) wanted(l zapcore.Level) bool {

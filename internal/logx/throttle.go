@@ -18,7 +18,7 @@ func (t *Throttle) Allow(interval time.Duration) bool {
 	return ok
 }
 
-// Count is like Allow. With true it returns how many lines it has suppressed since the last one.
+// Count is like Allow. If ok is true, it also returns how many lines were suppressed since the last allowed line.
 func (t *Throttle) Count(interval time.Duration) (suppressed int, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -7,11 +7,11 @@ import (
 	"weak"
 )
 
-// slots is the number of values that a Table holds. A key displaces another one that has the same slot.
+// slots is the capacity of a Table. If two keys hash to the same slot, the newer key evicts the older.
 const slots = 512
 
-// Table keeps recent values until the next garbage collection, so it needs no limit on their size.
-// The zero value is ready for use.
+// Table is a cache of weak pointers. Values last only until the next garbage collection, so no limit on their size is needed. The
+// zero value is ready for use.
 type Table[K comparable, V any] struct {
 	mu      sync.Mutex
 	seed    maphash.Seed
@@ -34,7 +34,7 @@ func (t *Table[K, V]) Get(key K) (value V, found bool) {
 	return value, false
 }
 
-// Put offers a value to later calls of Get. Nobody may change the value afterwards.
+// Put caches value under key. The value must not be modified afterwards.
 func (t *Table[K, V]) Put(key K, value V) {
 	kept := weak.Make(&entry[K, V]{key, value})
 	t.mu.Lock()
@@ -42,7 +42,7 @@ func (t *Table[K, V]) Put(key K, value V) {
 	*t.slot(key) = kept
 }
 
-// slot returns the place of a key. The caller holds t.mu.
+// slot returns the table entry that key hashes to. The caller holds t.mu.
 func (t *Table[K, V]) slot(key K) *weak.Pointer[entry[K, V]] {
 	if t.entries == nil {
 		t.seed, t.entries = maphash.MakeSeed(), new([slots]weak.Pointer[entry[K, V]])

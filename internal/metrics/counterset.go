@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Overflow is the label value for all values beyond a set's limit.
+// Overflow is the label value that a CounterSet uses for all values beyond its limit.
 const Overflow = "_other"
 
 // CounterSet is a family of counters with a label whose values come from clients. Each value

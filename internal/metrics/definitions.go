@@ -12,7 +12,8 @@ const (
 	ReplicationLag    = "lag"
 )
 
-// ReplicationStopped is the name of the metric about a primary datacenter that holds other data.
+// ReplicationStopped names the gauge that is 1 while replication is stopped because the primary datacenter no longer holds the data
+// that was replicated from it.
 const ReplicationStopped = "leader.replication.stopped"
 
 // replicated are the kinds of replicated data.
@@ -38,7 +39,7 @@ func replications() (all []Definition) {
 		"1 on the leader of a secondary datacenter while the primary does not hold the data that were copied from it."})
 }
 
-// definitions are all of this program's metrics, sorted.
+// definitions lists all of this program's metrics.
 var definitions = append(replications(), []Definition{
 	{ACLResolve, "timer", "ms", "", "Time taken to resolve tokens for other agents."},
 	{ACLMethodDelete, "timer", "ms", "", "Time taken to delete auth methods."},

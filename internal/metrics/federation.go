@@ -1,6 +1,6 @@
 package metrics
 
-// Names of the metrics about the federation. Only servers have them.
+// Names of the federation metrics, which only servers report.
 const (
 	FederationDatacenters = "federation.datacenters"
 	FederationLinks       = "federation.links"

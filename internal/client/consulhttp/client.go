@@ -185,7 +185,7 @@ func (c *Client) request(ctx context.Context, method, path string, in any) (req 
 }
 
 func (c *Client) refusal(resp *http.Response) error {
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, 4096)) // the status is enough
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, 4096)) // ignore read errors: the status code is enough
 	text := strings.TrimSpace(string(body))
 	if c.Token != "" {
 		text = strings.ReplaceAll(text, c.Token, "hidden")

@@ -30,7 +30,8 @@ const (
 	maxJobs = 16
 	// failed is the exit code reported for a program that could not be run.
 	failed = "255"
-	// stillWanted is how often a job's session is checked, in case the program writes no output.
+	// stillWanted is how often a running job checks that its session still exists. A job without output would otherwise not notice
+	// that the session has ended.
 	stillWanted = SessionTTL
 )
 
@@ -73,7 +74,7 @@ func (a *Agent) Run(ctx context.Context) {
 			began = true
 			return nil
 		},
-	}) // Follow returns only when ctx is done
+	}) // watch.Run returns only when ctx is done
 }
 
 // take acknowledges and runs the job announced by an event payload, and stores its exit code.

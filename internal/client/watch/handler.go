@@ -145,7 +145,8 @@ func encode(value any) ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// CommandLine returns the program to run and its arguments. With shell, the shell runs args as one line.
+// CommandLine returns the program to run and its arguments. If shell is true, args are joined into one command line for the user's
+// shell.
 func CommandLine(args []string, shell bool) []string {
 	if shell {
 		return Shell(strings.Join(args, " "))

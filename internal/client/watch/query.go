@@ -75,7 +75,7 @@ func (q *Query) Check() error {
 	return nil
 }
 
-// Certificates reports whether q asks for certificates of the mesh.
+// Certificates reports whether q watches service mesh certificates.
 func (q *Query) Certificates() bool { return q.Type == "connect_roots" || q.Type == "connect_leaf" }
 
 // fetch performs one blocking query with the given wait index and returns the result and its index.

@@ -27,8 +27,8 @@ type Calls struct {
 	// Failed is called with a query's error and the delay before the retry. Returning an error
 	// stops the watch. Optional.
 	Failed func(err error, again time.Duration) error
-	// CheckRights returns a CutError if ACLs have removed items from value, the result after last.
-	// The error goes to Failed, and Changed is not called. Optional; see package watchrights.
+	// CheckRights returns a CutError if ACLs have removed items from the new result, value. last is the previous result. The error
+	// is passed to Failed, and Changed is not called. CheckRights is optional; package watchrights implements it.
 	CheckRights func(ctx context.Context, client *api.Client, q *Query, last, value any) error
 	// Token returns a context that is canceled when the client's token changes, which restarts
 	// the query immediately. Optional.
@@ -69,7 +69,7 @@ type watcher struct {
 	query  Query
 	calls  Calls
 
-	token    context.Context // see Calls.Token
+	token    context.Context // canceled when the client's token changes
 	index    uint64
 	last     any  // last value passed to Changed
 	called   bool // Changed has been called at least once
