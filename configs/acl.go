@@ -2,7 +2,6 @@ package configs
 
 import "time"
 
-// acl reads the acl block.
 func (r *resolver) acl() ACL {
 	f := &r.f.ACL
 	a := ACL{
@@ -78,5 +77,4 @@ type Tokens struct {
 	ConfigFileService string
 }
 
-// DefaultAllow reports whether acl.default_policy is allow.
 func (a ACL) DefaultAllow() bool { return a.DefaultPolicy == "allow" }

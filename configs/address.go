@@ -16,7 +16,7 @@ type locator struct {
 	f         *file
 	host      Host
 	hostAddrs []named // read on first use
-	only      string  // the interface that pick is limited to; optional
+	only      string  // if set, pick considers only the addresses of this interface
 }
 
 // named pairs a local IP address with the name of its interface.
@@ -68,7 +68,8 @@ func (r *locator) expand(key, text string) string {
 			return ""
 		}
 	}
-	if _, ran := errors.AsType[template.ExecError](err); ran { // such as GetDefaultInterfaces without a default route
+	if _, ran := errors.AsType[template.ExecError](err); ran {
+		// A template function failed, such as GetDefaultInterfaces without a default route. The error may be transient.
 		r.passingf(key, "%s: %v", key, err)
 		return ""
 	}
@@ -112,7 +113,7 @@ func (r *locator) one(key string, text *string) netip.Addr {
 		return netip.Addr{}
 	case len(fields) > 1:
 		report := r.errorf
-		if strings.Contains(*text, "{{") { // an interface can have its old and its new address for a while
+		if strings.Contains(*text, "{{") { // The error may be transient: an interface can briefly have both its old and its new address.
 			report = r.passingf
 		}
 		report(key, "%s: multiple addresses found: %s; choose one", key, strings.Join(fields, ", "))
@@ -213,7 +214,6 @@ func (r *locator) pick(bind netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// addresses resolves all address keys.
 func (r *locator) addresses(p Ports) Addresses {
 	f := r.f
 	var a Addresses
@@ -452,7 +452,7 @@ type Addresses struct {
 	AdvertiseWANIPv4 netip.Addr
 	AdvertiseWANIPv6 netip.Addr
 	ReachWAN         string         // "host:port" of the server port, if advertise_addr_wan has a port or a host name
-	NameWAN          string         // that host name; AdvertiseWAN then equals AdvertiseLAN
+	NameWAN          string         // the host name in advertise_addr_wan, if any; AdvertiseWAN then equals AdvertiseLAN
 	SerfLAN          netip.AddrPort // bind address for LAN gossip
 	SerfWAN          netip.AddrPort // zero if WAN gossip is disabled
 	DNS              []netip.AddrPort

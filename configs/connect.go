@@ -37,7 +37,7 @@ type autoEncryptFile struct {
 type Connect struct {
 	Enabled bool
 	Proxy   *proxy.Config // nil unless the built-in proxy is on
-	// ProxySocket is where a proxy in another process connects, or "" if the proxy runs inside the agent.
+	// ProxySocket is the Unix socket to which an out-of-process proxy connects. It is "" if the proxy runs inside the agent.
 	ProxySocket string
 }
 

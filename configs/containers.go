@@ -18,7 +18,7 @@ type containersFile struct {
 	Unnamed    *bool   `hcl:"unnamed" doc:"register containers without a service name under the name of their image"`
 }
 
-// containers reads the containers block. It needs s.Agent, and completes it.
+// containers resolves the containers block. s.Agent must already be resolved, because containers sets some of its fields.
 func (r *resolver) containers(s *Settings) containers.Config {
 	f := r.f.Containers
 	c := containers.Config{

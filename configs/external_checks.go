@@ -13,7 +13,6 @@ type externalChecksFile struct {
 	Token   *string        `hcl:"token" reload:"yes" doc:"ACL token that may write this node and the external checks; the agent token if not set"`
 }
 
-// externalChecks reads the external_checks block.
 func (r *resolver) externalChecks() checker.Config {
 	f := r.f.ExternalChecks
 	cfg := checker.Config{Enabled: value(f.Enabled), Allow: f.Allow, Token: value(f.Token)}

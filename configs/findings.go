@@ -12,7 +12,7 @@ type findings struct {
 	where     hclconf.Found
 	checkOnly bool
 	errs      []string
-	passing   int // how many of errs may pass without a change of the configuration
+	passing   int // number of errs that are transient, so they may clear without a configuration change
 	warnings  []string
 	said      map[string]bool // messages already reported
 }
@@ -51,7 +51,7 @@ func (f *findings) errorf(key, format string, args ...any) {
 	}
 }
 
-// passingf records an error that comes from the present state of this machine.
+// passingf records a transient error: one caused by the machine's current state rather than by the configuration.
 func (f *findings) passingf(key, format string, args ...any) {
 	before := len(f.errs)
 	f.errorf(key, format, args...)

@@ -8,16 +8,16 @@ type fullCopyFile struct {
 	ClientPushes *int `hcl:"client_pushes" doc:"servers only: client agents get no full copy if the changed names a second, times the client agents at this server, exceed this; 5000 if not set"`
 }
 
-// FullCopy limits the copies of all names, from which an agent answers during an outage what nobody has asked before.
+// FullCopy sets the limits for full copies. A full copy holds all names of a datacenter, so that during an outage the agent can
+// answer names that were never queried before.
 type FullCopy struct {
-	Bytes   int             // for the copies of this agent; 0 means none
-	Clients view.FullLimits // for the client agents that subscribe at this server
+	Bytes   int             // memory limit for this agent's full copies; 0 disables them
+	Clients view.FullLimits // limits on the full copies that this server sends to client agents
 }
 
-// maxFullCopyMB limits full_copy.memory_mb, because the agent reads the saved copies before it answers.
+// maxFullCopyMB caps full_copy.memory_mb. At startup the agent must load its saved full copies before it answers queries.
 const maxFullCopyMB = 1024
 
-// fullCopy reads the full_copy block.
 func (r *resolver) fullCopy(s *Settings) FullCopy {
 	f, defaults := r.f.FullCopy, view.DefaultFullLimits()
 	memory := value(f.MemoryMB)

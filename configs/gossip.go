@@ -59,7 +59,6 @@ func (r *resolver) targets(key string, items []string) []string {
 	return items
 }
 
-// federation reads the federation block.
 func (r *resolver) federation(s *Settings) Federation {
 	for _, text := range r.f.Federation.Prefetch {
 		if err := datacenters.CheckPrefetch(text); err != nil {
@@ -198,6 +197,6 @@ type GossipTiming struct {
 type Federation struct {
 	Link      []string        // servers to dial, as "host:port"; set only on servers
 	Prefetch  []string        // services to subscribe to before they are first queried
-	LostAfter time.Duration   // how long a remote datacenter may be stale before it is lost
+	LostAfter time.Duration   // how long a remote datacenter's names may be stale before failover skips it
 	Followed  []bridge.Config // sorted by datacenter name; set only on servers
 }

@@ -16,10 +16,11 @@ import (
 type Host struct {
 	Hostname   func() (string, error)
 	Interfaces func() ([]Interface, error)
-	Addrs      func() ([]netip.Addr, error)      // of all interfaces, in one request; nil means that addresses are not watched
-	Expand     func(text string) (string, error) // evaluates go-sockaddr templates
-	Lookup     func(host string) ([]netip.Addr, error)
-	Systemd    checks.Systemd // for os_service checks
+	// Addrs returns the addresses of all interfaces in one call. If it is nil, the agent does not watch for address changes.
+	Addrs   func() ([]netip.Addr, error)
+	Expand  func(text string) (string, error) // evaluates go-sockaddr templates
+	Lookup  func(host string) ([]netip.Addr, error)
+	Systemd checks.Systemd // for os_service checks
 }
 
 // Interface is a network interface that is up.
@@ -41,9 +42,9 @@ func (h Host) Addresses() ([]netip.Addr, error) {
 	return h.Addrs()
 }
 
-// InterfaceOf returns the name of the interface that is up and has the address, or "".
+// InterfaceOf returns the name of the interface that has address a, or "". It ignores interfaces that are down.
 func (h Host) InterfaceOf(a netip.Addr) string {
-	all, _ := h.Interfaces() // after an error none is known
+	all, _ := h.Interfaces() // on error the list is empty
 	for _, i := range all {
 		if slices.Contains(i.Addrs, a.WithZone("")) {
 			return i.Name

@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// defaultServerPort is the port of a federation.link that names none.
+	// defaultServerPort is used for federation.link entries that have no port.
 	defaultServerPort = 8300
 	// maxLinks is how many entries federation.link may have.
 	maxLinks = 64
 )
 
-// withPortOr adds a port to a host name or an IP address that has none.
+// withPortOr appends port to text, a host name or IP address, unless text already includes a port.
 func withPortOr(text string, port int) string {
 	if a, err := parseAddr(text); err == nil {
 		return net.JoinHostPort(a.String(), strconv.Itoa(port))
@@ -57,7 +57,8 @@ func (r *resolver) links(s *Settings) (hubs []string) {
 	return hubs
 }
 
-// advertiseWAN reads advertise_addr_wan. With a port or a host name, it also returns the "host:port" of the server port.
+// advertiseWAN parses advertise_addr_wan. If the value includes a port or is a host name, reach is the "host:port" at which remote
+// datacenters dial this server's RPC port. Otherwise reach is "".
 func (r *locator) advertiseWAN(serverPort int) (addr netip.Addr, reach string) {
 	const key = "advertise_addr_wan"
 	if !named4or6(r.f.AdvertiseWAN) {
@@ -78,6 +79,6 @@ func (r *locator) advertiseWAN(serverPort int) (addr netip.Addr, reach string) {
 		r.errorf(key, "%s has %d characters with its port; the maximum is %d", key, len(reach), gossip.MaxReach)
 	}
 	host, _, _ := net.SplitHostPort(reach)
-	addr, _ = parseAddr(host) // a host name has none
+	addr, _ = parseAddr(host) // addr stays zero for a host name
 	return addr, reach
 }

@@ -38,8 +38,10 @@ func Validate(paths []string, format string, host Host) (*Settings, []string, er
 	return Resolve(&Input{Files: paths, Format: format, CheckOnly: true}, host)
 }
 
-// Resolve reads, merges and checks all sources of the input. A reload calls it again
-// with the same input. An error is a fault.Mistake unless all its causes may pass, as a missing address does.
+// Resolve reads, merges and validates all sources of the input. A reload calls it again with the same input.
+//
+// The error is marked with fault.Mistake if the configuration has to be corrected. It is not marked if every problem may be
+// transient, such as an address that the machine does not have yet.
 func Resolve(in *Input, host Host) (*Settings, []string, error) {
 	l := newLoader(in)
 	switch in.Format {
@@ -66,7 +68,8 @@ func newLoader(in *Input) *loader {
 	return l
 }
 
-// resolve adds the flags to the texts that l has loaded, and returns their settings. to is nil unless the agent moves.
+// resolve merges the command-line flags over the sources that l has loaded, and returns the resulting settings. The argument to is
+// non-nil only when the agent moves to a new address.
 func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error) {
 	in := l.in
 	l.take(in.flagTree(), true)
@@ -87,7 +90,7 @@ func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error
 	return s, r.warnings, nil
 }
 
-// invalid returns err as an error of Resolve.
+// invalid marks err as fault.Invalid, and also as a configuration mistake if mistake is true.
 func invalid(err error, mistake bool) error {
 	if mistake {
 		err = fault.Mistake(err)
@@ -100,11 +103,11 @@ type loader struct {
 	in       *Input
 	opts     hclconf.Options
 	merged   file
-	texts    []sourceText  // all that was loaded, in order
+	texts    []sourceText  // the text of every loaded source, in order
 	where    hclconf.Found // the source that set each key
 	warnings []string
 	errs     []error
-	passing  int // as in findings
+	passing  int // number of errs that may be transient
 	// Whether a source sets the legacy keys that implicitly enable ACLs or token replication.
 	olderACL, olderReplication bool
 	comparing                  bool // set by Merge: positions are dropped, and values that cannot be decoded are skipped
@@ -129,7 +132,8 @@ func (l *loader) fail(format string, args ...any) {
 	l.errs = append(l.errs, fmt.Errorf(format, args...))
 }
 
-// failStat records an error of os.Stat. A missing path is no mistake, because a mount or another program may still provide it.
+// failStat records an error from os.Stat. A missing path counts as transient, because a mount or another program may still create
+// it.
 func (l *loader) failStat(path string, err error) {
 	l.fail("config: Open failed on %s. %w", path, opened(err))
 	if errors.Is(err, os.ErrNotExist) {

@@ -7,15 +7,15 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-// Merged is what a list of files says after they are merged with the defaults, as an agent would
-// merge them. It is not validated, so it can describe files that would not start here.
+// Merged is the result of merging configuration files over the defaults, as an agent would. It is not validated, so it can hold a
+// configuration that would not start on this machine.
 type Merged struct {
 	file    file
 	implied []string
 }
 
-// Merge reads files and directories. It leaves out the values that cannot be decoded, and returns
-// an error only for a file that cannot be read or parsed.
+// Merge reads and merges configuration files and directories. It skips values that cannot be decoded, and returns an error only for
+// a file that cannot be read or parsed.
 func Merge(paths []string) (Merged, error) {
 	l := &loader{in: &Input{}, where: hclconf.Found{}, merged: defaultFile(), comparing: true}
 	l.opts = hclconf.Options{Loose: true, Warn: l.warn}.Many()
@@ -29,7 +29,7 @@ func Merge(paths []string) (Merged, error) {
 	return Merged{l.merged, implied}, nil
 }
 
-// Implied returns the keys that are true only because an older key implies them.
+// Implied returns the keys that are true only because a deprecated key implies them, as acl_datacenter implies acl.enabled.
 func (m Merged) Implied() []string { return m.implied }
 
 // Changed returns the sorted keys whose values differ between m and other.
@@ -48,7 +48,7 @@ func (m Merged) Changed(other Merged) (keys []string) {
 	return keys
 }
 
-// clearPositions removes the positions from a tree, so that equal values of two files are equal.
+// clearPositions removes the source positions from a syntax tree, so that identical values from different files compare equal.
 func clearPositions(n *hclconf.Node) {
 	n.Range = hclconf.Range{}
 	for _, item := range n.Items {

@@ -13,21 +13,23 @@ type sourceText struct {
 	text         []byte
 }
 
-// destination is the identity of an agent after a move. DHCP may also have changed the host name, which must not rename the node.
+// destination holds the node name and addresses for an agent that moves to a new address. The name is carried over because DHCP may
+// also have changed the host name, which must not rename the node.
 type destination struct {
 	nodeName  string
 	addresses Addresses
 }
 
-// Advertised returns the advertised addresses in a fixed order, AdvertiseLAN first. Those that are not set are zero.
+// Advertised returns the advertised addresses in a fixed order, AdvertiseLAN first. An unset address is the zero Addr.
 func (a *Addresses) Advertised() []netip.Addr {
 	return []netip.Addr{
 		a.AdvertiseLAN, a.AdvertiseLANIPv4, a.AdvertiseLANIPv6, a.AdvertiseWAN, a.AdvertiseWANIPv4, a.AdvertiseWANIPv6,
 	}
 }
 
-// Relocate returns the addresses that the keys of s give now that the machine has lost some. An advertised address may only be
-// replaced by one of the same interface; interfaceOf returns the interface that has had it. The error says why there are none.
+// Relocate evaluates the address settings again after the machine has lost the addresses in lost. A new advertised address must be
+// on the same interface as the address that it replaces; interfaceOf returns the interface of an old address. If the agent cannot
+// move, the error says why.
 func (s *Settings) Relocate(host Host, lost []netip.Addr, interfaceOf func(netip.Addr) string) (Addresses, error) {
 	r := &locator{findings: &findings{where: s.where}, f: &s.effective, host: host, only: interfaceOf(s.Addresses.AdvertiseLAN)}
 	next := r.addresses(s.Ports)
@@ -56,8 +58,8 @@ func (s *Settings) Relocate(host Host, lost []netip.Addr, interfaceOf func(netip
 	return next, nil
 }
 
-// MovedTo returns s with the addresses from Relocate, for the node of the given name. It reads no configuration file, so an edit
-// that the operator has not reloaded has no effect.
+// MovedTo returns new settings with the given node name and the addresses from Relocate. It reuses the configuration text that s
+// was loaded from, so file edits that the operator has not reloaded have no effect.
 func (s *Settings) MovedTo(host Host, nodeName string, to Addresses) (*Settings, error) {
 	l := newLoader(s.input)
 	for _, t := range s.texts {

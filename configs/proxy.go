@@ -11,7 +11,8 @@ import (
 	"consul.internal/model/definition"
 )
 
-// maxSocketPath leaves room for longer names beside the socket, within the kernel's 107 bytes.
+// maxSocketPath is the maximum length of connect.proxy_socket. It is below the kernel's limit of 107 bytes, because the socket is
+// first created under a temporary path that may be longer.
 const maxSocketPath = 90
 
 // builtinProxy resolves the sidecar and built-in proxy settings. s.Agent must already be resolved.

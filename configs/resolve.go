@@ -27,7 +27,7 @@ type resolver struct {
 	dev  bool
 
 	sources []string
-	moveTo  *destination // replaces what the machine would give; optional
+	moveTo  *destination // if set, overrides the node name and addresses after an address change
 }
 
 // value returns *p, or the zero value if p is nil.
@@ -210,7 +210,6 @@ func (r *resolver) expandName(s string) string {
 	return r.loc.expand("node_name", s)
 }
 
-// nodeMeta validates node_meta.
 func (r *resolver) nodeMeta() {
 	const key = "node_meta"
 	for _, m := range definition.CheckMeta(r.f.NodeMeta, "consul-") {
@@ -225,7 +224,9 @@ func (r *resolver) nodeMeta() {
 // definitions validates services, checks and watches.
 func (r *resolver) definitions(scripts bool) Definitions {
 	d := Definitions{Set: definition.Set{Services: r.f.Services, Checks: r.f.Checks}, Watches: r.watches()}
-	for _, c := range d.Checks { // Examine clears the positions, and only the agent knows all services
+	for _, c := range d.Checks {
+		// Save the positions before Examine clears them. The agent may report a check's unknown service later, because only the agent
+		// knows all services.
 		r.where["checks."+cmp.Or(c.ID, c.Name)] = c.Pos
 	}
 	found := d.Examine(definition.Rules{Scripts: scripts, Elsewhere: r.checkOnly, Supports: r.host.Systemd.Supports})

@@ -58,7 +58,7 @@ type Settings struct {
 
 	effective file          // merged sources, compared by Diff
 	where     hclconf.Found // source position of each key, used by Place
-	input     *Input        // with texts, what the settings were made of; used by MovedTo
+	input     *Input        // input and texts are the original sources, which MovedTo resolves again
 	texts     []sourceText
 }
 
@@ -68,7 +68,7 @@ func (s *Settings) Place(err error) error {
 	parts := fault.Split(err)
 	for i, part := range parts {
 		keys := fault.Keys(part)
-		if len(keys) == 2 { // a TLS block and a key in it, which the block may inherit
+		if len(keys) == 2 { // a TLS block and one of its keys; the key may be inherited from tls.defaults
 			keys = []string{keys[0] + "." + keys[1], "tls.defaults." + keys[1], keys[0]}
 		}
 		for _, key := range keys {

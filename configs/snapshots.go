@@ -15,12 +15,14 @@ type snapshotsFile struct {
 	Command  []string       `hcl:"command" merge:"replace" doc:"program and arguments that copy each archive elsewhere; the file replaces an argument {}, or is appended"`
 }
 
-// snapshotsSuffix turns the data directory into the default of snapshots.path.
+// snapshotsSuffix is appended to data_dir to form the default snapshots.path.
 const snapshotsSuffix = "-snapshots"
 
-// snapshots resolves the snapshots block. Without the block, backups are on if their default directory exists.
-// The units and the image create it, so that they need no key that a user's own file would replace, or that an
-// earlier release would refuse. Elsewhere no secrets are written outside the data directory unasked.
+// snapshots resolves the snapshots block. Without the block, backups are enabled only if the default backup directory exists, so
+// that secrets are never written outside the data directory unasked.
+//
+// The systemd units and the container image enable backups by creating that directory. A configuration key would not work for them:
+// a user's own file could replace it, and an earlier release would reject it.
 func (r *resolver) snapshots(s *Settings) archiver.Config {
 	f := r.f.Snapshots
 	c := archiver.Config{Interval: value(f.Interval), Retain: value(f.Retain), Path: value(f.Path), Args: f.Command}
@@ -60,7 +62,7 @@ func (r *resolver) snapshots(s *Settings) archiver.Config {
 	return c
 }
 
-// absolute returns path as an absolute one. An empty path stays empty.
+// absolute is like filepath.Abs, but returns path unchanged if it is empty or cannot be resolved.
 func absolute(path string) string {
 	if abs, err := filepath.Abs(path); err == nil && path != "" {
 		return abs

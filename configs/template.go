@@ -11,8 +11,8 @@ import (
 	socktemplate "github.com/hashicorp/go-sockaddr/template"
 )
 
-// templateMistake returns the reason why a go-sockaddr template can work on no machine, or nil if it finds none. It runs the
-// template on sample addresses that no function filters out, so the result does not depend on this machine.
+// templateMistake returns an error if a go-sockaddr template would fail on every machine. It runs the template with stub functions
+// that always return sample addresses, so the result does not depend on this machine.
 func templateMistake(text string) error {
 	iface := net.Interface{Name: "eth0", Flags: net.FlagUp}
 	run := &dryRun{samples: sockaddr.IfAddrs{
@@ -21,19 +21,20 @@ func templateMistake(text string) error {
 	}}
 	t, err := template.New("address").Funcs(run.funcs()).Parse(text)
 	if err != nil {
-		return nil // Host.Expand reports the syntax
+		return nil // Host.Expand reports syntax errors
 	}
 	failed, ok := errors.AsType[template.ExecError](t.Execute(io.Discard, run.samples))
-	if ok && run.mistake == nil && errors.Unwrap(failed.Err) == nil { // no function has failed, so the call itself is wrong
+	if ok && run.mistake == nil && errors.Unwrap(failed.Err) == nil {
+		// The error wraps no function's error, so the template itself is wrong, for example in its argument count.
 		return failed
 	}
 	return run.mistake
 }
 
-// dryRun replaces the functions of go-sockaddr, and checks their arguments.
+// dryRun provides stubs for the go-sockaddr template functions. The stubs only validate their arguments.
 type dryRun struct {
 	samples sockaddr.IfAddrs
-	mistake error // the first one
+	mistake error // the first error found
 }
 
 func (d *dryRun) funcs() template.FuncMap {
@@ -67,7 +68,8 @@ func (d *dryRun) funcs() template.FuncMap {
 	}
 }
 
-// try records a mistake if f fails for each sample, because some arguments suit only one address family. It returns the samples.
+// try runs f on each sample address, and records a mistake only if f fails on all of them. One failure is not enough, because some
+// arguments suit only one address family. It returns the samples.
 func try[T any](d *dryRun, f func(sockaddr.IfAddrs) (T, error)) sockaddr.IfAddrs {
 	var err error
 	for _, sample := range d.samples {

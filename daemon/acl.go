@@ -35,13 +35,14 @@ func resolverConfig(s *configs.Settings) acl.ResolverConfig {
 	}
 }
 
-// replicatedSoon is how long to cache a token resolved by the primary datacenter when token
-// replication is on. By then the token has either been replicated, or been deleted and must stop
-// working. Including the next request's round trip, the total stays under a second.
+// replicatedSoon is how long to cache a token resolved by the primary datacenter when token replication is on. After that time the
+// token has either been replicated, or it was deleted and must stop working. This TTL plus the next request's round trip stays
+// under a second.
 const replicatedSoon = 500 * time.Millisecond
 
-// primaryTokens returns a resolver that looks up locally unknown tokens in the primary datacenter.
-// It returns nil if ACLs are disabled. The primary has one too, because a promotion can make it a secondary that copies tokens.
+// primaryTokens returns a resolver that looks up locally unknown tokens in the primary datacenter. It returns nil if ACLs are
+// disabled. Servers in the primary get a resolver too, because promoting another datacenter turns theirs into a secondary that
+// replicates tokens.
 func (d *Daemon) primaryTokens() (*acl.Resolver, error) {
 	s := d.settings
 	if !s.ACL.Enabled {
@@ -63,7 +64,7 @@ func (d *Daemon) setDefaultPolicy(s *configs.Settings) {
 	}
 }
 
-// openGuard creates the guard if ACLs are enabled.
+// openGuard creates the agent's ACL enforcement (d.guard) if ACLs are enabled.
 func (d *Daemon) openGuard() (err error) {
 	s := d.settings
 	if !s.ACL.Enabled {
@@ -93,14 +94,15 @@ func (d *Daemon) dnsTokenChanged() {
 	other := secret != d.views.secret
 	d.views.secret = secret
 	if other {
-		d.views.setOwner(tokens.Nobody) // disown records that arrive while the old names are still being dropped
+		// Records that are saved while the old token's names are being dropped must not be attributed to either token.
+		d.views.setOwner(tokens.Nobody)
 		defer d.views.setOwner(d.tokenOwner(secret))
 	}
 	if d.views.names != nil {
 		d.views.names.SetSecret(secret)
 	}
 	if d.dnsRights != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second) // watchRights tries again
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second) // watchRights retries after a timeout
 		defer cancel()
 		d.dnsRights.Apply(ctx)
 	}

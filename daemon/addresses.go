@@ -21,19 +21,19 @@ import (
 )
 
 const (
-	// lookEvery is the time between two looks at the machine's addresses.
+	// lookEvery is how often the agent polls the machine's addresses.
 	lookEvery = 2 * time.Second
 	// settleTime is how long a new address must last before the agent moves to it. An IPv6 address cannot be bound in its first
 	// two seconds, and a DHCP client may bring the old address back.
 	settleTime = 3 * time.Second
-	// handOverEvery is the least time between two attempts of a leader without its address to hand over.
+	// handOverEvery is the minimum interval between leadership transfer attempts by a leader that has lost its address.
 	handOverEvery = 10 * time.Second
-	// lookWarning is the least time between warnings that the addresses cannot be read.
+	// lookWarning is the minimum interval between warnings that the machine's addresses cannot be read.
 	lookWarning = time.Hour
 )
 
-// Move is the error of a client agent that has ended in order to go on at another address. The process closes it, and opens
-// a Daemon with Settings and with this Move in its Options.
+// Move is the error with which a client agent stops in order to restart at a new address. The caller must close the old Daemon,
+// then create a new Daemon from Move.Settings with Options.Move set.
 type Move struct {
 	Settings *configs.Settings
 	tokens   *tokens.Store
@@ -44,40 +44,43 @@ func (m *Move) Error() string {
 	return fmt.Sprintf("the agent moves to the address %s", m.Settings.Addresses.AdvertiseLAN)
 }
 
-// addressWatcher reacts to the loss and the return of the agent's advertised addresses. Only its goroutine uses it.
+// addressWatcher reacts when the machine loses or regains one of the agent's advertised addresses. Only the watchAddresses
+// goroutine uses it.
 type addressWatcher struct {
 	*Daemon
-	reported   []netip.Addr // the lost addresses that the log has named
+	reported   []netip.Addr // lost addresses that have already been logged
 	reason     string       // why the agent does not move, as last logged
-	target     []netip.Addr // the advertised addresses that a move would give
+	target     []netip.Addr // the addresses that the agent would advertise after moving
 	since      time.Time    // when target was first seen
 	handOver   logx.Throttle
 	unreadable logx.Throttle
 }
 
-// newAddressWatch starts to track the advertised addresses, and takes over what the agent from before a move had in memory.
+// newAddressWatch starts tracking the advertised addresses. After a move to a new address, it also inherits the previous Daemon's
+// in-memory tokens and address state.
 func (d *Daemon) newAddressWatch() {
 	var before *advertised.Watch
 	if m := d.opts.Move; m != nil {
 		before = m.watch
 		d.tokens.Inherit(m.tokens)
-		d.opts.Move = nil // it would keep all earlier settings in memory
+		d.opts.Move = nil // let the previous Daemons' settings be garbage collected
 	}
 	d.addresses = advertised.New(d.opts.Host, d.settings.Addresses.Advertised(), before)
 	_, _ = d.addresses.Look() // watchAddresses reports an error
 }
 
-// addressLost reports whether the machine has lost the address at which other agents look for this one.
+// addressLost reports whether the machine no longer has the agent's advertised LAN address.
 func (d *Daemon) addressLost() bool { return d.addresses.IsLost(d.settings.Addresses.AdvertiseLAN) }
 
-// lostAdvertised returns those of lost that the agent advertises. The others are from before a move.
+// lostAdvertised filters lost to the addresses that the agent currently advertises. This drops addresses that the agent has already
+// moved away from.
 func (d *Daemon) lostAdvertised(lost []netip.Addr) []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(lost), func(a netip.Addr) bool {
 		return !slices.ContainsFunc(d.settings.Addresses.Advertised(), func(own netip.Addr) bool { return own.WithZone("") == a })
 	})
 }
 
-// openAddressWatch starts watchAddresses, which ends before the parts that it uses are closed.
+// openAddressWatch starts the watchAddresses goroutine. Close stops it before closing the components that it uses.
 func (d *Daemon) openAddressWatch(life context.Context) {
 	if d.opts.Host.Addrs == nil {
 		return
@@ -92,7 +95,7 @@ func (d *Daemon) openAddressWatch(life context.Context) {
 	})
 }
 
-// watchAddresses looks at the machine's addresses until ctx is done or the agent moves.
+// watchAddresses polls the machine's addresses until ctx is done or the agent moves to a new address.
 func (d *Daemon) watchAddresses(ctx context.Context) {
 	w := &addressWatcher{Daemon: d}
 	for moved := false; !moved && sleep.For(ctx, lookEvery); {
@@ -113,7 +116,7 @@ func (d *Daemon) watchAddresses(ctx context.Context) {
 	}
 }
 
-// report logs each loss and each return once.
+// report logs the advertised addresses that were lost or regained since the last call.
 func (w *addressWatcher) report(lost []netip.Addr) {
 	remedy := "the agent moves if its configuration gives another address of that interface"
 	if w.store != nil {
@@ -133,8 +136,8 @@ func (w *addressWatcher) report(lost []netip.Addr) {
 	w.reported = lost
 }
 
-// stepDown hands over the leadership of a server without its address. Such a server still reaches the others from its new
-// address, and can win an election, but no write reaches it.
+// stepDown transfers leadership if this server is the leader and has lost its advertised address. Such a server can still dial its
+// peers from a new address and win elections, but forwarded writes cannot reach it.
 func (w *addressWatcher) stepDown(ctx context.Context) {
 	if !w.store.IsLeader() || len(w.pools.Servers()) < 2 || !w.addressLost() || !w.handOver.Allow(handOverEvery) {
 		return
@@ -142,12 +145,12 @@ func (w *addressWatcher) stepDown(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	err := w.store.Members().TransferLeadership(ctx, "")
-	if err != nil && w.store.IsLeader() { // a handover that succeeds also ends with an error, because the successor cannot answer
+	if err != nil && w.store.IsLeader() { // Even a successful transfer returns an error, because the new leader cannot reach this server.
 		w.log.Warn("could not hand over leadership after the loss of this server's address; retrying", zap.Error(err))
 	}
 }
 
-// tryMove ends the agent with a Move if its configuration has given the same new addresses for settleTime.
+// tryMove stops the agent with a Move once the configuration has resolved to the same new addresses for settleTime.
 func (w *addressWatcher) tryMove(ctx context.Context, lost []netip.Addr) (moved bool) {
 	to, err := w.settings.Relocate(w.opts.Host, lost, w.addresses.Interface)
 	if err == nil {
@@ -171,7 +174,8 @@ func (w *addressWatcher) tryMove(ctx context.Context, lost []netip.Addr) (moved 
 	return false
 }
 
-// move ends the agent with a Move, unless its successor would not start or would differ in more than its addresses.
+// move stops the agent with a Move error, so that it restarts at the given addresses. It refuses if the restarted agent would fail
+// to start, or if the restart would change other settings too.
 func (d *Daemon) move(ctx context.Context, to configs.Addresses) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -192,16 +196,16 @@ func (d *Daemon) move(ctx context.Context, to configs.Addresses) error {
 	}
 	d.log.Info("moving to another address; the agent starts again within this process",
 		zap.Stringers("lost", d.lostAdvertised(d.addresses.Lost())), zap.Stringer("address", to.AdvertiseLAN))
-	d.draining.Do(func() {}) // as for a restart
+	d.draining.Do(func() {}) // skip the proxy drain, as a restart does
 	if !d.addressLost() {
-		d.AnnounceRestart(ctx) // only a tagged address changes
+		d.AnnounceRestart(ctx) // only a tagged address was lost, so gossip still works
 	}
 	d.moving = true
 	d.finish(&Move{Settings: next, tokens: d.tokens, watch: d.addresses})
 	return nil
 }
 
-// lostAddressStats returns the interface of each advertised address that is lost.
+// lostAddressStats maps each lost advertised address to the name of its former interface.
 func (d *Daemon) lostAddressStats() map[string]string {
 	stats := map[string]string{}
 	for _, a := range d.lostAdvertised(d.addresses.Lost()) {

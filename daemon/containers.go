@@ -9,7 +9,7 @@ import (
 	"consul.internal/agent/containers"
 )
 
-// openContainers starts to follow the container engine, if that is enabled.
+// openContainers starts watching the container engine, if container registration is enabled.
 func (d *Daemon) openContainers(ctx context.Context) error {
 	if !d.settings.Containers.Enabled {
 		return nil
@@ -21,7 +21,7 @@ func (d *Daemon) openContainers(ctx context.Context) error {
 	return source.Open(ctx)
 }
 
-// bootID returns a text that changes when the machine restarts, or "" if the system has none.
+// bootID returns the kernel's boot ID, which changes on every reboot, or "" if it is unavailable.
 func bootID() string {
 	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return strings.TrimSpace(string(id))

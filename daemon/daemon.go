@@ -40,7 +40,6 @@ import (
 	"go.uber.org/zap"
 )
 
-// Options holds the dependencies that the host process supplies to a Daemon.
 type Options struct {
 	Logger *zap.Logger
 	// Reload handles reload requests over HTTP: it reads the configuration and calls
@@ -52,15 +51,15 @@ type Options struct {
 	Monitor httpapi.Monitor
 	// Network carries gossip, raft and RPC traffic; nil means the host's network.
 	Network Network
-	// Clock measures the ages of data; nil means the machine's.
+	// Clock measures how old data is; nil uses the system clock.
 	Clock boottime.Clock
 	// Lookup resolves the hosts of retry_join; nil uses the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Host is the machine whose addresses the agent watches. With the zero value it watches none.
+	// Host supplies the machine's addresses. The zero value disables watching for address changes.
 	Host configs.Host
-	// Move is the error with which the earlier agent of this process has ended; optional.
+	// Move is the previous Daemon's exit error if this process is restarting the agent at a new address; otherwise nil.
 	Move *Move
-	// TestKinds are stored and served beside generic.Kinds.
+	// TestKinds are extra object kinds for tests. They are stored and served in addition to generic.Kinds.
 	TestKinds []generic.Kind
 }
 
@@ -76,7 +75,7 @@ type Daemon struct {
 	settings *configs.Settings                // as of startup; they define the agent's identity
 	mu       sync.Mutex                       // serializes reloads
 	latest   atomic.Pointer[configs.Settings] // from the last reload
-	moving   bool                             // a Move has the last reload; guarded by mu
+	moving   bool                             // an address move has begun, so reloads are refused; guarded by mu
 
 	addresses *advertised.Watch
 
@@ -97,12 +96,12 @@ type Daemon struct {
 	transfers *transfer.Server
 	backups   *archiver.Archiver             // nil on a client
 	http      *httpapi.Server                // nil if the HTTP API is disabled
-	watches   atomic.Pointer[runningWatches] // nil until they are open
+	watches   atomic.Pointer[runningWatches] // nil until openWatches has run
 
-	sources sources.Set // for the API, doctor and metrics
+	sources sources.Set // status of catalog sources such as containers; for the API, doctor and metrics
 
 	present atomic.Bool // the agent has loaded its checks and is not leaving
-	unheard bool        // no server knows of the leave; valid once left is closed
+	unheard bool        // no server received the leave; valid once the left channel is closed
 
 	builtinProxy
 	shutdown
@@ -119,7 +118,7 @@ type access struct {
 	callLimits
 
 	dnsRights   *rights.Filter // on servers with ACLs only
-	savedRights *rights.Saved  // on servers that ask the primary datacenter for the DNS token only
+	savedRights *rights.Saved  // set only on servers that resolve the DNS token in the primary datacenter
 }
 
 // New returns an agent for settings that package configs has validated. Open starts it.
@@ -196,7 +195,7 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 	if err := d.openMux(life); err != nil {
 		return err
 	}
-	if err := d.openAudit(); err != nil { // DNS and HTTP write to it
+	if err := d.openAudit(); err != nil { // must precede DNS and HTTP, which write to the audit log
 		return err
 	}
 	if err := d.openPaths(life); err != nil {
@@ -221,7 +220,9 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 		return err
 	}
 	if d.dns != nil {
-		d.onClose("DNS server", d.dns.Close) // again, so that it closes before the pools, but after the checks that may ask it
+		// Register the DNS server's Close a second time, so that it closes before the gossip pools but after the health checks,
+		// which may query it.
+		d.onClose("DNS server", d.dns.Close)
 	}
 	d.local.SetLostAddresses(d.addresses.Lost())
 	if err := d.local.Open(life); err != nil {
@@ -300,11 +301,11 @@ func (d *Daemon) newLocal(ctx context.Context) (err error) {
 	return d.openGuard()
 }
 
-// newCaller returns the router, wrapped in the Callers that the package's comment lists.
+// newCaller returns the router wrapped in the rate-limiting, caching and metrics Callers. The package comment gives their order.
 func (d *Daemon) newCaller() rpc.Caller {
 	s := d.settings
 	caller := d.outgoing.Caller(d.router)
-	if s.Server.Enabled { // its own requests count against the limit of incoming ones, even if they are forwarded
+	if s.Server.Enabled { // A server's own requests count against its incoming request limit, even if it forwards them.
 		caller = d.requests.Caller(caller)
 	} else {
 		cache := &healthcache.Caller{

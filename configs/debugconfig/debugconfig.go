@@ -50,7 +50,9 @@ func Of(s *configs.Settings, nodeID string) map[string]any {
 		}
 	}
 	a, p := s.Addresses, s.Ports
-	if s.Agent.NomadSidecars { // Nomad places sidecars only where there is a gRPC port, and connects them to it
+	if s.Agent.NomadSidecars {
+		// Report the HTTP ports as gRPC ports. Nomad schedules sidecars only on agents with a gRPC port, and points the sidecars at
+		// that port.
 		p.GRPC, p.GRPCTLS = p.HTTP, p.HTTPS
 	}
 	known := map[string]any{
@@ -73,11 +75,11 @@ func Of(s *configs.Settings, nodeID string) map[string]any {
 		"Services": s.Definitions.Services, "Checks": s.Definitions.Checks, "TranslateWANAddrs": s.Node.TranslateWANAddrs,
 	}
 	maps.Copy(known, olderNames(s))
-	known["WorkingDir"], _ = os.Getwd() // for relative paths; empty if it was deleted
+	known["WorkingDir"], _ = os.Getwd() // lets readers resolve relative paths; empty if the directory was deleted
 	known["TLS"] = map[string]any{
 		"AutoTLS": s.AutoEncrypt.TLS || s.AutoEncrypt.AllowTLS, "NodeName": s.Node.Name, "ServerMode": s.Server.Enabled,
 	}
-	var addresses [][]byte // Consul shows them as lists of numbers
+	var addresses [][]byte // Consul shows IP SANs as lists of numbers
 	for _, ip := range s.AutoEncrypt.IPSAN {
 		addresses = append(addresses, ip)
 	}

@@ -9,8 +9,8 @@ import (
 	"consul.internal/configs"
 )
 
-// Settings is the inverse of Of, for a result that has passed through JSON. A secret that was set is the
-// word "hidden", and the paths that consul doctor reads are absolute. It returns nil if shown is from another product.
+// Settings rebuilds the settings from the JSON-decoded output of Of. Secrets that were set have the value "hidden". The paths that
+// consul doctor reads are made absolute. It returns nil if shown comes from another product.
 func Settings(shown map[string]any) *configs.Settings {
 	if _, ours := shown["PathsDataDir"]; !ours {
 		return nil
@@ -37,7 +37,7 @@ func Settings(shown map[string]any) *configs.Settings {
 	return s
 }
 
-// setFields sets the fields of struct v from the entries of shown that have their names after prefix.
+// setFields sets each exported field of struct v from shown[prefix+fieldName].
 func setFields(v reflect.Value, prefix string, shown map[string]any) {
 	for i := range v.NumField() {
 		switch f := v.Type().Field(i); {
@@ -50,7 +50,8 @@ func setFields(v reflect.Value, prefix string, shown map[string]any) {
 	}
 }
 
-// set is the inverse of plain. It leaves v as it is if shown has another type, as secrets and Consul's names have.
+// set stores the JSON value shown in v; it is the inverse of plain. It leaves v unchanged if the types do not match, which happens
+// for redacted secrets and for fields shown in Consul's format.
 func set(v reflect.Value, shown any) {
 	object, isObject := shown.(map[string]any)
 	text, _ := shown.(string)
@@ -62,7 +63,7 @@ func set(v reflect.Value, shown any) {
 	case v.Kind() == reflect.Struct && isObject:
 		setFields(v, "", object)
 	default:
-		raw, _ := json.Marshal(shown)                 // it came from JSON
-		_ = json.Unmarshal(raw, v.Addr().Interface()) // sets all that has the right type
+		raw, _ := json.Marshal(shown)                 // cannot fail: shown was decoded from JSON
+		_ = json.Unmarshal(raw, v.Addr().Interface()) // values of the wrong type are skipped
 	}
 }

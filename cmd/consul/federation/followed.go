@@ -19,7 +19,8 @@ type followedDatacenter struct {
 	Problems, Notes                       []string
 }
 
-// readFollowed asks the leader for the followed datacenters. It does not wait for a leader that the overview has missed.
+// readFollowed asks the leader for the followed Consul datacenters. If o shows that there is no leader, it skips the request, which
+// would wait for one.
 func readFollowed(c *command.Command, client *api.Client, o *condition.Overview) (all []followedDatacenter, err error) {
 	switch {
 	case len(o.Datacenters) == 0 || o.Datacenters[0].State != condition.StateNoLeader:

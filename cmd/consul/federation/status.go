@@ -99,7 +99,7 @@ func lag(dc condition.Datacenter, primary string) string {
 	return "?"
 }
 
-// rounded formats a duration in steps of the given size, or of a second if it is long.
+// rounded formats d rounded to step, or to whole seconds if d is 10 s or more. It returns "-" for nil.
 func rounded(d *time.Duration, step time.Duration) string {
 	switch {
 	case d == nil:

@@ -1,4 +1,4 @@
-// Package intention implements "consul intention", and explains the verdict on a connection.
+// Package intention implements "consul intention", and explains why a connection is allowed or denied.
 package intention
 
 import (
@@ -12,7 +12,6 @@ import (
 	"consul.internal/cmd/consul/command"
 )
 
-// Commands returns the commands of this package.
 func Commands() command.Set {
 	return command.Set{
 		"intention":        parentCommand,

@@ -13,8 +13,8 @@ import (
 	"consul.internal/model/intention"
 )
 
-// routeOf returns the decision of the agent's proxy. It returns nil if the agent has no proxy, if the token may not see it, or
-// if the command asks about another datacenter.
+// routeOf asks the agent's proxy where it sends connections from names[0] to names[1]. It returns nil if the agent has no proxy, if
+// the token may not read the route, or if the command asks about another datacenter.
 func routeOf(c *command.Command, client *api.Client, names [2]string) (route *proxy.Explanation) {
 	if names[1] == intention.Wildcard || c.Query().Datacenter != "" {
 		return nil
@@ -25,8 +25,8 @@ func routeOf(c *command.Command, client *api.Client, names [2]string) (route *pr
 	return route
 }
 
-// reached returns a target for each service that gets the connections to destination. If none does, it returns the first that
-// would. Without a route it goes by the agent's shares.
+// reached returns one target for each service that receives connections addressed to destination. If no service receives any, it
+// returns the route's first target, or else destination itself. If route is nil, it uses the traffic shares that the agent reports.
 func reached(c *command.Command, route *proxy.Explanation, destination string) (targets []proxy.ExplainedTarget) {
 	var all []proxy.ExplainedTarget
 	if route != nil {

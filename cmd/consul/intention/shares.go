@@ -13,7 +13,6 @@ import (
 // steeredTransport adds ?steered to each request. The official client has no option for it.
 type steeredTransport struct{ http.RoundTripper }
 
-// RoundTrip implements http.RoundTripper.
 func (t steeredTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	query := r.URL.Query()
@@ -22,13 +21,13 @@ func (t steeredTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.RoundTripper.RoundTrip(r)
 }
 
-// share is an instance with its part of the connections.
+// share is an instance with the fraction of the connections that it receives.
 type share struct {
 	api.ServiceEntry
 	Share float64
 }
 
-// sharesOf returns how the agent divides the connections to a service.
+// sharesOf asks the agent which fraction of a service's connections each instance receives.
 func sharesOf(c *command.Command, service string) (shares []share, err error) {
 	cfg := api.DefaultConfig()
 	client, err := c.OpenWith(cfg)
@@ -41,7 +40,8 @@ func sharesOf(c *command.Command, service string) (shares []share, err error) {
 	return shares, err
 }
 
-// explainShares prints where connections go, unless the usable instances among all get equal parts of them.
+// explainShares prints each instance's traffic share. It prints nothing if the connections are spread evenly over the service's
+// passing and warning instances.
 func explainShares(c *command.Command, service string, all []*api.ServiceEntry) {
 	const mostShown = 10
 	shares, err := sharesOf(c, service)
@@ -49,7 +49,7 @@ func explainShares(c *command.Command, service string, all []*api.ServiceEntry) 
 		c.Say("\nThe shares of the instances could not be read: %s", err)
 		return
 	}
-	if len(shares) == 0 || shares[0].Share == 0 { // earlier releases ignore the parameter
+	if len(shares) == 0 || shares[0].Share == 0 { // earlier releases ignore ?steered
 		return
 	}
 	name := func(e *api.ServiceEntry) string {

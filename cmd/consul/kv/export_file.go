@@ -24,14 +24,14 @@ func parseExport(name string, src []byte, prefix string, warn func(string)) ([]e
 		return nil, err
 	}
 	var list []entry
-	if !bytes.Contains(text, []byte("[")) { // no export at all, so a position would not help
+	if !bytes.Contains(text, []byte("[")) { // the input is clearly not an export, so omit the error position
 		return nil, json.Unmarshal(text, &list)
 	}
 	if err := hclconf.CheckJSON(name, text); err != nil {
 		return nil, err
 	}
 	dec := json.NewDecoder(bytes.NewReader(text))
-	if first, _ := dec.Token(); first != json.Delim('[') { // the text is valid JSON
+	if first, _ := dec.Token(); first != json.Delim('[') { // cannot fail: CheckJSON has validated the text
 		return nil, fmt.Errorf(`%s is not a list: write [{"key": "KEY", "value": "BASE64"}]`, name)
 	}
 	for line, counted := 1, 0; dec.More(); {
@@ -58,8 +58,8 @@ func parseExport(name string, src []byte, prefix string, warn func(string)) ([]e
 	return list, nil
 }
 
-// parseEntry decodes one entry and returns its unknown fields. Such a field is an error in an entry
-// without a value or key, where it is probably the misspelled one.
+// parseEntry decodes one entry and also returns the names of its unknown fields. If "key" or "value" is missing, an unknown field
+// is an error, because it is probably a misspelling of the missing field.
 func parseEntry(raw json.RawMessage) (e entry, unknown []string, err error) {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(raw, &fields) != nil {

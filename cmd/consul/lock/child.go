@@ -131,7 +131,7 @@ func (l *locker) guard() (protect func(program int), stop func()) {
 	cmd.Stdin = in
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	err = cmd.Start()
-	_ = in.Close() // the guard has a copy
+	_ = in.Close() // the watchdog has its own copy of the descriptor
 	protect = func(program int) {
 		if err == nil {
 			_, err = io.WriteString(alive, fmt.Sprintln(program))
@@ -142,8 +142,8 @@ func (l *locker) guard() (protect func(program int), stop func()) {
 	}
 	return protect, func() {
 		if cmd.Process != nil {
-			_ = cmd.Process.Kill() // kill the guard first: closing the pipe would trigger it
-			_ = cmd.Wait()         // only reports the kill
+			_ = cmd.Process.Kill() // kill the watchdog first: closing the pipe would trigger it
+			_ = cmd.Wait()         // the error only says that the watchdog was killed
 		}
 		_ = alive.Close()
 	}

@@ -140,8 +140,8 @@ func (l *locker) lock(client *api.Client, prefix, session string) (*heldLock, er
 	return &heldLock{fmt.Sprintf("semaphore at %s, limit %d", prefix, l.limit), s.Acquire, s.Release, s.Destroy, api.ErrSemaphoreInUse}, nil
 }
 
-// run holds the lock while the program runs, and returns the exit code. It prints errors at once, because the cleanup may
-// wait or fail too.
+// run holds the lock while the program runs, and returns the exit code. It prints errors immediately instead of returning them,
+// because the cleanup that follows may block or fail too.
 func (l *locker) run(ctx context.Context, client *api.Client, prefix string, args []string) int {
 	session, end, err := l.session(client, prefix, args)
 	if err != nil {

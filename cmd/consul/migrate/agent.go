@@ -83,7 +83,8 @@ could not be converted.`)
 	return c
 }
 
-// convert runs the conversion, with the agent of the new cluster at address unless that is empty.
+// convert converts the agent's configuration and data. If address is not empty, it names an agent of the new cluster at which the
+// ACL tokens are checked.
 func convert(o takeover.Options, address string, tls consulhttp.TLS) (*takeover.Report, error) {
 	if address != "" {
 		url, err := consulhttp.ParseAddress(address)

@@ -15,19 +15,18 @@ import (
 // defaultTimeout limits each request.
 const defaultTimeout = 2 * time.Minute
 
-// Display shows and applies the plans of another command as "consul migrate" does.
+// Display lets other commands print and apply copy plans with the same output as "consul migrate".
 type Display struct {
 	To *clustercopy.Cluster
 	m  *migration
 }
 
-// NewDisplay returns a Display for the cluster of cfg, which c.OpenWith has filled in.
+// NewDisplay returns a Display for the cluster that cfg points to. The caller must have passed cfg to c.OpenWith first.
 func NewDisplay(c *command.Command, cfg *api.Config, prune, verbose bool) *Display {
 	m := &migration{Command: c, timeout: defaultTimeout, dryRun: true, prune: prune, verbose: verbose}
 	return &Display{To: m.cluster("cluster", clientOf(cfg)), m: m}
 }
 
-// clientOf returns a client for the agent of cfg.
 func clientOf(cfg *api.Config) consulhttp.Client {
 	client := consulhttp.Client{
 		URL: cfg.Scheme + "://" + cfg.Address + cfg.PathPrefix, Token: cfg.Token, Datacenter: cfg.Datacenter,
@@ -39,7 +38,7 @@ func clientOf(cfg *api.Config) consulhttp.Client {
 	return client
 }
 
-// Show prints the table of the plans and their changes, and returns how many of those are blocked.
+// Show prints a summary table of the plans, followed by their changes. It returns the number of blocked changes.
 func (d *Display) Show(plans []*clustercopy.Plan) (blocked int) {
 	d.m.printPlan(plans)
 	return d.m.printChanges(plans, nil, clustercopy.Blocked)
@@ -54,7 +53,7 @@ func (d *Display) Writes(p *clustercopy.Plan) int {
 	return n
 }
 
-// Apply applies p with a progress bar, names the changes that the cluster has refused, and returns their number.
+// Apply applies p with a progress bar. It prints the changes that the cluster refused, and returns their number.
 func (d *Display) Apply(ctx context.Context, p *clustercopy.Plan) (refused int, err error) {
 	bar := &bar{w: d.m.Err, mu: &d.m.stderr, name: p.Kind.Name, total: d.Writes(p)}
 	if bar.total == 0 {

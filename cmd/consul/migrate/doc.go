@@ -3,7 +3,6 @@ package migrate
 
 import "consul.internal/cmd/consul/command"
 
-// Commands returns the commands of this package.
 func Commands() command.Set {
 	return command.Set{"migrate": migrateCommand, "migrate agent": agentCommand}
 }

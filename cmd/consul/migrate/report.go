@@ -14,8 +14,8 @@ import (
 	"consul.internal/cmd/consul/migrate/clustercopy"
 )
 
-// shown is the number of new or extra entries that are listed per kind without -verbose. What is
-// replaced, deleted, left out or changed in its meaning is always listed.
+// shown is the number of new or destination-only entries that are listed per kind without -verbose. Entries that are replaced,
+// deleted or skipped, or whose meaning changes, are always listed.
 const shown = 10
 
 func row(name string, numbers ...int) []string {
@@ -79,7 +79,7 @@ func (m *migration) printChange(word string, p *clustercopy.Plan, c *clustercopy
 	m.Say("%s", strings.TrimSuffix(fmt.Sprintf("%s: %s %q: %s", word, p.Kind.Name, c.Name, c.Detail), ": "))
 }
 
-// printIntent names the writes that are not harmless, before the first one is made.
+// printIntent prints the planned writes that replace an entry, delete it or change its meaning. It runs before the first write.
 func (m *migration) printIntent(plans []*clustercopy.Plan) {
 	for _, p := range plans {
 		for _, c := range p.Changes {
@@ -94,7 +94,8 @@ func (m *migration) printIntent(plans []*clustercopy.Plan) {
 	}
 }
 
-// printRemoved names the copies that Apply has removed. It names them all, since nobody has asked for it with -prune.
+// printRemoved prints the copied entries that Apply has removed. The list is never shortened, because these removals happen even
+// without -prune.
 func (m *migration) printRemoved(p *clustercopy.Plan) {
 	for _, c := range p.Changes {
 		if c.Action == clustercopy.Remove && c.Err == nil {

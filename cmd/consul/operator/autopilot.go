@@ -55,7 +55,7 @@ func autopilotSetCommand(a *command.App) *command.Command {
 	upgrade := c.Flags.String("upgrade-version-tag", "", "Accepted for compatibility; has no effect.")
 	return c.DoWithClient(func(client *api.Client) error {
 		q := c.Query()
-		q.AllowStale = false // the result is written back
+		q.AllowStale = false // this is a read-modify-write, so it needs current data
 		conf, err := client.Operator().AutopilotGetConfiguration(q)
 		if err != nil {
 			return command.AdviseNoLeader(command.Failure("Error querying Autopilot configuration: %s", err))

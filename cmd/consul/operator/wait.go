@@ -24,7 +24,7 @@ const (
 	// waitSteady is how long an observation must stay unchanged to be trusted. Autopilot polls the
 	// servers every second with a half-second timeout, so its report may briefly predate a restart.
 	waitSteady = 2 * time.Second
-	// observeTimeout bounds one observation. An agent waits 7 s for a leader.
+	// observeTimeout is the timeout for one observation. It must exceed the 7 s for which an agent waits for a leader.
 	observeTimeout = 10 * time.Second
 )
 
@@ -58,8 +58,8 @@ type observation struct {
 	denied  bool     // the token was refused
 }
 
-// waitHealthy polls until the cluster has been healthy for waitSteady.
-// If the cluster is healthy when the timeout expires, it is allowed to complete that period.
+// waitHealthy polls until the cluster has been healthy for waitSteady. If the cluster is healthy when the timeout expires, polling
+// continues for the rest of the waitSteady period.
 func waitHealthy(a *command.App, timeout time.Duration, observe func(context.Context) observation) error {
 	deadline := time.Now().Add(timeout)
 	var last observation
@@ -212,7 +212,7 @@ func (o observer) missingServices(q *api.QueryOptions) ([]string, error) {
 	for _, check := range checks {
 		id := check.ServiceID
 		if s := local[id]; maintained(id) || s != nil && s.Proxy != nil && maintained(s.Proxy.DestinationServiceID) {
-			continue // an operator has taken the service, and with it its sidecar, out of the answers
+			continue // an operator has put the service into maintenance, which also covers its sidecar
 		}
 		if check.Status == api.HealthCritical {
 			missing = append(missing, fmt.Sprintf("check %s is critical", check.CheckID))

@@ -17,7 +17,8 @@ import (
 	"consul.internal/model/extcheck"
 )
 
-// externalNode returns the name of the node of an external service. Each service has its own, so that its probe affects no other.
+// externalNode returns the node name for an external service. Each service gets its own node, so that a failed ping probe of the
+// node affects only that service.
 func externalNode(id string) string { return "external-" + id }
 
 // externalRegistration is a body of /v1/catalog/register. The API client's type lacks some fields of a check's definition.
@@ -28,7 +29,7 @@ type externalRegistration struct {
 	Checks        []*catalog.Check
 }
 
-// registerExternal registers the services of the files in the catalog. It checks all files before it writes.
+// registerExternal registers the services defined in files directly in the catalog. It validates all files before the first write.
 func registerExternal(c *command.Command, files []string, probe bool) error {
 	set, err := fileServices(files)
 	if err != nil {
@@ -92,8 +93,8 @@ func externalOf(d *definition.Service, probe bool) (*externalRegistration, error
 	return r, nil
 }
 
-// write registers the service, and removes its checks that the file no longer has. A check with the same request keeps its status,
-// so that registering a file again takes nothing out of DNS.
+// write registers the service, and deregisters checks that its definition file no longer contains. A check whose request is
+// unchanged keeps its status, so that registering a file again does not drop the service from DNS.
 func (r *externalRegistration) write(client *api.Client, token string) error {
 	read, write := &api.QueryOptions{Token: token}, &api.WriteOptions{Token: token}
 	node, err := ownNode(client, r.Node, read)
@@ -130,13 +131,14 @@ func (r *externalRegistration) write(client *api.Client, token string) error {
 	return nil
 }
 
-// sameRequest reports whether two definitions differ in their times at most.
+// sameRequest reports whether a and b are equal apart from their interval and timeouts.
 func sameRequest(a, b catalog.CheckDefinition) bool {
 	a.Interval, a.Timeout, a.DeregisterCriticalServiceAfter = b.Interval, b.Timeout, b.DeregisterCriticalServiceAfter
 	return reflect.DeepEqual(a, b)
 }
 
-// ownNode returns an external node with its services, or nil if there is none. It refuses a node of another kind.
+// ownNode returns the named external node with its services, or nil if it does not exist. It returns an error if the node exists
+// but is not external.
 func ownNode(client *api.Client, name string, read *api.QueryOptions) (*api.CatalogNode, error) {
 	found, _, err := client.Catalog().Node(name, read)
 	if err != nil || found == nil || found.Node == nil {
@@ -148,7 +150,7 @@ func ownNode(client *api.Client, name string, read *api.QueryOptions) (*api.Cata
 	return found, nil
 }
 
-// deregisterExternal removes an external service, and its node unless that has others.
+// deregisterExternal deregisters an external service. It also deregisters the node if no other service remains on it.
 func deregisterExternal(client *api.Client, id string) error {
 	name := externalNode(id)
 	node, err := ownNode(client, name, nil)

@@ -141,7 +141,7 @@ func fileServices(files []string) (*definition.Set, error) {
 	return &settings.Definitions.Set, nil
 }
 
-// fileRegistrations returns the services of the files in the API client's type.
+// fileRegistrations reads service definition files and converts the services to the API client's type.
 func fileRegistrations(files []string) ([]*api.AgentServiceRegistration, error) {
 	set, err := fileServices(files)
 	if err != nil {

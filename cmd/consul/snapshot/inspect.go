@@ -82,7 +82,7 @@ every record with its type. The output contains secrets.`)
 	return c
 }
 
-// decodeZone returns a part of a DNS zone as the HTTP API shows records. They are stored in wire format.
+// decodeZone converts a snapshot record with part of a DNS zone from DNS wire format to the format of the HTTP API.
 func decodeZone(rec snapfile.Record) (any, error) {
 	p, err := clustercopy.ZonePart(rec)
 	if err != nil {

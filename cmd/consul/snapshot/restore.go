@@ -16,8 +16,8 @@ import (
 	"consul.internal/internal/snapfile"
 )
 
-// restorer is one run of "snapshot restore". Scripts expect a single line on standard output from a
-// restore of everything, so the rest goes to standard error.
+// restorer is one run of "snapshot restore". A full restore prints a single line to standard output, as scripts expect. Its other
+// messages go to standard error.
 type restorer struct {
 	*command.Command
 	part
@@ -128,8 +128,8 @@ func (r *restorer) restore(f io.ReadSeeker, interactive bool) error {
 	return nil
 }
 
-// backUp saves the present state, unless reading it has failed with err. Call it after the prompt,
-// during which the state may change.
+// backUp saves the cluster's current state to a file. A non-nil err means that an earlier read of the state failed, and counts as a
+// failed backup. Call backUp after the confirmation prompt, because the state may change while the prompt waits.
 func (r *restorer) backUp(err error, interactive bool) error {
 	if r.noBackup {
 		return nil
@@ -156,8 +156,8 @@ func (r *restorer) summarizePresent() (snapfile.Summary, error) {
 	return s, errors.Join(err, content.Close())
 }
 
-// savePresent saves the leader's state in a new file. Its default name does not end in .snap,
-// because scripts restore the newest such file.
+// savePresent saves the leader's state to a new file. The default file name does not end in .snap, so that scripts that restore the
+// newest *.snap file do not pick it up.
 func (r *restorer) savePresent() error {
 	file := cmp.Or(r.backup, "before-restore-"+time.Now().UTC().Format("20060102T150405.000Z")+".backup")
 	if _, err := os.Lstat(file); err == nil {

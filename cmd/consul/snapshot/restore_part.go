@@ -26,7 +26,7 @@ type part struct {
 // aclKinds are the kinds that -only=acls selects.
 const aclKinds = "policies,roles,auth-methods,binding-rules,tokens"
 
-// errIncomplete means that a partial restore has named entries that it could not bring back.
+// errIncomplete means that a partial restore could not restore some entries. Those entries have already been printed.
 var errIncomplete = errors.New("some entries are blocked")
 
 func kindNames() (names []string) {
@@ -49,7 +49,7 @@ func (r *restorer) addPartFlags() {
 	}
 }
 
-// kinds returns the kinds of -only, or none for a restore of everything.
+// kinds returns the kinds that -only selects, or nil for a full restore.
 func (r *restorer) kinds() (kinds []clustercopy.Kind, err error) {
 	if err := r.RefuseEmpty("only", "prefix"); err != nil || r.only == "" {
 		return nil, err
@@ -69,7 +69,7 @@ func (r *restorer) kinds() (kinds []clustercopy.Kind, err error) {
 	return slices.DeleteFunc(clustercopy.RestoreKinds(), func(k clustercopy.Kind) bool { return !slices.Contains(names, k.Name) }), nil
 }
 
-// restorePart brings back the entries of some kinds by ordinary writes, while the cluster runs on.
+// restorePart restores the entries of the given kinds through ordinary API writes, while the cluster keeps running.
 func (r *restorer) restorePart(f io.Reader, kinds []clustercopy.Kind, cfg *api.Config, interactive bool) error {
 	display := migrate.NewDisplay(r.Command, cfg, r.prune, r.verbose)
 	undo := &clustercopy.Restore{To: display.To, Prune: r.prune, Force: r.force}
@@ -110,7 +110,8 @@ func (r *restorer) restorePart(f io.Reader, kinds []clustercopy.Kind, cfg *api.C
 func (r *restorer) planPart(f io.Reader, kinds []clustercopy.Kind, undo *clustercopy.Restore) (plans []*clustercopy.Plan, err error) {
 	keys := slices.ContainsFunc(kinds, func(k clustercopy.Kind) bool { return k.Name == "keys" })
 	wanted := func(key string) bool {
-		// An older record would make "consul migrate" revive what was deleted since, so -prefix must name it.
+		// Restore the copy record of "consul migrate" only if -prefix selects it explicitly. With an outdated record, the next
+		// migration would recreate entries that were deleted since.
 		record := strings.HasPrefix(key, clustercopy.RecordPrefix) && !strings.HasPrefix(r.prefix, clustercopy.RecordPrefix)
 		return keys && strings.HasPrefix(key, r.prefix) && !record
 	}
@@ -146,12 +147,12 @@ func (r *restorer) planPart(f io.Reader, kinds []clustercopy.Kind, undo *cluster
 	return plans, nil
 }
 
-// meetsOldRelease reports whether this agent or a server that it knows runs a release before 0.3.0, which was the
-// first to report its release after a plus sign.
+// meetsOldRelease reports whether the agent or any live server that it knows runs a release before 0.3.0. Those releases have no
+// plus sign in their build tag.
 func (r *restorer) meetsOldRelease() bool {
 	const alive = 1
-	self, _ := r.agent.Agent().NodeName()    // without it only the servers count
-	lan, _ := r.agent.Agent().Members(false) // the present state has just been read from this agent
+	self, _ := r.agent.Agent().NodeName()    // on error, only the servers are checked
+	lan, _ := r.agent.Agent().Members(false) // unlikely to fail: this agent has just served a snapshot
 	wan, _ := r.agent.Agent().Members(true)  // fails at a client agent
 	return slices.ContainsFunc(append(lan, wan...), func(m *api.AgentMember) bool {
 		return (m.IsConsulServer() || m.Name == self) && m.Status == alive && !strings.Contains(m.Tags["build"], "+")
@@ -175,7 +176,7 @@ func applyPart(display *migrate.Display, plans []*clustercopy.Plan) (refused int
 	return refused, nil
 }
 
-// partFlags returns the flags with which the safety copy brings back what this restore replaces or deletes.
+// partFlags returns the "snapshot restore" flags that the user needs to undo this partial restore from the backup file.
 func (r *restorer) partFlags() string {
 	if r.only == "" {
 		return ""

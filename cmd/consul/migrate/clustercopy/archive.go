@@ -24,10 +24,10 @@ type Archive struct {
 	Index     uint64
 	ClusterID string
 
-	origin  string                      // the cluster that created the data, if they were restored into another one
-	missing promotion.Kinds             // what a secondary datacenter had never copied from its primary
-	entries map[string][]*entry         // by the name of their kind
-	held    map[*entry]string           // why an entry is neither written, replaced nor deleted
+	origin  string                      // ID of the cluster that created the data, if it was since restored into another cluster
+	missing promotion.Kinds             // the kinds that a secondary datacenter had never replicated from its primary
+	entries map[string][]*entry         // keyed by kind name
+	held    map[*entry]string           // entries that a restore must not write, replace or delete, with the reason
 	zones   map[string][]*dnszone.Patch // the parts of each DNS zone
 }
 
@@ -44,18 +44,18 @@ func ReadArchive(r io.Reader, wanted func(key string) bool) (*Archive, error) {
 	return a, err
 }
 
-// SameCluster reports whether both archives have the data of one cluster, even if it was rebuilt from a backup in between.
+// SameCluster reports whether a and b come from the same cluster. A cluster that was rebuilt from a backup counts as the same.
 func (a *Archive) SameCluster(b *Archive) bool {
 	return a.ClusterID == b.ClusterID || cmp.Or(a.origin, a.ClusterID) == cmp.Or(b.origin, b.ClusterID)
 }
 
-// lacks reports whether the archive is of a secondary datacenter that had never copied one of RestoreKinds. It is false for tokens,
-// because the local ones are complete.
+// lacks reports whether the archive comes from a secondary datacenter that had never replicated the given kind (one of
+// RestoreKinds). It returns false for tokens, because the datacenter's local tokens are complete without replication.
 func (a *Archive) lacks(kind string) bool {
 	stored := map[string]promotion.Kind{
 		"policies": promotion.Policy, "roles": promotion.Role, "config-entries": promotion.ConfigEntry, zonesKind: promotion.Zone,
 	}
-	return a.missing.Has(cmp.Or(stored[kind], promotion.Kind(kind))) // a generic kind has only one name
+	return a.missing.Has(cmp.Or(stored[kind], promotion.Kind(kind))) // generic kinds need no name mapping
 }
 
 func (a *Archive) add(rec snapfile.Record, wanted func(string) bool) error {
@@ -111,8 +111,8 @@ func (a *Archive) add(rec snapfile.Record, wanted func(string) bool) error {
 	return nil
 }
 
-// addRow adds a record of type T in the form of the HTTP API. describe sets the entry's ID and name;
-// an entry without an ID is ignored.
+// addRow decodes rec as a T and adds it to the archive in its HTTP API form. describe sets the entry's ID and name; an entry
+// without an ID is ignored.
 func addRow[T any](a *Archive, kind string, rec snapfile.Record, describe func(*T, *entry)) error {
 	row, e := new(T), new(entry)
 	if err := rec.Decode(row); err != nil {
@@ -157,8 +157,8 @@ func describeConfigEntry(c *configentry.Entry, e *entry) {
 	}
 }
 
-// tidyLinks reduces the links of tokens and roles to their IDs, and drops those to deleted entries.
-// The servers keep such links and outdated names in their records, but refuse them in a write.
+// tidyLinks reduces the policy and role links of each token and role to IDs, and drops links to deleted entries. Stored records may
+// contain dangling links and outdated names, but the servers reject both in a write.
 func (a *Archive) tidyLinks() {
 	exists := map[string]bool{acl.ManagementID: true, acl.ReadOnlyID: true}
 	for _, e := range slices.Concat(a.entries["policies"], a.entries["roles"]) {

@@ -15,8 +15,8 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// externalNodes returns the Kind for agentless nodes, along with their services and checks. Entries
-// written by a bridge are excluded.
+// externalNodes returns the Kind for agentless nodes, along with their services and checks. It excludes entries written by the
+// bridge to a followed Consul cluster.
 func externalNodes() Kind {
 	return Kind{Name: "catalog", list: listExternal, put: putExternal, remove: func(ctx context.Context, to *Cluster, e *entry) error {
 		return to.write(ctx, http.MethodPut, "/v1/catalog/deregister", object{"Node": e.body["Node"], "ServiceID": e.id})

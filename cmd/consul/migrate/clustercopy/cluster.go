@@ -33,7 +33,7 @@ type Cluster struct {
 	Name    string        // "source" or "destination"
 	Timeout time.Duration // per request
 	Waiting func(error)   // called before a request's first retry; optional
-	// KeyPrefix limits the kind "keys" to those that begin with it.
+	// KeyPrefix restricts the copy of the KV store to keys with this prefix.
 	KeyPrefix string
 
 	limited bool // ACLs may filter responses silently; set by Migration.Prepare

@@ -26,7 +26,8 @@ func configEntries() Kind {
 	}
 }
 
-// listConfigEntries lists the kinds that Consul has. A migration therefore neither copies nor prunes a traffic policy.
+// listConfigEntries lists only the config entry kinds that Consul supports. Traffic policies are not among them, so a migration
+// neither copies nor prunes a traffic policy.
 func listConfigEntries(ctx context.Context, c *Cluster) (*listing, error) {
 	l := new(listing)
 	for _, kind := range []string{ // in dependency order; bound-api-gateway is omitted because it is derived
@@ -54,7 +55,8 @@ func listConfigEntries(ctx context.Context, c *Cluster) (*listing, error) {
 	return l, nil
 }
 
-// anyCase is the note for an entry that may apply to more names here than in Consul.
+// anyCase is the note for an entry that contains names with capitals. The destination ignores case, so the entry may match more
+// names than it did in Consul.
 const anyCase = "it has names with capitals, and here names match in any case"
 
 func hasCapitals(o object) bool { return o.text("Name") != strings.ToLower(o.text("Name")) }

@@ -14,8 +14,8 @@ import (
 
 var errEntryChanged = errors.New("it has changed in the destination since the comparison: repeat the command")
 
-// unchanged returns an error if c's entry was written or deleted in the destination after the comparison. Keys need
-// no such read, because their writes check and set.
+// unchanged returns an error if c's entry was written or deleted in the destination after the comparison. KV entries skip this
+// check, because they are written with check-and-set.
 func (k Kind) unchanged(ctx context.Context, to *Cluster, c *Change) error {
 	if k.path == nil || c.to == nil && !k.overwrites {
 		return nil
@@ -33,7 +33,7 @@ func (k Kind) unchanged(ctx context.Context, to *Cluster, c *Change) error {
 	return nil
 }
 
-// blockTwins blocks the entries of a source that would be one entry here, and so replace each other.
+// blockTwins sets an error on source entries whose names differ only in case. In the destination they would overwrite each other.
 func blockTwins(entries []*entry) {
 	first := map[string]*entry{}
 	for _, e := range entries {
@@ -45,8 +45,8 @@ func blockTwins(entries []*entry) {
 	}
 }
 
-// holders describes the tokens and roles that link to a policy or role, or returns "". Deleting a policy can widen
-// their rights, because it may have denied something.
+// holders describes the tokens and roles that link to the policy or role e, or returns "" if none do. Deleting a linked policy can
+// widen their rights, because the policy may contain deny rules.
 func holders(kind string, e *entry, tokensAndRoles []*entry) string {
 	field := map[string]string{"policies": "Policies", "roles": "Roles"}[kind]
 	var names []string
@@ -63,7 +63,8 @@ func holders(kind string, e *entry, tokensAndRoles []*entry) string {
 	return fmt.Sprintf("%d of the tokens and roles here have it, such as %q", len(names), names[0])
 }
 
-// keepHeld makes a conflict of each policy or role that pruning would take from a token or role.
+// keepHeld stops pruning from deleting a policy or role that a token or role still links to. The deletion becomes a Conflict,
+// unless m.Force is set.
 func (m *Migration) keepHeld(ctx context.Context, p *Plan) error {
 	if !m.Prune || p.Count(Extra) == 0 || p.Kind.Name != policies().Name && p.Kind.Name != roles().Name {
 		return nil

@@ -11,9 +11,9 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// addLegacyIntentions reads the intentions of a Consul before 1.9, which has no config entries for them.
-// It adds one service-intentions entry for each destination, with the sources in the order in which
-// they are stored here: exact names first.
+// addLegacyIntentions reads intentions from Consul before 1.9, which does not store them as config entries. It adds one
+// service-intentions entry for each destination service. Sources are sorted as the new cluster stores them: exact names before the
+// wildcard.
 func (l *listing) addLegacyIntentions(ctx context.Context, c *Cluster) error {
 	if slices.ContainsFunc(l.entries, func(e *entry) bool { return e.body.text("Kind") == configentry.KindServiceIntentions }) {
 		return nil
@@ -34,7 +34,7 @@ func (l *listing) addLegacyIntentions(ctx context.Context, c *Cluster) error {
 	order := func(a, b object, field string) int {
 		return cmp.Compare(strings.ToLower(a.text(field)), strings.ToLower(b.text(field)))
 	}
-	slices.SortStableFunc(all, func(a, b object) int { // of two with the same names, the denial comes first
+	slices.SortStableFunc(all, func(a, b object) int { // among duplicates, deny sorts before allow
 		return cmp.Or(order(a, b, "DestinationName"), cmp.Compare(rank(a), rank(b)), order(a, b, "SourceName"), order(b, a, "Action"))
 	})
 	var last object

@@ -24,8 +24,8 @@ func removeKey(ctx context.Context, to *Cluster, e *entry) error {
 	return to.write(ctx, http.MethodPut, "/v1/txn", []object{{"KV": object{"Verb": "delete-cas", "Key": e.key, "Index": e.index}}})
 }
 
-// markSessionKeys marks the keys that the source deletes when their session ends. A copy would
-// stay for good: Patroni would take its old leader key for a current one.
+// markSessionKeys excludes the keys that the source deletes when their session ends. A copy has no session and would never be
+// deleted: Patroni, for example, would mistake its old leader key for a current one.
 func markSessionKeys(ctx context.Context, from *Cluster, l *listing) error {
 	if !slices.ContainsFunc(l.entries, func(e *entry) bool { return e.session != "" }) {
 		return nil
@@ -125,7 +125,7 @@ func putKey(ctx context.Context, to *Cluster, e, old *entry) error {
 	if err := to.checkAndSet(ctx, fmt.Sprintf("%s?flags=%d&cas=%d", keyPath(e.key), e.flags, casIndex(old)), e.value); err != nil {
 		return err
 	}
-	var now []struct { // that answer has no index
+	var now []struct { // read the key back: the PUT response has no index
 		Value       []byte
 		ModifyIndex uint64
 	}
@@ -135,7 +135,7 @@ func putKey(ctx context.Context, to *Cluster, e, old *entry) error {
 	return nil
 }
 
-// casIndex returns the index that replaces old, or creates the key if old is nil.
+// casIndex returns the check-and-set index for overwriting old. If old is nil, it returns 0, which creates the key.
 func casIndex(old *entry) uint64 {
 	if old == nil {
 		return 0

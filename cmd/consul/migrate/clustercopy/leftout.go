@@ -13,7 +13,7 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// ownKind is a kind of entry that Consul does not have. A migration names these entries, and does not copy them.
+// ownKind is a kind of entry that this product has and Consul does not. A migration reports such entries but does not copy them.
 type ownKind struct {
 	name, path string
 	beside     string // the Kind whose copy is incomplete without these entries, or ""
@@ -31,8 +31,9 @@ func ownKinds() []ownKind {
 	}
 }
 
-// LeftOut returns a plan for each kind that only this product has, if the source has such entries. An entry that the
-// destination lacks is Blocked. If only is not nil, it returns just the kinds that belong to one of those.
+// LeftOut reports the source's entries that a migration does not copy, with one plan for each kind that Consul lacks. An entry that
+// is missing from the destination is Blocked. If the argument only is not nil, LeftOut checks just the kinds that accompany the
+// kinds in that list (see ownKind.beside).
 func (m *Migration) LeftOut(ctx context.Context, only []Kind) (plans []*Plan, err error) {
 	for _, k := range ownKinds() {
 		if only != nil && !slices.ContainsFunc(only, func(o Kind) bool { return o.Name == k.beside }) {
@@ -76,8 +77,8 @@ func (m *Migration) compareNames(ctx context.Context, k ownKind) (*Plan, error) 
 	return p, nil
 }
 
-// names returns the names of a cluster's entries, with the number of records of each DNS zone. A cluster that does not know the
-// kind has none.
+// names returns the names of c's entries of this kind. Each DNS zone maps to its number of records. The result is nil if c does not
+// support the kind.
 func (k ownKind) names(ctx context.Context, c *Cluster) (map[string]int, error) {
 	var entries []struct {
 		Name, AccessorID string
@@ -96,7 +97,7 @@ func (k ownKind) names(ctx context.Context, c *Cluster) (map[string]int, error) 
 	return names, nil
 }
 
-// drainScope identifies a drain in both clusters, which its ID does not.
+// drainScope is what a drain applies to. Drains are matched by scope, because their IDs differ between clusters.
 type drainScope struct {
 	Zone, Service string
 	NodeMeta      map[string]string

@@ -12,13 +12,13 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// Migration copies from a cluster of Consul while both clusters are in use. It keeps a record of its
-// copies in the destination, and leaves alone what has changed there since.
+// Migration copies data from a Consul cluster while both clusters are in use. It records each copy in the destination, so that a
+// later run does not overwrite entries that were edited in the destination since.
 type Migration struct {
 	From, To *Cluster
-	Prune    bool // delete what the source does not have
-	Force    bool // also replace or delete what has changed in the destination
-	Logins   bool // copy the tokens of logins, as ordinary tokens
+	Prune    bool // delete entries that the source does not have
+	Force    bool // also replace or delete entries that have changed in the destination
+	Logins   bool // copy tokens created by an ACL login, as ordinary tokens
 	Catalog  bool // copy the catalog even while the destination follows a cluster of Consul
 
 	source   sourceAccess
@@ -40,7 +40,7 @@ func (m *Migration) Prepare(ctx context.Context) (err error) {
 	var primary struct{ Datacenter string }
 	for path, out := range map[string]any{"/v1/operator/federation": &followed, "/v1/operator/federation/primary": &primary} {
 		_, err := m.To.Do(ctx, http.MethodGet, path, nil, out)
-		if err != nil && consulhttp.Status(err).Code != http.StatusNotFound { // an earlier release
+		if err != nil && consulhttp.Status(err).Code != http.StatusNotFound { // earlier releases answer 404
 			return fmt.Errorf("could not read the state of the federation, which needs a management token: %w", err)
 		}
 	}
@@ -48,8 +48,8 @@ func (m *Migration) Prepare(ctx context.Context) (err error) {
 	return nil
 }
 
-// recordAt returns the cluster that has the record of k. What all datacenters share is recorded in the
-// primary, so that the migration of a secondary knows what was deleted since the migration of the primary.
+// recordAt returns the cluster that stores the copy record for k. Replicated kinds are recorded in the primary datacenter. That
+// way, migrating a secondary datacenter does not recreate entries that were deleted after the primary was migrated.
 func (m *Migration) recordAt(k Kind) *Cluster {
 	if k.replicated {
 		return m.primary
@@ -57,7 +57,7 @@ func (m *Migration) recordAt(k Kind) *Cluster {
 	return m.To
 }
 
-// Compare returns the plan for one kind, in which the destination's own changes are conflicts.
+// Compare returns the plan for kind k. Entries that were changed in the destination since the last copy are marked as conflicts.
 func (m *Migration) Compare(ctx context.Context, k Kind) (*Plan, error) {
 	switch k.Name {
 	case tokens().Name:
@@ -67,7 +67,8 @@ func (m *Migration) Compare(ctx context.Context, k Kind) (*Plan, error) {
 	case externalNodes().Name:
 		k.examine = m.examineFollowed
 	}
-	// The record is read first: it then names no copy that another run makes after the listing.
+	// Read the copy record before listing the entries. Otherwise the record could include a copy that a concurrent run wrote after
+	// the listing, and that copy would look deleted.
 	r, err := readRecord(ctx, m.recordAt(k), k.Name)
 	if err != nil {
 		return nil, err
@@ -108,7 +109,8 @@ func (m *Migration) markConflicts(p *Plan, r *record) {
 	}
 }
 
-// conflict returns what has happened to c's entry in the destination since its recorded version, or "".
+// conflict describes how c's entry has changed in the destination since the recorded version. It returns "" if there is no
+// conflict.
 func conflict(c *Change, recorded string) string {
 	switch {
 	case c.to == nil && recorded == "":
@@ -137,8 +139,8 @@ func forced(a Action) string {
 
 func (c *Change) identity() string { return cmp.Or(c.from, c.to).identity() }
 
-// Record notes in the destination which entries of p are equal on both sides, and which Apply has written.
-// After an interruption it still tries for a few seconds.
+// Record updates the destination's copy record with the entries of p that Apply has written or that are equal in both clusters. If
+// ctx is already canceled, Record still tries for a few seconds.
 func (m *Migration) Record(ctx context.Context, p *Plan) error {
 	versions := map[string]string{}
 	for _, c := range p.equal {
@@ -168,7 +170,8 @@ func (m *Migration) Record(ctx context.Context, p *Plan) error {
 	return nil
 }
 
-// examineLogins turns the tokens of logins into ordinary ones if that was asked for. Only a login may set AuthMethod.
+// examineLogins turns login tokens into ordinary tokens if m.Logins is set. It strips AuthMethod, because only a login may set that
+// field.
 func (m *Migration) examineLogins(_ context.Context, _ *Cluster, l *listing) error {
 	for _, e := range l.entries {
 		switch {
@@ -201,7 +204,7 @@ func examineConfigEntries(ctx context.Context, from *Cluster, l *listing) error 
 	return l.addLegacyIntentions(ctx, from)
 }
 
-// markResolvers keeps the source's resolvers out of DNS, where they have no effect in Consul.
+// markResolvers adds metadata to the source's service-resolver entries so that they do not affect DNS, just as in Consul.
 func markResolvers(l *listing) {
 	for _, e := range l.entries {
 		meta := e.body.child("Meta")

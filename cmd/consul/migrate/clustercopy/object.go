@@ -57,7 +57,8 @@ func (o object) differing(other object) (out []string) {
 	both := object{}
 	maps.Copy(both, o)
 	maps.Copy(both, other)
-	policy := both.text("Kind") == configentry.KindTrafficPolicy // an empty field turns a default off, a missing one does not
+	// In a traffic policy, an empty field disables a default, while a missing field keeps it.
+	policy := both.text("Kind") == configentry.KindTrafficPolicy
 	for _, f := range slices.Sorted(maps.Keys(both)) {
 		if canonical(f, o[f]) != canonical(f, other[f]) || policy && (o[f] == nil) != (other[f] == nil) {
 			out = append(out, f)

@@ -26,16 +26,16 @@ type Kind struct {
 	// put writes an entry. old is nil if the destination lacks it.
 	put    func(ctx context.Context, to *Cluster, e, old *entry) error
 	remove func(ctx context.Context, to *Cluster, e *entry) error
-	// path returns where an entry is read, to see whether it has changed since the comparison. It may be nil.
+	// path returns the URL path for reading one entry. Apply uses it to detect changes made since the comparison. It may be nil.
 	path func(*entry) string
-	// overwrites is set if the creation of an entry replaces an existing one.
+	// overwrites is set if creating an entry silently replaces an existing entry with the same name.
 	overwrites bool
 	// putMany writes several entries atomically. It may be nil.
 	putMany func(context.Context, *Cluster, []*Change) error
 	// ordered forces sequential writes, for entries that depend on each other or are matched by
 	// creation order.
 	ordered bool
-	// replicated is set if the primary datacenter stores the entries, and the others copy them.
+	// replicated is set if secondary datacenters replicate the entries from the primary datacenter.
 	replicated bool
 }
 
@@ -53,19 +53,19 @@ type entry struct {
 	node    string // case-folded node name; catalog entries only
 	body    object
 	value   []byte        // KV entries only, instead of body
-	batch   dnszone.Batch // DNS zones only: the write that restores one
-	mark    dnszone.Mark  // DNS zones only
+	batch   dnszone.Batch // DNS zones only: the write that restores the zone
+	mark    dnszone.Mark  // DNS zones only: the zone's SOA serial and when it last changed
 	flags   uint64
 	index   uint64 // the entry's ModifyIndex
-	written uint64 // the ModifyIndex of a KV entry's copy, once it is written; 0 if that is unknown
+	written uint64 // ModifyIndex of a KV entry's copy after it is written; 0 if unknown
 	session string // the session that holds a KV entry
 
-	note    string // how a copy's meaning differs
+	note    string // tells the user how the copy behaves differently from the original
 	login   bool   // a token that is skipped only because it comes from a login
 	initial bool   // every new cluster has the entry in this form
 
 	skip   string // why the entry is not meant to be copied
-	noCopy bool   // with skip: a copy in the destination is removed
+	noCopy bool   // set together with skip: also delete any existing copy in the destination
 	err    error  // why it could not be read
 	locked string // why it must not be replaced or deleted
 }
@@ -78,7 +78,7 @@ type listing struct {
 	absent  bool            // an older version lacks the endpoint, or a proxy hides it
 	agents  map[string]bool // case-folded names of nodes that run an agent
 
-	failures []string // what could not be read, for another cause than ACLs
+	failures []string // read failures that were not caused by ACLs
 }
 
 // get reads the list at path into out. An unsupported or disabled feature counts as an empty list.
@@ -89,7 +89,7 @@ func (l *listing) get(ctx context.Context, c *Cluster, path string, out any) err
 	case status.Code == http.StatusUnauthorized && strings.Contains(status.Text, "ACL support disabled"):
 		l.off = true
 		return nil
-	case status.Code == http.StatusNotFound && meta.Index > 0: // no keys
+	case status.Code == http.StatusNotFound && meta.Index > 0: // an empty KV listing
 		return nil
 	case status.Code == http.StatusNotFound && (strings.HasPrefix(path, "/v1/acl/") || strings.HasPrefix(path, "/v1/config/")):
 		l.absent = true
@@ -103,12 +103,11 @@ func (l *listing) get(ctx context.Context, c *Cluster, path string, out any) err
 // Action is what a migration does with an entry.
 type Action string
 
-// The actions that a Change can have.
 const (
 	Create   Action = "create"
 	Update   Action = "update"
 	Extra    Action = "only here" // only in the destination; deleted when pruning
-	Remove   Action = "remove"    // a copy of an entry that must have none; always deleted
+	Remove   Action = "remove"    // an existing copy of an entry that must not be copied; deleted even without pruning
 	Skip     Action = "skip"      // deliberately not copied, such as a login token
 	Blocked  Action = "blocked"   // should be copied, but cannot be
 	Conflict Action = "conflict"  // changed in the destination since the last copy; left alone
@@ -130,7 +129,7 @@ func (c *Change) writes(prune bool) bool {
 	return c.Action == Create || c.Action == Update || c.Action == Remove || c.Action == Extra && prune
 }
 
-// sentences joins the texts that are not empty.
+// sentences joins the non-empty texts with semicolons.
 func sentences(texts ...string) string {
 	return strings.Join(slices.DeleteFunc(texts, func(s string) bool { return s == "" }), "; ")
 }
@@ -141,10 +140,10 @@ type Plan struct {
 	Total   int // number of entries in the source
 	Changes []*Change
 	Partial bool // the source's token does not see all entries
-	// Failures says what else could not be read or done.
+	// Failures describes problems that do not belong to a single Change.
 	Failures []string
 
-	equal []*Change // the entries that both sides have alike
+	equal []*Change // entries that are equal in both clusters
 }
 
 // Count returns the number of changes with one of the actions.
@@ -261,7 +260,9 @@ func (p *Plan) Apply(ctx context.Context, to *Cluster, prune bool, progress func
 		})
 		before := len(todo)
 		todo = slices.DeleteFunc(todo, func(c *Change) bool { return c.Err == nil })
-		if err != nil || !p.Kind.ordered || len(todo) == before { // otherwise retry: a failed entry may depend on one written later
+		if err != nil || !p.Kind.ordered || len(todo) == before {
+			// Only ordered kinds are retried, because a failed entry may depend on one written later. Retries end when a pass makes no
+			// progress.
 			return err
 		}
 	}

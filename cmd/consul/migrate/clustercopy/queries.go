@@ -22,6 +22,6 @@ func queries() Kind {
 				e.err = errHidden
 			}
 		}}.kind()
-	k.path = nil // a single query is read in another form
+	k.path = nil // skip the recheck before writes: reading a single query returns a different JSON shape
 	return k
 }

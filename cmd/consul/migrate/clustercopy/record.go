@@ -14,21 +14,22 @@ import (
 )
 
 const (
-	// RecordPrefix begins the keys of the destination that record what was copied. They are never copied or pruned.
+	// RecordPrefix is the KV prefix under which the destination records what was copied. Keys under it are never copied or pruned.
 	RecordPrefix = "consul-migrate/record/"
-	// pageSize is the number of entries in one such key, which then has at most 200 KiB.
+	// pageSize is the maximum number of record entries in one KV key. It keeps the value within 200 KiB.
 	pageSize = 5000
 )
 
-// record has the version that each copy of one kind had in the destination, by the digest of its identity.
-// It outlives a copy that someone else deletes, so that the copy is not made again.
+// record tracks the copied entries of one kind. It maps each entry's identity to the version that the copy had in the destination.
+// An entry stays in the record when someone else deletes the copy, so that the next run does not recreate it.
 type record struct {
 	at     *Cluster
 	prefix string
 	pages  []*page
 }
 
-// page is the part of a record that one key holds. An entry stays on its page, so pages can be written one by one.
+// page is the part of a copy record that is stored in one KV key. Entries never move between pages, so each page can be written
+// independently.
 type page struct {
 	key      string
 	index    uint64
@@ -41,7 +42,8 @@ func digest(text string) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:12])
 }
 
-// identity names e in a record. Any token that reads keys can read the record, so it has no digest of a secret.
+// identity returns the digest that identifies e in the copy record. For an ACL token it hashes the accessor ID instead of the
+// secret, because anyone with KV read access can read the record.
 func (e *entry) identity() string {
 	if e.body.text("SecretID") != "" {
 		return digest(e.id)
@@ -49,7 +51,8 @@ func (e *entry) identity() string {
 	return digest(e.key)
 }
 
-// version changes when e does. That of a key is its index, because a digest would give a short value away.
+// version returns a string that changes whenever e changes. For a KV entry it is the ModifyIndex, because a short value could be
+// guessed from its digest.
 func (e *entry) version() string {
 	if e.body == nil {
 		return strconv.FormatUint(e.index, 10)
@@ -82,7 +85,7 @@ func readRecord(ctx context.Context, at *Cluster, kind string) (*record, error) 
 	return r, nil
 }
 
-// pageOf returns the page that has an identity, or nil.
+// pageOf returns the page that contains id, or nil.
 func (r *record) pageOf(id string) *page {
 	for _, p := range r.pages {
 		if _, ok := p.versions[id]; ok {
@@ -100,7 +103,7 @@ func (r *record) get(id string) string {
 	return ""
 }
 
-// set records a version in memory. The version "" forgets the entry.
+// set records a version in memory. An empty version removes id from the record.
 func (r *record) set(id, version string) {
 	if r.get(id) == version {
 		return
@@ -131,7 +134,8 @@ func (r *record) pageWithRoom() *page {
 	}
 }
 
-// updateRecord stores versions by identity. It starts again if another run has written the record meanwhile.
+// updateRecord writes versions, keyed by entry identity, to the copy record. It retries if another run wrote the record
+// concurrently.
 func updateRecord(ctx context.Context, at *Cluster, kind string, versions map[string]string) (err error) {
 	for range attempts {
 		if err = tryUpdateRecord(ctx, at, kind, versions); !errors.Is(err, errChanged) {
@@ -162,7 +166,8 @@ func tryUpdateRecord(ctx context.Context, at *Cluster, kind string, versions map
 
 var errChanged = errors.New("the key has changed in the destination since the comparison: repeat the command")
 
-// checkAndSet sends a write with ?cas, whose refusal has the status 200.
+// checkAndSet sends a PUT to path, which must include ?cas. It returns errChanged on an index mismatch, which the API reports as
+// status 200 with the body false.
 func (c *Cluster) checkAndSet(ctx context.Context, path string, in any) error {
 	var done bool
 	if _, err := c.Do(ctx, http.MethodPut, path, in, &done); err != nil || done {

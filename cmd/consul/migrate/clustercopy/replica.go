@@ -11,13 +11,15 @@ import (
 )
 
 const (
-	// replicaWait limits AwaitReplica, because the primary may be down or change all the time.
+	// replicaWait is the timeout of AwaitReplica. Replication may never catch up if the primary datacenter is down or keeps
+	// changing.
 	replicaWait = 10 * time.Second
 	replicaPoll = 200 * time.Millisecond
 )
 
-// AwaitReplica waits until a secondary datacenter has the primary's entries of the named kind. Such entries are
-// read here but written there, so a comparison would otherwise miss the latest changes, its own included.
+// AwaitReplica waits until c, if it is a secondary datacenter, has replicated the primary's entries of the named kind. These
+// entries are written to the primary but read from the secondary. Without the wait, a comparison could miss recent writes, even
+// those of this command.
 func AwaitReplica(ctx context.Context, c *Cluster, kind string) {
 	at := slices.IndexFunc(Kinds(), func(k Kind) bool { return k.Name == kind && k.replicated })
 	if at < 0 {
@@ -28,7 +30,7 @@ func AwaitReplica(ctx context.Context, c *Cluster, kind string) {
 	var primary struct{ Datacenter string }
 	var own []struct{ Datacenter string }
 	var replication struct{ ReplicationType string }
-	// A failed read leaves its result empty, and the comparison then reports the cause.
+	// Ignore read errors. A failed read leaves its result empty, and the comparison that follows reports the cause.
 	_, _ = c.Do(ctx, http.MethodGet, "/v1/operator/federation/primary", nil, &primary)
 	if primary.Datacenter == "" {
 		return
@@ -54,14 +56,14 @@ func AwaitReplica(ctx context.Context, c *Cluster, kind string) {
 	}
 }
 
-// in returns c for another datacenter.
+// in returns a copy of c that sends its requests to the given datacenter.
 func (c *Cluster) in(datacenter string) *Cluster {
 	at, client := *c, *c.Client
 	at.Client, client.Datacenter = &client, datacenter
 	return &at
 }
 
-// sharedVersions returns the version of each entry that is not local to its datacenter.
+// sharedVersions returns the versions of c's entries by key, omitting datacenter-local entries such as local tokens.
 func (k Kind) sharedVersions(ctx context.Context, c *Cluster) (map[string]string, error) {
 	l, err := k.list(ctx, c)
 	if err != nil {

@@ -24,7 +24,7 @@ type resource struct {
 	describe func(*Cluster, *entry)
 	// numbered allows duplicate keys, which are then distinguished by creation order.
 	numbered   bool
-	replicated bool // see Kind
+	replicated bool // secondary datacenters replicate the entries from the primary
 }
 
 func (r resource) kind() Kind {
@@ -61,7 +61,7 @@ func (r resource) list(ctx context.Context, c *Cluster) (*listing, error) {
 		e.body.strip("ID")
 		unread := e.err != nil
 		r.describe(c, e)
-		if e.key != "" && (unread || errors.Is(e.err, errHidden)) { // its key may be wrong, so pruning is unsafe
+		if e.key != "" && (unread || errors.Is(e.err, errHidden)) { // The entry's matching key may be wrong, so pruning is unsafe.
 			hidden.Store(true)
 		}
 		return nil

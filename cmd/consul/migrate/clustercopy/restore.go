@@ -15,14 +15,14 @@ import (
 	"consul.internal/internal/client/consulhttp"
 )
 
-// Restore plans the return of some kinds to the state of an archive. Unlike a migration it matches
-// entries by their IDs, and keeps those.
+// Restore plans how to roll selected kinds back to their state in an archive. Unlike a Migration, it matches entries by ID and
+// preserves their IDs.
 type Restore struct {
-	Saved, Present *Archive // Present is a snapshot that To has just taken
+	Saved, Present *Archive // the archive to restore, and a fresh snapshot of To
 	To             *Cluster
 	Prune          bool // the plans will be applied with pruning
 	Force          bool // bring back deleted tokens
-	Old            bool // an agent on the way of the writes cannot create an entry under its ID
+	Old            bool // the agent or a server is too old to create an entry with a given ID
 }
 
 // RestoreKinds returns the kinds that a Restore can bring back, in dependency order.
@@ -42,32 +42,34 @@ func RestoreKinds() []Kind {
 	}, GenericKinds(generic.Kinds())...)
 }
 
-// byID returns a Kind whose entries are written under their ID, whether or not they exist. It is
-// ordered, so that a write is repeated after the deletion of an entry that had its name.
+// byID returns a Kind that writes each entry to path/ID, whether or not the entry exists. The Kind is ordered, so that a write that
+// failed on a name clash is retried after the clashing entry is deleted.
 func byID(name, path string) Kind {
 	k := Kind{Name: name, ordered: true,
 		put: func(ctx context.Context, to *Cluster, e, old *entry) error {
 			err := to.write(ctx, http.MethodPut, path+"/"+url.PathEscape(e.id)+"?restore", e.body)
-			if old == nil && strings.Contains(consulhttp.Status(err).Text, e.id) { // the text may show a query's secret ID
+			if old == nil && strings.Contains(consulhttp.Status(err).Text, e.id) {
+				// Replace the error text, which may reveal a prepared query's secret ID.
 				return errors.New("the cluster cannot create it under its ID: upgrade this agent and all servers first")
 			}
 			return err
 		},
 		remove: func(ctx context.Context, to *Cluster, e *entry) error {
 			err := to.write(ctx, http.MethodDelete, path+"/"+url.PathEscape(e.id), nil)
-			if consulhttp.Status(err).Code == http.StatusNotFound { // a binding rule goes with its auth method
+			if consulhttp.Status(err).Code == http.StatusNotFound { // deleting an auth method also deletes its binding rules
 				return nil
 			}
 			return err
 		},
 	}
-	if name != "queries" { // see queries
+	if name != "queries" { // reading a single query returns a different JSON shape
 		k.path = func(e *entry) string { return path + "/" + url.PathEscape(e.id) }
 	}
 	return k
 }
 
-// createdApart is like byID for a kind whose ordinary creation takes the ID.
+// createdApart is like byID, but creates missing entries through the regular create endpoint. That endpoint must accept a
+// caller-chosen ID.
 func createdApart(name, path string) Kind {
 	k := byID(name, path)
 	update := k.put
@@ -83,7 +85,7 @@ func createdApart(name, path string) Kind {
 
 var errKeyChanged = errors.New("it was written or locked after the comparison")
 
-// keyError explains the failure of a transaction.
+// keyError replaces the 409 error of a failed KV transaction with its likely causes. Other errors are returned unchanged.
 func keyError(err error) error {
 	if consulhttp.Status(err).Code == http.StatusConflict {
 		return fmt.Errorf("%w, or the token may not write it", errKeyChanged)
@@ -112,7 +114,8 @@ func pruneKey(ctx context.Context, to *Cluster, e *entry) error {
 	return keyByPath(ctx, to, http.MethodDelete, &entry{key: e.key}, e.index)
 }
 
-// keyByPath changes a key whose name is not UTF-8, which the JSON of a transaction cannot carry.
+// keyByPath writes or deletes a key through /v1/kv. It is for key names that are not valid UTF-8, which a JSON transaction cannot
+// carry.
 func keyByPath(ctx context.Context, to *Cluster, method string, e *entry, index uint64) error {
 	var done bool
 	_, err := to.Do(ctx, method, fmt.Sprintf("%s?flags=%d&cas=%d", keyPath(e.key), e.flags, index), e.value, &done)
@@ -187,7 +190,7 @@ func (r *Restore) compareEntries(ctx context.Context, k Kind) (*Plan, error) {
 	return p, nil
 }
 
-// neededByToken returns the IDs of the command's token and of the roles and policies from which it has its rights.
+// neededByToken returns the IDs of this command's ACL token and of the roles and policies that grant its rights.
 func (r *Restore) neededByToken() map[string]bool {
 	needed := map[string]bool{}
 	follow := func(e *entry) {
@@ -199,7 +202,7 @@ func (r *Restore) neededByToken() map[string]bool {
 		if e.body.text("SecretID") != r.To.Client.Token {
 			continue
 		}
-		if follow(e); needed[acl.ManagementID] { // that policy never changes
+		if follow(e); needed[acl.ManagementID] { // the management policy never changes, so only the token needs protection
 			return map[string]bool{e.id: true}
 		}
 		needed[e.id] = true
@@ -212,7 +215,7 @@ func (r *Restore) neededByToken() map[string]bool {
 	return needed
 }
 
-// blockTakenNames blocks the policies, roles and queries whose name now belongs to a newer one.
+// blockTakenNames blocks the restore of a policy, role or query if a newer entry with another ID has taken its name.
 func blockTakenNames(p *Plan) {
 	if !slices.Contains([]string{"policies", "roles", "queries"}, p.Kind.Name) {
 		return

@@ -10,13 +10,13 @@ import (
 	"consul.internal/internal/client/consulhttp"
 )
 
-// sourceAccess says how much of the source's data a listing shows. Consul does not flag results that
-// ACLs have filtered, in older versions or for the anonymous token.
+// sourceAccess describes how much of the source's data this command can see. The responses alone do not tell: Consul does not flag
+// ACL-filtered results in older versions, nor for the anonymous token.
 type sourceAccess struct {
 	management bool // the token is a management token, or the source has no ACLs
-	limited    bool // ACLs may hide entries without a sign
+	limited    bool // ACLs may silently filter responses
 
-	// replication is the state of a secondary datacenter's copies.
+	// replication is the source's ACL replication status, if the source is a secondary datacenter.
 	replication struct {
 		Enabled, Running bool
 		ReplicationType  string
@@ -39,7 +39,7 @@ func examineSource(ctx context.Context, from *Cluster) (a sourceAccess, err erro
 	if err != nil {
 		return a, err
 	}
-	// Any other policy may have a rule that denies.
+	// Only built-in policies are known to read everything; a custom policy may contain a deny rule.
 	readsAll := len(ids) > 0 && !slices.ContainsFunc(ids, func(id string) bool { return !acl.IsBuiltin(id) })
 	a.management = readsAll && slices.Contains(ids, acl.ManagementID)
 	a.limited = !readsAll && !meta.DefaultAllow
@@ -47,7 +47,7 @@ func examineSource(ctx context.Context, from *Cluster) (a sourceAccess, err erro
 	return a, err
 }
 
-// ownPolicies returns the IDs of the policies of c's token, with those of its roles.
+// ownPolicies returns the IDs of the policies that are linked to c's token, directly or through its roles.
 func ownPolicies(ctx context.Context, c *Cluster) (ids []string, err error) {
 	var token object
 	if _, err := c.Do(ctx, http.MethodGet, "/v1/acl/token/self", nil, &token); err != nil {
@@ -70,7 +70,8 @@ func ownPolicies(ctx context.Context, c *Cluster) (ids []string, err error) {
 	return ids, nil
 }
 
-// incomplete returns why the source may lack entries of k that its primary datacenter has, or "".
+// incomplete explains why the source, as a secondary datacenter, may be missing entries of kind k. It returns "" if there is no
+// such reason.
 func (a sourceAccess) incomplete(k Kind) string {
 	switch r := a.replication; {
 	case !r.Enabled || !k.replicated:

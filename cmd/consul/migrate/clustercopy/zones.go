@@ -78,7 +78,8 @@ func (r *Restore) compareZones(_ context.Context, k Kind) (*Plan, error) {
 	return p, nil
 }
 
-// planZone fills the write that takes a zone, which may be nil, back to a saved version. The action is "" if they are alike.
+// planZone fills b with the changes that turn the present zone back into the saved one. present is nil if the zone no longer
+// exists. The returned action is "" if the zones are equal.
 func planZone(b *dnszone.Batch, saved, present *dnszone.Zone, prune bool) (Action, string) {
 	if present != nil && (saved.Settings.Type() != dnszone.Writable || present.Settings.Type() != dnszone.Writable) {
 		return planSettings(b, saved, present)
@@ -91,11 +92,11 @@ func planZone(b *dnszone.Batch, saved, present *dnszone.Zone, prune bool) (Actio
 				b.Changes = append(b.Changes, dnszone.StepBetween(now, nil))
 			}
 		case then.Same(now), then.Generated && (now == nil || now.Generated):
-		case then.Generated: // the servers make it again
+		case then.Generated: // delete the set; the servers generate it again
 			back, b.Changes = back+1, append(b.Changes, dnszone.StepBetween(now, nil))
 		default:
 			step := dnszone.StepBetween(now, then)
-			step.Data = saved.Texts(then) // with the serial, for servers of release 0.3.0, which ignore ?serial
+			step.Data = saved.Texts(then) // Include the SOA serial in the data, because servers of release 0.3.0 ignore ?serial.
 			back, b.Changes = back+1, append(b.Changes, step)
 		}
 	})
@@ -122,8 +123,11 @@ func planZone(b *dnszone.Batch, saved, present *dnszone.Zone, prune bool) (Actio
 	return Update, sentences(settings, restored, others)
 }
 
-// planSettings is planZone for a zone that exists, and is or was forwarded or secondary. Other servers decide on its records.
-// A change of type would take two writes, between which the names go to the recursors, and the deletion takes the zone's TSIG keys.
+// planSettings plans the restore of an existing zone that is or was a forwarded or secondary zone. It restores only the settings,
+// because the records come from other name servers.
+//
+// A change of zone type is blocked, because the zone would have to be deleted and recreated. Between the two writes its queries
+// would go to the recursors, and the deletion would also remove its TSIG keys.
 func planSettings(b *dnszone.Batch, saved, present *dnszone.Zone) (Action, string) {
 	switch was, is := saved.Settings.Type(), present.Settings.Type(); {
 	case was != is:
@@ -139,7 +143,8 @@ func planSettings(b *dnszone.Batch, saved, present *dnszone.Zone) (Action, strin
 func zonePath(e *entry) string { return "/v1/dns/zones/" + url.PathEscape(e.name) }
 
 func restoreZone(ctx context.Context, to *Cluster, e, old *entry) error {
-	serial := strconv.FormatUint(uint64(e.mark.Jumped(time.Now())), 10) // secondaries may have later versions than the servers know
+	// Advance the serial by a large step: secondary name servers may have newer versions of the zone than the cluster knows of.
+	serial := strconv.FormatUint(uint64(e.mark.Jumped(time.Now())), 10)
 	for _, part := range e.batch.Divide(casIndex(old), false) {
 		part.Query.Set("restore", "true")
 		part.Query.Set("serial", serial)

@@ -9,8 +9,8 @@ import (
 	"consul.internal/configs"
 )
 
-// compareSettings compares the old configuration with the converted one in dir. It reports what the
-// files of -with change, and returns an error if the conversion itself has changed a key unannounced.
+// compareSettings compares the old configuration with the converted one in dir. It reports the keys that the -with files change. It
+// returns an error if the conversion itself changed a key that is not in c.announced.
 func (c *conversion) compareSettings(dir string) error {
 	var own []string
 	for _, f := range c.files {
@@ -39,7 +39,7 @@ func (c *conversion) compareSettings(dir string) error {
 	return nil
 }
 
-// announce records that the conversion changes a key on purpose. An alias counts as its key.
+// announce records that the conversion changes key on purpose. If key is an alias, its canonical name is recorded too.
 func (c *conversion) announce(key string) {
 	c.announced = append(c.announced, key)
 	block := key[:strings.LastIndex(key, ".")+1]

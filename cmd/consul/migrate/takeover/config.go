@@ -23,7 +23,7 @@ type configFile struct {
 	text      []byte
 	origin    string // path of the original file
 	rewritten bool   // regenerated, so line numbers do not match origin
-	with      bool   // a file of -with
+	with      bool   // passed with the -with flag
 }
 
 func isConfig(path string) bool {
@@ -183,7 +183,7 @@ func (c *conversion) addNewConfig() error {
 		}
 		c.differs("the tokens that were set over the API are in the configuration now")
 	}
-	for _, key := range c.old.Implied() { // the older keys that imply them may have been renamed or left out
+	for _, key := range c.old.Implied() { // Set implied keys explicitly: the legacy keys that imply them may have been renamed or dropped.
 		acl[strings.TrimPrefix(key, "acl.")] = true
 	}
 	if len(acl) > 0 {

@@ -19,8 +19,8 @@ func indented(v any) ([]byte, error) {
 	return text.Bytes(), err
 }
 
-// jsonValue returns n for the JSON encoder. Unlike n.Any it keeps the order of keys, which decides
-// between two spellings of one key, and keeps a fraction apart from an integer.
+// jsonValue converts n to a value for the JSON encoder. Unlike n.Any, it keeps 1.0 distinct from 1 and preserves key order. The
+// order decides which value wins when a key appears in two spellings.
 func jsonValue(n *hclconf.Node) any {
 	switch n.Kind {
 	case hclconf.Object:
@@ -45,7 +45,6 @@ func jsonValue(n *hclconf.Node) any {
 // jsonObject is an object whose keys keep their order.
 type jsonObject []hclconf.Field
 
-// MarshalJSON implements json.Marshaler.
 func (o jsonObject) MarshalJSON() ([]byte, error) {
 	var members [][]byte
 	for _, f := range o {

@@ -123,7 +123,6 @@ func (c *conversion) ownerGroup() int {
 	return int(c.owner.Gid)
 }
 
-// sameFile reports whether two paths refer to the same file.
 func sameFile(a, b string) bool {
 	first, errFirst := os.Stat(a)
 	second, errSecond := os.Stat(b)

@@ -26,8 +26,8 @@ type oldService struct {
 	Sidecar *definition.Sidecar
 }
 
-// sidecar returns the sidecar settings if the service came from a sidecar_service block, as its ID
-// shows, and nil otherwise. Such a service is run by the built-in proxy and removed with its parent.
+// sidecar returns the sidecar settings if the service came from a sidecar_service block, and nil otherwise. In Consul's files, such
+// a service is recognized by its ID suffix. A sidecar is run by the built-in proxy and removed with its parent service.
 func (old *oldService) sidecar() *definition.Sidecar {
 	if s := old.Service; old.Format == 0 && s.Kind == definition.KindProxy &&
 		s.ID == s.Proxy.DestinationServiceID+definition.SidecarSuffix {

@@ -27,8 +27,8 @@ type Options struct {
 	With    []string // files for the new cluster, which take precedence
 	Join    []string // retry_join addresses for the new cluster
 
-	Cluster *consulhttp.Client // an agent of the new cluster, which is asked for the tokens; may be nil
-	Force   bool               // convert even if tokens are unknown there, or not checked
+	Cluster *consulhttp.Client // agent of the new cluster at which the ACL tokens are checked; may be nil
+	Force   bool               // convert even if tokens are unchecked or unknown to the new cluster
 
 	NewConfigDir, NewDataDir string
 	DryRun                   bool
@@ -214,7 +214,7 @@ func handOver(dir string, uid, gid int, mode fs.FileMode) error {
 
 // empty removes the content of a directory that was empty before Run.
 func empty(dir string) (err error) {
-	entries, _ := os.ReadDir(dir) // it may not exist
+	entries, _ := os.ReadDir(dir) // dir may not exist
 	for _, e := range entries {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
 	}

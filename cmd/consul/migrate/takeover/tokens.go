@@ -25,8 +25,8 @@ func (c *conversion) usesToken(secret, kind, id string) {
 	}
 }
 
-// checkTokens asks the new cluster for the token of each registration. With a token that is unknown
-// there, a service would be in neither cluster once the old agent has stopped.
+// checkTokens verifies that the new cluster knows the ACL token of each service and check. A service with an unknown token cannot
+// register, so it would be in neither cluster once the old agent stops.
 func (c *conversion) checkTokens(ctx context.Context, s *configs.Settings) error {
 	for _, svc := range s.Definitions.Services {
 		c.usesToken(svc.Token, "service", cmp.Or(svc.ID, svc.Name))
@@ -48,7 +48,8 @@ func (c *conversion) checkTokens(ctx context.Context, s *configs.Settings) error
 	c.usesToken(s.ACL.Tokens.Default, "key", "acl.tokens.default")
 	c.usesToken(s.ACL.Tokens.ConfigFileService, "key", "acl.tokens.config_file_service_registration")
 
-	// The old cluster knows all tokens, but not this route.
+	// Make sure that the address belongs to the new cluster. The old cluster would accept every token too, but it lacks this
+	// endpoint.
 	switch err := c.ask(ctx, "", "/v1/operator/federation"); {
 	case consulhttp.Status(err).Code == http.StatusNotFound:
 		return fmt.Errorf("%s is not an agent of the new cluster: correct -new-http-addr", c.Cluster.URL)
@@ -89,7 +90,7 @@ func (c *conversion) usersOf(secrets []string) string {
 	return strings.Join(slices.Compact(users), ", ")
 }
 
-// refuse returns an error, or with Force only reports the problem.
+// refuse returns problem and remedy as an error. If Force is set, it adds the problem to the report and returns nil instead.
 func (c *conversion) refuse(problem, remedy string) error {
 	if c.Force {
 		c.differs("%s: what has an unknown token stays out of the catalog", problem)
