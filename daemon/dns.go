@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// dnsDeps returns the dependencies of the DNS server, and keeps their caches current until ctx is done.
+// dnsDeps returns the dependencies of the DNS server. It starts goroutines that refresh their caches until ctx is done.
 func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 	near := distances.New(d.caller, d.pools.Coordinate, d.tokens.DNS)
 	d.wg.Go(func() { near.Run(ctx) })
@@ -49,8 +49,8 @@ func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 	return deps
 }
 
-// openDNS opens the DNS ports. The agent may be its machine's resolver, so this precedes all that looks up host names, such as
-// checks and retry_join.
+// openDNS opens the DNS ports. The agent may be its own machine's resolver, so openDNS must run before anything that resolves host
+// names, such as health checks and retry_join.
 func (d *Daemon) openDNS(ctx context.Context) error {
 	cfg := d.settings.DNS
 	if len(cfg.Addrs) == 0 {
@@ -74,7 +74,7 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 	return nil
 }
 
-// flushDNS removes a name and all below it from the cache of outside names.
+// flushDNS removes name and its subdomains from the cache of upstream DNS answers.
 func (d *Daemon) flushDNS(name string) (removed int) {
 	if d.dns == nil {
 		return 0

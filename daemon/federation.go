@@ -4,7 +4,6 @@ import (
 	"consul.internal/model/condition"
 )
 
-// federationLinks returns this server's links with other datacenters.
 func (d *Daemon) federationLinks() []condition.Link {
 	if pool := d.pools.WAN(); pool != nil {
 		return pool.Links()
@@ -12,8 +11,8 @@ func (d *Daemon) federationLinks() []condition.Link {
 	return nil
 }
 
-// federationProblems returns the faults between datacenters that this server's components have found. Each source
-// answers from memory, and is open before the server takes calls.
+// federationProblems collects the cross-datacenter problems that this server's components have detected. Each component answers
+// from memory, and is open before the server accepts RPCs.
 func (d *Daemon) federationProblems() []condition.FederationProblem {
 	var all []condition.FederationProblem
 	all = append(all, d.srv.Replicator.PromotionProblems()...)

@@ -103,7 +103,7 @@ func (d *Daemon) openAudit() error {
 		Log: d.log.Named("audit"), Accessor: func(context.Context, string) string { return "" },
 		Dropped: func(n uint64) { d.opts.Metrics.Counter(metrics.AuditDropped).Add(float64(n)) },
 	}
-	if d.settings.ACL.Enabled { // the guard opens later, but before HTTP
+	if d.settings.ACL.Enabled { // d.guard is still nil here, but is set before HTTP opens
 		deps.Accessor = func(ctx context.Context, secret string) string { return d.guard.Accessor(ctx, secret) }
 	}
 	var err error

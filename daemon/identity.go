@@ -59,14 +59,15 @@ func (d *Daemon) openIdentity(ctx context.Context) error {
 	return d.leaves.Open(ctx)
 }
 
-// permitLeaf implements leaf.Deps.Permit.
+// permitLeaf returns an error unless token has service:write on service. verified reports whether the decision came from the
+// servers rather than from the ACL down policy. It implements leaf.Deps.Permit.
 func (d *Daemon) permitLeaf(ctx context.Context, service, token string) (verified bool, err error) {
 	who, err := d.guard.Principal(ctx, token)
 	if err != nil {
 		return errors.Is(err, fault.Denied), err
 	}
 	err = who.Need(acl.Service, service, acl.Write)
-	// The down policy "allow" answers in the name of the anonymous token.
+	// Under the down policy "allow", a token that cannot be resolved gets the anonymous token's accessor ID.
 	byAllow := err == nil && who.Accessor == acl.AnonymousID && d.settings.ACL.DownPolicy == acl.DownAllow
 	return !byAllow && !acl.Assumed(who.Rules), err
 }

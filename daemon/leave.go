@@ -30,9 +30,8 @@ func (d *Daemon) Leave(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// leaveFor is like Leave, but for HTTP API requests. It returns only leaveGrace before the agent
-// closes: early enough for the reply to be delivered, and late enough that an agent started next
-// finds the ports free.
+// leaveFor is like Leave, but for HTTP API requests. The agent closes leaveGrace after leaveFor returns. That delay is long enough
+// to deliver the reply, and short enough that an agent started next finds the ports free.
 func (d *Daemon) leaveFor(client context.Context) error {
 	ctx := context.WithoutCancel(client) // the agent leaves even if the client does not wait
 	if alone := d.depart(ctx); !alone {
@@ -78,7 +77,9 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 		d.views.keepPolicies()
 		d.present.Store(false)
 		if d.local.NameTaken() {
-			return // the catalog and the pools know a node by its name, so they would remove the other agent
+			// Another agent has this node name. The catalog and the gossip pools identify nodes by name, so leaving would remove
+			// that agent.
+			return
 		}
 		_, err := rpc.Call(ctx, d.caller, rpc.CatalogDeregister, &rpc.DeregisterRequest{
 			Target: rpc.Target{Token: d.tokens.Agent()}, Deregistration: catalog.Deregistration{Node: d.settings.Node.Name},
@@ -98,8 +99,8 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 	return alone
 }
 
-// noteUnheard is called when the node could not be deregistered. It sets d.unheard unless gossip takes
-// the leave to a server, or this is the only server.
+// noteUnheard sets d.unheard if no server will learn of the leave. It is called when the node could not be deregistered. d.unheard
+// stays false if gossip can carry the leave to a server, or if this agent is the only server.
 func (d *Daemon) noteUnheard(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 250*time.Millisecond)
 	defer cancel()

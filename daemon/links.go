@@ -12,7 +12,7 @@ import (
 	"consul.internal/wan/paths"
 )
 
-// serverPort lets the paths and links use the server port, which is created later.
+// serverPort forwards calls from the paths and link packages to d.mux. The indirection is needed because d.mux is created later.
 type serverPort struct{ d *Daemon }
 
 func (p serverPort) Paths() net.Listener       { return p.d.mux.Paths() }
@@ -31,7 +31,8 @@ func (p serverPort) CheckSender(c net.Conn, datacenter string) (bool, error) {
 	return p.d.mux.CheckSender(c, datacenter)
 }
 
-// newPaths creates a server's paths to the other servers of the WAN pool, and its links. It returns nil on a client agent.
+// newPaths creates the component that chooses how this server reaches each server in the WAN pool, along with its federation links.
+// It returns nil on a client agent.
 func (d *Daemon) newPaths() *paths.Paths {
 	s, port, log := d.settings, serverPort{d}, d.log.Named("links")
 	if !s.Server.Enabled {
@@ -54,7 +55,7 @@ func (d *Daemon) newPaths() *paths.Paths {
 	return paths.New(paths.Config{Datacenter: s.Node.Datacenter, Self: self}, paths.Deps{Port: port, Links: links, Logger: log})
 }
 
-// openPaths starts a server's paths and dials its links.
+// openPaths starts d.paths and dials the server's federation links. It does nothing on a client agent.
 func (d *Daemon) openPaths(ctx context.Context) error {
 	if d.paths == nil {
 		return nil

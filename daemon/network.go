@@ -28,7 +28,7 @@ type Network interface {
 	DialContext(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// dialTCP connects to a server that is no agent.
+// dialTCP connects to a host that is not an agent, such as an external name server.
 func (d *Daemon) dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	if d.opts.Network != nil {
 		return d.opts.Network.Dial(ctx, addr)
@@ -104,8 +104,10 @@ func (d *Daemon) openMux(ctx context.Context) error {
 	return nil
 }
 
-// callDialer returns federation.Deps.Dial for an agent of the datacenter own. It calls recheck for each remote server that it
-// reaches without naming a cluster. Such a server refuses no greeting after it was rebuilt, so only gossip shows the change.
+// callDialer returns the function that dials servers for RPCs. The argument own is the local datacenter.
+//
+// The dialer calls recheck after connecting to a remote server without a cluster ID in the handshake. Such a connection succeeds
+// even if the server now belongs to a rebuilt cluster, so only gossip can reveal the change.
 func callDialer(mux *wire.Mux, own string, recheck func(addr string)) func(context.Context, federation.Server) (net.Conn, error) {
 	return func(ctx context.Context, sv federation.Server) (c net.Conn, err error) {
 		if sv.Handshakes {
@@ -153,7 +155,8 @@ func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 	return nil
 }
 
-// pong answers a server's ping. An agent without its address gives no answer that counts, because that would keep the address in DNS.
+// pong answers a server's liveness ping. It returns an empty Pong if the agent is starting, leaving or has lost its advertised
+// address. A valid Pong would keep the lost address in DNS.
 func (d *Daemon) pong() push.Pong {
 	if !d.present.Load() || d.addressLost() {
 		return push.Pong{}

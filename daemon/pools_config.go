@@ -81,7 +81,8 @@ func applyTiming(t *gossip.Timers, s configs.GossipTiming) {
 	}
 }
 
-// hasPlaceholder reports whether other datacenters cannot reach this server at an IP address and a gossip port of its own.
+// hasPlaceholder reports whether this server advertises a placeholder address in the WAN pool. It does so when remote datacenters
+// cannot reach it directly at an IP address and gossip port.
 func hasPlaceholder(s *configs.Settings) bool {
 	return len(s.Federation.Link) > 0 || s.Addresses.ReachWAN != ""
 }
@@ -101,7 +102,8 @@ func wanConfig(s *configs.Settings, nodeID string) wan.Config {
 	if len(s.Federation.Link) == 0 && s.Addresses.ReachWAN != "" {
 		cfg.Identity.Extra[gossip.TagReach] = s.Addresses.ReachWAN
 	}
-	if len(g.AllowedCIDRs) > 0 { // the source of a connection is still checked, and a link needs a certificate
+	if len(g.AllowedCIDRs) > 0 {
+		// Allowing placeholder addresses is safe: a connection's source address is still checked, and a link needs a certificate.
 		g.AllowedCIDRs = append(slices.Clone(g.AllowedCIDRs), gossip.Placeholders())
 	}
 	if dir := s.Paths.DataDir; dir != "" && !s.Dev {

@@ -7,7 +7,8 @@ import (
 	"consul.internal/server/backend"
 )
 
-// primary returns the primary datacenter from memory. A client agent hears of a promotion with the list of datacenters.
+// primary returns the cached name of the primary datacenter. A client agent learns of a new primary when it refreshes its list of
+// datacenters.
 func (d *Daemon) primary() string {
 	if d.settings.Server.Enabled {
 		return d.srv.Primary()
@@ -21,7 +22,8 @@ func (d *Daemon) currentPrimary(ctx context.Context) string {
 	return d.primary()
 }
 
-// spreadPromotions is a duty of the leader. It begins when the WAN pool has the saved servers.
+// spreadPromotions is the leader task that tells other datacenters which datacenter was promoted to primary. It first waits until
+// the saved list of remote servers has been loaded.
 func (d *Daemon) spreadPromotions(ctx context.Context) {
 	if d.pools.Routed(ctx) {
 		d.srv.Replicator.SpreadPromotions(ctx)

@@ -13,7 +13,7 @@ import (
 	"consul.internal/view"
 )
 
-// builtinProxy holds the mesh proxy that runs in the agent's process, or the feed of one that runs in its own.
+// builtinProxy holds either the in-process mesh proxy, or the feed that supplies data to a proxy in a separate process.
 type builtinProxy struct {
 	proxy    *proxy.Proxy       // nil unless connect.builtin_proxy is set
 	feed     *proxyprocess.Feed // nil unless connect.proxy_socket is set
@@ -63,7 +63,7 @@ func (d *Daemon) openProxy(ctx context.Context) error {
 	return d.proxy.Open(ctx)
 }
 
-// newFeed creates the feed for a proxy in another process.
+// newFeed creates d.feed, which supplies settings and mesh data to a proxy in a separate process.
 func (d *Daemon) newFeed(source *proxy.AgentSource, settings func() proxyprocess.Settings) {
 	d.feed = proxyprocess.NewFeed(d.settings.Connect.ProxySocket, proxyprocess.FeedDeps{
 		Source: source, Document: d.views.all.Document, Settings: settings, Log: d.log.Named("proxy"), Metrics: d.opts.Metrics,
@@ -80,16 +80,16 @@ func (d *Daemon) newFeed(source *proxy.AgentSource, settings func() proxyprocess
 	d.local.UseProxy(d.feed)
 }
 
-// openFeed lets the proxy's processes connect, after the agent has loaded its services.
+// openFeed opens the socket to which out-of-process proxies connect. Call it after the agent has loaded its services.
 func (d *Daemon) openFeed(ctx context.Context) error {
 	if d.feed == nil {
 		return nil
 	}
-	d.onClose("feed of the proxy", d.feed.Close) // before all that it reads from, so that the proxy keeps good answers
+	d.onClose("feed of the proxy", d.feed.Close) // The feed must close before its data sources, so that the proxy keeps its last good data.
 	return d.feed.Open(ctx)
 }
 
-// leaveProxy closes the sidecars to their peers, after the services have left the catalog.
+// leaveProxy stops the sidecars from accepting mesh connections, and drains them. Call it after the services have left the catalog.
 func (d *Daemon) leaveProxy() {
 	if d.feed != nil {
 		d.feed.Leave()

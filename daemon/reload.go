@@ -121,7 +121,7 @@ func (d *Daemon) changes(before, next *configs.Settings) httpapi.Reloaded {
 	_, restart := configs.Diff(d.settings, next)
 	if !d.settings.ACL.Enabled { // neither tokens nor the default policy are in use
 		changed = slices.DeleteFunc(changed, func(key string) bool { return strings.HasPrefix(key, "acl.") })
-	} else if !next.ACL.Enabled { // see setDefaultPolicy
+	} else if !next.ACL.Enabled { // setDefaultPolicy ignores a reload that disables ACLs
 		changed = slices.DeleteFunc(changed, func(key string) bool { return key == "acl.default_policy" })
 	}
 	switch pool := d.pools.LAN(); {

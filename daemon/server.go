@@ -141,8 +141,9 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	return d.serveCalls(life)
 }
 
-// openStore opens the store. DNS already answers while the log is replayed: an unknown name gets
-// SERVFAIL during the replay and NXDOMAIN afterwards. No name goes to the recursors meanwhile, because it may be in a DNS zone.
+// openStore opens the store. DNS already answers while the raft log is replayed: an unknown name gets SERVFAIL during the replay
+// and NXDOMAIN afterwards. No query goes to the recursors during the replay, because the name may belong to a DNS zone that is not
+// loaded yet.
 func (d *Daemon) openStore(ctx, life context.Context) error {
 	if err := d.store.Open(ctx); err != nil {
 		return err

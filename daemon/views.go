@@ -29,9 +29,9 @@ type views struct {
 	names    *view.Mirror       // the datacenter's names; on clients only
 	followed followed.Set       // followed Consul datacenters; on servers only
 	saved    *saved.Saved       // keeps names across restarts; optional
-	copies   *saved.Saved       // keeps the full copies across restarts; optional
+	copies   *saved.Saved       // persists full copies (all names of a datacenter) across restarts; optional
 	tokenMu  sync.Mutex         // held while the DNS token changes
-	secret   string             // DNS token used by the current subscriptions; guarded by turn
+	secret   string             // DNS token used by the current subscriptions; guarded by tokenMu
 }
 
 func (d *Daemon) mirrorRole() datacenters.Agent {
@@ -93,7 +93,7 @@ func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 	return nil
 }
 
-// followedSources returns the configured datacenters of Consul. The argument network may be nil.
+// followedSources returns the Consul datacenters that s configures this server to follow. network may be nil.
 func followedSources(s *configs.Settings, network Network) (followed.Sources, error) {
 	var dial consulhttp.Dial
 	if network != nil {
@@ -129,7 +129,8 @@ func (v *views) openClient(ctx context.Context, d *Daemon) (err error) {
 	return nil
 }
 
-// openDisk opens v.saved and v.copies, unless there is no data directory, or this is a server in dev mode.
+// openDisk opens v.saved and v.copies, which persist the views. It does nothing without a data directory, or on a server in dev
+// mode.
 func (v *views) openDisk(ctx context.Context, d *Daemon) (err error) {
 	dir := d.viewsDir()
 	if dir == "" || d.settings.Dev && d.settings.Server.Enabled {
@@ -149,14 +150,14 @@ func (v *views) openDisk(ctx context.Context, d *Daemon) (err error) {
 	}
 	copies := saved.FullConfig(filepath.Join(dir, "copies"), d.settings.FullCopy.Bytes)
 	if d.settings.FullCopy.Bytes == 0 {
-		_ = os.Remove(copies.Path) // it would only grow old; if it stays, nothing reads it
+		_ = os.Remove(copies.Path) // delete the unused file; a failure is harmless, because nothing reads it
 		return nil
 	}
 	v.copies, err = open(copies)
 	return err
 }
 
-// setOwner names the token to which the saved names belong from now on.
+// setOwner records which DNS token the saved names belong to. Changing the owner discards the names saved so far.
 func (v *views) setOwner(owner string) {
 	for _, file := range []*saved.Saved{v.saved, v.copies} {
 		if file != nil {
@@ -165,7 +166,8 @@ func (v *views) setOwner(owner string) {
 	}
 }
 
-// keepPolicies calls saved.Saved.KeepPolicies for both files.
+// keepPolicies keeps the services' saved policies on disk when the agent leaves and deregisters its services. The sidecars need
+// those policies if the agent returns while the servers are unreachable.
 func (v *views) keepPolicies() {
 	for _, file := range []*saved.Saved{v.saved, v.copies} {
 		if file != nil {
@@ -174,7 +176,7 @@ func (v *views) keepPolicies() {
 	}
 }
 
-// fullBudget returns a budget for full copies, or nil if the agent keeps none.
+// fullBudget returns the memory budget for full copies of datacenters, or nil if full copies are disabled.
 func (v *views) fullBudget(d *Daemon) *view.FullBudget {
 	if d.settings.FullCopy.Bytes == 0 {
 		return nil
@@ -186,7 +188,7 @@ func (v *views) fullBudget(d *Daemon) *view.FullBudget {
 	return view.NewFullBudget(d.settings.FullCopy.Bytes, d.settings.Server.Enabled, disk)
 }
 
-// newRemote creates v.all, which combines own with views of remote datacenters.
+// newRemote creates v.all, which combines the local datacenter's view (own) with the views of remote datacenters.
 func (v *views) newRemote(ctx context.Context, d *Daemon, own datacenters.Own, budget *view.Budget) (err error) {
 	s := d.settings
 	deps := datacenters.Deps{
@@ -209,7 +211,7 @@ func (v *views) newRemote(ctx context.Context, d *Daemon, own datacenters.Own, b
 	return err
 }
 
-// openRemote starts the mirrors of the saved and the followed datacenters.
+// openRemote starts a mirror for each datacenter that has names saved on disk, and for each followed Consul datacenter.
 func (v *views) openRemote(d *Daemon) {
 	v.all.SetMaxStale(d.settings.DNS.MaxStale)
 	d.onClose("views of other datacenters", v.all.Close)
@@ -237,7 +239,8 @@ func (v *views) openQueries(ctx context.Context, d *Daemon) error {
 	return nil
 }
 
-// ownNode implements agent.Deps.Node. On a client agent the lookup keeps a subscription, so it costs no call.
+// ownNode returns this agent's catalog node, or nil, and reports whether the view is current. A client agent stays subscribed to
+// its node, so the lookup needs no RPC.
 func (d *Daemon) ownNode(ctx context.Context) (*catalog.Node, bool) {
 	var (
 		node  *view.Node

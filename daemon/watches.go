@@ -11,7 +11,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// runningWatches are the configured watches, and the client through which they read.
+// runningWatches holds the runner of the configured watches, and the in-process API client that the watches query.
 type runningWatches struct {
 	*watches.Runner
 	client *httpapi.InProcess
@@ -32,7 +32,7 @@ func (d *Daemon) openWatches(ctx context.Context) error {
 	runner := watches.New(ctx, watches.Deps{Client: client.Client, Token: d.tokens.Default, Log: d.log.Named("watch")})
 	d.onClose("watches", runner.Close)
 	d.watches.Store(&runningWatches{runner, client})
-	runner.TokenChanged() // a change before the Store has not reached it
+	runner.TokenChanged() // the runner has missed any token change made before d.watches was set
 	runner.Set(s.Definitions.Watches)
 	if !s.RemoteExec {
 		return nil

@@ -68,7 +68,6 @@ type Limits struct {
 // file descriptor limit.
 const connParts = 16
 
-// DefaultConfig returns the default configuration.
 func DefaultConfig() Config {
 	return Config{
 		Addrs: []string{"127.0.0.1:8600"},

@@ -18,13 +18,12 @@ type Direct struct {
 	assumed Assumption
 }
 
-// NewDirect returns a Direct that answers queries using s.
 func NewDirect(s *Server) Direct { return Direct{s: s} }
 
-// ClientAt returns where the client with an address is, by dns_config.client_localities.
+// ClientAt returns the location of the client with address from, according to dns_config.client_localities.
 func (d Direct) ClientAt(from netip.Addr) steer.Client { return d.s.live.Load().zone.ClientAt(from) }
 
-// Parse returns what a name means in the agent's domains.
+// Parse splits name into its components, such as service, tag and datacenter, using the agent's configured domains.
 func (d Direct) Parse(name string) authdns.Name { return d.s.live.Load().zone.Parse(dns.Fqdn(name)) }
 
 // OnlyPassing returns dns_config.only_passing.

@@ -30,17 +30,17 @@ type Explanation struct {
 	PortName   string           `json:",omitempty"` // the named port that the name asks for
 	By         string           // source of the answer: "zone", "recursors", "forwarded zone <name>", "delegation of <name>" or "nobody: <reason>"
 	Record     *ExplainedRecord `json:",omitempty"` // set if a user's DNS zone has answered
-	Steps      []ExplainedStep  `json:",omitempty"` // the names of the chain in their order, unless the catalog has answered alone
+	Steps      []ExplainedStep  `json:",omitempty"` // each name of the CNAME chain, in order; empty if only the catalog answered
 	Stale      bool
 	Views      []ExplainedView     // view entries used to build the answer
-	Targets    []steer.Reason      `json:",omitempty"` // what became of each target, if the name has several
+	Targets    []steer.Reason      `json:",omitempty"` // why each failover or split target was used or skipped; set if there are several
 	Steering   *steer.Account      `json:",omitempty"` // set if a traffic policy or a drain applies
 	Instances  []ExplainedInstance // the service's instances, including those left out of the answer
 	Status     string              // response code, as printed by dig
 	Answer     string              // full reply in dig's format
 	Records    int                 `json:"-"`          // number of records in the answer section
 	Note       string              `json:",omitempty"` // why there is no answer, or what could not be determined
-	Warnings   []string            `json:",omitempty"` // about the agents that ignore a DNS zone of the chain
+	Warnings   []string            `json:",omitempty"` // warnings about agents that ignore a DNS zone used in the answer
 
 	KnownZone string   `json:"-"` // the closest DNS zone that this agent knows, as a canonical name
 	Targeted  []string `json:"-"` // the canonical names that the answer's CNAME records lead to
@@ -62,9 +62,9 @@ type ExplainedInstance struct {
 
 	Maintenance bool `json:"-"` // the instance or its node is in maintenance mode
 
-	// These are set for a steered name.
+	// These fields are set only if a traffic policy or a drain applies to the name.
 	Datacenter, Service, Zone, Level string  `json:",omitempty"`
-	Share                            float64 `json:",omitempty"` // the instance's part of the lookups
+	Share                            float64 `json:",omitempty"` // fraction of the lookups that the instance receives
 }
 
 // explainedSize is the EDNS UDP size that Explain assumes. Most resolvers advertise this value.
@@ -153,7 +153,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	return out, nil
 }
 
-// unshuffled is a authdns.Shuffle that keeps the order.
+// unshuffled is an authdns.Shuffle that keeps the order.
 func unshuffled(int, func(i, j int)) {}
 
 // trace repeats the query against a recording source and adds the recorded lookups to out.
@@ -174,7 +174,7 @@ func trace(ctx context.Context, live *live, seen *authdns.Pinned, name authdns.N
 	if a.Own != nil {
 		out.Kind, out.Record = "record", explainRecord(a.Own)
 		if a.Own.Alias == nil {
-			out.Datacenter = live.cfg.Datacenter // a free name in the domain parses as a datacenter
+			out.Datacenter = live.cfg.Datacenter // Parse mistakes a user's record name under the agent's domain for a datacenter name.
 			return
 		}
 		name = *a.Own.Alias
@@ -187,7 +187,7 @@ func trace(ctx context.Context, live *live, seen *authdns.Pinned, name authdns.N
 	}
 	switch c := &a.Choice; {
 	case !c.Steered():
-	case c.Targets[0].Service == "": // the name obeys only drains, as those of the mesh do
+	case c.Targets[0].Service == "": // only drains apply to this name, as with mesh names
 		t := &c.Targets[0]
 		out.Steering = rulesAccount(catalog.Target{Service: name.Label, Datacenter: out.Datacenter}, nil, t.Drains, t.Drained())
 	default:
@@ -237,7 +237,7 @@ func traceQuery(ctx context.Context, z *authdns.Zone, src authdns.Source, name a
 	}
 }
 
-// explainedFor is like ExplainedOf, but has the port that the name asks for.
+// explainedFor is like ExplainedOf, but reports the named port if the query name selects one.
 func explainedFor(name authdns.Name, i *catalog.Instance) ExplainedInstance {
 	e := ExplainedOf(i)
 	e.Port = cmp.Or(i.Service.Ports.Named(name.PortName).Port, e.Port)

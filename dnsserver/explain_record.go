@@ -8,12 +8,12 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// ExplainedRecord says what a user's DNS zone has for a name.
+// ExplainedRecord describes how a name matched in a user-defined DNS zone.
 type ExplainedRecord struct {
 	Zone    string
 	Match   string   // "exact", "wildcard", "delegation", "dname" or "missing"
 	Name    string   // the owner of the records; for "missing", the closest name that exists
-	Records []string // all that this datacenter has for that name, such as "ALIAS web.service.consul. (in dc1 only)"
+	Records []string // the name's records in this datacenter, such as "ALIAS web.service.consul. (in dc1 only)"
 }
 
 func explainRecord(own *authdns.Own) *ExplainedRecord {
@@ -28,7 +28,7 @@ func explainRecord(own *authdns.Own) *ExplainedRecord {
 			where = " (in " + s.Datacenter + " only)"
 		}
 		for _, text := range s.Texts() {
-			if s.Type != dnszone.SOA { // its serial is not stored
+			if s.Type != dnszone.SOA { // omit the SOA record, whose stored data lacks the serial
 				out.Records = append(out.Records, fmt.Sprintf("%s %s%s", s.Type, text, where))
 			}
 		}

@@ -14,21 +14,22 @@ import (
 	"consul.internal/steer"
 )
 
-// Assumption is what an explanation takes for granted in place of the facts. Each field is optional.
+// Assumption holds what-if values that Explain uses instead of the real client and traffic policy. Each field is optional.
 type Assumption struct {
 	Client   netip.Addr        // the client's address, for client_localities and Sticky
-	Locality *catalog.Locality // where the client is; see authdns.Zone.Explaining
-	// Policy returns the policy to use in place of the stored one of a service.
+	Locality *catalog.Locality // the client's region and zone; an empty region means the agent's region
+	// Policy returns the traffic policy to use for a service instead of its stored policy.
 	Policy func(service string, stored *catalog.Policy) *catalog.Policy
 }
 
-// Assuming returns a Direct whose explanations rest on a.
+// Assuming returns a copy of d whose Explain method uses the what-if values in a.
 func (d Direct) Assuming(a Assumption) Direct {
 	d.assumed = a
 	return d
 }
 
-// addClient sends the assumed address as the client subnet. The source address stays, because access to the recursors depends on it.
+// addClient adds a.Client to opt as an EDNS client subnet. The query's source address is not replaced, because it decides whether
+// the client may use the recursors.
 func (a *Assumption) addClient(opt *dns.OPT) {
 	if addr := a.Client.Unmap(); addr.IsValid() {
 		subnet := &dns.EDNS0_SUBNET{Code: dns.EDNS0SUBNET, Family: 2, SourceNetmask: uint8(addr.BitLen()), Address: addr.AsSlice()}
@@ -39,7 +40,8 @@ func (a *Assumption) addClient(opt *dns.OPT) {
 	}
 }
 
-// traceSteering adds the steps and the shares of a steered name to out. The whole argument is the untruncated form of r.
+// traceSteering adds the steering decisions and each instance's traffic share to out, for a name with a traffic policy or a drain.
+// The argument whole is the reply r before truncation.
 func traceSteering(ctx context.Context, z *authdns.Zone, seen *authdns.Pinned, name authdns.Name, qtype uint16,
 	r *dns.Msg, whole *authdns.Reply, out *Explanation) {
 	out.Steering = whole.Choice.Account()
@@ -47,7 +49,8 @@ func traceSteering(ctx context.Context, z *authdns.Zone, seen *authdns.Pinned, n
 		out.Steering.Redirect = svc.Rules.Redirect
 	}
 	out.Steering.AddService(seen.Datacenter, name.Label) // config entries are the same in all datacenters
-	if len(out.Views) > 0 {                              // legs and failover targets are looked up concurrently
+	if len(out.Views) > 0 {
+		// Sort for stable output: split legs and failover targets are looked up concurrently.
 		slices.SortStableFunc(out.Views[1:], func(a, b ExplainedView) int {
 			return cmp.Or(cmp.Compare(a.Datacenter, b.Datacenter), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
 		})
@@ -64,7 +67,8 @@ func traceSteering(ctx context.Context, z *authdns.Zone, seen *authdns.Pinned, n
 	}
 }
 
-// blameType corrects the reason of a target whose healthy instances all lack the queried type. The choice does not know types.
+// blameType corrects the reason given for an unused target if none of its healthy instances has a record of the queried type.
+// Package steer cannot report that reason, because it does not know about record types.
 func blameType(a *steer.Account, outcomes []authdns.Outcome) {
 	for l := range a.Legs {
 		leg := &a.Legs[l]
@@ -85,8 +89,8 @@ func blameType(a *steer.Account, outcomes []authdns.Outcome) {
 	}
 }
 
-// rulesAccount returns the policy and the drains of a service, or nil if it has neither. It is for names whose shares the
-// zone does not compute.
+// rulesAccount describes the traffic policy and the active drains of a service, or returns nil if it has neither. It is used for
+// names whose traffic shares authdns does not report, such as prepared queries and mesh names.
 func rulesAccount(of catalog.Target, p *catalog.Policy, drains []*catalog.Drain, instances []*catalog.Instance) *steer.Account {
 	a := &steer.Account{Policy: p, Services: []catalog.Target{of}}
 	if a.AddDrains(of.Datacenter, steer.InEffect(drains, time.Now(), false), instances); p == nil && a.Drains == nil {

@@ -13,16 +13,16 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// ExplainedStep says how one name of a chain was answered.
+// ExplainedStep describes how one name in a CNAME chain was answered.
 type ExplainedStep = dnszone.ChainStep
 
-// stepTrace collects what the resolution of one query does. The methods that note something accept nil.
+// stepTrace records the steps taken to resolve one query, for Explain. Its methods do nothing on a nil receiver.
 type stepTrace struct {
 	steps []ExplainedStep
-	err   error // why a chain was given up although its servers have answered
+	err   error // why the CNAME chain was abandoned even though the upstream servers answered
 }
 
-// add notes a query to other servers.
+// add records a query to upstream servers, and its result.
 func (t *stepTrace) add(x *resolution, q *recurse.Query, via authdns.Via, a *recurse.Answer) {
 	if t == nil {
 		return
@@ -48,21 +48,23 @@ func (t *stepTrace) add(x *resolution, q *recurse.Query, via authdns.Via, a *rec
 	t.steps = append(t.steps, s)
 }
 
-// addOwn notes that the chain goes on at a name that the agent answers itself.
+// addOwn records that the CNAME chain continues at a name that this agent answers itself.
 func (t *stepTrace) addOwn(x *resolution, name string, qtype uint16) {
 	if t != nil && len(x.finding) == 0 {
 		t.steps = append(t.steps, ExplainedStep{Name: name, Type: dns.Type(qtype).String()})
 	}
 }
 
-// end notes the error of a chain, which may be nil. Other errors than these name servers or services, and belong to a step.
+// end records err if it concerns the CNAME chain as a whole; err may be nil. Other errors mention specific servers or services, and
+// belong to the step that caused them.
 func (t *stepTrace) end(err error) {
 	if t != nil && (errors.Is(err, errLongChain) || errors.Is(err, errLookups) || errors.Is(err, errTruncated)) {
 		t.err = err
 	}
 }
 
-// explainSteps completes the steps of a trace. The agent follows the CNAME records of its own zones in one go, so they are asked again.
+// explainSteps fills in the details of the traced steps. CNAMEs within the agent's own zones are resolved in a single step, so
+// explainSteps queries those names again to produce one step for each.
 func (x *resolution) explainSteps(ctx context.Context, src authdns.Source, traced []ExplainedStep) (steps []ExplainedStep) {
 	ctx, cancel := context.WithTimeout(ctx, x.live.cfg.Limits.RemoteTimeout)
 	defer cancel()
@@ -91,7 +93,8 @@ func (x *resolution) explainSteps(ctx context.Context, src authdns.Source, trace
 	return steps
 }
 
-// addSource names the zone of a step, for which the agent itself has the reply a.
+// addSource records in step s which zone or other source answered its name. The argument a is the agent's local reply for that
+// name.
 func (x *resolution) addSource(ctx context.Context, src authdns.Source, s *ExplainedStep, a *authdns.Reply) {
 	listed, inFile, inZone := x.live.zone.ZoneOf(ctx, s.Name)
 	if s.Asked() {
@@ -117,7 +120,7 @@ func (x *resolution) addSource(ctx context.Context, src authdns.Source, s *Expla
 		return
 	}
 	s.Source, s.Zone = dnszone.FromWritable, dnszone.Display(apex)
-	if z, _, _ := src.Zone(ctx, apex, apex); z != nil { // a.Err has the error
+	if z, _, _ := src.Zone(ctx, apex, apex); z != nil { // a.Err already holds any lookup error
 		s.Source = dnszone.StepSource(z.Settings.Type())
 	}
 }

@@ -18,9 +18,8 @@ import (
 )
 
 // The fast path answers three kinds of queries from pre-encoded bytes: repeats of earlier queries, queries for names known not to
-// exist, and those for cached outside names (see fast_cached.go). The slow path handles everything else and is the
-// reference for what an answer contains. Slow-path answers are packed for reuse, and repacked
-// when their data changes.
+// exist, and queries with a cached upstream answer (see fast_cached.go). The slow path handles everything else and is the reference
+// for what an answer contains. Slow-path answers are packed for reuse, and repacked when their data changes.
 
 // fast holds the fast-path state that survives a reload. Server.fast is nil if the source does
 // not report changes.
@@ -44,14 +43,14 @@ type fast struct {
 	packAfter atomic.Int64
 	// replies pools the *fastpath.Reply values, a few KiB each, used to verify packed answers.
 	replies sync.Pool
-	// noWait is the context of lookups for packing, which must not wait.
+	// noWait is the context for lookups made while packing. It makes a lookup fail instead of waiting for a server.
 	noWait context.Context
-	// start is the zero of the monotonic clock by which entries expire.
+	// clock is the monotonic clock by which packed answers expire. Expiry times are relative to start.
 	clock boottime.Clock
 	start time.Time
-	// listing is the list of datacenters that the slow path has seen last, or nil.
+	// listing caches the slow path's most recent list of datacenters. It may be nil.
 	listing atomic.Pointer[listing]
-	// guesses limits the packing; see guessesPerSecond.
+	// guesses rate-limits the packing of answers for names that have no exact match in a user's DNS zone.
 	guesses *rate.Limiter
 }
 
@@ -62,16 +61,19 @@ type packed struct {
 	zone     *authdns.Zone // like live.zone, but without the limits that apply to each reply
 }
 
-// find returns the entry under a key, valid or not, or nil.
+// find returns the table entry for key, or nil. The entry may be outdated.
 func (p *packed) find(key []byte) *fastpath.Entry {
 	probe := [1]fastpath.Probe{{Key: key}}
 	p.table.Find(probe[:])
 	return probe[0].Entry
 }
 
-// forLocality takes the entry under a query's own key, which may be nil. If the answer differs by locality, it returns the entry
-// for the client's locality instead, and the scope of authdns.Locate. A signpost need not be valid, because the entries
-// behind it are checked.
+// forLocality returns the entry to use for a client, given the entry e stored under the query's key. Usually that is e itself,
+// which may be nil.
+//
+// If the answer varies by client locality, e is only a marker (fastpath.Signpost). forLocality then returns the entry for the
+// client's locality, and the client subnet scope from authdns.Zone.Locate. An outdated marker is harmless, because callers validate
+// the returned entry.
 func (p *packed) forLocality(e *fastpath.Entry, q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
 	if e == nil || len(e.Answer()) == 0 || !e.Answer().Has(fastpath.ByLocality) {
 		return e, 0
@@ -80,7 +82,7 @@ func (p *packed) forLocality(e *fastpath.Entry, q *fastpath.Query, from client) 
 	return p.find(q.LocalKey(uint16(locality))), bits
 }
 
-// entry returns the entry for a client's query, valid or not, or nil. See follow.
+// entry returns the table entry for query q and the client's locality, or nil. The entry may be outdated.
 func (p *packed) entry(q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
 	return p.forLocality(p.find(q.Key[:q.KeyLen]), q, from)
 }

@@ -15,26 +15,29 @@ import (
 	"consul.internal/view"
 )
 
-// The fast path does not know whether a name is private, or which servers are asked for it. It serves a cached outside answer only if
-// the slow path has passed that answer to a client, and nothing that could send the name elsewhere has changed since.
+// This file lets the fast path serve cached upstream answers. The fast path does not know whether a name belongs to a private zone,
+// or which upstream servers it is routed to. It therefore serves a cached answer only if the slow path has already sent that answer
+// to a client, and the routing of names has not changed since.
 
-// routingVersion identifies all that decides where a name goes. Version 0 approves nothing.
+// routingVersion is a version number for all the state that decides which servers answer a name. Version 0 never lets the fast path
+// serve a cached answer.
 type routingVersion uint64
 
-// routingVersion returns the present version. The slow path calls it before it decides where a name goes.
+// routingVersion returns the current routing version. The slow path must read it before deciding which servers answer a name.
 func (s *Server) routingVersion(live *live) routingVersion {
 	if live.packed == nil {
 		return 0
 	}
 	own := s.fast.source.Validity("")
 	version := s.fast.routing.version(&own, s.fast.elapsed(time.Now()))
-	if s.live.Load() != live { // a reload has overtaken the query
+	if s.live.Load() != live { // the configuration was reloaded during the query
 		return 0
 	}
 	return version
 }
 
-// approve lets the fast path repeat an answer that the slow path passes to a client with no change but its size.
+// approve allows the fast path to serve the cached upstream answer a while the routing version is v. The slow path calls it only
+// for answers that it sends unmodified, apart from truncation.
 func (v routingVersion) approve(a *recurse.Answer) {
 	if a.Msg == nil || isReverse(a.Msg.Question[0].Name) {
 		return
@@ -47,7 +50,8 @@ func (v routingVersion) approve(a *recurse.Answer) {
 	a.Approve(uint64(v))
 }
 
-// approved returns the outside answer that the fast path may give to a query. own is the validity of the local datacenter.
+// approved returns the cached upstream answer for q, if the fast path may serve it to this client. own is the state of the local
+// datacenter's view.
 func (s *Server) approved(q *fastpath.Query, from client, own *view.Validity, now time.Time) (recurse.Encoded, bool) {
 	if q.Flags&fastpath.FlagRD == 0 {
 		return recurse.Encoded{}, false
@@ -59,21 +63,23 @@ func (s *Server) approved(q *fastpath.Query, from client, own *view.Validity, no
 	return hit, ok && s.recursor.Allows(from.addr)
 }
 
-// isReverse reports whether a name belongs to an address. The catalog may come to own it without a change of the version.
+// isReverse reports whether name is a reverse-lookup name. Upstream answers for such names stay off the fast path, because the
+// address can be registered in the catalog without changing the routing version.
 func isReverse(name string) bool {
 	name = catalog.Fold(name)
 	return dnszone.Within(name, "in-addr.arpa.") || dnszone.Within(name, "ip6.arpa.")
 }
 
-// routing counts the changes that may send an outside name elsewhere.
+// routing counts the changes that may affect which servers answer a name outside the agent's domain.
 type routing struct {
 	changes atomic.Uint32
-	// zones holds the list of zones that followZones has read. Each change of the list replaces it with a new, empty one.
+	// zones holds the list of DNS zones that watchZones last read. When the list changes, zones is reset to a new, empty list until
+	// watchZones reads it again.
 	zones       atomic.Pointer[dnszone.List]
 	listChanged chan struct{}
 }
 
-// changed takes note of a change in the local datacenter.
+// changed handles a change to s in the local datacenter. It advances the routing version if the change may affect routing.
 func (r *routing) changed(s view.Subject) {
 	switch s {
 	case view.ZonesSubject():
@@ -85,7 +91,7 @@ func (r *routing) changed(s view.Subject) {
 	case view.ZoneSubject(s.Name):
 	case view.SerialSubject(s.Name):
 		if z, ok := r.zones.Load().Closest(s.Name); ok && z.Name == s.Name && !z.FallThrough {
-			return // none of its names has an outside answer
+			return // the zone does not fall through, so none of its names has an upstream answer
 		}
 	default:
 		return
@@ -93,8 +99,8 @@ func (r *routing) changed(s view.Subject) {
 	r.changes.Add(1)
 }
 
-// version returns the version at a time since fast.start. It also changes once in each Validity.Touch, so that the slow path keeps
-// the subscription of a zone that falls through.
+// version returns the routing version at time clock, measured from fast.start. The version also changes once per own.Touch
+// interval. That sends an occasional query down the slow path, which keeps the subscription to a fall-through zone alive.
 func (r *routing) version(own *view.Validity, clock time.Duration) routingVersion {
 	changes := r.changes.Load() + 1
 	if own.Touch > 0 {
@@ -103,7 +109,8 @@ func (r *routing) version(own *view.Validity, clock time.Duration) routingVersio
 	return routingVersion(changes)<<32 | routingVersion(uint32(own.Stamp(false)))
 }
 
-// watchZones drops the cached answers below each zone that appears, changes or goes. It returns when the server closes.
+// watchZones flushes the cached upstream answers under each DNS zone that is created, changed or deleted. It returns when the
+// server closes.
 func (s *Server) watchZones() {
 	r := &s.fast.routing
 	var known map[string]dnszone.Listed
@@ -111,7 +118,7 @@ func (s *Server) watchZones() {
 		pending := r.zones.Load()
 		list := s.deps.Source.Zones(s.fast.noWait)
 		var retry <-chan time.Time
-		if list.Unknown() { // nothing reports the end of a replay
+		if list.Unknown() { // poll, because no event signals the end of the raft log replay
 			retry = time.After(time.Second)
 		} else {
 			known = s.flushChanged(known, list)
@@ -126,7 +133,8 @@ func (s *Server) watchZones() {
 	}
 }
 
-// flushChanged flushes the zones in which a list differs from the known ones, and returns the list's zones by name.
+// flushChanged flushes the cached upstream answers of each zone that differs between known and list. It returns the zones in list
+// by name.
 func (s *Server) flushChanged(known map[string]dnszone.Listed, list *dnszone.List) map[string]dnszone.Listed {
 	now := map[string]dnszone.Listed{}
 	var changed []string
@@ -148,5 +156,5 @@ func (s *Server) flushChanged(known map[string]dnszone.Listed, list *dnszone.Lis
 	return now
 }
 
-// Flush removes the cached outside answers for a name and all below it. It returns their number.
+// Flush removes the cached upstream answers for name and its subdomains. It returns the number removed.
 func (s *Server) Flush(name string) int { return s.recursor.Flush(name) }

@@ -18,14 +18,14 @@ import (
 
 var errUnsupported = fault.Newf(fault.Invalid, "this DNS answer cannot be cached in encoded form; it is built for each query instead")
 
-// encode packs an answer in the shape that fits it, and verifies the result against the DNS
-// library. The flag literal says that a target is an instance's host name, which keeps its case.
+// encode packs reply a in the fast-path format that suits it, and verifies the result against the DNS library's encoding. literal
+// means that a record's target is an instance's host name, whose case must be preserved.
 func (p *packer) encode(name authdns.Name, a *authdns.Reply, literal bool) (answer fastpath.Answer, ok bool) {
 	var err error
 	kind := name.Kind
 	several := kind == authdns.Service && len(a.Answer) > 1
 	switch {
-	case a.Draw != nil && len(a.Answer) > 0: // a name of RFC 2782 has a draw, but no addresses
+	case a.Draw != nil && len(a.Answer) > 0: // an RFC 2782 name can have a Draw but no address records
 		answer, err = p.drawn(a)
 		return answer, err == nil
 	case a.Limited:
@@ -67,7 +67,8 @@ func (p *packer) encode(name authdns.Name, a *authdns.Reply, literal bool) (answ
 	return answer, err == nil
 }
 
-// numbered returns the index of each address among the distinct valid ones, or -1.
+// numbered assigns consecutive numbers to the distinct addresses in addrs, and returns the number of each element. The zero Addr
+// gets -1.
 func numbered(addrs []netip.Addr) []int {
 	out, numbers := make([]int, len(addrs)), map[netip.Addr]int{{}: -1}
 	for i, addr := range addrs {
@@ -79,7 +80,8 @@ func numbered(addrs []netip.Addr) []int {
 	return out
 }
 
-// fair reports whether a shuffle of a service's records or instances gives each instance the same chance as the slow path does.
+// fair reports whether the fast path, by shuffling the packed answer, would pick each instance with the same probability as the
+// slow path.
 func (p *packer) fair(a *authdns.Reply) bool {
 	c, srv := &a.Choice, p.q.Type == dns.TypeSRV
 	limited := func(t steer.Target) bool { return len(t.Instances) > p.live.cfg.ARecordLimit }
@@ -89,11 +91,11 @@ func (p *packer) fair(a *authdns.Reply) bool {
 	case !srv && len(a.Answer) > 1 && c.Policy.All && p.live.cfg.ARecordLimit > 0 && slices.ContainsFunc(c.Used, limited):
 		return len(c.Used) == 1 && instancesOf(a) == len(a.Answer) // the limit applies to each datacenter first
 	case len(a.Origins.Addresses) > 0 && len(a.Answer) > 1:
-		return true // "all" shuffles the records, and other names shuffle the instances; see Answer.WithInstances
+		return true // Both paths shuffle records for the datacenter "all", and instances for other names (see Answer.WithInstances).
 	case len(a.Answer) > 1:
-		return instancesOf(a) == len(a.Answer) // otherwise some instances have no record or share one
+		return instancesOf(a) == len(a.Answer) // fair only if each instance has a record of its own
 	case len(a.Answer) == 1 && (srv || p.q.Type == dns.TypeSVCB || p.q.Type == dns.TypeHTTPS):
-		return instancesOf(a) <= 1 // instances that share such a record may differ in its other fields
+		return instancesOf(a) <= 1 // instances merged into one record may differ in fields such as the weight
 	}
 	return true
 }
@@ -106,7 +108,8 @@ func instancesOf(a *authdns.Reply) (n int) {
 	return n
 }
 
-// repeatsDomain reports whether the case of the query name affects a reply only in the way that Answer.SetDomain describes.
+// repeatsDomain reports whether reply a is a lone SOA record, or consists of SRV records whose targets end in the zone's domain.
+// Answer.SetDomain lets such an answer serve the query name in any letter case.
 func repeatsDomain(name authdns.Name, a *authdns.Reply, literal bool) bool {
 	if name.Arpa || a.Own != nil {
 		return false
@@ -123,7 +126,8 @@ func repeatsDomain(name authdns.Name, a *authdns.Reply, literal bool) bool {
 // sample is how many records of a large answer are verified. All records have the same form.
 const sample = 32
 
-// withAnswers returns a copy of the reply with some of its answers, and with their additional records in their order.
+// withAnswers returns a copy of reply a with the given answer records. It keeps only the additional records that belong to those
+// answers, in matching order.
 func withAnswers(a *authdns.Reply, answers []dns.RR) *authdns.Reply {
 	type set struct {
 		owner string
@@ -173,10 +177,12 @@ func (p *packer) addressesOf(records []dns.RR) (fastpath.Addresses, error) {
 	return out, nil
 }
 
-// drawn packs all address replies of a name with a traffic policy.
+// drawn packs the address answer for a name with a traffic policy. It includes all candidate addresses, so that the fast path can
+// make a weighted pick for each query.
 func (p *packer) drawn(a *authdns.Reply) (fastpath.Answer, error) {
 	d := a.Draw
-	// A nil record is an alias. The slow path draws differently among more instances than fit into a message.
+	// Leave these cases to the slow path. A nil record stands for a CNAME. With more instances than fit in a message, the slow path
+	// picks differently.
 	if slices.Contains(d.Records, nil) || d.Pick.Mode() == steer.InOrder || instancesOf(a) > authdns.RoomTCP(p.q.Type).Answers {
 		return nil, errUnsupported
 	}
@@ -282,7 +288,8 @@ func (p *packer) static(a *authdns.Reply) (fastpath.Answer, error) {
 	return p.fixed(a, true)
 }
 
-// fixed is static for any records. If ofCatalog is set, each reply gets the catalog's present serial.
+// fixed packs an answer whose records have a fixed order. Unlike static, it accepts CNAME records. If ofCatalog is set, each
+// reply's SOA record gets the catalog's current serial.
 func (p *packer) fixed(a *authdns.Reply, ofCatalog bool) (fastpath.Answer, error) {
 	m := p.message(a)
 	size := m.Len()

@@ -41,7 +41,7 @@ func (s *Server) packAnswer(req []byte, from client, nameError bool) {
 		return
 	}
 	if e, _ := s.packedEntry(live, &q, from); e != nil {
-		return // the answer is packed, or cannot be
+		return // the answer is already packed, or known to be unpackable
 	}
 	own := s.fast.source.Validity("")
 	if _, outside := s.approved(&q, from, &own, time.Now()); outside {
@@ -49,7 +49,7 @@ func (s *Server) packAnswer(req []byte, from client, nameError bool) {
 	}
 	defer s.recoverFast(new([]byte))
 	// All data for the answer is in memory now, so the lookups need not wait.
-	s.repack(live, new(q), from, nameError) // the copy keeps q on the stack
+	s.repack(live, new(q), from, nameError) // pass a copy, so that q does not escape to the heap
 }
 
 // repack packs the answer to a query unless another goroutine is doing so.
@@ -131,7 +131,8 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 	}
 	a := z.AnswerTo(p.s.fast.noWait, name, p.q.Type, p.client)
 	if a.Err != nil {
-		// An expired empty entry replaces the outdated one, which the UDP reader would try to repack for each failing query.
+		// Store an empty, expired entry in place of the outdated answer. Otherwise the UDP reader would try to repack that answer
+		// on every failing query.
 		return nil, none, !rec.waited && !rec.unusable
 	}
 	if !a.Authoritative || !rec.complete(&a) || a.Own == nil && !bounded(z, name, &a, rec) || a.Own != nil && !p.packable(a.Own) {
@@ -148,7 +149,8 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 	if !ok {
 		return nil, none, false
 	}
-	if a.Scoped || rec.lookups > 1 && drawsTargets(z, &a) { // a.Scoped: a target is a prepared query or a steered name
+	if a.Scoped || rec.lookups > 1 && drawsTargets(z, &a) {
+		// These answers vary per query. a.Scoped means that a target is a prepared query, or has a traffic policy or a drain.
 		return nil, validity, len(a.Answer) > 0
 	}
 	var answer fastpath.Answer
@@ -178,14 +180,14 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 	return answer, validity, true
 }
 
-// clockCheck is how long an answer lasts at most that ends at a time of day. Entries expire by the monotonic clock, which does
-// not notice when the time of day is set.
+// clockCheck is the maximum lifetime of a packed answer that expires at a wall-clock time. Table entries expire by the monotonic
+// clock, so they would otherwise miss an adjustment of the wall clock.
 const clockCheck = 10 * time.Second
 
-// keepOrder is a authdns.Shuffle that changes nothing.
+// keepOrder is an authdns.Shuffle that changes nothing.
 func keepOrder(int, func(i, j int)) {}
 
-// worthTrying reports whether the answer for a name may be packed, as far as that is known without a lookup.
+// worthTrying reports whether the answer for name might be packable. It is a cheap check made before the answer is built.
 func (p *packer) worthTrying(name authdns.Name, nameError bool) bool {
 	switch name.Kind {
 	case authdns.Service:
@@ -198,12 +200,13 @@ func (p *packer) worthTrying(name authdns.Name, nameError bool) bool {
 	return false
 }
 
-// narrowed reports whether a name selects some of a service's instances.
+// narrowed reports whether name filters a service's instances by tag, port or instance name.
 func narrowed(name authdns.Name) bool {
 	return name.Tag != "" || name.Port != 0 || name.PortName != "" || name.Instance != ""
 }
 
-// bounded reports whether the catalog limits the number of names with such an answer. The others would fill the table.
+// bounded reports whether only a limited set of names can produce an answer like a. Other answers are not packed, because clients
+// could fill the table by inventing names.
 func bounded(z *authdns.Zone, name authdns.Name, a *authdns.Reply, rec *recorder) bool {
 	switch {
 	case rec.lookups == 0: // the name has only keywords
@@ -217,8 +220,8 @@ func bounded(z *authdns.Zone, name authdns.Name, a *authdns.Reply, rec *recorder
 	return a.Rcode == dns.RcodeSuccess && (len(a.Answer) > 0 || rec.lookups == 1 || len(a.Choice.Used) > 0)
 }
 
-// complete reports whether the slow path would have made the same reply. It waits for names that are not in memory, but
-// only for those that can change the outcome.
+// complete reports whether reply a, built from memory alone, equals what the slow path would build. The slow path waits for data
+// that is not in memory, so a is complete only if no missing data could change the result.
 func (r *recorder) complete(a *authdns.Reply) bool {
 	if r.unusable || !r.waited {
 		return !r.unusable
@@ -227,7 +230,8 @@ func (r *recorder) complete(a *authdns.Reply) bool {
 	return len(a.Choice.Used) > 0 && !slices.ContainsFunc(a.Choice.Targets, waits)
 }
 
-// drawsTargets reports whether an additional record belongs to a name whose own records differ from reply to reply.
+// drawsTargets reports whether a has an additional record for a name whose records can vary between replies. That is any name
+// except a node name or an encoded address.
 func drawsTargets(z *authdns.Zone, a *authdns.Reply) bool {
 	return slices.ContainsFunc(a.Extra, func(rr dns.RR) bool {
 		kind := z.Parse(rr.Header().Name).Kind

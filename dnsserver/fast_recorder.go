@@ -14,27 +14,27 @@ import (
 	"consul.internal/view"
 )
 
-// recorder is a authdns.Source that records which data an answer is made from.
+// recorder is an authdns.Source that records which data an answer depends on.
 type recorder struct {
 	authdns.Source
 	f       *fast
 	own     string   // name of the local datacenter
-	listing *listing // nil if there is no recent one
+	listing *listing // cached list of datacenters; nil if missing or expired
 
 	mu       sync.Mutex // the zone may run lookups concurrently
 	seen     []pendingDependency
-	serials  []pendingDependency // of the DNS zones that were read; see authdns.Own.BySerial
-	lasts    time.Duration       // how long all results last
+	serials  []pendingDependency // serials of the DNS zones read; used if any zone change affects the answer
+	lasts    time.Duration       // shortest remaining lifetime of any lookup result
 	lookups  int                 // number of names looked up
-	nodes    int                 // number of nodes among them
-	found    bool                // a service, node or address exists
-	listed   bool                // the zone has asked for the list of datacenters
+	nodes    int                 // number of node lookups
+	found    bool                // at least one lookup found a service, node or address
+	listed   bool                // the answer depends on the list of datacenters
 	waited   bool                // the lookup of a service has failed with view.ErrWouldWait
-	unusable bool                // another lookup has, or has no dependency that could describe it
+	unusable bool                // do not pack: a non-service lookup would wait, or a dependency cannot be tracked
 }
 
-// pendingDependency is a dependency whose datacenter has no index yet. Only answers that exist get one, so that queries for
-// made-up datacenters cannot use them up.
+// pendingDependency is a dependency whose datacenter has no index in fast.datacenters yet. Indexes are assigned only when an answer
+// is packed, so that queries for made-up datacenters cannot exhaust them.
 type pendingDependency struct {
 	fastpath.Dependency
 	datacenter string
@@ -44,7 +44,8 @@ func (s *Server) newRecorder(live *live, clock time.Duration) *recorder {
 	return &recorder{Source: s.deps.Source, f: s.fast, own: live.cfg.Datacenter, listing: s.fast.listed(clock), lasts: view.Forever}
 }
 
-// unnamed is the subject of a dependency that has no name. No change of it is reported.
+// unnamed is the placeholder subject for dependencies that are not tied to a name, such as a datacenter's state. Views never report
+// changes to it.
 var unnamed = view.Subject{Kind: view.KindIndex}
 
 // record runs a lookup and notes what its result depends on.
@@ -62,7 +63,8 @@ func record[T any](r *recorder, dc string, s view.Subject, lookup func() (*T, vi
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if s != unnamed && s != view.ServiceSubject(catalog.AllServices) { // the policy "*" is there for any made-up name
+	if s != unnamed && s != view.ServiceSubject(catalog.AllServices) {
+		// The wildcard traffic policy "*" is excluded from these counts, because it is found even for a made-up name.
 		r.lookups++
 		r.found = r.found || v != nil
 	}
@@ -81,33 +83,28 @@ func record[T any](r *recorder, dc string, s view.Subject, lookup func() (*T, vi
 	return v, st, err
 }
 
-// Service implements authdns.Source.
 func (r *recorder) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
 	return record(r, dc, view.Subject{Kind: view.KindService, Name: catalog.Fold(name)}, func() (*view.Service, view.State, error) {
 		return r.Source.Service(ctx, dc, name)
 	})
 }
 
-// Endpoints implements authdns.Source.
 func (r *recorder) Endpoints(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
 	return record(r, dc, view.EndpointsSubject(service), func() (*view.Service, view.State, error) {
 		return r.Source.Endpoints(ctx, dc, service)
 	})
 }
 
-// Node implements authdns.Source.
 func (r *recorder) Node(ctx context.Context, dc, name string) (*view.Node, view.State, error) {
 	return record(r, dc, view.Subject{Kind: view.KindNode, Name: catalog.Fold(name)}, func() (*view.Node, view.State, error) {
 		return r.Source.Node(ctx, dc, name)
 	})
 }
 
-// Address implements authdns.Source.
 func (r *recorder) Address(ctx context.Context, dc string, a netip.Addr) (*view.Address, view.State, error) {
 	return record(r, dc, view.AddressSubject(a), func() (*view.Address, view.State, error) { return r.Source.Address(ctx, dc, a) })
 }
 
-// State implements authdns.Source.
 func (r *recorder) State(ctx context.Context, dc string) (view.State, error) {
 	_, st, err := record(r, dc, unnamed, func() (*struct{}, view.State, error) {
 		st, err := r.Source.State(ctx, dc)
@@ -116,7 +113,7 @@ func (r *recorder) State(ctx context.Context, dc string) (view.State, error) {
 	return st, err
 }
 
-// Below implements authdns.Source.
+// Below marks the answer as unpackable, because no dependency can track this lookup.
 func (r *recorder) Below(ctx context.Context, dc, name string) bool {
 	r.mu.Lock()
 	r.unusable = true
@@ -124,7 +121,8 @@ func (r *recorder) Below(ctx context.Context, dc, name string) bool {
 	return r.Source.Below(ctx, dc, name)
 }
 
-// datacenters is authdns.Options.Datacenters.
+// datacenters returns the cached list of datacenters and records that the answer depends on it. It serves as
+// authdns.Options.Datacenters.
 func (r *recorder) datacenters() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -136,11 +134,11 @@ func (r *recorder) datacenters() []string {
 	return r.listing.names
 }
 
-// joining is authdns.Options.Joining.
+// joining returns the cached result of Deps.Joining. It serves as authdns.Options.Joining.
 func (r *recorder) joining() bool { return r.listing != nil && r.listing.joining }
 
-// validity returns what the answer depends on, given the time before its first lookup. It reports false if the fast path
-// has no index left for a datacenter.
+// validity returns the answer's dependencies and expiry time. began is the time just before the answer's first lookup. validity
+// reports false if the fast path's list of datacenters is full.
 func (r *recorder) validity(began time.Duration) (v fastpath.Validity, ok bool) {
 	v.Expires = began + min(r.lasts, view.Forever-began)
 	for _, d := range r.seen {

@@ -11,22 +11,23 @@ import (
 	"consul.internal/view"
 )
 
-// Zones implements authdns.Source.
 func (r *recorder) Zones(ctx context.Context) *dnszone.List {
 	r.dependOn(&r.seen, view.ZonesSubject())
 	return r.Source.Zones(ctx)
 }
 
-// Zone implements authdns.Source. A change of one record thus leaves the answers for the zone's other names valid.
+// Zone looks up a user's DNS zone and records a dependency on the queried name. Changing one record therefore does not invalidate
+// the packed answers for the zone's other names.
 func (r *recorder) Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error) {
 	r.dependOn(&r.seen, view.RecordSubject(name))
 	r.dependOn(&r.serials, view.SerialSubject(apex))
-	lookups, found := r.lookups, r.found // these describe the catalog
+	lookups, found := r.lookups, r.found // restored below, because they count only catalog lookups
 	defer func() { r.lookups, r.found = lookups, found }()
 	z, st, err := record(r, "", view.ZoneSubject(apex), func() (*dnszone.Zone, view.State, error) {
 		return r.Source.Zone(ctx, apex, name)
 	})
-	if z != nil && z.Settings.Type() == dnszone.Secondary && !st.Stale { // no event announces the expiry
+	if z != nil && z.Settings.Type() == dnszone.Secondary && !st.Stale {
+		// A secondary zone expires without an event, so limit the answer's lifetime.
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.lasts = min(r.lasts, clockCheck, max(time.Until(time.Unix(int64(z.Copy.Expires), 0)), 0))
@@ -34,7 +35,7 @@ func (r *recorder) Zone(ctx context.Context, apex, name string) (*dnszone.Zone, 
 	return z, st, err
 }
 
-// dependOn adds the present version of a subject of the local datacenter to a list.
+// dependOn adds to list a dependency on the current version of s in the local datacenter.
 func (r *recorder) dependOn(list *[]pendingDependency, s view.Subject) {
 	var d pendingDependency
 	d.Slot, d.Version = r.f.versions.Of("", uint8(s.Kind), s.Name)
@@ -47,11 +48,11 @@ func (r *recorder) dependOn(list *[]pendingDependency, s view.Subject) {
 	}
 }
 
-// guessesPerSecond is how many answers a second are packed for names that a zone does not list, such as those of a wildcard.
-// A flood of random names then takes many minutes to fill the table.
+// guessesPerSecond limits how many answers are packed per second for names without an exact match in a user's DNS zone, such as
+// wildcard matches. At this rate, a flood of random names takes many minutes to fill the table.
 const guessesPerSecond = 200
 
-// packable reports whether an answer from a user's zone may enter the table.
+// packable reports whether an answer from a user's DNS zone may be stored in the fast-path table.
 func (p *packer) packable(own *authdns.Own) bool {
 	if own.Continue != "" || own.Referral {
 		return false
@@ -59,7 +60,7 @@ func (p *packer) packable(own *authdns.Own) bool {
 	return own.Match.Outcome == dnszone.Exact && len(own.Match.Sets) > 0 || p.s.fast.guesses.Allow()
 }
 
-// encodeOwn packs an answer that has only the records of users' zones.
+// encodeOwn packs an answer whose records all come from user-defined DNS zones.
 func (p *packer) encodeOwn(a *authdns.Reply) (answer fastpath.Answer, ok bool) {
 	shuffled := 0
 	for _, rr := range a.Answer {

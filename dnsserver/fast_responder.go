@@ -20,7 +20,7 @@ type responder struct {
 	live     *live
 	now      time.Time
 	moment   moment
-	own      view.Validity // of the local datacenter
+	own      view.Validity // state of the local datacenter's view
 	queries  [batch]fastpath.Query
 	probes   [batch]fastpath.Probe
 	slots    [batch]int8 // index in probes, or -1 if the slow path must answer
@@ -151,13 +151,14 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 	return c.limitRate(n, msg, q, rcode, guarded, from)
 }
 
-// standing says which guards apply to a client.
+// standing describes which of the Guard limits apply to a client.
 type standing struct {
-	trusted bool // its network is exempt
-	guarded bool // its address may be forged
+	trusted bool // the client's network is exempt from all limits
+	guarded bool // the client's address may be forged
 }
 
-// answerOutside continues answer for a name that the table lacks. It does what Server.forward does with a cached answer that fits.
+// answerOutside replies from the cache of upstream answers when the table has no packed answer for q. It is the fast-path version
+// of Server.forward, for cached answers that need no truncation. Its result means the same as that of responder.answer.
 func (c *responder) answerOutside(msg []byte, q *fastpath.Query, from client, st standing) int {
 	hit, ok := c.s.approved(q, from, &c.own, c.now)
 	if !ok || hit.Truncated() && !from.tcp && !q.EDNS {
@@ -168,7 +169,7 @@ func (c *responder) answerOutside(msg []byte, q *fastpath.Query, from client, st
 	r, rcode := &c.reply, int(f.Flags()&rcodeMask)
 	r.RA, r.Stale, r.Scope = f.Flags()&fastpath.FlagRA != 0, false, 0
 	r.Room = fastpath.Room(authdns.Room(r.Room).Uncounted())
-	if !f.Fits(len(msg), q, r) { // before the guards, which must count a query once
+	if !f.Fits(len(msg), q, r) { // check before the rate limits, or the slow path would count the query again
 		return 0
 	}
 	if rcode == rcodeNameError && c.s.guards.unknownExceeded(&c.live.cfg.Guard, q.Name(), st.trusted, from.addr, c.now) {
@@ -181,7 +182,8 @@ func (c *responder) answerOutside(msg []byte, q *fastpath.Query, from client, st
 	return c.limitRate(n, msg, q, rcode, st.guarded, from)
 }
 
-// seed returns the number from which the addresses of an answer are drawn.
+// seed returns the seed for the weighted pick of a's addresses. It is derived from the client for a sticky policy, and random
+// otherwise.
 func (c *responder) seed(a fastpath.Answer, q *fastpath.Query, from client) uint64 {
 	switch {
 	case a.Has(fastpath.ByClient):
@@ -202,20 +204,20 @@ func (c *responder) lacks(q *fastpath.Query) bool {
 	if node {
 		kind = view.KindNode
 	}
-	// With Everywhere, the policy "*" leads a missing service to other datacenters.
+	// If the wildcard traffic policy "*" exists, its Everywhere option may fail a missing service over to other datacenters.
 	return ok && c.s.fast.source.Lacks("", kind, label) && (node || c.s.fast.source.Lacks("", kind, c.s.fast.defaults))
 }
 
-// refresh repacks an outdated answer from in-memory data, and returns what packedEntry does. The entry is nil if the query must
-// take the slow path instead.
+// refresh repacks an outdated answer from in-memory data and returns the new entry, as packedEntry does. The entry is nil if the
+// query must take the slow path instead.
 func (c *responder) refresh(q *fastpath.Query, old *fastpath.Entry, from client) (e *fastpath.Entry, localityBits int) {
 	if n := len(old.Answer()); n == 0 || n > maxRepackSize || c.lacks(q) {
 		return nil, 0
 	}
-	if _, outside := c.s.approved(q, from, &c.own, c.now); outside { // the name has left its zone
+	if _, outside := c.s.approved(q, from, &c.own, c.now); outside { // upstream servers now answer the name
 		return nil, 0
 	}
-	// An earlier query of the batch may have repacked it.
+	// An earlier query in the batch may have repacked the answer already.
 	if e, localityBits = c.s.packedEntry(c.live, q, from); e != nil || c.repacked == maxRepacked {
 		return e, localityBits
 	}
@@ -280,8 +282,8 @@ func (s *Server) answerFast(req, out []byte, from client) (resp []byte) {
 	return out[:max(n, 0)]
 }
 
-// countName records the batch's i'th query in the top-names statistics with weight n, if the
-// fast path answered it. It must follow the query's call of answer.
+// countName records the batch's i'th query in the top-names statistics with weight n, if the fast path answered it. Call it right
+// after c.answer for that query.
 func (c *responder) countName(i, length int, reply []byte, n int) {
 	if length > 0 {
 		q := &c.queries[i]

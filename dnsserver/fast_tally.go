@@ -14,12 +14,12 @@ type tally struct {
 	stale     uint32
 	total     uint32
 	types     [len(timedTypes)]uint32
-	// labels[:labelled] counts the answers of steered names.
+	// labels[:labelled] counts the answers for names with a traffic policy or a drain, by metric label.
 	labels   [batch]labelCount
 	labelled int
 	// others counts queries whose type is not in timedTypes; reverse counts reverse lookups.
 	others, reverse uint32
-	// hits counts the answers from the cache of outside names; recursion counts those that are timed as a recursor's.
+	// hits counts the answers served from the upstream cache. recursion counts the hits that go to the recursor query timer.
 	hits, recursion uint32
 }
 
@@ -28,7 +28,7 @@ type labelCount struct {
 	n uint32
 }
 
-// addLabel counts the answer of a steered name.
+// addLabel counts one answer for a name with a traffic policy or a drain.
 func (t *tally) addLabel(l fastpath.Label) {
 	for i := range t.labelled {
 		if t.labels[i].Label == l {
@@ -68,7 +68,8 @@ func (t *tally) add(q *fastpath.Query, rcode int, cut, stale bool) {
 	t.others++
 }
 
-// addOutside counts an answer from the cache of outside names. Its flags say whether it is recursive; see timers.observe.
+// addOutside counts an answer served from the upstream cache. recursive means that the reply has RA set and AA clear, which selects
+// the recursor timer as in timers.observe.
 func (t *tally) addOutside(q *fastpath.Query, rcode int, recursive bool) {
 	t.hits++
 	if !recursive || bytes.HasSuffix(q.Name(), arpa) {

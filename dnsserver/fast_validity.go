@@ -8,7 +8,7 @@ import (
 	"consul.internal/view"
 )
 
-// moment tells which packed answers are valid at one time. It keeps the state of the datacenters that it has read.
+// moment checks the validity of packed answers at one point in time. It caches the view state of each datacenter that it reads.
 type moment struct {
 	f      *fast
 	clock  time.Duration // time since f.start
@@ -16,10 +16,11 @@ type moment struct {
 	stamps [stampSlots]stamps
 }
 
-// stampSlots is how many datacenters a moment keeps. Those whose indexes differ by a multiple of it displace each other.
+// stampSlots is the size of a moment's datacenter cache. The cache is direct-mapped: a datacenter's slot is its index modulo
+// stampSlots.
 const stampSlots = 64
 
-// stamps are the results of view.Validity.Stamp for the datacenter with the index id.
+// stamps caches one datacenter's view.Validity.Stamp values for existing and for absent names. id is the datacenter's index.
 type stamps struct {
 	present, absent uint64
 	id              uint16
@@ -28,10 +29,10 @@ type stamps struct {
 // listSource is the Dependency.Source of an answer that depends on the list of datacenters.
 const listSource = maxDatacenters
 
-// reset moves m to the given time.
+// reset sets m's time to now and clears its cached datacenter state.
 func (m *moment) reset(f *fast, now time.Time) { m.f, m.clock, m.loaded = f, f.elapsed(now), 0 }
 
-// elapsed returns the time since f.start, given the result of time.Now. It includes suspends.
+// elapsed returns the time from f.start to now, including any time that the machine was suspended. now must come from time.Now.
 func (f *fast) elapsed(now time.Time) time.Duration { return f.clock.At(now).Sub(f.start) }
 
 // load reads the state of the datacenter with the given index.
@@ -56,7 +57,7 @@ func (m *moment) valid(e *fastpath.Entry) bool {
 	return true
 }
 
-// stamp returns the present stamp of a dependency's source.
+// stamp returns the current validity stamp of the datacenter, or of the datacenter list, that d depends on.
 func (m *moment) stamp(d *fastpath.Dependency) uint64 {
 	if d.Source == listSource {
 		if l := m.f.listed(m.clock); l != nil {
@@ -74,19 +75,20 @@ func (m *moment) stamp(d *fastpath.Dependency) uint64 {
 	return m.stamps[slot].present
 }
 
-// listing is a result of Deps.Datacenters and Deps.Joining. The fast path cannot call them itself, because they may wait
+// listing caches the results of Deps.Datacenters and Deps.Joining. The fast path cannot call those functions, because they may wait
 // for a server.
 type listing struct {
 	names   []string
 	joining bool
-	stamp   uint64        // changes with names and joining; never 0
-	at      time.Duration // since fast.start
+	stamp   uint64        // incremented when names or joining changes; never 0
+	at      time.Duration // when the list was read, relative to fast.start
 }
 
-// listingLasts is how long the fast path uses a listing. After that, one query takes the slow path and renews it for all names.
+// listingLasts is how long the fast path uses a cached list of datacenters. Once the list expires, one query takes the slow path
+// and refreshes it for all names.
 const listingLasts = time.Second
 
-// listed returns the listing that holds at the given time since f.start, or nil.
+// listed returns the cached list of datacenters, or nil if it is missing or expired. clock is the time since f.start.
 func (f *fast) listed(clock time.Duration) *listing {
 	if l := f.listing.Load(); l != nil && clock-l.at < listingLasts {
 		return l
@@ -94,7 +96,7 @@ func (f *fast) listed(clock time.Duration) *listing {
 	return nil
 }
 
-// listDatacenters is Deps.Datacenters for the slow path. It keeps the result for the fast path.
+// listDatacenters calls Deps.Datacenters for the slow path, and caches the result for the fast path.
 func (s *Server) listDatacenters() []string {
 	old := s.fast.listing.Load()
 	next := &listing{joining: s.deps.Joining(), stamp: 1}
@@ -105,6 +107,6 @@ func (s *Server) listDatacenters() []string {
 			next.stamp++
 		}
 	}
-	s.fast.listing.CompareAndSwap(old, next) // a concurrent result is as recent
+	s.fast.listing.CompareAndSwap(old, next) // if this fails, a concurrent call stored an equally recent list
 	return next.names
 }

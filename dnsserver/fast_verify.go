@@ -50,7 +50,7 @@ func (p *packer) matches(answer fastpath.Answer, a *authdns.Reply, order authdns
 	}
 	q := *p.q
 	q.EDNS, q.Flags, q.Lower = false, 0, true
-	size := 2 * len(want) // the library counts the escapes in TXT records
+	size := 2 * len(want) // leave slack: the DNS library's size estimate counts escapes in TXT records
 	got := make([]byte, size+plainOPT)
 	copy(got, want[:p.questionEnd()])
 	r := p.s.fast.replies.Get().(*fastpath.Reply)

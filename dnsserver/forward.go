@@ -52,8 +52,9 @@ func localAddr(a netip.Addr) bool {
 	})
 }
 
-// unknownAddress reports whether recursors may answer a name below arpa: it is in no user's zone, and not known to be in the
-// catalog. Most addresses are not, and must resolve without the servers.
+// unknownAddress reports whether a name under .arpa may be sent to the recursors. That is the case if the name is in no user's DNS
+// zone and is not known to be in the catalog. A failed catalog lookup counts as a miss, because most addresses are not in the
+// catalog and must resolve while the servers are down.
 func unknownAddress(name authdns.Name, a *authdns.Reply) bool {
 	if _, own := errors.AsType[*authdns.ZoneError](a.Err); own || a.Own != nil || authdns.MayExist(a.Err) {
 		return false
@@ -89,8 +90,8 @@ func unforwardable(qtype uint16) bool {
 	return false
 }
 
-// forward fills in the reply r with the answer of other servers. own is the zone's reply, which has left the name to them.
-// It reports whether the answer is stale.
+// forward fills in the reply r with the answer from upstream servers, and reports whether that answer is stale. own is the local
+// zone's reply, which says which upstream servers to ask.
 func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, x *resolution, name authdns.Name, own *authdns.Reply) (stale bool) {
 	question, from := m.Question[0], x.from
 	if unforwardable(question.Qtype) {
@@ -141,7 +142,8 @@ func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, x *resolution, name authdn
 	return a.Stale
 }
 
-// joinedOPT returns what a joined chain has in place of an upstream's OPT record. Any part may depend on the client's subnet.
+// joinedOPT returns a substitute for the upstream's OPT record, for an answer combined from several sources. Its scope is the
+// client's full subnet, because any part of the answer may depend on that subnet.
 func joinedOPT(opt *dns.OPT) *dns.OPT {
 	if opt == nil {
 		return nil

@@ -11,7 +11,8 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// This file completes the agent's own answers with those of other servers. A stub resolver would not do that.
+// This file resolves the external CNAME and SRV targets in the agent's own answers through upstream servers, because stub resolvers
+// do not chase them.
 
 const (
 	// maxExternal limits the records taken from recursors for a non-EDNS (512-byte) answer. CNAMEs
@@ -22,7 +23,7 @@ const (
 	maxTargets = 16
 )
 
-// complete adds to a the records of the name at which its CNAME records end, and the addresses of its SRV targets.
+// complete resolves the external names in reply a. It adds the records of the final CNAME target, and the addresses of SRV targets.
 func (s *Server) complete(a *authdns.Reply, m *dns.Msg, name authdns.Name, opt *dns.OPT, live *live, from client) {
 	switch {
 	case a.Rcode != dns.RcodeSuccess || len(a.Answer) == 0:
@@ -35,12 +36,12 @@ func (s *Server) complete(a *authdns.Reply, m *dns.Msg, name authdns.Name, opt *
 	}
 }
 
-// failChain turns a into the reply for a chain whose end is not known.
+// failChain turns a into a SERVFAIL reply, for a CNAME chain that could not be resolved.
 func failChain(a *authdns.Reply, err error) {
 	a.Rcode, a.Answer, a.Ns, a.Extra, a.Err = dns.RcodeServerFailure, nil, nil, nil, err
 }
 
-// addressType returns the type that is looked up for a host name. As recorded from Consul 1.21, ANY gives IPv4 addresses.
+// addressType returns the query type to use when resolving a host name. ANY becomes A, matching Consul 1.21.
 func addressType(qtype uint16) uint16 {
 	if qtype == dns.TypeANY {
 		return dns.TypeA
@@ -48,7 +49,7 @@ func addressType(qtype uint16) uint16 {
 	return qtype
 }
 
-// continueOwn follows the CNAME records of a user's zone.
+// continueOwn chases a CNAME chain that leads out of a user's DNS zone, and adds the result to a.
 func (s *Server) continueOwn(a *authdns.Reply, m *dns.Msg, opt *dns.OPT, live *live, from client) {
 	x, c := s.resolving(live, m, from), &chain{answer: a.Answer}
 	x.flattens = a.Own.Flatten != ""
@@ -71,8 +72,9 @@ func (s *Server) continueOwn(a *authdns.Reply, m *dns.Msg, opt *dns.OPT, live *l
 	}
 }
 
-// resolveHosts looks up the host names of services and nodes. A host name that does not exist leaves its CNAME record alone, as in
-// Consul. The addresses of SRV targets are optional, so their time is limited.
+// resolveHosts resolves the host names that services and nodes have as addresses, and adds the records to a. If a host name does
+// not exist, the answer contains just the CNAME record, as in Consul. The addresses of SRV targets are optional, so those lookups
+// are limited to Limits.RemoteTimeout.
 func (s *Server) resolveHosts(a *authdns.Reply, m *dns.Msg, name authdns.Name, opt *dns.OPT, live *live, from client) {
 	limit := maxExternal
 	if opt != nil {
@@ -80,7 +82,7 @@ func (s *Server) resolveHosts(a *authdns.Reply, m *dns.Msg, name authdns.Name, o
 	}
 	lookup := func(ctx context.Context, x *resolution, host string, qtype uint16) *chain {
 		c := new(chain)
-		x.query.InOrder = true // as in Consul, an answer that is cut has the server's first addresses
+		x.query.InOrder = true // as in Consul, a truncated answer keeps the upstream's first addresses
 		if x.chase(ctx, c, host, qtype); c.rcode != dns.RcodeSuccess {
 			c.answer = nil
 		}
@@ -114,14 +116,15 @@ func (s *Server) resolveHosts(a *authdns.Reply, m *dns.Msg, name authdns.Name, o
 	case dns.TypeSRV:
 		ctx, cancel := context.WithTimeout(s.ctx, live.cfg.Limits.RemoteTimeout)
 		defer cancel()
-		from.trace = nil // the lookups run side by side
+		from.trace = nil // the trace is not safe for these concurrent lookups
 		a.Extra = append(a.Extra, s.resolveTargets(a, live, func(host string) []dns.RR {
 			return lookup(ctx, s.resolving(live, m, from), host, dns.TypeA).answer
 		})...)
 	}
 }
 
-// shuffleGiven shuffles those addresses of an answer that udp_answer_limit leaves in it.
+// shuffleGiven shuffles the address records in answer. Over UDP, it shuffles only the leading records that fit within
+// udp_answer_limit.
 func (s *Server) shuffleGiven(answer []dns.RR, qtype uint16, opt *dns.OPT, live *live, from client) {
 	if !from.tcp {
 		size, _ := s.guards.sizeFor(&live.cfg.Guard, opt, from)
@@ -189,7 +192,8 @@ func hasRecords(rrs []dns.RR, name string) bool {
 	})
 }
 
-// chainEnd follows the CNAME records that start at a name. It returns the index of the last one, or -1, and the name at which they end.
+// chainEnd walks the CNAME chain in rrs that starts at name. It returns the index of the last CNAME record, or -1, and the name at
+// which the chain ends.
 func chainEnd(rrs []dns.RR, name string) (at int, end string) {
 	at = -1
 	for range rrs { // bound the iterations in case of a CNAME loop
@@ -202,7 +206,8 @@ func chainEnd(rrs []dns.RR, name string) (at int, end string) {
 	return at, name
 }
 
-// lastAlias is like chainEnd, but the name is "" if there is no CNAME record, or if rrs has the records of the last target.
+// lastAlias is like chainEnd, but returns the target only if it still needs resolving. target is "" if there is no CNAME record, or
+// if rrs already contains the target's records.
 func lastAlias(rrs []dns.RR, name string) (at int, target string) {
 	if at, target = chainEnd(rrs, name); at < 0 || hasRecords(rrs, target) {
 		return at, ""

@@ -16,13 +16,14 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// This file follows CNAME records. Resolution starts again at each target (RFC 1034, section 4.3.2), so other servers are believed
-// only for the names that they would have been asked for.
+// This file chases CNAME chains. Resolution restarts at each target (RFC 1034, section 4.3.2). An upstream server's records are
+// therefore trusted only for names that would be routed to that server.
 
 const (
-	// chainTimeout limits the lookups after the first one. Stub resolvers have given up twice by then.
+	// chainTimeout limits the total time spent chasing a CNAME chain after its first lookup. By then a stub resolver has timed out
+	// twice.
 	chainTimeout = 10 * time.Second
-	// maxLookups limits the queries to other servers for one chain, with those for the addresses of these servers.
+	// maxLookups limits the upstream queries for one CNAME chain, including queries for the upstream servers' own addresses.
 	maxLookups = 2 * dnszone.MaxChain
 )
 
@@ -32,49 +33,52 @@ var (
 	errTruncated = fault.Newf(fault.Unavailable, "a server has truncated its answer, and cannot be reached over TCP")
 )
 
-// resolution holds what the lookups for one query share.
+// resolution holds the state shared by all lookups made for one client query.
 type resolution struct {
 	s       *Server
 	live    *live
 	from    client
-	query   recurse.Query // without its question and route
+	query   recurse.Query // template for upstream queries; ask fills in the question and route
 	version routingVersion
 	lookups int
-	// flattens says that the lookups serve an ALIAS. Its owner has chosen the names, so they are made for any client.
+	// flattens is set when the lookups resolve an ALIAS record. They are then made even for clients that may not use recursion,
+	// because the zone's owner chose the names.
 	flattens bool
 	finding  []string // the zones whose servers are being looked up
 }
 
-// chain is an answer that may come from several sources. The code and the other sections are those of its last name.
+// chain accumulates the answer for a CNAME chain, possibly from several sources. rcode, ns and extra belong to the last name in the
+// chain.
 type chain struct {
 	rcode             int
 	answer, ns, extra []dns.RR
-	proofs            []dns.RR       // NSEC and NSEC3 records for the wildcards on the way, with their signatures
-	last              recurse.Answer // of the last lookup
-	joined            bool           // the chain is not the answer of one server
-	edited            bool           // records of that answer were left out
+	proofs            []dns.RR       // NSEC and NSEC3 records, with signatures, for wildcard matches along the chain
+	last              recurse.Answer // result of the most recent upstream query
+	joined            bool           // the agent assembled the answer instead of taking it from one upstream server
+	edited            bool           // some of the upstream's records were dropped
 	stale             bool
 	err               error
 }
 
 func (c *chain) fail(err error) { *c = chain{rcode: dns.RcodeServerFailure, last: c.last, err: err} }
 
-// resolving returns a resolution for the lookups that the server makes to complete an answer of its own.
+// resolving returns a new resolution for the recursive lookups that complete the agent's own answer to m.
 func (s *Server) resolving(live *live, m *dns.Msg, from client) *resolution {
 	q := queryTo(dns.Question{Qclass: dns.ClassINET}, m, nil, from)
 	q.RD = true
 	return &resolution{s: s, live: live, from: from, query: q}
 }
 
-// hasServers reports whether a Via names any servers on this agent.
+// hasServers reports whether via has upstream servers to ask: it names a forwarded or delegated zone, or recursors are configured.
 func (s *Server) hasServers(via authdns.Via) bool { return via.Zone != "" || s.recursor.On() }
 
-// mayAsk reports whether some servers may be asked for a client.
+// mayAsk reports whether via has upstream servers and the client is allowed to use recursion.
 func (s *Server) mayAsk(via authdns.Via, from client) bool {
 	return s.hasServers(via) && s.recursor.Allows(from.addr)
 }
 
-// leaves reports whether a reply of the zone leaves the name to other servers. Without the RD flag, this agent's own answer comes first.
+// leaves reports whether name should be sent to upstream servers, given the local zone's reply a. rd is the query's RD flag;
+// without it, the agent prefers its own answer.
 func leaves(name authdns.Name, qtype uint16, a *authdns.Reply, rd bool) bool {
 	if a.Outside {
 		return rd || !answersAlone(name, qtype, a)
@@ -82,33 +86,35 @@ func leaves(name authdns.Name, qtype uint16, a *authdns.Reply, rd bool) bool {
 	return rd && (a.Own != nil && a.Own.Referral || unknownAddress(name, a))
 }
 
-// answersAlone reports whether a client that gets no recursion gets this agent's part of a name, if there is one.
+// answersAlone reports whether a query without recursion is answered from local data, although upstream servers normally answer the
+// name. This applies to DS queries and reverse names that the agent may also have.
 func answersAlone(name authdns.Name, qtype uint16, a *authdns.Reply) bool {
 	return a.Shared && (qtype == dns.TypeDS || name.Arpa)
 }
 
-// local returns the zone's reply for a name.
+// local answers name from the catalog and the users' DNS zones, without asking upstream servers.
 func (x *resolution) local(ctx context.Context, name authdns.Name, qtype uint16) authdns.Reply {
 	limited := timeout.After(ctx, x.live.cfg.Limits.RemoteTimeout)
 	defer limited.Cancel()
 	return x.live.zone.AnswerTo(limited, name, qtype, x.from.addr)
 }
 
-// alone is authdns.Zone.AnswerAlone with a time limit.
+// alone answers name from local data only, as authdns.Zone.AnswerAlone does, within Limits.RemoteTimeout.
 func (s *Server) alone(live *live, name authdns.Name, qtype uint16) (authdns.Reply, bool) {
 	ctx := timeout.After(s.ctx, live.cfg.Limits.RemoteTimeout)
 	defer ctx.Cancel()
 	return live.zone.AnswerAlone(ctx, name, qtype)
 }
 
-// elsewhere is authdns.Zone.Elsewhere with a time limit.
+// elsewhere returns the upstream servers for name, as authdns.Zone.Elsewhere does, within Limits.RemoteTimeout.
 func (s *Server) elsewhere(live *live, name string, qtype uint16) (authdns.Via, bool) {
 	ctx := timeout.After(s.ctx, live.cfg.Limits.RemoteTimeout)
 	defer ctx.Cancel()
 	return live.zone.Elsewhere(ctx, live.zone.Parse(name), qtype)
 }
 
-// chase resolves a name to the end of its chain, and adds the records to c. It stops early at a name whose servers the client may not use.
+// chase resolves target to the end of its CNAME chain, and adds the records to c. It stops early at a name that needs upstream
+// servers that the client may not use.
 func (x *resolution) chase(ctx context.Context, c *chain, target string, qtype uint16) {
 	ctx, cancel := context.WithTimeout(ctx, chainTimeout)
 	defer cancel()
@@ -132,7 +138,7 @@ func (x *resolution) chase(ctx context.Context, c *chain, target string, qtype u
 	x.from.trace.end(c.err)
 }
 
-// take adds a reply of the zone to c, and returns the name at which the chain goes on, or "".
+// take adds the local reply a to c. It returns the next name to resolve, or "" if the chain ends here.
 func (x *resolution) take(c *chain, name authdns.Name, qtype uint16, a *authdns.Reply) (next string) {
 	if a.Err != nil {
 		c.fail(a.Err)
@@ -151,7 +157,8 @@ func (x *resolution) take(c *chain, name authdns.Name, qtype uint16, a *authdns.
 	return ""
 }
 
-// ask adds the answer of other servers to c, and returns the name at which the chain goes on, or "". a is the zone's reply for the name.
+// ask queries the upstream servers for name and adds their answer to c. The local reply a says which servers to ask. ask returns
+// the next name to resolve, or "" if the chain ends here.
 func (x *resolution) ask(ctx context.Context, c *chain, name authdns.Name, qtype uint16, a *authdns.Reply) (next string) {
 	q := x.query
 	q.Question.Name, q.Question.Qtype, q.Route = name.Owner, qtype, x.route(ctx, a)
@@ -175,7 +182,7 @@ func (x *resolution) ask(ctx context.Context, c *chain, name authdns.Name, qtype
 		if own, ok := x.s.alone(x.live, name, qtype); ok {
 			return x.take(c, name, qtype, &own)
 		}
-		c.edited = true // the name may come to exist here
+		c.edited = true // keep the NXDOMAIN off the fast path: the name may be created locally later
 	}
 	c.stale, c.edited = c.stale || c.last.Stale, c.edited || len(believed) < len(m.Answer)
 	c.answer = appendNew(c.answer, believed)
@@ -195,14 +202,15 @@ func (x *resolution) ask(ctx context.Context, c *chain, name authdns.Name, qtype
 	return ""
 }
 
-// goesTo reports whether a query for a name would go to some servers.
+// goesTo reports whether a query for name would be routed to the upstream servers in via.
 func (x *resolution) goesTo(via authdns.Via, name string, qtype uint16) bool {
 	other, ok := x.s.elsewhere(x.live, name, qtype)
 	return ok && other.Zone == via.Zone
 }
 
-// believed returns the records of an answer that belong to the chain of a name, and the name at which they end. cut says that this
-// name is for other servers, or for this agent. The name is "" for a loop.
+// believed filters an upstream answer to the records on name's CNAME chain that the servers in via are trusted for. end is the last
+// name reached, or "" if the chain loops or is too long. cut reports that end must be resolved by different servers or by this
+// agent.
 func (x *resolution) believed(answer []dns.RR, name string, qtype uint16, via authdns.Via) (_ []dns.RR, end string, cut bool) {
 	names := []string{name}
 	for chases(qtype) && !cut {
@@ -230,12 +238,13 @@ func (x *resolution) believed(answer []dns.RR, name string, qtype uint16, via au
 	return answer, name, cut
 }
 
-// chases reports whether a query of a type goes on at the target of a CNAME record. The others are answered at the alias itself.
+// chases reports whether a query of type qtype continues at the target of a CNAME record. The remaining types are answered at the
+// CNAME's owner name.
 func chases(qtype uint16) bool {
 	return qtype != dns.TypeCNAME && qtype != dns.TypeANY && qtype != dns.TypeRRSIG && qtype != dns.TypeNSEC
 }
 
-// appendNew appends records to a chain. A DNAME record may apply twice, and is given once.
+// appendNew appends more to chain, skipping duplicate DNAME records. The same DNAME record can apply twice in one chain.
 func appendNew(chain, more []dns.RR) []dns.RR {
 	if len(chain) == 0 {
 		return more

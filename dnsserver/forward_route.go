@@ -26,14 +26,14 @@ import (
 const (
 	// maxServerNames is how many host names are looked up for the servers of one zone.
 	maxServerNames = 4
-	// routeLogInterval is the least time between two lines about the servers of one zone.
+	// routeLogInterval is the minimum interval between log lines about one zone's upstream servers.
 	routeLogInterval = time.Minute
 )
 
-// routeLogs throttles the lines about zones by the ID of their routes, so that one zone rarely hides another.
+// routeLogs holds log throttles indexed by route ID, so that warnings about one zone rarely suppress those about another.
 type routeLogs [64]logx.Throttle
 
-// routes returns the forwarded zones with their present servers.
+// routes returns a route for each forwarded zone, with the current addresses of its servers.
 func (s *Server) routes(ctx context.Context) (all []recurse.Route) {
 	live := s.live.Load()
 	for _, via := range live.zone.Forwarded(ctx) {
@@ -43,7 +43,8 @@ func (s *Server) routes(ctx context.Context) (all []recurse.Route) {
 	return all
 }
 
-// route returns the servers for a name that the zone has left to others with the reply a. There may be none.
+// route returns the upstream servers of the forwarded zone or delegation that the local reply a points to. The list of servers may
+// be empty. The zero Route means the recursors.
 func (x *resolution) route(ctx context.Context, a *authdns.Reply) recurse.Route {
 	if a.Via.Zone == "" {
 		return recurse.Route{}
@@ -76,7 +77,7 @@ func (x *resolution) route(ctx context.Context, a *authdns.Reply) recurse.Route 
 type serverFinder struct {
 	*resolution
 	route  recurse.Route
-	nested bool // the route is needed to find its own servers, so only those with known addresses count
+	nested bool // this zone's servers are already being resolved; use only known addresses, to avoid a loop
 	names  int  // how many host names were looked up
 	errs   []error
 }
@@ -87,7 +88,8 @@ func (f *serverFinder) add(a upstream.Address) {
 	}
 }
 
-// addServer adds an entry of a forwarded zone. The SRV records of a service obey its health, failover and traffic policy.
+// addServer adds the addresses for one entry in a forwarded zone's server list. A service name is resolved through its SRV records,
+// so health, failover and traffic policy apply.
 func (f *serverFinder) addServer(ctx context.Context, text string) {
 	to, err := dnszone.ParseServer(text)
 	switch {
@@ -120,7 +122,7 @@ func (f *serverFinder) addServer(ctx context.Context, text string) {
 	}
 }
 
-// addHost adds the addresses of a host. It looks them up unless they are among the known records.
+// addHost adds host's addresses to the route. It takes them from the records in known if possible, and otherwise resolves host.
 func (f *serverFinder) addHost(ctx context.Context, host string, port uint16, known []dns.RR) {
 	addrs := addressesOf(known, host)
 	for _, qtype := range []uint16{dns.TypeA, dns.TypeAAAA} {
@@ -148,7 +150,7 @@ func (f *serverFinder) addHost(ctx context.Context, host string, port uint16, kn
 	}
 }
 
-// addressesOf returns the addresses that some records give a host, also by way of CNAME records.
+// addressesOf returns host's IP addresses from rrs, chasing any CNAME records in rrs.
 func addressesOf(rrs []dns.RR, host string) (addrs []netip.Addr) {
 	_, end := chainEnd(rrs, host)
 	for _, rr := range rrs {

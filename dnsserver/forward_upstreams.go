@@ -7,10 +7,11 @@ import (
 	"consul.internal/internal/metrics"
 )
 
-// maxUpstreamSeries is how many upstreams have metrics. The recursors come first.
+// maxUpstreamSeries is the maximum number of upstream DNS servers that get metrics. Recursors take priority over the servers of
+// forwarded zones.
 const maxUpstreamSeries = 256
 
-// Upstreams returns the status of the recursors and of the servers of the forwarded zones. It sends them no query.
+// Upstreams returns the last known status of the recursors and of the forwarded zones' servers, without probing them.
 func (d Direct) Upstreams(ctx context.Context) []recurse.Status {
 	ctx, cancel := context.WithTimeout(ctx, d.s.live.Load().cfg.Limits.QueryTimeout)
 	defer cancel()

@@ -23,7 +23,8 @@ const (
 	maxTCPQuery = 4096
 	// maxPipelined is the maximum number of concurrent slow-path queries per connection.
 	maxPipelined = 32
-	// maxTCPWaiting is how many queries of all connections can wait for another machine without counting towards maxPipelined.
+	// maxTCPWaiting limits how many TCP queries, across all connections, can give up their maxPipelined slot while they wait on the
+	// network.
 	maxTCPWaiting = 10_000
 	// lengthLen is the size of the length prefix on TCP messages (RFC 1035, section 4.2.2).
 	lengthLen = 2

@@ -45,7 +45,7 @@ func (s *Server) serveUDP(c *udp.Socket) {
 	}
 }
 
-// replyWriter sends the replies of the slow path. A *udp.Socket is one.
+// replyWriter sends slow-path replies. *udp.Socket implements it.
 type replyWriter interface {
 	Write(reply []byte, from *udp.LocalAddr, to netip.AddrPort) error
 }
@@ -85,7 +85,7 @@ func (s *Server) startWorker(w udpQuery) {
 func (s *Server) answerUDP(w *udpQuery) {
 	release := s.queue.Acquire()
 	defer release()
-	// A query that waits for another machine leaves its place to those that are answered from memory.
+	// A query that blocks on the network gives up its worker slot, so that it does not delay queries that are answered from memory.
 	var waits atomic.Bool
 	left := false
 	onWait := func() {

@@ -27,8 +27,8 @@ func report(o *observe.Observer, w observe.Outputs, query, reply []byte, from cl
 // handler answers a message like Server.respond.
 type handler func(req, out []byte, from client) []byte
 
-// observe calls h and reports the exchange to the observer if it is sampled. Unless last is
-// set, a nil reply is not reported, because the next handler will answer the query.
+// observe calls h and reports the exchange to the observer if it is sampled. A nil reply is reported only if h is the last handler;
+// otherwise the next handler will answer the query.
 func (s *Server) observe(h handler, last bool, req, out []byte, from client) []byte {
 	o := s.live.Load().observer
 	w := o.Sample()
@@ -55,7 +55,7 @@ func (s *Server) countName(r *dns.Msg, stale bool) {
 	}
 }
 
-// publishAges updates the gauges of each datacenter that has been asked for.
+// publishAges updates the data-age and lost-datacenter gauges for each datacenter that clients have queried.
 func (s *Server) publishAges(r *metrics.Registry) {
 	list := []string{""}
 	if s.fast != nil {
@@ -68,7 +68,7 @@ func (s *Server) publishAges(r *metrics.Registry) {
 			lost = 1
 		}
 		r.Gauge(metrics.DNSDatacenterLost, label).Set(lost)
-		if err == nil { // otherwise it is not loaded yet
+		if err == nil { // an error means that the datacenter's view is not loaded yet
 			r.Gauge(metrics.DNSDataAge, label).Set(st.Age.Seconds())
 		}
 	}

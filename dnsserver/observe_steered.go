@@ -13,14 +13,15 @@ import (
 	"consul.internal/steer"
 )
 
-// maxLastResorts is how many services get a series of their own for answers from their last resort. Further ones share one.
+// maxLastResorts is how many services get their own metric series for last-resort answers (failing instances served instead of
+// NXDOMAIN). Further services share one overflow series.
 const maxLastResorts = 256
 
-// steeredCounts counts the answers of names with a traffic policy or a drain. Answers carry a fastpath.Label, whose numbers
-// are positions in these arrays plus 1.
+// steeredCounts counts the answers for names with a traffic policy or a drain. Each answer carries a fastpath.Label, whose fields
+// are 1-based indexes into levels and resorts.
 type steeredCounts struct {
 	levels  [sources]atomic.Uint64
-	resorts [maxLastResorts + 1]atomic.Uint64 // in the order of services
+	resorts [maxLastResorts + 1]atomic.Uint64 // last-resort answers, indexed like the services field
 
 	mu       sync.Mutex
 	services []string // ends with metrics.Overflow when it is full
@@ -29,13 +30,14 @@ type steeredCounts struct {
 // sources is the length of steer.Sources.
 const sources = 8
 
-// levelOf returns the Label.Level for a steer.Choice.Source.
+// levelOf returns the 1-based position of source in steer.Sources, for use as fastpath.Label.Level.
 func levelOf(source string) uint8 {
 	all := [sources]string(steer.Sources())
 	return uint8(slices.Index(all[:], source) + 1)
 }
 
-// labelOf returns the label of a reply. One without records has none, because no level has served it.
+// labelOf returns the metric label for reply a. It returns the zero Label if no traffic policy or drain applies, or if the reply
+// has no records.
 func (c *steeredCounts) labelOf(a *authdns.Reply) (l fastpath.Label) {
 	if a.Source == "" || len(a.Answer) == 0 {
 		return l
@@ -47,7 +49,8 @@ func (c *steeredCounts) labelOf(a *authdns.Reply) (l fastpath.Label) {
 	return l
 }
 
-// number returns the Label.Service for a service.
+// number returns the 1-based position of service in c.services, adding it if necessary. The result is used as
+// fastpath.Label.Service.
 func (c *steeredCounts) number(service string) uint16 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,7 +8,8 @@ import (
 	"consul.internal/dnsserver/observe"
 )
 
-// sample reads the counters that the queries update anyway, so the history costs a query nothing.
+// sample returns a snapshot of the reply counters for the traffic history. Queries update these counters anyway, so the history
+// adds no per-query cost.
 func (s *Server) sample() observe.Sample {
 	out := observe.Sample{At: time.Now()}
 	out.Stale = s.count.stale.Load()
@@ -26,7 +27,7 @@ func (s *Server) sample() observe.Sample {
 	return out
 }
 
-// keepHistory adds a sample to the history at each step, until the server is closed.
+// keepHistory adds a sample to the traffic history every observe.Step, until the server is closed.
 func (s *Server) keepHistory() {
 	tick := time.NewTicker(observe.Step)
 	defer tick.Stop()

@@ -127,7 +127,7 @@ func (s *Server) handle(req, out []byte, from client) (resp []byte) {
 	s.count.rcode(r.Rcode)
 	s.timers.observe(r, start)
 	if signer != nil && signer.Valid() {
-		return resp // clients with the key are trusted
+		return resp // clients with a valid TSIG key are not rate-limited
 	}
 	return s.limitRate(r, resp, out, opt, from)
 }
@@ -275,10 +275,11 @@ func (s *Server) finish(r *dns.Msg, a *authdns.Reply, live *live, opt *dns.OPT, 
 	return info == dns.ExtendedErrorCodeStaleAnswer
 }
 
-// scopeOf returns the length of the client's prefix for which an answer holds (RFC 7871, section 7.2.1). The client's locality
-// is the same within localityBits, which is 0 if it does not matter.
+// scopeOf returns the EDNS client subnet scope of an answer (RFC 7871, section 7.2.1). source is the query's source prefix length.
+// localityBits is the prefix length that determines the client's locality, or 0 if the answer does not depend on locality. byClient
+// means that the answer is specific to the client.
 func scopeOf(source uint8, client netip.Addr, localityBits int, byClient bool) uint8 {
-	if source > 32 && client.Is4() && localityBits > 0 { // the subnet is an IPv4 address within IPv6
+	if source > 32 && client.Is4() && localityBits > 0 { // the subnet is an IPv4-mapped IPv6 address
 		localityBits += 96
 	}
 	switch {
@@ -290,7 +291,7 @@ func scopeOf(source uint8, client netip.Addr, localityBits int, byClient bool) u
 	return uint8(localityBits)
 }
 
-// fastClientOf is clientOf for the fast path.
+// fastClientOf returns q's EDNS client subnet address if present, and the sender's address otherwise.
 func fastClientOf(q *fastpath.Query, from client) netip.Addr {
 	if q.SubnetBits() > 0 {
 		return q.Subnet().Addr().Unmap()

@@ -8,8 +8,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// A client is logged when its cutsToLog'th answer within cutPeriod is truncated. Only the first
-// cutClients clients of a period are counted, which also limits the lines that forged addresses cause.
+// A client is logged once cutsToLog of its answers have been truncated within cutPeriod. Only the first cutClients clients are
+// tracked in each period, so forged addresses cannot flood the log.
 const (
 	cutsToLog  = 10
 	cutPeriod  = 10 * time.Minute
@@ -26,7 +26,7 @@ type cutCounts struct {
 	}
 }
 
-// add counts a truncated answer and returns the client's count in this period, or 0 if there is no room for it.
+// add counts a truncated answer and returns the client's count in this period. It returns 0 for a new client if the table is full.
 func (c *cutCounts) add(addr netip.Addr, now time.Time) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -44,8 +44,8 @@ func (c *cutCounts) add(addr netip.Addr, now time.Time) int {
 	return 0
 }
 
-// noteCut records that Guard.MaxUDP has truncated an answer, and logs the client if that happens often. A client
-// that does not retry over TCP sees other instances in each answer, and nothing else tells the operator why.
+// noteCut records that Guard.MaxUDP has truncated an answer, and logs the client if that happens often. A client that does not
+// retry over TCP sees a different subset of instances in each answer. The log line is the operator's only clue to the cause.
 func (s *Server) noteCut(cfg *Guard, from netip.Addr, now time.Time) {
 	if s.cuts.add(from, now) == cutsToLog {
 		s.deps.Logger.Warn("dns_config.max_udp_size truncates the answers to a DNS client again and again; "+

@@ -120,8 +120,8 @@ func appendOPT(reply, query []byte) []byte {
 	return append(reply, 0, 0, 0, 0, 0, 0) // no flags, no options
 }
 
-// explainFailure adds a text to the Extended DNS Error, if err is the rejection of an ACL token or a missing name.
-// The bare codes would suggest that the client itself was refused, or that the agent is starting.
+// explainFailure adds explanatory text to the Extended DNS Error if err is a rejected ACL token or a view.MissingError. The error
+// codes alone would suggest that the client itself was refused, or that the agent is starting.
 func explainFailure(own *dns.OPT, err error) {
 	const maxText = 160 // leaves room for the longest question in a reply of 512 bytes
 	var text string

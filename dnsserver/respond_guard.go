@@ -36,7 +36,6 @@ const (
 	cookiesNone   = "none"
 )
 
-// DefaultGuard returns the default limits.
 func DefaultGuard() Guard {
 	return Guard{
 		MaxUDP: 1232,  // avoids IP fragmentation (DNS Flag Day 2020)
@@ -105,16 +104,18 @@ func (g *guards) public(a netip.Addr) bool {
 	return !slices.ContainsFunc(g.private, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// caps reports whether Guard.MaxUDP lowers the size that a client without a proven address has advertised.
+// caps reports whether Guard.MaxUDP lowers the UDP size that a client advertised. It assumes that the client has not proven its
+// address by a cookie or TCP.
 func (g *guards) caps(cfg *Guard, size int, from netip.Addr) bool {
 	return cfg.MaxUDP > 0 && size > cfg.MaxUDP && (cfg.CapPrivate || g.public(from))
 }
 
-// givesCookie reports whether a query with a cookie of n bytes gets one in its reply.
+// givesCookie reports whether the reply should carry a DNS cookie, given a query cookie of n bytes.
 //
-// Once c-ares has seen a server cookie, it drops replies without one. A forwarder such as dnsmasq passes cookies on,
-// so the first cookie would break the names of all its other servers. For the same reason, a client that already
-// has a cookie of any server gets one.
+// Once c-ares has seen a server cookie, it drops replies that lack one. A forwarder such as dnsmasq passes cookies through, so a
+// cookie from this server would make c-ares drop the replies of the forwarder's other upstreams. By default, clients with private
+// addresses therefore get no cookie. A client that already sends a server cookie does get one, because it would otherwise drop this
+// reply.
 func (g *guards) givesCookie(cfg *Guard, n int, from netip.Addr) bool {
 	if cfg.Cookies == cookiesPublic {
 		return n > limit.ClientLen || g.public(from)

@@ -36,16 +36,17 @@ import (
 
 // Deps holds the dependencies of a Server. The caller owns and closes them.
 type Deps struct {
-	Source  authdns.Source
-	Logger  *zap.Logger
-	Clock   boottime.Clock                                   // expires packed answers during a suspend; nil means the machine's
+	Source authdns.Source
+	Logger *zap.Logger
+	// Clock expires packed answers, and keeps counting while the machine is suspended. If nil, the system clock is used.
+	Clock   boottime.Clock
 	Shuffle authdns.Shuffle                                  // nil means math/rand
-	Random  func() uint64                                    // see authdns.Options
+	Random  func() uint64                                    // seeds weighted picks; nil means math/rand
 	Execute authdns.Execute                                  // runs prepared queries
-	Hides   func(ctx context.Context, service string) bool   // see authdns.Options; nil unless acl.enabled is set
-	Virtual func(datacenter string, endpoints *view.Service) // see authdns.Options
-	Far     func() bool                                      // see authdns.Options; nil on a server
-	Joining func() bool                                      // see authdns.Options
+	Hides   func(ctx context.Context, service string) bool   // reports whether ACLs hide a service; nil without ACLs
+	Virtual func(datacenter string, endpoints *view.Service) // called when a virtual IP is answered; must not block
+	Far     func() bool                                      // reports whether the servers are too far for QueryTimeout; nil on a server
+	Joining func() bool                                      // reports whether Datacenters may still be incomplete
 	Agent   authdns.Agent
 	// Datacenters lists all known datacenters, nearest first.
 	Datacenters func() []string
@@ -58,7 +59,7 @@ type Deps struct {
 	// Transfer sends the zone to secondaries over the server's connections. It is nil on a client
 	// agent, which does not have the whole zone.
 	Transfer *transfer.Server
-	// Caller takes DNS updates and NOTIFY messages to the servers.
+	// Caller forwards DNS updates and NOTIFY messages to the servers.
 	Caller rpc.Caller
 	// Audit records DNS updates. It is nil unless audit.enabled is set.
 	Audit *audit.Log
@@ -93,7 +94,7 @@ type Server struct {
 	ctx        context.Context // parent context of all queries
 	cancel     context.CancelCauseFunc
 	queue      *limit.Queue[udpQuery] // UDP queries for the slow path
-	tcpWaiting chan struct{}          // semaphore of maxTCPWaiting
+	tcpWaiting chan struct{}          // semaphore for TCP queries waiting on the network; capacity maxTCPWaiting
 	bufs       sync.Pool              // *[]byte of udpBuffer bytes
 	largeBufs  sync.Pool              // *[]byte of dns.MaxMsgSize bytes, for replies over TCP
 
@@ -106,7 +107,7 @@ type Server struct {
 
 	readers sync.WaitGroup // goroutines reading UDP sockets or accepting connections
 	queries sync.WaitGroup // goroutines serving UDP queries or TCP connections
-	sampler sync.WaitGroup // the goroutines of keepHistory and followZones
+	sampler sync.WaitGroup // the keepHistory and watchZones goroutines
 }
 
 // live is the part of a Server that Reload replaces.
@@ -419,7 +420,8 @@ func listen(ctx context.Context, addr string, all []string) (*listener, error) {
 		if err == nil {
 			u := c.(*net.UDPConn)
 			_ = u.SetReadBuffer(udpReadBuffer) // limited by net.core.rmem_max
-			// A socket outside the runtime's network poller occupies a CPU while it is busy.
+			// Bypass the runtime's network poller only if there are more CPUs than sockets, because a busy unpolled socket occupies
+			// a CPU.
 			sock, err := udp.NewSocket(u, len(all) < runtime.GOMAXPROCS(0))
 			if err != nil {
 				_ = tcp.Close() // the socket error takes precedence

@@ -16,12 +16,13 @@ import (
 	"consul.internal/rpc"
 )
 
-// This file forwards NOTIFY messages (RFC 1996) to the primary datacenter's leader, which copies the secondary zones.
+// This file forwards NOTIFY messages (RFC 1996) to the primary datacenter's leader, which runs the transfers of secondary zones.
 
 const (
 	// maxNotifies is how many NOTIFY messages an agent forwards at once.
 	maxNotifies = 16
-	// notifiesPerSecond is how many it forwards for one network. BIND sends 20 a second by default, and repeats a lost one.
+	// notifiesPerSecond limits the NOTIFY messages forwarded for one client network. BIND sends 20 per second by default, and
+	// retries any that are dropped.
 	notifiesPerSecond = 100
 )
 
@@ -32,13 +33,13 @@ type notifies struct {
 
 func newNotifies() notifies { return notifies{make(chan struct{}, maxNotifies), new(logx.Throttle)} }
 
-// isNotify reports whether a message with a whole header is a NOTIFY.
+// isNotify reports whether message is a NOTIFY. The message must contain a complete header.
 func isNotify(message []byte) bool {
 	return binary.BigEndian.Uint16(message[2:])>>opcodeShift&opcodeMask == dns.OpcodeNotify
 }
 
-// notify returns the reply to a NOTIFY message, or nil if it has not reached the leader. Its sender then repeats it, which it
-// would not do after SERVFAIL.
+// notify forwards a NOTIFY message to the leader and returns the reply. If the message does not reach the leader, notify returns
+// nil: the sender retries when it gets no reply, but not after SERVFAIL.
 func (s *Server) notify(req, out []byte, from client) []byte {
 	if from.onWait != nil {
 		from.onWait()

@@ -11,7 +11,8 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// This file passes signed messages on to the servers of forwarded zones and delegations, which alone can verify them.
+// This file passes signed messages through to the servers of forwarded zones and delegations, because only those servers can verify
+// the signatures.
 
 // isSigned reports whether a message has a TSIG or SIG(0) record, or negotiates a key (RFC 2930).
 func isSigned(m *dns.Msg) bool {
@@ -21,7 +22,7 @@ func isSigned(m *dns.Msg) bool {
 	return len(m.Extra) > 0 && m.Extra[len(m.Extra)-1].Header().Rrtype == dns.TypeSIG
 }
 
-// forwardsZones reports whether a client may use a forwarded zone.
+// forwardsZones reports whether any forwarded zone exists and the client is allowed to use recursion.
 func (s *Server) forwardsZones(from client) bool {
 	live := s.live.Load()
 	ctx, cancel := context.WithTimeout(s.ctx, live.cfg.Limits.RemoteTimeout)
@@ -29,7 +30,8 @@ func (s *Server) forwardsZones(from client) bool {
 	return s.recursor.Allows(from.addr) && len(live.zone.Forwarded(ctx)) > 0
 }
 
-// passUpdate is relay for an UPDATE message.
+// passUpdate passes an UPDATE message through to the servers of its zone, and returns the reply. It returns nil if the zone is
+// neither forwarded nor delegated.
 func (s *Server) passUpdate(req, out []byte, from client) []byte {
 	name, _, err := dns.UnpackDomainName(req, headerLen)
 	if err != nil {
@@ -45,7 +47,8 @@ func (s *Server) passUpdate(req, out []byte, from client) []byte {
 	return s.passThrough(m, req, out, from)
 }
 
-// passThrough returns the reply to an update or a signed query, or nil if its name is not in a forwarded zone or a delegation.
+// passThrough sends an update or a signed query to the upstream servers of its zone, and returns the reply. It returns nil if the
+// name is not in a forwarded zone or a delegation.
 func (s *Server) passThrough(m *dns.Msg, req, out []byte, from client) []byte {
 	live, question := s.live.Load(), m.Question[0]
 	if question.Qtype == dns.TypeAXFR || question.Qtype == dns.TypeIXFR {

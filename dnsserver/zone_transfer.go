@@ -69,8 +69,8 @@ func (s *Server) verifySecondary(m *dns.Msg, req []byte, from client) (*transfer
 	return signer, s.refuseTransfer(m, req, from)
 }
 
-// refuseTransfer returns the reply to a transfer of a user's DNS zone that is asked of a client agent or over HTTPS. It returns nil
-// for any other query.
+// refuseTransfer returns REFUSED for a request to transfer a user's DNS zone. Such a request gets here only on a client agent or
+// over HTTPS, where transfers are not served. It returns nil for any other query.
 func (s *Server) refuseTransfer(m *dns.Msg, req []byte, from client) *dns.Msg {
 	if !transfer.IsTransfer(req) {
 		return nil

@@ -25,16 +25,17 @@ import (
 	"consul.internal/rpc"
 )
 
-// This file forwards UPDATE messages (RFC 2136) to the primary datacenter's leader, which has the keys.
+// This file forwards UPDATE messages (RFC 2136) to the primary datacenter's leader, which has the TSIG keys.
 
 const (
 	// maxUpdates is how many updates an agent handles at once.
 	maxUpdates = 64
-	// badUpdates is how many messages a second one network may send that have no valid signature or are repetitions.
+	// badUpdates limits how many bad updates one client network may send per second. An update is bad if it lacks a valid signature
+	// or is a replay.
 	badUpdates = 20
 	// updateTimeout limits the wait for the primary datacenter. It covers an election.
 	updateTimeout = 5 * time.Second
-	// updateWait limits the wait for this agent's copy of the zone to show an update.
+	// updateWait is how long to wait for an accepted update to appear in this agent's copy of the zone.
 	updateWait = time.Second
 	// updateLogInterval is the minimum time between log lines about updates with the same outcome.
 	updateLogInterval = 10 * time.Second
@@ -56,7 +57,8 @@ const (
 
 type updates struct {
 	slots chan struct{}
-	logs  map[updateOutcome]*logx.Throttle // strangers must not hide the refusals of clients that have a key
+	// One throttle per outcome, so that unauthenticated senders cannot suppress log lines about clients with a valid key.
+	logs map[updateOutcome]*logx.Throttle
 }
 
 func newUpdates() updates {
@@ -65,7 +67,7 @@ func newUpdates() updates {
 	}}
 }
 
-// isUpdate reports whether a message with a whole header is an UPDATE.
+// isUpdate reports whether message is an UPDATE. The message must contain a complete header.
 func isUpdate(message []byte) bool {
 	return binary.BigEndian.Uint16(message[2:])>>opcodeShift&opcodeMask == dns.OpcodeUpdate
 }
@@ -96,7 +98,8 @@ func (s *Server) precedesUpdate(m *dns.Msg) bool {
 	return ok
 }
 
-// update returns the reply to an UPDATE message, or to a query that precedes one. It may be nil.
+// update returns the reply to an UPDATE message, or to the signed SOA query that nsupdate sends first. It returns nil if no reply
+// is to be sent.
 func (s *Server) update(req, out []byte, from client) []byte {
 	if from.onWait != nil {
 		from.onWait()
@@ -110,7 +113,7 @@ func (s *Server) update(req, out []byte, from client) []byte {
 		s.noteUpdate(updateFailed, nil, from, "this server is still reading its data; the client should try again")
 		return s.bare(req, out, dns.RcodeServerFailure)
 	}
-	// Forged datagrams must not use up the budget for TCP.
+	// Rate-limit UDP and TCP separately, so that forged datagrams cannot lock out TCP clients.
 	budget := s.guards.rates.Key(limit.Network(from.addr), fmt.Append(nil, "update ", from.tcp))
 	if s.guards.rates.Exceeded(budget, badUpdates, time.Now()) {
 		s.noteUpdate(updateLimited, nil, from, "the client's network sends too many updates without a valid signature")
@@ -132,7 +135,7 @@ func (s *Server) update(req, out []byte, from client) []byte {
 		s.guards.rates.Take(budget, badUpdates, time.Now())
 	}
 	s.noteUpdate(outcome, m, from, reply.Reason)
-	if outcome != updateUnverified && m.Opcode == dns.OpcodeUpdate { // a failed one may have taken effect
+	if outcome != updateUnverified && m.Opcode == dns.OpcodeUpdate { // Audit failed updates too, because they may have taken effect.
 		s.auditUpdate(outcome, m, from, reply.Rcode, began)
 	}
 	if reply.Message == nil && len(m.Question) == 1 {
@@ -145,8 +148,8 @@ func (s *Server) update(req, out []byte, from client) []byte {
 	return reply.Message
 }
 
-// forwardUpdate unpacks req into m, and asks the primary datacenter unless this agent can refuse it. The reply lacks its Message
-// if it is this agent's.
+// forwardUpdate unpacks req into m and forwards it to the primary datacenter, unless this agent can reject it locally. The reply's
+// Message field is nil if this agent generated the reply.
 func (s *Server) forwardUpdate(m *dns.Msg, req []byte, zones *dnszone.List) (*rpc.ZoneUpdateReply, updateOutcome) {
 	apex, refusal := dnszone.UnpackUpdate(m, req)
 	if listed, _ := zones.Closest(apex); refusal == nil && listed.Name != apex && m.Opcode == dns.OpcodeUpdate {
@@ -185,7 +188,8 @@ func (s *Server) forwardUpdate(m *dns.Msg, req []byte, zones *dnszone.List) (*rp
 	return reply, updateRefused
 }
 
-// awaitZone waits until this agent has a version of a zone, so that a client finds the records that it has just written.
+// awaitZone waits up to updateWait for this agent's copy of a zone to reach the given raft index, so that a client can read the
+// records that it has just written.
 func (s *Server) awaitZone(apex string, index uint64) {
 	ctx, cancel := context.WithTimeout(s.ctx, updateWait)
 	defer cancel()
@@ -197,7 +201,7 @@ func (s *Server) awaitZone(apex string, index uint64) {
 	}
 }
 
-// noteUpdate counts an update, and logs it. The message may be nil or incomplete.
+// noteUpdate counts and logs the outcome of a DNS update. m may be nil or only partly decoded.
 func (s *Server) noteUpdate(outcome updateOutcome, m *dns.Msg, from client, reason string) {
 	s.deps.Metrics.Counter(metrics.DNSUpdates, metrics.Label{Name: "outcome", Value: string(outcome)}).Inc()
 	fields := []zap.Field{zap.Stringer("from", from.addr), zap.String("outcome", string(outcome)), zap.String("reason", reason)}

@@ -25,8 +25,8 @@ func (q *query) aliasOf(insts []*catalog.Instance, fam family) string {
 	return host
 }
 
-// alias answers with a CNAME pointing to host, plus host's records if it is in the zone. It fails
-// if the lookup of host does, because a stub resolver reads an alias alone as "no address".
+// alias answers with a CNAME pointing to host, plus host's records if host is in the zone. If the lookup of host fails, the entire
+// answer fails, because a stub resolver takes a lone CNAME to mean "no address".
 func (q *query) alias(host string, ttl uint32) Reply {
 	r := Reply{Answer: []dns.RR{&dns.CNAME{Hdr: header(q.name.Owner, dns.TypeCNAME, ttl), Target: host}}}
 	more := q.resolveTarget(q.remoteCtx, host, q.qtype, q.chain-1, ttl)
@@ -34,7 +34,7 @@ func (q *query) alias(host string, ttl uint32) Reply {
 		return more
 	}
 	for _, rr := range more.Answer {
-		// A loop in the catalog leads back to the first record.
+		// Skip duplicate CNAMEs, which occur when host names in the catalog form a loop.
 		if rr.Header().Rrtype == dns.TypeCNAME && slices.ContainsFunc(r.Answer, func(o dns.RR) bool { return dns.IsDuplicate(o, rr) }) {
 			continue
 		}

@@ -18,11 +18,11 @@ const maxNS = 3
 // every change and is the same on all servers.
 func (q *query) soa(zone string) (dns.RR, error) {
 	st, err := q.z.src.State(q.ctx, "")
-	remote := q.z.Remote(q.name) // then only the serial number is this datacenter's
+	remote := q.z.Remote(q.name) // for a remote name, the local view supplies only the serial number
 	if err != nil && remote {
 		_, err = q.z.src.State(q.ctx, q.name.Datacenter)
 		if err != nil {
-			err = view.ErrNotReady // an agent that is starting does not know its datacenters either
+			err = view.ErrNotReady // not NXDOMAIN: a starting agent does not know which datacenters exist
 		}
 	}
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 	"consul.internal/steer"
 )
 
-// Agent says where this agent runs. It is also the place of every client that Settings.ClientLocalities does not list.
+// Agent identifies this agent and its locality. Clients that Settings.ClientLocalities does not list are assumed to be on the
+// agent's node.
 type Agent struct {
 	Node, ID string
 	Locality catalog.Locality
@@ -26,7 +27,7 @@ type network struct {
 	number   int // the same for networks with equal localities; see Zone.Locate
 }
 
-// maxNetworks limits Settings.ClientLocalities, which is searched for each query that depends on it.
+// maxNetworks limits the size of Settings.ClientLocalities, because each locality-dependent query scans the list.
 const maxNetworks = 4096
 
 // CheckLocalities returns an error if Settings.ClientLocalities is invalid.
@@ -62,9 +63,9 @@ func parseNetworks(m map[string]catalog.Locality) ([]network, error) {
 	return out, nil
 }
 
-// Locate returns a number that is the same for all clients of one locality, and 0 for those that have the agent's. The
-// scope is the length of the shortest prefix of the address in which that number does not change (RFC 7871, section 7.2.1).
-// It does not allocate.
+// Locate returns a number that identifies the client's locality. It is 0 for a client outside Settings.ClientLocalities, which has
+// the agent's locality. scope is the EDNS client subnet scope: the prefix length within which all addresses get the same number
+// (RFC 7871, section 7.2.1). Locate does not allocate.
 func (z *Zone) Locate(client netip.Addr) (locality, scope int) {
 	n, scope := z.networkOf(client)
 	if n == nil {
@@ -104,7 +105,7 @@ func halves(a netip.Addr) (high, low uint64) {
 	return binary.BigEndian.Uint64(b[:8]), binary.BigEndian.Uint64(b[8:])
 }
 
-// ClientAt returns where the client with an address is.
+// ClientAt returns the location of a client address: its entry in Settings.ClientLocalities, or else the agent's node and locality.
 func (z *Zone) ClientAt(client netip.Addr) steer.Client {
 	if n, _ := z.networkOf(client); n != nil {
 		return steer.Client{Datacenter: z.opt.Datacenter, Locality: n.locality}
@@ -112,8 +113,8 @@ func (z *Zone) ClientAt(client netip.Addr) steer.Client {
 	return steer.Client{Datacenter: z.opt.Datacenter, Node: z.opt.Agent.Node, Locality: z.opt.Agent.Locality}
 }
 
-// ClientKey returns what Sticky knows a client by: its address, or the agent's node ID if it is on loopback or unknown. It
-// does not allocate.
+// ClientKey returns the hash by which sticky traffic policies identify a client. It hashes the client's address, or the agent's
+// node ID if that address is loopback or unknown. It does not allocate.
 func (z *Zone) ClientKey(client netip.Addr) uint64 {
 	if !client.IsValid() || client.IsLoopback() {
 		return z.agentKey

@@ -42,7 +42,8 @@ func (q *query) answerFrom(t steer.Target) Reply {
 	return q.endpoints(t.Instances, q.ttl(t.Instances))
 }
 
-// byTarget sorts additional records into the order of the SRV records that they belong to, as in the reply of one datacenter.
+// byTarget sorts the additional records into the order of the SRV records that they belong to. This gives a merged reply the same
+// layout as a single datacenter's reply.
 func byTarget(answers, extra []dns.RR) []dns.RR {
 	first := map[string]int{}
 	for n, rr := range slices.Backward(answers) {
@@ -52,7 +53,8 @@ func byTarget(answers, extra []dns.RR) []dns.RR {
 	}
 	groups, at := make([][]dns.RR, len(answers)), 0
 	for _, rr := range extra {
-		if n, known := first[rr.Header().Name]; known && rr.Header().Rrtype != dns.TypeTXT { // others follow those before them
+		if n, known := first[rr.Header().Name]; known && rr.Header().Rrtype != dns.TypeTXT {
+			// A target's record selects that target's group. Any other record stays in the group of the record before it.
 			at = n
 		}
 		groups[at] = append(groups[at], rr)

@@ -15,7 +15,6 @@ import (
 	"consul.internal/view"
 )
 
-// String returns the name of the kind.
 func (k Kind) String() string {
 	switch k {
 	case Outside:
@@ -74,7 +73,7 @@ const (
 	hostNameUnused = "it has a host name, which is used only if no instance has an IP address"
 )
 
-// mismatch returns the reason why an instance lacks the tag, the port or the instance name of a query, or "".
+// mismatch explains why instance i does not match the ID, port, tag or instance name in the query name. It returns "" if i matches.
 func (z *Zone) mismatch(name Name, i *catalog.Instance) string {
 	q := &query{z: z, name: name}
 	switch {
@@ -128,7 +127,7 @@ func (z *Zone) CandidateVerdict(ctx context.Context, name Name, qtype uint16,
 	records := z.records(ctx, name, qtype, i)
 	in := func(list []dns.RR) bool {
 		return slices.ContainsFunc(records, func(rr dns.RR) bool {
-			return whole.Source != "" && hasRecord(list, rr) || // steering changes the weights
+			return whole.Source != "" && hasRecord(list, rr) || // a traffic policy changes SRV weights, so ignore them
 				slices.ContainsFunc(list, func(o dns.RR) bool { return dns.IsDuplicate(rr, o) })
 		})
 	}

@@ -13,8 +13,9 @@ import (
 	"consul.internal/view"
 )
 
-// Explaining returns a copy of z that always draws the same reply. If at is set, every client is there, and not on this
-// node; an empty region is the agent's. The policy may be nil; see Options.Policy.
+// Explaining returns a copy of z whose weighted picks are deterministic. If at is non-nil, every client is treated as being in that
+// locality and on another node; an empty region means the agent's region. If policy is non-nil, it overrides the stored traffic
+// policies.
 func (z *Zone) Explaining(at *catalog.Locality, policy func(string, *catalog.Policy) *catalog.Policy) *Zone {
 	other := *z
 	other.opt.Random, other.opt.Policy = func() uint64 { return 0 }, policy
@@ -25,20 +26,20 @@ func (z *Zone) Explaining(at *catalog.Locality, policy func(string, *catalog.Pol
 	return &other
 }
 
-// Outcome is what has become of an instance of a steered name.
+// Outcome describes how a traffic policy or a drain treated one instance.
 type Outcome struct {
 	Datacenter string
 	Instance   *catalog.Instance
-	Share      float64 // of the lookups; 0 for "all", which does not select
-	Level      string  // steer.Choice.Source, if the instance can answer
-	Given      bool    // the reply has the instance
+	Share      float64 // fraction of the lookups; 0 for the datacenter "all", which returns every instance
+	Level      string  // locality level, as named by steer.Choice.Source; "" if the instance cannot be returned
+	Given      bool    // the reply includes the instance
 	Healthy    bool    // the instance is healthy, not drained, and belongs to a target
-	NoRecord   bool    // it has no record of the queried type
+	NoRecord   bool    // the instance has no record of the queried type
 	Reason     string
 }
 
-// Outcomes explains every instance of the queried service and of the targets that were considered for whole, which is the
-// reply r before truncation.
+// Outcomes returns an Outcome for every instance of the queried service and of the other targets that were considered. r is the
+// reply as sent, and whole is the same reply before truncation.
 func (z *Zone) Outcomes(ctx context.Context, name Name, qtype uint16, seen *Pinned, r *dns.Msg, whole *Reply) []Outcome {
 	c := &whole.Choice
 	out := z.candidates(name, seen, c)
@@ -75,14 +76,17 @@ func (z *Zone) Outcomes(ctx context.Context, name Name, qtype uint16, seen *Pinn
 		}
 	}
 	for n := range out {
-		out[n].Share /= cmp.Or(total, 1) // without a policy, the choice includes instances that lack the type
+		// Rescale the shares to sum to 1: without a traffic policy, they also cover instances that have no record of the queried
+		// type.
+		out[n].Share /= cmp.Or(total, 1)
 	}
 	return out
 }
 
 func isAlias(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeCNAME }
 
-// hasRecord reports whether a list has a record. It ignores the weight of an SRV record, which depends on the others.
+// hasRecord reports whether list contains rr. It ignores the weight of an SRV record, because the weight depends on the other
+// records in the answer.
 func hasRecord(list []dns.RR, rr dns.RR) bool {
 	return slices.ContainsFunc(list, func(other dns.RR) bool {
 		a, isSRV := rr.(*dns.SRV)
@@ -93,7 +97,8 @@ func hasRecord(list []dns.RR, rr dns.RR) bool {
 	})
 }
 
-// candidates lists the instances of all services that the name has led to, each with the reason why it would have no share.
+// candidates returns an Outcome for each instance of every service that name resolved to. Each Reason assumes that the instance
+// gets no traffic; Outcomes replaces it for instances that do.
 func (z *Zone) candidates(name Name, seen *Pinned, c *steer.Choice) (out []Outcome) {
 	asked := steer.Target{Datacenter: z.datacenterOf(name), Service: name.Label}
 	reasons := c.Reasons()
@@ -119,10 +124,11 @@ func (z *Zone) candidates(name Name, seen *Pinned, c *steer.Choice) (out []Outco
 	return out
 }
 
-// standings returns the level and the reason for each instance that belongs to a target with the service and datacenter of at.
+// standings returns the locality level and the reason for each instance in c's targets. It considers only targets with the same
+// service and datacenter as the target at.
 func standings(c *steer.Choice, reasons []steer.Reason, at *steer.Target) map[*catalog.Instance]Outcome {
 	out := map[*catalog.Instance]Outcome{}
-	for n, t := range slices.Backward(c.Targets) { // the first target has the last word
+	for n, t := range slices.Backward(c.Targets) { // iterate backward, so that the first target wins
 		if !sameService(&t, at) {
 			continue
 		}
@@ -141,7 +147,7 @@ func standings(c *steer.Choice, reasons []steer.Reason, at *steer.Target) map[*c
 			o := out[i]
 			o.Level, o.Reason = c.Source(&l), "its level is not reached: nearer ones keep all traffic"
 			if l.Share > 0 {
-				o.Reason = "its weight is 0" // otherwise it has a share, and Outcomes gives the reason for that
+				o.Reason = "its weight is 0" // Outcomes replaces this reason if the instance has a traffic share
 			}
 			out[i] = o
 		}
@@ -153,7 +159,8 @@ func sameService(a, b *steer.Target) bool {
 	return catalog.EqualFold(a.Datacenter, b.Datacenter) && catalog.EqualFold(a.Service, b.Service)
 }
 
-// whyOutside says why an instance with the name's tag belongs to no target with the service and datacenter of at.
+// whyOutside explains why an instance that matches the query name is in none of c's targets. The argument at gives the instance's
+// service and datacenter.
 func whyOutside(c *steer.Choice, at *steer.Target) string {
 	for _, t := range c.Targets {
 		switch {
@@ -180,7 +187,7 @@ func whyOther(t *steer.Target, o steer.Other) string {
 	return fmt.Sprintf("check %q is %s", o.Instance.Checks[at].CheckID, worst)
 }
 
-// whyShare says why an instance has a share.
+// whyShare explains why an instance receives a share of the traffic.
 func whyShare(c *steer.Choice, s steer.Share) string {
 	if at := slices.IndexFunc(s.Target.Others, func(o steer.Other) bool { return o.Instance == s.Instance }); at >= 0 {
 		return whyOther(s.Target, s.Target.Others[at]) + ", but the name has nothing better"

@@ -48,7 +48,8 @@ func RoomUDP(size, limit int) Room {
 	return r
 }
 
-// Uncounted returns the room for an answer that only its size limits. Its names are compressed, as other servers do.
+// Uncounted returns r without the udp_answer_limit cap, so that only the size limits the answer. The size is measured with name
+// compression, as other DNS servers measure it.
 func (r Room) Uncounted() Room { return Room{Size: r.Size, Answers: maxAnswers} }
 
 // RoomTCP returns the limits for a reply over TCP.
@@ -59,10 +60,11 @@ func RoomTCP(qtype uint16) Room {
 	return Room{Size: maxTCP, Answers: maxAnswers}
 }
 
-// Fit removes whole records from m until it fits: first the authority section and additional
-// TXT records, then answers along with their addresses. The cut result reports whether answers
-// were removed. The empty result reports whether nothing but CNAMEs remains, or a reply without
-// answers has lost what it needs. The caller must then set the TC flag.
+// Fit removes whole records from m until it fits: first the authority section and additional TXT records, then answers along with
+// their addresses.
+//
+// cut reports whether answers were removed. empty reports whether the remainder is useless: it has nothing but CNAMEs, or is a
+// referral or negative answer that lost required records. If empty is true, the caller must set the TC flag.
 func Fit(m *dns.Msg, room Room) (cut, empty bool) {
 	if room.Plain {
 		defer func(c bool) { m.Compress = c }(m.Compress)
@@ -111,7 +113,8 @@ func Fit(m *dns.Msg, room Room) (cut, empty bool) {
 	return true, true
 }
 
-// fits reports whether m has at most size bytes. Most replies fit uncompressed, which is far cheaper to find out.
+// fits reports whether m has at most size bytes. It checks the uncompressed length first, which is much cheaper to compute and
+// usually fits.
 func fits(m *dns.Msg, size int) bool {
 	plain := *m
 	plain.Compress = false

@@ -71,8 +71,8 @@ func (q *query) mesh() Reply {
 	return q.endpoints(instances, ttlOf(instances, q.z.ttls.of(q.name.Label)))
 }
 
-// virtualElsewhere answers for a service that the local mesh lacks. If the policy "*" leads it to another datacenter, the answer is
-// its virtual address there.
+// virtualElsewhere answers a virtual IP query for a service that is not in the local mesh. If the wildcard traffic policy "*"
+// routes the service to a remote datacenter, the answer is the remote service's virtual IP.
 func (q *query) virtualElsewhere() Reply {
 	n := &resolve.Name{
 		Source: q.z.src.Endpoints, Service: q.name.Label, Client: q.z.ClientAt(q.client), Now: time.Now(),

@@ -15,7 +15,6 @@ import (
 // Kind classifies a query name by what it refers to.
 type Kind uint8
 
-// Kinds of names.
 const (
 	Outside    Kind = iota // not in a zone of this server
 	Nothing                // in the zone, but not a valid name
@@ -38,7 +37,7 @@ type Name struct {
 	Zone       string // Domain, case-folded
 	Label      string // service, node or prepared query name; case-folded
 	Tag        string // service tag to filter by; case-folded
-	ID         string // service ID, if Tag has the form <id>.id; Name.among keeps only one of the two
+	ID         string // service ID if Tag has the form <id>.id; Name.among later clears either ID or Tag
 	PortName   string // named port; case-folded
 	Datacenter string // case-folded; empty means the local datacenter
 	Addr       netip.Addr
@@ -184,7 +183,7 @@ func (z *Zone) parseLabels(n *Name, labels []string) {
 	dc, ok := parseDatacenter(where)
 	if !ok {
 		if kind == Addr || labels[at] == labelConnect && len(where) == 2 && where[1] == labelPeer {
-			n.Kind = Empty // the names below it ignore these labels
+			n.Kind = Empty // longer names ignore these labels and are valid, so this is an empty non-terminal
 		}
 		return
 	}

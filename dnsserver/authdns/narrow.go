@@ -6,14 +6,15 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// This file has the parts of a service's name that select a named port or one instance.
+// This file parses the labels of a service name that select a named port or a single instance.
 
 const (
 	labelPort = "port"
 	idSuffix  = ".id"
 )
 
-// cutPort splits "<port>.port" off the labels after the keyword "service". A datacenter named "port" has no label before it.
+// cutPort removes a leading "<port>.port" from the labels that come after the keyword "service". A "port" label in first position
+// is left alone, because it names a datacenter.
 func cutPort(where []string) (port string, rest []string) {
 	if len(where) < 2 || where[1] != labelPort {
 		return "", where
@@ -21,8 +22,8 @@ func cutPort(where []string) (port string, rest []string) {
 	return where[0], where[2:]
 }
 
-// namesPort reports whether the keyword at a position is the name of a port, as in web.service.query.port. If there is a
-// datacenter named "port", it stays a keyword wherever that gives a valid name.
+// namesPort reports whether labels[at], which looks like a keyword, is really a port name, like "query" in web.service.query.port.
+// If a datacenter is named "port", the label remains a keyword whenever that reading gives a valid name.
 func (z *Zone) namesPort(labels []string, at int) bool {
 	where := labels[at+1:]
 	if at == 0 || labels[at-1] != labelService || len(where) == 0 || where[0] != labelPort {
@@ -34,7 +35,7 @@ func (z *Zone) namesPort(labels []string, at int) bool {
 	return !z.isDatacenter(labelPort)
 }
 
-// parsePortParent parses the names above those of a named port: [<port>.]port[.<dc>[.dc]].
+// parsePortParent parses the empty non-terminals above a named-port name: [<port>.]port[.<dc>[.dc]].
 func (n *Name) parsePortParent(labels []string) bool {
 	port, rest := cutPort(labels)
 	if port == "" {
@@ -50,8 +51,9 @@ func (n *Name) parsePortParent(labels []string) bool {
 	return ok
 }
 
-// withID returns the meaning of <id>.id for the instances of a service: a tag if one of them has it, and otherwise an ID.
-// It is also a tag if no instance has that ID, because a failover target may have the tag.
+// withID decides whether the prefix <id>.id is a service ID or a tag, and returns n with the other field cleared. It is an ID if
+// some instance has that ID and no instance has that tag. Otherwise it is a tag, even if no instance has it, because a failover
+// target may.
 func (n Name) withID(insts []*catalog.Instance) Name {
 	if n.ID == "" || n.Tag == "" {
 		return n
@@ -64,7 +66,7 @@ func (n Name) withID(insts []*catalog.Instance) Name {
 	return n
 }
 
-// SelectsID reports whether the name means those instances of a service that have its ID.
+// SelectsID reports whether n selects among insts by service ID rather than by tag.
 func (n Name) SelectsID(insts []*catalog.Instance) bool { return n.among(insts).ID != "" }
 
 func (n *Name) hasID(i *catalog.Instance) bool { return catalog.EqualFold(i.Service.ID, n.ID) }

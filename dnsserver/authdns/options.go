@@ -23,17 +23,19 @@ type SOA struct {
 type Options struct {
 	Settings
 	AllInstances  bool // ignore dns-answer-limit in service metadata
-	StrictAliases bool // a name is an alias for all types or for none, as a zone file requires
+	StrictAliases bool // a name is a CNAME for all query types or for none, as a zone file requires
 	Unbounded     bool // do not cap address and SRV records at what fits in one message
 	Recursors     bool // the agent has recursors
 	// LocalTimeout bounds lookups in the local datacenter; 0 means no limit.
 	LocalTimeout time.Duration
-	// Far reports whether the own servers are too far away for LocalTimeout, which then does not apply. Optional.
+	// Far reports whether the local datacenter's servers are too far away to answer within LocalTimeout. If so, LocalTimeout is
+	// ignored. Optional.
 	Far func() bool
 	// Datacenters lists all known datacenters, nearest first. If nil, only the local datacenter is
 	// known.
 	Datacenters func() []string
-	// Joining reports whether Datacenters may lack some, because the servers have not joined the WAN pool yet. Optional.
+	// Joining reports whether the Datacenters list may be incomplete, because the servers have not joined the WAN pool yet.
+	// Optional.
 	Joining func() bool
 	// Services lists the local datacenter's services and reports whether the list may be outdated.
 	// If nil, DNS-SD browsing is disabled.
@@ -47,14 +49,14 @@ type Options struct {
 	// Hides reports whether ACLs hide a service, in which case queries for its mesh names fail, as
 	// in Consul. Optional.
 	Hides func(ctx context.Context, service string) bool
-	// Virtual is called with the endpoints of a service whose virtual address is answered. It must not wait. Optional.
+	// Virtual is called with a service's mesh endpoints whenever its virtual IP is returned. It must not block. Optional.
 	Virtual func(datacenter string, endpoints *view.Service)
 
 	Agent      Agent
 	NoPolicies bool // ignore traffic policies; drains still apply
-	// Policy returns the traffic policy to use in place of that of a service, which may be nil. Optional.
+	// Policy returns the traffic policy to use for a service instead of the stored policy, which may be nil. Optional.
 	Policy func(service string, stored *catalog.Policy) *catalog.Policy
-	// Random returns the numbers from which replies are drawn. If nil, they are random.
+	// Random returns the seed for each weighted pick. If nil, math/rand is used.
 	Random func() uint64
 }
 

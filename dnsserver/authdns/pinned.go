@@ -9,7 +9,8 @@ import (
 	"consul.internal/view"
 )
 
-// Pinned is a Source that repeats its first answer for each service. An explanation therefore has one state of the catalog.
+// Pinned is a Source that caches its first result for each service, so that all lookups for one explanation see the same catalog
+// data.
 type Pinned struct {
 	Source
 	Datacenter string // name of the local datacenter
@@ -28,7 +29,6 @@ func (p *Pinned) key(dc, name string) catalog.Target {
 	return catalog.Target{Datacenter: catalog.Fold(cmp.Or(dc, p.Datacenter)), Service: catalog.Fold(name)}
 }
 
-// Service implements Source.
 func (p *Pinned) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
 	key := p.key(dc, name)
 	p.mu.Lock()
@@ -48,7 +48,7 @@ func (p *Pinned) Service(ctx context.Context, dc, name string) (*view.Service, v
 	return v.service, v.state, v.err
 }
 
-// Found returns a service that has been looked up, or nil.
+// Found returns the cached result of an earlier Service call, or nil.
 func (p *Pinned) Found(dc, name string) *view.Service {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -20,7 +20,7 @@ type PreparedQuery struct {
 	Datacenter string     // case-folded datacenter that defines the query; empty means local
 	Name       string     // case-folded query name or ID
 	Client     netip.Addr // client address; zero if unknown
-	NoFailover bool       // see rpc.QueryExecuteRequest; the zone never sets it
+	NoFailover bool       // ask for the local result only; never set by Zone
 }
 
 // Result holds the instances selected by a prepared query.
@@ -31,7 +31,7 @@ type Result struct {
 	HasTTL     bool                // whether TTL is set; if not, the service's TTL applies
 	Instances  []*catalog.Instance // in answer order
 	Stale      bool
-	Reasons    []steer.Reason `cbor:"-"` // what became of each target, if the query has failed over
+	Reasons    []steer.Reason `cbor:"-"` // why each target was used or skipped; set if the query failed over
 	// Candidates are set if a traffic policy or a drain applies. Each answer is then chosen from them instead of Instances.
 	Candidates *steer.Candidates `cbor:",omitempty"`
 }
@@ -83,7 +83,7 @@ func (q *query) prepared() Reply {
 	return q.answerFrom(c.Used[0])
 }
 
-// ttl returns the TTL for instances of the queried service, or of the prepared query's.
+// ttl returns the TTL for an answer built from insts. A prepared query's TTL takes precedence over the service's.
 func (q *query) ttl(insts []*catalog.Instance) uint32 {
 	switch {
 	case q.result == nil:
@@ -94,7 +94,7 @@ func (q *query) ttl(insts []*catalog.Instance) uint32 {
 	return ttlOf(insts, q.z.ttls.of(catalog.Fold(q.result.Service)))
 }
 
-// byDistance reports whether the instances are sorted, by Options.Near or by a prepared query.
+// byDistance reports whether the instances are sorted nearest first, either by Options.Near or by a prepared query.
 func (q *query) byDistance() bool { return q.sorted || q.result == nil && q.z.opt.Near != nil }
 
 // endpoints builds the reply for insts, preserving their order.
@@ -118,8 +118,8 @@ func (q *query) endpoints(insts []*catalog.Instance, ttl uint32) Reply {
 	if host := q.aliasOf(insts, anyFamily); host != "" {
 		return q.alias(host, ttl)
 	}
-	// Beside instances that have only IPv6, a host name is all that an IPv4 client can reach. The TTL is
-	// 0, because a cached alias would hide the name's other records.
+	// If the other instances are IPv6-only, an IPv4 client can reach only an instance with a host name, so return its CNAME. The
+	// TTL is 0, because a cached CNAME would hide the name's other records.
 	if q.qtype == dns.TypeA && !q.z.opt.StrictAliases {
 		if host := q.aliasOf(insts, ipv4); host != "" {
 			return q.alias(host, 0)

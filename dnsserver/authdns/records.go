@@ -19,40 +19,42 @@ import (
 // Own describes an answer from a user's DNS zone.
 type Own struct {
 	Zone  string        // the apex
-	Match dnszone.Match // for the name that was asked
-	Alias *Name         // the target, if an ALIAS has answered for that name
-	// Continue is a name that other servers answer, at which the answer's CNAME records end.
+	Match dnszone.Match // how the query name matched in the zone
+	Alias *Name         // target of the ALIAS record at the query name, if one was used
+	// Continue is the final CNAME target, if upstream servers must resolve it.
 	Continue string
-	// Flatten is the name of an ALIAS from which the last CNAME records come, or "". The addresses that they lead to belong to it.
+	// Flatten is the name of the ALIAS record that produced the answer's trailing CNAME records, or "". The caller must replace
+	// those CNAMEs with the resolved addresses, under this name.
 	Flatten string
-	Denial  []dns.RR // with Flatten, the authority section in case they lead to none
-	// BySerial says that any change of the zone may change the answer. Otherwise only a change of a name in the answer does,
-	// or one of NS or DNAME records.
+	Denial  []dns.RR // authority section to use if Flatten is set and no address is found
+	// BySerial is set if any change to the zone may change the answer. Otherwise the answer depends only on the names in it, and on
+	// the zone's NS and DNAME records.
 	BySerial bool
-	Mixed    bool // a CNAME record has led to the catalog, or an ALIAS to a host name
+	Mixed    bool // a CNAME led into the catalog, or an ALIAS led to a host name
 	Referral bool
 }
 
-// found is what a user's zone has for a name.
+// found is the result of looking up a name in a user's DNS zone.
 type found struct {
 	zone *dnszone.Zone
 	name string // canonical; below the agent's domain also if the query has used alt_domain
 	dnszone.Match
 }
 
-// emptied returns a match for the same name that exists, but has no records.
+// emptied returns a copy of f in which the name exists but has no records.
 func (f *found) emptied() *found {
 	return &found{f.zone, f.name, dnszone.Match{Outcome: dnszone.Exact, Name: f.name}}
 }
 
-// Owns reports whether a user's zone keeps a name outside the agent's domain from the recursors.
+// Owns reports whether a user's DNS zone is responsible for name, in which case the name must not go to the recursors. It also
+// reports true if the zone cannot be read.
 func (z *Zone) Owns(ctx context.Context, name Name) bool {
 	q := &query{z: z, ctx: ctx, remoteCtx: ctx, name: name}
 	f, err := q.find()
 	return f != nil || err != nil
 }
 
-// find looks for the name in the users' zones. It returns nil if the name is for the catalog or the recursors.
+// find looks up q.name in the users' DNS zones. It returns nil if the catalog or upstream servers should answer instead.
 func (q *query) find() (*found, error) {
 	n := &q.name
 	q.passed, q.via, q.shared = nil, nil, false
@@ -94,7 +96,7 @@ func (q *query) find() (*found, error) {
 		return nil, err
 	}
 	if f.Outcome == dnszone.Missing && (zones.HasBelow(name) || q.z.forwarded.HasBelow(name)) {
-		f = f.emptied() // RFC 8020
+		f = f.emptied() // a zone exists below the name, so it is an empty non-terminal (RFC 8020)
 	}
 	exists := f.Outcome != dnszone.Missing
 	switch {
@@ -109,7 +111,8 @@ func (q *query) find() (*found, error) {
 	return nil, nil
 }
 
-// leave leaves a name to the closest forwarded zone, or else to the catalog and the recursors.
+// leave records that no user's zone answers name. The query then goes to the closest forwarded zone, or else to the catalog and the
+// recursors.
 func (q *query) leave(zones *dnszone.List, name string) {
 	if !q.alone {
 		q.via = q.z.forwardersOf(zones, name)
@@ -124,7 +127,7 @@ func (z *Zone) isDatacenter(label string) bool {
 
 func (q *query) findIn(listed dnszone.Listed, name string) (*found, error) {
 	z, st, err := q.z.src.Zone(q.ctx, listed.Name, name)
-	if errors.Is(err, fault.Denied) || z == nil && err == nil { // the list is about to change
+	if errors.Is(err, fault.Denied) || z == nil && err == nil { // the zone list is outdated
 		return nil, nil
 	}
 	var f *found
@@ -135,14 +138,14 @@ func (q *query) findIn(listed dnszone.Listed, name string) (*found, error) {
 	case err == nil:
 		q.note(st)
 		return f, nil
-	case f != nil && listed.FallThrough && f.lacks(q.qtype): // public names do not depend on the token
+	case f != nil && listed.FallThrough && f.lacks(q.qtype): // a name that falls through must resolve whatever the DNS token's rights
 		return nil, nil
 	}
 	return nil, &ZoneError{listed.Name, err}
 }
 
-// lacks reports whether a zone that falls through leaves a query to other servers. The SOA and NS records do not make the apex
-// a private name, but programs that send updates must find them.
+// lacks reports whether a fall-through zone has no records for the name, so that the query goes to upstream servers. The apex's SOA
+// and NS records do not count. Queries for those two types are still answered locally, because DNS update clients need them.
 func (f *found) lacks(qtype uint16) bool {
 	if f.name == f.zone.Name && (qtype == dns.TypeSOA || qtype == dns.TypeNS) {
 		return false
@@ -161,7 +164,8 @@ type ZoneError struct {
 func (e *ZoneError) Error() string { return e.Err.Error() }
 func (e *ZoneError) Unwrap() error { return e.Err }
 
-// resolve answers for any name: from a user's zone, from the catalog, or by naming other servers.
+// resolve answers q from a user's DNS zone or from the catalog. For any other name, it returns a reply that says which upstream
+// servers to ask.
 func (q *query) resolve() Reply {
 	f, err := q.find()
 	switch {
@@ -183,13 +187,13 @@ func (q *query) resolve() Reply {
 		}
 	}
 	if q.name.Arpa && q.name.Kind == Empty && f.Outcome == dnszone.Missing {
-		f.Outcome = dnszone.Exact // the catalog may have addresses below it (RFC 8020)
+		f.Outcome = dnszone.Exact // the catalog may have addresses below this name (RFC 8020)
 	}
 	return q.fromZone(f)
 }
 
-// addressIn asks the catalog for an address that has no records in its reverse zone. An empty answer is the zone's, because
-// programs that send updates find the zone by its SOA record.
+// addressIn answers a reverse lookup from the catalog when the user's reverse zone has no records for the address. A NODATA reply
+// carries the user zone's SOA record, because DNS update clients use it to find the zone.
 func (q *query) addressIn(f *found) Reply {
 	r := q.fromCatalog()
 	if r.Rcode != dns.RcodeSuccess || len(r.Answer) > 0 {
@@ -205,7 +209,7 @@ func (q *query) fromCatalog() Reply {
 	return q.answer()
 }
 
-// MayExist reports whether a lookup has failed for a name that the catalog had when it was last heard of.
+// MayExist reports whether err is a failed lookup of a name that existed in the last known catalog.
 func MayExist(err error) bool {
 	missing, ok := errors.AsType[*view.MissingError](err)
 	return ok && missing.Listed

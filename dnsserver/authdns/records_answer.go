@@ -64,14 +64,15 @@ func (q *query) denial(f *found, rcode int) Reply {
 		if soa, ok := r.Ns[0].(*dns.SOA); ok {
 			soa.Hdr.Ttl = min(soa.Hdr.Ttl, soa.Minttl)
 		}
-		if rcode == dns.RcodeNameError && q.qtype == dns.TypeSOA { // a program is looking for the zone, and may create the name next
+		if rcode == dns.RcodeNameError && q.qtype == dns.TypeSOA {
+			// Prevent negative caching: a DNS update client is looking for the zone, and may create the name next.
 			r.Ns[0].Header().Ttl = 0
 		}
 	}
 	return r
 }
 
-// spelled returns a name below the agent's domain with the domain that the query has used.
+// spelled rewrites name, which is under the agent's domain, to end in alt_domain if the query used alt_domain.
 func (q *query) spelled(name string) string {
 	if q.name.Zone == q.z.alt.name && q.name.Zone != "" {
 		return strings.TrimSuffix(name, q.z.primary.name) + q.name.Zone
@@ -79,7 +80,8 @@ func (q *query) spelled(name string) string {
 	return name
 }
 
-// maxGlue is for how many records of an answer the addresses are added. A referral needs them for all (RFC 9471).
+// maxGlue is the maximum number of answer records whose targets' addresses are added. It does not apply to referrals, which need
+// all their glue (RFC 9471).
 const maxGlue = 16
 
 // glue returns the addresses that the zone has for the targets of NS, MX and SRV records.
@@ -94,7 +96,8 @@ func (q *query) glue(f *found, s *dnszone.Set) (extra []dns.RR) {
 	}
 	for _, d := range data {
 		target := catalog.Fold(s.Type.Target(d))
-		// More than maxAnswers do not fit. They cause the TC flag only if they are required.
+		// More than maxAnswers records cannot fit in a message. Past that point, add only required (in-domain) glue, because only
+		// missing required glue sets the TC flag.
 		full := len(extra) > maxAnswers && (required > maxAnswers || !dnszone.Within(target, s.Name))
 		if full || seen[target] || !dnszone.Within(target, f.zone.Name) {
 			continue
@@ -103,7 +106,7 @@ func (q *query) glue(f *found, s *dnszone.Set) (extra []dns.RR) {
 		dc := catalog.Fold(q.z.opt.Datacenter)
 		m, _ := f.zone.Exactly(target, dc)
 		if s.Type != dnszone.NS && f.zone.Find(target, dc).Outcome != dnszone.Exact || q.z.Parse(target).Kind > Empty {
-			continue // the zone's records are hidden
+			continue // a delegation, a DNAME or a catalog name shadows the target's records
 		}
 		for _, t := range []uint16{dns.TypeA, dns.TypeAAAA} {
 			if addresses := m.Get(dnszone.Type(t)); addresses != nil {
@@ -131,7 +134,8 @@ func (q *query) renamed(f *found) Reply {
 	return q.chase(records, target)
 }
 
-// chase continues an answer at the target of its last record. The code is that of the last name (RFC 6604).
+// chase resolves the CNAME target and appends its records to chain. The response code is that of the last name in the chain (RFC
+// 6604).
 func (q *query) chase(chain []dns.RR, target string) Reply {
 	q.followed = append(q.followed, catalog.Fold(q.name.Owner))
 	if len(q.followed) > dnszone.MaxChain || slices.Contains(q.followed, catalog.Fold(target)) {
@@ -147,7 +151,7 @@ func (q *query) chase(chain []dns.RR, target string) Reply {
 		return r
 	}
 	for _, rr := range r.Answer {
-		// A DNAME record may apply twice.
+		// Skip duplicates: the same DNAME record can apply twice in one chain.
 		if rr.Header().Rrtype != dns.TypeDNAME || !slices.ContainsFunc(chain, func(o dns.RR) bool { return dns.IsDuplicate(o, rr) }) {
 			chain = append(chain, rr)
 		}
@@ -156,7 +160,7 @@ func (q *query) chase(chain []dns.RR, target string) Reply {
 	return r
 }
 
-// ownMisses reports whether a reply for a name below arpa comes from the catalog, which lacks the name.
+// ownMisses reports whether neither the catalog nor a user's zone has q's .arpa name. r is the local reply for that name.
 func (q *query) ownMisses(r *Reply) bool {
 	if r.Rcode == dns.RcodeSuccess && q.name.Kind != Empty {
 		return false
@@ -165,7 +169,7 @@ func (q *query) ownMisses(r *Reply) bool {
 	return f == nil && err == nil && !MayExist(r.Err)
 }
 
-// enter goes on with another name. A name that needs another datacenter or a server gets the time for that.
+// enter makes name the current name of q. Prepared queries and names in remote datacenters get the longer remote timeout.
 func (q *query) enter(name Name) {
 	if q.name = name; name.Kind == Query || q.z.Remote(name) {
 		q.ctx = q.remoteCtx
@@ -177,7 +181,7 @@ func (q *query) aliased(f *found, alias *dnszone.Set, first bool) Reply {
 	asked := q.name
 	target := q.z.Parse(alias.Target())
 	target.Owner = asked.Owner
-	if !target.Aliasable() { // this agent has another domain than the server that took the record
+	if !target.Aliasable() { // this agent's domain differs from that of the server that accepted the record
 		return Reply{Rcode: dns.RcodeServerFailure, Err: errAliasTarget(alias)}
 	}
 	if q.own.Mixed = !first; first {
@@ -189,7 +193,7 @@ func (q *query) aliased(f *found, alias *dnszone.Set, first bool) Reply {
 		return r
 	}
 	if CountAliases(r.Answer) > 0 { // the target has a host name
-		q.own.Mixed = true // the next reply may follow the host name of another instance
+		q.own.Mixed = true // the next reply may use another instance's host name
 		if flat := Flattened(r.Answer); flat != nil {
 			return Reply{Answer: flat}
 		}
@@ -208,7 +212,8 @@ func (q *query) aliased(f *found, alias *dnszone.Set, first bool) Reply {
 	return q.emptyAlias(f, asked)
 }
 
-// emptyAlias answers for an ALIAS whose target has no records. The name exists, and may have addresses again as soon as its target has.
+// emptyAlias returns NODATA for an ALIAS whose target has no records. It caps the negative TTL at the catalog's, because the target
+// may get addresses again at any time.
 func (q *query) emptyAlias(f *found, asked Name) Reply {
 	q.name = asked
 	r := q.denial(f, dns.RcodeSuccess)
@@ -218,7 +223,7 @@ func (q *query) emptyAlias(f *found, asked Name) Reply {
 	return r
 }
 
-// beyond returns the name at which CNAME records end, if other servers must resolve it.
+// beyond returns the target of the CNAME record at the end of chain if upstream servers must resolve it, and "" otherwise.
 func (q *query) beyond(chain []dns.RR) string {
 	last, ok := chain[len(chain)-1].(*dns.CNAME)
 	if !ok {
@@ -230,7 +235,8 @@ func (q *query) beyond(chain []dns.RR) string {
 	return last.Target
 }
 
-// Flattened returns the records after some CNAME records, under the name of the first one and with the shortest TTL, or nil.
+// Flattened removes the CNAME and DNAME records from answer. It gives the remaining records the first record's owner name and the
+// lowest TTL in answer. It returns nil if no records remain.
 func Flattened(answer []dns.RR) (flat []dns.RR) {
 	ttl := uint32(maxTTL)
 	for _, rr := range answer {

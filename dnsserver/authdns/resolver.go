@@ -11,8 +11,8 @@ import (
 	"consul.internal/view/resolve"
 )
 
-// choose divides the traffic of the queried name among the service and its legs and failover targets, or among the
-// datacenters of "any" and "all". It takes a copy of q, so that the queries for other kinds of names can stay on the stack.
+// choose decides which instances receive the traffic for the queried service name. It applies splits and failover, or spans
+// datacenters for "any" and "all". The receiver is a value, so that q does not escape to the heap for other kinds of names.
 func (q query) choose() steer.Choice {
 	opt := &q.z.opt
 	n := &resolve.Name{
@@ -37,7 +37,8 @@ func (q query) choose() steer.Choice {
 	return n.Route(q.ctx, q.remoteCtx).Choose(q.remoteCtx)
 }
 
-// pin keeps the name of one instance from leading to another. No resolver, traffic policy or drain applies to it.
+// pin adjusts n so that a query for one service ID never resolves to a different instance. It disables the service's resolver,
+// traffic policy and drains for that query.
 func (q *query) pin(n *resolve.Name) {
 	source, narrow := n.Source, n.Narrow
 	n.Source = func(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
@@ -59,13 +60,13 @@ func (q *query) pin(n *resolve.Name) {
 	}
 }
 
-// in returns a copy of q for the instances of a datacenter, which may differ from the queried one.
+// in returns a copy of q whose name refers to the given datacenter.
 func (q query) in(datacenter string) *query {
 	q.name.Datacenter = catalog.Fold(datacenter)
 	return &q
 }
 
-// undrained returns the instances that no drain of their service covers, or all of them if that would leave none.
+// undrained returns insts without the drained instances. If all are drained, it returns them all.
 func (q *query) undrained(svc *view.Service, insts []*catalog.Instance) []*catalog.Instance {
 	if svc == nil || svc.Rules == nil || len(svc.Rules.Drains) == 0 {
 		return insts

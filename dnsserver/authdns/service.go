@@ -38,7 +38,7 @@ func (q *query) service() Reply {
 	return q.answerFrom(c.Used[0])
 }
 
-// largestSource returns the source of the level with the largest share.
+// largestSource returns the metric label (steer.Choice.Source) of the locality level with the largest traffic share.
 func largestSource(c *steer.Choice) string {
 	return c.Source(new(slices.MaxFunc(c.Levels, func(a, b steer.Level) int { return cmp.Compare(a.Share, b.Share) })))
 }
@@ -105,7 +105,7 @@ func (z *Zone) healthy(svc *view.Service) []*catalog.Instance {
 	return out
 }
 
-// order puts instances into the order of an answer.
+// order shuffles insts, then sorts them nearest first if Options.Near is set.
 func (q *query) order(insts []*catalog.Instance) {
 	q.z.shuffle(len(insts), func(a, b int) { insts[a], insts[b] = insts[b], insts[a] })
 	q.nearestFirst(insts)
@@ -183,7 +183,7 @@ type srvEntry struct {
 	weight     int
 }
 
-// srv is srvOf for instances of the queried datacenter, with their own weights.
+// srv builds an SRV reply for instances in the queried datacenter, using their registered weights.
 func (q *query) srv(insts []*catalog.Instance, ttl uint32) Reply {
 	entries := make([]srvEntry, len(insts))
 	for n, i := range insts {
@@ -228,7 +228,8 @@ func (q *query) srvOf(insts []srvEntry, ttl uint32) Reply {
 			if e.addr.IsValid() {
 				r.Extra = append(r.Extra, addrRR(target, e.addr, ttl))
 			} else if len(r.Extra) < mostExtra && !q.nested {
-				more := q.resolveTarget(q.ctx, target, dns.TypeANY, maxChain, ttl) // optional records get no more time
+				// These records are optional, so they do not get the longer remote timeout.
+				more := q.resolveTarget(q.ctx, target, dns.TypeANY, maxChain, ttl)
 				r.Extra = appendOwners(r.Extra, more.Answer, owner, targets)
 			}
 		}
@@ -256,8 +257,8 @@ func (z *Zone) recordLimit(n int) int {
 	return n
 }
 
-// MaxExtra is the number of additional records after which no more metadata is added and no
-// more targets are followed. It is twice the number of addresses in the largest answer.
+// MaxExtra is the number of additional records after which no more node metadata is added and no more SRV targets are resolved. It
+// is twice the number of addresses in the largest SRV answer.
 const MaxExtra = 2 * maxSRV
 
 // appendOwners appends a target's records to extra, skipping owner names that an earlier target
@@ -277,9 +278,9 @@ func appendOwners(extra, more []dns.RR, target string, names *dedup[string]) []d
 	return extra
 }
 
-// target returns the target of an SRV record. It is the node's name if that is a host name and the
-// instance has the node's address, a name that encodes the address, or the service's host name. It
-// is "" if the instance has no address.
+// target returns the SRV target for instance i. If e is a host name, that is the target. If e is the node's IP address and the node
+// name is a valid host name, the target is the node's DNS name. Any other IP address is encoded in an .addr name. The result is ""
+// if the instance has no address.
 func (q *query) target(i *catalog.Instance, e endpoint) string {
 	if !e.addr.IsValid() {
 		return e.host
@@ -294,7 +295,7 @@ func (q *query) target(i *catalog.Instance, e endpoint) string {
 	return addrName(e.addr, q.z.datacenterOf(q.name), q.name.Domain)
 }
 
-// hostName reports whether resolvers accept s in the target of a record. They allow underscores.
+// hostName reports whether resolvers accept s as a host name in a record's target. Underscores are allowed.
 func hostName(s string) bool { return catalog.ValidDNSName(strings.ReplaceAll(s, "_", "x")) }
 
 func clamp16(n int) uint16 { return uint16(min(max(n, 0), 1<<16-1)) }

@@ -11,14 +11,16 @@ import (
 	"consul.internal/steer"
 )
 
-// Draw has all address replies of a name with a traffic policy. The fast path draws from it as the zone does.
+// Draw holds the candidate address records and their weights for a name with a traffic policy. The fast path uses it to make the
+// same weighted pick as the slow path.
 type Draw struct {
 	Pick    steer.WeightedPick
-	Records []dns.RR // by steer.Record; nil for an instance with a host name
-	Sources []string // steer.Choice.Source of each level that Pick can return
+	Records []dns.RR // indexed by steer.Record; nil for an instance with a host name
+	Sources []string // metric label (steer.Choice.Source) of each locality level that Pick can return
 }
 
-// steered answers for a name with a traffic policy. Address queries get a draw, and SRV queries get the shares as weights.
+// steered answers a query for a name with a traffic policy. Address queries get a weighted pick of the instances. SRV queries get
+// the traffic shares as record weights.
 func (q *query) steered(c *steer.Choice) Reply {
 	var all []*catalog.Instance
 	for _, t := range c.Used {
@@ -41,7 +43,7 @@ func (q *query) steered(c *steer.Choice) Reply {
 	return q.answerFromAll(c.Used)
 }
 
-// sharesAsSRV answers with a record for each instance that has a share.
+// sharesAsSRV answers with an SRV record for each instance that receives traffic, weighted by its traffic share.
 func (q *query) sharesAsSRV(c *steer.Choice, ttl uint32) Reply {
 	type place struct {
 		target string
@@ -63,14 +65,16 @@ func (q *query) sharesAsSRV(c *steer.Choice, ttl uint32) Reply {
 	for n, weight := range steer.Weights(shares) {
 		entries[n] = srvEntry{shares[n].Instance, shares[n].Target.Datacenter, weight}
 	}
-	if !q.byDistance() { // the levels are in order, and a truncated reply must not lack the later ones
+	if !q.byDistance() {
+		// The entries are sorted by locality level. Shuffle them, so that truncation does not always drop the farther levels.
 		q.z.shuffle(len(entries), func(a, b int) { entries[a], entries[b] = entries[b], entries[a] })
 	}
 	q.limit, q.whole = 0, true
 	return q.srvOf(entries, ttl)
 }
 
-// drawAddresses answers with addresses of one level, or with an alias if the first instance that is drawn has a host name.
+// drawAddresses answers with a weighted pick of addresses from one locality level. If the first instance picked has a host name, it
+// answers with a CNAME instead.
 func (q *query) drawAddresses(whole *steer.Choice, fam family, ttl uint32) Reply {
 	endpointOf := func(t *steer.Target, i *catalog.Instance) endpoint { return q.in(t.Datacenter).endpoint(i, fam) }
 	c := whole.Only(func(t *steer.Target, i *catalog.Instance) bool {
@@ -105,7 +109,7 @@ func (q *query) drawAddresses(whole *steer.Choice, fam family, ttl uint32) Reply
 	q.choice.Targets = whole.Targets
 	if host := hosts[picked[0]]; host != "" {
 		if len(d.Records) > 1 {
-			ttl = 0 // a cached alias would hide the name's other records
+			ttl = 0 // a cached CNAME would hide the name's other records
 		}
 		return q.alias(host, ttl)
 	}
@@ -116,7 +120,8 @@ func (q *query) drawAddresses(whole *steer.Choice, fam family, ttl uint32) Reply
 	return r
 }
 
-// drawInstances answers a query for SVCB or HTTPS records. Their hints replace address queries, so they are drawn likewise.
+// drawInstances answers an SVCB or HTTPS query with a weighted pick of instances. Clients use the records' address hints instead of
+// A and AAAA queries, so the traffic policy must apply here too.
 func (q *query) drawInstances(c *steer.Choice, ttl uint32) Reply {
 	var insts []*catalog.Instance
 	var datacenters []string
@@ -130,11 +135,11 @@ func (q *query) drawInstances(c *steer.Choice, ttl uint32) Reply {
 	}
 	q.name.Datacenter = catalog.Fold(datacenters[picked[0]])
 	r := q.endpoints(drawn, ttl)
-	q.scoped = q.scoped || slices.ContainsFunc(insts, q.hasSVCB) // such a reply cannot be kept for other queries
+	q.scoped = q.scoped || slices.ContainsFunc(insts, q.hasSVCB) // the pick varies, so the fast path must not reuse the reply
 	return r
 }
 
-// hasSVCB reports whether an instance answers a query for SVCB records, with one of them or with an alias.
+// hasSVCB reports whether instance i yields a record for an SVCB query: either an SVCB record or a CNAME.
 func (q *query) hasSVCB(i *catalog.Instance) bool {
 	_, ok := q.svcbRecord(i, "", 0)
 	return ok || q.endpoint(i, anyFamily).host != ""
@@ -150,7 +155,7 @@ func (q *query) mode(c *steer.Choice) steer.Mode {
 	return steer.AtRandom
 }
 
-// mostAddresses returns the limit that a_record_limit and the service's metadata set, or 0.
+// mostAddresses returns the lower of a_record_limit and the service's dns-answer-limit, or 0 if neither is set.
 func (q *query) mostAddresses() int {
 	if most := q.z.opt.ARecordLimit; most > 0 && (q.limit == 0 || most < q.limit) {
 		return most

@@ -40,7 +40,7 @@ func (n *Name) parsePort(labels []string) []string {
 	return labels[2:]
 }
 
-// WholeTag returns the labels before the service's name as one tag, including a port and a scheme.
+// WholeTag returns all labels before the service name as a single tag, including any _port._scheme prefix.
 func (n Name) WholeTag() string {
 	if n.Port == 0 {
 		return n.Tag
@@ -48,7 +48,8 @@ func (n Name) WholeTag() string {
 	return strings.TrimSuffix("_"+strconv.Itoa(int(n.Port))+"._"+n.Scheme+"."+n.Tag, ".")
 }
 
-// among returns the meaning of a name for the instances of a service: _port._scheme is a tag if one of them has it.
+// among resolves the ambiguous parts of n against a service's instances. The prefix _port._scheme becomes part of the tag if an
+// instance has that tag. withID then resolves <id>.id.
 func (n Name) among(insts []*catalog.Instance) Name {
 	if n.Port == 0 {
 		return n.withID(insts)

@@ -13,7 +13,7 @@ import (
 	"consul.internal/view"
 )
 
-// Kinds of a Lookup.
+// Values of Lookup.Kind.
 const (
 	LookupService = "service"
 	LookupNode    = "node"
@@ -25,7 +25,7 @@ type Lookup struct {
 	Kind       string
 	Datacenter string
 	Name       string
-	Subject    string `json:"-"` // the name that ACL rules have for it
+	Subject    string `json:"-"` // the name that ACL rules are checked against
 	Source     string // how the data is kept up to date
 	Index      uint64
 	Stale      bool
@@ -66,16 +66,14 @@ func (w *Tracer) note(kind, dc, name string, st view.State, err error) {
 	w.Lookups = append(w.Lookups, v)
 }
 
-// Service implements Source.
 func (w *Tracer) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
 	v, st, err := w.Source.Service(ctx, dc, name)
-	if name != catalog.AllServices || v != nil || err != nil { // a missing policy explains nothing
+	if name != catalog.AllServices || v != nil || err != nil { // omit the lookup of the wildcard policy "*" if there is none
 		w.noteService(dc, name, v, st, err)
 	}
 	return v, st, err
 }
 
-// Endpoints implements Source.
 func (w *Tracer) Endpoints(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
 	v, st, err := w.Source.Endpoints(ctx, dc, service)
 	w.noteService(dc, labelConnect+"/"+service, v, st, err)
@@ -91,21 +89,18 @@ func (w *Tracer) noteService(dc, shown string, v *view.Service, st view.State, e
 	}
 }
 
-// Zone implements Source.
 func (w *Tracer) Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error) {
 	z, st, err := w.Source.Zone(ctx, apex, name)
 	w.note(LookupZone, "", dnszone.Display(apex), st, err)
 	return z, st, err
 }
 
-// Node implements Source.
 func (w *Tracer) Node(ctx context.Context, dc, name string) (*view.Node, view.State, error) {
 	v, st, err := w.Source.Node(ctx, dc, name)
 	w.note(LookupNode, dc, name, st, err)
 	return v, st, err
 }
 
-// Address implements Source.
 func (w *Tracer) Address(ctx context.Context, dc string, a netip.Addr) (*view.Address, view.State, error) {
 	v, st, err := w.Source.Address(ctx, dc, a)
 	w.note("address", dc, a.String(), st, err)

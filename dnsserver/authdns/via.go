@@ -13,19 +13,19 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// This file decides which other servers answer a name.
+// This file decides which upstream DNS servers answer a name.
 
-// Via names the other servers that answer a name. The zero Via means the recursors.
+// Via identifies the upstream DNS servers that answer a name. The zero Via means the recursors.
 type Via struct {
 	Zone    string   // a forwarded zone, or a name that a user's zone delegates
-	Servers []string // of a forwarded zone; see dnszone.ParseServer
+	Servers []string // the forwarded zone's servers, in the syntax of dnszone.ParseServer
 	InFile  bool     // the forwarded zone is in this agent's configuration
 }
 
 // MaxForwardZones is how many zones an agent's configuration may forward.
 const MaxForwardZones = dnszone.MaxZones
 
-// ParseForwardZones checks Settings.ForwardZones, and returns them as a list, which may be nil.
+// ParseForwardZones validates Settings.ForwardZones and returns the zones as a list, which may be nil.
 func (z *Zone) ParseForwardZones() (*dnszone.List, error) {
 	if len(z.opt.ForwardZones) > MaxForwardZones {
 		return nil, fmt.Errorf("%d zones are given, and the limit is %d", len(z.opt.ForwardZones), MaxForwardZones)
@@ -58,7 +58,7 @@ func (z *Zone) parseForwardZone(text string, servers []string) (l dnszone.Listed
 	return l, z.CheckServers(servers)
 }
 
-// CheckServers returns an error if a server of a forwarded zone is a name that the catalog cannot have.
+// CheckServers validates the server list of a forwarded zone. A server given by name must be a service, a prepared query or a node.
 func (z *Zone) CheckServers(servers []string) error {
 	for _, text := range servers {
 		to, err := dnszone.ParseServer(text)
@@ -70,7 +70,8 @@ func (z *Zone) CheckServers(servers []string) error {
 	return nil
 }
 
-// closest returns the longest zone that a canonical name is within. The agent's configuration wins a tie.
+// closest returns the most specific zone that contains the canonical name. On a tie, a forwarded zone in the agent's configuration
+// wins over a stored zone.
 func (z *Zone) closest(zones *dnszone.List, name string) (_ dnszone.Listed, inFile, ok bool) {
 	listed, ok := zones.Closest(name)
 	if own, found := z.forwarded.Closest(name); found && len(own.Name) >= len(listed.Name) {
@@ -79,7 +80,8 @@ func (z *Zone) closest(zones *dnszone.List, name string) (_ dnszone.Listed, inFi
 	return listed, false, ok
 }
 
-// forwardersOf returns the servers that answer a canonical name which no zone with records has, or nil for the recursors.
+// forwardersOf returns the servers of the closest forwarded zone that contains the canonical name, or nil if the recursors should
+// answer. It ignores zones that hold records.
 func (z *Zone) forwardersOf(zones *dnszone.List, name string) *Via {
 	listed, ok := zones.ClosestForwarded(name)
 	if own, found := z.forwarded.Closest(name); found && len(own.Name) >= len(listed.Name) {
@@ -91,7 +93,7 @@ func (z *Zone) forwardersOf(zones *dnszone.List, name string) *Via {
 	return z.viaOf(listed, false)
 }
 
-// viaOf returns the servers of a forwarded zone, or nil if it is an exception for the recursors.
+// viaOf returns the servers of a forwarded zone, or nil if the zone is configured to use the recursors.
 func (z *Zone) viaOf(listed dnszone.Listed, inFile bool) *Via {
 	servers := listed.Forward.In(z.opt.Datacenter)
 	if slices.Contains(servers, dnszone.Recursors) {
@@ -100,7 +102,7 @@ func (z *Zone) viaOf(listed dnszone.Listed, inFile bool) *Via {
 	return &Via{listed.Name, servers, inFile}
 }
 
-// Forwarded returns the forwarded zones that have servers on this agent.
+// Forwarded returns the forwarded zones in effect on this agent, except those that are configured to use the recursors.
 func (z *Zone) Forwarded(ctx context.Context) (all []Via) {
 	zones, seen := z.src.Zones(ctx), map[string]bool{}
 	for _, list := range []*dnszone.List{z.forwarded, zones} {
@@ -117,7 +119,8 @@ func (z *Zone) Forwarded(ctx context.Context) (all []Via) {
 	return all
 }
 
-// Elsewhere returns the servers that answer a name. It reports false if this agent has the answer, or a part in it.
+// Elsewhere returns the upstream servers that answer name. It reports false if this agent answers the name itself, or may have
+// records for it too.
 func (z *Zone) Elsewhere(ctx context.Context, name Name, qtype uint16) (Via, bool) {
 	q := &query{z: z, ctx: ctx, remoteCtx: ctx, name: name, qtype: qtype}
 	switch f, err := q.find(); {
@@ -133,13 +136,14 @@ func (z *Zone) Elsewhere(ctx context.Context, name Name, qtype uint16) (Via, boo
 	return Via{}, name.Kind == Outside || name.Arpa && name.Kind != Reverse
 }
 
-// refers reports whether the servers of a delegation have the answer.
+// refers reports whether the query must be referred to a delegation's servers. A DS query at the delegation point is not referred.
 func (f *found) refers(qtype uint16) bool {
 	return f.Outcome == dnszone.Delegated && (qtype != dns.TypeDS || f.Name != f.name)
 }
 
-// findInParent looks for the DS record of a zone, which the zone above has (RFC 4035, section 3.1.4.1). It returns what a user's
-// zone has, or sets q.via. It reports false if the zone must answer for itself.
+// findInParent handles a DS query for a zone apex, which the parent zone answers (RFC 4035, section 3.1.4.1). If the parent is a
+// user's zone, it returns the match there. If upstream servers have the parent, it sets q.via. It reports false if the child zone
+// must answer instead.
 func (q *query) findInParent(zones *dnszone.List, name string) (_ *found, ok bool) {
 	at, _ := dns.NextLabel(name, 0)
 	above := dns.Fqdn(name[at:])
@@ -165,13 +169,14 @@ func (q *query) findInParent(zones *dnszone.List, name string) (_ *found, ok boo
 	return nil, true
 }
 
-// AnswerAlone returns what this agent has for a name whose Reply is Shared. It reports false if the name does not exist here.
+// AnswerAlone answers from local data only, for a name that both this agent and upstream servers may have (see Reply.Shared). It
+// reports false if the name does not exist locally.
 func (z *Zone) AnswerAlone(ctx context.Context, name Name, qtype uint16) (Reply, bool) {
 	r := z.run(ctx, &query{name: name, qtype: qtype, alone: true})
 	return r, r.Rcode == dns.RcodeSuccess && (r.Own != nil || name.Kind == Reverse)
 }
 
-// ZoneOf returns the zone that is closest to a name, and whether it is in the agent's configuration.
+// ZoneOf returns the most specific zone that contains name. inFile reports whether that zone comes from the agent's configuration.
 func (z *Zone) ZoneOf(ctx context.Context, name string) (_ dnszone.Listed, inFile, ok bool) {
 	return z.closest(z.src.Zones(ctx), catalog.Fold(name))
 }

@@ -33,8 +33,8 @@ type Source interface {
 	Below(ctx context.Context, datacenter, name string) bool
 	// Zones returns the users' DNS zones that are known to exist, or nil.
 	Zones(ctx context.Context) *dnszone.List
-	// Zone returns the zone with an apex, or nil, for a lookup of one name in it. With view.ErrNoRights it may return the last
-	// copy, which must not be answered from.
+	// Zone returns the DNS zone with the given apex, or nil. name is the name that the caller will look up in the zone. Along with
+	// view.ErrNoRights, Zone may return the last known copy; the caller must not serve records from that copy.
 	Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error)
 }
 
@@ -54,10 +54,9 @@ type Zone struct {
 	shuffle   Shuffle
 
 	networks []network
-	agentKey uint64 // see ClientKey
+	agentKey uint64 // ClientKey's result for loopback and unknown clients
 }
 
-// New returns a Zone with data from src.
 func New(opt Options, src Source, shuffle Shuffle) *Zone {
 	z := &Zone{
 		opt:     opt,
@@ -68,12 +67,12 @@ func New(opt Options, src Source, shuffle Shuffle) *Zone {
 		src:     src,
 		shuffle: shuffle,
 	}
-	z.networks, _ = parseNetworks(opt.ClientLocalities) // the caller has validated them
+	z.networks, _ = parseNetworks(opt.ClientLocalities) // the caller has validated opt
 	z.agentKey = steer.Key(opt.Agent.ID)
 	if opt.AltDomain != "" {
 		z.alt = newDomain(opt.AltDomain)
 	}
-	z.forwarded, _ = z.ParseForwardZones() // likewise
+	z.forwarded, _ = z.ParseForwardZones() // the caller has validated opt
 	return z
 }
 
@@ -84,11 +83,11 @@ func (z *Zone) With(src Source, shuffle Shuffle) *Zone {
 	return &other
 }
 
-// Shuffle orders records as the zone orders its own.
+// Shuffle shuffles n elements with the function that z uses for its own records.
 func (z *Zone) Shuffle(n int, swap func(i, j int)) { z.shuffle(n, swap) }
 
-// WithDatacenters returns a copy of z that has the given functions as Options.Datacenters and Options.Joining. A zone
-// without Options.Datacenters stays as it is.
+// WithDatacenters returns a copy of z with Options.Datacenters and Options.Joining replaced. If z has no Options.Datacenters, the
+// copy is unchanged.
 func (z *Zone) WithDatacenters(list func() []string, joining func() bool) *Zone {
 	other := *z
 	if z.opt.Datacenters != nil {
@@ -108,30 +107,34 @@ type Reply struct {
 	Scoped        bool         // the answer depends on the client
 	Limited       bool         // dns-answer-limit metadata caps the number of answers
 	Err           error        // reason for SERVFAIL
-	Choice        steer.Choice // how a service's name was steered
+	Choice        steer.Choice // how the service's traffic was divided among targets
 
-	NeedsAll   bool      // a part of the records would give wrong shares, so a truncated reply has the TC flag
-	Sticky     bool      // the answer was drawn by the client's key
+	NeedsAll   bool      // always set TC on truncation; a partial answer would, for example, skew traffic shares
+	Sticky     bool      // the weighted pick was seeded by Zone.ClientKey
 	ByLocality bool      // the answer depends on the client's locality; see Zone.Locate
-	Until      time.Time // when the answer changes although the catalog does not; zero for never
-	Draw       *Draw     // set if the addresses were drawn
-	Source     string    // steer.Choice.Source of the level that answers, or of the largest; empty unless the name is steered
+	Until      time.Time // when the answer expires even without a catalog change; zero means never
+	Draw       *Draw     // set if the addresses came from a weighted pick
+	// Source labels the locality level that answered, or else the level with the largest traffic share (see steer.Choice.Source).
+	// It is empty unless a traffic policy or a drain applies.
+	Source string
 
-	Outside bool // other servers answer the name
-	Via     Via  // those servers, also for a referral
-	// Shared says that this agent may have the name too, so that NXDOMAIN from other servers is not the last word; see AnswerAlone.
+	Outside bool // upstream servers answer the name
+	Via     Via  // the upstream servers to ask, if Outside is set or the reply is a referral
+	// Shared is set if this agent may have the name too. If the upstream servers return NXDOMAIN, the caller should try
+	// AnswerAlone.
 	Shared bool
 	Own    *Own // set if a user's DNS zone has answered
-	// Ownless says that a user's DNS zone lacks the name, so that any change of that zone may change the answer.
+	// Ownless is set if the name is under a user's DNS zone that has no records for it. Any change to that zone may then change the
+	// answer.
 	Ownless bool
 
-	Origins *Origins // set for Options.Unbounded
+	Origins *Origins // set only if Options.Unbounded is true
 }
 
-// Origins says which instances the records of a reply come from. The fast path needs that to give them in another order.
+// Origins relates the records of a reply to the instances that they come from. The fast path needs it to reorder the records.
 type Origins struct {
-	Nodes     map[*dns.SRV]string // the owner of the TXT records that an SRV record brings along
-	Addresses []netip.Addr        // the address of each instance in order; zero if it has none of the type
+	Nodes     map[*dns.SRV]string // for each SRV record, the owner name of its node's TXT records
+	Addresses []netip.Addr        // each instance's address, in order; zero if it has none of the queried type
 }
 
 // Answer builds the reply to a class IN query for a parsed name.
@@ -147,7 +150,7 @@ func (z *Zone) AnswerTo(ctx context.Context, name Name, qtype uint16, client net
 	return z.run(ctx, &query{name: name, qtype: qtype, client: client})
 }
 
-// run answers a query that has its question.
+// run answers q. The caller must have set q.name and q.qtype.
 func (z *Zone) run(ctx context.Context, q *query) Reply {
 	q.z, q.ctx, q.remoteCtx, q.chain = z, ctx, ctx, maxChain
 	local := q.name.Kind != Query && !z.Remote(q.name) && (z.opt.Far == nil || !z.opt.Far())
@@ -171,7 +174,8 @@ func (z *Zone) run(ctx context.Context, q *query) Reply {
 	return r
 }
 
-// Stored reports whether the answer is made of the records in a user's DNS zone. It is truncated only if it does not fit.
+// Stored reports whether the answer consists of records stored in a user's DNS zone. Only the message size limits such an answer;
+// record count limits do not apply.
 func (r *Reply) Stored() bool { return r.Own != nil && r.Own.Alias == nil && !r.Own.Mixed }
 
 // Remote reports whether a name is in a remote datacenter.
@@ -190,28 +194,28 @@ type query struct {
 	name      Name
 	qtype     uint16
 	client    netip.Addr // zero if unknown
-	chain     int        // how many names may still be followed, including this one
-	nested    bool       // the name is the target of a record, so that additional records are not needed
-	scoped    bool       // a prepared query was executed
+	chain     int        // how many more names the CNAME chain may contain, including this one
+	nested    bool       // the name is another record's target, so it needs no additional records
+	scoped    bool       // becomes Reply.Scoped; set by prepared queries, for example
 	stale     bool       // the answer has outdated data
 	choice    steer.Choice
 	limit     int // maximum number of answers from service metadata; 0 means no limit
 
-	whole, sticky, byLocality bool // see Reply
+	whole, sticky, byLocality bool // become Reply.NeedsAll, Reply.Sticky and Reply.ByLocality
 	draw                      *Draw
 	source                    string
 	origins                   *Origins
 
 	own      *Own
 	ownless  bool
-	via      *Via     // set if a forwarded zone has the last name, or its DS record is asked of others
-	shared   bool     // see Reply.Shared
-	alone    bool     // see AnswerAlone
-	passed   *found   // set if the zone of the last name has left it to the catalog or the recursors
-	followed []string // the names whose CNAME records were followed
+	via      *Via     // upstream servers for the current name: its forwarded zone's, or its parent's for a DS query
+	shared   bool     // both this agent and upstream servers may have the name
+	alone    bool     // answer from local data only
+	passed   *found   // set if the current name fell through a user's zone to the catalog or the recursors
+	followed []string // names whose CNAME records were already chased, to detect loops
 
-	result *Result // of a prepared query
-	sorted bool    // the query's Near has ordered the chosen instances
+	result *Result // result of the prepared query, if any
+	sorted bool    // the prepared query's Near option has sorted the chosen instances
 }
 
 func (q *query) answer() Reply {
@@ -256,7 +260,7 @@ func (q *query) answer() Reply {
 	return q.missing()
 }
 
-// missing replies that neither the name nor any below it exists.
+// missing returns NXDOMAIN: neither the name nor any name below it exists.
 func (q *query) missing() Reply { return q.negative(dns.RcodeNameError) }
 
 // nodata replies that the name exists but has no records of the queried type (RFC 2308,
