@@ -24,7 +24,10 @@ func (s *Syncer) watchNode(ctx context.Context) {
 			return
 		}
 		node, known := s.deps.Node(ctx)
-		if known && isAgentsNode(node) {
+		if !known { // An outage is the likeliest time to lose the node, so it must not lengthen the backoff.
+			continue
+		}
+		if isAgentsNode(node) {
 			if created != 0 && node.CreateIndex != created { // The node was deleted, and a later write recreated it without its services.
 				s.Now()
 			}
@@ -32,7 +35,7 @@ func (s *Syncer) watchNode(ctx context.Context) {
 			continue
 		}
 		misses++
-		if known && misses > 1 && pause < s.cfg.SyncInterval { // ignore the first miss: the view may be lagging
+		if misses > 1 && pause < s.cfg.SyncInterval { // ignore the first miss: the view may be lagging
 			s.Now()
 		}
 	}

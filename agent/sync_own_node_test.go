@@ -62,3 +62,17 @@ func TestNodeIsCreatedAgain(t *testing.T) {
 		}
 	})
 }
+
+func TestNodeIsLostInAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began, cfg := time.Now(), testConfig()
+		cfg.SyncInterval = time.Minute
+		s := newSyncer(cfg, withStubs(Deps{Node: func(context.Context) (*catalog.Node, bool) {
+			return nil, time.Since(began) > time.Hour
+		}}).withDefaults())
+		go s.watchNode(t.Context())
+		if time.Sleep(time.Hour + 3*nodeLook); len(s.now) != 1 {
+			t.Error("no comparison is due")
+		}
+	})
+}
