@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"sync"
 	"testing"
 	"time"
 
@@ -89,6 +90,27 @@ func FuzzMemberFilter(f *testing.F) {
 		b.NotifyMsg(msg)
 		b.MergeRemoteState(msg, true)
 	})
+}
+
+// TestConcurrentMerges needs the race detector. memberlist calls NotifyMerge without its lock, once for each incoming join.
+func TestConcurrentMerges(t *testing.T) {
+	cfg := DefaultLAN()
+	cfg.Name, cfg.NodeID = "me", id(0)
+	f := newMemberFilter(cfg, checkDC, zap.NewNop())
+	var wg sync.WaitGroup
+	for i := range 8 {
+		tags, err := encode(255, map[string]string{"dc": "dc1", tagID: id(i + 1)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		wg.Go(func() {
+			_ = f.NotifyMerge([]*memberlist.Node{{Name: "me", Addr: []byte{10, 0, 0, 1}, Port: 1, Meta: tags}})
+		})
+	}
+	wg.Wait()
+	if len(f.logged) != 8 {
+		t.Errorf("%d conflicts were logged, want 8", len(f.logged))
+	}
 }
 
 type noDelegate struct{ memberlist.Delegate }

@@ -168,6 +168,8 @@ func (f *memberFilter) inspect(n *memberlist.Node) (Member, int64, error) {
 // NotifyMerge validates another pool's members before the two pools merge. Returning an error
 // cancels the merge.
 func (f *memberFilter) NotifyMerge(nodes []*memberlist.Node) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	for _, n := range nodes {
 		if n.State == memberlist.StateLeft || n.State == memberlist.StateDead {
 			continue
