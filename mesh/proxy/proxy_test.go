@@ -220,7 +220,7 @@ func TestUpstreamRate(t *testing.T) {
 			f.connected()
 		}
 	}
-	for _, meta := range []string{`"upstream-rate":"-1"`, `"upstream-rate-db":"10/s"`} {
+	for _, meta := range []string{`"upstream-rate":"-1"`, `"upstream-rate-db":"10/s"`, `"Upstream-Rate-db":"x"`} {
 		e := must(configentry.DecodeJSON(fmt.Appendf(nil, entry, meta)))
 		if err := e.Prepare(); err != nil || e.UpstreamRate("db") != 0 {
 			t.Errorf("a stored entry with %s: rate %d, %v", meta, e.UpstreamRate("db"), err)

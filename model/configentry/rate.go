@@ -31,7 +31,8 @@ func (e *Entry) UpstreamRate(upstream string) int {
 
 func checkUpstreamRates(meta map[string]string) error {
 	for key, value := range meta {
-		if rate, err := strconv.Atoi(value); strings.HasPrefix(key+"-", MetaUpstreamRate+"-") && (err != nil || rate < 0) {
+		rate, err := strconv.Atoi(value)
+		if strings.HasPrefix(catalog.Fold(key)+"-", MetaUpstreamRate+"-") && (err != nil || rate < 0) {
 			return fault.Newf(fault.Invalid, "Meta %q is %q: use a whole number of connections per second, or 0 for no limit", key, value)
 		}
 	}
