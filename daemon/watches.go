@@ -33,7 +33,7 @@ func (d *Daemon) openWatches(ctx context.Context) error {
 	d.onClose("watches", runner.Close)
 	d.watches.Store(&runningWatches{runner, client})
 	runner.TokenChanged() // the runner has missed any token change made before d.watches was set
-	runner.Set(s.Definitions.Watches)
+	runner.Set(d.latest.Load().Definitions.Watches)
 	if !s.RemoteExec {
 		return nil
 	}
