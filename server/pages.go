@@ -143,6 +143,7 @@ func (s *Server) countBelow(names []string, v *authz.Filter) map[string]int {
 	return counts
 }
 
+// keyFind searches for keys. It does not report that keys were filtered out, since searches could then be used to guess hidden names.
 func (s *Server) keyFind(ctx context.Context, in *rpc.KeyFindRequest) (*rpc.KeyFindReply, error) {
 	out := new(rpc.KeyFindReply)
 	search := strings.ToLower(in.Search)

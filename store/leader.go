@@ -86,7 +86,7 @@ func (l *leadership) watch(notify <-chan bool, observed <-chan raft.Observation,
 	close(ended)
 	cancel := func(error) {}
 	defer func() {
-		cancel(errors.New("this server is shutting down and ends its duties as the leader"))
+		cancel(errors.New("this server is shutting down and ends its tasks as the leader"))
 		<-ended
 		l.set(0)
 	}()
