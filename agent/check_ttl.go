@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
@@ -101,10 +102,7 @@ func (t *ttlStates) schedule(id string, deadline time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.due[id] = deadline
-	select {
-	case t.wake <- struct{}{}:
-	default:
-	}
+	notify.Signal(t.wake)
 }
 
 // save writes the current state and deadline of the given TTL checks. It holds no lock while

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 	"consul.internal/rpc"
 )
@@ -50,18 +51,12 @@ func newSyncer(cfg Config, deps Deps) *Syncer {
 
 // changed triggers a synchronisation without blocking.
 func (s *Syncer) changed() {
-	select {
-	case s.changes <- struct{}{}:
-	default:
-	}
+	notify.Signal(s.changes)
 }
 
 // Now triggers a full comparison with the catalog, for example after a leader change.
 func (s *Syncer) Now() {
-	select {
-	case s.now <- struct{}{}:
-	default:
-	}
+	notify.Signal(s.now)
 }
 
 // run synchronises until ctx is done. It makes one call at a time, so that the servers apply

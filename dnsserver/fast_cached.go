@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/recurse"
+	"consul.internal/internal/notify"
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
 	"consul.internal/view"
@@ -84,10 +85,7 @@ func (r *routing) changed(s view.Subject) {
 	switch s {
 	case view.ZonesSubject():
 		r.zones.Store(new(dnszone.List))
-		select {
-		case r.listChanged <- struct{}{}:
-		default:
-		}
+		notify.Signal(r.listChanged)
 	case view.ZoneSubject(s.Name):
 	case view.SerialSubject(s.Name):
 		if z, ok := r.zones.Load().Closest(s.Name); ok && z.Name == s.Name && !z.FallThrough {

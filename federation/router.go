@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
@@ -139,10 +140,7 @@ func (r *Router) SetServers(servers []Server) {
 		}
 	}
 	if len(r.unprobed) > 0 {
-		select {
-		case r.newServers <- struct{}{}:
-		default:
-		}
+		notify.Signal(r.newServers)
 	}
 	r.mu.Unlock()
 	r.pool.abort(replaced)

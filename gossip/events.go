@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"consul.internal/internal/notify"
 	"github.com/hashicorp/serf/serf"
 )
 
@@ -102,10 +103,7 @@ func (q *queue) put(e Event) {
 		}
 		q.pending[e.Member.Name] = e
 	}
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	notify.Signal(q.wake)
 }
 
 func (q *queue) take() (Event, bool) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"github.com/hashicorp/serf/serf"
 )
 
@@ -65,7 +66,7 @@ func (p *Pool) Keyring(ctx context.Context, op KeyOp, key string, relay uint8) (
 	res.NumNodes = len(missing)
 	params := &serf.QueryParam{RelayFactor: relay, Timeout: max(p.serf.DefaultQueryTimeout(), keyTimeout)}
 	p.filter.pace.messagePending()
-	signal(p.queried)
+	notify.Signal(p.queried)
 	answers, err := p.serf.Query(serf.InternalQueryPrefix+string(op), ask, params)
 	if err != nil {
 		return res, fault.With(fault.Unavailable, err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"github.com/hashicorp/memberlist"
 	"go.uber.org/zap"
 )
@@ -217,10 +218,7 @@ func (f *memberFilter) NotifyConflict(existing, other *memberlist.Node) {
 		return
 	}
 	if existing.Name == f.name {
-		select {
-		case f.reannounce <- struct{}{}:
-		default:
-		}
+		notify.Signal(f.reannounce)
 		return
 	}
 	start := parseStart(now)

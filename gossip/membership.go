@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"github.com/hashicorp/serf/coordinate"
 	"github.com/hashicorp/serf/serf"
 )
@@ -224,7 +225,7 @@ func (p *Pool) ForceLeave(name string, prune bool) error {
 		remove = p.serf.RemoveFailedNodePrune
 	}
 	p.filter.pace.messagePending()
-	defer signal(p.leaves) // serf broadcasts nothing if the target was the only other live member
+	defer notify.Signal(p.leaves) // serf broadcasts nothing if the target was the only other live member
 	if err := remove(name); err != nil {
 		return fault.With(fault.Unavailable, err)
 	}

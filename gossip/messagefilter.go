@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/internal/notify"
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/memberlist"
 )
@@ -64,9 +65,9 @@ func (f *messageFilter) NotifyMsg(buf []byte) {
 		f.Delegate.NotifyMsg(buf)
 		switch buf[0] {
 		case msgQuery:
-			signal(f.queried)
+			notify.Signal(f.queried)
 		case msgLeave:
-			signal(f.leaves)
+			notify.Signal(f.leaves)
 		}
 	}
 }
@@ -156,7 +157,7 @@ func (f *messageFilter) MergeRemoteState(buf []byte, join bool) {
 	}
 	f.Delegate.MergeRemoteState(buf, join)
 	if len(state.LeftMembers) > 0 {
-		signal(f.leaves)
+		notify.Signal(f.leaves)
 	}
 }
 

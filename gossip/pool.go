@@ -15,6 +15,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/metrics"
+	"consul.internal/internal/notify"
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
 	"go.uber.org/zap"
@@ -326,13 +327,13 @@ func (p *Pool) announce(announced map[string]Status, e Event) {
 	}
 	if e.Kind == Joined && e.Member.Status == StatusLeaving { // serf has applied a stale leave from before the join
 		p.run(func() { p.sendLeave(e.Member) })
-		signal(p.leaves)
+		notify.Signal(p.leaves)
 	}
 	if e.Kind != User && e.Member.Name != p.cfg.Name {
-		signal(p.failed.due)
+		notify.Signal(p.failed.due)
 	}
 	if e.Kind != User {
-		signal(p.changed)
+		notify.Signal(p.changed)
 		p.filter.pace.messagePending()
 	}
 	p.queue.put(e)
@@ -344,7 +345,7 @@ func (p *Pool) reconcile(announced map[string]Status) {
 	for _, m := range p.Members() {
 		now[m.Name] = m.Status
 		if m.Status == StatusLeaving {
-			signal(p.leaves)
+			notify.Signal(p.leaves)
 		}
 		// Serf sends no event for a member that is leaving, only when it has left.
 		if was, ok := announced[m.Name]; m.Status == StatusLeaving || ok && was == m.Status {
@@ -361,14 +362,6 @@ func (p *Pool) reconcile(announced map[string]Status) {
 		}
 	}
 	p.filter.prune(now)
-}
-
-// signal does a non-blocking send on the channel. One pending signal is enough.
-func signal(to chan<- struct{}) {
-	select {
-	case to <- struct{}{}:
-	default:
-	}
 }
 
 // reannounce announces this node's new address. Otherwise the other members would keep gossiping

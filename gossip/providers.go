@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/internal/notify"
 	"go.uber.org/zap"
 )
 
@@ -79,8 +80,5 @@ func (p *providers) refresh(ctx context.Context) {
 	}
 	p.busy, p.at, p.found, p.err = false, time.Now(), found, err
 	p.mu.Unlock()
-	select {
-	case p.done <- struct{}{}:
-	default:
-	}
+	notify.Signal(p.done)
 }

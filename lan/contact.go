@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/gossip"
+	"consul.internal/internal/notify"
 	"go.uber.org/zap"
 )
 
@@ -85,10 +86,7 @@ func (l *ServerList) withContacts(servers []Server) []Server {
 
 // wakeContacts starts the next pass of KeepContacts at once.
 func (l *ServerList) wakeContacts() {
-	select {
-	case l.wake <- struct{}{}:
-	default: // a signal is already pending
-	}
+	notify.Signal(l.wake)
 }
 
 // anyLeaving reports whether the last Refresh has found a server that is leaving.

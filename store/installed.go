@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"consul.internal/internal/notify"
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 )
@@ -33,10 +34,7 @@ func (d *disk) dropReplacedLog(first, last uint64, snap raft.SnapshotMeta) (bool
 
 // noteEmptied wakes watchInstalls after raft has deleted its whole log.
 func (s *Store) noteEmptied() {
-	select {
-	case s.emptied <- struct{}{}:
-	default:
-	}
+	notify.Signal(s.emptied)
 }
 
 // watchInstalls restarts raft if installing a snapshot has deleted log entries beyond that snapshot. raft still treats the last

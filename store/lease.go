@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"consul.internal/internal/notify"
 	"consul.internal/model/capability"
 )
 
@@ -156,10 +157,7 @@ func (l *lease) Answered(id raft.ServerID, term uint64, sent time.Time) {
 		return
 	}
 	l.sent[id] = sent
-	select {
-	case l.answered <- struct{}{}:
-	default:
-	}
+	notify.Signal(l.answered)
 	if voters == 1 && term == established {
 		l.s.noteLeading(sent)
 	} else if term == established {

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 )
 
@@ -22,10 +23,7 @@ const (
 
 // suspect wakes watchTransfers to check whether a leadership transfer is stuck.
 func (t *transfers) suspect() {
-	select {
-	case t.suspected <- struct{}{}:
-	default:
-	}
+	notify.Signal(t.suspected)
 }
 
 // noteRefusal calls suspect if err says that a leadership transfer is in progress.

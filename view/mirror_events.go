@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 )
@@ -59,7 +60,7 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 		m.judge.noteHeartbeat(m.upstream.confirms(session, e.Position), asOf)
 		m.handleHeartbeat(session, e.Position, e.LeaderAge, asOf)
 		if m.connector.doubts(session) {
-			signal(session.doubt)
+			notify.Signal(session.doubt)
 		}
 		return nil, nil
 	}

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 )
 
@@ -259,7 +260,7 @@ func (f *fullCopy) plan(pause time.Duration) {
 	if f.former.Load() {
 		f.due = later(f.due, f.restore.until)
 	}
-	signal(f.wake)
+	notify.Signal(f.wake)
 }
 
 // noteHistory handles a change of the servers' cluster or epoch. A full copy from a former cluster is kept until the restoreWindow
@@ -295,7 +296,7 @@ func (f *fullCopy) subscribe() {
 
 func (f *fullCopy) send(a Ask) {
 	f.asks = append(f.asks, a)
-	signal(f.upstream.send)
+	notify.Signal(f.upstream.send)
 }
 
 // nextAsk returns an Ask that waits to be sent.
@@ -315,7 +316,7 @@ func (f *fullCopy) setState(state FullState) {
 	}
 	if state != f.state {
 		f.state = state
-		signal(f.wake)
+		notify.Signal(f.wake)
 	}
 	f.relayState()
 }

@@ -3,6 +3,8 @@ package view
 import (
 	"errors"
 	"time"
+
+	"consul.internal/internal/notify"
 )
 
 // When a relay refuses to serve names because of a DNS token, the subscribing server keeps the session open as a "held" session.
@@ -39,7 +41,7 @@ func (m *Mirror) hold(session *serverSession) {
 	m.deactivate()
 	m.upstream.held = &heldSession{serverSession: session, asked: time.Now()}
 	session.unfit.Store(true)
-	signal(session.doubt)
+	notify.Signal(session.doubt)
 }
 
 // handleHeld handles an event from a relay that has refused to serve names (see heldSession). An error ends the session. The caller
@@ -48,10 +50,10 @@ func (m *Mirror) handleHeld(e Event) error {
 	h := m.upstream.held
 	switch {
 	case e.Heartbeat:
-		signal(h.doubt)
+		notify.Signal(h.doubt)
 		if time.Since(h.asked) >= heldRetry {
 			h.asked, h.due = time.Now(), true
-			signal(m.upstream.send)
+			notify.Signal(m.upstream.send)
 		}
 	case h.seq == 0 || e.Seq != h.seq: // ignore replies to Asks sent while the session was active
 	case e.End != EndUnavailable:

@@ -1,6 +1,10 @@
 package view
 
-import "time"
+import (
+	"time"
+
+	"consul.internal/internal/notify"
+)
 
 // sweep removes unused entries and subscriptions until Close. It wakes every second only while entries are pending or kept from a
 // former cluster, because wakeups dominate an idle agent's CPU time.
@@ -32,15 +36,7 @@ func (m *Mirror) sweep() {
 }
 
 // sweepSoon schedules a sweep of the entries that are pending or kept from a former cluster.
-func (m *Mirror) sweepSoon() { signal(m.sweepWanted) }
-
-// signal does a non-blocking send on a channel of capacity 1.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (m *Mirror) sweepSoon() { notify.Signal(m.sweepWanted) }
 
 func (m *Mirror) sweepPending(now time.Time) {
 	const grace = 2 * time.Second // long enough for a user to retry the query

@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
+
+	"consul.internal/internal/notify"
 )
 
 // serverSession is the state of a session with a server. Values keep referring to it after it
@@ -121,7 +123,7 @@ func (u *upstream) catchUp() {
 	}
 	if b := session.beat.Load(); b != nil && b.position.before(u.floor) {
 		session.pinged = u.floor
-		signal(session.ping)
+		notify.Signal(session.ping)
 	}
 }
 
@@ -139,7 +141,7 @@ func (u *upstream) enqueue(e *entry) {
 	}
 	e.queued = true
 	u.outbox = append(u.outbox, e)
-	signal(u.send)
+	notify.Signal(u.send)
 }
 
 // dequeue returns the next entry whose subscription must be started or stopped, or nil. For a start, it assigns the entry a new

@@ -3,6 +3,8 @@ package view
 import (
 	"context"
 	"time"
+
+	"consul.internal/internal/notify"
 )
 
 // Subscriber is the server's side of a session. It has no goroutine, and Next never
@@ -36,10 +38,7 @@ type polled struct {
 func newPolled(ctx context.Context, every time.Duration, open func(wake func()) (Subscriber, error)) (*polled, error) {
 	p := &polled{ctx: ctx, woken: make(chan struct{}, 1), interval: every, nextBeat: time.Now()}
 	s, err := open(func() {
-		select {
-		case p.woken <- struct{}{}:
-		default:
-		}
+		notify.Signal(p.woken)
 	})
 	if err != nil {
 		return nil, err

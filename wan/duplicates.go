@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/model/condition"
 	"go.uber.org/zap"
 )
@@ -51,11 +52,11 @@ func (p *Pool) updateChoices() error {
 	others := slices.DeleteFunc(members, func(m gossip.AgentMember) bool { return m.Name == p.cfg.name() })
 	now.announced = parseAnnouncements(others)
 	if p.choices.update(now) {
-		signal(p.resync)
+		notify.Signal(p.resync)
 	}
 	p.recheckSuccessors(others, before)
-	signal(p.retag)
-	signal(p.sighted)
+	notify.Signal(p.retag)
+	notify.Signal(p.sighted)
 	problems := map[duplicateCluster]bool{}
 	for _, r := range p.duplicateClusters() {
 		problems[r.duplicateCluster] = true
@@ -65,13 +66,6 @@ func (p *Pool) updateChoices() error {
 	}
 	p.reported = problems
 	return p.choices.save()
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // admit reports whether m may enter the pool, and records a duplicate server that it excludes. It implements gossip.Deps.Admit.

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/gossip"
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 )
 
@@ -153,7 +154,7 @@ func (k *choices) sighted(visit func(s *excludedServer, chosen choice, held bool
 
 func (p *Pool) sight(s claim, tell bool) {
 	if p.choices.sight(s, tell) {
-		signal(p.resync) // triggers updateChoices
+		notify.Signal(p.resync) // triggers updateChoices
 	}
 }
 
@@ -163,7 +164,7 @@ func (p *Pool) receiveExcluded(payload []byte) {
 		return
 	}
 	if p.choices.get(in.Datacenter).duplicate(in.claim) && p.choices.hear(in) {
-		signal(p.resync)
+		notify.Signal(p.resync)
 	}
 }
 
@@ -228,7 +229,7 @@ func (p *Pool) watchDuplicate(ctx context.Context, duplicate claim) {
 		}
 		news, again := p.choices.noteProbe(duplicate, err == nil)
 		if news {
-			signal(p.resync)
+			notify.Signal(p.resync)
 		}
 		if !again || !sleep.For(ctx, duplicateProbePause) {
 			return

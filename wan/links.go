@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/gossip"
+	"consul.internal/internal/notify"
 	"consul.internal/model/condition"
 	"consul.internal/rpc/link"
 )
@@ -56,8 +57,8 @@ func (p *Pool) watchLinks(ctx context.Context) {
 			return
 		}
 		p.setPaths()
-		signal(p.resync)
-		signal(p.relinked)
+		notify.Signal(p.resync)
+		notify.Signal(p.relinked)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/gossip"
+	"consul.internal/internal/notify"
 	"go.uber.org/zap"
 )
 
@@ -82,7 +83,7 @@ func (p *Pool) remember(renewAfter time.Duration) {
 // missingChanged saves the known servers and triggers a gossip.Resync event, so that the reader of Events rereads the members.
 func (p *Pool) missingChanged() {
 	p.remember(seenInterval)
-	signal(p.resync)
+	notify.Signal(p.resync)
 }
 
 // keepKnown periodically expires missing servers and saves the last-seen times of live servers.

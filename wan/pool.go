@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"go.uber.org/zap"
 )
 
@@ -287,7 +288,7 @@ func (p *Pool) RemoveDatacenter(dc string) error {
 }
 
 // Nudge triggers a check for servers of the agent's datacenter that are not in the pool.
-func (p *Pool) Nudge() { signal(p.nudge) }
+func (p *Pool) Nudge() { notify.Signal(p.nudge) }
 
 // joinOwnServers adds the servers of the agent's datacenter to the pool.
 func (p *Pool) joinOwnServers(ctx context.Context) {

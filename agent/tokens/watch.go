@@ -12,6 +12,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 )
 
@@ -87,10 +88,7 @@ func (w *Watcher) Run(ctx context.Context) {
 
 // Check triggers a check of all tokens without waiting for it.
 func (w *Watcher) Check() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	notify.Signal(w.wake)
 }
 
 // check checks all tokens and returns the time until the next check.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"consul.internal/internal/notify"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
@@ -39,10 +40,7 @@ func New(c rpc.Caller, place func() *catalog.Coordinate, token func() string) *C
 // It returns nil until the distances have been loaded.
 func (n *Cache) ByNode() func(node string) (float64, bool) {
 	if !n.asked.Load() && n.asked.CompareAndSwap(false, true) {
-		select {
-		case n.wake <- struct{}{}:
-		default:
-		}
+		notify.Signal(n.wake)
 	}
 	known := n.known.Load()
 	if known == nil {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"consul.internal/internal/notify"
 )
 
 // holdTime is how long a query may hold a CPU slot before it is presumed blocked and the slot
@@ -81,9 +83,6 @@ func (s *semaphore) release(id uint64) {
 	defer s.mu.Unlock()
 	if i := slices.IndexFunc(s.held, func(h hold) bool { return h.id == id }); i >= 0 {
 		s.held = slices.Delete(s.held, i, i+1)
-		select {
-		case s.released <- struct{}{}:
-		default:
-		}
+		notify.Signal(s.released)
 	}
 }

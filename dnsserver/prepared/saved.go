@@ -19,6 +19,7 @@ import (
 
 	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/model/catalog"
 )
 
@@ -123,10 +124,7 @@ func (c *Cache) sleep(d time.Duration) {
 
 // markDirty notes that the file is outdated.
 func (c *Cache) markDirty() {
-	select {
-	case c.dirty <- struct{}{}:
-	default:
-	}
+	notify.Signal(c.dirty)
 }
 
 func (c *Cache) write(path string) error {

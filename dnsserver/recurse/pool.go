@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/internal/notify"
 	"consul.internal/model/upstream"
 )
 
@@ -260,10 +261,7 @@ func (r *Recursor) open(ctx context.Context, a upstream.Address, t *trust) (s se
 func (c *conn) retire() {
 	c.retired = true
 	if c.users == 0 {
-		select {
-		case c.wake <- struct{}{}:
-		default:
-		}
+		notify.Signal(c.wake)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/dnszone"
 )
@@ -104,10 +105,7 @@ func (a *announcer) owes(zone string, to netip.AddrPort) bool {
 }
 
 func (a *announcer) signal() {
-	select {
-	case a.wake <- struct{}{}:
-	default: // already woken
-	}
+	notify.Signal(a.wake)
 }
 
 // run sends the queued NOTIFY messages until ctx is done.

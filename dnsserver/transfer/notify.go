@@ -10,6 +10,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 )
 
@@ -36,10 +37,7 @@ func newSecondary(s *Server, to netip.AddrPort, cfg *Config) *secondary {
 
 // trigger schedules a NOTIFY message for the latest version. It never blocks.
 func (t *secondary) trigger() {
-	select {
-	case t.pending <- struct{}{}:
-	default: // already requested
-	}
+	notify.Signal(t.pending)
 }
 
 // run sends NOTIFY messages until ctx is done, retrying with backoff until the secondary replies.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"consul.internal/internal/notify"
 	"consul.internal/view"
 )
 
@@ -41,10 +42,7 @@ func (s *Server) SetRights(filter view.Filter, err error) {
 		return
 	}
 	s.inbox = inbox{rebuild: true}
-	select {
-	case s.wake <- struct{}{}:
-	default: // already woken
-	}
+	notify.Signal(s.wake)
 }
 
 // context returns a context that is canceled when ctx is done or the rights change. In the

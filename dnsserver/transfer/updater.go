@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/internal/notify"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/view"
@@ -47,10 +48,7 @@ func (s *Server) Apply(b changefeed.Batch) {
 		in.batches = append(in.batches, b)
 		in.changes += len(b.Changes)
 	}
-	select {
-	case s.wake <- struct{}{}:
-	default: // already woken
-	}
+	notify.Signal(s.wake)
 }
 
 // updater keeps the records up to date, in one goroutine.

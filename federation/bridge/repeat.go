@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 )
 
@@ -13,10 +14,7 @@ type signal chan struct{}
 func newSignal() signal { return make(signal, 1) }
 
 func (s signal) send() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
+	notify.Signal(s)
 }
 
 // repeat calls pass until ctx is done, each time a signal arrives or the delay returned by pass

@@ -14,6 +14,7 @@ import (
 
 	"consul.internal/federation"
 	"consul.internal/gossip"
+	"consul.internal/internal/notify"
 	"consul.internal/lan"
 	"consul.internal/lan/events"
 	"consul.internal/rpc"
@@ -270,10 +271,7 @@ func (p *Pools) run(ctx context.Context, pool *lan.Pool) {
 
 // NotifyLeader prompts this server, if it is the leader, to reconcile the catalog with the members.
 func (p *Pools) NotifyLeader() {
-	select {
-	case p.changed <- struct{}{}:
-	default: // a signal is already pending
-	}
+	notify.Signal(p.changed)
 }
 
 // Size returns the number of members in the LAN pool.

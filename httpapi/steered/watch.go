@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"consul.internal/internal/notify"
 	"consul.internal/view"
 )
 
@@ -208,8 +209,5 @@ func (h *Handler) changed(_ string, s view.Subject) {
 }
 
 func (w *watch) signal() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	notify.Signal(w.wake)
 }

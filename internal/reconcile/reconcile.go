@@ -15,6 +15,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 )
 
@@ -118,10 +119,7 @@ func (l *Loop[K, V]) Close() error {
 
 // Trigger asks for a comparison that begins after this call. It never blocks.
 func (l *Loop[K, V]) Trigger() {
-	select {
-	case l.trigger <- struct{}{}:
-	default:
-	}
+	notify.Signal(l.trigger)
 }
 
 // Status returns the outcome of the comparisons so far.

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/model/ca"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
@@ -88,10 +89,7 @@ func (s *source[T]) finish(err error) {
 }
 
 func (s *source[T]) wakeUp() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	notify.Signal(s.wake)
 }
 
 // New returns an empty Manager. Call Open to load the saved certificates.

@@ -22,6 +22,7 @@ import (
 
 	"consul.internal/internal/connlimit"
 	"consul.internal/internal/metrics"
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 	"consul.internal/mesh/caller"
 	"consul.internal/model/catalog"
@@ -175,17 +176,10 @@ func (p *Proxy) SetDraining(on bool) {
 }
 
 // PolicyChanged tells the proxy to close connections that are no longer allowed. It does not block.
-func (p *Proxy) PolicyChanged() { signal(p.changed) }
+func (p *Proxy) PolicyChanged() { notify.Signal(p.changed) }
 
 // Prepare tells the proxy that a missing certificate or policy may have arrived. It does not block.
-func (p *Proxy) Prepare() { signal(p.added) }
-
-func signal(wake chan struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
-}
+func (p *Proxy) Prepare() { notify.Signal(p.added) }
 
 // every runs the callback once per Config.Sweep and whenever wake is signaled, until p is closed.
 func (p *Proxy) every(wake <-chan struct{}, do func()) {

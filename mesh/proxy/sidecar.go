@@ -20,6 +20,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/connlimit"
+	"consul.internal/internal/notify"
 	"consul.internal/mesh/caller"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
@@ -122,7 +123,7 @@ func (p *Proxy) Set(svc *catalog.Service, local definition.Sidecar, token func()
 	p.sidecars[svc.ID] = s
 	p.publishCallers()
 	p.replaceListeners(s, previous)
-	signal(p.added)
+	notify.Signal(p.added)
 }
 
 // expose sets s's exposed paths. It does nothing if s has been replaced or removed.

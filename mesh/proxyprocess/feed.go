@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/metrics"
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/ca"
@@ -121,7 +122,7 @@ func (f *Feed) change(do func()) {
 	defer f.mu.Unlock()
 	do()
 	for _, c := range f.clients {
-		signal(c.changed)
+		notify.Signal(c.changed)
 	}
 }
 
@@ -130,7 +131,7 @@ func (f *Feed) Changed(s view.Subject) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, wake := range f.watchers[s] {
-		signal(wake)
+		notify.Signal(wake)
 	}
 }
 

@@ -184,10 +184,3 @@ func (f *framer) receive(v any) error {
 	}
 	return f.codec.Decode(data, v)
 }
-
-func signal(wake chan struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
-}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 )
 
@@ -104,7 +105,7 @@ func (s *Links) SetServers(all []Server) {
 		}
 	}
 	s.servers = servers
-	signal(s.wake)
+	notify.Signal(s.wake)
 }
 
 // resolve looks up the addresses of an entry, at the start and whenever a link is missing.
@@ -119,7 +120,7 @@ func (s *Links) resolve(e *entry) {
 			s.warn(e.text, "could not make a link; retrying", e.text, e.problem)
 		}
 		s.mu.Unlock()
-		signal(s.wake)
+		notify.Signal(s.wake)
 		if !sleep.For(s.ctx, resolvePause) {
 			return
 		}
@@ -241,12 +242,12 @@ func (s *Links) dialDue() time.Duration {
 // attempt dials a target once, and sets the time of its next attempt.
 func (s *Links) attempt(addr string, t *target, limit time.Duration) {
 	for _, e := range s.entries {
-		signal(e.again)
+		notify.Signal(e.again)
 	}
 	peer, err := s.connect(t.host, addr, limit)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	defer signal(s.wake)
+	defer notify.Signal(s.wake)
 	if !t.established.IsZero() && time.Since(t.established) > steadyAfter {
 		t.failures = 0
 	}

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/internal/notify"
 	"consul.internal/internal/tlsx"
 )
 
@@ -121,15 +122,8 @@ func (s *Links) To(gossip netip.AddrPort) *Link {
 func (s *Links) Changed() <-chan struct{} { return s.changed }
 
 func (s *Links) notify() {
-	signal(s.changed)
-	signal(s.wake)
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	notify.Signal(s.changed)
+	notify.Signal(s.wake)
 }
 
 // add starts a link on an established connection, in place of an earlier one to the same server. The caller holds s.mu.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/internal/notify"
 	"consul.internal/model/condition"
 	"go.uber.org/zap"
 )
@@ -148,10 +149,7 @@ func (d *Dialer) track(c conn, size int, host, datacenter, addr string) bool {
 }
 
 func (p *path) doubt() {
-	select {
-	case p.suspect <- struct{}{}:
-	default:
-	}
+	notify.Signal(p.suspect)
 }
 
 // examine drops the closed connections of p, and requests a measurement if a connection may have stalled. The caller holds d.mu.

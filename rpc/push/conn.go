@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"consul.internal/internal/notify"
 	"consul.internal/steer"
 	"consul.internal/view"
 )
@@ -96,7 +97,7 @@ func (c *conn) run() error {
 // wake queues the connection for a writer. It never blocks.
 func (c *conn) wake() {
 	if shared := c.shared.Load(); shared != nil {
-		signal(shared.woken)
+		notify.Signal(shared.woken)
 		return
 	}
 	c.server.writers.add(c)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/rpc/codec"
 	"consul.internal/view"
 )
@@ -239,7 +240,7 @@ func (s *sharedSession) receive(f sharedFrame) (err error) {
 		cost := len(content) + eventCost
 		s.queue, s.unread = append(s.queue, arrival{h, content, s.client.heard, cost}), s.unread+cost
 		s.parts, s.joined, s.heard = nil, false, s.client.heard
-		signal(s.changed)
+		notify.Signal(s.changed)
 	case opJoin:
 		s.joined = true
 		s.position.Index, err = f.number(math.MaxUint64)
@@ -260,7 +261,7 @@ func (s *sharedSession) receiveAnswer(f sharedFrame) error {
 		s.fail(fault.Newf(fault.Unavailable, "the server ended a stream of catalog updates: %s", a.Error))
 	case a.Error == "":
 		s.accepted = true
-		signal(s.changed)
+		notify.Signal(s.changed)
 	default:
 		s.fail(a.err())
 		if a.Watched && len(c.refused) < maxShared {
@@ -284,14 +285,14 @@ func (s *sharedSession) beat(age time.Duration) {
 		s.queue = s.queue[:n-1] // a slow reader needs only the latest heartbeat
 	}
 	s.queue = append(s.queue, a)
-	signal(s.changed)
+	notify.Signal(s.changed)
 }
 
 // fail ends the session. Recv returns err after the events that have arrived.
 func (s *sharedSession) fail(err error) {
 	delete(s.client.sessions, s.id)
 	s.err = err
-	signal(s.changed)
+	notify.Signal(s.changed)
 }
 
 // Recv waits for the next event. The event's LeaderAge includes the time that it has spent in the queue.

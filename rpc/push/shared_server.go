@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/view"
 )
 
@@ -125,7 +126,7 @@ func (c *sharedConn) read(ctx context.Context) error {
 		if !c.window.echoed() {
 			return errSharedFrame
 		}
-		signal(c.woken)
+		notify.Signal(c.woken)
 	case s == nil: // the session has just ended
 	case f.op == opAsk:
 		c.queueAsk(s, f.body)
@@ -184,7 +185,7 @@ func (c *sharedConn) reply(o op, id uint64, message any) error {
 		return err
 	}
 	c.replies = sharedFrame{o, id, body}.append(c.replies)
-	signal(c.woken)
+	notify.Signal(c.woken)
 	if len(c.replies) > maxReplies {
 		return fault.Newf(fault.RateLimited, "another server opens sessions for catalog updates, and does not read the answers")
 	}
@@ -249,14 +250,6 @@ func (c *sharedConn) wakeSession(s *served) {
 	defer c.mu.Unlock()
 	if !s.queued && !s.ended.Load() {
 		s.queued, c.ready = true, append(c.ready, s)
-		signal(c.woken)
-	}
-}
-
-// signal does a non-blocking send on a channel of capacity 1.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		notify.Signal(c.woken)
 	}
 }

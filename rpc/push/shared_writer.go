@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/view"
 )
 
@@ -123,7 +124,7 @@ func (c *sharedConn) requeue(list []*served) {
 		}
 	}
 	if c.window.open() {
-		signal(c.woken)
+		notify.Signal(c.woken)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/checks"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/internal/reconcile"
 	"consul.internal/model/extcheck"
 	"consul.internal/rpc"
@@ -75,14 +76,14 @@ func (s *Schedule) Take(ctx context.Context, node string, room int, may Rights) 
 	c.waiting--
 	c.heard = time.Now()
 	if ctx.Err() != nil {
-		signal(c.ready)
+		notify.Signal(c.ready)
 		return nil, fault.With(fault.Unavailable, context.Cause(ctx))
 	}
 	c.queue = slices.DeleteFunc(c.queue, func(job rpc.ExternalJob) bool { return c.jobs[job.ID] == nil })
 	n := min(len(c.queue), rpc.MaxExternalJobs)
 	jobs := c.queue[:n:n]
 	if c.queue = c.queue[n:]; len(c.queue) > 0 {
-		signal(c.ready)
+		notify.Signal(c.ready)
 	}
 	return &rpc.ExternalTakeReply{Jobs: jobs, Checks: len(s.entries)}, nil
 }
@@ -98,7 +99,7 @@ func (s *Schedule) arrive(node string, room int, may Rights) (*checker, error) {
 		}
 		c = &checker{node: node, jobs: map[uint64]*attempt{}, ready: make(chan struct{}, 1)}
 		s.checkers[node] = c
-		signal(s.wake)
+		notify.Signal(s.wake)
 	}
 	c.may, c.room = may, max(min(room, maxRoom), 0)-len(c.queue)
 	c.waiting++

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"consul.internal/internal/notify"
 	"consul.internal/model/catalog"
 	"consul.internal/model/extcheck"
 	"consul.internal/rpc"
@@ -143,7 +144,7 @@ func (s *Schedule) assign(e *entry, c *checker, now time.Time) {
 	c.jobs[a.job] = a
 	c.queue = append(c.queue, rpc.ExternalJob{ID: a.job, Task: e.check.Task})
 	c.room--
-	signal(c.ready)
+	notify.Signal(c.ready)
 }
 
 // notRun ends a run that no checker executed. The check keeps its status, and its output is set to the reason.
@@ -158,7 +159,7 @@ func (s *Schedule) decide(e *entry, r extcheck.Result, problem error) {
 	}
 	e.end()
 	s.verdicts[e] = verdict{r, e.check.Task}
-	signal(s.decided)
+	notify.Signal(s.decided)
 }
 
 // refusal returns why the checkers have not run a check.

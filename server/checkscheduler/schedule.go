@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/internal/notify"
 	"consul.internal/internal/reconcile"
 	"consul.internal/model/extcheck"
 )
@@ -52,13 +53,6 @@ func newSchedule(term context.Context, log *zap.Logger) *Schedule {
 	}
 }
 
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // Owned returns the scheduled checks. It implements reconcile.Target.
 func (s *Schedule) Owned(context.Context) (map[extcheck.Key]check, error) {
 	s.mu.Lock()
@@ -96,7 +90,7 @@ func (s *Schedule) Apply(_ context.Context, changes []reconcile.Change[extcheck.
 		}
 		s.entries[c.Key] = e
 	}
-	signal(s.wake)
+	notify.Signal(s.wake)
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
@@ -139,7 +140,7 @@ func (r *Reconciler) gossipPort(m Member) int {
 func (r *Reconciler) release(m Member) {
 	r.pings.update(m, func(w *watched) { w.kept = false })
 	r.recheckSoon(m.Name)
-	signal(r.pings.news)
+	notify.Signal(r.pings.news)
 }
 
 // checkKept marks a kept member critical if it answers neither server pings nor gossip probes for pingSilence.
@@ -174,7 +175,7 @@ func (r *Reconciler) revive(ctx context.Context, m Member, reachable bool) (bool
 			w.returning = time.Time{}
 		} else if w.returning.IsZero() {
 			w.returning = time.Now()
-			signal(r.pings.added)
+			notify.Signal(r.pings.added)
 		}
 	})
 	if !reachable && !w.answers() {

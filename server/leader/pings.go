@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
@@ -57,13 +58,6 @@ type pings struct {
 	news    chan struct{}        // signals an answer that a reconciliation must act on; nil until Run
 }
 
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // watch starts pinging a member. If reconciling is set, the entry lasts as long as every reconciliation calls watch for it again.
 // Otherwise it lasts until endSuspicion.
 func (p *pings) watch(m Member, reconciling bool) {
@@ -76,7 +70,7 @@ func (p *pings) watch(m Member, reconciling bool) {
 	if w == nil || w.ID != m.ID {
 		w = &watched{Member: m, since: time.Now()}
 		p.nodes[catalog.Fold(m.Name)] = w
-		signal(p.added)
+		notify.Signal(p.added)
 	}
 	if reconciling {
 		w.Member, w.pass = m, p.pass+1
@@ -232,7 +226,7 @@ func (p *pings) ask(ctx context.Context, server string, caller rpc.Caller, nodes
 			continue
 		}
 		if w.pass > 0 && !w.kept && (!w.answers() || a.Synced && !w.synced) {
-			signal(p.news)
+			notify.Signal(p.news)
 		}
 		w.heard, w.by, w.synced = at, server, a.Synced
 	}

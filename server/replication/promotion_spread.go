@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/condition"
 	"consul.internal/model/promotion"
@@ -66,10 +67,7 @@ func (p *promotions) init() {
 }
 
 func (p *promotions) wake() {
-	select {
-	case p.due <- struct{}{}:
-	default:
-	}
+	notify.Signal(p.due)
 }
 
 // reset forgets the exchanges so far.

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/model/dnszone"
 )
 
@@ -178,10 +179,7 @@ func (c *Copier) worker(name string) *worker {
 // Notify schedules an early check of a zone. It does not block.
 func (c *Copier) Notify(name string) {
 	if f := c.worker(name); f != nil {
-		select {
-		case f.notified <- struct{}{}:
-		default: // a check is already pending
-		}
+		notify.Signal(f.notified)
 	}
 }
 

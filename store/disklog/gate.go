@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/internal/notify"
 	"go.uber.org/zap"
 )
 
@@ -60,10 +61,7 @@ func (g *Gate) Hold(why string) (release func()) {
 }
 
 func (g *Gate) notify() {
-	select {
-	case g.changed <- struct{}{}:
-	default:
-	}
+	notify.Signal(g.changed)
 }
 
 // Shutting returns a channel that is closed while the gate is shut.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/view"
@@ -73,10 +74,7 @@ func (p *Preloader) Want(datacenter string, endpoints *view.Service) {
 		clear(p.loaded)
 	}
 	p.loaded[to], p.waiting[to] = preload{endpoints.Rules, now}, true
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	notify.Signal(p.wake)
 }
 
 // Run loads the wanted services until ctx is done.

@@ -18,6 +18,7 @@ import (
 
 	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/model/dnszone"
 	"consul.internal/view"
 )
@@ -187,8 +188,8 @@ func (s *Saved) read() {
 	})
 	if erase { // the file has records of another token, or check definitions that may hold secrets
 		s.rewrite = true
-		signal(s.wake)
-		signal(s.urgent)
+		notify.Signal(s.wake)
+		notify.Signal(s.urgent)
 	}
 	s.unused = s.size - kept
 	if damaged > 0 {
@@ -227,7 +228,7 @@ func (s *Saved) Datacenters() []string {
 func (s *Saved) Put(r view.Record) {
 	s.queue(key{r.Datacenter, r.Subject}, &entry{Record: r}, false)
 	if r.Subject.Kind == view.KindPolicy {
-		signal(s.urgent)
+		notify.Signal(s.urgent)
 	}
 }
 
@@ -242,8 +243,8 @@ func (s *Saved) SetOwner(owner string) {
 	s.owner, s.rewrite = owner, true
 	s.applyPending()
 	maps.DeleteFunc(s.current, func(k key, _ *entry) bool { return !k.outlastsOwner() })
-	signal(s.wake)
-	signal(s.urgent)
+	notify.Signal(s.wake)
+	notify.Signal(s.urgent)
 }
 
 // Drop removes a name. If scrub is set, the file is rewritten immediately to erase its data.
@@ -274,16 +275,9 @@ func (s *Saved) queue(k key, e *entry, scrub bool) {
 		s.rewrite = true
 		s.applyPending()
 	}
-	signal(s.wake)
+	notify.Signal(s.wake)
 	if scrub {
-		signal(s.urgent)
-	}
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		notify.Signal(s.urgent)
 	}
 }
 
@@ -346,7 +340,7 @@ func (s *Saved) run() {
 			s.mu.Lock()
 			s.rewrite = true
 			s.mu.Unlock()
-			signal(s.wake)
+			notify.Signal(s.wake)
 			last = last || s.pause(s.cfg.Retry)
 		}
 		s.failing = err != nil

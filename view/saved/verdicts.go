@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/durable"
+	"consul.internal/internal/notify"
 	"consul.internal/steer"
 )
 
@@ -58,7 +59,7 @@ func (s *Verdicts) Put(datacenter string, v steer.Verdict) {
 	if v.Lost {
 		s.lost[datacenter] = v.Since()
 	}
-	signal(s.dirty)
+	notify.Signal(s.dirty)
 }
 
 // Run writes the file after each change until ctx is done.
