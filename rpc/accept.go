@@ -12,14 +12,14 @@ type AcceptDatacenterRequest struct {
 
 // AcceptDatacenterReply says what accepting a datacenter has changed.
 type AcceptDatacenterReply struct {
-	// Follows reports that this request adopted the accepted datacenter's promotion, which makes that datacenter the primary.
+	// Follows reports that the accepted datacenter had been promoted, and that the receiver now recognizes it as the primary.
 	Follows bool `cbor:",omitempty" json:",omitempty"`
 	// Replicates reports that the accepted datacenter is the primary, and that its data now replaces the previously replicated
 	// data.
 	Replicates bool
 	// Cluster is the raft cluster ID that is now expected for the accepted datacenter, if known.
 	Cluster string `cbor:",omitempty" json:",omitempty"`
-	// NamesKept is the error text if the accepted datacenter could not be notified. Agents then keep answering with that
-	// datacenter's former DNS names.
+	// NamesKept is the error text if the rebuilt datacenter could not be told that it was accepted. Agents then keep answering DNS
+	// queries from that datacenter's old data.
 	NamesKept string `cbor:",omitempty" json:",omitempty"`
 }

@@ -28,9 +28,9 @@ type ConfigApplyRequest struct {
 	Newer *configentry.Entry `cbor:",omitempty"`
 }
 
-// Guarded keeps a server of release 0.3.0 from storing the entry while dropping a field that it does not support. If the entry uses
-// such a field, Guarded moves it from Put to Newer. The old server then sees the deletion of an unknown kind, and refuses it. Other
-// requests are returned unchanged.
+// Guarded returns the request in a form that a server of release 0.3.0 refuses, if that server would silently drop a field of the
+// entry. It moves the entry from Put to Newer, so that the old server sees the deletion of an unknown kind. Other requests are
+// returned unchanged.
 func (r *ConfigApplyRequest) Guarded() *ConfigApplyRequest {
 	if !r.Put.Everywhere() {
 		return r

@@ -202,14 +202,15 @@ func ReadOf(in any) *ReadOptions {
 
 func (t *Target) expectData(id string) { t.DataID = id }
 
-// ExpectData sets the request's Target.DataID, so that the request fails if the datacenter holds other data.
+// ExpectData sets Target.DataID in a request. The request then fails if the receiver's ACLs and config entries have a different
+// origin, as after a rebuild of its datacenter.
 func ExpectData(in any, id string) {
 	if t, ok := in.(interface{ expectData(string) }); ok {
 		t.expectData(id)
 	}
 }
 
-// DataChecked returns the ReadMeta of the reply out if its DataChecked field is set. Otherwise it returns nil.
+// DataChecked returns a reply's ReadMeta if the server has verified the request's Target.DataID, and nil if it has not.
 func DataChecked(out any) *ReadMeta {
 	if m, ok := out.(interface{ Meta() *ReadMeta }); ok && m.Meta().DataChecked {
 		return m.Meta()

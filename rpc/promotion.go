@@ -18,10 +18,10 @@ var (
 type PromoteRequest struct {
 	Target
 	DryRun bool
-	// Force promotes even if that may lose changes of the current primary that a later attempt could preserve.
+	// Force promotes despite obstacles such as incomplete replication. That may lose changes made at the current primary.
 	Force bool
-	// Handover makes the promotion fail if the current primary cannot hand over its last changes. The operator may have agreed only
-	// to a promotion with a handover.
+	// Handover makes the promotion fail if the current primary cannot hand over its last changes. Set it when the operator has
+	// agreed to the promotion on that condition.
 	Handover bool
 }
 
@@ -30,8 +30,9 @@ type ExchangeRequest struct {
 	Target
 	History promotion.History    `cbor:",omitempty"`
 	Trial   *promotion.Promotion `cbor:",omitempty"` // a dry run: verified, but not adopted
-	// Witness is the promotion.Fingerprint of the caller's replication token. A caller that has replicated nothing yet sets it, to
-	// get a proof that it can verify (ExchangeReply.Witnessed).
+	// Witness asks the receiver to sign its last promotion with the caller's replication token; see ExchangeReply.Witnessed. The
+	// value is that token's promotion.Fingerprint. A caller sets it before its first replication, when it has no other token to
+	// verify a promotion with.
 	Witness []byte `cbor:",omitempty"`
 }
 
@@ -40,17 +41,17 @@ type ExchangeReply struct {
 	Primary    string
 	DataID     string
 	History    promotion.History `cbor:",omitempty"` // set only if it is newer than the request's History
-	Generation uint64            `cbor:",omitempty"` // of the last promotion, even if the configuration overrides it
-	HeldData   string            `cbor:",omitempty"` // the data ID held when the last promotion was adopted
-	// Refusal says why the request's Trial was rejected. Without a Trial, it refers to the last promotion in the request's History.
+	Generation uint64            `cbor:",omitempty"` // the last promotion's generation, even if that is no longer in force
+	HeldData   string            `cbor:",omitempty"` // the datacenter's DataID when it adopted the last promotion
+	// Refusal says why the datacenter rejected a promotion: the request's Trial if set, or else the last entry of its History.
 	Refusal promotion.Refusal `cbor:",omitempty"`
 	// Witnessed is the signature of the last promotion in History, made with the token that the request's Witness identifies.
 	Witnessed []byte             `cbor:",omitempty"`
 	Copies    *promotion.CopyAge `cbor:",omitempty"` // age of the oldest replicated data; set for a verified Trial
-	Unsaved   bool               `cbor:",omitempty"` // some kinds have yet to be compared with the primary
+	Unsaved   bool               `cbor:",omitempty"` // the search for unreplicated changes is not finished
 	Uncopied  bool               `cbor:",omitempty"` // the datacenter has saved unreplicated changes
-	// Held lists the kinds of objects that the datacenter holds, and Source is their data ID. Both are set only in reply to a
-	// Trial.
+	// Held lists the kinds of objects that the datacenter holds. Source identifies the cluster that created them; see
+	// Target.DataID. Both are set only in reply to a dry run (ExchangeRequest.Trial).
 	Held   promotion.Kinds `cbor:",omitempty"`
 	Source string          `cbor:",omitempty"`
 	// HandedOver is the datacenter's promotion.Replica.HandedOver. It is set only in reply to a Trial.
@@ -61,5 +62,5 @@ type ExchangeReply struct {
 type PromotionBaseReply struct {
 	ReadMeta
 	Base       promotion.Digest
-	HandedOver []promotion.Term `cbor:",omitempty"` // terms whose changes it received in full; see promotion.Replica
+	HandedOver []promotion.Term `cbor:",omitempty"` // former primaries from which no change was lost; see promotion.Replica
 }

@@ -104,8 +104,8 @@ type QueryExecuteReply struct {
 	DataAge time.Duration `cbor:",omitempty"`
 	// NeedsFailover reports that the local result is empty or drained, and that NoFailover prevented the failover.
 	NeedsFailover bool `cbor:",omitempty"`
-	// Unknown lists the datacenters that could not be queried, when no instance was found elsewhere. It is set only for a Brief
-	// request. Any other request fails with an error instead.
+	// Unknown lists the datacenters that could not be queried. It is set only if no instance was found and the request has Brief
+	// set. Without Brief, the request fails in that situation.
 	Unknown []string `cbor:",omitempty"`
 	// Reasons says why each datacenter was used or skipped in a failover.
 	Reasons []steer.Reason `cbor:",omitempty"`

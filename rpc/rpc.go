@@ -60,8 +60,9 @@ func (c Consistency) String() string {
 type Target struct {
 	Datacenter string
 	Token      string
-	// DataID, if set, makes the request fail when the datacenter has a different data ID. Secondary datacenters set it when they
-	// replicate from the primary. Release 0.2.0 ignores it.
+	// DataID identifies the cluster that originally created a datacenter's ACLs and config entries. If it is set and differs from
+	// the receiver's data ID, the request fails. Secondary datacenters set it so that they do not replicate from a primary that has
+	// lost its data. Release 0.2.0 ignores it.
 	DataID string `cbor:",omitempty" json:"-"`
 }
 
@@ -77,8 +78,8 @@ type ReadOptions struct {
 	// MinIndex > 0 makes the read a blocking query: it returns when the index of its result is
 	// greater, or after MaxWait.
 	MinIndex uint64
-	// IndexOf is the ID of the raft cluster that MinIndex comes from, if known. It is used together with DataID. The leader of a
-	// different cluster answers at once instead of blocking.
+	// IndexOf is the ID of the raft cluster that MinIndex comes from, if known. The leader of a different cluster answers at once
+	// instead of blocking. IndexOf has an effect only if DataID is set.
 	IndexOf string `cbor:",omitempty" json:"-"`
 	// MaxWait is how long a blocking query may wait. Zero means DefaultWait, and the value is
 	// capped at the MaxWait constant.

@@ -54,5 +54,5 @@ type ZoneUpdateReply struct {
 	Reason   string // why the code is not NOERROR, for the log
 	Verified bool   // the signature is valid
 	Repeated bool   // the message was handled before
-	Index    uint64 // a zone with at least this ModifyIndex shows the changes
+	Index    uint64 // the update is visible once the zone's ModifyIndex reaches this value
 }

@@ -63,9 +63,9 @@ type ZoneListRequest struct {
 	ReadOptions
 	Complete bool   `cbor:",omitempty"` // fail, rather than omit a zone that the token may not read
 	Since    uint64 `cbor:",omitempty"` // list only the zones with a greater ModifyIndex
-	// KnowsTypes says that the caller supports forwarded and secondary zones, as all callers do since release 0.4.0. If neither
-	// KnowsTypes nor Complete is set, the list omits the zones that an older caller would mistake for empty zones; see
-	// dnszone.Description.RefuseRead.
+	// KnowsTypes says that the caller supports forwarded and secondary zones, as all callers do since release 0.4.0. An older
+	// caller would mistake some of these zones for empty zones; see dnszone.Description.RefuseRead. Those zones are listed only if
+	// KnowsTypes or Complete is set.
 	KnowsTypes bool `cbor:",omitempty"`
 }
 
@@ -100,7 +100,7 @@ type ZoneFetchRequest struct {
 	ReadOptions
 	Zone string
 	Have uint64 // the Sum of the caller's version, or 0
-	Want uint64 // the Sum of the version that the earlier parts lead to, or 0 for the latest
+	Want uint64 // the Sum of the target version, from the earlier parts; 0 for the latest version
 	Part int
 }
 

@@ -118,9 +118,9 @@ func (s *Server) caForget(ctx context.Context, in *rpc.ForgetDatacenterRequest) 
 	return &rpc.CAForgetReply{Known: known}, err
 }
 
-// forgetAtPrimary removes a datacenter from the primary's CA. fromPool is the result of removing it
-// from the WAN pool. NotFound is tolerated, since the pool drops dead datacenters on its own long
-// before the CA does.
+// forgetAtPrimary removes a datacenter from the primary's CA. fromPool is the error, if any, from removing the datacenter from the
+// WAN pool. forgetAtPrimary continues if that error is fault.NotFound, since the pool drops dead datacenters long before the CA
+// does.
 func (s *Server) forgetAtPrimary(ctx context.Context, in *rpc.ForgetDatacenterRequest, fromPool error) error {
 	if fromPool != nil && !errors.Is(fromPool, fault.NotFound) || s.Config.MeshOff ||
 		s.Store.CA() == nil || in.Name == s.Primary() {

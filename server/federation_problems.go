@@ -32,7 +32,7 @@ func linkProblems(l condition.Link) []condition.FederationProblem {
 	return []condition.FederationProblem{{Datacenter: l.Datacenter, Text: which + ": " + cause}}
 }
 
-// tokenProblems returns the problem of a remote datacenter whose names are refused because of a server's DNS token.
+// tokenProblems returns a problem if a server's DNS token prevents reading the catalog of the remote datacenter dc.
 func tokenProblems(dc string, m view.MirrorStatus) []condition.FederationProblem {
 	const remedy = `: run "consul acl agent-token" at that server, or correct its acl.tokens.dns`
 	var text string

@@ -90,7 +90,8 @@ func (s *Server) history(ctx context.Context, in *rpc.HistoryRequest) (*rpc.Hist
 				(in.Service == "" || catalog.EqualFold(c.Service, in.Service) || c.Service == "" && hosts[c.Node]) &&
 				slices.ContainsFunc([]string{c.Name, c.Service, c.Node, c.ID}, found) && s.mayReadChange(v, c)
 		})
-		if !v.Authorizer.Allowed(acl.ACL, "", acl.Read) { // bypass v, so that an ACL dry run does not report this as a denial
+		if !v.Authorizer.Allowed(acl.ACL, "", acl.Read) {
+			// v.Authorizer is asked directly, so that an ACL dry run does not report this as a denial.
 			for i, c := range out.Changes {
 				out.Changes[i] = c.By("")
 			}

@@ -19,8 +19,8 @@ func checkNewRoot(root ca.Root, provider string, s ca.Settings) error {
 	if lacks := strictlyNeeded(c); lacks != "" {
 		return fmt.Errorf("strict verifiers would refuse all leaves below the certificate %q (RFC 5280): create it with %s", c.Subject, lacks)
 	}
-	// Vault silently caps a root's lifetime at the mount's max lease TTL. Checking the certificate itself also catches a retry,
-	// which finds the shortened root already in the mount.
+	// Vault silently caps a root's lifetime at the mount's max lease TTL. Check the lifetime in the certificate, so that a retry
+	// fails too when it reuses the shortened root from the mount.
 	if life := c.NotAfter.Sub(c.NotBefore); provider == ca.Vault && life+2*backdate < s.IntermediateCertTTL {
 		return fmt.Errorf("the root %q in Vault lasts only %s, less than IntermediateCertTTL (%s); RootCertTTL is %s: "+
 			"raise the limit with \"vault secrets tune -max-lease-ttl\" and replace the root in %s, or lower IntermediateCertTTL",

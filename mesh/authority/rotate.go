@@ -123,8 +123,8 @@ func (a *Authority) crossSign(ctx context.Context, old *ca.State, next ca.Config
 	return []string{ca.Encode(cross)}, nil
 }
 
-// crossSigner returns the configuration to use for signing with the former root. That is normally old. If both use the same Vault
-// mount it is next, because the old Vault token may no longer be valid.
+// crossSigner returns the configuration with which the old root signs the new root. It normally returns old. If old and next use
+// the same Vault mount, it returns next, because the Vault token in old may no longer be valid.
 func crossSigner(old, next ca.Config) ca.Config {
 	a, errOld := old.Settings()
 	b, errNext := next.Settings()

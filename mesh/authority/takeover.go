@@ -8,8 +8,9 @@ import (
 	"go.uber.org/zap"
 )
 
-// lacksRootKey reports whether s uses the built-in provider but has no root key, as in a current or just promoted secondary. The
-// Vault provider needs no stored key: a promoted datacenter signs with the root at its RootPKIPath.
+// lacksRootKey reports whether s uses the built-in provider but has no root key. That is the case in a secondary datacenter, and
+// right after its promotion to primary. The Vault provider needs no stored key: a promoted datacenter signs with the root at its
+// RootPKIPath.
 func lacksRootKey(s *ca.State) bool { return s.Config.Provider != ca.Vault && s.RootKey == "" }
 
 // takeOver creates a new root for a secondary datacenter that was promoted to primary. The earlier roots stay trusted until all
@@ -67,7 +68,7 @@ func crossSignByIntermediate(ctx context.Context, old *ca.State, root ca.Root) (
 		return nil, err
 	}
 	template := newTemplate(0, nil)
-	template.NotAfter = issuer.NotAfter // a datacenter may be partitioned indefinitely
+	template.NotAfter = issuer.NotAfter // Use the longest possible lifetime, because a datacenter may be partitioned indefinitely.
 	cross, err := builtin{}.CrossSign(ctx, old.Intermediate, other, template)
 	if err != nil {
 		return nil, err

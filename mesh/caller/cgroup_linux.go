@@ -187,8 +187,8 @@ func (c *cgroups) close() {
 	c.wg.Wait()
 }
 
-// cgroupOfProcess returns a process's cgroup, or "" if the process has exited or is hidden. If
-// the PID now belongs to a different user, it is assumed to have been reused.
+// cgroupOfProcess returns a process's cgroup, or "" if the process has exited or is hidden. It also returns "" if the PID now
+// belongs to a different user, which suggests that the PID was reused.
 func cgroupOfProcess(cred *unix.Ucred) string {
 	dir := fmt.Sprint("/proc/", cred.Pid)
 	text, err := os.ReadFile(dir + "/cgroup")

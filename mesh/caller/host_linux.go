@@ -24,7 +24,8 @@ func (k *Kernel) CheckCgroups() *Finding {
 			Problem: "the proxy sees no cgroup v2 in /sys/fs/cgroup, so connect.unit never matches and connect.user also matches in containers",
 			Cure:    "boot with systemd.unified_cgroup_hierarchy=1; in a container, mount the host's /sys/fs/cgroup read-only",
 		}
-	// Only the host's root cgroup lacks cgroup.type. A container that runs systemd (init.scope) is treated as a separate machine.
+	// Every cgroup but the host's root has cgroup.type, so that file reveals a cgroup namespace. A container that runs systemd
+	// (init.scope) is accepted, because it counts as a separate machine.
 	case exists("/cgroup.type") && !exists("/init.scope"):
 		return &Finding{
 			Problem: "the proxy has a cgroup namespace of its own, so it refuses all callers outside of its container",

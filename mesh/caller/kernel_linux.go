@@ -145,7 +145,7 @@ func (k *Kernel) ofUnix(c net.Conn) (who Caller, err error) {
 		}
 		if info.Cgroupid == 0 {
 			who = Caller{cred.Uid, cgroupOfProcess(cred)}
-			if strings.HasPrefix(who.Cgroup+"/", "/../") { // outside of this cgroup namespace, so perhaps in a container
+			if strings.HasPrefix(who.Cgroup+"/", "/../") { // The caller is outside this cgroup namespace, so it may be in a container.
 				return errHidden(cred.Uid)
 			}
 			return nil
@@ -235,8 +235,8 @@ func (k *Kernel) lookUpAt(device int, from, to netip.AddrPort) (uid uint32, cgro
 	return parseDiag(k.reply[:n])
 }
 
-// parseDiag decodes a sock_diag reply. It accepts only a connected socket that still has an owner,
-// because the kernel reports UID 0 for closed sockets and a listener if no connection matches.
+// parseDiag decodes a sock_diag reply. It accepts only a connected socket that still has an owner. Other replies mislead: the
+// kernel reports UID 0 for a closed socket, and returns a listening socket if no connection matches.
 func parseDiag(reply []byte) (uid uint32, cgroup uint64, err error) {
 	if len(reply) < unix.NLMSG_HDRLEN+diagMessageSize || binary.NativeEndian.Uint16(reply[4:]) != unix.SOCK_DIAG_BY_FAMILY {
 		return 0, 0, errVanished

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// peerMargin is how long past its NotBefore a new leaf is held back if it arrived before it was valid. The margin allows for peers
-// whose clocks are behind.
+// peerMargin delays the use of a leaf that arrived before its NotBefore time. The old leaf stays in use until NotBefore plus
+// peerMargin, to allow for peers whose clocks are behind.
 const peerMargin = 10 * time.Second
 
 // awaitValidity waits for next to become valid, as long as e's current leaf is still usable. A leaf arrives early if the signer's
@@ -46,8 +46,8 @@ func (m *Manager) noteClock(server time.Time, agrees bool) error {
 		ca.Stamp(time.Now()), ca.Stamp(server))
 }
 
-// compareClocks returns an error if other servers respond but none agrees with the local clock.
-// A server signs its own services' leaves, so its signing requests cannot reveal clock skew.
+// compareClocks returns an error if the local clock disagrees with all other servers that respond. A server needs this check
+// because it signs its own services' leaves, so its signing requests cannot reveal clock skew.
 func (m *Manager) compareClocks() error {
 	return m.noteClock(clocks.Compare(m.ctx, m.deps.Peers()))
 }

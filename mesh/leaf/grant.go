@@ -21,8 +21,8 @@ const (
 	recheckWait = 500 * time.Millisecond
 )
 
-// grant records whether a token may use a service's leaf. Once accepted for a leaf, the token is not checked again until that leaf
-// is renewed. Otherwise servers that have lost their data, and so refuse every token, would cut off access to a valid leaf.
+// grant records whether a token may use a service's leaf. An accepted token is not checked again until the leaf is renewed. A valid
+// leaf thus stays accessible even if the servers lose their data and refuse every token.
 type grant struct {
 	Allowed bool
 	Index   uint64 // index of the last leaf for which the servers accepted the token

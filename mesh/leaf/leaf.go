@@ -144,8 +144,8 @@ func (e *entry) tokens() []string {
 
 func (e *entry) wanted() bool { return e.id.Agent != "" || len(e.readers) > 0 }
 
-// abandoned reports whether the entry is no longer needed. A leaf is kept until a server has
-// answered a renewal, because a wrong local clock could make it appear unused.
+// abandoned reports whether the entry is no longer needed. A leaf can count as unused only after a server has answered a renewal,
+// because a wrong local clock could make the last read seem long ago.
 func (e *entry) abandoned() bool {
 	switch {
 	case e.wanted():

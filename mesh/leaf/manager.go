@@ -64,7 +64,7 @@ type Manager struct {
 	offered   *ca.Roots
 	entries   map[ca.ID]*entry // keys omit the trust domain and datacenter
 	lastIndex uint64           // highest index assigned to any leaf
-	ahead     time.Duration    // how far the local clock is ahead, if a server has rejected its time
+	ahead     time.Duration    // how far the local clock is ahead of a server's; 0 while the clocks agree
 }
 
 // source is a value that a goroutine fetches and readers wait for. Manager.mu guards it.

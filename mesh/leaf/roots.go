@@ -80,7 +80,7 @@ func (m *Manager) startWatch() {
 				continue
 			}
 			failures++
-			if m.cfg.Agent != "" { // the servers may not accept the agent's certificate
+			if m.cfg.Agent != "" { // Retry without the agent's certificate, which the servers may have rejected.
 				_, err = m.fetchRoots(m.deps.Enroll, 0)
 			}
 			sleep.For(m.ctx, rootsPause)
@@ -97,8 +97,8 @@ func (m *Manager) fetchRoots(caller rpc.Caller, index uint64) (uint64, error) {
 	in := &rpc.CARootsRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale, MinIndex: index, MaxWait: rpc.MaxWait}}
 	m.mu.Lock()
 	have := m.roots.value
-	// A cluster without a CA may be awaiting a snapshot restore. Ask it to create a CA only if this
-	// agent has no leaves to lose or cannot connect without a certificate.
+	// A cluster without a CA may be waiting for a snapshot restore, and a new CA would invalidate existing leaves. Ask for a new CA
+	// only if this agent has no leaves, or needs a certificate in order to connect.
 	in.Create = !m.hasLeaves() || m.cfg.Agent != ""
 	m.mu.Unlock()
 	if have != nil {
@@ -138,8 +138,8 @@ func related(a, b *ca.Roots) bool {
 	return a.TrustDomain == b.TrustDomain && slices.ContainsFunc(a.Roots, func(r ca.Root) bool { return b.Position(r.ID) >= 0 })
 }
 
-// offer adopts roots received from a server unless they are outdated or would invalidate all
-// leaves at once. It reports whether the roots changed. m.mu must be held.
+// offer adopts roots received from a server, and reports whether the roots changed. It ignores outdated roots. If the agent has
+// leaves, roots of an unrelated CA wait in m.offered, because they would invalidate all leaves at once. m.mu must be held.
 func (m *Manager) offer(next *ca.Roots, fromLeader bool) bool {
 	have := m.roots.value
 	switch {

@@ -13,9 +13,10 @@ import (
 const (
 	// chunk is the maximum size of a single read: eight TLS records.
 	chunk = 128 << 10
-	// smallChunk is the read size that each direction of a connection uses until a read fills the buffer. A small size matters
-	// during garbage collection: stalled goroutines hold on to the pooled buffers, so other goroutines must allocate, and large
-	// allocations would stall them too.
+	// smallChunk is the initial read size of each direction of a connection. It applies until a read fills the buffer.
+	//
+	// The size is small because of garbage collection. Goroutines that the collector stalls keep their pooled buffers, so other
+	// goroutines must allocate new buffers. Large allocations would stall those goroutines too.
 	smallChunk = 4 << 10
 )
 

@@ -135,8 +135,8 @@ func (p *Proxy) firstWithout(found []group, ejected map[instance]bool) group {
 	return found[0]
 }
 
-// firstShares returns the fraction of s's connections that each instance in first would receive, assuming that no connections are
-// open.
+// firstShares returns the fraction of the sidecar's connections that each instance of the given group would receive. It assumes
+// that no connections are open.
 func (p *Proxy) firstShares(s *sidecar, first group) map[instance]float64 {
 	out, source := map[instance]float64{}, p.sourceOf(s)
 	for n, drawn := range first {

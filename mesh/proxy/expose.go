@@ -57,10 +57,10 @@ func (p *Proxy) serveExposed(l *link, s *sidecar, e definition.Exposed) {
 				http.NotFound(w, r)
 				return
 			}
-			if p.retired.Load() { // the client's next request reaches the new process
+			if p.retired.Load() { // make the client reconnect, so that its next request reaches the new process
 				w.Header().Set("Connection", "close")
 			}
-			r.Header.Del("Upgrade") // an upgraded connection would reach every path
+			r.Header.Del("Upgrade") // an upgraded connection would bypass the path check above
 			forward.ServeHTTP(w, r)
 		}),
 	}

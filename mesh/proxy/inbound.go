@@ -179,8 +179,8 @@ func (p *Proxy) judge(pair Pair, fallback *Policy) ruling {
 	return ruling{d, true, err}
 }
 
-// obey returns an error if r denies the inbound connection. If the intentions are unavailable, the previous decision stands.
-// However, a connection that only an intention trial allowed is still denied when the trial ends.
+// obey returns an error if r denies the inbound connection. If the intentions are unavailable, the previous decision stands. The
+// exception is a connection that was let through by a trial (a dry run of the intentions): obey denies it once the trial ends.
 func (l *link) obey(r ruling) error {
 	if !r.known {
 		return l.trialOver()

@@ -45,7 +45,8 @@ type link struct {
 	established atomic.Bool
 	directions  atomic.Int32 // number of directions still running
 	active      atomic.Bool  // data was transferred since the last call to inspect
-	plainFailed atomic.Bool  // a write consumed plain's ECONNRESET, so its reader will see a clean EOF
+	// plainFailed is set if a write to the plaintext socket consumed its ECONNRESET. The socket's reader then sees a clean EOF.
+	plainFailed atomic.Bool
 
 	trialUntil atomic.Pointer[time.Time] // end of the intention trial that lets this denied connection through, or nil
 
@@ -120,8 +121,9 @@ func (l *link) dial(to address, deadline time.Time) (stream, error) {
 	return l.dialed, nil
 }
 
-// dialWithin dials an address with a timeout. A loopback dial times out only if the kernel has not completed the connection in
-// time. On a busy machine, the proxy may notice an established connection only after the timeout.
+// dialWithin dials an address with a timeout. For a loopback address, it asks the kernel at the timeout whether the connection is
+// established, and if so keeps waiting. On a busy machine, a plain deadline could expire before the proxy notices the established
+// connection.
 func dialWithin(ctx context.Context, to address, timeout time.Duration) (net.Conn, error) {
 	d := net.Dialer{KeepAlive: -1}
 	if at, err := netip.ParseAddrPort(to.at); err != nil || !at.Addr().IsLoopback() {

@@ -167,7 +167,7 @@ func (a *attempts) find(ctx context.Context, to target, failover bool) ([]group,
 	case err == nil:
 		a.route.lastQuery.Store(new(res))
 	case errors.Is(err, fault.NotFound), errors.Is(err, fault.Denied):
-		a.route.lastQuery.Store(nil) // a later outage must not bring the instances back
+		a.route.lastQuery.Store(nil) // drop the cached result, so that a later outage does not serve it
 	default:
 		if known := a.route.lastQuery.Load(); known != nil {
 			res, err = known.shuffled(), nil
@@ -211,7 +211,9 @@ func (a *attempts) exhausted() bool {
 // try dials instances until one accepts the connection. If all fail, it returns the last rejection of the caller, or the last error
 // if there was no rejection.
 func (a *attempts) try(found []group) error {
-	var skipped []group // groups ranked above the instance that rejected the caller; they get one attempt in total
+	// After an instance rejects the caller, skipped holds the groups ranked above that instance. One instance from these groups is
+	// tried next.
+	var skipped []group
 	for {
 		if a.kept != nil {
 			found = within(found, a.kept)

@@ -33,8 +33,8 @@ func (a *attempts) shareOf(e *endpoint, found []group) (_ *steer.Share, before [
 	return nil, nil
 }
 
-// within returns the instances that may be tried after the instance kept has rejected the caller. A rejection must not cause
-// failover to another target or to a drained instance; only bad health may.
+// within returns the instances that may still be tried after a rejection. kept is the instance that rejected the caller. Only bad
+// health, never a rejection, may cause failover to another target or to a drained instance.
 func within(found []group, kept *steer.Share) []group {
 	drained := func(s *steer.Share) bool { return s.Target.DrainOf(s.Instance) != nil }
 	out := make([]group, len(found))

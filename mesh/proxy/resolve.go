@@ -97,8 +97,8 @@ func errNoInstance(r *resolve.Route, c *steer.Choice) error {
 		fmt.Errorf("%s has no healthy instance in the mesh of %s; see: consul explain SOURCE %[1]s", home.Service, home.Datacenter))
 }
 
-// firstGroups returns the instances that have a traffic share, normally as one group. A Sticky policy moves up to two instances
-// into groups at the front: the instance that DNS gives this agent's loopback clients, and then DNS's second choice.
+// firstGroups returns the instances that have a traffic share, normally as one group. With a Sticky policy, up to two
+// single-instance groups come first. They hold the first and the second choice that DNS makes for this agent's loopback clients.
 func (p *Proxy) firstGroups(c steer.Choice) (found []group) {
 	shares := c.Shares(true)
 	for c.Policy.Traffic != nil && c.Policy.Traffic.Sticky && len(found) < 2 && len(shares) > 1 && len(c.Used) > 0 {
@@ -123,7 +123,7 @@ func (p *Proxy) sharesOf(ctx context.Context, to target) group {
 	return p.deps.Shares(ctx, p.spelled(to), to.name)
 }
 
-// ledBy returns shares as the first group, followed by the groups in found without the instances in shares.
+// ledBy prepends the group shares to found, and removes its instances from the other groups.
 func (a *attempts) ledBy(shares group, found []group) []group {
 	first := map[instance]bool{}
 	for _, s := range shares {

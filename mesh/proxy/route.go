@@ -111,8 +111,8 @@ func (p *Proxy) route(s *sidecar, to target, st *state) (*route, limits) {
 	return r, r.limits
 }
 
-// sourceOf returns the hash key that replaces the source IP in hash-based load balancing. The real source address, which Consul
-// hashes, is 127.0.0.1 on every machine.
+// sourceOf returns the sidecar's key for hash-based load balancing. Consul hashes the source IP instead, but here that address is
+// 127.0.0.1 on every machine.
 func (p *Proxy) sourceOf(s *sidecar) uint64 { return steer.Key(p.cfg.Datacenter, p.cfg.Node, s.name) }
 
 // limitsOf merges the settings of an upstream with those in service-defaults.

@@ -246,8 +246,9 @@ func (p *Proxy) current(ctx context.Context, s *sidecar, side string) (*state, e
 	policy, err := p.deps.Source.Policy(ctx, s.name)
 	old := s.state.Load()
 	if err != nil && old != nil && (p.draining.Load() || side == Outbound && errors.Is(err, errNoPolicy)) {
-		// Keep the old policy. Servers send none while the service has no instance in the catalog, for example during a leave. The
-		// application still needs its upstreams, and the upstreams' proxies enforce the intentions.
+		// Keep the old policy, so that the application can still reach its upstreams. Servers send no policy while the service has
+		// no instance in the catalog, for example during a leave. This is safe, because the upstreams' proxies enforce the
+		// intentions.
 		policy, err = old.policy, nil
 	}
 	if err != nil {

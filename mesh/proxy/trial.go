@@ -10,8 +10,8 @@ import (
 	"consul.internal/model/intention"
 )
 
-// noteTrial records whether an inbound connection is denied but let through by an intention trial. It counts the connection on
-// entering that state: either at setup, or when a changed intention starts to deny it.
+// noteTrial records whether a trial (a dry run of the intentions) lets this inbound connection through despite a denial. It counts
+// the connection when the denial begins: either at setup, or after an intention changes.
 func (l *link) noteTrial(d intention.Decision) {
 	if !d.OnTrial() {
 		l.trialUntil.Store(nil)

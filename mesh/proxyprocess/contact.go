@@ -20,8 +20,8 @@ type contact struct {
 	confirmed atomic.Pointer[time.Time]
 }
 
-// begin sets the confirmation time to now. This also suits data inherited from the previous process, which already includes its
-// age.
+// begin marks the cached data as confirmed now. That is correct even for data inherited from the previous process, because such
+// data carries its own age.
 func (c *contact) begin(clock boottime.Clock) {
 	c.clock = clock
 	c.confirmed.Store(new(clock.Now()))
@@ -29,9 +29,10 @@ func (c *contact) begin(clock boottime.Clock) {
 
 func (c *contact) last() time.Time { return *c.confirmed.Load() }
 
-// watch pings the agent until ctx is done; ping blocks until the agent replies. A reply confirms the data as of the time the ping
-// was sent, because the reply may have waited in the socket. After the agent has been unresponsive, replies are ignored for one
-// beat interval, so that it can send its updates first.
+// watch pings the agent until ctx is done. The ping function blocks until the agent replies.
+//
+// A reply confirms the cached data as of the time the ping was sent, because the reply may have waited in the socket. When an
+// unresponsive agent recovers, its replies are ignored for a second (beat), so that its pending updates arrive first.
 func (c *contact) watch(ctx context.Context, ping func(context.Context)) {
 	var previous, steady time.Time // send times of the last ping, and of the first ping after the last gap
 	for ; ctx.Err() == nil; sleep.For(ctx, pingInterval) {

@@ -65,8 +65,8 @@ func (f *Feed) serve(s *session) {
 	}
 }
 
-// record stores a client's status and adds its metrics to the agent's. gauges accumulates the deltas that undo the client's
-// contribution to each gauge when it disconnects.
+// record stores a client's status and adds its metrics to the agent's. It also keeps the client's negated gauge totals in gauges,
+// so that its contribution can be removed when it disconnects.
 func (f *Feed) record(c *client, r *report, gauges map[string]metrics.Delta) {
 	if c.status.PID == 0 {
 		f.deps.Log.Info("the proxy's process has connected", zap.Int("pid", r.Process.PID), zap.String("version", r.Process.Version))
@@ -149,7 +149,7 @@ func (f *Feed) lookUp(ctx context.Context, k key) *answer {
 		a.Document, st, err = f.deps.Document(ctx, k.Datacenter, k.Subject)
 	}
 	if st.Stale || st.Lost || err != nil {
-		// Send State only in these cases. For current data, its times change constantly and affect no decision.
+		// Omit State for current data: its timestamps would change constantly, and would affect no decision.
 		a.State = view.State{Stale: st.Stale, Lost: st.Lost, Age: st.Age.Truncate(beat), LastCurrent: st.LastCurrent.Truncate(beat)}
 	}
 	a.Err, a.Loading = failureOf(err), err != nil && !errors.Is(err, fault.Denied) && !st.Lost && time.Since(f.opened) < loadTime

@@ -50,7 +50,8 @@ func (p *Process) succeed() (err error) {
 		return err
 	}
 	if known.Parent != 0 && known.Parent != p.parent {
-		// The running proxy has a different parent, which would not take the listeners back when this process exits.
+		// Refuse to take over from a proxy with a different parent process. That parent would not take the listeners back when this
+		// process exits.
 		return fmt.Errorf("the proxy is running already, as process %d; send that SIGHUP to upgrade it", known.Parent)
 	}
 	p.inherited = map[string]net.Listener{}

@@ -40,7 +40,9 @@ type entry struct {
 	arrived chan struct{}         // closed by the first answer
 	used    atomic.Bool           // read since the last call of forget
 
-	previous []*catalog.Instance // base for delta decoding: the last answer's instances, even if put discarded it
+	// previous holds the instances of the last answer received, even if put discarded that answer. It is the base for delta
+	// decoding.
+	previous []*catalog.Instance
 }
 
 // value is an answer in the form that the proxy uses.
@@ -50,7 +52,9 @@ type value struct {
 	service  *view.Service
 	identity proxy.Identity
 	asked    time.Time // start of the agent session that delivered the answer
-	kept     time.Time // if a still-loading agent could not replace the answer, when it was last confirmed; otherwise zero
+	// kept is when the answer was last confirmed. It is set only while a restarted agent is still loading and cannot replace the
+	// answer.
+	kept time.Time
 }
 
 func valueOf(a *answer) *value {
@@ -248,8 +252,8 @@ func (m *memory) Document(ctx context.Context, datacenter string, s view.Subject
 	return v.Document, m.state(v), v.err
 }
 
-// source implements proxy.Source for a Process. Its token arguments carry a sidecar ID instead, because ACL tokens stay in the
-// agent.
+// source implements proxy.Source for a Process. Its methods receive a sidecar ID in place of an ACL token, because tokens stay in
+// the agent.
 type source struct {
 	*proxy.AgentSource // reads from the memory cache below
 	memory             *memory

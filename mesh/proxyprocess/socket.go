@@ -39,8 +39,8 @@ func listenPrivate(path string) (net.Listener, error) {
 	return l, nil
 }
 
-// publish sets the mode and owner of the socket hidden, and renames it to name. It uses os.Root, so that dir's owner cannot
-// redirect these operations outside dir with a symlink.
+// publish sets the mode and owner of a socket file in dir, and renames the file from hidden to name. It uses os.Root, so that dir's
+// owner cannot redirect these operations outside dir with a symlink.
 func publish(dir, hidden, name string) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {

@@ -18,8 +18,8 @@ const (
 	Lease Level = 2
 	// Mesh adds the commands and tables of the service mesh.
 	Mesh Level = 3
-	// Outage adds the data ID that identifies replicated ACLs and config entries, and the grace period for sessions of unresponsive
-	// nodes.
+	// Outage adds the grace period for sessions of unresponsive nodes. It also adds the data ID, which tells a secondary datacenter
+	// which cluster created the ACLs and config entries that it replicates.
 	Outage Level = 4
 	// LenientRules means that servers parse all ACL rules that Consul accepts. It adds no commands.
 	LenientRules = Outage

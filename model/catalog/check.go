@@ -31,8 +31,8 @@ const (
 	// ServiceMaintenancePrefix, followed by a service ID, is the check that puts a service into
 	// maintenance mode.
 	ServiceMaintenancePrefix = "_service_maintenance:"
-	// LostAddress is the critical check on a node whose advertised address has disappeared from its machine. Followed by ":" and a
-	// service ID, it is the check on an instance that is registered with the lost address.
+	// LostAddress is the ID of the critical check that a node gets when its advertised address disappears from its machine. An
+	// instance registered with that address gets a check with the ID "_lost_address:SERVICE_ID".
 	LostAddress = "_lost_address"
 )
 

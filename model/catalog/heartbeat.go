@@ -43,7 +43,8 @@ func (n *Node) Heartbeat() (criticalAfter time.Duration, expected bool) {
 }
 
 // missesHeartbeats reports whether the instance is stale for lack of heartbeats. It returns false once the leader has made the node
-// critical. Otherwise a dead cluster would permanently mark as stale the answers for services that also run elsewhere.
+// critical. Without this exception, a service with instances in one dead cluster would have stale answers forever, even if it also
+// runs elsewhere.
 func (i *Instance) missesHeartbeats() bool {
 	return i.Node.Meta[MetaStale] != "" && !slices.ContainsFunc(i.Checks, func(c *Check) bool { return c.CheckID == HeartbeatCheck })
 }

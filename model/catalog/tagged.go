@@ -20,8 +20,8 @@ func (s *Service) TaggedAddress(tag string) string {
 	return a
 }
 
-// yields reports whether the "wan" address takes precedence over a tagged address. Agents default wan_ipv4 and wan_ipv6 to the LAN
-// address, and that default must not hide a WAN address that the user has set.
+// yields reports whether the tagged address should be ignored in favor of the "wan" address. That is the case if wan_ipv4 or
+// wan_ipv6 only repeats the LAN address. Agents fill in that default, and it must not hide a WAN address that the user has set.
 func yields(tag, tagged, lan string) bool {
 	return (tag == TaggedWANIPv4 || tag == TaggedWANIPv6) && tagged == lan
 }

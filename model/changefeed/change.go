@@ -59,7 +59,7 @@ type Batch struct {
 	Changes []Change
 }
 
-// EpochAccepted is the epoch of a rebuilt cluster whose operator has accepted the loss of the former cluster's data. Encoding that
-// decision as an epoch lets it reach all subscribers in the same way as a restore. A new cluster has epoch 0 and each restore adds
-// 1, so restores alone never reach this value.
+// EpochAccepted is a special epoch for a rebuilt cluster. It means that an operator has accepted the loss of the old data. The
+// decision is encoded as an epoch so that subscribers learn of it as they learn of a restore. Ordinary epochs never get this high:
+// they start at 0, and each restore adds 1.
 const EpochAccepted = 1 << 32

@@ -30,8 +30,8 @@ type Document struct {
 // Policy holds the config entries for the proxies of one service, or of catalog.AllServices. Every mesh service has a Policy, even
 // without entries, because a proxy must distinguish "no intentions" from "unknown".
 //
-// Older agents ignore unknown fields, so they would allow too much if a new field restricted an intention. Such a field therefore
-// needs a new protocol version in package push.
+// Adding a field that restricts an intention requires a new protocol version in package push. Older agents would ignore the field,
+// and allow too much.
 type Policy struct {
 	Service string
 	Entries []*configentry.Entry `cbor:",omitempty"`

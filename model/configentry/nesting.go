@@ -79,8 +79,10 @@ func (w *walker) legs(service string) (of string, legs []catalog.Target) {
 }
 
 // divide returns the number of parts into which nested splits divide the traffic to service. It sets w.found if a limit is
-// exceeded. above lists the services of the enclosing splits, outermost first. before is the number of parts that the innermost
-// enclosing split has so far.
+// exceeded.
+//
+// The above argument lists the services of the enclosing splits, outermost first. The before argument counts the parts that the
+// innermost of those splits has so far.
 func (w *walker) divide(service string, above []string, before int) (parts int) {
 	of, legs := w.legs(service)
 	way := append(slices.Clip(above), of)

@@ -33,7 +33,8 @@ type Leg struct {
 	Datacenter    string   `json:",omitempty" level:"5"`
 }
 
-// target returns l's destination. The result's Service is empty if l points to service, the owner of the split.
+// target returns the destination of l, which is one part of the given service's split. If l points back to that service, the
+// result's Service is empty.
 func (l Leg) target(service string) catalog.Target {
 	if catalog.EqualFold(l.Service, service) {
 		l.Service = ""

@@ -38,8 +38,8 @@ func (s *Service) Warnings() warning.List {
 	return list
 }
 
-// unmarkedWarnings returns the "no effect" warnings for settings without a `later` struct tag. For configuration files, the decoder
-// already warns about the tagged fields.
+// unmarkedWarnings warns about gateway and upstream settings that have no effect. It omits the fields with a `later` struct tag,
+// because the decoder of configuration files already warns about them.
 func unmarkedWarnings(name, kind string, p *catalog.Proxy) (list warning.List) {
 	if isGateway(kind) {
 		list.Addf("service %.100q: it is registered, but no %.64s runs here and no connection uses one; see docs/mesh.md", name, kind)

@@ -66,8 +66,8 @@ func (e *Editor) Do(c *Change) error {
 			}
 		}
 	}
-	// Fail early if the name exceeds its limits. Finish checks them too, but until then each further change to an oversized name
-	// would be slower.
+	// Fail early if the name exceeds its size limits. Waiting for Finish to check them would let the name keep growing, which slows
+	// each further change.
 	if now := e.Get(s.Key()); now != nil && (e.sizes[now] > MaxSetBytes || len(e.At(s.Name)) > 2*MaxNameSets) {
 		return e.checkName(s.Name)
 	}

@@ -30,7 +30,7 @@ func Refuse(s *Set, format string, args ...any) error {
 // checkName checks the changed sets of a name.
 func (e *Editor) checkName(name string) error {
 	sets, old := e.changed[name], e.base.At(name)
-	for _, s := range slices.Backward(sets) { // the last one written gets the blame for a conflict
+	for _, s := range slices.Backward(sets) { // go backward, so that a conflict is reported for the set written last
 		if s.Same(find(old, s.Key())) {
 			continue
 		}

@@ -17,7 +17,8 @@ const (
 	maxNotes = 10
 	// typeSigning is the type in which BIND keeps the state of its signing.
 	typeSigning = 65534
-	// A transfer needs an operator's approval if it deletes more than a third of a zone that has at least guardedRecords records.
+	// guardedRecords is the number of records from which a zone is protected against mass deletion. A transfer that deletes more
+	// than a third of such a zone needs an operator's approval.
 	guardedRecords = 100
 )
 
@@ -29,7 +30,7 @@ type Copy struct {
 	Notes   []string
 	Deletes int // the number of records by which the sets shrink
 
-	base uint64 // the setSum of the zone version that sets applies to
+	base uint64 // Zone.setSum of the version on which the changes below are based
 	sets []*Set
 }
 
@@ -108,7 +109,7 @@ func (r *Receiver) Add(rr dns.RR) error {
 	switch old := r.e.Get(s.Key()); {
 	case old == nil && len(r.e.At(s.Name)) >= MaxNameSets:
 		r.leaveOut(Refuse(s, "the limit on types of one name is %d", MaxNameSets))
-	case r.e.sizes[old] <= MaxSetBytes: // Finish omits a set that is already too large
+	case r.e.sizes[old] <= MaxSetBytes: // stop adding to an oversized set; Finish omits it anyway
 		r.e.Add(s)
 	}
 	return nil
@@ -168,8 +169,8 @@ func (r *Receiver) Finish(soa *dns.SOA, domain string) (*Copy, error) {
 	return &c, nil
 }
 
-// withoutHidden returns z without the changed sets that conflict with a DNAME record. DNAME sets are checked last, so that they win
-// a conflict between changed sets.
+// withoutHidden removes from z each changed set that conflicts with a DNAME record, and returns the result. If the DNAME set has
+// changed too, the DNAME wins, because DNAME sets are checked last.
 func (r *Receiver) withoutHidden(z *Zone, changed []*Set) *Zone {
 	for _, dnames := range []bool{false, true} {
 		var gone []*Set

@@ -10,7 +10,8 @@ import (
 
 // CopyStatus is the transfer status of a secondary zone. The leader of the primary datacenter writes it.
 type CopyStatus struct {
-	From        string   `cbor:",omitempty" json:",omitempty"` // the primary of the last transfer; "" after a restore of the zone alone
+	// From is the primary name server that sent the last transfer. It is "" after the zone was restored individually.
+	From        string   `cbor:",omitempty" json:",omitempty"`
 	Transferred UnixTime `cbor:",omitempty" json:",omitempty"` // 0 before the first transfer
 	// Contact is when a primary last confirmed the zone's serial. It may lag, because recording every successful check would cost a
 	// write.

@@ -250,9 +250,9 @@ const (
 	lostRelay = "the servers cannot store a relay together with the D bit (discovery optional): set that bit to 0"
 )
 
-// losesRelay reports whether the DNS library drops the relay field of an AMTRELAY record whose second byte is kind. The library
-// mistakes the D bit for a part of the relay type. It can therefore neither pack such a record nor verify the signature of a
-// message that contains one.
+// losesRelay reports whether an AMTRELAY record triggers a bug in the DNS library. kind is the second byte of the record's data.
+// The library mistakes the D bit for a part of the relay type, and drops the relay field. It then can neither pack the record nor
+// verify the signature of a message that contains the record.
 func losesRelay(kind uint8) bool { return kind > discovery && kind <= discovery|dns.AMTRELAYHost }
 
 // hip consumes the data of a HIP (host identity) record (RFC 8005).

@@ -71,8 +71,8 @@ func (z *Zone) Exactly(name, datacenter string) (m Match, exists bool) {
 	return m, len(m.Sets) > 0 || n.hasBelow("") || n.hasBelow(datacenter)
 }
 
-// visible filters the sets of one name to those that a datacenter answers with. A set for that datacenter hides the all-datacenter
-// sets of the same type and of conflicting types.
+// visible returns those of a name's record sets that the given datacenter serves. A datacenter-specific set overrides a set for all
+// datacenters if their types are equal or conflict.
 func visible(sets []*Set, datacenter string) []*Set {
 	if !slices.ContainsFunc(sets, func(s *Set) bool { return s.Datacenter != "" }) {
 		return sets

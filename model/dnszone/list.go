@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// List names the zones that exist, so that an agent knows which names are not for the recursors. It is immutable.
+// List names the zones that exist. An agent uses it to decide whether a query belongs to a zone or goes to the recursors. A List is
+// immutable.
 type List struct {
 	Zones []Listed // the zones that are not forwarded, sorted by name
 	// Forwarded is sorted by name. It is separate from Zones because release 0.3.0 would mistake forwarded zones for empty zones.

@@ -5,7 +5,7 @@ import "slices"
 // Patch turns one version of a zone into another.
 type Patch struct {
 	Head Head
-	Base uint64 `cbor:",omitempty"` // the Sum of the former version; 0 replaces any version
+	Base uint64 `cbor:",omitempty"` // Sum of the version to patch; if 0, the patch replaces the whole zone
 	Sum  uint64 // the Sum of the patched zone
 	Sets []*Set `cbor:",omitempty"`
 }

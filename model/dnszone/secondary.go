@@ -40,8 +40,8 @@ func (s *Set) dataSet() map[string]bool {
 	return all
 }
 
-// checkDNAME applies RFC 6672, sections 2.3 and 2.4. A DNAME for one datacenter is allowed to hide records that other datacenters
-// answer with.
+// checkDNAME returns an error if s breaks the DNAME rules of RFC 6672, sections 2.3 and 2.4. A datacenter-specific DNAME conflicts
+// only with records specific to the same datacenter.
 func (z *Zone) checkDNAME(s *Set) error {
 	hides := func(o *Set) bool { return o.Type == DNAME && (o.Datacenter == "" || o.Datacenter == s.Datacenter) }
 	for above := range Upwards(s.Name) {

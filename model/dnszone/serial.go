@@ -41,7 +41,7 @@ const (
 )
 
 // Jump returns how much to add to a serial when changes may have been lost. changed is the Unix time of the last known change, or 0
-// if unknown. The result grows with the clock, so that a second restore of one backup overtakes the first.
+// if unknown. The result grows over time, so that restoring the same backup again yields a higher serial.
 func Jump(changed int64, now time.Time) uint32 {
 	return uint32(minJump + min(max(now.Unix()-cmp.Or(changed, firstZones), 0), maxJump-minJump))
 }
@@ -64,14 +64,16 @@ func (m Mark) Jumped(now time.Time) uint32 {
 	return cmp.Or(m.Serial+Jump(m.Changed, now), 1)
 }
 
-// Collides reports whether the zone has used, or will soon use, a serial that another primary has issued. A writable zone collides
-// until its serial has jumped well past other.Serial. A secondary zone never collides, because its serials come from its source.
+// Collides reports whether the zone's serials may overlap with those of another primary, which has reached other.Serial. A writable
+// zone collides until its serial is well past other.Serial. A secondary zone never collides, because its serials come from its
+// source.
 func (z *Zone) Collides(other Mark) bool {
 	return other.Serial != 0 && z.Settings.Type() == Writable && int32(z.Serial-other.Serial) < minJump/2
 }
 
-// JumpPatch returns a patch that only raises the serial, after a promotion or a restore. replaced is the Mark of the version that z
-// replaces, or zero; the new serial overtakes that version too. index has the meaning of Stamp.Index.
+// JumpPatch returns a patch that only raises the serial, after a datacenter promotion or a restore. If z replaces another version
+// of the zone, pass that version's Mark as replaced, so that the new serial exceeds its serial too. index is the minimum for the
+// new ModifyIndex; see Stamp.Index.
 func (z *Zone) JumpPatch(index uint64, now time.Time, replaced Mark) *Patch {
 	head := z.Head
 	head.Serial, head.Changed = z.Mark().Jumped(now), now.Unix()
@@ -79,7 +81,7 @@ func (z *Zone) JumpPatch(index uint64, now time.Time, replaced Mark) *Patch {
 	if other := replaced.Jumped(now); other != 0 && !(Later(head.Serial, other) && Later(head.Serial, replaced.Serial)) {
 		head.Serial = other
 	}
-	if head.Settings.Type() == Secondary { // its serials come from the source, which has lost no changes
+	if head.Settings.Type() == Secondary { // keep the serial: it comes from the source, which has lost no changes
 		head.Serial = z.Serial
 	}
 	return &Patch{Head: head, Base: z.sum, Sum: z.with(head, nil).sum}

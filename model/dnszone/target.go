@@ -17,14 +17,16 @@ const (
 	NoDomain         // the name has one label
 	HostIsCNAME      // the host of an NS, MX or SRV record has a CNAME record (RFC 2181, section 10.3; RFC 2782)
 	NoAddress        // the host of an NS, MX or SRV record is within the zone, but has no address
-	LostDot          // other types: the target is missing, and looks like a full name with the zone's name appended
+	// LostDot suggests a forgotten final dot in a type other than NS, MX or SRV. The target does not exist, and looks like a full
+	// name with the zone's name appended.
+	LostDot
 )
 
 // namesHost reports whether the data of the type names a host that must have addresses.
 func (t Type) namesHost() bool { return t == NS || uint16(t) == dns.TypeMX || uint16(t) == dns.TypeSRV }
 
-// Flaw returns the first flawed target name in s, with its flaw. It skips targets within the zone for which elsewhere reports that
-// something other than z answers them.
+// Flaw returns the first flawed target name in s, with its flaw. The elsewhere function reports whether a name within the zone is
+// answered by something other than z. Flaw skips such targets.
 func (z *Zone) Flaw(s *Set, elsewhere func(name string) bool) (Flaw, string) {
 	if s.Generated || s.Type.nameAt() < 0 {
 		return NoFlaw, ""
@@ -44,8 +46,8 @@ func (z *Zone) Flaw(s *Set, elsewhere func(name string) bool) (Flaw, string) {
 
 func (z *Zone) flawOf(s *Set, target string) Flaw {
 	relative := strings.TrimSuffix(target, z.Name)
-	// A wildcard or the recursors may answer for a missing target. That is unlikely to be intended for an NS target, or for a
-	// target that ends in the zone's name twice.
+	// A target without records is normally fine if a wildcard or the recursors answer for it. Be strict where a mistake is more
+	// likely: for an NS target, and for a target that ends in the zone's name twice.
 	strict := s.Type == NS || Within(relative, z.Name)
 	m, sets := z.Find(target, s.Datacenter), z.At(target)
 	if m.Outcome == Wildcard && !strict {

@@ -51,7 +51,8 @@ func (k *TSIGKey) Zones() []string {
 // BelongsTo reports whether a zone is among Zones. The key may be nil.
 func (k *TSIGKey) BelongsTo(zone string) bool { return k != nil && slices.Contains(k.Zones(), zone) }
 
-// Extends reports whether k adds zones to those of o, and has the same rights as o in o's zones.
+// Extends reports whether k only adds zones to the existing key o, leaving the rights in o's zones unchanged. It is always true if
+// o has no zone.
 func (k *TSIGKey) Extends(o *TSIGKey) bool {
 	if o.Zone == "" {
 		return true

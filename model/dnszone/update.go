@@ -195,8 +195,9 @@ type updater struct {
 	serial uint32
 }
 
-// add adds a record, and gives its set the record's TTL. It skips the additions that RFC 2136 or BIND silently ignore. A conflict
-// with an ALIAS record is not skipped, because the client cannot see the ALIAS; Finish refuses the update instead.
+// add adds a record, and gives its set the record's TTL. It skips the additions that RFC 2136 or BIND silently ignore. A record
+// that conflicts with an ALIAS is still added, so that Finish refuses the update. Skipping it silently would confuse the client,
+// which cannot see the ALIAS.
 func (u *updater) add(r *record) {
 	apex, old := r.Name == u.name, u.Get(r.Key())
 	conflict := slices.ContainsFunc(general(u.At(r.Name)), func(s *Set) bool { return s.Type != ALIAS && s.Type.Excludes(r.Type) })

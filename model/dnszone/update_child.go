@@ -28,7 +28,7 @@ func (z *Zone) checkChildren(zones *List, records []*record) error {
 	return nil
 }
 
-// childOf returns the first zone on the way from an apex down to a name, or "". The list may be nil.
+// childOf returns the outermost zone below apex that contains name, or "" if there is none. l may be nil.
 func (l *List) childOf(apex, name string) (child string) {
 	for above := range Upwards(name) {
 		if listed, _ := l.Closest(above); listed.Name == above && len(above) > len(apex) {

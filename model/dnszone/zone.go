@@ -209,7 +209,7 @@ func (z *Zone) Apply(p *Patch) (*Zone, error) {
 }
 
 // remember links z to its former version, so that reconnecting subscribers and secondaries can catch up incrementally. The history
-// may hold as many changes as an eighth of the zone's records. Beyond that limit, it is trimmed to half the limit.
+// is limited to one change per eight records in the zone, but at least 64 changes. A longer history is trimmed to half that limit.
 func (z *Zone) remember(former *Zone, changes int) {
 	const least = 64
 	z.earlier, z.history = former, former.history+changes+1

@@ -9,7 +9,7 @@ import (
 // Guard decides where a checker may connect.
 type Guard struct {
 	Allow []netip.Prefix // an empty list allows nothing
-	// IsAgent reports whether an agent listens at an address with a non-default port. It may be nil.
+	// IsAgent reports whether an agent listens at the given address. It is called only for non-default ports, and may be nil.
 	IsAgent func(netip.AddrPort) bool
 }
 

@@ -29,7 +29,7 @@ func AuthorOf(ctx context.Context) string {
 	return ""
 }
 
-// By returns a Change like c with the given Accessor. It does not modify c, because readers share c.
+// By returns c with Accessor set to the given value. It makes a copy if the value differs, because readers share c.
 func (c *Change) By(accessor string) *Change {
 	if c.Accessor == accessor {
 		return c

@@ -44,7 +44,7 @@ type Change struct {
 	Index uint64
 	Kind  Kind
 	Verb  string
-	ID    string // the object's ID, or the kind of a config entry or an Object
+	ID    string // ID of what changed; for a config entry or a generic object, its kind instead
 	Name  string
 	// Node and Service name the node and service that the object belongs to, if any.
 	Node, Service string

@@ -94,8 +94,8 @@ func (l *Log) Reset() {
 	l.seconds, l.minutes, l.began, l.failing = nil, nil, l.now(), map[checkID]time.Time{}
 }
 
-// Record logs a change made by the transaction that begins at index. If listed is false, Record keeps only the time of the index,
-// for When.
+// Record logs a change made by the transaction that begins at the given raft index. If listed is false, Record drops the change and
+// only notes the time of the index, for Log.When.
 func (l *Log) Record(index uint64, c Change, listed bool) {
 	c.At, c.Index = l.now(), index
 	l.mu.Lock()

@@ -15,8 +15,8 @@ type Default struct {
 // Allows reports whether connections without an intention are allowed.
 func (d Default) Allows() bool { return d.Policy == Allow || d.Policy == "" && d.ACLAllow }
 
-// With combines an agent's default with its servers' default, so that an agent whose config
-// omits a setting does not allow what the servers deny.
+// With combines an agent's default with its servers' default. If the agent's config omits a setting, the agent thus still denies
+// what the servers deny.
 func (d Default) With(servers Default) Default {
 	if d.Policy == "" {
 		d.Policy = servers.Policy
@@ -34,8 +34,8 @@ type Decision struct {
 	// if the token may not read them.
 	Intentions []*Intention `json:",omitempty"`
 	Default    Default
-	// TrialUntil is the end of the destination's running trial, during which denied connections are let through. A trial does not
-	// change Allowed; use OnTrial.
+	// TrialUntil is when the destination's running trial ends. A trial is a dry run of the intentions, in which denied connections
+	// are let through. Allowed stays false for such connections; OnTrial detects them.
 	TrialUntil *time.Time `json:",omitempty"`
 }
 

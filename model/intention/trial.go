@@ -32,8 +32,8 @@ func isPlaceholder(s *configentry.Source) bool {
 // Trial is a period in which denied connections to a destination are let through. The zero value means no trial.
 type Trial struct{ Until time.Time }
 
-// TrialOf returns the trial of a service-intentions entry, which may be nil. A server of release 0.2.0 stores TrialKey without
-// validation, so the value may be one that AdmitTrial refuses. Such a trial has no effect.
+// TrialOf returns the trial of the service-intentions entry e. e may be nil. An invalid TrialKey value yields a trial without
+// effect. Such values can exist because release 0.2.0 stores the key without the checks of AdmitTrial.
 func TrialOf(e *configentry.Entry) Trial {
 	if e == nil || e.Name == Wildcard {
 		return Trial{}

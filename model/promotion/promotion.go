@@ -25,7 +25,7 @@ type Promotion struct {
 	Datacenter string
 	Replaces   []string // the former primaries, oldest first
 	DataID     string   // identifies the data that the promoted datacenter held
-	// Cluster is the promoted datacenter's raft cluster ID, which distinguishes it from a duplicate cluster.
+	// Cluster is the promoted datacenter's raft cluster ID. It tells apart clusters that use the same datacenter name.
 	Cluster string `cbor:",omitempty"`
 	// Trial marks a dry run. Other datacenters verify such a promotion, but never adopt it.
 	Trial bool `cbor:",omitempty"`
@@ -119,8 +119,9 @@ func (h History) Validate() error {
 	return nil
 }
 
-// Replaced returns the Replaces list for a new promotion: the former primaries in h, plus more, without promoted. If the list is
-// too long, Replaced keeps the newest names and the original primary, which most configuration files still name.
+// Replaced returns the list of former primaries for a new Promotion.Replaces. It appends the names in more to those in h, and omits
+// the promoted datacenter. If the list is too long, Replaced keeps the newest names and the original primary, which most
+// configuration files still name.
 func (h History) Replaced(promoted string, more ...string) (names []string) {
 	for _, name := range slices.Concat(h.Last().Replaces, more) {
 		if name != promoted && !slices.Contains(names, name) {
@@ -136,8 +137,8 @@ func (h History) Replaced(promoted string, more ...string) (names []string) {
 // Record is what a datacenter stores about promotions. It is replaced as a whole.
 type Record struct {
 	History History // ends with the last promotion that this datacenter has adopted
-	// Overrides lists the configured values of primary_datacenter that the promotion overrides. A value is dropped once no server
-	// is configured with it. An operator can then return to that primary by editing the configuration.
+	// Overrides lists the primary_datacenter values that servers ignore because of the promotion. A value is dropped once no server
+	// is configured with it. If an operator configures that value again later, it takes effect.
 	Overrides []string
 	// HeldData is the ID of the data that this datacenter held when it adopted the promotion.
 	HeldData string

@@ -39,11 +39,11 @@ const maxReports = 16
 type Replica struct {
 	// Cluster is the raft cluster ID from the primary's last reply, or "" if unknown.
 	Cluster string `cbor:",omitempty" level:"8"`
-	// Missing lists the kinds that have never been replicated from the primary's data, although the primary may have such objects.
+	// Missing lists the kinds of objects that the primary may have, but that were never replicated to this datacenter.
 	Missing Kinds `cbor:",omitempty" level:"8"`
 
-	// Unsaved lists the kinds whose local objects come from an earlier primary. Before replication overwrites such objects, their
-	// differences from the current primary are saved.
+	// Unsaved lists the kinds of objects whose local copies come from an earlier primary. Before replication overwrites these
+	// copies, their differences from the current primary are saved to a file.
 	Unsaved Kinds `cbor:",omitempty" level:"8"`
 	// Earlier is the Term of the primary that the Unsaved kinds come from. It is zero if unknown, or if they come from several
 	// primaries.
@@ -51,8 +51,8 @@ type Replica struct {
 	// Saved describes the files with unreplicated changes. It is cleared when an operator accepts the loss of the changes.
 	Saved []Saved `cbor:",omitempty" level:"8"`
 
-	// HandedOver lists the terms of former primaries whose changes this promoted datacenter has received in full, through one
-	// handover or a chain of handovers.
+	// HandedOver is set in a promoted datacenter. It lists the former primaries, by Term, from which no change was lost: each
+	// passed all its changes on to this datacenter, directly or through the primaries in between.
 	HandedOver []Term `cbor:",omitempty" level:"8"`
 }
 
@@ -62,8 +62,8 @@ type Term struct {
 	Promoted int64  `cbor:",omitempty" level:"8"` // Time of the promotion that began the term, or 0
 }
 
-// Change records that the primary has changed. cluster is the new primary's raft cluster ID, or "". held lists the kinds of objects
-// that this datacenter holds. last is the promotion that began the previous primary's term.
+// Change records that the primary has changed. Its arguments are the new primary's raft cluster ID (or ""), the kinds of objects
+// that this datacenter holds, and the promotion of the previous primary.
 func (r *Replica) Change(cluster string, held Kinds, last Promotion) {
 	switch {
 	case r.Cluster == "" && len(r.Unsaved) > 0: // nothing was replicated in the ended term, so keep Earlier

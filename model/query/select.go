@@ -66,8 +66,9 @@ func (f *Failover) Enabled() bool {
 	return f.NearestN > 0 || len(f.Datacenters) > 0 || len(f.Targets) > 0
 }
 
-// Plan returns the datacenters to fail over to, in order and without duplicates. known lists all datacenters, nearest first; other
-// targets are skipped. A datacenter for which lost returns true stays in the result, but does not count towards NearestN.
+// Plan returns the datacenters to fail over to, in order and without duplicates. The known argument lists all datacenters, nearest
+// first; a target that it lacks is skipped. An unreachable datacenter, as reported by lost, stays in the result but does not count
+// towards NearestN.
 func (f *Failover) Plan(local string, known []string, lost func(datacenter string) bool) []string {
 	var plan []string
 	add := func(dc string) bool {

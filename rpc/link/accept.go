@@ -68,8 +68,8 @@ func (s *Links) check(h hello, state tls.ConnectionState) error {
 	return s.room(h)
 }
 
-// room returns an error if the new link would exceed a limit, or if a duplicate server with the same node ID has a link that is up.
-// The caller holds s.mu.
+// room returns an error if the new link would exceed a limit, or if another process with the same node ID already has a working
+// link. The caller holds s.mu.
 func (s *Links) room(h hello) error {
 	if old := s.links[key{h.Datacenter, h.ID, true}]; old != nil {
 		if old.process != h.Process && old.Up() {

@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// dialTimeout bounds the TCP handshake. After that a new attempt is quicker than the kernel's next retry.
+	// dialTimeout bounds the TCP handshake. Beyond this time, dialing again is quicker than waiting for the kernel to retransmit
+	// the SYN.
 	dialTimeout = 2500 * time.Millisecond
 	// handshakeTimeout bounds the steps after the TCP handshake: a proxy's CONNECT reply, TLS and the hello.
 	handshakeTimeout = 5 * time.Second

@@ -18,8 +18,9 @@ const (
 	// firstPause is the backoff after the first failed attempt at an address. It doubles up to pauseAlone, pauseOther or
 	// pauseRefused.
 	firstPause = 100 * time.Millisecond
-	// pauseAlone caps the backoff while no outgoing link is up, and pauseOther caps it while some link is up. pauseRefused caps it
-	// after a refusal or errLinked.
+	// pauseAlone, pauseOther and pauseRefused cap the backoff. pauseAlone applies while no outgoing link is up, and pauseOther
+	// while some link is up. pauseRefused applies after the server has refused the link, or turned out to be linked already
+	// (errLinked).
 	pauseAlone   = time.Second
 	pauseOther   = 4 * time.Second
 	pauseRefused = 15 * time.Second
@@ -90,8 +91,8 @@ func (s *Links) Hubs() []string {
 	return slices.Sorted(maps.Keys(s.hubs))
 }
 
-// SetServers updates the list of servers in the WAN pool. This server also dials the servers of its hub datacenters that no
-// federation.link entry reaches.
+// SetServers updates the list of servers in the WAN pool. If the addresses in federation.link miss a server of a hub datacenter,
+// that server is dialed at its address from this list.
 func (s *Links) SetServers(all []Server) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -181,7 +182,8 @@ func (s *Links) wanted() map[string]string {
 	for _, e := range s.entries {
 		served := slices.ContainsFunc(e.addrs, s.leads)
 		for _, addr := range e.addrs {
-			// While a live server lacks a link, also dial the addresses that already have one: they may be load balancers.
+			// While a live server lacks a link, redial even the addresses that already have a link. Such an address may be a load
+			// balancer that also leads to the missing server.
 			if !served || missingAlive || missing && !s.leads(addr) {
 				want[addr], _, _ = net.SplitHostPort(e.text)
 			}

@@ -19,8 +19,8 @@ const (
 	// minGrace is how long a ping may stay unanswered before the link counts as unresponsive. Distant servers get three round trips
 	// instead. An unresponsive link is avoided and redialed, but stays open until its replacement is ready.
 	minGrace = time.Second
-	// maxGrace caps the wait of three round trips, because pings that waited for a frozen server inflate the average round-trip
-	// time.
+	// maxGrace caps how long a ping to a distant server may stay unanswered. That wait is three average round trips, and a server
+	// that froze for a while inflates the average.
 	maxGrace = 2 * time.Second
 	// giveUpAfter is how long a ping or a write may take before the link is closed.
 	giveUpAfter = 10 * time.Second

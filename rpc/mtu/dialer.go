@@ -94,9 +94,9 @@ func (d *Dialer) Dial(ctx context.Context, datacenter, addr string) (net.Conn, e
 	return d.dial(ctx, datacenter, addr, false)
 }
 
-// DialBrief is like Dial, but for a short exchange at a port other than the server port. Such a connection is expected to end soon,
-// so it triggers a measurement by staying open rather than by closing. Probes go to addr only while the host's server port is
-// unknown.
+// DialBrief is like Dial, but for a short exchange at a port other than the server port. Closing such a connection is normal, so
+// the path MTU is measured if the connection stays open instead. The probes go to the host's server port, or to addr if that port
+// is unknown.
 func (d *Dialer) DialBrief(ctx context.Context, addr string) (net.Conn, error) {
 	return d.dial(ctx, "", addr, true)
 }

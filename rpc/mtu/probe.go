@@ -26,9 +26,9 @@ const (
 // or a web server answer at once.
 func padding() []byte { return bytes.Repeat([]byte{'\n'}, maxSize) }
 
-// Answer serves a probe whose first byte has been read. It replies with full-size segments, and waits until the dialer closes the
-// connection. Closing first would send a reset, which is small enough to pass and would count as an answer. The caller sets a
-// deadline and closes c.
+// Answer serves an MTU probe whose first byte has been read. It replies with full-size segments, and waits until the dialer closes
+// the connection. If the server closed first, its small reset packet would pass any path, and the dialer would mistake it for the
+// reply. The caller sets a deadline and closes c.
 func Answer(c net.Conn) {
 	if _, err := c.Write(padding()); err == nil {
 		_, _ = io.CopyN(io.Discard, c, maxSize) // one byte more than the dialer sends

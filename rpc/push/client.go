@@ -107,7 +107,7 @@ func (s *Session) send(v any) error {
 	return s.write(b)
 }
 
-// maxUnsent limits the bytes queued for sending. It is twice the size of the Asks for the most subscriptions that a server allows.
+// maxUnsent limits the bytes queued for sending. It is twice what an agent needs to request the maximum number of subscriptions.
 const maxUnsent = 32 << 20
 
 // write queues a frame. Frames queued while a write is in progress are batched, because a newly
@@ -157,7 +157,8 @@ func (s *Session) Ping() error { return s.write(make([]byte, lengthSize)) }
 // Peer returns the server's capabilities from the handshake. The other fields are empty, because only the dialer knows them.
 func (s *Session) Peer() view.Peer { return view.Peer{Full: s.full, Zones: s.zones} }
 
-// Responsive always reports false. Only a shared connection can show that the server is alive independently of the session.
+// Responsive always reports false, because a Session has no sign of life from the server beyond its own events. Only a connection
+// shared by several sessions provides such a sign.
 func (s *Session) Responsive() bool { return false }
 
 // Recv waits for the next event.

@@ -116,8 +116,8 @@ func untilBeat(now time.Time, interval time.Duration, agents int) time.Duration 
 	return interval - time.Duration(now.UnixNano())%(interval/time.Duration(slots))
 }
 
-// untilNextBeat returns the time from the heartbeat e to the next heartbeat. Data relayed through several servers has already aged
-// on arrival, so the next heartbeat may have to come early to keep the data from turning stale.
+// untilNextBeat returns the delay between the heartbeat e and the next heartbeat. The delay can be shorter for relayed data, which
+// has already aged on its way and could turn stale within a full interval.
 func (c *conn) untilNextBeat(e *view.Event) time.Duration {
 	const margin = 300 * time.Millisecond // for a busy machine or network
 	next := untilBeat(time.Now(), c.interval, c.server.Sessions())

@@ -24,9 +24,9 @@ func (s *Server) Connected() (names []string) {
 	return names
 }
 
-// canReport reports whether the agent can send its check results. It returns false if the session's certificate has expired and the
-// agent has unsent results, because such an agent cannot reopen its RPC connection. Expiry alone is not enough, because the agent
-// may have a newer certificate.
+// canReport reports whether the agent can send its check results. An agent with an expired certificate cannot, because it cannot
+// reopen its RPC connection. However, the agent may have renewed its certificate since this session began. canReport therefore
+// returns false only if the session's certificate has expired and the agent also has unsent results.
 func (c *conn) canReport() bool {
 	if c.expires.IsZero() || time.Now().Before(c.expires) || !c.pings.offered {
 		return true

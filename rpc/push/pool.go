@@ -27,7 +27,7 @@ type Pool struct {
 // dialing is an attempt to connect, for which other sessions wait.
 type dialing struct {
 	done     chan struct{}
-	err      error // nil on success, and if the dialing caller was canceled
+	err      error // why the dial failed; nil if it succeeded or was canceled
 	unshared bool  // the server's release does not support shared connections
 }
 

@@ -28,9 +28,9 @@ const (
 	blockedAfter = 10 * time.Millisecond
 	// writeTimeout is how long a write to an agent may block before the connection is closed.
 	writeTimeout = 30 * time.Second
-	// The server rejects new sessions while at least busyAgents connections are queued for a writer
-	// and the oldest has waited for busyWait. Agents abandon a server that is 600 ms late, and
-	// reconnecting them costs more than keeping them.
+	// The server rejects new sessions while at least busyAgents connections are queued for a writer and the oldest has waited for
+	// busyWait. This protects the existing sessions: agents abandon a server that is 600 ms late, and their reconnects would add
+	// more load.
 	busyAgents = 100
 	busyWait   = 250 * time.Millisecond
 )

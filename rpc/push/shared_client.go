@@ -47,8 +47,9 @@ func (c *sharedClient) responsive() bool {
 	return c.err == nil && c.life.Err() == nil && time.Since(c.heard) <= 2*c.heartbeat
 }
 
-// usableFor reports whether c can handle r without a new connection. An unresponsive c still qualifies if it has other sessions and
-// a cached refusal for r. Redialing would end those sessions, which may prefer to keep waiting on a lossy network.
+// usableFor reports whether c can handle r without a new connection. A responsive connection always can. An unresponsive connection
+// is still used if it has a cached refusal for r and carries other sessions. Redialing would end those sessions, although the
+// network may only be lossy.
 func (c *sharedClient) usableFor(r Request) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,7 +111,7 @@ func (c *sharedClient) run() {
 	c.mu.Unlock()
 	c.end()
 	wg.Wait()
-	_ = c.wire.Close() // it is closed already; this waits for the writes
+	_ = c.wire.Close() // already closed; called again to wait for pending writes
 }
 
 func (c *sharedClient) closeWhenIdle() {
@@ -178,7 +179,7 @@ type sharedSession struct {
 	accepted bool
 	queue    []arrival
 	parts    []byte        // leading parts of the next event's content
-	unread   int           // received bytes not yet acknowledged by opRead, including read; see maxUnread
+	unread   int           // bytes received, consumed or not, that no opRead has acknowledged; see maxUnread
 	read     int           // bytes that Recv has consumed since the last opRead
 	position view.Position // of the last heartbeat or opJoin
 	joined   bool          // each opBeat counts as a heartbeat of this session
@@ -271,8 +272,9 @@ func (s *sharedSession) receiveAnswer(f sharedFrame) error {
 	return nil
 }
 
-// beat turns the connection's opBeat into a heartbeat event for s. A session that has not joined the opBeat, such as one that waits
-// behind other transfers, gets a heartbeat without a position. That shows only that the server is alive.
+// beat turns the connection's shared heartbeat (opBeat) into a heartbeat event for s. The shared heartbeat may not cover s, for
+// example while the data for s waits behind other transfers. The event then has no position, and shows only that the server is
+// alive.
 func (s *sharedSession) beat(age time.Duration) {
 	a := arrival{at: s.client.heard}
 	switch {

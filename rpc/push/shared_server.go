@@ -70,7 +70,7 @@ func (c *sharedConn) run(ctx context.Context, first Request) error {
 	ctx, cancel := context.WithCancel(ctx)
 	c.wg.Go(func() {
 		c.write(ctx)
-		cancel()      // unblocks the subscribers, for which the reader may wait
+		cancel()      // unblocks the reader if it is waiting for a subscriber
 		_ = c.Close() // unblocks the reader
 	})
 	err := c.open(ctx, firstSession, first)
@@ -145,7 +145,8 @@ func (c *sharedConn) read(ctx context.Context) error {
 
 // open starts a session or refuses it. An error ends the connection.
 func (c *sharedConn) open(ctx context.Context, id uint64, r Request) error {
-	s := &served{id: id, datacenter: r.Datacenter, queued: true} // queued keeps wakeSession from queuing s before it has a subscriber.
+	// Mark s as queued, so that wakeSession does not queue it before it has a subscriber.
+	s := &served{id: id, datacenter: r.Datacenter, queued: true}
 	ctx, s.cancel = context.WithCancel(ctx)
 	err := c.room(r)
 	if err == nil {

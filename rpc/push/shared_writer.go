@@ -12,9 +12,11 @@ import (
 	"consul.internal/view"
 )
 
-// maxSharedAge is the greatest LeaderAge with which a session may use the shared heartbeat (opBeat). The limit allows for one
-// heartbeat interval plus a follower's lag. An opBeat reports the greatest age for all its sessions. The limit is therefore below
-// view.LeaderSilence, so that one session cannot make the other sessions seem leaderless.
+// maxSharedAge is the greatest LeaderAge with which a session may use the shared heartbeat (opBeat). It allows for one heartbeat
+// interval plus a follower's lag.
+//
+// The value must be below view.LeaderSilence. An opBeat reports the greatest age among its sessions, so one lagging session could
+// make all of them seem leaderless.
 const maxSharedAge = view.LeaderSilence - 40*time.Millisecond
 
 // sending is the writer's state of a session.

@@ -3,7 +3,8 @@ package push
 import "time"
 
 const (
-	// minWindow takes half a second at 256 kbit/s. maxWindow allows 300 Mbit/s with a round trip of 100 ms.
+	// minWindow and maxWindow bound the window size in bytes. Sending minWindow takes half a second at 256 kbit/s. maxWindow allows
+	// 300 Mbit/s with a round trip of 100 ms.
 	minWindow = 2 * partSize
 	maxWindow = 4 << 20
 	// maxQueueing is how long data may wait in the network before the window shrinks.

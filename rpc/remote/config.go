@@ -30,8 +30,8 @@ const (
 	// SYN. This is affordable because few agents connect over a WAN.
 	redialInterval = 300 * time.Millisecond
 	backoffWAN     = 300 * time.Millisecond
-	// redialTime is how long a Conn keeps redialing a server of the local datacenter after its last call. gRPC would keep redialing
-	// until idleTimeout. After an outage, 10,000 agents would then open thousands of unneeded connections a second.
+	// redialTime is how long after its last call a Conn keeps redialing a server of the local datacenter. Without this limit, gRPC
+	// would redial until idleTimeout, and after an outage 10,000 agents would open thousands of unneeded connections a second.
 	redialTime = 2 * time.Second
 	// handshakeTimeout is how long the server waits for a new connection's handshake.
 	handshakeTimeout = 5 * time.Second

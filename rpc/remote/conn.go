@@ -36,7 +36,7 @@ type Conn struct {
 	timer   *time.Timer    // schedules the next liveness check; nil if none is pending
 	missed  int            // number of intervals without received data
 	fresh   bool           // a call has begun since the last liveness check
-	proven  time.Time      // when a liveness check last saw data that arrived after the newest call began, or zero
+	proven  time.Time      // when a liveness check last saw incoming data; reset by each new call except pings
 	retired bool
 	closed  bool
 }
@@ -104,7 +104,7 @@ func (c *Conn) dropUnused() bool {
 	}
 	old := c.channel
 	c.channel = idle
-	c.wg.Go(func() { _ = old.Close() }) // asynchronously, because the caller is old's dialer
+	c.wg.Go(func() { _ = old.Close() }) // close asynchronously, because this code runs in the old channel's dialer
 	return true
 }
 

@@ -23,8 +23,9 @@ func (l *monitoredConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// begin registers an in-flight call, starts the liveness checks and returns the channel for the call. It must be paired with end.
-// If doubt is set, the checks ignore ConnConfig.LastHeard until this connection itself has received data.
+// begin registers an in-flight call, starts the liveness checks and returns the gRPC channel for the call. It must be paired with
+// end. If doubt is set, this connection must prove itself: until it receives data, traffic on other connections
+// (ConnConfig.LastHeard) does not replace a ping.
 func (c *Conn) begin(doubt bool) *grpc.ClientConn {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -32,8 +32,8 @@ const (
 	conns = 1 << 16
 	// handshakeTimeout is Consul's default. It allows for many round trips on any network.
 	handshakeTimeout = 5 * time.Second
-	// tlsSlots plus ConnsPerAddress is the limit on concurrent TLS handshakes; further handshakes
-	// wait. Each may use 100 KiB of memory before its peer is verified.
+	// tlsSlots limits concurrent TLS handshakes: at most tlsSlots+ConnsPerAddress run at once, and the rest wait. Each may use 100
+	// KiB of memory before its peer is verified.
 	tlsSlots = 256
 	// maxPendingBytes limits the total memory used by connections that are not yet identified. It
 	// is enough for a few thousand TLS handshakes with certificates.

@@ -200,8 +200,7 @@ func (s *Ops) reapBlocks(ctx context.Context) error {
 }
 
 // goneTokens returns the accessor IDs of the blocked tokens that certainly no longer exist. A secondary datacenter asks the primary
-// through Replicator.Source, which verifies the data ID. A primary that has lost its data therefore cannot cause tokens to be
-// unblocked.
+// through Replicator.Source, whose calls fail if the primary has lost its data. Such a loss therefore never unblocks a token.
 func (s *Ops) goneTokens(ctx context.Context, blocks []*acl.Block) (map[string]bool, error) {
 	now, gone := s.Store.State().ACLs(nil), map[string]bool{}
 	isPrimary := s.IsPrimary()

@@ -35,7 +35,8 @@ func (s *Ops) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.ACLR
 	switch {
 	case token == nil && s.deps.Primary != nil && !s.IsPrimary() && !in.FromRemote:
 		said, err := s.deps.Primary.Resolved(ctx, secret)
-		if err := cmp.Or(s.Blocked(secret), err); err != nil { // the reply may have revealed a blocked accessor ID
+		if err := cmp.Or(s.Blocked(secret), err); err != nil {
+			// Blocked is checked again, because the primary's reply may have linked the secret to a blocked accessor ID.
 			return nil, err
 		}
 		return resolveReply(*said, in), nil
@@ -63,8 +64,9 @@ func resolveReply(said acl.Resolved, in *rpc.ACLResolveRequest) *rpc.ACLResolveR
 	return &rpc.ACLResolveReply{Resolved: said}
 }
 
-// lacks returns the permissions that the request's token does not have. It is routed like any read, so it uses the default policy
-// of the server that answers the caller's other reads. The reply depends on rules alone and does not reveal which names exist.
+// lacks returns those of the listed permissions that the request's token does not have. It is routed like any read, so that the
+// same server's default policy applies as for the caller's other reads. The reply depends on rules alone and does not reveal which
+// names exist.
 func (s *Ops) lacks(ctx context.Context, in *rpc.ACLLacksRequest) (*rpc.ACLLacksReply, error) {
 	if len(in.Permissions) > acl.MaxQuestion || slices.ContainsFunc(in.Permissions, func(p acl.Permission) bool { return !p.Valid() }) {
 		return nil, fault.Newf(fault.Invalid,

@@ -39,7 +39,7 @@ type Config struct {
 	Initial string
 	// IsPrimary reports whether the local datacenter is the primary. The primary never looks up tokens in another datacenter.
 	IsPrimary func() bool
-	// WouldDeny is optional. It is called for permissions granted only because the default is allow.
+	// WouldDeny is called for each granted permission that default_policy "deny" would refuse. It may be nil.
 	WouldDeny func(ctx context.Context, accessor string, p acl.Permission)
 }
 
@@ -289,9 +289,9 @@ func (r *Authorizer) NameFilter(ctx context.Context, secret string) (view.Filter
 	return nameFilter(b.Auth, b.Rules, secret == "" || secret == acl.AnonymousSecret), nil
 }
 
-// WatchACLs runs two callbacks until ctx is done. It calls changed at the start, and whenever permissions change or a token
-// expires. It calls often at those times too, and also after each new token and twice a second, to cover permissions that change
-// without a raft log entry.
+// WatchACLs calls two callbacks until ctx is done. Both run at the start, and whenever permissions change or a token expires. The
+// second callback, often, also runs after each new token and twice a second. It thus covers permissions that change without a raft
+// log entry.
 func (r *Authorizer) WatchACLs(ctx context.Context, changed, often func(context.Context)) {
 	if !r.cfg.Enabled {
 		return

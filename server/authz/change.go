@@ -180,8 +180,8 @@ func (v ChangeAuthorizer) List(prefix string) error {
 	return v.Need(acl.Key, prefix, acl.List)
 }
 
-// Ops returns a transaction's permitted operations and an error for each denied one. As in other
-// results, denied reads are dropped silently, unless no operation would remain.
+// Ops returns a transaction's permitted operations and an error for each denied write. Denied reads are dropped silently, like
+// unreadable items in other results. They yield errors only if the whole transaction consists of denied reads.
 func (v ChangeAuthorizer) Ops(ops []kv.Op) (permitted []kv.Op, failed kv.Failed) {
 	// Services that earlier operations register are not in the catalog yet.
 	fresh := map[[2]string]*catalog.Service{}

@@ -29,8 +29,8 @@ func nameFilter(a *acl.Authorizer, rules string, anonymous bool) view.Filter {
 	if !a.Under(acl.DNSZone, "", acl.Read) {
 		f.Rules = rules
 		f.Zone = func(name string) bool { return a.Allowed(acl.DNSZone, name, acl.Read) }
-		// Hide forwarded zones from the anonymous token only if it may read no service. If it may read some, agents answer DNS
-		// without a token and need those zones.
+		// Hide forwarded zones from an anonymous token that cannot read any service. An anonymous token that can read services
+		// implies that agents answer DNS without a token, so they need those zones.
 		if f.HidesForwarded = anonymous && !a.Any(acl.Service, "", acl.Read); f.HidesForwarded {
 			f.Rules += " anonymous"
 		}
@@ -47,8 +47,8 @@ func readsAll(a *acl.Authorizer) bool {
 
 var errUnchecked = fault.Newf(fault.Unavailable, "the primary datacenter cannot be reached to check the ACL token: %w", view.ErrNoRights)
 
-// Unchecked returns an error if the token could not be verified and the ACL down policy would hide some names from it. The caller
-// must not report those names as nonexistent.
+// Unchecked returns an error if the rules come from the ACL down policy rather than from a verified token, and hide some names. The
+// error keeps the caller from reporting the hidden names as nonexistent.
 func Unchecked(a *acl.Authorizer, rules string) error {
 	if acl.Assumed(rules) && !readsAll(a) {
 		return errUnchecked
@@ -76,9 +76,11 @@ func (r *Authorizer) FilterOf(said *acl.Resolved) (view.Filter, error) {
 	return nameFilter(a.WithDefault(r.policy.Load().allow), grants.Fingerprint(r.cfg.Datacenter), said.Accessor == acl.AnonymousID), nil
 }
 
-// MayShare reports whether names fetched from a remote datacenter with this server's token (own) may be relayed to a subscriber
-// that uses a different token. Both tokens must be able to read all names in that datacenter, so that nothing leaks and nothing
-// appears to be missing. The remote default policy is unknown, so the subscriber's token needs explicit rules.
+// MayShare reports whether this server may relay a remote datacenter's names to a subscriber with a different token. own is the
+// token with which the server fetched the names, and subscriber is the subscriber's token.
+//
+// Both tokens must be able to read all names in that datacenter, so that nothing leaks and nothing appears to be missing. The
+// remote default policy is unknown, so the subscriber's token needs explicit rules.
 //
 // The error is view.ErrServerToken if this server's token is at fault, in which case another server may succeed.
 func (r *Authorizer) MayShare(ctx context.Context, datacenter, own, subscriber string) (bool, error) {

@@ -107,7 +107,7 @@ func (s *Backend) RequireLevelOfAll(level capability.Level, what string) error {
 type RemoteServer struct {
 	ID, Name, Datacenter string
 	Level                capability.Level // 0 if unknown
-	// LastLevel equals Level, or is read from disk if the remote server has been down since the local server started.
+	// LastLevel is the server's last known capability level. It comes from disk if gossip has not seen the server since startup.
 	LastLevel capability.Level
 	Failed    bool
 }

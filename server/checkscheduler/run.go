@@ -19,8 +19,8 @@ const (
 	// lateResult is how long after the check's timeout a job counts as lost.
 	lateResult = 5 * time.Second
 	// patience is how long the leader waits for an unresponsive checker to return, and for checkers to connect after an election.
-	// During this wait, every failure needs confirmation by a second checker. A restart or an election could otherwise let one
-	// broken checker decide alone.
+	// During this wait, every failure needs confirmation by a second checker. Without the wait, one broken checker could decide
+	// alone after a restart or an election.
 	patience = 10 * time.Second
 	// askRefused is the maximum delay before retrying a check that all checkers refused. Their allow lists or tokens may change.
 	askRefused = 10 * time.Second
@@ -43,7 +43,7 @@ type verdict struct {
 }
 
 // advance begins, continues or ends the run of a check. A run passes as soon as one checker reports success. It fails when two
-// checkers report failure, or when one does and no other checker exists that could confirm it. The caller holds s.mu.
+// checkers report failure. A single failure suffices if there is no other checker to confirm it. The caller holds s.mu.
 func (s *Schedule) advance(e *entry, now time.Time) {
 	if !e.running {
 		e.running = true
@@ -51,7 +51,7 @@ func (s *Schedule) advance(e *entry, now time.Time) {
 			e.due = now.Add(e.check.Interval())
 		}
 	} else if !now.Before(e.due) && slices.ContainsFunc(e.attempts, func(a *attempt) bool { return a.quick }) {
-		// While one checker hangs, keep asking the checkers that did answer at each interval, so that a recovery is still detected.
+		// While one checker hangs, ask the responsive checkers again at each interval, so that a recovery is still detected.
 		e.attempts = slices.DeleteFunc(e.attempts, func(a *attempt) bool { return a.quick && now.Sub(a.began) >= slow })
 		e.due = now.Add(e.check.Interval())
 	}
@@ -109,8 +109,8 @@ func confirmed(a, b *attempt) extcheck.Result {
 	return extcheck.Result{Status: a.result.Status, Output: output}
 }
 
-// choose returns the checker to ask next, or nil. It also reports whether a checker that cannot be asked now may still give a
-// result. Each check has its own fixed order of checkers, which spreads the work.
+// choose returns the checker to ask next, or nil. awaited reports whether a result may still come from a checker that is running
+// the job, busy or briefly absent. Each check has its own fixed order of checkers, which spreads the work.
 func (s *Schedule) choose(e *entry, now time.Time) (next *checker, awaited bool) {
 	var best uint64
 	for _, c := range s.checkers {
@@ -176,7 +176,8 @@ func (e *entry) refusal() error {
 	return fmt.Errorf("no checker's token has node:write for %q: extend external_checks.token", e.key.Node)
 }
 
-// overrule records that the attempt passed has overruled the checkers that were asked earlier and failed or hung.
+// overrule is called with an attempt that has passed. It marks as overruled each checker that was asked earlier in the run and
+// failed or hung.
 func (e *entry) overrule(passed *attempt, now time.Time) {
 	for _, a := range e.attempts[:slices.Index(e.attempts, passed)] {
 		if a.result == nil && a.checker.present(now) && now.Sub(passed.began) < slow/2 || a.result != nil && a.result.Status != "" {

@@ -65,7 +65,8 @@ func (s *Ops) start(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainReply,
 
 // warnings returns the reasons why d may currently have no effect.
 func (s *Ops) warnings(v *authz.Filter, d *catalog.Drain) (list warning.List) {
-	if !s.Store.State().InheritsNames(d) { // matching nothing is expected if the instances were stopped during an earlier drain
+	if !s.Store.State().InheritsNames(d) {
+		// Warn if d matches nothing. The warning is skipped if the instances were stopped during an earlier drain.
 		list = s.unmatched(d)
 	}
 	s.OutdatedWarning(&list, v, "drains")

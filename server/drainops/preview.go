@@ -65,8 +65,9 @@ func (s *Ops) preview(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainPrev
 	return &rpc.DrainPreviewReply{Preview: p, Warnings: warnings}, nil
 }
 
-// warnOfVanishing warns if a fully drained service gets its failover only from the default traffic policy "*". That policy applies
-// only while the service has a local instance or the drain lasts, so the name may stop resolving.
+// warnOfVanishing warns if the name of a fully drained service may stop resolving. That can happen if the service's failover comes
+// only from the default traffic policy "*". That policy stops applying once the service has no local instance and the drain has
+// ended.
 func (s *Ops) warnOfVanishing(to *warning.List, effects []catalog.DrainEffect) {
 	entries := s.Store.State().ConfigEntries().Set()
 	vanishes := func(e catalog.DrainEffect) bool {
@@ -85,8 +86,9 @@ func (s *Ops) warnOfVanishing(to *warning.List, effects []catalog.DrainEffect) {
 	}
 }
 
-// effects returns, for each service that d takes a healthy instance from, how many healthy instances it loses and keeps. Services
-// that keep the fewest come first. Sidecars are omitted, because the mesh applies a service's drains to its sidecars.
+// effects lists the services in which d drains a healthy instance. Each entry counts the drained and the remaining healthy
+// instances. Services with the fewest remaining instances come first. Sidecars are omitted, because the mesh applies a service's
+// drains to its sidecars.
 func (s *Ops) effects(d *catalog.Drain) (list []catalog.DrainEffect) {
 	st := s.Store.State()
 	_, stored := st.Drains(nil)

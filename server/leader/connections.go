@@ -63,7 +63,8 @@ func (c *Connections) Run(ctx context.Context) {
 		} else if blind++; blind < maxBlindRounds {
 			continue
 		} else {
-			unseen = nil // the agents may be connected to the server that did not reply, such as one of release 0.3.0
+			// Report no agents: they may be connected to the server that did not reply, for example because it runs release 0.3.0.
+			unseen = nil
 		}
 		before := missing
 		missing = make(map[string]time.Time, len(unseen))

@@ -17,8 +17,8 @@ import (
 // period, but never shortens one.
 const gracePause = 250 * time.Millisecond
 
-// Grace ends the sessions of nodes that stay unresponsive for the grace period. Such sessions need no flag in the state store: a
-// session whose serfHealth check is critical can only exist during a grace period.
+// Grace ends the sessions of nodes that stay unresponsive for the grace period. The state store needs no flag for a running grace
+// period: if a session still exists while its serfHealth check is critical, it is in its grace period.
 type Grace struct {
 	Store *store.Store
 	// Period is how long a node is critical before its sessions end. A new leader restarts the period.
@@ -50,7 +50,8 @@ func (g *Grace) Run(ctx context.Context) {
 	}
 }
 
-// scan returns the end of the grace period for each critical node that still has sessions. It keeps the deadlines in known.
+// scan returns the end of the grace period for each critical node that still has sessions. known is the previous result, whose
+// deadlines are carried over.
 func (g *Grace) scan(ws memdb.WatchSet, known map[silence]time.Time) map[silence]time.Time {
 	due := map[silence]time.Time{}
 	_, critical := g.Store.State().ChecksInState(ws, catalog.Critical)

@@ -20,14 +20,14 @@ const (
 	returnWait = 3 * time.Second
 	// unreportedOutput is the output given to checks that a recovered node has not reported within returnWait.
 	unreportedOutput = "The agent has not reported this check since its outage"
-	// keptProbe is the minimum time between gossip probes of a kept node that the pool considers alive. A kept node is one that
-	// gossip does not reach, and that stays passing because it answers a server's pings.
+	// keptProbe is the minimum time between gossip probes of a "kept" node: a node that gossip does not reach, but that stays
+	// passing because it answers a server's pings. These probes are sent while the pool lists the node as alive.
 	keptProbe = 30 * time.Second
 	// keptWarning is the minimum time between warnings about nodes that gossip does not reach. A firewall can cut off thousands.
 	keptWarning = 10 * time.Second
 	// keptSpread is how many other members are probed each time a member turns out to be unreachable by gossip. If gossip is
-	// blocked at the leader, this finds all affected members in seconds. The pool would take minutes, and would not notice if one
-	// of them died meanwhile.
+	// blocked at the leader, these probes find all affected members in seconds. Relying on the gossip pool instead would take
+	// minutes, and a member's death in that time would go unnoticed.
 	keptSpread = 3
 )
 
@@ -90,9 +90,9 @@ func (r *Reconciler) keepIfHeard(ctx context.Context, m Member) bool {
 	}
 }
 
-// keepIfHalfReached handles a suspect that responded late. If the suspect does not answer the leader's direct probe, it is
-// monitored by server pings from now on. Gossip reaches such a member only by TCP or through other members, and would be slow to
-// notice its death.
+// keepIfHalfReached handles a suspected member that responded late. If the member misses the leader's direct probe, gossip reaches
+// it only by TCP or through other members, and would be slow to notice its death. The servers therefore monitor it with pings from
+// now on.
 func (r *Reconciler) keepIfHalfReached(ctx context.Context, name string) {
 	w := r.pings.of(Member{Name: name})
 	if w.ID == "" || r.Reachable(ctx, w.Member) {
@@ -110,7 +110,8 @@ func (r *Reconciler) keep(ctx context.Context, m Member) {
 	r.pings.watch(m, true)
 	r.pings.update(m, func(w *watched) { w.kept, w.probed, w.returning = true, time.Now(), time.Time{} })
 	node, _, _ := r.lookup(ctx, m.Name)
-	moving := node != nil && node.Address != m.Address // the pool has yet to learn the new address, and no firewall is to blame
+	// If the addresses differ, gossip fails because the pool has an outdated address, so skip the firewall warning.
+	moving := node != nil && node.Address != m.Address
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !moving && r.keptLog.Allow(keptWarning) {
@@ -143,7 +144,8 @@ func (r *Reconciler) release(m Member) {
 	notify.Signal(r.pings.news)
 }
 
-// checkKept marks a kept member critical if it answers neither server pings nor gossip probes for pingSilence.
+// checkKept checks a member that is passing only because it has answered server pings. It marks the member critical if neither
+// pings nor gossip probes were answered for pingSilence.
 func (r *Reconciler) checkKept(ctx context.Context, m Member) {
 	over := time.Now().Add(pingWait)
 	if r.Reachable(ctx, m) {
@@ -201,8 +203,8 @@ func (r *Reconciler) revive(ctx context.Context, m Member, reachable bool) (bool
 	return true, nil
 }
 
-// oldResults returns the non-critical checks of a critical node. They would put instances back into DNS when the node recovers, but
-// their status predates the outage until the agent has synced.
+// oldResults returns the non-critical checks of a critical node. Until the agent has synced, these results date from before the
+// outage. Marking the node passing would thus put its instances back into DNS based on outdated results.
 func (r *Reconciler) oldResults(ctx context.Context, m Member) ([]*catalog.Check, error) {
 	out, err := rpc.Call(ctx, r.Caller, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: local(), Node: m.Name})
 	if err != nil {
@@ -211,8 +213,8 @@ func (r *Reconciler) oldResults(ctx context.Context, m Member) ([]*catalog.Check
 	return slices.DeleteFunc(slices.Clone(out.Checks), func(c *catalog.Check) bool { return c.Status == catalog.Critical }), nil
 }
 
-// withdraw marks the checks in old critical, if the member confirms that it has not synced its current results. The confirmation is
-// required because only an agent that gives it resends all its results later.
+// withdraw marks the given outdated checks critical, if the member confirms that it has unsynced results. An agent that confirms
+// resends all its results later. Without the confirmation, the checks could stay critical.
 func (r *Reconciler) withdraw(ctx context.Context, m Member, old []*catalog.Check) error {
 	asking, cancel := context.WithTimeout(ctx, pingWait)
 	defer cancel()
@@ -235,9 +237,9 @@ func (r *Reconciler) withdraw(ctx context.Context, m Member, old []*catalog.Chec
 	return err
 }
 
-// unjudged returns the agent-registered nodes that have no serfHealth check and are missing from the gossip pool or have left it.
-// Gossip does not reach such an agent. Its node needs a serfHealth check once it answers a ping, or its services would stay healthy
-// after it dies.
+// unjudged returns the nodes whose liveness nothing monitors. Such a node was registered by an agent, has no serfHealth check, and
+// is missing from the gossip pool or has left it. It must get a serfHealth check once it answers a ping, or its services would stay
+// healthy after it dies.
 func (r *Reconciler) unjudged(ctx context.Context, members []Member) (out []Member, err error) {
 	nodes, err := rpc.Call(ctx, r.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: local()})
 	if err != nil {

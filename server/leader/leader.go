@@ -100,7 +100,7 @@ type Reconciler struct {
 	pings     pings
 	began     time.Time       // when the first reconciliation ran
 	inherited map[string]bool // members that were failed or absent at the first reconciliation
-	unproven  []string        // live members that keep may still send to r.spread; refilled by each reconciliation
+	unproven  []string        // live members not yet sent to spread; refilled by each reconciliation
 	spread    chan string     // members to probe as if they were suspects; nil until Run
 	keptLog   logx.Throttle
 }
@@ -241,7 +241,8 @@ func (r *Reconciler) probeCritical(ctx context.Context, m Member) error {
 	return err
 }
 
-// probeKept checks whether gossip reaches a kept member again. The pool must consider the member alive.
+// probeKept checks whether gossip again reaches a member that is passing only through server pings. Call it only for members that
+// the pool lists as alive.
 func (r *Reconciler) probeKept(ctx context.Context, m Member) error {
 	if r.Reachable(ctx, m) {
 		r.release(m)
@@ -251,7 +252,8 @@ func (r *Reconciler) probeKept(ctx context.Context, m Member) error {
 	return nil
 }
 
-// noteLost refills r.unproven for keep. On the first call, it also records the failed and absent members for mayBeMoving.
+// noteLost refills r.unproven with the live members that gossip is assumed to reach. The first call also records the failed and
+// absent members in r.inherited.
 func (r *Reconciler) noteLost(members []Member) {
 	var unproven []string
 	lost := map[string]bool{}

@@ -100,10 +100,10 @@ func (m Member) node() *catalog.Node {
 	return &catalog.Node{ID: m.ID, Name: m.Name, Address: m.Address}
 }
 
-// alive registers a live member as passing unless the catalog is already up to date.
+// alive registers a live member as passing, if the catalog does not list it that way yet.
 //
-// It returns errProbeFirst if the member is critical in the catalog or may have been renamed, because the pool may not have noticed
-// either yet. Setting certain skips this test.
+// It returns errProbeFirst if the member is critical in the catalog or may have been renamed, because the pool is slow to notice
+// deaths and renames. If certain is true, alive registers such a member anyway.
 func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 	node, check, err := r.lookup(ctx, m.Name)
 	if err != nil {
@@ -184,9 +184,9 @@ func health(node string, status catalog.Status, output string) *catalog.Check {
 	return &catalog.Check{Node: node, CheckID: catalog.SerfHealth, Name: healthName, Status: status, Output: output}
 }
 
-// failed marks a watched member critical only if it answers neither a direct probe nor a ping at any
-// server, because the pool's verdict may be caused by faulty peers or a firewall. A member that
-// responds to the probe is checked again soon.
+// failed handles a member that gossip has lost. Faulty peers or a firewall could be the cause, so the member turns critical only if
+// it answers neither a direct probe nor any server's ping. A member that answers the probe is checked again soon. The member must
+// already be watched by r.pings.
 func (r *Reconciler) failed(ctx context.Context, m Member) error {
 	node, check, err := r.lookup(ctx, m.Name)
 	if err != nil || node == nil || node.ID != m.ID {

@@ -19,8 +19,8 @@ const (
 	pingEvery = 500 * time.Millisecond
 	// pingWait is how long an agent has to answer its first ping. It allows for two calls from the leader to the agent's server.
 	pingWait = 500 * time.Millisecond
-	// pingSilence is how long a kept node may go without answering a ping. It is short enough for a dead node to leave DNS within
-	// two seconds.
+	// pingSilence is how long a node that gossip does not reach stays passing without answering a ping. It is short enough for a
+	// dead node to leave DNS within two seconds.
 	pingSilence = 1500 * time.Millisecond
 	// pingTimeout bounds a call to a server.
 	pingTimeout = time.Second
@@ -127,9 +127,9 @@ func (p *pings) withinMove(lost time.Time) bool {
 	return time.Since(lost) < p.moveTime()
 }
 
-// mayMove reports whether a node's agent may be switching from an unresponsive server to another server. It returns true only while
-// some node is kept, which shows that gossip misses live members. Without this condition, a machine that dies together with a
-// server would stay in DNS longer.
+// mayMove reports whether a node's agent may be switching from an unresponsive server to another server. It also requires evidence
+// that gossip misses live members: some node must be passing only through pings. Without this condition, a machine that dies
+// together with a server would stay in DNS longer.
 func (p *pings) mayMove(w watched, servers map[string]rpc.Caller) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -163,8 +163,8 @@ func (p *pings) overdue(m Member) (over bool) {
 	return over
 }
 
-// due returns the nodes to ping now, the kept nodes that are about to time out, and the delay until the next call. Nodes that have
-// been unresponsive for longSilence are pinged only if all is set.
+// due returns the nodes to ping now and the delay until the next call. late lists the nodes that are passing only through pings and
+// are about to time out. Nodes that have been unresponsive for longSilence are pinged only if all is true.
 func (p *pings) due(all bool) (ask []rpc.PingNode, late []Member, next time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

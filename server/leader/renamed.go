@@ -21,8 +21,8 @@ func (r *Reconciler) registeredOtherwise(ctx context.Context, m Member) (bool, e
 	return out.Node != nil && out.Node.ID == m.ID && !catalog.EqualFold(out.Node.Name, m.Name), nil
 }
 
-// mayBeFormerName reports whether a live member that is missing from the catalog may be the old name of an agent that was renamed
-// and then left. It returns false if the member has just joined and its ID is unique in the pool.
+// mayBeFormerName reports whether m may be a leftover: the old name of an agent that was renamed and then left. m is alive in the
+// pool but missing from the catalog. The result is false if m has just joined and its ID is unique in the pool.
 func (r *Reconciler) mayBeFormerName(m Member) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -47,8 +47,8 @@ func (r *Reconciler) noteNames(members []Member) {
 	r.mayBeFormer = now
 }
 
-// isFormerName reports whether m, which has left, is the old name of an agent that is still in the pool. A failed member with m's
-// ID could be an even older name, so it counts only if the catalog lists it.
+// isFormerName reports whether the departed member m is still in the pool under a new name, with the same node ID. A failed member
+// counts as the new name only if the catalog lists it, because it could also be an even older name.
 func (r *Reconciler) isFormerName(ctx context.Context, m Member) bool {
 	return slices.ContainsFunc(r.Members(), func(other Member) bool {
 		if other.ID != m.ID || other.Status != Failed {

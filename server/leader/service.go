@@ -17,9 +17,8 @@ import (
 // node and then its service.
 const registerAttempts = 3
 
-// registerServer adds a live server's missing catalog entries: its node, its "consul" service and,
-// unless already passing, its health check. The server's agent also writes the node and the
-// service, so those use check-and-set.
+// registerServer adds a live server's missing catalog entries: its node, its "consul" service and its health check. It skips the
+// check if passing is true. It writes the node and the service with check-and-set, because the server's agent writes them too.
 func (r *Reconciler) registerServer(ctx context.Context, m Member, passing bool) error {
 	var failed kv.Failed
 	for range registerAttempts {

@@ -24,7 +24,7 @@ func (r *Reconciler) watchSuspects(ctx context.Context) {
 			return
 		}
 		if r.pings.of(Member{Name: name}).kept || !r.startProbing(name) {
-			continue // a member that stays unresponsive is suspected again
+			continue // safe to skip: a member that stays unresponsive is suspected again
 		}
 		wg.Go(func() {
 			defer r.stopProbing(name)

@@ -84,8 +84,8 @@ func describeFailover(c *steer.Choice, out *rpc.QueryExecuteReply) {
 	if len(c.Used) > 0 {
 		used := c.Used[0]
 		out.Datacenter, out.Instances, out.DataAge = used.Datacenter, used.Instances, used.Age
-		// If the query fell back to drained local instances (n == 0), Failovers keeps counting all targets. Agents would otherwise
-		// watch the result as if it were purely local.
+		// n is 0 if the query fell back to drained local instances. In that case, leave Failovers at the number of all targets: a
+		// count of 0 would make agents watch the result as if it were purely local.
 		if n := slices.IndexFunc(c.Targets, func(t steer.Target) bool { return t.Datacenter == used.Datacenter }); n > 0 {
 			out.Failovers, out.Sorted = n, false
 		}
@@ -142,8 +142,9 @@ func (s *Ops) viewSuffices(ctx context.Context, dc, token string) bool {
 	return same
 }
 
-// targetInView answers a query from this server's view of a remote datacenter. The whole argument is the result of viewSuffices. If
-// it is false, the instances are filtered by the token's rules, and an empty result counts as unknown.
+// targetInView answers a query from this server's view of a remote datacenter. whole says that the view holds exactly what the
+// token may read; see viewSuffices. If whole is false, the instances are filtered by the token's rules, and an empty result counts
+// as unknown.
 func (s *Ops) targetInView(ctx context.Context, dc string, q *query.Query, in *rpc.QueryExecuteRequest, whole bool) steer.Target {
 	lookUp := s.Names.Service
 	if q.Service.Connect || in.Connect {

@@ -265,8 +265,8 @@ func (s *Ops) ExecuteRemote(ctx context.Context, in *rpc.QueryRemoteRequest) (*r
 	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, found := s.readLocal(ws, v, out, in.Query, in.Connect, "", false)
 		out.Instances, out.Candidates = query.Limited(out.Instances, in.Limit), nil
-		// The caller has its own traffic policy. Failing instances only matter for spilling traffic, which failover targets do not
-		// do.
+		// Omit the traffic policy, because the caller applies its own. Omit the failing instances too: they only decide how much
+		// traffic spills over, and none spills from a failover target.
 		found.Policy, found.Sites[0].Failing = nil, nil
 		if found.Steered() {
 			out.Candidates = &found

@@ -17,11 +17,11 @@ import (
 
 // Clusters chooses between clusters that have the same datacenter name.
 type Clusters interface {
-	// AcceptCluster switches a remote datacenter from its known cluster to the duplicate cluster with the same name, if one exists.
+	// AcceptCluster switches a remote datacenter to a second cluster that uses the same datacenter name, if such a cluster exists.
 	// It returns the ID of the cluster now in use, or "" if unknown.
 	AcceptCluster(datacenter string) (string, error)
-	// Successor returns a Caller for a datacenter's duplicate cluster. It returns nil if there is no duplicate, or if the known
-	// cluster is still running.
+	// Successor returns a Caller for a second cluster that uses the datacenter's name. It returns nil if there is no such cluster,
+	// or if the cluster in use is still running.
 	Successor(datacenter string) rpc.Caller
 	// Unused reports whether cluster is a running duplicate cluster: it has the datacenter's name, but is not the one in use.
 	Unused(datacenter, cluster string) bool
@@ -52,7 +52,8 @@ func (s *Replicator) acceptDatacenter(ctx context.Context, in *rpc.AcceptDatacen
 		return &rpc.AcceptDatacenterReply{Follows: follows}, err
 	}
 	if name == s.Primary() && !s.source.isStopped() {
-		// While replication is stopped, the command only accepts the new data. Earlier files of unreplicated changes stay reported.
+		// Stop reporting the files of unreplicated changes. This is skipped while replication is stopped, because the command then
+		// accepts only the primary's new data.
 		if err := s.dismissSaved(ctx); err != nil {
 			return nil, err
 		}
@@ -128,8 +129,8 @@ func (s *Replicator) ruleOutRestore(ctx context.Context, datacenter, token strin
 	return err
 }
 
-// authorizeAccept checks for operator:write. A secondary without token replication may know no tokens while replication is stopped.
-// In that case, a token that is valid in the rebuilt primary suffices.
+// authorizeAccept checks for operator:write. A secondary without token replication may be unable to resolve any token while
+// replication is stopped. Such a secondary lets the rebuilt primary check the token instead.
 func (s *Replicator) authorizeAccept(ctx context.Context, t rpc.Target, isSource bool) error {
 	err := s.Authorize(ctx, t, acl.Operator, "", acl.Write)
 	if err == nil || !isSource || s.replicatesTokens() || t.Token == "" {

@@ -24,8 +24,8 @@ type kind struct {
 	off bool
 	// refersTo lists the kinds that this kind links to. copyOnce replicates those first.
 	refersTo promotion.Kinds
-	// filtered is set if the primary denies a listing only when some objects are unreadable. A denial then proves that objects
-	// exist.
+	// filtered is set if the primary refuses to list this kind only when it has objects that the token cannot read. An ACL denial
+	// thus proves that objects exist.
 	filtered bool
 	// awaitsZone delays replication of this kind until the local or the primary datacenter has a DNS zone.
 	awaitsZone bool

@@ -69,9 +69,9 @@ func (s *Replicator) RunWithPrimary(ctx context.Context, tasks ...func(context.C
 	}
 }
 
-// awaitRestart blocks until the tasks of RunWithPrimary must restart, or ctx is done. They restart when the current promotion
-// differs from last, which a snapshot restore can cause without going through paused. In a secondary they also restart after every
-// restore, because replication would otherwise block until the primary's next change.
+// awaitRestart blocks until ctx is done or the tasks of RunWithPrimary must restart. There are two causes for a restart:
+//   - The promotion in force differs from last. A snapshot restore can change it without a call of s.paused.
+//   - A secondary has restored a snapshot. Without a restart, its replication would block until the primary's next change.
 func (s *Replicator) awaitRestart(ctx context.Context, last promotion.Promotion, epoch uint64) {
 	for {
 		ws := memdb.NewWatchSet()
@@ -82,8 +82,8 @@ func (s *Replicator) awaitRestart(ctx context.Context, last promotion.Promotion,
 	}
 }
 
-// paused calls do while the tasks of RunWithPrimary are stopped, so that nothing is replicated from the former primary after a
-// promotion. Calls run one at a time.
+// paused stops the tasks of RunWithPrimary, runs the callback, and then restarts the tasks. Nothing is thus replicated from the
+// former primary after a promotion. Calls run one at a time.
 func (s *Replicator) paused(ctx context.Context, do func() error) error {
 	p := pause{make(chan struct{}), make(chan struct{})}
 	defer close(p.resume)
@@ -100,8 +100,8 @@ func (s *Replicator) paused(ctx context.Context, do func() error) error {
 	return do()
 }
 
-// editPromotionRecord applies edit to a copy of the promotion record and stores the result. edit returns the data ID to replicate
-// from now on, or "" to keep the current one.
+// editPromotionRecord applies edit to a copy of the promotion record and stores the result. edit returns the data ID (see
+// rpc.Target.DataID) that the primary must have from now on, or "" for no change.
 func (s *Replicator) editPromotionRecord(ctx context.Context, edit func(r *promotion.Record) (source string)) error {
 	done, err := s.promotions.editing.Acquire(ctx)
 	if err != nil {

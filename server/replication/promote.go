@@ -17,8 +17,8 @@ import (
 	"consul.internal/server/backend"
 )
 
-// maxGenerationGap limits how far a new promotion's generation may jump to exceed an unverified generation that another datacenter
-// reports.
+// maxGenerationGap limits how far a promotion's generation number can jump. A new promotion must exceed the generations that other
+// datacenters report. These reports are unverified, so a report that is this far ahead is ignored.
 const maxGenerationGap = 1000
 
 // promote makes the local datacenter the primary. If it already is the primary, promote issues a new promotion only to settle a
@@ -146,8 +146,8 @@ func (s *Replicator) newPromotion(token *acl.Token, generation uint64, trial boo
 	return p
 }
 
-// promotedData returns the data ID to put in this datacenter's promotion. A secondary that has replicated only some kinds still
-// uses the primary's data ID, so that the other datacenters accept a forced promotion.
+// promotedData returns the data ID for this datacenter's promotion. The ID names the cluster that created the ACLs and config
+// entries. Even a partly replicated secondary uses the primary's data ID, so that the other datacenters accept a forced promotion.
 func (s *Replicator) promotedData() string {
 	if s.IsPrimary() || len(s.missingKinds()) == len(s.copiedKinds()) {
 		return s.dataID()
@@ -223,9 +223,11 @@ func obstruct(out *promotion.Outcome, obstacle string, force bool) error {
 	return nil
 }
 
-// takeOver stores promotion p, provided that before is still the latest promotion. In a handover, the former primary accepts p
-// first and stops taking writes, so a final replication pass gets all its changes. former is that primary's reply to the trial
-// promotion. takeOver must run inside s.paused.
+// takeOver stores promotion p. It fails if the latest stored promotion no longer equals the before argument. It must run inside
+// s.paused.
+//
+// In a handover, the former primary accepts p first and stops taking writes, so a final replication pass gets all its changes. The
+// former argument is that primary's reply to the dry run.
 func (s *Replicator) takeOver(ctx context.Context, before, p promotion.Promotion, former *rpc.ExchangeReply,
 	out *promotion.Outcome, force bool) error {
 	if now := s.PromotionRecord().Last(); now.Compare(before) != 0 {

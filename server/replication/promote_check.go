@@ -32,7 +32,7 @@ func (s *Replicator) checkCopies(ctx context.Context, out *promotion.Outcome, re
 		cause = fmt.Sprintf(" (%v)", err)
 	}
 	lacked := s.lackedKinds(replies)
-	if len(lacked) == 0 { // only kinds that were replicated before have failed; takeOver retries them
+	if len(lacked) == 0 { // every kind was replicated at least once; takeOver retries the kinds that just failed
 		return nil
 	}
 	obstacle := fmt.Sprintf("it has never copied the %s%s, and the datacenters that follow it would delete theirs",

@@ -71,10 +71,10 @@ func (s *Replicator) isNews(p promotion.Promotion) bool {
 	return p.Compare(s.PromotionRecord().Last()) > 0 && s.concerns(p)
 }
 
-// consider accepts the newest promotion in h that it can verify. If vouched is set, it accepts the last promotion without
-// verification. It returns the reason for refusing the last promotion, or "".
+// consider accepts the newest promotion in h that it can verify. If vouched is set, it accepts the last entry of h without
+// verification. It returns the reason for refusing that last entry, or "".
 //
-// Accepting an older promotion is still useful, because the primary that it names can vouch for its successor.
+// Accepting an older entry is still useful: the primary that it names is then trusted to confirm the next promotion.
 func (s *Replicator) consider(ctx context.Context, h promotion.History, vouched bool) (refusal promotion.Refusal, err error) {
 	for i, p := range slices.Backward(h) {
 		if !s.isNews(p) {
@@ -188,7 +188,8 @@ func (s *Replicator) storePromotion(ctx context.Context, h promotion.History, ha
 			r.Base, r.Unsaved = s.digest(copiedFrom), false
 		case former == own:
 			r.WasPrimary, r.Unsaved, source = true, true, p.DataID
-			if h.Has(r.Last()) { // the new primary has replicated from this datacenter, so its Base supersedes the local one
+			if h.Has(r.Last()) {
+				// Drop the local digest (Base). The new primary has replicated from this datacenter, so its digest is more recent.
 				r.Base = nil
 			}
 		}
@@ -279,8 +280,8 @@ func (s *Replicator) witnessSecret() string {
 }
 
 // vouches reports whether the last promotion in a datacenter's reply can be accepted without verifyPromotion. The current primary
-// is trusted to name its successor, since it could create a token that passes verification anyway. Any other reply must be signed
-// with witnessSecret.
+// is trusted to name its successor, since it controls the tokens and could pass any verification. Any other reply must be signed
+// with this datacenter's replication token; see witnessSecret.
 func (s *Replicator) vouches(datacenter string, out *rpc.ExchangeReply) bool {
 	if want := s.source.Expected(); datacenter == s.Primary() && (want == "" || want == out.HeldData) {
 		return true

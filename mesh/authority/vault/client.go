@@ -134,7 +134,7 @@ func (p *Provider) request(ctx context.Context, method, namespace, path string, 
 	if err != nil {
 		return nil, fmt.Errorf("could not read the TLS files for Vault: %w", err)
 	}
-	if deadline, ok := ctx.Deadline(); ok { // time out first, so that the caller learns that Vault is the cause
+	if deadline, ok := ctx.Deadline(); ok { // Time out before ctx does, so that the caller gets an error that names Vault.
 		client.Timeout = min(requestTimeout, time.Until(deadline)*3/4)
 	}
 	resp, err := client.Do(req)

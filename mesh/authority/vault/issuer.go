@@ -13,9 +13,10 @@ import (
 // defaultIssuer is the API path prefix for signing with a mount's default issuer.
 const defaultIssuer = "root"
 
-// issuerOf returns the API path prefix, within the root mount, for signing with root. A rotation inside Vault changes the default
-// issuer, so issuerOf finds the issuer by comparing certificates, which Vault serves without a token. If the default issuer
-// matches, it returns defaultIssuer, because the token's policy may grant no other paths.
+// issuerOf returns the API path of root's issuer, relative to the root mount. It finds the issuer by comparing certificates,
+// because a rotation inside Vault changes the default issuer. Reading the certificates needs no token.
+//
+// If root is the default issuer, issuerOf returns defaultIssuer, because the token's policy may grant no other paths.
 func (p *Provider) issuerOf(ctx context.Context, root ca.Signer) (string, error) {
 	want, err := ca.ParseCert(root.Cert)
 	if err != nil {

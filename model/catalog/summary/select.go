@@ -109,8 +109,8 @@ func (r *Result) selectRows(all []*Item, q Query) {
 	}
 }
 
-// withSidecars returns the items that wanted accepts. A returned service's sidecars get no separate item; their health is counted
-// in the service's Sidecars field.
+// withSidecars filters all with the wanted function. It merges the sidecars of each remaining service into that service's item,
+// whose Sidecars field counts their health.
 func withSidecars(all []*Item, wanted func(*Item) bool) []*Item {
 	list := slices.Clone(all)
 	for n, it := range all {

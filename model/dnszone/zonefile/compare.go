@@ -17,9 +17,10 @@ type Plan struct {
 	Kept int
 }
 
-// Compare returns the changes that make a zone match the file. have holds the zone's current sets. Compare deletes only the records
-// that the file's format can express, and none if merge is set. It validates the result as a server will, so that an error can name
-// the line in the file.
+// Compare returns the changes that make a zone match the file. The have argument holds the zone's current sets. Records that the
+// file lacks are deleted, provided that the file's format can express them. With merge, nothing is deleted.
+//
+// Compare validates the result as a server will, so that an error can name the line in the file.
 func (f *File) Compare(have []*dnszone.Set, merge bool) (*Plan, error) {
 	e, err := dnszone.Create(f.Zone)
 	if err != nil {
@@ -49,7 +50,7 @@ func (f *File) Compare(have []*dnszone.Set, merge bool) (*Plan, error) {
 			plan.Differences = append(plan.Differences, Difference{was, now})
 		}
 	}
-	e.Restore() // Finish would check every set as new; the loop below checks only the differences
+	e.Restore() // Keep Finish from checking every set as new. The loop below checks only the changed sets.
 	_, z, err := e.Finish(dnszone.Stamp{Index: 1, Domain: "consul."})
 	for _, d := range plan.Differences {
 		if err == nil && d.New != nil {
@@ -81,8 +82,8 @@ func (f *File) covers(s *dnszone.Set) bool {
 	return s.Type.IsAddress()
 }
 
-// same reports whether the file's set, now, equals the zone's set, was. A different SOA serial counts as a change only if the
-// file's serial is later.
+// same reports whether a record set is equal in the zone (was) and in the file (now). A different SOA serial counts as a change
+// only if the file's serial is later.
 func same(was, now *dnszone.Set) bool {
 	if was == nil {
 		return false

@@ -113,7 +113,7 @@ func (f *File) warn(at Place, format string, args ...any) {
 
 // add adds an entry with one record.
 func (f *File) add(e *Entry) error {
-	if f.records++; f.records > dnszone.MaxRecords { // Compare checks the exact limit, without duplicates
+	if f.records++; f.records > dnszone.MaxRecords { // a rough bound; Compare checks the exact limit, ignoring duplicates
 		return fmt.Errorf("the limit on records in one DNS zone is %d", dnszone.MaxZoneRecords)
 	}
 	first := f.byKey[e.Key()]

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// perGenerated is how many bytes each generated record counts towards MaxText, on top of its text. The charge also bounds the
-	// number of generated records that are skipped.
+	// perGenerated is the overhead in bytes that each $GENERATE record counts towards MaxText, on top of its text. Skipped records
+	// count too, so their number is also bounded.
 	perGenerated = 100
 	// maxWord is the text length of the largest record data if every byte is escaped as \DDD.
 	maxWord = 4 * dnszone.MaxSetBytes
