@@ -33,7 +33,8 @@ type (
 		Value map[string]string   `json:"value"`
 		List  map[string][]string `json:"list"`
 	}
-	// claimsOrEmpty is claims plus two empty fields, which stand in for absent claims in comparisons.
+	// claimsOrEmpty is the claims type plus the fields NoValue and NoList, which are always empty. A selector compares these fields
+	// in place of the claims that a JWT lacks.
 	claimsOrEmpty struct {
 		Value   map[string]string   `json:"value"`
 		List    map[string][]string `json:"list"`
@@ -58,8 +59,8 @@ func (p *Proven) selector(text string) (match func() (bool, error), err error) {
 	return func() (bool, error) { return f.Match(claimsOrEmpty{Value: p.Value, List: p.List}) }, err
 }
 
-// redirectAbsent rewrites the selector path of an absent claim to point at an empty value. A missing map key is unequal to every
-// string, so value.x != "" would otherwise match a JWT without x.
+// redirectAbsent maps the selector path of a claim that the JWT lacks to the empty field NoValue or NoList. Without the mapping,
+// value.x != "" would match a JWT without x, because a missing map key differs from every string.
 func (p *Proven) redirectAbsent(path []string) []string {
 	switch {
 	case len(path) != 2:

@@ -44,8 +44,8 @@ func ErrBlocked(accessor, datacenter string) error {
 	return fault.Newf(fault.Denied, "the token with AccessorID '%s' is blocked in datacenter %s: ACL not found", accessor, datacenter)
 }
 
-// Forget removes a token from the cache if gone returns true for its accessor ID. This keeps the down policy from using the token
-// while the servers are unreachable.
+// Forget removes the cached tokens for which gone(accessor ID) is true, so that the down policy cannot use them while the servers
+// are unreachable.
 func (r *Resolver) Forget(gone func(accessor string) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,9 +8,9 @@ type dryRun struct {
 	reported atomic.Uint32 // bit set of the resources already reported
 }
 
-// DryRun returns a per-request principal that makes the same decisions as b, but calls report
-// for any access that a default-deny policy would refuse. Only the first name is reported for
-// each resource, so long lists cost no more than short ones.
+// DryRun returns a principal for one request that makes the same decisions as b. It also calls report for any access that a
+// default-deny policy would refuse. For each resource type it reports only the first name, so that filtering a long list adds no
+// cost.
 func (b *Principal) DryRun(report func(Permission)) *Principal {
 	if b.strict == nil {
 		return b

@@ -127,9 +127,9 @@ func (r *Resolver) Close() error {
 
 type noWaitKey struct{}
 
-// NoWait marks a request that cannot wait for the servers, such as a DNS query. The mark has two effects. DownExtend acts like
-// DownAsync for two TTLs after a cache entry expires. An uncached token fails immediately if a request to the servers has just
-// failed.
+// NoWait marks a request that cannot wait for the servers, such as a DNS query. For such a request:
+//   - Under DownExtend, a cached token that expired less than two TTLs ago is used and refreshed in the background.
+//   - An uncached token fails immediately if a request to the servers has just failed.
 func NoWait(ctx context.Context) context.Context { return context.WithValue(ctx, noWaitKey{}, true) }
 
 // Principal returns the principal for a secret; "" is the anonymous token. If the secret is

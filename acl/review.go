@@ -19,8 +19,9 @@ type Review struct {
 
 // TokenUse is an agent task that requires an ACL token.
 type TokenUse struct {
-	What  string // such as `service "web"`
-	Kind  string // acl.tokens key of the intended token; "" if the definition has its own token
+	What string // such as `service "web"`
+	// Kind is the key in acl.tokens of the token that the task should use. It is "" for a service or check that has its own token.
+	Kind  string
 	Needs []Permission
 
 	Secret   string       `json:"-"` // secret of the token in use

@@ -2,15 +2,15 @@ package acl
 
 import "cmp"
 
-// byDefault is the fingerprint of a principal that has only the default policy, because its
-// token is not cached and no server could be reached.
+// byDefault is the Principal.Rules value for a token that is not cached while no server can be reached. Such a token gets only the
+// default policy.
 const byDefault = "by default"
 
-// byDenial is the fingerprint of a principal that may do nothing, because no server could be reached and
-// the down policy is "deny".
+// byDenial is the Principal.Rules value for a token that may do nothing, because no server can be reached and the down policy is
+// "deny".
 const byDenial = "nothing"
 
-// Assumed reports whether rules is the fingerprint of permissions that the down policy substituted for a token's real permissions.
+// Assumed reports whether rules, a Principal.Rules value, shows that the down policy replaced the token's real permissions.
 func Assumed(rules string) bool { return rules == byDefault || rules == byDenial }
 
 // Cached returns the servers' last reply for a secret, or nil. It never contacts a server.

@@ -75,8 +75,8 @@ func (f *aliasReader) readRemote(ctx context.Context, d *definition.Check, last 
 	return out, nil
 }
 
-// await blocks until a node's checks or services change after the index last. It watches both,
-// because removing a service that has no checks leaves the node's checks unchanged.
+// await blocks until the index of a node's checks or services exceeds last. Watching only the checks would miss the removal of a
+// service that has no checks.
 func (f *aliasReader) await(ctx context.Context, req rpc.NodeRequest, last uint64) error {
 	ctx, stop := context.WithCancel(ctx)
 	req.MinIndex = last

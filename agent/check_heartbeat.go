@@ -21,7 +21,7 @@ func (l *Local) Heartbeat(ctx context.Context, id string, status catalog.Status,
 	}
 	if car, ok := l.sidecarOf(serviceID); ok && serviceID != "" {
 		if e, _ := l.state.service(car); e.lastRefused {
-			_ = l.registerWith(ctx, token, car) // the heartbeat has succeeded, and the syncer logs a refused sidecar
+			_ = l.registerWith(ctx, token, car) // do not fail the heartbeat; the syncer logs a refused sidecar
 		}
 	}
 	return nil

@@ -8,8 +8,8 @@ import (
 	"consul.internal/model/definition"
 )
 
-// unconfirmed reports whether the check has run and failed, while the servers may still believe that it has not run yet. The check
-// must be sent even if its content is unchanged, so that the servers invalidate its sessions.
+// unconfirmed reports whether the check has failed while the servers may still record it as not yet run. Both states are critical,
+// but only a real failure invalidates sessions. The check must therefore be sent even if its content is unchanged.
 func (e *checkEntry) unconfirmed() bool {
 	return e.graced && !e.unchecked && e.check.Status == catalog.Critical
 }

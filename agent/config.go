@@ -28,8 +28,8 @@ const (
 	// syncWait is how long a request waits for the servers to accept its change. It outlasts a
 	// leader election, which takes 1.1 s.
 	syncWait = 3 * time.Second
-	// unreachableWait is how long a request waits if no server can be reached. The check
-	// for reachable servers starts after reachableDelay.
+	// unreachableWait is how long a request waits if no server can be reached. The request first waits for reachableDelay, and only
+	// then tests whether a server is reachable.
 	unreachableWait = 500 * time.Millisecond
 	reachableDelay  = 250 * time.Millisecond
 	// shortDNSWait is how long a request waits for its change to appear in this agent's DNS if

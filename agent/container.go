@@ -23,8 +23,8 @@ type ContainerInstance struct {
 	// Health is the result of the container's own health check, or "" if it has none.
 	Health       catalog.Status
 	HealthOutput string
-	// Incomplete means that the instance must be registered again. Owned sets it if a check is missing, if the servers have refused
-	// the service, or if another service's ID differs only in case.
+	// Incomplete means that the instance must be registered again. Containers.Owned sets it if a check is missing, if the servers
+	// have refused the service, or if another service has the same ID apart from letter case.
 	Incomplete bool `json:"-"`
 }
 
@@ -99,14 +99,14 @@ func (t Containers) Apply(ctx context.Context, changes []reconcile.Change[string
 	return errs
 }
 
-// leavesTTLResultTo reports whether replacing the instance with next would pass a TTL check's result on to a different container.
-// The receiver may be nil.
+// leavesTTLResultTo reports whether next belongs to a different container and would inherit the result of this instance's TTL
+// check. The receiver may be nil.
 func (in *ContainerInstance) leavesTTLResultTo(next *ContainerInstance) bool {
 	return in != nil && in.ContainerID != next.ContainerID &&
 		slices.ContainsFunc(in.Service.Checks, func(c definition.Check) bool { return c.TTL > 0 })
 }
 
-// otherSpelling returns the key of all that differs from id only in case, or "". The catalog treats the two as the same ID.
+// otherSpelling returns the map key that differs from id only in letter case, or "". The catalog treats the two as the same ID.
 func otherSpelling[V any](all map[string]V, id string) string {
 	for other := range all {
 		if other != id && catalog.EqualFold(other, id) {
@@ -129,7 +129,7 @@ func (t Containers) remove(id string) error {
 		return nil
 	}
 	if other, _ := t.l.state.otherSpellings(id); other != "" {
-		defer t.l.SyncNow() // the catalog ignores case, so it also drops the other service; restore it
+		defer t.l.SyncNow() // The catalog ignores case, so the deregistration removes both services. Sync to restore the other service.
 	}
 	return t.l.deregisterService(id)
 }
@@ -192,8 +192,9 @@ func (r *registrar) containerChange(p *servicePlan) (change, error) {
 	return c, nil
 }
 
-// replaceContainer updates the container files before c registers a service. If a container had the service ID before, it removes
-// that container's file and obsolete checks. If the new service belongs to a container, it saves the instance. mu must be held.
+// replaceContainer updates the persisted container services before the change c registers a service. If the service ID belonged to
+// a container, it removes that container's file and obsolete checks. If the new service belongs to a container, it saves the
+// instance. mu must be held.
 func (r *registrar) replaceContainer(c *change) error {
 	id := c.service.service.ID
 	var errs []error

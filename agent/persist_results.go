@@ -62,9 +62,11 @@ func (r *registrar) saveResults() error {
 	return errors.Join(r.files.write(r.files.resultsPath(), saved), r.files.queue.flush())
 }
 
-// takeResults adds the initial state of each non-TTL check to states. After a quick restart, a check with an unchanged definition
-// starts from its saved result. After a crash or a long stop, the services may have stopped too, so every check starts as
-// unchecked. all[:persisted] are the checks that came from the HTTP API or from containers.
+// takeResults adds the initial state of each non-TTL check to states. The checks in all[:persisted] came from the HTTP API or from
+// containers.
+//
+// After a quick restart, a check with an unchanged definition starts from its saved result. After a crash or a long stop, every
+// check starts without a result (unchecked), because the services may have stopped too.
 func (r *registrar) takeResults(states map[string]savedState, all []*checkPlan, persisted int) error {
 	results, recent := r.readResults()
 	for i, p := range all {

@@ -108,9 +108,8 @@ func (c *Config) planRegisteredCheck(def *definition.Check) (*checkPlan, error) 
 	return planCheck(&d, fromAPI), nil
 }
 
-// completeServerService merges the settings that the leader would register into a local definition
-// of the "consul" service. The leader leaves an entry alone if it has EnableTagOverride set and
-// carries the server's metadata.
+// completeServerService adds the server's metadata and default port to a local definition of the "consul" service, and sets
+// EnableTagOverride. The metadata and the flag keep the leader from overwriting the catalog entry.
 func (c *Config) completeServerService(svc *catalog.Service) {
 	if svc.ID != catalog.ServiceConsul {
 		return

@@ -41,8 +41,8 @@ func namedPorts(defs ...definition.Service) map[int]bool {
 	return named
 }
 
-// planSidecar assigns ports to def's sidecar, which must be valid, and returns the sidecar's plan.
-// It also records the exposed check ports in parent, the plan for def itself.
+// planSidecar assigns ports to the sidecar of service def and returns the sidecar's plan. The sidecar definition must be valid.
+// parent is the service's own plan; its exposed checks get their ports here too.
 func (c *Config) planSidecar(def *definition.Service, parent *servicePlan, free *ports, named map[int]bool) (_ *servicePlan, err error) {
 	id, given, port := parent.service.ID+definition.SidecarSuffix, def.Connect.SidecarService, 0
 	if given.Port == 0 && given.SocketPath == "" {
@@ -66,8 +66,8 @@ func (c *Config) planSidecar(def *definition.Service, parent *servicePlan, free 
 	return p, nil
 }
 
-// refusesSocket reports whether the built-in proxy must refuse to run p if p was registered over HTTP. Forwarding to a Unix socket
-// requires enable_script_checks, because it lets an HTTP client reach any socket that the agent can open, such as Docker's.
+// refusesSocket reports whether p forwards to a Unix socket although enable_script_checks is off. The built-in proxy refuses such a
+// registration from the HTTP API, because it would let the client reach any socket that the agent can open, such as Docker's.
 func (c *Config) refusesSocket(p *catalog.Proxy) bool {
 	return p.LocalServiceSocketPath != "" && !c.EnableScriptChecks
 }

@@ -13,9 +13,9 @@ type fileCaller struct {
 	service string // service name that the sidecar uses as its identity
 }
 
-// fileCallers maps sidecar IDs to the connect.unit and connect.user from the configuration files. The HTTP API cannot set these
-// keys, so they keep applying when a service re-registers over HTTP. Otherwise re-registering would open the sidecar to every local
-// user.
+// fileCallers maps sidecar IDs to their connect.unit and connect.user settings from the configuration files. The settings stay in
+// force when a service re-registers through the HTTP API, which cannot set them. Dropping them would open the sidecar to every
+// local user.
 type fileCallers map[string]fileCaller
 
 // callers returns the connect.unit and connect.user of the services in p.
@@ -29,9 +29,9 @@ func (p *setPlan) callers() fileCallers {
 	return all
 }
 
-// of returns the unit and user that apply to a proxy from the HTTP API. It first looks up the proxy's ID, then the sidecar ID of
-// the proxy's destination. In the second case the destination's service name must match too, because the proxy's token needs
-// service:write on that name.
+// of returns the connect.unit and connect.user settings for a proxy that was registered over HTTP. If the proxy's ID has no entry,
+// the entry of its destination's sidecar applies. That fallback also requires a matching service name, because the name is what the
+// proxy's token needs service:write for.
 func (c fileCallers) of(proxy *catalog.Service) CallerInfo {
 	if own, ok := c[proxy.ID]; ok {
 		return own.CallerInfo

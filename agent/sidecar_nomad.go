@@ -6,9 +6,9 @@ import "strings"
 // services.
 const nomadPrefix = "_nomad-task-"
 
-// runByNomad reports whether e is a sidecar that Nomad runs as a task. The built-in proxy must not run such a sidecar, because the
-// sidecar's addresses belong to the allocation's network namespace. On the host network, its upstream ports would be open to every
-// local user.
+// runByNomad reports whether e is a sidecar that Nomad runs as a task. The built-in proxy must not run such a sidecar: it would
+// listen on the host network instead of in the allocation's network namespace, which would open the upstream ports to every local
+// user.
 func (c *Config) runByNomad(e *serviceEntry) bool {
 	return c.NomadSidecars && e.sidecar != nil && e.from == fromAPI && strings.HasPrefix(e.base.ID, nomadPrefix)
 }

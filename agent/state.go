@@ -54,8 +54,8 @@ type serviceEntry struct {
 	known   bool // the catalog has some version of the service
 	// lastRefused is like refused, but stays set during a retry, until the servers have the service.
 	lastRefused bool
-	// changed is true if the definition changed since the last synchronisation, so
-	// that its tags take precedence over those in the catalog.
+	// changed is true if the definition has changed since the last synchronisation. The definition's tags then override the tags in
+	// the catalog.
 	changed bool
 
 	container *ContainerInstance // set only for a container service
@@ -83,7 +83,8 @@ type checkEntry struct {
 	// unchecked is true if the agent started without a recent saved result for the check, and the check has not run since. An
 	// unchecked check does not invalidate sessions, even while it is critical.
 	unchecked bool
-	// graced is true while the servers may still treat the check as unchecked, and therefore keep its sessions alive.
+	// graced is true while the servers may still record the check as not yet run. In that state the check does not invalidate
+	// sessions.
 	graced bool
 }
 
@@ -260,7 +261,7 @@ func (s *state) putService(p *servicePlan, from origin) {
 	e.known, e.lastRefused = old != nil && old.known, old != nil && old.lastRefused
 	switch {
 	case old == nil:
-		e.changed = svc.ID == catalog.ServiceConsul // the leader may have registered it without tags
+		e.changed = svc.ID == catalog.ServiceConsul // override the tags of an entry that the leader registered
 	case old.base.SameContent(svc) && old.token == p.token:
 		e.service, e.base, e.synced, e.changed = old.service, old.base, old.synced && !old.refused, old.changed
 		e.defaults, e.defaultsVersion = old.defaults, old.defaultsVersion

@@ -36,8 +36,9 @@ func (s *Syncer) isOtherNode(n *catalog.Node) bool {
 	return n != nil && n.ID != "" && !strings.EqualFold(n.ID, s.cfg.NodeID)
 }
 
-// claimName registers this agent's node in place of holder, which has the same name. The servers refuse while holder is alive. If
-// the agent's token lacks node:write, the leader makes the replacement instead, once this agent has joined the LAN pool.
+// claimName asks the servers to replace holder, a catalog node with this agent's name, by this agent's node. The servers refuse
+// while holder is alive. If the agent's token lacks node:write, the call fails, and the leader replaces the node once this agent
+// has joined the LAN pool.
 func (s *Syncer) claimName(ctx context.Context, holder *catalog.Node) error {
 	s.state.mu.RLock()
 	j := &job{node: s.state.node}

@@ -24,7 +24,7 @@ func (s *Syncer) watchNode(ctx context.Context) {
 			return
 		}
 		node, known := s.deps.Node(ctx)
-		if !known { // An outage is the likeliest time to lose the node, so it must not lengthen the backoff.
+		if !known { // Do not back off during an outage, because that is when the node is most likely to be deleted.
 			continue
 		}
 		if isAgentsNode(node) {
@@ -41,8 +41,8 @@ func (s *Syncer) watchNode(ctx context.Context) {
 	}
 }
 
-// isAgentsNode reports whether n was registered by an agent rather than by the leader, which restores a deleted node without
-// metadata. n may be nil.
+// isAgentsNode reports whether n, which may be nil, was registered by an agent. It tells by the metadata, which is missing from a
+// deleted node that the leader has restored.
 func isAgentsNode(n *catalog.Node) bool {
 	return n != nil && n.Meta[catalog.VersionMetaKey] != ""
 }

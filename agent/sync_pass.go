@@ -19,8 +19,8 @@ type passes struct {
 	current *pass // running pass, or nil
 	next    *pass
 	waiting int // number of waiting requests
-	// unanswered is set when a request times out waiting. Later requests do not wait until a
-	// pass has succeeded.
+	// unanswered is set when a request times out waiting for the servers, and cleared by a successful pass. While it is set,
+	// requests skip the wait.
 	unanswered bool
 	// dnsBehind is set when a change did not appear in this agent's DNS in time.
 	dnsBehind bool
@@ -112,11 +112,11 @@ func (s *passes) giveUp() bool {
 	return waited
 }
 
-// waitSynced waits until the servers have accepted a change and this agent's DNS reflects it. p is
-// the result of passes.first before the change, and version is the state's version after it.
-// If the servers reject the change to any of keys, waitSynced returns a RefusedError. If they do
-// not respond in time, it logs a warning and returns nil, because the change is synchronised
-// later. The caller must not hold any lock.
+// waitSynced waits until the servers have accepted a change and this agent's DNS reflects it. The caller obtains p from
+// passes.first before making the change, and the state's version afterwards. The caller must not hold any lock.
+//
+// If the servers reject a service or check listed in keys, waitSynced returns a RefusedError. On a timeout it logs a warning and
+// returns nil, because the change is synchronised later.
 func (s *Syncer) waitSynced(ctx context.Context, p *pass, version uint64, keys ...string) error {
 	outcome := s.waitOutcome(ctx, p, version, keys...)
 	for _, key := range keys {
@@ -153,7 +153,7 @@ func (s *Syncer) waitOutcome(ctx context.Context, p *pass, version uint64, keys 
 			wg.Go(func() { s.checkReachable(bounded, cancel) })
 			continue
 		case <-bounded.Done():
-			if ctx.Err() == nil && s.passes.giveUp() { // do not give up because of a client that disconnected
+			if ctx.Err() == nil && s.passes.giveUp() { // a client's disconnect does not count as a timeout
 				s.deps.Logger.Warn(
 					"The servers did not accept a registration in time. " +
 						"It is kept at this agent and synchronised when they answer; until then requests do not wait for them")

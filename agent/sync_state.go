@@ -84,8 +84,8 @@ func (s *state) jobs() ([]*job, uint64) {
 	return out, s.version
 }
 
-// tokenFor returns the token for a registration. The registration's own token has priority. Without one, it returns the agent token
-// if agents is true, or else the token configured for the origin from. mu must be held.
+// tokenFor returns the ACL token for a registration. In order of preference, that is the registration's own token, the agent token
+// (only if agents is true), or the token configured for the registration's origin. mu must be held.
 func (s *state) tokenFor(own string, from origin, agents bool) string {
 	switch {
 	case own != "":
@@ -202,8 +202,8 @@ func (s *state) compareServices(services []*catalog.Service) {
 	for _, svc := range services {
 		remote[svc.ID] = svc
 		if _, ok := s.services[svc.ID]; !ok && (svc.ID != catalog.ServiceConsul || svc.EnableTagOverride) {
-			// Deregister the unknown service. The "consul" service belongs to the leader, unless EnableTagOverride shows that it
-			// came from a local definition; see Config.completeServerService.
+			// Deregister a service that this agent does not have. The leader's "consul" service is exempt. A "consul" service with
+			// EnableTagOverride came from a local definition instead (see Config.completeServerService).
 			if _, ok := s.goneServices[svc.ID]; !ok {
 				s.goneServices[svc.ID] = ""
 			}

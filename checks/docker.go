@@ -238,9 +238,8 @@ func demultiplex(dst io.Writer, src io.Reader) error {
 	}
 }
 
-// dockerCommand returns the command to run in the container. A single argument with
-// spaces or shell characters is run by a shell. Other arguments are run directly unless a
-// shell is configured, so that containers without a shell can be checked.
+// dockerCommand returns the command to run in the container. It uses a shell only if d.Shell is set, or if the command is a single
+// argument with spaces or shell characters. This lets checks work in containers that have no shell.
 func dockerCommand(d *definition.Check) []string {
 	line := len(d.Args) == 1 && strings.ContainsAny(d.Args[0], " \t\n|&;<>()$`\\\"'*?[]#~=%{}!")
 	switch {

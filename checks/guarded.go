@@ -44,7 +44,7 @@ func Guarded(ctx context.Context, task *extcheck.Task, judge func(netip.AddrPort
 	switch refusal := g.refusal.Load(); {
 	case refusal == nil:
 		return r
-	case g.connected.Load(): // the target answered before the refusal, so the check must get a new status
+	case g.connected.Load(): // an earlier connection succeeded, so the refused address came from a redirect
 		return extcheck.Result{Status: catalog.Critical, Output: "The target redirects to a refused address: " + (*refusal).Error()}
 	default:
 		return extcheck.Result{Output: (*refusal).Error()}
@@ -85,8 +85,8 @@ func (g *guardedDialer) dial(ctx context.Context, network, addr string) (net.Con
 	return nil, err
 }
 
-// quiet runs p and hides its failure output, which could quote the target's response. The output becomes the dial error if there
-// was one, or else the text in failed.
+// quiet runs probe p and replaces its output on failure, because the output could quote the target's response. The replacement is
+// the dial error, if any, or else the last argument.
 func (g *guardedDialer) quiet(ctx context.Context, p probe, failed string) extcheck.Result {
 	status, output := p(ctx)
 	if err := g.failure.Load(); status != catalog.Passing && err != nil {

@@ -68,8 +68,8 @@ func newLoader(in *Input) *loader {
 	return l
 }
 
-// resolve merges the command-line flags over the sources that l has loaded, and returns the resulting settings. The argument to is
-// non-nil only when the agent moves to a new address.
+// resolve merges the command-line flags over the loaded sources and returns the resulting settings. The destination is nil unless
+// the agent is moving to a new address.
 func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error) {
 	in := l.in
 	l.take(in.flagTree(), true)

@@ -27,9 +27,8 @@ func (a *Addresses) Advertised() []netip.Addr {
 	}
 }
 
-// Relocate evaluates the address settings again after the machine has lost the addresses in lost. A new advertised address must be
-// on the same interface as the address that it replaces; interfaceOf returns the interface of an old address. If the agent cannot
-// move, the error says why.
+// Relocate re-evaluates the address settings after the machine has lost the given addresses. Each new advertised address must be on
+// the same interface as the old address, whose interface is given by interfaceOf. If the agent cannot move, the error says why.
 func (s *Settings) Relocate(host Host, lost []netip.Addr, interfaceOf func(netip.Addr) string) (Addresses, error) {
 	r := &locator{findings: &findings{where: s.where}, f: &s.effective, host: host, only: interfaceOf(s.Addresses.AdvertiseLAN)}
 	next := r.addresses(s.Ports)

@@ -18,11 +18,11 @@ type snapshotsFile struct {
 // snapshotsSuffix is appended to data_dir to form the default snapshots.path.
 const snapshotsSuffix = "-snapshots"
 
-// snapshots resolves the snapshots block. Without the block, backups are enabled only if the default backup directory exists, so
-// that secrets are never written outside the data directory unasked.
+// snapshots resolves the snapshots block. Backups contain secrets and are stored outside the data directory, so they are opt-in:
+// either the block or the default backup directory must exist.
 //
-// The systemd units and the container image enable backups by creating that directory. A configuration key would not work for them:
-// a user's own file could replace it, and an earlier release would reject it.
+// The systemd units and the container image opt in by creating the directory. They cannot ship a configuration key instead, because
+// a user's own file could replace the key, and an earlier release would reject it.
 func (r *resolver) snapshots(s *Settings) archiver.Config {
 	f := r.f.Snapshots
 	c := archiver.Config{Interval: value(f.Interval), Retain: value(f.Retain), Path: value(f.Path), Args: f.Command}

@@ -25,7 +25,7 @@ func templateMistake(text string) error {
 	}
 	failed, ok := errors.AsType[template.ExecError](t.Execute(io.Discard, run.samples))
 	if ok && run.mistake == nil && errors.Unwrap(failed.Err) == nil {
-		// The error wraps no function's error, so the template itself is wrong, for example in its argument count.
+		// No template function failed, so the template itself is wrong, for example in an argument count.
 		return failed
 	}
 	return run.mistake

@@ -35,14 +35,13 @@ func resolverConfig(s *configs.Settings) acl.ResolverConfig {
 	}
 }
 
-// replicatedSoon is how long to cache a token resolved by the primary datacenter when token replication is on. After that time the
-// token has either been replicated, or it was deleted and must stop working. This TTL plus the next request's round trip stays
-// under a second.
+// replicatedSoon is how long to cache a token that the primary datacenter resolved, if token replication is on. By then a valid
+// token has been replicated, so a longer TTL would only keep deleted tokens working. The TTL plus one round trip stays under a
+// second.
 const replicatedSoon = 500 * time.Millisecond
 
-// primaryTokens returns a resolver that looks up locally unknown tokens in the primary datacenter. It returns nil if ACLs are
-// disabled. Servers in the primary get a resolver too, because promoting another datacenter turns theirs into a secondary that
-// replicates tokens.
+// primaryTokens returns a resolver that asks the primary datacenter for tokens that this server does not have. It returns nil if
+// ACLs are disabled. Servers in the primary need the resolver too, because a promotion can turn their datacenter into a secondary.
 func (d *Daemon) primaryTokens() (*acl.Resolver, error) {
 	s := d.settings
 	if !s.ACL.Enabled {
@@ -94,7 +93,7 @@ func (d *Daemon) dnsTokenChanged() {
 	other := secret != d.views.secret
 	d.views.secret = secret
 	if other {
-		// Records that are saved while the old token's names are being dropped must not be attributed to either token.
+		// Names saved during the switch may have been read with either token, so give them no owner.
 		d.views.setOwner(tokens.Nobody)
 		defer d.views.setOwner(d.tokenOwner(secret))
 	}

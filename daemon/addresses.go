@@ -72,8 +72,8 @@ func (d *Daemon) newAddressWatch() {
 // addressLost reports whether the machine no longer has the agent's advertised LAN address.
 func (d *Daemon) addressLost() bool { return d.addresses.IsLost(d.settings.Addresses.AdvertiseLAN) }
 
-// lostAdvertised filters lost to the addresses that the agent currently advertises. This drops addresses that the agent has already
-// moved away from.
+// lostAdvertised returns the lost addresses that the agent still advertises. It omits addresses that the agent has already moved
+// away from.
 func (d *Daemon) lostAdvertised(lost []netip.Addr) []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(lost), func(a netip.Addr) bool {
 		return !slices.ContainsFunc(d.settings.Addresses.Advertised(), func(own netip.Addr) bool { return own.WithZone("") == a })

@@ -99,8 +99,8 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 	return alone
 }
 
-// noteUnheard sets d.unheard if no server will learn of the leave. It is called when the node could not be deregistered. d.unheard
-// stays false if gossip can carry the leave to a server, or if this agent is the only server.
+// noteUnheard handles a leave in which the node could not be deregistered. It sets d.unheard if gossip cannot carry the leave to a
+// server either. A cluster's only server has nobody to tell, so it does not set d.unheard.
 func (d *Daemon) noteUnheard(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 250*time.Millisecond)
 	defer cancel()

@@ -106,8 +106,8 @@ func (d *Daemon) openMux(ctx context.Context) error {
 
 // callDialer returns the function that dials servers for RPCs. The argument own is the local datacenter.
 //
-// The dialer calls recheck after connecting to a remote server without a cluster ID in the handshake. Such a connection succeeds
-// even if the server now belongs to a rebuilt cluster, so only gossip can reveal the change.
+// If the handshake with a remote server did not verify its cluster ID, the server may now belong to a rebuilt cluster. The dialer
+// then calls recheck, which finds out through gossip.
 func callDialer(mux *wire.Mux, own string, recheck func(addr string)) func(context.Context, federation.Server) (net.Conn, error) {
 	return func(ctx context.Context, sv federation.Server) (c net.Conn, err error) {
 		if sv.Handshakes {

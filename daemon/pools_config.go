@@ -81,8 +81,8 @@ func applyTiming(t *gossip.Timers, s configs.GossipTiming) {
 	}
 }
 
-// hasPlaceholder reports whether this server advertises a placeholder address in the WAN pool. It does so when remote datacenters
-// cannot reach it directly at an IP address and gossip port.
+// hasPlaceholder reports whether this server advertises a placeholder instead of its real address in the WAN pool. A placeholder is
+// needed if remote datacenters cannot reach the server's IP address and gossip port directly.
 func hasPlaceholder(s *configs.Settings) bool {
 	return len(s.Federation.Link) > 0 || s.Addresses.ReachWAN != ""
 }

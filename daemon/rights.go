@@ -16,8 +16,8 @@ func (d *Daemon) viewFilter() view.FilterFunc {
 	return d.srv.NameFilter
 }
 
-// watchRights restricts the local view own to what the DNS token may read. Until ctx is done, it applies ACL changes to this
-// server's DNS answers, zone transfers and subscriptions.
+// watchRights restricts the local datacenter's view to what the DNS token may read. Until ctx is done, it applies ACL changes to
+// this server's DNS answers, zone transfers and subscriptions.
 func (d *Daemon) watchRights(ctx context.Context, own *view.Local) {
 	d.dnsRights = &rights.Filter{
 		Datacenter: d.settings.Node.Datacenter, Token: d.tokens.DNS, Authorizer: d.srv, Saved: d.savedRights,

@@ -190,8 +190,8 @@ func (d *Daemon) raftCandidates() []store.Candidate {
 	return out
 }
 
-// reconcileMember makes the leader reconcile if a node is a member that is alive or has left. Any other node causes an event
-// when it joins the pool.
+// reconcileMember triggers the leader's reconciliation if the node's gossip status is alive or left. Other nodes need no trigger
+// here, because their next join causes an event.
 func (d *Daemon) reconcileMember(node string) {
 	if pool := d.pools.LAN(); pool != nil {
 		if m, ok := pool.Member(node); ok && (m.Status == gossip.StatusAlive || m.Status == gossip.StatusLeft) {

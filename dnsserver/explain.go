@@ -174,7 +174,8 @@ func trace(ctx context.Context, live *live, seen *authdns.Pinned, name authdns.N
 	if a.Own != nil {
 		out.Kind, out.Record = "record", explainRecord(a.Own)
 		if a.Own.Alias == nil {
-			out.Datacenter = live.cfg.Datacenter // Parse mistakes a user's record name under the agent's domain for a datacenter name.
+			// Reset the datacenter: Parse misreads a user-defined name under the agent's domain as a datacenter name.
+			out.Datacenter = live.cfg.Datacenter
 			return
 		}
 		name = *a.Own.Alias

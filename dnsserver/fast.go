@@ -68,12 +68,11 @@ func (p *packed) find(key []byte) *fastpath.Entry {
 	return probe[0].Entry
 }
 
-// forLocality returns the entry to use for a client, given the entry e stored under the query's key. Usually that is e itself,
-// which may be nil.
+// forLocality returns the table entry for the client's locality. e is the entry stored under the query's key, and may be nil.
 //
-// If the answer varies by client locality, e is only a marker (fastpath.Signpost). forLocality then returns the entry for the
-// client's locality, and the client subnet scope from authdns.Zone.Locate. An outdated marker is harmless, because callers validate
-// the returned entry.
+// Most answers are the same for all clients, so e is returned as is. If e is a fastpath.Signpost, forLocality looks up the
+// locality's own entry, and also returns the client subnet scope from authdns.Zone.Locate. An outdated signpost is harmless,
+// because callers validate the returned entry.
 func (p *packed) forLocality(e *fastpath.Entry, q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
 	if e == nil || len(e.Answer()) == 0 || !e.Answer().Has(fastpath.ByLocality) {
 		return e, 0

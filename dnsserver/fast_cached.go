@@ -97,8 +97,9 @@ func (r *routing) changed(s view.Subject) {
 	r.changes.Add(1)
 }
 
-// version returns the routing version at time clock, measured from fast.start. The version also changes once per own.Touch
-// interval. That sends an occasional query down the slow path, which keeps the subscription to a fall-through zone alive.
+// version returns the current routing version; clock is the time since fast.start. Even without a change, the version advances once
+// per own.Touch interval. This sends an occasional query down the slow path, which keeps the subscription to a fall-through zone
+// alive.
 func (r *routing) version(own *view.Validity, clock time.Duration) routingVersion {
 	changes := r.changes.Load() + 1
 	if own.Touch > 0 {

@@ -91,7 +91,8 @@ func (p *packer) fair(a *authdns.Reply) bool {
 	case !srv && len(a.Answer) > 1 && c.Policy.All && p.live.cfg.ARecordLimit > 0 && slices.ContainsFunc(c.Used, limited):
 		return len(c.Used) == 1 && instancesOf(a) == len(a.Answer) // the limit applies to each datacenter first
 	case len(a.Origins.Addresses) > 0 && len(a.Answer) > 1:
-		return true // Both paths shuffle records for the datacenter "all", and instances for other names (see Answer.WithInstances).
+		// Both paths shuffle the same thing: records for the datacenter "all", and otherwise instances (see Answer.WithInstances).
+		return true
 	case len(a.Answer) > 1:
 		return instancesOf(a) == len(a.Answer) // fair only if each instance has a record of its own
 	case len(a.Answer) == 1 && (srv || p.q.Type == dns.TypeSVCB || p.q.Type == dns.TypeHTTPS):

@@ -80,9 +80,9 @@ func (s *Server) repack(live *live, q *fastpath.Query, from client, nameError bo
 	_ = live.packed.table.Put(q.Key[:q.KeyLen], answer, mark, s.fast.versions.Current)
 }
 
-// Answers for services with hundreds of instances take milliseconds to pack. After such a slow
-// pack, no large answer is packed for packPause times its duration, which caps the cost of
-// constantly changing services at 5% of a CPU. The slow path answers in the meantime.
+// Answers for services with hundreds of instances take milliseconds to pack. If packing one took time d, the packing of large
+// answers pauses for packPause*d, and the slow path answers meanwhile. This caps the cost of constantly changing services at 5% of
+// a CPU.
 const (
 	slowPacking = time.Millisecond
 	largeAnswer = 8 << 10 // size in bytes at which packing takes about slowPacking
@@ -220,8 +220,8 @@ func bounded(z *authdns.Zone, name authdns.Name, a *authdns.Reply, rec *recorder
 	return a.Rcode == dns.RcodeSuccess && (len(a.Answer) > 0 || rec.lookups == 1 || len(a.Choice.Used) > 0)
 }
 
-// complete reports whether reply a, built from memory alone, equals what the slow path would build. The slow path waits for data
-// that is not in memory, so a is complete only if no missing data could change the result.
+// complete reports whether the reply, which was built from memory alone, equals what the slow path would build. The two can differ
+// if the reply depends on data that is not in memory, because the slow path waits for such data.
 func (r *recorder) complete(a *authdns.Reply) bool {
 	if r.unusable || !r.waited {
 		return !r.unusable
@@ -230,8 +230,8 @@ func (r *recorder) complete(a *authdns.Reply) bool {
 	return len(a.Choice.Used) > 0 && !slices.ContainsFunc(a.Choice.Targets, waits)
 }
 
-// drawsTargets reports whether a has an additional record for a name whose records can vary between replies. That is any name
-// except a node name or an encoded address.
+// drawsTargets reports whether the reply's additional records can vary between queries. Only the records of node names and of .addr
+// names are fixed.
 func drawsTargets(z *authdns.Zone, a *authdns.Reply) bool {
 	return slices.ContainsFunc(a.Extra, func(rr dns.RR) bool {
 		kind := z.Parse(rr.Header().Name).Kind

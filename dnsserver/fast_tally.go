@@ -19,7 +19,8 @@ type tally struct {
 	labelled int
 	// others counts queries whose type is not in timedTypes; reverse counts reverse lookups.
 	others, reverse uint32
-	// hits counts the answers served from the upstream cache. recursion counts the hits that go to the recursor query timer.
+	// hits counts the answers served from the upstream cache. recursion counts the subset that the metrics report as recursor
+	// queries.
 	hits, recursion uint32
 }
 

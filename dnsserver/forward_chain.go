@@ -41,8 +41,8 @@ type resolution struct {
 	query   recurse.Query // template for upstream queries; ask fills in the question and route
 	version routingVersion
 	lookups int
-	// flattens is set when the lookups resolve an ALIAS record. They are then made even for clients that may not use recursion,
-	// because the zone's owner chose the names.
+	// flattens is set while resolving the target of an ALIAS record. Such lookups are allowed even for clients that may not use
+	// recursion, because the zone's owner chose the target.
 	flattens bool
 	finding  []string // the zones whose servers are being looked up
 }
@@ -208,9 +208,11 @@ func (x *resolution) goesTo(via authdns.Via, name string, qtype uint16) bool {
 	return ok && other.Zone == via.Zone
 }
 
-// believed filters an upstream answer to the records on name's CNAME chain that the servers in via are trusted for. end is the last
-// name reached, or "" if the chain loops or is too long. cut reports that end must be resolved by different servers or by this
-// agent.
+// believed drops the untrusted records from an upstream answer. It follows the CNAME chain from name for as long as each name is
+// routed to the servers in via, and keeps the records of those names.
+//
+// end is the last name reached, or "" if the chain loops or is too long. cut is true if other servers, or this agent, must resolve
+// that last name.
 func (x *resolution) believed(answer []dns.RR, name string, qtype uint16, via authdns.Via) (_ []dns.RR, end string, cut bool) {
 	names := []string{name}
 	for chases(qtype) && !cut {

@@ -31,9 +31,9 @@ func (r *reader) read() error {
 	r.s.count.udp.Add(uint64(r.Len()))
 	r.answer()
 	r.Flush()
-	// On a busy socket, this loop would starve other goroutines, such as raft and gossip, for a
-	// whole scheduler time slice. Yielding is unnecessary if Read blocked. A yield can itself last
-	// a time slice, so the socket buffer must be large enough for the queries that arrive meanwhile.
+	// Yield if Read has not blocked for a while. Without yielding, a busy socket would starve other goroutines, such as raft and
+	// gossip, for a whole scheduler time slice. The yield can itself last a time slice, so the socket buffer must hold the queries
+	// that arrive meanwhile.
 	now := time.Now()
 	switch {
 	case waited:

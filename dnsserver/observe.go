@@ -27,8 +27,8 @@ func report(o *observe.Observer, w observe.Outputs, query, reply []byte, from cl
 // handler answers a message like Server.respond.
 type handler func(req, out []byte, from client) []byte
 
-// observe calls h and reports the exchange to the observer if it is sampled. A nil reply is reported only if h is the last handler;
-// otherwise the next handler will answer the query.
+// observe calls handler h and, if the query is sampled, reports the query and its reply to the observer. It skips the report if h
+// returns nil and is not the last handler, because the next handler will answer the query.
 func (s *Server) observe(h handler, last bool, req, out []byte, from client) []byte {
 	o := s.live.Load().observer
 	w := o.Sample()

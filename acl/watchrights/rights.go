@@ -15,11 +15,11 @@ import (
 	"consul.internal/internal/client/watch"
 )
 
-// Check returns a watch.CutError if the token can no longer read an item in the previous result,
-// or cannot read anything that the query asks for.
+// Check detects a watch result that ACLs have filtered. It returns a watch.CutError if the token has lost access to an item of the
+// previous result, or may read none of the items that q selects.
 //
-// The X-Consul-Results-Filtered-By-ACLs header is no use here: it is never sent for the anonymous
-// token, and always sent for a token that is deliberately limited to some of the items.
+// Check cannot rely on the X-Consul-Results-Filtered-By-ACLs header. The header is never sent for the anonymous token, and always
+// sent for a token that is deliberately limited to some of the items.
 func Check(ctx context.Context, client *api.Client, q *watch.Query, last, value any) error {
 	if events, _ := value.([]*api.UserEvent); len(events) > 0 {
 		return nil // earlier events are expected to be missing from a new result
@@ -67,7 +67,7 @@ func read(r acl.Resource, name string, scope acl.Scope) acl.Permission {
 func needs(q *watch.Query) []acl.Permission {
 	anyNode := read(acl.Node, "", acl.AnyName)
 	switch {
-	case q.Type == "key", q.Certificates(): // these are denied outright rather than filtered
+	case q.Type == "key", q.Certificates(): // ACLs deny these queries instead of filtering their results
 		return nil
 	case q.Type == "keyprefix":
 		return []acl.Permission{read(acl.Key, strings.TrimPrefix(q.Prefix, "/"), acl.AnyName)}

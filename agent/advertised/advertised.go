@@ -42,13 +42,13 @@ type Watch struct {
 	seen  map[netip.Addr]string    // interface on which each address was last seen
 	lost  []netip.Addr             // replaced, never modified
 	since map[netip.Addr]time.Time // when each current address appeared; zero if present at the first Look
-	// beside maps each watched address to the addresses that the machine had when the watched address was last seen. It omits
-	// addresses that were newer than maxOverlap.
+	// beside maps each watched address to the addresses that coexisted with it when it was last seen. An address counts only if it
+	// was older than maxOverlap at that time.
 	beside map[netip.Addr][]netip.Addr
 }
 
-// New returns a Watch of the advertised addresses. If the agent has moved to a new address, before is its previous Watch; otherwise
-// before is nil. The addresses that before reports as lost stay watched, because a service may still use them.
+// New returns a Watch of the advertised addresses. The last argument is the agent's previous Watch if the agent has moved to a new
+// address, and nil otherwise. The previous Watch's lost addresses stay watched, because a service may still use them.
 func New(machine Machine, advertised []netip.Addr, before *Watch) *Watch {
 	w := &Watch{
 		machine: machine, advertised: advertised, first: advertised,
@@ -115,11 +115,10 @@ func (w *Watch) age(have []netip.Addr) (established []netip.Addr) {
 	return established
 }
 
-// CheckMove returns an error if the agent must not switch to the addresses in to, where to[i] replaces the i-th address given to
-// New.
+// CheckMove returns an error if the agent must not move to the given addresses. to[i] replaces the i-th address given to New.
 //
-// A lost address must not be replaced by an address that the machine had at the same time, because the latter serves another
-// purpose, such as a floating IP. The agent may always return to its original address.
+// A replacement is refused if it coexisted with the lost address, because it then serves another purpose, such as a floating IP.
+// The agent may always return to its original address.
 func (w *Watch) CheckMove(to []netip.Addr) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -57,7 +57,7 @@ func (r *reading) checks(values settings, e endpoint) ([]definition.Check, error
 	if status != "" && !status.Valid() {
 		return nil, errors.New("SERVICE_CHECK_INITIAL_STATUS must be passing, warning or critical")
 	}
-	for i := range all { // The container ID in Notes changes the definition, so a new container's checks run immediately.
+	for i := range all { // Put the container ID in Notes, so that a new container's checks count as changed and run immediately.
 		all[i].Status, all[i].Notes = status, fmt.Sprintf("Defined by the container %.12s", r.container.ID)
 	}
 	for _, name := range values.sorted() {

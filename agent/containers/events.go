@@ -108,8 +108,8 @@ func (s *Source) note(e *event, past bool) {
 	defer s.loop.Trigger()
 	k := cmp.Or(s.known[e.Actor.ID], s.known[e.Actor.Attributes.Container])
 	if k == nil {
-		// An unknown container may still have services: they were restored from disk, and listing the containers may have failed
-		// ever since.
+		// Start tracking the unknown container if the event matters. The container may have services that were restored from disk,
+		// if no listing has succeeded since the agent started.
 		matters := e.Action == "kill" || !past && new(report).note(e.Action)
 		if !matters || len(s.known) >= 2*maxContainers || len(e.Actor.ID) > maxEventID {
 			return

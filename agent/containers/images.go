@@ -53,9 +53,9 @@ type origin struct {
 	registered []*definition.Service // the container's registered services; set only if image is nil
 }
 
-// inherits reports whether the container inherits s from its image. The engine does not record where a setting came from, so s
-// counts as inherited if the image has an identical setting. If the image is unknown, every setting counts as inherited, except for
-// service names and IDs that are already registered.
+// inherits reports whether the container inherits setting s from its image. The engine does not record a setting's origin, so
+// inherits looks for an identical setting in the image. If the image is unknown, only the names and IDs of already registered
+// services count as the container's own.
 func (o origin) inherits(s setting) bool {
 	if o.image != nil {
 		return o.image.has(s)

@@ -58,8 +58,8 @@ func (k *known) noteSignal(signal string, at time.Time) {
 	k.noteStop()
 }
 
-// noteStop sets k.life.Stopped if the container has received its stop signal or SIGKILL. Stopped stays set until the next start,
-// because events do not reveal a custom timeout such as "docker stop -t 150".
+// noteStop sets k.life.Stopped if the container has received its stop signal or SIGKILL. Stopped stays set until the next start. It
+// cannot expire with the stop timeout, because events do not reveal a custom timeout such as "docker stop -t 150".
 func (k *known) noteStop() {
 	if k.life.StopSignal == "" || !k.life.Stopped.IsZero() {
 		return

@@ -6,8 +6,8 @@ import (
 	"consul.internal/agent"
 )
 
-// report is the state of a container according to the events since its last inspection. It applies until the next inspection
-// succeeds. This matters while the engine shuts down, when it still sends events but does not answer inspections.
+// report is the container state learned from events since the last successful inspection. It matters while the engine shuts down,
+// because the engine then still sends events but no longer answers inspections.
 type report struct {
 	events int // number of events recorded; detects an event that arrives during an inspection
 	ended  bool

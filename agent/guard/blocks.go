@@ -115,8 +115,8 @@ func (g *Guard) watchBlocks(ctx context.Context) {
 	}
 }
 
-// ended returns the tokens that were in the previous block list but are missing from the new list now. These tokens may have been
-// deleted while the agent was not watching.
+// ended returns the tokens that are no longer blocked, given the new block list. These tokens may have been deleted while the agent
+// was not watching.
 func (b *blocks) ended(now []acl.Digest) []acl.Digest {
 	before := b.blocked.Load()
 	if before == nil {
@@ -144,7 +144,7 @@ func (g *Guard) forget(gone []acl.Digest) {
 // unlessBlocked resolves a token through cache. It returns acl.ErrBlocked if the token is blocked.
 func (g *Guard) unlessBlocked(ctx context.Context, cache *acl.Resolver, secret string) (*acl.Principal, error) {
 	g.blocks.await(ctx)
-	// Take the accessor ID from the cache, because a principal that the down policy produced lacks it.
+	// Take the accessor ID from the cache. The result of cache.Principal lacks the ID if it comes from the down policy.
 	said, blocked := cache.Cached(secret), g.blocks.blocked.Load()
 	if said != nil && blocked != nil && len(*blocked) > 0 && slices.Contains(*blocked, acl.AccessorDigest(said.Accessor)) {
 		return nil, acl.ErrBlocked(said.Accessor, g.cfg.Datacenter)

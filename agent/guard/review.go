@@ -24,8 +24,8 @@ func (g *Guard) tokenUses(primary string) []acl.TokenUse {
 	if c.DNS {
 		all = append(all, acl.TokenUse{
 			What: "DNS", Kind: string(tokens.DNS), Secret: g.deps.Tokens.DNS(),
-			// Access to any name is enough, because a limited DNS token may be deliberate. Review reports such a token in Lacks,
-			// but does not set Refused.
+			// Require access to just one name, because a DNS token may be limited on purpose. Review lists what such a token is
+			// missing in Lacks, but does not set Refused.
 			Needs: []acl.Permission{{Resource: acl.Service, Access: acl.Read, Scope: acl.AnyName},
 				{Resource: acl.Node, Access: acl.Read, Scope: acl.AnyName}},
 		})
@@ -120,7 +120,7 @@ func (g *Guard) ReportTokenUses(ctx context.Context) {
 		}
 		for _, use := range review.Duties {
 			if use.Refused {
-				continue // denied under the current policy too, and logged where it fails
+				continue // the task already fails, and logs the denial itself
 			}
 			for _, p := range use.Lacks {
 				g.deps.DryRun.Report(rpc.WithOrigin(ctx, rpc.Origin{Node: review.Node, Request: use.What}), use.Accessor, p)

@@ -188,8 +188,8 @@ func (t *Store) put(kind Kind, secret string) error {
 	return nil
 }
 
-// Reload replaces the configured tokens. A token whose configured value has changed overrides one
-// set through the HTTP API, unless the latter was persisted.
+// Reload replaces the configured tokens. A changed value also replaces the token that was set through the HTTP API, unless that API
+// token was persisted.
 func (t *Store) Reload(files map[Kind]string) {
 	t.take(files)
 	t.notify()

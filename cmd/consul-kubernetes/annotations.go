@@ -136,8 +136,8 @@ func (r *rules) template(s *service) (*catalog.Service, error) {
 	return t, nil
 }
 
-// defaultPort selects the port for DNS answers. It returns either the name of one of the service's ports or an exact port number.
-// The number behind a name depends on the kind of instance.
+// defaultPort selects the port for DNS answers. It returns either the name of a service port or an exact port number. The caller
+// resolves a name, because its number depends on the kind of instance.
 func defaultPort(s *service) (name string, exact int, err error) {
 	text, given := s.Metadata.Annotations["port"]
 	switch {

@@ -67,8 +67,8 @@ func (l *lease) Update(ctx context.Context, record resourcelock.LeaderElectionRe
 	return l.send(ctx, l.kube.Patch(types.MergePatchType).Body(patch), &l.writeErr)
 }
 
-// send performs a request for the Lease and stores its error in *failure. A successful read clears a write error only if the Lease
-// has changed, because a read does not prove that writing is permitted.
+// send performs a request for the Lease and stores the error in *failure. A successful read does not prove that writing is
+// permitted, so l.writeErr stays set until a write succeeds or the Lease changes.
 func (l *lease) send(ctx context.Context, r *rest.Request, failure *error) error {
 	limited, cancel := context.WithTimeout(ctx, leaseTimeout)
 	defer cancel()

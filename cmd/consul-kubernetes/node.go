@@ -48,7 +48,8 @@ func (t *target) ensureNode(ctx context.Context) (uint64, error) {
 	maps.Copy(meta, want.Meta)
 	want.Meta = meta
 	var ops []kv.Op
-	// Require heartbeats only if they are supported. Otherwise an old agent that cannot forward them would make the node critical.
+	// Make the leader expect heartbeats only if they are supported. An old agent cannot forward heartbeats, so the node would turn
+	// critical.
 	switch t.heart.support() {
 	case supported:
 		meta[catalog.MetaHeartbeat] = t.criticalAfter.String()

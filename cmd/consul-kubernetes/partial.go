@@ -27,7 +27,7 @@ func (c cluster) complete(wanted, registered map[string]instance) {
 // gone.
 func (i instance) revised(slices []*endpointSlice) (instance, bool) {
 	node := i.Meta[metaNode]
-	// own: an endpoint has the instance's address. near: the instance may forward traffic to an endpoint.
+	// own is true if some endpoint has the instance's address. near is true if the instance may forward traffic to some endpoint.
 	var own, ownReady, near, nearReady bool
 	for _, s := range slices {
 		for e := range s.live {

@@ -88,8 +88,8 @@ func (s *syncer) run(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case s.heart.cutOff.Load():
-			// Record the error before resigning. A standby replica sends heartbeats only while it has a Lease error, and only a
-			// heartbeat can detect that the agent is back.
+			// Record a Lease error before resigning, because a standby replica without that error stops its heartbeats. The
+			// heartbeats must continue to detect that the agent is back.
 			s.skipWarning()
 			s.noteLease(errors.New("this copy leaves the Lease to others, because it reaches no agent with a leader"))
 			s.resign()

@@ -45,7 +45,7 @@ type target struct {
 	mu sync.Mutex
 	content
 	index   uint64          // the node's index when content was last known to be current
-	written map[string]bool // IDs written during audit's read; nil makes audit discard its result
+	written map[string]bool // written holds the IDs that were written while target.audit was reading. Setting it to nil discards that read.
 }
 
 // content is what is registered on the node.

@@ -97,7 +97,7 @@ func agent(a *command.App, args []string) (code int, err error) {
 	defer signal.Stop(r.signals)
 	pidFile := settings.Paths.PIDFile
 	defer func() {
-		if r.wrotePID { // otherwise the PID file may belong to another agent
+		if r.wrotePID { // never remove another agent's PID file
 			removePID(pidFile, log.Logger)
 		}
 	}()

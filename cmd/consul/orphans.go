@@ -21,10 +21,11 @@ func keepMainThread() bool {
 	return true
 }
 
-// reapOrphans runs f and returns its result. As PID 1, it also reaps orphaned processes, such as
-// those left by check scripts, which would otherwise remain zombies. The kernel reparents orphans to
-// PID 1's main thread, so only that thread's children are reaped. f runs on other threads, which
-// lets os/exec still collect the exit statuses of the processes that f starts.
+// reapOrphans runs f and returns its result. As PID 1, it meanwhile reaps orphaned processes, such as those left by check scripts,
+// so that they do not remain zombies.
+//
+// It reaps only the children of the main thread, to which the kernel reparents orphans. f runs on other threads, so os/exec can
+// still collect the exit statuses of f's own children.
 func reapOrphans(f func() int) (code int) {
 	if !processOne {
 		return f()

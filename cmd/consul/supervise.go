@@ -91,7 +91,7 @@ func (p *process) handleEvents(ctx context.Context, cancel context.CancelFunc, w
 			}
 		case <-p.changed:
 			switch {
-			case opened != nil, reloaded != nil: // the agent may have read the file before the change
+			case opened != nil, reloaded != nil: // a start or reload in progress may have missed the change
 				again = true
 			default:
 				p.log.Info("A configuration file has changed, reloading all of them (auto_reload_config)")

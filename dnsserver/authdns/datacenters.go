@@ -54,7 +54,8 @@ func byTarget(answers, extra []dns.RR) []dns.RR {
 	groups, at := make([][]dns.RR, len(answers)), 0
 	for _, rr := range extra {
 		if n, known := first[rr.Header().Name]; known && rr.Header().Rrtype != dns.TypeTXT {
-			// A target's record selects that target's group. Any other record stays in the group of the record before it.
+			// A record owned by an SRV target goes into that target's group. TXT records and other names stay with the preceding
+			// record.
 			at = n
 		}
 		groups[at] = append(groups[at], rr)

@@ -13,9 +13,8 @@ import (
 	"consul.internal/view"
 )
 
-// Explaining returns a copy of z whose weighted picks are deterministic. If at is non-nil, every client is treated as being in that
-// locality and on another node; an empty region means the agent's region. If policy is non-nil, it overrides the stored traffic
-// policies.
+// Explaining returns a copy of z whose weighted picks are deterministic. A non-nil locality places every client in that locality,
+// but not on the agent's node. Its region defaults to the agent's region. A non-nil policy overrides the stored traffic policies.
 func (z *Zone) Explaining(at *catalog.Locality, policy func(string, *catalog.Policy) *catalog.Policy) *Zone {
 	other := *z
 	other.opt.Random, other.opt.Policy = func() uint64 { return 0 }, policy
@@ -76,8 +75,8 @@ func (z *Zone) Outcomes(ctx context.Context, name Name, qtype uint16, seen *Pinn
 		}
 	}
 	for n := range out {
-		// Rescale the shares to sum to 1: without a traffic policy, they also cover instances that have no record of the queried
-		// type.
+		// Rescale the traffic shares to sum to 1. Without a traffic policy, part of the total went to instances that have no record
+		// of the queried type.
 		out[n].Share /= cmp.Or(total, 1)
 	}
 	return out
@@ -97,8 +96,8 @@ func hasRecord(list []dns.RR, rr dns.RR) bool {
 	})
 }
 
-// candidates returns an Outcome for each instance of every service that name resolved to. Each Reason assumes that the instance
-// gets no traffic; Outcomes replaces it for instances that do.
+// candidates returns an Outcome for each instance of every service that the query name resolved to. Each Reason explains why the
+// instance would get no traffic. Zone.Outcomes later replaces the Reason of the instances that get traffic.
 func (z *Zone) candidates(name Name, seen *Pinned, c *steer.Choice) (out []Outcome) {
 	asked := steer.Target{Datacenter: z.datacenterOf(name), Service: name.Label}
 	reasons := c.Reasons()
@@ -124,8 +123,8 @@ func (z *Zone) candidates(name Name, seen *Pinned, c *steer.Choice) (out []Outco
 	return out
 }
 
-// standings returns the locality level and the reason for each instance in c's targets. It considers only targets with the same
-// service and datacenter as the target at.
+// standings returns each instance's locality level and the reason why it would get no traffic. It covers those of c.Targets that
+// have the same service and datacenter as the given target.
 func standings(c *steer.Choice, reasons []steer.Reason, at *steer.Target) map[*catalog.Instance]Outcome {
 	out := map[*catalog.Instance]Outcome{}
 	for n, t := range slices.Backward(c.Targets) { // iterate backward, so that the first target wins

@@ -183,7 +183,7 @@ func (z *Zone) parseLabels(n *Name, labels []string) {
 	dc, ok := parseDatacenter(where)
 	if !ok {
 		if kind == Addr || labels[at] == labelConnect && len(where) == 2 && where[1] == labelPeer {
-			n.Kind = Empty // longer names ignore these labels and are valid, so this is an empty non-terminal
+			n.Kind = Empty // an empty non-terminal: valid names exist below this name
 		}
 		return
 	}

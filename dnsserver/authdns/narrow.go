@@ -22,8 +22,8 @@ func cutPort(where []string) (port string, rest []string) {
 	return where[0], where[2:]
 }
 
-// namesPort reports whether labels[at], which looks like a keyword, is really a port name, like "query" in web.service.query.port.
-// If a datacenter is named "port", the label remains a keyword whenever that reading gives a valid name.
+// namesPort reports whether labels[at] is a port name although it looks like a keyword, as "query" does in web.service.query.port.
+// That name is ambiguous if a datacenter is called "port". In an ambiguous name, the label counts as a keyword.
 func (z *Zone) namesPort(labels []string, at int) bool {
 	where := labels[at+1:]
 	if at == 0 || labels[at-1] != labelService || len(where) == 0 || where[0] != labelPort {
@@ -51,9 +51,9 @@ func (n *Name) parsePortParent(labels []string) bool {
 	return ok
 }
 
-// withID decides whether the prefix <id>.id is a service ID or a tag, and returns n with the other field cleared. It is an ID if
-// some instance has that ID and no instance has that tag. Otherwise it is a tag, even if no instance has it, because a failover
-// target may.
+// withID decides whether the prefix <id>.id is a service ID or a tag, and clears n.Tag or n.ID accordingly. The prefix is an ID
+// only if some instance has that ID and none has that tag. A prefix that matches nothing stays a tag, because a failover target may
+// have the tag.
 func (n Name) withID(insts []*catalog.Instance) Name {
 	if n.ID == "" || n.Tag == "" {
 		return n

@@ -118,8 +118,8 @@ func (q *query) endpoints(insts []*catalog.Instance, ttl uint32) Reply {
 	if host := q.aliasOf(insts, anyFamily); host != "" {
 		return q.alias(host, ttl)
 	}
-	// If the other instances are IPv6-only, an IPv4 client can reach only an instance with a host name, so return its CNAME. The
-	// TTL is 0, because a cached CNAME would hide the name's other records.
+	// If no instance has an IPv4 address, answer an A query with a CNAME to an instance's host name. The TTL is 0, because a cached
+	// CNAME would hide the name's other records.
 	if q.qtype == dns.TypeA && !q.z.opt.StrictAliases {
 		if host := q.aliasOf(insts, ipv4); host != "" {
 			return q.alias(host, 0)

@@ -23,12 +23,12 @@ type Own struct {
 	Alias *Name         // target of the ALIAS record at the query name, if one was used
 	// Continue is the final CNAME target, if upstream servers must resolve it.
 	Continue string
-	// Flatten is the name of the ALIAS record that produced the answer's trailing CNAME records, or "". The caller must replace
-	// those CNAMEs with the resolved addresses, under this name.
+	// Flatten is the owner name of an ALIAS record whose expansion ends in CNAME records, or "". The caller must resolve those
+	// CNAMEs and replace them with address records for this name.
 	Flatten string
 	Denial  []dns.RR // authority section to use if Flatten is set and no address is found
-	// BySerial is set if any change to the zone may change the answer. Otherwise the answer depends only on the names in it, and on
-	// the zone's NS and DNAME records.
+	// BySerial is set if any change to the zone may change the answer. If it is false, only changes to the names in the answer and
+	// to the zone's NS and DNAME records matter.
 	BySerial bool
 	Mixed    bool // a CNAME led into the catalog, or an ALIAS led to a host name
 	Referral bool
@@ -37,7 +37,7 @@ type Own struct {
 // found is the result of looking up a name in a user's DNS zone.
 type found struct {
 	zone *dnszone.Zone
-	name string // canonical; below the agent's domain also if the query has used alt_domain
+	name string // canonical, with alt_domain replaced by the agent's domain
 	dnszone.Match
 }
 
@@ -111,8 +111,8 @@ func (q *query) find() (*found, error) {
 	return nil, nil
 }
 
-// leave records that no user's zone answers name. The query then goes to the closest forwarded zone, or else to the catalog and the
-// recursors.
+// leave routes a name that no user-defined zone answers. The query goes to the closest forwarded zone if there is one, and
+// otherwise to the catalog and the recursors.
 func (q *query) leave(zones *dnszone.List, name string) {
 	if !q.alone {
 		q.via = q.z.forwardersOf(zones, name)
@@ -138,14 +138,14 @@ func (q *query) findIn(listed dnszone.Listed, name string) (*found, error) {
 	case err == nil:
 		q.note(st)
 		return f, nil
-	case f != nil && listed.FallThrough && f.lacks(q.qtype): // a name that falls through must resolve whatever the DNS token's rights
+	case f != nil && listed.FallThrough && f.lacks(q.qtype): // fall through even if the DNS token may not read the zone
 		return nil, nil
 	}
 	return nil, &ZoneError{listed.Name, err}
 }
 
-// lacks reports whether a fall-through zone has no records for the name, so that the query goes to upstream servers. The apex's SOA
-// and NS records do not count. Queries for those two types are still answered locally, because DNS update clients need them.
+// lacks reports whether a fall-through zone has no records for the name, so that the query goes to upstream servers. An apex with
+// only SOA and NS records counts as empty, except in queries for those two types, which DNS update clients need.
 func (f *found) lacks(qtype uint16) bool {
 	if f.name == f.zone.Name && (qtype == dns.TypeSOA || qtype == dns.TypeNS) {
 		return false

@@ -96,8 +96,8 @@ func (q *query) glue(f *found, s *dnszone.Set) (extra []dns.RR) {
 	}
 	for _, d := range data {
 		target := catalog.Fold(s.Type.Target(d))
-		// More than maxAnswers records cannot fit in a message. Past that point, add only required (in-domain) glue, because only
-		// missing required glue sets the TC flag.
+		// A message holds at most maxAnswers records. Beyond that, add only required (in-domain) glue, so that truncation sees it
+		// and sets the TC flag.
 		full := len(extra) > maxAnswers && (required > maxAnswers || !dnszone.Within(target, s.Name))
 		if full || seen[target] || !dnszone.Within(target, f.zone.Name) {
 			continue

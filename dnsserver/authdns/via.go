@@ -142,8 +142,8 @@ func (f *found) refers(qtype uint16) bool {
 }
 
 // findInParent handles a DS query for a zone apex, which the parent zone answers (RFC 4035, section 3.1.4.1). If the parent is a
-// user's zone, it returns the match there. If upstream servers have the parent, it sets q.via. It reports false if the child zone
-// must answer instead.
+// user-defined zone, findInParent returns the name's match in that zone. If the parent is served upstream, it sets q.via. ok is
+// false if the child zone must answer instead.
 func (q *query) findInParent(zones *dnszone.List, name string) (_ *found, ok bool) {
 	at, _ := dns.NextLabel(name, 0)
 	above := dns.Fqdn(name[at:])

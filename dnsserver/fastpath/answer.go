@@ -18,10 +18,12 @@ const (
 	atLower // 1 if valid only for names in lower case
 	atFlags // reply flags: AA and the response code
 	atCount // number of records in the answer section
-	// atNs is the number of authority records (static), of locality levels (drawn), or of instances that WithInstances added
-	// (addresses).
+	// atNs holds a count that depends on the answer's shape. For static, it counts authority records; for drawn, locality levels;
+	// and for addresses, the instances that WithInstances added.
 	atNs
-	atExtra // atExtra is the number of additional records (static), the number of groups (targets), or Drawn.Largest (drawn).
+	// atExtra depends on the answer's shape. For static, it counts additional records; for targets, groups. For drawn, it holds
+	// Drawn.Largest.
+	atExtra
 	atWidth // addresses, drawn: length of a record
 	// atMost is the maximum number of records per reply, or 0 for no limit (addresses, drawn). For targets it is Targets.MostExtra.
 	atMost

@@ -28,8 +28,8 @@ func (a Answer) Draws() bool { return a.field(atShape) == shapeDrawn }
 func (a Answer) writeDrawn(msg []byte, q *Query, r *Reply) (n int, cut, ok bool) {
 	width := a.field(atWidth)
 	fit := q.fitting(width, r)
-	// Fall back to the slow path before the pick, never after it. The slow path would pick again, which would favour the locality
-	// levels whose records fit here.
+	// Decide whether to fall back to the slow path before making the weighted pick. Falling back afterwards would discard only the
+	// picks that are too large, and so favour the locality levels with few records.
 	if fit <= 0 || q.End+min(fit, a.field(atExtra))*width+q.OPTLen(r) > len(msg) {
 		return 0, false, false
 	}

@@ -73,7 +73,7 @@ func (o *Order) distinct(n, k int, instances []byte) []uint16 {
 	if count == 0 {
 		return o.pick(n, k)
 	}
-	order, seen := o.pick(count, k+count-n), o.perGroup(n) // count-n instances have a duplicate record or none
+	order, seen := o.pick(count, k+count-n), o.perGroup(n) // pick count-n extra instances, because that many add no new record
 	picked := order[:0]
 	for _, i := range order {
 		if r := binary.LittleEndian.Uint16(instances[2*i:]); int(r) < n && !seen[r].addresses {

@@ -2,8 +2,8 @@ package fastpath
 
 import "encoding/binary"
 
-// owners compresses the owner names of one Targets reply as the DNS library does. It replaces the longest suffix that already
-// occurs within pointer range by a pointer to the first occurrence (RFC 1035, section 4.1.4).
+// owners compresses the owner names of one Targets reply as the DNS library does (RFC 1035, section 4.1.4). It finds the longest
+// suffix of a name that the reply already contains within pointer range, and points to its first occurrence.
 type owners struct {
 	a      Answer
 	table  []byte // the group table of a

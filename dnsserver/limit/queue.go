@@ -20,8 +20,8 @@ type Queue[T any] struct {
 	backlog *backlog[T] // allocated when first needed
 }
 
-// maxIdle is how many idle goroutines are kept for reuse. Growing a new goroutine's stack would account for a fifth of the time
-// spent answering a query. Goroutines that wait for upstream servers become idle in bursts.
+// maxIdle is how many idle goroutines are kept for reuse. Reuse avoids growing a new stack, which would take a fifth of the time
+// spent on a query. The limit is high because goroutines that wait for upstream servers become idle in bursts.
 const maxIdle = 128
 
 // NewQueue returns a Queue limited to the given number of worker goroutines.

@@ -9,13 +9,12 @@ import (
 	"consul.internal/internal/notify"
 )
 
-// holdTime is how long a query may hold a CPU slot before it is presumed blocked and the slot
-// is released. It is several times what an in-memory answer takes, yet lets each slot admit
-// 5,000 queries per second that block on a server or a remote datacenter.
+// holdTime is how long a query may hold a CPU slot before it is presumed blocked and loses the slot. An in-memory answer takes a
+// fraction of this time. Even if every query blocks on a server or a remote datacenter, each slot admits 5,000 queries per second.
 const holdTime = 200 * time.Microsecond
 
-// semaphore hands out CPU slots. Slots expire after holdTime. Only a goroutine that waits for a slot sets a timer for the expiry,
-// because each such short timer wakes an OS thread.
+// semaphore hands out CPU slots, which expire after holdTime. An expiry timer runs only while a goroutine is waiting for a slot,
+// because every such short timer wakes an OS thread.
 type semaphore struct {
 	slots    int
 	nextLock chan struct{} // held by the goroutine that gets the next slot

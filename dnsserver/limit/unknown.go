@@ -26,8 +26,8 @@ const (
 	// networks is the number of sketches, 270 KB in total. If two networks collide in a sketch,
 	// only the network seen first in each second is counted.
 	networks = 512
-	// sketchBits is sized so that about one in nine of maxMarks names collides with an earlier
-	// name. A client can overshoot the limit by that fraction.
+	// sketchBits is the size of a sketch. With maxMarks names, about one name in nine collides with an earlier name and is not
+	// counted. A client can exceed the limit by that fraction.
 	sketchBits = 4096
 	maxMarks   = sketchBits / 4
 )

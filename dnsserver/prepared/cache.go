@@ -26,7 +26,8 @@ type Answer struct {
 	Cluster string `cbor:",omitempty"`
 	// Confirmed is when the instances were last known to be current, by Config.Clock.
 	Confirmed time.Time `cbor:"-"`
-	// Lagging is true if the result comes from the queried datacenter (no failover), from a server that may lack committed writes.
+	// Lagging is true if the answering server may lack committed writes. It is set only for results from the queried datacenter,
+	// not after a failover.
 	Lagging bool `cbor:"-"`
 	// NeedsFailover is true if the query would have failed over, but authdns.PreparedQuery.NoFailover prevented it. The result is
 	// empty or has only drained instances.
@@ -169,16 +170,16 @@ func (c *Cache) drop(el *list.Element) {
 	c.markDirty()
 }
 
-// predates reports whether answer a comes from a lagging server and has a lower raft index than cached. The indexes are comparable
-// even if cached has failed over, because both belong to the queried datacenter.
+// predates reports whether this answer comes from a lagging server and has a lower raft index than the cached answer. Both indexes
+// belong to the queried datacenter, so they are comparable even if the cached answer came from a failover.
 func (a *Answer) predates(cached *Answer) bool {
 	return a.Lagging && a.Cluster == cached.Cluster && a.Index < cached.Index
 }
 
-// behind reports whether answer a is stale and older than cached, and so must not replace it.
+// behind reports whether this answer is stale and older than the cached answer, which it then must not replace.
 //
-// If cached comes from a different datacenter, it wins only while that datacenter is not known to have changed. An empty answer is
-// behind only if its index is lower too, because a restarted server cannot tell the age of its data.
+// A cached answer from a different datacenter wins only until that datacenter is known to have changed. An empty answer counts as
+// older only if its index is lower too, because a restarted server cannot tell the age of its data.
 func (a *Answer) behind(cached *Answer) bool {
 	const slack = time.Second // reply latency makes the same data appear to differ in age
 	if a.predates(cached) {
@@ -194,7 +195,7 @@ func (a *Answer) behind(cached *Answer) bool {
 		a.Datacenter == cached.Datacenter
 }
 
-// witnessed returns the Source.Version that the answer is known to reflect. This is version, or 0 if the answering server was
+// witnessed returns the given Source.Version if the answer is known to reflect it. It returns 0 if the answering server was
 // lagging.
 func (a *Answer) witnessed(clock boottime.Clock, version uint64) uint64 {
 	const lagging = 100 * time.Millisecond // a follower receives a message from its leader at least this often
@@ -212,8 +213,8 @@ func invalidates(err error) bool {
 // gone reports whether a fetch returned no instances or an error that invalidates the cache entry.
 func gone(a Answer, err error) bool { return err == nil && len(a.Instances) == 0 || invalidates(err) }
 
-// keeps reports whether to retain a cached result that the servers no longer have, because they
-// may be awaiting a restore.
+// keeps reports whether the cached result for k should be retained although the servers no longer return it. That is the case while
+// a rebuilt cluster may be waiting for its data to be restored.
 func (c *Cache) keeps(k key) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

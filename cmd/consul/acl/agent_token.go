@@ -141,8 +141,8 @@ func ensurePolicy(acls *api.ACL, want *api.ACLPolicy, primary *api.QueryOptions)
 	return policy, err
 }
 
-// ensureToken finds or creates the token that links to policy and shares its description. The token
-// is global, because DNS uses it to query remote datacenters.
+// ensureToken finds or creates a token that links to policy and has the policy's description. The token is global, because DNS uses
+// it to query remote datacenters.
 func ensureToken(acls *api.ACL, policy *api.ACLPolicy, primary *api.QueryOptions) (*api.ACLToken, error) {
 	linked, _, err := acls.TokenListFiltered(api.ACLTokenFilterOptions{Policy: policy.ID}, primary)
 	if err != nil {

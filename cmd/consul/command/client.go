@@ -79,7 +79,7 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 	// Hide the token file from the API client. It would read the file again, and would let CONSUL_HTTP_TOKEN_FILE override -token.
 	defer unsetEnv(api.HTTPTokenFileEnvName)()
 	cfg.TokenFile = ""
-	if c.client.caPath != "" { // a CA file in the environment would take precedence
+	if c.client.caPath != "" { // keep a CA file in the environment from overriding -ca-path
 		defer unsetEnv(api.HTTPCAFile)()
 		cfg.TLSConfig.CAFile = ""
 	}

@@ -107,7 +107,8 @@ func (a agent) refusalOf(err error) error {
 	}
 	if status.Code == http.StatusNotFound {
 		q := a.c.Query()
-		q.AllowStale = true // bypass the leader: a 0.3.0 agent would pass on an older leader's 404
+		// Query without the leader, so that a 404 is about the agent. A 0.3.0 agent would pass on an older leader's 404.
+		q.AllowStale = true
 		_, err := a.raw.Query(zonesPath, new([]dnszone.Description), q)
 		if command.HTTPStatus(err) == http.StatusNotFound {
 			return errors.New("the agent runs a release without DNS zones: upgrade it, or name another one with -http-addr")

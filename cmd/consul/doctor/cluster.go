@@ -245,9 +245,9 @@ func (p *checker) measuredBy(ctx context.Context, dc string) (bool, error) {
 	}), err
 }
 
-// checkReturnPath checks that the servers of dc can reach this server. If a relay is in use, it is enough that they receive current
-// catalog data from the local datacenter. relayed is true if this server reaches dc through a relay. The result reports whether dc
-// uses a relay in the other direction.
+// checkReturnPath checks that the servers of dc can reach this server, and reports whether they use a relay to do so. relayed says
+// whether this server reaches dc through a relay. With a relay in either direction, the check passes if dc has current catalog data
+// of the local datacenter.
 func (p *checker) checkReturnPath(ctx context.Context, dc string, relayed bool, deadline time.Time) (relayedBack bool) {
 	var err, unasked error
 	var measured bool

@@ -18,7 +18,7 @@ const maxBlocked = 10
 // and returns them.
 func (p *checker) blockedGossip(ctx context.Context) map[*api.AgentMember]bool {
 	failed := slices.DeleteFunc(slices.Clone(p.members), func(m *api.AgentMember) bool {
-		return m.Status != memberFailed || m.Tags["restart"] != "" // skip restarting members, which the leader keeps passing
+		return m.Status != memberFailed || m.Tags["restart"] != "" // a restarting member is expected to be failed but passing
 	})
 	if !p.hasLeader || len(failed) == 0 {
 		return nil

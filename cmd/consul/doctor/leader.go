@@ -97,9 +97,8 @@ func (p *checker) membership(ctx context.Context) {
 	}
 }
 
-// alone reports whether the agent is running and sees no other live member. It uses the agent's
-// member counts, because ACLs may filter the member list. An agent that reaches no server cannot
-// verify tokens and may withhold the counts too; it is then considered alone.
+// alone reports whether the agent is running and sees no other live member. It uses the agent's member counts, because ACLs may
+// filter the member list. If the counts are unavailable because no server can verify the token, the agent counts as alone.
 func (p *checker) alone() bool {
 	stats, ok := p.self["Stats"]["serf_lan"].(map[string]any)
 	if !ok {

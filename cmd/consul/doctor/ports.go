@@ -165,8 +165,8 @@ func (p *checker) joining(ctx context.Context) {
 		"retry_join is empty: this agent is alone until another one joins it")
 }
 
-// joinAddresses resolves each address in list. It reports names that do not resolve, and lists
-// with fewer than two other hosts, since one host is a single point of failure.
+// joinAddresses resolves each address in list and reports those that fail. It also reports a list with fewer than two hosts besides
+// this agent, because one host is a single point of failure.
 func (p *checker) joinAddresses(ctx context.Context, key string, list []string, self netip.Addr) {
 	if len(list) == 0 {
 		return

@@ -77,8 +77,8 @@ func explained(err error) error {
 	return err
 }
 
-// once is a flag that must not be repeated. Set only counts the uses and check reports a repetition, because an error from Set
-// would make the flag package print the full usage.
+// once is a flag value that may be given only once. Its Set method just counts the uses, because an error from Set would make the
+// flag package print the full usage. The check function reports a repeated flag.
 type once struct {
 	text  string
 	given int

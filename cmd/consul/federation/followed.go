@@ -19,8 +19,8 @@ type followedDatacenter struct {
 	Problems, Notes                       []string
 }
 
-// readFollowed asks the leader for the followed Consul datacenters. If o shows that there is no leader, it skips the request, which
-// would wait for one.
+// readFollowed asks the leader for the followed Consul datacenters. If the overview shows no leader, it skips the request, because
+// the request would block until a leader is elected.
 func readFollowed(c *command.Command, client *api.Client, o *condition.Overview) (all []followedDatacenter, err error) {
 	switch {
 	case len(o.Datacenters) == 0 || o.Datacenters[0].State != condition.StateNoLeader:

@@ -37,7 +37,7 @@ applies after the trial.`).WithClient(true)
 		if err != nil {
 			return command.WithCode(2, err)
 		}
-		// The public endpoint ignores default_intention_policy, so it is only a fallback for Consul agents.
+		// Use IntentionCheck only as a fallback for Consul agents, because that endpoint ignores default_intention_policy.
 		d, err := decide(c, client, names)
 		if command.HTTPStatus(err) == http.StatusNotFound {
 			d.Allowed, _, err = client.Connect().IntentionCheck(&api.IntentionCheck{Source: names[0], Destination: names[1]}, c.Query())

@@ -25,8 +25,9 @@ func routeOf(c *command.Command, client *api.Client, names [2]string) (route *pr
 	return route
 }
 
-// reached returns one target for each service that receives connections addressed to destination. If no service receives any, it
-// returns the route's first target, or else destination itself. If route is nil, it uses the traffic shares that the agent reports.
+// reached returns the services that receive the connections addressed to destination, as one target each. It takes them from route
+// or, if route is nil, from the agent's traffic shares. If no service receives traffic, it falls back to the route's first target,
+// and then to destination.
 func reached(c *command.Command, route *proxy.Explanation, destination string) (targets []proxy.ExplainedTarget) {
 	var all []proxy.ExplainedTarget
 	if route != nil {

@@ -39,8 +39,8 @@ func (m *migration) printPlan(plans []*clustercopy.Plan) {
 	m.Table(rows)
 }
 
-// printChanges prints the differences and failures. It returns the number of failures plus the
-// number of changes whose action is listed in counted.
+// printChanges prints the differences and failures. It returns the number of failures plus the number of changes that have one of
+// the given actions.
 func (m *migration) printChanges(plans []*clustercopy.Plan, failures []string, counted ...clustercopy.Action) int {
 	total := len(failures)
 	for _, p := range plans {

@@ -84,7 +84,7 @@ func waitHealthy(a *command.App, timeout time.Duration, observe func(context.Con
 		case steady && missing == "":
 			a.Say("Cluster is healthy: %s", now.summary)
 			return nil
-		case steady && now.denied: // fail only on a steady denial: a new leader may still be creating the token
+		case steady && now.denied: // fail only if the denial persists: a new leader may still be creating the token
 			return command.Failure("Error: the token was refused, so the cluster's health cannot be read. " +
 				"Give an ACL token with the permissions that -h lists, by -token-file or CONSUL_HTTP_TOKEN")
 		case timeout > 0 && time.Now().After(deadline) && (missing != "" || since.After(deadline.Add(waitSteady))):

@@ -46,8 +46,8 @@ agent has connect.nomad_sidecars = true, the command prints the file from which
 		if err != nil {
 			return err
 		}
-		// Learn connect.nomad_sidecars from the sidecar's registration, because the service's token cannot read the agent's
-		// settings.
+		// Read RunByNomad from the sidecar's registration. The underlying setting, connect.nomad_sidecars, is not readable with the
+		// service's token.
 		var got struct{ RunByNomad bool }
 		if _, err := client.Raw().Query("/v1/agent/service/"+b.ProxyID, &got, nil); err != nil {
 			return command.Failure("Error reading the sidecar %s from the agent: %s\n%s", b.ProxyID, err, noEnvoy)

@@ -17,8 +17,8 @@ import (
 // for the connection's other lookups.
 const sharesWait = time.Second
 
-// steering is an HTTP transport that adds ?steered to a request whose context has the key steered. The API client has no
-// option for that parameter.
+// steering is an HTTP transport that adds the ?steered parameter, for which the API client has no option. A request opts in through
+// the context key of the same name.
 type steering struct{ http.RoundTripper }
 
 type steered struct{}

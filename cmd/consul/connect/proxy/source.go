@@ -142,8 +142,8 @@ func (s *source) entries(ctx context.Context, kind, service string) (*entries, e
 		if err != nil || kind != configentry.KindServiceIntentions {
 			return out, meta, err
 		}
-		// The list silently omits entries that the token may not read. A match request fails instead,
-		// so use one to detect missing permissions.
+		// Send an intention match request to detect missing permissions. It fails if the token lacks access, whereas the list above
+		// silently omits entries.
 		now := (&api.QueryOptions{AllowStale: true}).WithContext(s.life)
 		_, _, err = s.client.Connect().IntentionMatch(&api.IntentionMatch{By: api.IntentionMatchDestination, Names: []string{service}}, now)
 		var d intention.Decision

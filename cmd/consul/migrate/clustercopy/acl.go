@@ -65,8 +65,8 @@ func authMethods() Kind {
 	}.kind()
 }
 
-// bindingRules returns the Kind for ACL binding rules. Rules have no names, so they are matched by auth method and description. A
-// rule that was made stricter in the source therefore replaces its earlier copy.
+// bindingRules returns the Kind for ACL binding rules. Rules have no names, so they are matched by auth method and description.
+// Matching by content would leave the old copy in force after a rule is made stricter in the source.
 func bindingRules() Kind {
 	return resource{name: "binding-rules", listPath: "/v1/acl/binding-rules", path: "/v1/acl/binding-rule",
 		idField: "ID", numbered: true, describe: func(_ *Cluster, e *entry) {

@@ -49,8 +49,8 @@ func (a *Archive) SameCluster(b *Archive) bool {
 	return a.ClusterID == b.ClusterID || cmp.Or(a.origin, a.ClusterID) == cmp.Or(b.origin, b.ClusterID)
 }
 
-// lacks reports whether the archive comes from a secondary datacenter that had never replicated the given kind (one of
-// RestoreKinds). It returns false for tokens, because the datacenter's local tokens are complete without replication.
+// lacks reports whether the archive is missing the given kind (one of RestoreKinds), because it comes from a secondary datacenter
+// that never replicated the kind. Tokens never count as missing, since local tokens need no replication.
 func (a *Archive) lacks(kind string) bool {
 	stored := map[string]promotion.Kind{
 		"policies": promotion.Policy, "roles": promotion.Role, "config-entries": promotion.ConfigEntry, zonesKind: promotion.Zone,

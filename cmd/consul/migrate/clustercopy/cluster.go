@@ -99,8 +99,8 @@ func (c *Cluster) send(ctx context.Context, method, path string, in, out any, re
 	}
 }
 
-// tokenEnded reports whether status means that c's token is invalid. Reading a missing ACL object
-// gives the same error, so for ACL paths it confirms by reading the token itself.
+// tokenEnded reports whether status means that c's ACL token is invalid. On an ACL path, the same error may just mean that the
+// requested object is missing. tokenEnded then reads /v1/acl/token/self to decide.
 func (c *Cluster) tokenEnded(ctx context.Context, path string, status consulhttp.StatusError) bool {
 	const self = "/v1/acl/token/self"
 	if status.Code != http.StatusForbidden || !strings.Contains(status.Text, "ACL not found") {

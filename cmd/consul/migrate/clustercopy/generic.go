@@ -16,7 +16,7 @@ func GenericKinds(kinds []generic.Kind) (all []Kind) {
 		r := resource{name: g.Name, listPath: g.Path(), path: g.Path(), idField: "Name", describe: describeObject}
 		k := r.kind()
 		k.replicated, k.overwrites = !g.Local, true
-		k.ordered = true // so that a write that hit a storage limit is retried after the deletions
+		k.ordered = true // Ordered kinds retry failed writes, so a write that hit a storage limit can succeed after the deletions.
 		k.list = func(ctx context.Context, c *Cluster) (*listing, error) {
 			l, err := r.list(ctx, c)
 			if consulhttp.Status(err).Code == http.StatusNotFound { // Consul, or an earlier release
@@ -32,8 +32,8 @@ func GenericKinds(kinds []generic.Kind) (all []Kind) {
 	return all
 }
 
-// describeObject names e, and replaces its Value with a JSON string so that the value is compared exactly. The usual comparison
-// treats a zero field as absent, but in a generic object the two may mean different things.
+// describeObject sets e's ID, key and name. It also encodes e's Value as a JSON string to force an exact comparison. The usual
+// comparison treats a zero field as absent, which may be wrong for a generic object.
 func describeObject(_ *Cluster, e *entry) {
 	name := e.body.text("Name")
 	text, _ := json.Marshal(e.body["Value"]) // cannot fail: it was decoded from JSON

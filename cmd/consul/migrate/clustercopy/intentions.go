@@ -56,7 +56,7 @@ func (l *listing) addLegacyIntentions(ctx context.Context, c *Cluster) error {
 		if last = i; !sameDestination {
 			entries = append(entries, object{"Name": destination})
 		} else if destination != strings.ToLower(destination) {
-			entries[len(entries)-1]["Name"] = destination // so that the entry gets the note about capitals
+			entries[len(entries)-1]["Name"] = destination // keep the upper-case spelling, so that the entry gets the anyCase note
 		}
 		entry := entries[len(entries)-1]
 		sources, _ := entry["Sources"].([]any)

@@ -16,7 +16,7 @@ import (
 // ownKind is a kind of entry that this product has and Consul does not. A migration reports such entries but does not copy them.
 type ownKind struct {
 	name, path string
-	beside     string // the Kind whose copy is incomplete without these entries, or ""
+	beside     string // name of the migrated Kind that these entries belong with, or ""
 	remedy     string
 }
 
@@ -31,9 +31,9 @@ func ownKinds() []ownKind {
 	}
 }
 
-// LeftOut reports the source's entries that a migration does not copy, with one plan for each kind that Consul lacks. An entry that
-// is missing from the destination is Blocked. If the argument only is not nil, LeftOut checks just the kinds that accompany the
-// kinds in that list (see ownKind.beside).
+// LeftOut reports the source entries that a migration does not copy, because Consul lacks their kind. It returns one plan per kind,
+// in which entries missing from the destination are Blocked. A non-nil list of kinds limits the report to entries that belong with
+// those kinds (see ownKind.beside).
 func (m *Migration) LeftOut(ctx context.Context, only []Kind) (plans []*Plan, err error) {
 	for _, k := range ownKinds() {
 		if only != nil && !slices.ContainsFunc(only, func(o Kind) bool { return o.Name == k.beside }) {

@@ -48,8 +48,9 @@ func (m *Migration) Prepare(ctx context.Context) (err error) {
 	return nil
 }
 
-// recordAt returns the cluster that stores the copy record for k. Replicated kinds are recorded in the primary datacenter. That
-// way, migrating a secondary datacenter does not recreate entries that were deleted after the primary was migrated.
+// recordAt returns the cluster that records which entries of kind k were copied. For a replicated kind that is the primary
+// datacenter. The shared record keeps the migration of a secondary datacenter from recreating entries that were deleted after the
+// primary's migration.
 func (m *Migration) recordAt(k Kind) *Cluster {
 	if k.replicated {
 		return m.primary
@@ -67,8 +68,8 @@ func (m *Migration) Compare(ctx context.Context, k Kind) (*Plan, error) {
 	case externalNodes().Name:
 		k.examine = m.examineFollowed
 	}
-	// Read the copy record before listing the entries. Otherwise the record could include a copy that a concurrent run wrote after
-	// the listing, and that copy would look deleted.
+	// Read the record of copied entries before listing the destination. In the opposite order, an entry that a concurrent run
+	// copies in between would be recorded but not listed, and would look deleted.
 	r, err := readRecord(ctx, m.recordAt(k), k.Name)
 	if err != nil {
 		return nil, err
@@ -139,8 +140,8 @@ func forced(a Action) string {
 
 func (c *Change) identity() string { return cmp.Or(c.from, c.to).identity() }
 
-// Record updates the destination's copy record with the entries of p that Apply has written or that are equal in both clusters. If
-// ctx is already canceled, Record still tries for a few seconds.
+// Record notes in the destination which entries of p now count as copied: those that Apply wrote, and those that were already
+// equal. If ctx is already canceled, Record still tries for a few seconds.
 func (m *Migration) Record(ctx context.Context, p *Plan) error {
 	versions := map[string]string{}
 	for _, c := range p.equal {

@@ -261,7 +261,7 @@ func (p *Plan) Apply(ctx context.Context, to *Cluster, prune bool, progress func
 		before := len(todo)
 		todo = slices.DeleteFunc(todo, func(c *Change) bool { return c.Err == nil })
 		if err != nil || !p.Kind.ordered || len(todo) == before {
-			// Only ordered kinds are retried, because a failed entry may depend on one written later. Retries end when a pass makes no
+			// Retry only ordered kinds, whose entries may depend on entries that are written later. Stop when a pass makes no
 			// progress.
 			return err
 		}

@@ -61,7 +61,7 @@ func (r resource) list(ctx context.Context, c *Cluster) (*listing, error) {
 		e.body.strip("ID")
 		unread := e.err != nil
 		r.describe(c, e)
-		if e.key != "" && (unread || errors.Is(e.err, errHidden)) { // The entry's matching key may be wrong, so pruning is unsafe.
+		if e.key != "" && (unread || errors.Is(e.err, errHidden)) { // An incomplete entry may not match its copy, so pruning is unsafe.
 			hidden.Store(true)
 		}
 		return nil

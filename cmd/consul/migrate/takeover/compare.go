@@ -9,8 +9,9 @@ import (
 	"consul.internal/configs"
 )
 
-// compareSettings compares the old configuration with the converted one in dir. It reports the keys that the -with files change. It
-// returns an error if the conversion itself changed a key that is not in c.announced.
+// compareSettings compares the old configuration with the converted configuration in dir. It returns an error if the conversion
+// changed a key unintentionally, that is, a key not in c.announced. Keys changed by the files of the -with flag are only added to
+// the report.
 func (c *conversion) compareSettings(dir string) error {
 	var own []string
 	for _, f := range c.files {

@@ -48,8 +48,8 @@ func (c *conversion) checkTokens(ctx context.Context, s *configs.Settings) error
 	c.usesToken(s.ACL.Tokens.Default, "key", "acl.tokens.default")
 	c.usesToken(s.ACL.Tokens.ConfigFileService, "key", "acl.tokens.config_file_service_registration")
 
-	// Make sure that the address belongs to the new cluster. The old cluster would accept every token too, but it lacks this
-	// endpoint.
+	// Check that the address belongs to the new cluster, using an endpoint that Consul lacks. The token checks alone would pass
+	// against the old cluster too.
 	switch err := c.ask(ctx, "", "/v1/operator/federation"); {
 	case consulhttp.Status(err).Code == http.StatusNotFound:
 		return fmt.Errorf("%s is not an agent of the new cluster: correct -new-http-addr", c.Cluster.URL)
