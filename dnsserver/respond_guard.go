@@ -112,10 +112,9 @@ func (g *guards) caps(cfg *Guard, size int, from netip.Addr) bool {
 
 // givesCookie reports whether the reply should carry a DNS cookie, given a query cookie of n bytes.
 //
-// Once c-ares has seen a server cookie, it drops replies that lack one. A forwarder such as dnsmasq passes cookies through, so a
-// cookie from this server would make c-ares drop the replies of the forwarder's other upstreams. By default, clients with private
-// addresses therefore get no cookie. A client that already sends a server cookie does get one, because it would otherwise drop this
-// reply.
+// By default, clients with private addresses get no cookie, because they may be forwarders such as dnsmasq, which pass cookies on.
+// Once c-ares has seen a server cookie, it drops replies without one, including those from the forwarder's other upstreams. For the
+// same reason, a client that already sends a server cookie must get a cookie back.
 func (g *guards) givesCookie(cfg *Guard, n int, from netip.Addr) bool {
 	if cfg.Cookies == cookiesPublic {
 		return n > limit.ClientLen || g.public(from)

@@ -24,8 +24,8 @@ type Server struct {
 	Level      capability.Level // capability level from the server's gossip tags; 0 if unknown
 	Indirect   bool             // a remote server that is reachable only over a connection forwarded by a hub
 	Spoke      bool             // a remote server that has dialed a link to this datacenter, and uses it as its hub
-	// Contested is true if a duplicate cluster has the same name as the server's datacenter. A relay running release 0.2.0 may be
-	// connected to the duplicate.
+	// Contested is true if two clusters claim the name of the server's datacenter. A relay that runs release 0.2.0 may be connected
+	// to the wrong cluster.
 	Contested  bool
 	Handshakes bool   // a remote server that supports the cluster handshake of package wire
 	Cluster    string // the raft cluster to expect in the handshake; "" accepts any
@@ -79,10 +79,11 @@ const (
 	// expires. It is long enough for a busy server, yet short enough that users do not notice a
 	// hung one.
 	firstTry = time.Second
-	// pauseMin is the initial backoff while waiting for a leader. It is short compared with an
-	// election, which takes about a second. The backoff is capped at pauseMaxLocal when calling the
-	// in-process server, pauseMaxClient when a client agent calls its servers, and pauseMaxRelay
-	// when a server calls its peers on behalf of all its clients.
+	// pauseMin is the initial backoff while waiting for a leader. It is short compared with an election, which takes about a
+	// second. The maximum backoff is:
+	//   - pauseMaxLocal for calls to the in-process server;
+	//   - pauseMaxClient for a client agent's calls to its servers;
+	//   - pauseMaxRelay for a server's calls to its peers, which it makes on behalf of all its clients.
 	pauseMin       = 25 * time.Millisecond
 	pauseMaxLocal  = 50 * time.Millisecond
 	pauseMaxClient = 100 * time.Millisecond

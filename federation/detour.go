@@ -16,8 +16,9 @@ import (
 // relayShare at every hop would leave too little time.
 const chainShare = 0.9
 
-// sessionOver opens this server's session for a remote datacenter, using the first route that accepts it. A relay refuses if its
-// own relay chain exceeds the route's limit. Such a relay is retried with a higher limit, after the shorter routes.
+// sessionOver opens this server's subscription session for a remote datacenter, on the first route that works. A relay refuses if
+// it reaches the datacenter through more relays than the route allows. That route is then retried with a higher limit, after the
+// shorter routes.
 func (r *Router) sessionOver(ctx context.Context, dc string, routes []route) (view.Session, error) {
 	ctx = rpc.ToDatacenter(ctx, dc)
 	err := errNoServer(dc)

@@ -26,8 +26,8 @@ import (
 // Package wan/paths never chooses among these routes. It reports which servers are Indirect, and connects to the server chosen
 // here. "A call between two branch offices" in ARCHITECTURE.md traces one call through both packages.
 
-// relayHop is the hop count on calls sent to the first relay. To prevent loops, the relay may forward such a call only to the
-// target datacenter, or to the next relay at which it has a session for that datacenter.
+// relayHop is the hop count of a call when it reaches the first relay. To prevent loops, a relay has only two choices for such a
+// call: the target datacenter, or the next relay through which it subscribes to that datacenter.
 const relayHop = 2
 
 // maxRelays is the maximum number of relays in a chain. A call reaches the last of them with the hop count remote.MaxHop.
@@ -56,8 +56,8 @@ const (
 // routes lists the ways to reach dc, in order of preference: its responsive servers, relays, its servers behind a hub, its
 // unresponsive servers, and relays that recently failed to reach it.
 //
-// The hop argument counts the servers that the call has passed through. Only the first server may choose among relays. A later
-// server may use only the relay at which it has its session for dc, even if that relay refuses to pass on names.
+// hop counts the servers that the call has passed through. Only the first server may choose among relays. A later server is limited
+// to the relay that accepted its subscription session for dc, whether or not that relay delivers names.
 func (r *Router) routes(dc string, hop int) ([]route, error) {
 	set := r.serversOf(dc)
 	if set == nil || r.deps.Local == nil {
@@ -132,8 +132,8 @@ func (sv Server) relayStage() stage {
 	return stageNear
 }
 
-// widened returns w with its relay chain limit relaxed by one step: one more relay or, finally, lossy relays too. It reports false
-// if the limit cannot be relaxed further.
+// widened returns the route with its limit on further relays relaxed by one step. Each step allows one more relay. The last step
+// also allows lossy relays, which run release 0.2.0. widened reports false if no step is left.
 func (w route) widened() (route, bool) {
 	switch {
 	case w.limit.Relays+1 < maxRelays:
@@ -164,11 +164,12 @@ func (r *Router) continuesChain(dc string, hop int) bool {
 	return len(routes) > 0 && routes[0].relay
 }
 
-// mayForwardNames reports whether a session for dc may use a connection forwarded by a hub. This is allowed if a relay recently
-// could not pass on dc's names, or refused the DNS token. It is always allowed on a hub, because its spokes cannot act as relays.
+// mayForwardNames reports whether this server may subscribe to dc over a connection that a hub forwards, instead of through a
+// relay. It may if a relay recently could not pass on dc's names, or refused the DNS token. A hub always may, because the
+// datacenters linked to it cannot act as relays.
 //
-// A relay that is merely waiting for dc is not enough. Forwarded connections stay open and each has its own heartbeat, so every
-// outage would leave all sites connected to each other.
+// A relay that is just waiting out an outage of dc does not justify forwarding. Forwarded connections stay open, each with its own
+// heartbeat, so every outage would leave all datacenters connected to each other.
 func (r *Router) mayForwardNames(dc string) bool {
 	return r.hub.Load() || r.relayHistory.isUnfit(dc) || r.relayHistory.isDenied(dc, r.token())
 }

@@ -20,15 +20,15 @@ type serverSet struct {
 
 	mu     sync.Mutex
 	order  []Server
-	calm   context.Context // canceled while a duplicate cluster has the datacenter's name
+	calm   context.Context // canceled while a second cluster claims the datacenter's name
 	unrest context.CancelFunc
 	began  time.Time            // when the first server became known
 	feeds  map[string]int       // number of open subscriptions, by node ID
 	failed map[string]time.Time // time of the last failure, by node ID
 }
 
-// settled is the age of a serverSet after which new servers are no longer inserted at the front. A server that appears later has
-// probably just started, and would keep calls waiting.
+// settled is how long a new serverSet may put added servers first in its order. A server that is added later has probably just
+// started, and would keep calls waiting.
 const settled = 5 * time.Second
 
 func newServerSet(away bool) *serverSet {
@@ -38,8 +38,8 @@ func newServerSet(away bool) *serverSet {
 	return s
 }
 
-// trust returns a context that is canceled when sv may no longer relay for the set's datacenter. A relay of release 0.2.0 is ruled
-// out as soon as a duplicate cluster appears, because it may be connected to the duplicate.
+// trust returns a context that is canceled when server sv may no longer relay for the set's datacenter. If a second cluster claims
+// the datacenter's name, relays of release 0.2.0 are ruled out, because they may be connected to the wrong cluster.
 func (s *serverSet) trust(sv Server) context.Context {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,8 +129,10 @@ func distance(sv Server) time.Duration {
 }
 
 // candidates returns the servers in order of preference: responsive servers, then unresponsive servers whose cool-down has ended,
-// then servers that are still cooling down. An unresponsive server stays behind until it answers. Otherwise one error from the only
-// reachable server would send the next call to a server that is still cut off.
+// then servers that are still cooling down.
+//
+// Only an answer makes a server responsive again. If the end of the cool-down were enough, one error from the only reachable server
+// would send the next call to a server that is still cut off.
 func (s *serverSet) candidates() []Server {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -103,7 +103,8 @@ func (s trackedSession) Recv() (view.Event, error) {
 		return view.Event{}, fault.Newf(fault.Unavailable, "the DNS token has changed, so the hub may share the names of %s now", l.dc)
 	}
 	if l := s.link; l.route.relay && e.End == view.EndDenied && e.Refused == view.RefusedOther && l.r.isBehindHub(l.dc) {
-		// Allow a forwarded connection instead: the target datacenter can filter its names for this token.
+		// The relay has refused the token. Allow a connection forwarded by a hub instead, so that the target datacenter itself
+		// filters the names for this token.
 		l.r.relayHistory.markDenied(l.dc, l.r.token())
 		e.End, e.Refused = view.EndUnavailable, view.RefusedNarrow
 	}

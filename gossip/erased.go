@@ -18,9 +18,8 @@ import (
 const (
 	// answerWait is the ping timeout for a member that is about to be pruned, or that serf has already erased.
 	answerWait = time.Second
-	// verdictPings is how many pings an erased member is sent, over two minutes, while waiting for memberlist to declare it dead.
-	// If memberlist still lists the member as alive after that, the member must be answering indirect or TCP probes, and is
-	// restored.
+	// verdictPings is how often a member that serf has erased is pinged, over two minutes. If memberlist has not declared the
+	// member dead by then, the member must be answering indirect or TCP probes, and is restored.
 	verdictPings = 120
 )
 
@@ -103,11 +102,11 @@ func (p *Pool) pruneIfStopped(name string) {
 	_ = p.serf.RemoveFailedNodePrune(name) // even after a timeout, the prune message stays queued
 }
 
-// holdReaped intercepts a Reaped event for a node that memberlist still considers alive, and reports whether it took the event. In
-// the background it pings the node, and restores the member if it is running.
+// holdReaped intercepts a Reaped event for a node that memberlist still considers alive, because the event would make the leader
+// deregister the node's services. It reports whether it took the event.
 //
-// The event would make the leader deregister the node's services, so it is passed to p.erased only if the first ping fails to
-// restore the member.
+// In the background it pings the node, and restores the member if it answers. If the first attempt fails, the event is delivered
+// after all, through p.erased.
 func (p *Pool) holdReaped(e Event) bool {
 	if e.Kind != Reaped {
 		return false

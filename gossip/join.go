@@ -267,8 +267,8 @@ func (j *Joiner) incomplete() bool {
 func (j *Joiner) next() time.Duration {
 	switch {
 	case j.began.IsZero() && j.missing && time.Since(j.started) < quickPhase:
-		// An agent in RetryJoin that has no retry_join of its own may start after the rest have
-		// joined. Retry soon, because it forms a separate pool until the next attempt.
+		// Retry soon: an agent listed in RetryJoin may be starting late. If it has no retry_join of its own, it stays in a separate
+		// pool until the next attempt.
 		return min(quickRetry, j.RetryInterval)
 	case j.began.IsZero():
 		return j.RetryInterval // more agents in RetryJoin may start later

@@ -30,8 +30,8 @@ const (
 
 func fingerprint(key []byte) string { return fmt.Sprintf("%x", sha256.Sum256(key))[:16] }
 
-// readUsed loads the saved fingerprints. A keyring written by an earlier version has none; the
-// configured key is then marked as used, since it may have been removed from that keyring.
+// readUsed loads the fingerprints of the keys that this agent has encrypted with. Earlier releases saved no fingerprints. In that
+// case the configured key is marked as used, because it may be an old key that was removed from the keyring.
 func (k *keyring) readUsed() error {
 	data, err := os.ReadFile(k.path + usedSuffix)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

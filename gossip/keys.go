@@ -111,7 +111,7 @@ func (p *Pool) CheckRemoval(ctx context.Context, key string, relay uint8) (map[s
 		return nil, err
 	}
 	if err == nil && (list.Keys[key] == 0 && len(list.Messages) == 0 || list.PrimaryKeys[key] == list.NumNodes) {
-		return nil, nil // Messages is checked above because it flags truncated key lists
+		return nil, nil // the key is on no member or is primary on all; Messages would flag a truncated list
 	}
 	const absent = `start it with the new key in encrypt, or give it up with "consul force-leave %s"`
 	members := map[string]string{}

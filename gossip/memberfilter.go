@@ -199,10 +199,9 @@ func (f *memberFilter) NotifyMerge(nodes []*memberlist.Node) error {
 	return nil
 }
 
-// NotifyConflict handles a message that claims a live member's name for a different address. If
-// the node ID matches, the node has moved. Rather than wait for the old address to be declared
-// dead, NotifyConflict updates memberlist's own record (existing) while memberlist holds its lock.
-// Probes then reach the node, and its next message is accepted.
+// NotifyConflict handles a message that claims a live member's name for a different address. If the node ID matches, the node has
+// moved, and NotifyConflict writes the new address into existing. That is memberlist's own record, and memberlist holds its lock
+// during the call. The node is then probed and accepted at once, without waiting for the old address to be declared dead.
 func (f *memberFilter) NotifyConflict(existing, other *memberlist.Node) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

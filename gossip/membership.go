@@ -109,9 +109,8 @@ func (p *Pool) Reachable(ctx context.Context, addrs []string) []string {
 // allows for one lost packet, which the kernel retransmits after a second.
 const othersWait = 1500 * time.Millisecond
 
-// reachable returns the addresses that accept a connection, and an error for each that does not.
-// It dials them concurrently, whereas memberlist would dial them in turn, so the stale addresses
-// of servers that have moved do not each delay the join by a full timeout.
+// reachable returns the addresses that accept a connection, and an error for each that does not. It dials them concurrently.
+// memberlist dials one at a time, so each stale address would delay a join by a full timeout.
 func (p *prober) reachable(ctx context.Context, addrs []string, within time.Duration) (there []string, errs []error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()

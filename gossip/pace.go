@@ -25,8 +25,8 @@ const (
 	// grows linearly, keeping the cost per member constant. An exchange transfers 224 bytes per
 	// member in both directions.
 	exchangeMembers = 100
-	// exchangeScale is the factor by which memberlist itself scales the configured interval at
-	// exchangeMembers. Its factor grows only logarithmically, reaching 10 at 10,000 members.
+	// exchangeScale is the factor by which memberlist multiplies the push/pull interval in a pool of exchangeMembers members.
+	// memberlist's factor grows only logarithmically, reaching 10 at 10,000 members.
 	exchangeScale = 3
 	// earlyExchanges is how many exchanges run without postponement after this member starts or
 	// is suspected, since it may have missed messages.

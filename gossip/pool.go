@@ -238,8 +238,8 @@ func (p *Pool) serfConfig() *serf.Config {
 	return conf
 }
 
-// tagsWithStart returns this member's tags, including its node ID and start time. A positive
-// argument is the latest start time that the pool has seen; the tag is advanced past it.
+// tagsWithStart returns this member's tags, including its node ID and start time. If known is positive, it is the latest start time
+// that gossip has reported for this member, and the new start time is made later than that.
 func (p *Pool) tagsWithStart(known int64) map[string]string {
 	p.tags.mu.Lock()
 	defer p.tags.mu.Unlock()
@@ -383,9 +383,9 @@ func (p *Pool) reannounce() {
 
 // ExchangeWithOthers starts a push/pull with a few random live members, skipping the given addresses.
 //
-// A server calls it after its first join, to discover and refute a leave from its previous run. The members that it joined may have
-// started after that leave, and so have no record of it. Members that remember the leave ignore the server until it refutes the
-// leave, and meanwhile gossip that the server has left.
+// A server calls it after its first join, to learn of a leave from its previous run and refute it. Until then, members that
+// remember the leave ignore the server and gossip that it has left. The join alone is not enough, because the joined members may
+// have started after the leave.
 func (p *Pool) ExchangeWithOthers(except map[netip.AddrPort]bool) {
 	peers := slices.DeleteFunc(p.Members(), func(m Member) bool {
 		return m.Status != StatusAlive || m.Name == p.cfg.Name || except[m.AddrPort()]

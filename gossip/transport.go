@@ -47,8 +47,8 @@ type transport struct {
 	probeUnanswered func(name string)
 	unanswered      func(netip.AddrPort) // like probeUnanswered, but takes the member's address; may be nil
 	streamTimeout   time.Duration
-	// living reports whether a member is alive. It helps to recognize memberlist's periodic state exchange, which is the only dial
-	// to a live member that uses streamTimeout. The pace field may postpone that exchange.
+	// living reports whether a member is alive. A dial to a live member with streamTimeout identifies memberlist's periodic
+	// push/pull, which transport.pace may postpone.
 	living   func(name string) bool
 	pace     *pace
 	verifier *verifier

@@ -13,9 +13,8 @@ import (
 // connKey is the context key of a request's trackedConn.
 type connKey struct{}
 
-// withConn stores the connection and the client's address in the connection's context.
-// Doing this once per connection avoids copying each request, and a blocking query would
-// keep that copy in memory.
+// withConn stores the connection and the client's address in the connection's context. Storing them per request instead would copy
+// each request, and a blocking query would keep the copy in memory.
 func (s *Server) withConn(ctx context.Context, c net.Conn) context.Context {
 	if at, ok := c.RemoteAddr().(*net.TCPAddr); ok {
 		ctx = rpc.WithSource(ctx, at.AddrPort().Addr().Unmap())

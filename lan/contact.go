@@ -14,8 +14,8 @@ const (
 	// contactTimeout limits a probe of a server that gossip reports as failed. It therefore also limits how long a dead server
 	// stays in use.
 	contactTimeout = time.Second
-	// contactPause is the interval between probes of a server that gossip reports as failed. On client agents the interval is at
-	// least contactPerMember times the pool size. Client agents also multiply it by contactSlower while gossip reaches another
+	// contactPause is the interval between probes of a server that gossip reports as failed. Client agents probe less often. Their
+	// interval is at least contactPerMember times the pool size, and is multiplied by contactSlower while gossip reaches another
 	// server.
 	contactPause, contactPerMember, contactSlower = time.Second, 2 * time.Millisecond, 10
 	// contactMemory is how long an unresponsive server is still probed after the gossip pool has dropped it.

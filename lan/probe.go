@@ -39,8 +39,8 @@ func (p *Pool) Reachable(ctx context.Context, name, address string) bool {
 	return err == nil
 }
 
-// absentReachable pings a node that is not in the pool. The catalog stores no gossip ports, so the ping goes to this server's port
-// number and to any ports known for the node's address from before this server restarted.
+// absentReachable pings a node that is not in the pool. The catalog stores no gossip ports, so the port is a guess. It tries this
+// server's own gossip port, and any ports that the node's address used before this server restarted.
 func (p *Pool) absentReachable(ctx context.Context, name, address string) bool {
 	ip, err := netip.ParseAddr(address)
 	if err != nil {

@@ -19,16 +19,17 @@ type Config struct {
 	RetryAfter   time.Duration  // how long to serve the cached result after a failure before retrying
 	MinInterval  time.Duration  // minimum interval between updates of a watched result
 	Clock        boottime.Clock // measures the ages of results; optional
-	// AwaitsRestore, if non-nil, reports whether the current servers may have replaced the given
-	// cluster without restoring its data yet. If so, that cluster's results are served as stale.
+	// AwaitsRestore reports whether the given raft cluster may have been replaced by a new cluster that has not restored its data
+	// yet. If so, the old cluster's cached results are served as stale. Optional.
 	AwaitsRestore func(cluster string) bool
 	// Source, if non-nil, returns the state of a datacenter and a service according to the agent's views. It must not block.
 	Source func(datacenter, service string) Source
 }
 
-// Source is the state of a result's datacenter and service according to the agent's views. The cache relies on the views because
-// they receive heartbeats, whereas a blocking query cannot tell an idle server from a dead one. Polling instead would cost one call
-// per second for each query and agent.
+// Source is the state of a result's datacenter and service according to the agent's views.
+//
+// The cache's own blocking queries cannot tell an idle server from a dead one. The views can, because they receive heartbeats. The
+// alternative, polling, would cost one call per second for each query and agent.
 type Source struct {
 	Current bool   // the datacenter is reachable and has a leader
 	Far     bool   // a call to the datacenter's servers needs more time than Config.FetchTimeout

@@ -132,9 +132,11 @@ func (c *Cache) start(r *run) bool {
 	return true
 }
 
-// abandon marks r as abandoned if it is still running, and reports whether it did. Until r ends, further queries for the same name
-// can be answered from the cache without waiting. The outdated result is true if r has shown the cached result to be wrong; drained
-// is r.drained.
+// abandon records that the DNS query has stopped waiting for run r. Until r ends, further queries for the same name can be answered
+// from the cache without waiting.
+//
+// abandoned is false if r had already finished. outdated is true if r has shown the cached result to be wrong. drained is
+// r.drained.
 func (c *Cache) abandon(r *run) (abandoned, outdated bool, drained *entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -148,11 +150,11 @@ func (c *Cache) abandon(r *run) (abandoned, outdated bool, drained *entry) {
 	return true, r.outdates, r.drained
 }
 
-// fetchInSteps executes a query. A query for the local datacenter first runs without failover, so that the DNS query learns early
-// whether it must wait longer for a failover.
+// fetchInSteps executes a prepared query. A query for the local datacenter first runs without failover, so that the DNS query
+// learns early whether it must wait longer.
 //
-// If a failover is needed, a cached result from the local datacenter is known to be wrong. If the local datacenter has drained
-// instances, they serve as the result until the failover finds other instances.
+// If the first step shows that a failover is needed, a cached local result is outdated. Any drained local instances replace that
+// result until the failover finds other instances.
 func (c *Cache) fetchInSteps(ctx context.Context, r *run) (Answer, error) {
 	first := r.ask
 	first.NoFailover = r.datacenter == ""
@@ -164,7 +166,7 @@ func (c *Cache) fetchInSteps(ctx context.Context, r *run) (Answer, error) {
 	c.mu.Lock()
 	switch e := c.entry(r.key); {
 	case kept || e != nil && e.answer.Datacenter != a.Datacenter:
-	case e != nil && a.behind(&e.answer): // the server is lagging, and its failover would skip local instances that it lacks
+	case e != nil && a.behind(&e.answer): // Do not fail over: the server lacks the local instances only because it is lagging.
 		c.mu.Unlock()
 		return Answer{}, fault.Newf(fault.Unavailable, "the server has older data than the cached result of prepared query %q", r.name)
 	case len(a.Instances) > 0 && r.generation == c.generation:

@@ -27,8 +27,8 @@ func (c *Cache) rewatch(e *entry, ask authdns.PreparedQuery) {
 			began, before := c.cfg.Clock.Now(), c.cfg.source(ask.Datacenter, "")
 			a, err := c.fetch(ctx, ask, index)
 			asOf, after := c.cfg.Clock.Now(), c.cfg.source(ask.Datacenter, service)
-			// If this process was suspended, the reply may be much older than it seems. A suspension leaves the view stale, and
-			// later with a new session. In both cases, date the reply from the start of the call.
+			// If this process was suspended during the call, the reply may be much older than it seems. A stale view or a new
+			// session is a sign of that, so date the reply from the start of the call.
 			if after.Session != before.Session {
 				asOf, after.Version = began, 0
 			} else if !after.Current {

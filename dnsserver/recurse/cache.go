@@ -32,11 +32,10 @@ func (c CacheConfig) validate() error {
 	return nil
 }
 
-// cache holds the answers of upstreams. It is bounded by their number and their total size.
+// cache holds upstream answers, bounded in number and in total size.
 //
 // It evicts by the SIEVE algorithm. A cursor (the hand) moves from old entries to new ones, and removes the first entry that was
-// not used since the hand last passed it. During a flood of names that are queried only once, the hand stays among the flood's
-// entries.
+// not used since the hand last passed it. A flood of names that are queried only once therefore evicts mostly its own entries.
 type cache struct {
 	start time.Time // times in entries are relative to start
 

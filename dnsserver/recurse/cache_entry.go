@@ -204,8 +204,8 @@ func (e *entry) expires() time.Duration { return e.at + time.Duration(e.lifetime
 // age returns the whole seconds since the reply was received.
 func (e *entry) age(now time.Duration) uint32 { return uint32(max(now-e.at, 0) / time.Second) }
 
-// minRefreshed is the shortest lifetime, in seconds, of an answer that is refreshed before it expires. A caching upstream answers a
-// refresh with the remainder of the old TTL. Without this minimum, each refresh would therefore trigger another.
+// minRefreshed is the shortest TTL, in seconds, for which an answer is refreshed before it expires. A caching upstream answers a
+// refresh with the short remainder of the old TTL. Without a minimum, that answer would trigger the next refresh, and so on.
 const minRefreshed = 10
 
 // wantsRefresh reports whether a fresh answer is in the last tenth of its lifetime, and nobody has refreshed it yet.

@@ -22,7 +22,8 @@ const (
 	// recheckEvery is how often a full quota checks whether its oldest query is overdue. The oldest query can change between
 	// checks.
 	recheckEvery = 50 * time.Millisecond
-	// A client is modest if it has fewer queries than 1/modestPart of a quota's limit. Modest clients get free slots first.
+	// modestPart decides which clients get free slots first: those that hold fewer than limit/modestPart slots, where limit is the
+	// size of the quota.
 	modestPart = 4
 )
 

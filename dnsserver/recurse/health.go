@@ -123,9 +123,9 @@ func (r *Recursor) markDown(u *remote, zone string, began time.Time, err error) 
 	return true
 }
 
-// probe queries an upstream for the zone's SOA record, or for the root's NS records if zone is empty. It also sends u.question,
-// because a resolver without internet access does not answer for the root. It returns a reply, preferring a usable one, or an error
-// if neither query got a reply.
+// probe queries an upstream for the zone's SOA record, or for the root's NS records if zone is empty. It also repeats a recent
+// client question, because a resolver without internet access does not answer for the root. It returns a reply, preferring a usable
+// one, or an error if neither query got a reply.
 func (r *Recursor) probe(ctx context.Context, u *remote, zone string) (*dns.Msg, error) {
 	questions := []dns.Question{{Name: ".", Qtype: dns.TypeNS, Qclass: dns.ClassINET}}
 	if zone != "" {

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// minLetters is the minimum number of letters that a name needs for loop detection. With ten
-	// letters, another client picks the same random capitalization once in 1,024 queries. A looping
-	// query with fewer letters is coalesced with the original lookup and times out with it.
+	// minLetters is how many letters a name needs for its random capitalization to identify a looping query. With ten letters,
+	// another client picks the same capitalization once in 1,024 queries. A loop with a shorter name goes undetected: the query
+	// joins the original lookup and times out with it.
 	minLetters = 10
 )
 

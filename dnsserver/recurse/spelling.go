@@ -60,8 +60,8 @@ func (x exchange) askSpelled(ctx context.Context, spelled string) (*dns.Msg, rep
 	return m, rep, nil
 }
 
-// deniesAgain repeats the mixed-case query and reports whether the answer is still NXDOMAIN. Without this check, a name created
-// just before the lower-case retry would turn random case off.
+// deniesAgain repeats the mixed-case query and reports whether the answer is still NXDOMAIN. This rules out that the lower-case
+// retry succeeded only because the name had just been created, which would wrongly disable case randomization.
 func (x exchange) deniesAgain(ctx context.Context, spelled string) bool {
 	m, _, err := x.until(2).ask(ctx, spelled)
 	return err == nil && m.Rcode == dns.RcodeNameError

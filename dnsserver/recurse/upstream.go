@@ -35,9 +35,11 @@ type remote struct {
 	mu        sync.Mutex
 	delay     time.Duration // moving average of the time to a reply
 	repliedAt time.Time
-	failures  int          // queries that failed since the last reply
-	reported  bool         // the outage was reported, so log the recovery
-	question  dns.Question // sent by probes: the last question that the upstream answered, or was skipped for while down
+	failures  int  // queries that failed since the last reply
+	reported  bool // the outage was reported, so log the recovery
+	// question is the client question that probes repeat. It is the latest question that the upstream answered, or missed while it
+	// was down.
+	question  dns.Question
 	spelling  spelling
 	lastErr   error
 	lastErrAt time.Time

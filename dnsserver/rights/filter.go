@@ -42,7 +42,7 @@ func (f *Filter) Apply(ctx context.Context) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if secret == f.Token() { // otherwise the token has changed, and a later call applies it
+	if secret == f.Token() { // if the token has changed meanwhile, a later call applies the new token
 		f.Answers(f.Saved.fallBack(f.Authorizer, secret, filter, err))
 		f.Transfers(filter, err)
 	}

@@ -18,11 +18,11 @@ import (
 	"go.uber.org/zap"
 )
 
-// Saved keeps the permissions of a server's DNS token on disk, if only the primary datacenter can resolve the token. If the server
-// restarts while the primary is unreachable, it answers DNS with the saved permissions.
+// Saved stores on disk the permissions of a server's DNS token. It is used for tokens that only the primary datacenter can resolve.
+// If the server restarts while the primary is unreachable, it answers DNS with the saved permissions.
 //
-// Those answers are marked as stale. Without the primary, the server cannot verify the agents' tokens either, so it rejects their
-// health check updates.
+// Those answers are marked as stale, because health data is then out of date: the server cannot verify the agents' tokens either,
+// and rejects their check updates.
 type Saved struct {
 	path    string
 	primary *acl.Resolver
@@ -60,8 +60,8 @@ func Load(dir string, primary *acl.Resolver, log *zap.Logger) *Saved {
 	return s
 }
 
-// Aging returns a function that reports the age of the server's DNS answers. Normally the age is state(). While the saved
-// permissions are in use, it is raised so that the answers count as stale. s may be nil.
+// Aging wraps state, a function that reports the age of the server's DNS answers. While the saved permissions are in use, the
+// wrapper raises the age so that the answers count as stale. s may be nil.
 func (s *Saved) Aging(state func() time.Duration) func() time.Duration {
 	if s == nil {
 		return state

@@ -19,8 +19,8 @@ import (
 // announcer sends the NOTIFY messages for user-defined zones. It keeps one queue of zones per secondary, so a secondary that is
 // down costs one message a minute, however many zones it has.
 //
-// Only the leader of a datacenter notifies all secondaries. A follower notifies the secondaries that have transferred the zone from
-// that follower, because they may reject any other sender.
+// The raft leader notifies all secondaries. A follower notifies only the secondaries that it has served the zone to, because a
+// secondary may reject a NOTIFY from any other server.
 type announcer struct {
 	s    *Server
 	wake chan struct{}

@@ -97,8 +97,8 @@ func (r trackingSource) Service(ctx context.Context, datacenter, name string) (*
 // Zones returns nil, so that the builder's lookups see only the catalog and no user-defined zones.
 func (trackingSource) Zones(context.Context) *dnszone.List { return nil }
 
-// withLastingDrains returns svc with drains that do not expire. One serial must mean the same records on all servers at all times,
-// so a drain applies until the leader deletes it. Drains of the whole datacenter are omitted, because the transferred zone has no
+// withLastingDrains returns svc with drains that apply until the leader deletes them. A drain that expired by the clock would
+// change the records without changing the serial. Drains of the whole datacenter are omitted, because the transferred zone has no
 // other datacenter to fail over to.
 func withLastingDrains(svc *view.Service) *view.Service {
 	if svc == nil || svc.Rules == nil || len(svc.Rules.Drains) == 0 {

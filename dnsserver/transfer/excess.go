@@ -7,9 +7,9 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// warnOfExcess logs the first name in the agent's domain that has too many records of one type for BIND. The warning cannot be
-// returned in the response to a write: agents register services in the background, and a check that starts passing also adds
-// records.
+// warnOfExcess logs the first name in the agent's domain that has more records of one type than BIND accepts. It logs because there
+// may be no API response to put the warning in: agents register services in the background, and a check that starts passing also
+// adds records.
 func (f *updater) warnOfExcess(sorted []record) {
 	for i := dnszone.BINDLimit; i < len(sorted) && !f.excessLogged; i++ {
 		if !sorted[i].sameSet(sorted[i-dnszone.BINDLimit]) {

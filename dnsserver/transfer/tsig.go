@@ -85,7 +85,7 @@ func (s *Signer) Pack(m *dns.Msg) ([]byte, error) {
 	}
 	m.SetTsig(dns.CanonicalName(s.key.Name), s.key.algorithm(), fudge, time.Now().Unix())
 	sig := m.IsTsig()
-	if s.code != 0 { // echo the client's time, or it would report a clock error instead
+	if s.code != 0 { // echo the client's timestamp, so that a clock error does not mask s.code
 		sig.Error, sig.TimeSigned, sig.Fudge = s.code, s.at, s.fudge
 	}
 	switch s.code {

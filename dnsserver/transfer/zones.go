@@ -101,9 +101,9 @@ func (o *offer) start() *dns.SOA { return o.soa }
 
 func (o *offer) send(out *stream) (incremental bool, err error) {
 	serial, asked := serialOf(out.query)
-	// A secondary with a higher serial gets the full zone, although RFC 1995 prescribes only the SOA record. The secondary ignores
-	// the lower serial until its copy expires. After the expiry, NSD still asks by IXFR, and would wait forever if the reply had
-	// only the SOA record.
+	// Reply with just the SOA record only if the serials are equal. RFC 1995 prescribes that reply for a secondary with a higher
+	// serial too, but NSD would never recover from it. A secondary ignores the lower serial until its copy expires, and even then
+	// NSD asks by IXFR. It therefore gets the full zone.
 	if asked && serial == o.soa.Serial {
 		return true, errors.Join(out.add(o.soa), out.flush())
 	}

@@ -15,8 +15,8 @@ const (
 	// settleTime is how long polling goes on after a change. It covers the pause between two blocking
 	// queries, during which a further change is not seen.
 	settleTime = 2 * pingInterval
-	// maxSkipped is the maximum number of consecutive polls that a service skips while the followed cluster is unchanged. The poll
-	// after those catches changes that advance no index, such as new permissions of the token.
+	// maxSkipped is how many polls in a row a service may skip while the followed cluster is unchanged. An occasional poll is
+	// needed to catch changes that advance no index, such as new permissions of the token.
 	maxSkipped = 59
 )
 

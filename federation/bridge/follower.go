@@ -41,8 +41,8 @@ type follower struct {
 	reads     chan struct{} // semaphore for non-blocking service reads
 	life      context.Context
 	wg        sync.WaitGroup
-	// sawServers records whether the last service list included "consul". The seed method sets it to true if there are previously
-	// imported services. Afterwards only decodeNames uses it.
+	// sawServers records whether the last service list included the "consul" service. It starts as true if services were imported
+	// before. After follower.seed, only decodeNames accesses it.
 	sawServers bool
 
 	mu        sync.Mutex
@@ -173,9 +173,9 @@ func (f *follower) service(name string) *service {
 	return s
 }
 
-// expectsInstances reports whether s has instances and is still in the service list. If so, an empty response must not remove the
-// instances, because Consul does not always flag results filtered by ACLs. They are removed when s disappears from the service
-// list.
+// expectsInstances reports whether service s has known instances and is still in the service list. An empty response for such a
+// service is not trusted, because Consul does not always flag results that ACLs have filtered. The instances are removed only when
+// s leaves the service list.
 func (f *follower) expectsInstances(s *service) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

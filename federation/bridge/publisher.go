@@ -25,11 +25,10 @@ const (
 	secondAudit = requestTimeout
 )
 
-// publisher registers the local services in the source for the duration of one leadership term.
+// publisher registers the local services in the followed Consul cluster during one leadership term.
 //
-// Nodes are published under a suffixed name. With the original name, the source's leader would keep
-// deregistering a node that left its gossip pool, and an agent of that name still running there
-// would remove the services it does not know.
+// It adds a suffix to node names, because the original names would cause two conflicts. Consul's leader would keep deregistering a
+// node that has left its gossip pool. A Consul agent that still runs under that name would remove the published services.
 type publisher struct {
 	*Bridge
 	in        *session

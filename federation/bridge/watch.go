@@ -192,8 +192,8 @@ func (r *reader) fail(err error, repeated bool) {
 	}
 	r.throttle(err)
 	r.due.set(r.alive.at, r.changed)
-	// Only persistent failures set r.tried. Any other failure may be the start of an outage, and must not make the copy count as
-	// loaded while this result is missing.
+	// Count the request as tried only if the failure is persistent. A transient failure must not let the copy count as fully loaded
+	// while this result is missing.
 	lasting := repeated || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errFiltered) ||
 		refuses(err) && consulhttp.Status(err).Code == http.StatusForbidden
 	r.index = 0

@@ -173,7 +173,8 @@ func (p *Pools) RefreshDatacenters(ctx context.Context) {
 	}
 }
 
-// certain returns known, but turns false into view.ErrJoining while the list of datacenters may be incomplete.
+// certain passes on whether a datacenter is known. For an unknown datacenter it returns view.ErrJoining while the list of
+// datacenters may be incomplete.
 func (p *Pools) certain(known bool) (bool, error) {
 	if !known && p.Joining() {
 		return false, view.ErrJoining
@@ -205,13 +206,13 @@ func (p *Pools) startsWithoutDatacenters() bool {
 	return (len(p.cfg.WAN.RetryJoin) > 0 || dials) && len(p.saved) == 0 && p.inWAN()
 }
 
-// linksReturn is how long a restored hub waits for its sites to redial their links. Sites retry at least every 4 s, so the hub
-// waits only linksReturn/2 once it has reached any remote datacenter.
+// linksReturn is how long a hub datacenter waits, after a restore, for other datacenters to redial their links to it. They retry at
+// least every 4 s, so the wait is halved once any remote datacenter is known.
 const linksReturn = 20 * time.Second
 
-// awaitsLinks reports whether this server may belong to a hub that was just restored on empty disks and is waiting for its sites to
-// redial. The hub cannot discover the sites itself: neither its files nor its backup list them, and other datacenters reach them
-// only through the hub.
+// awaitsLinks reports whether this datacenter may be a hub that was just restored on empty disks, and is waiting for other
+// datacenters to redial their links. A hub cannot discover those datacenters itself: they are in neither its files nor its backup,
+// and are reachable only through the hub.
 func (p *Pools) awaitsLinks() bool {
 	age := time.Since(p.created)
 	if !p.cfg.AcceptsLinks || !p.inWAN() || age > linksReturn || age > linksReturn/2 && len(p.WANDatacenters()) > 1 {

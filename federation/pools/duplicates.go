@@ -20,8 +20,8 @@ func (p *Pools) Recheck(addr string) {
 	}
 }
 
-// AcceptCluster switches dc to the duplicate cluster of that name, and returns the cluster now in use. It updates the router's
-// server list before it returns.
+// AcceptCluster switches to the second cluster that claims the datacenter name dc, and returns the cluster now in use. It updates
+// the router's server list before it returns.
 func (p *Pools) AcceptCluster(dc string) (string, error) {
 	pool := p.wan.Load()
 	if pool == nil {
@@ -31,14 +31,14 @@ func (p *Pools) AcceptCluster(dc string) (string, error) {
 	return pool.AcceptCluster(dc)
 }
 
-// Unused reports whether cluster may be a duplicate, running beside the cluster that this server uses for dc.
+// Unused reports whether the given raft cluster may be a duplicate: a second cluster that claims the datacenter name dc.
 func (p *Pools) Unused(dc, cluster string) bool {
 	pool := p.wan.Load()
 	return pool != nil && pool.Unused(dc, cluster)
 }
 
-// Successor returns a Caller for a server of the duplicate cluster that AcceptCluster would accept. It returns nil if there is no
-// such server, or if dc's current cluster is up.
+// Successor returns a Caller for a server of the cluster that AcceptCluster would switch dc to. It returns nil if there is no such
+// server, or if dc's current cluster is up.
 func (p *Pools) Successor(dc string) rpc.Caller {
 	if pool := p.wan.Load(); pool != nil {
 		if sv, ok := pool.Successor(dc); ok {

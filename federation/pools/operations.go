@@ -84,7 +84,8 @@ func (p *Pools) ForceLeave(_ context.Context, in *rpc.ForceLeaveRequest) error {
 	}
 	if w != nil {
 		for _, name := range []string{in.Node, in.Node + "." + p.self.Datacenter} {
-			// A name without the datacenter suffix refers to a server of this cluster, never to a server of a duplicate cluster.
+			// A name without the datacenter suffix refers to a server of this cluster, never of another cluster with the same
+			// datacenter name.
 			members := slices.DeleteFunc(w.Members(), func(m lan.Member) bool { return name != in.Node && w.IsDuplicate(m.Server) })
 			if known(members, name) {
 				return w.ForceLeave(name, in.Prune)

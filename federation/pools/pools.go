@@ -106,7 +106,7 @@ type Pools struct {
 
 	refreshing sync.Mutex  // serializes refresh
 	learning   atomic.Bool // true until learnDatacenters has finished
-	restoring  atomic.Bool // a local server was seen that is about to restore an archive into a new cluster
+	restoring  atomic.Bool // gossip has shown a local server that is about to restore a snapshot into a new cluster
 }
 
 // New creates an agent's gossip pools. Call Use, and then Open to start them.

@@ -16,8 +16,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// AsksServers reports whether completing e requires asking the servers of all datacenters which agents ignore a DNS zone. Plain
-// catalog names, such as web.service.consul, belong to no user-defined zone and need no such call.
+// AsksServers reports whether explanation e needs a call to the servers of all datacenters, to find the agents that ignore a DNS
+// zone. The call is needed only with ACLs, and never for a plain catalog name such as web.service.consul.
 func AsksServers(b *edge.Base, e *dnsserver.Explanation) bool {
 	return b.Settings().ACLs && (e.Label == "" || e.Record != nil || len(e.Steps) > 0)
 }

@@ -38,8 +38,8 @@ func Upstreams(b *edge.Base, dns Server, probe bool) edge.Handler {
 	}
 }
 
-// ReadableUpstreams filters all down to the recursors and the servers of the forwarded zones that a token may see. Zone names in
-// the result have no trailing dot.
+// ReadableUpstreams returns the upstreams that a token may see: the recursors, and the servers of the forwarded zones that it may
+// read. Zone names in the result have no trailing dot.
 func ReadableUpstreams(all []recurse.Status, reads func(acl.Resource, string) bool) []recurse.Status {
 	some := []recurse.Status{}
 	for _, u := range all {

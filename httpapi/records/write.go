@@ -160,9 +160,11 @@ func (h handlers) delete(w http.ResponseWriter, r *http.Request, zone string) (a
 	return dnszone.Result{Zone: out.Zone.Description(), Changed: true}, nil
 }
 
-// await waits until a write to zone z has reached this agent's DNS server, and adds a warning after ownWait. It first polls until
-// the write is replicated to the local datacenter. It then waits for the agent to reach the local raft index of the write, which
-// works without a subscription to the zone.
+// await waits until a write to zone z has reached this agent's DNS server. After ownWait it gives up and adds a warning to the
+// response.
+//
+// It polls until the local datacenter has replicated the write, and then waits for the agent to reach the write's local raft index.
+// Waiting by index works even if the agent does not subscribe to the zone.
 func (h handlers) await(ctx context.Context, w http.ResponseWriter, z dnszone.Info, deleted bool) {
 	ctx, cancel := context.WithTimeout(ctx, ownWait)
 	defer cancel()

@@ -15,8 +15,8 @@ const (
 	// recheck is how often a watch polls for changes that the views do not announce: staleness, lost datacenters and ACL
 	// permissions. The polling also keeps the subscriptions alive.
 	recheck = time.Second
-	// maxVersions limits how many questions have their index remembered between requests. An evicted question gets a new, higher
-	// index at its next request.
+	// maxVersions limits the number of distinct queries whose last index is remembered between requests. An evicted query gets a
+	// new, higher index at its next request.
 	maxVersions = 1 << 16
 )
 
@@ -42,8 +42,8 @@ type watch struct {
 	next     chan struct{} // closed when the index of res changes
 }
 
-// await returns the result for q as soon as its index differs from known, or after wait at the latest. If known was issued by
-// another agent, await returns at once, because such an index does not tell which result the caller has.
+// await returns the result for q once its index differs from the client's index (known), or when the wait time is over. It returns
+// at once for an index from another agent, because that index does not identify the result that the client has.
 func (h *Handler) await(ctx context.Context, q *question, known uint64, wait time.Duration) (*result, error) {
 	h.listen.Do(func() { h.deps.Views.OnChange(h.changed) })
 	w := h.join(q)

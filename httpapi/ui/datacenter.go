@@ -123,7 +123,7 @@ func datacenter(c *call, pg *page) error {
 	f.estimate(places)
 	d := &datacenterData{Site: s, Hub: f.Hub, linkLists: f.linkLists(c, s)}
 	if pg.Data = d; !s.Silent() {
-		leaderless := pg.Leaderless // restored below: the flag describes c.dc, but drainsOf reads from s
+		leaderless := pg.Leaderless // Preserve the flag of the page's datacenter: drainsOf may overwrite it while reading datacenter s.
 		d.Drains = drainsOf(c, pg, s.Name)
 		pg.Leaderless = leaderless
 	}

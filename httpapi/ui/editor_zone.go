@@ -277,7 +277,7 @@ func recordDraft(c *call, zone string) (*draft, error) {
 	if at := slices.IndexFunc(out.Sets, func(s *dnszone.Set) bool { return s.Key() == wanted.Key() }); at >= 0 {
 		stored = out.Zone.Record(out.Sets[at])
 		d.Index, ttl.Value = out.Sets[at].ModifyIndex, strconv.FormatUint(uint64(out.Sets[at].TTL), 10)
-	} else if !c.r.PostForm.Has("action") { // for a submitted form, go on: the editor reports a conflict and keeps the input
+	} else if !c.r.PostForm.Has("action") { // a submitted form gets a conflict instead, which keeps the user's input
 		return nil, missing("This record does not exist.")
 	}
 	d.Fields = []field{valueField("", stored.Data...)}

@@ -73,8 +73,8 @@ func (n *flowNode) pruned(targets, zones int) *flowNode {
 	return root
 }
 
-// limited returns a copy of n with no more than most children. If n has more, the children with the smallest traffic shares are
-// merged into one node.
+// limited returns a copy of n with at most the given number of children. If n has more, the children with the smallest traffic
+// shares are merged into one node.
 func (n *flowNode) limited(most int, noun string) *flowNode {
 	ranked := slices.Clone(n.children)
 	slices.SortStableFunc(ranked, func(a, b *flowNode) int { return int(1e9 * (b.Share - a.Share)) })

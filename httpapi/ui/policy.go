@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// maxFormLegs is the maximum number of split rows in the form. It is one more than a traffic split may have, so that the config
-	// entry's validation reports the limit.
+	// maxFormLegs is the maximum number of traffic split rows in the form. It allows one row too many on purpose, so that the user
+	// sees the config entry's validation error.
 	maxFormLegs = 33
 	// maxLegOptions limits the total number of options in the datacenter drop-downs of all split rows. Above it, the form uses text
 	// inputs.
@@ -196,8 +196,8 @@ func editedPolicy(service string, stored *configentry.Entry, f url.Values) (*con
 	return e, nil
 }
 
-// policyFormOf loads the form for a service's traffic policy. If the URL holds valid unsaved edits, draft applies them. Otherwise
-// draft is nil.
+// policyFormOf loads the form for a service's traffic policy. If the URL holds valid unsaved edits, it also returns a function that
+// applies them to the stored policy. Without such edits, that function is nil.
 func policyFormOf(c *call, service string) (form *policyForm, draft policyFunc) {
 	const kind = configentry.KindTrafficPolicy
 	known := c.datacenters(c)

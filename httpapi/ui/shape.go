@@ -18,8 +18,9 @@ const (
 	// maxFields limits the total size in bytes of a form's fields. The "value" field, which holds a document or KV value, is not
 	// counted.
 	maxFields = 64 << 10
-	// maxUnencoded limits how many raw quotes, angle brackets and NULs a form may contain. Browsers percent-encode these
-	// characters. A rejected form is displayed again, and HTML escaping expands each of them to as many as five bytes.
+	// maxUnencoded limits how many raw quotes, angle brackets and NULs a form may contain. The limit bounds the page that
+	// redisplays a rejected form, where HTML escaping expands each such character to up to five bytes. Browsers are not affected,
+	// because they percent-encode these characters.
 	maxUnencoded = 32 << 10
 )
 

@@ -160,8 +160,8 @@ type federation struct {
 	Denied   bool   // the token lacks operator:read, which is needed to see the paths
 }
 
-// readFederation returns all datacenters with their states from c.availability. Hub is the datacenter in the URL. If that
-// datacenter is unresponsive, the Datacenters pages use the local datacenter as Hub instead.
+// readFederation returns all datacenters with their states from c.availability. The result's Hub, the center of the diagram, is the
+// datacenter in the URL. If that datacenter is unresponsive, the Datacenters pages center on the local datacenter instead.
 func readFederation(c *call) *federation {
 	f, own := new(federation), c.Settings().Datacenter
 	hub, names := c.dc, c.datacenters(c)

@@ -21,9 +21,10 @@ import (
 type Limits struct {
 	Total      int
 	PerAddress int
-	// Replace makes the Limiter evict an idle connection, rather than refuse a new connection, when Total is reached. The Limiter
-	// prefers to evict from an address that has more idle connections than the new client. Failing that, a client with few idle
-	// connections may evict from any address. The server must call Conn.Busy to protect active connections.
+	// Replace makes the Limiter evict an idle connection, rather than refuse a new one, when Total is reached. The evicted
+	// connection preferably belongs to a client with more idle connections than the new client. If there is none, the longest-idle
+	// connection is evicted, provided that the new client has few idle connections. The server must call Conn.Busy to protect
+	// active connections.
 	Replace bool
 	// WaitingBytes limits the total number of bytes read from idle connections.
 	WaitingBytes int64
@@ -34,8 +35,8 @@ type Limits struct {
 const fairShare = 8 << 10
 
 const (
-	// few is a threshold of idle connections. A client below it may always evict the longest-idle connection, whichever address
-	// that connection comes from.
+	// few limits eviction. A client with fewer idle connections than this may always evict the longest-idle connection of any
+	// client.
 	few = 8
 	// looked is how many of the longest-idle connections are considered for eviction.
 	looked = 32
@@ -145,9 +146,9 @@ func (d *Limiter) enter(raw net.Conn) *Conn {
 	return c
 }
 
-// yielding returns the idle connection to evict to make room for newcomer, or nil. It prefers an address that has more idle
-// connections than newcomer. A newcomer with many idle connections may not evict from its own address, because a flood would keep
-// the process busy evicting. d.mu must be held.
+// yielding returns the idle connection to evict for a new connection from the given address, or nil. It prefers to evict from an
+// address with more idle connections. An address with many idle connections may not replace its own, because a flood would keep the
+// process busy evicting. d.mu must be held.
 func (d *Limiter) yielding(newcomer netip.Addr) *Conn {
 	if !d.limits.Replace {
 		return nil

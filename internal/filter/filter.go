@@ -124,8 +124,8 @@ type rewriter struct {
 	redirect Redirect // optional
 }
 
-// absent writes a guard that makes the following term evaluate to result if an element of path
-// is missing. It returns the closing text to write after the term.
+// absent writes an existence check in front of the next term. If an element of path is missing, the guarded term evaluates to the
+// given result. absent returns the closing text to write after the term.
 func (w *rewriter) absent(path []string, s scope, result bool) (end string) {
 	if !w.guard {
 		return ""
@@ -167,8 +167,8 @@ func (w *rewriter) absent(path []string, s scope, result bool) (end string) {
 	return ")"
 }
 
-// present and known return a guard's operator for a map key and a pointer, respectively. The
-// guard reads "missing or TERM" if result is true, and "exists and TERM" otherwise.
+// present returns the operator that tests a map key in an existence check; the function known does the same for a pointer. The
+// check reads "missing or TERM" if result is true, and "exists and TERM" otherwise.
 func present(result bool) grammar.MatchOperator {
 	if result {
 		return grammar.MatchNotIn

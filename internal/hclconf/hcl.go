@@ -43,7 +43,8 @@ func (o Options) Parse(name string, src []byte) (*Node, error) {
 		return nil, errs.err()
 	}
 	// Mask "${" and "%{". They have no meaning here, but the lexer tracks their nesting, and an unbalanced brace would make it run
-	// past the end of the string. Masking breaks only quotes inside "${...}", so if parsing fails, retry with "${" unmasked.
+	// past the end of the string. Masking in turn breaks strings with quotes inside "${...}". If parsing fails, therefore retry
+	// with "${" unmasked.
 	node, err := o.parseTokens(name, src, blot(src, '$', '%'))
 	if err != nil && bytes.Contains(src, []byte("${")) {
 		if nested, err2 := o.parseTokens(name, src, blot(src, '%')); err2 == nil {

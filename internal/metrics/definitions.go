@@ -12,8 +12,8 @@ const (
 	ReplicationLag    = "lag"
 )
 
-// ReplicationStopped names the gauge that is 1 while replication is stopped because the primary datacenter no longer holds the data
-// that was replicated from it.
+// ReplicationStopped names a gauge that is 1 while replication is stopped. Replication stops if the primary datacenter has lost the
+// data that was replicated from it.
 const ReplicationStopped = "leader.replication.stopped"
 
 // replicated are the kinds of replicated data.

@@ -60,8 +60,9 @@ type Config struct {
 type Deps[K comparable, V any] struct {
 	// List returns the full list of the source. While List fails, entries change only through Reported.
 	List func(ctx context.Context) (List[K, V], error)
-	// Reported returns an entry updated with the source's latest events, or false if an event has ended the entry. The loop calls
-	// it for all entries while List fails or is slow, and otherwise for the entries that List.Keep retains. It may be nil.
+	// Reported applies the source's latest events to an entry. It returns false if the entry should be removed. While Deps.List
+	// fails or is slow, the loop calls Reported for all entries. At other times, it does so only for the entries that List.Keep
+	// retains. Reported may be nil.
 	Reported func(V) (V, bool)
 	Target   Target[K, V]
 	Equal    func(a, b V) bool
@@ -224,7 +225,7 @@ func (l *Loop[K, V]) list(ctx context.Context) (list List[K, V], err error) {
 		case <-listed:
 			return list, err
 		case <-time.After(slowList):
-			_ = l.applyReported(ctx) // compare retries and reports failed changes afterwards
+			_ = l.applyReported(ctx) // the comparison that follows retries and reports failed changes
 		}
 	}
 }

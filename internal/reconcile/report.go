@@ -30,7 +30,7 @@ type Problem struct{ Object, Error string }
 type outcome struct {
 	entries          int
 	written, removed uint64
-	invalid, refused map[string]error // errors by object: invalid from the source, refused from the target
+	invalid, refused map[string]error // errors by object, from the source and from the target respectively
 	outdated         bool             // part of the source's list was stale
 }
 

@@ -12,9 +12,9 @@ func (d *Protocol) AuthorityExpiry() (time.Time, bool) {
 	return end, !end.IsZero()
 }
 
-// authorityExpiry returns when CA expiry will leave this agent's certificate without a valid chain. CAs outside its chains are
-// ignored, so a newer CA cannot hide an expiry and a retired CA raises no alarm. If there is no chain, authorityExpiry returns the
-// latest expiry of any CA.
+// authorityExpiry returns the time at which this agent's certificate loses its last valid chain because a CA expires. Only CAs in
+// the certificate's chains count, so an unrelated CA can neither hide an expiry nor raise a false alarm. If there is no chain, the
+// result is the latest expiry of any CA.
 func (l *loaded) authorityExpiry(authorities []*x509.Certificate, now time.Time) time.Time {
 	if len(authorities) == 0 {
 		return time.Time{}

@@ -21,8 +21,8 @@ type kind struct {
 	// anyName skips hostname verification. Between agents only the CA matters, unless
 	// verify_server_hostname is on.
 	anyName bool
-	// asks requests a client certificate even when none is required, because raft needs one. It
-	// is off for HTTPS, where it would make browsers prompt the user.
+	// asks makes the listener request an optional client certificate, which raft connections need. It is false for HTTPS, where the
+	// request would make browsers prompt the user.
 	asks bool
 }
 

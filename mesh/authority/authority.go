@@ -22,8 +22,8 @@ type Config struct {
 	Domain      string        // DNS domain
 	AutoEncrypt bool          // issue certificates to client agents
 	// File is the optional CA configuration from the agent's config files. If it is set, the first leader creates the CA
-	// immediately. Otherwise the CA is created on first use. Waiting keeps the data of a cluster without a mesh readable by earlier
-	// releases. It also keeps a new cluster empty for a snapshot restore.
+	// immediately. If it is nil, the CA is created on first use, for two reasons: earlier releases can still read the data of a
+	// cluster without a mesh, and a new cluster stays empty for a snapshot restore.
 	File *ca.Config
 }
 

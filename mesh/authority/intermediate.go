@@ -52,7 +52,8 @@ func (a *Authority) signIntermediate(ctx context.Context, s *ca.State, role, tex
 		return "", err
 	}
 	template := caTemplate(s, role, settings.IntermediateCertTTL, root)
-	// Allow CAs below a secondary's intermediate: after a promotion, that intermediate must cross-sign the new root.
+	// Let a secondary datacenter's intermediate sign CA certificates. If that datacenter is promoted to primary, its intermediate
+	// must cross-sign the new root.
 	template.MaxPathLenZero = role != "sec" || !secondariesMayCrossSign(s.Roots.Active())
 	text, err := p.SignIntermediate(ctx, s.RootSigner(), csr, template)
 	if err != nil {

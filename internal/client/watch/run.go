@@ -27,8 +27,8 @@ type Calls struct {
 	// Failed is called with a query's error and the delay before the retry. Returning an error
 	// stops the watch. Optional.
 	Failed func(err error, again time.Duration) error
-	// CheckRights returns a CutError if ACLs have removed items from the new result, value. last is the previous result. The error
-	// is passed to Failed, and Changed is not called. CheckRights is optional; package watchrights implements it.
+	// CheckRights compares the new result (value) with the previous result (last), and returns a CutError if ACLs have removed
+	// items. The watch then calls Failed instead of Changed. CheckRights is optional; package watchrights implements it.
 	CheckRights func(ctx context.Context, client *api.Client, q *Query, last, value any) error
 	// Token returns a context that is canceled when the client's token changes, which restarts
 	// the query immediately. Optional.
