@@ -31,8 +31,8 @@ func (s *Server) Subscribe(ctx context.Context, r push.Request, wake func()) (vi
 // streamWarningEvery is the shortest time between two warnings about sessions by gRPC.
 const streamWarningEvery = time.Minute
 
-// subscribeByStream serves a subscription session over gRPC, the protocol of the unsupported release 0.1.0. It warns instead of
-// refusing, because release 0.2.0 falls back to the same stream, and the stream does not identify the agent's release.
+// subscribeByStream serves a subscription session over gRPC, as the unsupported release 0.1.0 requests it. It logs a warning but
+// accepts the session, because release 0.2.0 uses gRPC as a fallback and the two releases cannot be told apart.
 func (s *Server) subscribeByStream(ctx context.Context, c rpc.Stream) error {
 	s.streamWarning.Do(func() {
 		s.Log.Warn("an agent subscribes with the protocol of release 0.1.0, which is no longer supported: "+

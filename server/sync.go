@@ -92,9 +92,9 @@ func senderOf(in *rpc.SyncRequest) string {
 	return ""
 }
 
-// checkOwner refuses an agent's change to a node that is registered with a different node ID. Otherwise the agent's services would
-// resolve to the other node's address, and would replace the other node's services. agentID is "" if the change is not known to
-// come from an agent, which skips the check.
+// checkOwner rejects an agent's change if the node name is registered with a different node ID. The change would replace the other
+// node's services, and make the agent's services resolve to the other node's address. An empty agentID skips the check; it means
+// that the sender is not known to be an agent.
 func (s *Server) checkOwner(node, agentID string) error {
 	if agentID == "" {
 		return nil

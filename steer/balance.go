@@ -7,11 +7,11 @@ import (
 )
 
 // Balance applies the target's load-balancing algorithm, and returns the index in shares of the instance that gets a connection.
-// drawn is the index that the weighted pick chose. Balance considers only instances in the same locality level, so that the
-// algorithm does not change the traffic shares of legs and levels.
+// drawn is the index of an instance that was picked by weight. Balance chooses only within that instance's locality level, so that
+// it moves no traffic between levels or between the legs of a split.
 //
-// source is the Key of the client. open returns the number of open connections to shares[n], or false if that instance must not be
-// used.
+// source is a hash of the client (see Key). open returns the number of open connections to shares[n], or false if that instance
+// must not be used.
 func Balance(shares []Share, drawn int, source uint64, open func(n int) (int64, bool)) int {
 	picked := shares[drawn]
 	if picked.Target.Balance != catalog.LeastConnections && picked.Target.Balance != catalog.SourceHash {

@@ -74,8 +74,8 @@ func (p *Policy) keepsAll(t Target, first bool) bool {
 	return !p.spills() || slices.ContainsFunc(p.levels(&t, t.Instances, first), func(l Level) bool { return l.Keeps == 1 })
 }
 
-// overlaps reports whether the last target may share instances with an earlier target that spills traffic to it. Shared instances
-// count only once, so the last target may keep less traffic than keepsAll predicts.
+// overlaps reports whether the last target may share instances with an earlier target that spills traffic to it. A shared instance
+// counts only for the earlier target, so the last target may absorb less traffic than keepsAll predicts.
 func (p *Policy) overlaps(targets []Target) bool {
 	last := targets[len(targets)-1]
 	return p.spills() && slices.ContainsFunc(targets[:len(targets)-1], func(t Target) bool {

@@ -56,8 +56,8 @@ func (p *Picker) one(first, end int) int {
 	return first
 }
 
-// best picks a node in [first, end) by weighted rendezvous hashing: each node gets a pseudo-random time from seed and its key, and
-// the earliest wins. Removing a node thus affects only the seeds for which that node won.
+// best picks a tree node in [first, end) by weighted rendezvous hashing. Each node gets a pseudo-random time, derived from seed and
+// the node's key, and the earliest time wins. Removing a node thus affects only the seeds for which that node won.
 //
 // If free is set, best considers only instances that can still be added to the reply, and returns -1 if there is none.
 func (p *Picker) best(first, end int, seed uint64, free bool) int {
@@ -90,8 +90,9 @@ func (p *Picker) more(first, end, room int) {
 	}
 }
 
-// all picks every slot in [first, end) while there is room. An instance that is warming up is included with a probability equal to
-// its Warmth. Listing it last would not reduce its traffic, because clients ignore the order.
+// all adds every instance in the slots [first, end) to the reply while there is room. An instance that is warming up is included
+// with a probability equal to its Warmth. The alternative, listing it last, would not reduce its traffic, because clients ignore
+// the order.
 func (p *Picker) all(first, end, room int) {
 	count, start := end-first, 0
 	if p.l.Mode() == AtRandom {

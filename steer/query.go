@@ -49,8 +49,8 @@ func (s *Site) Fill(t *Target, now time.Time) {
 	}
 }
 
-// AddFailover appends to c.Sites the failover targets of choice that have usable instances. Drained instances count, because their
-// drain may end.
+// AddFailover appends to c.Sites each failover target in choice.Targets that has usable instances. Drained instances count as
+// usable, because their drain may end.
 func (c *Candidates) AddFailover(choice *Choice) {
 	for n, t := range choice.Targets {
 		s := Site{Datacenter: t.Datacenter, Instances: slices.Clone(t.Instances), Drains: t.Drains, Lost: t.Lost}

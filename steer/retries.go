@@ -7,8 +7,8 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Retries returns the instances that get no traffic, grouped in the order in which a client should try them after all others have
-// failed: farther locality levels, failover targets, legs with weight 0, and then drained instances in the same order. Share values
+// Retries returns the instances to try after all instances that get traffic have failed. The groups are in order of preference:
+// farther locality levels, failover targets, split legs with weight 0, and then drained instances in the same order. Share values
 // are relative to their group.
 func (c *Choice) Retries() (groups [][]Share) {
 	if len(c.Used) == 0 {

@@ -16,7 +16,7 @@ type Policy struct {
 	Traffic *catalog.Policy // nil if the name has none
 	Client  Client
 	Now     time.Time
-	All     bool // use every target that has instances; of Traffic, only LastResort and MaxStale apply
+	All     bool // use every target that has instances; ignores Traffic except for LastResort and MaxStale
 	Adopt   bool // if Traffic is nil, use the policy of the first target that has one
 	// Fixed makes a leg without healthy instances try its failover targets before its traffic goes to the other legs of the split.
 	// This is how Consul's service splitters behave.
@@ -100,8 +100,8 @@ func (c *Choice) Steered() bool {
 	return c.Policy.Traffic != nil || slices.ContainsFunc(c.Targets, func(t Target) bool { return len(t.Drains) > 0 })
 }
 
-// Only divides the traffic again among the instances for which has returns true, such as those with an IPv6 address. It keeps c's
-// used targets and c.Resort. So while one address type has healthy instances, a query for the other type never fails over to a
+// Only restricts c to the instances that satisfy the predicate, such as those with an IPv6 address, and divides the traffic again.
+// It adds no targets and keeps c.Resort. For example, while there are healthy IPv4 instances, an AAAA query never fails over to a
 // standby datacenter or to failing instances.
 func (c Choice) Only(has func(*Target, *catalog.Instance) bool) Choice {
 	targets := slices.Clone(c.Targets)
@@ -226,8 +226,8 @@ func (c *Choice) lastResort(o Other) bool {
 	return o.Health == Unreachable && last != "" || o.Health == Failing && last == catalog.ResortCritical
 }
 
-// mostRecent returns the index of the target that has instances and the most recent data. If several such targets are current, it
-// returns the first, or all of them if Policy.All is set.
+// mostRecent returns the index of the target with the most recent data, ignoring targets without instances. If several targets are
+// Current, it returns the first or, with Policy.All, all of them.
 func (c *Choice) mostRecent(instances [][]*catalog.Instance) []int {
 	var best []int
 	for i, t := range c.Targets {

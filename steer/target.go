@@ -36,7 +36,7 @@ type Target struct {
 	Age   time.Duration // time since the instances were confirmed
 	Err   error         // why the State is Unknown
 	// Lost is set if failover should skip the datacenter; see Verdict. It is independent of State: a datacenter that has just
-	// returned is Current, but still lost.
+	// recovered is Current, but stays Lost for BackAfter.
 	Lost bool
 	// LastCurrent is when the datacenter was last confirmed. It ranks lost targets.
 	LastCurrent time.Time
@@ -111,8 +111,8 @@ func (t *Target) Drained() (list []*catalog.Instance) {
 	return list
 }
 
-// InEffect returns the drains that have not ended. If spelled is set, the queried name includes the datacenter explicitly, and
-// drains of the whole datacenter are ignored.
+// InEffect returns the drains that have not ended. Set spelled if the queried name includes the datacenter explicitly; InEffect
+// then omits drains of the whole datacenter.
 func InEffect(drains []*catalog.Drain, now time.Time, spelled bool) (active []*catalog.Drain) {
 	for _, d := range drains {
 		if d != nil && now.Before(d.Until) && !(spelled && d.Whole()) {

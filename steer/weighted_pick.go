@@ -42,8 +42,9 @@ type Record uint32
 // Alone marks a Record that cannot be in a reply together with others, such as an alias.
 const Alone Record = 1 << 31
 
-// WeightedPick encodes c for drawing replies. c must have an instance. The most argument limits the records per reply, with 0 for
-// no limit; the policy may lower it. record must return small numbers, optionally with the Alone bit set.
+// WeightedPick encodes c for drawing replies. c must have an instance. A nonzero value of most limits the records per reply, and
+// the policy may lower that limit. The record callback numbers each instance's DNS record. It must return small numbers, optionally
+// with the Alone bit set.
 func (c *Choice) WeightedPick(mode Mode, most int, record func(*Target, *catalog.Instance) Record) WeightedPick {
 	traffic := c.Policy.traffic()
 	if n := traffic.AnswerCount(); n > 0 && (most == 0 || n < most) {

@@ -64,7 +64,8 @@ func (s *Store) noteCommitted(term, index uint64) {
 	}
 }
 
-// noteLeading records that this server was the established leader at t, and that no other one had been elected.
+// noteLeading records that this server's state was up to date at time t, because it was the established leader and no other leader
+// had been elected.
 func (s *Store) noteLeading(t time.Time) {
 	s.progress.mu.Lock()
 	defer s.progress.mu.Unlock()

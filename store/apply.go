@@ -23,7 +23,8 @@ const enqueueTimeout = 10 * time.Second
 func (s *Store) Register(ctx context.Context, r *catalog.Registration) (uint64, error) {
 	if len(r.Grace) > 0 && s.RequireLevel(capability.Outage) != nil {
 		plain := *r
-		plain.Grace = nil // older servers ignore Grace and end the sessions, and all servers must behave alike
+		// Older servers ignore Grace and would end the checks' sessions. Clear it, so that all servers apply the entry alike.
+		plain.Grace = nil
 		r = &plain
 	}
 	_, index, err := s.apply(ctx, fsm.TypeRegister, r)
@@ -50,8 +51,8 @@ func (s *Store) apply(ctx context.Context, t fsm.Type, body any) (any, uint64, e
 	return s.applyAtLeast(ctx, capability.First, t, body)
 }
 
-// applyAtLeast is like apply, but assumes that all servers support the given capability level. Use it only if that was checked, or
-// if the stored data already require that level.
+// applyAtLeast is like apply, but assumes that all servers support the given capability level. The caller must have verified this,
+// or the stored data must already require that level.
 func (s *Store) applyAtLeast(ctx context.Context, shared capability.Level, t fsm.Type, body any) (any, uint64, error) {
 	if !s.IsLeader() {
 		return nil, 0, s.notLeader()
@@ -60,7 +61,8 @@ func (s *Store) applyAtLeast(ctx context.Context, shared capability.Level, t fsm
 	if t.ChangesHealth() && s.state.UsesWarmup() {
 		now = time.Now().UnixMilli()
 	}
-	if now != 0 || max(s.fsm.LevelFor(t, body), s.fsm.NewestField(t)) > shared { // otherwise every release understands the whole command
+	if now != 0 || max(s.fsm.LevelFor(t, body), s.fsm.NewestField(t)) > shared {
+		// The command may use features above the assumed capability level, so look up the level that all servers support.
 		shared = max(shared, s.sharedLevel())
 	}
 	body, left, err := s.fsm.Trim(body, shared)
@@ -137,8 +139,8 @@ func (s *Store) readSharedLevel() capability.Level {
 	return sharedLevel(capability.Latest, s.cfg.NodeID, f.Configuration().Servers, s.deps.Pool())
 }
 
-// sharedLevel returns the highest capability level that all cluster members support, given the local server's level and ID. Members
-// missing from the gossip pool are ignored, because they would block new commands forever.
+// sharedLevel returns the highest capability level that all raft members support. own and self are the local server's level and ID.
+// Members missing from the gossip pool are ignored, because their unknown level would block newer commands forever.
 func sharedLevel(own capability.Level, self string, members []raft.Server, pool []Candidate) capability.Level {
 	for _, c := range pool {
 		in := slices.ContainsFunc(members, func(sv raft.Server) bool { return string(sv.ID) == c.ID })

@@ -124,8 +124,8 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	return err
 }
 
-// replaceState makes st the state of all servers, at a raft index of at least index. It raises the serials of st's DNS zones above
-// the serials in replaced.
+// replaceState makes st the state of all servers. index is the minimum raft index of the new state. replaced holds the DNS zone
+// serials of the old state; the new state's serials are raised above them.
 func (s *Store) replaceState(ctx context.Context, st *state.State, index uint64, replaced []dnszone.Mark) error {
 	n, err := s.running()
 	if err != nil {
@@ -162,8 +162,8 @@ func (s *Store) isPrimary(c state.Cluster) bool {
 	return cmp.Or(c.Promotion.InForce(configured).Last().Datacenter, configured) == s.cfg.Datacenter
 }
 
-// writeImage adapts st for a restore into the cluster described by into, whose servers all support the capability level shared. It
-// encodes st as a snapshot with the given index, and returns a temporary file, rewound to the start.
+// writeImage prepares st for a restore, and encodes it as a snapshot with the given index. It returns a temporary file, rewound to
+// the start. The argument into describes the destination cluster, and shared is the capability level that all its servers support.
 func (s *Store) writeImage(st *state.State, into state.Cluster, shared capability.Level, index uint64,
 	replaced []dnszone.Mark) (out *os.File, size int64, err error) {
 	c := restoredInto(into, st.Cluster(), shared)
@@ -172,8 +172,8 @@ func (s *Store) writeImage(st *state.State, into state.Cluster, shared capabilit
 	}
 	tx := st.Begin(index)
 	tx.ReplaceCluster(c)
-	// Secondary datacenters need no serial jump, because they replicate the primary's serials. A former primary with unsaved
-	// changes needs one: it may still have to ask the new primary to exceed its serials.
+	// Raise the DNS zone serials in the primary datacenter; secondaries replicate them. Also raise them in a former primary with
+	// unsaved changes, which may still have to tell the new primary which serials to exceed.
 	if s.isPrimary(c) || c.Promotion != nil && c.Promotion.Unsaved {
 		if err := tx.JumpSerials(time.Now(), replaced, shared >= capability.Continuity); err != nil {
 			tx.Abort()

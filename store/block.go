@@ -7,8 +7,9 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// ChangeBlock writes, marks or deletes a token block. Only writing checks that all servers support blocks, because a server that is
-// too old cannot read an existing block anyway. The caller must therefore mark or delete only blocks that exist.
+// ChangeBlock writes, marks or deletes a token block, a record that makes this datacenter refuse a token. A write first checks that
+// all servers support blocks. Marking and deleting skip that check, because a stored block already requires the support. The caller
+// must therefore mark or delete only blocks that exist.
 func (s *Store) ChangeBlock(ctx context.Context, c *fsm.ChangeBlock) (uint64, error) {
 	if c.Put != nil {
 		if err := s.RequireLevel(capability.Federation); err != nil {

@@ -54,7 +54,7 @@ type Bootstrapper struct {
 	path string               // pledge file; "" for an in-memory store
 	seed atomic.Pointer[seed] // archive to bootstrap from; nil if there is none or the bootstrap is done
 
-	lock       chan struct{} // held while the promise is checked, changed or acted upon
+	lock       chan struct{} // held while the promise field is checked, changed or acted upon
 	promise    promise
 	maxRound   uint64 // highest round that any server has used
 	lastReason string // most recently logged reason for waiting
@@ -225,8 +225,8 @@ func (f *Bootstrapper) handleVote(call raft.RPC, hand func(raft.RPC)) {
 	}
 }
 
-// run bootstraps the cluster once there are enough servers. When any server has done so, it hands
-// over to watchOrphan, passing along raft's stores.
+// run bootstraps the cluster once there are enough servers. As soon as the local log has an entry, from this or another server's
+// bootstrap, run continues in watchOrphan.
 func (f *Bootstrapper) run(on raftDeps) {
 	tick := time.NewTicker(bootstrapInterval)
 	defer tick.Stop()

@@ -72,7 +72,8 @@ func (s *Store) RequireLevel(level capability.Level) error {
 	return requireLevel(level, s.cfg.NodeID, members, pool)
 }
 
-// continuityOr returns capability.Continuity if all servers are known to have it, and else the given level.
+// continuityOr returns capability.Continuity if all servers are known to support that capability level. If not, it returns its
+// argument.
 func (s *Store) continuityOr(level capability.Level) capability.Level {
 	if s.RequireLevel(capability.Continuity) == nil {
 		return capability.Continuity

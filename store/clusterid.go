@@ -49,12 +49,12 @@ func (f raftDeps) withDisk(d *disk) raftDeps {
 	return f
 }
 
-// initCluster returns the cluster's ID, or "" if it is not known yet. If mint is set and the log is
-// empty (last is 0), it creates an ID and bootstraps raft with only this server. inState is the ID
-// in the replicated state, or "". If seeded is set, the bootstrap is left to installSeed.
+// initCluster returns the cluster's ID, or "" if it is not known yet. inState is the ID in the replicated state, or "". If mint is
+// set and the log is empty (last is 0), initCluster creates an ID and bootstraps raft with only this server. seeded means that the
+// cluster starts from an archive, in which case installSeed does the bootstrap.
 //
-// If initCluster is interrupted, the next start resumes it: the ID is on disk before raft is
-// bootstrapped, and a stored term without a log entry or a vote indicates an interrupted bootstrap.
+// The next start can resume an interrupted call, because the ID is on disk before raft is bootstrapped. An interrupted bootstrap
+// leaves a stored term without a log entry or a vote.
 func (f raftDeps) initCluster(inState string, mint, seeded bool, last uint64) (string, error) {
 	id, err := f.resolveClusterID(inState, mint)
 	if err != nil || !mint || last > 0 {

@@ -58,9 +58,9 @@ const (
 	// rely on it. It exceeds the 600 ms that TCP stalls when a segment is lost twice, so that packet
 	// loss causes fewer elections. raft and checkContact require it to be below heartbeatTimeout.
 	leaseTimeout = 700 * time.Millisecond
-	// commitTimeout is how soon followers learn that an entry is committed if no other entry follows; raft takes up to twice this
-	// long. It delays the followers' views, and so their DNS answers. The transport suppresses the resulting messages while they
-	// carry nothing new.
+	// commitTimeout is how soon followers learn that the last entry is committed; raft takes up to twice this long. It is short
+	// because the followers' DNS answers lag by this much. raft sends an empty message at this interval, which the transport
+	// suppresses if it carries nothing new.
 	commitTimeout = 6 * time.Millisecond
 	// foreignTimeout bounds the request for a new server's cluster ID. It allows for a WAN round
 	// trip and a busy machine.
@@ -124,8 +124,7 @@ func (c Config) raft() *raft.Config {
 	rc.LeaderLeaseTimeout = m * leaseTimeout
 	rc.CommitTimeout = commitTimeout
 	rc.MaxAppendEntries = maxAppendEntries
-	// raft batches disk writes with or without this option. With it, entries still in the channel's
-	// buffer would be dropped at shutdown.
+	// BatchApplyCh would drop the entries that are still in its buffer at shutdown. raft batches disk writes even without it.
 	rc.BatchApplyCh = false
 	rc.SnapshotThreshold = c.SnapshotThreshold
 	rc.SnapshotInterval = c.SnapshotInterval

@@ -96,9 +96,9 @@ func (d *disk) closeLog() error {
 	return log.Close()
 }
 
-// checkMember rejects a data directory that belonged to a single-server cluster under another node
-// ID, because this server would wait for a leader forever. A server that left or was removed may
-// also find just one other server in its log; it is allowed to start, and the leader adds it back.
+// checkMember rejects a data directory from a single-server cluster with a different node ID, because this server would wait for a
+// leader forever. The log of a server that has left or was removed can look the same, listing just one other server. That case is
+// accepted, and the leader adds the server back.
 func (d *disk) checkMember(r replayed, own raft.ServerAddress) error {
 	if len(r.config.Servers) == 0 || slices.ContainsFunc(r.config.Servers, func(sv raft.Server) bool { return sv.ID == d.nodeID }) {
 		return nil

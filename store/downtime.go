@@ -124,9 +124,9 @@ func (r *rejoin) run() {
 	}
 }
 
-// askPeers returns the other live servers with their raft state, ordered by name. They must be asked, because the age of the data
-// cannot distinguish a replaced server from a cluster that was switched off. askPeers uses autopilot's stats call, which every
-// release supports.
+// askPeers returns the other live servers with their raft state, ordered by name. Their state shows whether this server was
+// replaced or the whole cluster was switched off, which the age of the local data cannot tell. askPeers uses autopilot's stats
+// call, which every release supports.
 func (r *rejoin) askPeers(n *node) []rejoinPeer {
 	ctx, cancel := context.WithTimeout(r.s.ctx, foreignTimeout)
 	defer cancel()
@@ -147,8 +147,9 @@ func (r *rejoin) askPeers(n *node) []rejoinPeer {
 	return peers
 }
 
-// next returns the updated verdict for a server with the given cluster ID, raft configuration and last log term. It never lowers
-// v.term, because a peer's newer data still exist after that peer stops.
+// next decides again, from the peers' state, whether this server may take part in elections. cluster, config and term are this
+// server's cluster ID, raft configuration and last log term. next never lowers v.term, because a peer's newer data still exist
+// after that peer stops.
 func (v rejoinVerdict) next(cluster string, config raft.Configuration, term uint64, peers []rejoinPeer) rejoinVerdict {
 	v.objection = errRejoinAlone
 	for _, p := range peers {
@@ -178,8 +179,8 @@ func (p rejoinPeer) objection(cluster string, config raft.Configuration, latest 
 	case cluster != "" && p.ClusterID != "" && p.ClusterID != cluster:
 		return fmt.Errorf("server %s belongs to another cluster: stop the servers of the one that you do not keep", p.Name)
 	case p.hasLeader && p.lastTerm >= latest:
-		// Object even if that leader already has this server as a member, since no election is needed. A leader with an older log
-		// is ignored, because it was elected by servers that have been replaced.
+		// The peer has a leader, so no election is needed, even if this server is still a member. A leader with an older log does
+		// not count, because it was elected by servers that have been replaced.
 		return fmt.Errorf("server %s has a leader, which adds this server if it can reach it", p.Name)
 	case !member && p.ClusterID != "" && p.lastTerm == 0:
 		return fmt.Errorf("server %s has joined the cluster since and does not answer: check its server port and TLS", p.Name)
@@ -195,8 +196,8 @@ func (v *rejoinVerdict) check(term uint64) error {
 	return v.objection
 }
 
-// checkVote returns an error if this server must neither send nor grant a vote request of a
-// candidate whose log ends in the given term.
+// checkVote returns an error if this server must stay out of an election, both as candidate and as voter. term is the term of the
+// candidate's last log entry.
 func (r *rejoin) checkVote(term uint64) error {
 	if v := r.verdict.Load(); v != nil {
 		if err := v.check(term); err != nil {

@@ -16,8 +16,8 @@ func (s *Store) StartDrain(ctx context.Context, d *catalog.Drain) (uint64, error
 	return index, err
 }
 
-// EndDrain deletes a drain and returns it, or nil if no drain has the ID. It works even if some server is too old for drains,
-// because that server cannot read the stored drain anyway.
+// EndDrain deletes a drain and returns it, or nil if no drain has the ID. It does not check that all servers support drains,
+// because a stored drain already requires that support.
 func (s *Store) EndDrain(ctx context.Context, id string) (*catalog.Drain, error) {
 	_, all := s.state.Drains(nil)
 	if !slices.ContainsFunc(all, func(d *catalog.Drain) bool { return d.ID == id }) {

@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// staggerFraction divides the heartbeat timeout to give the delay between followers' candidacies:
-// about 107 ms, which exceeds the one-way latency of a link with a 200 ms round trip.
+// staggerFraction spaces out the followers' candidacies by heartbeatTimeout/staggerFraction, about 107 ms. That exceeds the one-way
+// latency of a link with a 200 ms round trip.
 const staggerFraction = 7
 
 // expediteElection makes followers detect a dead leader as soon as the heartbeat timeout (0.75 s)

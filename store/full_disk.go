@@ -39,7 +39,8 @@ func (s *Store) awaitSpace(cause error) <-chan struct{} {
 	return s.disk.log.AwaitSpace(cause, s.ctx.Done(), s.fail, s.fsm.Applied)
 }
 
-// startWithSpace starts raft once space is closed. It waits again if the disk has filled up meanwhile.
+// startWithSpace waits for the space channel to close, which signals free disk space, and then starts raft. It waits again if the
+// disk has filled up meanwhile.
 func (s *Store) startWithSpace(f raftDeps, known replayed, space <-chan struct{}) {
 	for {
 		select {

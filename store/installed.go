@@ -58,7 +58,8 @@ func (s *Store) watchInstalls() {
 	}
 }
 
-// endsInDeletedEntry reports whether the last entry that raft knows is neither in the log nor the end of its snapshot.
+// endsInDeletedEntry reports whether the entry that raft remembers as its last has been deleted from the log, and is not covered by
+// the snapshot.
 func (n *node) endsInDeletedEntry() bool {
 	entry, snap := n.ends()
 	if entry.index < snap.index || entry == snap {

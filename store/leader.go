@@ -170,7 +170,7 @@ func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
 		err := l.s.await(ctx, n, n.Barrier(0))
 		l.s.transfers.noteRefusal(err)
 		if err == nil && n.CurrentTerm() != term {
-			err = errLeadershipLost // lost and regained, so the barrier may belong to the earlier term
+			err = errLeadershipLost // leadership was lost and regained, so the barrier may belong to the earlier term
 		}
 		if err == nil {
 			err = l.writeClusterInfo(ctx)
@@ -423,9 +423,10 @@ func (s *Store) confirmLeadership() error {
 	return nil
 }
 
-// awaitMajority waits until a majority has acknowledged heartbeats sent no earlier than the given
-// time. It returns false if this server is no longer the leader for term. raft's VerifyLeader
-// triggers these heartbeats but is not sufficient: it also counts non-voters, and replies to
+// awaitMajority waits until a majority has acknowledged heartbeats that were sent at or after the given time. It returns false if
+// this server is no longer the leader for term.
+//
+// raft's VerifyLeader triggers these heartbeats, but its result is not sufficient. It counts non-voters. It also counts replies to
 // earlier messages, which a paused leader finds in its socket buffers on resuming.
 func (s *Store) awaitMajority(term uint64, since time.Time) bool {
 	const recheck = 20 * time.Millisecond // polls for loss of leadership, which takes at most leaseTimeout

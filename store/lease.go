@@ -110,8 +110,9 @@ func (l *lease) CheckCandidacy() error {
 	return nil
 }
 
-// handleVote passes a vote request to raft; a restarted server first waits for its startup promise to
-// expire. If raft grants a vote that would break a promise, the candidate receives an error instead.
+// handleVote passes a vote request to raft, enforcing this server's promise not to vote during a leader's lease. If raft grants the
+// vote while the promise holds, the candidate receives an error instead. A restarted server that has had no contact with a leader
+// first waits for the promise to expire.
 func (l *lease) handleVote(call raft.RPC, hand func(raft.RPC)) {
 	if in, ok := call.Command.(*raft.RequestVoteRequest); ok && in.LeadershipTransfer {
 		hand(call) // the leader has already revoked its lease
@@ -200,8 +201,8 @@ func (l *lease) answeredWithin(id raft.ServerID, term uint64, d time.Duration) b
 	return l.term == term && l.s.deps.Clock.Since(l.sent[id]) <= d
 }
 
-// quorumSent returns the latest heartbeat send time acknowledged by a majority, counting the leader,
-// or the zero time. Only the followers listed in known are counted.
+// quorumSent returns the send time of the newest heartbeat that a majority of voters has acknowledged, or the zero time. The leader
+// and the followers listed in known count towards the majority.
 func quorumSent(sent map[raft.ServerID]time.Time, voters int, known []raft.ServerID) time.Time {
 	var times []time.Time
 	for _, id := range known {

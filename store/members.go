@@ -258,9 +258,11 @@ func (m Members) awaitChange(ctx context.Context, n *node, f raft.Future) error 
 	return m.s.classify(err)
 }
 
-// awaitsFollower reports whether this server is still the leader for term and replicates to the given
-// follower. It returns false for a minute after a leadership transfer starts, because raft rejects
-// writes until replication to the transfer's target has succeeded or failed.
+// awaitsFollower reports whether the transport should keep redialing a follower. This requires that the follower is still a member
+// and that this server is still the leader for term.
+//
+// The result is false for a minute after a leadership transfer starts. raft rejects writes until replication to the transfer's
+// target has succeeded or failed, and redialing would delay the failure.
 func (s *Store) awaitsFollower(id raft.ServerID, addr raft.ServerAddress, term uint64) bool {
 	if s.transfers.beganWithin(time.Minute) {
 		return false

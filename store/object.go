@@ -6,8 +6,8 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// ChangeObject writes or deletes an object of a generic kind. It returns false if the check-and-set condition failed. As with
-// DeleteZone, the caller must delete only objects that exist.
+// ChangeObject writes or deletes an object of a generic kind. It returns false if the check-and-set condition failed. A deletion
+// skips the check that all servers support the kind, so the caller must delete only objects that exist.
 func (s *Store) ChangeObject(ctx context.Context, c *fsm.ChangeObject) (bool, error) {
 	if len(c.Object.Value) > 0 {
 		if err := s.RequireLevel(c.Object.Level); err != nil {

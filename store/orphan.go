@@ -76,8 +76,8 @@ func (f *Bootstrapper) competingCluster(ctx context.Context, n *node) string {
 	return majorityElsewhere(*v.Pledge, f.askAll(ctx, ids, &rpc.PledgeRequest{}))
 }
 
-// majorityElsewhere returns the ID of another cluster if so many of p's servers have joined it that
-// the rest cannot form a majority. Otherwise it returns "".
+// majorityElsewhere checks whether the servers in the bootstrap pledge p can still form a majority. If too many of them have joined
+// another cluster, it returns that cluster's ID. If not, it returns "".
 func majorityElsewhere(p rpc.Pledge, replies map[string]rpc.PledgeReply) string {
 	gone, other := 0, ""
 	for _, m := range p.Set {

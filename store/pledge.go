@@ -57,7 +57,7 @@ type promise struct {
 	Pledge   *rpc.Pledge
 }
 
-// answer processes a request and returns the updated promise and the reply. free indicates that the
+// answer handles a bootstrap coordinator's request, and returns this server's updated promise and the reply. free means that this
 // server has an empty log and has never voted.
 func (v promise) answer(in *rpc.PledgeRequest, free bool) (promise, rpc.PledgeReply) {
 	switch {
@@ -140,7 +140,8 @@ func btoi(b bool) int {
 	return 0
 }
 
-// checkPromises reports whether the promises allow plan p to proceed to pledging, and if not, why.
+// checkPromises checks the replies from the first phase of a bootstrap. It reports whether the coordinator may go on to ask the
+// servers for their pledges, and if not, why.
 func checkPromises(p plan, promises map[string]rpc.PledgeReply) (ok bool, why string) {
 	for _, id := range p.ask {
 		if r, asked := promises[id]; !asked || !r.Granted {

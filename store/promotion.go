@@ -8,15 +8,16 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// RecordPromotion replaces the promotion record. If source is not "", the same log entry stores it as the data ID that this
-// datacenter replicates.
+// RecordPromotion replaces the record of which datacenters were promoted to primary. A non-empty source identifies the data set
+// that this datacenter replicates, and is stored in the same log entry.
 func (s *Store) RecordPromotion(ctx context.Context, r *promotion.Record, source string) error {
 	_, _, err := s.apply(ctx, fsm.TypePromotion, &fsm.SetPromotion{Record: *r, Source: source})
 	return err
 }
 
-// RecordOwnPromotion is like RecordPromotion, for the datacenter being promoted. Its DNS zones may lack the former primary's last
-// changes, so it also makes JumpDue true. While any server runs release 0.3.0, that flag is set only in this server's memory.
+// RecordOwnPromotion is like RecordPromotion, for the datacenter being promoted. It also sets JumpDue, so that the DNS zone serials
+// get raised: the zones may lack the former primary's last changes. While any server runs release 0.3.0, that flag is set only in
+// this server's memory.
 func (s *Store) RecordOwnPromotion(ctx context.Context, r *promotion.Record, source string) error {
 	level := s.continuityOr(capability.First)
 	c := &fsm.SetPromotion{Record: *r, Source: source, JumpDue: level == capability.Continuity}

@@ -77,8 +77,9 @@ func (d *disk) replay(ctx context.Context, known bool) (replayed, error) {
 // markDelay is how long markCommits waits before it saves the commit index to disk.
 const markDelay = time.Second
 
-// markCommits saves the commit index to disk when writes pause. Normally the next log entry records it. Without this, a server that
-// restarts after a crash would serve reads without the last writes until it has a leader again.
+// markCommits saves the commit index to disk shortly after a write. Each log entry records the commit index too, but no entry
+// follows the last write. Without markCommits, a server that restarts after a crash would omit the last writes from reads until it
+// has a leader again.
 func (s *Store) markCommits(n *node, mark *disklog.Mark) {
 	for marked := uint64(0); s.fsm.Wait(marked+1, s.ctx.Done(), n.gone); {
 		marked = s.fsm.Applied()

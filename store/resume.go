@@ -83,9 +83,9 @@ func (s *resumedSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{first}, nil
 }
 
-// resumePointAt returns the resumePoint for restarting raft on the in-memory state, which includes all entries up to applied.
-// snapIndex is the index of raft's current snapshot. Snapshots with a higher index are ignored: a leader has since installed an
-// older snapshot, so they are ahead of the state.
+// resumePointAt returns the resumePoint for restarting raft on the in-memory state. applied is the index of that state, and
+// snapIndex is the index of raft's current snapshot. Snapshots above snapIndex are ignored, because they are ahead of the state.
+// They remain on disk when a leader installs an older snapshot.
 func (f raftDeps) resumePointAt(applied, snapIndex uint64) (resumePoint, error) {
 	snaps, err := f.snaps.List()
 	if err != nil {

@@ -61,8 +61,8 @@ func readSeed(path string) (_ *seed, err error) {
 	return s, err
 }
 
-// CheckRestore verifies the archive of a server that has never run, without writing anything.
-// For other servers Open decides whether the archive is needed.
+// CheckRestore verifies the archive named by c.Restore, without writing anything. It skips the check if the server has run before,
+// because Open then decides whether the archive is needed.
 func (c Config) CheckRestore() error {
 	if c.Restore == "" {
 		return nil

@@ -18,10 +18,9 @@ const (
 	snapshotPauseFactor = 10
 )
 
-// takeSnapshots takes a snapshot after every raft_snapshot_threshold/2 applied entries, as long as
-// snapshots are quick. This speeds up restarts, because loading a snapshot takes half as long as
-// replaying its entries. States that are slow to save fall back on raft's own threshold check, which
-// runs at a random time within a minute.
+// takeSnapshots takes a snapshot after every raft_snapshot_threshold/2 applied entries. This speeds up restarts, because loading a
+// snapshot takes half as long as replaying its entries. After a slow snapshot, takeSnapshots pauses for longer. raft's own
+// threshold check still applies, and runs at a random time within a minute.
 func (s *Store) takeSnapshots(n *node, from uint64) {
 	minPause := max(s.cfg.SnapshotInterval/snapshotsPerInterval, minSnapshotPause)
 	threshold := max(s.cfg.SnapshotThreshold/2, 1)

@@ -10,8 +10,8 @@ import (
 	"consul.internal/store/state"
 )
 
-// RecordSource stores the data ID that this datacenter replicates from its primary. If any server is too old for this field, it
-// stores nothing and returns false.
+// RecordSource stores the ID of the data set (ACLs and config entries) that this datacenter replicates from its primary. If any
+// server is too old for this field, it stores nothing and returns false.
 func (s *Store) RecordSource(ctx context.Context, id string) (bool, error) {
 	if s.sharedLevel() < capability.Outage {
 		return false, nil
@@ -42,8 +42,8 @@ func (s *Store) RuleOutRestore(ctx context.Context) error {
 	return err
 }
 
-// restoredInto returns the cluster record to use after a restore. now is the current record, and saved is the archive's. The
-// restored data keep their data ID if shared, the capability level of all servers, allows storing it.
+// restoredInto returns the cluster record to use after a restore. now is the current record, and saved is the archive's. shared is
+// the capability level that all servers support. If that level is high enough, the result preserves saved.DataID.
 func restoredInto(now, saved state.Cluster, shared capability.Level) state.Cluster {
 	c := saved
 	c.ID, c.Expect, c.Epoch = now.ID, now.Expect, max(now.Epoch, saved.Epoch)+1

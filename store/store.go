@@ -225,7 +225,7 @@ func (s *Store) Open(ctx context.Context) (err error) {
 // only for on-disk stores.
 func (s *Store) afterStart() {
 	s.rejoin.run()
-	s.saveLastSeen() // not earlier, or a restart during the rejoin would forget the long downtime
+	s.saveLastSeen() // only after the rejoin, so that a restart during the rejoin still sees the long downtime
 }
 
 // newGuard wraps Deps.Transport in the guarded transport that raft uses.

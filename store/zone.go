@@ -25,7 +25,8 @@ func (s *Store) PatchZone(ctx context.Context, p *dnszone.Patch) (index uint64, 
 // may be nil.
 func (s *Store) UpdateZone(ctx context.Context, p *dnszone.Patch, r *dnszone.Receipt) (index uint64, err error) {
 	least := capability.Zones
-	if p != nil && p.Head.Settings.Type() != dnszone.Writable { // at a lower capability level, fsm.Trim would turn it into a writable zone
+	if p != nil && p.Head.Settings.Type() != dnszone.Writable {
+		// Secondary and forwarded zones need a higher capability level. Below that level, fsm.Trim would make the zone writable.
 		least = capability.Continuity
 	}
 	if err := s.RequireLevel(least); err != nil {
@@ -45,8 +46,8 @@ func (s *Store) UpdateZone(ctx context.Context, p *dnszone.Patch, r *dnszone.Rec
 	return index, err
 }
 
-// DeleteZone deletes a DNS zone. It does not check that all servers support zones, because a server that is too old cannot read an
-// existing zone anyway. The caller must therefore delete only zones that exist.
+// DeleteZone deletes a DNS zone. It does not check that all servers support zones, because a stored zone already requires that
+// support. The caller must therefore delete only zones that exist.
 func (s *Store) DeleteZone(ctx context.Context, name string) (uint64, error) {
 	level := s.continuityOr(capability.Zones)
 	return s.changeZone(ctx, level, &fsm.ChangeZone{Delete: name, Remember: level == capability.Continuity})
@@ -102,7 +103,8 @@ func (s *Store) changeZone(ctx context.Context, level capability.Level, c *fsm.C
 	return index, err
 }
 
-// ChangeTSIG writes or deletes a TSIG key. As with DeleteZone, the caller must delete only keys that exist.
+// ChangeTSIG writes or deletes a TSIG key. A deletion skips the check that all servers support TSIG keys, so the caller must delete
+// only keys that exist.
 func (s *Store) ChangeTSIG(ctx context.Context, c *fsm.ChangeTSIG) (uint64, error) {
 	level := capability.Zones
 	if c.Put != nil && len(c.Put.MoreZones) > 0 {

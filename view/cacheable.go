@@ -123,8 +123,8 @@ func (m *Mirror) Validity(datacenter string) Validity {
 	return v
 }
 
-// touchesPerIdle is how many times per MirrorConfig.Idle a cached name must be looked up again,
-// so that a name in use is never treated as idle or least recently used.
+// touchesPerIdle is how many times per MirrorConfig.Idle a cache must repeat the lookup of a name that it serves. The mirror does
+// not see cache hits, and would treat the name as idle or least recently used.
 const touchesPerIdle = 10
 
 // cacheHints holds the state that a Mirror needs to implement Cacheable.

@@ -30,9 +30,11 @@ type Validity struct {
 	lostAfter  time.Duration
 }
 
-// Stamp returns a number that changes when the view changes its session, turns stale or current, or when its datacenter is lost or
-// recovers. Set absent for a name that does not exist. That stamp also changes with the name index, because a mirror reports no
-// changes for nonexistent names.
+// Stamp returns a number that changes when cached answers become invalid: the view changes its session, turns stale or current, or
+// its datacenter is lost or recovers.
+//
+// Set absent for a negative answer. The stamp then also changes when any name is added or removed, because a mirror does not call
+// OnChange for nonexistent names.
 func (v *Validity) Stamp(absent bool) uint64 {
 	stamp := v.source
 	if absent {
@@ -55,7 +57,7 @@ const (
 	// Forever is the result of Lasts for an answer that does not expire.
 	Forever = time.Duration(math.MaxInt64)
 	// recheck is how long an answer may be cached if no session keeps it current. The expiry catches changes that Stamp misses,
-	// such as the order of lost datacenters. That order cannot change twice within recheck.
+	// such as which unreachable datacenter has the most recent data. That ranking cannot change twice within recheck.
 	recheck = time.Second
 )
 
@@ -83,9 +85,11 @@ var ErrWouldWait = fault.Newf(fault.Unavailable, "the name is not in this agent'
 
 type noWaitKey struct{}
 
-// NoWait returns a canceled context for lookups whose results are cached. A lookup that would have to wait returns ErrWouldWait.
-// With an ordinary canceled context, the lookup would return a last known answer or fail. A cache must not serve that result to
-// clients that could have waited for a current answer.
+// NoWait returns a canceled context for lookups whose results are cached. With it, a lookup that would have to wait returns
+// ErrWouldWait.
+//
+// An ordinary canceled context is unsuitable, because the lookup would return a stale answer or fail. The cache would then serve
+// that result to clients that could have waited for a current answer.
 func NoWait() context.Context {
 	ctx, cancel := context.WithCancel(context.WithValue(context.Background(), noWaitKey{}, true))
 	cancel()

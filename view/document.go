@@ -64,8 +64,8 @@ func (f *Filter) document(d *changefeed.Document) *changefeed.Document {
 	return nil
 }
 
-// policy returns the mesh policy d, or nil if the token may not read the service's intentions. For catalog.AllServices, it adds the
-// default ACL policy to the result, because that setting is not part of the replicated state.
+// policy filters d, a document with a service's mesh policy. It returns nil if the token may not read the service's intentions. For
+// catalog.AllServices, it adds the ACL system's default (allow or deny), because that setting is not part of the replicated state.
 func (f *Filter) policy(d *changefeed.Document) *changefeed.Document {
 	switch service := d.Policy.Service; {
 	case f.Intentions != nil && !f.Intentions(service):

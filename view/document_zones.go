@@ -112,8 +112,8 @@ func lookupZone(ctx context.Context, v zoneView, apex string) (*dnszone.Zone, St
 	return d.Zone, st, err
 }
 
-// lastZone returns a DNS zone regardless of the token's rights, or nil. For a fall-through zone, callers need it to tell which
-// names are not in the zone and may go to the recursors.
+// lastZone returns a DNS zone regardless of the token's rights, or nil. A zone with FallThrough leaves unknown names to the
+// recursors, so callers need its content even while the token is refused.
 func (l *Local) lastZone(apex string) *dnszone.Zone {
 	return zoneOf(l.dir.documents.load(ZoneSubject(apex)))
 }
@@ -125,8 +125,8 @@ func (m *Mirror) lastZone(apex string) *dnszone.Zone {
 	return last
 }
 
-// keepLastZone saves e's content for lastZone if e holds a fall-through DNS zone. It is called when e is removed because the token
-// was refused or replaced. The caller holds m.mu.
+// keepLastZone saves the entry's DNS zone for lastZone, if the zone has FallThrough set. Call it when the entry is removed because
+// the token was refused or replaced. The caller holds m.mu.
 func (m *Mirror) keepLastZone(e *entry) {
 	if v := e.value.Load(); v != nil && zoneOf(v.document) != nil && v.document.Zone.Settings.FallThrough {
 		m.lastZones.Store(e.subject.Name, v.document.Zone)
@@ -246,8 +246,9 @@ func (m *Mirror) subscribeZones() {
 // eagerZones is the maximum number of small DNS zones that an agent prefetches.
 const eagerZones = 64
 
-// keepZones removes the DNS zones that are missing from the latest zone list, so that a restart does not reload them from disk. If
-// the agent keeps a full copy, keepZones also prefetches up to eagerZones small zones. The caller holds m.mu.
+// keepZones brings the mirror's DNS zones in line with the latest zone list. It removes unlisted zones, so that a restart does not
+// reload them from disk. If the agent has a full copy of the catalog, keepZones also prefetches up to eagerZones small zones. The
+// caller holds m.mu.
 func (m *Mirror) keepZones() {
 	e := m.zones.Load()
 	if e == nil || e.value.Load() == nil {

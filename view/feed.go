@@ -144,8 +144,8 @@ type nameAnnouncement struct {
 }
 
 const (
-	// nameCost is the delay that each subscriber adds between announcements of name index changes. It is ten times the cost of
-	// notifying one subscriber. With 10,000 subscribers, there is one announcement per second.
+	// nameCost paces the announcements of added or removed names. The pause between announcements is nameCost per subscriber, or
+	// one second for 10,000 subscribers. The value is ten times the cost of notifying one subscriber.
 	nameCost = 100 * time.Microsecond
 	// nameBurst is the subscriber count up to which announcements are never delayed.
 	nameBurst = 50

@@ -12,7 +12,7 @@ import (
 // datacenters are exempt, because there are few of them.
 type FullLimits struct {
 	Names  int // maximum size of the name index: services, nodes and addresses
-	Pushes int // limit on changed names per second, multiplied by this server's client agents
+	Pushes int // maximum of (changed names per second) * (client agents at this server)
 }
 
 // DefaultFullLimits returns the default limits of a server.
@@ -40,10 +40,10 @@ type fullFeed struct {
 	clients int                            // number of client agents' subscriptions, including refused ones
 	refusal FullState                      // why client agents get no full copy, or ""
 	large   bool                           // the name index exceeds FullLimits.Names
-	pushes  float64                        // pushes that full copies need, counted even while refused; decays over pushWindow
+	pushes  float64                        // changed names times clients, even while copies are refused; decays over pushWindow
 	counted time.Time                      // when pushes was updated
 	calm    time.Time                      // FullLimits.Pushes counts as exceeded until this time
-	timer   *time.Timer                    // calls judgeFull at the time in calm; may be nil
+	timer   *time.Timer                    // calls judgeFull when calm is reached; may be nil
 	free    time.Time                      // when the accumulated transferCost delay ends
 }
 

@@ -8,7 +8,7 @@ import (
 // change is the key of the reply cache. It identifies a reply that is the same for all subscribers in the same state.
 type change struct {
 	subject  Subject
-	from, to any    // old and new versions of the subject; the old may also be nil (send everything) or an Ask.Sum
+	from, to any    // the subject's old and new versions; from may also be nil (send everything) or a fingerprint (Ask.Sum)
 	rules    string // Filter.Rules of the subscriber
 }
 

@@ -33,7 +33,7 @@ type feedSubscription struct {
 	service *Service
 	visible bool   // the last event had a service or a document
 	sent    any    // the version that was sent last; see change.to
-	index   uint64 // position up to which name index changes have been sent
+	index   uint64 // raft index up to which added and removed names have been sent
 
 	server bool // the subscriber is a server (Ask.Server)
 }
@@ -261,8 +261,8 @@ func (s *feedSession) mayRead(sub *feedSubscription) bool {
 	return sub.filter.service(s.feed.dir.service(sub.subject)) != nil
 }
 
-// change returns the reply cache key for the update that sub needs. The reply cannot be shared
-// if it depends on content that the subscriber kept from an earlier session.
+// change returns the reply cache key for the update that sub needs. shared reports whether other subscribers can use the same
+// reply. It is false if the reply depends on content that this subscriber has from an earlier session.
 func (s *feedSession) change(sub *feedSubscription) (c change, shared bool) {
 	f := s.feed
 	c = change{subject: sub.subject, rules: sub.filter.Rules}
@@ -334,8 +334,8 @@ func (s *feedSession) answer(sub *feedSubscription) *reply {
 	return newReply(e, service)
 }
 
-// mustForget reports whether a subscriber has data that it may not read any more, or
-// subscribes to the name index without the right to read all names.
+// mustForget reports whether ACLs require the subscriber to delete its data for sub. That is the case if the token has lost the
+// right to read the data. For the name index, the token needs the right to read all names.
 func (s *feedSession) mustForget(sub *feedSubscription) bool {
 	dir := s.feed.dir
 	switch {
@@ -360,9 +360,9 @@ func (s *feedSession) mustForget(sub *feedSubscription) bool {
 	return s.feed.present(sub.subject) && !s.mayRead(sub)
 }
 
-// resumes reports whether a subscriber can resume from its position in an earlier session. The ring must hold all changes since
-// that position. If the subscriber sent a fingerprint, the fingerprint is used instead: after the servers' disks are rolled back,
-// the position refers to a different history.
+// resumes reports whether a subscriber can resume from its log position in an earlier session. The ring must hold all changes since
+// that position. The result is false if the subscriber sent a fingerprint of its data, which is more reliable: after the servers'
+// disks are rolled back, a position refers to a different history.
 func (s *feedSession) resumes(sub *feedSubscription) bool {
 	// With ACL filtering, the old content may omit names that have since become readable.
 	return s.feed.deps.FilterFor == nil && !sub.complete && sub.sum == 0 && sub.from.Cluster != "" &&

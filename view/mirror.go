@@ -81,8 +81,8 @@ type MirrorDeps struct {
 	Full   *FullBudget // shared by all mirrors; nil if full_copy.memory_mb is 0, and for a client agent's mirrors of remote datacenters
 	Logger *zap.Logger
 	Clock  boottime.Clock // measures data ages and when a datacenter is lost; shared by all mirrors of an agent; nil means the system clock
-	// Members returns the number of agents in the datacenter, which scales the backoff. In a small datacenter, new names are
-	// announced immediately, so MirrorConfig.Confirm is ignored. Members is nil on a server.
+	// Members returns the number of agents in the datacenter. It is nil on a server. The number scales the reconnect backoff. A
+	// small number also disables MirrorConfig.Confirm, because a small datacenter announces new names immediately.
 	Members func() int
 	// Refused is called with ErrNoToken or ErrOtherToken when a server rejects the mirror's token,
 	// and returns the error to report to lookups. It must not call into the mirror.
@@ -221,14 +221,15 @@ type entry struct {
 	queued   bool          // in the outbox
 	stop     bool          // the server still has a subscription that must be ended
 	seq      uint64        // sequence number of the entry's Ask in this session; 0 if none was sent
-	floor    Position      // upstream.floor when the Ask was sent; a new name's first answer must not be older
+	floor    Position      // minimum position for a new name's first answer: upstream.floor when the Ask was sent
 	waiters  int           // number of lookups waiting for an answer
 	pins     int           // number of holders keeping the subscription alive, even if the name does not exist
 	since    time.Time     // time of the first lookup
 	asked    time.Time     // when the Ask was sent, if its reply measures the round trip
 	changed  chan struct{} // closed by the next event; nil if nothing waits for it
 	failed   error         // error returned to waiting lookups once the entry is removed
-	// the server's version while value is kept from a former cluster; the server's next changes apply to this version
+	// actual is the version to which the server's next changes apply. It is set while lookups get a different value, which comes
+	// from a former cluster or from the full copy.
 	actual *value
 	parts  *Event   // received parts of a large event
 	weight int      // estimated size of parts in bytes

@@ -12,8 +12,8 @@ var errHeldUp = errors.New("this agent was frozen or suspended, so the events th
 const backlogTime = 100 * time.Millisecond
 
 // arrivals estimates when a session's events arrived. An event carries its age at the time of sending, but may then wait in the
-// socket. While the agent runs, connector.watch bounds that wait by ending an unresponsive session. A longer gap between two events
-// therefore means that the agent itself was stalled. All times come from MirrorDeps.Clock.
+// socket while the agent is stalled. A gap between events that exceeds connector.silenceLimit reveals such a stall, because a
+// running agent would have ended the session (see connector.watch). All times come from MirrorDeps.Clock.
 type arrivals struct {
 	last      time.Time // when the previous event was read, or the session was opened
 	heldSince time.Time // when the last event before the agent's latest stall was read
@@ -39,9 +39,9 @@ func (a *arrivals) date(now time.Time, silenceLimit, staleAfter time.Duration) (
 	return now, nil
 }
 
-// dateHeartbeat corrects the estimated arrival time of an overdue heartbeat. The heartbeat may have been delayed by the network, or
-// by a stall too short for the date method to detect. It is backdated to when it was due, unless other events kept arriving in the
-// meantime.
+// dateHeartbeat backdates a late heartbeat to the time when it was due. The heartbeat may have been delayed by the network, or by a
+// stall too short for arrivals.date to detect. The correction is limited to the longest gap between events since the previous
+// heartbeat.
 func (a *arrivals) dateHeartbeat(arrived time.Time, dueAfter time.Duration) time.Time {
 	if !a.beat.IsZero() {
 		waited := min(a.last.Sub(a.beat)-dueAfter, a.longest)

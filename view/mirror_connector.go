@@ -55,8 +55,8 @@ const maxLater = 5 * time.Second
 const pausePerMember = 2 * time.Millisecond
 
 const (
-	// shortSession is the session age below which a timeout raises silenceLimit. If an older session
-	// times out, the server has probably died.
+	// shortSession tells a lossy network from a dead server. If a session times out before this age, the network is probably lossy,
+	// and silenceLimit is raised. If it times out later, the server has probably died.
 	shortSession = 10 * time.Second
 	// longSession is the session age at which silenceLimit is reset.
 	longSession = time.Minute
@@ -146,9 +146,8 @@ func (c *connector) askAfter() time.Duration {
 	return c.cfg.Heartbeat + min(c.cfg.Heartbeat, lateAsk)
 }
 
-// silenceLimit returns how long a server may be silent before the mirror switches servers: one
-// heartbeat interval plus the lesser of two more intervals and lateEnd. The limit grows up to
-// fourfold on a lossy network (see recordEnd).
+// silenceLimit returns how long the mirror waits for an event before it switches servers. The limit is one heartbeat interval plus
+// a margin. It grows up to fourfold on a lossy network (see recordEnd).
 func (c *connector) silenceLimit() time.Duration {
 	limit := c.cfg.Heartbeat + min(2*c.cfg.Heartbeat, lateEnd)
 	return min(limit<<min(c.silent.Load(), 2), maxSilence)

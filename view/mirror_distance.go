@@ -42,9 +42,10 @@ func (m *Mirror) measure(asked time.Time, sample time.Duration) {
 	m.far.Store(d.allowance() > m.cfg.Wait)
 }
 
-// waitUntil returns the deadline for a lookup of e that started at began. While the datacenter is lost, the wait is shorter: only
-// an already connected server can answer, from memory. One round trip shows whether that server has the name, so all lookups of a
-// new name share one deadline. The caller holds m.mu.
+// waitUntil returns the deadline for a lookup of the entry e. began is the lookup's start time. The caller holds m.mu.
+//
+// The wait is shorter while the datacenter counts as lost, because only a server that is already connected can answer, from memory.
+// One round trip shows whether that server has the name, so all lookups of a new name share the first lookup's deadline.
 func (m *Mirror) waitUntil(e *entry, began time.Time) time.Time {
 	now := time.Now()
 	at := m.deps.Clock.At(now)

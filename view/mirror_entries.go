@@ -293,9 +293,9 @@ func (m *Mirror) dropPending() bool {
 	return false
 }
 
-// dropAbsent removes the last known answer for a name that is missing from the name index. If the entry is in use, it keeps the
-// answer and returns false. The caller must then not answer from the index, because a later lookup would return the older answer
-// again.
+// dropAbsent removes the cached answer for a name that the name index no longer lists. It reports whether the caller may answer
+// that the name does not exist. The result is false if the entry is in use and must stay, because a later lookup would return the
+// older answer again.
 func (m *Mirror) dropAbsent(e *entry) bool {
 	if e == nil {
 		return true

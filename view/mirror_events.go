@@ -16,7 +16,7 @@ type nameIndex struct {
 	entry     *entry
 	hashes    *nameSet // nil before the first event
 	all       []uint64 // hashes as a slice, for a Relay; nil after a change
-	dropped   Position // latest position among entries that were removed while their name still existed
+	dropped   Position // newest position of a removed entry whose name existed; an older index cannot prove absence
 	absent    *value   // shared result for all nonexistent names; nil if there is no index
 	refused   bool     // the server rejected the ACL token; resubscribe once the token works
 	refusedAt time.Time
@@ -144,8 +144,8 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 func (m *Mirror) noteReply(session *serverSession, e *entry, refused bool) {
 	if !e.asked.IsZero() {
 		sample := time.Since(e.asked)
-		// This reply may have taken longer than a round trip: a starting server delays the name index, and a server in a secondary
-		// datacenter may ask the primary about a new token. Use the handshake time as an upper bound.
+		// Cap the round-trip sample at the handshake time, because the server may have delayed this reply. A starting server delays
+		// the name index, and a server in a secondary datacenter may ask the primary about a new token.
 		if e == m.index.entry || !session.accepts {
 			sample = min(sample, session.handshake)
 		}
@@ -172,7 +172,8 @@ func (m *Mirror) handleHeartbeat(session *serverSession, t Position, leaderAge t
 		return
 	}
 	if b := session.beat.Load(); b != nil && (t.before(b.position) || !asOf.After(b.asOf)) {
-		if led := leaderAge < LeaderSilence; led != b.hasLeader { // the position is old, but the server has lost or found the leader
+		if led := leaderAge < LeaderSilence; led != b.hasLeader {
+			// Ignore the heartbeat's old position, but record that the server has lost or found its leader.
 			session.beat.Store(&heartbeat{b.position, b.asOf, led})
 		}
 		return
@@ -213,7 +214,7 @@ func (m *Mirror) handleEnd(session *serverSession, e *entry, why Event) error {
 		}
 		own := m.deps.Own
 		if why.Refused == RefusedToken && e.value.Load() != nil && own != nil && own.restore.awaitsToken(own.upstream.cluster()) {
-			return err // the local servers, which relay the name, may be a new cluster too; keep the name as stale
+			return err // Keep the name as stale: the local servers, which relay it, may be a new cluster that lacks the token.
 		}
 		e.seq = 0 // the server has ended the subscription
 		m.remove(e, err)

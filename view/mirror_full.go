@@ -64,14 +64,16 @@ type FullStats struct {
 type fullCopy struct {
 	fullDeps
 
-	state    FullState
-	names    map[Subject]*fullName
-	sums     [fullBuckets]uint64
-	proof    *value // position and time at which the copy was last complete, or nil; its session is set while the state is FullCurrent
+	state FullState
+	names map[Subject]*fullName
+	sums  [fullBuckets]uint64
+	// proof holds the position and time at which the copy was last complete, or is nil. proof.session is set while the state is
+	// FullCurrent.
+	proof    *value
 	complete uint64 // value of versions when proof was set
 	versions uint64 // sum of the versions of all names
 	derived  *derivedNames
-	seen     map[Subject]Position // latest position at which lookups saw each name; an older copy must not answer
+	seen     map[Subject]Position // newest position that lookups saw, by name; the copy must not return older data
 	dotted   int                  // number of nodes with a dot in their name
 	bytes    int
 	expected int         // size in bytes that the server announced; 0 once the copy is current
@@ -169,9 +171,9 @@ func (f *fullCopy) set(s Subject, v *value) {
 	f.versions += n.version(s)
 }
 
-// load reads the full copy from disk. The copy counts as complete only if the versions of its names add up to the saved sum. load
-// returns the position and time at which the copy was complete, or nil. It returns them even if the copy is dropped for exceeding
-// the budget.
+// load reads the full copy from disk, and returns the position and time at which the copy was complete. It returns nil if the
+// loaded names do not match the saved checksum (fullCopy.versions). A copy that exceeds the memory budget is dropped, which does
+// not affect the result.
 func (f *fullCopy) load(date func(*value)) (complete *value) {
 	var proof *Record
 	for _, r := range f.budget.saved.Load(f.datacenter) {

@@ -7,10 +7,12 @@ import (
 	"consul.internal/internal/notify"
 )
 
-// When a relay refuses to serve names because of a DNS token, the subscribing server keeps the session open as a "held" session.
-// The session also determines the route of RPC calls, for this server and its subscribers, and calls must not depend on the DNS
-// token. For lookups, the mirror acts as if disconnected: it serves last known answers, searches for another server, and
-// periodically retries the relay.
+// This file handles a relay that refuses to serve names because of a DNS token. The subscribing server keeps the session open (a
+// "held" session), because RPC calls from that server and its subscribers follow the session's route, and must work regardless of
+// the DNS token.
+//
+// For lookups, the mirror acts as if disconnected: it serves last known answers, searches for another server, and periodically
+// retries the relay.
 
 // heldRetry is how often a mirror retries a relay that refuses to serve names because of a DNS token.
 const heldRetry = time.Second

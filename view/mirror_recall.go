@@ -119,7 +119,7 @@ func (m *Mirror) recall(e *entry) {
 		return
 	}
 	if e.seq != 0 && e.actual == nil {
-		e.actual = old // the reply to e's outstanding Ask is relative to old
+		e.actual = old // the server's pending reply will be a diff against the old value
 	}
 	e.value.Store(v)
 	delete(m.pending, e)
@@ -152,8 +152,8 @@ func (m *Mirror) recallAll(ended *serverSession) {
 	}
 }
 
-// outdate records that lookups have seen the value v for s, so that the full copy does not later answer with older data. It is
-// needed when s has no entry to remember v. v may be nil.
+// outdate records that lookups of the name s have seen the value v, which may be nil. This keeps the full copy from later answering
+// with older data. Call it when the mirror has no entry that remembers v.
 func (f *fullCopy) outdate(s Subject, v *value) {
 	const most = 1 << 12 // the copy usually catches up after only a few names are recorded
 	if v == nil || len(f.seen) >= most || v.resume().before(f.seen[s]) {

@@ -32,7 +32,8 @@ type Record struct {
 
 // Valid reports whether r is well formed. Use it on records read from outside the process.
 func (r *Record) Valid() bool {
-	if r.Subject == fullSubject() { // this record marks when a full copy was complete; Changed holds fullCopy.versions
+	if r.Subject == fullSubject() {
+		// This special record says when a full copy was complete. r.Changed holds the copy's checksum (fullCopy.versions).
 		return r.Datacenter != "" && len(r.Changes) == 0
 	}
 	if r.Zone != nil {

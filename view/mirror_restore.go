@@ -36,8 +36,8 @@ type restoreWindow struct {
 	acceptedBy atomic.Pointer[string] // ID of the cluster that last accepted the token
 }
 
-// note records the cluster and epoch of an event. changed reports whether either is new. replaced additionally requires that an
-// earlier cluster and epoch were known.
+// note records the cluster and epoch of an event's position t. changed reports whether either is new. replaced is like changed, but
+// false for the first position that w sees.
 func (w *restoreWindow) note(t Position) (changed, replaced bool) {
 	if t == (Position{}) || t.sameLife(w.position) {
 		return false, false
@@ -70,8 +70,9 @@ func (w *restoreWindow) inherited(e *entry) bool {
 	return v != nil && !v.absent() && w.isFormer(v.position.Cluster)
 }
 
-// lacks reports whether v is absent, or is a service that has lost all the instances of old. A remaining service resolver does not
-// count as content, because a new cluster replicates resolvers from the primary datacenter.
+// lacks reports whether the new value v has lost the content of old: the name does not exist, or the service has no instances left.
+// A remaining service resolver does not count as content, because even an empty new cluster replicates resolvers from the primary
+// datacenter.
 func (v *value) lacks(old *value) bool {
 	if v.service == nil || old == nil || old.service == nil {
 		return v.absent()
@@ -79,8 +80,8 @@ func (v *value) lacks(old *value) bool {
 	return len(v.service.Instances) == 0 && len(old.service.Instances) > 0
 }
 
-// mustKeep reports whether to keep serving e even if the servers do not know its name, because
-// they replaced a lost cluster and may not have its data yet.
+// mustKeep reports whether the mirror must keep serving the entry e even if the servers do not know its name. That is the case if e
+// comes from a replaced cluster whose data the new cluster may still restore.
 func (w *restoreWindow) mustKeep(e *entry) bool {
 	return w.inherited(e) && w.isOpen()
 }
@@ -147,7 +148,8 @@ func (m *Mirror) keep(e *entry) {
 	e.wake()
 	for sub := range e.relayed {
 		if sub.unconfirmed {
-			// sub will never be confirmed, so its session's heartbeats would confirm nothing. Make the subscriber reconnect.
+			// The server will never confirm sub's stale value, and one unconfirmed subscription keeps the session's heartbeats from
+			// confirming any name. Make the subscriber reconnect.
 			sub.session.failed = errKept
 			sub.session.wake()
 		}

@@ -39,7 +39,7 @@ func (c *connector) search(ctx context.Context, session *serverSession, others f
 	if session.detour.Lossy {
 		lossy = time.After(lossyPause)
 	}
-	tried := 0 // number of servers that earlier searches have tried while the relay refuses the token
+	tried := 0 // offset of the next server to try; carried across searches only while the relay refuses the token
 	for {
 		select {
 		case <-session.doubt:

@@ -91,8 +91,9 @@ func (m *Mirror) nextAsk() (Ask, bool) {
 	return a, true
 }
 
-// measures reports whether an Ask for e is suitable for measuring the round trip to the server. Asks for known names are not,
-// because they are sent in bulk. Nor are Asks to a relay, which may have to ask its own upstream server.
+// measures reports whether the subscription request (Ask) for the entry e can measure the round trip to the server. Requests for
+// cached names are unsuitable, because they are sent in bulk. Requests to a relay are also unsuitable, because the relay may have
+// to ask its upstream server.
 func (m *Mirror) measures(e *entry) bool {
 	if m.cfg.Relayed {
 		return false
@@ -117,8 +118,8 @@ func (m *Mirror) probeAsk() Ask {
 	return Ask{Subject: probeSubject(), From: m.upstream.floor, Whole: true, Secret: m.upstream.secret, Seq: 1}
 }
 
-// heartbeatOverdue forwards the latest heartbeat to relay subscribers before the connector switches servers, or their names
-// would turn stale prematurely.
+// heartbeatOverdue forwards the latest heartbeat to the relay's subscribers before the connector switches servers. This keeps their
+// names from turning stale prematurely during the switch.
 func (m *Mirror) heartbeatOverdue() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -14,7 +14,8 @@ type MirrorStatus struct {
 	InvalidToken bool
 	// Unshared is set if this mirror's Relay recently refused a subscriber because the mirror's token may not read all names.
 	Unshared bool
-	// Behind is nonzero while the servers have a leader but older data than the mirror. It is the raft index that they must reach.
+	// Behind is the raft index that the servers must reach to catch up with the mirror. It is nonzero only while the servers have
+	// older data than the mirror even though they have a leader.
 	Behind uint64
 }
 

@@ -46,7 +46,9 @@ type upstream struct {
 	seq     uint64
 	secret  string   // the ACL token of all Asks
 	floor   Position // highest position seen from any server; see entry.floor
-	awaited Position // value of floor that a server failed to reach despite having a leader; zero once any server reaches it
+	// awaited is set to floor when a server fails to reach that position even though it has a leader. It is cleared once any server
+	// reaches the position.
+	awaited Position
 }
 
 func newUpstream(secret string) upstream {
@@ -183,8 +185,8 @@ func (u *upstream) nextSeq() uint64 {
 	return u.seq
 }
 
-// maxSingle limits concurrent one-off (unreserved) subscriptions. It fits within the 512
-// subscriptions per session that a server accepts beyond an agent's budget.
+// maxSingle limits the concurrent one-off subscriptions, which have no slot in the Budget and end after their first answer. It must
+// not exceed 512, the number of extra subscriptions that a server allows per session.
 const maxSingle = 400
 
 // mayAsk reports whether an Ask for e may be sent now. An unreserved entry must first claim one

@@ -102,8 +102,8 @@ func (j *judge) verdict(now time.Time) *steer.Verdict {
 	return &j.Verdict
 }
 
-// noteHeartbeat updates the decision whether the datacenter is lost. If a relay's heartbeat does not confirm the datacenter, asOf
-// is the time since which the datacenter has been unresponsive.
+// noteHeartbeat updates the datacenter's lost state after a heartbeat. If confirms is true, the datacenter was current at asOf. If
+// it is false and the heartbeat comes from a relay, the datacenter has been unresponsive since asOf.
 func (j *judge) noteHeartbeat(confirms bool, asOf time.Time) {
 	now := j.clock.Now()
 	v := j.verdict(now)
@@ -120,8 +120,8 @@ func (j *judge) noteHeartbeat(confirms bool, asOf time.Time) {
 	j.verdict(now)
 }
 
-// noteEnd updates the decision whether the datacenter is lost, after a session has ended or failed to open. If a local server
-// replies that it does not know the datacenter, then the outage is not caused by this agent's own connection.
+// noteEnd updates the datacenter's lost state after a session has ended or failed to open. A fault.NotFound from a local server
+// counts against the datacenter, because the reply shows that this agent's own connection works.
 func (j *judge) noteEnd(err error) {
 	now := j.clock.Now()
 	if j.relayed && errors.Is(err, fault.NotFound) {
@@ -133,8 +133,8 @@ func (j *judge) noteEnd(err error) {
 	j.verdict(now)
 }
 
-// judged returns st with Lost and LastCurrent filled in. v is the value that st describes, or nil. A value kept from a former
-// cluster counts as lost once it is old enough, even if the new cluster is current.
+// judged returns st with Lost and LastCurrent filled in. v is the value that st describes, or nil. If v comes from a cluster that
+// has been replaced, v's age alone can set Lost, even while the new cluster is current.
 func (m *Mirror) judged(st State, v *value) State {
 	if m.cfg.LostAfter == 0 {
 		return st

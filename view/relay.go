@@ -29,8 +29,8 @@ var ErrRelayed = fault.Newf(fault.Unavailable,
 
 // Subscribe opens a non-blocking session for a transport to drive. See Feed.Subscribe for the constraints on wake.
 //
-// A subscribing server passes limit, the longest relay chain (Detour) that this relay's mirror may use. That server's session ends
-// when the mirror's upstream session ends. For a client agent, limit is nil.
+// limit is nil for a client agent. A server sets it to the longest relay chain that it accepts between this relay and the remote
+// datacenter. A server's session ends when this relay's upstream session ends.
 func (r *Relay) Subscribe(ctx context.Context, limit *Detour, wake func()) (Subscriber, error) {
 	m := r.m
 	s := &relaySession{m: m, cfg: r.cfg, ctx: ctx, server: limit != nil, subscriptions: map[Subject]*relaySubscription{}}

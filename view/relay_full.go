@@ -31,8 +31,8 @@ func (s *relaySession) startFull(sub *relaySubscription, a Ask) error {
 	return nil
 }
 
-// refusalFor returns the FullState to send to sub while the relay itself has no full copy. If only the relay's token was refused, a
-// subscriber with a different token gets FullWaiting and so keeps its copy.
+// refusalFor returns the FullState to send to sub while the relay itself has no full copy. Normally that is FullNoRelay. If the
+// relay's token was refused and sub uses a different token, it is FullWaiting, so that the subscriber keeps its copy.
 func (f *fullCopy) refusalFor(sub *relaySubscription) FullState {
 	if f.state == FullToken && sub.hasOtherToken() {
 		return FullWaiting

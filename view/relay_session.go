@@ -21,7 +21,7 @@ type relaySession struct {
 
 	subscriptions map[Subject]*relaySubscription
 	unconfirmed   int      // number of subscriptions that are unconfirmed
-	deferred      bool     // an unanswered subscription may have left the queue; relayHeartbeat requeues it
+	deferred      bool     // some subscription may have been dequeued without an answer; relayHeartbeat requeues it
 	failed        error    // if non-nil, why the session must end
 	newest        Position // highest position of the changes sent so far
 	beaten        Position // position of the last heartbeat sent

@@ -42,7 +42,8 @@ func withoutDefinitions(i *catalog.Instance) *catalog.Instance {
 // instanceOf returns c's instance without check definitions, which servers of release 0.3.0 still send.
 func instanceOf(c changefeed.Change) *catalog.Instance { return withoutDefinitions(c.Instance) }
 
-// scrubDefinitions erases r from disk if it contains check definitions, and saves it again from v, which has none.
+// scrubDefinitions removes any check definitions from the saved record r. It erases r from disk and saves it again with the content
+// of v, the loaded value, which has no definitions.
 func scrubDefinitions(in Storage, r Record, v *value) {
 	if r.HasDefinitions() {
 		in.Drop(r.Datacenter, r.Subject, true)

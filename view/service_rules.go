@@ -94,9 +94,9 @@ func (s *Service) rulesChange() changefeed.Change {
 	return changefeed.Change{Op: changefeed.ResolverSet, Resolver: s.Rules.Resolver}
 }
 
-// withRules appends the rules of s to the changes for a resuming subscriber. The subscriber's rules may be wrong even if its
-// position is current: release 0.2.0 drops policies, drains and routing, and a server of release 0.3.0 sends each drain with every
-// name.
+// withRules appends the service's rules to the changes for a resuming subscriber. The rules are always resent, because an older
+// release may have left the subscriber with wrong rules at a current position. Release 0.2.0 drops policies, drains and routing,
+// and a server of release 0.3.0 attaches every drain to every name.
 func (s *Service) withRules(changes []changefeed.Change) []changefeed.Change {
 	rules := s.rulesChange()
 	if slices.ContainsFunc(changes, func(c changefeed.Change) bool { return c.Op == rules.Op }) {

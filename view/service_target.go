@@ -55,9 +55,9 @@ func (r *Rules) FailoverOf(home catalog.Target) []catalog.Target {
 	return out
 }
 
-// Defining returns the rules in which to look up a failover target's subset. It prefers r, the target's rules. If r lacks the
-// subset, it falls back to home, the same service's rules in the original datacenter. The fallback is needed because datacenters
-// without a common primary do not share resolvers.
+// Defining returns the rules that define a failover target's subset. r holds the target's rules, and home holds the same service's
+// rules in the original datacenter. Defining falls back to home if r lacks the subset, because datacenters without a common primary
+// do not share resolvers.
 func (r *Rules) Defining(subset string, home *Rules) *Rules {
 	if r.Defines(subset) {
 		return r

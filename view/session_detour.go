@@ -2,9 +2,9 @@ package view
 
 // Detour describes the chain of relays between a server and a remote datacenter. The zero value is a direct connection.
 //
-// A server that subscribes to a relay sends a limit for the relay's own Detour. The server's Detour is then that limit plus one
-// relay. The server's session ends when the relay's upstream session ends. The relay count therefore strictly decreases towards the
-// remote datacenter, so relays cannot form a loop.
+// Relays cannot form a loop, because the relay count strictly decreases towards the remote datacenter. A subscribing server tells
+// the relay how long the relay's chain may be, and counts its own chain as that limit plus one. The relay ends the session when its
+// upstream session ends, since its next chain may be longer.
 type Detour struct {
 	Relays int  `cbor:",omitempty"`
 	Lossy  bool `cbor:",omitempty"` // a relay runs release 0.2.0 or earlier, which drops drains and traffic policies

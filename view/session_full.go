@@ -140,8 +140,9 @@ func (s *fullSender) note(subject Subject, old *content, now content) {
 	}
 }
 
-// begin compares the subscriber's bucket fingerprints, sums, with the server's in v, and queues the first reply. v may have missed
-// the changes already in s.unsent, so the buckets of those changes count as different.
+// begin finds the buckets in which the subscriber's copy differs, and queues the first reply. sums holds the subscriber's
+// fingerprint of each bucket, and the survey v holds the server's. A bucket with a change in s.unsent always counts as different,
+// because the survey may have missed that change.
 func (s *fullSender) begin(sums []uint64, v *survey) {
 	var differs [fullBuckets]bool
 	unsent := map[Subject]*content{}
@@ -206,9 +207,9 @@ func (s *fullSender) chunk(update func(Subject, *content) []Event) (events []Eve
 	return events, &Progress{State: FullCurrent}
 }
 
-// fullUpdate returns the event that changes a subscriber's content for s from old to now, or false if no event is needed. old is
-// nil if the subscriber's content is unknown. In that case a deletion needs no event, because the subscriber deletes the names that
-// were not sent.
+// fullUpdate returns the event that updates one name in a subscriber's full copy, or false if no event is needed. now is the
+// current content. old is the subscriber's content, or nil if unknown. If old is nil, a deletion needs no event, because the
+// subscriber deletes the names that were not sent.
 func fullUpdate(s Subject, old *content, now content) (Event, bool) {
 	e := Event{Subject: s}
 	switch {

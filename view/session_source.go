@@ -177,8 +177,9 @@ type Event struct {
 	Added     []uint64 // for KindIndex: hashes of added names
 	Removed   []uint64 // for KindIndex: hashes of removed names
 	End       string   // if set, why the subscription ended; one of the End constants
-	// Refused explains an EndDenied with one of the Refused constants. It is empty if the ACL token is valid but may not read the
-	// subject. With EndUnavailable, it names the token problem that keeps this server from serving the subject.
+	// Refused is one of the Refused constants if a problem with an ACL token ended the subscription. With EndDenied, an empty value
+	// means that the token is valid but may not read the subject. With EndUnavailable, the problem keeps this particular server
+	// from serving the subject.
 	Refused string `cbor:",omitempty"`
 	// Unknown is set in reply to Ask.Hurry if the relay has no answer in memory. The event has no content.
 	Unknown bool `cbor:",omitempty"`
@@ -217,8 +218,9 @@ const (
 const (
 	RefusedToken = "token" // the token is not valid: deleted, expired or never created
 	RefusedOther = "other" // the subscriber's ACL token differs from the relay's
-	// RefusedNarrow is never sent on the wire. A Source may rewrite EndDenied with RefusedOther to EndUnavailable with
-	// RefusedNarrow. The mirror then keeps its cached names, because another route may accept its token.
+	// RefusedNarrow means that the token has too few rights for this relay, although another route may accept it. It is never sent
+	// on the wire. A Source produces it by rewriting (EndDenied, RefusedOther) to (EndUnavailable, RefusedNarrow), so that the
+	// mirror keeps its cached names.
 	RefusedNarrow = "narrow"
 )
 
@@ -259,9 +261,9 @@ type Source interface {
 	Session(ctx context.Context, datacenter string) (Session, error)
 }
 
-// ErrRemoved is the error with which a server refuses a session for a removed datacenter. It is a fault kind, because only the kind
-// crosses the network. It differs from fault.NotFound, which a newly started server returns for a datacenter that it has not
-// discovered yet.
+// ErrRemoved is the error with which a server refuses a session for a removed datacenter. It is a bare fault kind, because only an
+// error's kind crosses the network. fault.NotFound would be ambiguous, because a newly started server returns it for a datacenter
+// that it has not discovered yet.
 const ErrRemoved = fault.Conflict
 
 // LaterError indicates that a server cannot accept a session now and the caller should retry.

@@ -37,8 +37,8 @@ type seat struct {
 	Addr netip.AddrPort
 }
 
-// has reports whether a server at addr runs on the machine that s records. A placeholder address never matches: it is derived from
-// the node ID, which a cloned machine may share.
+// has reports whether the server at addr runs on the same machine as the recorded server s. A placeholder address never matches: it
+// is derived from the node ID, which a cloned machine may share.
 func (s seat) has(addr netip.AddrPort) bool {
 	return s.Addr == addr && !gossip.IsPlaceholder(addr.Addr())
 }
@@ -47,45 +47,45 @@ func (s seat) has(addr netip.AddrPort) bool {
 type choice struct {
 	Cluster string // ID of the chosen cluster; "" after the datacenter has left or was removed
 	Origin  string // ID of the cluster that created the data; clusters restored from a backup share it
-	// Rank decides between conflicting choices of two servers: the higher rank wins. The first choice for a datacenter uses the
-	// negated time, so that the earliest wins. A replacement uses the positive time, so that the latest wins.
+	// Rank resolves conflicts between servers that chose different clusters: the higher rank wins. An initial choice uses the
+	// negated Unix time, so that the earliest initial choice wins. A replacement uses the positive time, so that the latest
+	// replacement wins.
 	Rank int64
-	// Restored is when a cluster restored from backup first took over from the originally chosen cluster, in Unix milliseconds, or
-	// 0. Other servers may still announce the original cluster with a higher Rank. Only a choice made after this time replaces the
-	// restored cluster.
+	// Restored is the time of the first switch from the original cluster to a cluster restored from its backup, in Unix
+	// milliseconds, or 0. Other servers may still announce the original cluster with a higher Rank. Such a choice replaces the
+	// restored cluster for good only if it was made after this time.
 	Restored int64 `json:",omitempty"`
 
 	Before   string          `json:",omitempty"` // value of Origin before the datacenter was rebuilt on the same machines
 	Replaced string          `json:",omitempty"` // ID of the cluster that an operator replaced with Cluster
 	Seats    map[string]seat `json:",omitempty"` // the chosen cluster's servers, by member name
 	Left     bool            `json:",omitempty"` // the chosen cluster's last server has left
-	// Contested is the time, in Unix seconds, until which a duplicate cluster is assumed to be running. It is persisted, because
-	// after a restart this server may not notice the duplicate for a minute.
+	// Contested is the time, in Unix seconds, until which another cluster with this datacenter name is assumed to be running. It is
+	// persisted, because after a restart this server may not notice the other cluster for a minute.
 	Contested int64 `json:",omitempty"`
 }
 
-// duplicate reports whether s is known to belong to a different cluster than the chosen cluster.
+// duplicate reports whether the server s is known to belong to a cluster other than c.Cluster.
 func (c choice) duplicate(s claim) bool {
 	return c.Cluster != "" && s.Cluster != "" && s.Cluster != c.Cluster
 }
 
-// heir reports whether s belongs to a different cluster that was restored from a backup of the chosen cluster.
+// heir reports whether the server s belongs to a new cluster that was restored from a backup of c.Cluster.
 func (c choice) heir(s claim) bool {
 	return c.duplicate(s) && s.Cluster != c.Replaced && slices.Contains([]string{c.Cluster, c.Origin, c.Before}, s.origin())
 }
 
-// inPlace reports whether s belongs to a different cluster but has the name and address of a server of the chosen cluster. This
-// happens when a machine is rebuilt.
+// inPlace reports whether the server s runs on a rebuilt machine. That is, s belongs to another cluster, but has the name and
+// address of a server of c.Cluster.
 func (c choice) inPlace(s claim) bool { return c.duplicate(s) && c.Seats[s.Name].has(s.Addr) }
 
-// onLink reports whether s has the same name, and connects over the same link, as a server of the chosen cluster. A hub keeps one
-// link per node ID, so s answers the probes meant for the old server. The pool would therefore keep listing the old server as
-// alive.
+// onLink reports whether the server s has taken over the name and the federation link of a server of c.Cluster. The pool cannot
+// detect the old server's failure in this case: a hub has one link per node ID, so s answers the probes meant for the old server.
 func (c choice) onLink(s claim) bool {
 	return c.Seats[s.Name].Addr == s.Addr && gossip.IsPlaceholder(s.Addr.Addr()) && s.Reach == ""
 }
 
-// clashes reports whether s has the name or node ID of a server of the chosen cluster, but runs on a different machine.
+// clashes reports whether the server s has the name or node ID of a server of c.Cluster, but runs on a different machine.
 func (c choice) clashes(s claim) bool {
 	for name, at := range c.Seats {
 		if (name == s.Name || at.ID == s.ID) && !at.has(s.Addr) {
@@ -122,13 +122,13 @@ func (c choice) running(servers []claim) bool {
 	return slices.ContainsFunc(servers, func(s claim) bool { return s.alive() && s.Cluster != "" && s.Cluster == c.Cluster })
 }
 
-// decide returns the cluster to use for a remote datacenter, given that datacenter's servers. patient is set shortly after startup,
-// when the chosen cluster may simply not have been reached yet. During that time, a restored cluster takes over only if it runs on
-// the same machines.
+// decide chooses which cluster to use for a remote datacenter, given all servers that claim the datacenter's name. patient is set
+// shortly after startup, when c.Cluster may be running but not reached yet. During that time, a cluster restored from backup takes
+// over only if it runs on the same machines.
 func (c choice) decide(servers []claim, patient bool) choice {
 	if c.Cluster == "" {
-		// Wait while any server runs release 0.2.0. Such servers announce no cluster ID, so the only announced ID could be a
-		// duplicate's.
+		// Do not choose while any server runs release 0.2.0. Such servers announce no cluster ID, so the only announced ID could
+		// belong to another cluster with the same datacenter name.
 		old := slices.ContainsFunc(servers, func(s claim) bool { return s.Level < capability.Federation })
 		if s, ok := largest(servers, func(s claim) bool { return s.Cluster != "" }); ok && !old {
 			return choice{Cluster: s.Cluster, Origin: s.origin(), Rank: cmp.Or(c.Rank, -time.Now().UnixMilli())}
@@ -148,7 +148,8 @@ func (c choice) decide(servers []claim, patient bool) choice {
 		// choices.
 		next := choice{Cluster: s.Cluster, Origin: s.origin(), Rank: c.Rank - 1, Restored: c.Restored, Replaced: c.Replaced}
 		switch {
-		case next.Origin == c.Before && next.Origin != c.Origin: // raise the rank, because not all servers have recorded c.Before
+		case next.Origin == c.Before && next.Origin != c.Origin:
+			// The data from before a rebuild were restored. Raise the rank, so that servers without c.Before switch too.
 			next.Rank, next.Restored = c.nextRank(), 0
 		case c.Restored <= max(c.Rank, 0):
 			next.Restored = c.nextRank()
@@ -195,7 +196,7 @@ func (c choice) seat(servers []claim, left func(name string) bool) choice {
 	return c
 }
 
-// contest returns c with Contested extended. Call it when a duplicate cluster shows signs of life.
+// contest returns c with Contested extended. Call it when another cluster with the same datacenter name is seen running.
 func (c choice) contest() choice {
 	if now := time.Now(); c.Contested < now.Add(excludedLife).Unix() {
 		c.Contested = now.Add(2 * excludedLife).Unix()
@@ -203,8 +204,8 @@ func (c choice) contest() choice {
 	return c
 }
 
-// end returns the choice for a datacenter that has left or was removed: no cluster, but a new highest rank. The next cluster with
-// that datacenter name inherits the rank, and so overrides the choice of any server that missed the removal.
+// end returns the choice to record after a datacenter has left or was removed. That choice has no cluster and a new highest Rank.
+// The next cluster with the datacenter's name inherits the rank, and so overrides the choice of any server that missed the removal.
 func (c choice) end() choice {
 	if c.Cluster == "" {
 		return c

@@ -155,8 +155,9 @@ func parseAnnouncements(members []gossip.AgentMember) map[string][]announcement 
 	return all
 }
 
-// inherit adopts the cluster choice that another local server has reported, if this server has not chosen yet. It also adds the
-// reported server to Seats, which keeps a clone from taking that server's name.
+// inherit handles another local server's report about a remote server. If this server has not chosen a cluster for the remote
+// datacenter yet, it adopts the sender's choice. It also adds the remote server to Seats, so that a clone cannot take that server's
+// name.
 func (k *choices) inherit(in serverReport) {
 	a, ok := parseAnnouncement(in.Chosen)
 	if !ok || a.datacenter == k.own {
@@ -232,8 +233,9 @@ func (k *choices) update(now poolState) (changed bool) {
 	return changed
 }
 
-// dispute adds dc to k.disputed if dc has a duplicate cluster, or if another server announces a different cluster with a lower
-// rank. The caller holds k.mu.
+// dispute adds this server's choice of cluster for dc to k.disputed, which is announced in gossip. It does so if several clusters
+// claim the name dc, or if another server announces a different cluster with a lower rank. For the local datacenter, it sets
+// k.verdict instead. The caller holds k.mu.
 func (k *choices) dispute(dc string, servers []claim, announced []announcement) {
 	c := k.chosen[dc]
 	if c.Cluster == "" {
@@ -260,9 +262,9 @@ func (k *choices) dispute(dc string, servers []claim, announced []announcement) 
 	}
 }
 
-// admits reports whether s may enter the pool. A server of a duplicate cluster is normally admitted. It is excluded if it would
-// take the name of a server of the chosen cluster, which then could not rejoin. A clashing server without a cluster ID must wait
-// until it has an ID.
+// admits reports whether the server s may enter the pool. If two clusters share a datacenter name, the servers of both are normally
+// admitted. The exception is a server that would take the member name of a server in the chosen cluster, and so keep that server
+// from rejoining. If such a server has no cluster ID yet, it must wait until it has one.
 func (k *choices) admits(s claim) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -98,8 +98,8 @@ func (p *Pool) RTT(name string) time.Duration {
 
 // Joining reports whether this server has retry_join_wan or federation.link, but has yet to learn the remote datacenters.
 func (p *Pool) Joining() bool {
-	// A state exchange is refused while the remote side lists another live server with this server's name. In the meantime, gossip
-	// delivers only some of the members.
+	// A new server may know only some members until its first gossip state exchange. The remote side refuses that exchange while it
+	// lists another live server with this server's name.
 	if p.newcomer.Load() && (p.hasHub() || p.isRefused()) {
 		return true
 	}
@@ -127,14 +127,16 @@ type RemoteServer struct {
 	Failed bool
 	// LastLevel is the server's capability level. If gossip has not seen the server since startup, it is the level saved on disk.
 	LastLevel capability.Level
-	// Indirect means that the server is reachable only through a hub. Spoke means that it uses this datacenter as its hub.
-	// Contested means that a duplicate cluster has its datacenter's name.
+	// Indirect means that the server is reachable only through a hub. Spoke means that the server uses the local datacenter as its
+	// hub. Contested means that a second cluster claims the name of the server's datacenter.
 	Indirect, Spoke, Contested bool
 }
 
-// RemoteServers returns the servers in remote datacenters, excluding duplicate clusters. It includes failed servers, because after
-// a partition heals, RPCs succeed before gossip notices the recovery. A server that has announced no cluster ID is assumed to be in
-// the chosen cluster, which the cluster handshake later verifies.
+// RemoteServers returns the servers in remote datacenters. It includes failed servers, because after a partition heals, RPCs
+// succeed before gossip notices the recovery.
+//
+// If several clusters share a datacenter name, only the chosen cluster is listed. A server that has announced no cluster ID is
+// assumed to be in that cluster, which the connection's handshake later verifies.
 func (p *Pool) RemoteServers() (out []RemoteServer) {
 	own := p.cfg.Identity.Datacenter
 	for _, m := range withoutFormerNames(p.Members()) {

@@ -68,7 +68,8 @@ func (p *Pool) updateChoices() error {
 	return p.choices.save()
 }
 
-// admit reports whether m may enter the pool, and records a duplicate server that it excludes. It implements gossip.Deps.Admit.
+// admit reports whether the member m may enter the pool. If m is excluded because it clashes with a server of another cluster,
+// admit records m for probing. It implements gossip.Deps.Admit.
 func (p *Pool) admit(m gossip.Member) bool {
 	s := toClaim(gossip.ReadAgent(m)) // Pool.check has validated m's tags
 	if m.Name == p.cfg.name() {       // m is this server at a former address, or a duplicate server
@@ -81,15 +82,15 @@ func (p *Pool) admit(m gossip.Member) bool {
 	return false
 }
 
-// displaces lets a server of the chosen cluster take over a member name held by a duplicate server. It implements
-// gossip.Deps.Displaces.
+// displaces reports whether claimant may take over holder's member name; both arguments are gossip tags. The claimant must belong
+// to the cluster chosen for its datacenter, and the holder to another cluster. displaces implements gossip.Deps.Displaces.
 func (p *Pool) displaces(claimant, holder map[string]string) bool {
 	chosen := p.choices.get(claimant["dc"]).Cluster
 	return chosen != "" && claimant[gossip.TagCluster] == chosen && !slices.Contains([]string{"", chosen}, holder[gossip.TagCluster])
 }
 
-// sightNamesake records m if it is a live duplicate server with this server's name. This is the only chance to notice m, because
-// package gossip refuses to merge with m's pool.
+// sightNamesake records the member m if it is alive and has this server's name, but belongs to another cluster. This is the only
+// chance to notice m, because package gossip refuses to merge with m's pool.
 func (p *Pool) sightNamesake(m gossip.Member) {
 	if m.Name != p.cfg.name() || m.Status != gossip.StatusAlive || m.AddrPort() == p.Advertised() {
 		return
@@ -158,8 +159,8 @@ func (p *Pool) IsDuplicate(sv *gossip.ServerMember) bool {
 	return sv != nil && p.choices.get(sv.Datacenter).duplicate(claim{Cluster: sv.Cluster})
 }
 
-// isUsurper reports whether remote datacenters regard this cluster as a duplicate whose server names clash with those of their
-// chosen cluster.
+// isUsurper reports whether remote servers use another cluster for this datacenter's name, and the two clusters' server names
+// clash.
 func (p *Pool) isUsurper() bool {
 	k := p.choices
 	k.mu.Lock()
@@ -218,7 +219,8 @@ func (p *Pool) duplicateClusters() (out []duplicateReport) {
 	return out
 }
 
-// Unused reports whether cluster may be a duplicate, running beside the cluster that this server uses for dc.
+// Unused reports whether the given cluster may be running under the datacenter name dc, although this server uses a different
+// cluster for dc.
 func (p *Pool) Unused(dc, cluster string) bool {
 	k := p.choices
 	k.mu.Lock()
@@ -235,7 +237,8 @@ func (p *Pool) Problems() (out []condition.FederationProblem) {
 	return out
 }
 
-// running returns the servers of dc's duplicate clusters that are known to be running. The caller holds k.mu.
+// running returns the servers that are known to be running under the datacenter name dc, but outside the chosen cluster. The caller
+// holds k.mu.
 func (k *choices) running(dc string) []claim {
 	return slices.DeleteFunc(slices.Clone(k.duplicates[dc]), func(s claim) bool {
 		seen, keptOut := k.excluded[s.key()]
@@ -243,8 +246,8 @@ func (k *choices) running(dc string) []claim {
 	})
 }
 
-// candidates returns the duplicate servers whose cluster AcceptCluster would accept. It omits a replaced cluster while the
-// replacement is running, so that repeating the command does not switch back. The caller holds k.mu.
+// candidates returns the servers of the other clusters named dc to which AcceptCluster could switch. It omits a replaced cluster
+// while the replacement is running, so that calling AcceptCluster twice does not switch back. The caller holds k.mu.
 func (k *choices) candidates(dc string) []claim {
 	return slices.DeleteFunc(k.running(dc), func(s claim) bool {
 		c := k.chosen[dc]
@@ -262,7 +265,8 @@ func (k *choices) awaited(dc string) bool {
 	return false
 }
 
-// Successor returns a server of the cluster that AcceptCluster would accept, if the chosen cluster is down.
+// Successor returns a server of the cluster to which AcceptCluster would switch dc. It reports false if there is no such cluster,
+// or if the cluster in use may still be running.
 func (p *Pool) Successor(dc string) (RemoteServer, bool) {
 	k := p.choices
 	k.mu.Lock()
@@ -273,8 +277,8 @@ func (p *Pool) Successor(dc string) (RemoteServer, bool) {
 	return RemoteServer{}, false
 }
 
-// entering returns the excluded servers whose cluster has since been accepted, but that have not joined the pool yet. Calls use
-// these servers without waiting for the join.
+// entering returns the remote servers that were excluded from the pool, but whose cluster has since been accepted. RPC calls use
+// these servers without waiting for them to join.
 func (p *Pool) entering() (out []claim) {
 	p.choices.sighted(func(s *excludedServer, chosen choice, _ bool) {
 		if s.Datacenter != p.cfg.Identity.Datacenter && s.Cluster == chosen.Cluster {
@@ -284,7 +288,8 @@ func (p *Pool) entering() (out []claim) {
 	return out
 }
 
-// keptOut reports whether the server with the given node ID is excluded from the pool as a duplicate.
+// keptOut reports whether the server with the given node ID is excluded from the pool because it clashes with a server of another
+// cluster.
 func (p *Pool) keptOut(id string) (found bool) {
 	p.choices.sighted(func(s *excludedServer, _ choice, _ bool) { found = found || s.ID == id })
 	return found
@@ -296,8 +301,8 @@ func (c claim) remote() RemoteServer {
 	return RemoteServer{ServerMember: sv, LastLevel: c.Level, Contested: true}
 }
 
-// AcceptCluster makes all servers switch to the duplicate cluster of the remote datacenter dc. It returns the ID of the cluster
-// that is now chosen. If there is no duplicate, the chosen cluster stays the same.
+// AcceptCluster handles two clusters that both claim the remote datacenter name dc. It makes all servers switch to the cluster that
+// is not in use, and returns that cluster's ID. If there is no second cluster, it returns the ID of the cluster in use.
 func (p *Pool) AcceptCluster(dc string) (string, error) {
 	k := p.choices
 	k.mu.Lock()

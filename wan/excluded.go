@@ -13,13 +13,14 @@ import (
 	"consul.internal/internal/sleep"
 )
 
-// This file tracks the duplicate servers that are excluded from the pool, and finds out whether they are running. Gossip cannot
-// tell: the pool does not probe excluded servers, and messages about a dead server keep circulating for a while.
+// This file tracks excluded servers. A server is excluded from the pool if it would take the member name of a server in the cluster
+// chosen for its datacenter. This file probes such servers to find out whether they are running. Gossip cannot tell: the pool
+// probes only its members, and messages about a dead server keep circulating for a while.
 
 const (
 	// duplicateEvent is the name of the gossip event that carries an excludedReport.
 	duplicateEvent = "consul:rival"
-	// excludedLife is how long an excluded duplicate server is remembered after the last message about it.
+	// excludedLife is how long a server that is excluded from the pool is remembered after the last message about it.
 	excludedLife = 5 * time.Minute
 	// excludedRenewal is how often an excluded server is reported to the other servers again.
 	excludedRenewal = time.Minute
@@ -28,11 +29,11 @@ const (
 	// duplicateProbePause is the time between probes of an excluded server. duplicateProbeTimeout bounds each probe.
 	duplicateProbePause   = 2 * time.Second
 	duplicateProbeTimeout = 5 * time.Second
-	// rumorLife is the longest time for which the pool lists a dead server as alive. If gossip about an excluded server lasts
-	// longer, that server must be running, even if a firewall drops the probes.
+	// rumorLife is the longest time for which gossip can report a dead server as alive. If a server that is excluded from the pool
+	// is reported for longer, it must be running, even if a firewall drops the probes.
 	rumorLife = 90 * time.Second
-	// duplicateJoins is the number of attempts, one second apart, to join an excluded server that may now enter the pool. Taking
-	// over a member name requires two joins.
+	// duplicateJoins is the number of attempts, one second apart, to join a server whose exclusion from the pool has ended. One
+	// attempt is not enough, because taking over a member name requires two joins.
 	duplicateJoins = 5
 )
 
@@ -51,8 +52,8 @@ type excludedReport struct {
 	Evidence evidence `json:",omitempty"`
 }
 
-// excludedServer is a server of a duplicate cluster that is kept out of the pool, because it would take the name of a server of the
-// chosen cluster.
+// excludedServer is a server that is kept out of the pool. Its cluster has the same datacenter name as the cluster in use, and it
+// would take the member name of one of that cluster's servers.
 type excludedServer struct {
 	claim
 	runs  bool      // known to be running, so it is reported and an operator can accept its cluster
@@ -61,7 +62,7 @@ type excludedServer struct {
 	probeDue bool     // gossip has mentioned the server, and probing has not started yet
 	probed   bool     // watchDuplicate is running
 	own      evidence // the local server's own observation
-	unsent   bool     // that observation has not been sent to the other servers yet
+	unsent   bool     // the local observation has not been sent to the other servers yet
 	joins    int      // attempts to join the server since its cluster was chosen
 }
 
@@ -76,8 +77,8 @@ func (s *excludedServer) learn(e evidence) {
 	s.runs = s.runs || e == answering || time.Since(s.since) > rumorLife
 }
 
-// renew returns the refreshed record of an excluded server that a message has mentioned. ok is false if the server has no cluster
-// ID or the table is full. The caller holds k.mu.
+// renew returns an updated record for c, a server excluded from the pool, after a message has mentioned it. ok is false if c has no
+// cluster ID or k.excluded is full. The caller holds k.mu.
 func (k *choices) renew(c claim) (s excludedServer, ok bool) {
 	s, ok = k.excluded[c.key()]
 	if !ok {
@@ -88,8 +89,8 @@ func (k *choices) renew(c claim) (s excludedServer, ok bool) {
 	return s, c.Cluster != "" && (ok || len(k.excluded) < maxExcluded)
 }
 
-// sight records a gossip message about an excluded server, and reports whether that requires a probe or an update of the choices.
-// If tell is set, the other servers are notified too.
+// sight records a gossip message about c, a server excluded from the pool. It reports whether c must be probed or the cluster
+// choices must be updated. If tell is set, the other servers are notified too.
 func (k *choices) sight(c claim, tell bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -107,7 +108,8 @@ func (k *choices) sight(c claim, tell bool) bool {
 	return ok
 }
 
-// hear records another server's report about an excluded server. It returns false if the table is full.
+// hear records a peer's report about a server excluded from the pool. It returns false if that server has no cluster ID or
+// k.excluded is full.
 func (k *choices) hear(in excludedReport) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -119,8 +121,9 @@ func (k *choices) hear(in excludedReport) bool {
 	return ok
 }
 
-// noteProbe records the result of probing an excluded server. news reports whether the server's state changed, and again whether to
-// keep probing. A failed probe counts only if the server answered earlier, because it may be reachable only from other servers.
+// noteProbe records the result of probing c, a server excluded from the pool. news reports whether c's state changed. again reports
+// whether to keep probing. A failed probe counts only if c answered earlier, because c may be running but unreachable from this
+// server.
 func (k *choices) noteProbe(c claim, answered bool) (news, again bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

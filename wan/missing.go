@@ -34,7 +34,8 @@ type serverReport struct {
 	Server remoteServer
 	From   string // the sender's datacenter
 	Prune  bool   `json:",omitempty"` // an operator has removed the server from the list of members
-	Chosen string `json:",omitempty"` // the sender's cluster choice for Server's datacenter, which a new server may be unable to reach
+	// Chosen is the cluster that the sender uses for Server's datacenter. A new server needs it if that datacenter is unreachable.
+	Chosen string `json:",omitempty"`
 	Seated bool   `json:",omitempty"` // Server belongs to the cluster in Chosen
 }
 

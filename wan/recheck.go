@@ -29,9 +29,9 @@ func (p *Pool) Recheck(addr string) {
 	}
 }
 
-// recheckSuccessors calls Recheck for the servers of each newly chosen remote cluster. before maps each datacenter to its
-// previously chosen cluster. This server can learn a rebuilt server's tags from a probe reply, but a probe tells the rebuilt server
-// nothing about the pool.
+// recheckSuccessors calls Recheck for the servers of each newly chosen remote cluster. The map before holds each datacenter's
+// previous cluster. The state exchange is needed because this server may have learned of a rebuilt server from a probe reply alone,
+// which leaves the rebuilt server unaware of the pool.
 func (p *Pool) recheckSuccessors(members []gossip.AgentMember, before map[string]string) {
 	for _, m := range members {
 		dc, cluster := m.Server.Datacenter, m.Server.Cluster

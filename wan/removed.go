@@ -141,8 +141,8 @@ func (f *removedDatacenters) merge(marks map[string]mark, own string) (fresh []s
 	return fresh, err
 }
 
-// beginJoin temporarily admits removed datacenters. The matching endJoin call permanently readmits
-// and returns any that joined in the meantime.
+// beginJoin temporarily admits removed datacenters to the pool. The matching endJoin call returns the datacenters that joined in
+// the meantime, and readmits them permanently.
 func (f *removedDatacenters) beginJoin() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

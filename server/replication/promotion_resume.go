@@ -9,19 +9,18 @@ import (
 	"go.uber.org/zap"
 )
 
-// resume handles a secondary that learns of its own promotion, the last one in h. A datacenter can forget its promotion after an
-// interrupted handover or the restore of an older snapshot. resume replicates from the former primary once more, and then makes
-// this datacenter the primary.
+// resume handles a secondary that learns of its own promotion, which is the last entry of h. A datacenter can forget its promotion
+// after an interrupted handover or the restore of an older snapshot. resume replicates from the former primary once more, and then
+// makes this datacenter the primary.
 //
-// If this datacenter has lost the data that it was promoted with, it stays a secondary, and resume returns promotion.NoData. This
-// holds even if it has since replicated from the former primary, because only an operator can choose the datacenter with the newest
-// data.
+// If this datacenter has lost its data since the promotion, it stays a secondary, and resume returns promotion.NoData. Having
+// replicated the data again does not change that, because only an operator can choose the datacenter with the newest data.
 func (s *Replicator) resume(ctx context.Context, h promotion.History) (promotion.Refusal, error) {
 	p, c := h.Last(), s.Store.State().Cluster()
 	if rebuilt := c.ID != p.Cluster && c.Origin == ""; rebuilt || s.dataID() != p.DataID {
 		s.promotions.lostData.Store(true)
-		// Marking all kinds as missing gives up the data ID, so that other datacenters do not resolve tokens against possibly
-		// outdated replicas.
+		// Mark all kinds as missing, so that this datacenter stops claiming to hold the primary's data (see dataID). Other
+		// datacenters must not resolve tokens against these possibly outdated replicas.
 		return promotion.NoData, s.editReplica(ctx, func(r *promotion.Replica) { r.Missing = s.allKinds() })
 	}
 	return "", s.paused(ctx, func() error {

@@ -45,18 +45,18 @@ type promotions struct {
 
 	mu        sync.Mutex
 	peers     map[string]*peer    // by datacenter; empty unless this server is the leader
-	confirmed promotion.Promotion // the last promotion that its primary has confirmed; see awaitPromoted
+	confirmed promotion.Promotion // the last promotion whose datacenter has confirmed the takeover; see awaitPromoted
 }
 
 // peer is what the leader has learned from exchanging promotions with a remote datacenter.
 type peer struct {
-	servers  string // the IDs of its live servers at the last exchange
+	servers  string // IDs of the datacenter's live servers at the last exchange
 	next     time.Time
 	failures int  // exchanges in a row without an agreement
 	doubted  bool // a caller claimed that the datacenter was promoted, and verification failed
 
 	reply   *rpc.ExchangeReply // the latest reply; nil if there was none since the last promotion
-	refusal promotion.Refusal  // why the local datacenter refuses the last promotion in reply
+	refusal promotion.Refusal  // why the local datacenter refuses the latest promotion that the peer sent
 }
 
 func (p *promotions) init() {
@@ -96,8 +96,8 @@ func (p *promotions) refusesAny() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(p.peers)), func(o *peer) bool { return o.refusal != "" })
 }
 
-// doubt makes the leader ask both the given datacenter and the current primary about a promotion that failed verification. Anybody
-// can send a promotion, so a problem is reported only if a reply to the leader's own call shows it.
+// doubt handles a promotion of the given datacenter that failed verification. It makes the leader ask both that datacenter and the
+// current primary. Anybody can send a promotion, so the leader reports a problem only if these replies confirm it.
 func (s *Replicator) doubt(datacenter string) {
 	p := &s.promotions
 	p.mu.Lock()
@@ -245,8 +245,8 @@ func (s *Replicator) noteExchange(datacenter string, out *rpc.ExchangeReply, ref
 	o := p.peer(datacenter)
 	if err != nil {
 		o.retry()
-		// The datacenter is down, so retry rarely: each attempt causes two seconds of calls on the WAN links. Its return triggers
-		// an exchange anyway.
+		// The datacenter is down, so retry rarely: each attempt causes two seconds of calls on the WAN links. An exchange starts
+		// anyway when its servers come back.
 		if o.servers == "" && o.failures > 1 && datacenter != s.Primary() && !o.doubted {
 			o.next = time.Now().Add(sleep.Jitter(exchangeIdle))
 		}

@@ -19,8 +19,8 @@ const (
 	replicationInterval = 200 * time.Millisecond
 	// retryMax bounds the exponential backoff after a failed request.
 	retryMax = 30 * time.Second
-	// retryAway replaces retryMax while the primary is unreachable. Such retries put no load on the primary, and a long backoff
-	// would delay revocations (rule G12 in test/judge).
+	// retryAway is the maximum backoff while the primary is unreachable. It is shorter than retryMax, because these retries put no
+	// load on the primary, and a long backoff would delay revocations (rule G12 in test/judge).
 	retryAway = 4 * time.Second
 	// upgradeInterval is how often a secondary retries objects that it skipped because some server's release is too old for them.
 	upgradeInterval = 5 * time.Second
@@ -31,8 +31,8 @@ type puller struct {
 	*Replicator
 	partial bool // the last reply came through a server that does not support traffic policies
 	skipped bool // the last pull skipped traffic policies, because a local server does not support them
-	// zones is optional. It is closed and set to nil once a config entry reply says that the primary has a DNS zone. Zone and TSIG
-	// key replication wait for this, which saves two blocking queries per datacenter while there are no zones.
+	// zones, if non-nil, delays the replication of DNS zones and TSIG keys until the primary has a zone. This saves two blocking
+	// queries per datacenter. The channel is closed and set to nil when a config entry reply reports the first zone.
 	zones chan struct{}
 }
 

@@ -167,8 +167,8 @@ func (s *puller) pullTokens(ctx context.Context, index uint64) (uint64, error) {
 // same time, but never arrive if the primary has deleted them.
 const linkWait = time.Second
 
-// waitForLinks waits up to linkWait for complete to return true. Otherwise a token replicated
-// ahead of its policies would briefly be denied access.
+// waitForLinks waits up to linkWait for complete to report that the linked policies and roles have arrived. Without the wait, a
+// token replicated ahead of its policies would briefly be denied access.
 func (s *puller) waitForLinks(ctx context.Context, complete func(state.ACLs) bool) {
 	ctx, cancel := context.WithTimeout(ctx, linkWait)
 	defer cancel()

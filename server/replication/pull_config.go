@@ -57,7 +57,8 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 	for _, e := range out.Entries {
 		key := [2]string{e.Kind, e.Name}
 		delete(gone, key)
-		if partial && known[key].IsActive() && e.Routes() { // the old server on the way has dropped the Active flag too
+		if partial && known[key].IsActive() && e.Routes() {
+			// The reply passed through an older server, which drops the Active flag as well as traffic policies. Restore the flag.
 			marked := *e
 			marked.Active, e = true, &marked
 		}

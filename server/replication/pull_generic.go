@@ -47,7 +47,8 @@ func (s *puller) pullGeneric(ctx context.Context, k generic.Kind, index uint64) 
 	in := &rpc.ObjectListRequest{ReadOptions: s.PrimaryReadOptions(index), Kind: k.Name, Replicates: true}
 	out, err := rpc.Call(ctx, &s.source, rpc.ObjectList, in)
 	_, have := s.Store.State().Objects(nil, k.Name)
-	if errors.Is(err, fault.NotFound) && len(have) == 0 { // the primary or a relay is too old, so no object can have been written
+	if errors.Is(err, fault.NotFound) && len(have) == 0 {
+		// The primary or a relay is too old for this kind, so no such object can have been written.
 		if index > 0 {
 			sleep.For(ctx, upgradeInterval)
 		}

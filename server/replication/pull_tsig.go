@@ -43,10 +43,10 @@ func (s *Replicator) pullKeys(ctx context.Context, index uint64) (uint64, error)
 	return next, nil
 }
 
-// primaryKeys waits for a change after index, and returns the TSIG keys that this datacenter should have and the next index.
+// primaryKeys waits for a change after index. It returns the TSIG keys that this datacenter should have, and the next index.
 //
-// If the replication token may not list the keys, the local keys are kept only while their hash matches KeySum in the primary's
-// zone list. After a mismatch all are dropped, because any of them may have been revoked.
+// If the replication token may not list keys, primaryKeys compares a hash of the local keys with KeySum in the primary's zone list.
+// On a match it returns the local keys. On a mismatch it returns no keys, because any local key may have been revoked.
 func (s *Replicator) primaryKeys(ctx context.Context, index uint64) ([]*dnszone.TSIGKey, uint64, error) {
 	out, err := rpc.Call(ctx, &s.source, rpc.TSIGList, &rpc.TSIGListRequest{ReadOptions: s.PrimaryReadOptions(index), Secrets: true})
 	switch {

@@ -15,7 +15,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// noteNoZones does the bookkeeping of pullZones and pullKeys while neither this datacenter nor the primary has a zone.
+// noteNoZones marks DNS zones and TSIG keys as replicated. It stands in for pullZones and pullKeys while neither this datacenter
+// nor the primary has a zone.
 func (s *Replicator) noteNoZones(ctx context.Context) error {
 	return cmp.Or(s.saveUnreplicated(ctx, promotion.Zone, zoneObjects(nil)), s.saveUnreplicated(ctx, promotion.TSIGKey, keyObjects(nil)),
 		s.noteCopied(ctx, promotion.Zone, promotion.TSIGKey))
@@ -66,7 +67,7 @@ func (s *Replicator) pullZones(ctx context.Context, index uint64) (uint64, error
 	var failed error // a zone that fails does not hold up the others
 	for _, listed := range out.Zones {
 		err := s.copyZone(ctx, listed)
-		if errors.Is(err, dnszone.ErrOtherBase) { // the write of a cancelled pull has taken effect meanwhile
+		if errors.Is(err, dnszone.ErrOtherBase) { // a late write from a cancelled pull has changed the zone, so retry
 			err = s.copyZone(ctx, listed)
 		}
 		if err == nil {
@@ -113,8 +114,8 @@ func (s *Replicator) copyZone(ctx context.Context, listed dnszone.Info) error {
 	return s.writeZoneCopy(ctx, func() (uint64, error) { return s.Store.PatchZone(ctx, p) })
 }
 
-// copySource replicates the settings and transfer status of a secondary zone whose fingerprint already matches the primary
-// datacenter's. They can still differ: the fingerprint covers them only through ModifyIndex, and a restored primary can reuse an
+// copySource replicates the settings and transfer status of a secondary DNS zone. These can differ from the primary datacenter's
+// even if the zone's fingerprints match. The fingerprint covers them only through ModifyIndex, and a restored primary can reuse an
 // index.
 func (s *Replicator) copySource(ctx context.Context, have *dnszone.Zone, listed dnszone.Info) error {
 	if listed.Settings.Type() != dnszone.Secondary || have.Settings.Same(listed.Settings) && reflect.DeepEqual(have.Copy, listed.Copy) {

@@ -64,9 +64,9 @@ func (s *Replicator) editReplica(ctx context.Context, edit func(r *promotion.Rep
 	return nil
 }
 
-// dataID returns the ID of the data that this datacenter holds. A secondary takes its primary's data ID only after it has
-// replicated every kind. Otherwise it could become the primary with some kinds missing, and the other datacenters would delete
-// their objects of those kinds.
+// dataID identifies the ACLs and config entries that this datacenter holds. A secondary reports its primary's ID only after it has
+// replicated every kind of object. This prevents the promotion of an incomplete secondary, which would make the other datacenters
+// delete their objects of the missing kinds.
 func (s *Replicator) dataID() string {
 	c := s.Store.State().Cluster()
 	if len(s.missingKinds()) > 0 {
@@ -98,8 +98,8 @@ func (s *Replicator) noteCopied(ctx context.Context, kinds ...promotion.Kind) er
 	return s.editReplica(ctx, func(r *promotion.Replica) { r.Missing = r.Missing.Without(kinds...) })
 }
 
-// noteMissing marks a kind as never replicated, unless this datacenter has objects of that kind. Call it when the primary is known
-// to have some.
+// noteMissing marks a kind as never replicated if this datacenter has no objects of that kind. Call it when the primary is known to
+// have such objects.
 func (s *Replicator) noteMissing(ctx context.Context, kind promotion.Kind) error {
 	if s.replica().Missing.Has(kind) || !s.ownObjects(kind).empty() {
 		return nil

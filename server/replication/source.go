@@ -17,13 +17,12 @@ import (
 	"go.uber.org/zap"
 )
 
-// sourceInterval is how often a leader asks for the ID of the primary's data, while replication is
-// stopped or the ID is not stored yet.
+// sourceInterval is how often a secondary's leader polls the primary for the ID of its data; see Source.watch.
 const sourceInterval = 2 * time.Second
 
-// Source is the rpc.Caller through which a secondary replicates from the primary datacenter. Calls fail if the primary's data ID is
-// not the one that this datacenter has been replicating. A primary that returns with an empty disk would otherwise make its
-// secondaries delete the last copies.
+// Source is the rpc.Caller through which a secondary replicates from the primary datacenter. It checks the primary's data ID, which
+// identifies a set of ACLs and config entries, and fails calls if that ID has changed. Without the check, a primary that returns
+// with an empty disk would make its secondaries delete the last copies.
 type Source struct {
 	s *Replicator
 
@@ -35,8 +34,9 @@ type Source struct {
 	stopped  bool   // replication is stopped, because the primary has an unexpected data ID
 }
 
-// CheckData returns an error if a request expects a data ID other than this datacenter's. It also fails requests with a data ID
-// once another datacenter has been promoted, so that secondaries stop replicating from a former primary.
+// CheckData returns an error if t.DataID is set and does not identify this datacenter's ACLs and config entries. Once another
+// datacenter has been promoted, it rejects every request that sets t.DataID, so that secondaries stop replicating from this former
+// primary.
 func (s *Replicator) CheckData(t rpc.Target) error {
 	if t.DataID == "" {
 		return nil
@@ -74,7 +74,7 @@ func (s *Replicator) primaryStatus(ctx context.Context, in *rpc.PrimaryRequest) 
 	return out, nil
 }
 
-// Expected returns the data ID that the primary must have, or "" if the primary has never reported one.
+// Expected returns the ID of the data set that this datacenter replicates, or "" if the primary has never reported an ID.
 func (p *Source) Expected() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -103,11 +103,11 @@ func (p *Source) Call(ctx context.Context, method string, in, out any) error {
 	return err
 }
 
-// ask returns the primary's status, including its data ID. It sends no token, because a primary that has lost its data knows no
-// tokens.
+// ask returns the primary's status, including the ID of its data. It sends no token, because a primary that has lost its data knows
+// no tokens.
 //
-// A primary of release 0.2.0 reports no data ID. If one is expected, ask substitutes that primary's cluster ID. The two IDs are
-// equal until the data are restored into another cluster.
+// A primary of release 0.2.0 reports no DataID. If this datacenter expects a DataID, ask substitutes the primary's cluster ID. The
+// two IDs are equal until the data are restored into another cluster.
 func (p *Source) ask(ctx context.Context) (*rpc.PrimaryReply, error) {
 	to := rpc.Target{Datacenter: p.s.Primary()}
 	in := &rpc.PrimaryRequest{ReadOptions: rpc.ReadOptions{Target: to, Consistency: rpc.Consistent}}
@@ -126,8 +126,8 @@ func (p *Source) ask(ctx context.Context) (*rpc.PrimaryReply, error) {
 	return out, nil
 }
 
-// Verify returns an error unless the primary has the expected data ID. It adopts the primary's ID if none is expected yet, or if
-// this datacenter has no replicated objects to lose.
+// Verify checks that the primary still holds the data set that this datacenter replicates, by comparing their IDs. It adopts the
+// primary's ID if no ID is recorded yet, or if this datacenter has no replicated objects to lose.
 func (p *Source) Verify(ctx context.Context) error {
 	primary, err := p.ask(ctx)
 	if err != nil {
@@ -168,7 +168,7 @@ func (p *Source) accept(ctx context.Context) (bool, error) {
 	return was != "" && was != primary.DataID, p.expect(ctx, primary)
 }
 
-// expect records the primary's data ID as the expected one, if this server is the leader. The caller holds p.deciding.
+// expect records primary.DataID as the ID that later calls require. It does nothing on followers. The caller holds p.deciding.
 func (p *Source) expect(ctx context.Context, primary *rpc.PrimaryReply) error {
 	id := primary.DataID
 	if id == "" || !p.s.Store.IsLeader() {
@@ -217,7 +217,7 @@ func (p *Source) isStopped() bool {
 	return p.stopped
 }
 
-// setStopped records and logs whether replication is stopped because the primary has an unexpected data ID. It does nothing on
+// setStopped records and logs whether replication is stopped because the primary now holds a different data set. It does nothing on
 // followers.
 func (p *Source) setStopped(stopped bool) {
 	p.mu.Lock()
@@ -235,9 +235,9 @@ func (p *Source) setStopped(stopped bool) {
 	p.s.Log.Info("replication from the primary datacenter continues", zap.String("primary", primary))
 }
 
-// watch polls the primary's data ID while the ID is not stored yet or replication is stopped. It thus stores the ID as soon as both
-// datacenters are upgraded, and notices a restore of the primary even without a valid replication token. It runs on the leader
-// until ctx is done.
+// watch polls the primary for the ID of its data. It runs on the leader until ctx is done, and polls in two cases:
+//   - The ID is not stored yet. Polling stores it as soon as both datacenters are upgraded.
+//   - Replication is stopped. Polling notices a restore of the primary, even without a valid replication token.
 func (p *Source) watch(ctx context.Context) {
 	defer func() {
 		p.mu.Lock()
@@ -252,12 +252,12 @@ func (p *Source) watch(ctx context.Context) {
 	}
 }
 
-// ReplicationStopped reports whether this server leads a secondary datacenter that has stopped replicating because the primary's
-// data ID has changed.
+// ReplicationStopped reports whether this server leads a secondary datacenter that has stopped replicating. Replication stops when
+// the primary holds a different data set, for example after losing its disks.
 func (s *Replicator) ReplicationStopped() bool { return s.source.isStopped() }
 
-// TokenSource returns the caller with which a secondary datacenter looks up tokens in its primary. Lookups fail while the primary
-// has an unexpected data ID, so that the ACL down policy applies. A primary that has lost its data would otherwise deny every
+// TokenSource returns the caller with which a secondary datacenter looks up tokens in its primary. If the primary has lost its data
+// (its DataID has changed), lookups fail and the ACL down policy applies. Without this check, the empty primary would deny every
 // cached token, and grant everything to whoever bootstraps it.
 func TokenSource(server func() *Replicator) rpc.Caller { return tokenSource(server) }
 
@@ -266,8 +266,8 @@ type tokenSource func() *Replicator
 func (server tokenSource) Call(ctx context.Context, method string, in, out any) error {
 	s := server()
 	if !s.hasLostData() {
-		// A promoted datacenter that has lost its data sends no data ID. The former primary would refuse such lookups, leaving no token
-		// that could restore a snapshot here.
+		// Make the primary check the ID of its data. A promoted datacenter that has lost its data skips this step, because it must
+		// ask the former primary, which refuses requests with a DataID. No token could then authorize a restore here.
 		rpc.ExpectData(in, s.source.Expected())
 	}
 	return s.Remote.Call(ctx, method, in, out)

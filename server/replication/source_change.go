@@ -68,7 +68,8 @@ func (p *Source) noteCluster(ctx context.Context, cluster string) error {
 	if cluster == "" || cluster == known {
 		return nil
 	}
-	if known != "" && s.PromotionsInForce() != nil { // a promoted datacenter that was rebuilt may be a secondary
+	if known != "" && s.PromotionsInForce() != nil {
+		// The primary's cluster ID has changed. If it was rebuilt, it may have forgotten its promotion and be a secondary again.
 		primary, err := p.ask(ctx)
 		if err != nil {
 			return err
@@ -85,9 +86,9 @@ func (p *Source) noteCluster(ctx context.Context, cluster string) error {
 	})
 }
 
-// noteLoss handles a primary that has lost its data while its previous cluster ID is unknown. It marks the local objects as unsaved
-// right away, because noteCluster could not detect a later restore. The cluster ID is unknown to a new leader while some servers
-// are too old to store it.
+// noteLoss handles a primary that has lost its data. Normally noteCluster detects the later restore by a change of cluster ID. A
+// new leader lacks the previous ID while some servers are too old to store it. In that case noteLoss marks the local objects right
+// away, so that they are saved to a file before replication overwrites them.
 func (p *Source) noteLoss(ctx context.Context) error {
 	if r := p.s.replica(); r.Cluster != "" || len(r.Unsaved) > 0 || !p.s.Store.IsLeader() {
 		return nil

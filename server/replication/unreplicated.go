@@ -42,8 +42,8 @@ type unreplicatedChange struct {
 	ID     string
 	Change string // "created", "changed" or "deleted", compared with the new primary
 	Object any    // the local version; for a deletion, the new primary's version
-	// Inherited is set if the difference may not come from a write in this datacenter. The new primary started with another version
-	// of the object, which may be older or newer.
+	// Inherited is set if this datacenter may have received the object rather than written it. The new primary started with another
+	// version of the object, which may be older or newer.
 	Inherited bool `json:",omitempty"`
 }
 
@@ -52,9 +52,9 @@ const (
 	deleted = "deleted"
 )
 
-// unreplicated returns the changes in the local objects (ours) that the primary's objects (theirs) lack. ourBase and theirBase
-// describe the objects that each side held when it was promoted, and may be nil. A local object that still matches theirBase is
-// skipped, because it was the new primary that changed it.
+// unreplicated compares the local objects (ours) with the primary's (theirs), and returns the local changes that the primary lacks.
+// ourBase and theirBase describe the objects that each side held when it was promoted, and may be nil. A local object that still
+// matches theirBase is skipped, because any difference comes from a write at the new primary.
 func unreplicated(ours, theirs map[promotion.Sum]object, ourBase, theirBase promotion.Digest) (changes []unreplicatedChange) {
 	both := maps.Clone(theirs)
 	maps.Copy(both, ours)
@@ -77,8 +77,8 @@ func unreplicated(ours, theirs map[promotion.Sum]object, ourBase, theirBase prom
 	return changes
 }
 
-// unsavedKinds returns the kinds whose unreplicated changes must be saved before replication overwrites them. For a former primary,
-// release 0.3.0 sets only Record.Unsaved, which then stands for all replicated kinds.
+// unsavedKinds returns the kinds whose unreplicated changes must be saved to a file before replication overwrites them. Release
+// 0.3.0 does not record individual kinds. It sets only Record.Unsaved in a former primary, which stands for all replicated kinds.
 func (s *Replicator) unsavedKinds() promotion.Kinds {
 	kinds := s.replica().Unsaved.Without(s.allKinds().Without(s.copiedKinds()...)...)
 	if r := s.PromotionRecord(); r != nil && r.Unsaved && len(kinds) == 0 {
@@ -119,7 +119,8 @@ func (s *Replicator) findUnreplicated(ctx context.Context, kind promotion.Kind, 
 		switch {
 		case err == nil:
 			base = out
-		case !errors.Is(err, fault.Denied): // tolerate a denial: without the base, the file just lists extra objects
+		case !errors.Is(err, fault.Denied):
+			// Tolerate only a denial. Without base, the file of unreplicated changes just lists some extra objects.
 			return nil, err
 		}
 	}
@@ -133,14 +134,14 @@ func (s *Replicator) findUnreplicated(ctx context.Context, kind promotion.Kind, 
 	}
 	changes := slices.DeleteFunc(unreplicated(ours, theirs, ourBase, base.Base), func(c unreplicatedChange) bool {
 		if c.Change == deleted {
-			// A missing object counts as a deletion only in a former primary that kept its data. A rebuilt primary never had the
+			// Report a deletion only if this datacenter was the primary and kept its data. If it was rebuilt, it never had the
 			// object.
 			return !asPrimary || !sameData
 		}
 		return !sameData && s.isBuiltin(c)
 	})
-	// After several promotions, the base includes changes made by the primaries in between. Lacking such a change looks the same as
-	// having reverted it locally.
+	// If other datacenters were primary in between, base includes their changes. A change that this datacenter never received then
+	// looks like a local write that reverted it.
 	uncertain := !asPrimary || len(r.History) > 1 && r.History[len(r.History)-2].Datacenter != s.Config.Datacenter
 	rebuilt := asPrimary && s.isRebuiltSince(base.Base)
 	for i := range changes {
@@ -161,7 +162,7 @@ func (s *Replicator) isBuiltin(c unreplicatedChange) bool {
 	return ok && (t.SecretID == s.Config.ACL.InitialManagement || t.AccessorID == acl.AnonymousID && len(t.Policies)+len(t.Roles) == 0)
 }
 
-// reportUnreplicated writes the changes of a kind to the file, if there are any, and notes that the kind is saved.
+// reportUnreplicated writes any changes of one kind to the file of unreplicated changes, logs them, and marks the kind as saved.
 func (s *Replicator) reportUnreplicated(ctx context.Context, kind promotion.Kind, changes []unreplicatedChange, asPrimary bool) error {
 	done, err := s.unreplicated.writing.Acquire(ctx)
 	if err != nil {

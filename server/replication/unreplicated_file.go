@@ -89,8 +89,8 @@ func (s *Replicator) newUnreplicatedPath(now time.Time) string {
 	}
 }
 
-// savedFiles returns the files of unreplicated changes that no operator has dismissed yet. It checks the promotion record too,
-// because a former primary also lists its file there for release 0.3.0.
+// savedFiles returns the files of unreplicated changes that no operator has dismissed yet. It includes the file named in the
+// promotion record, which a former primary fills in for compatibility with release 0.3.0.
 func (s *Replicator) savedFiles() []promotion.Saved {
 	all := s.replica().Saved
 	if r := s.PromotionRecord(); r != nil && r.Saved != nil && !slices.ContainsFunc(all, r.Saved.SameFile) {

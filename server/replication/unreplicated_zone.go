@@ -33,12 +33,13 @@ func zoneIndexKey(name string) promotion.Sum {
 	return promotion.SumOf([]byte("dns-zone-index " + name))
 }
 
-// sourceKey is the key under which a promotion.Digest records the cluster that assigned its zone indexes.
+// sourceKey returns the key of a special promotion.Digest entry. The entry identifies the cluster whose raft indexes the digest
+// lists for DNS zones.
 func sourceKey() promotion.Sum { return promotion.SumOf([]byte("source-cluster")) }
 
-// isRebuiltSince reports whether this cluster was restored from a backup, while the new primary replicated from a different
-// cluster. Both clusters have then used the raft indexes after the backup, so indexes cannot show which records the new primary
-// has.
+// isRebuiltSince reports whether this cluster was restored from a backup and is not the cluster that the new primary replicated
+// from. If so, the two clusters have used the same raft indexes for different writes, and indexes cannot show which records the new
+// primary has.
 func (s *Replicator) isRebuiltSince(base promotion.Digest) bool {
 	c := s.Store.State().Cluster()
 	source, known := base.Sums()[sourceKey()]
@@ -48,8 +49,8 @@ func (s *Replicator) isRebuiltSince(base promotion.Digest) bool {
 // withUnreplicatedRecords adds the unreplicated record sets to each created or changed zone in changes. It omits zones that are
 // merely behind the primary.
 //
-// base is the new primary's digest from its promotion. competing is this datacenter's own digest, or nil if the new primary
-// continued from this datacenter's data.
+// base describes the new primary's objects at its promotion. competing describes this datacenter's objects at its own promotion. It
+// is nil if the new primary continued from this datacenter's data.
 func (s *Replicator) withUnreplicatedRecords(ctx context.Context, changes []unreplicatedChange,
 	base, competing promotion.Digest) ([]unreplicatedChange, error) {
 	var all []unreplicatedChange
@@ -79,7 +80,7 @@ func (s *Replicator) withUnreplicatedRecords(ctx context.Context, changes []unre
 			}
 		}
 		since := copied
-		if competing != nil { // the new primary's replica may have a higher index than the local writes
+		if competing != nil { // Use the lower index, because local writes may have lower indexes than the new primary's copy of the zone.
 			since = min(copied, uint64(competingSums[zoneIndexKey(info.Name)]))
 		}
 		sets := unreplicatedSets(ours, theirs, since, copied)
@@ -95,9 +96,9 @@ func (s *Replicator) withUnreplicatedRecords(ctx context.Context, changes []unre
 	return all, nil
 }
 
-// unreplicatedSets returns the local changes to a zone (ours) that the primary's version (theirs) lacks. A set in ours is a local
-// write if its index is above since. A set found only in theirs is a local deletion if its index is at most copied; a higher index
-// means that the new primary wrote it.
+// unreplicatedSets compares the local version of a zone (ours) with the primary's (theirs), and returns the local changes that the
+// primary lacks. A record set in ours is a local write if ModifyIndex > since. A set found only in theirs is a local deletion if
+// ModifyIndex <= copied; with a higher index, the new primary wrote it.
 func unreplicatedSets(ours, theirs *dnszone.Zone, since, copied uint64) []unreplicatedSet {
 	all := []unreplicatedSet{}
 	ours.Changes(theirs, func(was, now *dnszone.Set) {

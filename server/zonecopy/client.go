@@ -216,7 +216,8 @@ func (r *replies) message() (*message, error) {
 	return m, err
 }
 
-// record returns the next record of a transfer. It can be trusted only once end has returned nil.
+// record returns the next record of a transfer. The record's signature may come later, so do not trust the record until r.end has
+// returned nil.
 func (r *replies) record() (dns.RR, error) {
 	if len(r.rest) == 0 {
 		m, err := r.message()

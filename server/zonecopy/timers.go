@@ -33,8 +33,8 @@ func timersOf(soa *dns.SOA) timers {
 	return t
 }
 
-// contactLag returns how old the stored time of the last contact may get before it is rewritten. This lag plus the refresh interval
-// is well below the expire timer, so that a zone whose primary answers never expires.
+// contactLag returns how often the time of the last contact with a zone's primary must be stored. The lag plus the SOA refresh
+// interval is well below the SOA expire time, so a zone never expires while its primary answers.
 func (t timers) contactLag() time.Duration { return min(t.expire/4, maxContactLag) }
 
 // note records in status the time of a contact with a primary, and the resulting expiry time.

@@ -86,7 +86,7 @@ func (f *worker) check(ctx context.Context) (gap, interval time.Duration) {
 	<-f.idle
 	defer func() { f.idle <- struct{}{} }()
 	z := f.deps.Zone(f.head.Name)
-	if !f.hasSource(z) { // Run is about to stop this worker, unless the change is undone first
+	if !f.hasSource(z) { // The zone was deleted or its source has changed. Run will stop this worker, unless that change is undone first.
 		return checkGap, minInterval
 	}
 	t, err := f.ask(ctx, z)
@@ -153,7 +153,8 @@ func (f *worker) ask(ctx context.Context, z *dnszone.Zone) (*fetched, error) {
 	if source.Key != "" && key == nil {
 		return nil, fmt.Errorf(`its TSIG key %s does not exist: give it with "consul dns zone update -key-file"`, dnszone.Display(source.Key))
 	}
-	// last is -1 if the zone came from another source, whose records may differ even under the same serial.
+	// last is the position of the primary that supplied the current version, or -1 if that primary is no longer listed. In that
+	// case the records may differ even if the serials match.
 	last := slices.Index(source.Primaries, z.Copy.From)
 	var problems []string
 	var behind *client

@@ -33,8 +33,8 @@ func (s *Ops) RecordPromotion(ctx context.Context, r *promotion.Record, source s
 	return nil
 }
 
-// jumpIfDue raises the serials of all DNS zones if a promotion or a recovery has left a serial jump pending. A secondary datacenter
-// keeps the primary's serials. The caller holds s.commitLock.
+// jumpIfDue raises the serials of all DNS zones if a promotion or a recovery may have lost changes (Store.JumpDue). A secondary
+// datacenter only clears that flag, because it replicates the primary's serials. The caller holds s.commitLock.
 func (s *Ops) jumpIfDue(ctx context.Context) error {
 	if !s.Store.JumpDue(nil) {
 		return nil
@@ -64,7 +64,8 @@ func (s *Ops) JumpSerials(ctx context.Context) {
 	}
 }
 
-// overtake serves rpc.ZoneOvertake. It raises a zone's serial above that of a former primary's version, if the two collide.
+// overtake serves rpc.ZoneOvertake. It raises a zone's serial above in.Above, the serial at a former primary datacenter. It does
+// nothing if the zone's serial is already far enough ahead.
 func (s *Ops) overtake(ctx context.Context, in *rpc.ZoneSourceRequest, _ *warning.List) error {
 	unlock, err := s.LockZones(ctx)
 	if err != nil {

@@ -95,7 +95,8 @@ func (s *Ops) awaitCopy(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyR
 	}
 }
 
-// quotedInfo returns z.Info. If the token may not read the zone, it omits the transfer notes, which name records.
+// quotedInfo returns z.Info. It omits the transfer notes if the token may not read the zone, because the notes contain record
+// names.
 func quotedInfo(v *authz.Filter, z *dnszone.Zone) dnszone.Info {
 	info := z.Info()
 	if !v.QuotesZone(z.Name) {

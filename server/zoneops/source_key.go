@@ -47,7 +47,8 @@ func (s *Ops) putSourceKey(ctx context.Context, given *dnszone.TSIGKey, z *dnszo
 	st, name := s.Store.State(), dnszone.Display(k.Name)
 	_, zones := st.Zones(nil)
 	_, keys := st.TSIGKeys(nil)
-	unrelated := func(o *dnszone.Zone) bool { // a changed secret may affect only zones that share a primary with z
+	unrelated := func(o *dnszone.Zone) bool {
+		// Zone o is unrelated if it uses the same key but shares no primary with z. Such a zone forbids changing the key's secret.
 		shared := func(primary string) bool { return slices.Contains(z.Settings.Source.Primaries, primary) }
 		return o.Name != z.Name && o.Settings.Source.Key == k.Name && !slices.ContainsFunc(o.Settings.Source.Primaries, shared)
 	}

@@ -34,7 +34,8 @@ type upload struct {
 	last         time.Time
 }
 
-// take adds the changes of a request to its upload. For a last or only part it returns all changes of the write.
+// take adds a request's changes to the multi-part upload that the request belongs to. If the request is the last or only part, take
+// returns the changes of all parts.
 func (l *uploads) take(accessor string, in *rpc.ZoneApplyRequest) ([]dnszone.Change, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

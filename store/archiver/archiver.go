@@ -104,8 +104,8 @@ func (a *Archiver) Run(ctx context.Context) {
 	}
 }
 
-// backUpIfDue makes a backup unless there is a recent one, so that restarts do not displace older archives. It returns nil once an
-// archive is saved, even if the copy command fails.
+// backUpIfDue makes a backup if there is no recent archive. The check keeps frequent restarts from displacing older archives.
+// backUpIfDue returns nil once an archive is saved, even if the copy command fails.
 func (a *Archiver) backUpIfDue(ctx context.Context) error {
 	if a.cluster() == "" {
 		return errBehind

@@ -48,7 +48,8 @@ func (a *Archiver) copy(ctx context.Context, file string) error {
 	return fmt.Errorf("snapshots.command did not copy %s: %w", file, err)
 }
 
-// withFile returns args with file in the place of fileArgument or, if there is none, at the end.
+// withFile returns a copy of args in which file replaces the placeholder fileArgument. If args has no placeholder, file is
+// appended.
 func withFile(args []string, file string) []string {
 	args = slices.Clone(args)
 	if !slices.Contains(args, fileArgument) {

@@ -127,7 +127,7 @@ func (a *Archiver) scan(ctx context.Context, wanted func(backup.Archive) bool) (
 	return found, nil
 }
 
-// judge verifies an archive. It logs a failure only if the previous verification (former) had not failed too.
+// judge verifies an archive. former is the archive's previous result, which keeps a repeated failure from being logged again.
 func (a *Archiver) judge(ctx context.Context, f backup.Archive, modified time.Time, former verdict) verdict {
 	index, err := verify(ctx, f.File, f.Cluster)
 	if err != nil && former.err == nil && ctx.Err() == nil {

@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// baseReserve plus the current size of the data directory is the free disk space that backups leave for raft.
+	// baseReserve is the fixed part of the disk space that backups leave free for raft. The current size of the data directory is
+	// added to it.
 	baseReserve = 512 << 20
 	// writeSize is the number of bytes that are written between two checks of the free space.
 	writeSize = 1 << 20
@@ -43,7 +44,7 @@ func (a *Archiver) save(ctx context.Context) (backup.Archive, error) {
 		err = durable.Rename(tmp, f.File)
 	}
 	if err != nil {
-		_ = os.Remove(tmp) // it may not exist, and the next attempt tries again
+		_ = os.Remove(tmp) // tmp may not exist, and the next backup removes any leftover
 	}
 	return f, a.explain(err)
 }
@@ -81,9 +82,12 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-// checkRoom returns an error if writing n more bytes could leave raft with less than reserve bytes free. It suffices that either
-// the backup directory or the data directory has enough room: they then either share a disk with enough space, or are on different
-// disks. Comparing device numbers would not work, because ZFS and btrfs datasets have different numbers but share their space.
+// checkRoom returns an error if writing n more bytes could leave raft with less than reserve bytes free. The check passes if either
+// the backup directory or the data directory has enough room. If they share a disk, both have the same free space. If they do not,
+// the backup takes no space from raft.
+//
+// The alternative, detecting a shared disk by its device number, fails on ZFS and btrfs, whose datasets have different numbers but
+// share their space.
 func (a *Archiver) checkRoom(reserve, n int64) error {
 	if a.deps.DataDir == "" {
 		return nil

@@ -113,8 +113,8 @@ func (c *Comparer) Run(ctx context.Context) {
 	}
 }
 
-// OnCheckpoint starts checksumming snap. If cp carries the majority's checksum, it instead compares that with the local checksum.
-// The FSM must call it for each checkpoint.
+// OnCheckpoint handles a checkpoint entry; the FSM must call it for each one. If cp.Sum is empty, it starts checksumming snap. If
+// cp.Sum is set, it is the majority's checksum, and OnCheckpoint compares it with the local checksum.
 func (c *Comparer) OnCheckpoint(index uint64, cp fsm.Checkpoint, snap *state.Snapshot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -420,8 +420,8 @@ func (l *Log) DeleteRange(first, last uint64) error {
 		return err
 	}
 	if end == 0 {
-		// The log is empty, so leave the Mark alone. After a restore, raft compacts the empty log while it stores the next entry, and
-		// that entry's Mark must not be lowered.
+		// The log is empty, so do not lower the Mark (the highest stored index). After a restore, raft compacts the empty log
+		// concurrently with storing the next entry, which the Mark may already cover.
 		if l.cfg.Emptied != nil {
 			l.cfg.Emptied()
 		}

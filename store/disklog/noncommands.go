@@ -17,8 +17,8 @@ type NonCommands struct {
 // run is an inclusive range of log indexes.
 type run struct{ first, last uint64 }
 
-// maxRuns limits the number of ranges kept. Each election followed by a command adds one, and far
-// fewer than this can occur while a single read waits.
+// maxRuns limits the number of index ranges kept. An election followed by a command adds one range. Far fewer than maxRuns
+// elections can occur while a read waits.
 const maxRuns = 256
 
 // Add records a stored entry. It must be called for every entry, in order.

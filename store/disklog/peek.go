@@ -8,9 +8,9 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// raft-wal reads 64 KiB for each entry, although most entries are a few hundred bytes. That accounts
-// for much of the replay time, so reads are shortened during a replay. At other times they must pass
-// through unchanged, because the reads that verify a batch look the same.
+// raft-wal reads 64 KiB for each entry, although most entries are a few hundred bytes. That accounts for much of the replay time,
+// so this file shortens the reads during a replay. It cannot do so at other times: raft-wal verifies batches with reads that look
+// the same but need all bytes.
 
 const (
 	frameRead  = 64 << 10 // size of raft-wal's first read of an entry

@@ -102,9 +102,9 @@ func (m *walMeta) GetStable(key []byte) ([]byte, error) {
 	return bytes.Clone(m.doc.Stable[string(key)]), nil
 }
 
-// raft stores a vote in two writes: first the term, then the candidate. After a crash between them, the candidate from an earlier
-// term would get the new term's vote without a check of its log (hashicorp/raft issue 661). SetStable therefore deletes the stored
-// candidate whenever it writes the vote's term.
+// raft stores a vote in two writes: first the term, then the candidate. A crash between them pairs the new term with the previous
+// candidate, which would then get the vote without a check of its log (hashicorp/raft issue 661). SetStable therefore deletes the
+// stored candidate whenever it writes the vote's term.
 const (
 	keyVoteTerm      = "LastVoteTerm"
 	keyVoteCandidate = "LastVoteCand"

@@ -132,9 +132,8 @@ func trimSealed(dir string, list []types.SegmentInfo) error {
 	return nil
 }
 
-// trimFile truncates a segment just after its index. To keep a corrupt length from destroying
-// entries, it first checks that the index is at the expected offset and is not shorter than
-// expected.
+// trimFile truncates a segment file after its index frame. index is the expected offset of the frame's data, and least is the
+// data's minimum size. trimFile checks both first, so that a corrupt length cannot destroy entries.
 func trimFile(path string, index, least int64) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {

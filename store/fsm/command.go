@@ -68,8 +68,8 @@ func (p *rawBody) UnmarshalCBOR(data []byte) error {
 type InitCluster struct {
 	ID     string
 	Expect int // minimum number of voters; 0 if unknown to the leader
-	// Source replaces state.Cluster.Source. It is a field rather than a new command, because release 0.2.0 ignores unknown fields.
-	// A secondary datacenter can thus still be downgraded to that release.
+	// Source sets state.Cluster.Source, the ID of the data replicated from the primary. It is a field rather than a new command,
+	// because release 0.2.0 ignores unknown fields. A secondary datacenter can thus still be downgraded to that release.
 	Source string `cbor:",omitempty" level:"4"`
 	// NoRestore records that no snapshot of a previous cluster will be restored into this cluster.
 	NoRestore bool `cbor:",omitempty" level:"4"`

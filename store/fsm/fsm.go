@@ -146,7 +146,7 @@ func (f *FSM) apply(log *raft.Log) (r Result) {
 		return Result{}
 	}
 	_, err := f.decode(log.Data)
-	return Result{Err: f.stop(log.Index, err)} // decodable commands go through applyTogether instead
+	return Result{Err: f.stop(log.Index, err)} // only undecodable commands get here; applyTogether handles the rest
 }
 
 // decodeBatch decodes the longest prefix of logs that consists of valid, unapplied commands.

@@ -6,8 +6,8 @@ import (
 )
 
 // LevelFor returns the capability level that a server needs to apply a command. Writing a traffic policy, or a config entry with
-// Active set, raises the level of the entire command. While older servers remain, Encode therefore rejects the command instead of
-// logging an entry that Trim has emptied.
+// Active set, needs a higher level than other config writes. This makes Encode reject the write while older servers remain. Without
+// the higher level, Trim would strip the new fields and an empty config entry would be logged.
 func (f *FSM) LevelFor(t Type, body any) capability.Level {
 	if c, ok := body.(*ChangeObject); ok {
 		return max(f.commands[t].level, c.Object.Level)

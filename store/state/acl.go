@@ -88,8 +88,8 @@ type ACLStamp struct {
 // Stamp returns the version of the ACL data that r sees.
 func (r ACLs) Stamp() ACLStamp { return ACLStamp{r.db, indexAt(r.tx, r.ws, keyACL, nil)} }
 
-// TokenIndex returns the index of the last change to any token. Use it to wait for a new token:
-// creating one does not change the stamp, because existing tokens keep their permissions.
+// TokenIndex returns the index of the last change to any token. Use it rather than ACLStamp to wait for a new token. Creating a
+// token does not change the ACLStamp, because existing tokens keep their permissions.
 func (r ACLs) TokenIndex() uint64 { return indexAt(r.tx, r.ws, tableTokens, nil) }
 
 // Bootstrapped returns the raft index of the last ACL bootstrap, or 0 if there has been none.
@@ -190,9 +190,8 @@ func (t ACLWriter) changed(table string) {
 	t.raise(table)
 }
 
-// replaceRow writes n, first deleting any row with the same primary key, because its secondary keys
-// may differ. It sets n's raft indexes through the created and modified pointers, calling since to
-// get the old row's CreateIndex.
+// replaceRow writes the row n. It first deletes any old row with the same primary key, whose secondary keys may differ. created and
+// modified point to n's raft indexes, which replaceRow sets. The since callback returns the old row's CreateIndex.
 func replaceRow[T any](t ACLWriter, table, key string, n *T, created, modified *uint64, since func(*T) uint64) {
 	*created, *modified = t.index, t.index
 	if old, ok := get[*T](t, table, key); ok {

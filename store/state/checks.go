@@ -107,7 +107,8 @@ func (t *Txn) ensureCheck(node *catalog.Node, in *catalog.Check, grace bool) err
 	} else if !old.SameContent(&c) {
 		t.putCheck(&c, old)
 	}
-	if c.Status == catalog.Critical && !grace { // even for an unchanged check: an earlier write with grace kept the sessions
+	if c.Status == catalog.Critical && !grace {
+		// End the sessions even if the check is unchanged, because an earlier write may have spared them by setting grace.
 		SessionWriter{t}.destroyOfCheck(&c)
 	}
 	return nil

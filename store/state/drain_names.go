@@ -25,8 +25,9 @@ func (r *drainRow) keeps(service string) bool {
 	return found
 }
 
-// inheritedNames returns the kept service names that the new drain d inherits from the existing drains that it includes. Names are
-// inherited because users extend a drain by starting a new drain over the same instances.
+// inheritedNames returns the service names that the new drain d takes over from existing drains. A drain remembers the service
+// names of its deregistered instances. d inherits them from each drain that it covers completely, because users extend a drain by
+// starting a new drain over the same instances.
 func inheritedNames(d *catalog.Drain, others []*drainRow) (names []string) {
 	for _, o := range others {
 		if d.Includes(o.Drain) {
@@ -39,7 +40,8 @@ func inheritedNames(d *catalog.Drain, others []*drainRow) (names []string) {
 	return slices.Clone(names[:min(len(names), maxKeptNames)])
 }
 
-// InheritsNames reports whether the new drain d would inherit service names that existing drains keep.
+// InheritsNames reports whether the new drain d would take over any service names from existing drains. A drain remembers the
+// service names of its deregistered instances.
 func (s *State) InheritsNames(d *catalog.Drain) bool {
 	return len(inheritedNames(d, drainRows(s.read(nil)))) > 0
 }
@@ -49,8 +51,8 @@ func namesOf(row *serviceRow) [2]string {
 	return [2]string{catalog.Fold(row.Service.Name), catalog.Fold(row.Service.MeshService())}
 }
 
-// namesReturn handles a new instance whose service name a drain has kept. It makes the commit send that service's ordinary rules to
-// the feed again.
+// namesReturn handles a new instance of a service that a drain remembers as having lost instances. It makes the commit send that
+// service's ordinary rules to the feed again.
 func (t *Txn) namesReturn(row *serviceRow) {
 	for _, r := range drainRows(t.reader(tableDrains)) {
 		for _, name := range namesOf(row) {
@@ -79,7 +81,8 @@ func (t *Txn) keepNames(row *serviceRow) {
 	}
 }
 
-// keptBy returns the drain that keeps the given service name, or nil. Among several drains, it picks the last to end.
+// keptBy returns the drain that remembers the given service because a drained instance was deregistered, or nil. Among several such
+// drains, it picks the last to end.
 func (r ruleReader) keptBy(service string) (longest *catalog.Drain) {
 	for _, row := range drainRows(r.read(tableDrains)) {
 		if row.keeps(service) && (longest == nil || row.Until.After(longest.Until)) {
@@ -98,7 +101,8 @@ func (r ruleReader) addKept(to *ordered) {
 	}
 }
 
-// keptNamesChanged updates the feed and the virtual addresses for the service names that r keeps, after r has started or ended.
+// keptNamesChanged updates the feed and the virtual addresses for the services in r.Names. Call it after the drain r has started or
+// ended.
 func (t *Txn) keptNamesChanged(r *drainRow) {
 	for _, name := range r.Names {
 		t.releaseVirtual(name)

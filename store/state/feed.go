@@ -10,9 +10,8 @@ import (
 	"consul.internal/model/changefeed"
 )
 
-// HoldFeed pauses the feed until ReleaseFeed, which sends the whole state at once. Use it when
-// applying thousands of entries before there are any readers. Only the writer may call either
-// method.
+// HoldFeed pauses the change feed until ReleaseFeed, which sends the whole state at once. Use it when applying thousands of entries
+// before there are any readers. Only the goroutine that writes the state may call either method.
 func (s *State) HoldFeed() { s.feedHeld = true }
 
 // FeedCatalogEarly makes a restore send the catalog as soon as it is loaded, even though the feed

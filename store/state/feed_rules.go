@@ -21,7 +21,8 @@ func (r ruleReader) entry(kind, name string) *configentry.Entry {
 	return e
 }
 
-// shared reports whether there is a drain or a traffic policy "*". These rules apply to a service only while the service exists.
+// shared reports whether any rule can apply to several services: a drain, or the default traffic policy "*". These rules apply to a
+// service only while the service exists.
 func (r ruleReader) shared() bool {
 	_, drained := first[*drainRow](r.read(tableDrains), tableDrains, primary+"_prefix", "")
 	return drained || r.entry(configentry.KindTrafficPolicy, catalog.AllServices) != nil
@@ -134,7 +135,7 @@ func (r ruleReader) appendAll(changes []changefeed.Change) []changefeed.Change {
 // ruleChanges records the services whose rules a transaction may have changed.
 type ruleChanges struct {
 	all      bool
-	defaults bool     // the traffic policy "*" has changed; implies that the field all is true
+	defaults bool     // the default traffic policy "*" has changed; implies all == true
 	services ordered  // folded names
 	listed   []string // services that got their first instance or lost their last
 }
@@ -159,8 +160,9 @@ func (t *Txn) appendRules(changes []changefeed.Change) []changefeed.Change {
 			inMesh = append(inMesh, t.virtual(service))
 		}
 	}
-	// Include the services that appeared or disappeared. With rules.all, do so even if r.shared is false: the transaction may have
-	// removed both the last shared rule and a service, and no table lists that service any more.
+	// Shared rules (drains and the policy "*") apply only to existing services, so include the services that appeared or
+	// disappeared. If rules.all is set, include them even if no shared rule is left. The transaction may have removed both the last
+	// shared rule and a service, which no table lists any more.
 	if t.rules.all || len(t.rules.listed) > 0 && r.shared() {
 		for _, service := range t.rules.listed {
 			services.add(catalog.Fold(service))

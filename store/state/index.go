@@ -58,8 +58,8 @@ func indexTable() table {
 	}
 }
 
-// indexAt returns the index recorded under key and adds its row to ws. If the row does not exist, it
-// calls absent, if non-nil, which must watch something that changes when the row is created.
+// indexAt returns the index recorded under key and adds its row to ws. If the row does not exist, indexAt calls the optional
+// callback absent. The callback must watch something that changes when the row is created.
 func indexAt(tx *memdb.Txn, ws memdb.WatchSet, key string, absent func()) uint64 {
 	r, ok := first[*indexRow](tx, tableIndexes, primary, joinKey(key))
 	switch {

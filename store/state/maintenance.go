@@ -19,7 +19,8 @@ func destinationInMaintenance(tx *memdb.Txn, row *serviceRow) bool {
 	return found
 }
 
-// maintenanceChanged publishes a service's sidecars to the feed if c is that service's maintenance check.
+// maintenanceChanged handles a change to the check c. If c is a service's maintenance check, it publishes that service's sidecars
+// to the feed.
 func (t *Txn) maintenanceChanged(c *catalog.Check) {
 	id, ok := strings.CutPrefix(catalog.Fold(c.CheckID), catalog.ServiceMaintenancePrefix)
 	if !ok {

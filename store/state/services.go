@@ -188,7 +188,7 @@ func (t *Txn) ensureService(node *catalog.Node, in *catalog.Service) {
 	if exists && (old.Service.Name != s.Name || !slices.Equal(old.Service.Tags, s.Tags)) {
 		t.relabelChecks(row)
 	}
-	t.tombstoneIfLast(old, exists) // must come last: a later raise for the old name would undo the tombstone
+	t.tombstoneIfLast(old, exists) // must come last: raising the old name's index afterwards would undo its tombstone
 }
 
 // relabelChecks copies a service's new name and tags to its checks.

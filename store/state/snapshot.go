@@ -21,8 +21,8 @@ type Snapshot struct {
 	index uint64
 }
 
-// Snapshot takes a snapshot, which is cheap. Only the writer may call it, so that the index
-// matches the tables.
+// Snapshot takes a snapshot, which is cheap. Only the goroutine that writes the state may call it, so that the index matches the
+// tables.
 func (s *State) Snapshot() *Snapshot {
 	return &Snapshot{tx: s.read(nil), index: s.Index()}
 }

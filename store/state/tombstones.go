@@ -59,8 +59,8 @@ func (r Keys) Tombstones() (count int) {
 	return count
 }
 
-// OldestTombstones returns the highest index among the given number of oldest tombstones. Further
-// tombstones may share that index.
+// OldestTombstones returns the index of the nth oldest tombstone, where n is count, or of the newest tombstone if there are fewer.
+// Later tombstones may share that index.
 func (r Keys) OldestTombstones(count int) (index uint64) {
 	for row := range withPrefix[*tombstone](r.s.read(nil), tableTombstones, byAge, "") {
 		index = row.Index

@@ -35,8 +35,8 @@ type Txn struct {
 type records struct {
 	tx   *memdb.Txn
 	base *memdb.Txn // the state at Begin
-	// written holds the records written so far; nil marks a deletion. The get function reads from written and base instead of tx,
-	// because every read through a write transaction makes memdb copy the tree path to a record again.
+	// written holds the records written so far; nil marks a deletion. Lookups by primary key use this map and then base. They avoid
+	// tx, because every read through a write transaction makes memdb copy the tree path to a record again.
 	written map[string]map[string]any // by table and primary key
 	// pending holds the writes not yet flushed to memdb. A record written repeatedly is flushed
 	// only once, when its table is searched or at commit.

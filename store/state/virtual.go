@@ -121,7 +121,7 @@ func (t *Txn) tagVirtual(s *catalog.Service) {
 }
 
 // releaseVirtual frees the virtual address of a service that has no instance or proxy left. The address stays assigned while a
-// config entry routes the service or a drain keeps its name.
+// config entry routes the service, or until the end of a drain during which the service lost instances.
 func (t *Txn) releaseVirtual(service string) {
 	r := t.virtual(service)
 	if r == nil || r.Number == 0 {

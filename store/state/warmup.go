@@ -72,8 +72,8 @@ func (t *Txn) beforeCheckChange(c *catalog.Check) {
 	}
 }
 
-// beforeRowChange copies HealthySince from old, which may be nil, to row. If the instance is new to its service, it is instead
-// recorded as previously unhealthy.
+// beforeRowChange prepares warmup tracking before row replaces old, which may be nil. If the instance stays in the same service,
+// row inherits HealthySince. A new or renamed instance is recorded as previously unhealthy.
 func (t *Txn) beforeRowChange(old, row *serviceRow) {
 	switch {
 	case old != nil && catalog.EqualFold(old.Service.Name, row.Service.Name) &&
@@ -94,8 +94,8 @@ func (t *Txn) stampHealthy() {
 	t.stamping = stamping{}
 }
 
-// dropStamps clears HealthySince on the instances that no longer have a Warmup after the named traffic policy changed. Release
-// 0.2.0 ignores HealthySince, so this keeps a state without policies identical to what that release reads.
+// dropStamps runs after the named traffic policy has changed. It clears HealthySince on the instances that no longer have a Warmup.
+// Release 0.2.0 ignores that field, so clearing it lets both releases read the same state once no policy is left.
 func (t *Txn) dropStamps(policy string) {
 	var rows []*serviceRow
 	if policy == catalog.AllServices {

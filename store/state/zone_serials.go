@@ -42,8 +42,9 @@ func (s *State) ZoneMarks() []dnszone.Mark {
 	return marks
 }
 
-// JumpSerials raises the serials of all DNS zones in a state that is about to be restored. replaced holds the ZoneMarks of the
-// state that the restore replaces. If allKnow is false, JumpSerials omits the fields that release 0.3.0 would drop.
+// JumpSerials raises the serials of all DNS zones in a state that is about to be restored. replaced holds the serials of the state
+// being overwritten (see ZoneMarks). allKnow means that all servers are newer than release 0.3.0. If it is false, JumpSerials omits
+// the fields that 0.3.0 would drop.
 func (t *Txn) JumpSerials(now time.Time, replaced []dnszone.Mark, allKnow bool) error {
 	marks := map[string]dnszone.Mark{}
 	for _, m := range replaced {

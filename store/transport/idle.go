@@ -14,8 +14,9 @@ const (
 	// IdleInterval is the longest time that a repeated empty message is delayed. Two intervals fit into raft's timeouts, so a
 	// stalled heartbeat connection causes no election. IdleInterval is also the maximum age of an idle follower's state.
 	IdleInterval = 300 * time.Millisecond
-	// Series is the number of consecutive messages that a follower must receive after a pause, to rule out old messages that TCP
-	// had buffered. It exceeds the number that a pipeline and the idle connections can have in flight.
+	// Series is the number of consecutive messages that a follower must receive after a pause before it trusts them as recent. The
+	// first messages may have been stuck in TCP buffers. Series exceeds the number that a pipeline and the idle connections can
+	// have in flight.
 	Series = 8
 	// SeriesGap is the pause between messages after which a follower restarts counting towards Series.
 	SeriesGap = time.Second

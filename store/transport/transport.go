@@ -253,10 +253,9 @@ func (d *Guard) currentAddress(id raft.ServerID, addr raft.ServerAddress) raft.S
 
 func (d *Guard) Consumer() <-chan raft.RPC { return d.in }
 
-// SetHeartbeatHandler implements raft.Transport. The handler runs concurrently with raft's main
-// loop, so it is given only heartbeats that change neither term nor role. Otherwise a deposed
-// leader could append its pending writes under its successor's term, and keep them in place of the
-// successor's entries.
+// SetHeartbeatHandler implements raft.Transport. The handler runs concurrently with raft's main loop, so heartbeats that could
+// change the term or role go to the main loop instead. If the handler changed the term, a deposed leader could append its pending
+// writes under its successor's term, and keep them in place of the successor's entries.
 func (d *Guard) SetHeartbeatHandler(handle func(raft.RPC)) {
 	d.Transport.SetHeartbeatHandler(func(call raft.RPC) {
 		if d.cfg.Gate.IsShut() {

@@ -29,9 +29,9 @@ type Agent struct {
 	Blocked  func(secret string) error
 }
 
-// Heartbeat returns the heartbeat interval that an agent requests for its subscriptions. Servers use a shorter interval, because
-// they relay remote names and pass any staleness on to their subscribers. Client agents are too numerous for that rate. Data that
-// come from a raft follower and pass through two subscribing servers are up to 1.1 s old.
+// Heartbeat returns the heartbeat interval that an agent requests for its subscriptions. Servers request a short interval, because
+// they relay remote names and each hop adds to the age of the data. With this interval, data from a raft follower are at most 1.1 s
+// old after two subscribing servers. Client agents use a longer interval, because there are many of them.
 func Heartbeat(server bool) time.Duration {
 	if server {
 		return 400 * time.Millisecond

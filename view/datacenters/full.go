@@ -75,7 +75,8 @@ func (copies FullCopies) Conditions() (l condition.List) {
 	return l
 }
 
-// withoutCopy returns why there is no complete copy, and the remedy if the operator can do something.
+// withoutCopy explains why the agent has no full copy of a datacenter's names. remedy is "" if there is nothing for the operator to
+// do.
 func withoutCopy(state view.FullState) (why, remedy string) {
 	switch state {
 	case view.FullOff:

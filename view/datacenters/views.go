@@ -432,9 +432,8 @@ func lookup[T any](ctx context.Context, w *Views, dc string, look func(*view.Mir
 	return v, st, nil
 }
 
-// connected reports whether a mirror has a session. A disconnected mirror whose names are still current may be switching servers,
-// so connected waits briefly for the new session. It also waits for a datacenter that has recovered but that failover still treats
-// as lost.
+// connected reports whether a mirror has a session. If there is no session but st is not stale yet, the mirror may be switching
+// servers, so connected waits briefly. It waits even if st.Lost is set, because that flag outlasts a datacenter's recovery.
 func connected(ctx context.Context, m *view.Mirror, st view.State) bool {
 	const step, moveTime = 20 * time.Millisecond, 300 * time.Millisecond
 	for waited := time.Duration(0); !m.Stats().Connected; waited += step {

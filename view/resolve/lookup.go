@@ -32,7 +32,8 @@ func (f found) behind(from found) found {
 	return f
 }
 
-// own returns f's traffic policy if f and from are different services and f has its own policy entry. Otherwise it returns nil.
+// own returns the traffic policy of f, a service that was reached through the service in from. It returns nil if both are the same
+// service, or if f has no policy entry of its own.
 func (f *found) own(from *found) *catalog.Policy {
 	if f.Policy == nil || !f.Policy.Own || catalog.EqualFold(f.Service, from.Service) {
 		return nil
@@ -40,8 +41,8 @@ func (f *found) own(from *found) *catalog.Policy {
 	return f.Policy
 }
 
-// limited returns f's target with the applicable MaxStale. from is the lookup that led to f. A service's own MaxStale applies even
-// if the service is reached through another name.
+// limited returns f.Target with MaxStale filled in. The argument from is the lookup that led to f. A service's own MaxStale applies
+// even if the service is reached through another name.
 func (f found) limited(from *found) steer.Target {
 	if p := f.own(from); p != nil {
 		f.MaxStale = p.MaxStale
@@ -51,9 +52,11 @@ func (f found) limited(from *found) steer.Target {
 	return f.Target
 }
 
-// lookUp looks up a target and follows its redirects. The subset "" selects the default subset. The result has the traffic policy
-// of the first service in the redirect chain that has its own policy entry, or else the last service's policy. home holds the rules
-// that led to the target, or is nil. lookUp may be called concurrently.
+// lookUp looks up a target and follows its redirects. The subset "" selects the default subset. home holds the rules that led to
+// the target, or is nil. lookUp may be called concurrently.
+//
+// The result's traffic policy comes from the first service in the redirect chain with a policy entry of its own. If there is no
+// such service, it comes from the last service.
 func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Rules) (f found) {
 	var policy *catalog.Policy
 	var first *splitter
@@ -111,8 +114,8 @@ func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Ru
 	return f
 }
 
-// service looks up a service through n.Source, applying the LocalUntil deadline. If only a drain keeps the service's name, and that
-// drain has expired by this agent's clock, the service counts as absent.
+// service looks up a service through n.Source, applying the LocalUntil deadline. A service without instances may exist only because
+// a drain remembers its name. Such a service counts as absent once the drain has expired by this agent's clock.
 func (n *Name) service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error) {
 	if datacenter != "" && !catalog.EqualFold(datacenter, n.Client.Datacenter) {
 		atomic.StoreInt32(&n.left, 1)

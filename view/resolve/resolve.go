@@ -111,8 +111,9 @@ func (n *Name) Route(near, far context.Context) *Route {
 	return r
 }
 
-// leg turns one part of a split into a steer.Leg by adding its failover targets. If the queried service's own policy lists failover
-// datacenters, they apply. Otherwise, a part that is a different service with its own policy uses that policy's Failover.
+// leg turns p, one part of a split, into a steer.Leg by adding its failover targets. home is the queried service. Failover
+// datacenters in home's own policy take precedence. If there are none, and p is a different service with its own policy, p's policy
+// applies.
 func (n *Name) leg(p part, home found) steer.Leg {
 	if n.spells(p.Datacenter) {
 		p.Lost = false // a query that names its datacenter still gets the last known answer
@@ -144,7 +145,7 @@ type part struct {
 }
 
 // split looks up the legs of the split in whole.Policy. A leg that points to another service with a split is divided recursively.
-// To prevent cycles, the services listed in above, which are already being split, are not divided again.
+// The argument above lists the services that are already being split. They are not divided again, which prevents cycles.
 func (n *Name) split(ctx context.Context, whole part, above []string) (parts []part) {
 	var wg sync.WaitGroup
 	defer wg.Wait()

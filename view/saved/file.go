@@ -23,8 +23,8 @@ const (
 	maxFile     = 256 << 20
 )
 
-// body is the content of a record: a name with its last known answer, or its removal. It has the legacy
-// form, so that a downgraded agent can read it.
+// body is the content of a record: a name with its last known answer, or its removal. It uses the format of release 0.2.0, so that
+// a downgraded agent can read it.
 type body struct {
 	Datacenter string              `cbor:"d"`
 	Kind       view.Kind           `cbor:"k"`

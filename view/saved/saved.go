@@ -252,8 +252,9 @@ func (s *Saved) Drop(datacenter string, subject view.Subject, scrub bool) {
 	s.queue(key{datacenter, subject}, nil, scrub)
 }
 
-// KeepPolicies makes Drop keep services' mesh policies, except when scrub is set. A leaving agent deregisters its services, which
-// also removes their policies. The agent's sidecars need those policies if it restarts while the servers are unreachable.
+// KeepPolicies makes later Drop calls leave mesh policies on disk; only a Drop with scrub still removes them. Call it when the
+// agent leaves. Leaving deregisters the agent's services and so drops their policies, but the sidecars need those policies if the
+// agent restarts while the servers are unreachable.
 func (s *Saved) KeepPolicies() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

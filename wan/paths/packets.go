@@ -51,8 +51,8 @@ func (p *Paths) heardFrom(at netip.AddrPort) {
 	}
 }
 
-// isBlocked reports whether UDP is blocked between this server and a member. The result either is true if any direction is blocked.
-// The result from is true if the member's packets do not reach this server.
+// isBlocked reports whether UDP is blocked between this server and a member. The first result covers either direction. The second
+// covers only packets from the member to this server.
 func (p *Paths) isBlocked(at netip.AddrPort) (either, from bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -139,8 +139,8 @@ func (p *Paths) linksTowards(m *member) []hop {
 	return up
 }
 
-// hubsOf returns a hop for each reachable live server in m's hub datacenters. If a hub's servers also only dial out, hubsOf
-// recurses into that hub's own hubs.
+// hubsOf returns a hop for each reachable live server in the hub datacenters of the member m. If a hub's servers cannot be dialed
+// either, hubsOf recurses into that hub's own hubs.
 func (p *Paths) hubsOf(t *table, m *member, depth int) (ways []hop) {
 	for _, dc := range m.via {
 		var behind *member
