@@ -29,7 +29,8 @@ type Filter struct {
 	// be built.
 	Answers, Transfers func(view.Filter, error)
 
-	mu sync.Mutex // held while the filter changes
+	mu      sync.Mutex // held while the filter changes
+	applied *string    // the token of the installed filter; nil before the first
 }
 
 // Apply filters DNS answers and zone transfers by the token's current permissions. Only DNS answers can fall back to the
@@ -42,8 +43,13 @@ func (f *Filter) Apply(ctx context.Context) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	// A server that repairs itself has no tokens for a moment. It goes on answering its names, and so keeps their filter (G2).
+	if errors.Is(err, fault.NoLeader) && f.applied != nil && *f.applied == secret {
+		return
+	}
 	if secret == f.Token() { // if the token has changed meanwhile, a later call applies the new token
 		f.Answers(f.Saved.fallBack(f.Authorizer, secret, filter, err))
 		f.Transfers(filter, err)
+		f.applied = &secret
 	}
 }
