@@ -254,6 +254,9 @@ func (n network) presence(agent int) presence {
 			continue
 		}
 		answers := func(s int) bool {
+			if n.Machines[s].Departing { // R5 asks for a server, and one that leaves ends that role first (docs/cluster.md)
+				return false
+			}
 			subscribed := !n.Agents[agent].Server && m.Calls.Has(s) && n.reach(agent, dc) == reachable
 			return gossip(agent, s) && gossip(s, l) || subscribed && n.Machines[l].Calls.Has(s)
 		}
