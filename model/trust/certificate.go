@@ -1,0 +1,138 @@
+package trust
+
+import (
+	"crypto"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"slices"
+	"time"
+
+	"consul.internal/internal/fault"
+)
+
+// The organizational units in the subjects of intermediates and leaves.
+const (
+	unitDatacenter = "consul enrolled datacenter"
+	unitBranch     = "consul enrolled branch"
+	unitServer     = "server"
+	unitClient     = "client"
+)
+
+func (s Site) subject() pkix.Name {
+	unit := unitDatacenter
+	if s.Branch {
+		unit = unitBranch
+	}
+	return pkix.Name{CommonName: s.Datacenter, SerialNumber: s.ID, OrganizationalUnit: []string{unit}}
+}
+
+func hasUnit(c *x509.Certificate, unit string) bool {
+	return slices.Contains(c.Subject.OrganizationalUnit, unit)
+}
+
+func isIntermediate(c *x509.Certificate) bool {
+	return hasUnit(c, unitDatacenter) || hasUnit(c, unitBranch)
+}
+
+// Certify returns the chain of a machine: a new leaf, the site's intermediate, and all roots from the newest to the oldest.
+// The leaf has what is needed to record the machine again.
+func (l *Ledger) Certify(m *Machine, public crypto.PublicKey, now time.Time) ([][]byte, error) {
+	issuer, err := l.IssuerOf(m.Site, now)
+	if err != nil {
+		return nil, err
+	}
+	role, usage := unitClient, []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+	if m.Server {
+		role, usage = unitServer, append(usage, x509.ExtKeyUsageServerAuth)
+	}
+	leaf, err := issuer.sign(&x509.Certificate{
+		Subject:   pkix.Name{CommonName: m.Name, SerialNumber: m.Invitation, OrganizationalUnit: []string{role}, Organization: m.Services},
+		DNSNames:  []string{role + "." + m.Site.Datacenter + "." + l.Domain},
+		NotBefore: now.Add(-MaxSkew), NotAfter: now.Add(leafLife),
+		BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: usage,
+	}, public)
+	chain := [][]byte{leaf, issuer.Cert}
+	for _, r := range slices.Backward(l.Roots) {
+		chain = append(chain, r.Cert)
+	}
+	return chain, err
+}
+
+// claimOf returns the machine that a chain names, and verifies no signature. It returns nil unless the second certificate is
+// the chain's only intermediate: a site must neither use its intermediate as a leaf, nor sign the intermediate of another site.
+func claimOf(chain []*x509.Certificate) *Machine {
+	if slices.IndexFunc(chain, isIntermediate) != 1 || slices.ContainsFunc(chain[2:], isIntermediate) {
+		return nil
+	}
+	leaf, issuer := chain[0], chain[1]
+	return &Machine{
+		Site: Site{ID: issuer.Subject.SerialNumber, Datacenter: issuer.Subject.CommonName, Branch: hasUnit(issuer, unitBranch)},
+		Name: leaf.Subject.CommonName, Server: hasUnit(leaf, unitServer), Key: KeyID(leaf.RawSubjectPublicKeyInfo),
+		Invitation: leaf.Subject.SerialNumber, Services: leaf.Subject.Organization,
+	}
+}
+
+// Certified returns the machine that a chain names, or nil unless the chain leads to the root with the given KeyID. It ignores
+// all dates, so that machines with expired certificates can renew them.
+func Certified(chain []*x509.Certificate, root string) *Machine {
+	end := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return KeyID(c.RawSubjectPublicKeyInfo) == root })
+	if end < 2 || end > maxRoots+1 {
+		return nil
+	}
+	for i := end - 1; i >= 0; i-- { // from the root down, so that a stranger costs one verification
+		if chain[i].CheckSignatureFrom(chain[i+1]) != nil {
+			return nil
+		}
+	}
+	return claimOf(chain)
+}
+
+// Recognize returns the peer of an exchange, which has proved the key of the chain's leaf. A recorded key is enough.
+// Any other key needs a certificate below the newest root.
+func (l *Ledger) Recognize(chain []*x509.Certificate) (*Machine, error) {
+	m := claimOf(chain)
+	if m != nil {
+		if l.IsRevoked(m) {
+			return nil, ErrRevoked(m)
+		}
+		if record := l.Machine(m.ID()); record != nil {
+			return record, nil
+		}
+		m = Certified(chain, l.RootID())
+	}
+	if m == nil {
+		return nil, fault.Newf(fault.Denied, "the machine's key is not recorded, and its certificate is from another federation "+
+			"or from a replaced root: enrol it again with a new invitation")
+	}
+	return m, m.Validate()
+}
+
+// ErrRevoked is the error for a revoked machine.
+func ErrRevoked(m *Machine) error {
+	return fault.Newf(fault.Denied, "machine %.140q of datacenter %.80q is revoked: enrol it again with a new key and a new invitation",
+		m.Name, m.Site.Datacenter)
+}
+
+// Permit returns an error unless the peer with a verified chain may have a connection with this machine. link is set for a link.
+func (id *Identity) Permit(chain []*x509.Certificate, link bool) error {
+	if !slices.ContainsFunc(chain, isIntermediate) {
+		return nil // a certificate from a file
+	}
+	peer, own := claimOf(chain), id.Self.Site
+	switch {
+	case peer == nil:
+		return fault.Newf(fault.Denied, "the certificate of a site's intermediate cannot stand for a machine")
+	case id.Ledger.IsRevoked(peer):
+		return ErrRevoked(peer)
+	case peer.Site == own:
+		return nil
+	case !peer.Server || !id.Self.Server || peer.Site.Datacenter == own.Datacenter:
+		return fault.Newf(fault.Denied, "machine %.140q is enrolled in another site, named %s: check retry_join", peer.Name, peer.Site.Datacenter)
+	case (peer.Site.Branch || own.Branch) && (!link || peer.Site.Branch == own.Branch):
+		return fault.Newf(fault.Denied, "%s and %s cannot connect this way, because a branch only has links to its hub: check federation.link",
+			own.Datacenter, peer.Site.Datacenter)
+	case peer.Site.Branch && !id.Ledger.Branches()[peer.Site.Datacenter]: // the hub would not restrict it
+		return fault.Newf(fault.Denied, "this server does not know branch %s yet; the branch tries again", peer.Site.Datacenter)
+	}
+	return nil
+}

@@ -1,0 +1,164 @@
+package trust
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"consul.internal/internal/fault"
+)
+
+// Identity is all that an enrolled machine keeps in identity_dir. It is immutable once it is shared.
+type Identity struct {
+	Self   Machine
+	Key    []byte   // PKCS #8
+	Chain  [][]byte // see Ledger.Certify
+	Ledger *Ledger
+	// Contacts has the server ports at which the machine can make an exchange, by datacenter. They work without gossip.
+	Contacts map[string][]string `json:",omitempty"`
+	// Management is the secret with which the first server bootstraps the ACLs.
+	Management string `json:",omitempty"`
+	// NewSite is set on the first server of a site that has had no servers before, or has lost them all.
+	NewSite bool `json:",omitempty"`
+}
+
+// Seed returns what Machine.Secrets needs.
+func (id *Identity) Seed() []byte { return derive(id.Key, "seed of tokens") }
+
+// Secrets returns the machine's ACL tokens.
+func (id *Identity) Secrets() Tokens { return id.Self.Secrets(id.Seed()) }
+
+// Certificate returns what the machine presents in a handshake. Before the enrolment, that is a self-signed certificate.
+func (id *Identity) Certificate() (*tls.Certificate, error) {
+	key, err := parseKey(id.Key)
+	if err != nil {
+		return nil, err
+	}
+	c := &tls.Certificate{Certificate: id.Chain, PrivateKey: key}
+	if len(id.Chain) == 0 {
+		t := new(x509.Certificate)
+		der, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
+		if err != nil {
+			return nil, err
+		}
+		c.Certificate = [][]byte{der}
+	}
+	c.Leaf, err = x509.ParseCertificate(c.Certificate[0])
+	return c, err
+}
+
+// NeedsRenewal reports whether the certificate has a replaced root, or is between 20 and 40 days old. The exact age is random,
+// so that machines which enrol together do not renew together.
+func (id *Identity) NeedsRenewal(now time.Time) bool {
+	if len(id.Chain) < 3 || !bytes.Equal(id.Chain[2], id.Ledger.newestRoot().Cert) {
+		return true
+	}
+	if issuer := id.Ledger.Issuer; issuer != nil && !bytes.Equal(id.Chain[1], issuer.Cert) {
+		return true
+	}
+	leaf, err := x509.ParseCertificate(id.Chain[0])
+	if err != nil {
+		return true
+	}
+	if now.Before(leaf.NotBefore) {
+		return now.After(id.Self.Enrolled) // a clock from before the enrolment is wrong itself
+	}
+	const earliest = 20 * day
+	chance := time.Duration(binary.BigEndian.Uint64(derive(leaf.Raw, "renewal")) % uint64(earliest))
+	return now.Sub(leaf.NotBefore) > earliest+chance
+}
+
+// SignOwn gives a server a new certificate.
+func (id *Identity) SignOwn(now time.Time) error {
+	key, err := parseKey(id.Key)
+	if err != nil {
+		return err
+	}
+	chain, err := id.Ledger.Certify(&id.Self, key.Public(), now)
+	if err == nil {
+		id.Chain = chain
+	}
+	return err
+}
+
+// Founding describes the first server of a federation.
+type Founding struct {
+	Name, Datacenter, Domain string
+	// The following fields are set only for a cluster that exists already.
+	Authority *Issuer  // its CA
+	LAN, WAN  []string // its gossip keys
+}
+
+// Found returns the identity of a federation's first server.
+func Found(f Founding, now time.Time) (*Identity, error) {
+	l, err := (&Ledger{Domain: f.Domain}).NextRoot(now)
+	if err != nil {
+		return nil, err
+	}
+	if f.Authority != nil {
+		l.Roots, l.RootKey, l.Adopted = []Root{{Cert: f.Authority.Cert}}, f.Authority.Key, true
+	}
+	l.LAN, l.WAN = NewKeyring(f.LAN, 1), NewKeyring(f.WAN, 1)
+	id, err := firstServer(l, NewSite(f.Datacenter, false), f.Name, now)
+	if err == nil && !l.Adopted {
+		id.Management = uuidOf(random(16))
+	}
+	return id, err
+}
+
+// Recover returns the identity of a new server for a site that has lost all its servers. The arguments come from a snapshot.
+// The lost servers are revoked.
+func Recover(s *Stored, machines []*Machine, name string, now time.Time) (*Identity, error) {
+	if len(s.Ledger.Roots) == 0 {
+		return nil, fault.Newf(fault.Invalid, "the snapshot has no root: take one of an enrolled datacenter")
+	}
+	l := s.Ledger.Merge(Of(machines...))
+	id, err := firstServer(l.Merge(Revoking(l.ServersOf(s.Site), now)), s.Site, name, now)
+	if err == nil {
+		id.NewSite = true
+	}
+	return id, err
+}
+
+// Revoking returns a ledger that revokes machines in a merge.
+func Revoking(machines []*Machine, now time.Time) *Ledger {
+	var revoked []*Machine
+	for _, m := range machines {
+		record := *m
+		record.Revoked = Stamp(now)
+		revoked = append(revoked, &record)
+	}
+	return Of(revoked...)
+}
+
+func firstServer(l *Ledger, site Site, name string, now time.Time) (*Identity, error) {
+	key, err := NewKey()
+	if err != nil {
+		return nil, err
+	}
+	id := &Identity{Key: key, Ledger: l, Self: Machine{Name: name, Site: site, Server: true, Enrolled: Stamp(now)}}
+	if err := id.Self.Validate(); err != nil {
+		return nil, err
+	}
+	if err := id.SignOwn(now); err != nil {
+		return nil, fault.Newf(fault.Invalid, "the CA cannot sign a certificate; check that the key belongs to it: %w", err)
+	}
+	chain, err := x509.ParseCertificates(slices.Concat(id.Chain...))
+	if err != nil {
+		return nil, err
+	}
+	options := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), CurrentTime: now}
+	options.Intermediates.AddCert(chain[1])
+	options.Roots.AddCert(chain[2])
+	if _, err := chain[0].Verify(options); err != nil {
+		return nil, fault.Newf(fault.Invalid, "the CA cannot sign an intermediate; check its dates, path length and name constraints: %w", err)
+	}
+	id.Self.Key = KeyID(chain[0].RawSubjectPublicKeyInfo)
+	id.Self.Accessors = id.Secrets().Accessors()
+	id.Ledger = l.Merge(Of(new(id.Self)))
+	return id, nil
+}

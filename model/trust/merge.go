@@ -1,0 +1,116 @@
+package trust
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"time"
+)
+
+// For returns the part of l that may travel from one machine to another. The sender calls it to keep its secrets. The receiver
+// calls it again, to ignore what the sender has no authority for. The records of client agents travel only through raft.
+func (l *Ledger) For(from, to *Machine) *Ledger {
+	part := &Ledger{Domain: l.Domain, Adopted: l.Adopted, Roots: l.Roots, Servers: l.Servers, RevokedSites: l.RevokedSites}
+	switch sameSite := from.Site == to.Site; {
+	case !from.Server, !sameSite && !to.Server, !sameSite && from.Site.Branch && to.Site.Branch:
+		return new(Ledger)
+	case sameSite && to.Server:
+		*part = *l
+		part.Clients = nil
+	case sameSite:
+		part.Servers, part.LAN = l.serversIn(from.Site), l.LAN
+	case from.Site.Branch:
+		return &Ledger{Servers: l.serversIn(from.Site)}
+	case to.Site.Branch:
+		part.Issuer = l.Issuer
+	default:
+		part.RootKey, part.WAN = l.RootKey, l.WAN
+	}
+	return part
+}
+
+func (l *Ledger) serversIn(site Site) map[string]*Machine {
+	servers := maps.Clone(l.Servers)
+	maps.DeleteFunc(servers, func(_ string, m *Machine) bool { return m == nil || m.Site != site || !m.Server })
+	return servers
+}
+
+// IsForeign reports whether o belongs to another federation.
+func (l *Ledger) IsForeign(o *Ledger) bool {
+	return len(o.Roots) > 0 && !bytes.Equal(l.Roots[0].Cert, o.Roots[0].Cert)
+}
+
+// Merge returns a ledger with all that l or o has. It returns l itself if o adds nothing. The order of merges does not matter.
+func (l *Ledger) Merge(o *Ledger) *Ledger {
+	if l.IsForeign(o) {
+		return l
+	}
+	next, changed := *l, false
+	if o.hasNewerRoot(l) {
+		next.Roots, next.RootKey, next.Issuer, changed = o.Roots, o.RootKey, o.Issuer, true
+	} else if o.Issuer.outlasts(l.Issuer) && !l.hasNewerRoot(o) {
+		next.Issuer, changed = o.Issuer, true
+	}
+	if o.LAN.replaces(l.LAN) {
+		next.LAN, changed = o.LAN, true
+	}
+	if o.WAN.replaces(l.WAN) {
+		next.WAN, changed = o.WAN, true
+	}
+	isNew := func(have map[string]time.Time, id string, _ time.Time) bool {
+		_, known := have[id]
+		return !known
+	}
+	changed = unite(&next.RevokedSites, o.RevokedSites, isNew) || changed
+	changed = unite(&next.Cancelled, o.Cancelled, isNew) || changed
+	changed = unite(&next.Servers, o.Servers, takesRecord) || changed
+	changed = unite(&next.Clients, o.Clients, takesRecord) || changed
+	if !changed {
+		return l
+	}
+	return &next
+}
+
+// hasNewerRoot breaks a tie by the certificates, because two datacenters can both be the primary during a partition.
+func (l *Ledger) hasNewerRoot(o *Ledger) bool {
+	return cmp.Or(cmp.Compare(len(l.Roots), len(o.Roots)), bytes.Compare(l.newestRoot().Cert, o.newestRoot().Cert)) > 0
+}
+
+// takesRecord reports whether m is new, or revokes a recorded machine.
+func takesRecord(have map[string]*Machine, id string, m *Machine) bool {
+	switch old := have[id]; {
+	case m == nil, old != nil && (m.Revoked.IsZero() || !old.Revoked.IsZero() || m.Invitation != old.Invitation):
+		return false
+	case old == nil && m.Server && m.Site.Branch && len((&Ledger{Servers: have}).serversIn(m.Site)) >= maxBranchServers:
+		return false
+	}
+	return id == m.ID() && m.Validate() == nil
+}
+
+// unite adds the entries of more that takes accepts. It copies the map before the first change, and reports whether there was one.
+func unite[V any](have *map[string]V, more map[string]V, takes func(have map[string]V, id string, v V) bool) (changed bool) {
+	for id, v := range more {
+		if !takes(*have, id, v) {
+			continue
+		}
+		if !changed {
+			*have, changed = maps.Collect(maps.All(*have)), true
+		}
+		(*have)[id] = v
+	}
+	return changed
+}
+
+// Stored is the copy of a ledger in raft, and so in snapshots. The records of machines are objects of their own.
+type Stored struct {
+	Site   Site
+	Ledger Ledger
+}
+
+// The kinds of the objects in raft. Only machines and invitations are in generic.Kinds, so no route serves the root's key.
+const (
+	KindLedger      = "ledger"
+	KindMachines    = "machines"
+	KindRevoked     = "revoked-machines"
+	KindInvitations = "invitations"
+)

@@ -1,0 +1,38 @@
+package trust
+
+import (
+	"time"
+
+	"consul.internal/model/condition"
+)
+
+// Status is the body of GET /v1/agent/enrolment.
+type Status struct {
+	Machine              Machine
+	Root                 string // the KeyID of the newest root
+	Expires, RootExpires time.Time
+	Unsaved              bool     // the last change is not on the disk
+	Refusals             []string // why servers refuse this machine
+}
+
+// Conditions says whether the certificate renews itself.
+func (s *Status) Conditions() (l condition.List) {
+	const topic = "enrolment"
+	for _, refusal := range s.Refusals {
+		l.Add(condition.Down, topic, `see "Enrol a machine again" in docs/enrolment.md`, "this machine is refused by %s", refusal)
+	}
+	if s.Unsaved {
+		l.Add(condition.Degraded, topic, "check the disk and the permissions of identity_dir", "the agent cannot save its identity")
+	}
+	if time.Until(s.Expires) < leafLife/2 {
+		l.Add(condition.Degraded, topic, "check the clock, and the way to the server port of the servers",
+			"the certificate was not renewed, and is valid until %s", s.Expires.Format(time.DateOnly))
+	}
+	if time.Until(s.RootExpires) < 180*day {
+		l.Add(condition.Advice, topic, "run: consul tls ca replace", "the root expires on %s", s.RootExpires.Format(time.DateOnly))
+	}
+	if len(l) == 0 {
+		l.Add(condition.OK, topic, "", "the certificate renews itself, and is valid until %s", s.Expires.Format(time.DateOnly))
+	}
+	return l
+}
