@@ -48,6 +48,8 @@ type Encryption struct {
 	InMemory       bool     // ignore KeyringFile; if the file exists, Keys must not be empty
 	VerifyIncoming bool     // reject messages in plain text
 	VerifyOutgoing bool     // encrypt all outgoing messages
+	// Managed replaces Keys and KeyringFile. It is nil without identity_dir.
+	Managed *ManagedKeys
 }
 
 // Config configures the agent's membership in one pool.

@@ -118,6 +118,9 @@ type keyring struct {
 // openKeyring loads the keyring file, falling back to the configured keys if there is no file.
 // It returns nil if the pool is not encrypted.
 func openKeyring(cfg Encryption, log *zap.Logger) (*keyring, error) {
+	if cfg.Managed != nil {
+		return &keyring{Keyring: &cfg.Managed.ring}, nil
+	}
 	wanted, err := parseKeys(cfg.Keys)
 	if err != nil {
 		return nil, err

@@ -47,6 +47,7 @@ type messageFilter struct {
 	prober  *prober
 	queried chan<- struct{} // signals queries, which may change the keys
 	leaves  chan<- struct{} // signals that a member may be leaving
+	managed bool            // the pool has ManagedKeys
 
 	mu      sync.Mutex
 	clock   [3]uint64 // highest Lamport time seen for members, events and queries
@@ -56,7 +57,7 @@ type messageFilter struct {
 
 func (f *messageFilter) NotifyMsg(buf []byte) {
 	switch {
-	case len(buf) == 0:
+	case len(buf) == 0, f.managed && mayBeKeyQuery(buf):
 	case buf[0] >= msgReport && buf[0] <= msgAsk:
 		f.members.pace.messagePending() // a member may be suspected
 		f.prober.receive(buf)

@@ -175,6 +175,7 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	conf.MemberlistConfig.Conflict = p.filter
 	p.delegate = &messageFilter{
 		Delegate: conf.MemberlistConfig.Delegate, members: p.filter, prober: p.prober, queried: p.queried, leaves: p.leaves,
+		managed: p.cfg.Encryption.Managed != nil,
 	}
 	conf.MemberlistConfig.Delegate = p.delegate
 	p.live = &liveNodes{serf: conf.MemberlistConfig.Events, byName: map[string]memberlist.Node{}}

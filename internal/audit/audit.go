@@ -130,8 +130,9 @@ type payload struct {
 }
 
 type auth struct {
-	Accessor string `json:"accessor_id"`
-	Key      string `json:"tsig_key,omitempty"`
+	Accessor   string `json:"accessor_id"`
+	Key        string `json:"tsig_key,omitempty"`
+	Invitation string `json:"invitation,omitempty"`
 }
 
 type request struct {

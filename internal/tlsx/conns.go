@@ -140,7 +140,8 @@ func (c *Conn) check() error {
 func (l *current) sameRules(o *current) bool {
 	return l == o || l.min == o.min && slices.Equal(l.suites, o.suites) && l.roots.Equal(o.roots) && (l.cert == nil) == (o.cert == nil) &&
 		l.part.VerifyIncoming == o.part.VerifyIncoming && l.part.VerifyOutgoing == o.part.VerifyOutgoing &&
-		l.part.VerifyServerHostname == o.part.VerifyServerHostname && l.part.UseAutoCert == o.part.UseAutoCert
+		l.part.VerifyServerHostname == o.part.VerifyServerHostname && l.part.UseAutoCert == o.part.UseAutoCert &&
+		l.identity.Rules == o.identity.Rules
 }
 
 // permit applies the rules of a handshake to an established connection.

@@ -1,6 +1,7 @@
 package tlsx
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -36,7 +37,7 @@ func (l *current) verifyLink(cs tls.ConnectionState, datacenter string, incoming
 	if incoming {
 		usage, whose = x509.ExtKeyUsageClientAuth, "the site's"
 	}
-	err := l.verify(raw(cs), name, usage, now)
+	chains, err := l.chains(raw(cs), name, usage, now)
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return fault.Newf(fault.Denied, "%s certificate is signed by another CA: give all datacenters the same CA in ca_file", whose)
 	}
@@ -48,7 +49,7 @@ func (l *current) verifyLink(cs tls.ConnectionState, datacenter string, incoming
 		return fault.Newf(fault.Denied, "%s certificate is valid from %s to %s only: renew it, or correct the clock",
 			whose, day(invalid.Cert.NotBefore), day(invalid.Cert.NotAfter))
 	}
-	return err
+	return cmp.Or(err, l.permitChains(chains, true))
 }
 
 // IsServer reports whether the peer of an outgoing connection presented a certificate for server.*.DOMAIN. It does not verify the

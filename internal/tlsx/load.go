@@ -1,6 +1,7 @@
 package tlsx
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -37,6 +38,7 @@ type loaded struct {
 	roots    *x509.CertPool   // nil if no CA is configured
 	cert     *tls.Certificate // nil without a certificate
 	warnings []string
+	identity Identity // zero without identity_dir
 
 	authorityEnd time.Time // zero if no CA is configured
 }
@@ -260,8 +262,8 @@ func (l *loaded) warn(k kind, cfg Config, weak []string, now time.Time) {
 // verify checks a peer's certificate chain against the configured CAs. An empty name skips
 // hostname verification.
 func (l *loaded) verify(chain [][]byte, name string, usage x509.ExtKeyUsage, now time.Time) error {
-	_, err := l.chains(chain, name, usage, now)
-	return err
+	chains, err := l.chains(chain, name, usage, now)
+	return cmp.Or(err, l.permitChains(chains, false))
 }
 
 // chains is like verify, and also returns the paths from the certificate to the CAs.

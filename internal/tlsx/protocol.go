@@ -47,7 +47,7 @@ func (s *Settings) Reload(cfg Config) error {
 		next[i] = &current{cfg: cfg, loaded: l}
 	}
 	for i, d := range doors {
-		d.now.Store(next[i])
+		d.setFiles(next[i])
 	}
 	return nil
 }
@@ -66,8 +66,10 @@ type Protocol struct {
 	kind kind
 	now  atomic.Pointer[current]
 
-	mu    sync.Mutex
-	conns map[*Conn]struct{} // admitted and not closed
+	mu       sync.Mutex
+	conns    map[*Conn]struct{} // admitted and not closed
+	files    *current           // the settings without the identity
+	identity *Identity          // nil without identity_dir
 }
 
 type current struct {
@@ -144,6 +146,8 @@ func (d *Protocol) Server(protocols ...string) *tls.Config {
 			switch {
 			case d.kind.anyName && l.cfg.Server && slices.Contains(hello.SupportedProtos, LinkProtocol):
 				c.NextProtos, c.ClientAuth, c.ClientCAs = []string{LinkProtocol}, tls.RequestClientCert, nil
+			case l.enrolled() && slices.Contains(hello.SupportedProtos, ExchangeProtocol):
+				c.NextProtos, c.ClientAuth, c.ClientCAs = []string{ExchangeProtocol}, tls.RequireAnyClientCert, nil
 			case autoEncrypt && slices.Contains(hello.SupportedProtos, EnrollProtocol):
 				c.NextProtos = []string{EnrollProtocol}
 			case l.part.VerifyIncoming && d.kind.anyName:
