@@ -29,6 +29,7 @@ type file struct {
 	Domain                *string           `hcl:"domain" doc:"DNS domain to serve"`
 	AltDomain             *string           `hcl:"alt_domain" doc:"additional DNS domain to serve"`
 	DataDir               *string           `hcl:"data_dir" doc:"directory for the agent's persistent state"`
+	IdentityDir           *string           `hcl:"identity_dir" doc:"directory with the key, certificate and tokens of an enrolled machine"`
 	PidFile               *string           `hcl:"pid_file" doc:"file to write the process ID to"`
 	Server                *bool             `hcl:"server" doc:"run as a server"`
 	Bootstrap             *bool             `hcl:"bootstrap" doc:"let this server bootstrap a cluster on its own"`

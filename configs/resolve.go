@@ -87,6 +87,7 @@ func (r *resolver) settings() *Settings {
 	s.Federation.Link = r.links(s)
 	r.mesh(s)
 	s.ACL = r.acl()
+	r.identity(s)
 	s.Log = r.log()
 	s.Telemetry = Telemetry{
 		Prefix: value(f.Telemetry.MetricsPrefix), DisableHostname: value(f.Telemetry.DisableHostname),
@@ -239,6 +240,7 @@ func (r *resolver) definitions(scripts bool) Definitions {
 
 func (r *resolver) paths() Paths {
 	p := Paths{DataDir: value(r.f.DataDir), PIDFile: value(r.f.PidFile), Config: r.sources, AutoReload: value(r.f.AutoReloadConfig)}
+	p.IdentityDir = value(r.f.IdentityDir)
 	if p.DataDir == "" {
 		if !r.dev {
 			r.errorf("data_dir", "data_dir cannot be empty")

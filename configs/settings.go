@@ -103,10 +103,11 @@ type Server struct {
 
 // Paths lists the files and directories that the agent uses.
 type Paths struct {
-	DataDir    string // may be empty only in dev mode
-	PIDFile    string
-	Config     []string // configuration files and directories
-	AutoReload bool     // reload when a source changes
+	DataDir     string // may be empty only in dev mode
+	IdentityDir string // empty unless the machine is enrolled
+	PIDFile     string
+	Config      []string // configuration files and directories
+	AutoReload  bool     // reload when a source changes
 }
 
 // Leaving controls whether and how the agent leaves the cluster on shutdown.

@@ -42,9 +42,9 @@ func longAuthority(t *testing.T) (*tlsx.Authority, []byte) {
 	return ca, p.Cert
 }
 
-// identity writes a certificate of the CA and its key into dir. The certificate is
+// certificateOf writes a certificate of the CA and its key into dir. The certificate is
 // valid between the times from and to, relative to now.
-func identity(t *testing.T, dir string, ca *tlsx.Authority, role tlsx.Role, dc string, from, to time.Duration) tls.Certificate {
+func certificateOf(t *testing.T, dir string, ca *tlsx.Authority, role tlsx.Role, dc string, from, to time.Duration) tls.Certificate {
 	t.Helper()
 	now := time.Now()
 	p, err := ca.Mint(tlsx.Request{
@@ -102,7 +102,7 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 		return err == nil
 	})
 	const hour = time.Hour
-	own := identity(t, filepath.Join(dir, "own"), ca, tlsx.Server, "dc1", -hour, hour)
+	own := certificateOf(t, filepath.Join(dir, "own"), ca, tlsx.Server, "dc1", -hour, hour)
 	strangers := []struct {
 		name string
 		ip   string
@@ -110,9 +110,9 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 		let  bool // the certificate is valid
 	}{
 		{"no certificate", "127.201.0.1", nil, false},
-		{"another CA", "127.201.0.2", []tls.Certificate{identity(t, filepath.Join(dir, "foreign"), foreign, tlsx.Server, "dc1", -hour, hour)}, false},
-		{"expired", "127.201.0.3", []tls.Certificate{identity(t, filepath.Join(dir, "expired"), ca, tlsx.Server, "dc1", -2*hour, -hour)}, false},
-		{"not yet valid", "127.201.0.4", []tls.Certificate{identity(t, filepath.Join(dir, "early"), ca, tlsx.Server, "dc1", hour, 2*hour)}, false},
+		{"another CA", "127.201.0.2", []tls.Certificate{certificateOf(t, filepath.Join(dir, "foreign"), foreign, tlsx.Server, "dc1", -hour, hour)}, false},
+		{"expired", "127.201.0.3", []tls.Certificate{certificateOf(t, filepath.Join(dir, "expired"), ca, tlsx.Server, "dc1", -2*hour, -hour)}, false},
+		{"not yet valid", "127.201.0.4", []tls.Certificate{certificateOf(t, filepath.Join(dir, "early"), ca, tlsx.Server, "dc1", hour, 2*hour)}, false},
 		{"valid", "127.201.0.9", []tls.Certificate{own}, true},
 	}
 	for _, s := range strangers {
@@ -174,7 +174,7 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 		dc   string
 	}{"127.201.0.9": {tlsx.Server, "dc1"}, "127.201.0.7": {tlsx.Server, "dc2"}, "127.201.0.8": {tlsx.Client, "dc1"}} {
 		at := filepath.Join(dir, ip)
-		identity(t, at, ca, who.role, who.dc, -hour, hour)
+		certificateOf(t, at, ca, who.role, who.dc, -hour, hour)
 		s, err := tlsx.New(tlsx.Config{Datacenter: "dc1", Domain: "consul", InternalRPC: tlsx.Part{
 			CAFile: caFile, CertFile: filepath.Join(at, "cert.pem"), KeyFile: filepath.Join(at, "key.pem"), VerifyOutgoing: true,
 		}})

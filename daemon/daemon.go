@@ -80,7 +80,8 @@ type Daemon struct {
 	addresses *advertised.Watch
 
 	access
-	identity
+	meshIdentity
+	enrolment
 	mux    *wire.Mux
 	paths  *paths.Paths // nil on a client
 	router *federation.Router
@@ -144,14 +145,17 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 	if d.tls, err = tlsx.New(d.meshTLS(settings)); err != nil {
 		return nil, fault.MistakeIfRead(settings.Place(err))
 	}
-	if err := settings.Raft.CheckRestore(); err != nil {
+	if err := d.loadIdentity(); err != nil {
+		return nil, fault.MistakeIfRead(settings.Place(&fault.KeyError{Key: "identity_dir", Err: err}))
+	}
+	if err := d.settings.Raft.CheckRestore(); err != nil {
 		return nil, fault.MistakeIfRead(settings.Place(&fault.KeyError{Key: "restore", Err: err}))
 	}
 	// Validation is complete; the code below may write to the data directory.
 	if d.nodeID, err = nodeid.Load(settings.Paths.DataDir, settings.Node.ID); err != nil {
 		return nil, fmt.Errorf("failed to setup node ID: %w", err)
 	}
-	if d.tokens, err = tokens.New(agentTokens(settings.ACL.Enabled, settings), settings.Paths.DataDir,
+	if d.tokens, err = tokens.New(d.ownTokens(settings), settings.Paths.DataDir,
 		settings.ACL.Enabled && settings.ACL.TokenPersistence, opts.Logger); err != nil {
 		return nil, err
 	}
@@ -230,6 +234,7 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 	}
 	d.onClose("agent", d.local.Close)
 	d.present.Store(true)
+	d.openKeeper(life)
 	if err := d.openContainers(life); err != nil {
 		return err
 	}

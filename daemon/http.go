@@ -28,6 +28,9 @@ func (d *Daemon) httpDeps() httpapi.Deps {
 		Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
 		OwnDNS: records.Own{Token: d.tokens.DNS, WaitIndex: d.waitIndex}, FlushDNS: d.flushDNS,
 	}
+	if d.keeper != nil {
+		deps.Enrolment = d.keeper.Status
+	}
 	if d.backups != nil {
 		deps.Backups = d.backups
 	}

@@ -21,8 +21,8 @@ import (
 	"consul.internal/rpc/enroll"
 )
 
-// identity holds the state for managing the agent's mesh certificates.
-type identity struct {
+// meshIdentity holds the state for managing the agent's mesh certificates.
+type meshIdentity struct {
 	leaves *leaf.Manager
 	// identityOpen is set once the components needed to serve auto_encrypt requests exist.
 	identityOpen atomic.Bool

@@ -167,7 +167,7 @@ func TestAutoEncrypt(t *testing.T) {
 		pair, errMint := tlsx.MintAuthority(tlsx.AuthorityRequest{NotBefore: time.Now(), NotAfter: time.Now().Add(year)})
 		own, errRead := tlsx.ReadAuthority(pair)
 		c.check(errMint, errRead)
-		identity(t, c.dir, own, tlsx.Server, "dc1", 0, year)
+		certificateOf(t, c.dir, own, tlsx.Server, "dc1", 0, year)
 		caFile := write(t, filepath.Join(c.dir, "ca.pem"), string(pair.Cert))
 		common := fmt.Sprintf(`-hcl=tls { defaults { ca_file = %q verify_incoming = true } } acl { enabled = true default_policy = "deny" }`, caFile)
 		s1 := c.add(spec{key: "s1", server: true, expect: 1, flags: []string{common, fmt.Sprintf(

@@ -26,7 +26,7 @@ const (
 // secure returns the settings of an agent with a certificate of ca, and a gossip key.
 func secure(t *testing.T, ca *tlsx.Authority, caPEM []byte, role tlsx.Role, dc string) string {
 	dir := t.TempDir()
-	identity(t, dir, ca, role, dc, -time.Hour, 12*time.Hour)
+	certificateOf(t, dir, ca, role, dc, -time.Hour, 12*time.Hour)
 	write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
 	return fmt.Sprintf(`encrypt = %q
 tls {

@@ -87,6 +87,9 @@ func (d *Daemon) openMux(ctx context.Context) error {
 			return d.store.Bootstrapper().ClusterID()
 		},
 	}
+	if d.keeper != nil {
+		deps.Exchange = d.keeper.Serve
+	}
 	if d.paths != nil {
 		deps.Link, deps.Route = d.paths.Links().Accept, d.paths.Route
 	}

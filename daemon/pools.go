@@ -14,8 +14,9 @@ func (d *Daemon) newPools() *pools.Pools {
 	s := d.settings
 	cfg := pools.Config{
 		LAN: lanConfig(s, d.nodeID), WAN: wanConfig(s, d.nodeID), DataDir: s.Paths.DataDir, NoCoordinates: s.Gossip.NoCoordinates,
-		AcceptsLinks: s.TLS.InternalRPC.CertFile != "",
+		AcceptsLinks: s.TLS.InternalRPC.CertFile != "" || d.keeper != nil,
 	}
+	cfg.LAN.Gossip.Encryption.Managed, cfg.WAN.Gossip.Encryption.Managed = d.lanKeys, d.wanKeys
 	return pools.New(cfg, pools.Deps{
 		Logger: d.log, Network: d.opts.Network, Lookup: d.opts.Lookup, Expand: configs.SystemHost().Expand,
 		Paths:     d.paths,

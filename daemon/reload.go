@@ -79,7 +79,7 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 	d.router.SetCallTimeout(next.Limits.RPCClientTimeout)
 	errs = append(errs, d.reloadWatches(next))
 	d.opts.Metrics.SetFilter(metricsFilter(next))
-	d.tokens.Reload(agentTokens(d.settings.ACL.Enabled, next))
+	d.tokens.Reload(d.ownTokens(next))
 	d.setDefaultPolicy(next)
 	d.local.SyncNow() // new tokens may allow registrations that were denied
 	if d.store != nil {

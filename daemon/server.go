@@ -70,6 +70,10 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 		Datacenters: d.pools, FollowedFeed: d.views.followed.Feed, Log: log, Primary: primary, RemoteServers: d.remoteServers,
 		Dial: d.dialTCP, Clusters: d.pools, TransfersDomain: func() bool { return d.transfers.On() }, DNSToken: d.tokens.DNS,
 	})
+	if d.keeper != nil {
+		d.srv.Enrolment.Use(d.keeper, d.pools)
+		d.store.RunLeader(d.leadEnrolment)
+	}
 	d.views.openServer(d)
 	if err := d.openTransfers(); err != nil {
 		return err

@@ -40,6 +40,8 @@ type Kind struct {
 	Rights acl.Resource
 	// Secret requires write permission for reading the objects.
 	Secret bool
+	// Managed objects are written only by operations of their own. They have no PUT or DELETE, and are not restored alone or migrated.
+	Managed bool
 	// New returns a pointer to an empty value.
 	New func() Value
 }

@@ -46,7 +46,7 @@ func (s operatorAPI) keyring(_ http.ResponseWriter, r *http.Request) (any, error
 	}
 	// If this datacenter could not remove the key, keep it in the remote datacenters too.
 	refused := in.Op == rpc.KeyringRemove && keyringErrors(out.Pools) != nil
-	if !in.LocalOnly && !refused {
+	if !in.LocalOnly && !refused && !out.OwnKeys {
 		more, err := s.remoteKeyrings(r.Context(), in)
 		if err != nil {
 			return nil, edge.Remote(err)

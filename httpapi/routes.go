@@ -9,6 +9,7 @@ import (
 	"consul.internal/httpapi/connect"
 	"consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/enrolment"
 	"consul.internal/httpapi/intentions"
 	"consul.internal/httpapi/keys"
 	"consul.internal/httpapi/machine"
@@ -121,7 +122,8 @@ func (s *Server) routes() []edge.Route {
 		connect.Routes(s.Base, s.deps.Connect, grd.operatorRead),
 		intentions.Routes(s.Base, proxy.TrialRecorder(s.deps.Log, s.deps.Metrics)),
 		inventoryRoutes(s.Base, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS),
-		records.Routes(s.Base, s.deps.OwnDNS), objects.Routes(s.Base, slices.Concat(generic.Kinds(), s.deps.TestKinds)))
+		records.Routes(s.Base, s.deps.OwnDNS), objects.Routes(s.Base, slices.Concat(generic.Kinds(), s.deps.TestKinds)),
+		enrolment.Routes(s.Base, s.deps.Enrolment))
 }
 
 // Routes returns all routes, including the debug endpoints and the web UI.

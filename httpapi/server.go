@@ -32,6 +32,7 @@ import (
 	"consul.internal/internal/tlsx"
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/catalog"
+	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/steer"
 	"consul.internal/view/datacenters"
@@ -82,6 +83,8 @@ type Deps struct {
 	Connect connect.Deps
 	// TestKinds are object kinds that tests add to generic.Kinds.
 	TestKinds []generic.Kind
+	// Enrolment is nil without identity_dir.
+	Enrolment func() trust.Status
 }
 
 // Server serves the HTTP API of an agent.

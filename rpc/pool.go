@@ -42,7 +42,11 @@ type KeyringRequest struct {
 }
 
 // KeyringReply contains one result per gossip pool.
-type KeyringReply struct{ Pools []KeyringPool }
+type KeyringReply struct {
+	Pools []KeyringPool
+	// OwnKeys is set by an enrolled server. Each pool has its own keys then, so the operation is not repeated in other datacenters.
+	OwnKeys bool `cbor:",omitempty"`
+}
 
 // KeyringPool aggregates the responses from one pool's members.
 type KeyringPool struct {

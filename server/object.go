@@ -29,6 +29,9 @@ func (s *Server) applyObject(ctx context.Context, in *rpc.ObjectApplyRequest) (*
 	if err != nil {
 		return nil, err
 	}
+	if k.Managed {
+		return nil, fault.Newf(fault.Invalid, "%s cannot be written directly", k.Name)
+	}
 	if !k.Local && !s.IsPrimary() {
 		return backend.Forward(ctx, s.Backend, rpc.ObjectApply, in)
 	}

@@ -55,6 +55,9 @@ func (s *Server) poolKeyring(ctx context.Context, in *rpc.KeyringRequest) (*rpc.
 	if err := s.Authorize(ctx, in.Target, acl.Keyring, "", want); err != nil {
 		return nil, err
 	}
+	if s.Enrolment.Enrolled() {
+		return s.Enrolment.Keyring(ctx, in)
+	}
 	return &rpc.KeyringReply{Pools: s.deps.Pools.Keyring(ctx, in)}, nil
 }
 

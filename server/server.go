@@ -12,6 +12,7 @@ import (
 	"consul.internal/server/checkscheduler"
 	"consul.internal/server/configops"
 	"consul.internal/server/drainops"
+	"consul.internal/server/enrolops"
 	"consul.internal/server/queryops"
 	"consul.internal/server/replication"
 	"consul.internal/server/zoneops"
@@ -27,6 +28,7 @@ type Server struct {
 	Drains     *drainops.Ops
 	Zones      *zoneops.Ops
 	Replicator *replication.Replicator
+	Enrolment  *enrolops.Ops
 
 	deps        Deps
 	streams     map[string]streamHandler
@@ -58,6 +60,7 @@ func New(cfg backend.Config, deps Deps) *Server {
 	s.Replicator = replication.New(b, replication.Deps{Zones: s.Zones, Clusters: deps.Clusters})
 	s.ACLs = aclops.New(b, aclops.Deps{Replicator: s.Replicator, Primary: deps.Primary})
 	queryops.New(b)
+	s.Enrolment = enrolops.New(b)
 	s.objectLock = backend.NewLock()
 	s.registerHandlers()
 	return s

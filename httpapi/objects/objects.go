@@ -16,7 +16,10 @@ import (
 func Routes(b *edge.Base, kinds []generic.Kind) (all []edge.Route) {
 	for _, k := range kinds {
 		h := handlers{b, k.Name}
-		all = append(all, edge.Get(k.Path(), h.list), edge.On(k.Path()+"/", h.object, http.MethodGet, http.MethodPut, http.MethodDelete))
+		all = append(all, edge.Get(k.Path(), h.list))
+		if !k.Managed {
+			all = append(all, edge.On(k.Path()+"/", h.object, http.MethodGet, http.MethodPut, http.MethodDelete))
+		}
 	}
 	return all
 }

@@ -134,13 +134,15 @@ func send(w io.Writer, message any) error {
 	return err
 }
 
+var errTooLarge = errors.New("the certificate request or its reply is too large")
+
 func receive(r io.Reader, limit uint32, message any) error {
 	var size uint32
 	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
 		return err
 	}
 	if size > limit {
-		return fmt.Errorf("the certificate request or its reply has %d bytes; the maximum is %d", size, limit)
+		return fmt.Errorf("%w: it has %d bytes; the maximum is %d", errTooLarge, size, limit)
 	}
 	data, err := io.ReadAll(io.LimitReader(r, int64(size))) // allocate only for bytes that actually arrive
 	if err != nil {

@@ -94,3 +94,9 @@ func tunnel(c net.Conn, user *url.Userinfo, addr string) error {
 	}
 	return nil
 }
+
+// DialHub opens a plain connection to a server port, through the proxy that a link would use.
+func (s *Links) DialHub(ctx context.Context, addr string) (net.Conn, error) {
+	host, _, _ := net.SplitHostPort(addr) // dialing reports a malformed address
+	return s.dial(ctx, host, addr)
+}

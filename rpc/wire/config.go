@@ -83,6 +83,8 @@ type Deps struct {
 	// Enroll serves connections that negotiate tlsx.EnrollProtocol. It is required if TLS offers
 	// that protocol.
 	Enroll func(context.Context, net.Conn) error
+	// Exchange serves connections that negotiate tlsx.ExchangeProtocol. It is nil without identity_dir.
+	Exchange func(context.Context, *tls.Conn) error
 	// Link takes the connections that negotiate tlsx.LinkProtocol; see link.Links.Accept. It is nil on a client agent.
 	Link func(c *tls.Conn, admit func(tlsx.Peer) error) bool
 	// Route may supply the connection to a server of another datacenter, such as a stream of a link. If it returns nil, nil, the

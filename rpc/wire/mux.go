@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -274,6 +275,9 @@ func (m *Mux) identify(ctx context.Context, c net.Conn) (net.Conn, *listener, er
 		cs := t.ConnectionState()
 		if cs.NegotiatedProtocol == tlsx.EnrollProtocol {
 			return nil, nil, m.enroll(ctx, t)
+		}
+		if cs.NegotiatedProtocol == tlsx.ExchangeProtocol {
+			return nil, nil, cmp.Or(m.deps.Exchange(ctx, t), errEnrolled)
 		}
 		if cs.NegotiatedProtocol == tlsx.LinkProtocol {
 			return t, nil, nil

@@ -13,6 +13,9 @@ import (
 // GenericKinds returns the Kinds that migrate and restore the objects of generic kinds.
 func GenericKinds(kinds []generic.Kind) (all []Kind) {
 	for _, g := range kinds {
+		if g.Managed {
+			continue
+		}
 		r := resource{name: g.Name, listPath: g.Path(), path: g.Path(), idField: "Name", describe: describeObject}
 		k := r.kind()
 		k.replicated, k.overwrites = !g.Local, true

@@ -1,0 +1,119 @@
+package identity
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/trust"
+	"consul.internal/rpc/enroll"
+)
+
+// dialTimeout bounds the connection to one server.
+const dialTimeout = 3 * time.Second
+
+// Dial connects to a server port.
+type Dial func(ctx context.Context, addr string) (net.Conn, error)
+
+// exchange makes an exchange with the server at addr; see enroll.Exchange.
+func (dial Dial) exchange(ctx context.Context, addr string, id *trust.Identity,
+	offer func([]*x509.Certificate) (*enroll.Offer, error)) (*enroll.Answer, error) {
+	own, err := id.Certificate()
+	if err != nil {
+		return nil, err
+	}
+	soon, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	c, err := dial(soon, addr)
+	if err != nil {
+		return nil, fault.Newf(fault.NoRoute, "server %s cannot be reached: %v", addr, err)
+	}
+	out, err := enroll.Exchange(ctx, c, own, offer)
+	if err != nil {
+		return nil, fmt.Errorf("server %s: %w", addr, err)
+	}
+	return out, nil
+}
+
+// moreTelling returns the error that says more: a refusal, else a server's answer, else a failure to connect. old may be nil.
+func moreTelling(old, next error) error {
+	if old == nil || errors.Is(old, fault.NoRoute) || errors.Is(next, fault.Denied) {
+		return next
+	}
+	return old
+}
+
+// Application is a new machine's request to enrol.
+type Application struct {
+	Code *trust.Code
+	Name string
+	// Key comes from trust.NewKey. Save it before the first attempt, because only the same key can repeat an interrupted enrolment.
+	Key []byte
+	// LAN has the gossip keys of a datacenter that exists already, if the machine is its first server to enrol.
+	LAN []string
+}
+
+// Enrolled is the result of an enrolment.
+type Enrolled struct {
+	Identity *trust.Identity
+	Primary  string
+	// FoundsSite is set for the first server of a site. Join then has addresses in the WAN pool, and otherwise in the LAN pool.
+	FoundsSite bool
+	Join       []string
+	Hubs       []string // for federation.link of a branch's server
+}
+
+// Enrol tries each server of the invitation once. An error of the kind fault.Denied, fault.Invalid or fault.Conflict is a final
+// refusal. After any other error the servers may have recorded the machine, and the call can be repeated.
+func Enrol(ctx context.Context, dial Dial, a Application) (*Enrolled, error) {
+	id := &trust.Identity{Key: a.Key}
+	var failure error
+	for _, addr := range a.Code.Servers {
+		out, err := dial.exchange(ctx, addr, id, func(chain []*x509.Certificate) (*enroll.Offer, error) {
+			if m := trust.Certified(chain, a.Code.Root); m == nil || !m.Server || m.Site.Datacenter != a.Code.Datacenter {
+				return nil, errOtherServer
+			}
+			return &enroll.Offer{Secret: a.Code.Secret, Name: a.Name, Seed: id.Seed(), Clock: time.Now().Unix()}, nil
+		})
+		if err == nil {
+			return a.complete(id, out), nil
+		}
+		if IsRefusal(err) {
+			return nil, err
+		}
+		failure = moreTelling(failure, err)
+	}
+	return nil, failure
+}
+
+// IsRefusal reports whether an error of Enrol is final.
+func IsRefusal(err error) bool {
+	kind := fault.Of(err)
+	return kind == fault.Denied || kind == fault.Invalid || kind == fault.Conflict
+}
+
+var errOtherServer = errors.New("it is not a server that the invitation names, so the secret was not sent: " +
+	"the invitation is from another cluster, or something intercepts the connection")
+
+func (a Application) complete(id *trust.Identity, out *enroll.Answer) *Enrolled {
+	site := out.Machine.Site
+	id.Self, id.Chain, id.Ledger = out.Machine, out.Chain, out.Ledger
+	id.Contacts = map[string][]string{a.Code.Datacenter: a.Code.Servers}
+	e := &Enrolled{Identity: id, Primary: out.Primary, FoundsSite: site.Datacenter != a.Code.Datacenter, Join: out.Gossip, Hubs: out.Hubs}
+	if !e.FoundsSite {
+		return e
+	}
+	lan, wan := id.Ledger.Exposures(site)
+	id.Ledger.LAN, id.NewSite = trust.NewKeyring(a.LAN, lan), len(a.LAN) == 0
+	if len(e.Join) == 0 { // the servers are behind a forwarded port
+		e.Hubs = a.Code.Servers
+	}
+	if site.Branch {
+		id.Ledger.WAN, id.Contacts, e.Hubs = trust.NewKeyring(nil, wan), nil, a.Code.Servers
+	}
+	return e
+}

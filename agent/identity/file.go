@@ -1,0 +1,57 @@
+// Package identity enrols a machine, and keeps its certificate, gossip keys and tokens current.
+//
+// "Enrolment" in ARCHITECTURE.md has the design. Package trust has the rules, and server/enrolops the leader's part.
+package identity
+
+import (
+	"encoding/json"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+
+	"consul.internal/internal/durable"
+	"consul.internal/model/trust"
+)
+
+// File is the name of the identity in identity_dir. It is one file, so that a crash cannot part the key from its certificate.
+const File = "identity.json"
+
+const fileFormat = 1
+
+type envelope struct {
+	Format   int
+	Sum      uint32 // CRC-32 of Identity, because a server would spread a damaged ledger
+	Identity json.RawMessage
+}
+
+// Load reads the identity in dir. The error wraps fs.ErrNotExist if there is none.
+func Load(dir string) (*trust.Identity, error) {
+	path := filepath.Join(dir, File)
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf(`could not read this machine's identity; "consul init" or "consul enroll" creates it: %w`, err)
+	}
+	var e envelope
+	id := new(trust.Identity)
+	if json.Unmarshal(data, &e) != nil || e.Format != fileFormat || e.Sum != crc32.ChecksumIEEE(e.Identity) ||
+		json.Unmarshal(e.Identity, id) != nil || id.Ledger == nil || len(id.Ledger.Roots) == 0 {
+		return nil, fmt.Errorf("%s is damaged, or from a later release: restore it, or revoke this machine, delete the file and enrol again", path)
+	}
+	return id, nil
+}
+
+// Save replaces the identity in dir. Only the owner can read it.
+func Save(dir string, id *trust.Identity) error {
+	data, err := json.Marshal(id)
+	if err != nil {
+		return err
+	}
+	if data, err = json.Marshal(envelope{fileFormat, crc32.ChecksumIEEE(data), data}); err != nil {
+		return err
+	}
+	if err := durable.MkdirAll(dir); err != nil {
+		return err
+	}
+	return durable.WriteFile(filepath.Join(dir, File), data)
+}

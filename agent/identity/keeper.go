@@ -1,0 +1,178 @@
+package identity
+
+import (
+	"context"
+	"crypto/x509"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/internal/audit"
+	"consul.internal/internal/tlsx"
+	"consul.internal/model/trust"
+	"consul.internal/rpc"
+)
+
+// Deps are required, except Audit. A client agent has no Hubs, DialHub and LacksToken.
+type Deps struct {
+	Caller rpc.Caller
+	Dial   Dial // within the federation's own networks
+	// Hubs is federation.link, and DialHub connects as a link does.
+	Hubs    []string
+	DialHub Dial
+	// Servers returns the server ports and the gossip addresses of a datacenter's servers, from the LAN pool or the WAN pool.
+	Servers func(datacenter string, wan bool) (ports, gossip []string)
+	// Rejoin joins a pool at the given addresses, unless the pool has a live server of the datacenter.
+	Rejoin    func(ctx context.Context, datacenter string, addrs []string)
+	HasLeader func() bool
+	Primary   func() string
+	// LacksToken reports whether this server's state lacks one of the tokens.
+	LacksToken func(accessors trust.Tokens) bool
+	Audit      *audit.Log // nil without audit.enabled
+}
+
+// Keeper holds the identity of a running agent.
+type Keeper struct {
+	dir   string
+	log   *zap.Logger
+	apply func(*trust.Identity, *tlsx.Identity)
+	deps  Deps
+
+	state    atomic.Pointer[State]
+	open     atomic.Bool
+	failures failures
+
+	mu       sync.Mutex // serializes changes, and guards the fields below
+	unsaved  bool
+	trusted  int               // the number of roots that were applied last
+	refusals map[string]string // why the last exchange with a datacenter was refused
+
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+}
+
+// State is an identity, with what readers would otherwise compute from it for each request.
+type State struct {
+	*trust.Identity
+	Version  trust.Version
+	Branches map[string]bool
+	// LAN and WAN are the results of trust.Ledger.Exposures.
+	LAN, WAN int
+	// Changed is closed when Version changes.
+	Changed chan struct{}
+}
+
+// New reads the identity in dir. A server renews its certificate at once if that is due. apply gets the identity now and after
+// each change, one call at a time.
+func New(dir string, log *zap.Logger, apply func(*trust.Identity, *tlsx.Identity)) (*Keeper, error) {
+	id, err := Load(dir)
+	if err != nil {
+		return nil, err
+	}
+	k := &Keeper{dir: dir, log: log, apply: apply, refusals: map[string]string{}}
+	if err := k.publish(id); err != nil {
+		return nil, err
+	}
+	k.Merge(new(trust.Ledger))
+	return k, nil
+}
+
+// Open starts the exchanges. The Keeper exists before its dependencies, because they need its certificate.
+func (k *Keeper) Open(ctx context.Context, deps Deps) {
+	k.deps = deps
+	k.open.Store(true)
+	ctx, k.cancel = context.WithCancel(ctx)
+	if self := k.State().Self; self.Server {
+		k.wg.Go(func() { k.runServer(ctx) })
+	} else {
+		k.wg.Go(func() { k.keepUpWith(ctx, self.Site.Datacenter) })
+	}
+}
+
+// Close must follow Open.
+func (k *Keeper) Close() error {
+	k.cancel()
+	k.wg.Wait()
+	return nil
+}
+
+// State returns the current identity without a lock.
+func (k *Keeper) State() *State { return k.state.Load() }
+
+// Merge adds to the ledger. The caller has checked the authority of its source. An empty ledger only does the work that is due.
+func (k *Keeper) Merge(l *trust.Ledger) {
+	k.change(func(id *trust.Identity) { id.Ledger = id.Ledger.Merge(l) })
+}
+
+// change lets edit replace fields in a copy of the identity. It also renews a server's certificate, retires roots and retries a
+// failed save. A change takes effect even if it cannot be saved, so that a full disk does not hold up a revocation.
+func (k *Keeper) change(edit func(*trust.Identity)) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	old, now := k.State().Identity, time.Now()
+	id := new(*old)
+	edit(id)
+	if id.Self.Server && id.NeedsRenewal(now) {
+		if err := id.SignOwn(now); err != nil {
+			k.log.Error("could not renew this server's certificate; retrying", zap.Error(err))
+		}
+	}
+	renewed := !slices.Equal(id.Chain[0], old.Chain[0])
+	changed := renewed || id.Ledger != old.Ledger || !maps.EqualFunc(id.Contacts, old.Contacts, slices.Equal)
+	if changed || len(id.Ledger.Trusted(now)) != k.trusted {
+		if err := k.publish(id); err != nil {
+			k.log.Error("a server has sent a malformed certificate or root, which is ignored", zap.Error(err))
+			return
+		}
+	}
+	if renewed {
+		k.log.Info("renewed this machine's certificate")
+	}
+	if !changed && !k.unsaved {
+		return
+	}
+	err := Save(k.dir, id)
+	if err != nil && !k.unsaved {
+		k.log.Error("could not save this machine's identity; retrying. Check the disk and the permissions of identity_dir", zap.Error(err))
+	}
+	k.unsaved = err != nil
+}
+
+func (k *Keeper) publish(id *trust.Identity) error {
+	cert, err := id.Certificate()
+	if err != nil {
+		return err
+	}
+	roots, err := x509.ParseCertificates(slices.Concat(id.Ledger.Trusted(time.Now())...))
+	if err != nil {
+		return err
+	}
+	next := &State{Identity: id, Version: id.Ledger.Version(), Branches: id.Ledger.Branches(), Changed: make(chan struct{})}
+	next.LAN, next.WAN = id.Ledger.Exposures(id.Self.Site)
+	if old := k.State(); old != nil && old.Version == next.Version {
+		next.Changed = old.Changed
+	} else if old != nil {
+		defer close(old.Changed)
+	}
+	k.state.Store(next) // before TLS admits a new branch
+	k.trusted = len(roots)
+	k.apply(id, &tlsx.Identity{Certificate: cert, Roots: roots, Permit: id.Permit, Rules: id.Ledger.Revocations()})
+	return nil
+}
+
+// Status describes the identity without its secrets.
+func (k *Keeper) Status() trust.Status {
+	s := k.State()
+	out := trust.Status{Machine: s.Self, Root: s.Ledger.RootID()}
+	if chain, err := x509.ParseCertificates(slices.Concat(s.Chain[:min(3, len(s.Chain))]...)); err == nil {
+		out.Expires, out.RootExpires = chain[0].NotAfter, chain[len(chain)-1].NotAfter
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	out.Unsaved, out.Refusals = k.unsaved, slices.Sorted(maps.Values(k.refusals))
+	return out
+}

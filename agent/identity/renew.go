@@ -1,0 +1,245 @@
+package identity
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/model/trust"
+	"consul.internal/rpc"
+	"consul.internal/rpc/enroll"
+)
+
+const (
+	// lookEvery is how often a server looks for work that no event announces.
+	lookEvery = 2 * time.Second
+	// The pause between two exchanges doubles from firstPause to longestPause while they bring nothing.
+	firstPause, longestPause = 250 * time.Millisecond, 10 * time.Second
+	// refusedPause follows a refusal, which only an operator is likely to end.
+	refusedPause = 30 * time.Second
+	// exchangeEvery is the longest time between two exchanges. It renews the intermediate of a branch.
+	exchangeEvery = 24 * time.Hour
+	// maxContacts is how many addresses of a datacenter's servers are saved.
+	maxContacts = 8
+	// anyHub stands for the datacenter that a branch reaches at federation.link.
+	anyHub = ""
+)
+
+// runServer keeps up with each site outside branches, or in a branch with the hub. The servers of one site get their news
+// through raft, so they make exchanges with each other only while they have no leader.
+func (k *Keeper) runServer(ctx context.Context) {
+	self := k.State().Self
+	own, running := self.Site.Datacenter, map[trust.Site]context.CancelFunc{}
+	if self.Site.Branch {
+		k.wg.Go(func() { k.keepUpWith(ctx, anyHub) })
+	}
+	k.wg.Go(func() { k.keepOwnSite(ctx) })
+	for ctx.Err() == nil {
+		s := k.State()
+		sites := slices.DeleteFunc(s.Ledger.Sites(), func(o trust.Site) bool { return self.Site.Branch || o.Branch || o.Datacenter == own })
+		for site, stop := range running {
+			if !slices.Contains(sites, site) {
+				stop()
+			}
+		}
+		for _, site := range sites {
+			if running[site] == nil {
+				ctx, stop := context.WithCancel(ctx)
+				running[site] = stop
+				k.wg.Go(func() { k.keepUpWith(ctx, site.Datacenter) })
+			}
+		}
+		select {
+		case <-s.Changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// keepOwnSite renews a server's certificate, finds its peers while it has no leader, and has its missing tokens created.
+func (k *Keeper) keepOwnSite(ctx context.Context) {
+	self := k.State().Self
+	for round := 1; ctx.Err() == nil; round++ {
+		ports, _ := k.deps.Servers(self.Site.Datacenter, false)
+		k.change(func(id *trust.Identity) { addContacts(id, self.Site.Datacenter, ports) })
+		s := k.State()
+		if !k.deps.HasLeader() && len(s.Ledger.ServersOf(self.Site)) > 1 {
+			_, _, _ = k.exchange(ctx, self.Site.Datacenter) // exchange logs the error
+		} else if k.deps.HasLeader() {
+			k.noteExchange(self.Site.Datacenter, nil)
+			if k.deps.LacksToken(self.Accessors) {
+				k.admitSelf(ctx, self.Site.Datacenter)
+			}
+		}
+		sleep.For(ctx, sleep.Doubled(round/5, 100*time.Millisecond, lookEvery)) // a new server needs its tokens at once
+	}
+}
+
+// admitSelf has the leader of a datacenter create the tokens of this server that belong there.
+func (k *Keeper) admitSelf(ctx context.Context, datacenter string) {
+	if _, err := k.admit(ctx, datacenter, rpc.AdmitRequest{Machine: k.State().Self, Seed: k.State().Seed()}); err != nil {
+		k.log.Debug("could not have this server's tokens created; retrying", zap.String("datacenter", datacenter), zap.Error(err))
+	}
+}
+
+func (k *Keeper) admit(ctx context.Context, datacenter string, in rpc.AdmitRequest) (*rpc.AdmitReply, error) {
+	in.Target = rpc.Target{Datacenter: datacenter, Token: k.State().Ledger.Password()}
+	return rpc.Call(ctx, k.deps.Caller, rpc.EnrolAdmit, &in)
+}
+
+// keepUpWith alternates between an exchange with a datacenter and the wait for a reason to make the next, until ctx is done.
+func (k *Keeper) keepUpWith(ctx context.Context, datacenter string) {
+	defer k.noteExchange(datacenter, nil)
+	for futile := 0; ctx.Err() == nil; {
+		before := k.State()
+		answered, version, err := k.exchange(ctx, datacenter)
+		began := time.Now()
+		switch {
+		case err == nil:
+			k.awaitNews(ctx, answered, version, before)
+		case errors.Is(err, fault.Denied):
+			sleep.For(ctx, sleep.Backoff(futile, firstPause, refusedPause))
+			began = time.Now()
+		case before.Self.HoldsRoot() && datacenter == k.deps.Primary():
+			k.admitSelf(ctx, datacenter) // unlike an exchange, a call can take a relay
+		}
+		futile++
+		if k.State().Version != before.Version || time.Since(began) > longestPause {
+			futile = 0
+		}
+		sleep.For(ctx, sleep.Backoff(futile, firstPause, longestPause))
+	}
+}
+
+// awaitNews returns when another exchange is needed. A failed call counts too, because outdated keys may be its cause.
+// offered is this agent's state at the start of the last exchange.
+func (k *Keeper) awaitNews(ctx context.Context, datacenter string, version trust.Version, offered *State) {
+	ctx, cancel := context.WithTimeout(ctx, sleep.Jitter(exchangeEvery))
+	defer cancel()
+	self := offered.Self
+	in := &rpc.EnrolWatchRequest{Version: trust.Version{Clients: version.Clients}, Accessors: self.Accessors}
+	if self.Server {
+		in.Version, in.Accessors = trust.Version{Servers: version.Servers}, self.GlobalAccessors()
+		k.wg.Go(func() {
+			defer cancel()
+			k.awaitOwnNews(ctx, offered)
+		})
+	}
+	in.ReadOptions = rpc.ReadOptions{Target: rpc.Target{Datacenter: datacenter}, Consistency: rpc.Stale, MinIndex: 1}
+	for !k.State().NeedsRenewal(time.Now()) {
+		out, err := rpc.Call(ctx, k.deps.Caller, rpc.EnrolWatch, in)
+		if err == nil && out.LacksToken && self.Server {
+			k.admitSelf(ctx, k.deps.Primary())
+		}
+		if err != nil || out.Outdated || out.LacksToken {
+			return
+		}
+		k.Merge(new(trust.Ledger))
+	}
+}
+
+// awaitOwnNews returns when this server has more to tell other sites than it has offered, or when ctx is done.
+func (k *Keeper) awaitOwnNews(ctx context.Context, offered *State) {
+	for s := k.State(); s.Version.Servers == offered.Version.Servers && ctx.Err() == nil; s = k.State() {
+		select {
+		case <-s.Changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// exchange tries the servers of a datacenter until one answers, and returns that server's datacenter and version.
+func (k *Keeper) exchange(ctx context.Context, datacenter string) (answered string, _ trust.Version, failure error) {
+	defer func() { k.noteExchange(datacenter, failure) }()
+	s, dial := k.State(), k.deps.Dial
+	remote := datacenter != s.Self.Site.Datacenter
+	addrs, _ := k.deps.Servers(datacenter, remote)
+	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+	if remote && len(k.deps.Hubs) > 0 {
+		addrs, dial = slices.Concat(k.deps.Hubs, addrs), k.deps.DialHub
+	}
+	failure = fault.Newf(fault.NoRoute, "no address of a server is known")
+	for _, addr := range distinct(slices.Concat(addrs, s.Contacts[datacenter])) {
+		peer, out, err := k.exchangeAt(ctx, dial, addr, datacenter)
+		if err != nil {
+			failure = moreTelling(failure, err)
+			continue
+		}
+		k.change(func(id *trust.Identity) {
+			id.Ledger = id.Ledger.Merge(out.Ledger.For(peer, &id.Self))
+			if offered := (&trust.Identity{Chain: out.Chain, Ledger: id.Ledger}); id.NeedsRenewal(time.Now()) && !offered.NeedsRenewal(time.Now()) {
+				id.Chain = out.Chain
+			}
+			addContacts(id, datacenter, out.Servers)
+		})
+		if !remote || len(k.deps.Hubs) == 0 {
+			k.deps.Rejoin(ctx, datacenter, out.Gossip)
+		}
+		return peer.Site.Datacenter, out.Version, nil
+	}
+	return "", trust.Version{}, failure
+}
+
+func (k *Keeper) exchangeAt(ctx context.Context, dial Dial, addr, datacenter string) (peer *trust.Machine, _ *enroll.Answer, _ error) {
+	s := k.State()
+	out, err := dial.exchange(ctx, addr, s.Identity, func(chain []*x509.Certificate) (_ *enroll.Offer, err error) {
+		if peer, err = s.Ledger.Recognize(chain); err != nil {
+			return nil, fault.Newf(fault.Unavailable, "this machine does not trust it: %v", err)
+		}
+		expected := peer.Site == s.Self.Site && peer.Server && peer.Key != s.Self.Key
+		if datacenter != s.Self.Site.Datacenter {
+			expected = peer.HoldsRoot() && (datacenter == anyHub || datacenter == peer.Site.Datacenter)
+		}
+		switch {
+		case !expected:
+			return nil, fault.Newf(fault.NoRoute, "the address leads to machine %s of %s", peer.Name, peer.Site.Datacenter)
+		case s.Self.Server:
+			return &enroll.Offer{Ledger: s.Ledger.For(&s.Self, peer)}, nil
+		}
+		return &enroll.Offer{Seed: s.Seed()}, nil
+	})
+	return peer, out, err
+}
+
+// noteExchange records and logs a refusal. Other components already report servers that do not answer.
+func (k *Keeper) noteExchange(datacenter string, err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	switch {
+	case err == nil:
+		delete(k.refusals, datacenter)
+	case errors.Is(err, fault.Denied) && k.refusals[datacenter] == "":
+		k.refusals[datacenter] = err.Error()
+		k.log.Error("the servers refuse this machine's identity", zap.Error(err))
+	default:
+		k.log.Debug("could not renew this machine's identity; retrying", zap.String("datacenter", datacenter), zap.Error(err))
+	}
+}
+
+// addContacts puts addrs before the saved addresses of a datacenter, unless all of them are saved.
+func addContacts(id *trust.Identity, datacenter string, addrs []string) {
+	saved := id.Contacts[datacenter]
+	all := distinct(slices.Concat(slices.Sorted(slices.Values(addrs)), saved))
+	if len(all) > len(saved) {
+		id.Contacts = maps.Collect(maps.All(id.Contacts))
+		id.Contacts[datacenter] = all[:min(len(all), maxContacts)]
+	}
+}
+
+// distinct removes repeated addresses, and keeps the order.
+func distinct(addrs []string) (out []string) {
+	for _, addr := range addrs {
+		if !slices.Contains(out, addr) {
+			out = append(out, addr)
+		}
+	}
+	return out
+}

@@ -1,0 +1,124 @@
+package identity
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/internal/audit"
+	"consul.internal/internal/fault"
+	"consul.internal/model/trust"
+	"consul.internal/rpc"
+	"consul.internal/rpc/enroll"
+)
+
+// tokenWait is how long a renewal waits for the leader to create missing tokens. It succeeds without them.
+const tokenWait = time.Second
+
+// Serve answers the exchange of another machine on a server. The handshake has verified nothing but the possession of a key.
+func (k *Keeper) Serve(ctx context.Context, c *tls.Conn) error {
+	chain := c.ConnectionState().PeerCertificates
+	peer, unknown := k.State().Ledger.Recognize(chain)
+	return enroll.ServeExchange(ctx, c, unknown == nil && peer.Server, func(ctx context.Context, in *enroll.Offer) (*enroll.Answer, error) {
+		switch {
+		case !k.open.Load():
+			return nil, fault.Newf(fault.Unavailable, "it is starting: try again")
+		case in.Secret != nil:
+			return k.enrol(ctx, c.RemoteAddr().String(), chain[0], in)
+		case unknown != nil:
+			return nil, unknown
+		case peer.Server:
+			return k.exchangeLedgers(peer, in)
+		}
+		return k.renewClient(ctx, peer, chain[0], in)
+	})
+}
+
+func (k *Keeper) exchangeLedgers(peer *trust.Machine, in *enroll.Offer) (*enroll.Answer, error) {
+	self := k.State().Self
+	if in.Ledger == nil || self.Site.Branch && peer.Site != self.Site {
+		return nil, fault.Newf(fault.Invalid, "it takes no exchange from datacenter %s: check federation.link", peer.Site.Datacenter)
+	}
+	k.Merge(in.Ledger.For(peer, &self))
+	return k.answer(peer, nil)
+}
+
+func (k *Keeper) renewClient(ctx context.Context, peer *trust.Machine, leaf *x509.Certificate, in *enroll.Offer) (*enroll.Answer, error) {
+	s := k.State()
+	if peer.Site != s.Self.Site {
+		return nil, fault.Newf(fault.Invalid, "it belongs to datacenter %s, and renews only the client agents there", s.Self.Site.Datacenter)
+	}
+	if recorded := s.Ledger.Machine(peer.ID()) != nil; !recorded || k.deps.LacksToken(peer.Accessors) {
+		ctx, cancel := context.WithTimeout(ctx, tokenWait)
+		defer cancel()
+		_, err := k.admit(ctx, "", rpc.AdmitRequest{Machine: *peer, Seed: in.Seed})
+		if err != nil && !recorded { // only the leader knows whether the machine is revoked
+			return nil, err
+		}
+	}
+	return k.answer(peer, leaf)
+}
+
+// enrol uses an invitation, and logs the attempt.
+func (k *Keeper) enrol(ctx context.Context, from string, leaf *x509.Certificate, in *enroll.Offer) (*enroll.Answer, error) {
+	if !k.failures.allow(from) {
+		return nil, fault.Newf(fault.RateLimited, "too many enrolments from this address have failed: wait a minute, and try again")
+	}
+	use := audit.Enrolment{Began: time.Now(), RemoteAddr: from, Invitation: (&trust.Code{Secret: in.Secret}).ID(), Node: in.Name}
+	out, err := k.admitNew(ctx, leaf, in)
+	k.deps.Audit.Enrolment(use, err)
+	if IsRefusal(err) {
+		k.failures.add(from)
+		k.log.Warn("refused an enrolment", zap.String("from", from), zap.Error(err))
+	}
+	return out, err
+}
+
+func (k *Keeper) admitNew(ctx context.Context, leaf *x509.Certificate, in *enroll.Offer) (*enroll.Answer, error) {
+	if clock := time.Unix(in.Clock, 0); time.Since(clock).Abs() > trust.MaxSkew {
+		return nil, fault.Newf(fault.Invalid, "the new machine's clock says %s, and the server's %s: set the clock, and try again",
+			clock.UTC().Format(time.RFC3339), time.Now().UTC().Format(time.RFC3339))
+	}
+	applicant := trust.Machine{Name: in.Name, Key: trust.KeyID(leaf.RawSubjectPublicKeyInfo)}
+	admitted, err := k.admit(ctx, "", rpc.AdmitRequest{Machine: applicant, Seed: in.Seed, Hash: trust.HashOf(in.Secret)})
+	if IsRefusal(err) {
+		return nil, err
+	} else if err != nil {
+		return nil, fault.Newf(fault.Unavailable, `its leader could not record the machine (%v): run "consul doctor" there, and try again`, err)
+	}
+	k.Merge(trust.Of(&admitted.Machine))
+	out, err := k.answer(&admitted.Machine, leaf)
+	if err == nil {
+		out.Primary = admitted.Primary
+	}
+	return out, err
+}
+
+// answer returns what peer may know. If leaf is not nil, the answer has a new certificate for its key.
+func (k *Keeper) answer(peer *trust.Machine, leaf *x509.Certificate) (_ *enroll.Answer, err error) {
+	s := k.State() // one state decides about the revocation and supplies the keys
+	switch {
+	case s.Ledger.IsRevoked(peer):
+		return nil, trust.ErrRevoked(peer)
+	case !peer.Server && s.LAN < s.Ledger.LAN.Exposures:
+		return nil, fault.Newf(fault.Unavailable, "it lacks a revocation until it catches up with its leader: try again")
+	}
+	out := &enroll.Answer{Machine: *peer, Ledger: s.Ledger.For(&s.Self, peer), Version: s.Version}
+	remote := peer.Site != s.Self.Site
+	out.Servers, out.Gossip = k.deps.Servers(s.Self.Site.Datacenter, remote)
+	if !remote && peer.Server {
+		out.Hubs = k.deps.Hubs
+	}
+	if remote && peer.Site.Branch {
+		if out.Ledger.Issuer, err = s.Ledger.IssuerOf(peer.Site, time.Now()); err != nil {
+			return nil, err
+		}
+	}
+	if leaf != nil {
+		out.Chain, err = s.Ledger.Certify(peer, leaf.PublicKey, time.Now())
+	}
+	return out, err
+}

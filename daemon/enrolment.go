@@ -1,0 +1,93 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"go.uber.org/zap"
+
+	"consul.internal/agent/identity"
+	"consul.internal/agent/tokens"
+	"consul.internal/configs"
+	"consul.internal/gossip"
+	"consul.internal/internal/tlsx"
+	"consul.internal/model/trust"
+)
+
+// enrolment is the state of an agent with identity_dir. Without that key all fields are nil.
+type enrolment struct {
+	keeper           *identity.Keeper
+	lanKeys, wanKeys *gossip.ManagedKeys
+}
+
+// loadIdentity reads identity_dir, before any component needs the certificate, the gossip keys or the tokens.
+func (d *Daemon) loadIdentity() (err error) {
+	s := d.settings
+	if s.Paths.IdentityDir == "" {
+		return nil
+	}
+	d.lanKeys, d.wanKeys = new(gossip.ManagedKeys), new(gossip.ManagedKeys)
+	if d.keeper, err = identity.New(s.Paths.IdentityDir, d.log.Named("enrolment"), d.applyIdentity); err != nil {
+		return err
+	}
+	id := d.keeper.State()
+	d.settings, err = s.WithIdentity(id.Identity)
+	return err
+}
+
+func (d *Daemon) applyIdentity(id *trust.Identity, certificates *tlsx.Identity) {
+	d.tls.InternalRPC.SetIdentity(certificates)
+	for reason, n := range d.tls.CloseRefused() {
+		d.log.Info("Closed connections after a revocation or the retirement of a root", zap.Int("connections", n), zap.String("reason", reason))
+	}
+	if err := errors.Join(d.lanKeys.Set(id.Ledger.LAN.Keys), d.wanKeys.Set(id.Ledger.WAN.Keys)); err != nil {
+		d.log.Error("could not use the gossip keys that the servers have sent", zap.Error(err))
+	}
+}
+
+// ownTokens returns the configured tokens. Those of the enrolment stand in for the missing ones.
+func (d *Daemon) ownTokens(s *configs.Settings) map[tokens.Kind]string {
+	all := agentTokens(d.settings.ACL.Enabled, s)
+	if d.keeper == nil {
+		return all
+	}
+	id := d.keeper.State()
+	t := id.Secrets()
+	for kind, secret := range map[tokens.Kind]string{tokens.Agent: t.Agent, tokens.FileService: t.Agent, tokens.DNS: t.DNS} {
+		// In an existing cluster, a default token goes on serving for these kinds.
+		if all[kind] == "" && (all[tokens.Default] == "" || !id.Ledger.Adopted) {
+			all[kind] = secret
+		}
+	}
+	all[tokens.Replication] = cmp.Or(all[tokens.Replication], t.Replication)
+	return all
+}
+
+// openKeeper starts the renewals, after the pools are open.
+func (d *Daemon) openKeeper(life context.Context) {
+	if d.keeper == nil {
+		return
+	}
+	deps := identity.Deps{
+		Caller: d.router, Dial: d.mux.DialTCP, Servers: d.pools.ServerAddresses, HasLeader: d.hasLeader(), Primary: d.primary, Audit: d.audit,
+		Rejoin: func(ctx context.Context, datacenter string, addrs []string) {
+			if d.present.Load() {
+				d.pools.Rejoin(ctx, datacenter, addrs)
+			}
+		},
+	}
+	if d.srv != nil {
+		deps.Hubs, deps.DialHub, deps.LacksToken = d.settings.Federation.Link, d.paths.Links().DialHub, d.srv.Enrolment.LacksToken
+		d.wg.Go(func() { d.srv.Enrolment.Run(life) })
+	}
+	d.keeper.Open(life, deps)
+	d.onClose("renewals", d.keeper.Close)
+}
+
+// leadEnrolment is a task of the leader. It needs the members of both pools.
+func (d *Daemon) leadEnrolment(ctx context.Context) {
+	if d.pools.Routed(ctx) {
+		d.srv.Enrolment.Lead(ctx)
+	}
+}

@@ -1,0 +1,52 @@
+package pools
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"consul.internal/gossip"
+)
+
+// serversOf returns the servers of a datacenter that are alive or failed in the LAN pool or the WAN pool. Live servers come first.
+func (p *Pools) serversOf(datacenter string, wan bool) (all []gossip.AgentMember) {
+	if pool := p.wan.Load(); wan && pool != nil {
+		all = pool.Members()
+	} else if pool := p.lan.Load(); !wan && pool != nil {
+		for _, sv := range pool.Servers() {
+			if m, ok := pool.Member(sv.Name); ok {
+				all = append(all, gossip.AgentMember{Member: m, Server: &sv})
+			}
+		}
+	}
+	all = slices.DeleteFunc(all, func(m gossip.AgentMember) bool {
+		return m.Server == nil || m.Server.Datacenter != datacenter || m.Status == gossip.StatusLeft
+	})
+	slices.SortFunc(all, func(a, b gossip.AgentMember) int {
+		return cmp.Or(cmp.Compare(a.Status, b.Status), cmp.Compare(a.Name, b.Name))
+	})
+	return all
+}
+
+// ServerAddresses returns the server ports and the gossip addresses of a datacenter's servers, as far as they can be dialed.
+func (p *Pools) ServerAddresses(datacenter string, wan bool) (ports, gossips []string) {
+	for _, m := range p.serversOf(datacenter, wan) {
+		switch {
+		case !gossip.IsPlaceholder(m.Addr):
+			ports, gossips = append(ports, m.Server.Address()), append(gossips, m.AddrPort().String())
+		case m.Server.Reach != "":
+			ports = append(ports, m.Server.Reach)
+		}
+	}
+	return ports, gossips
+}
+
+// Rejoin joins the given servers of a datacenter, unless another server of it is alive in the pool. An agent that has just fetched
+// new gossip keys would otherwise wait for retry_interval.
+func (p *Pools) Rejoin(ctx context.Context, datacenter string, addrs []string) {
+	wan := datacenter != p.self.Datacenter
+	alive := func(m gossip.AgentMember) bool { return m.Status == gossip.StatusAlive && m.ID != p.self.ID }
+	if len(addrs) > 0 && !slices.ContainsFunc(p.serversOf(datacenter, wan), alive) {
+		_, _ = p.Join(ctx, addrs, wan) // the next exchange tries again
+	}
+}

@@ -1,0 +1,88 @@
+// Package enrolment serves the writes of invitations and revocations. Package objects serves the lists.
+package enrolment
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/httpapi/edge"
+	"consul.internal/model/trust"
+	"consul.internal/rpc"
+)
+
+// Routes returns the routes. status is nil without identity_dir.
+func Routes(b *edge.Base, status func() trust.Status) []edge.Route {
+	h := handlers{b, status}
+	return []edge.Route{
+		edge.Get("/v1/agent/enrolment", h.self),
+		edge.Put("/v1/enrolment/invite", h.invite),
+		edge.Put("/v1/enrolment/cancel/", h.cancel),
+		edge.Put("/v1/enrolment/revoke", h.revoke),
+		edge.Put("/v1/enrolment/replace-root", h.replaceRoot),
+	}
+}
+
+type handlers struct {
+	*edge.Base
+	status func() trust.Status
+}
+
+// self needs no token for its refusals, because a revoked machine has no server to check one.
+func (h handlers) self(_ http.ResponseWriter, r *http.Request) (any, error) {
+	who, err := h.Principal(r)
+	if err == nil {
+		err = who.Need(acl.Agent, h.Settings().NodeName, acl.Read)
+	}
+	if h.status == nil {
+		return nil, cmp.Or(err, edge.Failed(http.StatusNotFound, "This agent is not enrolled"))
+	}
+	status := h.status()
+	if err != nil && len(status.Refusals) > 0 && edge.ClientAddr(r).IsLoopback() {
+		return trust.Status{Refusals: status.Refusals, Expires: status.Expires, RootExpires: status.RootExpires}, nil
+	}
+	return status, err
+}
+
+func (h handlers) invite(_ http.ResponseWriter, r *http.Request) (any, error) {
+	var body struct {
+		Role                trust.Role
+		Site, Node, TTL     string
+		Services, Addresses []string
+		Uses                int
+	}
+	if err := edge.Decode(r, &body); err != nil {
+		return nil, err
+	}
+	ttl, err := time.ParseDuration(cmp.Or(body.TTL, "0"))
+	if err != nil {
+		return nil, edge.BadRequest(fmt.Sprintf("TTL is %.40q: give a duration such as 24h", body.TTL))
+	}
+	return rpc.Call(r.Context(), h.Caller, rpc.EnrolInvite, &rpc.InviteRequest{
+		Target: edge.Target(r), Role: body.Role, Site: body.Site, Node: body.Node, Services: body.Services, Uses: body.Uses, TTL: ttl,
+		Addresses: body.Addresses,
+	})
+}
+
+func (h handlers) cancel(_ http.ResponseWriter, r *http.Request) (any, error) {
+	id, err := edge.Item(r, "Missing ID of the invitation")
+	if err != nil {
+		return nil, err
+	}
+	_, err = rpc.Call(r.Context(), h.Caller, rpc.EnrolCancel, &rpc.CancelInvitationRequest{Target: edge.Target(r), ID: id})
+	return true, err
+}
+
+func (h handlers) revoke(_ http.ResponseWriter, r *http.Request) (any, error) {
+	var body struct{ Node, Site string }
+	if err := edge.Decode(r, &body); err != nil {
+		return nil, err
+	}
+	return rpc.Call(r.Context(), h.Caller, rpc.EnrolRevoke, &rpc.RevokeRequest{Target: edge.Target(r), Node: body.Node, Site: body.Site})
+}
+
+func (h handlers) replaceRoot(_ http.ResponseWriter, r *http.Request) (any, error) {
+	return rpc.Call(r.Context(), h.Caller, rpc.EnrolReplaceRoot, &rpc.ReplaceRootRequest{Target: edge.Target(r)})
+}

@@ -1,0 +1,94 @@
+package rpc
+
+import (
+	"time"
+
+	"consul.internal/model/trust"
+)
+
+// The operations of enrolment. Invitations and machines are listed by ObjectList.
+var (
+	EnrolInvite      = Method[InviteRequest, InviteReply]{Name: "Enrol.Invite", Where: ByHandler}
+	EnrolCancel      = Method[CancelInvitationRequest, Empty]{Name: "Enrol.Cancel", Idempotent: true}
+	EnrolRevoke      = Method[RevokeRequest, RevokeReply]{Name: "Enrol.Revoke", Idempotent: true}
+	EnrolReplaceRoot = Method[ReplaceRootRequest, ReplaceRootReply]{Name: "Enrol.ReplaceRoot", Where: InPrimary}
+	// EnrolAdmit is called by servers only.
+	EnrolAdmit = Method[AdmitRequest, AdmitReply]{Name: "Enrol.Admit", Idempotent: true, Takes: 3 * time.Second}
+	// EnrolWatch needs no token, because the caller's token may be the thing that is missing.
+	EnrolWatch = Method[EnrolWatchRequest, EnrolWatchReply]{Name: "Enrol.Watch", Idempotent: true}
+)
+
+// InviteRequest creates an invitation. Zero values mean one client agent within an hour.
+type InviteRequest struct {
+	Target
+	Forwarding
+	Role      trust.Role
+	Site      string // the name of the new datacenter or branch
+	Node      string // see trust.Invitation
+	Services  []string
+	Uses      int
+	TTL       time.Duration
+	Addresses []string // replace the addresses of the servers, for example behind NAT
+}
+
+// InviteReply has the only copy of the invitation's secret.
+type InviteReply struct {
+	ID, Code   string
+	Servers    []string // the addresses in Code
+	Invitation trust.Invitation
+}
+
+type CancelInvitationRequest struct {
+	Target
+	ID string
+}
+
+// RevokeRequest names either a machine of the target datacenter, or another site.
+type RevokeRequest struct {
+	Target
+	Node, Site string
+}
+
+// RevokeReply says what a revocation has done, and what it cannot do.
+type RevokeReply struct {
+	Machines  []string
+	Cancelled []string // IDs of invitations
+	Warnings  []string
+}
+
+type ReplaceRootRequest struct {
+	Target
+	Forwarding
+}
+
+// ReplaceRootReply has the KeyID of the new root, and the time at which the former root retires.
+type ReplaceRootReply struct {
+	Root    string
+	Retires time.Time
+}
+
+// AdmitRequest makes the leader record a machine and create its missing tokens. Its token is trust.Ledger.Password.
+type AdmitRequest struct {
+	Target
+	Machine trust.Machine // of a new machine, only Name and Key count
+	Seed    []byte
+	Hash    string // of the invitation's secret; empty for a machine that is enrolled already
+}
+
+type AdmitReply struct {
+	Machine trust.Machine
+	Primary string
+}
+
+// EnrolWatchRequest waits until a field of Version that is set is outdated, or one of the tokens is missing.
+type EnrolWatchRequest struct {
+	ReadOptions
+	Version   trust.Version
+	Accessors trust.Tokens
+}
+
+// EnrolWatchReply has neither flag if the wait has timed out.
+type EnrolWatchReply struct {
+	ReadMeta
+	Outdated, LacksToken bool
+}

@@ -1,0 +1,104 @@
+package enrolops
+
+import (
+	"cmp"
+	"context"
+	"crypto/subtle"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/agent/identity"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/trust"
+	"consul.internal/rpc"
+)
+
+// admit records a machine if it is not recorded yet, and creates its missing tokens. The record is the only write that spends
+// an invitation, so an enrolment cannot be half spent.
+func (s *Ops) admit(ctx context.Context, in *rpc.AdmitRequest) (*rpc.AdmitReply, error) {
+	if s.Enrolled() && subtle.ConstantTimeCompare([]byte(in.Token), []byte(s.keeper.State().Ledger.Password())) != 1 {
+		return nil, fault.Newf(fault.Unavailable, "the caller is not a server with the newest root")
+	}
+	id, err := s.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer s.end()
+	m := new(in.Machine)
+	if in.Hash != "" {
+		if m, err = s.redeem(id, in); err != nil {
+			return nil, err
+		}
+	}
+	if id.Ledger.IsRevoked(m) {
+		return nil, trust.ErrRevoked(m)
+	}
+	secrets := m.Secrets(in.Seed)
+	if record := id.Ledger.Machine(m.ID()); record != nil {
+		m = record
+	} else {
+		m.Accessors, m.Enrolled = secrets.Accessors(), trust.Stamp(time.Now())
+		if err := s.record(ctx, id, m); err != nil {
+			return nil, err
+		}
+	}
+	if secrets.Accessors() != m.Accessors {
+		return nil, fault.Newf(fault.Denied, "machine %s has sent another seed for its tokens than at its enrolment", m.Name)
+	}
+	out := &rpc.AdmitReply{Machine: *m, Primary: s.Primary()}
+	if m.Site == id.Self.Site {
+		out.Primary = s.ConfiguredPrimary() // a promotion applies only to servers whose files name a primary that it overrides
+	}
+	return out, s.createTokens(ctx, id, m, secrets)
+}
+
+// redeem returns the record that an invitation gives a new machine. A machine that repeats its enrolment gets its earlier record.
+func (s *Ops) redeem(id *identity.State, in *rpc.AdmitRequest) (*trust.Machine, error) {
+	i, name := &trust.Invitation{Hash: in.Hash}, in.Machine.Name
+	for m := range id.Ledger.Machines() {
+		if m.Key == in.Machine.Key && (m.Invitation == i.ID() || m.Site == id.Self.Site) {
+			return m, checkRepetition(m, i, name)
+		}
+	}
+	if stored := s.invitation(i.ID()); stored != nil && stored.Hash == in.Hash && stored.IssuedBy == id.Self.Site.ID {
+		i = stored
+	}
+	if err := cmp.Or(i.Refusal(id.Ledger.Usages()[i.ID()], time.Now()), trust.CheckName(name), s.checkSite(id, i)); err != nil {
+		return nil, err
+	}
+	m := &trust.Machine{Name: name, Site: i.Site, Server: i.Role != trust.Client, Key: in.Machine.Key, Invitation: i.ID(), Services: i.Services}
+	_, inCatalog := s.Store.State().Node(name)
+	switch {
+	case i.Node != "" && i.Node != name:
+		return nil, fault.Newf(fault.Denied, "invitation %s is only for the node %s: enrol with -node=%[2]s", i.ID(), i.Node)
+	case i.Node == "" && !i.Role.FoundsSite() && inCatalog && !s.recordedNames(id, false)[catalog.Fold(name)]:
+		return nil, fault.Newf(fault.Conflict, `the catalog has a node %s that is not enrolled: choose another name with -node, `+
+			`or create the invitation with "consul invite -node=%[1]s"`, name)
+	}
+	return m, nil
+}
+
+func checkRepetition(m *trust.Machine, i *trust.Invitation, name string) error {
+	if m.Revoked.IsZero() && (m.Name != name || m.Invitation != i.ID()) {
+		return fault.Newf(fault.Conflict, `this machine has begun to enrol as %s with invitation %s: repeat that, or run "consul revoke %[1]s"`,
+			m.Name, m.Invitation)
+	}
+	return nil
+}
+
+func (s *Ops) record(ctx context.Context, id *identity.State, m *trust.Machine) error {
+	if len(id.Ledger.Named(m.Site, m.Name)) > 0 {
+		return fault.Newf(fault.Conflict, `the name %s belongs to an enrolled machine: choose another with -node, or run "consul revoke %[1]s"`, m.Name)
+	}
+	if err := cmp.Or(m.Validate(), id.Ledger.CheckRoom(m)); err != nil {
+		return err
+	}
+	if err := s.commit(ctx, trust.Of(m)); err != nil {
+		return err
+	}
+	s.Log.Info("enrolled a machine", zap.String("node", m.Name), zap.String("datacenter", m.Site.Datacenter),
+		zap.Bool("server", m.Server), zap.String("invitation", m.Invitation))
+	return nil
+}

@@ -1,0 +1,113 @@
+package enrolops
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"consul.internal/agent/identity"
+	"consul.internal/gossip"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/model/trust"
+	"consul.internal/rpc"
+	"consul.internal/server/backend"
+)
+
+// maxKeys bounds a keyring, because each packet is tried with every key.
+const maxKeys = 8
+
+// spreadTime is how long the members of a pool get to fetch a change of its keys. A member that misses it fetches the keys
+// when it loses its servers.
+func (s *Ops) spreadTime(wan bool) time.Duration {
+	if wan {
+		return 5 * time.Second
+	}
+	return 2*time.Second + time.Duration(len(s.pools.Members(false)))*2*time.Millisecond
+}
+
+// rotation remembers when this leader first saw the present keyrings.
+type rotation struct{ lan, wan seenKeyring }
+
+type seenKeyring struct {
+	generation int
+	at         time.Time
+}
+
+// rotate returns a ledger with the next step for each outdated keyring, if that step is due. The leaders of all sites outside
+// branches rotate the WAN key. They agree on the first step by a merge, and compute the same later steps.
+func (s *Ops) rotate(id *identity.State, r *rotation) (_ *trust.Ledger, rotating bool) {
+	step := func(k trust.Keyring, exposures int, seen *seenKeyring, wan bool) trust.Keyring {
+		if seen.generation != k.Generation {
+			*seen = seenKeyring{k.Generation, time.Now()}
+		}
+		if k.Settled(exposures) || len(s.unenrolled(id, wan)) > 0 {
+			return k
+		}
+		rotating = true
+		if time.Since(seen.at) < s.spreadTime(wan) {
+			return k
+		}
+		return k.Rotate(exposures)
+	}
+	next := &trust.Ledger{LAN: step(id.Ledger.LAN, id.LAN, &r.lan, false), WAN: step(id.Ledger.WAN, id.WAN, &r.wan, true)}
+	return next, rotating
+}
+
+// Keyring performs an authorized keyring operation on the LAN pool of an enrolled server. It leaves out the WAN pool, because the
+// reply may pass through a client agent. The counts are those of the live members, which are not asked.
+func (s *Ops) Keyring(ctx context.Context, in *rpc.KeyringRequest) (*rpc.KeyringReply, error) {
+	if in.Op != rpc.KeyringList {
+		if err := s.changeKeys(ctx, in); err != nil {
+			return nil, err
+		}
+		sleep.For(ctx, s.spreadTime(false)) // the next command of a rotation relies on this one
+	}
+	pool := rpc.KeyringPool{Datacenter: s.Config.Datacenter, Keys: map[string]int{}}
+	for _, m := range s.pools.Members(false) {
+		if gossip.Status(m.Status) == gossip.StatusAlive {
+			pool.NumNodes++
+		}
+	}
+	keys := s.keeper.State().Ledger.LAN.Keys
+	pool.PrimaryKeys = map[string]int{keys[0]: pool.NumNodes}
+	for _, key := range keys {
+		pool.Keys[key] = pool.NumNodes
+	}
+	return &rpc.KeyringReply{Pools: []rpc.KeyringPool{pool}, OwnKeys: true}, nil
+}
+
+func (s *Ops) changeKeys(ctx context.Context, in *rpc.KeyringRequest) error {
+	raw, err := gossip.ParseKey(in.Key)
+	if err != nil {
+		return err
+	}
+	id, err := s.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer s.end()
+	k, key, unenrolled := id.Ledger.LAN, gossip.EncodeKey(raw), s.unenrolled(id, false)
+	keys := k.Without(key)
+	switch installed := slices.Contains(k.Keys, key); {
+	case len(unenrolled) > 0:
+		return fault.Newf(fault.Conflict, "the gossip keys cannot change while only some members are enrolled: enrol %s", backend.SomeOf(unenrolled))
+	case in.LocalOnly: // only the fan-out of a datacenter that is not enrolled sets this for a change
+		return fault.Newf(fault.Conflict, "datacenter %s is enrolled and has gossip keys of its own: run the command there", s.Config.Datacenter)
+	case !k.Settled(id.LAN):
+		return fault.Newf(fault.Conflict, "the servers are replacing the gossip key themselves: try again in a few seconds")
+	case in.Op == rpc.KeyringInstall && installed:
+		return nil
+	case in.Op == rpc.KeyringInstall && len(keys) >= maxKeys:
+		return fault.Newf(fault.Conflict, "the pool has %d gossip keys, which is the limit: remove one first", maxKeys)
+	case in.Op == rpc.KeyringInstall:
+		keys = append(keys, key)
+	case in.Op == rpc.KeyringUse && !installed:
+		return fault.Newf(fault.Conflict, `Requested key is not in the keyring: run "consul keyring -install" first`)
+	case in.Op == rpc.KeyringUse:
+		keys = slices.Insert(keys, 0, key)
+	case key == k.Keys[0]:
+		return fault.Newf(fault.Conflict, `Removing the primary key is not allowed: run "consul keyring -use" with another key first`)
+	}
+	return s.commit(ctx, &trust.Ledger{LAN: k.With(keys)})
+}

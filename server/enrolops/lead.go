@@ -1,0 +1,123 @@
+package enrolops
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-memdb"
+	"go.uber.org/zap"
+
+	"consul.internal/agent/identity"
+	"consul.internal/gossip"
+	"consul.internal/internal/logx"
+	"consul.internal/internal/sleep"
+	"consul.internal/model/catalog"
+	"consul.internal/rpc"
+)
+
+// The leader's passes are between shortestPause and idlePause apart, or busyPause while work is waiting.
+const (
+	shortestPause = 100 * time.Millisecond
+	busyPause     = time.Second
+	idlePause     = 30 * time.Second
+)
+
+// Lead makes raft, the tokens, the gossip keys and the pools agree with the ledger, until ctx is done. It runs on an enrolled leader.
+func (s *Ops) Lead(ctx context.Context) {
+	var keys rotation
+	var warning logx.Throttle
+	for ctx.Err() == nil {
+		ws, began := memdb.NewWatchSet(), time.Now()
+		ws.Add(s.keeper.State().Changed)
+		s.records(ws)
+		s.Store.State().ACLs(ws).Stamp()
+		s.Store.State().ACLs(ws).TokenIndex() // a restore or the replication may bring a revoked token back
+		busy, err := s.pass(ctx, &keys)
+		if err != nil && ctx.Err() == nil && s.Store.IsLeader() && warning.Allow(time.Minute) {
+			s.Log.Warn("could not update the records, tokens or gossip keys of the enrolled machines; retrying", zap.Error(err))
+		}
+		sleep.For(ctx, max(shortestPause, min(busyPause, 10*time.Since(began)))) // leaves the lock to enrolments
+		pause := idlePause
+		if busy || err != nil {
+			pause = busyPause
+		}
+		wait, cancel := context.WithTimeout(ctx, pause)
+		_ = ws.WatchCtx(wait) // a timeout starts a pass too
+		cancel()
+	}
+}
+
+func (s *Ops) pass(ctx context.Context, keys *rotation) (busy bool, _ error) {
+	id, err := s.begin(ctx)
+	if err != nil {
+		return false, err
+	}
+	next, rotating := s.rotate(id, keys)
+	err = errors.Join(s.deleteRevokedTokens(ctx), s.createPolicies(ctx, id), s.commit(ctx, next), s.deleteEnded(ctx))
+	s.end()
+	return s.removeRevoked(ctx, id) || rotating, err
+}
+
+// removeRevoked takes revoked machines and sites out of the pools. It reports whether some are still there. They cannot be removed
+// before gossip has found them failed, because they would refute it.
+func (s *Ops) removeRevoked(ctx context.Context, id *identity.State) (waiting bool) {
+	gone, goneSites := map[string]bool{}, map[string]bool{}
+	for m := range id.Ledger.Machines() {
+		if m.Site == id.Self.Site && !m.Revoked.IsZero() {
+			gone[catalog.Fold(m.Name)] = true
+		}
+		if _, revoked := id.Ledger.RevokedSites[m.Site.ID]; revoked && !id.Self.Site.Branch {
+			goneSites[m.Site.Datacenter] = true
+		}
+	}
+	for _, site := range id.Ledger.Sites() {
+		delete(goneSites, site.Datacenter) // a new site has taken the name
+	}
+	for _, m := range s.pools.Members(false) {
+		if !gone[catalog.Fold(m.Name)] || gossip.Status(m.Status) == gossip.StatusLeft || len(id.Ledger.Named(id.Self.Site, m.Name)) > 0 {
+			continue
+		}
+		waiting = true
+		if gossip.Status(m.Status) == gossip.StatusFailed {
+			_ = s.pools.ForceLeave(ctx, &rpc.ForceLeaveRequest{Node: m.Name}) // the next pass tries again
+		}
+	}
+	for _, dc := range s.Datacenters() {
+		if goneSites[dc] {
+			waiting = true
+			_ = s.pools.ForgetDatacenter(dc) // likewise
+		}
+	}
+	return waiting
+}
+
+// recordedNames returns the folded names that the machines have in a pool, including revoked machines.
+func (s *Ops) recordedNames(id *identity.State, wan bool) map[string]bool {
+	names := map[string]bool{}
+	for m := range id.Ledger.Machines() {
+		if wan && m.Server {
+			names[catalog.Fold(m.Name+"."+m.Site.Datacenter)] = true
+		} else if !wan && m.Site == id.Self.Site {
+			names[catalog.Fold(m.Name)] = true
+		}
+	}
+	return names
+}
+
+// unenrolled returns the members of a pool that have no record. Only a cluster that existed before enrolment can have any.
+// In other clusters a thief could forge such a member, to keep the gossip key from being replaced.
+func (s *Ops) unenrolled(id *identity.State, wan bool) (names []string) {
+	if !id.Ledger.Adopted {
+		return nil
+	}
+	recorded := s.recordedNames(id, wan)
+	for _, m := range s.pools.Members(wan) {
+		if gossip.Status(m.Status) != gossip.StatusLeft && !recorded[catalog.Fold(m.Name)] && !(wan && id.Branches[m.Tags["dc"]]) {
+			names = append(names, m.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}

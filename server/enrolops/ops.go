@@ -1,0 +1,124 @@
+// Package enrolops serves invitations, enrolments and revocations.
+//
+// A handler writes to raft first, and then to this server's ledger. "Enrolment" in ARCHITECTURE.md has the design.
+package enrolops
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"consul.internal/acl"
+	"consul.internal/agent/identity"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/model/catalog"
+	"consul.internal/model/trust"
+	"consul.internal/rpc"
+	"consul.internal/server/backend"
+	"github.com/hashicorp/go-memdb"
+)
+
+// Pools is implemented by pools.Pools.
+type Pools interface {
+	Members(wan bool) []catalog.Member
+	ServerAddresses(datacenter string, wan bool) (ports, gossip []string)
+	ForceLeave(context.Context, *rpc.ForceLeaveRequest) error
+	ForgetDatacenter(datacenter string) error
+}
+
+// Ops has the handlers and the tasks of enrolment.
+type Ops struct {
+	*backend.Backend
+	keeper *identity.Keeper // nil without identity_dir
+	pools  Pools
+	lock   backend.Lock // held by each write
+	copies copies
+}
+
+// New registers the handlers at b. They refuse all requests until Use is called.
+func New(b *backend.Backend) *Ops {
+	s := &Ops{Backend: b, lock: backend.NewLock()}
+	backend.Handle(b, rpc.EnrolInvite, s.invite)
+	backend.Handle(b, rpc.EnrolCancel, s.cancel)
+	backend.Handle(b, rpc.EnrolAdmit, s.admit)
+	backend.Handle(b, rpc.EnrolRevoke, s.revoke)
+	backend.Handle(b, rpc.EnrolReplaceRoot, s.replaceRoot)
+	backend.Handle(b, rpc.EnrolWatch, s.watch)
+	return s
+}
+
+// Use is called on an enrolled server, before the first request.
+func (s *Ops) Use(k *identity.Keeper, p Pools) { s.keeper, s.pools = k, p }
+
+// Enrolled reports whether this server has an identity.
+func (s *Ops) Enrolled() bool { return s.keeper != nil }
+
+func (s *Ops) errNotEnrolled() error {
+	return fault.Newf(fault.Conflict, `server %s of %s is not enrolled: see "An existing cluster" in docs/enrolment.md; `+
+		`if another server is, make it the leader with "consul operator raft transfer-leader"`, s.Config.Node, s.Config.Datacenter)
+}
+
+// authorize requires the rights of an administrator.
+func (s *Ops) authorize(ctx context.Context, t rpc.Target) error {
+	if err := s.CheckDatacenter(t); err != nil {
+		return err
+	}
+	return cmp.Or(s.AuthorizeWrite(ctx, t, acl.ACL, ""), s.AuthorizeWrite(ctx, t, acl.Operator, ""))
+}
+
+// requireGlobal is for operations that affect other sites.
+func (s *Ops) requireGlobal(ctx context.Context, t rpc.Target) error {
+	if s.Enrolled() && s.keeper.State().Self.Site.Branch {
+		return fault.Newf(fault.Denied, "Permission denied: %s is a branch, which manages only its own machines: run the command at the hub",
+			s.Config.Datacenter)
+	}
+	if !s.Config.ACL.Enabled {
+		return nil
+	}
+	who, err := s.Authenticate(ctx, t.Token)
+	if err == nil && who.Token.Local {
+		return fault.Newf(fault.Denied, "Permission denied: the operation affects other datacenters, so it needs a global token")
+	}
+	return err
+}
+
+// begin takes the lock as the leader, and returns an identity that has all that raft has. The caller must call end.
+func (s *Ops) begin(ctx context.Context) (*identity.State, error) {
+	if !s.Enrolled() {
+		return nil, cmp.Or(s.VerifyLeader(ctx), s.errNotEnrolled())
+	}
+	if err := s.LockAsLeader(ctx, s.lock, "the enrolled machines"); err != nil {
+		return nil, err
+	}
+	s.read(nil)
+	return s.keeper.State(), nil
+}
+
+func (s *Ops) end() { <-s.lock }
+
+// LacksToken reports whether this server's state lacks a token with one of the accessor IDs.
+func (s *Ops) LacksToken(accessors trust.Tokens) bool {
+	now := s.Store.State().ACLs(nil)
+	return slices.ContainsFunc(accessors.All(), func(id string) bool { return now.Token(id) == nil })
+}
+
+func (s *Ops) watch(ctx context.Context, in *rpc.EnrolWatchRequest) (*rpc.EnrolWatchReply, error) {
+	if !s.Enrolled() {
+		return nil, s.errNotEnrolled()
+	}
+	out := new(rpc.EnrolWatchReply)
+	ctx, cancel := context.WithTimeout(ctx, sleep.Jitter(rpc.DefaultWait))
+	defer cancel()
+	for {
+		id, ws := s.keeper.State(), memdb.NewWatchSet()
+		ws.Add(id.Changed)
+		s.Store.State().ACLs(ws).Stamp() // adds deletions of tokens to ws
+		want, have := in.Version, id.Version
+		out.Outdated = want.Clients != "" && want.Clients != have.Clients || want.Servers != "" && want.Servers != have.Servers
+		out.LacksToken = s.LacksToken(in.Accessors)
+		if out.Outdated || out.LacksToken || in.MinIndex == 0 || ws.WatchCtx(ctx) != nil {
+			return out, nil
+		}
+	}
+}

@@ -1,0 +1,161 @@
+package enrolops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/agent/identity"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/trust"
+	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"consul.internal/server/backend"
+)
+
+func (s *Ops) revoke(ctx context.Context, in *rpc.RevokeRequest) (*rpc.RevokeReply, error) {
+	if err := s.authorize(ctx, in.Target); err != nil {
+		return nil, err
+	}
+	if (in.Node == "") == (in.Site == "") {
+		return nil, fault.Newf(fault.Invalid, "name either a machine or a site to revoke")
+	}
+	id, err := s.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer s.end()
+	prepare := s.revokingNode
+	if in.Site != "" {
+		prepare = s.revokingSite
+	}
+	revoked, err := prepare(ctx, id, in)
+	if err != nil {
+		return nil, err
+	}
+	out := s.describeRevocation(id, revoked)
+	if err := s.commit(ctx, revoked); err != nil {
+		return nil, err
+	}
+	s.Log.Info("revoked machines", zap.Strings("nodes", out.Machines), zap.String("datacenter", cmp.Or(in.Site, s.Config.Datacenter)))
+	if err := cmp.Or(s.deleteRevokedTokens(ctx), s.deleteEnded(ctx)); err != nil || in.Node == "" {
+		return out, err
+	}
+	_, err = rpc.Call(authz.Trusted(ctx), s.Backend, rpc.CatalogDeregister, &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: in.Node}})
+	return out, err
+}
+
+// revokingNode returns the ledger that revokes a machine. It first takes a server out of raft, while that server's vote still counts.
+func (s *Ops) revokingNode(ctx context.Context, id *identity.State, in *rpc.RevokeRequest) (*trust.Ledger, error) {
+	machines := id.Ledger.Named(id.Self.Site, in.Node)
+	switch {
+	case len(machines) == 0 && s.recordedNames(id, false)[catalog.Fold(in.Node)]:
+		// The command is repeated, perhaps because the revocation has closed its connection. It gets the same warnings.
+		all := slices.Collect(id.Ledger.Machines())
+		return trust.Of(backend.Keep(all, func(m *trust.Machine) bool { return m.Site == id.Self.Site && strings.EqualFold(m.Name, in.Node) })...), nil
+	case len(machines) == 0:
+		return nil, fault.Newf(fault.NotFound, `datacenter %s has no enrolled machine %.140q: see "consul machines", or give its -datacenter; `+
+			"a certificate from a file cannot be revoked while its CA is trusted", s.Config.Datacenter, in.Node)
+	case strings.EqualFold(in.Node, id.Self.Name):
+		if err := s.Store.Members().TransferLeadership(ctx, ""); err != nil {
+			return nil, fault.Newf(fault.Conflict, `%s leads its datacenter, and no other server can take over (%v): add one, `+
+				`or run "consul revoke -site=%s" in another datacenter`, in.Node, err, s.Config.Datacenter)
+		}
+		return nil, fault.Newf(fault.NotLeader, "the server has handed over its leadership; try again")
+	}
+	for _, m := range s.pools.Members(false) {
+		if !machines[0].Server || !strings.EqualFold(m.Name, in.Node) {
+			continue
+		}
+		if err := s.Store.Members().RemoveServer(ctx, m.Tags["id"]); err != nil && !errors.Is(err, fault.NotFound) {
+			return nil, err
+		}
+	}
+	return trust.Revoking(machines, time.Now()), nil
+}
+
+// revokingSite returns the ledger that revokes a site. It works without the primary datacenter.
+func (s *Ops) revokingSite(ctx context.Context, id *identity.State, in *rpc.RevokeRequest) (*trust.Ledger, error) {
+	if err := s.requireGlobal(ctx, in.Target); err != nil {
+		return nil, err
+	}
+	name := strings.ToLower(in.Site)
+	switch name {
+	case s.Primary():
+		return nil, fault.Newf(fault.Conflict, `%s is the primary datacenter: run "consul federation promote" in another one first`, name)
+	case s.Config.Datacenter:
+		return nil, fault.Newf(fault.Conflict, "datacenter %s cannot revoke itself: run the command in another one", name)
+	}
+	var servers []*trust.Machine
+	sites := map[string]time.Time{}
+	for _, m := range id.Ledger.Servers {
+		if m.Site.Datacenter == name {
+			sites[m.Site.ID], servers = trust.Stamp(time.Now()), append(servers, m)
+		}
+	}
+	if len(sites) == 0 {
+		return nil, fault.Newf(fault.NotFound, `there is no enrolled site %.80q: see "consul machines"`, in.Site)
+	}
+	revoked := trust.Revoking(servers, time.Now())
+	revoked.RevokedSites = sites
+	return revoked, nil
+}
+
+func (s *Ops) describeRevocation(id *identity.State, revoked *trust.Ledger) *rpc.RevokeReply {
+	out := new(rpc.RevokeReply)
+	warn := func(text string) {
+		if !slices.Contains(out.Warnings, text) {
+			out.Warnings = append(out.Warnings, text)
+		}
+	}
+	for m := range revoked.Machines() {
+		out.Machines = append(out.Machines, m.Name)
+		if i := s.invitation(m.Invitation); i != nil && i.Uses > 1 {
+			out.Cancelled = append(out.Cancelled, i.ID())
+		}
+		switch {
+		case m.HoldsRoot():
+			warn(`a server outside a branch has the root's key and all tokens, so this does not lock out a thief: see "Stolen machines" in SECURITY.md`)
+		case m.Server && revoked.RevokedSites == nil:
+			warn(`a branch's server can sign certificates for its site: if it was stolen, run "consul revoke -site=` + m.Site.Datacenter + `" at the hub`)
+		default:
+			warn("tokens that people or programs have used there stay valid until you delete them")
+		}
+		for _, wan := range []bool{false, true} {
+			if names := s.unenrolled(id, wan); len(names) > 0 && (wan && m.Server || !wan && m.Site == id.Self.Site) {
+				warn("a gossip key is not replaced until these members of its pool are enrolled: " + backend.SomeOf(names))
+			}
+		}
+	}
+	if id.Ledger.Adopted {
+		warn("a certificate from a file stays valid while its CA is trusted, and a server that is not enrolled knows no revocations")
+	}
+	slices.Sort(out.Machines)
+	return out
+}
+
+func (s *Ops) replaceRoot(ctx context.Context, in *rpc.ReplaceRootRequest) (*rpc.ReplaceRootReply, error) {
+	if err := cmp.Or(s.authorize(ctx, in.Target), s.requireGlobal(ctx, in.Target)); err != nil {
+		return nil, err
+	}
+	id, err := s.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer s.end()
+	next, err := id.Ledger.NextRoot(time.Now())
+	if err != nil {
+		return nil, err
+	}
+	if err := s.commit(ctx, next); err != nil {
+		return nil, err
+	}
+	s.Log.Info("replaced the root of the enrolled machines", zap.String("root", next.RootID()))
+	return &rpc.ReplaceRootReply{Root: next.RootID(), Retires: next.Roots[len(next.Roots)-2].Retires}, nil
+}

@@ -1,0 +1,120 @@
+package enrolops
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/agent/identity"
+	"consul.internal/model/trust"
+	"consul.internal/server/backend"
+	"consul.internal/store/fsm"
+)
+
+// readOnlyPolicy is for root's commands on every machine. It gives no access to keys, tokens or gossip keys.
+func readOnlyPolicy() *acl.Policy {
+	return &acl.Policy{
+		ID: "e0000000-0000-4000-8000-000000000001", Name: "enrolled-read-only", Description: "For root's commands on enrolled machines",
+		Rules: `operator = "read"
+mesh     = "deny"
+agent_prefix "" { policy = "read" }
+node_prefix "" { policy = "read" }
+service_prefix "" { policy = "read" }
+query_prefix "" { policy = "read" }
+dns_zone "" { policy = "read" }
+`,
+	}
+}
+
+func replicationPolicy() *acl.Policy {
+	return &acl.Policy{
+		ID: "e0000000-0000-4000-8000-000000000002", Name: "enrolled-replication", Description: "For enrolled servers outside branches",
+		Rules: `acl      = "write"
+operator = "write"
+dns_zone "" { policy = "read" }
+service_prefix "" {
+  policy     = "read"
+  intentions = "read"
+}
+`,
+	}
+}
+
+func linkTo(p *acl.Policy) []acl.Link { return []acl.Link{{ID: p.ID, Name: p.Name}} }
+
+func tokensOf(m *trust.Machine, secrets trust.Tokens) []*acl.Token {
+	dc := m.Site.Datacenter
+	agent := &acl.Token{
+		Description: "Agent", SecretID: secrets.Agent, Local: true, NodeIdentities: []acl.NodeIdentity{{NodeName: m.Name, Datacenter: dc}},
+	}
+	for _, name := range m.Services {
+		agent.ServiceIdentities = append(agent.ServiceIdentities, acl.ServiceIdentity{ServiceName: name})
+	}
+	all := []*acl.Token{
+		agent,
+		{Description: "DNS", SecretID: secrets.DNS, Local: !m.HoldsRoot(), TemplatedPolicies: []acl.TemplatedPolicy{{TemplateName: "builtin/dns"}}},
+		{Description: "Read-only", SecretID: secrets.ReadOnly, Local: true, Policies: linkTo(readOnlyPolicy())},
+	}
+	if m.HoldsRoot() {
+		all = append(all, &acl.Token{Description: "Replication", SecretID: secrets.Replication, Policies: linkTo(replicationPolicy())})
+	}
+	for _, t := range all {
+		t.AccessorID, t.CreateTime = trust.AccessorOf(t.SecretID), trust.Stamp(time.Now())
+		t.Description += " token of the enrolled machine " + m.Name + " in " + dc
+		t.Seal()
+	}
+	return all
+}
+
+// createTokens creates the machine's missing tokens that belong into this datacenter. It never overwrites an administrator's changes.
+func (s *Ops) createTokens(ctx context.Context, id *identity.State, m *trust.Machine, secrets trust.Tokens) error {
+	now := s.Store.State().ACLs(nil)
+	missing := slices.DeleteFunc(tokensOf(m, secrets), func(t *acl.Token) bool {
+		return now.Token(t.AccessorID) != nil || t.Local && m.Site != id.Self.Site || !t.Local && !s.IsPrimary()
+	})
+	if len(missing) == 0 {
+		return nil
+	}
+	return s.ApplyACLs(ctx, &fsm.ChangeACL{Tokens: missing})
+}
+
+// createPolicies creates the policies of machines in the primary datacenter, and the management token of a new federation.
+func (s *Ops) createPolicies(ctx context.Context, id *identity.State) error {
+	now, c := s.Store.State().ACLs(nil), new(fsm.ChangeACL)
+	for _, p := range []*acl.Policy{readOnlyPolicy(), replicationPolicy()} {
+		if now.FindPolicy(p.ID) == nil {
+			p.Seal()
+			c.Policies = append(c.Policies, p)
+		}
+	}
+	if id.Management != "" && now.Bootstrapped() == 0 && s.PromotionRecord() == nil {
+		c.Bootstrap = &acl.Token{
+			AccessorID: trust.AccessorOf(id.Self.ID()), SecretID: id.Management, Description: "Management token of consul init",
+			Policies: []acl.Link{{ID: acl.ManagementID, Name: acl.ManagementName}}, CreateTime: trust.Stamp(time.Now()),
+		}
+		c.Bootstrap.Seal()
+	}
+	if !s.IsPrimary() || c.Policies == nil && c.Bootstrap == nil {
+		return nil
+	}
+	return s.ApplyACLs(ctx, c)
+}
+
+// deleteRevokedTokens also deletes the copies of global tokens, so that a revocation does not wait for the primary. It ignores
+// the records of other branches, which could name any token.
+func (s *Ops) deleteRevokedTokens(ctx context.Context) error {
+	id, now := s.keeper.State(), s.Store.State().ACLs(nil)
+	var revoked []string
+	for m := range id.Ledger.Machines() {
+		if (m.Site == id.Self.Site || m.HoldsRoot()) && id.Ledger.IsRevoked(m) {
+			revoked = append(revoked, backend.Keep(m.Accessors.All(), func(accessor string) bool { return now.Token(accessor) != nil })...)
+		}
+	}
+	for batch := range slices.Chunk(revoked, 500) {
+		if err := s.ApplyACLs(ctx, &fsm.ChangeACL{DeleteTokens: batch}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
