@@ -187,5 +187,6 @@ func startUnbound(ctx context.Context, s *configs.Settings, opts daemon.Options)
 		reply, _ := names.Message(query, netip.IPv6Loopback())
 		return reply
 	}
-	return &judge.Agent{Daemon: d, DNS: ask, HTTP: api, Store: d.Store(), Subscribers: d.Subscribers}, nil
+	onlyWith := func(key string) bool { return d.Pool().EncryptsWith(key) && d.Pool().Keys() == 1 }
+	return &judge.Agent{Daemon: d, DNS: ask, HTTP: api, Store: d.Store(), Subscribers: d.Subscribers, GossipsOnlyWith: onlyWith}, nil
 }

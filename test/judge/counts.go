@@ -19,6 +19,8 @@ const (
 	rareSaved      = "a write was saved in a file of uncopied changes"
 	rareRepair     = "a server has repaired its damaged data"
 	rareRefused    = "a promotion was refused"
+	rareRepeated   = "an interrupted enrolment was repeated"
+	rareRaceLost   = "a machine has lost the race for an invitation"
 )
 
 // Counts says what runs have covered.
@@ -65,7 +67,7 @@ func (c Counts) Unreached() (missing []string) {
 			missing = append(missing, name)
 		}
 	}
-	for _, k := range kinds() {
+	for _, k := range allKinds() {
 		want(k.name, c.Steps[k.name])
 	}
 	for name := range c.Commands {
@@ -79,7 +81,7 @@ func (c Counts) Unreached() (missing []string) {
 	for _, rule := range model.Rules() {
 		want(string(rule), c.Rules[rule])
 	}
-	for _, branch := range []string{rareUndone, rarePartUndone, rareLost, rareSaved, rareRepair, rareRefused} {
+	for _, branch := range []string{rareUndone, rarePartUndone, rareLost, rareSaved, rareRepair, rareRefused, rareRepeated, rareRaceLost} {
 		want(branch, c.Rare[branch])
 	}
 	return missing

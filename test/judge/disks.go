@@ -47,18 +47,25 @@ func copyDisk(from, to string) error {
 
 // crashed silences a machine, and keeps its disk as it is at that instant. The agent returns before its program does.
 func (w *world) crashed(m *machine) undo {
-	image := w.dataDir(m) + ".crashed"
+	dirs := []string{w.dataDir(m)}
+	if w.layout.Enrolled {
+		dirs = append(dirs, w.identityDir(m))
+	}
 	crash := func(m *machine) {
 		synctest.Wait()
 		m.agent.crashed.Store(true)
-		w.onDisk(copyDisk(w.dataDir(m), image))
+		for _, dir := range dirs {
+			w.onDisk(copyDisk(dir, dir+".crashed"))
+		}
 		w.kill(m, true)
 		w.change(func() { m.programDown = true })
 	}
 	boot := func(m *machine) {
 		m.closing.Wait()
-		w.onDisk(os.RemoveAll(w.dataDir(m)))
-		w.onDisk(os.Rename(image, w.dataDir(m)))
+		for _, dir := range dirs {
+			w.onDisk(os.RemoveAll(dir))
+			w.onDisk(os.Rename(dir+".crashed", dir))
+		}
 		m.host.Down() // the new kernel resets the old connections
 		w.start(m)
 		if !m.Server {

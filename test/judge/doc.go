@@ -11,6 +11,9 @@
 // In half of the plans the catalogs change too (workload.go, steering.go), and every agent is asked for every form of name (names.go,
 // askers.go). The run records what is true (truth.go), and package model judges the answers by it.
 //
+// In a quarter of the plans all agents are enrolled (identities.go). Extra client agents then enrol and are revoked during the faults,
+// and the root is replaced (enrolment.go, enrolment_check.go).
+//
 // A plan does not fix the order of goroutines or the agents' own random numbers, so a rare failure may need several runs,
 // or the overlay of test/replay.
 // Shrink removes the steps that a failure does not need.

@@ -150,12 +150,19 @@ func (w *world) wire(from, to *machine) {
 	if from == to {
 		return
 	}
-	w.net.SetRule(from.ip, to.ip, memnet.Rule{Delay: w.delays[from.DC][to.DC], Cut: w.cuts[cut{from, to, allPorts}] > 0})
-	for _, port := range []uint16{serverPort, lanPort, wanPort} {
-		if w.cuts[cut{from, to, port}] > 0 {
-			w.net.CutPort(from.ip, to.ip, port)
-		} else {
-			w.net.HealPort(from.ip, to.ip, port)
+	for _, a := range from.addresses() {
+		for _, b := range to.addresses() {
+			w.net.SetRule(a, b, memnet.Rule{Delay: w.delays[from.DC][to.DC], Cut: w.cuts[cut{from, to, allPorts}] > 0})
+			for _, port := range []uint16{serverPort, lanPort, wanPort} {
+				if w.cuts[cut{from, to, port}] > 0 {
+					w.net.CutPort(a, b, port)
+				} else {
+					w.net.HealPort(a, b, port)
+				}
+			}
 		}
 	}
 }
+
+// addresses returns those that the cuts of a machine apply to.
+func (m *machine) addresses() []string { return append([]string{m.ip}, m.beside...) }

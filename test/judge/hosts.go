@@ -42,9 +42,11 @@ func (w *world) newAddress(m *machine) {
 func (w *world) plugIn(m *machine) {
 	w.change(func() {
 		for _, other := range w.machines { // the former address resets connections, because memnet lacks TCP's timeout
-			w.net.Heal(m.ip, other.ip)
-			w.net.HealPort(m.ip, other.ip, serverPort)
-			w.net.HealPort(other.ip, m.ip, serverPort)
+			for _, ip := range other.addresses() {
+				w.net.Heal(m.ip, ip)
+				w.net.HealPort(m.ip, ip, serverPort)
+				w.net.HealPort(ip, m.ip, serverPort)
+			}
 		}
 		m.ip = m.nic.Load().String()
 		m.host = w.net.Host(m.ip)

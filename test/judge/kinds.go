@@ -27,6 +27,11 @@ func hasLarge(l *Layout) bool  { return len(l.large()) > 0 }
 func linked(l *Layout) bool    { return len(l.Linked) > 0 }
 func encrypted(l *Layout) bool { return l.Encrypted }
 func unlinked(l *Layout) bool  { return !linked(l) }
+func enrolled(l *Layout) bool  { return l.Enrolled }
+
+// unenrolled is for steps that an identity rules out: it fixes the node name, and always has a DNS token.
+func unenrolled(l *Layout) bool      { return !l.Enrolled }
+func largeUnenrolled(l *Layout) bool { return hasLarge(l) && unenrolled(l) }
 
 // whole adapts a step that leaves nothing to repair.
 func whole(run func(*world)) func(*world) undo {
@@ -36,7 +41,7 @@ func whole(run func(*world)) func(*world) undo {
 	}
 }
 
-// kinds lists all that a plan can do.
+// kinds lists the steps of which each seed draws a half.
 func kinds() []kind {
 	return []kind{
 		{"server killed", fault, 3, nil, func(w *world) undo { return w.killed("server", w.anyServer()) }},
@@ -51,7 +56,7 @@ func kinds() []kind {
 		{"client frozen", fault, 1, nil, func(w *world) undo { return w.frozen("client", w.anyClient()) }},
 		{"client crashed", fault, 1, nil, func(w *world) undo { return w.crashed(w.anyClient()) }},
 		{"client moved", fault, 1, nil, (*world).movedClient},
-		{"agent renamed", fault, 1, nil, (*world).renamed},
+		{"agent renamed", fault, 1, unenrolled, (*world).renamed},
 		{"machine asleep", fault, 1, nil, (*world).asleep},
 		{"outage", fault, 2, nil, func(w *world) undo { return w.outage(w.anyDatacenter()) }},
 		{"cut", fault, 2, nil, func(w *world) undo { return w.cutOff("cut between two groups", w.twoGroups()) }},
@@ -82,7 +87,7 @@ func kinds() []kind {
 		{"long fault", episode, 1, nil, whole((*world).holdStill)},
 		{"link stays broken", episode, 1, linked, whole((*world).breakLink)},
 		{"link flaps", episode, 1, linked, whole((*world).flapLink)},
-		{"server without a DNS token", episode, 1, hasLarge, whole((*world).replaceWithoutToken)},
+		{"server without a DNS token", episode, 1, largeUnenrolled, whole((*world).replaceWithoutToken)},
 		{"servers added", episode, 2, hasLarge, whole((*world).grow)},
 		{"datacenter rebuilt", episode, 2, nil, whole((*world).rebuild)},
 		{"disks put back", episode, 2, nil, whole((*world).putBack)},
@@ -96,8 +101,23 @@ func kinds() []kind {
 	}
 }
 
+// enrolmentKinds lists the commands that an enrolled plan adds to every round, also to that of an episode.
+func enrolmentKinds() []kind {
+	return []kind{
+		{"enroll", command, 3, enrolled, whole((*world).enrol)},
+		{"revoke", command, 3, enrolled, whole((*world).revoke)},
+		{"root replaced", command, 1, enrolled, whole((*world).replaceRoot)},
+	}
+}
+
+func isEnrolment(s Step) bool {
+	return slices.ContainsFunc(enrolmentKinds(), func(k kind) bool { return k.name == s.Kind })
+}
+
+func allKinds() []kind { return append(kinds(), enrolmentKinds()...) }
+
 func kindNamed(name string) (kind, bool) {
-	for _, k := range kinds() {
+	for _, k := range allKinds() {
 		if k.name == name {
 			return k, true
 		}

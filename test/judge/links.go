@@ -85,6 +85,9 @@ func (w *world) linkSettings(m *machine) string {
 			internal_rpc { verify_server_hostname = true }
 		}
 		`, filepath.Join(w.dir, "ca.pem"), w.dataDir(m)+".pem", w.dataDir(m)+"-key.pem")
+	if w.layout.Enrolled {
+		text = fmt.Sprintf("identity_dir = %q\n", w.identityDir(m))
+	}
 	if len(hubs) > 0 {
 		text += fmt.Sprintf("federation { link = [%s] }", strings.Join(hubs, ", "))
 	}

@@ -33,6 +33,7 @@ type Layout struct {
 	Zoneless   []model.Datacenter `json:",omitempty"` // those whose replication token lacks dns_zone
 	Asked      bool               `json:",omitempty"` // the catalogs change, and every agent is asked for names
 	Steered    bool               `json:",omitempty"` // so do traffic policies and drains
+	Enrolled   bool               `json:",omitempty"` // certificates and gossip keys come from identity_dir
 }
 
 // Round is some steps that overlap. After it all faults are repaired, and the promises are checked.
@@ -68,6 +69,9 @@ func (l *Layout) large() (found []model.Datacenter) {
 func Draw(seed uint64, rounds int) Plan {
 	r := rand.New(rand.NewPCG(seed, 1))
 	p := Plan{Seed: seed, Layout: drawLayout(r)}
+	if rand.New(rand.NewPCG(seed, 2)).IntN(4) == 0 { // a stream of its own leaves the plans of the other seeds as they are
+		p.Layout.Enrolled, p.Layout.TLS, p.Layout.Replicates, p.Layout.Encrypted = true, true, true, false
+	}
 	var overlapping, episodes []kind
 	for len(overlapping) == 0 {
 		overlapping, episodes = nil, nil
@@ -93,9 +97,24 @@ func Draw(seed uint64, rounds int) Plan {
 				round.Steps = append(round.Steps, drawStep(r, pick(r, overlapping)))
 			}
 		}
+		if p.Layout.Enrolled {
+			round.Steps = withEnrolment(r, round.Steps)
+		}
 		p.Rounds = append(p.Rounds, round)
 	}
 	return p
+}
+
+// withEnrolment inserts commands of enrolment before the last step, which may be an episode.
+func withEnrolment(r *rand.Rand, steps []Step) []Step {
+	var commands []kind
+	for _, k := range enrolmentKinds() {
+		commands = append(commands, slices.Repeat([]kind{k}, k.weight)...)
+	}
+	for range 2 + len(steps)/4 {
+		steps = slices.Insert(steps, r.IntN(len(steps)), drawStep(r, pick(r, commands)))
+	}
+	return steps
 }
 
 // drawLength returns the number of steps of a round. A short round has begun all of them within a few seconds, so only a long

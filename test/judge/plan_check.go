@@ -30,7 +30,7 @@ func (p *Plan) check() error {
 				return fmt.Errorf("round %d has the step %q, which does not fit the layout: see test/judge/kinds.go", i+1, s.Kind)
 			case min(s.After, s.Lasts) < 0 || max(s.After, s.Lasts) > maxMilliseconds:
 				return fmt.Errorf("round %d has the step %q with a negative time, or one above %d ms", i+1, s.Kind, maxMilliseconds)
-			case k.class == episode && len(r.Steps) > 1:
+			case k.class == episode && len(slices.DeleteFunc(slices.Clone(r.Steps), isEnrolment)) > 1:
 				return fmt.Errorf("round %d has the episode %q, which needs a round to itself", i+1, s.Kind)
 			case k.class != fault && s.Lasts > 0:
 				return fmt.Errorf("round %d has the step %q with Lasts, which only a fault can have", i+1, s.Kind)
@@ -49,6 +49,8 @@ func (l *Layout) check() error {
 		return fmt.Errorf("the layout's Hub, Linked and Zoneless need numbers from 0 to %d", len(l.Servers)-1)
 	case slices.Contains(l.Linked, l.Hub) || linked(l) && !l.TLS:
 		return fmt.Errorf("the layout's Linked needs TLS, and must not have the Hub")
+	case l.Enrolled && (!l.TLS || !l.Replicates || l.Encrypted):
+		return fmt.Errorf("the layout's Enrolled needs TLS and Replicates, and replaces Encrypted")
 	case l.Steered && !l.Asked:
 		return fmt.Errorf("the layout's Steered needs Asked")
 	}

@@ -27,7 +27,7 @@ func TestPlansAreData(t *testing.T) {
 			}
 		}
 	}
-	for _, k := range kinds() {
+	for _, k := range allKinds() {
 		if !drawn[k.name] {
 			t.Errorf("no seed has the step %q", k.name)
 		}
@@ -56,6 +56,7 @@ func TestWrongPlansAreRefused(t *testing.T) {
 		"need numbers":         func(p *Plan) { p.Layout.Hub = 2 },
 		"needs TLS":            func(p *Plan) { p.Layout.Linked = []model.Datacenter{1} },
 		"Steered needs":        func(p *Plan) { p.Layout.Steered = true },
+		"Enrolled needs":       func(p *Plan) { p.Layout.Enrolled = true },
 		"no Rounds":            func(p *Plan) { p.Rounds = nil },
 		"a Focus from 0 to 1":  func(p *Plan) { p.Rounds[0].Focus = -1 },
 		`unknown step "relod"`: func(p *Plan) { p.Rounds[0].Steps[0].Kind = "relod" },

@@ -23,7 +23,10 @@ const (
 	G12         Promise = "G12"         // replication never destroys the last copy
 	G13         Promise = "G13"         // other name servers disturb only their own names
 	Leftovers   Promise = "leftovers"   // no session outlives its TTL, and no subscription its agent
-	Revocations Promise = "revocations" // a deleted or blocked token works nowhere
+	Revocations Promise = "revocations" // a deleted or blocked token works nowhere, and a revoked machine is locked out
+	Enrolment   Promise = "enrolment"   // an invited machine enrols, is in the catalog and answers
+	Invitations Promise = "invitations" // an invitation for one use never enrols two machines
+	Keys        Promise = "keys"        // enrolled agents agree on the root and the gossip keys
 	OnePrimary  Promise = "one primary" // all agents follow the last promotion
 	Replication Promise = "replication" // all datacenters get the primary's objects
 	Serials     Promise = "serials"     // a serial has one content, and secondary name servers converge

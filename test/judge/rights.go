@@ -15,6 +15,7 @@ const (
 	mayOperate       rights = `operator = "write"`
 	mayManageACLs    rights = `acl = "write"`
 	mayPromote              = mayOperate + "\n" + mayManageACLs
+	mayEnrol                = mayPromote
 	mayControlAgents rights = `agent_prefix "" { policy = "write" }`
 	mayWriteKeys     rights = `key_prefix "" { policy = "write" }`
 	mayWriteQueries  rights = `query_prefix "" { policy = "write" }`

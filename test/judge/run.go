@@ -26,6 +26,8 @@ type Agent struct {
 	Store *store.Store // nil on a client agent
 	// Subscribers returns how many push sessions for the names of a datacenter the agent serves, and whether it has one itself.
 	Subscribers func(datacenter string) (served int, subscribes bool)
+	// GossipsOnlyWith reports whether the agent's LAN pool has a key, and no other.
+	GossipsOnlyWith func(key string) bool
 
 	// crashed is set while a process closes whose disk was taken from an earlier instant. What it does then never happened.
 	crashed atomic.Bool
@@ -118,5 +120,6 @@ func (w *world) run() {
 	}
 	w.by(Leftovers, closed+2*sessionTTL+time.Second, w.noSessions)
 	w.awaitLinks()
+	w.stopExtras()
 	w.by(Leftovers, w.now()+subscriberLimit, w.noStraySubscribers)
 }

@@ -58,6 +58,9 @@ func (w *world) settle() {
 	w.by(Addresses, healed+followLimit, w.catalogsHaveMachines)
 	w.by(Addresses, healed+poolLimit, w.poolHasServers)
 	w.by(Status, max(healed+2*followLimit, w.now()+followLimit), w.statusIsRight)
+	if w.layout.Enrolled {
+		w.settleEnrolment()
+	}
 	w.change(func() {
 		clear(w.forgotten[:])
 		clear(w.mayReturn[:])
@@ -87,6 +90,9 @@ func (w *world) prepareRound() {
 	w.await(w.allVote)
 	w.await(w.sameObjects)
 	w.await(w.tokensAreRight) // the agents now have the tokens in their caches
+	if w.layout.Enrolled {
+		w.prepareEnrolment()
+	}
 	w.backUp()
 	w.change(func() { w.ledger.open = true })
 	w.sleep(1, 4)

@@ -18,7 +18,9 @@ type object = map[string]any
 
 // build starts the datacenters and stores the tokens, resolvers and prepared queries.
 func (w *world) build() {
-	if w.layout.TLS {
+	if w.layout.Enrolled {
+		w.issueIdentities()
+	} else if w.layout.TLS {
 		w.issueCertificates()
 	}
 	w.raiseFirewalls()

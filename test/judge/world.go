@@ -40,6 +40,7 @@ type world struct {
 	delays    [model.Datacenters][model.Datacenters]time.Duration
 	upstreams []*nameServer // the recursor comes first
 	backups   [model.Datacenters][]byte
+	enrolment enrolment
 
 	tokens, addresses int              // numbers of those issued
 	primary           model.Datacenter // as of the last round, or of a later promotion
@@ -104,6 +105,7 @@ type machine struct {
 	node           string   // the present node name
 	formerNodes    []string // earlier ones, which the gossip pools may still have
 	ip             string   // the address in the network, which follows nic
+	beside         []string // the addresses of the extra machines that share its cuts
 	host           *memnet.Host
 	agent          *Agent // nil while the agent is down
 	frozen, asleep bool
@@ -218,6 +220,7 @@ func (w *world) clients(dc model.Datacenter) []*machine {
 
 func (w *world) close() {
 	w.ended = w.now()
+	w.stopExtras()
 	for _, m := range w.machines {
 		if m.agent != nil {
 			w.kill(m, false)
