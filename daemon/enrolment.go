@@ -71,6 +71,7 @@ func (d *Daemon) openKeeper(life context.Context) {
 	}
 	deps := identity.Deps{
 		Caller: d.router, Dial: d.mux.DialTCP, Servers: d.pools.ServerAddresses, HasLeader: d.hasLeader(), Primary: d.primary, Audit: d.audit,
+		JoinHosts: func() []string { return d.pools.JoinHosts(uint16(d.settings.Ports.Server)) },
 		Rejoin: func(ctx context.Context, datacenter string, addrs []string) {
 			if d.present.Load() {
 				d.pools.Rejoin(ctx, datacenter, addrs)

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -112,3 +113,11 @@ func (p *AgentPool) Local() AgentMember { return ReadAgent(p.Pool.Local()) }
 
 // Searching reports whether the initial retry_join is still in progress; Joiner.Searching has the details.
 func (p *AgentPool) Searching() bool { return p.joiner.Searching() }
+
+// JoinAddresses returns what retry_join has resolved to in the last attempt to join.
+func (p *AgentPool) JoinAddresses() []netip.AddrPort {
+	if addrs := p.joiner.resolved.Load(); addrs != nil {
+		return *addrs
+	}
+	return nil
+}

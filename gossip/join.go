@@ -85,6 +85,7 @@ type Joiner struct {
 	warning logx.Throttle
 
 	answered atomic.Bool // set once the initial join has finished; read by Searching
+	resolved atomic.Pointer[[]netip.AddrPort]
 }
 
 // NewJoiner returns a Joiner that does nothing until Run or Join is called.
@@ -195,6 +196,7 @@ func (j *Joiner) attempt(ctx context.Context) error {
 		j.began, j.pause = time.Now(), quickRetry
 	}
 	addrs, err := j.find.all(ctx, slices.Concat(j.hosts, discovered))
+	j.resolved.Store(new(slices.Clone(addrs)))
 	err = errors.Join(undiscovered, err)
 	own, unresolved := len(addrs) > 0, err != nil
 	if alone {

@@ -26,6 +26,8 @@ type Deps struct {
 	DialHub Dial
 	// Servers returns the server ports and the gossip addresses of a datacenter's servers, from the LAN pool or the WAN pool.
 	Servers func(datacenter string, wan bool) (ports, gossip []string)
+	// JoinHosts returns the hosts of retry_join, with the server port. They are the last resort when all servers have moved.
+	JoinHosts func() []string
 	// Rejoin joins a pool at the given addresses, unless the pool has a live server of the datacenter.
 	Rejoin    func(ctx context.Context, datacenter string, addrs []string)
 	HasLeader func() bool

@@ -166,8 +166,14 @@ func (k *Keeper) exchange(ctx context.Context, datacenter string) (answered stri
 	if remote && len(k.deps.Hubs) > 0 {
 		addrs, dial = slices.Concat(k.deps.Hubs, addrs), k.deps.DialHub
 	}
+	addrs = slices.Concat(addrs, s.Contacts[datacenter])
+	if !remote {
+		hosts := k.deps.JoinHosts()
+		rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
+		addrs = append(addrs, hosts[:min(len(hosts), maxContacts)]...)
+	}
 	failure = fault.Newf(fault.NoRoute, "no address of a server is known")
-	for _, addr := range distinct(slices.Concat(addrs, s.Contacts[datacenter])) {
+	for _, addr := range distinct(addrs) {
 		peer, out, err := k.exchangeAt(ctx, dial, addr, datacenter)
 		if err != nil {
 			failure = moreTelling(failure, err)

@@ -3,6 +3,7 @@ package pools
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"slices"
 
 	"consul.internal/gossip"
@@ -49,4 +50,14 @@ func (p *Pools) Rejoin(ctx context.Context, datacenter string, addrs []string) {
 	if len(addrs) > 0 && !slices.ContainsFunc(p.serversOf(datacenter, wan), alive) {
 		_, _ = p.Join(ctx, addrs, wan) // the next exchange tries again
 	}
+}
+
+// JoinHosts returns the hosts of retry_join, each with the given port.
+func (p *Pools) JoinHosts(port uint16) (addrs []string) {
+	if pool := p.lan.Load(); pool != nil {
+		for _, a := range pool.JoinAddresses() {
+			addrs = append(addrs, netip.AddrPortFrom(a.Addr(), port).String())
+		}
+	}
+	return addrs
 }
