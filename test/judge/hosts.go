@@ -74,7 +74,8 @@ func (w *world) mayMove(m *machine) bool {
 // movedServer restarts a server at another address.
 func (w *world) movedServer() undo {
 	m := w.anyServer()
-	if !w.mayMove(m) {
+	// An enrolled client agent that misses a new gossip key while all its servers move needs an operator (docs/cluster.md, "Identity").
+	if w.layout.Enrolled && len(w.servers(m.DC)) == 1 || !w.mayMove(m) {
 		return nil
 	}
 	return w.take("server moved", []*machine{m}, func(m *machine) { w.kill(m, false) }, func(m *machine) {
