@@ -75,7 +75,7 @@ func (d *Daemon) openGuard() (err error) {
 	}
 	d.guard, err = guard.New(guard.Config{
 		Node: s.Node.Name, Datacenter: s.Node.Datacenter, PrimaryDatacenter: s.Node.PrimaryDatacenter,
-		Server: s.Server.Enabled, DNS: len(s.DNS.Addrs) > 0, TokenReplication: s.ACL.TokenReplication,
+		Server: s.Server.Enabled, Branch: d.inBranch(), DNS: len(s.DNS.Addrs) > 0, TokenReplication: s.ACL.TokenReplication,
 		Persistent: s.ACL.TokenPersistence && s.Paths.DataDir != "", Resolver: resolverConfig(s),
 	}, deps)
 	if err == nil {

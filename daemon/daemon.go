@@ -281,7 +281,7 @@ func (d *Daemon) openClient(life context.Context) error {
 // agent's requests.
 func (d *Daemon) newLocal(ctx context.Context) (err error) {
 	d.pools.Use(d.router, d.views.all)
-	d.caller = d.newCaller()
+	d.caller = d.gate.Caller(d.newCaller())
 	if err := d.views.openQueries(ctx, d); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"consul.internal/agent/identity"
 	"consul.internal/agent/tokens"
 	"consul.internal/configs"
+	"consul.internal/federation/border"
 	"consul.internal/gossip"
 	"consul.internal/internal/tlsx"
 	"consul.internal/model/trust"
@@ -18,6 +19,7 @@ import (
 // enrolment is the state of an agent with identity_dir. Without that key all fields are nil.
 type enrolment struct {
 	keeper           *identity.Keeper
+	gate             *border.Gate // on servers only
 	lanKeys, wanKeys *gossip.ManagedKeys
 }
 

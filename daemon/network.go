@@ -128,7 +128,7 @@ func callDialer(mux *wire.Mux, own string, recheck func(addr string)) func(conte
 // newRouter creates the router; local is nil on a client.
 func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 	deps := federation.Deps{
-		Local: local, Contract: rpc.All(), Logger: d.log.Named("router"),
+		Local: local, Gate: d.gate, Contract: rpc.All(), Logger: d.log.Named("router"),
 		Dial: callDialer(d.mux, d.settings.Node.Datacenter, d.pools.Recheck),
 		DialNames: func(ctx context.Context, sv federation.Server) (net.Conn, error) {
 			if sv.Handshakes {
@@ -171,7 +171,8 @@ func (d *Daemon) pong() push.Pong {
 func (d *Daemon) serveCalls(ctx context.Context) error {
 	srv, err := remote.NewServer(remote.ServerDeps{
 		Contract: rpc.All(),
-		Handler:  d.requests.Handler(d.router.Inbound()), Permit: federation.Permit(d.mux.RequireServer), Logger: d.log.Named("rpc"),
+		Handler:  d.requests.Handler(d.gate.Handler(d.router.Inbound())),
+		Permit:   federation.Permit(d.mux.RequireServer), Logger: d.log.Named("rpc"),
 	})
 	if err != nil {
 		return err
@@ -181,7 +182,7 @@ func (d *Daemon) serveCalls(ctx context.Context) error {
 	}
 	d.onClose("calls of others", srv.Close)
 	names, err := push.NewServer(push.Deps{
-		Subscribe: d.srv.Subscribe, LeaderAge: d.store.Age, Lost: d.pools.ConnectionLost,
+		Subscribe: d.gate.Subscribe(d.srv.Subscribe), Untrusted: d.gate.FromBranch, LeaderAge: d.store.Age, Lost: d.pools.ConnectionLost,
 		MayWrite: d.srv.MayWriteNode, Logger: d.log.Named("rpc"),
 	})
 	if err != nil {

@@ -57,6 +57,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	cfg.ACL.WouldDeny = d.dryRun.Report
 	cfg.ACL.TakeReset = func() uint64 { return aclops.TakeReset(s.Paths.DataDir, d.log) }
 	cfg.ACL.ReplicationToken = func() string { return d.tokens.Get(tokens.Replication) }
+	d.applySite(&cfg)
 	primary, err := d.primaryTokens()
 	if err != nil {
 		return err
@@ -74,6 +75,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 		d.srv.Enrolment.Use(d.keeper, d.pools)
 		d.store.RunLeader(d.leadEnrolment)
 	}
+	d.gate = d.newGate()
 	d.views.openServer(d)
 	if err := d.openTransfers(); err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"consul.internal/federation/border"
 	"consul.internal/model/capability"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
@@ -69,6 +70,8 @@ type Deps struct {
 	FollowedFeed func(datacenter string) *view.Feed
 	// Token returns the agent's DNS token. The field is nil if ACLs are disabled.
 	Token func() string
+	// Gate checks what goes to other datacenters. It is nil unless this is an enrolled server.
+	Gate *border.Gate
 	// ClusterSize returns the number of members in the datacenter.
 	ClusterSize func() int
 	Logger      *zap.Logger

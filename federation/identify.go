@@ -39,5 +39,5 @@ func (u unlisted) Call(ctx context.Context, method string, in, out any) error {
 		return err
 	}
 	defer conn.Close() //nolint:errcheck // the answer is all that matters
-	return conn.Call(ctx, method, in, out)
+	return u.r.deps.Gate.To(u.sv.Datacenter, conn).Call(ctx, method, in, out)
 }

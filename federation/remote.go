@@ -13,6 +13,11 @@ import (
 // isRemote reports whether dc is a remote datacenter.
 func (r *Router) isRemote(dc string) bool { return dc != "" && dc != r.cfg.Datacenter }
 
+// ofOtherBranch reports whether sv belongs to a remote datacenter that is a branch.
+func (r *Router) ofOtherBranch(sv Server) bool {
+	return r.isRemote(sv.Datacenter) && r.deps.Gate.IsBranch(sv.Datacenter)
+}
+
 // serversOf returns the servers of a datacenter, or nil if it is unknown.
 func (r *Router) serversOf(dc string) *serverSet {
 	r.mu.Lock()

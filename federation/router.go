@@ -104,6 +104,9 @@ func (r *Router) Close() error {
 func (r *Router) SetServers(servers []Server) {
 	byDC, byID := map[string][]Server{r.cfg.Datacenter: nil}, map[string]Server{}
 	for _, sv := range servers {
+		if r.ofOtherBranch(sv) {
+			sv.ID = sv.Datacenter + "/" + sv.ID // connections are pooled by ID, and a branch can claim that of any server
+		}
 		if sv.ID != r.cfg.NodeID {
 			byDC[sv.Datacenter] = append(byDC[sv.Datacenter], sv)
 			byID[sv.ID] = sv
@@ -340,7 +343,7 @@ func (r *Router) askAt(ctx context.Context, set *serverSet, sv Server, t *task, 
 	if err != nil {
 		return err
 	}
-	err = t.try(remote.WithHop(ctx, hop), c)
+	err = t.try(remote.WithHop(ctx, hop), r.deps.Gate.To(sv.Datacenter, c))
 	if ctx.Err() == nil {
 		r.recordResult(set, sv, err)
 	}

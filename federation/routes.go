@@ -18,7 +18,7 @@ import (
 //
 // Relays are preferred to indirect routes, because relays use existing connections and share one subscription among all sites. The
 // number of forwarded connections would grow with the square of the number of sites. Indirect routes are for cases where a relay
-// fails, or is not allowed to pass on the names.
+// fails, or is not allowed to pass on the names. A branch has no indirect routes, and is no relay for others.
 //
 // Only the first server on a path chooses among relays. A later server may use only the relay at which it has its session. Sessions
 // form no loops (see view.Detour), and the hop count ends any temporary loop while sessions move.
@@ -72,6 +72,9 @@ func (r *Router) routes(dc string, hop int) ([]route, error) {
 	for _, sv := range set.indirect() {
 		indirect = append(indirect, route{server: sv, set: set, stage: stageDoubtful})
 	}
+	if r.deps.Gate.Restricts(dc) {
+		indirect = nil
+	}
 	if hop > 1 {
 		if source, ok := r.relayHistory.source(dc); ok && hop < remote.MaxHop {
 			out = append(out, source)
@@ -101,7 +104,7 @@ func (r *Router) relayRoutes(dc string) (out, failed []route) {
 		slices.SortStableFunc(alive, func(a, b Server) int { return cmp.Compare(a.relayStage(), b.relayStage()) })
 		for i, sv := range alive {
 			switch {
-			case sv.Spoke, target != nil && target.trust(sv).Err() != nil:
+			case sv.Spoke, r.ofOtherBranch(sv), target != nil && target.trust(sv).Err() != nil:
 			case barred[sv.ID]:
 				failed = append(failed, route{server: sv, set: set, relay: true, stage: stageDoubtful})
 			// Two relays per datacenter suffice, since its servers have the same connectivity. A hub is the exception, because each

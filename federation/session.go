@@ -57,7 +57,7 @@ func (r *Router) sessionAt(ctx context.Context, sv Server, limit view.Detour) (v
 	s, err := r.pushSession(ctx, sv, limit)
 	switch {
 	case err == nil:
-		return s, nil
+		return r.deps.Gate.Session(ctx, sv.Datacenter, s), nil
 	case !errors.Is(err, push.ErrUnanswered):
 		return nil, err
 	case sv.isUnsupported():

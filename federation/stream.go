@@ -21,6 +21,9 @@ func (r *Router) Stream(ctx context.Context, name string) (rpc.Stream, error) {
 // StreamIn opens a stream to the given datacenter, directly or through a relay; "" means the
 // local datacenter. If the stream fails, its server is tried last next time.
 func (r *Router) StreamIn(ctx context.Context, datacenter, name string) (rpc.Stream, error) {
+	if err := r.deps.Gate.CheckStream(datacenter, name); err != nil {
+		return nil, err
+	}
 	return openIn(ctx, r, datacenter, func(ctx context.Context, w route) (rpc.Stream, error) {
 		stream, l, err := connect(ctx, r, w, func(ctx context.Context) (rpc.Stream, error) { return r.streamAt(ctx, w.server, name) })
 		if err != nil {

@@ -1,6 +1,9 @@
 package rpc
 
-import "time"
+import (
+	"reflect"
+	"time"
+)
 
 // Operation is a type-erased Method. Receivers use it to decode requests, and routers use it to
 // decide whether a request may be retried.
@@ -222,4 +225,22 @@ func DataChecked(out any) *ReadMeta {
 		return m.Meta()
 	}
 	return nil
+}
+
+type targeted interface{ target() *Target }
+
+// TokenOf returns the token of a request, or "".
+func TokenOf(in any) string {
+	if t, ok := in.(targeted); ok {
+		return t.target().Token
+	}
+	return ""
+}
+
+// WithToken returns a shallow copy of a request with another token. The request must embed Target.
+func WithToken(in any, token string) any {
+	clone := reflect.New(reflect.TypeOf(in).Elem())
+	clone.Elem().Set(reflect.ValueOf(in).Elem())
+	clone.Interface().(targeted).target().Token = token
+	return clone.Interface()
 }

@@ -23,7 +23,7 @@ func handleCA(s *Server) {
 	cfg.Disabled, cfg.Datacenter, cfg.Primary = s.Config.MeshOff, s.Config.Datacenter, s.Primary
 	s.authority = authority.New(cfg,
 		authority.Deps{Store: s.Store, Remote: s.Replicator.Source(), Peers: s.Peers, ReplicationToken: s.Replicator.ReplicationToken,
-			Datacenters: func() []string { return slices.Collect(maps.Keys(s.RemoteDatacenters())) }, Log: s.Log})
+			Datacenters: func() []string { return slices.Collect(maps.Keys(s.TrustedDatacenters())) }, Log: s.Log})
 	backend.Handle(s.Backend, rpc.CARoots, s.caRoots)
 	backend.Handle(s.Backend, rpc.CASign, s.caSign)
 	backend.Handle(s.Backend, rpc.CAConfigGet, s.caConfigGet)

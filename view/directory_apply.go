@@ -94,7 +94,7 @@ func (u *update) change(c changefeed.Change) {
 		}
 	case changefeed.InstanceSet:
 		if i := c.Instance; i != nil && i.Node != nil && i.Service != nil {
-			u.setInstance(withoutDefinitions(i))
+			u.setInstance(WithoutDefinitions(i))
 		}
 	case changefeed.InstanceGone:
 		if i := c.Instance; i != nil && i.Node != nil && i.Service != nil {

@@ -22,8 +22,8 @@ func (r *Record) HasDefinitions() bool {
 	})
 }
 
-// withoutDefinitions returns i, or a copy of it whose checks have no definitions. i may be nil.
-func withoutDefinitions(i *catalog.Instance) *catalog.Instance {
+// WithoutDefinitions returns i, or a copy of it whose checks have no definitions. i may be nil.
+func WithoutDefinitions(i *catalog.Instance) *catalog.Instance {
 	if i == nil || !slices.ContainsFunc(i.Checks, hasDefinition) {
 		return i
 	}
@@ -40,7 +40,7 @@ func withoutDefinitions(i *catalog.Instance) *catalog.Instance {
 }
 
 // instanceOf returns c's instance without check definitions, which servers of release 0.3.0 still send.
-func instanceOf(c changefeed.Change) *catalog.Instance { return withoutDefinitions(c.Instance) }
+func instanceOf(c changefeed.Change) *catalog.Instance { return WithoutDefinitions(c.Instance) }
 
 // scrubDefinitions removes any check definitions from the saved record r. It erases r from disk and saves it again with the content
 // of v, the loaded value, which has no definitions.

@@ -17,6 +17,7 @@ type Config struct {
 	Node, Datacenter, PrimaryDatacenter string
 
 	Server           bool
+	Branch           bool // the datacenter is a branch, which replicates without a token
 	DNS              bool // the agent answers DNS queries
 	TokenReplication bool
 	Persistent       bool // tokens that are set through the API survive a restart

@@ -8,6 +8,7 @@ import (
 	"consul.internal/agent/tokens"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/trust"
 )
 
 // remoteRights has a cache of tokens for each remote datacenter, because policies can be limited to datacenters.
@@ -43,7 +44,7 @@ func (g *Guard) cacheFor(datacenter string) (*acl.Resolver, error) {
 	cfg.Datacenter, cfg.DefaultAllow = datacenter, g.allow.Load()
 	cache, err := acl.NewResolver(cfg, func(ctx context.Context, secret string) (*acl.Resolved, error) {
 		said, err := tokens.Resolve(ctx, g.deps.Caller, secret)
-		if err == nil && !said.Global {
+		if err == nil && !said.Global && !borrows(said, secret, datacenter) {
 			return nil, acl.ErrNoToken()
 		}
 		return said, err
@@ -52,6 +53,12 @@ func (g *Guard) cacheFor(datacenter string) (*acl.Resolver, error) {
 		g.remote.caches[datacenter] = cache
 	}
 	return cache, err
+}
+
+// borrows reports whether a local token is a machine's, and may read all names of a remote datacenter.
+func borrows(said *acl.Resolved, secret, datacenter string) bool {
+	rights, err := acl.Grants{Policies: said.Policies}.Authorizer(datacenter, acl.Options{})
+	return err == nil && trust.AccessorOf(secret) == said.Accessor && rights.Under(acl.Service, "", acl.Read) && rights.Under(acl.Node, "", acl.Read)
 }
 
 func (r *remoteRights) setDefault(allow bool) {

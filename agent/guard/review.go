@@ -30,7 +30,7 @@ func (g *Guard) tokenUses(primary string) []acl.TokenUse {
 				{Resource: acl.Node, Access: acl.Read, Scope: acl.AnyName}},
 		})
 	}
-	if c.Server && primary != c.Datacenter {
+	if c.Server && !c.Branch && primary != c.Datacenter {
 		need := acl.Permission{Resource: acl.ACL, Access: acl.Read}
 		if c.TokenReplication || c.PrimaryDatacenter == c.Datacenter { // a former primary also replicates tokens
 			need.Access = acl.Write

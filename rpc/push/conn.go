@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/internal/notify"
+	"consul.internal/rpc"
 	"consul.internal/steer"
 	"consul.internal/view"
 )
@@ -35,11 +36,14 @@ type conn struct {
 
 // run serves the agent until either side ends the session.
 func (c *conn) run() error {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(rpc.WithConn(context.Background(), c.Conn))
 	defer cancel()
 	h, err := c.readHello()
 	if err != nil {
 		return err
+	}
+	if untrusted := c.server.deps.Untrusted; untrusted != nil && untrusted(c.Conn) {
+		h.Node = ""
 	}
 	r := Request{h.Datacenter, h.Hop, h.Node, h.Limit}
 	if h.Shared {

@@ -56,7 +56,9 @@ type Deps struct {
 	Lost func(node string)
 	// MayWrite reports whether a token has node:write for a node.
 	MayWrite func(ctx context.Context, token, node string) bool
-	Logger   *zap.Logger
+	// Untrusted is optional. It reports whether the node name that comes on a connection must be ignored.
+	Untrusted func(net.Conn) bool
+	Logger    *zap.Logger
 }
 
 // Server serves the subscriptions of other agents.

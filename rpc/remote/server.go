@@ -94,7 +94,7 @@ func (s *Server) handle(_ any, ss grpc.ServerStream) (err error) {
 	if !ours {
 		return fault.Newf(fault.NotFound, "unknown operation %q: this server may run an older version than the caller", path)
 	}
-	ctx := incoming(ss.Context())
+	ctx := rpc.WithConn(incoming(ss.Context()), connOf(ss.Context()))
 	if op, ok := s.deps.Contract[name]; ok {
 		return s.call(ctx, ss, op)
 	}

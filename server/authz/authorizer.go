@@ -34,6 +34,7 @@ const (
 type Config struct {
 	acl.Options
 	Enabled    bool
+	Enrolled   bool // the server has identity_dir
 	Datacenter string
 	// Initial is the secret of the token that the first leader creates; optional.
 	Initial string
@@ -204,6 +205,9 @@ func (r *Authorizer) authenticateAtPrimary(ctx context.Context, secret string) (
 
 // Principal resolves a token secret for this agent's DNS and HTTP servers.
 func (r *Authorizer) Principal(ctx context.Context, secret string) (*acl.Principal, error) {
+	if r.cfg.Enrolled && acl.IsAlias(secret) { // only a hub may send one
+		return nil, acl.ErrNoToken()
+	}
 	b, err := r.Authenticate(ctx, secret)
 	if err != nil {
 		return nil, err

@@ -62,7 +62,8 @@ func (r *Authorizer) Lags() bool { return !r.store.CaughtUp() || r.store.Age() >
 // MayHaveMissed reports whether secret may be unknown only because this server lags behind the raft log. The caller must then send
 // the agent to another server, because an agent drops its cached names when its token is refused (rule G2 in test/judge).
 func (r *Authorizer) MayHaveMissed(secret string) bool {
-	return secret != "" && !r.asksPrimary() && r.Lags() && r.store.State().ACLs(nil).TokenBySecret(secret) == nil
+	storedHere := !r.asksPrimary() || r.cfg.Enrolled // the primary does not know the local tokens of machines
+	return secret != "" && storedHere && r.Lags() && r.store.State().ACLs(nil).TokenBySecret(secret) == nil
 }
 
 // FilterOf returns the name filter for a token, from an earlier reply of the primary datacenter.
@@ -122,10 +123,10 @@ func (r *Authorizer) ReadableIn(ctx context.Context, datacenter, secret string, 
 }
 
 // rightsIn returns the rules that apply to a token in a remote datacenter. It returns nil for a local token, which remote
-// datacenters do not accept.
+// datacenters do not accept. The exception is a machine's token that reads all names, to which this server lends its own.
 func (r *Authorizer) rightsIn(ctx context.Context, datacenter, secret string) (*acl.Authorizer, error) {
 	b, err := r.Authenticate(ctx, secret)
-	if err != nil || b.Token.Local {
+	if err != nil || b.Token.Local && !ofMachine(b.Token) {
 		return nil, err
 	}
 	if acl.Assumed(b.Rules) {
@@ -141,6 +142,9 @@ func (r *Authorizer) rightsIn(ctx context.Context, datacenter, secret string) (*
 		}
 		there = &Identity{Auth: auth}
 		r.remote.put(version{}, rules, there)
+	}
+	if b.Token.Local && !readsAll(there.Auth) {
+		return nil, nil
 	}
 	return there.Auth, nil
 }

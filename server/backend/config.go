@@ -25,6 +25,8 @@ type Config struct {
 	ConfigEntries []*configentry.Entry
 	// Kinds are the generic kinds of objects that the server stores.
 	Kinds []generic.Kind
+	// Branches returns the names of the branches. It is nil unless this server is enrolled.
+	Branches func() map[string]bool
 	// MeshOff makes the server reject all service mesh operations.
 	MeshOff bool
 	// DefaultIntention (default_intention_policy) is "allow" or "deny" for connections that match

@@ -81,14 +81,14 @@ func (s *Backend) AdmitEverywhere(e *configentry.Entry) error {
 	return s.RequireLevelOfAll(capability.Continuity, "traffic policies with Everywhere")
 }
 
-// RequireLevelOfAll returns an error unless the servers of all datacenters have at least the given capability level.
+// RequireLevelOfAll returns an error unless the servers of all datacenters except branches have at least the given level.
 func (s *Backend) RequireLevelOfAll(level capability.Level, what string) error {
 	release := level.Release()
 	if err := s.Store.RequireLevel(level); err != nil {
 		return fmt.Errorf("%s need release %s on all servers: %w", what, release, err)
 	}
 	var outdated []string
-	for _, servers := range s.RemoteDatacenters() {
+	for _, servers := range s.TrustedDatacenters() {
 		for _, sv := range servers {
 			if max(sv.Level, sv.LastLevel) < level {
 				outdated = append(outdated, sv.Name)

@@ -20,7 +20,7 @@ type kind struct {
 	// writes. It returns the index for the next call.
 	pull func(p *puller, ctx context.Context, index uint64) (uint64, error)
 
-	// off is set if the configuration disables replication of this kind.
+	// off is set if the configuration disables replication of this kind, or if a branch does not get it.
 	off bool
 	// refersTo lists the kinds that this kind links to. copyOnce replicates those first.
 	refersTo promotion.Kinds
@@ -60,7 +60,7 @@ func (s *Replicator) kinds() []kind {
 		},
 		{id: promotion.Zone, name: "DNS zones", pull: (*puller).pullZones, filtered: true, awaitsZone: true, stored: storedZones},
 		{
-			id: promotion.TSIGKey, name: "TSIG keys", pull: (*puller).pullKeys, awaitsZone: true,
+			id: promotion.TSIGKey, name: "TSIG keys", pull: (*puller).pullKeys, awaitsZone: true, off: s.InBranch(),
 			stored:   func(st *state.State) objects { return keyObjects(rows(st.TSIGKeys(nil))) },
 			refersTo: promotion.Kinds{promotion.Zone},
 		},

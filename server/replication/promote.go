@@ -27,6 +27,9 @@ func (s *Replicator) promote(ctx context.Context, in *rpc.PromoteRequest) (*prom
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
+	if s.InBranch() {
+		return nil, fault.Newf(fault.Conflict, "datacenter %s cannot be promoted, because it is a branch: promote another one", s.Config.Datacenter)
+	}
 	if err := s.VerifyLeader(ctx); err != nil {
 		return nil, err
 	}
@@ -43,7 +46,7 @@ func (s *Replicator) promote(ctx context.Context, in *rpc.PromoteRequest) (*prom
 		return nil, err
 	}
 	trial := s.newPromotion(token, before.Generation+1, true)
-	replies := s.exchangeWith(ctx, slices.Collect(maps.Keys(s.RemoteDatacenters())), &trial)
+	replies := s.exchangeWith(ctx, slices.Collect(maps.Keys(s.TrustedDatacenters())), &trial)
 	if now := s.PromotionRecord().Last(); now.Compare(before) != 0 {
 		return nil, fault.Newf(fault.Conflict,
 			"datacenter %s has just learned that %s was promoted; repeat the command", own, now.Datacenter)
@@ -109,7 +112,7 @@ func (s *Replicator) checkReleases(out *promotion.Outcome) error {
 		return fmt.Errorf("datacenter %s cannot be promoted: %w", s.Config.Datacenter, err)
 	}
 	var outdated, unknown []string
-	for _, servers := range s.RemoteDatacenters() {
+	for _, servers := range s.TrustedDatacenters() {
 		for _, sv := range servers {
 			if sv.LacksPromotions() {
 				outdated = append(outdated, sv.Name)
@@ -287,9 +290,9 @@ func (s *Replicator) copyOnce(ctx context.Context) error {
 // handoverKey marks the context of copyOnce.
 type handoverKey struct{}
 
-// followers reports, for each remote datacenter, whether its reply accepts promotion p.
+// followers reports, for each remote datacenter except branches, whether its reply accepts promotion p.
 func (s *Replicator) followers(p promotion.Promotion, replies map[string]*rpc.ExchangeReply, handover bool) (all []promotion.Follower) {
-	for _, name := range slices.Sorted(maps.Keys(s.RemoteDatacenters())) {
+	for _, name := range slices.Sorted(maps.Keys(s.TrustedDatacenters())) {
 		f := promotion.Follower{Datacenter: name}
 		reply := replies[name]
 		if reply != nil {

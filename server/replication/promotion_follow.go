@@ -67,8 +67,9 @@ func (s *Replicator) concerns(p promotion.Promotion) bool {
 }
 
 // isNews reports whether p affects this datacenter and supersedes the last promotion that it accepted.
+// The promotion of a branch never does, whoever has signed it.
 func (s *Replicator) isNews(p promotion.Promotion) bool {
-	return p.Compare(s.PromotionRecord().Last()) > 0 && s.concerns(p)
+	return p.Compare(s.PromotionRecord().Last()) > 0 && s.concerns(p) && !s.IsBranch(p.Datacenter)
 }
 
 // consider accepts the newest promotion in h that it can verify. If vouched is set, it accepts the last entry of h without
@@ -283,6 +284,9 @@ func (s *Replicator) witnessSecret() string {
 // is trusted to name its successor, since it controls the tokens and could pass any verification. Any other reply must be signed
 // with this datacenter's replication token; see witnessSecret.
 func (s *Replicator) vouches(datacenter string, out *rpc.ExchangeReply) bool {
+	if s.InBranch() { // its hub answers in place of every datacenter
+		return true
+	}
 	if want := s.source.Expected(); datacenter == s.Primary() && (want == "" || want == out.HeldData) {
 		return true
 	}

@@ -21,7 +21,7 @@ func (s *Replicator) genericKinds() (all []kind) {
 			continue
 		}
 		all = append(all, kind{
-			id: promotion.Kind(k.Name), name: k.Name, filtered: true,
+			id: promotion.Kind(k.Name), name: k.Name, filtered: true, off: s.InBranch(),
 			stored: func(st *state.State) objects { return genericObjects(rows(st.Objects(nil, k.Name))) },
 			pull: func(p *puller, ctx context.Context, index uint64) (uint64, error) {
 				return p.pullGeneric(ctx, k, index)

@@ -117,7 +117,10 @@ func (s *Ops) unansweredAnywhere(ctx context.Context, v *authz.Filter, token str
 	}
 	ctx, cancel := context.WithTimeout(ctx, rpc.OverviewWait)
 	defer cancel()
-	remote := s.deps.Federated()
+	var remote []string
+	if !s.InBranch() {
+		remote = s.deps.Federated()
+	}
 	replies := make([]*rpc.UnansweredReply, len(remote)+1)
 	var wg sync.WaitGroup
 	for i, dc := range remote {

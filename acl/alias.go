@@ -1,0 +1,35 @@
+package acl
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"strings"
+)
+
+// An alias takes the place of a secret in requests, caches and subscriptions, so it is a string. Secrets are UUIDs, and never
+// have this prefix.
+const aliasPrefix = "alias:"
+
+// InvalidAlias stands for no token. Every server refuses it as it refuses an unknown secret.
+const InvalidAlias = aliasPrefix
+
+// Alias returns what the branch with the given site ID gets instead of a token's secret.
+func Alias(accessor, secret, siteID string) string {
+	mac := hmac.New(sha256.New, []byte(secret))
+	mac.Write([]byte("alias of a token at the branch " + siteID))
+	return aliasPrefix + accessor + ":" + hex.EncodeToString(mac.Sum(nil))
+}
+
+// IsAlias reports whether a request's token has the form of an alias.
+func IsAlias(token string) bool { return strings.HasPrefix(token, aliasPrefix) }
+
+// Unalias returns the secret that an alias stands for at a branch, or InvalidAlias. secretOf returns "" for an unknown token.
+func Unalias(alias, siteID string, secretOf func(accessor string) string) string {
+	accessor, _, _ := strings.Cut(strings.TrimPrefix(alias, aliasPrefix), ":")
+	secret := secretOf(accessor)
+	if secret == "" || !hmac.Equal([]byte(alias), []byte(Alias(accessor, secret, siteID))) {
+		return InvalidAlias
+	}
+	return secret
+}

@@ -1,0 +1,35 @@
+package daemon
+
+import (
+	"consul.internal/federation/border"
+	"consul.internal/model/trust"
+	"consul.internal/rpc/link"
+	"consul.internal/server/backend"
+)
+
+func (d *Daemon) inBranch() bool { return d.keeper != nil && d.keeper.State().Self.Site.Branch }
+
+// applySite adds to an enrolled server's configuration what its files cannot choose.
+func (d *Daemon) applySite(cfg *backend.Config) {
+	if d.keeper == nil {
+		return
+	}
+	cfg.Branches = func() map[string]bool { return d.keeper.State().Branches }
+	if d.inBranch() {
+		cfg.MeshOff, cfg.ACL.TokenReplication = true, false
+		// The password shows the branch's own servers that a read is replication. It never leaves the branch.
+		cfg.ACL.ReplicationToken = func() string { return d.keeper.State().Ledger.Password() }
+	}
+}
+
+// newGate returns nil unless this server is enrolled.
+func (d *Daemon) newGate() *border.Gate {
+	if d.keeper == nil {
+		return nil
+	}
+	return &border.Gate{
+		Site: d.keeper.State().Self.Site, Ledger: func() *trust.Ledger { return d.keeper.State().Ledger },
+		Tokens: d.srv, DNSToken: d.tokens.DNS, ReplicationToken: d.srv.Config.ACL.ReplicationToken,
+		Linked: link.CertifiedDatacenter, RequireServer: d.mux.RequireServer,
+	}
+}

@@ -1,0 +1,136 @@
+package border
+
+import (
+	"context"
+	"errors"
+	"net"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+	"consul.internal/rpc/push"
+	"consul.internal/rpc/remote"
+	"consul.internal/view"
+)
+
+// FromBranch reports whether a connection comes over the link of a branch.
+func (g *Gate) FromBranch(c net.Conn) bool { return g != nil && g.IsBranch(g.Linked(c)) }
+
+// misusesAlias reports whether token is an alias that comes neither from a hub nor from a server of this datacenter.
+func (g *Gate) misusesAlias(c net.Conn, token string) bool {
+	return acl.IsAlias(token) && (c == nil || g.Linked(c) == "" && g.RequireServer(c) != nil)
+}
+
+// Caller wraps the way by which calls enter this server, before they are performed or forwarded.
+func (g *Gate) Caller(next rpc.Caller) rpc.Caller {
+	if g == nil {
+		return next
+	}
+	return callerFunc(func(ctx context.Context, operation string, in, out any) error {
+		switch c := rpc.ConnFrom(ctx); {
+		case g.FromBranch(c):
+			return g.callFromBranch(ctx, next, g.Linked(c), operation, in, out)
+		case g.misusesAlias(c, rpc.TokenOf(in)):
+			return acl.ErrNoToken()
+		}
+		return next.Call(ctx, operation, in, out)
+	})
+}
+
+func (g *Gate) callFromBranch(ctx context.Context, next rpc.Caller, branch, operation string, in, out any) error {
+	switch classOf(operation) {
+	case public:
+		return next.Call(ctx, operation, rpc.WithToken(in, ""), out)
+	case names:
+		return borrow(ctx, next, g.DNSToken(), operation, in, out)
+	case replication:
+		return borrow(ctx, next, g.ReplicationToken(), operation, in, out)
+	case ofHub:
+		switch in := in.(type) {
+		case *rpc.ACLResolveRequest:
+			return g.resolve(ctx, next, branch, in, out.(*rpc.ACLResolveReply))
+		case *rpc.ExchangeRequest: // the branch learns the promotions that this hub follows, and tells none
+			return next.Call(ctx, operation, new(rpc.ExchangeRequest), out)
+		}
+	}
+	return errFromBranch(branch, operation)
+}
+
+// resolve returns the rights of a global token or of its alias. It uses this datacenter's copies, so the primary may be down.
+func (g *Gate) resolve(ctx context.Context, next rpc.Caller, branch string, in *rpc.ACLResolveRequest, out *rpc.ACLResolveReply) error {
+	here := rpc.Target{Token: in.Token}
+	if in.Datacenter == g.Site.Datacenter {
+		here.DataID = in.DataID
+	}
+	if acl.IsAlias(in.Token) {
+		id, _ := g.branch(branch)
+		here.Token = acl.Unalias(in.Token, id, g.Tokens.SecretOf)
+	}
+	// FromRemote would skip the blocks of tokens, so the check of Global takes its place.
+	said, err := rpc.Call(ctx, next, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: here, Verbatim: true})
+	switch {
+	case err != nil && g.Tokens.MayHaveMissed(here.Token):
+		return fault.Newf(fault.NoLeader, "No cluster leader")
+	case errors.Is(err, fault.Denied), err == nil && !said.Global:
+		return fault.Newf(fault.NotFound, "ACL not found")
+	case err != nil:
+		return err
+	}
+	*out = *said
+	return nil
+}
+
+// Handler is like Caller, and also refuses the gRPC streams of branches.
+func (g *Gate) Handler(next remote.Handler) remote.Handler {
+	if g == nil {
+		return next
+	}
+	return handler{g.Caller(next), g, next}
+}
+
+type handler struct {
+	rpc.Caller
+	gate *Gate
+	next remote.Handler
+}
+
+func (h handler) ServeStream(ctx context.Context, name string, s rpc.Stream) error {
+	if c := rpc.ConnFrom(ctx); h.gate.FromBranch(c) {
+		return errFromBranch(h.gate.Linked(c), name)
+	}
+	return h.next.ServeStream(ctx, name, s)
+}
+
+// Subscribe serves the subscriptions of a branch with this server's DNS token.
+func (g *Gate) Subscribe(next push.Subscribe) push.Subscribe {
+	if g == nil {
+		return next
+	}
+	return func(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
+		c := rpc.ConnFrom(ctx)
+		if g.FromBranch(c) {
+			r.Node = ""
+		}
+		s, err := next(ctx, r, wake)
+		if err != nil {
+			return nil, err
+		}
+		return subscriber{s, g, c}, nil
+	}
+}
+
+type subscriber struct {
+	view.Subscriber
+	gate *Gate
+	conn net.Conn
+}
+
+func (s subscriber) Send(a view.Ask) error {
+	switch branch := s.gate.FromBranch(s.conn); {
+	case branch && a.Secret == "":
+		a.Secret = s.gate.DNSToken()
+	case branch, s.gate.misusesAlias(s.conn, a.Secret):
+		a.Secret = acl.InvalidAlias
+	}
+	return s.Subscriber.Send(a)
+}

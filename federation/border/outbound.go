@@ -1,0 +1,160 @@
+package border
+
+import (
+	"context"
+	"crypto/subtle"
+	"errors"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+	"consul.internal/view"
+)
+
+type callerFunc func(ctx context.Context, operation string, in, out any) error
+
+func (f callerFunc) Call(ctx context.Context, operation string, in, out any) error {
+	return f(ctx, operation, in, out)
+}
+
+// To wraps the connection to a server of the datacenter peer, which may be a relay.
+func (g *Gate) To(peer string, conn rpc.Caller) rpc.Caller {
+	switch {
+	case g == nil, peer == g.Site.Datacenter:
+		return conn
+	case g.Site.Branch:
+		return g.toHub(conn)
+	case g.IsBranch(peer):
+		return g.lending(g.toBranch(peer, conn))
+	}
+	return g.lending(conn)
+}
+
+// lending lets a machine's local token read names with this server's DNS token.
+func (g *Gate) lending(next rpc.Caller) callerFunc {
+	return func(ctx context.Context, operation string, in, out any) error {
+		if classOf(operation) == names && g.Tokens.MayBorrow(ctx, rpc.DatacenterOf(in), rpc.TokenOf(in)) {
+			return borrow(ctx, next, g.DNSToken(), operation, in, out)
+		}
+		return next.Call(ctx, operation, in, out)
+	}
+}
+
+// borrow performs a read with a token of this server.
+func borrow(ctx context.Context, next rpc.Caller, token, operation string, in, out any) error {
+	if err := borrowedRequest(operation, in); err != nil {
+		return err
+	}
+	defer borrowedReply(out)
+	return next.Call(ctx, operation, rpc.WithToken(in, token), out)
+}
+
+// toHub checks the token before a call leaves a branch, because the hub goes by the certificate alone.
+func (g *Gate) toHub(conn rpc.Caller) callerFunc {
+	return func(ctx context.Context, operation string, in, out any) error {
+		switch token := rpc.TokenOf(in); classOf(operation) {
+		case ofHub:
+			return conn.Call(ctx, operation, in, out)
+		case public:
+		case names:
+			if err := g.Tokens.RequireAllNames(ctx, rpc.DatacenterOf(in), token); err != nil {
+				return err
+			}
+		case replication:
+			if subtle.ConstantTimeCompare([]byte(token), []byte(g.ReplicationToken())) != 1 {
+				return errFromBranch(g.Site.Datacenter, operation)
+			}
+		default:
+			return errFromBranch(g.Site.Datacenter, operation)
+		}
+		return conn.Call(ctx, operation, rpc.WithToken(in, ""), out)
+	}
+}
+
+func (g *Gate) toBranch(branch string, conn rpc.Caller) callerFunc {
+	return func(ctx context.Context, operation string, in, out any) (err error) {
+		var alias string
+		switch classOf(operation) {
+		case public:
+		case names, replication, ofHub, management:
+			if alias, err = g.alias(ctx, branch, rpc.TokenOf(in)); err != nil {
+				return err
+			}
+		default:
+			return errToBranch(branch, operation)
+		}
+		in = rpc.WithToken(in, alias)
+		if err := requestToBranch(in); err != nil {
+			return err
+		}
+		if err := conn.Call(ctx, operation, in, out); err != nil {
+			return err
+		}
+		return replyFromBranch(out)
+	}
+}
+
+func (g *Gate) alias(ctx context.Context, branch, secret string) (string, error) {
+	if secret == "" || secret == acl.AnonymousSecret {
+		return "", nil
+	}
+	accessor, err := g.Tokens.GlobalAccessor(ctx, secret)
+	if err != nil {
+		return "", err
+	}
+	id, _ := g.branch(branch)
+	return acl.Alias(accessor, secret, id), nil
+}
+
+// CheckStream returns an error unless a gRPC stream may go to a remote datacenter. Servers forward streams without decoding them.
+func (g *Gate) CheckStream(datacenter, name string) error {
+	switch {
+	case datacenter == "", !g.Restricts(datacenter):
+		return nil
+	case g.Site.Branch:
+		return errFromBranch(g.Site.Datacenter, name)
+	}
+	return errToBranch(datacenter, name)
+}
+
+// Session wraps an open session at a server of the datacenter peer. ctx names the datacenter whose names the session carries.
+func (g *Gate) Session(ctx context.Context, peer string, s view.Session) view.Session {
+	if !g.Restricts(peer) {
+		return s
+	}
+	return session{s, func(secret string) (string, error) {
+		if g.Site.Branch {
+			return "", g.Tokens.RequireAllNames(acl.NoWait(ctx), rpc.DatacenterFrom(ctx), secret)
+		}
+		return g.alias(acl.NoWait(ctx), peer, secret)
+	}}
+}
+
+type session struct {
+	view.Session
+	replace func(secret string) (string, error)
+}
+
+func (s session) Send(a view.Ask) (err error) {
+	if a.Stop || a.More {
+		a.Secret = ""
+		return s.Session.Send(a)
+	}
+	a.Secret, err = s.replace(a.Secret)
+	if errors.Is(err, fault.Denied) {
+		a.Secret = acl.InvalidAlias // the peer's refusal makes the mirror drop its names and report the token
+	} else if err != nil {
+		return err
+	}
+	return s.Session.Send(a)
+}
+
+func errFromBranch(branch, operation string) error {
+	return fault.Newf(fault.Denied, "Permission denied: %s is a branch, which only reads names in other datacenters (refused: %.80s): "+
+		"run the command at an agent outside of branches", branch, operation)
+}
+
+func errToBranch(branch, operation string) error {
+	return fault.Newf(fault.Denied, "Permission denied: %s is a branch, so %.80s is not sent to it: "+
+		"choose another datacenter, or run the command at the branch with a local token", branch, operation)
+}

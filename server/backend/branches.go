@@ -1,0 +1,21 @@
+package backend
+
+import (
+	"maps"
+	"strings"
+)
+
+// IsBranch reports whether a datacenter is or was enrolled as a branch.
+func (s *Backend) IsBranch(datacenter string) bool {
+	return s.Config.Branches != nil && s.Config.Branches()[strings.ToLower(datacenter)]
+}
+
+// InBranch reports whether this server belongs to a branch.
+func (s *Backend) InBranch() bool { return s.IsBranch(s.Config.Datacenter) }
+
+// TrustedDatacenters is like RemoteDatacenters, but omits the branches. What a branch says must not hold up the others.
+func (s *Backend) TrustedDatacenters() map[string][]RemoteServer {
+	all := s.RemoteDatacenters()
+	maps.DeleteFunc(all, func(name string, _ []RemoteServer) bool { return s.IsBranch(name) })
+	return all
+}
