@@ -49,6 +49,12 @@ func (d *Daemon) newPaths() *paths.Paths {
 	if d.opts.Network == nil {
 		deps.Proxy = link.ProxyOf(httpproxy.FromEnvironment())
 	}
+	if d.keeper != nil {
+		deps.IsBranch = func(datacenter string) bool {
+			id := d.keeper.State()
+			return id.Branches[datacenter] || id.Self.Site.Branch && datacenter == id.Self.Site.Datacenter
+		}
+	}
 	links := link.New(link.Config{
 		Self: link.Peer{Datacenter: s.Node.Datacenter, ID: d.nodeID, Name: s.Node.Name, Gossip: self}, Hubs: s.Federation.Link,
 	}, deps)

@@ -105,6 +105,7 @@ func (p *Pool) Open(ctx context.Context) error {
 	p.GoUntilLeave(p.watchExcluded)
 	p.GoUntilLeave(p.serveRechecks)
 	if p.deps.Paths != nil {
+		p.deps.Paths.SetPool(p.Pool)
 		p.Go(p.watchLinks)
 		p.GoUntilLeave(p.joinOverPaths)
 	}

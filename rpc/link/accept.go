@@ -63,6 +63,9 @@ func (s *Links) check(h hello, state tls.ConnectionState) error {
 	if err := s.deps.TLS.RequireLink(state, h.Datacenter, true); err != nil {
 		return err
 	}
+	if err := s.checkBranches(h.Datacenter, s.cfg.Self.Datacenter); err != nil {
+		return err
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.room(h)

@@ -93,6 +93,9 @@ func (s *Links) handshake(c *tls.Conn) (Peer, error) {
 	if strings.EqualFold(h.Datacenter, s.cfg.Self.Datacenter) {
 		return Peer{}, refused("that is a server of this datacenter: federation.link must name a server of another one")
 	}
+	if err := s.checkBranches(s.cfg.Self.Datacenter, h.Datacenter); err != nil {
+		return Peer{}, refusal{err}
+	}
 	if h.Refusal != "" {
 		return Peer{}, refused("datacenter %s refuses it: %s", h.Datacenter, h.Refusal)
 	}

@@ -39,6 +39,8 @@ type Deps struct {
 	// Serve takes a stream that the other end has opened. It may block for a few seconds.
 	Serve  func(net.Conn)
 	Logger *zap.Logger
+	// IsBranch reports whether a datacenter, which may be the local one, is a branch. It is nil without identity_dir.
+	IsBranch func(datacenter string) bool
 }
 
 // Links holds the links that a server has dialed or accepted.

@@ -32,7 +32,8 @@ var bubbles = map[string]bool{
 	"daemon/answers_everywhere_test.go": true, "daemon/zone_serial_test.go": true, "daemon/zone_forward_test.go": true,
 
 	"daemon/answers_steering_test.go": true, "daemon/acl_block_test.go": true,
-	"daemon/second_cluster_test.go": true, "daemon/last_copy_test.go": true, "daemon/answers_suspend_test.go": true,
+	"daemon/enrol_branch_gossip_test.go": true,
+	"daemon/second_cluster_test.go":      true, "daemon/last_copy_test.go": true, "daemon/answers_suspend_test.go": true,
 	"daemon/last_copy_migrate_test.go": true, "daemon/answers_old_server_test.go": true, "daemon/answers_lagging_test.go": true,
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"consul.internal/internal/sleep"
+	"consul.internal/rpc/link"
 )
 
 const (
@@ -71,7 +72,10 @@ func (p *Paths) noteDeaf(at netip.AddrPort) {
 // send sends a packet through the first hop in ways, or by UDP if plain is set. Like UDP, it may lose the packet.
 func (p *Paths) send(pk packet, ways []hop, plain bool) error {
 	if len(ways) > 0 {
-		p.queue(ways[0], netip.AddrPort{}, pk)
+		if pk.data = p.export(ways[0].link, pk.data); pk.data != nil {
+			p.queue(ways[0], netip.AddrPort{}, pk)
+		}
+		return nil
 	}
 	n := p.plain.Load()
 	if !plain || n == nil {
@@ -207,7 +211,11 @@ func (p *Paths) write(c net.Conn, s *sender) (acknowledged bool) {
 func (p *Paths) receive(c net.Conn, from netip.AddrPort, linked bool) {
 	defer c.Close() // nothing is left to send
 	defer context.AfterFunc(p.ctx, func() { _ = c.Close() })()
-	source := from
+	source, l := from, link.Carrying(c)
+	crosses := p.crosses(l)
+	if crosses {
+		source = l.Peer.Gossip
+	}
 	if !linked {
 		// Use the real source IP, so that serf_wan_allowed_cidrs applies as it does to UDP.
 		if at, err := netip.ParseAddrPort(c.RemoteAddr().String()); err == nil {
@@ -221,6 +229,12 @@ func (p *Paths) receive(c net.Conn, from netip.AddrPort, linked bool) {
 		pk, err := readPacket(in)
 		if err != nil {
 			return
+		}
+		if crosses {
+			pk.data, pk.deaf = p.border.Load().Import(p.neighbor(l), pk.data), false
+			if pk.data == nil {
+				continue
+			}
 		}
 		if pk.deaf && pk.peer == p.cfg.Self { // a reply over UDP would not reach the sender
 			p.noteDeaf(from)

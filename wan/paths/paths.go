@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/gossip"
 	"consul.internal/rpc/link"
 )
 
@@ -47,9 +48,10 @@ type Paths struct {
 	cfg     Config
 	deps    Deps
 	table   atomic.Pointer[table]
-	plain   atomic.Pointer[network] // nil until the pool has opened its port
-	packets chan packet             // incoming gossip packets for this server's pool
-	streams chan net.Conn           // incoming gossip streams for this server's pool
+	border  atomic.Pointer[gossip.Border] // nil until SetPool
+	plain   atomic.Pointer[network]       // nil until the pool has opened its port
+	packets chan packet                   // incoming gossip packets for this server's pool
+	streams chan net.Conn                 // incoming gossip streams for this server's pool
 	resync  chan netip.AddrPort
 
 	ctx    context.Context

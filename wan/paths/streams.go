@@ -42,6 +42,9 @@ func (p *Paths) Route(ctx context.Context, datacenter, addr string) (net.Conn, e
 	if p.mayDial(m) {
 		return nil, nil
 	}
+	if p.inBranch() || p.deps.Links.IsBranch(datacenter) {
+		return nil, errNoPath
+	}
 	p.mu.Lock()
 	until := p.failed[m.gossip]
 	p.mu.Unlock()
@@ -79,6 +82,9 @@ func (p *Paths) open(ctx context.Context, ways []hop, h header) (net.Conn, error
 // begin opens a connection to the next hop and sends the header. For every kind except kindPackets, it then waits for the one-byte
 // reply.
 func (p *Paths) begin(ctx context.Context, way hop, h header) (net.Conn, error) {
+	if !p.carries(way.link, h.Kind) {
+		return nil, errNoPath
+	}
 	var c net.Conn // not a named result: "return nil" would race with the AfterFunc that closes c
 	var err error
 	if way.link == nil {
@@ -103,6 +109,9 @@ func (p *Paths) begin(ctx context.Context, way hop, h header) (net.Conn, error) 
 		_ = c.Close() // nothing was sent that could be lost
 		return nil, errNoPath
 	}
+	if h.Kind == kindGossip && p.crosses(way.link) {
+		return p.border.Load().Dialed(p.neighbor(way.link), c), nil
+	}
 	return c, nil
 }
 
@@ -125,6 +134,8 @@ func (p *Paths) serve(c net.Conn) {
 		link.CountAsGossip(c)
 	}
 	switch {
+	case !p.carries(link.Carrying(c), h.Kind):
+		_ = c.Close() // the peer reports the failure
 	case h.Kind == kindPackets:
 		p.receive(c, h.From.decode(), linked)
 	case h.To.decode() == p.cfg.Self:
@@ -134,9 +145,18 @@ func (p *Paths) serve(c net.Conn) {
 	}
 }
 
+// confirm tells the sender of an incoming connection that it has reached its target. It returns the connection to use from then on.
+func (p *Paths) confirm(c net.Conn) net.Conn {
+	_, _ = c.Write([]byte{reached}) // on error, the next read fails too
+	if l := link.Carrying(c); p.crosses(l) {
+		return p.border.Load().Accepted(p.neighbor(l), c)
+	}
+	return c
+}
+
 // deliver hands a connection to this server's pool or server port.
 func (p *Paths) deliver(ctx context.Context, c net.Conn, k kind) {
-	_, _ = c.Write([]byte{reached}) // on error, the next read fails too
+	c = p.confirm(c)
 	if k == kindServer {
 		p.deps.Port.ServeForwarded(c)
 		return
@@ -148,10 +168,10 @@ func (p *Paths) deliver(ctx context.Context, c net.Conn, k kind) {
 	}
 }
 
-// onward is like Paths.hops, but for a packet or connection that this server forwards. linked says whether the traffic arrived over
-// a federation link. Forwarded traffic must arrive or leave over a link.
+// onward is like Paths.hops, but for a packet or connection that this server forwards. Traffic that did not arrive over a link is
+// forwarded only into links. A branch forwards nothing.
 func (p *Paths) onward(to netip.AddrPort, hops uint8, linked bool) (ways []hop, plain bool) {
-	if hops >= maxHops || !linked && !gossip.IsPlaceholder(to.Addr()) {
+	if hops >= maxHops || p.inBranch() || !linked && !gossip.IsPlaceholder(to.Addr()) {
 		return nil, false
 	}
 	ways, plain = p.hops(to)
@@ -181,7 +201,7 @@ func (p *Paths) forward(ctx context.Context, c net.Conn, h header, linked bool) 
 		_, _ = c.Write([]byte{unreached}) // on error, closing c also signals the failure
 		return
 	}
-	_, _ = c.Write([]byte{reached}) // on error, io.Copy below fails too
+	c = p.confirm(c)
 	end := func() {
 		_ = c.Close() // each Close ends one direction of the copy
 		_ = next.Close()

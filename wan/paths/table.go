@@ -98,13 +98,14 @@ const maxHops = 4
 // hops returns the possible next hops towards the server with the given gossip address, in random order. plain is true if the
 // address should be used directly instead.
 func (p *Paths) hops(to netip.AddrPort) (ways []hop, plain bool) {
-	if l := p.deps.Links.To(to); l != nil {
-		return []hop{{link: l}}, false
-	}
 	t := p.table.Load()
 	m, placeholder := t.byGossip[to], gossip.IsPlaceholder(to.Addr())
+	// A failed member does not count, because a rebuilt hub may have its address under another name.
+	if l := p.deps.Links.To(to); l != nil && (m == nil || !m.alive || l.Peer.Datacenter == m.datacenter) {
+		return []hop{{link: l}}, false
+	}
 	switch own := m != nil && m.datacenter == p.cfg.Datacenter && !m.duplicate; {
-	case !placeholder && (m == nil || own || !p.deps.Links.Dials()):
+	case !placeholder && !p.inBranch() && (m == nil || own || !p.deps.Links.Dials()):
 		return nil, true
 	case own && m.port != "", m != nil && p.mayDial(m):
 		return []hop{m.hop()}, false
@@ -126,7 +127,7 @@ func (p *Paths) linksTowards(m *member) []hop {
 	var near, up []hop
 	for _, l := range p.deps.Links.All() {
 		switch dc := l.Peer.Datacenter; {
-		case !l.Up():
+		case !l.Up(), p.deps.Links.IsBranch(dc):
 		case m != nil && (dc == m.datacenter || slices.Contains(m.via, dc)):
 			near = append(near, hop{link: l})
 		case !l.Incoming:
@@ -145,8 +146,8 @@ func (p *Paths) hubsOf(t *table, m *member, depth int) (ways []hop) {
 	for _, dc := range m.via {
 		var behind *member
 		for _, hub := range t.byDatacenter[dc] {
-			switch l := p.deps.Links.To(hub.gossip); {
-			case hub.gossip == p.cfg.Self:
+			switch l := p.linkTo(hub); {
+			case hub.gossip == p.cfg.Self, p.deps.Links.IsBranch(dc):
 			case l != nil:
 				ways = append(ways, hop{link: l})
 			case hub.port != "":

@@ -1,0 +1,38 @@
+package paths
+
+import (
+	"consul.internal/gossip"
+	"consul.internal/rpc/link"
+)
+
+// SetPool lets the gossip of the open WAN pool cross links with branches. Until then that gossip is dropped.
+func (p *Paths) SetPool(pool *gossip.Pool) { p.border.Store(pool.NewBorder()) }
+
+// inBranch reports whether this server belongs to a branch.
+func (p *Paths) inBranch() bool { return p.deps.Links.IsBranch(p.cfg.Datacenter) }
+
+// crosses reports whether either end of l is a branch. l may be nil.
+func (p *Paths) crosses(l *link.Link) bool {
+	return l != nil && (p.inBranch() || p.deps.Links.IsBranch(l.Peer.Datacenter))
+}
+
+// carries reports whether a kind of connection may use l, which may be nil. Calls to and from a branch must pass the router of its
+// hub, which restricts them, so they cannot use forwarded connections.
+func (p *Paths) carries(l *link.Link, k kind) bool {
+	return !p.crosses(l) || k != kindServer && p.border.Load() != nil
+}
+
+func (p *Paths) neighbor(l *link.Link) gossip.Neighbor {
+	return gossip.Neighbor{Datacenter: l.Peer.Datacenter, Addr: l.Peer.Gossip, Branch: p.deps.Links.IsBranch(l.Peer.Datacenter)}
+}
+
+// export returns a packet's data as l carries it, or nil if the packet is dropped. l may be nil.
+func (p *Paths) export(l *link.Link, data []byte) []byte {
+	switch {
+	case !p.crosses(l):
+		return data
+	case !p.carries(l, kindPackets):
+		return nil
+	}
+	return p.border.Load().Export(p.neighbor(l), data)
+}
