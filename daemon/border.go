@@ -1,6 +1,8 @@
 package daemon
 
 import (
+	"net"
+
 	"consul.internal/federation/border"
 	"consul.internal/model/trust"
 	"consul.internal/rpc/link"
@@ -30,6 +32,13 @@ func (d *Daemon) newGate() *border.Gate {
 	return &border.Gate{
 		Site: d.keeper.State().Self.Site, Ledger: func() *trust.Ledger { return d.keeper.State().Ledger },
 		Tokens: d.srv, DNSToken: d.tokens.DNS, ReplicationToken: d.srv.Config.ACL.ReplicationToken,
-		Linked: link.CertifiedDatacenter, RequireServer: d.mux.RequireServer,
+		Linked: linkedDatacenter, RequireServer: d.mux.RequireServer,
 	}
+}
+
+func linkedDatacenter(c net.Conn) string {
+	if l := link.Carrying(c); l != nil {
+		return l.Peer.Datacenter
+	}
+	return ""
 }

@@ -1,0 +1,14 @@
+package daemon
+
+import (
+	"context"
+
+	"consul.internal/acl"
+	"consul.internal/internal/tlsx"
+)
+
+// InternalTLS returns the certificate and the rules with which the agent connects to servers.
+func (d *Daemon) InternalTLS() *tlsx.Protocol { return d.tls.InternalRPC }
+
+// ReviewTokens returns what doctor reads about the agent's own tokens.
+func (d *Daemon) ReviewTokens(ctx context.Context) (*acl.Review, error) { return d.guard.Review(ctx) }
