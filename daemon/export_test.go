@@ -11,6 +11,7 @@ import (
 	"consul.internal/mesh/leaf"
 	"consul.internal/model/condition"
 	"consul.internal/rpc"
+	"consul.internal/rpc/link"
 	"consul.internal/store"
 	"consul.internal/view"
 	"consul.internal/view/datacenters"
@@ -31,6 +32,7 @@ func (d *Daemon) Leaves() *leaf.Manager        { return d.leaves }
 func (d *Daemon) Routes() []edge.Route         { return d.http.Routes() }
 func (d *Daemon) Pool() *lan.Pool              { return d.pools.LAN() }
 func (d *Daemon) WAN() *wan.Pool               { return d.pools.WAN() }
+func (d *Daemon) Links() *link.Links           { return d.paths.Links() }
 
 // Execute runs a prepared query as the DNS server does.
 func (d *Daemon) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns.Result, error) {

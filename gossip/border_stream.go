@@ -9,7 +9,10 @@ import (
 	"slices"
 )
 
-var errBorder = errors.New("the gossip message may not cross the link with a branch: compare the versions of both servers")
+var (
+	errBranchBusy = errors.New("the branch has too many open gossip streams; a later exchange follows")
+	errBorder     = errors.New("the gossip message may not cross the link with a branch: compare the versions of both servers")
+)
 
 // borderConn makes a stream of a link look like an encrypted stream of the pool. The link carries one message in each direction,
 // behind a length of four bytes.
@@ -54,6 +57,15 @@ func (c *borderConn) Read(p []byte) (int, error) {
 
 // receive reads the message from the link, and returns it as the pool expects it.
 func (c *borderConn) receive() ([]byte, error) {
+	f := c.border.filter(c.peer.Datacenter)
+	if f != nil {
+		select {
+		case f.reading <- struct{}{}:
+			defer func() { <-f.reading }()
+		default:
+			return nil, errBranchBusy
+		}
+	}
 	var size uint32
 	if err := binary.Read(c.Conn, binary.BigEndian, &size); err != nil {
 		return nil, err
@@ -66,6 +78,12 @@ func (c *borderConn) receive() ([]byte, error) {
 		return nil, err
 	}
 	msg, v := body.Bytes(), c.border.keys
+	if f != nil {
+		msg = f.importStream(c.peer, msg)
+	}
+	if msg == nil {
+		return nil, errBorder
+	}
 	frame, err := encryptFrame(v.keys.GetPrimaryKey(), msg, v.label)
 	return slices.Concat(c.readLabel, frame), err
 }
@@ -88,6 +106,9 @@ func (c *borderConn) Write(p []byte) (int, error) {
 	msg, err := decryptFrame(v.keys.GetKeys(), frame, v.label)
 	if err != nil {
 		return 0, err
+	}
+	if !exportsStream(msg) {
+		return 0, errBorder
 	}
 	if _, err := c.Conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(msg))), msg...)); err != nil {
 		return 0, err

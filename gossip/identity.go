@@ -28,6 +28,9 @@ const (
 	TagOrigin  = "origin"
 )
 
+// TagChosen is the tag in which a server of the WAN pool says which cluster it takes for another datacenter; see package wan.
+const TagChosen = "chosen"
+
 // Identity is the information that this agent advertises to other members in its tags.
 type Identity struct {
 	Name       string

@@ -24,8 +24,6 @@ const (
 	usedSuffix = ".used"
 	// maxUsed caps the number of saved fingerprints, enough for ten years of daily key rotation.
 	maxUsed = 4096
-	// Message types from memberlist's wire protocol.
-	pingMessage, ackMessage = 0, 2
 )
 
 func fingerprint(key []byte) string { return fmt.Sprintf("%x", sha256.Sum256(key))[:16] }
@@ -118,7 +116,7 @@ func (p *Pool) answersWith(ctx context.Context, addr string, key []byte) bool {
 	defer context.AfterFunc(p.ctx, cancel)()
 	var ping, ack struct{ SeqNo uint32 }
 	ping.SeqNo = rand.Uint32()
-	msg, err := encode(pingMessage, ping)
+	msg, err := encode(wirePing, ping)
 	if err == nil {
 		msg, err = encryptFrame(key, msg, p.cfg.Label)
 	}
@@ -139,5 +137,5 @@ func (p *Pool) answersWith(ctx context.Context, addr string, key []byte) bool {
 	}
 	frame, _ := io.ReadAll(io.LimitReader(c, maxPacket)) // an incomplete frame fails to decrypt
 	msg, err = decryptFrame([][]byte{key}, frame, p.cfg.Label)
-	return err == nil && len(msg) > 0 && msg[0] == ackMessage && decode(msg[1:], &ack) && ack == ping
+	return err == nil && len(msg) > 0 && msg[0] == wireAck && decode(msg[1:], &ack) && ack == ping
 }

@@ -134,11 +134,7 @@ func (f *messageFilter) MergeRemoteState(buf []byte, join bool) {
 	if len(buf) == 0 || buf[0] != msgPushPull {
 		return
 	}
-	var state struct {
-		LTime, EventLTime, QueryLTime uint64
-		StatusLTimes                  map[string]uint64
-		LeftMembers                   []string
-	}
+	var state serfState
 	if !decode(buf[1:], &state) || len(state.StatusLTimes) > 2*f.members.max || len(state.LeftMembers) > 2*f.members.max {
 		return
 	}

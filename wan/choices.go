@@ -14,7 +14,7 @@ import (
 
 // tagChosen is the gossip tag in which a server lists its chosen cluster for each datacenter name that several clusters claim. A
 // new server thus learns the choices along with the member list.
-const tagChosen = "chosen"
+const tagChosen = gossip.TagChosen
 
 // choices records which cluster this server has chosen for each datacenter. Its methods must never call the pool, because some of
 // them run in memberlist callbacks.

@@ -138,6 +138,9 @@ func (p *Pool) announce(ctx context.Context) {
 func (p *Pool) addChoices(tags map[string]string) {
 	const framing = 4 // encoding overhead per tag, in bytes
 	delete(tags, tagChosen)
+	if p.isBranch(p.cfg.Identity.Datacenter) { // A hub refuses a member that speaks of other datacenters.
+		return
+	}
 	room := maxTags - len(tagChosen) - framing
 	if p.dials() {
 		room -= maxVia - len(tags[gossip.TagVia]) // reserve room for TagVia to grow

@@ -48,10 +48,36 @@ func (p *Pool) direct(sv gossip.ServerMember) bool {
 	return p.deps.Paths == nil || p.deps.Paths.Direct(sv)
 }
 
+func (p *Pool) isBranch(datacenter string) bool {
+	return p.deps.Paths != nil && p.deps.Paths.Links().IsBranch(datacenter)
+}
+
+// isSpoke reports whether sv uses this datacenter as its hub. A branch cannot deny that in its tags, and so become a relay.
+func (p *Pool) isSpoke(sv gossip.ServerMember) bool {
+	return slices.Contains(sv.Via, p.cfg.Identity.Datacenter) || p.isBranch(sv.Datacenter) && p.direct(sv)
+}
+
+// hasNewBranch reports whether a branch has made a link within resendInterval.
+func (p *Pool) hasNewBranch() bool {
+	return slices.ContainsFunc(p.deps.Paths.Links().All(), func(l *link.Link) bool {
+		return l.Age() < resendInterval && p.isBranch(l.Peer.Datacenter)
+	})
+}
+
 // watchLinks triggers a gossip.Resync event whenever a link changes, so that the reader of Events rereads the servers.
+// It also repeats the list of removed datacenters once a returning branch has had time to join. Other servers get that list in
+// reply to their reports, but the hub drops a branch's reports.
 func (p *Pool) watchLinks(ctx context.Context) {
+	var resend <-chan time.Time
 	for {
+		if resend == nil && p.removed.any() && p.hasNewBranch() {
+			resend = time.After(resendInterval)
+		}
 		select {
+		case <-resend:
+			resend = nil
+			p.broadcast()
+			continue
 		case <-p.deps.Paths.Links().Changed():
 		case <-ctx.Done():
 			return

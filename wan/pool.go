@@ -219,7 +219,7 @@ func (p *Pool) receive(payload []byte) {
 				"check the file's disk and permissions", zap.String("file", p.removed.path), zap.Error(err))
 	}
 	for _, dc := range fresh {
-		if !p.isAlive(dc) {
+		if !p.isAlive(dc) || p.isBranch(p.cfg.Identity.Datacenter) { // Nobody would hear a branch's objection.
 			p.expel(dc)
 			continue
 		}

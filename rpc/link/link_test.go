@@ -79,6 +79,7 @@ type spec struct {
 	ca         tlsx.Pair
 	proxy      string
 	noProxy    string
+	branch     string                  // the datacenter that it takes for a branch
 	wrap       func(net.Conn) net.Conn // for the connections that it dials
 }
 
@@ -127,6 +128,7 @@ func (l *lab) start(s spec) *server {
 			return c, err
 		},
 	}
+	deps.IsBranch = func(dc string) bool { return dc == s.branch }
 	if s.proxy != "" {
 		deps.Proxy = ProxyOf(&httpproxy.Config{HTTPSProxy: s.proxy, NoProxy: s.noProxy})
 	}
@@ -539,4 +541,21 @@ func FuzzHello(f *testing.F) {
 			t.Errorf("accepted %+v", h)
 		}
 	})
+}
+
+func TestBadLinksOfBranches(t *testing.T) {
+	for name, c := range map[string]struct{ atHub, atDialer, dialer, want string }{
+		"a branch accepts no link": {"hub", "", "shop", "hub is a branch"},
+		"nobody dials a branch":    {"", "hub", "shop", "hub is a branch"},
+		"another spelling":         {"shop", "", "SHOP", "has capital letters"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLab(t, func(l *lab) {
+				l.start(spec{ip: "10.0.0.1", dc: "hub", branch: c.atHub})
+				sv := l.start(spec{ip: "10.0.1.1", dc: c.dialer, certifies: "shop", branch: c.atDialer, hubs: []string{"10.0.0.1:8300"}})
+				time.Sleep(time.Minute)
+				sv.wantProblem(l.t, c.want)
+			})
+		})
+	}
 }

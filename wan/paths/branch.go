@@ -1,12 +1,32 @@
 package paths
 
 import (
+	"net/netip"
+	"slices"
+	"strings"
+
 	"consul.internal/gossip"
 	"consul.internal/rpc/link"
 )
 
 // SetPool lets the gossip of the open WAN pool cross links with branches. Until then that gossip is dropped.
-func (p *Paths) SetPool(pool *gossip.Pool) { p.border.Store(pool.NewBorder()) }
+func (p *Paths) SetPool(pool *gossip.Pool) {
+	p.border.Store(pool.NewBorder(gossip.BorderDeps{IsBranch: p.deps.Links.IsBranch, UsedOutside: p.usedOutside, Send: p.sendToMember}))
+}
+
+func (p *Paths) usedOutside(datacenter, id string) bool {
+	return slices.ContainsFunc(p.table.Load().byID[strings.ToLower(id)], func(m *member) bool { return m.datacenter != datacenter })
+}
+
+func (p *Paths) sendToMember(to netip.AddrPort, data []byte) {
+	pk := packet{peer: to, data: data}
+	if to == p.cfg.Self {
+		p.put(pk)
+		return
+	}
+	ways, plain := p.onward(to, 0, true)
+	_ = p.send(pk, ways, plain) // packets may be lost
+}
 
 // inBranch reports whether this server belongs to a branch.
 func (p *Paths) inBranch() bool { return p.deps.Links.IsBranch(p.cfg.Datacenter) }
@@ -22,8 +42,8 @@ func (p *Paths) carries(l *link.Link, k kind) bool {
 	return !p.crosses(l) || k != kindServer && p.border.Load() != nil
 }
 
-func (p *Paths) neighbor(l *link.Link) gossip.Neighbor {
-	return gossip.Neighbor{Datacenter: l.Peer.Datacenter, Addr: l.Peer.Gossip, Branch: p.deps.Links.IsBranch(l.Peer.Datacenter)}
+func neighbor(l *link.Link) gossip.Neighbor {
+	return gossip.Neighbor{Datacenter: l.Peer.Datacenter, Addr: l.Peer.Gossip}
 }
 
 // export returns a packet's data as l carries it, or nil if the packet is dropped. l may be nil.
@@ -34,5 +54,5 @@ func (p *Paths) export(l *link.Link, data []byte) []byte {
 	case !p.carries(l, kindPackets):
 		return nil
 	}
-	return p.border.Load().Export(p.neighbor(l), data)
+	return p.border.Load().Export(neighbor(l), data)
 }

@@ -231,7 +231,7 @@ func (p *Paths) receive(c net.Conn, from netip.AddrPort, linked bool) {
 			return
 		}
 		if crosses {
-			pk.data, pk.deaf = p.border.Load().Import(p.neighbor(l), pk.data), false
+			pk.data, pk.deaf = p.border.Load().Import(neighbor(l), pk.data), false
 			if pk.data == nil {
 				continue
 			}

@@ -110,7 +110,7 @@ func (p *Paths) begin(ctx context.Context, way hop, h header) (net.Conn, error) 
 		return nil, errNoPath
 	}
 	if h.Kind == kindGossip && p.crosses(way.link) {
-		return p.border.Load().Dialed(p.neighbor(way.link), c), nil
+		return p.border.Load().Dialed(neighbor(way.link), c), nil
 	}
 	return c, nil
 }
@@ -149,7 +149,7 @@ func (p *Paths) serve(c net.Conn) {
 func (p *Paths) confirm(c net.Conn) net.Conn {
 	_, _ = c.Write([]byte{reached}) // on error, the next read fails too
 	if l := link.Carrying(c); p.crosses(l) {
-		return p.border.Load().Accepted(p.neighbor(l), c)
+		return p.border.Load().Accepted(neighbor(l), c)
 	}
 	return c
 }

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"consul.internal/gossip"
@@ -31,12 +32,13 @@ type table struct {
 	byGossip     map[netip.AddrPort]*member
 	byPlace      map[place]*member
 	byDatacenter map[string][]*member // live members only
+	byID         map[string][]*member // by node ID in lower case
 }
 
 // SetMembers replaces the known servers: the members of the WAN pool, and the servers in the LAN pool. A server of a duplicate
 // cluster stays reachable, but is never used as a hub or treated as a local server.
 func (p *Paths) SetMembers(pool []gossip.AgentMember, own []gossip.ServerMember, duplicate func(*gossip.ServerMember) bool) {
-	t := &table{map[netip.AddrPort]*member{}, map[place]*member{}, map[string][]*member{}}
+	t := &table{map[netip.AddrPort]*member{}, map[place]*member{}, map[string][]*member{}, map[string][]*member{}}
 	var remote []link.Server
 	for _, m := range pool {
 		sv := m.Server
@@ -50,6 +52,8 @@ func (p *Paths) SetMembers(pool []gossip.AgentMember, own []gossip.ServerMember,
 		if !gossip.IsPlaceholder(m.Addr) {
 			one.port = sv.Addr.String()
 		}
+		id := strings.ToLower(sv.ID)
+		t.byID[id] = append(t.byID[id], one)
 		if other := t.byGossip[one.gossip]; other == nil || !other.alive {
 			t.byGossip[one.gossip] = one
 		}
@@ -100,8 +104,8 @@ const maxHops = 4
 func (p *Paths) hops(to netip.AddrPort) (ways []hop, plain bool) {
 	t := p.table.Load()
 	m, placeholder := t.byGossip[to], gossip.IsPlaceholder(to.Addr())
-	// A failed member does not count, because a rebuilt hub may have its address under another name.
-	if l := p.deps.Links.To(to); l != nil && (m == nil || !m.alive || l.Peer.Datacenter == m.datacenter) {
+	// A link leads only to its certified datacenter. But a hub that was rebuilt under another name may have a failed member's address.
+	if l := p.deps.Links.To(to); l != nil && (m == nil || l.Peer.Datacenter == m.datacenter || !m.alive && !l.Incoming) {
 		return []hop{{link: l}}, false
 	}
 	switch own := m != nil && m.datacenter == p.cfg.Datacenter && !m.duplicate; {

@@ -1,0 +1,131 @@
+package gossip
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/hashicorp/serf/coordinate"
+	"github.com/hashicorp/serf/serf"
+)
+
+const (
+	// maxBranchProbes is how many probes of a branch's servers can wait for their answers.
+	maxBranchProbes = 128
+	// challengePause is the period in which a member is challenged at most once for each branch. A refutation worsens the member's
+	// health score, and its successful probes must have time to restore that.
+	challengePause = 5 * time.Second
+	// maxDistance is the largest accepted part of a branch's coordinate, in seconds. A prober moves its own coordinate by it.
+	maxDistance = 10
+)
+
+// openProbe is a probe that a branch has not answered yet.
+type openProbe struct {
+	seq, sourceSeq uint32
+	source         netip.AddrPort
+	expires        time.Time
+}
+
+// exportPing gives a probe a new number, and asks for the answer at this server. An ack has only a number that is easy to guess, so
+// a branch that could send acks freely could answer for a dead member.
+func (f *branchFilter) exportPing(msg []byte) []byte {
+	var in pingMessage
+	if !decode(msg[1:], &in) || !f.owns(in.Node) {
+		return nil
+	}
+	source, self := netip.AddrPortFrom(toAddr(in.SourceAddr), in.SourcePort), f.pool.Advertised()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.lastProbe++
+	f.probes[f.lastProbe%maxBranchProbes] = openProbe{f.lastProbe, in.SeqNo, source, time.Now().Add(f.pool.cfg.Timers.StreamTimeout)}
+	return pack(wirePing, pingMessage{SeqNo: f.lastProbe, Node: in.Node, SourceAddr: self.Addr().AsSlice(), SourcePort: self.Port()})
+}
+
+// returnAck sends the answer to an open probe to that probe's source.
+func (f *branchFilter) returnAck(msg []byte) {
+	var in ackMessage
+	if !decode(msg[1:], &in) {
+		return
+	}
+	f.mu.Lock()
+	probe := f.probes[in.SeqNo%maxBranchProbes]
+	f.probes[in.SeqNo%maxBranchProbes] = openProbe{}
+	f.mu.Unlock()
+	if probe.seq == in.SeqNo && time.Now().Before(probe.expires) {
+		f.send(probe.source, pack(wireAck, ackMessage{probe.sourceSeq, importCoordinate(in.Payload)}))
+	}
+}
+
+// importCoordinate returns the payload of an ack, or nil if it is no plausible coordinate.
+func importCoordinate(payload []byte) []byte {
+	var c coordinate.Coordinate
+	if len(payload) == 0 || !decode(payload[1:], &c) || !c.IsValid() || c.Error < 0 {
+		return nil
+	}
+	for _, part := range append([]float64{c.Height, c.Adjustment}, c.Vec...) {
+		if part < -maxDistance || part > maxDistance {
+			return nil
+		}
+	}
+	return pack(serf.PingVersion, c)
+}
+
+// importPing replaces the addresses in a probe: the answer goes to the link's peer, and an indirect probe to the named member.
+func (f *branchFilter) importPing(from Neighbor, msg []byte) []byte {
+	var in pingMessage
+	if !decode(msg[1:], &in) || ValidName(in.Node) != nil {
+		return nil
+	}
+	out := pingMessage{SeqNo: in.SeqNo, Node: in.Node, SourceAddr: from.Addr.Addr().AsSlice(), SourcePort: from.Addr.Port()}
+	if msg[0] == wireIndirectPing {
+		target, known := f.member(in.Node)
+		if !known {
+			return nil
+		}
+		out.Target, out.Port, out.Nack = target.addr.Addr().AsSlice(), target.addr.Port(), in.Nack
+	}
+	return pack(msg[0], out)
+}
+
+// challenge tells a live member, and nobody else, that it is suspected. The member refutes that with a higher incarnation, and only
+// such a message corrects a branch that has wrongly declared the member dead.
+//
+// A member whose incarnation has overflowed could refute nothing any more. The limit against that is the Unix time, because it keeps
+// growing: one branch could drive a member beyond a fixed limit, and so keep the other branches from challenging it.
+func (f *branchFilter) challenge(name string, incarnation uint32) {
+	m, _ := f.member(name)
+	if m.status == StatusAlive && int64(incarnation) <= time.Now().Unix() && f.challengeDue(name) {
+		f.send(m.addr, pack(wireSuspect, suspectMessage{incarnation, name, f.datacenter}))
+	}
+}
+
+func (f *branchFilter) challengeDue(name string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if time.Since(f.challengedSince) >= challengePause {
+		f.challenged, f.challengedSince = map[string]bool{}, time.Now()
+	}
+	due := !f.challenged[name]
+	f.challenged[name] = true
+	return due
+}
+
+// hasRestarted reports whether n describes another run of a member than the current one. A new run counts its incarnations from 1,
+// so the branch may be ignoring it.
+func (b *Border) hasRestarted(n nodeMessage) bool {
+	m, known := b.member(n.Name)
+	return known && m.start != parseStart(decodeTags(n.Meta))
+}
+
+// member returns the record of any member, including this server.
+func (b *Border) member(name string) (record, bool) {
+	p := b.pool
+	if name == p.cfg.Name {
+		return record{addr: p.Advertised(), start: p.tags.start(), status: StatusAlive}, true
+	}
+	p.filter.mu.Lock()
+	defer p.filter.mu.Unlock()
+	if r := p.filter.byName[name]; r != nil {
+		return *r, true
+	}
+	return record{}, false
+}
