@@ -82,7 +82,7 @@ func notice(c *call) string {
 		"drained": "The drain has started.", "undrained": "The drain has ended.",
 		"unsaved": "Not saved. The form says why.", "unchanged": "There was no change to save.",
 		"primary": "This is stored in the primary datacenter, and is edited there.",
-		"unnamed": "A key needs a name.",
+		"unnamed": "A key needs a name.", "cancelled": "The invitation was cancelled.",
 	}[c.q.Get("said")]
 }
 

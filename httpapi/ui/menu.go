@@ -44,6 +44,7 @@ func menu() []menuGroup {
 		{"Security", []section{
 			{"acls", "Access"},
 			{"intentions", "Intentions"},
+			{"machines", "Machines"},
 		}},
 	}
 }

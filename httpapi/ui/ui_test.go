@@ -166,6 +166,8 @@ func (w *world) Call(ctx context.Context, method string, in, out any) error {
 		w.names(func(n string) {
 			out.Changes = append(out.Changes, &history.Change{At: out.Now, Kind: history.Check, ID: n, Name: n, Node: n, Service: n, Detail: evil})
 		})
+	case *rpc.ObjectListReply:
+		out.Objects = w.objects(in.(*rpc.ObjectListRequest).Kind)
 	case *rpc.KeyFindReply:
 		w.names(func(n string) {
 			out.Keys = append(out.Keys, rpc.KeyPreview{Key: n, Session: n, Beginning: []byte(evil)})
@@ -335,7 +337,7 @@ func everyPage(name string) []string {
 		"dc1/acls/tester?resource=key&name=" + n, "dc1/acls/tokens?new", "dc1/acls/tokens/a?edit", "dc1/acls/roles/a?edit", "dc1/acls/policies/a?edit",
 		"dc1/drains", "dc1/drains?zone=" + n, "dc1/services/" + n + "/topology", "dc1/services/" + n + "/elsewhere",
 		"dc1/services/" + n + "/routing", "dc1/services/" + n + "/routing?index=1&w1=1&service1=" + n + "&dc1=" + n + "&failover=" + n,
-		"dc1/queries/a?edit", "dc1/config/a/b?edit", "dc1/intentions/a/b?edit",
+		"dc1/queries/a?edit", "dc1/config/a/b?edit", "dc1/intentions/a/b?edit", "dc1/machines", "dc1/machines/invitations",
 		"dc1/services?q=" + url.QueryEscape(name) + "&tag=&state=", "dc1/nothing?q=" + url.QueryEscape(name), n + "/services",
 	}
 }

@@ -36,7 +36,7 @@ func TestLook(t *testing.T) {
 		"intentions": "intentions?source=web&destination=db", "intention-new": "intentions?new", "tester": "acls/tester?resource=key&name=app/a",
 		"token": "acls/tokens/" + s.token + "?resource=key&name=top", "token-new": "acls/tokens?new", "policy": "acls/policies/" + s.policy,
 		"role": "acls/roles/" + s.role, "role-edit": "acls/roles/" + s.role + "?edit",
-		"query": "queries/" + s.query, "query-edit": "queries/" + s.query + "?edit",
+		"query": "queries/" + s.query, "query-edit": "queries/" + s.query + "?edit", "machines": "machines",
 	}
 	for _, p := range pages("../") {
 		if all[p.name] == "" {

@@ -1,0 +1,134 @@
+package ui
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/trust"
+	"consul.internal/rpc"
+)
+
+type machineRow struct{ *trust.Machine }
+
+func (r machineRow) Role() string {
+	if r.Server {
+		return roleTitle(trust.Server)
+	}
+	return roleTitle(trust.Client)
+}
+
+type invitationRow struct {
+	*trust.Invitation
+	Used int
+}
+
+// For says which machine the invitation enrols, as in "server of fra".
+func (r invitationRow) For() string {
+	return roleTitle(r.Role) + " of " + r.Site.Datacenter
+}
+
+func roleTitle(r trust.Role) string {
+	switch {
+	case r == trust.Client:
+		return "client agent"
+	case r.FoundsSite():
+		return "first server"
+	}
+	return string(r)
+}
+
+type machinesData struct {
+	filters
+	pager
+	Enrolled, Open  int // the numbers of machines and invitations, without the filter
+	ShowInvitations bool
+	Machines        []machineRow
+	Invitations     []invitationRow
+	Branch          bool // the page's datacenter is a branch, which cannot add sites
+	Machine, Site   inviteForm
+}
+
+// machines loads the enrolled machines or, on the second tab, the open invitations.
+func machines(c *call, pg *page) error {
+	d := &machinesData{filters: filtersOf(c), ShowInvitations: c.part(1) == "invitations"}
+	if c.part(1) != "" && !d.ShowInvitations {
+		return missing("This page does not exist.")
+	}
+	pg.Title, pg.Data, pg.samePath = "Machines", d, c.at[:min(len(c.at), 2)]
+	enrolled, err := readObjects[trust.Machine](c, pg, trust.KindMachines)
+	if err != nil {
+		return err
+	}
+	invitations, err := readObjects[trust.Invitation](c, pg, trust.KindInvitations)
+	if err != nil {
+		return err
+	}
+	usages := trust.Of(enrolled...).Usages()
+	// The leader deletes ended invitations only at its next pass.
+	invitations = slices.DeleteFunc(invitations, func(i *trust.Invitation) bool { return i.Refusal(usages[i.ID()], time.Now()) != nil })
+	d.Enrolled, d.Open = len(enrolled), len(invitations)
+	d.Branch = slices.ContainsFunc(enrolled, func(m *trust.Machine) bool { return m.Site.Branch && catalog.EqualFold(m.Site.Datacenter, c.dc) })
+	pg.MayWrite = c.allowed(acl.ACL, "", acl.Write) && c.allowed(acl.Operator, "", acl.Write)
+	if d.ShowInvitations {
+		d.listInvitations(c, invitations, usages)
+	} else {
+		d.listMachines(c, pg, enrolled)
+	}
+	return nil
+}
+
+func (d *machinesData) listMachines(c *call, pg *page, all []*trust.Machine) {
+	for _, m := range all {
+		if r := (machineRow{m}); matches(d.Search, m.Name, r.Role(), m.Site.Datacenter, m.Invitation) || matches(d.Search, m.Services...) {
+			d.Machines = append(d.Machines, r)
+		}
+	}
+	sortRows(c, pg, d.Machines, func(r machineRow, column string) string {
+		switch column {
+		case "role":
+			return r.Role()
+		case "datacenter":
+			return r.Site.Datacenter
+		case "enrolled":
+			return when(r.Enrolled)
+		}
+		return r.Name
+	})
+	d.Machines, d.pager = paginate(c, d.Machines, nodesPerPage)
+}
+
+func (d *machinesData) listInvitations(c *call, all []*trust.Invitation, usages map[string]trust.Usage) {
+	for _, i := range all {
+		r := invitationRow{i, usages[i.ID()].Machines}
+		if matches(d.Search, i.ID(), r.For(), i.Node) || matches(d.Search, i.Services...) {
+			d.Invitations = append(d.Invitations, r)
+		}
+	}
+	slices.SortStableFunc(d.Invitations, func(a, b invitationRow) int { return a.Expires.Compare(b.Expires) })
+	d.Invitations, d.pager = paginate(c, d.Invitations, nodesPerPage)
+}
+
+// readObjects returns the values of a generic kind. A server that is too old to know the kind has none.
+func readObjects[V any](c *call, pg *page, kind string) ([]*V, error) {
+	out, err := readLive(c, pg, rpc.ObjectList, &rpc.ObjectListRequest{ReadOptions: c.options(), Kind: kind})
+	if errors.Is(err, fault.NotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	values := make([]*V, len(out.Objects))
+	for i, o := range out.Objects {
+		values[i] = new(V)
+		if o == nil || json.Unmarshal(o.Value, values[i]) != nil {
+			return nil, fmt.Errorf("a server of %s has sent malformed %s: check that it runs a supported release", c.dc, kind)
+		}
+	}
+	return values, nil
+}
