@@ -12,14 +12,18 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"consul.internal/generic"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/intention"
 	"consul.internal/model/kv"
 	"consul.internal/model/query"
+	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/store"
+	"consul.internal/store/fsm"
 	"consul.internal/test/aclmatrix"
 	"consul.internal/test/harness"
 	"consul.internal/test/zones"
@@ -75,6 +79,7 @@ func newMatrix(t *testing.T, args ...string) *matrix {
 		"addr": m.addr, "root": rootToken, "key": key, "otherkey": other, "nobody": matrixNobody, "n1": matrixNode, "pem": publicKey(t),
 	}
 	m.makeAccess()
+	m.makeEnrolment()
 	m.reset()
 	if _, _, err := m.client.Event().Fire(&api.UserEvent{Name: "e"}, nil); err != nil {
 		t.Fatal(err)
@@ -128,6 +133,15 @@ func (m *matrix) makeAccess() {
 		"blocked": blocked.AccessorID,
 	} {
 		m.things[name] = id
+	}
+}
+
+// makeEnrolment stores a machine and an invitation directly, because the server is not enrolled.
+func (m *matrix) makeEnrolment() {
+	m.t.Helper()
+	for _, kind := range []string{trust.KindMachines, trust.KindInvitations} {
+		o := generic.Object{Kind: kind, Level: capability.Continuity, Name: "kept", Value: []byte(`{"Services": ["kept"]}`)}
+		good(m.Store().ChangeObject(m.t.Context(), &fsm.ChangeObject{Object: o}))(m.t)
 	}
 }
 
