@@ -51,7 +51,7 @@ func TestAdvertiseReconnect(t *testing.T) {
 }
 
 // TestClusterMistakes checks the errors for full_copy, session_ttl_min,
-// advertise_reconnect_timeout and enable_agent_tls_for_checks.
+// advertise_reconnect_timeout, enable_agent_tls_for_checks and identity_dir.
 func TestClusterMistakes(t *testing.T) {
 	for text, want := range map[string]string{
 		`full_copy { memory_mb = 1025 }`:                          "full_copy.memory_mb cannot be 1025: use 0 to 1024",
@@ -63,6 +63,8 @@ func TestClusterMistakes(t *testing.T) {
 		`advertise_reconnect_timeout = "-1s"`:                     "advertise_reconnect_timeout cannot be -1s. Must be 0s or more",
 		`server = true advertise_reconnect_timeout = "15m"`:       "advertise_reconnect_timeout is for clients only",
 		`tls { defaults { enable_agent_tls_for_checks = true } }`: "enable_agent_tls_for_checks",
+		`identity_dir = "i"`:                                      "identity_dir needs acl.enabled",
+		`identity_dir = "i" encrypt_verify_incoming = false`:      "identity_dir needs encrypted gossip",
 	} {
 		if _, _, err := Load([]string{"-data-dir=d", "-hcl", text}, testHost()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", text, err)

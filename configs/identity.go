@@ -16,6 +16,10 @@ func (r *resolver) identity(s *Settings) {
 	if !s.ACL.Enabled {
 		r.errorf(key, "%s needs acl.enabled, because everybody could invite machines otherwise", key)
 	}
+	if !s.Gossip.VerifyIncoming || !s.Gossip.VerifyOutgoing {
+		r.errorf(key, "%s needs encrypted gossip, or a revoked machine could go on gossiping: "+
+			"remove encrypt_verify_incoming and encrypt_verify_outgoing", key)
+	}
 	if s.Gossip.Key != "" {
 		r.warnf("encrypt", "encrypt has no effect, because an enrolled agent gets its gossip keys from the servers: remove it")
 	}

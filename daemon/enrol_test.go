@@ -45,6 +45,12 @@ func TestEnrolTwoDatacenters(t *testing.T) {
 		mustSucceed(f.t, err)
 		_, err = f.request("ams-c", f.root, "PUT /v1/enrolment/invite", `{"Role": "branch", "Site": "AMS"}`)
 		f.wantRefusal(err, "datacenter ams exists already")
+		const local = "10ca1000-0000-4000-8000-000000000001"
+		f.must("fra1", "PUT /v1/acl/token", `{"SecretID": "`+local+`", "Local": true, "Policies": [{"Name": "global-management"}]}`)
+		for route, body := range map[string]string{"invite": `{"Role": "branch", "Site": "a"}`, "revoke": `{"Site": "ams"}`, "replace-root": ""} {
+			_, err = f.request("fra1", local, "PUT /v1/enrolment/"+route, body)
+			f.wantRefusal(err, "needs a global token")
+		}
 		for key, n := range f.nodes {
 			id, log := f.identity(key), fmt.Sprint(n.logs.All())
 			for _, secret := range slices.Concat(id.Secrets().All(), id.Ledger.LAN.Keys, []string{f.root, fra.Password()}) {
