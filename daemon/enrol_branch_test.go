@@ -63,6 +63,7 @@ func TestMachineBorrowsDNSToken(t *testing.T) {
 		f.wantText("ams-c", f.root, "GET /v1/health/node/printer?dc=fra", checkPassword)
 		f.wantDenied("ams-c", own.DNS, "GET /v1/health/node/printer?dc=fra&filter=Definition.Body==a", "", "cannot use a filter")
 		f.wantDenied("ams-c", own.DNS, "GET /v1/query?dc=fra", "", "ACL not found")
+		f.must("ams1", "PUT /v1/acl/token/"+own.Accessors().Agent, `{"Local": true, "NodeIdentities": [{"NodeName": "ams-c", "Datacenter": "ams"}]}`)
 		for _, token := range []string{own.Agent, f.createToken("ams", `"Local": true, `+namesRights).SecretID} {
 			f.wantDenied("ams-c", token, "GET /v1/catalog/nodes?dc=fra", "", "ACL not found")
 		}
@@ -115,6 +116,11 @@ func TestBranchResolvesAndIsManaged(t *testing.T) {
 		f.must("fra1", "PUT /v1/dns/zones/example.org", "")
 		f.wantText("shop-c", own.Secrets().ReadOnly, "GET /v1/dns/zones", "example.org")
 		f.wantNoFaults("shop1")
+		for at, token := range map[string]string{"shop-c": f.root, "fra1": f.identity("fra1").Secrets().ReadOnly} {
+			if reply := f.wantText(at, token, "GET /v1/internal/dns/unanswered", ""); strings.Contains(reply, "datacenter ams") {
+				f.t.Errorf("doctor at %s would report %s", at, reply)
+			}
+		}
 
 		for _, line := range []string{"PUT /v1/kv/a", "GET /v1/kv/a", "GET /v1/session/list", "GET /v1/operator/raft/configuration",
 			"GET /v1/operator/federation/status", "GET /v1/acl/tokens"} {
@@ -127,7 +133,9 @@ func TestBranchResolvesAndIsManaged(t *testing.T) {
 		f.must("fra1", "DELETE /v1/acl/token/"+reader.AccessorID, "")
 		f.wantDenied("fra1", reader.SecretID, "GET /v1/catalog/nodes?dc=shop", "", "ACL not found")
 
-		for _, stranger := range []string{"", own.Secrets().Agent, f.createToken("shop", `"Local": true, `+namesRights).SecretID} {
+		local := f.createToken("shop", `"Local": true, `+namesRights)
+		time.Sleep(time.Second) // until both servers have the token
+		for _, stranger := range []string{"", local.SecretID} {
 			f.wantDenied("shop-c", stranger, "GET /v1/catalog/nodes?dc=fra", "", "may read all services and nodes")
 			f.wantDenied("shop-c", stranger, "GET /v1/acl/policies?dc=fra", "", "shop is a branch")
 		}
@@ -155,6 +163,7 @@ func TestBranchRestartsWhileCutOff(t *testing.T) {
 		f.enrol("shop-c", trust.Client, "shop")
 		f.wantNode("shop-c", "fra1", "fra")
 		server, client, own := f.nodes["shop1"], f.nodes["shop-c"], f.identity("shop-c").Secrets()
+		f.wantText("shop-c", own.ReadOnly, "GET /v1/catalog/nodes", "shop1") // this token needs a replicated policy
 		f.net.Cut(server.ip, f.nodes["fra1"].ip)
 		mustSucceed(f.t, f.stop(client), f.stop(server), f.start(server), f.start(client))
 		f.wantWeb("shop-c", "shop1", "shop")
@@ -192,13 +201,16 @@ func TestBranchFollowsItsHub(t *testing.T) {
 		mustSucceed(f.t, f.stop(f.nodes["fra1"]), f.stop(f.nodes["shop1"]), f.start(f.nodes["shop1"]))
 		f.must("ams2", "PUT /v1/kv/a?dc=shop", "")
 		f.wantWeb("ams2", "shop1", "shop")
-		f.must("ams1", "PUT /v1/operator/federation/promote", "")
+		if outcome := f.must("ams1", "PUT /v1/operator/federation/promote", ""); strings.Contains(outcome, "shop") {
+			f.t.Errorf("the branch has had a say in the promotion: %s", outcome)
+		}
 		follows("ams")
 
 		mustSucceed(f.t, f.start(f.nodes["fra1"]))
 		f.wantText("fra1", f.root, "GET /v1/acl/policies", "written-in-ams")
 		f.must("fra1", "PUT /v1/operator/federation/promote", `{"Handover": true}`)
 		follows("fra")
+		f.net.HealAll()
 		f.wantNoFaults("shop1")
 	})
 }

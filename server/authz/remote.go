@@ -15,10 +15,7 @@ func ofMachine(t *acl.Token) bool { return trust.AccessorOf(t.SecretID) == t.Acc
 
 // MayBorrow reports whether secret is a machine's local token that may read all names of a remote datacenter.
 func (r *Authorizer) MayBorrow(ctx context.Context, datacenter, secret string) bool {
-	if t := r.store.State().ACLs(nil).TokenBySecret(secret); t == nil || !t.Local {
-		return false
-	}
-	return r.RequireAllNames(ctx, datacenter, secret) == nil
+	return r.OfLocalMachine(secret) && r.RequireAllNames(ctx, datacenter, secret) == nil
 }
 
 // RequireAllNames returns an error unless secret is a global token or a machine's, and may read all names of a remote datacenter.
@@ -51,4 +48,10 @@ func (r *Authorizer) unlessMissed(secret string, err error) error {
 		return fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	return err
+}
+
+// OfLocalMachine reports whether secret is a local token of an enrolled machine.
+func (r *Authorizer) OfLocalMachine(secret string) bool {
+	t := r.store.State().ACLs(nil).TokenBySecret(secret)
+	return t != nil && t.Local && ofMachine(t)
 }

@@ -118,7 +118,7 @@ func (s *Ops) unansweredAnywhere(ctx context.Context, v *authz.Filter, token str
 	ctx, cancel := context.WithTimeout(ctx, rpc.OverviewWait)
 	defer cancel()
 	var remote []string
-	if !s.InBranch() {
+	if !s.InBranch() && !s.OfLocalMachine(token) { // the other datacenters would always refuse these
 		remote = s.deps.Federated()
 	}
 	replies := make([]*rpc.UnansweredReply, len(remote)+1)
