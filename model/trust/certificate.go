@@ -34,6 +34,9 @@ func isIntermediate(c *x509.Certificate) bool {
 	return hasUnit(c, unitDatacenter) || hasUnit(c, unitBranch)
 }
 
+// IsEnrolled reports whether a chain has the intermediate of a site. It verifies nothing.
+func IsEnrolled(chain []*x509.Certificate) bool { return slices.ContainsFunc(chain, isIntermediate) }
+
 // Certify returns the chain of a machine: a new leaf, the site's intermediate, and all roots from the newest to the oldest.
 // The leaf has what is needed to record the machine again.
 func (l *Ledger) Certify(m *Machine, public crypto.PublicKey, now time.Time) ([][]byte, error) {
