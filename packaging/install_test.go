@@ -79,6 +79,7 @@ func TestDebian(t *testing.T) {
 		"/etc/consul.d":                                    "drwxr-x--- root:consul",
 		"/etc/consul.d/agent.hcl":                          "-rw-r----- root:consul",
 		"/var/lib/consul":                                  "drwx------ consul:consul",
+		"/var/lib/consul-identity":                         "drwx------ consul:consul",
 		"/var/lib/consul-snapshots":                        "drwx------ consul:consul",
 		"/usr/lib/systemd/system/consul@.service":          "-rw-r--r-- root:root",
 		"/usr/share/man/man1/consul-doctor.1.gz":           "-rw-r--r-- root:root",

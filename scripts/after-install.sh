@@ -8,4 +8,4 @@ for file in /etc/consul.d /etc/consul.d/agent.hcl; do # another group than root 
 	if [ -e "$file" ]; then chown --from=root:root :consul "$file"; fi
 done
 if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
-echo "installed; start it with: systemctl enable --now consul"
+echo "installed; run \"consul init\" or \"consul enroll\", or start a local server with: systemctl enable --now consul"

@@ -19,7 +19,7 @@ if ! getent passwd consul >/dev/null; then
 fi
 # Only what is missing is made: owners, groups and modes that an operator has changed
 # stay. What belongs to root:root is new, and the agent must be able to read it.
-for dir in /var/lib/consul /var/lib/consul-snapshots; do
+for dir in /var/lib/consul /var/lib/consul-snapshots /var/lib/consul-identity; do
 	[ -d "$dir" ] || install -d -m 0700 -o consul -g consul "$dir"
 done
 for file in /etc/consul.d /etc/consul.d/*.hcl /etc/consul.d/*.json; do
@@ -60,5 +60,6 @@ if [ -d /run/systemd/system ]; then
 	fi
 fi
 if [ -z "$upgrade" ]; then
-	echo "consul is installed. Look at /etc/consul.d/agent.hcl, then: systemctl enable --now consul"
+	echo "consul is installed. Start a secure cluster with \"consul init\", or join one with \"consul enroll\"."
+	echo "For a server that only this machine reaches, look at /etc/consul.d/agent.hcl, then: systemctl enable --now consul"
 fi

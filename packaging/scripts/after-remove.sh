@@ -10,5 +10,8 @@ remove | purge | 0)
 	if [ "$1" != remove ] && [ -d /var/lib/consul ]; then
 		echo "consul is removed; its data are still in /var/lib/consul, and backups in /var/lib/consul-snapshots (user consul)"
 	fi
+	if [ "$1" != remove ] && [ -e /var/lib/consul-identity/identity.json ]; then
+		echo "this machine is still enrolled: revoke it, and delete /var/lib/consul-identity, /etc/consul.token and /etc/consul.d/enrolment.hcl"
+	fi
 	;;
 esac
