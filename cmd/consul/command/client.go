@@ -76,6 +76,7 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 			return nil, Failure("Error connecting to Consul agent: Error loading token file %s : %s", cfg.TokenFile, err)
 		}
 	}
+	useSavedToken(cfg, RootTokenFile)
 	// Hide the token file from the API client. It would read the file again, and would let CONSUL_HTTP_TOKEN_FILE override -token.
 	defer unsetEnv(api.HTTPTokenFileEnvName)()
 	cfg.TokenFile = ""

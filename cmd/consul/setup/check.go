@@ -1,0 +1,105 @@
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"consul.internal/configs"
+	"consul.internal/internal/durable"
+	"consul.internal/model/trust"
+)
+
+// checkNew returns an error unless the machine can become a new agent. allowed says which keys its files may have.
+func (s *setup) checkNew(allowed func(key string) bool) (err error) {
+	if s.node == "" {
+		if s.node, err = os.Hostname(); err != nil {
+			return err
+		}
+	}
+	if err := trust.CheckName(s.node); err != nil {
+		return fmt.Errorf("%w, with -node", err)
+	}
+	if err := cmp.Or(s.checkFiles(allowed), s.checkWritable(), s.checkBind()); err != nil {
+		return err
+	}
+	if raft := filepath.Join(s.dataDir, "raft"); !s.packaged && exists(raft) { // no unit can stop that server
+		lock, err := durable.LockDir(raft)
+		return cmp.Or(err, lock.Unlock())
+	}
+	return nil
+}
+
+func (l *layout) checkWritable() error {
+	for _, dir := range []string{l.configDir, l.dataDir, l.identityDir} {
+		if err := unix.Access(dir+"/.", unix.W_OK); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("the directory %s cannot be written (%w): check its owner and its file system", dir, err)
+		}
+	}
+	return nil
+}
+
+func (l *layout) checkFiles(allowed func(key string) bool) error {
+	entries, err := os.ReadDir(l.configDir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, e := range entries {
+		path, format := filepath.Join(l.configDir, e.Name()), strings.ToLower(filepath.Ext(e.Name()))
+		if e.Name() == configName || format != ".hcl" && format != ".json" || e.Name() == "agent.hcl" && l.hasDefaultServer() {
+			continue
+		}
+		keys, err := keysOf(path)
+		if err != nil {
+			return err
+		}
+		if keys = slices.DeleteFunc(keys, allowed); len(keys) > 0 {
+			return fmt.Errorf(`this machine has a configuration already, because %s sets %s: move that file away, `+
+				`or see "An existing cluster" in docs/enrolment.md`, path, strings.Join(keys, ", "))
+		}
+	}
+	// The files may need a server or a client agent, and the role is not known yet.
+	if len(entries) == 0 || l.validate("server = true") == nil {
+		return nil
+	}
+	return l.validate("server = false")
+}
+
+func (l *layout) validate(role string) error {
+	keys := []string{role, "bootstrap_expect = 0", fmt.Sprintf("data_dir = %q", l.dataDir)}
+	_, _, err := configs.Resolve(&configs.Input{Files: []string{l.configDir}, Fragments: keys, CheckOnly: true}, configs.SystemHost())
+	return err
+}
+
+// keysOf returns the keys to which a file gives another value than the default.
+func keysOf(path string) ([]string, error) {
+	defaults, _ := configs.Merge(nil) // only files can fail
+	file, err := configs.Merge([]string{path})
+	return defaults.Changed(file), err
+}
+
+// hasDefaultServer reports whether agent.hcl is the package's. It compares values, because the comments differ between releases.
+func (l *layout) hasDefaultServer() bool {
+	path := filepath.Join(l.configDir, "agent.hcl")
+	keys, _ := keysOf(path) // Validate fails too
+	s, _, err := configs.Validate([]string{path}, "", configs.SystemHost())
+	return err == nil && slices.Equal(keys, []string{"bind_addr", "bootstrap_expect", "data_dir", "server"}) &&
+		s.Server.Bootstrap && s.Addresses.Bind.IsLoopback()
+}
+
+// leavesClusterOpen reports whether a key says nothing about the machine's cluster or its role there.
+func leavesClusterOpen(key string) bool {
+	return !slices.ContainsFunc([]string{
+		"acl.enabled", "acl.default_policy", "auto_encrypt", "bind_addr", "bootstrap", "data_dir", "datacenter", "domain", "encrypt",
+		"identity_dir", "node_name", "primary_datacenter", "restore", "retry_join", "server", "start_join", "tls.internal_rpc",
+	}, func(name string) bool {
+		return key == name || strings.HasPrefix(key, name+".") || strings.HasPrefix(key, name+"_")
+	})
+}

@@ -1,0 +1,98 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"consul.internal/agent/identity"
+	"consul.internal/cmd/consul/command"
+	"consul.internal/model/trust"
+)
+
+// initRun is one run of "consul init".
+type initRun struct {
+	*setup
+	caFile, keyFile  string
+	archive, primary string
+	join             command.List
+}
+
+func initCommand(a *command.App) *command.Command {
+	c := a.New("consul init [options]", "Makes this machine the first server of a secure cluster",
+		`Sets up a server with TLS, a gossip key, default deny, DNS and the web UI. It writes
+/etc/consul.d/enrolment.hcl, starts the unit, and waits until DNS answers. The management
+token goes into /etc/consul.token, which root's commands then use.
+
+    $ sudo consul init -datacenter=fra
+
+The package's default server keeps its data. Any other configuration is refused. A second
+run changes nothing. Add machines with "consul invite"; see docs/enrolment.md.`)
+	r := &initRun{setup: newSetup(c)}
+	c.Flags.StringVar(&r.datacenter, "datacenter", "", "Name of the datacenter. Default: dc1.")
+	c.Flags.StringVar(&r.caFile, "ca", "", "With -existing: PEM file with the cluster's CA, or with an intermediate of it.")
+	c.Flags.StringVar(&r.keyFile, "key", "", "With -existing: PEM file with the private key for -ca.")
+	c.Flags.StringVar(&r.archive, "restore", "", "Rebuild a site that has lost all servers from this snapshot. Its former servers are revoked.")
+	c.Flags.StringVar(&r.primary, "primary", "", "With -restore: the primary datacenter. Required if there are several sites.")
+	c.Flags.Var(&r.join, "join", "With -restore: a server of another datacenter, or for a branch the hub as HOST:PORT. May be repeated.")
+	for _, name := range []string{"ca", "key"} {
+		c.Requires("existing", name)
+		c.Requires(name, "existing")
+	}
+	c.Requires("primary", "restore")
+	c.Requires("join", "restore")
+	c.Exclusive("existing", "restore", "datacenter")
+	c.Do = func(args []string) error {
+		if err := command.NoArguments(args); err != nil {
+			return err
+		}
+		r.datacenter = strings.ToLower(r.datacenter)
+		if err := r.run(context.Background(), r.create); err != nil {
+			return command.Failure("Error: %s", err)
+		}
+		return nil
+	}
+	return c
+}
+
+func (r *initRun) create(ctx context.Context) (err error) {
+	if now := time.Now(); now.Year() < 2000 {
+		return fmt.Errorf("this machine's clock says %s, so its certificates would be invalid: set the clock", now.Format(time.DateOnly))
+	}
+	if r.existing {
+		return r.adopt()
+	}
+	if r.bind == "" {
+		if r.bind, err = defaultBind(); err != nil {
+			return err
+		}
+	}
+	if r.archive != "" {
+		return r.restore(ctx)
+	}
+	return r.found()
+}
+
+// found sets up the first server of a new federation.
+func (r *initRun) found() error {
+	if err := r.checkNew(func(string) bool { return false }); err != nil {
+		return err
+	}
+	switch {
+	case exists(r.configFile()) && !exists(r.progressFile):
+		return fmt.Errorf(`%s exists, but the machine's identity is lost: see "Enrol a machine again" in docs/enrolment.md`, r.configFile())
+	case exists(filepath.Join(r.dataDir, "raft")) && !r.hasDefaultServer():
+		return fmt.Errorf(`%s has the data of another server: move it away, or see "An existing cluster" in docs/enrolment.md`, r.dataDir)
+	}
+	id, err := trust.Found(trust.Founding{Name: r.node, Datacenter: cmp.Or(r.datacenter, "dc1"), Domain: "consul"}, time.Now())
+	if err != nil {
+		return err
+	}
+	if err := r.saveProgress(progress{}); err != nil {
+		return err
+	}
+	return r.install(&identity.Enrolled{Identity: id, Primary: id.Self.Site.Datacenter}, "")
+}

@@ -1,0 +1,182 @@
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"consul.internal/agent/identity"
+	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/durable"
+	"consul.internal/model/trust"
+)
+
+const (
+	// configName sorts after the package's agent.hcl, and so overrides it.
+	configName = "enrolment.hcl"
+	// formerPrefix begins the names of what was moved aside.
+	formerPrefix = "former-"
+	// sameOwner is the ID with which chown leaves the user or group as it is.
+	sameOwner = -1
+)
+
+// layout says where a machine has its files.
+type layout struct {
+	packaged                        bool // the package's unit runs the agent
+	configDir, dataDir, identityDir string
+	tokenFile, progressFile         string
+	uid, gid                        int // of the agent
+
+	lock    *os.File
+	created bool // the locked directory is new
+}
+
+// openLayout returns the layout below dir, or the package's if dir is empty. It locks out other runs until close.
+func openLayout(dir string) (*layout, error) {
+	if dir == "" {
+		return openPackage()
+	}
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return nil, err
+	}
+	l := &layout{
+		configDir: dir + "/config", dataDir: dir + "/data", identityDir: dir + "/identity", tokenFile: dir + "/token",
+		progressFile: dir + "/enrolling", uid: sameOwner, gid: sameOwner, created: !exists(dir),
+	}
+	if err := os.MkdirAll(dir, durable.DirMode); err != nil {
+		return nil, fmt.Errorf("%w: give another -dir", err)
+	}
+	return l, l.lockDir(dir)
+}
+
+func openPackage() (*layout, error) {
+	if os.Geteuid() != 0 {
+		return nil, errors.New("only root can set up the package's agent: use sudo, or give a directory with -dir")
+	}
+	l := &layout{
+		packaged: true, configDir: "/etc/consul.d", dataDir: "/var/lib/consul", identityDir: "/var/lib/consul-identity",
+		tokenFile: command.RootTokenFile, progressFile: "/etc/consul.enrolling",
+	}
+	if _, err := exec.LookPath("systemctl"); err != nil || !exists("/run/systemd/system") {
+		return nil, errors.New("systemd does not run on this machine: give a directory with -dir, and start the agent yourself")
+	}
+	agent, err := user.Lookup("consul")
+	if err != nil || !exists(l.configDir) {
+		return nil, fmt.Errorf("the user consul or %s is missing: install the package, or give a directory with -dir", l.configDir)
+	}
+	l.uid, _ = strconv.Atoi(agent.Uid) // both are numbers on Unix
+	l.gid, _ = strconv.Atoi(agent.Gid)
+	return l, l.lockDir(l.configDir)
+}
+
+func (l *layout) lockDir(dir string) (err error) {
+	if l.lock, err = os.Open(dir); err != nil {
+		return err
+	}
+	if err := syscall.Flock(int(l.lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		return errors.Join(fmt.Errorf(`another "consul init" or "consul enroll" uses %s (%w): wait for it`, dir, err), l.lock.Close())
+	}
+	return nil
+}
+
+func (l *layout) close() {
+	if l.created {
+		_ = os.Remove(l.lock.Name()) // succeeds only if the run has left no files
+	}
+	_ = l.lock.Close() // nothing was written
+}
+
+func (l *layout) configFile() string { return filepath.Join(l.configDir, configName) }
+
+// save writes the configuration, and then the identity.
+func (l *layout) save(config string, id *trust.Identity) error {
+	config = "# Written by \"consul init\" or \"consul enroll\"; see docs/enrolment.md. It overrides agent.hcl.\n\n" + config
+	if err := durable.MkdirAll(l.configDir); err != nil {
+		return err
+	}
+	if err := writeAs(l.configFile(), strings.NewReader(config), 0o640, sameOwner, l.gid); err != nil {
+		return err
+	}
+	return l.saveIdentity(id)
+}
+
+func (l *layout) saveIdentity(id *trust.Identity) error {
+	if err := durable.MkdirAll(l.identityDir); err != nil {
+		return err
+	}
+	// The directory is taken from the agent's user meanwhile, who could otherwise replace the file by a link before the chown.
+	if err := cmp.Or(os.Chown(l.identityDir, os.Geteuid(), sameOwner), os.Chmod(l.identityDir, durable.DirMode)); err != nil {
+		return err
+	}
+	err := identity.Save(l.identityDir, id)
+	if err == nil {
+		err = os.Lchown(filepath.Join(l.identityDir, identity.File), l.uid, l.gid)
+	}
+	return cmp.Or(err, os.Chown(l.identityDir, l.uid, l.gid))
+}
+
+// writeAs is durable.WriteFile with a mode and an owner. It sets both on the open file, and so follows no link.
+func writeAs(path string, content io.Reader, mode fs.FileMode, uid, gid int) error {
+	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".tmp-*")
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, content)
+	if err = cmp.Or(err, f.Chown(uid, gid), f.Chmod(mode), f.Sync(), f.Close()); err == nil {
+		err = durable.Rename(f.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, durable.Remove(f.Name()))
+	}
+	return nil
+}
+
+// moveData moves the data into a subdirectory, because data_dir may be a mount point. It returns "" if there is no data.
+func (l *layout) moveData() (to string, _ error) {
+	if err := cmp.Or(durable.MkdirAll(l.dataDir), os.Chown(l.dataDir, l.uid, l.gid)); err != nil {
+		return "", err
+	}
+	data, err := os.OpenRoot(l.dataDir) // the agent's user may have put links there
+	if err != nil {
+		return "", err
+	}
+	defer data.Close()
+	entries, err := fs.ReadDir(data.FS(), ".")
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
+		return strings.HasPrefix(e.Name(), formerPrefix) || e.Name() == "lost+found"
+	})
+	if err != nil || len(entries) == 0 {
+		return "", err
+	}
+	to = formerName()
+	if err := data.Mkdir(to, durable.DirMode); err != nil {
+		return "", err
+	}
+	dir, err := data.OpenFile(to, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return "", err
+	}
+	for _, e := range entries {
+		err = cmp.Or(err, data.Rename(e.Name(), filepath.Join(to, e.Name())))
+	}
+	return filepath.Join(l.dataDir, to), cmp.Or(err, dir.Chown(l.uid, l.gid), dir.Sync(), dir.Close())
+}
+
+func formerName() string { return formerPrefix + time.Now().UTC().Format("20060102-150405.000") }
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}

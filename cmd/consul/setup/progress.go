@@ -1,0 +1,38 @@
+package setup
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"consul.internal/internal/durable"
+)
+
+// progress is on the disk from a run's first change until its agent works. "consul init" leaves the fields empty.
+type progress struct {
+	Key []byte // which the servers may have recorded
+	// Invitation is set if the command has created one by itself, which the user therefore cannot give again.
+	Invitation string
+}
+
+func (l *layout) loadProgress() (p progress, _ error) {
+	data, err := os.ReadFile(l.progressFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return p, nil
+	}
+	if err = cmp.Or(err, json.Unmarshal(data, &p)); err != nil {
+		return p, fmt.Errorf("could not read %s, which an interrupted run has left (%w): delete it", l.progressFile, err)
+	}
+	return p, nil
+}
+
+func (l *layout) saveProgress(p progress) error {
+	data, err := json.Marshal(p)
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(l.progressFile, data)
+}

@@ -1,0 +1,154 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/agent/identity"
+	"consul.internal/cmd/consul/command"
+	"consul.internal/configs"
+	"consul.internal/internal/durable"
+	"consul.internal/internal/sleep"
+	"consul.internal/model/trust"
+)
+
+// startTimeout is how long the started agent gets to join its cluster.
+const startTimeout = 90 * time.Second
+
+func systemctl(ctx context.Context, verb, unit string) error {
+	if out, err := exec.CommandContext(ctx, "systemctl", verb, unit).CombinedOutput(); err != nil {
+		return fmt.Errorf(`"systemctl %s %s" failed (%s): see "journalctl -u %[2]s", and repeat this command`,
+			verb, unit, cmp.Or(strings.Join(strings.Fields(string(out)), " "), err.Error()))
+	}
+	return nil
+}
+
+// clearData stops the agent and moves its data aside, because that belongs to another cluster or identity.
+func (s *setup) clearData(ctx context.Context) error {
+	if s.packaged {
+		if err := systemctl(ctx, "stop", "consul"); err != nil {
+			return err
+		}
+	}
+	to, err := s.moveData()
+	if to != "" {
+		s.Say("The former data is now in %s.", to)
+	}
+	return err
+}
+
+// start runs the agent with the saved files, and prints the next steps.
+func (s *setup) start(ctx context.Context) error {
+	id, err := identity.Load(s.identityDir)
+	if err != nil {
+		return err
+	}
+	settings, err := s.settings()
+	if err != nil {
+		return err
+	}
+	s.Say("This machine is %s, at %s.", describe(&id.Self), settings.Addresses.AdvertiseLAN)
+	if s.packaged {
+		err = s.startUnit(ctx, id, settings)
+	} else {
+		s.sayHowToStart(id, settings)
+	}
+	if err != nil {
+		return err
+	}
+	if err := durable.Remove(s.progressFile); err != nil {
+		return err
+	}
+	s.sayNextSteps(id)
+	return nil
+}
+
+func (s *setup) startUnit(ctx context.Context, id *trust.Identity, settings *configs.Settings) error {
+	if err := cmp.Or(systemctl(ctx, "restart", "consul"), systemctl(ctx, "enable", "consul")); err != nil {
+		return err
+	}
+	if s.existing {
+		return s.awaitCluster(ctx, id, settings)
+	}
+	if len(settings.Addresses.DNS) == 0 {
+		return nil
+	}
+	at, name := settings.Addresses.DNS[0], id.Self.Name+".node."+id.Self.Site.Datacenter+"."+id.Ledger.Domain
+	agent := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, at.String())
+	}}
+	err := await(ctx, func(ctx context.Context) error {
+		addrs, _ := agent.LookupHost(ctx, name+".") // the error would name the server in resolv.conf
+		if !slices.Contains(addrs, settings.Addresses.AdvertiseLAN.String()) {
+			return errors.New("its DNS does not answer " + name)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	s.Say("DNS answers: dig @%s -p %d %s", at.Addr(), at.Port(), name)
+	return s.resolver.apply(ctx, at, id.Ledger.Domain)
+}
+
+// await repeats try until it succeeds.
+func await(ctx context.Context, try func(context.Context) error) error {
+	limit, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	for {
+		err := try(limit)
+		if err == nil {
+			return nil
+		}
+		if command.HTTPStatus(err) == http.StatusForbidden || !sleep.For(limit, 200*time.Millisecond) {
+			return fmt.Errorf(`the agent is enrolled and runs, but %w: run "consul doctor", and then repeat this command`, err)
+		}
+	}
+}
+
+func (s *setup) sayHowToStart(id *trust.Identity, settings *configs.Settings) {
+	switch {
+	case !s.existing:
+		s.Say("Start the agent:\n    consul agent -config-dir=%s", s.configDir)
+		s.Say("Other commands need:\n    export CONSUL_HTTP_ADDR=%s CONSUL_HTTP_TOKEN_FILE=%s", httpAddress(settings), s.tokenFile)
+	case mustLead(id):
+		s.Say(`Restart the agent. Then make it the leader with "consul operator raft transfer-leader -id=ID".`)
+	default:
+		s.Say("Restart the agent.")
+	}
+}
+
+func (s *setup) sayNextSteps(id *trust.Identity) {
+	if id.Management == "" {
+		s.Say(`"consul doctor" checks this machine.`)
+		return
+	}
+	sudo := ""
+	if s.packaged {
+		sudo = "sudo "
+		s.Say("The web UI is at http://127.0.0.1:8500/ui/.")
+	}
+	s.Say(`The management token is in %s. Keep a copy in a safe place.
+
+To add a machine, run one of these commands here, and then "%[2]sconsul enroll" there:
+    %[2]sconsul invite                        # a client agent
+    %[2]sconsul invite -server                # one more server
+    %[2]sconsul invite -new-datacenter=NAME   # the first server of another datacenter
+    %[2]sconsul invite -branch=NAME           # a site that only dials out, and is trusted less`, s.tokenFile, sudo)
+}
+
+// httpAddress returns "" if the agent has no plain HTTP port.
+func httpAddress(s *configs.Settings) string {
+	if len(s.Addresses.HTTP) == 0 {
+		return ""
+	}
+	return s.Addresses.HTTP[0].String()
+}
