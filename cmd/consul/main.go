@@ -26,11 +26,13 @@ import (
 	"consul.internal/cmd/consul/keyring"
 	"consul.internal/cmd/consul/kv"
 	"consul.internal/cmd/consul/lock"
+	"consul.internal/cmd/consul/machines"
 	"consul.internal/cmd/consul/members"
 	"consul.internal/cmd/consul/migrate"
 	"consul.internal/cmd/consul/operator"
 	"consul.internal/cmd/consul/query"
 	"consul.internal/cmd/consul/services"
+	"consul.internal/cmd/consul/setup"
 	"consul.internal/cmd/consul/snapshot"
 	"consul.internal/cmd/consul/tls"
 	"consul.internal/cmd/consul/watch"
@@ -61,9 +63,9 @@ func commands() command.Set {
 	return command.Join(own,
 		acl.Commands(), catalog.Commands(), config.Commands(), connect.Commands(), debug.Commands(), dns.Commands(),
 		doctor.Commands(), drain.Commands(), event.Commands(), explain.Commands(), federation.Commands(), intention.Commands(),
-		keyring.Commands(), kv.Commands(), lock.Commands(), members.Commands(), migrate.Commands(),
-		operator.Commands(), proxy.Commands(), query.Commands(), services.Commands(), sidecars.Commands(), snapshot.Commands(),
-		tls.Commands(), watch.Commands(),
+		keyring.Commands(), kv.Commands(), lock.Commands(), machines.Commands(), members.Commands(), migrate.Commands(),
+		operator.Commands(), proxy.Commands(), query.Commands(), services.Commands(), setup.Commands(), sidecars.Commands(),
+		snapshot.Commands(), tls.Commands(), watch.Commands(),
 	)
 }
 

@@ -8,6 +8,7 @@ func Commands() command.Set {
 		"tls":             tlsCommand,
 		"tls ca":          tlsCACommand,
 		"tls ca create":   tlsCACreateCommand,
+		"tls ca replace":  tlsCAReplaceCommand,
 		"tls cert":        tlsCertCommand,
 		"tls cert create": tlsCertCreateCommand,
 	}

@@ -1,0 +1,11 @@
+// Package machines implements "consul invite", "consul machines" and "consul revoke".
+package machines
+
+import "consul.internal/cmd/consul/command"
+
+func Commands() command.Set {
+	return command.Set{
+		"invite": inviteCommand, "invite list": invitationsCommand, "invite cancel": cancelCommand,
+		"machines": machinesCommand, "revoke": revokeCommand,
+	}
+}

@@ -1,0 +1,116 @@
+package machines
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+	"consul.internal/model/trust"
+	"consul.internal/rpc"
+)
+
+// order is the body of PUT /v1/enrolment/invite.
+type order struct {
+	Role                trust.Role
+	Site, Node, TTL     string
+	Services, Addresses command.List
+	Uses                int
+}
+
+func inviteCommand(a *command.App) *command.Command {
+	c := a.New("consul invite [options]", "Creates an invitation for a new machine",
+		`Prints an invitation, which "consul enroll" asks for on the new machine. Without options,
+it is good for one client agent within an hour. Treat it like a password. The command
+needs acl:write and operator:write, and for a new site a global token.
+
+    $ sudo consul invite -service=web
+    $ sudo consul invite -server
+    $ sudo consul invite -new-datacenter=ams
+    $ sudo consul invite -branch=shop-12 -address=hub.example.com:8300`).WithClient(true)
+	var o order
+	server := c.Flags.Bool("server", false, "Invite one more server.")
+	datacenter := c.Flags.String("new-datacenter", "", "Invite the first server of a datacenter with this name.")
+	branch := c.Flags.String("branch", "", "Invite the first server of a branch with this name. A branch only dials out, and is trusted less.")
+	ttl := c.Flags.Duration("ttl", time.Hour, "How long the invitation is valid, such as 24h.")
+	c.Flags.IntVar(&o.Uses, "uses", 1, "How many client agents may enrol with the invitation.")
+	c.Flags.StringVar(&o.Node, "node", "", "The only node name that may enrol. A node that is in the catalog already needs this flag.")
+	c.Flags.Var(&o.Services, "service", "A service that the machine may register. May be repeated.")
+	c.Flags.Var(&o.Addresses, "address", "HOST:PORT at which the machine reaches the server port, for example through NAT. "+
+		"May be repeated. Default: the servers' addresses.")
+	c.Exclusive("server", "new-datacenter", "branch")
+	c.Exclusive("datacenter", "new-datacenter", "branch")
+	return c.DoWithClient(func(client *api.Client) error {
+		if err := c.RefuseEmpty("new-datacenter", "branch", "datacenter", "node"); err != nil {
+			return command.Failure("Error: %s", err)
+		}
+		o.TTL = ttl.String()
+		switch {
+		case o.Uses < 1 || *ttl <= 0:
+			return command.Failure("Error: an invitation cannot be unlimited: give -uses and -ttl values above zero")
+		case *server:
+			o.Role = trust.Server
+		case *datacenter != "":
+			o.Role, o.Site = trust.NewDatacenter, *datacenter
+		case *branch != "":
+			o.Role, o.Site = trust.NewBranch, *branch
+		}
+		var out rpc.InviteReply
+		if _, err := client.Raw().Write("/v1/enrolment/invite", o, &out, c.Write()); err != nil {
+			return failure("creating the invitation", err)
+		}
+		c.Fail("Invitation %s is for %s, until %s.", out.ID, invited(&out.Invitation), out.Invitation.Expires.Format(time.RFC3339))
+		c.Fail(`The machine must reach %s. Run "sudo consul enroll" there, and paste the invitation.`, strings.Join(out.Servers, " or "))
+		c.Say("%s", out.Code)
+		return nil
+	})
+}
+
+func invited(i *trust.Invitation) string {
+	who := map[trust.Role]string{
+		trust.Client: "one client agent of", trust.Server: "one more server of",
+		trust.NewDatacenter: "the first server of datacenter", trust.NewBranch: "the first server of branch",
+	}[i.Role]
+	if i.Uses > 1 {
+		who = fmt.Sprintf("%d client agents of", i.Uses)
+	}
+	return who + " " + i.Site.Datacenter
+}
+
+func cancelCommand(a *command.App) *command.Command {
+	c := a.New("consul invite cancel [options] ID", "Cancels an invitation",
+		`Makes an invitation worthless. The machines that have used it stay enrolled. The command
+needs acl:write and operator:write.`).WithClient(true)
+	c.Do = func(args []string) error {
+		if len(args) != 1 || !regexp.MustCompile(`^[0-9a-f]+$`).MatchString(args[0]) { // the invitation itself must not get into a URL
+			return c.UsageError(`The ID of one invitation must be specified; "consul invite list" shows them.`)
+		}
+		client, err := c.Open()
+		if err != nil {
+			return err
+		}
+		if _, err := client.Raw().Write("/v1/enrolment/cancel/"+args[0], nil, nil, c.Write()); err != nil {
+			return failure("cancelling the invitation", err)
+		}
+		c.Say("Invitation %s is cancelled.", args[0])
+		return nil
+	}
+	return c
+}
+
+// failure shows the agent's own sentence, and adds the remedy for a missing right.
+func failure(doing string, err error) error {
+	status, answered := errors.AsType[api.StatusError](err)
+	switch {
+	case status.Code == http.StatusForbidden:
+		return command.Failure("Error %s: %s\nUse sudo on the machine of \"consul init\", or give a token with that right.", doing, status.Body)
+	case answered && status.Body != "":
+		return command.Failure("Error %s: %s", doing, status.Body)
+	}
+	return command.Failure("Error %s: %s", doing, err)
+}

@@ -1,0 +1,50 @@
+package machines
+
+import (
+	"strings"
+
+	"consul.internal/cmd/consul/command"
+	"consul.internal/rpc"
+)
+
+func revokeCommand(a *command.App) *command.Command {
+	c := a.New("consul revoke [options] [NODE]", "Locks out an enrolled machine or site",
+		`Ends the certificate and the tokens of a machine, closes its connections, and replaces the
+gossip keys that it had. The machine can only return with a new invitation. The command
+needs acl:write and operator:write, and prints what the revocation cannot do.
+
+    $ sudo consul revoke -datacenter=ams web-7
+    $ sudo consul revoke -site=shop-12`).WithClient(true)
+	var body struct{ Node, Site string }
+	c.Flags.StringVar(&body.Site, "site", "", "Revoke this datacenter or branch, with all its machines. This needs a global token.")
+	c.Do = func(args []string) error {
+		if len(args) > 1 || (len(args) == 0) == (body.Site == "") {
+			return c.UsageError("Either the name of one machine or -site must be specified.")
+		}
+		if err := c.RefuseEmpty("datacenter"); err != nil {
+			return command.Failure("Error: %s", err)
+		}
+		body.Node = strings.Join(args, "")
+		client, err := c.Open()
+		if err != nil {
+			return err
+		}
+		var out rpc.RevokeReply
+		if _, err := client.Raw().Write("/v1/enrolment/revoke", body, &out, c.Write()); err != nil {
+			return failure("revoking "+body.Node+body.Site, err)
+		}
+		if body.Site != "" {
+			c.Say("Site %s is revoked, with its client agents and its servers: %s.", body.Site, strings.Join(out.Machines, ", "))
+		} else {
+			c.Say("Machine %s is revoked.", body.Node)
+		}
+		for _, id := range out.Cancelled {
+			c.Say("Invitation %s is cancelled, because the machine came by it.", id)
+		}
+		for _, text := range out.Warnings {
+			c.Fail("Warning: %s.", text)
+		}
+		return nil
+	}
+	return c
+}
