@@ -81,6 +81,9 @@ func (p process) stats() map[string]map[string]string {
 		if s.Snapshots.Interval > 0 {
 			stats["snapshots"] = d.backups.Stats()
 		}
+		if peers := d.expiringPeers(); len(peers) > 0 {
+			stats["expiring_peers"] = peers
+		}
 	} else {
 		stats["consul"]["known_servers"] = strconv.Itoa(len(d.pools.Servers()))
 	}

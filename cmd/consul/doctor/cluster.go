@@ -300,7 +300,7 @@ func (p *checker) protections(context.Context) {
 		p.advise("acl", `acl { enabled = true } on all agents, then: consul acl bootstrap; docs/acl.md has the steps for a running cluster`, "off: everybody who can connect to the agent can read and change everything")
 	}
 	ring := filepath.Join(p.Paths.DataDir, "serf", "local.keyring")
-	if _, err := os.Stat(ring); p.Gossip.Key != "" || p.Paths.DataDir != "" && err == nil {
+	if _, err := os.Stat(ring); p.enrolled || p.Gossip.Key != "" || p.Paths.DataDir != "" && err == nil {
 		p.gossipVerification()
 		return
 	}

@@ -113,6 +113,7 @@ type checker struct {
 	answers   bool // an agent responded, even if only to deny access
 	noServer  bool // the agent cannot reach any server
 	hasLeader bool
+	enrolled  bool
 }
 
 func (p *checker) ok(check, format string, args ...any) {
@@ -149,8 +150,8 @@ func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.I
 		}
 	}
 	for _, look := range []func(context.Context){
-		p.agent, p.leader, p.membership, p.addresses, p.ports, p.clock, p.limits, p.joining, p.data, p.backups,
-		p.certificates, p.localResolver, p.upstreams,
+		p.agent, p.enrolment, p.leader, p.membership, p.addresses, p.ports, p.clock, p.limits, p.joining, p.data, p.backups,
+		p.certificates, p.peerCertificates, p.localResolver, p.upstreams,
 		p.federation, p.remoteNames,
 		p.remoteClocks, p.roundTrips, p.datacenters, p.followed, p.replication, p.protections, p.tokens, p.identity, p.builtinProxy,
 		p.components, p.kubernetes, p.waitingEntries, p.longChains, p.trials, p.zones, p.unansweredZones,

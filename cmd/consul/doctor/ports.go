@@ -150,6 +150,10 @@ func portOf(s string, usual int) uint16 {
 
 // joining checks retry_join and retry_join_wan.
 func (p *checker) joining(ctx context.Context) {
+	if p.enrolled && len(p.members) > 1 {
+		p.ok("joining", "the agent saves the addresses of its servers with its identity")
+		return
+	}
 	p.joinAddresses(ctx, "retry_join", p.Joining.LAN.RetryJoin, p.Addresses.AdvertiseLAN)
 	if len(p.Joining.WAN.RetryJoin) > 0 {
 		p.joinAddresses(ctx, "retry_join_wan", p.Joining.WAN.RetryJoin, p.Addresses.AdvertiseWAN)

@@ -235,7 +235,9 @@ func (p *checker) certificates(context.Context) {
 		HTTPS:       part(h.CertFile, h.KeyFile, h.CAFile, h.CAPath, h.VerifyIncoming, h.VerifyOutgoing, false),
 	}
 	cfg.InternalRPC.UseAutoCert, cfg.HTTPS.UseAutoCert = r.UseAutoCert, h.UseAutoCert
-	if r.CertFile == "" && r.CAFile == "" && r.CAPath == "" && h.CertFile == "" {
+	if p.enrolled { // the identity replaces the files of the server port
+		cfg.InternalRPC = tlsx.Part{}
+	} else if r.CertFile == "" && r.CAFile == "" && r.CAPath == "" && h.CertFile == "" {
 		p.advise("certificates", "consul tls ca create, consul tls cert create, and a tls block",
 			"TLS is off: everybody on the network can read the traffic and connect")
 		return

@@ -1,0 +1,55 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"slices"
+
+	"consul.internal/agent/identity"
+	"consul.internal/model/trust"
+)
+
+// enrolment checks the machine's identity. It asks even an agent that has refused the token, because a revoked agent says why.
+func (p *checker) enrolment(ctx context.Context) {
+	if dir := p.Paths.IdentityDir; dir != "" {
+		p.readIdentity(dir)
+	} else if !p.fromAgent {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
+	defer cancel()
+	var status trust.Status
+	if p.get(ctx, "/v1/agent/enrolment", &status) == nil {
+		p.enrolled = true
+		p.show(status.Conditions())
+	}
+}
+
+// readIdentity completes the settings as the agent does when it starts.
+func (p *checker) readIdentity(dir string) {
+	p.enrolled = true
+	id, err := identity.Load(dir)
+	if errors.Is(err, fs.ErrPermission) {
+		return
+	}
+	settings := p.Settings
+	if err == nil {
+		settings, err = p.WithIdentity(id)
+	}
+	if err != nil {
+		p.fault("enrolment", `see "Enrol a machine again" in docs/enrolment.md`, "%v", err)
+		return
+	}
+	p.Settings = settings
+}
+
+// peerCertificates warns of the certificates from files that a server's peers have presented, if they expire soon.
+func (p *checker) peerCertificates(context.Context) {
+	peers, _ := p.self["Stats"]["expiring_peers"].(map[string]any)
+	for _, addr := range slices.Sorted(maps.Keys(peers)) {
+		p.advise("certificates", "replace that agent's certificate unless you have done so since it connected, or enrol it (docs/enrolment.md)",
+			"the agent at %s has connected with a certificate that expires on %v", addr, peers[addr])
+	}
+}
