@@ -13,7 +13,13 @@ const RootTokenFile = "/etc/consul.token"
 
 // useSavedToken gives cfg the token in path, unless the user has named a token or another agent than this machine's.
 func useSavedToken(cfg *api.Config, path string) {
-	if cfg.Token == "" && cfg.TokenFile == "" && strings.TrimPrefix(cfg.Address, "http://") == "127.0.0.1:8500" {
-		cfg.Token, _ = hclconf.ReadToken(path) // fails for other users, and on machines that are not enrolled
+	const local, clientDefault = "127.0.0.1:8500", "localhost:8500"
+	addr := strings.TrimPrefix(cfg.Address, "http://")
+	if cfg.Token != "" || cfg.TokenFile != "" || addr != local && addr != clientDefault {
+		return
+	}
+	// Reading fails for other users, and on machines that are not enrolled.
+	if token, err := hclconf.ReadToken(path); err == nil {
+		cfg.Token, cfg.Address = token, local // localhost may lead to ::1, where any user can listen
 	}
 }
