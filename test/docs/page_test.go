@@ -24,7 +24,7 @@ func TestPages(t *testing.T) {
 	if err := exec.Command("unshare", "-n", "-m", "-p", "-u", "--fork", "--mount-proc", "true").Run(); err != nil {
 		harness.Unavailable(t, "namespaces need root: %v", err)
 	}
-	harness.Need(t, "bash", "ip", "nsenter", "setsid", "curl", "dig")
+	harness.Need(t, "bash", "ip", "nsenter", "setsid", "setpriv", "nft", "curl", "dig")
 	bin := t.TempDir()
 	if err := os.Symlink(harness.Binary(t), filepath.Join(bin, "consul")); err != nil {
 		t.Fatal(err)

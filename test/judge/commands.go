@@ -147,7 +147,7 @@ func (w *world) left() undo {
 	})
 }
 
-// grow shrinks a datacenter to one server, and adds two empty ones during a fault (docs/cluster.md, "From one server to three").
+// grow shrinks a datacenter to one server, and adds two empty ones during a fault (docs/cluster-by-hand.md, "From one server to three").
 func (w *world) grow() {
 	w.focus = w.anyLarge() // at the end of the round, each of its servers must be able to lead
 	servers := w.servers(w.focus)

@@ -306,7 +306,7 @@ func (p *checker) protections(context.Context) {
 	}
 	p.advise("gossip",
 		"encrypt = \"...\" with a key of: consul keygen, the same on all agents; "+
-			"docs/cluster.md describes how to do it without an interruption",
+			"docs/cluster-by-hand.md describes how to do it without an interruption",
 		"is not encrypted: everybody who can connect to its port can join")
 }
 
@@ -324,7 +324,7 @@ func (p *checker) gossipVerification() {
 	} {
 		if running, known := p.self["DebugConfig"][s.running].(bool); !s.on || known && !running {
 			p.fault("gossip", "once all agents have the key, remove "+s.key+
-				` and run consul reload, in the order of "Encrypting gossip" in docs/cluster.md`,
+				` and run consul reload, in the order of "Encrypting gossip" in docs/cluster-by-hand.md`,
 				"%s is false: %s", s.key, s.effect)
 		}
 	}

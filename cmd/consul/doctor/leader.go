@@ -57,7 +57,7 @@ func (p *checker) leader(ctx context.Context) {
 		if p.Server.BootstrapExpect > 0 && p.members != nil {
 			text += fmt.Sprintf(": %d of %d servers have joined", len(p.servers())+1, p.Server.BootstrapExpect)
 		}
-		cure = `start as many servers as bootstrap_expect says, with each other in retry_join; see "Forming" in docs/cluster.md, or docs/recovery.md if it has run before`
+		cure = `start as many servers as bootstrap_expect says, with each other in retry_join; see "Forming" in docs/cluster-by-hand.md, or docs/recovery.md if it has run before`
 	} else if err == nil {
 		silent := slices.DeleteFunc(slices.Clone(peers), func(addr string) bool { return p.dial(ctx, addr) == nil })
 		text = fmt.Sprintf("none; %d of %d servers can be reached", len(peers)-len(silent), len(peers))
@@ -125,11 +125,11 @@ func (p *checker) isolation(ctx context.Context, targets []netip.AddrPort) bool 
 	switch {
 	case len(open) > 0:
 		p.fault("joining",
-			`most likely its gossip key differs; its log has the reason. Write the cluster's key (consul keyring -list, at a member) into encrypt and restart; see "Encrypting gossip" in docs/cluster.md`,
+			`most likely its gossip key differs; its log has the reason. Write the cluster's key (consul keyring -list, at a member) into encrypt and restart; see "Encrypting gossip" in docs/cluster-by-hand.md`,
 			"this agent has joined nobody, although the gossip port is open at %s", open[0])
 	case !p.hasLeader:
 		p.fault("joining",
-			`start the agents there, allow TCP and UDP to that port, or correct retry_join; see "Forming" in docs/cluster.md`,
+			`start the agents there, allow TCP and UDP to that port, or correct retry_join; see "Forming" in docs/cluster-by-hand.md`,
 			"this agent is alone, and no address of retry_join can be reached: %v", targets)
 	default: // the first server of a cluster that will grow
 		return false

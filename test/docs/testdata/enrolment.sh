@@ -1,0 +1,80 @@
+first fra-1 10.0.0.1
+machine web-1 10.0.0.11
+machine ams-1 10.1.0.1
+machine db-1 10.1.0.11
+machine old-1 10.2.0.1
+machine old-2 10.2.0.2
+machine old-client 10.2.0.11
+cd "$W/work"
+
+# at NAMES: runs the commands on the standard input at machines.
+at() {
+	cat >"$W/at.sh"
+	on "$1" "$W/at.sh"
+}
+
+# The branch is behind a router that translates addresses. Nothing else has a route to it.
+machine router 10.9.0.1
+machine shop-1 10.9.0.2
+ip link set "port$machines" netns "${pids[router]}"
+at router <<END
+ip addr add 192.168.1.1/24 dev port$machines
+ip link set port$machines up
+echo 1 >/proc/sys/net/ipv4/ip_forward
+nft 'table ip nat { chain out { type nat hook postrouting priority 100; oifname "eth0" masquerade; }; }'
+END
+at shop-1 <<END
+ip addr flush dev eth0
+ip addr add 192.168.1.2/24 dev eth0
+ip route replace default via 192.168.1.1
+END
+
+# Each machine gets the package's configuration, and runs its script. /run/packaged makes systemctl use the unit's user.
+at fra-1,web-1,ams-1,db-1,shop-1,old-1,old-2,old-client <<'END'
+rm -rf /etc/consul.d /etc/resolv.conf /var/lib/consul /var/lib/consul-snapshots
+echo 'nameserver 10.0.0.53' >/etc/resolv.conf
+mkdir -p /run/systemd/system /run/packaged
+touch /run/packaged/consul
+mount --bind "$(readlink -f "$W/bin/consul")" /run/packaged/consul
+install -d -m 0750 /etc/consul.d
+install -m 0640 "$TOP/configs/samples/consul.d/agent.hcl" /etc/consul.d/
+sh "$TOP/packaging/scripts/after-install.sh" configure "" >/dev/null
+END
+machine upstream 10.0.0.53
+at upstream <<<'setsid consul agent -dev -client=10.0.0.53 -dns-port=53 -domain=example >/dev/null 2>&1 &'
+
+# The default server has run on two machines.
+at fra-1,ams-1 <<END
+systemctl start consul
+consul kv put before enrolment
+END
+
+# The cluster that was set up by hand.
+echo 0b8f5d1e-6c1a-4f0e-9a55-3d2b7c9e4a10 >management.token
+consul tls ca create
+consul tls cert create -server
+consul tls cert create -client
+at old-2,old-1,old-client <<'END'
+case $(hostname) in
+old-2) role=server keys='server = true bootstrap_expect = 1' ;;
+old-1) role=server keys='server = true' ;;
+*) role=client keys= ;;
+esac
+install -D -m 0644 -t /etc/consul.d/tls consul-agent-ca.pem dc1-$role-consul-0*.pem
+cat >/etc/consul.d/agent.hcl <<HCL
+$keys
+bind_addr  = "{{ GetPrivateIP }}"
+retry_join = ["10.2.0.1", "10.2.0.2"]
+encrypt    = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="
+acl { enabled = true tokens { initial_management = "$(<management.token)" agent = "$(<management.token)" } }
+tls {
+  internal_rpc {
+    ca_file   = "/etc/consul.d/tls/consul-agent-ca.pem"
+    cert_file = "/etc/consul.d/tls/dc1-$role-consul-0.pem"
+    key_file  = "/etc/consul.d/tls/dc1-$role-consul-0-key.pem"
+    verify_incoming = true verify_outgoing = true verify_server_hostname = true
+  }
+}
+HCL
+systemctl start consul
+END
