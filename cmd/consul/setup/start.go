@@ -12,16 +12,21 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
 	"consul.internal/agent/identity"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
 	"consul.internal/internal/durable"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/condition"
 	"consul.internal/model/trust"
 )
 
-// startTimeout is how long the started agent gets to join its cluster.
-const startTimeout = 90 * time.Second
+const (
+	startTimeout = 90 * time.Second // how long the started agent gets to join its cluster
+	pollInterval = 200 * time.Millisecond
+)
 
 func systemctl(ctx context.Context, verb, unit string) error {
 	if out, err := exec.CommandContext(ctx, "systemctl", verb, unit).CombinedOutput(); err != nil {
@@ -96,7 +101,26 @@ func (s *setup) startUnit(ctx context.Context, id *trust.Identity, settings *con
 		return err
 	}
 	s.Say("DNS answers: dig @%s -p %d %s", at.Addr(), at.Port(), name)
+	awaitReplication(ctx, id, settings)
 	return s.resolver.apply(ctx, at, id.Ledger.Domain)
+}
+
+// awaitReplication gives the tokens of a new server, and the policies of a new site, some seconds to be replicated. Root's token
+// has no rights before that. It reports nothing, because a lasting fault may be another site's.
+func awaitReplication(ctx context.Context, id *trust.Identity, settings *configs.Settings) {
+	addr := httpAddress(settings)
+	client, err := api.NewClient(&api.Config{Address: addr, Scheme: "http", Transport: &http.Transport{DisableKeepAlives: true}})
+	if err != nil || addr == "" || !id.Self.Server {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	options := (&api.QueryOptions{Token: id.Secrets().ReadOnly}).WithContext(ctx)
+	for settled := false; !settled && sleep.For(ctx, pollInterval); {
+		var status condition.Overview
+		_, err := client.Raw().Query("/v1/operator/federation/status", &status, options)
+		settled = err == nil && !slices.ContainsFunc(status.Conditions(), func(c condition.Condition) bool { return c.Severity.IsFault() })
+	}
 }
 
 // await repeats try until it succeeds.
@@ -108,7 +132,7 @@ func await(ctx context.Context, try func(context.Context) error) error {
 		if err == nil {
 			return nil
 		}
-		if command.HTTPStatus(err) == http.StatusForbidden || !sleep.For(limit, 200*time.Millisecond) {
+		if command.HTTPStatus(err) == http.StatusForbidden || !sleep.For(limit, pollInterval) {
 			return fmt.Errorf(`the agent is enrolled and runs, but %w: run "consul doctor", and then repeat this command`, err)
 		}
 	}
