@@ -50,7 +50,7 @@ func TestClusterStates(t *testing.T) {
 		"one server of three started": {func(w *ward) {
 			leaderless(w, `[]`, server("n1", "", 1))
 			w.agent["/v1/agent/self"] = alone
-		}, `fault leader: none; .*1 of 3 servers .*cluster.md.*\nfault joining: .*no address of retry_join can be reached.*\n`},
+		}, `fault leader: none; .*1 of 3 servers .*cluster-by-hand.md.*\nfault joining: .*no address of retry_join can be reached.*\n`},
 		"the gossip port is blocked": {func(w *ward) {
 			w.agent["/v1/agent/members"] = "[" + server("n1", "a", 1) + "," + server("n2", "a", 4) + "," + server("n3", "a", 4) + "]"
 			w.agent["/v1/health/state/passing"] = `[{"Node":"n1","CheckID":"serfHealth"},{"Node":"n2","CheckID":"serfHealth"}]`
@@ -62,7 +62,7 @@ func TestClusterStates(t *testing.T) {
 		"another gossip key": {func(w *ward) {
 			w.agent["/v1/agent/self"] = alone
 			delete(w.agent, "/v1/status/leader")
-		}, `fault leader: none; this agent reaches no server.*\nfault joining: .*10.0.0.6:8301 -> .*gossip key.*cluster.md\n`},
+		}, `fault leader: none; this agent reaches no server.*\nfault joining: .*10.0.0.6:8301 -> .*gossip key.*cluster-by-hand.md\n`},
 		"another gossip key, and no token works": {func(w *ward) {
 			s := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/v1/agent/self" {
@@ -79,7 +79,7 @@ func TestClusterStates(t *testing.T) {
 		"missing tokens, deny not loaded yet": {func(w *ward) { w.agent["/v1/internal/acl/agent"] = use(true) },
 			`fault acl: .* -> run: consul reload.*\nadvice tokens: not ready for default_policy deny.*\n`},
 		"plain gossip accepted": {func(w *ward) { w.config += "encrypt_verify_incoming = false" },
-			`fault gossip: encrypt_verify_incoming is false.* -> .*cluster.md\n`},
+			`fault gossip: encrypt_verify_incoming is false.* -> .*cluster-by-hand.md\n`},
 		"plain gossip sent until a reload": {func(w *ward) {
 			w.agent["/v1/agent/self"] = `{"Stats":{` + goodBackups + `},
 				"Config":{"NodeName":"n1","Datacenter":"dc1"},"DebugConfig":{"GossipVerifyOutgoing":false}}`
