@@ -88,6 +88,7 @@ func (id *Identity) SignOwn(now time.Time) error {
 // Founding describes the first server of a federation.
 type Founding struct {
 	Name, Datacenter, Domain string
+	Services                 []string // the services that it may register
 	// The following fields are set only for a cluster that exists already.
 	Authority *Issuer  // its CA
 	LAN, WAN  []string // its gossip keys
@@ -103,7 +104,7 @@ func Found(f Founding, now time.Time) (*Identity, error) {
 		l.Roots, l.RootKey, l.Adopted = []Root{{Cert: f.Authority.Cert}}, f.Authority.Key, true
 	}
 	l.LAN, l.WAN = NewKeyring(f.LAN, 1), NewKeyring(f.WAN, 1)
-	id, err := firstServer(l, NewSite(f.Datacenter, false), f.Name, now)
+	id, err := firstServer(l, Machine{Name: f.Name, Site: NewSite(f.Datacenter, false), Services: f.Services}, now)
 	if err == nil && !l.Adopted {
 		id.Management = uuidOf(random(16))
 	}
@@ -117,7 +118,7 @@ func Recover(s *Stored, machines []*Machine, name string, now time.Time) (*Ident
 		return nil, fault.Newf(fault.Invalid, "the snapshot has no root: take one of an enrolled datacenter")
 	}
 	l := s.Ledger.Merge(Of(machines...))
-	id, err := firstServer(l.Merge(Revoking(l.ServersOf(s.Site), now)), s.Site, name, now)
+	id, err := firstServer(l.Merge(Revoking(l.ServersOf(s.Site), now)), Machine{Name: name, Site: s.Site}, now)
 	if err == nil {
 		id.NewSite = true
 	}
@@ -135,12 +136,13 @@ func Revoking(machines []*Machine, now time.Time) *Ledger {
 	return Of(revoked...)
 }
 
-func firstServer(l *Ledger, site Site, name string, now time.Time) (*Identity, error) {
+func firstServer(l *Ledger, self Machine, now time.Time) (*Identity, error) {
 	key, err := NewKey()
 	if err != nil {
 		return nil, err
 	}
-	id := &Identity{Key: key, Ledger: l, Self: Machine{Name: name, Site: site, Server: true, Enrolled: Stamp(now)}}
+	self.Server, self.Enrolled = true, Stamp(now)
+	id := &Identity{Key: key, Ledger: l, Self: self}
 	if err := id.Self.Validate(); err != nil {
 		return nil, err
 	}

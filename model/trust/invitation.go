@@ -60,7 +60,7 @@ func (i *Invitation) Validate() error {
 	case i.Node != "" && CheckName(i.Node) != nil:
 		return CheckName(i.Node)
 	}
-	return cmp.Or(CheckDatacenter(i.Site.Datacenter), checkServices(i.Services))
+	return cmp.Or(CheckDatacenter(i.Site.Datacenter), CheckServices(i.Services))
 }
 
 // Usage sums up the machines that came by one invitation.

@@ -78,9 +78,10 @@ func CheckDatacenter(name string) error {
 	return nil
 }
 
-func checkServices(names []string) error {
+// CheckServices returns an error unless a machine's record can have these services.
+func CheckServices(names []string) error {
 	if len(names) > maxServices {
-		return fault.Newf(fault.Invalid, "an invitation can name up to %d services: add a policy to the machine's token instead", maxServices)
+		return fault.Newf(fault.Invalid, "a machine can enrol with up to %d services: add a policy to the machine's token instead", maxServices)
 	}
 	for _, name := range names {
 		if !serviceForm.MatchString(name) {
@@ -97,7 +98,7 @@ func (m *Machine) Validate() error {
 			return fault.Newf(fault.Invalid, "the record of machine %.140q has the malformed ID %.80q", m.Name, id)
 		}
 	}
-	return cmp.Or(CheckName(m.Name), CheckDatacenter(m.Site.Datacenter), checkServices(m.Services))
+	return cmp.Or(CheckName(m.Name), CheckDatacenter(m.Site.Datacenter), CheckServices(m.Services))
 }
 
 // KeyID identifies a public key, which is given in PKIX form.

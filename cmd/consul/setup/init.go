@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -10,7 +9,6 @@ import (
 
 	"consul.internal/agent/identity"
 	"consul.internal/cmd/consul/command"
-	"consul.internal/model/trust"
 )
 
 // initRun is one run of "consul init".
@@ -18,7 +16,7 @@ type initRun struct {
 	*setup
 	caFile, keyFile  string
 	archive, primary string
-	join             command.List
+	join, services   command.List
 }
 
 func initCommand(a *command.App) *command.Command {
@@ -33,6 +31,7 @@ The package's default server keeps its data. Any other configuration is refused.
 run changes nothing. Add machines with "consul invite"; see docs/enrolment.md.`)
 	r := &initRun{setup: newSetup(c)}
 	c.Flags.StringVar(&r.datacenter, "datacenter", "", "Name of the datacenter. Default: dc1.")
+	c.Flags.Var(&r.services, "service", "Lets the agent register this service. May be repeated.")
 	c.Flags.StringVar(&r.caFile, "ca", "", "With -existing: PEM file with the cluster's CA, or with an intermediate of it.")
 	c.Flags.StringVar(&r.keyFile, "key", "", "With -existing: PEM file with the private key for -ca.")
 	c.Flags.StringVar(&r.archive, "restore", "", "Rebuild a site that has lost all servers from this snapshot. Its former servers are revoked.")
@@ -45,6 +44,7 @@ run changes nothing. Add machines with "consul invite"; see docs/enrolment.md.`)
 	c.Requires("primary", "restore")
 	c.Requires("join", "restore")
 	c.Exclusive("existing", "restore", "datacenter")
+	c.Exclusive("existing", "restore", "service")
 	c.Do = func(args []string) error {
 		if err := command.NoArguments(args); err != nil {
 			return err
@@ -87,7 +87,7 @@ func (r *initRun) found() error {
 	case exists(filepath.Join(r.dataDir, "raft")) && !r.hasDefaultServer():
 		return fmt.Errorf(`%s has the data of another server: move it away, or see "An existing cluster" in docs/enrolment.md`, r.dataDir)
 	}
-	id, err := trust.Found(trust.Founding{Name: r.node, Datacenter: cmp.Or(r.datacenter, "dc1"), Domain: "consul"}, time.Now())
+	id, err := r.newIdentity()
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,60 @@
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+	"time"
+
+	"consul.internal/agent"
+	"consul.internal/model/trust"
+)
+
+// newIdentity creates the first server's identity. The services and checks that were registered at the package's default server get
+// the agent's token. Under default deny, the agent could otherwise not update their health.
+func (r *initRun) newIdentity() (*trust.Identity, error) {
+	f := trust.Founding{Name: r.node, Datacenter: cmp.Or(r.datacenter, "dc1"), Domain: "consul", Services: r.services}
+	data, err := os.OpenRoot(r.dataDir) // the agent's user may have put links there
+	if errors.Is(err, fs.ErrNotExist) {
+		return trust.Found(f, time.Now())
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer data.Close()
+	persisted := agent.ReadPersisted(data.FS())
+	for _, name := range persisted.ServiceNames() {
+		switch more := append(slices.Clone(f.Services), name); {
+		case slices.Contains(f.Services, name):
+		case trust.CheckServices(more) == nil:
+			f.Services = more
+		default:
+			r.Say(`Warning: the agent cannot update the service %q until its token allows that: see "Register services" in docs/enrolment.md.`, name)
+		}
+	}
+	id, err := trust.Found(f, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	files, err := persisted.WithToken(id.Secrets().Agent)
+	for path, content := range files {
+		err = cmp.Or(err, r.replaceIn(data, path, content))
+	}
+	return id, err
+}
+
+// replaceIn replaces a file of the agent's user atomically.
+func (l *layout) replaceIn(dir *os.Root, path string, content []byte) error {
+	const temporary = ".init.tmp"
+	f, err := dir.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	if err = cmp.Or(err, f.Chown(l.uid, l.gid), f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, dir.Remove(temporary))
+	}
+	return dir.Rename(temporary, path)
+}
