@@ -14,6 +14,7 @@ import (
 	"consul.internal/gossip"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
+	"consul.internal/test/harness"
 )
 
 // applicant is the address of machines that only try to enrol.
@@ -227,6 +228,27 @@ func TestEnrolledKeyring(t *testing.T) {
 			if !slices.Equal(result.Unanswered, []string{"fra1"}) || f.nodes["fra1"].d.Pool().Keys() != 1 {
 				f.t.Errorf("the server has obeyed %s by gossip: %+v", op, result)
 			}
+		}
+	})
+}
+
+// TestEnrolManyAtOnce lets more machines behind one address use an invitation at once than it allows.
+func TestEnrolManyAtOnce(t *testing.T) {
+	harness.Long(t, "205 enrolments")
+	withFleet(t, func(f *fleet) {
+		const uses = 200
+		code, errs := f.invite("fra1", rpc.InviteRequest{Uses: uses}), make([]error, uses+5)
+		var all sync.WaitGroup
+		for i := range errs {
+			all.Go(func() { _, errs[i] = f.apply(applicant, fmt.Sprint("client-", i), code) })
+		}
+		all.Wait()
+		errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
+		if len(errs) != 5 {
+			f.t.Fatalf("%d machines were refused, want 5: %v", len(errs), errs)
+		}
+		if n := strings.Count(f.must("fra1", "GET /v1/machines", ""), `"client-`); n != uses {
+			f.t.Fatalf("%d machines are listed, want %d", n, uses)
 		}
 	})
 }
