@@ -100,6 +100,9 @@ func TestInitEnrollAndRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	client.setUp("enroll", invitation, 0, "the client agent client of datacenter fra")
+	client.setUp("enroll", invitation, 0, "Nothing was changed")
+	client.setUp("enroll", first.await("", "invite -server"), 1, "Enrol a machine again")
+	client.setUp("init", "", 1, "Enrol a machine again")
 	client.restart()
 	report := client.await("renews itself", "doctor", "-config-dir="+client.home+"/config")
 	if strings.Contains(report, "TLS is off") || strings.Contains(report, "not encrypted") {

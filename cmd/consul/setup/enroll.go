@@ -44,7 +44,7 @@ repeated, and a second run changes nothing. See docs/enrolment.md.`)
 		if len(args) > 0 {
 			return command.Failure("Error: the invitation cannot be an argument, which other users can see: paste it at the prompt, or use -file")
 		}
-		if err := r.run(context.Background(), r.create); err != nil {
+		if err := r.run(context.Background(), r.create, r.hasInvitationOf); err != nil {
 			return command.Failure("Error: %s", err)
 		}
 		return nil

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/agent/identity"
 	"consul.internal/cmd/consul/command"
+	"consul.internal/model/trust"
 )
 
 // initRun is one run of "consul init".
@@ -50,7 +51,8 @@ run changes nothing. Add machines with "consul invite"; see docs/enrolment.md.`)
 			return err
 		}
 		r.datacenter = strings.ToLower(r.datacenter)
-		if err := r.run(context.Background(), r.create); err != nil {
+		uninvited := func(m *trust.Machine) bool { return m.Invitation == "" }
+		if err := r.run(context.Background(), r.create, uninvited); err != nil {
 			return command.Failure("Error: %s", err)
 		}
 		return nil

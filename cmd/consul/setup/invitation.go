@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -16,8 +17,11 @@ import (
 
 const invitationVariable = "CONSUL_INVITATION"
 
+// pastePause is the time to press Enter after the last line of a wrapped invitation.
+const pastePause = 5 * time.Second
+
 func (r *enrollRun) readInvitation() (*trust.Code, error) {
-	text, err := r.invitationText()
+	text, err := r.invitationText(true)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("could not read the invitation: %w", err)
@@ -27,7 +31,17 @@ func (r *enrollRun) readInvitation() (*trust.Code, error) {
 	return trust.ParseCode(string(text))
 }
 
-func (r *enrollRun) invitationText() ([]byte, error) {
+// hasInvitationOf returns false if the command was given another invitation than the machine's. It does not ask for one.
+func (r *enrollRun) hasInvitationOf(m *trust.Machine) bool {
+	if r.existing && r.file == "" { // a client agent needs none, so standard input may never end
+		return true
+	}
+	text, _ := r.invitationText(false) // the file may have been deleted after its use
+	code, err := trust.ParseCode(string(text))
+	return err != nil || code.ID() == m.Invitation
+}
+
+func (r *enrollRun) invitationText(mayPrompt bool) ([]byte, error) {
 	terminal, isFile := r.In.(*os.File)
 	switch given := os.Getenv(invitationVariable); {
 	case r.file == "" && given != "":
@@ -40,14 +54,17 @@ func (r *enrollRun) invitationText() ([]byte, error) {
 		defer f.Close()
 		return hclconf.Read(r.file, f)
 	case isFile:
-		if state, err := unix.IoctlGetTermios(int(terminal.Fd()), unix.TCGETS); err == nil {
+		state, err := unix.IoctlGetTermios(int(terminal.Fd()), unix.TCGETS)
+		if err == nil && mayPrompt {
 			return r.prompt(terminal, state)
+		} else if err == nil {
+			return nil, nil
 		}
 	}
 	return hclconf.Read("standard input", r.In)
 }
 
-// prompt reads a line without echo. Ctrl-C ends the line instead of the process, so that the echo always comes back.
+// prompt reads without echo. Ctrl-C ends the line instead of the process, so that the echo always comes back.
 func (r *enrollRun) prompt(terminal *os.File, state *unix.Termios) ([]byte, error) {
 	fd, quiet, interrupt := int(terminal.Fd()), *state, state.Cc[unix.VINTR]
 	quiet.Lflag = quiet.Lflag&^(unix.ECHO|unix.ISIG) | unix.ICANON
@@ -56,11 +73,26 @@ func (r *enrollRun) prompt(terminal *os.File, state *unix.Termios) ([]byte, erro
 		return nil, err
 	}
 	_, _ = io.WriteString(r.Err, "Paste the invitation (it is not shown): ") // see command.App.Say
-	line := make([]byte, 4096)                                               // the longest line of a terminal
-	n, _ := terminal.Read(line)                                              // an error gives no invitation
+	text := readPasted(terminal, interrupt)
 	r.Fail("")
-	if slices.Contains(line[:n], interrupt) {
-		n = 0
+	return text, unix.IoctlSetTermios(fd, unix.TCSETSF, state) // TCSETSF keeps further pasted lines from the shell
+}
+
+// readPasted reads lines until they make an invitation, because a mail program may have wrapped it. It also stops when no line
+// has come for pastePause.
+func readPasted(terminal *os.File, interrupt byte) (text []byte) {
+	line := make([]byte, 4096) // the longest line of a terminal
+	for {
+		n, err := terminal.Read(line)
+		if slices.Contains(line[:n], interrupt) {
+			return nil
+		}
+		text = append(text, line[:n]...)
+		if _, invalid := trust.ParseCode(string(text)); invalid == nil || err != nil || n <= 1 {
+			return text
+		}
+		if ready, _ := unix.Poll([]unix.PollFd{{Fd: int32(terminal.Fd()), Events: unix.POLLIN}}, int(pastePause.Milliseconds())); ready == 0 {
+			return text
+		}
 	}
-	return line[:n], unix.IoctlSetTermios(fd, unix.TCSETSF, state) // TCSETSF keeps further pasted lines from the shell
 }

@@ -46,8 +46,9 @@ func newSetup(c *command.Command) *setup {
 	return s
 }
 
-// run calls create unless the machine has an identity, and then starts the agent.
-func (s *setup) run(ctx context.Context, create func(context.Context) error) (err error) {
+// run calls create unless the machine has an identity, and then starts the agent. repeats reports whether the command
+// asks for the identity that the machine has.
+func (s *setup) run(ctx context.Context, create func(context.Context) error, repeats func(*trust.Machine) bool) (err error) {
 	if err := s.RefuseEmpty("dir", "node", "bind", "datacenter", "file", "restore"); err != nil {
 		return err
 	}
@@ -61,10 +62,11 @@ func (s *setup) run(ctx context.Context, create func(context.Context) error) (er
 	case isNew:
 	case err != nil:
 		return err
-	case s.node != "" && s.node != id.Self.Name, s.datacenter != "" && s.datacenter != id.Self.Site.Datacenter:
+	case s.node != "" && s.node != id.Self.Name, s.datacenter != "" && s.datacenter != id.Self.Site.Datacenter, !repeats(&id.Self):
 		return fmt.Errorf(`this machine is already %s: see "Enrol a machine again" in docs/enrolment.md`, describe(&id.Self))
 	case !exists(s.progressFile):
 		s.Say("This machine is already %s. Nothing was changed.", describe(&id.Self))
+		s.Say(`To change its settings, edit %s. For a new identity, see "Enrol a machine again" in docs/enrolment.md.`, s.configFile())
 		return nil
 	}
 	if s.useResolver {

@@ -14,6 +14,7 @@ import (
 
 	"consul.internal/cmd/consul/command"
 	"consul.internal/model/trust"
+	"golang.org/x/sys/unix"
 )
 
 func writeFile(t *testing.T, path, text string) {
@@ -72,7 +73,7 @@ func TestBlockedPort(t *testing.T) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}
-		if err := r.run(t.Context(), r.create); err == nil || dials != attempts || exists(r.dir) {
+		if err := r.run(t.Context(), r.create, r.hasInvitationOf); err == nil || dials != attempts || exists(r.dir) {
 			t.Errorf("got %v after %d dials; files are left: %t", err, dials, exists(r.dir))
 		}
 	})
@@ -92,5 +93,24 @@ func TestPlanResolver(t *testing.T) {
 		if got := strings.Join(strings.Fields(change.config()), " "); got != want || (err != nil) != (want == "") {
 			t.Errorf("%q: got %q, %v", text, got, err)
 		}
+	}
+}
+
+func TestWrappedInvitationAtThePrompt(t *testing.T) {
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET, 0) // gives one line to each read, as a terminal does
+	if err != nil {
+		t.Fatal(err)
+	}
+	keyboard, terminal := os.NewFile(uintptr(ends[0]), "keyboard"), os.NewFile(uintptr(ends[1]), "terminal")
+	defer keyboard.Close()
+	defer terminal.Close()
+	code := trust.Code{Secret: trust.NewSecret(), Root: "00", Datacenter: "fra", Servers: []string{"10.0.0.1:8300"}}
+	for line := range slices.Chunk([]byte(code.Encode()), 30) {
+		if _, err := keyboard.WriteString(string(line) + "\n"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, err := trust.ParseCode(string(readPasted(terminal, 3))); err != nil || got.ID() != code.ID() {
+		t.Errorf("got %v, %v", got, err)
 	}
 }
