@@ -15,6 +15,7 @@ type Review struct {
 	DefaultAllow                        bool
 	Persistent                          bool // tokens that are set over HTTP survive a restart
 	Duties                              []TokenUse
+	EnrolledToken                       string `json:",omitempty"` // accessor ID of the agent token from the enrolment
 }
 
 // TokenUse is an agent task that requires an ACL token.
@@ -45,21 +46,25 @@ func (d *TokenUse) Problem() string {
 	return fmt.Sprintf("the token for %s (accessor %s) lacks %s", d.What, d.Accessor, strings.Join(lacks, " and "))
 }
 
-// Remedy returns instructions for giving the agent on node a token that is sufficient for d.
-func (d *TokenUse) Remedy(node string) string {
+// Remedy returns instructions for giving the agent a token that is sufficient for d.
+func (r Review) Remedy(d *TokenUse) string {
+	if d.Accessor != "" && d.Accessor == r.EnrolledToken && len(d.Lacks) > 0 && d.Lacks[0].Resource == Service {
+		return fmt.Sprintf("on a machine with a management token, run: consul acl token update -datacenter=%s -accessor-id=%s "+
+			"-append-service-identity=NAME", r.Datacenter, d.Accessor)
+	}
 	switch d.Kind {
 	case "":
 		return "register it again with a token that has the permission"
 	case "default", "replication":
 		return "create a token and run: consul acl set-agent-token " + d.Kind + " SECRET"
 	}
-	return "run: consul acl agent-token " + node
+	return "run: consul acl agent-token " + r.Node
 }
 
 // Conditions returns a condition for each task whose token lacks a permission, or a single OK condition.
 func (r Review) Conditions() (l condition.List) {
 	for _, use := range r.Duties {
-		cure := use.Remedy(r.Node) + `; see "Tokens of the agent" in docs/acl.md`
+		cure := r.Remedy(&use) + `; see "Tokens of the agent" in docs/acl.md`
 		switch {
 		case use.Refused:
 			l.Add(condition.Degraded, "tokens", cure, "%s", use.Problem())

@@ -73,11 +73,15 @@ func (d *Daemon) openGuard() (err error) {
 	if d.srv != nil {
 		deps.Server = d.srv
 	}
-	d.guard, err = guard.New(guard.Config{
+	cfg := guard.Config{
 		Node: s.Node.Name, Datacenter: s.Node.Datacenter, PrimaryDatacenter: s.Node.PrimaryDatacenter,
 		Server: s.Server.Enabled, Branch: d.inBranch(), DNS: len(s.DNS.Addrs) > 0, TokenReplication: s.ACL.TokenReplication,
 		Persistent: s.ACL.TokenPersistence && s.Paths.DataDir != "", Resolver: resolverConfig(s),
-	}, deps)
+	}
+	if d.keeper != nil {
+		cfg.EnrolledToken = d.keeper.State().Self.Accessors.Agent
+	}
+	d.guard, err = guard.New(cfg, deps)
 	if err == nil {
 		d.onClose("tokens", d.guard.Close)
 	}

@@ -22,7 +22,8 @@ type Config struct {
 	TokenReplication bool
 	Persistent       bool // tokens that are set through the API survive a restart
 	// Resolver holds the default policy and the settings of the token caches.
-	Resolver acl.ResolverConfig
+	Resolver      acl.ResolverConfig
+	EnrolledToken string // see acl.Review
 }
 
 // Resolver resolves token secrets to permissions.

@@ -51,7 +51,7 @@ func (g *Guard) Review(ctx context.Context) (*acl.Review, error) {
 	c, primary := &g.cfg, g.deps.Primary(ctx)
 	out := &acl.Review{
 		Node: c.Node, Datacenter: c.Datacenter, PrimaryDatacenter: primary, Server: c.Server,
-		DefaultAllow: g.allow.Load(), Persistent: c.Persistent, Duties: g.tokenUses(primary),
+		DefaultAllow: g.allow.Load(), Persistent: c.Persistent, Duties: g.tokenUses(primary), EnrolledToken: c.EnrolledToken,
 	}
 	resolved := map[string]*acl.Resolved{} // keyed by secret; nil for an invalid token
 	for i := range out.Duties {

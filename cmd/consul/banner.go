@@ -23,6 +23,10 @@ func banner(s *configs.Settings, nodeID string) string {
 	for i, a := range s.Addresses.Client {
 		client[i] = a.String()
 	}
+	enrolled, internal := s.Paths.IdentityDir != "", s.TLS.InternalRPC
+	if enrolled {
+		internal.VerifyIncoming, internal.VerifyOutgoing, internal.VerifyServerHostname = true, true, true
+	}
 	var b strings.Builder
 	line := func(key, format string, args ...any) {
 		fmt.Fprintf(&b, "%*s: %s\n", bannerKeyWidth, key, fmt.Sprintf(format, args...))
@@ -37,7 +41,7 @@ func banner(s *configs.Settings, nodeID string) string {
 	line("Client Addr", "[%s] (HTTP: %d, HTTPS: %d, gRPC: %d, gRPC-TLS: %d, DNS: %d)", strings.Join(client, " "),
 		s.Ports.HTTP, s.Ports.HTTPS, s.Ports.GRPC, s.Ports.GRPCTLS, s.Ports.DNS)
 	line("Cluster Addr", "%s (LAN: %d, WAN: %d)", s.Addresses.AdvertiseLAN, s.Ports.SerfLAN, s.Ports.SerfWAN)
-	line("Gossip Encryption", "%v", s.Gossip.Key != "")
+	line("Gossip Encryption", "%v", s.Gossip.Key != "" || enrolled)
 	line("Auto-Encrypt-TLS", "%v", s.AutoEncrypt.TLS || s.AutoEncrypt.AllowTLS)
 	line("ACL Enabled", "%v", s.ACL.Enabled)
 	line("ACL Default Policy", "%s", s.ACL.DefaultPolicy)
@@ -47,7 +51,7 @@ func banner(s *configs.Settings, nodeID string) string {
 	}
 	line("HTTPS TLS", "%s", tls(s.TLS.HTTPS))
 	line("gRPC TLS", "Min Version: TLSv1_2")
-	line("Internal RPC TLS", "%s (Verify Hostname: %v)", tls(s.TLS.InternalRPC), s.TLS.InternalRPC.VerifyServerHostname)
+	line("Internal RPC TLS", "%s (Verify Hostname: %v)", tls(internal), internal.VerifyServerHostname)
 	b.WriteString("\n==> Log data will now stream in as it occurs:\n\n")
 	return b.String()
 }

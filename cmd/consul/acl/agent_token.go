@@ -214,7 +214,7 @@ func reportAgentToken(c *command.Command, client *api.Client, before *acl.Review
 	}
 	for _, use := range after.Duties {
 		if use.Refused || len(use.Lacks) > 0 {
-			c.Fail("Warning: %s. To mend it, %s.", use.Problem(), use.Remedy(after.Node))
+			c.Fail("Warning: %s. To mend it, %s.", use.Problem(), after.Remedy(&use))
 		}
 	}
 	return nil

@@ -18,6 +18,10 @@ func (p *checker) enrolment(ctx context.Context) {
 	} else if !p.fromAgent {
 		return
 	}
+	p.enrolmentStatus(ctx)
+}
+
+func (p *checker) enrolmentStatus(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
 	var status trust.Status

@@ -123,6 +123,10 @@ func (p *checker) isolation(ctx context.Context, targets []netip.AddrPort) bool 
 	}
 	open := p.reachableOf(ctx, targets)
 	switch {
+	case len(open) > 0 && p.enrolled:
+		p.fault("joining", `most likely it lacks the gossip key, which comes over the server port: check the way to that port, `+
+			`and that "consul machines" at a server lists this machine`,
+			"this agent has joined nobody, although the gossip port is open at %s", open[0])
 	case len(open) > 0:
 		p.fault("joining",
 			`most likely its gossip key differs; its log has the reason. Write the cluster's key (consul keyring -list, at a member) into encrypt and restart; see "Encrypting gossip" in docs/cluster-by-hand.md`,

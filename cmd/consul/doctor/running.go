@@ -27,6 +27,7 @@ func (p *checker) takeRunning(ctx context.Context) (useFiles bool) {
 		p.ok("configuration", "the running agent does not read %s, so its own settings are checked", packageConfig)
 	case err != nil && !absent(err):
 		p.unanswered(err)
+		p.enrolmentStatus(ctx)
 	default:
 		p.fault("configuration", "name the files with -config-dir, or a running agent with -http-addr",
 			"%s does not exist, and no agent here tells its settings", packageConfig)
