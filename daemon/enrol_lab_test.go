@@ -144,7 +144,21 @@ func (f *fleet) eventually(what string, check func() error) {
 			return
 		}
 		if time.Now().After(end) {
+			f.printLogs()
 			f.t.Fatalf("%s: %v", what, err)
+		}
+	}
+}
+
+// printLogs prints the end of each agent's log.
+func (f *fleet) printLogs() {
+	for key, n := range f.nodes {
+		if n.logs == nil {
+			continue
+		}
+		all := n.logs.All()
+		for _, e := range all[max(0, len(all)-25):] {
+			f.t.Log(key, e.Time.Format(time.TimeOnly), e.Message, e.ContextMap())
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"consul.internal/agent/identity"
 	"consul.internal/gossip"
+	"consul.internal/internal/fault"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/test/harness"
@@ -240,7 +241,14 @@ func TestEnrolManyAtOnce(t *testing.T) {
 		code, errs := f.invite("fra1", rpc.InviteRequest{Uses: uses}), make([]error, uses+5)
 		var all sync.WaitGroup
 		for i := range errs {
-			all.Go(func() { _, errs[i] = f.apply(applicant, fmt.Sprint("client-", i), code) })
+			all.Go(func() {
+				for range 4 { // as consul enroll does when the server is busy
+					if _, errs[i] = f.apply(applicant, fmt.Sprint("client-", i), code); !errors.Is(errs[i], fault.Unavailable) {
+						return
+					}
+					time.Sleep(time.Second)
+				}
+			})
 		}
 		all.Wait()
 		errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })

@@ -73,6 +73,7 @@ func (d *Daemon) openKeeper(life context.Context) {
 	}
 	deps := identity.Deps{
 		Caller: d.router, Dial: d.mux.DialTCP, Servers: d.pools.ServerAddresses, HasLeader: d.hasLeader(), Primary: d.primary, Audit: d.audit,
+		LivePorts: d.pools.LivePorts,
 		JoinHosts: func() []string { return d.pools.JoinHosts(uint16(d.settings.Ports.Server)) },
 		Rejoin: func(ctx context.Context, datacenter string, addrs []string) {
 			if d.present.Load() {
@@ -83,6 +84,7 @@ func (d *Daemon) openKeeper(life context.Context) {
 	if d.srv != nil {
 		deps.Hubs, deps.DialHub, deps.LacksToken = d.settings.Federation.Link, d.paths.Links().DialHub, d.srv.Enrolment.LacksToken
 		d.wg.Go(func() { d.srv.Enrolment.Run(life) })
+		d.wg.Go(func() { d.srv.Enrolment.BorrowDNSToken(life, d.tokens.Substitute) })
 	}
 	d.keeper.Open(life, deps)
 	d.onClose("renewals", d.keeper.Close)

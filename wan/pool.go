@@ -288,6 +288,15 @@ func (p *Pool) RemoveDatacenter(dc string) error {
 	return nil
 }
 
+// ReadmitDatacenter undoes RemoveDatacenter.
+func (p *Pool) ReadmitDatacenter(dc string) error {
+	if !p.removed.has(dc) {
+		return nil
+	}
+	defer p.broadcast()
+	return p.removed.set(dc, false)
+}
+
 // Nudge triggers a check for servers of the agent's datacenter that are not in the pool.
 func (p *Pool) Nudge() { notify.Signal(p.nudge) }
 

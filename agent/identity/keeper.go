@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/audit"
+	"consul.internal/internal/fault"
 	"consul.internal/internal/tlsx"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
@@ -26,6 +27,8 @@ type Deps struct {
 	DialHub Dial
 	// Servers returns the server ports and the gossip addresses of a datacenter's servers, from the LAN pool or the WAN pool.
 	Servers func(datacenter string, wan bool) (ports, gossip []string)
+	// LivePorts returns the server ports of the servers that are alive in the LAN pool.
+	LivePorts func() []string
 	// JoinHosts returns the hosts of retry_join, with the server port. They are the last resort when all servers have moved.
 	JoinHosts func() []string
 	// Rejoin joins a pool at the given addresses, unless the pool has a live server of the datacenter.
@@ -64,8 +67,18 @@ type State struct {
 	Branches map[string]bool
 	// LAN and WAN are the results of trust.Ledger.Exposures.
 	LAN, WAN int
-	// Changed is closed when Version changes.
+	// Refused is set while the servers of the own site refuse this machine.
+	Refused bool
+	// Changed is closed when Version or Refused changes.
 	Changed chan struct{}
+}
+
+// CheckCurrent returns an error if this server may be revoked. It then gets no news, so agents must ask another server.
+func (s *State) CheckCurrent() error {
+	if s.Refused {
+		return fault.Newf(fault.Unavailable, "server %s is refused by the other servers of its datacenter", s.Self.Name)
+	}
+	return nil
 }
 
 // New reads the identity in dir. A server renews its certificate at once if that is due. apply gets the identity now and after
@@ -92,6 +105,7 @@ func (k *Keeper) Open(ctx context.Context, deps Deps) {
 		k.wg.Go(func() { k.runServer(ctx) })
 	} else {
 		k.wg.Go(func() { k.keepUpWith(ctx, self.Site.Datacenter) })
+		k.wg.Go(func() { k.askSilentServers(ctx) })
 	}
 }
 
@@ -155,7 +169,8 @@ func (k *Keeper) publish(id *trust.Identity) error {
 	}
 	next := &State{Identity: id, Version: id.Ledger.Version(), Branches: id.Ledger.Branches(), Changed: make(chan struct{})}
 	next.LAN, next.WAN = id.Ledger.Exposures(id.Self.Site)
-	if old := k.State(); old != nil && old.Version == next.Version {
+	next.Refused = k.refusals[id.Self.Site.Datacenter] != ""
+	if old := k.State(); old != nil && old.Version == next.Version && old.Refused == next.Refused {
 		next.Changed = old.Changed
 	} else if old != nil {
 		defer close(old.Changed)

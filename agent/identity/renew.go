@@ -25,6 +25,8 @@ const (
 	firstPause, longestPause = 250 * time.Millisecond, 10 * time.Second
 	// refusedPause follows a refusal, which only an operator is likely to end.
 	refusedPause = 30 * time.Second
+	// silentPause is the longest pause between two attempts at a server that is not heard by gossip.
+	silentPause = 10 * time.Minute
 	// exchangeEvery is the longest time between two exchanges. It renews the intermediate of a branch.
 	exchangeEvery = 24 * time.Hour
 	// maxContacts is how many addresses of a datacenter's servers are saved.
@@ -119,6 +121,30 @@ func (k *Keeper) keepUpWith(ctx context.Context, datacenter string) {
 	}
 }
 
+// askSilentServers makes exchanges with the known servers that a client agent does not hear by gossip. They may have a new gossip
+// key, which the agent has missed because the server that it watches is cut off or stolen.
+func (k *Keeper) askSilentServers(ctx context.Context) {
+	var silent []string
+	var due time.Time
+	for round := 0; sleep.For(ctx, lookEvery); {
+		own, live := k.State().Self.Site.Datacenter, k.deps.LivePorts()
+		known, _ := k.deps.Servers(own, false)
+		now := slices.DeleteFunc(distinct(slices.Concat(k.State().Contacts[own], known)), func(addr string) bool { return slices.Contains(live, addr) })
+		if !slices.Equal(now, silent) {
+			silent, round = now, 0
+		} else if time.Now().Before(due) {
+			continue
+		}
+		for _, addr := range silent {
+			if peer, out, err := k.exchangeAt(ctx, k.deps.Dial, addr, own); err == nil {
+				k.accept(ctx, own, peer, out)
+			}
+		}
+		round++
+		due = time.Now().Add(sleep.Backoff(round, lookEvery, silentPause))
+	}
+}
+
 // awaitNews returns when another exchange is needed. A failed call counts too, because outdated keys may be its cause.
 // offered is this agent's state at the start of the last exchange.
 func (k *Keeper) awaitNews(ctx context.Context, datacenter string, version trust.Version, offered *State) {
@@ -179,19 +205,25 @@ func (k *Keeper) exchange(ctx context.Context, datacenter string) (answered stri
 			failure = moreTelling(failure, err)
 			continue
 		}
-		k.change(func(id *trust.Identity) {
-			id.Ledger = id.Ledger.Merge(out.Ledger.For(peer, &id.Self))
-			if offered := (&trust.Identity{Chain: out.Chain, Ledger: id.Ledger}); id.NeedsRenewal(time.Now()) && !offered.NeedsRenewal(time.Now()) {
-				id.Chain = out.Chain
-			}
-			addContacts(id, datacenter, out.Servers)
-		})
-		if !remote || len(k.deps.Hubs) == 0 {
-			k.deps.Rejoin(ctx, datacenter, out.Gossip)
-		}
+		k.accept(ctx, datacenter, peer, out)
 		return peer.Site.Datacenter, out.Version, nil
 	}
 	return "", trust.Version{}, failure
+}
+
+// accept takes the news and, if one is due, the certificate from a server's answer.
+func (k *Keeper) accept(ctx context.Context, datacenter string, peer *trust.Machine, out *enroll.Answer) {
+	k.change(func(id *trust.Identity) {
+		id.Ledger = id.Ledger.Merge(out.Ledger.For(peer, &id.Self))
+		offered := &trust.Identity{Chain: out.Chain, Ledger: id.Ledger}
+		if id.NeedsRenewal(time.Now()) && !offered.NeedsRenewal(time.Now()) {
+			id.Chain = out.Chain
+		}
+		addContacts(id, datacenter, out.Servers)
+	})
+	if datacenter == k.State().Self.Site.Datacenter || len(k.deps.Hubs) == 0 {
+		k.deps.Rejoin(ctx, datacenter, out.Gossip)
+	}
 }
 
 func (k *Keeper) exchangeAt(ctx context.Context, dial Dial, addr, datacenter string) (peer *trust.Machine, _ *enroll.Answer, _ error) {
@@ -227,6 +259,9 @@ func (k *Keeper) noteExchange(datacenter string, err error) {
 		k.log.Error("the servers refuse this machine's identity", zap.Error(err))
 	default:
 		k.log.Debug("could not renew this machine's identity; retrying", zap.String("datacenter", datacenter), zap.Error(err))
+	}
+	if s := k.State(); s.Refused != (k.refusals[s.Self.Site.Datacenter] != "") {
+		_ = k.publish(s.Identity) // this identity was published before
 	}
 }
 

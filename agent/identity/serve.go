@@ -100,14 +100,16 @@ func (k *Keeper) admitNew(ctx context.Context, leaf *x509.Certificate, in *enrol
 // answer returns what peer may know. If leaf is not nil, the answer has a new certificate for its key.
 func (k *Keeper) answer(peer *trust.Machine, leaf *x509.Certificate) (_ *enroll.Answer, err error) {
 	s := k.State() // one state decides about the revocation and supplies the keys
+	remote := peer.Site != s.Self.Site
 	switch {
 	case s.Ledger.IsRevoked(peer):
 		return nil, trust.ErrRevoked(peer)
+	case s.Refused && (remote || !peer.Server):
+		return nil, s.CheckCurrent()
 	case !peer.Server && s.LAN < s.Ledger.LAN.Exposures:
 		return nil, fault.Newf(fault.Unavailable, "it lacks a revocation until it catches up with its leader: try again")
 	}
 	out := &enroll.Answer{Machine: *peer, Ledger: s.Ledger.For(&s.Self, peer), Version: s.Version}
-	remote := peer.Site != s.Self.Site
 	out.Servers, out.Gossip = k.deps.Servers(s.Self.Site.Datacenter, remote)
 	if !remote && peer.Server {
 		out.Hubs = k.deps.Hubs

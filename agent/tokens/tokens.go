@@ -1,6 +1,7 @@
 package tokens
 
 import (
+	"cmp"
 	"crypto/subtle"
 	"encoding/json"
 	"errors"
@@ -54,6 +55,8 @@ type Store struct {
 	files map[Kind]string
 	set   map[Kind]string // from the HTTP API; "" means no token, regardless of the configuration
 	saved map[Kind]string // content of the file
+
+	substitutes map[string]string // see Substitute
 }
 
 // New returns a Store initialised with the tokens from the configuration files and, if persist is
@@ -117,7 +120,18 @@ func (t *Store) get(kind Kind) string {
 	if secret, ok := t.set[kind]; ok {
 		return secret
 	}
-	return t.files[kind]
+	return cmp.Or(t.substitutes[t.files[kind]], t.files[kind])
+}
+
+// Substitute makes the Store return another secret in place of a configured one. An empty substitute ends that.
+func (t *Store) Substitute(configured, substitute string) {
+	t.mu.Lock()
+	changed := t.substitutes[configured] != substitute
+	t.substitutes = map[string]string{configured: substitute}
+	t.mu.Unlock()
+	if changed {
+		t.notify()
+	}
 }
 
 // first returns the first token in kinds that is set.

@@ -61,3 +61,13 @@ func (p *Pools) JoinHosts(port uint16) (addrs []string) {
 	}
 	return addrs
 }
+
+// LivePorts returns the server ports of the servers that are alive in the LAN pool.
+func (p *Pools) LivePorts() (ports []string) {
+	for _, m := range p.serversOf(p.self.Datacenter, false) {
+		if m.Status == gossip.StatusAlive {
+			ports = append(ports, m.Server.Address())
+		}
+	}
+	return ports
+}

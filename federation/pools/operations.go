@@ -115,3 +115,11 @@ func (p *Pools) ForgetDatacenter(dc string) error {
 	}
 	return pool.RemoveDatacenter(dc)
 }
+
+// ReadmitDatacenter lets the servers of a forgotten datacenter join again.
+func (p *Pools) ReadmitDatacenter(dc string) error {
+	if pool := p.wan.Load(); pool != nil {
+		return pool.ReadmitDatacenter(dc)
+	}
+	return nil
+}

@@ -85,6 +85,16 @@ func (l *Ledger) ServersOf(site Site) (all []*Machine) {
 	return all
 }
 
+// HadSite reports whether a site of this name was ever enrolled.
+func (l *Ledger) HadSite(datacenter string) bool {
+	for _, m := range l.Servers {
+		if m.Site.Datacenter == datacenter {
+			return true
+		}
+	}
+	return false
+}
+
 // Sites returns the sites that are not revoked, sorted by name.
 func (l *Ledger) Sites() (all []Site) {
 	for _, m := range l.Servers {

@@ -98,6 +98,9 @@ func (s *Ops) record(ctx context.Context, id *identity.State, m *trust.Machine) 
 	if err := s.commit(ctx, trust.Of(m)); err != nil {
 		return err
 	}
+	if m.Site != id.Self.Site { // the name may have been forgotten, and the new server joins at once
+		_ = s.pools.ReadmitDatacenter(m.Site.Datacenter) // only saving can fail
+	}
 	s.Log.Info("enrolled a machine", zap.String("node", m.Name), zap.String("datacenter", m.Site.Datacenter),
 		zap.Bool("server", m.Server), zap.String("invitation", m.Invitation))
 	return nil

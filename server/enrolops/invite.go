@@ -112,6 +112,8 @@ func (s *Ops) checkSite(id *identity.State, i *trust.Invitation) error {
 	switch {
 	case !s.IsPrimary():
 		return fault.Newf(fault.Conflict, "%s has become the primary datacenter: create a new invitation", s.Primary())
+	case known && !enrolled && id.Ledger.HadSite(name):
+		return fault.Newf(fault.Conflict, "datacenter %s is revoked, and has not left the WAN pool yet: try again in a minute", name)
 	case enrolled, known && !slices.Contains(unenrolled, i.Node+"."+name):
 		return fault.Newf(fault.Conflict, `datacenter %s exists already: choose another name, or add a server to it with `+
 			`"consul invite -server -datacenter=%[1]s"`, name)

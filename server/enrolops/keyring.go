@@ -17,9 +17,19 @@ import (
 // maxKeys bounds a keyring, because each packet is tried with every key.
 const maxKeys = 8
 
+// refusalTime is how long a revoked server may need to miss its leader, and to ask its peers why.
+const refusalTime = 20 * time.Second
+
 // spreadTime is how long the members of a pool get to fetch a change of its keys. A member that misses it fetches the keys
 // when it loses its servers.
 func (s *Ops) spreadTime(wan bool) time.Duration {
+	id := s.keeper.State()
+	for _, m := range id.Ledger.Servers {
+		// Some agents watch the revoked server. It sends them away only after it has noticed that it is refused.
+		if m.Site == id.Self.Site && time.Since(m.Revoked).Abs() < refusalTime {
+			return refusalTime
+		}
+	}
 	if wan {
 		return 5 * time.Second
 	}

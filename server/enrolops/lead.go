@@ -73,7 +73,10 @@ func (s *Ops) removeRevoked(ctx context.Context, id *identity.State) (waiting bo
 		}
 	}
 	for _, site := range id.Ledger.Sites() {
-		delete(goneSites, site.Datacenter) // a new site has taken the name
+		if goneSites[site.Datacenter] { // a new site has taken the name
+			delete(goneSites, site.Datacenter)
+			waiting = s.pools.ReadmitDatacenter(site.Datacenter) != nil || waiting
+		}
 	}
 	for _, m := range s.pools.Members(false) {
 		if !gone[catalog.Fold(m.Name)] || gossip.Status(m.Status) == gossip.StatusLeft || len(id.Ledger.Named(id.Self.Site, m.Name)) > 0 {

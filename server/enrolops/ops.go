@@ -25,6 +25,7 @@ type Pools interface {
 	ServerAddresses(datacenter string, wan bool) (ports, gossip []string)
 	ForceLeave(context.Context, *rpc.ForceLeaveRequest) error
 	ForgetDatacenter(datacenter string) error
+	ReadmitDatacenter(datacenter string) error
 }
 
 // Ops has the handlers and the tasks of enrolment.
@@ -112,6 +113,9 @@ func (s *Ops) watch(ctx context.Context, in *rpc.EnrolWatchRequest) (*rpc.EnrolW
 	defer cancel()
 	for {
 		id, ws := s.keeper.State(), memdb.NewWatchSet()
+		if err := id.CheckCurrent(); err != nil {
+			return nil, err
+		}
 		ws.Add(id.Changed)
 		s.Store.State().ACLs(ws).Stamp() // adds deletions of tokens to ws
 		want, have := in.Version, id.Version

@@ -137,6 +137,7 @@ func (s *Ops) describeRevocation(id *identity.State, revoked *trust.Ledger) *rpc
 		warn("a certificate from a file stays valid while its CA is trusted, and a server that is not enrolled knows no revocations")
 	}
 	slices.Sort(out.Machines)
+	out.Machines = slices.Compact(out.Machines) // earlier machines may have had the same name
 	return out
 }
 

@@ -10,6 +10,7 @@ import (
 	"consul.internal/model/trust"
 	"consul.internal/server/backend"
 	"consul.internal/store/fsm"
+	"github.com/hashicorp/go-memdb"
 )
 
 // readOnlyPolicy is for root's commands on every machine. It gives no access to keys, tokens or gossip keys.
@@ -117,4 +118,26 @@ func (s *Ops) deleteRevokedTokens(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// BorrowDNSToken lets this server use a peer's DNS token while its own does not exist, until ctx is done. That token is global,
+// so a server that enrols while the primary datacenter is down would otherwise answer no names.
+func (s *Ops) BorrowDNSToken(ctx context.Context, substitute func(own, borrowed string)) {
+	own := s.keeper.State().Secrets().DNS
+	for ctx.Err() == nil {
+		id, ws, borrowed := s.keeper.State(), memdb.NewWatchSet(), ""
+		ws.Add(id.Changed)
+		now := s.Store.State().ACLs(ws)
+		now.Stamp()
+		if id.Self.HoldsRoot() && now.Token(id.Self.Accessors.DNS) == nil {
+			now.TokenIndex() // adds new tokens to ws
+			for _, peer := range id.Ledger.ServersOf(id.Self.Site) {
+				if t := now.Token(peer.Accessors.DNS); t != nil {
+					borrowed = max(borrowed, t.SecretID) // the same choice in each round
+				}
+			}
+		}
+		substitute(own, borrowed)
+		_ = ws.WatchCtx(ctx) // fails only when ctx is done
+	}
 }

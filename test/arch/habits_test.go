@@ -21,7 +21,7 @@ var bubbles = map[string]bool{
 	"daemon/federation_status_test.go": true,
 	"daemon/cluster_facts_test.go":     true, "daemon/cluster_lab_test.go": true, "daemon/same_address_test.go": true,
 	"daemon/answers_drain_test.go": true, "daemon/answers_failover_test.go": true, "daemon/answers_sources_test.go": true,
-	"daemon/enrol_test.go": true, "daemon/enrol_years_test.go": true,
+	"daemon/enrol_test.go": true, "daemon/enrol_years_test.go": true, "daemon/enrol_faults_test.go": true,
 	"daemon/links_idle_test.go":  true,
 	"daemon/newcomer_test.go":    true,
 	"daemon/promote_test.go":     true,

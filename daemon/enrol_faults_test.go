@@ -1,0 +1,87 @@
+package daemon_test
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"consul.internal/model/trust"
+)
+
+// enrolWatcher adds the client agent c, which watches fra1, and then two more servers.
+func (f *fleet) enrolWatcher() {
+	f.enrol("c", trust.Client, "fra")
+	f.enrol("fra2", trust.Server, "fra")
+	f.enrol("fra3", trust.Server, "fra")
+	time.Sleep(30 * time.Second) // until all are voters
+}
+
+// wantNewKey waits until the client agent c has only the present gossip key of fra2, which must differ from former.
+func (f *fleet) wantNewKey(former string, meanwhile func()) {
+	f.t.Helper()
+	f.eventually("a new gossip key", func() error {
+		meanwhile()
+		if keys := f.identity("c").Ledger.LAN.Keys; slices.Contains(keys, former) || !slices.Equal(keys, f.identity("fra2").Ledger.LAN.Keys) {
+			return errors.New("the client agent lacks it")
+		}
+		return nil
+	})
+	f.wantWeb("fra2", "c", "fra")
+}
+
+func TestClientOfRevokedServerStaysAlive(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.enrolWatcher()
+		former := f.identity("c").Ledger.LAN.Keys[0]
+		f.must("fra2", "PUT /v1/enrolment/revoke", `{"Node": "fra1"}`)
+		f.wantNewKey(former, func() {
+			if !slices.Contains(f.identity("c").Ledger.LAN.Keys, f.identity("fra2").Ledger.LAN.Keys[0]) {
+				f.t.Fatal("the servers use a gossip key that the client agent lacks")
+			}
+		})
+	})
+}
+
+func TestClientOfCutOffServerGetsNewKey(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.enrolWatcher()
+		former := f.identity("c").Ledger.LAN.Keys[0]
+		f.net.Cut(f.nodes["fra1"].ip, f.nodes["fra2"].ip)
+		f.net.Cut(f.nodes["fra1"].ip, f.nodes["fra3"].ip)
+		f.must("fra2", "PUT /v1/enrolment/revoke", `{"Node": "fra1"}`)
+		f.wantNewKey(former, func() {})
+	})
+}
+
+func TestNewSiteTakesRevokedName(t *testing.T) {
+	for _, role := range []trust.Role{trust.NewDatacenter, trust.NewBranch} {
+		t.Run(string(role), func(t *testing.T) {
+			withFleet(t, func(f *fleet) {
+				f.enrol("ams1", trust.NewDatacenter, "ams")
+				f.enrol("old", role, "shop")
+				f.wantWeb("ams1", "old", "shop")
+				f.must("fra1", "PUT /v1/enrolment/revoke", `{"Site": "shop"}`)
+				f.enrol("new", role, "shop")
+				f.wantWeb("fra1", "new", "shop")
+				f.wantWeb("ams1", "new", "shop")
+				f.wantWeb("new", "ams1", "ams")
+			})
+		})
+	}
+}
+
+func TestServerEnrolsWhilePrimaryIsDown(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.enrol("ams1", trust.NewDatacenter, "ams")
+		f.enrol("ber1", trust.NewDatacenter, "ber")
+		f.wantWeb("ams1", "ber1", "ber")
+		mustSucceed(f.t, f.stop(f.nodes["fra1"]))
+		f.enrol("ams2", trust.Server, "ams")
+		f.wantWeb("ams2", "ber1", "ber")
+		mustSucceed(f.t, f.start(f.nodes["fra1"]))
+		f.must("fra1", "PUT /v1/acl/token/"+f.identity("ams1").Self.Accessors.DNS, "{}") // the borrowed token loses its rights
+		time.Sleep(time.Minute)
+		f.wantWeb("ams2", "ber1", "ber")
+	})
+}
