@@ -272,7 +272,7 @@ func TestDebugWithoutProfiles(t *testing.T) {
 // installation, which writes to the home directory.
 func TestCompletion(t *testing.T) {
 	for line, want := range map[string][]string{
-		"consul ma":                       {"maint"},
+		"consul mai":                      {"maint"},
 		"consul catalog ":                 {"datacenters", "nodes", "services"},
 		"consul maint -en":                {"-enable"},
 		"consul services register -tagge": {"-tagged-address"},
