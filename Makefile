@@ -266,6 +266,9 @@ bench-mesh: build ### measure the built-in proxy beside HAProxy, and how fast de
 bench-scale: build ### measure what AGENTS (default 10000) cost SERVERS (default 3) in CPU and memory, beside 1,000 (root)
 	GO=$(GO) AGENTS=$(AGENTS) SERVERS=$(SERVERS) scripts/bench-scale.sh $(BINARY)
 
+bench-enrol: build ### enrol and start AGENTS (default 200) client agents with one invitation (root; 6 GB)
+	scripts/bench-enrol.sh $(BINARY) $(AGENTS)
+
 bench-federation: build ### measure a hub and SITES (default 100) datacenters with links, and check the limits for idle links (root)
 	GO=$(GO) SITES=$(SITES) IDLE=$(IDLE) PROFILES=$(PROFILES) scripts/bench-federation.sh $(BINARY)
 
