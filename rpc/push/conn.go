@@ -42,10 +42,10 @@ func (c *conn) run() error {
 	if err != nil {
 		return err
 	}
+	r := Request{h.Datacenter, h.Hop, h.Node, h.Limit} // unchanged, because an opRetry must name the request as the peer sent it
 	if untrusted := c.server.deps.Untrusted; untrusted != nil && untrusted(c.Conn) {
 		h.Node = ""
 	}
-	r := Request{h.Datacenter, h.Hop, h.Node, h.Limit}
 	if h.Shared {
 		if err := c.answerHello(answer{Version: version, Shared: true, Full: true}); err != nil {
 			return err
