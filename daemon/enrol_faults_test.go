@@ -2,7 +2,9 @@ package daemon_test
 
 import (
 	"errors"
+	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -83,5 +85,44 @@ func TestServerEnrolsWhilePrimaryIsDown(t *testing.T) {
 		f.must("fra1", "PUT /v1/acl/token/"+f.identity("ams1").Self.Accessors.DNS, "{}") // the borrowed token loses its rights
 		time.Sleep(time.Minute)
 		f.wantWeb("ams2", "ber1", "ber")
+	})
+}
+
+func TestBranchEnrolsWhileFormerPrimaryIsDown(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.enrol("fra2", trust.Server, "fra")
+		f.enrol("fra3", trust.Server, "fra")
+		f.enrol("ams1", trust.NewDatacenter, "ams")
+		time.Sleep(15 * time.Second)
+		servers := []string{"fra1", "fra2", "fra3"}
+		for _, key := range servers {
+			mustSucceed(f.t, f.stop(f.nodes[key]))
+		}
+		f.must("ams1", "PUT /v1/operator/federation/promote", `{}`)
+		f.must("ams1", "PUT /v1/enrolment/replace-root", "")
+		f.enrol("shop1", trust.NewBranch, "shop")
+		for _, key := range servers {
+			mustSucceed(f.t, f.start(f.nodes[key]))
+		}
+		f.wantNode("shop1", "fra1", "fra")
+	})
+}
+
+func TestBranchMovesToAnotherHub(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.enrol("ams1", trust.NewDatacenter, "ams")
+		f.enrol("shop1", trust.NewBranch, "shop")
+		time.Sleep(15 * time.Second)
+		mustSucceed(f.t, f.stop(f.nodes["fra1"]))
+		f.must("ams1", "PUT /v1/operator/federation/promote", `{}`)
+		if reply := f.must("ams1", "PUT /v1/enrolment/revoke", `{"Site": "fra"}`); !strings.Contains(reply, "whose hub") {
+			f.t.Errorf("the reply does not warn of the branch: %s", reply)
+		}
+		shop := f.nodes["shop1"]
+		config, err := os.ReadFile(shop.dir + ".hcl")
+		moved := strings.ReplaceAll(string(config), f.nodes["fra1"].ip, f.nodes["ams1"].ip)
+		mustSucceed(f.t, err, f.stop(shop), os.WriteFile(shop.dir+".hcl", []byte(moved), 0o600), f.start(shop))
+		f.wantWeb("shop1", "ams1", "ams")
+		f.wantWeb("ams1", "shop1", "shop")
 	})
 }

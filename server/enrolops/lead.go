@@ -121,6 +121,14 @@ func (s *Ops) unenrolled(id *identity.State, wan bool) (names []string) {
 			names = append(names, m.Name)
 		}
 	}
+	if !wan { // a server that has just started does not know all members yet
+		_, checks := s.Store.State().ChecksInState(nil, catalog.Any)
+		for _, c := range checks {
+			if c.CheckID == catalog.SerfHealth && !recorded[catalog.Fold(c.Node)] {
+				names = append(names, c.Node)
+			}
+		}
+	}
 	slices.Sort(names)
-	return names
+	return slices.Compact(names)
 }
