@@ -73,6 +73,7 @@ dns_config {
   recursor_strategy               = "sequential"
   sort                            = "random"
   udp_answer_limit                = 3
+  udp_sockets                     = 0
   max_udp_size                    = 1232
   response_rate_limit             = 10000
   unknown_name_limit              = 1000

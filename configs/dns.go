@@ -32,6 +32,9 @@ func (r *resolver) dns(a *Addresses) dnsserver.Config {
 	}
 	d.Transfer = r.transfer()
 	r.validateDNS(d)
+	if len(d.SharedAddresses) > 0 && len(d.Addrs) == 0 {
+		r.warnf("dns_config.shared_addresses", "dns_config.shared_addresses has no effect, because DNS is off: set ports.dns")
+	}
 	own := func(addr netip.Addr) bool {
 		return slices.ContainsFunc(r.loc.local(), func(n named) bool { return n.addr == addr })
 	}

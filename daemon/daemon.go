@@ -28,6 +28,7 @@ import (
 	"consul.internal/internal/audit"
 	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/fdstore"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/tlsx"
 	"consul.internal/rpc"
@@ -59,6 +60,8 @@ type Options struct {
 	Host configs.Host
 	// Move is the previous Daemon's exit error if this process is restarting the agent at a new address; otherwise nil.
 	Move *Move
+	// Sockets keeps the DNS sockets open over a restart; nil without systemd.
+	Sockets *fdstore.Store
 	// TestKinds are extra object kinds for tests. They are stored and served in addition to generic.Kinds.
 	TestKinds []generic.Kind
 }

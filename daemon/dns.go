@@ -24,7 +24,7 @@ func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 	deps := dnsserver.Deps{
 		Source: d.views.all, Joining: d.pools.Joining, Logger: d.log.Named("dns"),
 		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.CurrentDatacenters(d.hasLeader()),
-		Near: near.ByNode, Clock: d.opts.Clock,
+		Near: near.ByNode, Clock: d.opts.Clock, Sockets: d.opts.Sockets, Loaded: d.views.loaded,
 		Services: browse.New(d.caller, d.tokens.DNS).List, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
 		Identity: d.settings.Node.Name, Version: "consul " + version.Version, Caller: d.caller, Audit: d.audit,
 	}
@@ -54,7 +54,8 @@ func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 func (d *Daemon) openDNS(ctx context.Context) error {
 	cfg := d.settings.DNS
 	if len(cfg.Addrs) == 0 {
-		return nil
+		_, err := d.opts.Sockets.Retain()
+		return err
 	}
 	var err error
 	d.dns, err = dnsserver.New(cfg, d.dnsDeps(ctx))
@@ -72,6 +73,14 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 		d.log.Info("Started DNS server", zap.Stringer("address", a), zap.String("network", "tcp and udp"))
 	}
 	return nil
+}
+
+// Alive returns an error if the agent's DNS server hangs. It must follow Open.
+func (d *Daemon) Alive(ctx context.Context) error {
+	if d.dns == nil {
+		return nil
+	}
+	return d.dns.Alive(ctx)
 }
 
 // flushDNS removes name and its subdomains from the cache of upstream DNS answers.

@@ -34,6 +34,14 @@ type views struct {
 	secret   string             // DNS token used by the current subscriptions; guarded by tokenMu
 }
 
+// loaded reports whether the agent can answer any name of its datacenter.
+func (v *views) loaded() bool {
+	if v.dir != nil {
+		return v.dir.Ready()
+	}
+	return v.names.Status().Connected
+}
+
 func (d *Daemon) mirrorRole() datacenters.Agent {
 	s := d.settings
 	role := datacenters.Agent{Server: s.Server.Enabled, ACL: s.ACL.Enabled, Token: d.tokens.DNS, LostAfter: s.Federation.LostAfter}

@@ -22,13 +22,15 @@ import (
 )
 
 // Config configures a Server. Package configs decodes dns_config into the tagged fields.
-// Changing Addrs, TLSAddrs, Domain, AltDomain, Datacenter or Limits requires a restart; all
-// other fields can be reloaded.
+// The fields that Config.fixed compares need a restart, and all others can be reloaded.
 type Config struct {
 	Addrs    []string // host:port, each served over UDP and TCP; port 0 selects a free one
 	TLSAddrs []string // host:port for DNS over TLS; optional
 	Limits   Limits
 	Transfer transfer.Config // zone transfers to secondaries; requires Deps.Transfer
+
+	SharedAddresses []string `hcl:"shared_addresses" reload:"no" doc:"addresses that several machines share; served even while this one lacks them"`
+	UDPSockets      int      `hcl:"udp_sockets" reload:"no" doc:"UDP sockets for each address; 0 means one for every two CPUs, up to 8, and one on loopback"`
 
 	authdns.Settings `hcl:",inline"`
 	Sort             string `hcl:"sort" doc:"order of a service's instances: random, or near (lowest round-trip time first; local datacenter only)"`
@@ -102,6 +104,7 @@ func (c *Config) Validate() error {
 		errs = append(errs, fault.InKey(key, format, args...))
 	}
 	c.validateNames(bad)
+	c.validateSockets(bad)
 	for i, a := range c.Addrs {
 		host, port, err := net.SplitHostPort(a)
 		if err == nil {
@@ -235,6 +238,8 @@ func (c *Config) fixed(o *Config) error {
 	note("datacenter", c.Datacenter == o.Datacenter)
 	note("addresses.dns, ports.dns", slices.Equal(c.Addrs, o.Addrs))
 	note("ports.dns_tls", slices.Equal(c.TLSAddrs, o.TLSAddrs))
+	note("dns_config.shared_addresses", slices.Equal(c.SharedAddresses, o.SharedAddresses))
+	note("dns_config.udp_sockets", c.UDPSockets == o.UDPSockets)
 	note("limits", c.Limits == o.Limits && c.Recursion.Limits == o.Recursion.Limits)
 	if len(names) == 0 {
 		return nil

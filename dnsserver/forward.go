@@ -40,6 +40,11 @@ func checkRecursors(cfg *Config) error {
 			listening = append(listening, ap)
 		}
 	}
+	for _, a := range cfg.Shared() {
+		if len(listening) > 0 {
+			listening = append(listening, netip.AddrPortFrom(a, listening[0].Port()))
+		}
+	}
 	return cfg.Recursion.CheckLoop(listening, localAddr)
 }
 

@@ -48,12 +48,7 @@ func (s *Server) serveTCP(l net.Listener) {
 		}
 		failures = 0
 		s.mu.Lock()
-		if s.closing {
-			s.mu.Unlock()
-			_ = c.Close() // accepted during Close
-			continue
-		}
-		s.conns[c] = struct{}{}
+		s.conns[c] = struct{}{} // a connection that is accepted during Close still gets its answer
 		s.mu.Unlock()
 		s.queries.Go(func() { s.serveConn(c) })
 	}

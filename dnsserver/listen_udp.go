@@ -1,6 +1,7 @@
 package dnsserver
 
 import (
+	"bytes"
 	"errors"
 	"net"
 	"net/netip"
@@ -85,6 +86,11 @@ func (s *Server) startWorker(w udpQuery) {
 func (s *Server) answerUDP(w *udpQuery) {
 	release := s.queue.Acquire()
 	defer release()
+	if bytes.Equal((*w.query)[:w.n], s.probe.query) {
+		_ = w.c.Write(s.probe.query, &w.local, w.from) // Alive reports a failure
+		s.bufs.Put(w.query)
+		return
+	}
 	// A query that blocks on the network gives up its worker slot, so that it does not delay queries that are answered from memory.
 	var waits atomic.Bool
 	left := false

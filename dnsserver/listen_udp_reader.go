@@ -1,6 +1,7 @@
 package dnsserver
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"runtime"
 	"time"
@@ -28,7 +29,9 @@ func (r *reader) read() error {
 	if err != nil {
 		return err
 	}
-	r.s.count.udp.Add(uint64(r.Len()))
+	if r.Len() != 1 || !bytes.Equal(r.Query(0), r.s.probe.query) {
+		r.s.count.udp.Add(uint64(r.Len()))
+	}
 	r.answer()
 	r.Flush()
 	// Yield if Read has not blocked for a while. Without yielding, a busy socket would starve other goroutines, such as raft and

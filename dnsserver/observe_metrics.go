@@ -32,6 +32,15 @@ type counters struct {
 	rcodes         [maxRcode]atomic.Uint64
 }
 
+// handled grows with each message that the server answers, or leaves unanswered on purpose.
+func (c *counters) handled() uint64 {
+	n := c.ignored.Load() + c.limited.Load()
+	for i := range c.rcodes {
+		n += c.rcodes[i].Load()
+	}
+	return n
+}
+
 // Stats is a snapshot of a Server's cumulative counters.
 type Stats struct {
 	UDP            uint64           // messages received over UDP

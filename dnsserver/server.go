@@ -4,15 +4,11 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"net"
 	"net/netip"
-	"runtime"
-	"strconv"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/miekg/dns"
@@ -23,11 +19,11 @@ import (
 	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/transfer"
-	"consul.internal/dnsserver/udp"
 	"consul.internal/internal/audit"
 	"consul.internal/internal/boottime"
 	"consul.internal/internal/connlimit"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/fdstore"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
 	"consul.internal/rpc"
@@ -63,6 +59,10 @@ type Deps struct {
 	Caller rpc.Caller
 	// Audit records DNS updates. It is nil unless audit.enabled is set.
 	Audit *audit.Log
+	// Sockets keeps the sockets open over a restart. It is nil without systemd.
+	Sockets *fdstore.Store
+	// Loaded reports whether Source knows the local datacenter's names. It is required with Sockets.
+	Loaded func() bool
 	// TLS is required if Config.TLSAddrs is not empty.
 	TLS *tls.Config
 	// Identity and Version identify the server in dnstap frames.
@@ -85,6 +85,7 @@ type Server struct {
 	updates  updates
 	notifies notifies
 	fast     *fast // nil if the source does not report changes
+	probe    probe
 	panicLog logx.Throttle
 
 	routeLogs      routeLogs
@@ -119,13 +120,6 @@ type live struct {
 	observer *observe.Observer
 }
 
-// listener holds the UDP and TCP sockets bound to one address.
-type listener struct {
-	addr netip.AddrPort
-	udp  *udp.Socket
-	tcp  net.Listener
-}
-
 // New returns a Server that is not listening yet.
 func New(cfg Config, deps Deps) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
@@ -151,6 +145,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	}
 	s.bufs.New = func() any { b := make([]byte, udpBuffer); return &b }
 	s.largeBufs.New = func() any { b := make([]byte, dns.MaxMsgSize); return &b }
+	s.probe.query = newProbeQuery()
 	s.count.top = observe.NewTop()
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	var err error
@@ -192,30 +187,13 @@ func (s *Server) Open(ctx context.Context) error {
 	if err := s.configureTransfers(cfg); err != nil {
 		return err
 	}
-	for _, addr := range cfg.Addrs {
-		p, err := listen(ctx, addr, cfg.Addrs)
-		if err != nil {
-			for _, p := range s.listeners {
-				_ = p.udp.Close() // the listen error takes precedence
-				_ = p.tcp.Close()
-			}
-			s.listeners = nil
-			return err
-		}
-		p.tcp = s.limited(p.tcp, cfg)
-		s.listeners = append(s.listeners, p)
-	}
 	observer, err := s.openObserver(cfg)
-	if err == nil {
-		err = s.openTLS(ctx, cfg)
+	if err != nil {
+		return err
 	}
+	inherited, err := s.bindAll(ctx, cfg)
 	if err != nil {
 		_ = observer.Close() // the original error takes precedence
-		for _, p := range s.listeners {
-			_ = p.udp.Close() // the original error takes precedence
-			_ = p.tcp.Close()
-		}
-		s.listeners = nil
 		return err
 	}
 	live := *s.live.Load()
@@ -227,11 +205,39 @@ func (s *Server) Open(ctx context.Context) error {
 	if s.fast != nil {
 		s.sampler.Go(s.watchZones)
 	}
+	s.readers.Go(func() {
+		if inherited {
+			s.awaitLoaded()
+		}
+		s.startReaders()
+	})
+	return nil
+}
+
+func (s *Server) startReaders() {
 	for _, p := range s.listeners {
-		s.readers.Go(func() { s.serveUDP(p.udp) })
+		for _, c := range p.udp {
+			s.readers.Go(func() { s.serveUDP(c) })
+		}
 		s.readers.Go(func() { s.serveTCP(p.tcp) })
 	}
-	return nil
+	for _, l := range s.tlsListeners {
+		s.readers.Go(func() { s.serveTCP(l) })
+	}
+}
+
+// Nobody reads the stored sockets between two processes. These two limits keep that time below a client's timeout of 2 s.
+const (
+	// restartDrain replaces Limits.DrainTimeout.
+	restartDrain = 500 * time.Millisecond
+	// maxLoadWait is how long the new process leaves the waiting queries alone, because it might answer them with SERVFAIL.
+	maxLoadWait = 700 * time.Millisecond
+)
+
+func (s *Server) awaitLoaded() {
+	for began := time.Now(); !s.deps.Loaded() && s.serving() && time.Since(began) < maxLoadWait; {
+		s.pause(readPause)
+	}
 }
 
 // ownAddrs returns the addresses of all listeners. The caller must hold s.mu.
@@ -266,6 +272,17 @@ func (s *Server) Addrs() []netip.AddrPort {
 	return out
 }
 
+// TLSAddrs returns the addresses of the DNS-over-TLS listeners.
+func (s *Server) TLSAddrs() []net.Addr {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	out := make([]net.Addr, len(s.tlsListeners))
+	for i, l := range s.tlsListeners {
+		out[i] = l.Addr()
+	}
+	return out
+}
+
 // Reload replaces the configuration. Queries in progress keep the old one. Changes to settings
 // that require a restart are ignored with a warning.
 //
@@ -282,6 +299,7 @@ func (s *Server) Reload(cfg Config) error {
 	}
 	cfg.Addrs, cfg.TLSAddrs, cfg.Domain, cfg.AltDomain = old.Addrs, old.TLSAddrs, old.Domain, old.AltDomain
 	cfg.Datacenter, cfg.Limits = old.Datacenter, old.Limits
+	cfg.SharedAddresses, cfg.UDPSockets = old.SharedAddresses, old.UDPSockets
 	if err := checkRecursors(&cfg); err != nil {
 		return err
 	}
@@ -353,7 +371,9 @@ func (s *Server) Close() error {
 		s.lastRead = now.Add(maxLinger)
 		for _, p := range s.listeners {
 			_ = p.tcp.Close() // existing connections stay open
-			_ = p.udp.SetReadDeadline(now)
+			for _, c := range p.udp {
+				_ = c.SetReadDeadline(now)
+			}
 		}
 		for _, l := range s.tlsListeners {
 			_ = l.Close()
@@ -373,7 +393,11 @@ func (s *Server) Close() error {
 		s.queries.Wait()
 		close(done)
 	})
-	timer := time.NewTimer(s.live.Load().cfg.Limits.DrainTimeout)
+	drain := s.live.Load().cfg.Limits.DrainTimeout
+	if s.deps.Sockets != nil {
+		drain = min(drain, restartDrain)
+	}
+	timer := time.NewTimer(drain)
 	defer timer.Stop()
 	select {
 	case <-done:
@@ -394,80 +418,7 @@ func (s *Server) Close() error {
 	}
 	errs := []error{err, s.live.Load().observer.Close()}
 	for _, p := range s.listeners {
-		errs = append(errs, p.udp.Close())
+		errs = append(errs, p.closeUDP())
 	}
 	return errors.Join(errs...)
-}
-
-// bindTries is how many times listen tries to find a port that is free for both UDP and TCP.
-const bindTries = 10
-
-// listen binds an address over UDP and TCP.
-func listen(ctx context.Context, addr string, all []string) (*listener, error) {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return nil, fault.With(fault.Invalid, fmt.Errorf("addresses.dns: %w", err))
-	}
-	suffix := family(host, all)
-	var lc net.ListenConfig
-	for try := 1; ; try++ {
-		tcp, err := lc.Listen(ctx, "tcp"+suffix, addr)
-		if err != nil {
-			return nil, bindError("TCP", addr, err)
-		}
-		bound := tcp.Addr().(*net.TCPAddr).AddrPort()
-		c, err := lc.ListenPacket(ctx, "udp"+suffix, net.JoinHostPort(host, strconv.Itoa(int(bound.Port()))))
-		if err == nil {
-			u := c.(*net.UDPConn)
-			_ = u.SetReadBuffer(udpReadBuffer) // limited by net.core.rmem_max
-			// Bypass the runtime's network poller only if there are more CPUs than sockets, because a busy unpolled socket occupies
-			// a CPU.
-			sock, err := udp.NewSocket(u, len(all) < runtime.GOMAXPROCS(0))
-			if err != nil {
-				_ = tcp.Close() // the socket error takes precedence
-				return nil, bindError("UDP", addr, err)
-			}
-			return &listener{addr: bound, udp: sock, tcp: tcp}, nil
-		}
-		_ = tcp.Close() // the UDP listen error takes precedence
-		if port != "0" || try == bindTries || !errors.Is(err, syscall.EADDRINUSE) {
-			return nil, bindError("UDP", addr, err)
-		}
-	}
-}
-
-// family returns the suffix ("4", "6" or "") to append to "tcp" or "udp" when binding host. As
-// with HTTP, a wildcard address (0.0.0.0 or ::) is dual-stack unless an address of the other
-// family is also configured.
-func family(host string, all []string) string {
-	ip, err := netip.ParseAddr(host)
-	own, other := "6", (*netip.Addr).Is4
-	if err != nil || ip.Is4() {
-		own, other = "4", (*netip.Addr).Is6
-	}
-	if err != nil || !ip.IsUnspecified() {
-		return own
-	}
-	for _, a := range all {
-		if ap, err := netip.ParseAddrPort(a); err == nil {
-			if ip := ap.Addr(); other(&ip) {
-				return own
-			}
-		}
-	}
-	return ""
-}
-
-// bindError annotates a bind error with its likely cause and a suggested fix.
-func bindError(transport, addr string, err error) error {
-	hint, kind := "", fault.Unavailable
-	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
-		hint, kind = ": another process uses the port; stop it, or choose another port or address with ports.dns or addresses.dns", fault.Conflict
-	case errors.Is(err, syscall.EACCES):
-		hint, kind = ": ports below 1024 need the capability CAP_NET_BIND_SERVICE, or choose a higher port with ports.dns", fault.Denied
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		hint, kind = ": no interface of this machine has the address; see addresses.dns and client_addr", fault.Invalid
-	}
-	return fault.With(kind, fmt.Errorf("cannot serve DNS on %s over %s (ports.dns, addresses.dns): %w%s", addr, transport, err, hint))
 }

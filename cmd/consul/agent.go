@@ -11,6 +11,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -23,6 +24,7 @@ import (
 	"consul.internal/daemon"
 	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/fdstore"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
 )
@@ -82,6 +84,15 @@ func load(a *command.App, args []string) (*configs.Settings, []string, error) {
 }
 
 func agent(a *command.App, args []string) (code int, err error) {
+	sockets, err := storedSockets()
+	defer func() {
+		if err != nil { // the next start may fail too, and a refusal sends clients to their next name server at once
+			_, _ = sockets.Retain()
+		}
+	}()
+	if err != nil {
+		return 1, err
+	}
 	settings, warnings, err := load(a, args)
 	if err != nil {
 		return 1, err
@@ -109,6 +120,8 @@ func agent(a *command.App, args []string) (code int, err error) {
 		defer wg.Wait()
 		defer stop()
 	}
+	r.sockets = sockets
+	defer startWatchdog(r.alive, log.Logger)()
 	var move *daemon.Move
 	for {
 		if code, err = r.run(settings, move); !errors.As(err, &move) {
@@ -128,6 +141,16 @@ type agentRun struct {
 	signals  chan os.Signal
 	changed  chan struct{} // signals a changed configuration file; nil without auto_reload_config
 	wrotePID bool
+	sockets  *fdstore.Store
+	opened   atomic.Pointer[daemon.Daemon]
+}
+
+// alive returns an error if the agent hangs. systemd has a time limit of its own for the start.
+func (r *agentRun) alive(ctx context.Context) error {
+	if d := r.opened.Load(); d != nil {
+		return d.Alive(ctx)
+	}
+	return nil
 }
 
 // run builds an agent and supervises it until it stops. move is non-nil if the agent is being rebuilt at a new address.
@@ -140,6 +163,7 @@ func (r *agentRun) run(settings *configs.Settings, move *daemon.Move) (code int,
 	files := &reloader{args: r.args, log: log}
 	d, err := daemon.New(settings, daemon.Options{
 		Logger: log.Logger, Reload: files.reload, Metrics: registry, Monitor: log.Listen, Host: configs.SystemHost(), Move: move,
+		Sockets: r.sockets,
 	})
 	if err != nil {
 		return 1, err
@@ -155,8 +179,12 @@ func (r *agentRun) run(settings *configs.Settings, move *daemon.Move) (code int,
 	}
 	p := &process{
 		open: func(ctx context.Context) error {
-			if err := d.Open(ctx); err != nil || r.wrotePID {
+			if err := d.Open(ctx); err != nil {
 				return err
+			}
+			r.opened.Store(d)
+			if r.wrotePID {
+				return nil
 			}
 			if err := writePID(settings.Paths.PIDFile); durable.IsFull(err) {
 				log.Warn("the agent runs without its pid file, because the disk is full; free some space and restart it", zap.Error(err))

@@ -1,9 +1,18 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"os"
+	"strconv"
+	"sync"
+	"time"
 
+	"consul.internal/internal/fdstore"
+	"consul.internal/internal/sleep"
+	"github.com/coreos/go-systemd/v22/activation"
 	"github.com/coreos/go-systemd/v22/daemon"
+	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 )
 
@@ -25,4 +34,37 @@ func stateReloading() string {
 		return daemon.SdNotifyReloading
 	}
 	return fmt.Sprintf("%s\nMONOTONIC_USEC=%d", daemon.SdNotifyReloading, ts.Nano()/1000)
+}
+
+// storedSockets returns the service manager's descriptor store, or nil if the unit has none.
+func storedSockets() (*fdstore.Store, error) {
+	manager := os.Getenv("NOTIFY_SOCKET")
+	if room, _ := strconv.Atoi(os.Getenv("FDSTORE")); room <= 0 || manager == "" {
+		return nil, nil
+	}
+	return fdstore.New(manager, activation.Files(true))
+}
+
+// startWatchdog feeds the service manager's watchdog, if the unit has one, until stop is called.
+func startWatchdog(alive func(context.Context) error, log *zap.Logger) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	if limit, _ := daemon.SdWatchdogEnabled(true); limit > 0 {
+		wg.Go(func() { feedWatchdog(ctx, limit, alive, systemdNotify, log) })
+	}
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+// feedWatchdog looks five times within the limit, so that a single lost query restarts nothing.
+func feedWatchdog(ctx context.Context, limit time.Duration, alive func(context.Context) error, notify func(string), log *zap.Logger) {
+	for sleep.For(ctx, limit/5) {
+		if err := alive(ctx); err == nil {
+			notify(daemon.SdNotifyWatchdog)
+		} else if ctx.Err() == nil {
+			log.Warn("The agent seems to hang, and systemd restarts it if that lasts", zap.Duration("watchdog", limit), zap.Error(err))
+		}
+	}
 }

@@ -3,8 +3,10 @@
 package udp
 
 import (
+	"errors"
 	"net"
 	"net/netip"
+	"syscall"
 )
 
 // Socket is the portable fallback implementation, a thin wrapper around net.UDPConn.
@@ -67,4 +69,12 @@ func (b *Batch) Flush() {
 		_, _ = b.s.WriteToUDPAddrPort(b.buf[:b.out], b.from) // an error is ignored: the client retries
 	}
 	b.out = 0
+}
+
+// FreeBind does nothing on this platform, so the machine must have the address.
+func FreeBind(syscall.RawConn) error { return nil }
+
+// ReusePort fails, because only Linux divides datagrams among sockets.
+func ReusePort(syscall.RawConn) error {
+	return errors.New("dns_config.udp_sockets must be 1 on this system")
 }
