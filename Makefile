@@ -79,6 +79,9 @@ packages: build discover kubernetes ## make build/packages/*.deb and *.rpm (VERS
 test-packages: build discover kubernetes ### install, run, upgrade and purge the package in a Debian root (root; debootstrap fetches some 100 MB)
 	GO=$(GO) scripts/test-packages.sh $(BINARY) $(BUILD)
 
+test-restarts: build discover kubernetes ### restart, upgrade, kill and freeze agents under systemd, and count lost queries (root; 2 minutes)
+	GO=$(GO) scripts/test-restarts.sh $(BINARY)
+
 man: build ### write manual pages and completions for shells into build/manual
 	$(BINARY) manual $(BUILD)/manual
 
