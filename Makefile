@@ -102,7 +102,7 @@ test-docs: build ### run the commands of README.md and docs/*.md in namespaces (
 
 # make interop NAME=x runs the target interop-x. Without NAME it runs these, which leaves out the long build of Traefik.
 INTEROP_DEFAULT := api mesh prometheus metrics keys dns ui identity nomad vault haproxy \
-	migration steering federation records resolver containers updates external kubernetes
+	migration steering federation records resolver containers updates external kubernetes address
 INTEROP_NAMES := $(patsubst interop-%,%,$(filter interop-%,$(TARGETS)))
 # Only the command line counts, because some systems have the host's name in the environment variable NAME.
 INTEROP_CHOSEN := $(or $(if $(filter command line,$(origin NAME)),$(NAME)),$(INTEROP_DEFAULT))
@@ -151,6 +151,9 @@ interop-vault: build ### have Vault store its data and fail over, and use it as 
 
 interop-haproxy: build ### have HAProxy find 120 instances by DNS (root; RUN=regexp)
 	@$(PROGRAMS) haproxy '$(RUN)'
+
+interop-address: build ### share one address between two agents with BIRD and with keepalived, through stops, kills and cuts (root; RUN=regexp)
+	@$(PROGRAMS) address '$(RUN)'
 
 interop-steering: build ### count how glibc, Go, Node, dnsmasq and unbound follow weights and splits; zones, Sticky, drains (root; RUN=regexp)
 	@$(PROGRAMS) steering '$(RUN)'
@@ -306,10 +309,11 @@ install: build ## put binary, units, users, directories and samples in place (DE
 	install -d $(DESTDIR)$(BINDIR) $(DESTDIR)$(UNITDIR) $(DESTDIR)$(SYSUSERSDIR) $(DESTDIR)$(TMPFILESDIR) $(DESTDIR)$(SAMPLEDIR)
 	install -d -m 0750 $(DESTDIR)$(SYSCONFDIR)/consul.d
 	install -m 0755 $(BINARY) $(DESTDIR)$(BINDIR)/consul
-	for u in consul.service consul@.service consul-mesh.service consul-proxy.service; do \
+	for u in consul.service consul@.service consul-mesh.service consul-proxy.service consul-address.service; do \
 		sed 's#/usr/bin/consul#$(BINDIR)/consul#; s#/usr/share/consul#$(PREFIX)/share/consul#' systemd/$$u > $(BUILD)/$$u && \
 		install -m 0644 $(BUILD)/$$u $(DESTDIR)$(UNITDIR)/$$u || exit 1; done
 	install -D -m 0755 systemd/mesh-redirect $(DESTDIR)$(PREFIX)/share/consul/mesh-redirect
+	install -D -m 0644 -t $(DESTDIR)$(PREFIX)/share/consul/routing packaging/routing/*.conf
 	install -m 0644 systemd/consul.sysusers $(DESTDIR)$(SYSUSERSDIR)/consul.conf
 	install -m 0644 systemd/consul.tmpfiles $(DESTDIR)$(TMPFILESDIR)/consul.conf
 	install -m 0644 $(SAMPLES) $(DESTDIR)$(SAMPLEDIR)/
@@ -323,9 +327,10 @@ install-discover: discover ### put consul-discover beside the binary (DESTDIR, P
 uninstall: ## remove what install put in place; data and configuration stay
 	rm -f $(DESTDIR)$(BINDIR)/consul $(DESTDIR)$(BINDIR)/consul-discover $(DESTDIR)$(UNITDIR)/consul.service $(DESTDIR)$(UNITDIR)/consul@.service
 	rm -f $(DESTDIR)$(UNITDIR)/consul-mesh.service $(DESTDIR)$(UNITDIR)/consul-proxy.service $(DESTDIR)$(PREFIX)/share/consul/mesh-redirect
+	rm -f $(DESTDIR)$(UNITDIR)/consul-address.service $(addprefix $(DESTDIR)$(PREFIX)/share/consul/routing/,bird.conf keepalived.conf)
 	rm -f $(DESTDIR)$(SYSUSERSDIR)/consul.conf $(DESTDIR)$(TMPFILESDIR)/consul.conf $(DESTDIR)$(TMPFILESDIR)/consul-image.conf
 	rm -f $(addprefix $(DESTDIR)$(SAMPLEDIR)/,$(notdir $(SAMPLES)))
-	-rmdir $(DESTDIR)$(SAMPLEDIR) $(DESTDIR)$(PREFIX)/share/consul 2>/dev/null
+	-rmdir $(DESTDIR)$(SAMPLEDIR) $(DESTDIR)$(PREFIX)/share/consul/routing $(DESTDIR)$(PREFIX)/share/consul 2>/dev/null
 	@echo "kept: $(DESTDIR)$(SYSCONFDIR)/consul.d, $(DESTDIR)/var/lib/consul and $(DESTDIR)/var/lib/consul-snapshots"
 
 clean: ## remove build/

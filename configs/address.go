@@ -61,7 +61,7 @@ func (r *locator) expand(key, text string) string {
 		return strings.TrimSpace(text)
 	}
 	out, err := r.host.Expand(text)
-	out = strings.TrimSpace(out)
+	out = r.withoutShared(strings.TrimSpace(out))
 	if out == "" {
 		if mistake := templateMistake(text); mistake != nil {
 			r.errorf(key, "%s: the template %q cannot work: %v", key, text, mistake)
@@ -125,6 +125,8 @@ func (r *locator) one(key string, text *string) netip.Addr {
 	a, err := parseAddr(fields[0])
 	if err != nil {
 		r.errorf(key, "%s: %q is not an IP address; this machine has %s", key, fields[0], choices(r.local()))
+	} else if r.isShared(a) {
+		r.errorf(key, "%s: %s is in dns_config.shared_addresses; use an address that only this machine has", key, a)
 	}
 	return a
 }
@@ -177,7 +179,9 @@ func (r *locator) listenable(key string, addrs []netip.AddrPort) {
 		return
 	}
 	for _, at := range addrs {
-		r.exists(r.first(key, "client_addr"), at.Addr())
+		if key != "addresses.dns" || !r.isShared(at.Addr()) {
+			r.exists(r.first(key, "client_addr"), at.Addr())
+		}
 	}
 }
 
@@ -195,7 +199,7 @@ func (r *locator) pick(bind netip.Addr) netip.Addr {
 		keep = func(a netip.Addr) bool { return a.Is6() && a.IsGlobalUnicast() && !a.IsPrivate() }
 	}
 	for _, n := range r.local() {
-		if keep(n.addr) && (r.only == "" || n.iface == r.only) {
+		if keep(n.addr) && !r.isShared(n.addr) && (r.only == "" || n.iface == r.only) {
 			found = append(found, n)
 		}
 	}

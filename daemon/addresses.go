@@ -196,7 +196,7 @@ func (d *Daemon) move(ctx context.Context, to configs.Addresses) error {
 	}
 	d.log.Info("moving to another address; the agent starts again within this process",
 		zap.Stringers("lost", d.lostAdvertised(d.addresses.Lost())), zap.Stringer("address", to.AdvertiseLAN))
-	d.draining.Do(func() {}) // skip the proxy drain, as a restart does
+	d.skipDrains()
 	if !d.addressLost() {
 		d.AnnounceRestart(ctx) // only a tagged address was lost, so gossip still works
 	}

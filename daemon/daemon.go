@@ -18,6 +18,7 @@ import (
 	"consul.internal/agent/tokens"
 	"consul.internal/configs"
 	"consul.internal/dnsserver"
+	"consul.internal/dnsserver/readiness"
 	"consul.internal/dnsserver/rights"
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/federation"
@@ -103,6 +104,9 @@ type Daemon struct {
 	watches   atomic.Pointer[runningWatches] // nil until openWatches has run
 
 	sources sources.Set // status of catalog sources such as containers; for the API, doctor and metrics
+
+	readiness   *readiness.Tracker // nil if DNS is disabled
+	withdrawing sync.Once
 
 	present atomic.Bool // the agent has loaded its checks and is not leaving
 	unheard bool        // no server received the leave; valid once the left channel is closed
@@ -351,6 +355,7 @@ func agentConfig(s *configs.Settings, nodeID string) agent.Config {
 func (d *Daemon) Close() error {
 	var errs []error
 	d.closing.Do(func() {
+		d.withdraw(context.Background())
 		d.drainProxy(context.Background())
 		d.finish(nil) // cut short any remaining drain period
 		for i := len(d.closers) - 1; i >= 0; i-- {

@@ -66,6 +66,7 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 		return err
 	}
 	d.onClose("DNS server", d.dns.Close)
+	d.trackReadiness(ctx)
 	for _, a := range d.dns.TLSAddrs() {
 		d.log.Info("Started DNS server", zap.Stringer("address", a), zap.String("network", "tls"))
 	}

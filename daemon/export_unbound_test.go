@@ -21,6 +21,7 @@ func (d *Daemon) Unbound(ctx context.Context) (dnsserver.Direct, http.Handler, e
 		return dnsserver.Direct{}, nil, err
 	}
 	d.onClose("DNS server", d.dns.Close)
+	d.trackReadiness(life)
 	api, err := httpapi.New(d.settings.HTTP, d.httpDeps())
 	if err != nil {
 		return dnsserver.Direct{}, nil, err

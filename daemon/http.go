@@ -26,7 +26,7 @@ func (d *Daemon) httpDeps() httpapi.Deps {
 		Snapshots: d.snapshots(), Events: d.pools.Events(), Log: d.log.Named("http"),
 		Connect: d.connectDeps(), Tokens: d.tokens, Audit: d.audit, Sources: &d.sources,
 		Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
-		OwnDNS: records.Own{Token: d.tokens.DNS, WaitIndex: d.waitIndex}, FlushDNS: d.flushDNS,
+		OwnDNS: records.Own{Token: d.tokens.DNS, WaitIndex: d.waitIndex}, FlushDNS: d.flushDNS, DNSState: d.dnsState,
 	}
 	if d.keeper != nil {
 		deps.Enrolment = d.keeper.Status

@@ -49,6 +49,7 @@ func (d *Daemon) leaveFor(client context.Context) error {
 // leadership, deregisters the node, then leaves the gossip pools. A failed step is only logged,
 // because the remaining members will notice that the agent is gone.
 func (d *Daemon) depart(ctx context.Context) (alone bool) {
+	d.withdraw(ctx)
 	alone = d.pools.Alone() // a lone agent has no members to notify
 	d.leaving.Do(func() {
 		defer close(d.left)
@@ -138,7 +139,7 @@ const handOverTimeout = 2 * time.Second
 // AnnounceRestart tells the cluster that this agent is about to restart, so that its services stay
 // in DNS and its sessions stay valid. If the agent is the leader, it also transfers leadership.
 func (d *Daemon) AnnounceRestart(ctx context.Context) {
-	d.draining.Do(func() {}) // skip the proxy drain, which would prolong the sidecars' downtime
+	d.skipDrains()
 	if d.pools.Others() == 0 {
 		return
 	}

@@ -42,7 +42,7 @@ func (s *Server) Alive(ctx context.Context) error {
 	if !s.serving() || s.probe.progressed(handled) && s.probe.worked.Load() {
 		return nil
 	}
-	addr := s.probeAddr()
+	addr := s.ProbeAddr()
 	// The source address keeps the query on this machine.
 	c, err := net.DialUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr.Addr(), 0)), net.UDPAddrFromAddrPort(addr))
 	if err != nil {
@@ -71,9 +71,12 @@ func (p *probe) progressed(handled uint64) bool {
 	return ok
 }
 
-// probeAddr returns an address of the server, on loopback if it has one.
-func (s *Server) probeAddr() netip.AddrPort {
+// ProbeAddr returns an address of the server, on loopback if it has one.
+func (s *Server) ProbeAddr() netip.AddrPort {
 	addrs := s.Addrs()
+	if len(addrs) == 0 {
+		return netip.AddrPort{}
+	}
 	for _, a := range addrs {
 		switch {
 		case a.Addr().IsLoopback():

@@ -1,6 +1,7 @@
 package dnsserver
 
 import (
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"net"
@@ -31,6 +32,7 @@ type Config struct {
 
 	SharedAddresses []string `hcl:"shared_addresses" reload:"no" doc:"addresses that several machines share; served even while this one lacks them"`
 	UDPSockets      int      `hcl:"udp_sockets" reload:"no" doc:"UDP sockets for each address; 0 means one for every two CPUs, up to 8, and one on loopback"`
+	CookieSecret    string   `hcl:"cookie_secret" reload:"no" doc:"32 hex digits; agents with the same secret accept the same DNS cookies; random if empty"`
 
 	authdns.Settings `hcl:",inline"`
 	Sort             string `hcl:"sort" doc:"order of a service's instances: random, or near (lowest round-trip time first; local datacenter only)"`
@@ -105,6 +107,9 @@ func (c *Config) Validate() error {
 	}
 	c.validateNames(bad)
 	c.validateSockets(bad)
+	if secret, err := hex.DecodeString(c.CookieSecret); err != nil || len(secret) != 0 && len(secret) != cookieSecretLen {
+		bad("dns_config.cookie_secret", `dns_config.cookie_secret must have 32 hex digits: "openssl rand -hex 16" makes one`)
+	}
 	for i, a := range c.Addrs {
 		host, port, err := net.SplitHostPort(a)
 		if err == nil {
@@ -240,6 +245,7 @@ func (c *Config) fixed(o *Config) error {
 	note("ports.dns_tls", slices.Equal(c.TLSAddrs, o.TLSAddrs))
 	note("dns_config.shared_addresses", slices.Equal(c.SharedAddresses, o.SharedAddresses))
 	note("dns_config.udp_sockets", c.UDPSockets == o.UDPSockets)
+	note("dns_config.cookie_secret", c.CookieSecret == o.CookieSecret)
 	note("limits", c.Limits == o.Limits && c.Recursion.Limits == o.Recursion.Limits)
 	if len(names) == 0 {
 		return nil

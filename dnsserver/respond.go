@@ -118,6 +118,7 @@ func (s *Server) handle(req, out []byte, from client) (resp []byte) {
 	if signer != nil {
 		resp, err = packSigned(r, signer, opt, from)
 	} else {
+		s.addNSID(r, opt, from)
 		resp, err = packPadded(r, out, opt, from)
 	}
 	if err != nil {
@@ -186,7 +187,8 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) (r *dn
 		return r, false
 	}
 	if question.Qclass != dns.ClassINET && question.Qclass != dns.ClassANY {
-		a := live.cfg.Chaos.Answer(question)
+		chaos := authdns.Chaos{Version: live.cfg.Chaos.Version, Hostname: s.identity(&live.cfg, from)}
+		a := chaos.Answer(question)
 		r.Rcode, r.Authoritative, r.Answer = a.Rcode, a.Authoritative, a.Answer
 		if opt != nil {
 			r.Extra = []dns.RR{replyOPT(opt, 0)}

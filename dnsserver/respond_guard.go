@@ -90,11 +90,22 @@ type guards struct {
 	private []netip.Prefix
 }
 
-// newGuards returns guards with a random cookie secret. A client that presents a cookie made
+const cookieSecretLen = 16
+
+// NeedsCookieSecret reports whether clients of a shared address are likely to get cookies that only this agent accepts.
+func (c *Config) NeedsCookieSecret() bool {
+	g := guards{private: recurse.PrivateRanges()}
+	return c.CookieSecret == "" && slices.ContainsFunc(c.Shared(), func(a netip.Addr) bool {
+		return g.givesCookie(&c.Guard, limit.ClientLen, a)
+	})
+}
+
+// newGuards returns guards with the configured cookie secret, or else a random one. A client that presents a cookie made
 // with an earlier secret is issued a fresh cookie.
-func newGuards() guards {
-	var secret [16]byte
-	_, _ = rand.Read(secret[:]) // never fails
+func newGuards(configured string) guards {
+	var secret [cookieSecretLen]byte
+	_, _ = rand.Read(secret[:])                      // never fails
+	_, _ = hex.Decode(secret[:], []byte(configured)) // Validate has checked it
 	return guards{limit.NewCookies(secret), limit.NewRates(), limit.NewUnknownNames(), recurse.PrivateRanges()}
 }
 

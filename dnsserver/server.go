@@ -134,7 +134,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	}
 	s := &Server{
 		deps:       deps,
-		guards:     newGuards(),
+		guards:     newGuards(cfg.CookieSecret),
 		updates:    newUpdates(),
 		notifies:   newNotifies(),
 		fast:       newFast(deps.Source, deps.Clock),
@@ -298,7 +298,7 @@ func (s *Server) Reload(cfg Config) error {
 		s.deps.Logger.Warn("some changes of the DNS configuration take effect after a restart only", zap.Error(err))
 	}
 	cfg.Addrs, cfg.TLSAddrs, cfg.Domain, cfg.AltDomain = old.Addrs, old.TLSAddrs, old.Domain, old.AltDomain
-	cfg.Datacenter, cfg.Limits = old.Datacenter, old.Limits
+	cfg.Datacenter, cfg.Limits, cfg.CookieSecret = old.Datacenter, old.Limits, old.CookieSecret
 	cfg.SharedAddresses, cfg.UDPSockets = old.SharedAddresses, old.UDPSockets
 	if err := checkRecursors(&cfg); err != nil {
 		return err

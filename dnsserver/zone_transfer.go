@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,7 +29,7 @@ func (s *Server) configureTransfers(cfg *Config) error {
 	t := cfg.Transfer
 	t.From = nil
 	for _, a := range cfg.Addrs {
-		if at, err := netip.ParseAddrPort(a); err == nil {
+		if at, err := netip.ParseAddrPort(a); err == nil && !slices.Contains(cfg.Shared(), at.Addr()) {
 			t.From = append(t.From, at.Addr())
 		}
 	}

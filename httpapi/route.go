@@ -54,8 +54,16 @@ func (s *Server) Handler() http.Handler {
 			edge.Plain(w, http.StatusNotFound, unknownPath)
 		}
 	})
-	return s.deps.Audit.Handler(s.front(verbatim(items, mux)), func(r *http.Request) string {
+	all := s.front(verbatim(items, mux))
+	audited := s.deps.Audit.Handler(all, func(r *http.Request) string {
 		return cmp.Or(s.tokenOf(r), s.deps.Tokens.Default())
+	})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if isStatePoll(r) {
+			all.ServeHTTP(w, r)
+		} else {
+			audited.ServeHTTP(w, r)
+		}
 	})
 }
 

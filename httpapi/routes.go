@@ -38,6 +38,8 @@ func (s *Server) routes() []edge.Route {
 		edge.Get("/v1/agent/health/service/id/", agt.healthByID),
 		edge.Get("/v1/agent/health/service/name/", agt.healthByName),
 		edge.Put("/v1/agent/dns/flush", grd.agentWrite(agt.flushDNS)),
+		edge.Get("/v1/agent/dns/state", agt.dnsState),
+		edge.Get("/v1/agent/dns/up", agt.dnsUp),
 		edge.Get("/v1/agent/host", grd.operatorRead(agt.host)),
 		edge.Put("/v1/agent/join/", grd.agentWrite(agt.join)),
 		edge.Put("/v1/agent/leave", grd.agentWrite(agt.leave)),

@@ -18,6 +18,7 @@ import (
 	"consul.internal/agent"
 	"consul.internal/agent/sources"
 	"consul.internal/agent/tokens"
+	"consul.internal/dnsserver/readiness"
 	"consul.internal/generic"
 	"consul.internal/httpapi/connect"
 	"consul.internal/httpapi/dns"
@@ -67,6 +68,8 @@ type Deps struct {
 	DNS dns.Server
 	// FlushDNS removes a name and its subdomains from the cache of upstream DNS answers.
 	FlushDNS func(name string) (removed int)
+	// DNSState says whether the agent should attract DNS queries.
+	DNSState func(context.Context) readiness.Status
 	// OwnDNS lets a write to a DNS zone wait until this agent's DNS server serves the change.
 	OwnDNS records.Own
 	// Steered answers health requests with ?steered.

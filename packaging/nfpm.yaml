@@ -37,6 +37,9 @@ contents:
   - src: ../systemd/mesh-redirect
     dst: /usr/share/consul/mesh-redirect
     file_info: {mode: 0755}
+  - src: routing/*.conf
+    dst: /usr/share/consul/routing/
+    file_info: {mode: 0644}
   - src: ../systemd/consul.sysusers
     dst: /usr/lib/sysusers.d/consul.conf
     file_info: {mode: 0644}

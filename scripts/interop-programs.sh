@@ -2,7 +2,7 @@
 # Runs the tests of test/interop/NAME against a real program, in a network namespace that has
 # only loopback. It needs root.
 #
-#   scripts/interop-programs.sh containers|kubernetes|nomad|vault|haproxy|migration|steering|federation|records|resolver|updates [REGEXP]
+#   scripts/interop-programs.sh address|containers|kubernetes|nomad|vault|haproxy|migration|steering|federation|records|resolver|updates [REGEXP]
 #
 # SHORT=1 runs the tests at their small size.
 # A program comes from its variable (COMPOSE, NOMAD, VAULT, OLD_CONSUL) or from PATH. Otherwise it is
@@ -40,6 +40,7 @@ nomad)
 	;;
 vault) conda VAULT vault vault=1.21.4 ;;
 haproxy) debian haproxy ;;
+address) debian bird2 keepalived ;;
 external) debian postgresql ;;
 steering) debian dnsmasq-base unbound nodejs ;;
 federation) debian bind9-dnsutils tinyproxy-bin nftables e2fsprogs strace ;;
@@ -66,7 +67,7 @@ migration)
 	conda OLD_CONSUL consul consul=1.7.3
 	debian patroni postgresql python3-consul
 	;;
-*) echo "unknown program $1: use containers, kubernetes, nomad, vault, haproxy, migration, steering, federation, records, resolver or updates" >&2 && exit 1 ;;
+*) echo "unknown program $1: use address, containers, kubernetes, nomad, vault, haproxy, migration, steering, federation, records, resolver or updates" >&2 && exit 1 ;;
 esac
 ${GO:-go} test -tags interop ${SHORT:+-short} -count=1 -v -timeout 30m -run "${2:-.}" \
 	-exec "unshare -n sh -c 'ip link set lo up && exec \"\$@\"' - ${within:-}" "./test/interop/$1" | grep --line-buffered -v '^=== '

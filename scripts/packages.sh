@@ -20,7 +20,7 @@ mkdir -p "$STAGE/units" "$build/packages"
 install -m 0755 "$binary" "$STAGE/consul"
 install -m 0755 "$binary-discover" "$STAGE/consul-discover"
 install -m 0755 "$binary-kubernetes" "$STAGE/consul-kubernetes"
-install -m 0644 ../systemd/consul.service ../systemd/consul@.service ../systemd/consul-mesh.service ../systemd/consul-proxy.service "$STAGE/units/"
+install -m 0644 ../systemd/*.service "$STAGE/units/"
 "$binary" manual "$STAGE/manual"
 gzip -9n "$STAGE"/manual/man1/*.1
 chmod -R u=rwX,go=rX "$STAGE"

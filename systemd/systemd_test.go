@@ -78,6 +78,7 @@ func TestInstall(t *testing.T) {
 		"/usr/lib/systemd/system/consul-mesh.service":  "-rw-r--r--",
 		"/usr/lib/systemd/system/consul-proxy.service": "-rw-r--r--",
 		"/usr/share/consul/mesh-redirect":              "-rwxr-xr-x",
+		"/usr/share/consul/routing/bird.conf":          "-rw-r--r--",
 		"/usr/lib/sysusers.d/consul.conf":              "-rw-r--r--",
 		"/usr/lib/tmpfiles.d/consul.conf":              "-rw-r--r--",
 		"/usr/share/consul/samples/services.hcl":       "-rw-r--r--",
@@ -150,6 +151,7 @@ func verifyUnits(t *testing.T, dest string) {
 	harness.Need(t, analyze)
 	for unit, name := range map[string]string{
 		"consul.service": "consul.service", "consul@.service": "consul@one.service", "consul-proxy.service": "consul-proxy.service",
+		"consul-address.service": "consul-address.service",
 	} {
 		raw, err := os.ReadFile(filepath.Join(dest, "usr/lib/systemd/system", unit))
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"consul.internal/cmd/consul/acl"
+	"consul.internal/cmd/consul/announce"
 	"consul.internal/cmd/consul/catalog"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/config"
@@ -61,7 +62,7 @@ func commands() command.Set {
 		"operator raft recover": raftRecoverCommand,
 	}
 	return command.Join(own,
-		acl.Commands(), catalog.Commands(), config.Commands(), connect.Commands(), debug.Commands(), dns.Commands(),
+		acl.Commands(), announce.Commands(), catalog.Commands(), config.Commands(), connect.Commands(), debug.Commands(), dns.Commands(),
 		doctor.Commands(), drain.Commands(), event.Commands(), explain.Commands(), federation.Commands(), intention.Commands(),
 		keyring.Commands(), kv.Commands(), lock.Commands(), machines.Commands(), members.Commands(), migrate.Commands(),
 		operator.Commands(), proxy.Commands(), query.Commands(), services.Commands(), setup.Commands(), sidecars.Commands(),

@@ -13,7 +13,7 @@ import (
 // field is empty, the corresponding query is refused.
 type Chaos struct {
 	Version  string `hcl:"version_bind" doc:"answer to version.bind in class CH; refused if empty"`
-	Hostname string `hcl:"hostname_bind" doc:"answer to hostname.bind and id.server in class CH; refused if empty"`
+	Hostname string `hcl:"hostname_bind" doc:"answer to hostname.bind and id.server in class CH; if empty, refused unless shared_addresses is set"`
 }
 
 // Validate returns an error unless both fields are printable ASCII and fit in a TXT string.

@@ -53,6 +53,9 @@ if [ -d /run/systemd/system ]; then
 		if systemctl is-active --quiet consul-mesh.service; then
 			systemctl reload consul-mesh.service || echo "consul-mesh did not reload: see journalctl -u consul-mesh" >&2
 		fi
+		if systemctl is-active --quiet consul-address.service; then
+			systemctl restart consul-address.service || echo "consul-address did not restart: see journalctl -u consul-address" >&2
+		fi
 		# The new proxy takes over the listeners, and the old one finishes its connections.
 		if systemctl is-active --quiet consul-proxy.service; then
 			systemctl reload consul-proxy.service || echo "consul-proxy did not reload: see journalctl -u consul-proxy" >&2

@@ -6,8 +6,8 @@ case "$1" in
 remove | 0)
 	if [ -d /run/systemd/system ]; then
 		# They may never have been enabled. The template stands for all of its instances.
-		systemctl --no-reload disable consul.service consul@.service consul-mesh.service consul-proxy.service || true
-		systemctl stop consul.service 'consul@*.service' consul-mesh.service consul-proxy.service || true
+		systemctl --no-reload disable consul.service consul@.service consul-mesh.service consul-proxy.service consul-address.service || true
+		systemctl stop consul.service 'consul@*.service' consul-mesh.service consul-proxy.service consul-address.service || true
 	fi
 	;;
 esac

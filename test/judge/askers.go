@@ -35,6 +35,12 @@ func (w *world) startAskers(ctx context.Context, wg *sync.WaitGroup) {
 		})
 		w.every(ctx, wg, rarePause, func(r *rand.Rand) { w.ask(ctx, m, n.rare(r, int(w.newNames.Load()))) })
 		w.every(ctx, wg, executionPause, func(r *rand.Rand) { w.ask(ctx, m, n.execution(r, int(w.newNames.Load()))) })
+		// This asker draws nothing from w.random, so that the saved plans keep their course.
+		wg.Go(func() {
+			for check := w.stateChecker(ctx, m); sleep.For(ctx, statePause); {
+				check()
+			}
+		})
 	}
 }
 

@@ -32,6 +32,7 @@ const (
 	Serials     Promise = "serials"     // a serial has one content, and secondary name servers converge
 	Status      Promise = "status"      // the status shows lasting problems, and no others
 	Addresses   Promise = "addresses"   // the catalog has each machine's present name and address
+	Readiness   Promise = "readiness"   // a running agent is never down, and is ready only with current names
 	Progress    Promise = "progress"    // a command succeeds once the faults have ended
 	Simulation  Promise = "simulation"  // the simulation itself works
 )

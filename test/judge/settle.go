@@ -58,6 +58,7 @@ func (w *world) settle() {
 	w.by(Addresses, healed+followLimit, w.catalogsHaveMachines)
 	w.by(Addresses, healed+poolLimit, w.poolHasServers)
 	w.by(Status, max(healed+2*followLimit, w.now()+followLimit), w.statusIsRight)
+	w.by(Readiness, w.now()+followLimit, w.allAreReady)
 	if w.layout.Enrolled {
 		w.settleEnrolment()
 	}

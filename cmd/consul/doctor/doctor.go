@@ -151,7 +151,7 @@ func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.I
 	}
 	for _, look := range []func(context.Context){
 		p.agent, p.enrolment, p.leader, p.membership, p.addresses, p.ports, p.clock, p.limits, p.joining, p.data, p.backups,
-		p.certificates, p.peerCertificates, p.localResolver, p.upstreams,
+		p.certificates, p.peerCertificates, p.localResolver, p.upstreams, p.sharedAddresses,
 		p.federation, p.remoteNames,
 		p.remoteClocks, p.roundTrips, p.datacenters, p.followed, p.replication, p.protections, p.tokens, p.identity, p.builtinProxy,
 		p.components, p.kubernetes, p.waitingEntries, p.longChains, p.trials, p.zones, p.unansweredZones,

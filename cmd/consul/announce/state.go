@@ -1,0 +1,58 @@
+package announce
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+	"consul.internal/dnsserver/readiness"
+)
+
+// stateTimeout is longer than the agent waits for its own query.
+const stateTimeout = 3 * time.Second
+
+func stateCommand(a *command.App) *command.Command {
+	c := a.New("consul dns state [options]", "Says whether the agent should get DNS queries",
+		`Prints ready, stale or down, and the reason. A stale agent answers from memory, and
+should keep its queries unless another one is ready. It needs no token on loopback, and
+agent:read from elsewhere.
+
+Exit code 0: ready or stale; 2: down; 1: the state is unknown.`).WithClient(false)
+	return c.DoWithClient(func(client *api.Client) error {
+		ctx, cancel := context.WithTimeout(context.Background(), stateTimeout)
+		defer cancel()
+		status, err := ReadStatus(ctx, client)
+		if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT) || errors.Is(err, context.DeadlineExceeded) {
+			status = silent(err)
+		} else if err != nil {
+			return command.Failure("Error reading the agent's state: %s", err)
+		}
+		c.Say("%s: %s", status.State, status.Reason)
+		if status.State == readiness.Down {
+			return command.Exit(2)
+		}
+		return nil
+	})
+}
+
+// ReadStatus asks an agent for its state.
+func ReadStatus(ctx context.Context, client *api.Client) (status readiness.Status, err error) {
+	_, err = client.Raw().Query(readiness.Path, &status, new(api.QueryOptions).WithContext(ctx))
+	switch refusal, _ := errors.AsType[api.StatusError](err); {
+	case refusal.Code == http.StatusServiceUnavailable && json.Unmarshal([]byte(refusal.Body), &status) == nil:
+		return status, nil
+	case refusal.Code == http.StatusNotFound:
+		return status, errors.New("the agent runs a release before 0.4.0, which reports no state: upgrade it")
+	}
+	return status, err
+}
+
+func silent(err error) readiness.Status {
+	return readiness.Status{State: readiness.Down, Reason: "the agent does not answer: " + err.Error()}
+}

@@ -1,0 +1,100 @@
+package doctor
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+
+	"consul.internal/cmd/consul/announce"
+	"consul.internal/dnsserver/readiness"
+)
+
+const sharedCheck = "shared address"
+
+// sharedAddresses checks the set-up of docs/shared-address.md.
+func (p *checker) sharedAddresses(ctx context.Context) {
+	shared := p.DNS.Shared()
+	if len(shared) == 0 {
+		return
+	}
+	if p.Ports.DNS != 53 {
+		p.advise(sharedCheck, "set ports.dns = 53, unless a load balancer translates the port",
+			"ports.dns is %d, but DHCP cannot tell clients a port", p.Ports.DNS)
+	}
+	if p.DNS.NeedsCookieSecret() {
+		p.advise(sharedCheck, "give all agents behind the address the same dns_config.cookie_secret",
+			"this agent's DNS cookies do not exempt a client from the limits of the other agents")
+	}
+	if !p.HTTP.On() {
+		p.fault(sharedCheck, "set ports.http or ports.https", "the HTTP API is off, so nothing can read the agent's state")
+	}
+	p.sharedSource(shared)
+	if !p.answers {
+		return
+	}
+	switch status, err := announce.ReadStatus(ctx, p.client); {
+	case err != nil:
+		p.fault(sharedCheck, "check -http-addr and http_config.block_endpoints", "could not read the agent's state: %v", err)
+	case status.State == readiness.Down:
+		p.fault(sharedCheck, "read its log (journalctl -u consul)", "the agent is down: %s", status.Reason)
+	case !slices.Equal(status.SharedAddresses, shared):
+		p.fault(sharedCheck, "restart the agent", "the agent listens on %v, but the configuration has %v", status.SharedAddresses, shared)
+	default:
+		p.ok(sharedCheck, "the agent is %s: %s", status.State, status.Reason)
+		p.addressUnit()
+	}
+}
+
+// addressUnit checks that the state of an agent that answers reaches a routing daemon.
+func (p *checker) addressUnit() {
+	exists := func(path string) bool {
+		_, err := os.Stat(p.etc(path))
+		return !os.IsNotExist(err)
+	}
+	priority, _ := os.ReadFile(p.etc(announce.PriorityFile)) // Stat reports a missing file
+	switch info, err := os.Stat(p.etc(announce.PriorityFile)); {
+	case err != nil:
+		p.advise(sharedCheck, "unless a load balancer checks this agent, run: systemctl enable --now consul-address",
+			"the unit consul-address has not run, so no routing daemon learns the state")
+	case p.now().Sub(info.ModTime()) > announce.Lifetime || strings.TrimSpace(string(priority)) == "0":
+		p.fault(sharedCheck, "read its log (journalctl -u consul-address), and check /etc/default/consul-address",
+			"the unit consul-address has stopped, or takes the agent for down")
+	case !slices.ContainsFunc([]string{"/run/bird/bird.ctl", "/run/frr/zebra.pid", "/run/keepalived.pid"}, exists):
+		p.advise(sharedCheck, "start one; /usr/share/consul/routing has files for BIRD and keepalived", "found no routing daemon")
+	default:
+		p.ok(sharedCheck, "the unit consul-address and a routing daemon run")
+	}
+}
+
+// sharedSource reports a recursor, secondary or server that the kernel would contact from a shared address.
+func (p *checker) sharedSource(shared []netip.Addr) {
+	peers := slices.Clone(p.DNS.Transfer.Notify)
+	for _, u := range p.DNS.Recursion.Upstreams {
+		peers = append(peers, u.Addr)
+	}
+	for _, m := range slices.Concat(p.members, p.wan) {
+		if a, err := netip.ParseAddr(m.Addr); err == nil && m.Tags["role"] == "consul" {
+			peers = append(peers, netip.AddrPortFrom(a, m.Port))
+		}
+	}
+	for _, peer := range peers {
+		if from := sourceFor(peer); slices.Contains(shared, from) {
+			p.fault(sharedCheck, `add it with "scope host" (IPv4) or "preferred_lft 0" (IPv6), beside an address of the machine's own`,
+				"traffic to %s leaves from %s, so its replies may reach another machine", peer.Addr(), from)
+			return
+		}
+	}
+}
+
+// sourceFor returns the source address that the kernel chooses, or the zero Addr without a route. It sends nothing.
+func sourceFor(peer netip.AddrPort) netip.Addr {
+	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(peer))
+	if err != nil {
+		return netip.Addr{}
+	}
+	defer c.Close()
+	return c.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
+}

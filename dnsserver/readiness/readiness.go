@@ -1,0 +1,99 @@
+// Package readiness decides whether an agent should attract DNS queries.
+package readiness
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"sync"
+	"time"
+
+	"consul.internal/internal/boottime"
+	"consul.internal/internal/sleep"
+	"consul.internal/steer"
+)
+
+// State is what routers and load balancers go by.
+type State string
+
+const (
+	Ready State = "ready"
+	// Stale makes an agent less preferred, and never withdraws it: all agents become stale together when they lose their servers.
+	Stale State = "stale"
+	Down  State = "down"
+)
+
+const (
+	// Path is the HTTP route of the Status.
+	Path = "/v1/agent/dns/state"
+	// ReadyAfter is how long an agent must have been current to be Ready. It keeps a flapping link from moving the routes.
+	ReadyAfter = 10 * time.Second
+	// WithdrawTime is how long routers get to move the queries to another machine.
+	WithdrawTime = 3 * time.Second
+)
+
+// Status is an agent's State with its reason.
+type Status struct {
+	State           State
+	Reason          string
+	SharedAddresses []netip.Addr   `json:",omitempty"`
+	Listener        netip.AddrPort `json:",omitzero"` // where the agent's own machine reaches its DNS server
+}
+
+// Tracker follows the State of an agent.
+type Tracker struct {
+	Alive    func(context.Context) error // returns an error if the DNS server hangs
+	Current  func(context.Context) error // returns why the local datacenter's names are not current; must not block
+	Clock    boottime.Clock
+	Interval time.Duration // between the samples of Run
+
+	mu       sync.Mutex
+	since    time.Time // when the names became current; zero while they are not
+	sampled  time.Time
+	stopping bool
+}
+
+// Run notices the outages between two calls of Status, until ctx is done.
+func (t *Tracker) Run(ctx context.Context) {
+	for sleep.For(ctx, t.Interval) {
+		t.sample(ctx)
+	}
+}
+
+// Stop makes the agent Down for good.
+func (t *Tracker) Stop() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.stopping = true
+}
+
+// Status returns the present State and Reason.
+func (t *Tracker) Status(ctx context.Context) Status {
+	// A restart cancels all requests, and a cancelled probe would look like a hanging server.
+	if err := t.Alive(context.WithoutCancel(ctx)); err != nil {
+		return Status{State: Down, Reason: err.Error()}
+	}
+	return t.sample(ctx)
+}
+
+func (t *Tracker) sample(ctx context.Context) Status {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.stopping {
+		return Status{State: Down, Reason: "the agent is about to stop"}
+	}
+	if err := t.Current(ctx); err != nil {
+		t.since = time.Time{}
+		return Status{State: Stale, Reason: err.Error()}
+	}
+	now := t.Clock.Now()
+	wasFrozen := now.Sub(t.sampled) > t.Interval+steer.StaleAfter
+	if t.since.IsZero() || wasFrozen {
+		t.since = now
+	}
+	t.sampled = now
+	if now.Sub(t.since) < ReadyAfter {
+		return Status{State: Stale, Reason: fmt.Sprintf("the agent's names have been current for less than %v", ReadyAfter)}
+	}
+	return Status{State: Ready, Reason: "the agent's names are current"}
+}
