@@ -97,5 +97,8 @@ func (k *Socket) own() error {
 			return err
 		}
 	}
+	if uid == -1 && gid == -1 { // the packaged unit forbids chown, even if it changes nothing
+		return nil
+	}
 	return os.Chown(k.Path, uid, gid)
 }
