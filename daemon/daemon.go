@@ -195,6 +195,7 @@ func (d *Daemon) Err() error { return d.err }
 func (d *Daemon) Open(ctx context.Context) (err error) {
 	defer func() {
 		if err != nil {
+			d.withdrawing.Do(func() {}) // an agent that has not started has attracted no queries
 			err = errors.Join(d.settings.Place(err), d.Close())
 		}
 	}()

@@ -56,7 +56,7 @@ func (d *Daemon) withdraw(ctx context.Context) {
 			return
 		}
 		d.readiness.Stop()
-		if len(d.settings.DNS.SharedAddresses) > 0 && d.present.Load() {
+		if len(d.settings.DNS.SharedAddresses) > 0 {
 			wait := max(readiness.WithdrawTime, d.settings.Leaving.DrainTime)
 			d.log.Info("reporting the state down, and answering until the shared addresses have moved", zap.Duration("wait", wait))
 			sleep.For(ctx, wait)
