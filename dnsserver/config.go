@@ -20,6 +20,7 @@ import (
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/clientnet"
 )
 
 // Config configures a Server. Package configs decodes dns_config into the tagged fields.
@@ -153,7 +154,7 @@ func (c *Config) Validate() error {
 	if c.MaxStale < 0 {
 		bad("dns_config.max_stale", "dns_config.max_stale: %v is negative; use 0 or more", c.MaxStale)
 	}
-	if err := authdns.CheckLocalities(c.ClientLocalities); err != nil {
+	if err := clientnet.Check(clientnet.Listed(c.ClientLocalities)); err != nil {
 		bad("dns_config.client_localities", "dns_config.client_localities: %w", err)
 	}
 	if _, err := authdns.New(c.options(), nil, nil).ParseForwardZones(); err != nil {

@@ -20,8 +20,8 @@ type Direct struct {
 
 func NewDirect(s *Server) Direct { return Direct{s: s} }
 
-// ClientAt returns the location of the client with address from, according to dns_config.client_localities.
-func (d Direct) ClientAt(from netip.Addr) steer.Client { return d.s.live.Load().zone.ClientAt(from) }
+// ClientAt returns the location of the client with address from, according to the client networks.
+func (d Direct) ClientAt(from netip.Addr) steer.Client { return d.s.current().zone.ClientAt(from) }
 
 // Parse splits name into its components, such as service, tag and datacenter, using the agent's configured domains.
 func (d Direct) Parse(name string) authdns.Name { return d.s.live.Load().zone.Parse(dns.Fqdn(name)) }

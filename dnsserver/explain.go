@@ -95,7 +95,8 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	m := new(dns.Msg)
 	m.SetQuestion(name, t)
 	m.SetEdns0(explainedSize, false)
-	live := *s.live.Load()
+	live := *s.current()
+	live.zone = live.zone.For(cmp.Or(d.assumed.Client, from).Unmap())
 	seen := &authdns.Pinned{Source: s.deps.Source, Datacenter: live.cfg.Datacenter}
 	live.zone = live.zone.With(seen, unshuffled).Explaining(d.assumed.Locality, d.assumed.Policy) // keep the explanation deterministic
 	d.assumed.addClient(m.IsEdns0())
@@ -119,10 +120,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 		}
 	}
 	if parsed.Kind != authdns.Outside {
-		out.Datacenter = parsed.Datacenter
-		if !live.zone.Remote(parsed) && out.Datacenter == "" {
-			out.Datacenter = live.cfg.Datacenter
-		}
+		out.Datacenter = cmp.Or(parsed.Datacenter, live.zone.Answering(parsed).Home(), live.cfg.Datacenter)
 	}
 	x := s.resolving(&live, m, client{addr: from.Unmap()})
 	a := x.local(ctx, parsed, t)
@@ -172,14 +170,15 @@ func trace(ctx context.Context, live *live, seen *authdns.Pinned, name authdns.N
 		out.Targets = a.Choice.Reasons()
 	}
 	if a.Own != nil {
+		home := cmp.Or(z.Home(), live.cfg.Datacenter)
 		out.Kind, out.Record = "record", explainRecord(a.Own)
 		if a.Own.Alias == nil {
 			// Reset the datacenter: Parse misreads a user-defined name under the agent's domain as a datacenter name.
-			out.Datacenter = live.cfg.Datacenter
+			out.Datacenter = home
 			return
 		}
 		name = *a.Own.Alias
-		out.Kind, out.Label, out.Tag, out.Datacenter = name.Kind.String(), name.Label, name.Tag, cmp.Or(name.Datacenter, live.cfg.Datacenter)
+		out.Kind, out.Label, out.Tag, out.Datacenter = name.Kind.String(), name.Label, name.Tag, cmp.Or(name.Datacenter, home)
 	}
 	out.PortName = name.PortName
 	if name.Kind == authdns.Query {

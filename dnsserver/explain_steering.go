@@ -45,7 +45,7 @@ func (a *Assumption) addClient(opt *dns.OPT) {
 func traceSteering(ctx context.Context, z *authdns.Zone, seen *authdns.Pinned, name authdns.Name, qtype uint16,
 	r *dns.Msg, whole *authdns.Reply, out *Explanation) {
 	out.Steering = whole.Choice.Account()
-	if svc := seen.Found(name.Datacenter, name.Label); svc != nil && svc.Rules != nil {
+	if svc := seen.Found(cmp.Or(name.Datacenter, z.Home()), name.Label); svc != nil && svc.Rules != nil {
 		out.Steering.Redirect = svc.Rules.Redirect
 	}
 	out.Steering.AddService(seen.Datacenter, name.Label) // config entries are the same in all datacenters

@@ -14,6 +14,7 @@ import (
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/internal/boottime"
 	"consul.internal/model/catalog"
+	"consul.internal/model/clientnet"
 	"consul.internal/view"
 )
 
@@ -56,9 +57,10 @@ type fast struct {
 
 // packed holds the fast-path state that is rebuilt for each configuration.
 type packed struct {
-	table    *fastpath.Table
-	negative *fastpath.Negative
-	zone     *authdns.Zone // like live.zone, but without the limits that apply to each reply
+	table     *fastpath.Table
+	negative  *fastpath.Negative
+	unspelled *fastpath.Negative // like negative, but only for names without a datacenter
+	zone      *authdns.Zone      // like live.zone, but without the limits that apply to each reply
 }
 
 // find returns the table entry for key, or nil. The entry may be outdated.
@@ -68,17 +70,35 @@ func (p *packed) find(key []byte) *fastpath.Entry {
 	return probe[0].Entry
 }
 
-// forLocality returns the table entry for the client's locality. e is the entry stored under the query's key, and may be nil.
+// away returns the client's place if it has another home or gets WAN addresses, and nil otherwise.
+func (p *packed) away(q *fastpath.Query, from client) *clientnet.Place {
+	if networks := p.zone.Networks(); networks.AnyAway() {
+		if place := networks.Find(fastClientOf(q, from)); place.Away() {
+			return place
+		}
+	}
+	return nil
+}
+
+// forLocality returns the table entry for the client's place. e is the entry stored under the query's key, and may be nil.
 //
-// Most answers are the same for all clients, so e is returned as is. If e is a fastpath.Signpost, forLocality looks up the
-// locality's own entry, and also returns the client subnet scope from authdns.Zone.Locate. An outdated signpost is harmless,
-// because callers validate the returned entry.
+// Most answers are the same for all clients, so e is returned as is. If e is a fastpath.Signpost, or the client is away,
+// forLocality looks up the place's own entry. An outdated signpost is harmless, because callers validate the returned entry.
+// localityBits is the client subnet scope, if the query has a subnet and the answer may depend on the place.
 func (p *packed) forLocality(e *fastpath.Entry, q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
-	if e == nil || len(e.Answer()) == 0 || !e.Answer().Has(fastpath.ByLocality) {
+	networks := p.zone.Networks()
+	signpost := e != nil && len(e.Answer()) > 0 && e.Answer().Has(fastpath.ByLocality)
+	if !signpost && !networks.AnyAway() {
 		return e, 0
 	}
-	locality, bits := p.zone.Locate(fastClientOf(q, from))
-	return p.find(q.LocalKey(uint16(locality))), bits
+	addr := fastClientOf(q, from)
+	if place := networks.Find(addr); signpost || place.Away() {
+		e = p.find(q.LocalKey(place.Number))
+	}
+	if q.SubnetBits() > 0 {
+		localityBits = networks.Scope(addr)
+	}
+	return e, localityBits
 }
 
 // entry returns the table entry for query q and the client's locality, or nil. The entry may be outdated.
@@ -149,10 +169,13 @@ func (s *Server) newPacked(cfg *Config, opt authdns.Options) *packed {
 	if err != nil {
 		return nil // the fast path cannot encode this domain
 	}
+	z.Services, z.Nodes = z.Services[:1], z.Nodes[:1]
+	unspelled, _ := fastpath.NewNegative(z)   // it has encoded these names above
 	opt.ARecordLimit, opt.Unbounded = 0, true // pack all records; each reply picks its own random subset
 	return &packed{
-		table:    fastpath.New(fastpath.DefaultConfig()),
-		negative: negative,
-		zone:     authdns.New(opt, s.deps.Source, func(int, func(i, j int)) {}),
+		table:     fastpath.New(fastpath.DefaultConfig()),
+		negative:  negative,
+		unspelled: unspelled,
+		zone:      authdns.New(opt, s.deps.Source, func(int, func(i, j int)) {}),
 	}
 }

@@ -1,6 +1,7 @@
 package dnsserver
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"net/netip"
@@ -72,9 +73,11 @@ func (s *Server) repack(live *live, q *fastpath.Query, from client, nameError bo
 		return
 	}
 	// If Put fails, the slow path keeps answering.
-	if p.byLocality {
-		locality, _ := live.zone.Locate(p.client)
-		_ = live.packed.table.Put(q.LocalKey(uint16(locality)), answer, mark, s.fast.versions.Current)
+	if place := live.zone.Networks().Find(p.client); p.byLocality || place.Away() {
+		_ = live.packed.table.Put(q.LocalKey(place.Number), answer, mark, s.fast.versions.Current)
+		if place.Away() {
+			return
+		}
 		answer = fastpath.Signpost()
 	}
 	_ = live.packed.table.Put(q.Key[:q.KeyLen], answer, mark, s.fast.versions.Current)
@@ -124,9 +127,9 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 	now := time.Now()
 	began := p.s.fast.elapsed(now)
 	rec := p.s.newRecorder(p.live, began)
-	z := p.live.packed.zone.With(rec, keepOrder).WithDatacenters(rec.datacenters, rec.joining)
+	z := p.live.packed.zone.For(p.client).With(rec, keepOrder).WithDatacenters(rec.datacenters, rec.joining)
 	name := z.Parse(p.name)
-	if !p.worthTrying(name, nameError) && !z.Owns(p.s.fast.noWait, name) {
+	if !p.worthTrying(name, cmp.Or(name.Datacenter, z.Home()), nameError) && !z.Owns(p.s.fast.noWait, name) {
 		return nil, none, false
 	}
 	a := z.AnswerTo(p.s.fast.noWait, name, p.q.Type, p.client)
@@ -188,10 +191,10 @@ const clockCheck = 10 * time.Second
 func keepOrder(int, func(i, j int)) {}
 
 // worthTrying reports whether the answer for name might be packable. It is a cheap check made before the answer is built.
-func (p *packer) worthTrying(name authdns.Name, nameError bool) bool {
+func (p *packer) worthTrying(name authdns.Name, datacenter string, nameError bool) bool {
 	switch name.Kind {
 	case authdns.Service:
-		return !nameError || !narrowed(name) && !p.s.fast.source.Lacks(name.Datacenter, view.KindService, []byte(name.Label))
+		return !nameError || !narrowed(name) && !p.s.fast.source.Lacks(datacenter, view.KindService, []byte(name.Label))
 	case authdns.Node, authdns.Reverse:
 		return !nameError
 	case authdns.Empty:

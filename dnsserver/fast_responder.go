@@ -54,6 +54,7 @@ func (c *responder) read(msgs [][]byte) {
 	if c.live.packed != nil {
 		c.moment.reset(c.s.fast, c.now)
 		c.own = c.moment.load(0)
+		c.live = c.s.updated(c.live, &c.own)
 	}
 	n := 0
 	for i, m := range msgs {
@@ -122,8 +123,12 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 		if a.Draws() {
 			r.Seed = c.seed(a, q, from)
 		}
-	case e == nil && c.lacks(q):
+	case e == nil && c.lacks(q, from):
 		r.Stale, r.Scope, r.Label = c.own.Stale, 0, fastpath.Label{}
+		if networks := c.live.zone.Networks(); networks.AnyAway() && q.SubnetBits() > 0 {
+			addr := fastClientOf(q, from)
+			r.Scope = scopeOf(q.SubnetBits(), addr, networks.Scope(addr), false)
+		}
 	default:
 		return c.answerOutside(msg, q, from, standing{trusted, guarded})
 	}
@@ -194,24 +199,31 @@ func (c *responder) seed(a fastpath.Answer, q *fastpath.Query, from client) uint
 	return rand.Uint64()
 }
 
-// lacks reports whether q is for a service or node that the local datacenter is known not to have.
-func (c *responder) lacks(q *fastpath.Query) bool {
+// lacks reports whether q is for a service or node that the local datacenter, or the client's home, is known not to have.
+func (c *responder) lacks(q *fastpath.Query, from client) bool {
 	if q.Type == typeAXFR || c.own.Session == 0 && !c.own.Stale {
 		return false
 	}
-	label, node, ok := c.live.packed.negative.Split(q)
+	names, home := c.live.packed.negative, ""
+	if place := c.live.packed.away(q, from); place != nil && place.Home != "" {
+		if c.own.Stale { // the reply would get the stale mark of the wrong datacenter
+			return false
+		}
+		names, home = c.live.packed.unspelled, place.Home
+	}
+	label, node, ok := names.Split(q)
 	kind := view.KindService
 	if node {
 		kind = view.KindNode
 	}
 	// If the wildcard traffic policy "*" exists, its Everywhere option may fail a missing service over to other datacenters.
-	return ok && c.s.fast.source.Lacks("", kind, label) && (node || c.s.fast.source.Lacks("", kind, c.s.fast.defaults))
+	return ok && c.s.fast.source.Lacks(home, kind, label) && (node || c.s.fast.source.Lacks(home, kind, c.s.fast.defaults))
 }
 
 // refresh repacks an outdated answer from in-memory data and returns the new entry, as packedEntry does. The entry is nil if the
 // query must take the slow path instead.
 func (c *responder) refresh(q *fastpath.Query, old *fastpath.Entry, from client) (e *fastpath.Entry, localityBits int) {
-	if n := len(old.Answer()); n == 0 || n > maxRepackSize || c.lacks(q) {
+	if n := len(old.Answer()); n == 0 || n > maxRepackSize || c.lacks(q, from) {
 		return nil, 0
 	}
 	if _, outside := c.s.approved(q, from, &c.own, c.now); outside { // upstream servers now answer the name

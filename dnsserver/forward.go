@@ -135,7 +135,8 @@ func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, x *resolution, name authdn
 		r.Authoritative, r.RecursionAvailable = a.Msg.Authoritative, a.Msg.RecursionAvailable
 		r.AuthenticatedData = a.Msg.AuthenticatedData && (m.AuthenticatedData || opt != nil && opt.Do())
 	}
-	if !c.joined && !c.edited {
+	varies := x.live.variesByHome(r)
+	if !c.joined && !c.edited && !varies {
 		x.version.approve(&a)
 	}
 	if a.Truncated && !from.tcp && opt == nil {
@@ -144,6 +145,9 @@ func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, x *resolution, name authdn
 		return a.Stale
 	}
 	s.fitForwarded(r, &a, opt, from)
+	if varies || c.joined {
+		x.live.narrowScope(r, opt, from)
+	}
 	return a.Stale
 }
 

@@ -49,6 +49,9 @@ func (x *resolution) route(ctx context.Context, a *authdns.Reply) recurse.Route 
 	if a.Via.Zone == "" {
 		return recurse.Route{}
 	}
+	// The agent itself asks these servers, and all clients share their answers, so the client's home does not select them.
+	defer func(client *live) { x.live = client }(x.live)
+	x.live = x.live.with(x.live.zone.ForAgent())
 	f := &serverFinder{resolution: x, route: recurse.Route{Zone: a.Via.Zone}}
 	id := fnv.New64a()
 	fmt.Fprint(id, a.Via.Zone, a.Via.Servers, a.Ns, a.Extra)

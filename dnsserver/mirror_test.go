@@ -133,12 +133,12 @@ func (all places) Session(ctx context.Context, dc string) (view.Session, error) 
 func (all places) known(_ context.Context, dc string) (bool, error) { return all[dc] != nil, nil }
 
 // clientView returns the view of a client agent in dc1 that knows dc2.
-func clientView(t *testing.T, all places) *datacenters.Views {
+func clientView(t testing.TB, all places) *datacenters.Views {
 	t.Helper()
 	return clientViewBy(t, all, nil)
 }
 
-func clientViewBy(t *testing.T, all places, clock boottime.Clock) *datacenters.Views {
+func clientViewBy(t testing.TB, all places, clock boottime.Clock) *datacenters.Views {
 	t.Helper()
 	budget := view.NewBudget(view.DefaultBudgetConfig())
 	log := zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel))
@@ -206,6 +206,9 @@ func TestPathsAgreeFollowing(t *testing.T) {
 			}
 			cfg := shapeConfig(r, "127.0.0.1:0")
 			cfg.ClientLocalities = someLocalities
+			if seed%3 == 0 {
+				cfg.ClientLocalities = someHomes()
+			}
 			s, err := New(cfg, deps)
 			if err != nil {
 				t.Fatal(err)

@@ -105,7 +105,7 @@ func (s *Server) handle(req, out []byte, from client) (resp []byte) {
 	}
 	var stale bool
 	if r == nil {
-		r, stale = s.reply(s.live.Load(), &m, opt, from)
+		r, stale = s.reply(s.current(), &m, opt, from)
 	}
 	if signer == nil || !signer.Valid() {
 		s.refuseUnknown(r, opt, from)
@@ -196,6 +196,7 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) (r *dn
 		return r, false
 	}
 	version := s.routingVersion(live)
+	live = live.with(live.zone.For(clientOf(opt, from)))
 	name := live.zone.Parse(question.Name)
 	// The zone applies the shorter QueryTimeout to names in the local datacenter.
 	ctx := timeout.After(s.ctx, live.cfg.Limits.RemoteTimeout)
@@ -255,8 +256,8 @@ func (s *Server) finish(r *dns.Msg, a *authdns.Reply, live *live, opt *dns.OPT, 
 		explainFailure(own, a.Err)
 		if e := subnetOf(own); e != nil {
 			bits := 0
-			if a.ByLocality {
-				_, bits = live.zone.Locate(clientOf(opt, from))
+			if networks := live.zone.Networks(); a.ByLocality || networks.AnyAway() {
+				bits = networks.Scope(clientOf(opt, from))
 			}
 			e.SourceScope = scopeOf(e.SourceNetmask, clientOf(opt, from), bits, a.Scoped || a.Sticky)
 		}

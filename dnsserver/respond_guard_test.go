@@ -58,7 +58,7 @@ func TestAmplification(t *testing.T) {
 		for _, name := range []string{"web.service.consul.", "web.service.consul.", "wEb.service.any.consul."} {
 			if name == "wEb.service.any.consul." {
 				s.deps.Datacenters = func() []string { return []string{"dc1"} }
-				s.live.Store(s.compile(s.live.Load().cfg))
+				s.live.Store(s.compile(s.live.Load().cfg, nil))
 			}
 			first := asked(t, s, client{addr: far}, name, half)
 			cookie := cookieIn(first)

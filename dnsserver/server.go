@@ -26,6 +26,7 @@ import (
 	"consul.internal/internal/fdstore"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
+	"consul.internal/model/clientnet"
 	"consul.internal/rpc"
 	"consul.internal/view"
 )
@@ -114,6 +115,7 @@ type Server struct {
 // live is the part of a Server that Reload replaces.
 type live struct {
 	cfg    Config
+	entry  *entryNetworks
 	zone   *authdns.Zone
 	packed *packed // nil disables the fast path
 	// observer is nil before Open, and if neither query log nor dnstap is configured.
@@ -152,13 +154,14 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	if s.recursor, err = recurse.New(cfg.Recursion, recurse.Deps{Logger: deps.Logger, Context: s.ctx, Dial: deps.Dial}); err != nil {
 		return nil, err
 	}
-	s.live.Store(s.compile(cfg))
+	s.live.Store(s.compile(cfg, nil))
 	s.publish(deps.Metrics)
 	return s, nil
 }
 
-func (s *Server) compile(cfg Config) *live {
+func (s *Server) compile(cfg Config, networks []clientnet.Network) *live {
 	opt := cfg.options()
+	opt.EntryNetworks = networks
 	opt.Execute, opt.Datacenters, opt.Services = s.deps.Execute, s.deps.Datacenters, s.deps.Services
 	opt.Hides, opt.Far, opt.Joining, opt.Agent = s.deps.Hides, s.deps.Far, s.deps.Joining, s.deps.Agent
 	opt.Random, opt.Virtual = s.deps.Random, s.deps.Virtual
@@ -172,7 +175,8 @@ func (s *Server) compile(cfg Config) *live {
 	if shuffle == nil {
 		shuffle = rand.Shuffle
 	}
-	return &live{cfg: cfg, zone: authdns.New(opt, s.deps.Source, shuffle), packed: s.newPacked(&cfg, opt)}
+	entry := &entryNetworks{list: networks}
+	return &live{cfg: cfg, entry: entry, zone: authdns.New(opt, s.deps.Source, shuffle), packed: s.newPacked(&cfg, opt)}
 }
 
 // Open binds all addresses and serves them in the background. If any address cannot be bound,
@@ -317,7 +321,7 @@ func (s *Server) Reload(cfg Config) error {
 		}
 		return err
 	}
-	next := s.compile(cfg)
+	next := s.compile(cfg, s.live.Load().entry.list)
 	next.observer = now
 	s.live.Store(next)
 	if s.fast != nil {

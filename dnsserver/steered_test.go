@@ -18,12 +18,13 @@ import (
 	"consul.internal/internal/metrics"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/clientnet"
 	"consul.internal/steer"
 	"consul.internal/view"
 )
 
 // someLocalities puts the address private and some of shapeSubnets into zones.
-var someLocalities = map[string]catalog.Locality{
+var someLocalities = map[string]clientnet.Network{
 	"10.9.0.0/16": {Zone: "b"}, "10.8.0.0/16": {Zone: "c"}, "10.8.7.64/26": {Zone: "a"}, "2001:db8::/32": {Zone: "b"},
 }
 

@@ -78,7 +78,7 @@ func (a configHandlers) below(w http.ResponseWriter, r *http.Request) (any, erro
 			"Failed to create boolean expression evaluator: config entries cannot be filtered")
 	}
 	if !both {
-		in := &rpc.ConfigListRequest{ReadOptions: opts, Kind: kind, WithPolicies: true}
+		in := &rpc.ConfigListRequest{ReadOptions: opts, Kind: kind, WithPolicies: true, WithNetworks: true}
 		out, err := edge.Read(w, r, a.Caller, rpc.ConfigList, in)
 		if err != nil {
 			return nil, configentry.ExplainOldServer(err)

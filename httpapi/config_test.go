@@ -113,7 +113,7 @@ func TestOfficialShapes(t *testing.T) {
 	for _, kind := range configentry.Kinds() {
 		theirs, err := api.MakeConfigEntry(kind, "x")
 		if err != nil {
-			if kind != configentry.KindBoundAPIGateway && kind != configentry.KindTrafficPolicy {
+			if kind != configentry.KindBoundAPIGateway && kind != configentry.KindTrafficPolicy && kind != configentry.KindClientNetworks {
 				t.Error(err)
 			}
 			continue

@@ -69,6 +69,8 @@ type ConfigListRequest struct {
 	// WithPolicies includes traffic policies if Kind is empty. It is opt-in because a traffic policy would stop the replication of
 	// release 0.2.0.
 	WithPolicies bool `cbor:",omitempty"`
+	// WithNetworks is like WithPolicies for the client-networks entry, which would stop the replication of release 0.3.0.
+	WithNetworks bool `cbor:",omitempty"`
 	// AwaitZones asks for HasZones in the reply, and makes a blocking query return as soon as any DNS zone exists.
 	AwaitZones bool `cbor:",omitempty"`
 }
@@ -81,4 +83,5 @@ type ConfigEntriesReply struct {
 	// WithPolicies echoes the request's WithPolicies. A server of release 0.2.0 that forwards the call drops the field from both
 	// request and reply.
 	WithPolicies bool `cbor:",omitempty"`
+	WithNetworks bool `cbor:",omitempty"` // likewise; a server of release 0.3.0 drops it
 }

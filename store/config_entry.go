@@ -15,7 +15,7 @@ func ChangeConfig(ctx context.Context, s *Store, c *fsm.ChangeConfig) (done bool
 			return false, err
 		}
 	}
-	if s.IsLeader() && c.Put.Everywhere() {
+	if s.IsLeader() && (c.Put.Everywhere() || c.Put.IsNetworks()) {
 		s.level.Store(nil) // the cached capability level may predate the last server's upgrade
 		if err := s.RequireLevel(capability.Continuity); err != nil {
 			return false, err

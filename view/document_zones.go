@@ -38,22 +38,22 @@ func listOf(d *changefeed.Document) *dnszone.List {
 	return d.Zones
 }
 
-// zones returns the part of the DNS zone list d that the token may read, or nil. Forwarded zones require no permission; only
-// HidesForwarded hides them.
+// zones returns the part of the DNS zone list d that the token may read, or nil. Forwarded zones and client networks require no
+// permission; only HidesForwarded hides them.
 func (f *Filter) zones(d *changefeed.Document) *changefeed.Document {
 	if f.Zone == nil {
 		return d
 	}
 	var list dnszone.List
 	if !f.HidesForwarded {
-		list.Forwarded = d.Zones.Forwarded
+		list.Forwarded, list.Clients = d.Zones.Forwarded, d.Zones.Clients
 	}
 	for _, z := range d.Zones.Zones {
 		if f.Zone(z.Name) {
 			list.Zones = append(list.Zones, z)
 		}
 	}
-	if list.Zones == nil && list.Forwarded == nil {
+	if list.Zones == nil && list.Forwarded == nil && list.Clients == nil {
 		return nil
 	}
 	return &changefeed.Document{Zones: &list}

@@ -61,7 +61,7 @@ func (q *query) resolveTarget(remoteCtx context.Context, target string, qtype ui
 		return Reply{}
 	}
 	sub := &query{z: q.z, ctx: q.ctx, remoteCtx: remoteCtx, name: name, qtype: qtype, client: q.client, chain: chain, nested: true}
-	if q.z.Remote(name) {
+	if q.z.beyondAgent(name) {
 		sub.ctx = remoteCtx
 	}
 	r := sub.resolve()

@@ -17,8 +17,8 @@ const maxNS = 3
 // soa returns the SOA record of a zone. The serial is the catalog's index, which increases with
 // every change and is the same on all servers.
 func (q *query) soa(zone string) (dns.RR, error) {
-	st, err := q.z.src.State(q.ctx, "")
-	remote := q.z.Remote(q.name) // for a remote name, the local view supplies only the serial number
+	st, err := q.z.agentSource.State(q.ctx, "")
+	remote := q.z.beyondAgent(q.name) // for a remote name, the local view supplies only the serial number
 	if err != nil && remote {
 		_, err = q.z.src.State(q.ctx, q.name.Datacenter)
 		if err != nil {
@@ -102,7 +102,7 @@ func (q *query) nameservers() (ns, glue []dns.RR, err error) {
 		seen[name] = true
 		target := name + "." + labelNode + "." + q.z.opt.Datacenter + "." + q.name.Zone
 		ns = append(ns, record(target))
-		if e := nodeEndpoint(i.Node, anyFamily, false); e.addr.IsValid() {
+		if e := nodeEndpoint(i.Node, anyFamily, q.z.wan); e.addr.IsValid() {
 			glue = append(glue, addrRR(target, e.addr, q.z.nodeTTL))
 		}
 		if len(ns) == maxNS {
@@ -114,7 +114,7 @@ func (q *query) nameservers() (ns, glue []dns.RR, err error) {
 	}
 	target := labelNS + "." + q.name.Zone
 	for _, i := range servers[:min(len(servers), maxNS)] {
-		if e := nodeEndpoint(i.Node, anyFamily, false); e.addr.IsValid() {
+		if e := nodeEndpoint(i.Node, anyFamily, q.z.wan); e.addr.IsValid() {
 			glue = append(glue, addrRR(target, e.addr, q.z.nodeTTL))
 		}
 	}
@@ -135,7 +135,7 @@ func (q *query) nameserver() Reply {
 	var r Reply
 	seen := newDedup[netip.Addr](len(servers))
 	for _, i := range servers {
-		if e := nodeEndpoint(i.Node, fam, false); e.addr.IsValid() && seen.add(e.addr) {
+		if e := nodeEndpoint(i.Node, fam, q.z.wan); e.addr.IsValid() && seen.add(e.addr) {
 			r.Answer = append(r.Answer, addrRR(q.name.Owner, e.addr, q.z.nodeTTL))
 		}
 	}

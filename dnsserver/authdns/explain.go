@@ -112,7 +112,7 @@ func (z *Zone) Prepared(ctx context.Context, name Name, client netip.Addr) (Resu
 	if z.opt.Execute == nil {
 		return Result{}, fault.NotFound
 	}
-	res, err := z.opt.Execute(ctx, PreparedQuery{Datacenter: name.Datacenter, Name: name.Label, Client: client})
+	res, err := z.opt.Execute(ctx, PreparedQuery{Datacenter: cmp.Or(name.Datacenter, z.home), Name: name.Label, Client: client})
 	if res.Candidates != nil {
 		if c, _ := res.Candidates.Choose(z.ClientAt(client), time.Now()); len(c.Used) > 0 {
 			res.Datacenter, res.Instances = c.Used[0].Datacenter, c.Used[0].Instances

@@ -9,6 +9,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/clientnet"
 	"consul.internal/steer"
 	"consul.internal/view"
 )
@@ -19,7 +20,7 @@ func (z *Zone) Explaining(at *catalog.Locality, policy func(string, *catalog.Pol
 	other := *z
 	other.opt.Random, other.opt.Policy = func() uint64 { return 0 }, policy
 	if at != nil {
-		other.networks, other.opt.Agent.Node = nil, ""
+		other.networks, other.opt.Agent.Node = clientnet.NewTable("", nil, nil), ""
 		other.opt.Agent.Locality = catalog.Locality{Region: cmp.Or(at.Region, z.opt.Agent.Locality.Region), Zone: at.Zone}
 	}
 	return &other

@@ -50,7 +50,7 @@ func (q *query) mesh() Reply {
 	if err != nil && !errors.Is(err, fault.NotFound) && !errors.Is(err, fault.Denied) {
 		return q.failed(err)
 	}
-	if hides := q.z.opt.Hides; svc == nil && hides != nil && !q.z.Remote(q.name) && hides(q.ctx, q.name.Label) {
+	if hides := q.z.opt.Hides; svc == nil && hides != nil && !q.z.beyondAgent(q.name) && hides(q.ctx, q.name.Label) {
 		return Reply{Rcode: dns.RcodeServerFailure,
 			Err: fmt.Errorf("the DNS token of this agent may not read the service %q: give it service:read", q.name.Label)}
 	}

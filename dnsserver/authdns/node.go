@@ -33,7 +33,7 @@ func (q *query) node() Reply {
 	case !ok:
 		return q.nodata()
 	}
-	wan := q.z.opt.TranslateWANAddrs && q.z.Remote(q.name)
+	wan := q.wan()
 	var r Reply
 	e := nodeEndpoint(n.Node, fam, wan)
 	switch {

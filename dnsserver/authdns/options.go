@@ -8,6 +8,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/clientnet"
 	"consul.internal/view"
 )
 
@@ -52,6 +53,8 @@ type Options struct {
 	// Virtual is called with a service's mesh endpoints whenever its virtual IP is returned. It must not block. Optional.
 	Virtual func(datacenter string, endpoints *view.Service)
 
+	EntryNetworks []clientnet.Network // the networks of the config entry client-networks
+
 	Agent      Agent
 	NoPolicies bool // ignore traffic policies; drains still apply
 	// Policy returns the traffic policy to use for a service instead of the stored policy, which may be nil. Optional.
@@ -75,8 +78,8 @@ type Settings struct {
 	ARecordLimit int                      `hcl:"a_record_limit" doc:"maximum number of address records in an answer; 0 means no limit"`
 	NodeMetaTXT  bool                     `hcl:"enable_additional_node_meta_txt" doc:"add node metadata as TXT records"`
 
-	ClientLocalities map[string]catalog.Locality `hcl:"client_localities" doc:"region and zone of clients without an agent, keyed by network"`
-	ForwardZones     map[string][]string         `hcl:"forward_zones" doc:"servers of the zones that only this agent forwards, keyed by zone"`
+	ClientLocalities map[string]clientnet.Network `hcl:"client_localities" doc:"where clients without an agent are, keyed by network"`
+	ForwardZones     map[string][]string          `hcl:"forward_zones" doc:"servers of the zones that only this agent forwards, keyed by zone"`
 }
 
 // domain is a domain name of the zone, prepared for comparison.

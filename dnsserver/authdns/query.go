@@ -1,6 +1,7 @@
 package authdns
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -47,7 +48,8 @@ func (q *query) prepared() Reply {
 	if q.z.opt.Execute == nil {
 		return q.missing()
 	}
-	res, err := q.z.opt.Execute(q.ctx, PreparedQuery{Datacenter: q.name.Datacenter, Name: q.name.Label, Client: q.client})
+	datacenter := cmp.Or(q.name.Datacenter, q.z.home)
+	res, err := q.z.opt.Execute(q.ctx, PreparedQuery{Datacenter: datacenter, Name: q.name.Label, Client: q.client})
 	if errors.Is(err, fault.NotFound) || errors.Is(err, fault.Denied) || err == nil {
 		q.note(view.State{Stale: res.Stale})
 		if st, err := q.z.src.State(q.ctx, q.name.Datacenter); err == nil {
@@ -95,7 +97,9 @@ func (q *query) ttl(insts []*catalog.Instance) uint32 {
 }
 
 // byDistance reports whether the instances are sorted nearest first, either by Options.Near or by a prepared query.
-func (q *query) byDistance() bool { return q.sorted || q.result == nil && q.z.opt.Near != nil }
+func (q *query) byDistance() bool {
+	return q.sorted || q.result == nil && q.z.opt.Near != nil && q.z.home == ""
+}
 
 // endpoints builds the reply for insts, preserving their order.
 func (q *query) endpoints(insts []*catalog.Instance, ttl uint32) Reply {

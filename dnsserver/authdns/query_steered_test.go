@@ -16,6 +16,7 @@ import (
 
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
+	"consul.internal/model/clientnet"
 	"consul.internal/steer"
 )
 
@@ -32,7 +33,7 @@ func TestQueryIsSteeredForEachAnswer(t *testing.T) {
 		}
 		opt := options()
 		opt.Agent.Locality.Zone, opt.Random = "a", rand.New(rand.NewPCG(1, 2)).Uint64
-		opt.ClientLocalities = map[string]catalog.Locality{"10.9.0.0/16": {Zone: "b"}}
+		opt.ClientLocalities = map[string]clientnet.Network{"10.9.0.0/16": {Zone: "b"}}
 		opt.Execute = func(context.Context, authdns.PreparedQuery) (authdns.Result, error) {
 			return authdns.Result{Service: "web", Datacenter: "dc1", Instances: all, TTL: 9 * time.Second, HasTTL: true, Candidates: found}, nil
 		}

@@ -171,7 +171,7 @@ func (q *query) ownMisses(r *Reply) bool {
 
 // enter makes name the current name of q. Prepared queries and names in remote datacenters get the longer remote timeout.
 func (q *query) enter(name Name) {
-	if q.name = name; name.Kind == Query || q.z.Remote(name) {
+	if q.name = name; name.Kind == Query || q.z.beyondAgent(name) {
 		q.ctx = q.remoteCtx
 	}
 }

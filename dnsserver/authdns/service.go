@@ -112,9 +112,9 @@ func (q *query) order(insts []*catalog.Instance) {
 }
 
 // nearestFirst sorts insts by distance if Options.Near is set. It does nothing for remote
-// datacenters.
+// datacenters, or for a client with another home.
 func (q *query) nearestFirst(insts []*catalog.Instance) {
-	if q.z.opt.Near == nil || len(insts) < 2 || q.z.Remote(q.name) {
+	if q.z.opt.Near == nil || len(insts) < 2 || q.z.home != "" || q.z.Remote(q.name) {
 		return
 	}
 	near := q.z.opt.Near()
@@ -131,7 +131,7 @@ func (q *query) nearestFirst(insts []*catalog.Instance) {
 }
 
 func (q *query) endpoint(i *catalog.Instance, fam family) endpoint {
-	return instanceEndpoint(i, fam, q.z.opt.TranslateWANAddrs && q.z.Remote(q.name), q.name.Owner)
+	return instanceEndpoint(i, fam, q.wan(), q.name.Owner)
 }
 
 // port returns the port of an instance, or its WAN port if WAN addresses are used. Only the default port has a WAN port.
@@ -141,7 +141,7 @@ func (q *query) port(i *catalog.Instance) int {
 			return named.Port
 		}
 	}
-	if q.z.opt.TranslateWANAddrs && q.z.Remote(q.name) {
+	if q.wan() {
 		if p := i.Service.TaggedAddresses[catalog.TaggedWAN].Port; p != 0 {
 			return p
 		}

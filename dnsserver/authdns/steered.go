@@ -28,7 +28,7 @@ func (q *query) steered(c *steer.Choice) Reply {
 	}
 	ttl := q.ttl(all)
 	q.limit, q.name = limitOf(all), q.name.among(all)
-	q.byLocality = c.Policy.Traffic.Prefer != "" && len(q.z.networks) > 0
+	q.byLocality = c.Policy.Traffic.Prefer != "" && !q.z.networks.Empty()
 	fam, addresses := familyOf(q.qtype)
 	switch {
 	case q.name.Port != 0 && !isSVCB(q.qtype):

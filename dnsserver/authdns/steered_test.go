@@ -16,6 +16,7 @@ import (
 
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
+	"consul.internal/model/clientnet"
 )
 
 func inZone(name string, i *catalog.Instance) *catalog.Instance {
@@ -211,7 +212,7 @@ func TestDrainEndsByTheClock(t *testing.T) {
 
 func TestClientLocalities(t *testing.T) {
 	z := steeredZone(&catalog.Policy{Prefer: "node"}, nil, func(o *authdns.Options) {
-		o.ClientLocalities = map[string]catalog.Locality{
+		o.ClientLocalities = map[string]clientnet.Network{
 			"10.8.0.0/16": {Zone: "b"}, "10.8.128.0/24": {Zone: "a"}, "fd00:8::/32": {Zone: "b"},
 		}
 	})
@@ -226,13 +227,13 @@ func TestClientLocalities(t *testing.T) {
 		{"192.0.2.1", "10.1.0.2", 1},
 	} {
 		client := netip.MustParseAddr(tt.client)
-		_, scope := z.Locate(client)
+		scope := z.Networks().Scope(client)
 		if got := replies(t, z, "web.service", client); got != tt.want || scope != tt.scope {
 			t.Errorf("%s: %s with scope %d, want %s with %d", client, got, scope, tt.want, tt.scope)
 		}
 	}
 	for network, want := range map[string]string{"10.0.0.1": "not a network", "10.0.0.1/8": "write 10.0.0.0/8", "10.0.0.0/8": "needs a region"} {
-		if err := authdns.CheckLocalities(map[string]catalog.Locality{network: {}}); err == nil || !strings.Contains(err.Error(), want) {
+		if err := clientnet.Check([]clientnet.Network{{CIDR: network}}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", network, err, want)
 		}
 	}

@@ -95,7 +95,7 @@ func (z *Zone) forwardersOf(zones *dnszone.List, name string) *Via {
 
 // viaOf returns the servers of a forwarded zone, or nil if the zone is configured to use the recursors.
 func (z *Zone) viaOf(listed dnszone.Listed, inFile bool) *Via {
-	servers := listed.Forward.In(z.opt.Datacenter)
+	servers := listed.Forward.In(z.agentDatacenter)
 	if slices.Contains(servers, dnszone.Recursors) {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/timeout"
 	"consul.internal/model/catalog"
+	"consul.internal/model/clientnet"
 	"consul.internal/model/dnszone"
 	"consul.internal/steer"
 	"consul.internal/view"
@@ -53,7 +54,13 @@ type Zone struct {
 	src       Source
 	shuffle   Shuffle
 
-	networks []network
+	// For sets home and wan. With a home, opt.Datacenter and src are the client's, and differ from the agent's.
+	home            string
+	wan             bool
+	agentDatacenter string
+	agentSource     Source
+
+	networks *clientnet.Table
 	agentKey uint64 // ClientKey's result for loopback and unknown clients
 }
 
@@ -64,10 +71,11 @@ func New(opt Options, src Source, shuffle Shuffle) *Zone {
 		ttls:    newTTLs(opt.ServiceTTL),
 		nodeTTL: seconds(opt.NodeTTL),
 		ptrTTL:  seconds(opt.PTRTTL),
-		src:     src,
 		shuffle: shuffle,
 	}
-	z.networks, _ = parseNetworks(opt.ClientLocalities) // the caller has validated opt
+	z.setSource(src)
+	z.agentDatacenter = opt.Datacenter
+	z.networks = clientnet.NewTable(opt.Datacenter, clientnet.Listed(opt.ClientLocalities), opt.EntryNetworks)
 	z.agentKey = steer.Key(opt.Agent.ID)
 	if opt.AltDomain != "" {
 		z.alt = newDomain(opt.AltDomain)
@@ -79,7 +87,8 @@ func New(opt Options, src Source, shuffle Shuffle) *Zone {
 // With returns a copy of z that uses the given source and shuffle function.
 func (z *Zone) With(src Source, shuffle Shuffle) *Zone {
 	other := *z
-	other.src, other.shuffle = src, shuffle
+	other.shuffle = shuffle
+	other.setSource(src)
 	return &other
 }
 
@@ -111,7 +120,7 @@ type Reply struct {
 
 	NeedsAll   bool      // always set TC on truncation; a partial answer would, for example, skew traffic shares
 	Sticky     bool      // the weighted pick was seeded by Zone.ClientKey
-	ByLocality bool      // the answer depends on the client's locality; see Zone.Locate
+	ByLocality bool      // the answer depends on the client's locality; see Zone.Networks
 	Until      time.Time // when the answer expires even without a catalog change; zero means never
 	Draw       *Draw     // set if the addresses came from a weighted pick
 	// Source labels the locality level that answered, or else the level with the largest traffic share (see steer.Choice.Source).
@@ -153,7 +162,7 @@ func (z *Zone) AnswerTo(ctx context.Context, name Name, qtype uint16, client net
 // run answers q. The caller must have set q.name and q.qtype.
 func (z *Zone) run(ctx context.Context, q *query) Reply {
 	q.z, q.ctx, q.remoteCtx, q.chain = z, ctx, ctx, maxChain
-	local := q.name.Kind != Query && !z.Remote(q.name) && (z.opt.Far == nil || !z.opt.Far())
+	local := q.name.Kind != Query && !z.beyondAgent(q.name) && (z.opt.Far == nil || !z.opt.Far())
 	if limit := z.opt.LocalTimeout; limit > 0 && local && ctx.Err() == nil {
 		near := timeout.After(ctx, limit)
 		defer near.Cancel()
@@ -219,6 +228,7 @@ type query struct {
 }
 
 func (q *query) answer() Reply {
+	q.z = q.z.Answering(q.name)
 	switch q.name.Kind {
 	case Apex:
 		return q.apex()

@@ -21,7 +21,7 @@ func entries(c *call, pg *page) error {
 	pg.Title = "Config entries"
 	d := &entriesData{filters: filtersOf(c)}
 	pg.Data = d
-	out, err := readLive(c, pg, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: c.options(), WithPolicies: true})
+	out, err := readLive(c, pg, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: c.options(), WithPolicies: true, WithNetworks: true})
 	if err != nil {
 		return err
 	}

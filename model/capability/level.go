@@ -35,6 +35,7 @@ const (
 	//   - jumps of a zone's serial number after changes may have been lost
 	//   - keeping the name of a drained service that has lost its instances
 	//   - the Everywhere field of traffic policies
+	//   - the config entry client-networks
 	//   - a secondary datacenter's record of the data that it has replicated
 	Continuity Level = 8
 

@@ -32,7 +32,8 @@ const (
 	KindFileCertificate    = "file-system-certificate"
 	KindJWTProvider        = "jwt-provider"
 	KindRequestLimit       = "control-plane-request-limit"
-	KindTrafficPolicy      = "traffic-policy" // Consul does not have this kind
+	KindTrafficPolicy      = "traffic-policy"  // Consul does not have this kind
+	KindClientNetworks     = "client-networks" // Consul does not have this kind
 )
 
 // Fixed entry names for the kinds that allow only one entry.
@@ -40,6 +41,7 @@ const (
 	ProxyDefaultsName    = "global"
 	MeshName             = "mesh"
 	ExportedServicesName = "default"
+	ClientNetworksName   = "global"
 )
 
 // Entry is a config entry of any kind, identified by its Kind and Name.
@@ -78,6 +80,7 @@ type Body struct {
 	FileCertificate    *Certificate        `json:",omitempty"`
 	JWTProvider        *JWTProvider        `json:",omitempty"`
 	TrafficPolicy      *TrafficPolicy      `json:",omitempty" level:"5"`
+	ClientNetworks     *ClientNetworks     `json:",omitempty" level:"8"`
 }
 
 // definition is implemented by the bodies of all kinds.
@@ -140,6 +143,7 @@ func kinds() map[string]kind {
 		KindFileCertificate:    kindOf(func(b *Body) **Certificate { return &b.FileCertificate }),
 		KindJWTProvider:        kindOf(func(b *Body) **JWTProvider { return &b.JWTProvider }),
 		KindTrafficPolicy:      kindOf(func(b *Body) **TrafficPolicy { return &b.TrafficPolicy }),
+		KindClientNetworks:     kindOf(func(b *Body) **ClientNetworks { return &b.ClientNetworks }),
 	}
 }
 
@@ -161,13 +165,16 @@ func CheckKind(name string) error {
 // of silently dropping the field.
 const NewerPolicy = KindTrafficPolicy + " with Everywhere"
 
-// ExplainOldServer adds upgrade advice to the error with which an older server rejects a traffic policy. It recognizes that error
+// ExplainOldServer adds upgrade advice to the error with which an older server rejects a newer kind. It recognizes that error
 // by its text, since nothing else identifies it. Other errors are returned unchanged.
 func ExplainOldServer(err error) error {
-	if err != nil && strings.HasSuffix(err.Error(), "invalid config entry kind: "+NewerPolicy) {
+	rejects := func(kind string) bool {
+		return err != nil && strings.HasSuffix(err.Error(), "invalid config entry kind: "+kind)
+	}
+	if rejects(NewerPolicy) || rejects(KindClientNetworks) {
 		return fmt.Errorf("a server of this or the primary datacenter runs a release before 0.4.0: upgrade all servers first (%w)", err)
 	}
-	if err == nil || !strings.HasSuffix(err.Error(), "invalid config entry kind: "+KindTrafficPolicy) {
+	if !rejects(KindTrafficPolicy) {
 		return err
 	}
 	return fmt.Errorf("a server of this or the primary datacenter runs a release without traffic policies: "+

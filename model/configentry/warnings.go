@@ -30,6 +30,8 @@ func (e *Entry) Warnings(datacenters []string) warning.List {
 		}
 	case KindServiceResolver:
 		w.resolver(b.ServiceResolver)
+	case KindClientNetworks:
+		w.networks(b.ClientNetworks)
 	case KindTrafficPolicy:
 		w.policy(b.TrafficPolicy)
 	case KindServiceIntentions:

@@ -3,6 +3,8 @@ package dnszone
 import (
 	"slices"
 	"strings"
+
+	"consul.internal/model/clientnet"
 )
 
 // List names the zones that exist. An agent uses it to decide whether a query belongs to a zone or goes to the recursors. A List is
@@ -11,7 +13,18 @@ type List struct {
 	Zones []Listed // the zones that are not forwarded, sorted by name
 	// Forwarded is sorted by name. It is separate from Zones because release 0.3.0 would mistake forwarded zones for empty zones.
 	Forwarded []Listed `cbor:",omitempty"`
-	unknown   bool
+	// Clients has the networks of the config entry client-networks. They travel with the zones, because an agent needs both before
+	// it can tell where to look for a name.
+	Clients []clientnet.Network `cbor:",omitempty"`
+	unknown bool
+}
+
+// ClientNetworks returns l.Clients. The list may be nil.
+func (l *List) ClientNetworks() []clientnet.Network {
+	if l == nil {
+		return nil
+	}
+	return l.Clients
 }
 
 // UnknownList returns the placeholder that a server uses while it is still loading its data. It means that any name may be in a

@@ -29,6 +29,9 @@ func ConfigRead(kind, name string) Right {
 	case configentry.KindTrafficPolicy:
 		// The default policy "*" is pushed with every service, so the reader of any service may see it.
 		return Right{Resource: acl.Service, Name: name, Any: name == catalog.AllServices}
+	case configentry.KindClientNetworks:
+		// Every agent gets the networks with its DNS token, so the reader of any service may see them.
+		return Right{Resource: acl.Service, Name: catalog.AllServices, Any: true}
 	case configentry.KindProxyDefaults:
 		return Right{None: true}
 	case configentry.KindRequestLimit:
@@ -49,7 +52,7 @@ func ConfigWrite(kind, name string) Right {
 			return Right{Resource: acl.Operator}
 		}
 		return Right{Resource: acl.Service, Name: name}
-	case configentry.KindRequestLimit:
+	case configentry.KindRequestLimit, configentry.KindClientNetworks:
 		return Right{Resource: acl.Operator}
 	}
 	return Right{Resource: acl.Mesh}

@@ -72,9 +72,12 @@ func (s *Backend) RequireEverywhere(t dnszone.ZoneType) error {
 	return s.RequireLevelOfAll(capability.Continuity, string(t)+" zones")
 }
 
-// AdmitEverywhere returns an error if e sets the Everywhere field while a server in any datacenter is too old to store that field.
-// e may be nil.
-func (s *Backend) AdmitEverywhere(e *configentry.Entry) error {
+// AdmitNewer returns an error if e has client networks or the Everywhere field while a server in any datacenter is too old to store
+// them. e may be nil.
+func (s *Backend) AdmitNewer(e *configentry.Entry) error {
+	if e.IsNetworks() {
+		return s.RequireLevelOfAll(capability.Continuity, "client networks")
+	}
 	if !e.Everywhere() {
 		return nil
 	}

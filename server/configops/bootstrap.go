@@ -21,18 +21,19 @@ func (s *Ops) BootstrapConfig(ctx context.Context) {
 	if !s.IsPrimary() {
 		return
 	}
-	// Traffic policies come last, because they may have to wait for the upgrade of other servers.
-	policies := slices.DeleteFunc(slices.Clone(s.Config.ConfigEntries), func(e *configentry.Entry) bool { return !e.IsPolicy() })
-	left := append(slices.DeleteFunc(slices.Clone(s.Config.ConfigEntries), (*configentry.Entry).IsPolicy), policies...)
+	// Traffic policies and client networks come last, because they may have to wait for the upgrade of other servers.
+	mayWait := func(e *configentry.Entry) bool { return e.IsPolicy() || e.IsNetworks() }
+	last := slices.DeleteFunc(slices.Clone(s.Config.ConfigEntries), func(e *configentry.Entry) bool { return !mayWait(e) })
+	left := append(slices.DeleteFunc(slices.Clone(s.Config.ConfigEntries), mayWait), last...)
 	for logged := false; len(left) > 0 && ctx.Err() == nil; {
 		e := left[0]
 		none := uint64(0)
 		err := s.Write(ctx, func(ctx context.Context) (uint64, error) {
-			if stored := s.Store.State().ConfigEntries().Set(); e.IsPolicy() || e.Routes() {
+			if stored := s.Store.State().ConfigEntries().Set(); mayWait(e) || e.Routes() {
 				if stored.Get(e.Kind, e.Name) != nil {
 					return 0, nil
 				}
-				if err := cmp.Or(configentry.Admit(stored, e.Kind, e.Name, e), s.AdmitEverywhere(e)); err != nil {
+				if err := cmp.Or(configentry.Admit(stored, e.Kind, e.Name, e), s.AdmitNewer(e)); err != nil {
 					return 0, err
 				}
 			}
@@ -49,7 +50,8 @@ func (s *Ops) BootstrapConfig(ctx context.Context) {
 			left = left[1:]
 		default:
 			if errors.Is(err, fault.Conflict) && !logged {
-				s.Log.Warn("the traffic policies of config_entries.bootstrap are not written yet; retrying", zap.Error(err))
+				s.Log.Warn("the traffic policies of config_entries.bootstrap are not written yet; retrying",
+					zap.String("kind", e.Kind), zap.Error(err))
 				logged = true
 			}
 			select {

@@ -100,7 +100,7 @@ func (s *Ops) change(ctx context.Context, v *authz.Filter, in *rpc.ConfigApplyRe
 	if err := intention.AdmitTrial(in.Put, time.Now()); err != nil {
 		return nil, err
 	}
-	if err := s.AdmitEverywhere(in.Put); err != nil {
+	if err := s.AdmitNewer(in.Put); err != nil {
 		return nil, cmp.Or(s.VerifyLeader(ctx), err)
 	}
 	_, replaced := s.Store.State().ConfigEntries().Get(nil, kind, name)
@@ -145,6 +145,8 @@ func (s *Ops) warnings(v *authz.Filter, e *configentry.Entry) warning.List {
 	switch {
 	case e.Everywhere():
 		s.AgentsBelow(&list, v, capability.Continuity, "Everywhere")
+	case e.IsNetworks():
+		s.AgentsBelow(&list, v, capability.Continuity, "client networks")
 	case e.Active:
 		s.OutdatedWarning(&list, v, "splitters, PrioritizeByLocality and LoadBalancer")
 	case e.Waits():
@@ -183,7 +185,7 @@ func (s *Ops) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.ConfigE
 	if err != nil {
 		return nil, err
 	}
-	out := &rpc.ConfigEntriesReply{WithPolicies: in.WithPolicies}
+	out := &rpc.ConfigEntriesReply{WithPolicies: in.WithPolicies, WithNetworks: in.WithNetworks}
 	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		index, out.Entries = s.Store.State().ConfigEntries().List(ws, in.Kind)
 		if in.AwaitZones {
@@ -194,6 +196,9 @@ func (s *Ops) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.ConfigE
 		}
 		if in.Kind == "" && !in.WithPolicies {
 			out.Entries = slices.DeleteFunc(out.Entries, (*configentry.Entry).IsPolicy)
+		}
+		if in.Kind == "" && !in.WithNetworks {
+			out.Entries = slices.DeleteFunc(out.Entries, (*configentry.Entry).IsNetworks)
 		}
 		out.Entries = authz.Readable(v, out.Entries, v.Entry)
 		out.Entries, err = filter.Slice(wanted, out.Entries)

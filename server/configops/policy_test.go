@@ -196,3 +196,17 @@ func TestOldPrimaryDoesNotDropEverywhere(t *testing.T) {
 		}
 	})
 }
+
+func TestClientNetworksNeedAllServers(t *testing.T) {
+	for _, level := range []capability.Level{capability.Zones, capability.Continuity} {
+		synctest.Test(t, func(t *testing.T) {
+			s, st, _ := servertest.BesideServerOf(t, level, backend.Config{Datacenter: "dc1"}, server.Deps{})
+			e := servertest.Entry(t, `{"Kind":"client-networks","Name":"global","Networks":[{"CIDR":"10.2.0.0/16","WAN":true}]}`)
+			_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: e})
+			refused := strings.Contains(fmt.Sprint(err), "need release 0.4.0")
+			if written := st.State().Snapshot().Level() == capability.Continuity; refused == written || refused != (level == capability.Zones) {
+				t.Errorf("level %d: %v", level, err)
+			}
+		})
+	}
+}

@@ -16,7 +16,7 @@ import (
 )
 
 func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) {
-	in := &rpc.ConfigListRequest{ReadOptions: s.PrimaryReadOptions(index), WithPolicies: true, AwaitZones: s.zones != nil}
+	in := &rpc.ConfigListRequest{ReadOptions: s.PrimaryReadOptions(index), WithPolicies: true, WithNetworks: true, AwaitZones: s.zones != nil}
 	if s.skipped || s.partial {
 		in.MaxWait = upgradeInterval
 	}
@@ -43,12 +43,14 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 			"traffic policies stay as they are; upgrade the datacenters on the way", zap.String("primary", s.Primary()))
 	}
 	s.partial = partial
-	kept := slices.DeleteFunc(slices.Clone(have), func(e *configentry.Entry) bool { return !partial || !e.IsPolicy() })
+	// An older server on the way omits these entries, so their absence does not mean that they were deleted.
+	omitted := func(e *configentry.Entry) bool { return partial && e.IsPolicy() || !out.WithNetworks && e.IsNetworks() }
+	kept := slices.DeleteFunc(slices.Clone(have), func(e *configentry.Entry) bool { return !omitted(e) })
 	if err := s.saveUnreplicated(ctx, promotion.ConfigEntry, entryObjects(append(kept, out.Entries...))); err != nil {
 		return 0, err
 	}
 	for _, e := range have {
-		if !partial || !e.IsPolicy() {
+		if !omitted(e) {
 			gone[[2]string{e.Kind, e.Name}] = true
 		}
 		known[[2]string{e.Kind, e.Name}] = e
@@ -80,6 +82,12 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 		if e.IsPolicy() {
 			if err := s.Store.CanWritePolicies(); err != nil {
 				tooOld = err
+				continue
+			}
+		}
+		if e.IsNetworks() {
+			if err := s.Store.RequireLevel(capability.Continuity); err != nil {
+				tooOld = fault.Newf(fault.Conflict, "the client-networks entry waits: %w", err)
 				continue
 			}
 		}

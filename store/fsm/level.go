@@ -15,7 +15,7 @@ func (f *FSM) LevelFor(t Type, body any) capability.Level {
 	c, ok := body.(*ChangeConfig)
 	switch {
 	case !ok || c.Put == nil:
-	case c.Put.Everywhere():
+	case c.Put.Everywhere(), c.Put.IsNetworks():
 		return capability.Continuity
 	case c.Put.Kind == configentry.KindTrafficPolicy || c.Put.Active:
 		return capability.Steering

@@ -75,16 +75,22 @@ func (c currentEntries) List(kind string) iter.Seq[*configentry.Entry] {
 func (s *State) HasPolicies() bool { return hasPolicies(s.read(nil)) }
 
 // configLevel returns the capability level that a server needs to read the stored config entries. Release 0.2.0 cannot read traffic
-// policies or entries with Active set. Release 0.3.0 would ignore a policy's Everywhere field.
+// policies or entries with Active set. Release 0.3.0 would ignore a policy's Everywhere field, and cannot read client networks.
 func configLevel(tx *memdb.Txn) capability.Level {
 	all, _ := first[*configentry.Entry](tx, tableConfig, primary, configKey(configentry.KindTrafficPolicy, catalog.AllServices))
 	switch {
-	case all.Everywhere():
+	case all.Everywhere(), networksEntry(tx) != nil:
 		return capability.Continuity
 	case hasPolicies(tx):
 		return capability.Steering
 	}
 	return capability.First
+}
+
+// networksEntry returns the client-networks entry, or nil.
+func networksEntry(tx *memdb.Txn) *configentry.Entry {
+	e, _ := first[*configentry.Entry](tx, tableConfig, primary, configKey(configentry.KindClientNetworks, configentry.ClientNetworksName))
+	return e
 }
 
 func hasPolicies(tx *memdb.Txn) bool {

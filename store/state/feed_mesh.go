@@ -25,6 +25,8 @@ func (t ConfigWriter) entryChanged(kind, name string) {
 		t.rulesChanged(name)
 	case configentry.KindServiceIntentions, configentry.KindServiceDefaults:
 		t.mesh.add(name)
+	case configentry.KindClientNetworks:
+		t.zones.list = true
 	case configentry.KindProxyDefaults, configentry.KindMesh:
 		t.mesh.add(catalog.AllServices)
 	}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/capability"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
 )
 
@@ -133,16 +135,20 @@ func (t *Txn) appendZones(changes []changefeed.Change) []changefeed.Change {
 		changes = append(changes, c)
 	}
 	if t.zones.list {
-		changes = append(changes, listChange(allZones(t.reader(tableZones))))
+		changes = append(changes, listChange(allZones(t.reader(tableZones)), networksEntry(t.reader(tableConfig))))
 	}
 	return changes
 }
 
-func listChange(zones []*dnszone.Zone) changefeed.Change {
-	if len(zones) == 0 {
-		return changefeed.Change{Op: changefeed.DocumentGone, Document: &changefeed.Document{Zones: new(dnszone.List)}}
+// listChange returns the change that sets or removes the list of DNS zones. networks is the client-networks entry, or nil.
+func listChange(zones []*dnszone.Zone, networks *configentry.Entry) changefeed.Change {
+	list := cmp.Or(dnszone.ListOf(zones), new(dnszone.List))
+	list.Clients = networks.Networks()
+	c := changefeed.Change{Op: changefeed.DocumentSet, Document: &changefeed.Document{Zones: list}}
+	if len(zones)+len(list.Clients) == 0 {
+		c.Op = changefeed.DocumentGone
 	}
-	return changefeed.Change{Op: changefeed.DocumentSet, Document: &changefeed.Document{Zones: dnszone.ListOf(zones)}}
+	return c
 }
 
 // appendAllZones appends the changes that build all DNS zones.
@@ -151,8 +157,8 @@ func appendAllZones(tx *memdb.Txn, changes []changefeed.Change) []changefeed.Cha
 	for _, z := range zones {
 		changes = append(changes, changefeed.Change{Op: changefeed.DocumentSet, Document: &changefeed.Document{Zone: z}})
 	}
-	if len(zones) > 0 {
-		changes = append(changes, listChange(zones))
+	if c := listChange(zones, networksEntry(tx)); c.Op == changefeed.DocumentSet {
+		changes = append(changes, c)
 	}
 	return changes
 }

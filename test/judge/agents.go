@@ -43,6 +43,7 @@ func (w *world) arguments(m *machine) []string {
 	} else {
 		job = fmt.Sprintf(`services { name = "job", address = "%s", check { id = "job", ttl = "%s" } }`, jobAddress(m), model.CheckTTL)
 	}
+	args = append(args, "-hcl", w.namer(m.DC).visitorSettings())
 	if w.layout.TLS {
 		args = append(args, "-hcl", w.linkSettings(m))
 	}

@@ -28,7 +28,7 @@ const (
 func (w *world) startAskers(ctx context.Context, wg *sync.WaitGroup) {
 	for _, m := range w.machines {
 		n := w.namer(m.DC)
-		regular, turn := n.regular(), m.index
+		regular, turn := append(n.regular(), n.visitors()...), m.index
 		w.every(ctx, wg, regularPause, func(*rand.Rand) {
 			turn++
 			w.ask(ctx, m, regular[turn%len(regular)])
@@ -99,7 +99,11 @@ func dig(agent *Agent, a *model.Answer) error {
 	if a.Name.SRV {
 		kind = dns.TypeSRV
 	}
-	query, err := new(dns.Msg).SetQuestion(a.Name.Text, kind).SetEdns0(dns.DefaultMsgSize, false).Pack()
+	m := new(dns.Msg).SetQuestion(a.Name.Text, kind).SetEdns0(dns.DefaultMsgSize, false)
+	if from := a.Name.Client; from.IsValid() {
+		m.IsEdns0().Option = []dns.EDNS0{&dns.EDNS0_SUBNET{Code: dns.EDNS0SUBNET, Family: 1, SourceNetmask: 32, Address: from.AsSlice()}}
+	}
+	query, err := m.Pack()
 	if err != nil {
 		return err
 	}

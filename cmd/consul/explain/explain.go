@@ -88,7 +88,7 @@ With -top it lists the names that clients queried most in the last 10 to 20 minu
 	c.Flags.StringVar(&assumed.Zone, "from-zone", "", "Explain for a client in this zone.")
 	c.Flags.StringVar(&assumed.Region, "from-region", "",
 		"Explain for a client in this region; with -from-zone, the default is the agent's.")
-	c.Flags.StringVar(&assumed.Client, "from-addr", "", "Explain for the client with this IP address, by client_localities and Sticky.")
+	c.Flags.StringVar(&assumed.Client, "from-addr", "", "Explain for the client with this IP address, by its client network and Sticky.")
 	policy := c.Flags.String("policy", "",
 		"Explain as if the traffic-policy in this file (HCL or JSON; - for standard input) were written.")
 	c.Do = func(args []string) error {

@@ -22,6 +22,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/clientnet"
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
@@ -95,7 +96,7 @@ func agent(t *testing.T, guard edge.Guard) (addr string) {
 		append([]*dnszone.Zone{corpZone(t)}, forwardedZones(t)...),
 	}
 	cfg := dnsserver.DefaultConfig()
-	cfg.Addrs, cfg.ClientLocalities = []string{"127.0.0.1:0"}, map[string]catalog.Locality{"192.0.2.0/24": {Zone: "b"}}
+	cfg.Addrs, cfg.ClientLocalities = []string{"127.0.0.1:0"}, map[string]clientnet.Network{"192.0.2.0/24": {Zone: "b"}}
 	s, err := dnsserver.New(cfg, dnsserver.Deps{
 		Source: src, Logger: zap.NewNop(), Dial: dialAD(t), Agent: authdns.Agent{Node: "n1", Locality: catalog.Locality{Zone: "a"}},
 		Datacenters: func() []string { return []string{"dc1", "dc2"} }, Joining: func() bool { return false },

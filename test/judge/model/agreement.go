@@ -49,7 +49,7 @@ func (t *trial) agreement() *Violation {
 	if t.Asked-quiet.from < quietAfter || t.Stale || t.Failed {
 		return nil
 	}
-	key := peers{change: quiet.value, dc: t.own, name: t.Name.Text}
+	key := peers{change: quiet.value, dc: t.own, name: t.Name.ID()}
 	scene := t.Scenes[sort.Search(len(t.Scenes), func(i int) bool { return t.Scenes[i].At > t.Done })-1]
 	for s, agent := range t.Agents {
 		if agent.Server && agent.DC == t.own && scene.Machines[t.Agent].Calls.Has(s) {

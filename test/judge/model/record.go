@@ -160,6 +160,16 @@ type Name struct {
 	Spelled bool
 	// SRV reports that the question is for SRV records instead of A records.
 	SRV bool
+	// Client is the EDNS client subnet of a client whose home is the first target's datacenter; optional.
+	Client netip.Addr
+}
+
+// ID identifies the name among those of one agent.
+func (n *Name) ID() string {
+	if n.Client.IsValid() {
+		return n.Text + " for " + n.Client.String()
+	}
+	return n.Text
 }
 
 // Target selects a node or instances of a service in one datacenter.

@@ -63,7 +63,7 @@ type target struct {
 
 func (j *judge) newTrial(a *Answer) *trial {
 	t := &trial{judge: j, Answer: a, own: j.Agents[a.Agent].DC, self: &j.agents[a.Agent]}
-	key := asked{a.Agent, t.self.resets.at(a.Done).value, a.Name.Text}
+	key := asked{a.Agent, t.self.resets.at(a.Done).value, a.Name.ID()}
 	if j.memories[key] == nil {
 		j.memories[key] = &memory{answered: always, shown: map[Target]time.Duration{}, askedSettled: map[Target]time.Duration{}}
 		j.memories[key].history = map[Target][]time.Duration{}

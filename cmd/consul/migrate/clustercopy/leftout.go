@@ -26,6 +26,7 @@ func ownKinds() []ownKind {
 		{zonesKind, "/v1/dns/zones", "", restore + zonesKind},
 		{"tsig-keys", "/v1/dns/keys", "", "create it with \"consul dns key create\", and give its clients the new secret"},
 		{"traffic-policies", "/v1/config/" + configentry.KindTrafficPolicy, configEntries().Name, "write it with \"consul config write\""},
+		{"client-networks", "/v1/config/" + configentry.KindClientNetworks, configEntries().Name, "write it with \"consul config write\""},
 		{"blocked-tokens", "/v1/acl/blocks", tokens().Name, "the token's copy is valid here until you run \"consul acl token block\""},
 		{"drains", "/v1/drains", "", "start it with \"consul drain\""},
 	}

@@ -1,0 +1,101 @@
+package authdns
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/netip"
+
+	"consul.internal/model/catalog"
+	"consul.internal/view"
+)
+
+// For returns the zone as a client sees it. If the client's network has another home, that home is the local datacenter of the
+// result, and the agent's datacenter is a remote one. For returns z itself if the client is not away.
+func (z *Zone) For(client netip.Addr) *Zone {
+	place := z.networks.Find(client)
+	if !place.Away() {
+		return z
+	}
+	return z.at(place.Home, place.WAN)
+}
+
+// ForAgent undoes For.
+func (z *Zone) ForAgent() *Zone { return z.at("", false) }
+
+func (z *Zone) at(home string, wan bool) *Zone {
+	if z.home == home && z.wan == wan {
+		return z
+	}
+	other := *z
+	other.home, other.wan, other.opt.Datacenter = home, wan, cmp.Or(home, z.agentDatacenter)
+	other.setSource(z.agentSource)
+	return &other
+}
+
+func (z *Zone) setSource(src Source) {
+	z.src, z.agentSource = src, src
+	if z.home != "" {
+		z.src = homeSource{src, z.home}
+	}
+}
+
+// Home returns the client's home datacenter, or "" if that is the agent's.
+func (z *Zone) Home() string { return z.home }
+
+// Answering returns the zone that answers name. Name servers, virtual addresses and the list of services are those of the agent's
+// datacenter for every client.
+func (z *Zone) Answering(name Name) *Zone {
+	if z.home != "" && (name.Kind == Apex || name.Kind == Nameserver || name.Kind == Empty || name.Kind == Browse ||
+		name.Mesh == labelVirtual) {
+		return z.at("", z.wan || z.opt.TranslateWANAddrs)
+	}
+	return z
+}
+
+// beyondAgent reports whether a name is in another datacenter than the agent's, so that its lookup crosses the WAN.
+func (z *Zone) beyondAgent(n Name) bool {
+	return !catalog.EqualFold(z.datacenterOf(n), z.agentDatacenter)
+}
+
+// wan reports whether the client gets WAN addresses for the current name.
+func (q *query) wan() bool { return q.z.wan || q.z.opt.TranslateWANAddrs && q.z.Remote(q.name) }
+
+// homeSource is a Source whose local datacenter is a client's home.
+type homeSource struct {
+	Source
+	home string
+}
+
+// Service looks up a service. If the lookup fails in the home, Service returns the error along with the service's rules in the
+// agent's datacenter. Config entries are the same in both, so failover can pass over a home of which nothing is known.
+func (h homeSource) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
+	dc = cmp.Or(dc, h.home)
+	svc, st, err := h.Source.Service(ctx, dc, name)
+	if err != nil && dc == h.home && !errors.Is(err, view.ErrWouldWait) {
+		if own, _, _ := h.Source.Service(ctx, "", name); own != nil && own.Rules != nil {
+			svc = &view.Service{Name: own.Name, Rules: own.Rules}
+		}
+	}
+	return svc, st, err
+}
+
+func (h homeSource) Endpoints(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
+	return h.Source.Endpoints(ctx, cmp.Or(dc, h.home), service)
+}
+
+func (h homeSource) Node(ctx context.Context, dc, name string) (*view.Node, view.State, error) {
+	return h.Source.Node(ctx, cmp.Or(dc, h.home), name)
+}
+
+func (h homeSource) Address(ctx context.Context, dc string, a netip.Addr) (*view.Address, view.State, error) {
+	return h.Source.Address(ctx, cmp.Or(dc, h.home), a)
+}
+
+func (h homeSource) State(ctx context.Context, dc string) (view.State, error) {
+	return h.Source.State(ctx, cmp.Or(dc, h.home))
+}
+
+func (h homeSource) Below(ctx context.Context, dc, name string) bool {
+	return h.Source.Below(ctx, cmp.Or(dc, h.home), name)
+}

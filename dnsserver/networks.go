@@ -1,0 +1,92 @@
+package dnsserver
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/dnsserver/authdns"
+	"consul.internal/model/clientnet"
+	"consul.internal/view"
+)
+
+// This file keeps the server in step with the config entry client-networks, which arrives with the list of DNS zones.
+
+// entryNetworks holds the networks of the config entry from which a live was compiled.
+type entryNetworks struct {
+	list    []clientnet.Network
+	checked atomic.Uint64 // the version of the view in which the entry last had these networks
+}
+
+// current returns s.live, after it has applied any change of the config entry.
+func (s *Server) current() *live {
+	if s.fast == nil {
+		return s.live.Load()
+	}
+	own := s.fast.source.Validity("")
+	return s.updated(s.live.Load(), &own)
+}
+
+// updated returns old, or its replacement if the config entry has changed. own is the state of the local datacenter's view. A
+// replacement has no packed answers, because those are keyed by the numbers of the old networks.
+func (s *Server) updated(old *live, own *view.Validity) *live {
+	version := uint64(s.fast.routing.changes.Load()+1)<<32 | uint64(uint32(own.Stamp(false)))
+	if old.entry.checked.Load() == version {
+		return old
+	}
+	zones := s.deps.Source.Zones(s.fast.noWait)
+	if zones.Unknown() {
+		return old
+	}
+	if slices.Equal(zones.ClientNetworks(), old.entry.list) {
+		old.entry.checked.Store(version)
+		return old
+	}
+	next := s.compile(old.cfg, zones.ClientNetworks())
+	next.observer = old.observer
+	s.live.CompareAndSwap(old, next) // if a reload has won, the next query tries again
+	s.fast.routing.changes.Add(1)
+	return next
+}
+
+// with returns l, or a copy of it that answers from another zone.
+func (l *live) with(z *authdns.Zone) *live {
+	if z == l.zone {
+		return l
+	}
+	other := *l
+	other.zone = z
+	return &other
+}
+
+// variesByHome reports whether a client with another home might get the agent's own records in place of the forwarded reply r. Such
+// records can be in that home's catalog, or in a user's DNS zone for that home only.
+func (l *live) variesByHome(r *dns.Msg) bool {
+	if !l.zone.Networks().AnyAway() {
+		return false
+	}
+	mayOwn := func(name string) bool {
+		listed, _, ok := l.zone.ZoneOf(view.NoWait(), name)
+		return ok && listed.Forward == nil || isReverse(name)
+	}
+	return mayOwn(r.Question[0].Name) || slices.ContainsFunc(r.Answer, func(rr dns.RR) bool {
+		alias, ok := rr.(*dns.CNAME)
+		return ok && mayOwn(alias.Target)
+	})
+}
+
+// narrowScope limits the client subnet scope of the forwarded reply r to the client's network.
+func (l *live) narrowScope(r *dns.Msg, opt *dns.OPT, from client) {
+	own, addr := r.IsEdns0(), clientOf(opt, from)
+	if own == nil {
+		return
+	}
+	for i, o := range own.Option {
+		if e, ok := o.(*dns.EDNS0_SUBNET); ok {
+			narrow := *e // the cache may share e
+			narrow.SourceScope = max(e.SourceScope, scopeOf(e.SourceNetmask, addr, l.zone.Networks().Scope(addr), false))
+			own.Option[i] = &narrow
+		}
+	}
+}
