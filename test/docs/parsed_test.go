@@ -53,7 +53,7 @@ func TestParsedOnly(t *testing.T) {
 
 // programs lists the other programs that blocks which are not run may call.
 var programs = []string{"apt", "dnf", "systemctl", "resolvectl", "docker", "fstrm_capture",
-	"groupadd", "useradd", "mkdir", "printf", "systemd-tmpfiles",
+	"groupadd", "useradd", "mkdir", "printf", "systemd-tmpfiles", "apt-get", "cp", "editor",
 	"dnstap-ldns", "echo", "tee", "journalctl", "grep", "install", "sed", "vault", "/usr/share/consul/mesh-redirect"}
 
 func judgeCommand(t *testing.T, at string, words []string, known map[string][]string, targets []string) {
