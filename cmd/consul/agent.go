@@ -70,7 +70,7 @@ func load(a *command.App, args []string) (*configs.Settings, []string, error) {
 	in := new(configs.Input)
 	fs := in.FlagSet()
 	fs.SetOutput(a.Err)
-	fs.Usage = func() { a.Fail("Usage:"); fs.PrintDefaults() }
+	fs.Usage = func() { a.Fail("Usage: consul agent [options]") }
 	if err := fs.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return nil, nil, err

@@ -30,7 +30,7 @@ func TestExitCodesAndStreams(t *testing.T) {
 		{[]string{"bogus"}, 127, "", `(?s)^Usage: consul .*\nThere is no command "bogus"\n$`},
 		{[]string{"memebrs", "-detailed"}, 127, "", `\nThere is no command "memebrs"; the nearest is "members"\n$`},
 		{[]string{"peering", "list"}, 127, "", `\nThere is no command "peering": it belongs to the service mesh`},
-		{[]string{"keyring"}, 1, "", "^Exactly one of -list, .*\n\nUsage: consul keyring"},
+		{[]string{"keyring"}, 1, "", "^Exactly one of -list, .*\nUsage: consul keyring"},
 		{[]string{"keyring", "-list", "-use=x"}, 1, "", "^Exactly one of -list, "},
 		{[]string{"login", "-type=other", "-method=m"}, 1, "", `^Logging in by "other" is not part of this version`},
 		{[]string{"kv", "import", "no/file.json"}, 1, "", `^Cannot unmarshal data: .* \(write @FILE for the content of a file\)\n$`},
@@ -46,8 +46,8 @@ func TestExitCodesAndStreams(t *testing.T) {
 		{[]string{"services"}, 1, "", "^Usage: consul services <subcommand>"},
 		{[]string{"catalog", "nodes", "extra"}, 1, "", `^Too many arguments \(expected 0, got 1\)\n$`},
 		{[]string{"members", "-status=("}, 1, "", "^Failed to compile status regexp: error parsing regexp"},
-		{[]string{"members", "-nonsense"}, 1, "", "^flag provided but not defined: -nonsense\nUsage:\n"},
-		{[]string{"members"}, 1, "", `^Error retrieving members: Get "http://127.0.0.1:1/v1/agent/members\?segment=_all"`},
+		{[]string{"members", "-nonsense"}, 1, "", "^flag provided but not defined: -nonsense\nUsage: consul "},
+		{[]string{"members"}, 1, "", `^Error retrieving members: No agent answers at 127.0.0.1:1 \(connection refused\)`},
 		{[]string{"members", "--http-addr=http://127.0.0.1:2"}, 1, "", `127.0.0.1:2`},
 		{[]string{"members", "-http-addr", "127.0.0.1:2"}, 1, "", `127.0.0.1:2`},
 		{[]string{"info"}, 1, "", "^Error reading the agent's information: "},
@@ -60,7 +60,7 @@ func TestExitCodesAndStreams(t *testing.T) {
 		{[]string{"services", "deregister"}, 1, "", "^Service deregistration requires at least one argument or -id."},
 		{[]string{"services", "deregister", "-id=x", "f.json"}, 1, "", "^Service deregistration requires arguments or -id, not both."},
 		{[]string{"validate"}, 1, "", "^Must specify at least one config file or directory\n$"},
-		{[]string{"agent", "-nonsense"}, 1, "", "^flag provided but not defined: -nonsense\nUsage:\n  -advertise "},
+		{[]string{"agent", "-nonsense"}, 1, "", "^flag provided but not defined: -nonsense\nUsage: consul "},
 		{[]string{"agent", "-dev", "extra"}, 1, "", `^==> Unexpected extra arguments: \[extra\]\n$`},
 	}
 	for _, tt := range tests {
@@ -137,7 +137,7 @@ func TestHelpEverywhere(t *testing.T) {
 		}
 	}
 	_, out, _ := execute(t, "members", "-h")
-	if !regexp.MustCompile(`(?s)HTTP API Options\n\n  -ca-file=<value>\n     .*Command Options\n\n  -detailed\n     `).MatchString(out) {
+	if !regexp.MustCompile(`(?s)Command Options\n\n  -detailed\n     .*HTTP API Options\n\n  -ca-file=<value>\n     `).MatchString(out) {
 		t.Errorf("help of members:\n%s", out)
 	}
 }

@@ -95,7 +95,7 @@ func TestMonitor(t *testing.T) {
 		t.Fatalf("first state %q", got)
 	}
 	if code, _, errs := execute(t, "monitor", "-log-level=shout", "-http-addr="+agent.addr); code != 1 ||
-		errs != "Error starting monitor: Unexpected response code: 400 (Unknown log level: shout)\n" {
+		errs != "Error starting monitor: Unknown log level: shout\n" {
 		t.Errorf("bad level: exit %d, %q", code, errs)
 	}
 	debug := startChild(t, "monitor", "-log-level=debug", "-http-addr="+agent.addr)

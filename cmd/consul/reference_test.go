@@ -57,7 +57,6 @@ func commandsPage(t *testing.T) string {
 	var body strings.Builder
 	_, typical, _ := execute(t, "kv", "get", "-h") // has the options that most commands share
 	_, common, _ := strings.Cut(typical, "\n\nHTTP API Options\n")
-	common, _, _ = strings.Cut(common, "\n\n\nCommand Options\n")
 	common = strings.TrimSpace(common)
 	for _, name := range slices.Sorted(maps.Keys(commands())) {
 		if name == command.Manual {
@@ -69,14 +68,12 @@ func commandsPage(t *testing.T) string {
 			t.Errorf("%s -h: %q, %q", name, out, errs)
 		}
 		if about, flags, asks := strings.Cut(help, "\n\nHTTP API Options\n"); asks {
-			shared, own, _ := strings.Cut(flags, "\n\n\nCommand Options\n")
-			shared = strings.TrimSpace(shared)
-			help = about + "\n\nHTTP API Options: see above"
-			if shared != common {
-				help = about + "\n\nHTTP API Options\n\n  " + shared
+			help = strings.TrimSpace(about) + "\n\nHTTP API Options: see above"
+			if !strings.Contains(flags, "-stale") {
+				help += ", without -datacenter and -stale"
 			}
-			if own != "" {
-				help += "\n\nCommand Options\n" + own
+			if _, subcommands, ok := strings.Cut(flags, "\nSubcommands:"); ok {
+				help += "\n\nSubcommands:" + subcommands
 			}
 		}
 		fmt.Fprintf(&body, "\n## consul %s\n\n```text\n%s\n```\n", name, help)
@@ -84,9 +81,14 @@ func commandsPage(t *testing.T) string {
 	return "# Commands\n\n" + madeBy + `
 The help text for each command, as ` + "`-h`" + ` prints it. Options are written as ` + "`-name=value`" + ` or ` + "`-name value`" + `, with one or two hyphens.
 
+` + strings.ReplaceAll(`- 'consul help COMMAND' prints the same text.
+- Options may also follow the arguments. The key and value of 'kv put', the programs of 'lock', 'exec' and 'watch', and all after a leading '--' are never options.
+- Commands that list or decide have '-format=json'. The exit code and the warnings on standard error are the same in both formats.
+- Commands that change traffic have '-dry-run'.
+`, "'", "`") + `
 ## HTTP API options
 
-All commands that call an agent have these options:
+Commands that call an agent share these options:
 
 ` + "```text\n  " + common + "\n```\n" + body.String()
 }

@@ -31,7 +31,7 @@ SIGTERM withdraws the addresses. SIGUSR2 leaves them to the next process.`).With
 		for _, arg := range args {
 			addr, err := netip.ParseAddr(arg)
 			if err != nil || addr.Zone() != "" || addr.IsLoopback() || addr.IsUnspecified() || addr.IsMulticast() {
-				err = command.Failure("Error! %q is not an address such as 10.53.0.53; options come first", arg)
+				err = command.Failure("Error! %q is not an address such as 10.53.0.53", arg)
 				return command.WithCode(command.MistakeCode(), err)
 			}
 			f.addrs = append(f.addrs, addr.Unmap())

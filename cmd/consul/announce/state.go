@@ -23,7 +23,7 @@ func stateCommand(a *command.App) *command.Command {
 should keep its queries unless another one is ready. It needs no token on loopback, and
 agent:read from elsewhere.
 
-Exit code 0: ready or stale; 2: down; 1: the state is unknown.`).WithClient(false)
+Exit code 0: ready or stale; 2: down; 1: the state is unknown.`).WithClient(false).WithResult()
 	return c.DoWithClient(func(client *api.Client) error {
 		ctx, cancel := context.WithTimeout(context.Background(), stateTimeout)
 		defer cancel()
@@ -33,6 +33,7 @@ Exit code 0: ready or stale; 2: down; 1: the state is unknown.`).WithClient(fals
 		} else if err != nil {
 			return command.Failure("Error reading the agent's state: %s", err)
 		}
+		c.Result(status)
 		c.Say("%s: %s", status.State, status.Reason)
 		if status.State == readiness.Down {
 			return command.Exit(2)
@@ -54,5 +55,8 @@ func ReadStatus(ctx context.Context, client *api.Client) (status readiness.Statu
 }
 
 func silent(err error) readiness.Status {
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return readiness.Status{State: readiness.Down, Reason: command.Failure("%s", err).Error()}
+	}
 	return readiness.Status{State: readiness.Down, Reason: "the agent does not answer: " + err.Error()}
 }

@@ -26,12 +26,13 @@ that an agent has just registered may appear a moment later.
 
 func catalogDatacentersCommand(a *command.App) *command.Command {
 	c := a.New("consul catalog datacenters [options]", "Lists the known datacenters",
-		"Lists all known datacenters, nearest first.").WithClient(true)
+		"Lists all known datacenters, nearest first.").WithClient(true).WithResult()
 	return c.DoWithClient(func(client *api.Client) error {
 		names, err := client.Catalog().Datacenters()
 		if err != nil {
 			return command.Failure("Error listing datacenters: %s", err)
 		}
+		c.Result(names)
 		var rows [][]string
 		for _, name := range names {
 			rows = append(rows, []string{name})
@@ -43,7 +44,7 @@ func catalogDatacentersCommand(a *command.App) *command.Command {
 
 func catalogNodesCommand(a *command.App) *command.Command {
 	c := a.New("consul catalog nodes [options]", "Lists the nodes of a datacenter",
-		"Lists the nodes of a datacenter, optionally filtered by service or node metadata.").WithClient(true)
+		"Lists the nodes of a datacenter, optionally filtered by service or node metadata.").WithClient(true).WithResult()
 	detailed := c.Flags.Bool("detailed", false, "Also show complete IDs, tagged addresses and metadata.")
 	near := c.Flags.String("near", "", "Sort by round-trip time from this node; _agent is the agent that answers.")
 	service := c.Flags.String("service", "", "Only nodes with this service.")
@@ -57,6 +58,7 @@ func catalogNodesCommand(a *command.App) *command.Command {
 		if err != nil {
 			return command.Failure("Error listing nodes: %s", err)
 		}
+		c.Result(nodes)
 		if len(nodes) == 0 {
 			c.Fail("No nodes match the given query - try expanding your search.")
 			return nil
@@ -115,7 +117,7 @@ func pairs(m map[string]string) string {
 
 func catalogServicesCommand(a *command.App) *command.Command {
 	c := a.New("consul catalog services [options]", "Lists the services of a datacenter",
-		"Lists the service names in a datacenter, optionally filtered by node or node metadata.").WithClient(true)
+		"Lists the service names in a datacenter, optionally filtered by node or node metadata.").WithClient(true).WithResult()
 	node := c.Flags.String("node", "", "Only services on the node with this name or ID.")
 	tags := c.Flags.Bool("tags", false, "Show the tags of each service.")
 	filter := c.Flags.String("filter", "", "Filter expression, such as ServiceName == \"web\".")
@@ -128,6 +130,7 @@ func catalogServicesCommand(a *command.App) *command.Command {
 		if err != nil {
 			return command.Failure("Error listing services: %s", err)
 		}
+		c.Result(services)
 		if len(services) == 0 {
 			c.Fail("No services match the given query - try expanding your search.")
 			return nil

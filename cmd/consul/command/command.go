@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"io"
@@ -29,6 +30,11 @@ type Command struct {
 	Raw func(args []string) int
 	// Service marks a command that runs as a systemd service. An invalid flag makes such a command exit with MistakeCode.
 	Service bool
+	// Verbatim is how many arguments are data even if they look like flags, such as the key and the value of "kv put".
+	Verbatim int
+
+	asJSON    *bool // set by WithResult
+	resultErr error // why Result could not print its value
 
 	synopsis string       // one-line summary for the command list
 	usage    string       // the part after "Usage: "
@@ -53,7 +59,7 @@ func (a *App) New(usage, synopsis, about string) *Command {
 		App: a, synopsis: synopsis, usage: usage, about: about, Flags: flag.NewFlagSet(name, flag.ContinueOnError), listFlags: true,
 	}
 	c.Flags.SetOutput(a.Err)
-	c.Flags.Usage = func() { c.Fail("Usage:"); c.Flags.PrintDefaults() }
+	c.Flags.Usage = func() { c.Fail("%s", c.usageLine()) }
 	return c
 }
 
@@ -73,7 +79,8 @@ func (c *Command) Run(args []string) int {
 	if c.Raw != nil {
 		return c.Raw(args)
 	}
-	if err := c.Flags.Parse(args); err != nil {
+	args, err := c.parse(args)
+	if err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			c.Say("%s", Lines(c.Help()))
 			return 0
@@ -92,7 +99,8 @@ func (c *Command) Run(args []string) int {
 			t.CloseIdleConnections() // the process may run more commands
 		}
 	}()
-	return c.Report(c.Do(c.Flags.Args()))
+	err = c.Do(args)
+	return c.Report(cmp.Or(c.resultErr, err))
 }
 
 // AutocompleteArgs returns the shell completer for positional arguments. It suggests file names
@@ -154,7 +162,12 @@ func (c *Command) DoWithClient(do func(*api.Client) error) *Command {
 	return c
 }
 
-// UsageError returns an error that shows text and the help.
+// UsageError returns an error that shows text and one line of usage.
 func (c *Command) UsageError(text string) error {
-	return Failure("%s\n\n%s", text, Lines(c.Help()))
+	return Failure("%s\n%s", text, c.usageLine())
+}
+
+func (c *Command) usageLine() string {
+	first, _, _ := strings.Cut(c.usage, "\n")
+	return "Usage: " + first
 }

@@ -11,8 +11,8 @@ func (c *Command) Help() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Usage: %s\n\n%s", c.usage, indentText(strings.TrimSpace(c.about), "  "))
 	if own, common := c.flagGroups(); c.listFlags {
-		flagList(&b, "HTTP API Options", common)
 		flagList(&b, "Command Options", own)
+		flagList(&b, "HTTP API Options", common)
 	}
 	return strings.TrimRight(b.String(), "\n")
 }

@@ -95,13 +95,13 @@ func escapeAll(args []any) []any {
 
 func (e escaped) Format(f fmt.State, verb rune) {
 	text := fmt.Sprintf(fmt.FormatString(f, verb), e.arg)
-	switch e.arg.(type) {
+	switch arg := e.arg.(type) {
 	case Lines:
 		text = escape(text, true)
 	case error:
 		// Configuration errors span several lines, one per problem. Indent them to set them
 		// apart from the command's own output.
-		text = strings.ReplaceAll(escape(text, true), "\n", "\n  ")
+		text = strings.ReplaceAll(escape(plainError(text, arg), true), "\n", "\n  ")
 	default:
 		text = escape(text, false)
 	}

@@ -48,6 +48,7 @@ func (c *Command) flagError() string {
 		off := f.DefValue == "" || f.DefValue == "0" || f.DefValue == "false"
 		given[f.Name] = !off || f.Value.String() != f.DefValue
 	})
+	given["format"] = given["format"] || c.WantsJSON() // the flag's value has no text
 	for _, rule := range c.rules {
 		if text := rule(given); text != "" {
 			return text

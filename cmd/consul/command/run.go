@@ -25,6 +25,9 @@ func Join(sets ...Set) Set {
 
 // Run executes one command line and returns its exit code.
 func (s Set) Run(a *App, version string, args []string) int {
+	if len(args) > 0 && args[0] == "help" {
+		args = append(slices.Clone(args[1:]), "-h")
+	}
 	table := make(map[string]cli.CommandFactory, len(s))
 	for name, make := range s {
 		table[name] = func() (cli.Command, error) { return make(a), nil }

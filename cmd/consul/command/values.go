@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
+	"reflect"
 	"strconv"
 	"strings"
 )
@@ -58,6 +60,28 @@ func (c *Command) JSONFormat() *bool {
 		return nil
 	})
 	return asJSON
+}
+
+// WithResult registers the -format flag for a command that calls Result, and returns c.
+func (c *Command) WithResult() *Command {
+	c.asJSON = c.JSONFormat()
+	return c
+}
+
+// WantsJSON reports whether Result prints its value.
+func (c *Command) WantsJSON() bool { return c.asJSON != nil && *c.asJSON }
+
+// Result prints v under -format=json, and then discards the command's standard output. The command goes on as usual, so its
+// warnings and its exit code are the same in both formats.
+func (c *Command) Result(v any) {
+	if !c.WantsJSON() {
+		return
+	}
+	if list := reflect.ValueOf(v); list.Kind() == reflect.Slice && list.IsNil() {
+		v = []struct{}{} // jq cannot iterate over null
+	}
+	c.resultErr = c.JSON(v, "  ")
+	c.App = &App{In: c.In, Out: io.Discard, Err: c.Err}
 }
 
 // JSON prints a value as indented JSON.

@@ -1,6 +1,8 @@
 package command
 
 import (
+	"errors"
+	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -20,6 +22,9 @@ type warningPrinter struct {
 func (p *warningPrinter) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := p.RoundTripper.RoundTrip(r)
 	if err != nil {
+		if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" {
+			err = noAgent{err}
+		}
 		return nil, err
 	}
 	p.mu.Lock()

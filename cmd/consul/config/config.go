@@ -160,7 +160,7 @@ func listCommand(a *command.App) *command.Command {
 	c := a.New("consul config list [options] -kind <kind>", "Lists the config entries of a kind",
 		`Prints the names of all config entries of a kind, one per line.
 
-    $ consul config list -kind service-defaults`).WithClient(true)
+    $ consul config list -kind service-defaults`).WithClient(true).WithResult()
 	kind := c.Flags.String("kind", "", "Kind of the config entries.")
 	c.Do = func(args []string) error {
 		if err := command.NoArguments(args); err != nil {
@@ -177,6 +177,7 @@ func listCommand(a *command.App) *command.Command {
 		if err != nil {
 			return command.Failure("Error listing config entries for kind %q: %v", *kind, err)
 		}
+		c.Result(entries)
 		for _, e := range entries {
 			c.Say("%s", e.GetName())
 		}

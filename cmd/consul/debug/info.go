@@ -11,7 +11,7 @@ import (
 
 func infoCommand(a *command.App) *command.Command {
 	c := a.New("consul info [options]", "Shows statistics of the agent",
-		"Prints statistics of the agent: build, services and checks, raft, gossip, runtime.").WithClient(false)
+		"Prints statistics of the agent: build, services and checks, raft, gossip, runtime.").WithClient(false).WithResult()
 	return c.DoWithClient(func(client *api.Client) error {
 		self, err := client.Agent().Self()
 		if err != nil {
@@ -22,6 +22,7 @@ func infoCommand(a *command.App) *command.Command {
 			return command.Failure("The agent's reply has no Stats, which this command shows; " +
 				"is -http-addr the address of a Consul agent?")
 		}
+		c.Result(stats)
 		for _, group := range slices.Sorted(maps.Keys(stats)) {
 			values, ok := stats[group].(map[string]any)
 			if !ok {

@@ -26,12 +26,6 @@ type agent struct {
 // arguments; most is -1 for no limit. An error is printed as "Error <doing>: <error>".
 func withAgent(c *command.Command, doing string, least, most int, do func(agent, []string) error) *command.Command {
 	c.Do = func(args []string) error {
-		for _, arg := range args {
-			name, _, _ := strings.Cut(strings.TrimLeft(arg, "-"), "=")
-			if strings.HasPrefix(arg, "-") && c.Flags.Lookup(name) != nil {
-				return command.Failure("Error! -%s comes after an argument: put all options first", name)
-			}
-		}
 		if len(args) < least {
 			return c.UsageError(fmt.Sprintf("Too few arguments (expected %d, got %d)", least, len(args)))
 		}

@@ -71,7 +71,7 @@ func TestZoneCommands(t *testing.T) {
 	s.run(1, "zone update corp.example", "no setting is given")
 	s.run(1, "zone update -fall-through none.example", "DNS zone none.example does not exist")
 	s.run(1, "zone create .", "the root cannot be a DNS zone")
-	s.run(1, "zone create a.example -fall-through", "put all options first")
+	s.run(1, "zone create a.example -fall-through=maybe", "for -fall-through")
 
 	const classless = "0/26.2.0.192.in-addr.arpa"
 	s.run(0, "zone create "+classless)
@@ -117,7 +117,7 @@ func TestRecordCommands(t *testing.T) {
 	for line, want := range map[string]string{
 		"t.corp.example A 10.0.0": `"10.0.0" is not the data`, "t.corp.example A ::1": "is not the data", "t.corp.example Q x": "not a record type",
 		"-ttl=soon t.corp.example A 10.0.0.1": "is not a TTL", "-only-in= t.corp.example A 10.0.0.1": "-only-in is empty",
-		"t.corp.example TXT x -ttl=5": "put all options first", "t.corp.example TXT v=spf1 mx": "put the whole text into quotes",
+		"t.corp.example TXT x -ttl=soon": "for flag -ttl", "t.corp.example TXT v=spf1 mx": "put the whole text into quotes",
 		"t.corp.example CNAME a.example": "a CNAME cannot stand beside", "t.corp.example A": "Too few arguments",
 	} {
 		s.run(1, "record set "+line, want)

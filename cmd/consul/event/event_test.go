@@ -17,7 +17,7 @@ func TestEvent(t *testing.T) {
 		},
 		{
 			Args: strings.Fields("event"), Code: 1,
-			Errs: "Event name must be specified\n\nUsage: consul event [options] [payload]\n", ErrsPrefix: true, NotAsked: true,
+			Errs: "Event name must be specified\nUsage: consul event [options] [payload]\n", ErrsPrefix: true, NotAsked: true,
 		},
 		{
 			Args: strings.Fields("event -name=deploy -node=["), Code: 1,

@@ -64,6 +64,7 @@ of the job by gossip, so a node may miss it.
 		"Time to let the job replicate to all servers before the agents are notified.")
 	c.Flags.BoolVar(&x.verbose, "verbose", false, "Print the progress of the job.")
 	shell := c.Flags.Bool("shell", true, "Run the program in a shell.")
+	c.Verbatim = command.AllVerbatim
 	c.Do = func(args []string) error {
 		job, err := x.job(args, *shell)
 		if err != nil {

@@ -20,7 +20,7 @@ are down. This part needs no leader.
 The datacenters of Consul that the servers follow come first, as the leader sees them:
 the address in use, the nodes, services and instances that are read, the instances
 that are published, and any problems.
-Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).WithClient(true)
+Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).WithClient(true).WithResult()
 	return c.DoWithClient(func(client *api.Client) error {
 		var o condition.Overview
 		_, err := client.Raw().Query("/v1/operator/federation/status", &o, c.Query())
@@ -28,6 +28,10 @@ Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).Wi
 			return command.Failure("Error reading the state of the federation: %s", err)
 		}
 		followed, followedErr := readFollowed(c, client, &o)
+		c.Result(struct {
+			condition.Overview
+			Followed []followedDatacenter `json:",omitempty"`
+		}{o, followed})
 		code := showFollowed(c, followed)
 		if err != nil {
 			c.Fail("Only followed datacenters are shown, because the agent or its server is older than release 0.3.0.")

@@ -27,7 +27,7 @@ func checkCommand(a *command.App) *command.Command {
 		`Prints Allowed or Denied. The exit code is 0 if connections from SRC to DST are allowed,
 1 if they are denied, and 2 after an error. "consul explain SRC DST" gives the reason.
 If DST is on trial, a second line says so. The first line and the exit code tell what
-applies after the trial.`).WithClient(true)
+applies after the trial.`).WithClient(true).WithResult()
 	c.Do = func(args []string) error {
 		names, err := serviceNames(args)
 		if err != nil {
@@ -45,6 +45,7 @@ applies after the trial.`).WithClient(true)
 		if err != nil {
 			return command.WithCode(2, command.Failure("Error checking whether intentions allow the connection: %s", err))
 		}
+		c.Result(d)
 		c.Say("%s", verdict(d.Allowed))
 		if d.TrialUntil != nil {
 			c.Say("On trial: denied connections to %s are let through until %s.", names[1], intention.Trial{Until: *d.TrialUntil})

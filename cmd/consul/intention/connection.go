@@ -23,6 +23,18 @@ func Explain(c *command.Command, client *api.Client, args []string) error {
 	route := routeOf(c, client, names)
 	offline := route != nil && route.Stale
 	targets := reached(c, route, names[1])
+	for n, t := range targets {
+		if t.Decision != nil || t.Service == "" {
+			continue
+		}
+		d, err := decide(c, client, [2]string{names[0], t.Service})
+		if err == nil {
+			targets[n].Decision = &d
+		} else if !offline && len(targets) == 1 {
+			return command.Failure(failed, err)
+		}
+	}
+	c.Result(targets)
 	if len(targets) > 1 {
 		c.Say("%s leads to %d services. The intentions of each decide about its share of the connections.\n", names[1], len(targets))
 	}
@@ -33,15 +45,6 @@ func Explain(c *command.Command, client *api.Client, args []string) error {
 		}
 		if n > 0 {
 			c.Say("")
-		}
-		if t.Decision == nil && t.Service != "" {
-			d, err := decide(c, client, [2]string{names[0], t.Service})
-			switch {
-			case err == nil:
-				t.Decision = &d
-			case !offline && len(targets) == 1:
-				return command.Failure(failed, err)
-			}
 		}
 		explainDecision(c, pair, names[0], t)
 	}

@@ -43,7 +43,7 @@ func openForOne(c *command.Command, args []string) (*api.Client, error) {
 
 func getCommand(a *command.App) *command.Command {
 	c := a.New("consul intention get [options] SRC DST", "Shows an intention",
-		`Shows the intention with this source and destination. A single argument is an ID.`).WithClient(true)
+		`Shows the intention with this source and destination. A single argument is an ID.`).WithClient(true).WithResult()
 	c.Do = func(args []string) error {
 		client, err := openForOne(c, args)
 		if err != nil {
@@ -64,6 +64,7 @@ func getCommand(a *command.App) *command.Command {
 		case i == nil:
 			return command.Failure("Intention not found with %s", wanted)
 		}
+		c.Result(i)
 		return show(c, i)
 	}
 	return c
@@ -118,7 +119,7 @@ func deleteCommand(a *command.App) *command.Command {
 
 func listCommand(a *command.App) *command.Command {
 	c := a.New("consul intention list [options]", "Lists all intentions",
-		`Lists the intentions, highest precedence first. The exit code is 2 if there are none.`).WithClient(true)
+		`Lists the intentions, highest precedence first. The exit code is 2 if there are none.`).WithClient(true).WithResult()
 	c.Do = func([]string) error {
 		client, err := c.Open()
 		if err != nil {
@@ -128,6 +129,7 @@ func listCommand(a *command.App) *command.Command {
 		if err != nil {
 			return command.Failure("Error listing the intentions: %s", err)
 		}
+		c.Result(all)
 		if len(all) == 0 {
 			return command.WithCode(2, command.Failure("There are no intentions."))
 		}
@@ -144,7 +146,7 @@ func listCommand(a *command.App) *command.Command {
 func matchCommand(a *command.App) *command.Command {
 	c := a.New("consul intention match [options] SRC|DST", "Lists the intentions that apply to a service",
 		`Lists the intentions that apply to connections to or from a service, in the order in
-which they are evaluated.`).WithClient(true)
+which they are evaluated.`).WithClient(true).WithResult()
 	source := c.Flags.Bool("source", false, "The service is the source.")
 	c.Flags.Bool("destination", false, "The service is the destination. This is the default.")
 	c.Exclusive("source", "destination")
@@ -164,6 +166,7 @@ which they are evaluated.`).WithClient(true)
 		if err != nil {
 			return command.Failure("Error matching the intentions: %s", err)
 		}
+		c.Result(found[args[0]])
 		for _, i := range found[args[0]] {
 			c.Say("%s", i)
 		}

@@ -22,10 +22,10 @@ The token needs intentions:write for DST. Without arguments the command lists th
 
     $ consul intention trial -for 2h db
     $ consul intention trial
-    $ consul intention trial -end db`).WithClient(true)
+    $ consul intention trial -end db`).WithClient(true).WithResult()
 	length := c.Flags.Duration("for", 0, "Start a trial that ends after this time, at most 168h. It replaces a running one.")
 	end := c.Flags.Bool("end", false, "End the trial now.")
-	c.Exclusive("for", "end")
+	c.Exclusive("for", "end", "format")
 	c.Do = func(args []string) error {
 		changes := *end || *length != 0
 		if changes && len(args) != 1 || !changes && len(args) != 0 {
@@ -69,11 +69,14 @@ func listTrials(c *command.Command, client *api.Client) error {
 		return command.Failure("Error listing the trials: %s", err)
 	}
 	rows, now := [][]string{{"Destination", "Until", "Left"}}, time.Now()
+	running := map[string]intention.Trial{}
 	for _, e := range entries {
 		if t := intention.TrialOf(e); t.Running(now) {
+			running[e.Name] = t
 			rows = append(rows, []string{e.Name, t.String(), t.Until.Sub(now).Round(time.Second).String()})
 		}
 	}
+	c.Result(running)
 	if len(rows) == 1 {
 		c.Say("No service whose intentions the token may read is on trial.")
 		return nil

@@ -24,7 +24,7 @@ one, use it, and remove the old one:
 
 The command changes all members of all pools, and fails if one of them fails. A key is
 not removed while a member, even a failed one, may lack the new key. Afterwards, set
-encrypt to the new key in every agent's configuration.`).WithClient(false)
+encrypt to the new key in every agent's configuration.`).WithClient(false).WithResult()
 	list := c.Flags.Bool("list", false, "List the installed keys.")
 	listPrimary := c.Flags.Bool("list-primary", false, "List the keys that members encrypt with.")
 	install := c.Flags.String("install", "", "Add this key on all members.")
@@ -32,6 +32,7 @@ encrypt to the new key in every agent's configuration.`).WithClient(false)
 	remove := c.Flags.String("remove", "", "Remove this key from all members. It must not be in use.")
 	relay := c.Flags.Int("relay-factor", 0, "Number of other members that also relay each response, 0 to 5.")
 	local := c.Flags.Bool("local-only", false, "List only the pool of the agent's datacenter.")
+	c.Requires("format", "list", "list-primary")
 	c.Do = func(args []string) error {
 		actions := 0
 		for _, given := range []bool{*list, *listPrimary, *install != "", *use != "", *remove != ""} {
@@ -79,11 +80,14 @@ func keyringChange(c *command.Command, doing string, change func(string, *api.Wr
 }
 
 func keyringList(c *command.Command, op *api.Operator, q *api.QueryOptions, primary bool) error {
-	c.Say("==> Gathering installed encryption keys...")
+	if !c.WantsJSON() {
+		c.Say("==> Gathering installed encryption keys...")
+	}
 	pools, err := op.KeyringList(q)
 	if err != nil {
 		return command.Failure("error: %s", err)
 	}
+	c.Result(pools)
 	c.Say("==> Done!")
 	for _, p := range pools {
 		name := p.Datacenter + " (LAN)"

@@ -31,12 +31,12 @@ func TestKeyring(t *testing.T) {
 		},
 		{
 			Args: []string{"keyring"}, Code: 1,
-			Errs: "Exactly one of -list, -list-primary, -install, -use and -remove must be specified.\n\nUsage: " +
+			Errs: "Exactly one of -list, -list-primary, -install, -use and -remove must be specified.\nUsage: " +
 				"consul keyring [options]\n", ErrsPrefix: true, NotAsked: true,
 		},
 		{
 			Args: []string{"keyring", "-list", "-use=k"}, Code: 1,
-			Errs: "Exactly one of -list, -list-primary, -install, -use and -remove must be specified.\n\nUsage: " +
+			Errs: "Exactly one of -list, -list-primary, -install, -use and -remove must be specified.\nUsage: " +
 				"consul keyring [options]\n", ErrsPrefix: true, NotAsked: true,
 		},
 		{Args: []string{"keyring", "-list", "-relay-factor=6"}, Code: 1, Errs: "Error parsing relay factor: 6 is not in the range 0 to 5\n", NotAsked: true},

@@ -62,7 +62,7 @@ func kvGetCommand(a *command.App) *command.Command {
 exist, the exit code is 1.
 
     $ consul kv get redis/config/connections
-    $ consul kv get -keys redis/`).WithClient(true)
+    $ consul kv get -keys redis/`).WithClient(true).WithResult()
 	g := &getter{Command: c}
 	c.Flags.BoolVar(&g.base64, "base64", false, "Print values in base64.")
 	c.Flags.BoolVar(&g.detailed, "detailed", false, "Also print the indexes, flags and session of each key.")
@@ -108,6 +108,7 @@ func (g *getter) names(client *api.Client, prefix, separator string) error {
 	if err != nil {
 		return queryFailure(err)
 	}
+	g.Result(names)
 	for _, n := range names {
 		g.Data("%s", n)
 	}
@@ -119,6 +120,7 @@ func (g *getter) list(client *api.Client, prefix string) error {
 	if err != nil {
 		return queryFailure(err)
 	}
+	g.Result(pairs)
 	for i, p := range pairs {
 		if !g.detailed {
 			g.Data("%s:%s", p.Key, g.value(p))
@@ -139,6 +141,8 @@ func (g *getter) get(client *api.Client, key string) error {
 		return queryFailure(err)
 	case p == nil:
 		return command.Failure("Error! No key exists at: %s", key)
+	case g.WantsJSON():
+		g.Result(p)
 	case g.detailed:
 		g.details(p, command.Lines(g.value(p)))
 	default:
@@ -193,6 +197,7 @@ empty.
 	c.Flags.BoolVar(&p.acquire, "acquire", false, "Lock the key for the -session.")
 	c.Flags.BoolVar(&p.release, "release", false, "Unlock the key, which the -session must hold.")
 	c.Requires("session", "acquire", "release")
+	c.Verbatim = 2
 	c.Do = p.run
 	return c
 }

@@ -81,7 +81,7 @@ func TestGet(t *testing.T) {
 		{Args: words("kv get none"), Code: 1, Errs: "Error! No key exists at: none\n"},
 		{Args: words("kv get"), Code: 1, Errs: "Error! Missing KEY argument\n", NotAsked: true},
 		{Args: words("kv get a b"), Code: 1, Errs: "Error! Too many arguments (expected 1, got 2)\n", NotAsked: true},
-		{Args: words("kv get -http-addr=127.0.0.1:1 a"), Code: 1, Errs: "Error querying Consul agent: Get ", ErrsPrefix: true},
+		{Args: words("kv get -http-addr=127.0.0.1:1 a"), Code: 1, Errs: "Error querying Consul agent: No agent answers at ", ErrsPrefix: true},
 	} {
 		tt.Check(t, Commands(), seen)
 	}

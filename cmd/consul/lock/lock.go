@@ -60,6 +60,7 @@ killed, so is the program.
 	c.Flags.BoolVar(&l.verbose, "verbose", false, "Print the state of the lock.")
 	c.Flags.BoolVar(&l.stdin, "pass-stdin", false, "Let the program read standard input.")
 	c.Flags.BoolVar(&l.code, "child-exit-code", false, "Exit with 2 if the program fails. Otherwise its exit code is ignored.")
+	c.Verbatim = command.AllVerbatim
 	c.Do = func(args []string) error {
 		switch {
 		case len(args) < 2:

@@ -62,7 +62,7 @@ operator:read. The last column has the accessor ID with which you change an agen
 func invitationsCommand(a *command.App) *command.Command {
 	c := a.New("consul invite list [options]", "Lists the open invitations",
 		`Lists the invitations of a datacenter that can still be used, without their secrets. Those
-for new sites are in the primary datacenter. It needs operator:read.`).WithClient(true)
+for new sites are in the primary datacenter. It needs operator:read.`).WithClient(true).WithResult()
 	return c.DoWithClient(func(client *api.Client) error {
 		all, err := list[trust.Invitation](c, client, trust.KindInvitations)
 		if err != nil {
@@ -74,14 +74,22 @@ for new sites are in the primary datacenter. It needs operator:read.`).WithClien
 		}
 		usages := trust.Of(machines...).Usages()
 		rows := [][]string{{"ID", "Role", "DC", "Used", "Expires", "Node", "Services"}}
+		type listed struct {
+			ID   string
+			Used int
+			trust.Invitation
+		}
+		var open []listed
 		for _, i := range all {
 			if used := usages[i.ID()].Machines; used < i.Uses {
+				open = append(open, listed{i.ID(), used, i})
 				rows = append(rows, []string{
 					i.ID(), string(i.Role), i.Site.Datacenter, fmt.Sprintf("%d/%d", used, i.Uses), i.Expires.Format(time.RFC3339),
 					cmp.Or(i.Node, "-"), cmp.Or(strings.Join(i.Services, ","), "-"),
 				})
 			}
 		}
+		c.Result(open)
 		c.Table(rows)
 		return nil
 	})

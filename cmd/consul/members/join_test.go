@@ -23,14 +23,14 @@ func TestJoinAndForceLeave(t *testing.T) {
 		{Args: []string{"join", "10.9.9.9"}, Code: 1, Errs: nobody + "Failed to join any nodes.\n"},
 		{
 			Args: []string{"join"}, Code: 1,
-			Errs: "At least one address to join must be specified.\n\nUsage: consul join [options] address ...\n", ErrsPrefix: true, NotAsked: true,
+			Errs: "At least one address to join must be specified.\nUsage: consul join [options] address ...\n", ErrsPrefix: true, NotAsked: true,
 		},
 		{Args: []string{"force-leave", "n1"}, Asked: "PUT /v1/agent/force-leave/n1 "},
 		{Args: []string{"force-leave", "-prune", "-wan", "n1"}, Asked: "PUT /v1/agent/force-leave/n1?prune=1&wan=1 "},
 		{Args: []string{"force-leave", "nobody"}, Code: 1, Errs: "Error force leaving: Unexpected response code: 404 (nothing here)\n"},
 		{
 			Args: []string{"force-leave"}, Code: 1,
-			Errs: "A single node name must be specified to force leave.\n\nUsage: consul force-leave [options] name\n", ErrsPrefix: true, NotAsked: true,
+			Errs: "A single node name must be specified to force leave.\nUsage: consul force-leave [options] name\n", ErrsPrefix: true, NotAsked: true,
 		},
 		{Args: []string{"force-leave", "a", "b"}, Code: 1, Errs: "A single node name must be specified", ErrsPrefix: true, NotAsked: true},
 	} {

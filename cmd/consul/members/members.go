@@ -20,7 +20,7 @@ const noMembers = 2
 
 func membersCommand(a *command.App) *command.Command {
 	c := a.New("consul members [options]", "Lists the members of the cluster",
-		"Lists the members of the agent's gossip pool and their status.").WithClient(false)
+		"Lists the members of the agent's gossip pool and their status.").WithClient(false).WithResult()
 	detailed := c.Flags.Bool("detailed", false, "Show all tags of each member.")
 	wan := c.Flags.Bool("wan", false, "List the servers of all datacenters. The agent must be a server.")
 	status := c.Flags.String("status", ".*", "Only members whose status matches this regular expression.")
@@ -42,6 +42,7 @@ func membersCommand(a *command.App) *command.Command {
 		if err != nil {
 			return command.Failure("Error retrieving members: %s", err)
 		}
+		c.Result(slices.DeleteFunc(slices.Clone(members), func(m *api.AgentMember) bool { return !match.MatchString(memberState(m.Status)) }))
 		rows := memberRows(members, match, *detailed)
 		if len(rows) < 2 {
 			return command.Exit(noMembers)

@@ -66,7 +66,7 @@ func TestRTT(t *testing.T) {
 		},
 		{
 			Args: []string{"rtt"}, Code: 1,
-			Errs: "One or two node names must be specified\n\nUsage: consul rtt [options] node1 [node2]\n", ErrsPrefix: true, NotAsked: true,
+			Errs: "One or two node names must be specified\nUsage: consul rtt [options] node1 [node2]\n", ErrsPrefix: true, NotAsked: true,
 		},
 	} {
 		tt.Check(t, Commands(), seen)

@@ -11,7 +11,7 @@ import (
 func rttCommand(a *command.App) *command.Command {
 	c := a.New("consul rtt [options] node1 [node2]", "Estimates the round-trip time between two nodes",
 		`Estimates the network's round-trip time between two nodes from their gossip
-coordinates. The second node is the agent's own by default.`).WithClient(false)
+coordinates. The second node is the agent's own by default.`).WithClient(false).WithResult()
 	wan := c.Flags.Bool("wan", false, "The nodes are servers of any datacenter, written as NODE.DATACENTER.")
 	c.Do = func(args []string) error {
 		if len(args) != 1 && len(args) != 2 {
@@ -46,6 +46,7 @@ coordinates. The second node is the agent's own by default.`).WithClient(false)
 				continue
 			}
 			ms := x.Coord.DistanceTo(y.Coord).Seconds() * 1000
+			c.Result(struct{ Milliseconds float64 }{ms})
 			c.Say("Estimated %s <-> %s rtt: %.3f ms (using %s coordinates)", args[0], args[1], ms, kind)
 			return nil
 		}

@@ -22,12 +22,13 @@ ones.
 
 func autopilotGetCommand(a *command.App) *command.Command {
 	c := a.New("consul operator autopilot get-config [options]", "Shows autopilot's configuration",
-		"Shows the settings that control how the leader promotes new servers and removes dead ones.").WithClient(true)
+		"Shows the settings that control how the leader promotes new servers and removes dead ones.").WithClient(true).WithResult()
 	return c.DoWithClient(func(client *api.Client) error {
 		conf, err := client.Operator().AutopilotGetConfiguration(c.Query())
 		if err != nil {
 			return command.AdviseNoLeader(command.Failure("Error querying Autopilot configuration: %s", err))
 		}
+		c.Result(conf)
 		c.Say("CleanupDeadServers = %v", conf.CleanupDeadServers)
 		c.Say("LastContactThreshold = %v", conf.LastContactThreshold.String())
 		c.Say("MaxTrailingLogs = %v", conf.MaxTrailingLogs)

@@ -30,12 +30,13 @@ transfers leadership.
 func raftListPeersCommand(a *command.App) *command.Command {
 	c := a.New("consul operator raft list-peers [options]", "Lists the servers of the raft cluster",
 		"Lists the servers of the raft cluster, which of them is the leader, and how far the\nothers are behind. "+
-			"If there is no leader, use -stale.").WithClient(true)
+			"If there is no leader, use -stale.").WithClient(true).WithResult()
 	return c.DoWithClient(func(client *api.Client) error {
 		conf, err := client.Operator().RaftGetConfiguration(c.Query())
 		if err != nil {
 			return command.AdviseNoLeader(command.Failure("Error getting peers: Failed to retrieve raft configuration: %v", err))
 		}
+		c.Result(conf)
 		defer c.WarnOfClusters(client)
 		var leader uint64
 		hasLeader, stale := false, c.Query().AllowStale
@@ -136,7 +137,7 @@ func operatorUsageCommand(a *command.App) *command.Command {
 
 func usageInstancesCommand(a *command.App) *command.Command {
 	c := a.New("consul operator usage instances [options]", "Shows the number of service instances",
-		"Shows the number of nodes, services and service instances.").WithClient(true)
+		"Shows the number of nodes, services and service instances.").WithClient(true).WithResult()
 	all := c.Flags.Bool("all-datacenters", false, "Show all datacenters, not only the agent's.")
 	billable := c.Flags.Bool("billable", false, "Only ordinary services, excluding mesh components and the consul service.")
 	connect := c.Flags.Bool("connect", false, "Only service mesh instances.")
@@ -150,6 +151,7 @@ func usageInstancesCommand(a *command.App) *command.Command {
 		if err != nil {
 			return command.Failure("Error reading the numbers of nodes and services: %s", err)
 		}
+		c.Result(usage)
 		if !*connect {
 			billableUsage(c, usage.Usage)
 		}

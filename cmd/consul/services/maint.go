@@ -23,9 +23,11 @@ Anything in maintenance is omitted from DNS and reported as critical over HTTP, 
 after a restart. With neither -enable nor -disable, lists what is in maintenance.
 
     $ consul maint -enable -reason="disk is being replaced"
-    $ consul maint -disable -service=web-1`).WithClient(false)
+    $ consul maint -disable -service=web-1`).WithClient(false).WithResult()
 	enable := c.Flags.Bool("enable", false, "Enable maintenance mode for the node, or for -service.")
 	disable := c.Flags.Bool("disable", false, "Disable maintenance mode for the node, or for -service.")
+	c.Exclusive("format", "enable")
+	c.Exclusive("format", "disable")
 	reason := c.Flags.String("reason", "", "Reason, which appears in the notes of the maintenance check. Only with -enable.")
 	service := c.Flags.String("service", "", "ID of a service of this agent, instead of the node.")
 	c.Do = func(args []string) error {
@@ -93,6 +95,10 @@ func listMaintenance(c *command.Command, client *api.Client) error {
 	if err != nil {
 		return command.Failure("Error reading the agent's checks: %s", err)
 	}
+	maps.DeleteFunc(checks, func(id string, _ *api.AgentCheck) bool {
+		return id != nodeMaintenance && !strings.HasPrefix(id, serviceMaintenance)
+	})
+	c.Result(checks)
 	between := ""
 	if check, ok := checks[nodeMaintenance]; ok {
 		c.Say("Node:\n  Name:   %s\n  Reason: %s", name, check.Notes)

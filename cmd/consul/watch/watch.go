@@ -38,6 +38,7 @@ CONSUL_INDEX. Without a program the command prints the current data and exits.
 	c.Flags.StringVar(&q.Name, "name", "", "Only events with this name. For type event.")
 	c.Flags.StringVar(&q.Filter, "filter", "", "Filter expression. For types services, nodes, service and checks.")
 	shell := c.Flags.Bool("shell", true, "Run the program in a shell: $SHELL, or /bin/sh.")
+	c.Verbatim = command.AllVerbatim
 	c.Do = func(args []string) error {
 		if q.Type == "" {
 			return c.UsageError("Watch type must be specified")

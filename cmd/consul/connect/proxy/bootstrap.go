@@ -38,6 +38,7 @@ agent has connect.nomad_sidecars = true, the command prints the file from which
 		c.Flags.String(name, "", "Accepted because Nomad passes it; it has no effect.")
 	}
 	c.Flags.Usage = func() { c.Fail(noEnvoy) } // called for an unknown flag, which is probably meant for Envoy
+	c.Verbatim = command.AllVerbatim
 	c.Do = func(args []string) error {
 		if !*prints || b.ProxyID == "" || *gateway != "" || len(args) > 0 {
 			return command.Failure(noEnvoy)

@@ -1,0 +1,39 @@
+package command
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"syscall"
+
+	"github.com/hashicorp/consul/api"
+)
+
+// noAgent marks the error of a connection to the agent.
+type noAgent struct{ error }
+
+func (e noAgent) Unwrap() error { return e.error }
+
+// plainError removes the layers of the HTTP client from text, which is the message of err. It keeps what scripts match: the
+// system's reason, the agent's own text, and each status code that says more than that the request has failed.
+func plainError(text string, err error) string {
+	status, _ := errors.AsType[api.StatusError](err)
+	if status.Body != "" && (status.Code == http.StatusInternalServerError || status.Code == http.StatusBadRequest) {
+		return strings.Replace(text, status.Error(), status.Body, 1)
+	}
+	request, _ := errors.AsType[*url.Error](err)
+	dial, _ := errors.AsType[*net.OpError](err)
+	if _, ours := errors.AsType[noAgent](err); !ours || request == nil {
+		return text
+	}
+	reason, at := dial.Err, fmt.Sprint(dial.Addr)
+	if lookup, ok := errors.AsType[*net.DNSError](err); ok {
+		reason, at = errors.New(lookup.Err), lookup.Name
+	} else if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		reason = errno
+	}
+	return strings.Replace(text, request.Error(), fmt.Sprintf("No agent answers at %s (%s). Start one, or set -http-addr.", at, reason), 1)
+}
