@@ -42,6 +42,7 @@ type Explanation struct {
 	Note       string              `json:",omitempty"` // why there is no answer, or what could not be determined
 	Warnings   []string            `json:",omitempty"` // warnings about agents that ignore a DNS zone used in the answer
 
+	Domain    string   `json:"-"` // the agent's domain, without the final dot
 	KnownZone string   `json:"-"` // the closest DNS zone that this agent knows, as a canonical name
 	Targeted  []string `json:"-"` // the canonical names that the answer's CNAME records lead to
 }
@@ -62,7 +63,7 @@ type ExplainedInstance struct {
 
 	Maintenance bool `json:"-"` // the instance or its node is in maintenance mode
 
-	// These fields are set only if a traffic policy or a drain applies to the name.
+	// These fields are set only if a traffic policy, a drain or a failover applies to the name.
 	Datacenter, Service, Zone, Level string  `json:",omitempty"`
 	Share                            float64 `json:",omitempty"` // fraction of the lookups that the instance receives
 }
@@ -97,6 +98,9 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	m.SetEdns0(explainedSize, false)
 	live := *s.current()
 	live.zone = live.zone.For(cmp.Or(d.assumed.Client, from).Unmap())
+	if d.assumed.Home != "" {
+		live.zone = live.zone.AtHome(d.assumed.Home)
+	}
 	seen := &authdns.Pinned{Source: s.deps.Source, Datacenter: live.cfg.Datacenter}
 	live.zone = live.zone.With(seen, unshuffled).Explaining(d.assumed.Locality, d.assumed.Policy) // keep the explanation deterministic
 	d.assumed.addClient(m.IsEdns0())
@@ -107,7 +111,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	out := &Explanation{
 		Name: name, Type: dns.TypeToString[t], Kind: parsed.Kind.String(), Label: parsed.Label, Tag: parsed.Tag,
 		By: "zone", Status: dns.RcodeToString[r.Rcode], Answer: r.String(), Views: []ExplainedView{}, Instances: []ExplainedInstance{},
-		Records: len(r.Answer), Stale: stale,
+		Records: len(r.Answer), Stale: stale, Domain: strings.Trim(live.cfg.Domain, "."),
 	}
 	if asked.err != nil {
 		out.Note = "No answer: " + asked.err.Error()
@@ -194,13 +198,28 @@ func trace(ctx context.Context, live *live, seen *authdns.Pinned, name authdns.N
 		traceSteering(ctx, z, seen, name, qtype, r, &a, out)
 		return
 	}
-	if name.Kind != authdns.Service && !name.IsConnect() || w.FirstService == nil {
+	if name.Kind != authdns.Service && !name.IsConnect() {
+		return
+	}
+	for _, t := range a.Choice.Used { // the instances of a failover or a redirect
+		for _, i := range t.Instances[:min(len(t.Instances), MaxExplained-len(out.Instances))] {
+			if w.FirstService != nil && slices.Contains(w.FirstService.Instances, i) {
+				break
+			}
+			there, e := name, explainedFor(name, i)
+			there.Datacenter, e.Datacenter, e.Service = catalog.Fold(t.Datacenter), t.Datacenter, i.Service.Name
+			e.Given, e.Reason = z.CandidateVerdict(ctx, there, qtype, i, r, &a)
+			e.Reason += " (" + e.Service + " in " + cmp.Or(t.Datacenter, out.Datacenter) + ")"
+			out.Instances = append(out.Instances, e)
+		}
+	}
+	if w.FirstService == nil {
 		return
 	}
 	if name.SelectsID(w.FirstService.Instances) {
 		out.Tag, out.ID = "", name.ID
 	}
-	for _, i := range w.FirstService.Instances[:min(len(w.FirstService.Instances), MaxExplained)] {
+	for _, i := range w.FirstService.Instances[:min(len(w.FirstService.Instances), MaxExplained-len(out.Instances))] {
 		e := explainedFor(name, i)
 		e.Given, e.Reason = z.Verdict(ctx, name, qtype, w.FirstService, i, r, &a)
 		out.Instances = append(out.Instances, e)

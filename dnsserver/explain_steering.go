@@ -16,6 +16,7 @@ import (
 
 // Assumption holds what-if values that Explain uses instead of the real client and traffic policy. Each field is optional.
 type Assumption struct {
+	Home     string            // the datacenter in which names without one are resolved
 	Client   netip.Addr        // the client's address, for client_localities and Sticky
 	Locality *catalog.Locality // the client's region and zone; an empty region means the agent's region
 	// Policy returns the traffic policy to use for a service instead of its stored policy.

@@ -20,6 +20,14 @@ func (z *Zone) For(client netip.Addr) *Zone {
 	return z.at(place.Home, place.WAN)
 }
 
+// AtHome returns the zone for a client whose home is the given datacenter.
+func (z *Zone) AtHome(datacenter string) *Zone {
+	if catalog.EqualFold(datacenter, z.agentDatacenter) {
+		return z.ForAgent()
+	}
+	return z.at(catalog.Fold(datacenter), false)
+}
+
 // ForAgent undoes For.
 func (z *Zone) ForAgent() *Zone { return z.at("", false) }
 

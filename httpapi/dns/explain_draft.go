@@ -47,6 +47,9 @@ func (a handlers) whatIf(w http.ResponseWriter, r *http.Request, b *edge.Base) (
 			return nil, edge.BadRequest("the client must be an IP address: " + err.Error())
 		}
 	}
+	if in.Client == "" { // otherwise the client's network decides
+		assumed.Home = edge.Target(r).Datacenter
+	}
 	if in.Zone+in.Region != "" {
 		assumed.Locality = &catalog.Locality{Region: in.Region, Zone: in.Zone}
 	}
@@ -74,8 +77,11 @@ func (a handlers) whatIf(w http.ResponseWriter, r *http.Request, b *edge.Base) (
 	case d != nil && !d.used.Load():
 		warnings.Addf("the name does not lead to %.64q, so its traffic-policy has no effect here", d.entry.Name)
 	}
+	if in.Client != "" && edge.Target(r).Datacenter != "" {
+		warnings.Addf("the datacenter has no effect, because the client's network decides its home")
+	}
 	warnings.AddTo(w.Header())
-	return e, nil
+	return withVerdict(r, b, e), nil
 }
 
 // draft is a traffic policy that is not stored yet. It implements configentry.Set, and presents the config entries as they would be

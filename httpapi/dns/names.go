@@ -135,7 +135,15 @@ func (a handlers) explain(w http.ResponseWriter, r *http.Request, b *edge.Base) 
 	if name == "" {
 		return nil, edge.BadRequest("Missing name")
 	}
-	return ExplainWithHidden(r, b, a.dns, name, cmp.Or(qtype, "A"))
+	var explainer Explainer = a.dns
+	if home := edge.Target(r).Datacenter; home != "" {
+		explainer = a.dns.Assuming(dnsserver.Assumption{Home: home})
+	}
+	e, err := ExplainWithHidden(r, b, explainer, name, cmp.Or(qtype, "A"))
+	if err != nil {
+		return nil, err
+	}
+	return withVerdict(r, b, e), nil
 }
 
 const (

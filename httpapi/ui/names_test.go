@@ -184,15 +184,6 @@ func TestNameInZone(t *testing.T) {
 	}
 }
 
-func TestNearestNames(t *testing.T) {
-	names := []string{"api", "db", "payment-gateway", "payments", "paymentz", "web"}
-	for word, want := range map[string]string{"paymnets": "payments paymentz", "gateway": "payment-gateway", "wob": "web", "x": ""} {
-		if got := strings.Join(nearest(word, names), " "); got != want {
-			t.Errorf("%s is near %q, want %q", word, got, want)
-		}
-	}
-}
-
 func TestSearchWithDeadDatacenters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, began := &namesWorld{world: world{many: 1, name: "web"}, dead: 100}, time.Now()

@@ -2,6 +2,7 @@ package explain
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"net/url"
 	"regexp"
@@ -28,6 +29,10 @@ type whatIf struct {
 
 // explanation is the part of the agent's answer that is printed.
 type explanation struct {
+	Verdict struct {
+		Title       string // empty at an agent of release 0.3.0
+		Lines, Near []string
+	}
 	Type, Kind, Datacenter, Label, Tag, By string
 	ID, PortName                           string
 	Views                                  []struct {
@@ -65,6 +70,8 @@ used, with its age and source; and the answer as dig prints it. The type is A by
     $ consul explain web.service.dc2.consul SRV
     $ consul explain web.query.consul
 
+The first lines give the verdict. With -datacenter, a name without one is resolved there.
+
 For a name in one of your DNS zones it shows the records that match, and follows an ALIAS.
 That needs dns_zone:read. For each name of a chain of CNAME records it shows the zone, the
 server that has answered, and the cache's part.
@@ -82,7 +89,7 @@ intention decides. Write default/NAME for a service that looks like a DNS name o
 
 With -top it lists the names that clients queried most in the last 10 to 20 minutes.
 
-    $ consul explain -top=20`).WithClient(true)
+    $ consul explain -top=20`).WithClient(true).WithResult()
 	most := c.Flags.Int("top", 0, "List this many of the most queried names.")
 	var assumed whatIf
 	c.Flags.StringVar(&assumed.Zone, "from-zone", "", "Explain for a client in this zone.")
@@ -109,7 +116,7 @@ With -top it lists the names that clients queried most in the last 10 to 20 minu
 		if namesConnection(args) {
 			return intention.Explain(c, client, args)
 		}
-		var e explanation
+		var reply json.RawMessage
 		assumed.Name, assumed.Type = args[0], strings.ToUpper(cmp.Or(strings.Join(args[1:], ""), "A"))
 		if *policy != "" {
 			if assumed.Policy, err = config.Read(c, *policy); err != nil {
@@ -117,13 +124,19 @@ With -top it lists the names that clients queried most in the last 10 to 20 minu
 			}
 		}
 		if assumes {
-			_, err = client.Raw().Write(explainPath, &assumed, &e, nil)
+			_, err = client.Raw().Write(explainPath, &assumed, &reply, nil)
 		} else {
-			_, err = client.Raw().Query(explainPath+"/"+url.PathEscape(assumed.Name)+"/"+assumed.Type, &e, &api.QueryOptions{})
+			_, err = client.Raw().Query(explainPath+"/"+url.PathEscape(assumed.Name)+"/"+assumed.Type, &reply, &api.QueryOptions{})
 		}
-		if err != nil {
+		var e explanation
+		if err = cmp.Or(err, json.Unmarshal(reply, &e)); err != nil {
 			return command.Failure("Error explaining the DNS query for %s: %s", args[0], err)
 		}
+		if e.Verdict.Title == "" && c.Query().Datacenter != "" {
+			c.Fail("Warning: -datacenter has no effect, because the agent runs an earlier release. Put the datacenter into the name.")
+		}
+		c.Result(reply)
+		printVerdict(c, &e)
 		printExplanation(c, &e)
 		return nil
 	}
@@ -140,6 +153,21 @@ func namesConnection(args []string) bool {
 	}
 	types := regexp.MustCompile(`^(A|(?i:AAAA|ANY|[AI]XFR|CAA|CNAME|DNSKEY|DS|HTTPS|MX|NS|PTR|SOA|SRV|SVCB|TXT|TYPE\d+))$`)
 	return args[0] != "consul" && !strings.Contains(args[0], ".") && !types.MatchString(args[1])
+}
+
+func printVerdict(c *command.Command, e *explanation) {
+	v := &e.Verdict
+	if v.Title == "" {
+		return
+	}
+	c.Say("%s.", v.Title)
+	for _, line := range v.Lines {
+		c.Say("%s", line)
+	}
+	if len(v.Near) > 0 {
+		c.Say("Did you mean %s?", strings.Join(v.Near, " or "))
+	}
+	c.Say("")
 }
 
 func printExplanation(c *command.Command, e *explanation) {
@@ -168,7 +196,7 @@ func printExplanation(c *command.Command, e *explanation) {
 	} else {
 		printSelection(c, e)
 	}
-	if e.Note != "" {
+	if e.Note != "" && !slices.Contains(e.Verdict.Lines, e.Note) {
 		c.Say("\n%s", e.Note)
 	}
 	for _, text := range e.Warnings {
@@ -246,6 +274,7 @@ func showTop(c *command.Command, n int, args []string) error {
 	if _, err := client.Raw().Query(fmt.Sprintf("/v1/internal/dns/top/%d", n), &top, &api.QueryOptions{}); err != nil {
 		return command.Failure("Error reading the most queried names: %s", err)
 	}
+	c.Result(top)
 	c.Say("%d queries in %.1f seconds", top.Questions, top.Seconds)
 	if len(top.Names) == 0 {
 		return nil

@@ -132,7 +132,9 @@ func run(addr, stdin string, args ...string) (string, int) {
 }
 
 func TestSteeredOutput(t *testing.T) {
-	const want = `Kind         service
+	const want = `The name resolves.
+
+Kind         service
 Datacenter   dc1
 Asks for     web
 Answered by  zone

@@ -1,0 +1,274 @@
+package dns
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/dnsserver"
+	"consul.internal/dnsserver/authdns"
+	"consul.internal/dnsserver/recurse"
+	"consul.internal/httpapi/edge"
+	"consul.internal/model/catalog"
+	"consul.internal/model/dnszone"
+	"consul.internal/rpc"
+)
+
+const (
+	// nearNames is how many similar names a verdict suggests.
+	nearNames = 3
+	// nearTimeout bounds the RPCs that look for similar names. If no server answers in time, the verdict has no suggestions.
+	nearTimeout = time.Second
+)
+
+// Verdict says in plain words whether a name resolves, and why not. The web UI and "consul explain" begin with it.
+type Verdict struct {
+	State, Title string
+	Lines        []string `json:",omitempty"`
+	Near         []string `json:",omitempty"` // names that the user may have meant
+	Next         Step     `json:"-"`
+}
+
+// Step is where the user should look next.
+type Step int
+
+const (
+	NoStep Step = iota
+	SeeZone
+	SeeDatacenters
+	SeeUpstreams
+	AddRecord
+)
+
+func (d *Verdict) say(format string, args ...any) {
+	d.Lines = append(d.Lines, fmt.Sprintf(format, args...))
+}
+
+// judged is the reply of the endpoint.
+type judged struct {
+	*dnsserver.Explanation
+	Verdict Verdict
+}
+
+func withVerdict(r *http.Request, b *edge.Base, e *dnsserver.Explanation) judged {
+	return judged{e, Diagnose(r, b, e, cmp.Or(edge.Target(r).Datacenter, b.Settings().Datacenter))}
+}
+
+// inquiry reads the catalog for one verdict, with the request's token.
+type inquiry struct {
+	*edge.Base
+	r  *http.Request
+	dc string
+}
+
+// Diagnose summarizes an explanation. datacenter supplies the suggestions for a name that refers to none.
+func Diagnose(r *http.Request, b *edge.Base, e *dnsserver.Explanation, datacenter string) Verdict {
+	ctx, cancel := context.WithTimeout(r.Context(), nearTimeout)
+	defer cancel()
+	c := &inquiry{b, r.WithContext(ctx), datacenter}
+	d := Verdict{State: "warning", Title: "No such name"}
+	var last dnsserver.ExplainedStep // the resolution step that determined the answer
+	if len(e.Steps) > 0 {
+		last = e.Steps[len(e.Steps)-1]
+	}
+	switch {
+	case e.Status == "NOERROR" && e.Records > 0:
+		d.State, d.Title = "passing", "The name resolves"
+		if e.Stale {
+			d.State, d.Title = "warning", "The name resolves, but the answer is stale"
+			d.say("This is the last known answer, because the agent gets no current data for the name. It may be outdated.")
+		}
+	case last.Asked():
+		c.diagnoseUpstream(&d, e, last)
+	case e.Status == "REFUSED" && e.KnownZone != "":
+		d.Title = "This client may not use other servers"
+		d.say("Other servers answer this name. The agent asks them only for the clients in dns_config.recursion_allow.")
+	case last.Source == dnszone.FromSecondary && e.Status == "SERVFAIL":
+		d.State, d.Title = "critical", "The secondary zone cannot answer"
+		d.say("%s", cmp.Or(e.Note, "The agent has no usable copy of "+last.Zone+". The zone's page says whether its primary has answered."))
+		d.Next = SeeZone
+	case len(e.Steps) > 1 && e.Status != "SERVFAIL":
+		d.Title = "The name leads to one that does not exist"
+		d.say("Its CNAME records end at %s, for which the %s has no answer.", last.Name, last.Who())
+	case e.Status == "SERVFAIL":
+		d.State, d.Title = "critical", "The agent cannot look up the name"
+		d.say("%s", cmp.Or(e.Note, "No server of "+cmp.Or(e.Datacenter, c.dc)+" has answered in time, and the agent has no last known answer."))
+		d.Next = SeeDatacenters
+	case e.Record != nil && e.Record.Match == "missing":
+		d.Title = "No such record"
+		d.say("The DNS zone %s has no record with this name.", e.Record.Zone)
+		if last.Source == dnszone.FromSecondary {
+			d.say("The zone is a read-only copy, so add the record at its primary.")
+		} else {
+			d.Next = AddRecord
+		}
+	case len(e.Instances) > 0:
+		diagnoseInstances(&d, e)
+	case e.Status == "NOERROR" && (e.Record == nil || e.Label == ""):
+		d.Title = "The name has no " + e.Type + " record"
+		d.say("The name exists, but has records of other types only, or names below it.")
+		if e.Kind == authdns.Empty.String() {
+			c.offerServices(&d, e)
+		}
+	case e.Label != "":
+		c.diagnoseAbsent(&d, e)
+	case e.Kind == authdns.Outside.String():
+		d.Title = "The name is outside this agent's domain"
+		d.say("The agent answers for %s and for your DNS zones. It has no recursors that this client may use.", e.Domain)
+		c.offerServices(&d, e)
+	case e.Kind == authdns.Reverse.String():
+		d.say("No node or service has this address.")
+	default:
+		d.say("The name of a service has the form NAME.service.%s, and that of a node NAME.node.%[1]s.", e.Domain)
+		c.offerServices(&d, e)
+	}
+	c.quoteChecks(&d, e)
+	if len(e.Warnings) > 0 && d.State == "passing" {
+		d.State = "warning"
+	}
+	return d
+}
+
+// diagnoseUpstream diagnoses a name for which the upstream DNS servers returned no record.
+func (c *inquiry) diagnoseUpstream(d *Verdict, e *dnsserver.Explanation, last dnsserver.ExplainedStep) {
+	who := "recursors"
+	switch last.Source {
+	case dnszone.FromForwarded, dnszone.FromDelegation:
+		who = "servers of " + last.Zone
+	default:
+		c.offerServices(d, e)
+	}
+	switch {
+	case last.Error != "":
+		d.State, d.Title = "critical", "The "+who+" do not answer"
+		d.say("The agent has asked for %s, and has no last known answer: %s.", last.Name, last.Error)
+		d.Next = SeeUpstreams
+	case e.Status == "SERVFAIL":
+		d.State, d.Title = "critical", "The agent cannot look up the name"
+		d.say("%s", cmp.Or(e.Note, "The "+who+" have answered, but the agent could not follow the name to its end."))
+	case last.Status == "NOERROR" && e.Status != "NOERROR": // a later step failed, but ACLs hide it
+		d.Title = "The name leads to one that does not exist"
+	default:
+		d.Title = "The " + who + " have no answer"
+		d.say("The agent does not hold %s, and has asked the %s.", last.Name, who)
+	}
+	if last.Cache == recurse.CacheHit.String() {
+		d.say("This answer is from the cache, and expires in %d s. The command consul dns flush drops it.", last.Left)
+	}
+}
+
+// DatacenterOf returns the datacenter whose catalog is read for a name.
+func DatacenterOf(e *dnsserver.Explanation, otherwise string) string {
+	if e.Label == "" || e.Datacenter == "" || e.Datacenter == "any" || e.Datacenter == "all" {
+		return otherwise
+	}
+	return e.Datacenter
+}
+
+// diagnoseInstances says why none of a name's instances is in the answer.
+func diagnoseInstances(d *Verdict, e *dnsserver.Explanation) {
+	d.State, d.Title = "critical", "No healthy instance"
+	reasons := map[string]int{}
+	var order []string
+	for _, i := range e.Instances {
+		if i.Status != string(catalog.Critical) {
+			d.State, d.Title = "warning", "No instance is in the answer"
+		}
+		if reasons[i.Reason]++; reasons[i.Reason] == 1 {
+			order = append(order, i.Reason)
+		}
+	}
+	if !slices.ContainsFunc(e.Instances, func(i dnsserver.ExplainedInstance) bool { return !i.Maintenance }) {
+		d.State, d.Title = "maintenance", "All instances are in maintenance"
+		d.say("The name resolves again when the maintenance of an instance ends, if its checks pass.")
+		return
+	}
+	all := fmt.Sprint(len(e.Instances), " instance")
+	if len(e.Instances) > 1 {
+		all += "s"
+	}
+	for _, reason := range order[:min(len(order), nearNames)] {
+		d.say("The answer leaves out %d of %s: %s.", reasons[reason], all, reason)
+	}
+	if len(order) > nearNames {
+		d.say("The table below has the other reasons.")
+	}
+}
+
+// quoteChecks adds the output of the service's failing checks, which the agent's own view does not have.
+func (c *inquiry) quoteChecks(d *Verdict, e *dnsserver.Explanation) {
+	fails := func(i dnsserver.ExplainedInstance) bool {
+		return i.Status == string(catalog.Critical) && !i.Maintenance
+	}
+	if e.Kind != authdns.Service.String() || e.Stale || !slices.ContainsFunc(e.Instances, fails) {
+		return
+	}
+	in := &rpc.ServiceRequest{Service: e.Label, ReadOptions: staleRead(c.r)}
+	in.Datacenter = DatacenterOf(e, c.dc)
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.HealthService, in)
+	if err != nil {
+		return
+	}
+	quoted := map[string]bool{}
+	for _, i := range out.Instances {
+		for _, check := range i.Checks {
+			output := strings.Join(strings.Fields(check.Output), " ")
+			if check.Status == catalog.Critical && output != "" && !quoted[output] && len(quoted) < nearNames {
+				quoted[output] = true
+				d.say("The check %s on %s says: %.200s", check.CheckID, i.Node.Name, output)
+			}
+		}
+	}
+}
+
+// diagnoseAbsent diagnoses the name of a service, node or prepared query that matched nothing.
+func (c *inquiry) diagnoseAbsent(d *Verdict, e *dnsserver.Explanation) {
+	dc := DatacenterOf(e, c.dc)
+	if e.Record != nil {
+		d.say("The name is an ALIAS of the %s %s.", e.Kind, e.Label)
+	}
+	in := &rpc.DatacentersRequest{ReadOptions: staleRead(c.r)}
+	if all, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogDatacenters, in); err == nil && !slices.Contains(all.Datacenters, dc) {
+		d.Title = "No such datacenter"
+		d.say("This agent knows no datacenter named %s.", dc)
+		c.offerInstead(d, e, dc, nearest(dc, slices.Sorted(slices.Values(all.Datacenters))))
+		return
+	}
+	noun, resource := "service", acl.Service
+	switch e.Kind {
+	case authdns.Node.String():
+		noun, resource = "node", acl.Node
+	case authdns.Query.String():
+		noun, resource = "prepared query", acl.Query
+	}
+	names, err := c.namesOf(resource, dc)
+	switch {
+	case len(e.Targets) > 0 || e.Steering != nil:
+		d.State, d.Title = "critical", "No healthy instance"
+		d.say("The name leads to other services or datacenters, and none of them has an instance to answer with.")
+	case err != nil:
+		d.say("The agent knows no %s named %s in %s. The servers could not be asked for similar names.", noun, e.Label, dc)
+	case slices.Contains(names, e.Label) && resource == acl.Node:
+		d.Title = "DNS does not see the node"
+		d.say("The node %s exists. The DNS token of this agent may not read it, or the agent has not heard of it yet.", e.Label)
+	case slices.Contains(names, e.Label):
+		d.Title = "No instance is in the answer"
+		d.say("The %s %s exists in %s, but DNS sees no instance for this name.", noun, e.Label, dc)
+	case resource == acl.Service && slices.Contains(names, e.Tag+"."+e.Label):
+		d.Title = "DNS cannot name this service"
+		d.say("The service %s.%s exists, but DNS takes the part before the last dot for a tag. Register it under a name without dots.",
+			e.Tag, e.Label)
+	default:
+		d.Title = "No such " + noun
+		if who, err := c.Principal(c.r); err != nil || !who.Authorizer.Allowed(resource, e.Label, acl.Read) {
+			noun += " that your token may read"
+		}
+		d.say("%s has no %s with the name %s.", dc, noun, e.Label)
+		c.offerInstead(d, e, e.Label, nearest(e.Label, nameable(resource, names)))
+	}
+}

@@ -1,0 +1,108 @@
+package dns
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"consul.internal/acl"
+	"consul.internal/dnsserver"
+	"consul.internal/internal/hclconf"
+	"consul.internal/model/catalog"
+	"consul.internal/rpc"
+)
+
+// offerInstead suggests variants of the explained name, replacing label with each element of others.
+func (c *inquiry) offerInstead(d *Verdict, e *dnsserver.Explanation, label string, others []string) {
+	name := "." + catalog.Fold(e.Name)
+	for _, other := range others {
+		near := strings.Replace(name, "."+label+".", "."+other+".", 1)
+		if near == name { // try the RFC 2782 form, _label
+			near = strings.Replace(name, "._"+label+".", "._"+other+".", 1)
+		}
+		if near = strings.Trim(near, "."); e.Record == nil {
+			d.Near = append(d.Near, near)
+		} else {
+			d.say("Its target may be meant to be %s.", other)
+		}
+	}
+}
+
+// offerServices suggests services whose names resemble the first label of the explained name.
+func (c *inquiry) offerServices(d *Verdict, e *dnsserver.Explanation) {
+	names, err := c.namesOf(acl.Service, c.dc)
+	if err != nil {
+		return
+	}
+	suffix := ".service." + e.Domain
+	if c.dc != c.Settings().Datacenter {
+		suffix = ".service." + c.dc + "." + e.Domain
+	}
+	label, _, _ := strings.Cut(catalog.Fold(e.Name), ".")
+	for _, service := range nearest(label, nameable(acl.Service, names)) {
+		d.Near = append(d.Near, service+suffix)
+	}
+}
+
+// nameable returns the names that DNS can serve: valid host names, with underscores allowed. A service name must also be a single
+// label.
+func nameable(what acl.Resource, names []string) []string {
+	return slices.DeleteFunc(names, func(n string) bool {
+		return !catalog.ValidDNSName(strings.ReplaceAll(n, "_", "x")) || what == acl.Service && strings.Contains(n, ".")
+	})
+}
+
+// namesOf returns the case-folded, sorted names of the services, nodes or prepared queries that the token may read.
+func (c *inquiry) namesOf(what acl.Resource, dc string) (names []string, err error) {
+	ctx, opts := c.r.Context(), staleRead(c.r)
+	opts.Datacenter = dc
+	switch what {
+	case acl.Node:
+		out, err := rpc.Call(ctx, c.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: opts})
+		if err != nil {
+			return nil, err
+		}
+		for _, n := range out.Nodes {
+			names = append(names, catalog.Fold(n.Name))
+		}
+	case acl.Query:
+		out, err := rpc.Call(ctx, c.Caller, rpc.QueryList, &rpc.QueryListRequest{ReadOptions: opts})
+		if err != nil {
+			return nil, err
+		}
+		for _, q := range out.Queries {
+			names = append(names, catalog.Fold(cmp.Or(q.Name, q.ID)))
+		}
+	default:
+		out, err := rpc.Call(ctx, c.Caller, rpc.CatalogServices, &rpc.ServicesRequest{ReadOptions: opts})
+		if err != nil {
+			return nil, err
+		}
+		for name := range out.Services {
+			names = append(names, catalog.Fold(name))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
+}
+
+// nearest returns the names that a user may have meant by word. Names within a small edit distance come first, followed by names
+// that contain word.
+func nearest(word string, names []string) (near []string) {
+	const maxEdits = 3 // the largest edit distance that hclconf.Nearest accepts
+	alike := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return max(len(n)-len(word), len(word)-len(n)) > maxEdits })
+	for len(near) < nearNames {
+		best := hclconf.Nearest(word, alike)
+		if best == "" {
+			break
+		}
+		near = append(near, best)
+		alike = slices.DeleteFunc(alike, func(n string) bool { return n == best })
+	}
+	for _, n := range names {
+		if len(near) < nearNames && len(word) >= maxEdits && strings.Contains(n, word) && !slices.Contains(near, n) {
+			near = append(near, n)
+		}
+	}
+	return near
+}
