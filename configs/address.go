@@ -61,7 +61,11 @@ func (r *locator) expand(key, text string) string {
 		return strings.TrimSpace(text)
 	}
 	out, err := r.host.Expand(text)
-	out = r.withoutShared(strings.TrimSpace(out))
+	found := strings.TrimSpace(out)
+	if out = r.withoutShared(found); out == "" && found != "" {
+		r.passingf(key, "%s: the template finds only %s, which is in dns_config.shared_addresses; the machine needs an address of its own", key, found)
+		return ""
+	}
 	if out == "" {
 		if mistake := templateMistake(text); mistake != nil {
 			r.errorf(key, "%s: the template %q cannot work: %v", key, text, mistake)

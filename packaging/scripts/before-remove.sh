@@ -8,6 +8,7 @@ remove | 0)
 		# They may never have been enabled. The template stands for all of its instances.
 		systemctl --no-reload disable consul.service consul@.service consul-mesh.service consul-proxy.service consul-address.service || true
 		systemctl stop consul.service 'consul@*.service' consul-mesh.service consul-proxy.service consul-address.service || true
+		[ ! -e /sys/class/net/consul-ready ] || ip link delete consul-ready || true
 	fi
 	;;
 esac

@@ -26,6 +26,9 @@ const (
 	staleInterface = "consul-stale"
 )
 
+// Owns reports whether an interface is one of the two that hold the addresses for BIRD or FRR.
+func Owns(iface string) bool { return iface == readyInterface || iface == staleInterface }
+
 // machine shows a state to the routing daemons.
 type machine struct {
 	vrrp bool

@@ -53,10 +53,14 @@ func (p *checker) localResolver(ctx context.Context) {
 	}
 	r := p.resolver(servers, at, domain)
 	if r == nil {
-		p.advise("dns", fmt.Sprintf(
+		cure := fmt.Sprintf(
 			"install dnsmasq and write into /etc/dnsmasq.d/consul.conf:\n%s\nor set ports { dns = 53 } and recursors for the "+
 				"agent, and write into /etc/resolv.conf:\nnameserver %s",
-			dnsmasqLine(at, domain), at.Addr()),
+			dnsmasqLine(at, domain), at.Addr())
+		if at.Port() == dnsPort {
+			cure = "give the agent recursors, and write into /etc/resolv.conf:\nnameserver " + at.Addr().String()
+		}
+		p.advise("dns", cure,
 			"names under %s can only be resolved by querying the agent directly (dig @%s -p %d): no local resolver forwards them",
 			domain, at.Addr(), at.Port())
 		return

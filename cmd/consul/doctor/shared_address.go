@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"consul.internal/cmd/consul/announce"
+	"consul.internal/configs"
 	"consul.internal/dnsserver/readiness"
 )
 
@@ -44,16 +45,22 @@ func (p *checker) sharedAddresses(ctx context.Context) {
 		p.fault(sharedCheck, "restart the agent", "the agent listens on %v, but the configuration has %v", status.SharedAddresses, shared)
 	default:
 		p.ok(sharedCheck, "the agent is %s: %s", status.State, status.Reason)
-		p.addressUnit()
+		p.addressUnit(shared)
 	}
 }
 
 // addressUnit checks that the state of an agent that answers reaches a routing daemon.
-func (p *checker) addressUnit() {
+func (p *checker) addressUnit(shared []netip.Addr) {
 	exists := func(path string) bool {
 		_, err := os.Stat(p.etc(path))
 		return !os.IsNotExist(err)
 	}
+	routes, vrrp := exists("/run/bird/bird.ctl") || exists("/run/frr/zebra.pid"), exists("/run/keepalived.pid")
+	interfaces, _ := p.host.Interfaces() // the check of the addresses reports an error
+	offered := slices.ContainsFunc(interfaces, func(i configs.Interface) bool {
+		return announce.Owns(i.Name) && slices.ContainsFunc(i.Addrs, func(a netip.Addr) bool { return slices.Contains(shared, a) })
+	})
+	const arguments = " ARGS in /etc/default/consul-address, and restart consul-address"
 	priority, _ := os.ReadFile(p.etc(announce.PriorityFile)) // Stat reports a missing file
 	switch info, err := os.Stat(p.etc(announce.PriorityFile)); {
 	case err != nil:
@@ -62,7 +69,11 @@ func (p *checker) addressUnit() {
 	case p.now().Sub(info.ModTime()) > announce.Lifetime || strings.TrimSpace(string(priority)) == "0":
 		p.fault(sharedCheck, "read its log (journalctl -u consul-address), and check /etc/default/consul-address",
 			"the unit consul-address has stopped, or takes the agent for down")
-	case !slices.ContainsFunc([]string{"/run/bird/bird.ctl", "/run/frr/zebra.pid", "/run/keepalived.pid"}, exists):
+	case routes && !vrrp && !offered:
+		p.fault(sharedCheck, "remove -vrrp from"+arguments, "the address is on no interface that BIRD or FRR announces")
+	case vrrp && !routes && offered:
+		p.fault(sharedCheck, "add -vrrp to"+arguments, "this machine has the address even while keepalived gives it to another")
+	case !routes && !vrrp:
 		p.advise(sharedCheck, "start one; /usr/share/consul/routing has files for BIRD and keepalived", "found no routing daemon")
 	default:
 		p.ok(sharedCheck, "the unit consul-address and a routing daemon run")
