@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -90,7 +91,7 @@ func TestAllListsHaveJSON(t *testing.T) {
 	m.restart()
 	m.await("", "intention create a b")
 	m.await("", "kv put a b")
-	m.await("", "dns zone create corp.example")
+	m.await("", "dns zone create corp.example -primary="+m.Addr+":1")
 	m.await("says: ", "explain web.service.consul")
 	m.await("Did you mean web.service.consul?", "explain wob.service.consul")
 	arguments := map[string]string{

@@ -37,7 +37,7 @@ func (echo) Top(n int) observe.Summary {
 }
 
 func (echo) Explain(_ context.Context, name, qtype string, _ netip.Addr) (*dnsserver.Explanation, error) {
-	return &dnsserver.Explanation{Name: name, Type: qtype}, nil
+	return &dnsserver.Explanation{Name: name, Type: qtype, Status: "NOERROR"}, nil
 }
 
 func (echo) Assuming(dnsserver.Assumption) dnsserver.Direct { return dnsserver.Direct{} }
@@ -98,7 +98,7 @@ func TestExplain(t *testing.T) {
 			}
 			continue
 		}
-		if e, ok := v.(*dnsserver.Explanation); err != nil || !ok || e.Name != tt.name || e.Type != tt.qtype {
+		if e, ok := v.(judged); err != nil || !ok || e.Name != tt.name || e.Type != tt.qtype {
 			t.Errorf("%+v: %+v, %v", tt, v, err)
 		}
 	}

@@ -34,6 +34,7 @@ type explained dnsserver.Explanation
 
 func (e *explained) Explain(context.Context, string, string, netip.Addr) (*dnsserver.Explanation, error) {
 	out := dnsserver.Explanation(*e)
+	out.Domain = "consul"
 	out.Instances = append([]dnsserver.ExplainedInstance(nil), e.Instances...)
 	return &out, nil
 }

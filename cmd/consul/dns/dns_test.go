@@ -117,7 +117,7 @@ func TestRecordCommands(t *testing.T) {
 	for line, want := range map[string]string{
 		"t.corp.example A 10.0.0": `"10.0.0" is not the data`, "t.corp.example A ::1": "is not the data", "t.corp.example Q x": "not a record type",
 		"-ttl=soon t.corp.example A 10.0.0.1": "is not a TTL", "-only-in= t.corp.example A 10.0.0.1": "-only-in is empty",
-		"t.corp.example TXT x -ttl=soon": "for flag -ttl", "t.corp.example TXT v=spf1 mx": "put the whole text into quotes",
+		"t.corp.example TXT x -ttl=soon": "is not a TTL", "t.corp.example TXT v=spf1 mx": "put the whole text into quotes",
 		"t.corp.example CNAME a.example": "a CNAME cannot stand beside", "t.corp.example A": "Too few arguments",
 	} {
 		s.run(1, "record set "+line, want)

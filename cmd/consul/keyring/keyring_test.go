@@ -27,7 +27,7 @@ func TestKeyring(t *testing.T) {
 		{Args: []string{"keyring", "-remove=k"}, Out: "==> Removing gossip encryption key...\n==> Done!\n", Asked: "DELETE /v1/operator/keyring "},
 		{
 			Args: []string{"keyring", "-remove=k", "-http-addr=127.0.0.1:1"}, Code: 1,
-			Out: "==> Removing gossip encryption key...\n", Errs: "error: Delete ", ErrsPrefix: true,
+			Out: "==> Removing gossip encryption key...\n", Errs: "error: No agent answers ", ErrsPrefix: true,
 		},
 		{
 			Args: []string{"keyring"}, Code: 1,

@@ -92,7 +92,7 @@ func TestOperatorCommands(t *testing.T) {
 			Args: []string{"operator", "usage", "instances", "-connect", "-billable"},
 			Code: 1, Errs: "Cannot specify both -billable and -connect\n", NotAsked: true,
 		},
-		{Args: []string{"operator", "raft", "list-peers", "-detailed"}, Code: 1, Errs: "flag provided but not defined: -detailed\nUsage:\n", ErrsPrefix: true},
+		{Args: []string{"operator", "raft", "list-peers", "-detailed"}, Code: 1, Errs: "flag provided but not defined: -detailed\nUsage: ", ErrsPrefix: true},
 		{Args: []string{"operator"}, Code: 1, Errs: "Usage: consul operator <subcommand> [options]\n", ErrsPrefix: true},
 		{Args: []string{"operator", "raft"}, Code: 1, Errs: "Usage: consul operator raft <subcommand> [options]\n", ErrsPrefix: true},
 	} {
