@@ -55,6 +55,10 @@ func (s *Server) catalogSummary(ctx context.Context, in *rpc.SummaryRequest) (*r
 		if log := now.History(); log != nil {
 			since = log.FailingSince
 		}
+		if v.Authorizer.Allowed(acl.Operator, "", acl.Read) { // The marks are optional, so an ACL dry run must not report them.
+			_, drains := now.Drains(nil)
+			all.Drains = catalog.ActiveDrains(drains, time.Now())
+		}
 		out.Result = all.Select(in.Query, since)
 		return index, nil
 	})

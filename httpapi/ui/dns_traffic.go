@@ -151,7 +151,8 @@ func chartOf(samples observe.Traffic) (ch queryChart) {
 		peak = max(peak, p.Rate(p.Replies))
 	}
 	top := roundUp(peak)
-	ch.Span, ch.Half, ch.Top, ch.Middle, ch.Peak = ago(span), ago(span/2), perSecond(top), perSecond(top/2), perSecond(peak)
+	tick := func(rate float64) string { return strings.TrimSuffix(perSecond(rate), ".0") }
+	ch.Span, ch.Half, ch.Top, ch.Middle, ch.Peak = ago(span), ago(span/2), tick(top), tick(top/2), perSecond(peak)
 	x := func(at time.Time) float64 { return chartWidth * max(0, 1-whole.To.Sub(at).Seconds()/span.Seconds()) }
 	ch.Before = int(x(whole.From))
 	// A path skips periods whose count is zero, so that an hour without failures has no red line along the baseline.

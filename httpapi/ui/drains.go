@@ -119,10 +119,6 @@ func (s *drainsSection) inEffect(c *call, pg *page) []*catalog.Drain {
 	return nil
 }
 
-func isDrained(i *catalog.Instance, drains []*catalog.Drain) bool {
-	return slices.ContainsFunc(drains, func(d *catalog.Drain) bool { return d.Affects(i.Service.Name) && d.Covers(i) })
-}
-
 // has reports whether an active drain already covers all of zone for s.Service. The zone "" means the whole datacenter.
 func (s *drainsSection) has(zone string) bool {
 	return slices.ContainsFunc(s.active, func(d *catalog.Drain) bool {
@@ -177,8 +173,11 @@ type drainsData struct {
 	Back      string
 }
 
-// drains loads the list of drains. If the URL's parameters describe a new drain, it loads a preview of that drain instead.
+// drains loads the list of drains. If the URL's parameters describe the start or the end of a drain, it loads a preview instead.
 func drains(c *call, pg *page) error {
+	if c.q.Has("end") {
+		return drainEnd(c, pg)
+	}
 	d := &drainsData{Form: c.q, Open: c.q.Has("other"), Back: c.afterDrain(c.q)}
 	pg.Title, pg.Data = "Drains", d
 	if c.q.Has("zone") || c.q.Has("meta") || c.q.Has("whole") {

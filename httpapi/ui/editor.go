@@ -23,6 +23,7 @@ type field struct {
 	Tall                     bool     // a text field that takes several lines
 	Focus                    bool     // a single-line text field that gets the initial focus
 	Line                     int      // line number of the error in a "code" field, or 0
+	Zone                     string   // if set, the field is a name in this DNS zone, and the page previews the full name
 	Theirs                   *string  // after a conflict, the stored value if it differs from the user's
 }
 
@@ -44,6 +45,7 @@ type draft struct {
 	Back       string // URL to return to on cancel
 	Index      uint64 // modify index of the version being edited; 0 for a new object
 	Fields     []field
+	Variants   []choice // tabs that lead to the forms for other types of a new object; each Value is a URL
 	Error      string
 	Conflict   bool
 	Uncertain  bool         // the write may have happened despite Error

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
 	"consul.internal/internal/fault"
@@ -32,14 +34,31 @@ func definitionField(text string) []field {
 	return []field{{Name: "value", Label: "Definition", Hint: "HCL or JSON", Kind: "code", Value: text}}
 }
 
+// offerKinds gives the form for a new config entry a tab for each common kind, and an example of the chosen or the first kind.
+func (d *draft) offerKinds(chosen string) {
+	const unnamed = "Name = \"\" # the service\n\n"
+	examples := []pair{
+		{configentry.KindTrafficPolicy, unnamed + "Prefer   = \"zone\"\nFailover = [\"nearest\"]"},
+		{configentry.KindServiceResolver, unnamed + "Subsets = {\n  canary = { Filter = \"Service.Meta.version == 2\" }\n}"},
+		{configentry.KindServiceDefaults, unnamed + `Protocol = "http"`},
+		{configentry.KindClientNetworks, "Name = \"global\"\n\nNetworks = [\n  { CIDR = \"\", Datacenter = \"dc1\" },\n]"},
+	}
+	shown := examples[max(0, slices.IndexFunc(examples, func(e pair) bool { return e.Key == chosen }))]
+	d.Fields = definitionField(fmt.Sprintf("Kind = %q\n%s\n", shown.Key, shown.Value))
+	for _, e := range examples {
+		d.Variants = append(d.Variants, choice{"?new=" + e.Key, e.Key, e == shown})
+	}
+}
+
 func entryDraft(c *call) (*draft, error) {
 	kind, name := c.part(1), c.part(2)
 	d := &draft{
 		Noun: "config entry", Name: name, Back: c.r.URL.EscapedPath(), list: c.link(c.dc, "config"),
 		endpoint: "/v1/config/" + kind + "/" + name, primary: true,
-		Fields: definitionField("Kind     = \"service-defaults\"\nName     = \"\"\nProtocol = \"http\"\n"),
 	}
-	if kind != "" {
+	if kind == "" {
+		d.offerKinds(c.q.Get("new"))
+	} else {
 		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ConfigGet,
 			&rpc.ConfigGetRequest{ReadOptions: c.current(), Kind: kind, Name: name})
 		if err != nil || len(out.Entries) == 0 {

@@ -20,7 +20,7 @@ import (
 //	zones?new=TYPE                     a new forwarded or secondary zone
 //	zones?new=record                   new records for the closest zone
 //	zones/ZONE?edit                    the zone's settings
-//	zones/ZONE?new                     new records
+//	zones/ZONE?new[&type=TYPE]         new records
 //	zones/ZONE/NAME/TYPE[/DC]?edit     the records of a name and type
 func zoneDraft(c *call) (*draft, error) {
 	if len(c.at) == 1 && c.q.Get("new") == "record" {
@@ -124,10 +124,6 @@ func settingsDraft(c *call, t dnszone.ZoneType, z dnszone.Info) *draft {
 	return d
 }
 
-func valueField(hint string, texts ...string) field {
-	return field{Name: "value", Label: "Value", Hint: "one record a line" + hint, Tall: true, Value: strings.Join(texts, "\n")}
-}
-
 // newRecordDraft returns the form that adds records to a zone, keeping the existing records. If zone is "", the records go to the
 // closest zone that encloses their name.
 func newRecordDraft(c *call, zone string) *draft {
@@ -137,16 +133,22 @@ func newRecordDraft(c *call, zone string) *draft {
 		d.Noun, d.Back = "record in "+dnszone.Display(zone), c.link(c.dc, "zones", dnszone.Display(zone))
 		hint = "such as printer, for printer." + dnszone.Display(zone) + "; @ is the zone itself"
 	}
-	d.Fields = []field{
-		{Name: "name", Label: "Name", Hint: hint, Value: shorten(c.q.Get("name"), outputLong), Focus: true},
-		{
-			Name: "type", Label: "Type", Hint: "A is an IPv4 address; an ALIAS follows a service", Kind: "one", Value: "A",
-			Options: []string{"A", "AAAA", "ALIAS", "CNAME", "TXT", "MX", "SRV", "PTR", "NS", "CAA", "HTTPS"},
-		},
-		valueField(", such as 10.0.0.40 (A), web.service." + c.domain() + " (ALIAS) or 10 mail.corp.example (MX)"),
-		{Name: "ttl", Label: "TTL", Hint: "optional, in seconds; a new name gets " + text(dnszone.DefaultTTL)},
-		{Name: "only", Label: "Only in datacenter", Hint: "optional; otherwise the record is for all"},
+	form, _ := c.recordFormOf(c.q.Get("type"))
+	name := field{Name: "name", Label: "Name", Hint: hint, Value: shorten(c.q.Get("name"), outputLong), Focus: true}
+	name.Zone = strings.TrimSuffix(zone, ".")
+	for _, other := range recordForms(c.domain()) {
+		q := url.Values{"new": {"record"}, "type": {other.qtype}, "name": {name.Value}}
+		d.Variants = append(d.Variants, choice{"?" + q.Encode(), other.qtype, other.qtype == form.qtype})
 	}
+	d.Fields = []field{name, {Name: "type", Kind: "hidden", Value: form.qtype}}
+	for _, p := range form.parts {
+		d.Fields = append(d.Fields, p.field)
+	}
+	if form.qtype != dnszone.ALIAS.String() {
+		hint := "optional, in seconds; a new name gets " + text(dnszone.DefaultTTL)
+		d.Fields = append(d.Fields, field{Name: "ttl", Label: "TTL", Hint: hint})
+	}
+	d.Fields = append(d.Fields, field{Name: "only", Label: "Only in datacenter", Hint: "optional; otherwise the record is for all"})
 	d.save = func(f url.Values) (string, error) {
 		qtype, err := dnszone.ParseType(f.Get("type"))
 		if err != nil {
@@ -156,7 +158,11 @@ func newRecordDraft(c *call, zone string) *draft {
 		if r.Name == "" {
 			return "", fault.Newf(fault.Invalid, "the name is missing")
 		}
-		change, err := changeOf(dnszone.VerbAdd, r, f)
+		data, err := form.data(f)
+		if err != nil {
+			return "", err
+		}
+		change, err := changeOf(dnszone.VerbAdd, r, data, f.Get("ttl"))
 		if err != nil {
 			return "", err
 		}
@@ -231,9 +237,9 @@ func nameIn(zone, typed string) string {
 	return typed + "." + zone
 }
 
-// changeOf returns the change that writes r with the value and the TTL from form f.
-func changeOf(verb dnszone.Verb, r dnszone.Record, f url.Values) (dnszone.Change, error) {
-	for line := range strings.Lines(f.Get("value")) {
+// changeOf returns the change that writes r with the data, one record a line, and the TTL that the user has typed.
+func changeOf(verb dnszone.Verb, r dnszone.Record, data, ttl string) (dnszone.Change, error) {
+	for line := range strings.Lines(data) {
 		if line = strings.TrimSpace(line); line != "" {
 			r.Data = append(r.Data, line)
 		}
@@ -241,7 +247,7 @@ func changeOf(verb dnszone.Verb, r dnszone.Record, f url.Values) (dnszone.Change
 	if len(r.Data) == 0 {
 		return dnszone.Change{}, fault.Newf(fault.Invalid, "the value is missing")
 	}
-	if typed := strings.TrimSpace(f.Get("ttl")); typed != "" {
+	if typed := strings.TrimSpace(ttl); typed != "" {
 		seconds, err := strconv.ParseUint(typed, 10, 31)
 		if err != nil {
 			return dnszone.Change{}, fault.Newf(fault.Invalid, "the TTL %.40q is not a number of seconds, such as 300", typed)
@@ -280,7 +286,7 @@ func recordDraft(c *call, zone string) (*draft, error) {
 	} else if !c.r.PostForm.Has("action") { // a submitted form gets a conflict instead, which keeps the user's input
 		return nil, missing("This record does not exist.")
 	}
-	d.Fields = []field{valueField("", stored.Data...)}
+	d.Fields = []field{c.storedField(qtype.String(), stored.Data)}
 	if qtype != dnszone.ALIAS { // an ALIAS uses the TTL of its target
 		d.Fields = append(d.Fields, ttl)
 	}
@@ -288,7 +294,7 @@ func recordDraft(c *call, zone string) (*draft, error) {
 		return c.asConflict(d, c.applyZone(d, &rpc.ZoneApplyRequest{Zone: zone, Changes: []dnszone.Change{change}}))
 	}
 	d.save = func(f url.Values) (string, error) {
-		change, err := changeOf(dnszone.VerbSet, r, f)
+		change, err := changeOf(dnszone.VerbSet, r, f.Get("value"), f.Get("ttl"))
 		if err != nil {
 			return "", err
 		}

@@ -21,6 +21,7 @@ const (
 	cardPadding                = 11
 	headingHeight              = 28
 	wholeBand                  = 64 // thickness of a band that carries 100% of the traffic
+	shortestBand               = 30 // between two columns
 	outlineIndent              = 22
 
 	titleLetter, smallLetter = 8.2, 5.7 // average character widths in the UI's widest font
@@ -208,16 +209,29 @@ func drawColumns(root *flowNode, width int) *picture {
 		percents = []int{15, 20, 19, 19}
 	}
 	p := &picture{Width: width, Height: headingHeight + max(root.height(), root.below()) + 1}
-	free := width - 2
-	for _, part := range percents {
-		free -= width * part / 100
+	free, gaps := width-2, len(titles)-1
+	for i, part := range percents {
+		p.Headings = append(p.Headings, flowCard{X: 1, W: width * part / 100, Title: titles[i]})
+		free -= p.Headings[i].W
 	}
-	for i, x := 0, 1; i < len(titles); i++ {
-		p.Headings = append(p.Headings, flowCard{X: x, W: width * percents[i] / 100, Title: titles[i]})
-		x += p.Headings[i].W + free/(len(titles)-1)
+	for i := gaps; i >= 0; i-- { // Long names take room from the bands, those of instances first.
+		for column := &p.Headings[i]; free > gaps*shortestBand && root.cutsTitle(i, column.W); {
+			column.W, free = column.W+cardPadding, free-cardPadding
+		}
+	}
+	for i := range gaps {
+		p.Headings[i+1].X = p.Headings[i].X + p.Headings[i].W + free/gaps
 	}
 	p.place(root, headingHeight)
 	return p
+}
+
+// cutsTitle reports whether cards of the given width would shorten a title that is depth levels below n.
+func (n *flowNode) cutsTitle(depth, width int) bool {
+	if depth == 0 {
+		return n.card(0, 0, width, cardHeight).Title != n.Title
+	}
+	return slices.ContainsFunc(n.children, func(child *flowNode) bool { return child.cutsTitle(depth-1, width) })
 }
 
 // place lays out n and its descendants, starting at the y coordinate top. It returns the y coordinate of the center of n's card.

@@ -148,6 +148,8 @@ type summaryData struct {
 	pager
 	summary.Result
 	Leader string // address of the leader's node
+
+	policies map[string]bool // the lower-case names of the traffic policies
 }
 
 // summaryPage fetches one page of the named list, using the filters and page number in the URL.
@@ -158,6 +160,9 @@ func summaryPage(c *call, pg *page, list string, size int) (d *summaryData, err 
 		List: list, Search: d.Search, State: d.State, Tag: d.Tag, Sort: c.q.Get("sort"), Page: number(c.q.Get("page")), Size: size,
 	})
 	d.pager = c.pager(d.Matches, size)
+	if err == nil {
+		d.readMarks(c, pg, list)
+	}
 	return d, err
 }
 

@@ -47,7 +47,7 @@ type meshData struct {
 // traffic seen by this agent. The worst come first.
 func mesh(c *call, pg *page) error {
 	d := &meshData{filters: filtersOf(c)}
-	pg.Title, pg.Data, pg.interval = "Who talks to whom", d, datacentersInterval
+	pg.Title, pg.Data, pg.interval = "Mesh", d, datacentersInterval
 	out, err := summarize(c, pg, summary.Query{List: summary.Links, Search: d.Search, Size: summary.MaxSize})
 	if err != nil {
 		return err

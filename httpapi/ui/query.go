@@ -20,7 +20,7 @@ type queriesData struct {
 
 // queries loads the list of prepared queries.
 func queries(c *call, pg *page) error {
-	pg.Title = "Prepared queries"
+	pg.Title = "Queries"
 	d := &queriesData{filters: filtersOf(c)}
 	pg.Data = d
 	out, err := readLive(c, pg, rpc.QueryList, &rpc.QueryListRequest{ReadOptions: c.options()})

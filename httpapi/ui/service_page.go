@@ -135,7 +135,7 @@ func (d *serviceData) loadInstances(c *call, all []*catalog.Instance, drains []*
 	for _, i := range kept {
 		row := instanceOf(i, checksShown, outputShort, false)
 		hour.addStrips(row.Checks)
-		d.Rows = append(d.Rows, servedRow{row, isDrained(i, drains)})
+		d.Rows = append(d.Rows, servedRow{row, i.DrainedBy(drains...)})
 	}
 }
 
@@ -155,7 +155,7 @@ func instance(c *call, pg *page, name string) error {
 	}
 	for _, i := range out.Instances {
 		if strings.EqualFold(i.Node.Name, node) && i.Service.ID == id {
-			drained := isDrained(i, readDrains(c, pg, name, nil).inEffect(c, pg))
+			drained := i.DrainedBy(readDrains(c, pg, name, nil).inEffect(c, pg)...)
 			d := instanceData{instanceOf(i, c.limit(2*checksShown), outputLong, true), c.maintenanceOf(i.Node, i.Service, i.Checks), drained}
 			pg.Data = d
 			readLastHour(c, name, node).addStrips(d.Checks)

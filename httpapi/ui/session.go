@@ -29,7 +29,7 @@ func (c *call) sessionLink(id string) string {
 
 // sessions loads the sessions with their locks.
 func sessions(c *call, pg *page) error {
-	pg.Title = "Locks and sessions"
+	pg.Title = "Locks"
 	d := &sessionsData{filters: filtersOf(c), Partial: true}
 	pg.Data = d
 	out, err := readLive(c, pg, rpc.SessionList, &rpc.SessionListRequest{ReadOptions: c.options()})

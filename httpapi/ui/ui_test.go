@@ -691,8 +691,8 @@ func TestServicesCost(t *testing.T) {
 		code    int
 		most    int
 	}{
-		{2500, false, "", 200, 3},
-		{2500, true, "", 200, 4},
+		{2500, false, "", 200, 5},
+		{2500, true, "", 200, 6},
 		{2500, false, rpc.CatalogSummary.Name, 500, 2},
 	} {
 		w := &world{many: tt.many, name: "web", status: catalog.Warning, earlier: tt.earlier, failing: tt.failing}

@@ -76,6 +76,7 @@ type recordRow struct {
 	dnszone.Record
 	More          int // number of values omitted from Data
 	Edit, Explain string
+	Mark          mark
 }
 
 // dnsZone loads a DNS zone with one page of its records.
@@ -122,6 +123,7 @@ func dnsZone(c *call, pg *page) error {
 		}
 		d.Rows = append(d.Rows, row)
 	}
+	c.markAliases(pg, d.Rows)
 	pg.addCommand("consul dns zone export " + shellWord(pg.Title))
 	return nil
 }

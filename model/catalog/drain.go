@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"slices"
 	"time"
 
 	"consul.internal/model/condition"
@@ -35,6 +36,11 @@ func (d *Drain) Covers(i *Instance) bool {
 		}
 	}
 	return d.Zone == "" || EqualFold(d.Zone, i.Locality().Zone)
+}
+
+// DrainedBy reports whether one of the drains applies to i.
+func (i *Instance) DrainedBy(drains ...*Drain) bool {
+	return slices.ContainsFunc(drains, func(d *Drain) bool { return d.Affects(i.Service.Name) && d.Covers(i) })
 }
 
 // Includes reports whether d covers every instance that o covers. It ignores the Service of both drains.

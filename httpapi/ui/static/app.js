@@ -7,6 +7,7 @@ import { copy } from "./copy.js";
 import { editor } from "./editor.js";
 import { highlight } from "./highlight.js";
 import { palette } from "./palette.js";
+import { record } from "./record.js";
 import { times } from "./times.js";
 import { theme } from "./theme.js";
 
@@ -14,6 +15,7 @@ theme();
 keyboard();
 palette();
 copy();
+record();
 
 function decorate(root) {
   times(root);

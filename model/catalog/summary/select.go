@@ -53,9 +53,9 @@ func (c Catalog) Select(q Query, since func(*catalog.Check) history.Moment) Resu
 	q.Search = strings.ToLower(strings.TrimSpace(q.Search))
 	switch q.List {
 	case Services:
-		r.selectRows(c.Services, q)
+		r.selectRows(c.Services, c.Drains, q)
 	case Nodes:
-		r.selectRows(c.Nodes, q)
+		r.selectRows(c.Nodes, c.Drains, q)
 	case Causes:
 		all := c.causes(since)
 		r.Matches, r.Causes = len(all), page(all, q)
@@ -74,7 +74,7 @@ func page[T any](all []T, q Query) []T {
 	return all[from:min(from+size, len(all))]
 }
 
-func (r *Result) selectRows(all []*Item, q Query) {
+func (r *Result) selectRows(all []*Item, drains []*catalog.Drain, q Query) {
 	tagged := tagFilter(all, strings.ToLower(strings.TrimSpace(q.Tag)))
 	list := withSidecars(all, func(it *Item) bool { return (q.Search == "" || it.matches(q.Search)) && tagged(it) })
 	list = slices.DeleteFunc(list, func(it *Item) bool {
@@ -105,7 +105,9 @@ func (r *Result) selectRows(all []*Item, q Query) {
 	}
 	r.Matches = len(list)
 	for _, it := range page(list, q) {
-		r.Rows = append(r.Rows, it.Row)
+		row := it.Row
+		row.Drained = it.drained(drains)
+		r.Rows = append(r.Rows, row)
 	}
 }
 

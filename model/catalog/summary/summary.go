@@ -14,6 +14,9 @@ type Row struct {
 	Name   string
 	Health Health // counts a service's instances, or all checks on a node
 
+	// Drained counts a service's drained instances. For a node it is 1 if a drain of all services covers the node.
+	Drained int `cbor:",omitempty"`
+
 	Tags     []string // services only
 	Nodes    int      // number of nodes running the service
 	Sidecars Health   // health of the service's sidecars; set by Catalog.Select
@@ -108,7 +111,10 @@ func (it *Item) ranked() *Item {
 }
 
 // Catalog lists all services and nodes, sorted by name, ignoring case.
-type Catalog struct{ Services, Nodes []*Item }
+type Catalog struct {
+	Services, Nodes []*Item
+	Drains          []*catalog.Drain // the active drains that Row.Drained counts; optional
+}
 
 // Of builds a Catalog from inventory, which must be sorted by node.
 func Of(inventory []*catalog.Inventory) (c Catalog) {

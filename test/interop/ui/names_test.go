@@ -174,12 +174,20 @@ func TestNames(t *testing.T) {
 		poll(t, "the copy in dc2", func() error { return w.ask(http.MethodGet, "/v1/dns/zones/corp.example?dc=dc2", "", nil) })
 		b.open(s.base + "dc2/zones/corp.example")
 		b.follow("Add record")
+		for typed, full := range map[string]string{
+			"x.example.org": "x.example.org.corp.example", "@": "corp.example", "a.Corp.example": "a.Corp.example", "a.other.": "a.other",
+		} {
+			b.write("[name=name]", typed)
+			b.await(full, `return document.querySelector('output').value === arguments[0]`, "Full name: "+full)
+		}
 		b.write("[name=name]", "pay")
-		b.click("css selector", "[value=ALIAS]")
+		b.follow("ALIAS")
+		b.sees("Service, prepared query or node")
 		b.write("[name=value]", "paymnets.service.consul")
 		b.press("Save")
 		b.sees("Saved, with a warning")
 		b.follow("Continue")
+		b.sees("target has no answer")
 		b.click("xpath", "//tr[contains(., 'ALIAS')]//a[.='Explain']")
 		b.within("#diagnosis", "may be meant to be payments")
 	})

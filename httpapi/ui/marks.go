@@ -1,0 +1,85 @@
+package ui
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"consul.internal/acl"
+	"consul.internal/dnsserver"
+	"consul.internal/httpapi/edge"
+	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/model/configentry"
+	"consul.internal/model/dnszone"
+	"consul.internal/rpc"
+)
+
+// readMarks reads the traffic policies for a list of services, and has any list updated when a drain starts or ends. After an
+// error the list only lacks these marks.
+func (d *summaryData) readMarks(c *call, pg *page, list string) {
+	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
+	defer cancel()
+	c = c.with(ctx)
+	if c.allowed(acl.Operator, "", acl.Read) {
+		_, _ = readLive(c, pg, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: c.options()}) // The rows have the counts already.
+	}
+	if list != summary.Services {
+		return
+	}
+	filtered := pg.Filtered
+	out, err := readLive(c, pg, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: c.options(), Kind: configentry.KindTrafficPolicy})
+	if err != nil {
+		return
+	}
+	pg.Filtered = filtered // A hidden policy does not make the list of services incomplete.
+	d.policies = map[string]bool{}
+	for _, e := range out.Entries {
+		d.policies[catalog.Fold(e.Name)] = true
+	}
+}
+
+// HasPolicy reports whether a traffic policy has this name.
+func (d *summaryData) HasPolicy(name string) bool { return d.policies[catalog.Fold(name)] }
+
+// mark is a badge in a row. The zero value shows nothing.
+type mark struct{ State, Text string }
+
+// markAliases marks the ALIAS records whose targets have no healthy answer at this agent. Like the DNS page, it needs agent:read.
+func (c *call) markAliases(pg *page, rows []recordRow) {
+	if c.DNS == nil || c.dc != c.Settings().Datacenter || !c.allowed(acl.Agent, c.Settings().NodeName, acl.Read) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
+	defer cancel()
+	for i, row := range rows {
+		if row.Type == dnszone.ALIAS && len(row.Data) > 0 && (row.Datacenter == "" || catalog.EqualFold(row.Datacenter, c.dc)) {
+			rows[i].Mark, pg.interval = c.targetMark(ctx, row.Data[0]), trafficInterval
+		}
+	}
+}
+
+// targetMark asks DNS and not the catalog, so that tags, failover and the DNS token count.
+func (c *call) targetMark(ctx context.Context, target string) mark {
+	failing := func(i dnsserver.ExplainedInstance) bool { return i.Status == string(catalog.Critical) }
+	found := mark{"critical", "target has no answer"}
+	for _, qtype := range []string{"A", "AAAA"} {
+		if ctx.Err() != nil {
+			return mark{Text: "not checked"}
+		}
+		e, err := c.DNS.Explain(ctx, target, qtype, edge.ClientAddr(c.r))
+		switch {
+		case err != nil || ctx.Err() != nil:
+			return mark{Text: "not checked"}
+		case slices.ContainsFunc(e.Instances, func(i dnsserver.ExplainedInstance) bool { return i.Given && failing(i) }):
+			return mark{"critical", "target uses its last resort"}
+		case e.Records > 0:
+			return mark{}
+		case len(e.Instances) > 0:
+			var d diagnosis
+			diagnoseInstances(&d, e)
+			found = mark{d.State, strings.ToLower(d.Title)}
+		}
+	}
+	return found
+}
