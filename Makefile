@@ -102,7 +102,7 @@ test-docs: build ### run the commands of README.md and docs/*.md in namespaces (
 
 # make interop NAME=x runs the target interop-x. Without NAME it runs these, which leaves out the long build of Traefik.
 INTEROP_DEFAULT := api mesh prometheus metrics keys dns ui identity nomad vault haproxy \
-	migration steering federation records resolver containers updates external kubernetes address
+	migration steering federation records resolver containers updates external kubernetes address terraform
 INTEROP_NAMES := $(patsubst interop-%,%,$(filter interop-%,$(TARGETS)))
 # Only the command line counts, because some systems have the host's name in the environment variable NAME.
 INTEROP_CHOSEN := $(or $(if $(filter command line,$(origin NAME)),$(NAME)),$(INTEROP_DEFAULT))
@@ -148,6 +148,9 @@ interop-nomad: build ### have Nomad register, check, deploy, render and run side
 
 interop-vault: build ### have Vault store its data and fail over, and use it as the mesh's authority (root; VAULT=binary, RUN=regexp)
 	@$(PROGRAMS) vault '$(RUN)'
+
+interop-terraform: build ### apply, change and destroy docs/terraform.md with OpenTofu and the providers consul and dns (root; TOFU=binary, TOFU_PLUGINS=directory)
+	@$(PROGRAMS) terraform '$(RUN)'
 
 interop-haproxy: build ### have HAProxy find 120 instances by DNS (root; RUN=regexp)
 	@$(PROGRAMS) haproxy '$(RUN)'

@@ -2,10 +2,10 @@
 # Runs the tests of test/interop/NAME against a real program, in a network namespace that has
 # only loopback. It needs root.
 #
-#   scripts/interop-programs.sh address|containers|kubernetes|nomad|vault|haproxy|migration|steering|federation|records|resolver|updates [REGEXP]
+#   scripts/interop-programs.sh address|containers|kubernetes|nomad|vault|haproxy|migration|steering|federation|records|resolver|terraform|updates [REGEXP]
 #
 # SHORT=1 runs the tests at their small size.
-# A program comes from its variable (COMPOSE, NOMAD, VAULT, OLD_CONSUL) or from PATH. Otherwise it is
+# A program comes from its variable (COMPOSE, NOMAD, VAULT, TOFU, OLD_CONSUL) or from PATH. Otherwise it is
 # installed: with apt-get, or from conda-forge with micromamba into the user's cache.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -39,6 +39,15 @@ nomad)
 	within=./run.sh
 	;;
 vault) conda VAULT vault vault=1.21.4 ;;
+terraform)
+	conda TOFU tofu opentofu=1.11
+	if [ -z "${TOFU_PLUGINS:-}" ]; then # a directory for "tofu init -plugin-dir", so that no registry is asked
+		providers=${XDG_CACHE_HOME:-$HOME/.cache}/consul-interop/terraform-providers
+		export TOFU_PLUGINS=$providers/plugins
+		[ -d "$TOFU_PLUGINS" ] ||
+			micromamba create -q -y -p "$providers" -c conda-forge terraform-provider-consul=2.23 terraform-provider-dns=3.5 >&2
+	fi
+	;;
 haproxy) debian haproxy ;;
 address) debian bird2 keepalived ;;
 external) debian postgresql ;;
@@ -67,7 +76,7 @@ migration)
 	conda OLD_CONSUL consul consul=1.7.3
 	debian patroni postgresql python3-consul
 	;;
-*) echo "unknown program $1: use address, containers, kubernetes, nomad, vault, haproxy, migration, steering, federation, records, resolver or updates" >&2 && exit 1 ;;
+*) echo "unknown program $1: use address, containers, kubernetes, nomad, vault, haproxy, migration, steering, federation, records, resolver, terraform or updates" >&2 && exit 1 ;;
 esac
 ${GO:-go} test -tags interop ${SHORT:+-short} -count=1 -v -timeout 30m -run "${2:-.}" \
 	-exec "unshare -n sh -c 'ip link set lo up && exec \"\$@\"' - ${within:-}" "./test/interop/$1" | grep --line-buffered -v '^=== '

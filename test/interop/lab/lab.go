@@ -30,21 +30,25 @@ type Datacenter struct {
 
 // Both runs a test with a new datacenter twice: without ACLs, and with the default policy deny.
 func Both(t *testing.T, test func(*testing.T, *Datacenter)) {
-	for _, c := range [][2]string{{"open", ""}, {"acl", "11111111-1111-4111-8111-111111111111"}} {
-		t.Run(c[0], func(t *testing.T) {
-			d := &Datacenter{Server: new(harness.Agent), Root: c[1]}
-			d.Server.Start(t, "-server", "-bootstrap", "-node=server", "-data-dir=data", d.acl(d.Root, "initial_management"))
-			d.Server.AwaitLeader(t)
-			var err error
-			d.API, err = api.NewClient(&api.Config{Address: d.Server.Addr + ":8500", Token: d.Root})
-			Must(t, err)
-			harness.Eventually(t, "a write", func(context.Context) error {
-				_, err := d.API.KV().Delete("none", nil)
-				return err
-			})
-			test(t, d)
-		})
-	}
+	t.Run("open", func(t *testing.T) { test(t, start(t, "")) })
+	t.Run("acl", func(t *testing.T) { test(t, WithACLs(t)) })
+}
+
+// WithACLs starts a datacenter with the default policy deny.
+func WithACLs(t *testing.T) *Datacenter { return start(t, "11111111-1111-4111-8111-111111111111") }
+
+func start(t *testing.T, root string) *Datacenter {
+	d := &Datacenter{Server: new(harness.Agent), Root: root}
+	d.Server.Start(t, "-server", "-bootstrap", "-node=server", "-data-dir=data", d.acl(d.Root, "initial_management"))
+	d.Server.AwaitLeader(t)
+	var err error
+	d.API, err = api.NewClient(&api.Config{Address: d.Server.Addr + ":8500", Token: d.Root})
+	Must(t, err)
+	harness.Eventually(t, "a write", func(context.Context) error {
+		_, err := d.API.KV().Delete("none", nil)
+		return err
+	})
+	return d
 }
 
 // acl returns the flag that gives an agent a token for itself, for DNS, and for further uses.
