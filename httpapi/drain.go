@@ -34,6 +34,9 @@ func (s operatorAPI) drain(w http.ResponseWriter, r *http.Request) (any, error) 
 	}
 	if dry || body.DryRun {
 		out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.DrainPreview, in)
+		if body.Node != "" && errors.Is(err, fault.Invalid) { // the order is valid, so a server has skipped Node
+			err = fault.Newf(fault.Conflict, "a server runs a release that cannot drain a node by its name: upgrade all servers first")
+		}
 		if err != nil {
 			return nil, s.drainError(r, err)
 		}

@@ -91,6 +91,8 @@ func All() Contract {
 		QueryExecute.Operation(),
 		QueryExecuteRemote.Operation(),
 		DrainPreview.Operation(),
+		ChangePreview.Operation(),
+		ACLTokenUsers.Operation(),
 		DrainStart.Operation(),
 		ZoneApply.Operation(),
 		ZoneDelete.Operation(),

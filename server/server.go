@@ -36,7 +36,8 @@ type Server struct {
 	overviews   overviewCache
 	authority   *authority.Authority
 	checkers    *checkscheduler.Scheduler
-	objectLock  backend.Lock // held while a generic object is checked against the limits and written
+	objectLock  backend.Lock  // held while a generic object is checked against the limits and written
+	previews    chan struct{} // limits the previews that run at once
 	// unnamedSessions counts the open gRPC sessions (subscribeByStream), which do not carry the agent's node name.
 	unnamedSessions atomic.Int64
 	streamWarning   rate.Sometimes
@@ -62,6 +63,7 @@ func New(cfg backend.Config, deps Deps) *Server {
 	queryops.New(b)
 	s.Enrolment = enrolops.New(b)
 	s.objectLock = backend.NewLock()
+	s.previews = make(chan struct{}, maxPreviews)
 	s.registerHandlers()
 	return s
 }
@@ -78,6 +80,8 @@ func (s *Server) registerHandlers() {
 	backend.Handle(s.Backend, rpc.CatalogDeregister, s.catalogDeregister)
 	backend.Handle(s.Backend, rpc.CatalogHeartbeat, s.catalogHeartbeat)
 	backend.Handle(s.Backend, rpc.CatalogSync, s.catalogSync)
+	backend.Handle(s.Backend, rpc.ChangePreview, s.changePreview)
+	backend.Handle(s.Backend, rpc.ACLTokenUsers, s.tokenUsers)
 	backend.Handle(s.Backend, rpc.CatalogDatacenters, s.catalogDatacenters)
 	backend.Handle(s.Backend, rpc.CatalogNodes, s.catalogNodes)
 	backend.Handle(s.Backend, rpc.CatalogServices, s.catalogServices)

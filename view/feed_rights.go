@@ -12,3 +12,16 @@ func (f *Feed) ZoneSubscribers() map[string]Filter {
 	}
 	return all
 }
+
+// SubscriberTokens returns the secrets with which the agents subscribe to the list of DNS zones, keyed by node name.
+func (f *Feed) SubscriberTokens() map[string]string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	all := map[string]string{}
+	for sub := range f.subscriptions[ZonesSubject()] {
+		if node := sub.session.node; node != "" {
+			all[node] = sub.secret
+		}
+	}
+	return all
+}

@@ -64,7 +64,7 @@ func classOf(operation string) class {
 		rpc.EnrolInvite.Name, rpc.EnrolCancel.Name, rpc.EnrolRevoke.Name, rpc.ObjectList.Name,
 		rpc.ACLTokenSet.Name, rpc.ACLTokenClone.Name, rpc.ACLTokenDelete.Name, rpc.ACLTokenGet.Name, rpc.ACLTokenList.Name,
 		rpc.ACLPolicyGet.Name, rpc.ACLRoleGet.Name, rpc.ACLLacks.Name, rpc.ACLPermitted.Name, rpc.ACLReplication.Name,
-		rpc.ACLBlock.Name, rpc.ACLUnblock.Name, rpc.ACLBlockList.Name:
+		rpc.ACLBlock.Name, rpc.ACLUnblock.Name, rpc.ACLBlockList.Name, rpc.ACLTokenUsers.Name:
 		return management
 
 		// Only the primary performs these writes.
@@ -77,7 +77,7 @@ func classOf(operation string) class {
 		// These operations carry credentials, or concern what a branch does not have.
 	case rpc.ACLLogin.Name, rpc.ACLLogout.Name, rpc.ACLMethodSet.Name, rpc.ACLMethodDelete.Name, rpc.ACLMethodGet.Name,
 		rpc.ACLMethodList.Name, rpc.ACLBindingSet.Name, rpc.ACLBindingDelete.Name, rpc.ACLBindingGet.Name,
-		rpc.ACLBindingList.Name, rpc.TSIGList.Name, rpc.Promote.Name,
+		rpc.ACLBindingList.Name, rpc.TSIGList.Name, rpc.Promote.Name, rpc.ChangePreview.Name,
 		rpc.CARoots.Name, rpc.CASign.Name, rpc.CAConfigGet.Name, rpc.CAConfigSet.Name, rpc.CASecondary.Name, rpc.CAForget.Name:
 		return closed
 		// Agents use these operations among themselves.

@@ -25,7 +25,8 @@ type Inspection struct {
 	Stats       []Tally
 	StatsKV     []Tally `json:",omitempty"`
 	TotalSize   int
-	TotalSizeKV int `json:",omitempty"`
+	TotalSizeKV int    `json:",omitempty"`
+	Level       uint16 `json:"-"` // see Header
 }
 
 // Keys controls how Inspect selects and groups KV entries.
@@ -84,8 +85,8 @@ func read(f *os.File) (meta Meta, state io.Reader, done func() error, err error)
 }
 
 // Inspect verifies and summarizes the snapshot in f, which is either an archive or an extracted
-// state.bin with meta.json in the same directory. If keys is nil, StatsKV is left empty.
-func Inspect(f *os.File, keys *Keys) (*Inspection, error) {
+// state.bin with meta.json in the same directory. If keys is nil, StatsKV is left empty. Each record is passed to the observers.
+func Inspect(f *os.File, keys *Keys, observers ...func(Record)) (*Inspection, error) {
 	meta, state, done, err := read(f)
 	if err != nil {
 		return nil, err
@@ -93,7 +94,10 @@ func Inspect(f *os.File, keys *Keys) (*Inspection, error) {
 	defer func() { _ = done() }() // only closes a temporary file
 	in := &Inspection{Meta: meta}
 	types, groups := tallies{}, tallies{}
-	_, err = Records(state, func(r Record) error {
+	head, err := Records(state, func(r Record) error {
+		for _, observe := range observers {
+			observe(r)
+		}
 		name := recordType(r.Table)
 		types.add(name, len(r.Raw))
 		if keys == nil || name != typeKV {
@@ -111,6 +115,7 @@ func Inspect(f *os.File, keys *Keys) (*Inspection, error) {
 	if err != nil {
 		return nil, err
 	}
+	in.Level = head.Level
 	in.Stats, in.TotalSize = types.list()
 	in.StatsKV, in.TotalSizeKV = groups.list()
 	return in, nil

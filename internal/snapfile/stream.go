@@ -28,12 +28,15 @@ type Summary struct {
 	Counts    map[string]int // records by table
 }
 
-// Summarize verifies an archive and counts its records.
-func Summarize(archive io.Reader) (Summary, error) {
+// Summarize verifies an archive and counts its records. It passes each record to the observers.
+func Summarize(archive io.Reader, observers ...func(Record)) (Summary, error) {
 	s := Summary{Counts: map[string]int{}}
 	meta, err := Stream(archive, func(state io.Reader) error {
 		zones := map[string]bool{}
 		head, err := Records(state, func(r Record) error {
+			for _, observe := range observers {
+				observe(r)
+			}
 			if s.Counts[r.Table]++; r.Table != TableZones {
 				return nil
 			}

@@ -10,6 +10,10 @@ import (
 // MaxDrain is the maximum duration of a drain.
 const MaxDrain = 72 * time.Hour
 
+// drainedNodeKey is the key of Drain.NodeMeta that selects a node by its name. It is no valid key of a node's metadata, so release
+// 0.3.0 drains nothing. That release would skip a new field of Drain, and then drain the whole datacenter.
+const drainedNodeKey = "consul:node"
+
 // Drain temporarily removes instances from DNS answers. It applies only to the datacenter that stores it. An instance is drained if
 // it matches every selector that is set: Zone, NodeMeta and Service. A Drain is immutable.
 type Drain struct {
@@ -25,12 +29,18 @@ type Drain struct {
 // Whole reports whether d drains the whole datacenter rather than a zone or some nodes. d may still be limited to one service.
 func (d *Drain) Whole() bool { return d.Zone == "" && len(d.NodeMeta) == 0 }
 
+// Node returns the name of the only node that d selects, or "".
+func (d *Drain) Node() string { return d.NodeMeta[drainedNodeKey] }
+
 // Affects reports whether d applies to a service.
 func (d *Drain) Affects(service string) bool { return d.Service == "" || EqualFold(d.Service, service) }
 
 // Covers reports whether i matches d's Zone and NodeMeta. It does not check the service; use Affects for that.
 func (d *Drain) Covers(i *Instance) bool {
 	for key, want := range d.NodeMeta {
+		if key == drainedNodeKey && EqualFold(i.Node.Name, want) {
+			continue
+		}
 		if have, ok := i.Node.Meta[key]; !ok || have != want {
 			return false
 		}
@@ -45,7 +55,7 @@ func (i *Instance) DrainedBy(drains ...*Drain) bool {
 
 // Includes reports whether d covers every instance that o covers. It ignores the Service of both drains.
 func (d *Drain) Includes(o *Drain) bool {
-	return d.Covers(&Instance{Node: &Node{Meta: o.NodeMeta}, Service: &Service{Locality: &Locality{Zone: o.Zone}}})
+	return d.Covers(&Instance{Node: &Node{Name: o.Node(), Meta: o.NodeMeta}, Service: &Service{Locality: &Locality{Zone: o.Zone}}})
 }
 
 // Conditions returns an advisory about the drain, so that operators can see why instances are missing from DNS.

@@ -8,6 +8,10 @@ type DrainPreview struct {
 	Unknown    int // affected services with the outcome DrainUnknown
 	// Services lists the affected services that the token may read, worst outcome first. The list may be truncated.
 	Services []DrainEffect
+	// Stranded counts the tags, subsets, records and prepared queries whose instances would all be drained. StrandedNames lists
+	// those that the token may read, and may be truncated.
+	Stranded      int      `json:",omitempty"`
+	StrandedNames []string `json:",omitempty"`
 }
 
 // DrainEffect is what a drain does to one service.

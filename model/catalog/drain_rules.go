@@ -26,6 +26,8 @@ func TooManyDrains() error {
 type DrainOrder struct {
 	Zone     string
 	NodeMeta map[string]string
+	// Node selects one node by its name. It excludes Zone and NodeMeta, so that release 0.3.0, which skips it, refuses the order.
+	Node string `json:",omitempty" cbor:",omitempty"`
 	// WholeDatacenter drains all nodes, and cannot be combined with Zone or NodeMeta. It must be explicit, so that a forgotten
 	// selector does not drain everything.
 	WholeDatacenter bool
@@ -48,7 +50,9 @@ func (o *DrainOrder) Validate() error {
 		return bad("For is %s: give a positive duration such as 2h", o.For)
 	case o.For > MaxDrain:
 		return bad("For is %s, and the limit is %.0fh: start another drain before this one ends", o.For, MaxDrain.Hours())
-	case !part && !o.WholeDatacenter:
+	case o.Node != "" && (part || o.WholeDatacenter):
+		return bad("Node cannot be combined with Zone, NodeMeta or WholeDatacenter: keep one")
+	case !part && !o.WholeDatacenter && o.Node == "":
 		return bad("nothing is selected: set Zone, NodeMeta or WholeDatacenter")
 	case part && o.WholeDatacenter:
 		return bad("WholeDatacenter cannot be combined with Zone or NodeMeta: keep one")
@@ -58,7 +62,7 @@ func (o *DrainOrder) Validate() error {
 		return bad("NodeMeta has an empty key")
 	}
 	for _, f := range []struct{ name, text string }{
-		{"Zone", o.Zone}, {"NodeMeta", pairs(o.NodeMeta)}, {"Service", o.Service}, {"Reason", o.Reason},
+		{"Zone", o.Zone}, {"Node", o.Node}, {"NodeMeta", pairs(o.NodeMeta)}, {"Service", o.Service}, {"Reason", o.Reason},
 	} {
 		if len(f.text) > maxDrainText {
 			return bad("%s has %d bytes, and the limit is %d", f.name, len(f.text), maxDrainText)
@@ -75,8 +79,12 @@ func (o *DrainOrder) Validate() error {
 func (o *DrainOrder) At(now time.Time) *Drain {
 	since := now.UTC().Truncate(time.Second)
 	lasts := (now.Sub(since) + o.For + time.Second - 1).Truncate(time.Second)
+	meta := maps.Clone(o.NodeMeta)
+	if o.Node != "" {
+		meta = map[string]string{drainedNodeKey: o.Node}
+	}
 	return &Drain{
-		Zone: o.Zone, NodeMeta: maps.Clone(o.NodeMeta), Service: o.Service, Reason: o.Reason,
+		Zone: o.Zone, NodeMeta: meta, Service: o.Service, Reason: o.Reason,
 		Since: since, Until: since.Add(min(lasts, MaxDrain)),
 	}
 }
@@ -87,7 +95,9 @@ func (d *Drain) Selection() string {
 	if d.Service != "" {
 		parts = append(parts, "service "+d.Service)
 	}
-	if len(d.NodeMeta) > 0 {
+	if d.Node() != "" && len(d.NodeMeta) == 1 {
+		parts = append(parts, "node "+d.Node())
+	} else if len(d.NodeMeta) > 0 {
 		parts = append(parts, "nodes with "+pairs(d.NodeMeta))
 	}
 	if d.Zone != "" {

@@ -159,8 +159,15 @@ func (t Type) ParseDataIn(text, origin string) (Data, error) {
 	p := dns.NewZoneParser(strings.NewReader(". 0 IN "+as.String()+" "+t.respell(text)+"\n"), origin, "")
 	rr, ok := p.Next()
 	switch {
+	case p.Err() != nil && uint16(t) == dns.TypeA:
+		return nil, bad("write an IPv4 address, such as 192.0.2.1")
+	case p.Err() != nil && uint16(t) == dns.TypeAAAA:
+		return nil, bad("write an IPv6 address, such as 2001:db8::1")
 	case p.Err() != nil:
 		why, _, _ := strings.Cut(strings.TrimPrefix(p.Err().Error(), "dns: "), " at line: ")
+		if field, ok := strings.CutPrefix(why, "bad "+as.String()+" "); ok {
+			why = "it has no valid " + field
+		}
 		return nil, bad(why)
 	case !ok || strings.TrimSpace(text) == "":
 		return nil, bad("it is empty")

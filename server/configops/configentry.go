@@ -39,10 +39,23 @@ func (s *Ops) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.Confi
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
+	v, kind, name, err := s.authorize(ctx, in)
+	if err != nil {
+		return nil, err
+	}
 	change := &fsm.ChangeConfig{Put: in.Put, CAS: in.CAS}
+	if in.Put == nil {
+		change.Kind, change.Name = kind, name
+	}
+	out, err := s.change(ctx, v, in, change, kind, name)
+	return out, v.Conceal(err)
+}
+
+// authorize prepares the entry of a request, and checks the token's rights. It returns the entry's kind and name.
+func (s *Ops) authorize(ctx context.Context, in *rpc.ConfigApplyRequest) (v *authz.Filter, kind, name string, err error) {
 	if in.Restore {
 		if err := s.AuthorizeWrite(ctx, in.Target, acl.ACL, ""); err != nil {
-			return nil, err
+			return nil, "", "", err
 		}
 	}
 	if in.Put != nil {
@@ -50,34 +63,29 @@ func (s *Ops) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.Confi
 			body.DropIDs() // a user-supplied ID could collide with another destination's intention
 		}
 		if err := in.Put.Prepare(); err != nil {
-			return nil, err
+			return nil, "", "", err
 		}
 	} else {
 		if err := configentry.CheckKind(in.Kind); err != nil {
-			return nil, err
+			return nil, "", "", err
 		}
 		if in.Name == "" {
-			return nil, fault.Newf(fault.NotFound, "Must provide both a kind and name to delete")
+			return nil, "", "", fault.Newf(fault.NotFound, "Must provide both a kind and name to delete")
 		}
-		change.Kind, change.Name = in.Kind, in.Name
 	}
-	kind, name := change.Kind, change.Name
+	kind, name = in.Kind, in.Name
 	if in.Put != nil {
 		kind, name = in.Put.Kind, in.Put.Name
 	}
 	take := authz.ConfigWrite(kind, name)
 	if err := s.AuthorizeWrite(ctx, in.Target, take.Resource, take.Name); err != nil {
-		return nil, err
+		return nil, "", "", err
 	}
-	v, err := s.Filter(ctx, in.Target)
+	v, err = s.Filter(ctx, in.Target)
 	if err == nil && in.Put != nil {
 		err = v.NeedTargets(in.Put)
 	}
-	if err != nil {
-		return nil, err
-	}
-	out, err := s.change(ctx, v, in, change, kind, name)
-	return out, v.Conceal(err)
+	return v, kind, name, err
 }
 
 // change validates an already authorized change against the other config entries, and writes it.
@@ -90,24 +98,9 @@ func (s *Ops) change(ctx context.Context, v *authz.Filter, in *rpc.ConfigApplyRe
 		}
 		defer func() { <-s.chainLock }()
 	}
-	if err := configentry.Admit(s.Store.State().ConfigEntries().Set(), kind, name, in.Put); err != nil {
-		return nil, cmp.Or(s.VerifyLeader(ctx), err) // a follower's entries may be outdated
-	}
-	nesting, err := configentry.AdmitNesting(s.Store.State().ConfigEntries().Set(), kind, name, s.activated(in.Put), v.QuotesService)
-	if err != nil && !in.Restore {
-		return nil, cmp.Or(s.VerifyLeader(ctx), err)
-	}
-	if err := intention.AdmitTrial(in.Put, time.Now()); err != nil {
+	replaced, nesting, err := s.admit(ctx, v, in, kind, name)
+	if err != nil {
 		return nil, err
-	}
-	if err := s.AdmitNewer(in.Put); err != nil {
-		return nil, cmp.Or(s.VerifyLeader(ctx), err)
-	}
-	_, replaced := s.Store.State().ConfigEntries().Get(nil, kind, name)
-	if in.Put != nil && replaced == nil && !in.Restore {
-		if err := s.CheckRoom(ctx, "config entries", s.Store.State().ConfigEntries().Count()); err != nil {
-			return nil, err
-		}
 	}
 	out := new(rpc.ConfigApplyReply)
 	return out, s.Write(ctx, func(ctx context.Context) (_ uint64, err error) {
@@ -122,6 +115,32 @@ func (s *Ops) change(ctx context.Context, v *authz.Filter, in *rpc.ConfigApplyRe
 		}
 		return 0, err
 	})
+}
+
+// admit checks a change against the other entries and the limits. It returns the entry that the change replaces, or nil, and
+// warnings about nested splits.
+func (s *Ops) admit(ctx context.Context, v *authz.Filter, in *rpc.ConfigApplyRequest,
+	kind, name string) (*configentry.Entry, warning.List, error) {
+	if err := configentry.Admit(s.Store.State().ConfigEntries().Set(), kind, name, in.Put); err != nil {
+		return nil, nil, cmp.Or(s.VerifyLeader(ctx), err) // a follower's entries may be outdated
+	}
+	nesting, err := configentry.AdmitNesting(s.Store.State().ConfigEntries().Set(), kind, name, s.activated(in.Put), v.QuotesService)
+	if err != nil && !in.Restore {
+		return nil, nil, cmp.Or(s.VerifyLeader(ctx), err)
+	}
+	if err := intention.AdmitTrial(in.Put, time.Now()); err != nil {
+		return nil, nil, err
+	}
+	if err := s.AdmitNewer(in.Put); err != nil {
+		return nil, nil, cmp.Or(s.VerifyLeader(ctx), err)
+	}
+	_, replaced := s.Store.State().ConfigEntries().Get(nil, kind, name)
+	if in.Put != nil && replaced == nil && !in.Restore {
+		if err := s.CheckRoom(ctx, "config entries", s.Store.State().ConfigEntries().Count()); err != nil {
+			return nil, nil, err
+		}
+	}
+	return replaced, nesting, nil
 }
 
 func (s *Ops) surroundings(v *authz.Filter) configentry.Surroundings {

@@ -38,13 +38,17 @@ func (s *Ops) admit(ctx context.Context, in *rpc.DrainRequest) (*catalog.Drain, 
 	if err := in.Order.Validate(); err != nil {
 		return nil, err
 	}
-	if err := s.Store.RequireLevel(capability.Steering); err != nil {
+	d, level := in.Order.At(time.Now()), capability.Steering
+	if d.Node() != "" {
+		level = capability.Continuity
+	}
+	if err := s.Store.RequireLevel(level); err != nil {
 		return nil, err
 	}
 	if _, all := s.Store.State().Drains(nil); len(all) >= catalog.MaxDrains {
 		return nil, catalog.TooManyDrains()
 	}
-	return in.Order.At(time.Now()), nil
+	return d, nil
 }
 
 func (s *Ops) start(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainReply, error) {
@@ -70,6 +74,12 @@ func (s *Ops) warnings(v *authz.Filter, d *catalog.Drain) (list warning.List) {
 		list = s.unmatched(d)
 	}
 	s.OutdatedWarning(&list, v, "drains")
+	if d.Node() != "" {
+		s.AgentsBelow(&list, v, capability.Continuity, "the drain of a node")
+		if _, remote := s.Outdated(capability.Continuity); len(remote) > 0 {
+			list.Addf("these datacenters run an earlier release, and ignore the drain of a node: %s", backend.SomeOf(remote))
+		}
+	}
 	return list
 }
 
@@ -82,7 +92,8 @@ func (s *Ops) unmatched(d *catalog.Drain) (list warning.List) {
 	if d.Service != "" && len(ofService) == 0 {
 		list.Addf("drain: Service %q has no instance in datacenter %s: %s", d.Service, s.Config.Datacenter, later)
 	}
-	if len(d.NodeMeta) > 0 && !slices.ContainsFunc(nodes, func(n *catalog.Node) bool { return backend.HasMeta(n.Meta, d.NodeMeta) }) {
+	hasMeta := func(n *catalog.Node) bool { return backend.HasMeta(n.Meta, d.NodeMeta) }
+	if len(d.NodeMeta) > 0 && d.Node() == "" && !slices.ContainsFunc(nodes, hasMeta) {
 		list.Addf("drain: no node of datacenter %s matches NodeMeta: %s", s.Config.Datacenter, later)
 	}
 	if d.Zone != "" && !s.coversInstance(&catalog.Drain{Zone: d.Zone}) {

@@ -3,7 +3,6 @@ package drainops
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -15,9 +14,12 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/definition"
+	"consul.internal/model/preview"
 	"consul.internal/rpc"
+	"consul.internal/server/answers"
 	"consul.internal/server/authz"
 	"consul.internal/steer"
+	"consul.internal/store/state"
 	"consul.internal/view"
 	"consul.internal/view/resolve"
 )
@@ -41,14 +43,27 @@ func (s *Ops) preview(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainPrev
 		return nil, err
 	}
 	effects := s.effects(d)
-	s.predictAll(ctx, v, d, effects)
+	p := catalog.DrainPreview{Datacenter: s.Config.Datacenter, Affected: len(effects)}
+	warnings := s.warnings(v, d)
+	services := make([]string, len(effects))
+	for i, e := range effects {
+		services[i] = e.Service
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() { s.predictAll(ctx, v, d, effects) })
+	bounded, cancel := context.WithTimeout(ctx, previewTimeout)
+	defer cancel()
+	p.Stranded, p.StrandedNames, err = answers.New(s.Backend, v, s.Store.State()).Stranded(bounded, d, services)
+	if err != nil {
+		warnings.Addf("drain: not all tags, records and prepared queries were checked: %s", err)
+	}
+	wg.Wait()
 	order := []catalog.DrainOutcome{
 		catalog.DrainNowhere, catalog.DrainUnknown, catalog.DrainMoves, catalog.DrainPartly, catalog.DrainStays,
 	}
 	slices.SortStableFunc(effects, func(a, b catalog.DrainEffect) int {
 		return slices.Index(order, a.Outcome) - slices.Index(order, b.Outcome)
 	})
-	p := catalog.DrainPreview{Datacenter: s.Config.Datacenter, Affected: len(effects)}
 	for _, e := range effects {
 		switch e.Outcome {
 		case catalog.DrainNowhere:
@@ -60,7 +75,6 @@ func (s *Ops) preview(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainPrev
 			p.Services = append(p.Services, e)
 		}
 	}
-	warnings := s.warnings(v, d)
 	s.warnOfVanishing(&warnings, effects)
 	return &rpc.DrainPreviewReply{Preview: p, Warnings: warnings}, nil
 }
@@ -150,10 +164,10 @@ func (s *Ops) predict(ctx context.Context, v *authz.Filter, d *catalog.Drain, e 
 	switch {
 	case healthy && slices.ContainsFunc(c.Used, own):
 		const rounding = 1e-9
-		was, is := targetShares(&before), targetShares(&c)
-		gains := func(t steer.Target) bool { return is[targetName(t)] > was[targetName(t)]+rounding }
+		was, is := answers.TargetShares(&before), answers.TargetShares(&c)
+		gains := func(t steer.Target) bool { return is[answers.TargetName(t)] > was[answers.TargetName(t)]+rounding }
 		keeps := func(t steer.Target) bool { return !gains(t) || own(t) && t.Subset == "" }
-		e.MovesTo = targetNames(v, slices.DeleteFunc(slices.Clone(c.Used), keeps))
+		e.MovesTo = answers.TargetNames(v, slices.DeleteFunc(slices.Clone(c.Used), keeps))
 		switch {
 		case len(e.MovesTo) == 0:
 			e.Outcome = catalog.DrainStays
@@ -163,7 +177,7 @@ func (s *Ops) predict(ctx context.Context, v *authz.Filter, d *catalog.Drain, e 
 			e.Outcome = catalog.DrainMoves
 		}
 	case healthy:
-		e.Outcome, e.MovesTo = catalog.DrainMoves, targetNames(v, c.Used)
+		e.Outcome, e.MovesTo = catalog.DrainMoves, answers.TargetNames(v, c.Used)
 	case slices.ContainsFunc(c.Targets, func(t steer.Target) bool { return t.State == steer.Unknown && !t.Lost }):
 		e.Outcome = catalog.DrainUnknown
 	default:
@@ -192,39 +206,10 @@ func (s *Ops) choose(ctx context.Context, service string, d *catalog.Drain, now 
 			if dc == "" || catalog.EqualFold(dc, s.Config.Datacenter) {
 				return s.drained(d, service, mesh), view.State{}, nil
 			}
-			return s.remoteService(ctx, dc, service, mesh)
+			return answers.Remote(ctx, s.Backend, dc, service, mesh)
 		},
 	}
 	return name.Route(ctx, ctx).Choose(ctx)
-}
-
-// targetShares returns each target's part of the traffic, by targetName.
-func targetShares(c *steer.Choice) map[string]float64 {
-	shares := map[string]float64{}
-	for _, l := range c.Levels {
-		shares[targetName(c.Targets[l.Target])] += l.Share
-	}
-	return shares
-}
-
-func targetName(t steer.Target) string {
-	if t.Subset != "" {
-		return t.Service + " (subset " + t.Subset + ") in " + t.Datacenter
-	}
-	return t.Service + " in " + t.Datacenter
-}
-
-// targetNames returns the distinct names of the targets.
-func targetNames(v *authz.Filter, targets []steer.Target) (names []string) {
-	for _, t := range targets {
-		if !v.QuotesService(t.Service) {
-			t.Service, t.Subset = "a service that the token may not read", ""
-		}
-		if name := targetName(t); !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	return names
 }
 
 // drained returns a local service as agents would see it with drain d in effect. A nil d adds no drain.
@@ -245,19 +230,15 @@ func (s *Ops) drained(d *catalog.Drain, service string, mesh bool) *view.Service
 	return &view.Service{Name: service, Instances: instances, Rules: view.NewRules(withDrain(st.Rules(service)))}
 }
 
-// remoteService looks up a remote datacenter's service in this server's views. An ACL denial is reported as fault.Unavailable,
-// because other agents may have a DNS token that can read the service.
-func (s *Ops) remoteService(ctx context.Context, dc, service string, mesh bool) (*view.Service, view.State, error) {
-	if ctx.Err() != nil {
-		return nil, view.State{}, fault.Unavailable
+// PreviewEnd returns the effect of cancelling a drain.
+func (s *Ops) PreviewEnd(ctx context.Context, by rpc.Target, now *answers.Resolver, id string) (*preview.Effect, error) {
+	if err := s.authorize(ctx, by); err != nil {
+		return nil, err
 	}
-	lookUp := s.Names.Service
-	if mesh {
-		lookUp = s.Names.Endpoints
-	}
-	svc, st, err := lookUp(ctx, dc, service)
-	if errors.Is(err, fault.Denied) {
-		err = fault.Unavailable
-	}
-	return svc, st, err
+	return now.Compare(ctx, answers.Scope{Services: []string{catalog.AllServices}}, func(tx *state.Txn) error {
+		if tx.EndDrain(id) == nil {
+			return fault.Newf(fault.Invalid, `the datacenter has no drain %.80q: "consul drain list" shows the active ones`, id)
+		}
+		return nil
+	})
 }

@@ -51,7 +51,8 @@ func TestDrainPreview(t *testing.T) {
 	}
 	servertest.Do(t, s, rpc.DrainStart, &rpc.DrainRequest{Order: catalog.DrainOrder{Zone: "c", For: time.Hour}})
 	const want = "{dc1 8 4 1 [{last 0 1 nowhere []} {pair 0 1 nowhere []} {sick 0 1 nowhere []} {blue 1 1 nowhere []} " +
-		"{hidden 0 1 unknown []} {canary 0 1 moves [web in dc1]} {standby 0 1 moves [standby in dc2]} {web 1 1 stays []}]}"
+		"{hidden 0 1 unknown []} {canary 0 1 moves [web in dc1]} {standby 0 1 moves [standby in dc2]} {web 1 1 stays []}] " +
+		"1 [subset b of blue]}"
 	if got := fmt.Sprint(servertest.Do(t, s, rpc.DrainPreview, servertest.DrainOfZone("")).Preview); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

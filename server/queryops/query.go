@@ -51,22 +51,8 @@ func (s *Ops) apply(ctx context.Context, in *rpc.QueryApplyRequest) (*rpc.QueryA
 		}
 		q.ID = id
 	}
-	if err := q.Validate(); err != nil {
+	if err := s.admit(ctx, in.Op, q); err != nil {
 		return nil, err
-	}
-	if q.Service.SamenessGroup != "" { // checked here, not in Validate, because earlier releases stored such queries
-		return nil, fault.Newf(fault.Invalid, "Invalid prepared query: sameness-groups are an enterprise-only feature")
-	}
-	if err := q.Compile(); err != nil {
-		return nil, fault.Newf(fault.Invalid, "raft apply failed: failed compiling template: %w", err)
-	}
-	if err := s.checkSession(q); err != nil {
-		return nil, err
-	}
-	if in.Op == rpc.QueryCreate {
-		if err := s.CheckRoom(ctx, "prepared queries", s.Store.State().Queries().Count()); err != nil {
-			return nil, err
-		}
 	}
 	if err := s.Write(ctx, func(ctx context.Context) (uint64, error) {
 		return store.PutQuery(ctx, s.Store, q, in.Op == rpc.QueryUpdate && !backend.Restorable(q.ID, in.Restore))
@@ -81,6 +67,28 @@ func (s *Ops) apply(ctx context.Context, in *rpc.QueryApplyRequest) (*rpc.QueryA
 		return nil, errors.Join(err, gone)
 	}
 	return &rpc.QueryApplyReply{ID: q.ID}, nil
+}
+
+// admit validates a query that is about to be written.
+func (s *Ops) admit(ctx context.Context, op rpc.QueryOp, q *query.Query) error {
+	if err := q.Validate(); err != nil {
+		return err
+	}
+	if q.Service.SamenessGroup != "" { // checked here, not in Validate, because earlier releases stored such queries
+		return fault.Newf(fault.Invalid, "Invalid prepared query: sameness-groups are an enterprise-only feature")
+	}
+	if err := q.Compile(); err != nil {
+		return fault.Newf(fault.Invalid, "raft apply failed: failed compiling template: %w", err)
+	}
+	if err := s.checkSession(q); err != nil {
+		return err
+	}
+	if op == rpc.QueryCreate {
+		if err := s.CheckRoom(ctx, "prepared queries", s.Store.State().Queries().Count()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkSession returns an error if the query's session does not exist, because the query would

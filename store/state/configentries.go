@@ -169,6 +169,9 @@ func (t ConfigWriter) changed(kind, name string, copied bool) error {
 	return nil
 }
 
+// Set returns the entries as the transaction has left them so far.
+func (t ConfigWriter) Set() configentry.Set { return configSet{t} }
+
 // configSet reads the entries within a transaction. It implements configentry.Set.
 type configSet struct{ t ConfigWriter }
 

@@ -101,6 +101,13 @@ func (r ruleReader) addKept(to *ordered) {
 	}
 }
 
+// KeptNames returns all service names that drains keep.
+func (s *State) KeptNames() []string {
+	var names ordered
+	s.ruleReader().addKept(&names)
+	return names.list
+}
+
 // keptNamesChanged updates the feed and the virtual addresses for the services in r.Names. Call it after the drain r has started or
 // ended.
 func (t *Txn) keptNamesChanged(r *drainRow) {

@@ -7,7 +7,6 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
-	"consul.internal/model/changefeed"
 	"consul.internal/model/kv"
 )
 
@@ -44,12 +43,7 @@ func (r Keys) Try(ops []kv.Op, refused kv.Failed) kv.Failed {
 	for _, f := range refused {
 		ops[f.OpIndex] = kv.Op{}
 	}
-	db := r.s.db.Load()
-	copied := &State{feed: func(changefeed.Batch) {}}
-	trial := &database{MemDB: db.Snapshot(), immediate: db.immediate}
-	trial.counts.Store(db.counts.Load())
-	copied.db.Store(trial)
-	tx := copied.Begin(r.s.Index() + 1)
+	tx := r.s.Fork().Begin(r.s.Index() + 1)
 	defer tx.Abort()
 	_, err := Operations{tx}.Apply(ops)
 	failed, _ := errors.AsType[kv.Failed](err)

@@ -1,0 +1,52 @@
+package preview
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/dnszone"
+)
+
+// EvidentRisks returns the risks that c has in any state. They stand in for an Effect that the servers cannot compute.
+func (c *Change) EvidentRisks() []string {
+	switch {
+	case c.Entry != nil:
+		return StaleLimit(c.Entry.Put)
+	case c.Zone != nil && c.Zone.Create && c.Zone.Settings != nil:
+		return Hiding(c.Zone.Name, *c.Zone.Settings)
+	}
+	return nil
+}
+
+// StaleLimit returns the risk of a traffic policy "*" that sets MaxStale, or nil. e may be nil.
+func StaleLimit(e *configentry.Entry) []string {
+	p := configentry.EffectivePolicy("", nil, e)
+	if p == nil || p.MaxStale <= 0 || e.Name != catalog.AllServices {
+		return nil
+	}
+	return []string{fmt.Sprintf(`MaxStale on "*" makes the names of all services fail when an agent has had no servers for %s; `+
+		"set it only for the services that need it", p.MaxStale)}
+}
+
+// Loss returns the risk of a write that deletes more than a third of a zone's records, or nil. A single record is no such risk.
+func Loss(zone string, deleted, records int) []string {
+	if deleted < 2 || 3*deleted <= records {
+		return nil
+	}
+	return []string{fmt.Sprintf("this deletes %d of the %d records of DNS zone %s", deleted, records, dnszone.Display(zone))}
+}
+
+// Hiding returns the risk of a zone that hides a top-level domain, or nil. The domains that are customary in private networks are no
+// such risk.
+func Hiding(zone string, s dnszone.Settings) []string {
+	name := dnszone.Display(zone)
+	private := strings.Fields("consul corp example home internal intranet invalid lan local localdomain private test")
+	if s.FallThrough || strings.Contains(name, ".") || slices.Contains(private, name) {
+		return nil
+	}
+	return []string{fmt.Sprintf("DNS zone %s hides a top-level domain: the agents no longer ask the recursors for any name that "+
+		"ends in .%[1]s", name)}
+}

@@ -1,0 +1,130 @@
+package answers
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"consul.internal/dnsserver/authdns"
+	"consul.internal/internal/fault"
+	"consul.internal/model/dnszone"
+	"consul.internal/model/preview"
+	"consul.internal/store/state"
+)
+
+const (
+	// maxListed limits the names that a result lists, and maxText the characters that describe one answer.
+	maxListed, maxText = 500, 200
+	// remoteWait bounds all lookups in remote datacenters.
+	remoteWait = time.Second
+	// workers is the number of names that are resolved at once.
+	workers = 32
+)
+
+// each calls visit concurrently for the numbers below n, until ctx is done. The context of visit bounds remote lookups.
+func each(ctx context.Context, n int, visit func(context.Context, int)) error {
+	remote, cancel := context.WithTimeout(ctx, remoteWait)
+	defer cancel()
+	var wg sync.WaitGroup
+	for first := range min(n, workers) {
+		wg.Go(func() {
+			for i := first; i < n && ctx.Err() == nil; i += workers {
+				visit(remote, i)
+			}
+		})
+	}
+	wg.Wait()
+	if ctx.Err() != nil {
+		return fault.Newf(fault.Unavailable, "the preview of %d names did not finish in time", n)
+	}
+	return nil
+}
+
+// Compare returns the names of the scope that are answered differently after a change to r's state.
+func (r *Resolver) Compare(ctx context.Context, scope Scope, change func(*state.Txn) error) (*preview.Effect, error) {
+	next, err := r.state.Assume(change)
+	if err != nil {
+		return nil, err
+	}
+	return r.compare(ctx, New(r.b, r.v, next), scope)
+}
+
+// CompareZone returns the names that are answered differently after a DNS zone has become next, which is nil for a deletion.
+// changed lists the sets that were written. The records are those of the given datacenter; "" means the server's.
+func (r *Resolver) CompareZone(ctx context.Context, apex string, next *dnszone.Zone, changed []*dnszone.Set,
+	datacenter string) (*preview.Effect, error) {
+	before, after := New(r.b, r.v, r.state), New(r.b, r.v, r.state)
+	before.datacenter = cmp.Or(datacenter, r.datacenter)
+	after.datacenter, after.zones[apex] = before.datacenter, next
+	if next == nil {
+		delete(after.zones, apex)
+	}
+	scope := Scope{owners: []string{apex}}
+	var subtrees []string
+	if next == nil || r.zones[apex] == nil {
+		subtrees = append(subtrees, apex)
+	}
+	for _, s := range changed {
+		scope.owners = append(scope.owners, s.Name)
+		if s.Type == dnszone.NS || s.Type == dnszone.DNAME {
+			subtrees = append(subtrees, s.Name)
+		}
+	}
+	for _, z := range []*dnszone.Zone{before.zoneOf(apex), after.zoneOf(apex)} {
+		if z == nil || len(subtrees) == 0 {
+			continue
+		}
+		for s := range z.All() {
+			if slices.ContainsFunc(subtrees, func(top string) bool { return dnszone.Within(s.Name, top) }) {
+				scope.owners = append(scope.owners, s.Name)
+			}
+		}
+	}
+	return before.compare(ctx, after, scope)
+}
+
+func (r *Resolver) compare(ctx context.Context, after *Resolver, scope Scope) (*preview.Effect, error) {
+	set := nameSet{}
+	r.collect(set, scope)
+	after.collect(set, scope)
+	names := set.sorted()
+	changes := make([]preview.Name, len(names))
+	err := each(ctx, len(names), func(ctx context.Context, i int) {
+		n := names[i]
+		if n.Kind == authdns.Query && !after.quotes(n) && len(scope.Queries) > 0 {
+			// Whoever may write a query could otherwise probe the instances of a service that the token may not read.
+			return
+		}
+		was, is := r.resolve(ctx, n, maxChain), after.resolve(ctx, n, maxChain)
+		changes[i] = preview.Name{
+			Name: dnszone.Display(n.Owner), Before: shorten(was.text), After: shorten(is.since(&was)), Emptied: is.grade < was.grade,
+		}
+	})
+	e := &preview.Effect{Datacenter: r.datacenter}
+	for _, emptied := range []bool{true, false} {
+		for i, c := range changes {
+			if c.After == "" || c.Emptied != emptied {
+				continue
+			}
+			e.Changed++
+			if len(e.Names) < maxListed && r.quotes(names[i]) && after.quotes(names[i]) {
+				e.Names = append(e.Names, c)
+			}
+		}
+		if emptied {
+			e.Emptied = e.Changed
+		}
+	}
+	return e, err
+}
+
+func shorten(text string) string {
+	if utf8.RuneCountInString(text) > maxText {
+		return fmt.Sprintf("%.*s...", maxText, text)
+	}
+	return text
+}
