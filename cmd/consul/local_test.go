@@ -39,7 +39,7 @@ func TestMaint(t *testing.T) {
 		out, err string
 	}{
 		{nil, 0, "", ""},
-		{[]string{"-enable", "-reason=disk is broken"}, 0, "Node maintenance is now enabled\n", ""},
+		{[]string{"-enable", "-reason=disk is broken"}, 0, "Node maintenance is now enabled\n", "Warning: this leaves "},
 		{[]string{"-enable", "-service=web-1"}, 0, "Service maintenance is now enabled for \"web-1\"\n", ""},
 		{nil, 0, "Node:\n  Name:   n\n  Reason: disk is broken\n\nService:\n  ID:     web-1\n  Reason: " +
 			"Maintenance mode is enabled for this service, but no reason was provided. This is a default message.\n", ""},

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 )
 
 func printPolicy(c *command.Command, p *api.ACLPolicy) func() {
@@ -98,7 +99,12 @@ func policyRead(a *command.App) *command.Command {
 }
 
 func policyDelete(a *command.App) *command.Command {
-	return policyCommand(a, "delete", "Deletes a policy", nil, func(c *command.Command, client *api.Client, id string) error {
+	var gate *dryrun.Gate
+	flags := func(c *command.Command) { gate = dryrun.New(c) }
+	return policyCommand(a, "delete", "Deletes a policy", flags, func(c *command.Command, client *api.Client, id string) error {
+		if proceed, err := checkHolders(c, gate, client, id); !proceed {
+			return err
+		}
 		if _, err := client.ACL().PolicyDelete(id, c.Write()); err != nil {
 			return command.Failure("Error deleting policy %q: %v", id, err)
 		}

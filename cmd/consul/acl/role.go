@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 )
 
 func printRole(c *command.Command, r *api.ACLRole) func() {
@@ -106,7 +107,12 @@ func roleRead(a *command.App) *command.Command {
 }
 
 func roleDelete(a *command.App) *command.Command {
-	return roleCommand(a, "delete", "Deletes a role", nil, func(c *command.Command, client *api.Client, r *api.ACLRole) error {
+	var gate *dryrun.Gate
+	flags := func(c *command.Command) { gate = dryrun.New(c) }
+	return roleCommand(a, "delete", "Deletes a role", flags, func(c *command.Command, client *api.Client, r *api.ACLRole) error {
+		if proceed, err := checkHolders(c, gate, client, r.ID); !proceed {
+			return err
+		}
 		if _, err := client.ACL().RoleDelete(r.ID, c.Write()); err != nil {
 			return command.Failure("Error deleting role %q: %v", r.ID, err)
 		}

@@ -2,10 +2,12 @@ package acl
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 )
 
 // The anonymous token applies to requests without a token. Commands accept its name
@@ -163,7 +165,17 @@ func tokenRead(a *command.App) *command.Command {
 }
 
 func tokenDelete(a *command.App) *command.Command {
-	return tokenCommand(a, "delete", "Deletes a token", nil, func(c *command.Command, client *api.Client, id string) error {
+	var gate *dryrun.Gate
+	flags := func(c *command.Command) { gate = dryrun.New(c) }
+	return tokenCommand(a, "delete", "Deletes a token", flags, func(c *command.Command, client *api.Client, id string) error {
+		if gate.Dry {
+			if _, _, err := client.ACL().TokenRead(id, c.Query()); err != nil {
+				return command.Failure("Error reading token %q: %v", id, err)
+			}
+		}
+		if proceed, err := checkUsers(c, gate, client, "deletes", strings.ToLower(id)); !proceed {
+			return err
+		}
 		if _, err := client.ACL().TokenDelete(id, c.Write()); err != nil {
 			return command.Failure("Error deleting token %q: %v", id, err)
 		}

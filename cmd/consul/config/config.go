@@ -5,8 +5,10 @@ import (
 	"fmt"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/internal/hclconf"
 	"consul.internal/model/configentry"
+	"consul.internal/model/preview"
 )
 
 func configCommand(a *command.App) *command.Command {
@@ -71,6 +73,7 @@ for "-", from standard input.
 	cas := c.Flags.Bool("cas", false, "Write only if the entry was last written at -modify-index.")
 	index := c.Flags.Uint64("modify-index", 0, "Expected ModifyIndex for -cas; 0: write only if the entry does not exist.")
 	c.Requires("modify-index", "cas")
+	gate := dryrun.New(c)
 	c.Do = func(args []string) error {
 		if len(args) != 1 {
 			return command.Failure("Must provide exactly one positional argument to specify the config entry to write")
@@ -85,6 +88,13 @@ for "-", from standard input.
 		}
 		client, err := c.Open()
 		if err != nil {
+			return err
+		}
+		entry := &preview.Entry{Put: e}
+		if *cas {
+			entry.CAS = index
+		}
+		if proceed, err := gate.Check(client.Raw(), preview.Change{Entry: entry}); !proceed {
 			return err
 		}
 		done := false
@@ -197,6 +207,7 @@ Deleting an entry that does not exist is not an error.
 	file := c.Flags.String("filename", "", "File with the definition of the config entry, instead of -kind and -name.")
 	cas := c.Flags.Bool("cas", false, "Delete only if the entry was last written at -modify-index.")
 	index := c.Flags.Uint64("modify-index", 0, "Expected ModifyIndex for -cas.")
+	gate := dryrun.New(c)
 	c.Do = func(args []string) error {
 		if err := command.NoArguments(args); err != nil {
 			return err
@@ -229,6 +240,13 @@ Deleting an entry that does not exist is not an error.
 		}
 		client, err := c.Open()
 		if err != nil {
+			return err
+		}
+		entry := &preview.Entry{Kind: f.kind, Name: f.name}
+		if *cas {
+			entry.CAS = index
+		}
+		if proceed, err := gate.Check(client.Raw(), preview.Change{Entry: entry}); !proceed {
 			return err
 		}
 		done, err := true, error(nil)

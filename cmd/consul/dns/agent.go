@@ -52,7 +52,7 @@ func withAgent(c *command.Command, doing string, least, most int, do func(agent,
 
 // errDeclined ends a command with exit code 1 and no further message. Return it after printing the reason, for example when the
 // user does not confirm.
-var errDeclined = errors.New("not confirmed")
+var errDeclined = command.Exit(1)
 
 // withParameters is a transport that adds query parameters from a request's context to its URL. The official client does not
 // support arbitrary parameters.

@@ -9,9 +9,11 @@ import (
 	"slices"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/internal/hclconf"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/dnszone/zonefile"
+	"consul.internal/model/preview"
 )
 
 // shownLines is the maximum number of diff lines that an import prints before it asks for confirmation.
@@ -60,6 +62,7 @@ It needs dns_zone:write. It creates a zone that does not exist, which needs oper
 		}
 		name := dnszone.Display(f.Zone)
 		showPlan(c, name, plan, index == 0, *dry)
+		dryrun.Warn(c, importRisks(f.Zone, index == 0, have, plan))
 		switch {
 		case len(plan.Differences) == 0:
 			return nil
@@ -83,6 +86,27 @@ It needs dns_zone:write. It creates a zone that does not exist, which needs oper
 		}
 		return err
 	})
+}
+
+// importRisks returns the reasons why an import is a large change. A record whose data is replaced does not count as deleted.
+func importRisks(zone string, create bool, have []*dnszone.Set, plan *zonefile.Plan) []string {
+	if create {
+		return preview.Hiding(zone, dnszone.Settings{})
+	}
+	size := func(s *dnszone.Set) int {
+		if s == nil || s.Generated {
+			return 0
+		}
+		return len(s.Data)
+	}
+	var total, deleted int
+	for _, s := range have {
+		total += size(s)
+	}
+	for _, d := range plan.Differences {
+		deleted += max(0, size(d.Old)-size(d.New))
+	}
+	return preview.Loss(zone, deleted, total)
 }
 
 func readZoneFile(c *command.Command, name, path string, format zonefile.Format) (*zonefile.File, error) {

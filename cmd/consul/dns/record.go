@@ -9,8 +9,10 @@ import (
 	"strings"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/dnszone/zonefile"
+	"consul.internal/model/preview"
 )
 
 // recordsPath is the endpoint for records by name. The agent picks the closest enclosing zone.
@@ -56,9 +58,13 @@ func changeCommand(verb dnszone.Verb, c *command.Command) *command.Command {
 	c.Flags.StringVar(&step.Datacenter, "only-in", "", "The only datacenter that has these records. They replace the general ones there.")
 	cas := c.Flags.String("cas", "",
 		`Write only if the records have this index, which "consul dns record list" shows. 0 means that there must be none.`)
+	gate := dryrun.New(c)
 	return withAgent(c, "changing the records", least, -1, func(a agent, args []string) error {
 		err := cmp.Or(c.RefuseEmpty("only-in", "ttl", "cas"), parseRecord(&step.Record, args), parseNumbers(&step.Record, ttl, *cas))
 		if err != nil {
+			return err
+		}
+		if proceed, err := gate.Check(a.raw, preview.Change{Zone: &preview.Zone{Step: &step}}); !proceed {
 			return err
 		}
 		out, err := a.put(recordsPath, nil, dnszone.Batch{Changes: []dnszone.Step{step}})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/internal/hclconf"
 	"consul.internal/model/dnszone"
 )
@@ -149,7 +150,20 @@ third of the records or has a lower serial. "consul dns zone status" shows its I
 command fails if another transfer is held by now. It needs operator:write.
 
     $ consul dns zone accept corp.example 5c1f09ab`).WithClient(false)
+	gate := dryrun.NeverAsking(c)
 	return withAgent(c, "accepting the transfer", 2, 2, func(a agent, args []string) error {
+		if gate.Dry {
+			z, err := a.describe(args[0])
+			if err != nil {
+				return err
+			}
+			held := z.Copy.Held
+			if held.ID == "" || held.ID != args[1] {
+				return fmt.Errorf(`no transfer with the ID %q is held: see "consul dns zone status %s"`, args[1], z.Name)
+			}
+			c.Say("The transfer from %s has the serial %d, and would delete %d of %s.", held.From, held.Serial, held.Deletes, records(z.Records))
+			return gate.End()
+		}
 		z, err := a.changeSource(args[0], "/accept", url.Values{"id": {args[1]}})
 		if err == nil {
 			c.Say("The transfer was accepted. DNS zone %s has %s with the serial %d.", z.Name, records(z.Records), z.Serial)

@@ -6,11 +6,14 @@ import (
 	"flag"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/preview"
 )
 
 // settingFlags registers the flags for a zone's settings. The returned function applies the flags that were given, and reports
@@ -63,6 +66,7 @@ the first transfer. If that fails, the zone stays, and the exit code is 1.
 
     $ consul dns zone create -primary=10.0.0.5 -key-file=xfer.key corp.example`).WithClient(false)
 	apply, source := settingFlags(c), sourceFlags(c)
+	gate := dryrun.New(c)
 	return withAgent(c, "creating the DNS zone", 1, 1, func(a agent, args []string) error {
 		zone, err := parseZone(args[0])
 		if err != nil {
@@ -78,20 +82,30 @@ the first transfer. If that fails, the zone stays, and the exit code is 1.
 		if err != nil {
 			return err
 		}
-		out, err := a.put(zonePath(zone), ifIndex(0), body)
 		var old dnszone.Description
+		keep := func() error {
+			if (given || source.given()) && !body.Means(old.Settings) {
+				return fmt.Errorf(`%s exists already, with other settings: change them with "consul dns zone update"`, old.Name)
+			}
+			c.Say("DNS zone %s exists already. Nothing was changed.", old.Name)
+			return nil
+		}
+		if gate.Dry && a.get(zonePath(zone), nil, &old) == nil {
+			return keep()
+		}
+		change := &preview.Zone{Name: zone, Create: true, Settings: &body.Settings}
+		if proceed, err := gate.Check(a.raw, preview.Change{Zone: change}); !proceed {
+			return err
+		}
+		out, err := a.put(zonePath(zone), ifIndex(0), body)
 		switch {
 		case err == nil:
 			c.Say("DNS zone %s was created.", dnszone.Display(zone))
 			return a.reportCopy(out.Zone)
 		case statusOf(err) != http.StatusConflict || a.get(zonePath(zone), nil, &old) != nil:
 			return err
-		case (given || source.given()) && !body.Means(old.Settings):
-			return fmt.Errorf(`%s exists already, with other settings: change them with "consul dns zone update"`, old.Name)
-		default:
-			c.Say("DNS zone %s exists already. Nothing was changed.", old.Name)
 		}
-		return nil
+		return keep()
 	})
 }
 
@@ -103,6 +117,7 @@ a setting. It needs operator:write, and dns_zone:read for the zone.
     $ consul dns zone update -allow-transfer=10.0.0.53 -notify=10.0.0.53 corp.example
     $ consul dns zone update -fall-through=false -notify= corp.example`).WithClient(false)
 	apply, source := settingFlags(c), sourceFlags(c)
+	gate := dryrun.New(c)
 	return withAgent(c, "updating the DNS zone", 1, 1, func(a agent, args []string) error {
 		if !apply(new(dnszone.Settings)) && !source.given() {
 			return errors.New("no setting is given: \"consul dns zone update -help\" lists them")
@@ -114,6 +129,9 @@ a setting. It needs operator:write, and dns_zone:read for the zone.
 		apply(&z.Settings)
 		body, err := source.body(z.Settings)
 		if err != nil {
+			return err
+		}
+		if proceed, err := gate.Check(a.raw, preview.Change{Zone: &preview.Zone{Name: z.Name, Settings: &body.Settings}}); !proceed {
 			return err
 		}
 		out, err := a.put(zonePath(z.Name), ifIndex(z.ModifyIndex), body)
@@ -170,33 +188,37 @@ func zoneListCommand(a *command.App) *command.Command {
 
 func zoneDeleteCommand(a *command.App) *command.Command {
 	c := a.New("consul dns zone delete [options] ZONE", "Deletes a DNS zone with its records",
-		`Deletes a DNS zone with all its records. Its names then go to the recursors. The command
-asks first if the zone has records. It needs operator:write.`).WithClient(false)
-	yes := c.Flags.Bool("yes", false, "Do not ask.")
+		`Deletes a DNS zone with its records and TSIG keys. Its names then go to the recursors. The
+command asks first if the zone has records. It needs operator:write.`).WithClient(false)
+	gate := dryrun.New(c)
 	return withAgent(c, "deleting the DNS zone", 1, 1, func(a agent, args []string) error {
 		zone, err := parseZone(args[0])
 		if err != nil {
 			return err
 		}
-		if *yes {
-			err = a.delete(zonePath(zone), nil)
-		} else {
-			err = a.deleteIfConfirmed(zone)
+		var z dnszone.Description
+		var cas url.Values
+		if !gate.Yes && !gate.Dry {
+			if z, err = a.describe(zone); err != nil {
+				return err
+			}
+			cas = ifIndex(z.ModifyIndex)
 		}
-		if err == nil {
+		risks, err := gate.Preview(a.raw, c.Write(), preview.Change{Zone: &preview.Zone{Name: zone, Delete: true}})
+		if err != nil {
+			return err
+		}
+		if z.Records > 0 { // this question is also put to a script
+			dryrun.Warn(c, risks)
+			if !c.Confirm(fmt.Sprintf("Delete DNS zone %s with its %s?", z.Name, records(z.Records))) {
+				return errDeclined
+			}
+		} else if proceed, err := gate.Pass(risks); !proceed {
+			return err
+		}
+		if err = a.delete(zonePath(zone), cas); err == nil {
 			c.Say("DNS zone %s was deleted.", dnszone.Display(zone))
 		}
 		return err
 	})
-}
-
-func (a agent) deleteIfConfirmed(zone string) error {
-	z, err := a.describe(zone)
-	if err != nil {
-		return err
-	}
-	if z.Records > 0 && !a.c.Confirm(fmt.Sprintf("Delete DNS zone %s with its %s?", z.Name, records(z.Records))) {
-		return errDeclined
-	}
-	return a.delete(zonePath(zone), ifIndex(z.ModifyIndex))
 }

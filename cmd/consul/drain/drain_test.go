@@ -11,9 +11,10 @@ import (
 
 	"consul.internal/cmd/consul/commandtest"
 	"consul.internal/internal/warning"
+	"consul.internal/model/preview"
 )
 
-const preview = `{"Datacenter":"dc1","Affected":5,"Nowhere":1,"Services":[{"Service":"db","Loses":1,"Outcome":"nowhere"},
+const previewed = `{"Datacenter":"dc1","Affected":5,"Nowhere":1,"Services":[{"Service":"db","Loses":1,"Outcome":"nowhere"},
 	{"Service":"api","Loses":2,"Outcome":"moves","MovesTo":["api in dc2"]},{"Service":"w\u001beb","Keeps":2,"Loses":1,"Outcome":"stays"},
 	{"Service":"app","Keeps":1,"Loses":1,"Outcome":"partly","MovesTo":["app in dc2"]}]}`
 
@@ -26,12 +27,12 @@ func agent(t *testing.T) (written func() string) {
 		dc := r.URL.Query().Get("dc")
 		var body order
 		_ = json.NewDecoder(r.Body).Decode(&body)
-		if r.Method != http.MethodGet && !body.DryRun {
+		if r.Method != http.MethodGet && !body.DryRun && r.URL.Path != preview.Path {
 			mu.Lock()
 			defer mu.Unlock()
 			writes = append(writes, fmt.Sprintf("%s %s %v %s", r.Method, r.URL.RequestURI(), body.DrainOrder, body.For))
 		}
-		if r.Method == http.MethodPut {
+		if r.URL.Path == "/v1/drain" {
 			w.Header().Set(warning.Header, "careful")
 		}
 		switch {
@@ -44,7 +45,7 @@ func agent(t *testing.T) (written func() string) {
 		case r.URL.Path == "/v1/drains":
 			fmt.Fprintf(w, `[{"ID":"ab%s","Zone":"b","Reason":"a\u001bb","Until":"2001-01-01T02:00:00+02:00"}]`, dc[2:]+"0")
 		case body.DryRun:
-			fmt.Fprint(w, preview)
+			fmt.Fprint(w, previewed)
 		default:
 			fmt.Fprint(w, `{"ID":"ab10","Until":"2001-01-01T00:00:00Z"}`)
 		}
@@ -91,9 +92,9 @@ ab20  dc2         zone b  2001-01-01T00:00:00Z  0s    a\u001bb
 func TestWhatIsWritten(t *testing.T) {
 	written := agent(t)
 	for _, tt := range []struct{ line, want, refusal string }{
-		{"-datacenter=dc2 -for=1h", "PUT /v1/drain?dc=dc2 { map[] true   0s} 1h0m0s", ""},
+		{"-datacenter=dc2 -for=1h", "PUT /v1/drain?dc=dc2 { map[]  true   0s} 1h0m0s", ""},
 		{"-datacenter=dc2 -node-meta=a=1 -node-meta=b=2 -service=web -reason=r -for=1h",
-			"PUT /v1/drain?dc=dc2 { map[a:1 b:2] false web r 0s} 1h0m0s", ""},
+			"PUT /v1/drain?dc=dc2 { map[a:1 b:2]  false web r 0s} 1h0m0s", ""},
 		{"-zone=b -for=1h -dry-run", "", ""},
 		{"-for=1h", "", "nothing is selected"},
 		{"-service=web -for=1h", "", "nothing is selected"},
@@ -106,11 +107,11 @@ func TestWhatIsWritten(t *testing.T) {
 		{"-zone=a -zone=b -for=1h", "", "-zone is given 2 times"},
 		{"-zone=a -service=web -service=db -for=1h", "", "-service is given 2 times"},
 		{"-datacenter=dc1 -datacenter=dc2 -for=1h", "", "-datacenter is given 2 times"},
-		{"cancel -datacenter=DC1 a", "DELETE /v1/drain/ab10?dc=dc1 { map[] false   0s} ", ""},
+		{"cancel -datacenter=DC1 a", "DELETE /v1/drain/ab10?dc=dc1 { map[]  false   0s} ", ""},
 		{"-zone=b -for=73h", "", "the limit is 72h"},
 		{"-datacenter=old -for=1h", "", "upgrade all servers first"},
-		{"cancel AB2", "DELETE /v1/drain/ab20?dc=dc2 { map[] false   0s} ", ""},
-		{"cancel -datacenter=dc1 a", "DELETE /v1/drain/ab10?dc=dc1 { map[] false   0s} ", ""},
+		{"cancel AB2", "DELETE /v1/drain/ab20?dc=dc2 { map[]  false   0s} ", ""},
+		{"cancel -datacenter=dc1 a", "DELETE /v1/drain/ab10?dc=dc1 { map[]  false   0s} ", ""},
 		{"cancel ab", "", "several IDs"},
 		{"cancel c", "", "no active drain"},
 	} {

@@ -15,7 +15,9 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/model/catalog"
+	"consul.internal/model/preview"
 )
 
 // listWait is the timeout for reading a datacenter's drains.
@@ -113,6 +115,7 @@ func cancelCommand(a *command.App) *command.Command {
 		`Ends a drain, so that its instances return to the answers. The beginning of the ID is
 enough if it is unique. It needs operator:write.`).WithClient(true)
 	c.Flags.Lookup("datacenter").Usage = "Datacenter of the drain. Default: all are searched."
+	gate := dryrun.New(c)
 	c.Do = func(args []string) error {
 		if len(args) != 1 || args[0] == "" {
 			return c.UsageError("The ID of one drain must be specified.")
@@ -121,15 +124,16 @@ enough if it is unique. It needs operator:write.`).WithClient(true)
 		if err != nil {
 			return err
 		}
-		if err := cancel(c, client, args[0]); err != nil {
-			return command.Failure("Error cancelling drain %s: %s", args[0], err)
+		err = cancel(c, gate, client, args[0])
+		if err == nil || errors.Is(err, command.Exit(1)) {
+			return err
 		}
-		return nil
+		return command.Failure("Error cancelling drain %s: %s", args[0], err)
 	}
 	return c
 }
 
-func cancel(c *command.Command, client *api.Client, prefix string) error {
+func cancel(c *command.Command, gate *dryrun.Gate, client *api.Client, prefix string) error {
 	all, _, err := readAll(c, client)
 	if err != nil {
 		return err
@@ -142,6 +146,13 @@ func cancel(c *command.Command, client *api.Client, prefix string) error {
 		return errors.New("several IDs begin like this; give more of the ID, or -datacenter")
 	}
 	d := all[0]
+	risks, err := gate.Preview(client.Raw(), &api.WriteOptions{Datacenter: d.Datacenter}, preview.Change{EndDrain: d.ID})
+	if err != nil {
+		return err
+	}
+	if proceed, err := gate.Pass(risks); !proceed {
+		return err
+	}
 	if _, err := client.Raw().Delete("/v1/drain/"+url.PathEscape(d.ID), &api.QueryOptions{Datacenter: d.Datacenter}); err != nil {
 		return err
 	}

@@ -21,6 +21,12 @@ type order struct {
 	DryRun bool
 }
 
+// result is the output of -format=json. A dry run has no Drain.
+type result struct {
+	Preview catalog.DrainPreview
+	Drain   *catalog.Drain `json:",omitempty"`
+}
+
 func startCommand(a *command.App) *command.Command {
 	c := a.New("consul drain [options]", "Takes a zone, nodes or a datacenter out of the answers",
 		`Takes instances out of DNS, prepared queries and the mesh for a limited time. The health
@@ -33,19 +39,24 @@ with nowhere to go is still answered with its drained instances.
     $ consul drain -datacenter=dc2 -node-meta=rack=7 -for=30m
     $ consul drain -datacenter=dc2 -service=web -for=1h -dry-run`).WithClient(false)
 	var o catalog.DrainOrder
-	var zone, dc, service, lasts once
+	var zone, node, dc, service, lasts once
 	c.Flags.Var(&zone, "zone", "Drain the instances in this zone.")
+	c.Flags.Var(&node, "node", "Drain the instances on this node.")
 	c.Flags.Var((*command.Map)(&o.NodeMeta), "node-meta",
 		"Drain the nodes with this metadata, as key=value. If it is repeated, a node must have all pairs.")
 	c.Flags.Var(&dc, "datacenter",
-		"Datacenter of -zone and -node-meta, by default the agent's. Without those flags, all of this datacenter is drained.")
+		"Datacenter of -zone, -node and -node-meta, by default the agent's. Without those flags, all of this datacenter is drained.")
 	c.Flags.Var(&service, "service", "Drain only this service.")
 	c.Flags.Var(&lasts, "for", "How long the drain lasts, at most 72h. Required.")
 	c.Flags.StringVar(&o.Reason, "reason", "", "Text that \"consul drain list\" shows.")
 	dry := c.Flags.Bool("dry-run", false, "Show the effects and start nothing.")
+	yes := c.Flags.Bool("yes", false, "Do not ask before a drain that takes no instance out.")
+	asJSON := c.JSONFormat()
+	c.Exclusive("node", "zone")
+	c.Exclusive("node", "node-meta")
 	return c.DoWithClient(func(client *api.Client) error {
-		o.Zone, o.Service = zone.text, service.text
-		o.WholeDatacenter = o.Zone == "" && len(o.NodeMeta) == 0
+		o.Zone, o.Node, o.Service = zone.text, node.text, service.text
+		o.WholeDatacenter = o.Zone == "" && o.Node == "" && len(o.NodeMeta) == 0
 		if err := check(c, &o, dc.text, lasts.text); err != nil {
 			return command.Failure("Error! %s", err)
 		}
@@ -54,15 +65,26 @@ with nowhere to go is still answered with its drained instances.
 		if _, err := client.Raw().Write("/v1/drain", body, &preview, &api.WriteOptions{Datacenter: dc.text}); err != nil {
 			return command.Failure("Error starting the drain: %s", explained(err))
 		}
-		showPreview(c, o.At(time.Now()), &preview)
-		if *dry {
+		if !*asJSON {
+			showPreview(c, o.At(time.Now()), &preview)
+		}
+		warnOfStranded(c, &preview)
+		switch {
+		case *dry && *asJSON:
+			return c.JSON(result{Preview: preview}, "    ")
+		case *dry:
 			c.Say("This was a dry run. No drain was started.")
 			return nil
+		case preview.Affected == 0 && !*yes && c.Interactive() && !c.Confirm("The drain takes no healthy instance out. Start it anyway?"):
+			return command.Exit(1)
 		}
 		body.DryRun = false
 		var d catalog.Drain
 		if _, err := client.Raw().Write("/v1/drain", body, &d, &api.WriteOptions{Datacenter: dc.text}); err != nil {
 			return command.Failure("Error starting the drain: %s", err)
+		}
+		if *asJSON {
+			return c.JSON(result{preview, &d}, "    ")
 		}
 		c.Say("Drain %s has started, and ends at %s.", d.ID, d.Until.UTC().Format(time.RFC3339))
 		return nil
@@ -94,16 +116,16 @@ func (o *once) Set(text string) error {
 
 // check validates the flags and sets o.For. Draining a whole datacenter requires an explicit -datacenter flag.
 func check(c *command.Command, o *catalog.DrainOrder, dc, lasts string) (err error) {
-	if err := c.RefuseEmpty("zone", "datacenter", "service"); err != nil {
+	if err := c.RefuseEmpty("zone", "node", "datacenter", "service"); err != nil {
 		return err
 	}
-	for _, name := range []string{"zone", "datacenter", "service", "for"} {
+	for _, name := range []string{"zone", "node", "datacenter", "service", "for"} {
 		if v, ok := c.Flags.Lookup(name).Value.(*once); ok && v.given > 1 {
 			return fmt.Errorf("-%s is given %d times, but a drain has only one: start a drain for each", name, v.given)
 		}
 	}
 	if o.WholeDatacenter && dc == "" {
-		return errors.New("nothing is selected: give -zone, -node-meta, or -datacenter for a whole datacenter")
+		return errors.New("nothing is selected: give -zone, -node, -node-meta, or -datacenter for a whole datacenter")
 	}
 	if lasts == "" {
 		return errors.New("-for is missing: a drain must end, so give a duration such as -for=2h")
@@ -131,6 +153,15 @@ func showPreview(c *command.Command, d *catalog.Drain, p *catalog.DrainPreview) 
 	}
 	if p.Unknown > 0 {
 		c.Say("Unknown: %s, whose targets could not be looked up. \"consul explain\" shows them.", services(p.Unknown))
+	}
+}
+
+func warnOfStranded(c *command.Command, p *catalog.DrainPreview) {
+	for _, name := range p.StrandedNames {
+		c.Fail("Warning: %s has only drained instances", name)
+	}
+	if more := p.Stranded - len(p.StrandedNames); more > 0 {
+		c.Fail("Warning: further names have only drained instances, but the list is limited or the token may not read them: %d", more)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/internal/hclconf"
 	"consul.internal/model/intention"
 )
@@ -27,6 +28,7 @@ for all services. With -file the arguments are JSON files with one intention eac
 	c.Flags.Var(&meta, "meta", "Metadata of the intention, as key=value. May be repeated.")
 	c.Exclusive("allow", "deny")
 	c.Exclusive("file", "deny")
+	gate := dryrun.NeverAsking(c)
 	c.Do = func(args []string) error {
 		var all []*api.Intention
 		var err error
@@ -41,6 +43,9 @@ for all services. With -file the arguments are JSON files with one intention eac
 		client, err := c.Open()
 		if err != nil {
 			return err
+		}
+		if gate.Dry {
+			return previewCreation(c, gate, client, all, *replace)
 		}
 		for _, i := range all {
 			if err := create(c, client.Connect(), i, *replace); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 )
 
 func Commands() command.Set {
@@ -97,10 +98,14 @@ func sourceOf(i *api.Intention) string {
 func deleteCommand(a *command.App) *command.Command {
 	c := a.New("consul intention delete [options] SRC DST", "Deletes an intention",
 		`Deletes the intention with this source and destination. A single argument is an ID.`).WithClient(true)
+	gate := dryrun.NeverAsking(c)
 	c.Do = func(args []string) error {
 		client, err := openForOne(c, args)
 		if err != nil {
 			return err
+		}
+		if gate.Dry {
+			return previewDeletion(gate, client, args)
 		}
 		if len(args) == 1 {
 			//lint:ignore SA1019 only the older endpoints have IDs

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/model/configentry"
 	"consul.internal/model/intention"
 )
@@ -26,6 +27,8 @@ The token needs intentions:write for DST. Without arguments the command lists th
 	length := c.Flags.Duration("for", 0, "Start a trial that ends after this time, at most 168h. It replaces a running one.")
 	end := c.Flags.Bool("end", false, "End the trial now.")
 	c.Exclusive("for", "end", "format")
+	gate := dryrun.NeverAsking(c)
+	c.Requires("dry-run", "for", "end")
 	c.Do = func(args []string) error {
 		changes := *end || *length != 0
 		if changes && len(args) != 1 || !changes && len(args) != 0 {
@@ -37,6 +40,14 @@ The token needs intentions:write for DST. Without arguments the command lists th
 		}
 		if !changes {
 			return listTrials(c, client)
+		}
+		switch {
+		case gate.Dry && *end:
+			c.Say("The intentions of %s would be enforced.", args[0])
+			return gate.End()
+		case gate.Dry:
+			c.Say("Denied connections to %s would be let through for %s.", args[0], *length)
+			return gate.End()
 		}
 		var trial intention.Trial
 		if *end {

@@ -13,8 +13,10 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/internal/hclconf"
 	"consul.internal/model/catalog"
+	"consul.internal/model/preview"
 	"consul.internal/model/query"
 )
 
@@ -38,10 +40,11 @@ func queryAction(c *command.Command, n int, doing string, do func(*api.Client, [
 		if err != nil {
 			return err
 		}
-		if err := do(client, args); err != nil {
-			return command.Failure("Error %s: %s", doing, err)
+		err = do(client, args)
+		if err == nil || errors.Is(err, command.Exit(1)) {
+			return err
 		}
-		return nil
+		return command.Failure("Error %s: %s", doing, err)
 	}
 	return c
 }
@@ -52,12 +55,16 @@ func queryCreateCommand(a *command.App) *command.Command {
 or, for "-", from standard input.
 
     $ echo '{"Name": "web", "Service": {"Service": "web"}}' | consul query create -`)
+	gate := dryrun.New(c)
 	return queryAction(c, 1, "creating the query", func(client *api.Client, args []string) error {
 		def, err := loadQuery(c, args[0])
 		if err != nil {
 			return err
 		}
 		def.ID = "" // the input may come from "query read", which prints an ID
+		if proceed, err := checkWrite(gate, client, def); !proceed {
+			return err
+		}
 		id, _, err := client.PreparedQuery().Create(def, c.Write())
 		if err == nil {
 			c.Say("%s", id)
@@ -70,6 +77,7 @@ func queryUpdateCommand(a *command.App) *command.Command {
 	c := a.New("consul query update [options] NAME_OR_ID FILE", "Replaces a prepared query",
 		"Replaces the whole definition of a prepared query; FILE is as for create. "+
 			"The query\nkeeps its ID, and its name unless the definition has one.")
+	gate := dryrun.New(c)
 	return queryAction(c, 2, "updating the query", func(client *api.Client, args []string) error {
 		def, err := loadQuery(c, args[1])
 		if err != nil {
@@ -80,6 +88,9 @@ func queryUpdateCommand(a *command.App) *command.Command {
 			return err
 		}
 		def.ID, def.Name = old.ID, cmp.Or(def.Name, old.Name)
+		if proceed, err := checkWrite(gate, client, def); !proceed {
+			return err
+		}
 		if _, err = client.PreparedQuery().Update(def, c.Write()); err == nil {
 			c.Say("Updated query %s", args[0])
 		}
@@ -89,9 +100,13 @@ func queryUpdateCommand(a *command.App) *command.Command {
 
 func queryDeleteCommand(a *command.App) *command.Command {
 	c := a.New("consul query delete [options] NAME_OR_ID", "Deletes a prepared query", "Deletes a prepared query.")
+	gate := dryrun.New(c)
 	return queryAction(c, 1, "deleting the query", func(client *api.Client, args []string) error {
 		q, err := findQuery(c, client, args[0])
 		if err != nil {
+			return err
+		}
+		if proceed, err := gate.Check(client.Raw(), preview.Change{Query: &preview.Query{ID: q.ID}}); !proceed {
 			return err
 		}
 		if _, err = client.PreparedQuery().Delete(q.ID, c.Write()); err == nil {
@@ -161,6 +176,15 @@ func queryExecuteCommand(a *command.App) *command.Command {
 		}
 		return nil
 	})
+}
+
+// checkWrite is dryrun.Gate.Check for the creation or update of a query.
+func checkWrite(gate *dryrun.Gate, client *api.Client, def *api.PreparedQueryDefinition) (proceed bool, err error) {
+	change := &preview.Query{ID: def.ID}
+	if err := dryrun.Convert(def, &change.Put); err != nil {
+		return false, err
+	}
+	return gate.Check(client.Raw(), preview.Change{Query: change})
 }
 
 // findQuery returns the query with exactly this name or ID. Templates are not matched by prefix, so

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 	"consul.internal/model/extcheck"
@@ -30,7 +31,7 @@ type externalRegistration struct {
 }
 
 // registerExternal registers the services defined in files directly in the catalog. It validates all files before the first write.
-func registerExternal(c *command.Command, files []string, probe bool) error {
+func registerExternal(c *command.Command, gate *dryrun.Gate, files []string, probe bool) error {
 	set, err := fileServices(files)
 	if err != nil {
 		return err
@@ -44,6 +45,12 @@ func registerExternal(c *command.Command, files []string, probe bool) error {
 		if all[i], err = externalOf(&set.Services[i], probe); err != nil {
 			return command.Failure("Error: service %q: %s", set.Services[i].Name, err)
 		}
+	}
+	if gate.Dry {
+		for _, r := range all {
+			c.Say("Would register service: %s", r.Service.Name)
+		}
+		return gate.End()
 	}
 	client, err := c.Open()
 	if err != nil {

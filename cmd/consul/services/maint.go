@@ -8,6 +8,8 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
+	"consul.internal/model/preview"
 )
 
 // Check IDs that mark maintenance.
@@ -30,6 +32,8 @@ after a restart. With neither -enable nor -disable, lists what is in maintenance
 	c.Exclusive("format", "disable")
 	reason := c.Flags.String("reason", "", "Reason, which appears in the notes of the maintenance check. Only with -enable.")
 	service := c.Flags.String("service", "", "ID of a service of this agent, instead of the node.")
+	gate := dryrun.New(c)
+	c.Requires("dry-run", "enable", "disable")
 	c.Do = func(args []string) error {
 		if err := command.NoArguments(args); err != nil {
 			return err
@@ -48,6 +52,10 @@ after a restart. With neither -enable nor -disable, lists what is in maintenance
 		}
 		if !*enable && !*disable {
 			return listMaintenance(c, client)
+		}
+		change := &preview.Maintenance{Instance: preview.Instance{ServiceID: *service}, Enable: *enable}
+		if proceed, err := gate.Check(client.Raw(), preview.Change{Maintenance: change}); !proceed {
+			return err
 		}
 		return setMaintenance(c, client, *enable, *service, *reason)
 	}

@@ -12,8 +12,10 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/configs"
 	"consul.internal/model/definition"
+	"consul.internal/model/preview"
 )
 
 func servicesCommand(a *command.App) *command.Command {
@@ -54,17 +56,24 @@ func servicesRegisterCommand(a *command.App) *command.Command {
 		"Agents with external_checks.enabled run their checks.")
 	probe := c.Flags.Bool("probe", false, "With -external: also have the service's address pinged.")
 	c.Requires("probe", "external")
+	gate := dryrun.NeverAsking(c)
 	c.Do = func(args []string) error {
 		switch {
 		case *external && (f.any() || len(args) == 0):
 			return command.Failure("-external takes its services from files: name at least one, " +
 				"and leave out the flags that describe a service.")
 		case *external:
-			return registerExternal(c, args, *probe)
+			return registerExternal(c, gate, args, *probe)
 		}
 		services, err := f.registrations(args)
 		if err != nil {
 			return err
+		}
+		if gate.Dry {
+			for _, s := range services {
+				c.Say("Would register service: %s", s.Name)
+			}
+			return gate.End()
 		}
 		client, err := c.Open()
 		if err != nil {
@@ -163,6 +172,7 @@ func servicesDeregisterCommand(a *command.App) *command.Command {
 		"Deregisters the service with the given ID, or the services in definition files, from the\nagent.").WithClient(false)
 	id := c.Flags.String("id", "", "ID of the service.")
 	external := c.Flags.Bool("external", false, "Deregister services that were registered with -external, and their nodes.")
+	gate := dryrun.New(c)
 	c.Do = func(args []string) error {
 		type target struct{ id, name string }
 		var targets []target
@@ -184,6 +194,16 @@ func servicesDeregisterCommand(a *command.App) *command.Command {
 		}
 		client, err := c.Open()
 		if err != nil {
+			return err
+		}
+		instances := make([]preview.Instance, len(targets))
+		for i, t := range targets {
+			instances[i].ServiceID = t.id
+			if *external {
+				instances[i].Node = externalNode(t.id)
+			}
+		}
+		if proceed, err := gate.Check(client.Raw(), preview.Change{Deregister: instances}); !proceed {
 			return err
 		}
 		deregister := client.Agent().ServiceDeregister

@@ -11,6 +11,7 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/migrate/clustercopy"
 	"consul.internal/internal/snapfile"
+	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 )
 
@@ -41,14 +42,20 @@ FILE may also be the state.bin of an unpacked snapshot, with meta.json beside it
 		if *details {
 			keys = &snapfile.Keys{Depth: *depth, Prefix: *prefix}
 		}
-		in, err := snapfile.Inspect(f, keys)
+		found := needs{}
+		in, err := snapfile.Inspect(f, keys, found.add)
 		if err != nil {
 			return command.Failure("Error reading snapshot: %s", err)
 		}
+		oldest := found.oldest(capability.Level(in.Level))
 		if strings.EqualFold(*format, "json") {
-			return c.JSON(in, "   ")
+			return c.JSON(struct {
+				*snapfile.Inspection
+				OldestRelease oldestRelease
+			}{in, oldest}, "   ")
 		}
 		printInspection(c, in, *details)
+		c.Fail("\n%s", oldest) // scripts parse standard output
 		return nil
 	}
 	return c

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/internal/snapfile"
 )
 
@@ -94,7 +95,7 @@ func (r *restorer) restore(f io.ReadSeeker, interactive bool) error {
 		}
 		f = bytes.NewReader(content)
 	}
-	archive, err := snapfile.Summarize(f)
+	archive, err := readContents(f)
 	if err != nil {
 		return err
 	}
@@ -104,12 +105,14 @@ func (r *restorer) restore(f io.ReadSeeker, interactive bool) error {
 		return presentErr
 	case r.dryRun:
 		printComparison(r.App, archive, present)
+		dryrun.Warn(r.Command, r.sideEffects(archive, present))
 		r.Say("Dry run: nothing was changed")
 		return nil
 	case presentErr != nil: // continue: the restore may be what fixes the cluster
 		r.Fail("Warning: could not read the cluster's present state to compare it with the archive: %s", presentErr)
 	default:
 		printComparison(&command.App{Out: r.Err}, archive, present)
+		dryrun.Warn(r.Command, r.sideEffects(archive, present))
 	}
 	if interactive && !r.yes && !r.Confirm("Replace all data of the datacenter by those of the archive?") {
 		return errDeclined
@@ -147,12 +150,12 @@ func (r *restorer) backUp(err error, interactive bool) error {
 }
 
 // summarizePresent counts the records in the leader's state.
-func (r *restorer) summarizePresent() (snapfile.Summary, error) {
+func (r *restorer) summarizePresent() (contents, error) {
 	content, _, err := r.agent.Snapshot().Save(nil) // the client already applies -datacenter
 	if err != nil {
-		return snapfile.Summary{}, err
+		return contents{}, err
 	}
-	s, err := snapfile.Summarize(content)
+	s, err := readContents(content)
 	return s, errors.Join(err, content.Close())
 }
 
@@ -174,7 +177,7 @@ func (r *restorer) savePresent() error {
 	return nil
 }
 
-func printComparison(a *command.App, archive, present snapfile.Summary) {
+func printComparison(a *command.App, archive, present contents) {
 	rows := [][]string{{"Data", "Archive", "Present"}, {"Index", fmt.Sprint(archive.Index), fmt.Sprint(present.Index)}}
 	for _, t := range []struct{ table, title string }{
 		{"nodes", "Nodes"}, {"services", "Service instances"}, {"checks", "Checks"}, {"keys", "Keys"}, {"sessions", "Sessions"},

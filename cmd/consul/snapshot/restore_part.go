@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/cmd/consul/migrate"
 	"consul.internal/cmd/consul/migrate/clustercopy"
 )
@@ -80,6 +81,9 @@ func (r *restorer) restorePart(f io.Reader, kinds []clustercopy.Kind, cfg *api.C
 	blocked, writes, skipped := display.Show(plans), 0, 0
 	for _, p := range plans {
 		writes, skipped = writes+display.Writes(p), skipped+p.Count(clustercopy.Skip)
+		if r.prune && p.Kind.Name == "tokens" {
+			dryrun.Warn(r.Command, r.tokenRisks(p.ExtraIDs()))
+		}
 	}
 	switch {
 	case r.dryRun:

@@ -12,6 +12,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/snapfile"
+	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/kv"
@@ -24,16 +25,18 @@ type Archive struct {
 	Index     uint64
 	ClusterID string
 
-	origin  string                      // ID of the cluster that created the data, if it was since restored into another cluster
-	missing promotion.Kinds             // the kinds that a secondary datacenter had never replicated from its primary
-	entries map[string][]*entry         // keyed by kind name
-	held    map[*entry]string           // entries that a restore must not write, replace or delete, with the reason
-	zones   map[string][]*dnszone.Patch // the parts of each DNS zone
+	origin  string                        // ID of the cluster that created the data, if it was since restored into another cluster
+	missing promotion.Kinds               // the kinds that a secondary datacenter had never replicated from its primary
+	entries map[string][]*entry           // keyed by kind name
+	held    map[*entry]string             // entries that a restore must not write, replace or delete, with the reason
+	zones   map[string][]*dnszone.Patch   // the parts of each DNS zone
+	nodes   map[string]*catalog.Inventory // keyed by folded name
 }
 
 // ReadArchive verifies and reads a snapshot. It keeps the keys for which wanted is true.
 func ReadArchive(r io.Reader, wanted func(key string) bool) (*Archive, error) {
 	a := &Archive{entries: map[string][]*entry{}, held: map[*entry]string{}, zones: map[string][]*dnszone.Patch{}}
+	a.nodes = map[string]*catalog.Inventory{}
 	meta, err := snapfile.Stream(r, func(state io.Reader) error {
 		head, err := snapfile.Records(state, func(rec snapfile.Record) error { return a.add(rec, wanted) })
 		a.ClusterID = head.ClusterID
@@ -80,6 +83,8 @@ func (a *Archive) add(rec snapfile.Record, wanted func(string) bool) error {
 		}
 	case snapfile.TableZones:
 		return a.addZonePart(rec)
+	case "nodes", "services", "checks":
+		return a.addCatalogRow(rec)
 	case "objects":
 		return a.addObject(rec)
 	case "acl-policies":

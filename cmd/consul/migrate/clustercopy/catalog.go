@@ -41,7 +41,7 @@ func listExternal(ctx context.Context, c *Cluster) (*listing, error) {
 	}
 	var external []int
 	for i, n := range nodes {
-		if !l.agents[catalog.Fold(n.Name)] && n.Meta[catalog.MetaFollowed] == "" && n.Meta[catalog.MetaPublished] == "" {
+		if !l.agents[catalog.Fold(n.Name)] && !bridged(&n) {
 			external = append(external, i)
 		}
 	}
@@ -64,6 +64,11 @@ func listExternal(ctx context.Context, c *Cluster) (*listing, error) {
 	l.entries = slices.Concat(found...)
 	l.partial = l.partial || slices.ContainsFunc(l.entries, func(e *entry) bool { return e.err != nil })
 	return l, err
+}
+
+// bridged reports whether the bridge to a followed Consul cluster has written n.
+func bridged(n *catalog.Node) bool {
+	return n.Meta[catalog.MetaFollowed] != "" || n.Meta[catalog.MetaPublished] != ""
 }
 
 // entriesOf returns one entry for node n, followed by one for each of its services.

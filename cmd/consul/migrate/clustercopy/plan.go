@@ -156,6 +156,16 @@ func (p *Plan) Count(actions ...Action) (n int) {
 	return n
 }
 
+// ExtraIDs returns the IDs of the entries that pruning deletes.
+func (p *Plan) ExtraIDs() (ids []string) {
+	for _, c := range p.Changes {
+		if c.Action == Extra {
+			ids = append(ids, c.to.id)
+		}
+	}
+	return ids
+}
+
 // Compare reads all entries of kind k from both clusters and returns their differences as a Plan.
 func Compare(ctx context.Context, k Kind, from, to *Cluster) (*Plan, error) {
 	source, err := k.list(ctx, from)

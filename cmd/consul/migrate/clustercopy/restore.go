@@ -37,6 +37,7 @@ func RestoreKinds() []Kind {
 			},
 		},
 		byID("queries", "/v1/query"),
+		{Name: externalKind, put: putExternal, remove: externalNodes().remove},
 		{Name: zonesKind, ordered: true, put: restoreZone, remove: pruneZone},
 		{Name: "keys", put: restoreKey, putMany: restoreKeys, remove: pruneKey},
 	}, GenericKinds(generic.Kinds())...)
@@ -128,7 +129,10 @@ func keyByPath(ctx context.Context, to *Cluster, method string, e *entry, index 
 // Compare returns the plan for k, which is one of RestoreKinds.
 func (r *Restore) Compare(ctx context.Context, k Kind) (*Plan, error) {
 	compare := r.compareEntries
-	if k.Name == zonesKind {
+	switch k.Name {
+	case externalKind:
+		compare = r.compareExternal
+	case zonesKind:
 		compare = r.compareZones
 	}
 	p, err := compare(ctx, k)
