@@ -110,3 +110,14 @@ func TestAllListsHaveJSON(t *testing.T) {
 		}
 	}
 }
+
+func TestAllChangesOfTrafficHaveDryRun(t *testing.T) {
+	changes := regexp.MustCompile(`^(config|dns zone|dns record|query|services|intention|drain) ` +
+		`(write|create|update|delete|import|accept|set|add|register|deregister|trial|cancel)$|` +
+		`^(drain|maint|undo|migrate|snapshot restore|federation promote|acl (token|policy|role) delete)$`)
+	for name, c := range runnable() {
+		if changes.MatchString(name) && c.Flags.Lookup("dry-run") == nil {
+			t.Errorf("%s has no -dry-run", name)
+		}
+	}
+}
