@@ -33,11 +33,11 @@ func (b *Principal) Need(r Resource, name string, want Access) error {
 	if b.Allowed(r, name, want) {
 		return nil
 	}
-	text := Refusal(b.Accessor, r, name, want)
 	if Assumed(b.Rules) {
-		text += " It is also used when no server can check a token (acl.down_policy): check the servers and the primary datacenter."
+		return fault.Newf(fault.Denied, "Permission denied: the agent cannot check the token, because no server that knows it answers, "+
+			`and acl.down_policy does not grant '%s:%s'. Run "consul status"`, r, want)
 	}
-	return fault.Newf(fault.Denied, "%s", text)
+	return fault.Newf(fault.Denied, "%s", Refusal(b.Accessor, r, name, want))
 }
 
 func (b *Principal) Expired(now time.Time) bool { return b.Ends != nil && !now.Before(*b.Ends) }

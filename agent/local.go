@@ -87,6 +87,7 @@ func (l *Local) Open(ctx context.Context) error {
 	l.mu.Unlock()
 	l.wg.Go(func() { l.syncer.run(syncing) })
 	l.wg.Go(func() { l.syncer.watchNode(syncing) })
+	l.wg.Go(func() { l.syncer.repair(syncing) })
 	l.wg.Go(func() { l.reap(ctx) })
 	l.wg.Go(func() { l.ttl.run(ctx) })
 	return nil

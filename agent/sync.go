@@ -25,6 +25,7 @@ type Syncer struct {
 	state   *state
 	changes chan struct{} // signals that the state has changed
 	now     chan struct{} // requests an immediate comparison with the catalog
+	soon    chan struct{} // requests one after repairDelay
 	asked   chan struct{} // signals that a request is waiting for its change
 	passes  passes
 	// blocked is the set of ACL denials already logged. It is accessed only by the run goroutine.
@@ -41,7 +42,7 @@ type Syncer struct {
 func newSyncer(cfg Config, deps Deps) *Syncer {
 	s := &Syncer{
 		cfg: cfg, deps: deps, changes: make(chan struct{}, 1), now: make(chan struct{}, 1),
-		asked: make(chan struct{}, 1), blocked: map[string]bool{},
+		soon: make(chan struct{}, 1), asked: make(chan struct{}, 1), blocked: map[string]bool{},
 	}
 	s.passes.next = newPass()
 	s.state = newState(cfg.node(cfg.NodeMeta), cfg.CheckUpdateInterval, deps.Rand, s.changed)

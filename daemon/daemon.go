@@ -86,16 +86,17 @@ type Daemon struct {
 	access
 	meshIdentity
 	enrolment
-	mux    *wire.Mux
-	paths  *paths.Paths // nil on a client
-	router *federation.Router
-	pools  *pools.Pools
-	views  views
-	store  *store.Store   // nil on a client
-	srv    *server.Server // nil on a client
-	caller rpc.Caller     // counts requests and forwards them to the router
-	local  *agent.Local
-	dns    *dnsserver.Server // nil if DNS is disabled
+	mux       *wire.Mux
+	paths     *paths.Paths // nil on a client
+	router    *federation.Router
+	pools     *pools.Pools
+	views     views
+	store     *store.Store   // nil on a client
+	srv       *server.Server // nil on a client
+	caller    rpc.Caller     // counts requests and forwards them to the router
+	local     *agent.Local
+	dns       *dnsserver.Server                // nil if DNS is disabled
+	openedDNS atomic.Pointer[dnsserver.Server] // dns, once it is open
 	// transfers serves zone transfers to DNS secondaries. It is nil on client agents, which have
 	// only part of the zone.
 	transfers *transfer.Server

@@ -7,6 +7,7 @@ import (
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/browse"
 	"consul.internal/dnsserver/distances"
+	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/internal/version"
 	"consul.internal/model/changefeed"
@@ -66,6 +67,7 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 		return err
 	}
 	d.onClose("DNS server", d.dns.Close)
+	d.openedDNS.Store(d.dns)
 	d.trackReadiness(ctx)
 	for _, a := range d.dns.TLSAddrs() {
 		d.log.Info("Started DNS server", zap.Stringer("address", a), zap.String("network", "tls"))
@@ -82,6 +84,18 @@ func (d *Daemon) Alive(ctx context.Context) error {
 		return nil
 	}
 	return d.dns.Alive(ctx)
+}
+
+// deadRecursors returns the addresses of the recursors that are marked as down. Other servers may ask while this one starts.
+func (d *Daemon) deadRecursors(ctx context.Context) (addresses []string) {
+	if s := d.openedDNS.Load(); s != nil {
+		for _, u := range dnsserver.NewDirect(s).Upstreams(ctx) {
+			if u.Recursor && u.Health == recurse.Down {
+				addresses = append(addresses, u.Address.String())
+			}
+		}
+	}
+	return addresses
 }
 
 // flushDNS removes name and its subdomains from the cache of upstream DNS answers.

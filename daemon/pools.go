@@ -28,6 +28,7 @@ func (d *Daemon) newPools() *pools.Pools {
 		},
 		Followed:    d.views.followed.AddNames,
 		Unsynced:    func() bool { return d.present.Load() && d.local.ReportUnsynced() },
+		Sync:        func() { d.local.SyncSoon() },
 		AddressLost: d.addressLost,
 		FlushDNS:    d.flushDNS,
 		ServersSet:  func() { d.leaves.RetryAgent() },

@@ -66,8 +66,9 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	d.srv = server.New(cfg, server.Deps{
 		Joining: d.pools.Joining, Leases: leases, Followed: d.views.followed.Status, Peers: d.pools.Peers,
 		Links: d.federationLinks, Problems: d.federationProblems,
-		RoundTrips: d.pools.RoundTrips, Heartbeat: heartbeats.Beat, LacksHealth: d.reconcileMember,
+		RoundTrips: d.pools.RoundTrips, Heartbeat: heartbeats.Beat, LacksHealth: d.reconcileMember, Deregistered: d.askToSync,
 		Store: d.store, Pools: d.pools, Outdated: d.pools.Outdated, Disconnected: connections.Disconnected,
+		RefusedAgents: func() []string { return d.views.feed.RefusedAgents() }, DeadRecursors: d.deadRecursors,
 		Datacenters: d.pools, FollowedFeed: d.views.followed.Feed, Log: log, Primary: primary, RemoteServers: d.remoteServers,
 		Dial: d.dialTCP, Clusters: d.pools, TransfersDomain: func() bool { return d.transfers.On() }, DNSToken: d.tokens.DNS,
 	})
@@ -203,6 +204,15 @@ func (d *Daemon) reconcileMember(node string) {
 		if m, ok := pool.Member(node); ok && (m.Status == gossip.StatusAlive || m.Status == gossip.StatusLeft) {
 			d.pools.NotifyLeader()
 		}
+	}
+}
+
+// askToSync makes a node's agent, if it has one, put back the entries that the catalog has lost.
+func (d *Daemon) askToSync(node string) {
+	if node == d.settings.Node.Name {
+		d.local.SyncSoon()
+	} else if pool := d.pools.LAN(); pool != nil {
+		pool.AskToSync(node)
 	}
 }
 

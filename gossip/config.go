@@ -206,6 +206,8 @@ type Deps struct {
 	// Unsynced reports whether this agent has check results that are not in the catalog yet. Other members query it with
 	// Pool.Unsynced. It must not block. LAN pool only.
 	Unsynced func() bool
+	// Sync is called when another member calls Pool.AskToSync for this one. It must not block. LAN pool only.
+	Sync func()
 	// Requests has the handlers for Pool.Request, by name. LAN pool only.
 	Requests map[string]func(payload []byte)
 }

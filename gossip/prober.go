@@ -17,6 +17,7 @@ const (
 	msgProbe  = 0xE1 // request to probe Node and to send the result to From
 	msgResult = 0xE2 // Node has answered the probe Seq
 	msgAsk    = 0xE3 // request to send From a msgResult with Seq, if Deps.Unsynced returns true
+	msgSync   = 0xE4 // request to call Deps.Sync
 )
 
 const (
@@ -62,6 +63,7 @@ type prober struct {
 	log             *zap.Logger
 	receivesReports bool // whether this member receives reports
 	unsynced        func() bool
+	resync          func()
 	run             func(func()) bool
 	ping            func(name string, at netip.AddrPort) (time.Duration, error)
 	send            func(to peer, msg []byte) error
@@ -75,7 +77,7 @@ type prober struct {
 
 func newProber(cfg Config, g *memberFilter, deps Deps) *prober {
 	return &prober{
-		name: cfg.Name, filter: g, network: deps.Network, log: deps.Logger, unsynced: deps.Unsynced,
+		name: cfg.Name, filter: g, network: deps.Network, log: deps.Logger, unsynced: deps.Unsynced, resync: deps.Sync,
 		suspects: make(chan string, maxSuspects), helping: make(chan struct{}, maxHelping), waiting: map[uint64]func(){},
 	}
 }
@@ -317,6 +319,10 @@ func (p *prober) receive(buf []byte) {
 	case msgAsk:
 		if back, member := p.filter.where(m.From); member && p.unsynced != nil && p.unsynced() {
 			p.sendMessage(peer{m.From, back}, msgResult, probeMessage{Seq: m.Seq})
+		}
+	case msgSync:
+		if _, member := p.filter.where(m.From); member && p.resync != nil {
+			p.resync()
 		}
 	case msgResult:
 		p.mu.Lock()

@@ -17,7 +17,7 @@ func (s *Server) pages() []edge.Route {
 	}
 	deps := ui.Deps{
 		Base: s.Base, Events: s.deps.Events, Local: s.deps.Local, Shares: s.deps.Steered, Log: s.log,
-		DNS: s.deps.DNS, Counts: s.deps.DNS, Upstreams: s.deps.DNS, Proxy: s.deps.Proxy,
+		DNS: s.deps.DNS, Counts: s.deps.DNS, Upstreams: s.deps.DNS, Proxy: s.deps.Proxy, Situation: s.situation(),
 		Blocked: func(path string) bool { return s.config().blocks(path) },
 	}
 	routes, err := ui.Routes(cfg.Pages, deps)

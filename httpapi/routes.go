@@ -123,6 +123,7 @@ func (s *Server) routes() []edge.Route {
 	}, acl.Routes(s.Base), metricsproxy.Routes(s.Base, s.config().Metrics), configRoutes(s.Base),
 		connect.Routes(s.Base, s.deps.Connect, grd.operatorRead),
 		previewRoutes(s.Base, s.config().NodeName),
+		s.situation().Routes(),
 		intentions.Routes(s.Base, proxy.TrialRecorder(s.deps.Log, s.deps.Metrics)),
 		inventoryRoutes(s.Base, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS),
 		records.Routes(s.Base, s.deps.OwnDNS), objects.Routes(s.Base, slices.Concat(generic.Kinds(), s.deps.TestKinds)),

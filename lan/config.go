@@ -55,6 +55,8 @@ type Deps struct {
 	Expand func(text string) (string, error)
 	// Unsynced reports whether the catalog lacks results of this agent's checks; see gossip.Deps.
 	Unsynced func() bool
+	// Sync makes this agent compare its entries with the catalog; see gossip.Deps.
+	Sync func()
 	// Requests holds the handlers for requests from other members; see gossip.Deps.Requests.
 	Requests map[string]func(payload []byte)
 }

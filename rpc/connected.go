@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"consul.internal/model/catalog/summary"
 	"consul.internal/model/condition"
 )
 
@@ -15,13 +16,26 @@ var (
 )
 
 // ConnectedRequest carries no token.
-type ConnectedRequest struct{ Target }
+type ConnectedRequest struct {
+	Target
+	Faults bool `cbor:",omitempty"` // ask for ConnectedReply.Faults instead of the sessions
+}
 
 // ConnectedReply describes the push sessions at one server.
 type ConnectedReply struct {
 	Nodes   []string // case-folded node names, in any order
 	Unnamed int      // number of gRPC sessions, which lack a node name; only releases before 0.3.0 open them
+	Faults  DNSFaults
 }
+
+// DNSFaults is what servers know about failing DNS at other machines than the asking one.
+type DNSFaults struct {
+	RefusedTokens []string       `json:",omitempty"` // the agents, servers included, whose DNS token is not valid
+	DeadRecursors []DeadRecursor `json:",omitempty"`
+}
+
+// DeadRecursor is a recursor that does not answer a server.
+type DeadRecursor struct{ Node, Address string }
 
 // DisconnectedRequest needs operator:read.
 type DisconnectedRequest struct{ Target }
@@ -29,16 +43,26 @@ type DisconnectedRequest struct{ Target }
 // DisconnectedReply is the reply of GET /v1/operator/disconnected-agents.
 type DisconnectedReply struct {
 	Agents []DisconnectedAgent // sorted by name; omits the nodes that the token may not read
+	DNSFaults
+	Incomplete bool `json:",omitempty"` // a server has not reported on its agents
 }
 
 // DisconnectedAgent is a client agent that is alive in gossip, but cannot report its check results to any server.
 type DisconnectedAgent struct{ Node, Address string }
 
-// Conditions names the live agents that are connected to no server.
+// Conditions names the live agents that are connected to no server, or whose DNS fails.
 func (r DisconnectedReply) Conditions() (l condition.List) {
 	const maxNamed = 10
+	if len(r.RefusedTokens) > 0 {
+		l.Add(condition.Down, "agents", `run "consul acl agent-token NODE" at each with a management token, or enrol it again`,
+			"the DNS token of %s was deleted, has expired or is blocked, so names are SERVFAIL there", summary.Few(r.RefusedTokens).Phrase(maxNamed))
+	}
+	for _, d := range r.DeadRecursors {
+		l.Add(condition.Degraded, "upstreams", "check the recursor and the way to it, or correct recursors at that server",
+			"the recursor %s does not answer server %s", d.Address, d.Node)
+	}
 	if len(r.Agents) == 0 {
-		return nil
+		return l
 	}
 	var names []string
 	for _, a := range r.Agents[:min(len(r.Agents), maxNamed)] {
@@ -47,8 +71,8 @@ func (r DisconnectedReply) Conditions() (l condition.List) {
 	if more := len(r.Agents) - len(names); more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
-	l.Add(condition.Degraded, "agents", `allow TCP from them to the server port, and run consul doctor there, which checks their certificates; `+
-		`see "When the server port is blocked" in docs/cluster.md`,
+	l.Add(condition.Degraded, "agents", `allow TCP from them to the server port in the firewall, and run consul doctor there, `+
+		`which checks their certificates; see "When the server port is blocked" in docs/cluster.md`,
 		"these live agents are connected to no server, so their instances stay in DNS whatever their checks say: %s",
 		strings.Join(names, ", "))
 	return l

@@ -53,6 +53,9 @@ func (s *Server) registerAt(ctx context.Context, in *rpc.RegisterRequest, agentI
 
 func (s *Server) catalogDeregister(ctx context.Context, in *rpc.DeregisterRequest) (*rpc.Empty, error) {
 	_, err := s.deregisterAt(ctx, in, "")
+	if d := in.Deregistration; err == nil && (d.ServiceID != "" || d.CheckID != "") { // an agent notices a missing node by itself
+		s.deps.Deregistered(d.Node)
+	}
 	return new(rpc.Empty), err
 }
 

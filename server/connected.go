@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 
 	"consul.internal/acl"
 	"consul.internal/internal/metrics"
@@ -12,9 +13,12 @@ import (
 const maxDisconnectedSeries = 100
 
 // poolConnected tells the leader which agents have a push session with this server.
-func (s *Server) poolConnected(_ context.Context, in *rpc.ConnectedRequest) (*rpc.ConnectedReply, error) {
+func (s *Server) poolConnected(ctx context.Context, in *rpc.ConnectedRequest) (*rpc.ConnectedReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
+	}
+	if in.Faults {
+		return &rpc.ConnectedReply{Faults: s.dnsFaults(ctx)}, nil
 	}
 	return &rpc.ConnectedReply{Unnamed: int(s.unnamedSessions.Load()), Nodes: s.deps.Connected()}, nil
 }
@@ -33,7 +37,9 @@ func (s *Server) operatorDisconnected(ctx context.Context, in *rpc.DisconnectedR
 	if err != nil {
 		return nil, err
 	}
-	out := new(rpc.DisconnectedReply)
+	out := s.allDNSFaults(ctx)
+	out.RefusedTokens = slices.DeleteFunc(out.RefusedTokens, func(node string) bool { return !v.MayRead(acl.Node, node) })
+	out.DeadRecursors = slices.DeleteFunc(out.DeadRecursors, func(d rpc.DeadRecursor) bool { return !v.MayRead(acl.Agent, d.Node) })
 	for _, a := range s.deps.Disconnected() {
 		if v.MayRead(acl.Node, a.Node) {
 			out.Agents = append(out.Agents, a)

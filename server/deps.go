@@ -64,6 +64,10 @@ type Deps struct {
 	Ping func(node, nodeID string) (push.Heard, bool)
 	// Connected returns the case-folded names of the client agents that have a push session with this server.
 	Connected func() []string
+	// RefusedAgents returns the client agents whose DNS token this server has refused.
+	RefusedAgents func() []string
+	// DeadRecursors returns the addresses of the recursors that do not answer this server.
+	DeadRecursors func(context.Context) []string
 	// Disconnected returns the live client agents that have no push session with any server. Only the leader tracks them.
 	Disconnected func() []rpc.DisconnectedAgent
 	// Outdated returns the client agents and the remote datacenters whose release does not support a capability level.
@@ -82,6 +86,8 @@ type Deps struct {
 	Heartbeat func(node string, outdated bool)
 	// LacksHealth is called when an agent has written its node, and the node has no serfHealth check.
 	LacksHealth func(node string)
+	// Deregistered is called when somebody other than a node's agent has removed one of its services or checks.
+	Deregistered func(node string)
 	// Followed returns the status of the external Consul datacenters being followed.
 	Followed func() []rpc.FollowedDatacenter
 	// DNSToken returns the ACL token that this server uses for DNS queries.

@@ -25,3 +25,15 @@ func (f *Feed) SubscriberTokens() map[string]string {
 	}
 	return all
 }
+
+// RefusedAgents returns the node names of the subscribers whose token was not valid when it was last checked.
+func (f *Feed) RefusedAgents() (nodes []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for s := range f.sessions {
+		if s.tokenRefused && s.node != "" {
+			nodes = append(nodes, s.node)
+		}
+	}
+	return nodes
+}

@@ -21,6 +21,7 @@ type feedSession struct {
 
 	subscriptions map[Subject]*feedSubscription
 	waiting       []*feedSubscription // subscriptions whose position is ahead of this server's
+	tokenRefused  bool
 }
 
 // feedSubscription is one session's subscription to one subject.
@@ -71,8 +72,10 @@ func (s *feedSession) Send(a Ask) error {
 			why = Event{End: EndUnavailable} // the ACL token may be in log entries that this server has not applied yet
 		}
 		why.Subject, why.Seq, why.Position = a.Subject, a.Seq, f.life
+		s.tokenRefused = s.tokenRefused || why.Refused == RefusedToken
 		return s.end(why)
 	}
+	s.tokenRefused = false
 	if len(s.subscriptions) >= f.cfg.Subjects {
 		return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})
 	}

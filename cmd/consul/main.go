@@ -35,6 +35,7 @@ import (
 	"consul.internal/cmd/consul/services"
 	"consul.internal/cmd/consul/setup"
 	"consul.internal/cmd/consul/snapshot"
+	"consul.internal/cmd/consul/status"
 	"consul.internal/cmd/consul/tls"
 	"consul.internal/cmd/consul/watch"
 	"consul.internal/internal/version"
@@ -66,7 +67,7 @@ func commands() command.Set {
 		doctor.Commands(), drain.Commands(), event.Commands(), explain.Commands(), federation.Commands(), intention.Commands(),
 		keyring.Commands(), kv.Commands(), lock.Commands(), machines.Commands(), members.Commands(), migrate.Commands(),
 		operator.Commands(), proxy.Commands(), query.Commands(), services.Commands(), setup.Commands(), sidecars.Commands(),
-		snapshot.Commands(), tls.Commands(), watch.Commands(),
+		snapshot.Commands(), status.Commands(), tls.Commands(), watch.Commands(),
 	)
 }
 

@@ -38,6 +38,7 @@ type Status struct {
 	Reason          string
 	SharedAddresses []netip.Addr   `json:",omitempty"`
 	Listener        netip.AddrPort `json:",omitzero"` // where the agent's own machine reaches its DNS server
+	Settling        bool           `json:"-"`         // the state is Stale only because ReadyAfter has not passed
 }
 
 // Tracker follows the State of an agent.
@@ -93,7 +94,7 @@ func (t *Tracker) sample(ctx context.Context) Status {
 	}
 	t.sampled = now
 	if now.Sub(t.since) < ReadyAfter {
-		return Status{State: Stale, Reason: fmt.Sprintf("the agent's names have been current for less than %v", ReadyAfter)}
+		return Status{State: Stale, Settling: true, Reason: fmt.Sprintf("the agent's names have been current for less than %v", ReadyAfter)}
 	}
 	return Status{State: Ready, Reason: "the agent's names are current"}
 }

@@ -55,6 +55,8 @@ type Deps struct {
 	Followed func([]string) []string
 	// Unsynced reports whether this agent has check results that are not in the catalog yet.
 	Unsynced func() bool
+	// Sync makes this agent compare its entries with the catalog; see gossip.Deps.
+	Sync func()
 	// FlushDNS removes a name and its subdomains from this agent's cache of upstream DNS answers.
 	FlushDNS func(name string) (removed int)
 	// AddressLost reports whether the agent's advertised address has disappeared from this machine.
@@ -144,6 +146,7 @@ func (p *Pools) Open(ctx context.Context) (err error) {
 	pool, err := lan.New(cfg, lan.Deps{
 		Requests: p.requests(),
 		Unsynced: p.deps.Unsynced, Logger: p.log, Network: p.deps.Network, Lookup: p.deps.Lookup, Expand: p.deps.Expand,
+		Sync: p.deps.Sync,
 	})
 	if err != nil {
 		return err

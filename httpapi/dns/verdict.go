@@ -108,7 +108,7 @@ func Diagnose(r *http.Request, b *edge.Base, e *dnsserver.Explanation, datacente
 			d.Next = AddRecord
 		}
 	case len(e.Instances) > 0:
-		diagnoseInstances(&d, e)
+		DiagnoseInstances(&d, e)
 	case e.Status == "NOERROR" && (e.Record == nil || e.Label == ""):
 		d.Title = "The name has no " + e.Type + " record"
 		d.say("The name exists, but has records of other types only, or names below it.")
@@ -170,8 +170,8 @@ func DatacenterOf(e *dnsserver.Explanation, otherwise string) string {
 	return e.Datacenter
 }
 
-// diagnoseInstances says why none of a name's instances is in the answer.
-func diagnoseInstances(d *Verdict, e *dnsserver.Explanation) {
+// DiagnoseInstances says why none of a name's instances is in the answer.
+func DiagnoseInstances(d *Verdict, e *dnsserver.Explanation) {
 	d.State, d.Title = "critical", "No healthy instance"
 	reasons := map[string]int{}
 	var order []string

@@ -2,41 +2,41 @@ package ui
 
 import (
 	"cmp"
-	"slices"
-	"time"
+	"strings"
+	"unicode/utf8"
 
-	"consul.internal/acl"
-	"consul.internal/dnsserver/recurse"
-	"consul.internal/model/condition"
-	"consul.internal/rpc"
+	"consul.internal/httpapi/situation"
 )
 
-// componentFaults returns the faults that components report and that the token may read. "consul doctor" prints the same
-// conditions. A component is omitted if its RPC fails.
-func componentFaults(c *call) (all []finding) {
-	add := func(l condition.List, title, section, action string) {
-		faults := l.Faults()
-		if len(faults) == 0 {
-			return
-		}
-		worst := slices.MaxFunc(faults, func(a, b condition.Condition) int { return cmp.Compare(a.Severity, b.Severity) })
-		all = append(all, finding{classOf(worst.Severity), title, shorten(worst.Text, outputShort), c.link(c.dc, section), action})
+// reported returns the faults in a report, with links to their pages. It leaves out failing checks, which the overview lists.
+func (c *call) reported(r *situation.Report) (all []finding) {
+	pages := map[string][2]string{
+		situation.TopicServers: {"servers", "See the servers"},
+		situation.TopicWAN:     {"datacenters", "See the links"},
+		situation.TopicPolicy:  {"changes", "See the changes"},
+		"zones":                {"zones", "See the zones"},
+		"upstreams":            {"dns", "See the upstreams"},
+		"dns":                  {"dns", "See DNS"},
 	}
-	ctx := c.r.Context()
-	if out, err := rpc.Call(ctx, c.Caller, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: c.options(), KnowsTypes: true}); err == nil {
-		var zones condition.List
-		for _, z := range out.Zones {
-			zones = append(zones, z.Description().Conditions(time.Now())...)
+	for _, f := range r.Findings {
+		state := map[situation.State]string{situation.Down: broken, situation.Degraded: degraded}[f.State]
+		if state == "" || f.Topic == situation.TopicChecks {
+			continue
 		}
-		add(zones, "A secondary zone is not current", "zones", "See the zones")
-	}
-	if c.dc == c.Settings().Datacenter {
-		add(recurse.Statuses(c.upstreams()).Conditions(), "An upstream DNS server is down", "dns", "See the upstreams")
-	}
-	if c.allowed(acl.Operator, "", acl.Read) && !c.lacksLeader() {
-		if out, err := rpc.Call(ctx, c.Caller, rpc.OperatorDisconnected, &rpc.DisconnectedRequest{Target: c.target()}); err == nil {
-			add(out.Conditions(), "An agent reaches no server", "nodes", "See the nodes")
+		to := cmp.Or(pages[f.Topic], [2]string{"nodes", "See the nodes"})
+		shown := finding{state, shorten(f.Title, outputShort), sentence(f.Text) + " " + sentence(f.Next), c.link(c.dc, to[0]), to[1]}
+		if !r.Servers.Reached {
+			shown.Link = ""
+		} else if f.Topic == situation.TopicServers && state == broken {
+			shown.Action = "How to recover"
 		}
+		all = append(all, shown)
 	}
 	return all
+}
+
+// sentence gives a text a capital letter and a full stop.
+func sentence(s string) string {
+	_, size := utf8.DecodeRuneInString(s)
+	return shorten(strings.ToUpper(s[:size])+s[size:], outputShort) + "."
 }

@@ -10,6 +10,7 @@ import (
 	dnsnames "consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/metricsproxy"
+	"consul.internal/httpapi/situation"
 	"consul.internal/internal/fault"
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/kv"
@@ -59,6 +60,7 @@ type Events interface {
 
 type Deps struct {
 	*edge.Base
+	Situation *situation.Reader
 	Events    Events
 	Local     Local
 	Shares    Surveyor

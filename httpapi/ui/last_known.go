@@ -23,9 +23,9 @@ type knownPage struct {
 }
 
 // remember caches the rendered page d for use during outages. If d shows an error other than an outage, remember evicts the cached
-// copy instead.
+// copy instead. A page with a headline is never cached, because its copy would say that all is well.
 func (c *call) remember(d *drawing) {
-	if d.outage() || d.static {
+	if d.outage() || d.static || d.headline {
 		return
 	}
 	who, err := c.Principal(c.r)

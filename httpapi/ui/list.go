@@ -87,6 +87,7 @@ func (l *layoutData) Heading(title, key string) heading {
 // chip is a clickable badge that shows the count for one health state and filters the list by it.
 type chip struct {
 	State, Link string
+	Verdict     summary.Verdict // replaces State as the label
 	Count       int
 	Chosen      bool
 }
@@ -100,6 +101,17 @@ func (l *layoutData) Chips(h health) []chip {
 	}
 	for i, c := range all {
 		all[i].Link, all[i].Chosen = l.Toggle("state", c.State), l.Query.Get("state") == c.State
+	}
+	return all
+}
+
+// ServiceChips is like Chips, for whole services.
+func (l *layoutData) ServiceChips(r summary.Result) []chip {
+	all := l.Chips(r.States)
+	if r.Verdicts {
+		for i, c := range all {
+			all[i].Verdict = summary.VerdictOf(c.State)
+		}
 	}
 	return all
 }

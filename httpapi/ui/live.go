@@ -87,7 +87,7 @@ func (c *call) update(d *drawing) edge.Raw {
 	h := c.w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("X-Live", d.hash)
-	if d.outage() {
+	if d.outage() && !d.headline {
 		h.Set("X-Outage", text(int(time.Since(d.began).Seconds()))) // tells the script to keep the current content
 	}
 	return slices.Concat(d.alarm, d.body)

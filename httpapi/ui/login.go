@@ -94,7 +94,7 @@ func (c *call) user(pg *page) string {
 	if err != nil {
 		return ""
 	}
-	if !pg.outage() {
+	if !pg.outage() && !pg.serverless {
 		ctx, cancel := context.WithTimeout(c.r.Context(), userTimeout)
 		defer cancel()
 		in := &rpc.ACLTokenGetRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Token: edge.Token(c.r)}, Consistency: rpc.Stale}}

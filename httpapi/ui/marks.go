@@ -7,6 +7,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/dnsserver"
+	dnsnames "consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
@@ -76,8 +77,8 @@ func (c *call) targetMark(ctx context.Context, target string) mark {
 		case e.Records > 0:
 			return mark{}
 		case len(e.Instances) > 0:
-			var d diagnosis
-			diagnoseInstances(&d, e)
+			var d dnsnames.Verdict
+			dnsnames.DiagnoseInstances(&d, e)
 			found = mark{d.State, strings.ToLower(d.Title)}
 		}
 	}

@@ -18,6 +18,12 @@ const hitsPerKind = 6
 
 type hit struct{ Name, Note, State, Link string }
 
+// Class returns the CSS class of h.State, which is a summary.Verdict for a service.
+func (h hit) Class() string {
+	classes := map[summary.Verdict]string{summary.Down: broken, summary.Degraded: degraded, summary.Healthy: healthy}
+	return cmp.Or(classes[summary.Verdict(h.State)], h.State)
+}
+
 func (h hit) is(q string) bool { return strings.EqualFold(h.Name, q) || h.Note == q }
 
 // hitGroup holds the search results for one kind of object.
@@ -124,7 +130,11 @@ func (c *call) rowHits(title, list, q string, out summary.Result) hitGroup {
 		if list == summary.Services && r.Health.Critical > 0 {
 			note = text(r.Health.Critical) + " of " + count(r.Health.All(), "instance") + " failing"
 		}
-		g.Hits = append(g.Hits, hit{r.Name, note, r.Health.State(), c.link(c.dc, list, r.Name)})
+		state := r.Health.State()
+		if list == summary.Services && r.Health.All() > 0 {
+			state = string(r.Verdict())
+		}
+		g.Hits = append(g.Hits, hit{r.Name, note, state, c.link(c.dc, list, r.Name)})
 	}
 	slices.SortStableFunc(g.Hits, func(a, b hit) int {
 		return cmp.Or(boolFirst(a.is(q), b.is(q)), boolFirst(matches(q, a.Name), matches(q, b.Name)), len(a.Name)-len(b.Name))

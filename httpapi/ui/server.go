@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"consul.internal/httpapi/situation"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
@@ -37,26 +38,6 @@ func (d *serversData) LeaderName() string {
 	return ""
 }
 
-// votersOf returns the number of raft voters and the names of the dead voters. A voter is dead if gossip does not report it as
-// alive, or if it is listed in unhealthy.
-func votersOf(raft *rpc.RaftConfigurationReply, unhealthy []string) (voters int, dead []string) {
-	// If no server has a gossip status, the reply came from an earlier release that does not report it.
-	told := slices.ContainsFunc(raft.Servers, func(s *rpc.RaftServer) bool { return s.Status != "" })
-	for _, s := range raft.Servers {
-		if !s.Voter {
-			continue
-		}
-		voters++
-		if told && s.Status == "" { // gossip does not know the server, so show its address
-			dead = append(dead, s.Address)
-		} else if told && s.Status != "alive" || slices.Contains(unhealthy, s.Node) {
-			dead = append(dead, s.Node)
-		}
-	}
-	slices.Sort(dead)
-	return voters, dead
-}
-
 // servers loads the state of raft and autopilot. It shows the parts that the token may
 // read.
 func servers(c *call, pg *page) error {
@@ -75,7 +56,7 @@ func servers(c *call, pg *page) error {
 	if d.Raft, refused = rpc.Call(ctx, c.Caller, rpc.RaftConfiguration, &rpc.RaftConfigurationRequest{ReadOptions: opts}); refused != nil {
 		d.RaftProblem, _ = problemOf(refused)
 	} else {
-		d.Voters, d.Dead = votersOf(d.Raft, nil)
+		d.Voters, d.Dead = situation.VotersOf(d.Raft, nil)
 	}
 	if d.Leader != "" { // only a leader has autopilot's state
 		short, cancel := context.WithTimeout(ctx, probeTimeout)

@@ -113,36 +113,17 @@ type wire struct {
 
 // serviceCounts sums up the services of a datacenter.
 type serviceCounts struct {
-	All            int
-	Down, Degraded summary.Names
-	AtLeast        bool // Down is a lower bound, because the list was truncated
-	Maintenance    int
-	Hidden         bool // the token sees no services, but ACLs may hide some
+	summary.Counts
+	Hidden bool // the token sees no services, but ACLs may hide some
 }
 
-// countServices counts a datacenter's services by health, or returns nil on error. It relies on failing services being listed
-// first.
+// countServices counts a datacenter's services by health, or returns nil on error.
 func countServices(c *call) *serviceCounts {
-	q := summary.Query{List: summary.Services, Size: tagsShown}
-	r, err := summarize(c, new(page), q)
-	failing := r.States.Critical + r.States.Warning
-	if r.States.Critical > len(r.Rows) {
-		q.Size = r.States.Critical
-		r, err = summarize(c, new(page), q)
-	}
+	counts, err := summary.Count(func(q summary.Query) (summary.Result, error) { return summarize(c, new(page), q) })
 	if err != nil {
 		return nil
 	}
-	var down, others []string
-	for _, row := range r.Rows {
-		if row.Health.Down() {
-			down = append(down, row.Name)
-		} else if rankOf(row.State()) <= rankOf(degraded) {
-			others = append(others, row.Name)
-		}
-	}
-	n := &serviceCounts{All: r.Matches, Down: few(down), Degraded: few(others), Maintenance: r.States.Maintenance}
-	n.Degraded.Count, n.AtLeast = max(len(others), failing-len(down)), len(down) == summary.MaxSize && failing > len(down)
+	n := &serviceCounts{Counts: counts}
 	if n.All == 0 {
 		who, err := c.Principal(c.r)
 		n.Hidden = err != nil || !who.Authorizer.Under(acl.Service, "", acl.Read)

@@ -5,22 +5,19 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/acl"
+	"consul.internal/httpapi/situation"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
-	"consul.internal/rpc"
 )
 
-// situation holds the data from which the overview page's headline and tiles are built.
-type situation struct {
+// scene holds the data from which the overview page's headline and tiles are built.
+type scene struct {
 	call *call
 	*federation
 	*overviewData
-	voters      int
-	dead        []string // the voters that are down
+	report      *situation.Report
 	drains      []*catalog.Drain
 	knowsDrains bool
-	faults      []finding // faults that components report (componentFaults)
 }
 
 // finding is a plain-language status message on the overview page.
@@ -28,27 +25,6 @@ type finding struct{ State, Title, Text, Link, Action string }
 
 // tile is one box in the row of key figures on the overview page.
 type tile struct{ State, Label, Value, Text, Link string }
-
-// readVoters counts the raft voters and finds the dead voters. It asks any server, so it works without a leader.
-func (s *situation) readVoters(c *call) {
-	if c.allowed(acl.Operator, "", acl.Read) {
-		in := &rpc.RaftConfigurationRequest{ReadOptions: c.options()}
-		if out, err := rpc.Call(c.r.Context(), c.Caller, rpc.RaftConfiguration, in); err == nil {
-			s.voters, s.dead = votersOf(out, s.Hub.Unhealthy())
-		}
-	} else if out, err := rpc.Call(c.r.Context(), c.Caller, rpc.StatusPeers, &rpc.StatusRequest{Target: c.target()}); err == nil {
-		s.voters = len(out.Peers)
-	}
-	s.Hub.Servers = cmp.Or(s.Hub.Servers, s.voters)
-}
-
-// naming returns a sentence such as "Service web is down" or "3 services are down".
-func naming(noun string, names summary.Names, one, many string) string {
-	if names.Count == 1 && len(names.First) == 1 {
-		return strings.ToUpper(noun[:1]) + noun[1:] + " " + shorten(names.First[0], shortText) + " " + one
-	}
-	return text(names.Count) + " " + noun + "s " + many
-}
 
 // listing formats names as in "a, b and 3 more".
 func listing(names summary.Names) string {
@@ -60,7 +36,7 @@ func listing(names summary.Names) string {
 }
 
 // elsewhere returns the names of the other datacenters that match.
-func (s *situation) elsewhere(match func(*site) bool) summary.Names {
+func (s *scene) elsewhere(match func(*site) bool) summary.Names {
 	var names []string
 	for _, dc := range s.Sites {
 		if !dc.Here && match(dc) {
@@ -72,19 +48,13 @@ func (s *situation) elsewhere(match func(*site) bool) summary.Names {
 
 // findings returns the current problems and drains, worst first. If there are none, it returns a single finding that reports no
 // failures.
-func (s *situation) findings() (all []finding) {
+func (s *scene) findings() (all []finding) {
 	to := func(section string) string { return s.call.link(s.call.dc, section) }
 	here, services := shorten(s.call.dc, shortText), cmp.Or(s.Hub.Services, new(serviceCounts))
-	if s.Hub.NoQuorum() {
-		f := finding{broken, "Quorum is lost in " + here, "There is no leader, so all writes fail. DNS answers with the last known state.",
-			to("servers"), "How to recover"}
-		if len(s.dead) > 0 {
-			f.Text = "Servers that are down: " + listing(few(s.dead)) + ". " + f.Text
-		}
-		all = append(all, f)
-	}
+	all = s.call.reported(s.report)
+	// The page asks the other datacenters too, so it knows more about them than the report does.
 	if lost := s.elsewhere(func(dc *site) bool { return dc.State == broken && !dc.NoQuorum() }); lost.Count > 0 {
-		all = append(all, finding{broken, naming("datacenter", lost, "is lost", "are lost"),
+		all = append(all, finding{broken, situation.Naming("datacenter", lost, "is lost", "are lost"),
 			"There are no current names from " + listing(lost) + ". Failover goes to other datacenters.", to("datacenters"), "See the links"})
 	}
 	if lost := s.elsewhere(func(dc *site) bool { return dc.NoQuorum() }); lost.Count > 0 {
@@ -94,22 +64,10 @@ func (s *situation) findings() (all []finding) {
 	if n := services.Down; n.Count > 0 {
 		all = append(all, s.about(broken, n, "is down", "are down", "In "+here+", there is no healthy instance of "))
 	}
-	if len(s.dead) > 0 && s.Hub.State != broken {
-		all = append(all, finding{degraded, naming("server", few(s.dead), "is unhealthy", "are unhealthy"),
-			"The other servers have a leader, so writes work.", to("servers"), "See the servers"})
-	}
-	if slow := s.elsewhere(func(dc *site) bool { return dc.State == degraded }); slow.Count > 0 || len(s.Problems) > 0 {
-		f := finding{degraded, naming("datacenter", slow, "is not steady", "are not steady"),
-			"The names of " + listing(slow) + " are stale, or were until a moment ago.", to("datacenters"), "See the links"}
-		if len(s.Problems) > 0 {
-			f.Title, f.Text = "The federation has "+count(len(s.Problems), "problem"), shorten(s.Problems[0].String(), outputShort)
-		}
-		all = append(all, f)
-	}
 	if n := services.Degraded; n.Count > 0 {
 		all = append(all, s.about(degraded, n, "is degraded", "are degraded", "Some checks fail or warn for "))
 	}
-	if len(all) == 0 && slices.ContainsFunc(s.Groups, func(g *causeGroup) bool { return g.State != planned }) {
+	if len(all) == 0 && slices.ContainsFunc(s.Groups, func(g *summary.Group) bool { return g.State != planned }) {
 		all = append(all, finding{degraded, "A check fails", "The failing checks are listed below.", to("nodes"), "See the nodes"})
 	}
 	if there := s.elsewhere(func(dc *site) bool { return dc.Services != nil && dc.Services.Down.Count > 0 }); there.Count > 0 {
@@ -127,13 +85,20 @@ func (s *situation) findings() (all []finding) {
 		}
 		all = append(all, f)
 	}
-	all = append(all, s.faults...)
+	seen := map[string]bool{}
+	all = slices.DeleteFunc(all, func(f finding) bool {
+		repeated := seen[f.Title]
+		seen[f.Title] = true
+		return repeated
+	})
 	slices.SortStableFunc(all, func(a, b finding) int { return rankOf(a.State) - rankOf(b.State) })
 	switch {
 	case len(all) > 0:
 		return all
 	case s.Partial:
 		return []finding{{State: unknown, Title: "No failure in sight", Text: "No check that your token may read fails."}}
+	case s.report.State != situation.Healthy:
+		return []finding{{State: unknown, Title: "No failure in sight", Text: sentence(s.report.Findings[0].Text)}}
 	case len(s.Groups) > 0:
 		return []finding{{State: healthy, Title: "All is well", Text: "Nothing fails in " + here + ". Some maintenance is going on."}}
 	}
@@ -141,8 +106,8 @@ func (s *situation) findings() (all []finding) {
 }
 
 // about returns a finding about services.
-func (s *situation) about(state string, n summary.Names, one, many, why string) finding {
-	f := finding{state, naming("service", n, one, many), why + listing(n) + ".", s.call.link(s.call.dc, "services"), "See the services"}
+func (s *scene) about(state string, n summary.Names, one, many, why string) finding {
+	f := finding{state, situation.Naming("service", n, one, many), why + listing(n) + ".", s.call.link(s.call.dc, "services"), "See the services"}
 	if n.Count == 1 && len(n.First) == 1 {
 		f.Link, f.Action = s.call.link(s.call.dc, "services", n.First[0]), "See the service"
 	}
@@ -153,24 +118,25 @@ func (s *situation) about(state string, n summary.Names, one, many, why string) 
 }
 
 // tiles returns the key figures of the overview page, worst state first.
-func (s *situation) tiles() []tile {
+func (s *scene) tiles() []tile {
 	to := func(section string) string { return s.call.link(s.call.dc, section) }
-	quorum := tile{healthy, "Quorum", "OK", "needs " + text(s.voters/2+1) + " of " + count(s.voters, "server"), to("servers")}
+	voters, dead := s.report.Servers.Voters, s.report.Servers.Dead
+	quorum := tile{healthy, "Quorum", "OK", "needs " + text(voters/2+1) + " of " + count(voters, "server"), to("servers")}
 	switch {
 	case s.Hub.NoQuorum():
 		quorum.State, quorum.Value, quorum.Text = broken, "Lost", "writes fail"
-		if len(s.dead) > 0 {
-			quorum.Text = text(len(s.dead)) + " of " + count(s.voters, "server") + " down"
+		if len(dead) > 0 {
+			quorum.Text = text(len(dead)) + " of " + count(voters, "server") + " down"
 		}
-	case s.voters == 0:
+	case voters == 0:
 		quorum.State, quorum.Value, quorum.Text = unknown, "–", "not known"
 	case s.Hub.Members != nil:
-		quorum.Value = text(s.voters-len(s.dead)) + " of " + text(s.voters) + " up"
+		quorum.Value = text(voters-len(dead)) + " of " + text(voters) + " up"
 		quorum.Text = "can lose " + count(s.Hub.Tolerance, "server")
 		if s.Hub.Tolerance == 0 {
-			quorum.Text = "cannot lose a server"
+			quorum.State, quorum.Text = degraded, "no spare server"
 		}
-		if len(s.dead) > 0 {
+		if len(dead) > 0 {
 			quorum.State = degraded
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/situation"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
@@ -193,7 +194,7 @@ func TestGroupCauses(t *testing.T) {
 		causes = append(causes, &summary.Cause{Check: &c, Nodes: few([]string{c.Node})})
 	}
 	got := ""
-	for _, g := range groupCauses(causes) {
+	for _, g := range summary.Groups(causes) {
 		got += fmt.Sprint(g.State, g.Services.First, g.Nodes.First, "; ")
 	}
 	if want := "critical[api db] [a b]; critical[] [c]; critical[] [d]; warning[web] [a]; maintenance[] [a]; "; got != want {
@@ -207,7 +208,7 @@ func TestVotersOf(t *testing.T) {
 		for i, name := range []string{"a", "b", "c"} {
 			raft.Servers = append(raft.Servers, &rpc.RaftServer{Node: name, Address: name + ":8300", Voter: true, Status: statuses[i]})
 		}
-		if got := fmt.Sprint(votersOf(raft, nil)); got != want {
+		if got := fmt.Sprint(situation.VotersOf(raft, nil)); got != want {
 			t.Errorf("%q: %s", statuses, got)
 		}
 	}

@@ -4,7 +4,12 @@ import (
 	"context"
 	"errors"
 
+	agentsources "consul.internal/agent/sources"
+	"consul.internal/dnsserver/readiness"
+	"consul.internal/httpapi/situation"
 	"consul.internal/httpapi/steered"
+	"consul.internal/model/catalog"
+	dcviews "consul.internal/view/datacenters"
 )
 
 // withStubs fills in the required dependencies that a test has not set.
@@ -17,6 +22,11 @@ func withStubs(d Deps) Deps {
 	}
 	if d.Blocked == nil {
 		d.Blocked = func(string) bool { return false }
+	}
+	d.Situation = &situation.Reader{
+		Base: d.Base, DNS: d.Upstreams, Members: func(bool) []catalog.Member { return nil },
+		FullCopies: func() []dcviews.FullCopy { return nil }, Sources: func() []agentsources.Source { return nil },
+		DNSState: func(context.Context) readiness.Status { return readiness.Status{State: readiness.Ready} },
 	}
 	return d
 }

@@ -703,7 +703,7 @@ func TestServicesCost(t *testing.T) {
 		if shown := strings.Count(r.Body.String(), "/ui/dc1/services/web-"); tt.code == 200 && shown < servicesPerPage {
 			t.Errorf("%d services: %d shown", tt.many, shown)
 		}
-		if tt.code == 200 && !strings.Contains(r.Body.String(), fmt.Sprint(tt.many, " warning")) {
+		if tt.code == 200 && !strings.Contains(r.Body.String(), fmt.Sprint(tt.many, " degraded")) {
 			t.Errorf("the figures are not there")
 		}
 	}

@@ -59,7 +59,7 @@ func TestZoneTypesAreShown(t *testing.T) {
 		{forwardedSettings(), "zones/corp.example?new", "corp.example is a forwarded zone"},
 		{forwardedSettings(), "dns", "10.0.0.53:53 outside names up 13 ms"},
 		{forwardedSettings(), "overview", "An upstream DNS server is down"},
-		{secondarySettings(), "overview", "A secondary zone is not current secondary zone corp.example has never been copied"},
+		{secondarySettings(), "overview", "A secondary zone is not current Secondary zone corp.example has never been copied"},
 		{secondarySettings(), "zones", "corp.example secondary 10.0.0.5:53 empty"},
 		{secondarySettings(), "zones/corp.example", "State empty Primaries 10.0.0.5:53"},
 		{secondarySettings(), "zones/corp.example/corp.example/NS?edit", "corp.example is a secondary zone"},

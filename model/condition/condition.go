@@ -36,6 +36,9 @@ type Reporter interface{ Conditions() List }
 
 type List []Condition
 
+// Conditions makes a List a Reporter.
+func (l List) Conditions() List { return l }
+
 // Add appends a condition with a formatted text.
 func (l *List) Add(s Severity, topic, remedy, format string, args ...any) {
 	*l = append(*l, Condition{Topic: topic, Severity: s, Text: fmt.Sprintf(format, args...), Remedy: remedy})

@@ -41,6 +41,9 @@ func (w *world) startAskers(ctx context.Context, wg *sync.WaitGroup) {
 				check()
 			}
 		})
+		for dc := range w.layout.datacenters() {
+			wg.Go(func() { w.watchStatus(ctx, m, dc) })
+		}
 	}
 }
 

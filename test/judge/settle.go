@@ -59,6 +59,7 @@ func (w *world) settle() {
 	w.by(Addresses, healed+poolLimit, w.poolHasServers)
 	w.by(Status, max(healed+2*followLimit, w.now()+followLimit), w.statusIsRight)
 	w.by(Readiness, w.now()+followLimit, w.allAreReady)
+	w.by(Status, w.now()+followLimit, w.lastingFaultsAreShown)
 	if w.layout.Enrolled {
 		w.settleEnrolment()
 	}

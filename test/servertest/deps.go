@@ -26,6 +26,7 @@ func Deps(st *store.Store, log *zap.Logger) server.Deps {
 		Store: st, Log: log, Datacenters: alone{}, Clusters: alone{}, Remote: alone{}, Names: alone{}, Leases: alone{},
 		Feed: view.NewFeed(view.DefaultFeedConfig(), view.FeedDeps{}, view.NewDirectory()),
 
+		RefusedAgents: none[[]string], DeadRecursors: func(context.Context) []string { return nil },
 		Peers: none[[]rpc.Caller], Connected: none[[]string], Disconnected: none[[]rpc.DisconnectedAgent],
 		RemoteServers: none[[]backend.RemoteServer], TransfersDomain: none[bool], Joining: none[bool], DNSToken: none[string],
 		Followed: none[[]rpc.FollowedDatacenter], RoundTrips: none[map[string]time.Duration],
@@ -36,6 +37,7 @@ func Deps(st *store.Store, log *zap.Logger) server.Deps {
 		Dial:         func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed },
 		Heartbeat:    func(string, bool) {},
 		LacksHealth:  func(string) {},
+		Deregistered: func(string) {},
 		Mirror:       func(string) view.MirrorStatus { return view.MirrorStatus{} },
 		FollowedFeed: func(string) *view.Feed { return nil },
 		Relay: func(context.Context, string, *view.Detour, func()) (view.Subscriber, error) {

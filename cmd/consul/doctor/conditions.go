@@ -2,12 +2,10 @@ package doctor
 
 import (
 	"context"
+	"slices"
 
-	"consul.internal/agent/sources"
-	"consul.internal/model/catalog"
+	"consul.internal/httpapi/situation"
 	"consul.internal/model/condition"
-	"consul.internal/rpc"
-	"consul.internal/view/datacenters"
 )
 
 // show converts a component's conditions to findings.
@@ -25,21 +23,31 @@ func (p *checker) show(all condition.List) {
 
 // components fetches the status of several components, each from its HTTP endpoint, and reports their conditions.
 func (p *checker) components(ctx context.Context) {
-	running := p.self != nil
-	for _, c := range []struct {
-		available bool
-		path      string
-		status    condition.Reporter
-	}{
-		{p.hasLeader, "/v1/drains", new(condition.Each[*catalog.Drain])},
-		{running, "/v1/agent/full-copies", new(datacenters.FullCopies)},
-		{running, "/v1/agent/sources", new(condition.Each[sources.Source])},
-		{p.hasLeader, "/v1/operator/disconnected-agents", new(rpc.DisconnectedReply)},
-		{p.hasLeader, "/v1/operator/external-checks", new(rpc.ExternalStatusReply)},
-	} {
-		// An error means that the token lacks a right, or that the agent's release lacks the component.
-		if c.available && p.get(ctx, c.path, c.status) == nil {
-			p.show(c.status.Conditions())
+	for _, c := range situation.Components() {
+		available := p.hasLeader
+		if c.Source == situation.Agent {
+			available = p.self != nil
 		}
+		if !available || c.Path == "" {
+			continue
+		}
+		status := c.New()
+		// An error means that the token lacks a right, or that the agent's release lacks the component.
+		if p.get(ctx, c.Path, status) == nil {
+			// p.upstreams checks this machine's upstreams, and those of the servers are left to "consul status".
+			p.show(slices.DeleteFunc(status.Conditions(), func(c condition.Condition) bool { return c.Topic == "upstreams" }))
+		}
+	}
+}
+
+// massFailure reports the worst cause of a failure of many services or nodes. Single failures are left to "consul status".
+func (p *checker) massFailure(ctx context.Context) {
+	var r situation.Report
+	if !p.hasLeader || p.get(ctx, situation.Path, &r) != nil {
+		return
+	}
+	if i := slices.IndexFunc(r.Findings, func(f situation.Finding) bool { return f.Mass }); i >= 0 {
+		f := r.Findings[i]
+		p.fault(f.Topic, f.Next, "a mass failure affects %s: %s", f.Subject, f.Text)
 	}
 }

@@ -142,6 +142,8 @@ func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.I
 		p.readFiles(in)
 	}
 	if p.Settings == nil {
+		p.Settings = new(configs.Settings)
+		p.leader(ctx) // an agent that has refused the token still names its leader
 		return p.found, nil
 	}
 	if !p.fromAgent {
@@ -154,7 +156,7 @@ func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.I
 		p.certificates, p.peerCertificates, p.localResolver, p.upstreams, p.sharedAddresses,
 		p.federation, p.remoteNames,
 		p.remoteClocks, p.roundTrips, p.datacenters, p.followed, p.replication, p.protections, p.tokens, p.identity, p.builtinProxy,
-		p.components, p.kubernetes, p.waitingEntries, p.longChains, p.trials, p.zones, p.unansweredZones,
+		p.components, p.massFailure, p.kubernetes, p.waitingEntries, p.longChains, p.trials, p.zones, p.unansweredZones,
 	} {
 		look(ctx)
 	}
@@ -265,12 +267,17 @@ func (p *checker) unanswered(err error) {
 	switch status, _ := errors.AsType[api.StatusError](err); {
 	case absent(err):
 		p.ok("agent", "no agent runs here; the checks that need one are skipped")
+	case strings.Contains(status.Body, "ACL system must be bootstrapped"):
+		p.answers = true
+		p.fault("agent", "the first leader creates acl.tokens.initial_management; without that key, then run: consul acl bootstrap",
+			"some checks are skipped, because the servers have no tokens yet")
 	case status.Code == http.StatusForbidden:
 		p.answers = true
 		p.fault("agent", "set a token that has agent:read and node:read (-token or CONSUL_HTTP_TOKEN); "+
 			"an agent without servers accepts only acl.tokens.agent_recovery",
 			"the agent refuses to describe itself, so some checks are skipped: %v", err)
 	default:
+		p.answers = status.Code == http.StatusInternalServerError // as when only a leader could check the token
 		p.fault("agent", "check -http-addr, and read its log (journalctl -u consul)", "the agent does not answer: %v", err)
 	}
 }

@@ -17,7 +17,7 @@ type Cause struct {
 	Check *catalog.Check // the check that has been failing longest
 	Since history.Moment
 	Nodes Names
-	// Down lists the affected services whose instances are all critical; Degraded lists the rest.
+	// Down lists the affected services whose instances are all critical; Degraded lists those that still have a usable one.
 	Down, Degraded Names
 }
 
@@ -110,7 +110,7 @@ func (c Catalog) causes(since func(*catalog.Check) history.Moment) (all []*Cause
 				}
 				if g := groupOf(check); down && check.Status == catalog.Critical {
 					g.Down.add(service.Name, &g.lastService)
-				} else {
+				} else if !down {
 					g.Degraded.add(service.Name, &g.lastService)
 				}
 			}

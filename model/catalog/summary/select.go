@@ -44,6 +44,8 @@ type Result struct {
 	Causes   []*Cause
 	Links    []Link
 	Findings []Finding `cbor:",omitempty"`
+	// Verdicts is set if States counts only the services that are down as critical. Release 0.3.0 also counts degraded ones.
+	Verdicts bool `cbor:",omitempty"`
 }
 
 // Select returns the page that q asks for. The since function, which may be nil, reports when a
@@ -53,6 +55,7 @@ func (c Catalog) Select(q Query, since func(*catalog.Check) history.Moment) Resu
 	q.Search = strings.ToLower(strings.TrimSpace(q.Search))
 	switch q.List {
 	case Services:
+		r.Verdicts = true
 		r.selectRows(c.Services, c.Drains, q)
 	case Nodes:
 		r.selectRows(c.Nodes, c.Drains, q)
@@ -78,7 +81,7 @@ func (r *Result) selectRows(all []*Item, drains []*catalog.Drain, q Query) {
 	tagged := tagFilter(all, strings.ToLower(strings.TrimSpace(q.Tag)))
 	list := withSidecars(all, func(it *Item) bool { return (q.Search == "" || it.matches(q.Search)) && tagged(it) })
 	list = slices.DeleteFunc(list, func(it *Item) bool {
-		state := stateOf(it.rank)
+		state := it.stateAt(it.rank)
 		r.States.Add(catalog.Status(state))
 		return q.State != "" && q.State != state
 	})

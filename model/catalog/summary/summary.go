@@ -42,8 +42,17 @@ func (r *Row) deciding() Health {
 	return r.Health
 }
 
-// State returns the worst state of a service's instances and sidecars. For a node it ignores the checks of services.
-func (r Row) State() string { return r.deciding().State() }
+// State returns the color of a row. A service is "critical" only if it is down, and "warning" if it is degraded. A node has the
+// worst state of its own checks.
+func (r Row) State() string { return r.stateAt(r.deciding().severity()) }
+
+func (r *Row) stateAt(severity int) string {
+	state := stateOf(severity)
+	if isService := r.Nodes > 0; isService && state == "critical" && !r.Health.Down() {
+		return "warning"
+	}
+	return state
+}
 
 // Item is a Row together with the records it was computed from. It is immutable.
 type Item struct {

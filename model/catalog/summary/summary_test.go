@@ -61,10 +61,10 @@ func TestRowsAreCalm(t *testing.T) {
 	}
 	all := Of([]*catalog.Inventory{node("h1", catalog.NodeMaintenance), node("h10"), node("h2"), node("h3", "only-h3"), node("h4", "proxy")})
 	for q, want := range map[Query]string{
-		{List: Services}: "only-h3 critical 0, api critical 5, only-h1 maintenance 0, " +
+		{List: Services}: "only-h3 critical 0, api warning 5, only-h1 maintenance 0, " +
 			"only-h2 passing 0, only-h4 passing 0, only-h10 passing 0",
-		{List: Services, Search: "proxy"}:      "api-proxy critical 0",
-		{List: Services, Search: "api"}:        "api critical 5",
+		{List: Services, Search: "proxy"}:      "api-proxy warning 0",
+		{List: Services, Search: "api"}:        "api warning 5",
 		{List: Services, State: "maintenance"}: "only-h1 maintenance 0",
 		{List: Nodes}:                          "h1 maintenance 0, h3 passing 0, h4 passing 0, h2 passing 0, h10 passing 0",
 	} {

@@ -68,7 +68,7 @@ func TestLarge(t *testing.T) {
 	b.run(`getSelection().selectAllChildren(document.querySelector('td.first a[href$="00003"]'));
 		return performance.getEntriesByType('navigation')[0].domContentLoadedEventEnd`, &ready)
 	one := share(60)
-	b.sees("75 critical")
+	b.sees("75 down")
 	b.await("the selection", `return String(getSelection()) === 'service-00003'`)
 	var updates int
 	b.run(`return performance.getEntriesByType('resource').filter(r => r.name.includes('.live=')).length`, &updates)

@@ -1,0 +1,200 @@
+package situation
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/agent/sources"
+	"consul.internal/dnsserver/readiness"
+	"consul.internal/dnsserver/recurse"
+	"consul.internal/httpapi/dns"
+	"consul.internal/model/catalog"
+	"consul.internal/model/condition"
+	"consul.internal/rpc"
+	"consul.internal/view/datacenters"
+)
+
+const deadUpstream = "An upstream DNS server is down"
+
+// Source says who knows the status of a component.
+type Source int
+
+const (
+	Machine   Source = iota // the agent, which tells its own machine without a token, and others with agent:read
+	Agent                   // the agent; needs agent:read
+	AnyServer               // needs operator:read
+	Leader                  // needs operator:read
+)
+
+// Component is a part of the product that reports conditions.
+type Component struct {
+	Source Source
+	// Path is the HTTP route of the status, and New returns a value to decode it into. "consul doctor" uses them, so that it also
+	// works with older agents. Path is empty if doctor has a deeper check of its own.
+	Path string
+	New  func() condition.Reporter
+
+	topic, what string
+	title       string // the headline for a fault
+	everyName   bool   // a fault also concerns a report on one name
+	read        func(*reading, context.Context) (condition.Reporter, error)
+}
+
+// Components lists all components that report conditions.
+func Components() []Component {
+	return []Component{
+		{Source: AnyServer, topic: "drains", what: "the drains", read: (*reading).drains,
+			Path: "/v1/drains", New: func() condition.Reporter { return new(condition.Each[*catalog.Drain]) }},
+		{Source: Agent, topic: "names", what: "the full copies", read: (*reading).fullCopies,
+			Path: "/v1/agent/full-copies", New: func() condition.Reporter { return new(datacenters.FullCopies) }},
+		{Source: Agent, topic: "sources", what: "the sources", title: "A source of services fails", read: (*reading).sources,
+			Path: "/v1/agent/sources", New: func() condition.Reporter { return new(condition.Each[sources.Source]) }},
+		{Source: Leader, topic: "agents", what: "the agents", title: "Some agents fail", read: (*reading).agents,
+			Path: "/v1/operator/disconnected-agents", New: func() condition.Reporter { return new(rpc.DisconnectedReply) }, everyName: true},
+		{Source: Leader, topic: "external", what: "the external checks", read: (*reading).external,
+			Path: "/v1/operator/external-checks", New: func() condition.Reporter { return new(rpc.ExternalStatusReply) }},
+		{Source: Machine, topic: "dns", what: "DNS", title: "This agent has no current answers", read: (*reading).answers, everyName: true},
+		{Source: Machine, topic: "enrolment", what: "the enrolment", title: "This machine's identity fails", read: (*reading).enrolment},
+		{Source: Agent, topic: "tokens", what: "the agent's tokens", title: "A token of this agent is refused", read: (*reading).tokens},
+		{Source: Agent, topic: "upstreams", what: "the upstreams", title: deadUpstream, read: (*reading).upstreams},
+		{Source: AnyServer, topic: "zones", what: "the DNS zones", title: "A secondary zone is not current", read: (*reading).zones},
+		{Source: AnyServer, topic: TopicWAN, what: "the federation", title: "The federation has a problem", read: (*reading).federation},
+	}
+}
+
+// mayAsk reports whether a source can be asked. If not, another finding already names the missing right or server.
+func (r *reading) mayAsk(s Source) bool {
+	if s == Machine || s == Agent {
+		return r.local && (s == Machine && r.loopback || r.reads(acl.Agent, r.Settings().NodeName))
+	}
+	servers := r.report.Servers
+	return r.reads(acl.Operator, "") && !r.foreign && (servers.Leader || s == AnyServer && servers.Reached)
+}
+
+func (r *reading) readComponent(ctx context.Context, c Component) {
+	if !r.mayAsk(c.Source) {
+		return
+	}
+	status, err := c.read(r, ctx)
+	if err != nil {
+		r.unchecked(c.topic, c.what, err)
+		return
+	}
+	for _, found := range status.Conditions() {
+		f := Finding{State: stateOf(found.Severity), Topic: found.Topic, Title: c.title, Text: found.Text, Next: found.Remedy}
+		if f.Topic == "upstreams" { // the leader reports those of the servers together with the agents
+			f.Title = deadUpstream
+		}
+		if f.State != Healthy {
+			r.add(f)
+		}
+	}
+}
+
+func (r *reading) drains(ctx context.Context) (condition.Reporter, error) {
+	out, err := rpc.Call(ctx, r.Caller, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: r.stale()})
+	if err != nil {
+		return nil, err
+	}
+	return condition.Each[*catalog.Drain](out.Drains), nil
+}
+
+func (r *reading) fullCopies(context.Context) (condition.Reporter, error) {
+	return datacenters.FullCopies(r.FullCopies()), nil
+}
+
+func (r *reading) sources(context.Context) (condition.Reporter, error) {
+	return condition.Each[sources.Source](r.Sources()), nil
+}
+
+func (r *reading) agents(ctx context.Context) (condition.Reporter, error) {
+	out, err := rpc.Call(ctx, r.Caller, rpc.OperatorDisconnected, &rpc.DisconnectedRequest{Target: r.target})
+	if err != nil {
+		return nil, err
+	}
+	if len(out.Agents) > 0 {
+		r.someStale.Store(true)
+	}
+	out.DeadRecursors = slices.DeleteFunc(out.DeadRecursors, func(d rpc.DeadRecursor) bool {
+		return r.Name != "" || r.local && d.Node == r.Settings().NodeName // upstreams reports this agent's own
+	})
+	if out.Incomplete {
+		r.unchecked("agents", "all agents", errors.New("a server does not answer, or runs an earlier release"))
+	}
+	return out, nil
+}
+
+func (r *reading) external(ctx context.Context) (condition.Reporter, error) {
+	return rpc.Call(ctx, r.Caller, rpc.ExternalStatus, &rpc.ExternalStatusRequest{Target: r.target})
+}
+
+// answers leaves out stale answers while there is no leader, because that finding says so.
+func (r *reading) answers(ctx context.Context) (condition.Reporter, error) {
+	var l condition.List
+	if r.DNS == nil {
+		return l, nil
+	}
+	switch s := r.DNSState(ctx); {
+	case s.State == readiness.Down:
+		l.Add(condition.Down, "dns", "read the agent's log: journalctl -u consul", "%s", s.Reason)
+	case s.State == readiness.Stale && !s.Settling && r.report.Servers.Leader:
+		r.someStale.Store(true)
+		l.Add(condition.Degraded, "dns", "run: consul doctor", "%s", s.Reason)
+	}
+	return l, nil
+}
+
+// enrolment shows only faults without agent:read. A revoked machine has no valid token, and must still learn why.
+func (r *reading) enrolment(context.Context) (condition.Reporter, error) {
+	if r.Enrolment == nil {
+		return condition.List{}, nil
+	}
+	status := r.Enrolment()
+	if !r.mayAsk(Agent) {
+		return status.Conditions().Faults(), nil
+	}
+	return &status, nil
+}
+
+func (r *reading) tokens(ctx context.Context) (condition.Reporter, error) {
+	if r.Tokens == nil || !r.report.Servers.Leader {
+		return condition.List{}, nil
+	}
+	return r.Tokens(ctx)
+}
+
+func (r *reading) upstreams(ctx context.Context) (_ condition.Reporter, err error) {
+	if r.DNS == nil {
+		return condition.List{}, nil
+	}
+	all := r.DNS.Upstreams(ctx)
+	if r.Probe {
+		all, err = r.DNS.ProbeUpstreams(ctx)
+	}
+	return recurse.Statuses(dns.ReadableUpstreams(all, r.reads)), err
+}
+
+func (r *reading) zones(ctx context.Context) (condition.Reporter, error) {
+	out, err := rpc.Call(ctx, r.Caller, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: r.stale(), KnowsTypes: true})
+	if err != nil {
+		return nil, err
+	}
+	var l condition.List
+	for _, z := range out.Zones {
+		l = append(l, z.Description().Conditions(time.Now())...)
+	}
+	return l, nil
+}
+
+// federation returns only the problems, because readLeader reports the states of the datacenters.
+func (r *reading) federation(ctx context.Context) (condition.Reporter, error) {
+	in := &rpc.FederationOverviewRequest{Target: r.target, Local: !r.report.Servers.Leader}
+	out, err := rpc.Call(ctx, r.Caller, rpc.FederationOverview, in)
+	if err != nil {
+		return nil, err
+	}
+	return &condition.Overview{Problems: out.Problems}, nil
+}

@@ -1,0 +1,94 @@
+package situation
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/history"
+	"consul.internal/rpc"
+)
+
+// lookBack is the next step for a fault that a write may have caused.
+const lookBack = `"consul history" shows what has changed, and "consul undo ID" takes it back`
+
+// readDefaults checks the traffic policy "*", which can take the answers from many names while all checks pass. It runs last,
+// because the effect of MaxStale depends on the other findings.
+func (r *reading) readDefaults(ctx context.Context) {
+	if !r.report.Servers.Reached || r.foreign || !r.reads(acl.Operator, "") {
+		return
+	}
+	in := &rpc.ConfigListRequest{ReadOptions: r.stale(), Kind: configentry.KindTrafficPolicy}
+	in.Filter = `Name == "*"`
+	out, err := rpc.Call(ctx, r.Caller, rpc.ConfigList, in)
+	if err != nil {
+		r.unchecked(TopicPolicy, "traffic-policy *", err)
+		return
+	}
+	p := new(configentry.TrafficPolicy)
+	for _, e := range out.Entries {
+		p = cmp.Or(e.Body.TrafficPolicy, p)
+	}
+	if p.MaxStale != nil && *p.MaxStale > 0 {
+		state, text := Note, "so all names will be SERVFAIL in an outage"
+		if r.someStale.Load() || !r.report.Servers.Leader {
+			state, text = Down, "so the names that are stale now are SERVFAIL"
+		}
+		r.aboutDefaults(state, fmt.Sprintf("sets MaxStale to %s, %s", time.Duration(*p.MaxStale), text))
+	}
+	if p.Failover != nil {
+		r.checkFailover(ctx, *p.Failover, p.Everywhere)
+	}
+	r.noteChange(ctx, p)
+}
+
+func (r *reading) aboutDefaults(state State, text string) {
+	r.add(Finding{State: state, Topic: TopicPolicy, Title: "The traffic policy * leaves names without answers",
+		Text: "traffic-policy * " + text, Next: lookBack})
+}
+
+// checkFailover finds the failover targets that do not exist.
+func (r *reading) checkFailover(ctx context.Context, targets []string, everywhere bool) {
+	known, err := rpc.Call(ctx, r.Caller, rpc.CatalogDatacenters, &rpc.DatacentersRequest{ReadOptions: r.stale()})
+	if err != nil {
+		r.unchecked(TopicPolicy, "the failover of traffic-policy *", err)
+		return
+	}
+	targets = slices.DeleteFunc(slices.Clone(targets), func(dc string) bool { return catalog.EqualFold(dc, r.Datacenter) })
+	missing := slices.DeleteFunc(slices.Clone(targets), func(dc string) bool {
+		return dc == catalog.Nearest || slices.Contains(known.Datacenters, catalog.Fold(dc))
+	})
+	text := "fails over to " + phrase(missing) + ", which " + r.Datacenter + " does not know"
+	switch {
+	case len(missing) == 0:
+	case len(missing) < len(targets):
+		r.aboutDefaults(Note, text)
+	case everywhere:
+		r.aboutDefaults(Down, text+", so the services that run only elsewhere have no answer")
+	default:
+		r.aboutDefaults(Degraded, text+", so a service that is down here has no answer")
+	}
+}
+
+// noteChange mentions a change within the last hour. A policy that has lost a field is valid, so only the time points to it.
+func (r *reading) noteChange(ctx context.Context, p *configentry.TrafficPolicy) {
+	in := &rpc.HistoryRequest{ReadOptions: r.stale(), Last: time.Hour, Kind: history.Config, Search: catalog.AllServices}
+	out, err := rpc.Call(ctx, r.Caller, rpc.HistoryList, in)
+	if err != nil {
+		return // only a note is lost
+	}
+	i := slices.IndexFunc(out.Changes, func(c *history.Change) bool { return c.ID == configentry.KindTrafficPolicy })
+	if i < 0 {
+		return
+	}
+	text := "applies to every service, and was changed at " + out.Changes[i].At.UTC().Format("15:04:05 MST")
+	if !p.Everywhere && r.report.Datacenters > 0 {
+		text += "; without Everywhere, the services that run only elsewhere have no answer here"
+	}
+	r.aboutDefaults(Note, text)
+}

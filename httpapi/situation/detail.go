@@ -1,0 +1,133 @@
+package situation
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"slices"
+	"strconv"
+
+	"consul.internal/httpapi/steered"
+	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/rpc"
+)
+
+// readDetail describes the service with the asked name, or else the node.
+func (r *reading) readDetail(ctx context.Context) {
+	d := &Detail{Name: r.Name}
+	r.report.Detail = d
+	if r.who == nil {
+		return
+	}
+	if r.report.Servers.Reached {
+		err := r.readService(ctx, d)
+		if err == nil && d.Verdict == "" {
+			err = r.readNode(ctx, d)
+		}
+		if err != nil {
+			r.unchecked(TopicChecks, r.Name, err)
+			return
+		}
+	}
+	order := []catalog.Status{catalog.Critical, catalog.Warning, catalog.Maintenance, catalog.Passing}
+	slices.SortStableFunc(d.Instances, func(a, b Instance) int { return slices.Index(order, a.Status) - slices.Index(order, b.Status) })
+	if !d.Node {
+		r.readAnswers(ctx, d)
+	}
+}
+
+func (r *reading) readService(ctx context.Context, d *Detail) error {
+	out, err := rpc.Call(ctx, r.Caller, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: r.stale(), Service: r.Name})
+	if err != nil || len(out.Instances) == 0 {
+		return err
+	}
+	mesh, err := rpc.Call(ctx, r.Caller, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: r.stale(), Service: r.Name, Connect: true})
+	if err != nil {
+		return err
+	}
+	row := summary.Service(r.Name, out.Instances).Row
+	for _, i := range out.Instances {
+		d.Instances = append(d.Instances, instanceOf(i))
+	}
+	for _, i := range mesh.Instances {
+		if i.Service.Proxy.DestinationServiceName != "" {
+			row.Sidecars.Add(summary.OfInstance(i))
+			d.Instances = append(d.Instances, instanceOf(i))
+		}
+	}
+	switch d.Verdict = row.Verdict(); d.Verdict {
+	case summary.Down:
+		r.add(Finding{State: Down, Topic: TopicChecks, Subject: r.Name, Text: "no instance is healthy", Next: "repair one; " + lastResort})
+	case summary.Degraded:
+		r.add(Finding{State: Degraded, Topic: TopicChecks, Subject: r.Name, Text: "some checks fail or warn", Next: "repair those instances"})
+	}
+	return nil
+}
+
+func (r *reading) readNode(ctx context.Context, d *Detail) error {
+	in := &rpc.NodeRequest{ReadOptions: r.stale(), Node: r.Name}
+	node, err := rpc.Call(ctx, r.Caller, rpc.CatalogNode, in)
+	if err != nil || node.Node == nil {
+		return err
+	}
+	health, err := rpc.Call(ctx, r.Caller, rpc.HealthNode, in)
+	if err != nil {
+		return err
+	}
+	checks := map[string][]*catalog.Check{}
+	for _, c := range health.Checks {
+		checks[c.ServiceID] = append(checks[c.ServiceID], c)
+	}
+	for _, s := range node.Services {
+		i := &catalog.Instance{Node: node.Node, Service: s, Checks: slices.Concat(checks[""], checks[s.ID])}
+		d.Instances = append(d.Instances, instanceOf(i))
+	}
+	row := summary.Node(node.Node, health.Checks)
+	d.Node, d.Verdict = true, summary.VerdictOf(row.State())
+	text := worstOutput(checks[""])
+	if d.Verdict == summary.Healthy && row.Failing.Count+row.Health.Warning > 0 {
+		d.Verdict, text = summary.Degraded, "checks of its services fail or warn"
+	}
+	if state := State(d.Verdict); state == Down || state == Degraded {
+		r.add(Finding{State: state, Topic: TopicChecks, Subject: r.Name, Text: text, Next: "check that machine, and run there: consul doctor"})
+	}
+	return nil
+}
+
+// readAnswers finds where the service's name leads. It uses the agent's views, so it works without servers.
+func (r *reading) readAnswers(ctx context.Context, d *Detail) {
+	s := r.Survey(ctx, steered.SurveyRequest{Service: r.Name, Token: r.target.Token, Datacenter: r.Datacenter})
+	d.Answers = map[string]int{}
+	for _, t := range s.Used {
+		d.Answers[t.Datacenter] += len(t.Instances)
+	}
+	f := Finding{State: Down, Topic: TopicPolicy, Subject: r.Name, Text: "its name has no answer",
+		Next: `"consul explain" says why for the DNS name; ` + lookBack}
+	switch {
+	case len(s.Used) > 0, d.Verdict == summary.Down:
+		return
+	case s.Doubt != nil:
+		f.Text += ": " + s.Doubt.Error()
+	case d.Verdict == "":
+		f.State, f.Text = Unknown, "no service or node of this name is visible in "+r.Datacenter+", and no traffic policy leads elsewhere"
+		f.Next = "check the spelling with: consul catalog services; " + lookBack
+	}
+	r.add(f)
+}
+
+func instanceOf(i *catalog.Instance) Instance {
+	address := net.JoinHostPort(cmp.Or(i.Service.Address, i.Node.Address), strconv.Itoa(i.Service.Port))
+	return Instance{Node: i.Node.Name, ID: i.Service.ID, Address: address, Status: summary.OfInstance(i), Output: worstOutput(i.Checks)}
+}
+
+func worstOutput(checks []*catalog.Check) string {
+	for _, status := range []catalog.Status{catalog.Critical, catalog.Warning} {
+		for _, c := range checks {
+			if c.Status == status {
+				return outputOf(c, cmp.Or(c.Output, c.Notes))
+			}
+		}
+	}
+	return ""
+}

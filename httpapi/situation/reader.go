@@ -1,0 +1,195 @@
+package situation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/agent/sources"
+	"consul.internal/dnsserver/readiness"
+	"consul.internal/httpapi/dns"
+	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/steered"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/trust"
+	"consul.internal/rpc"
+	"consul.internal/view/datacenters"
+)
+
+const (
+	// callTimeout bounds each step that asks the servers. It is longer than rpc.OverviewWait.
+	callTimeout = 3 * time.Second
+	// cacheTimeout replaces it when no server answers, so that only the agent's memory can.
+	cacheTimeout = 500 * time.Millisecond
+	// probeTimeout replaces it for the components if they send probes, which wait for dead DNS servers.
+	probeTimeout = 10 * time.Second
+)
+
+// Reader makes the reports of one agent.
+type Reader struct {
+	*edge.Base
+	Members    func(wan bool) []catalog.Member
+	Survey     func(context.Context, steered.SurveyRequest) *steered.Survey
+	FullCopies func() []datacenters.FullCopy
+	Sources    func() []sources.Source
+	DNSState   func(context.Context) readiness.Status
+	DNS        dns.Prober                                 // nil if DNS is off
+	Tokens     func(context.Context) (*acl.Review, error) // nil without ACLs
+	Enrolment  func() trust.Status                        // nil without identity_dir
+}
+
+// Question selects a report.
+type Question struct {
+	Datacenter string
+	Name       string // a service or a node; "" for the whole datacenter
+	Probe      bool   // also send queries to the upstream DNS servers
+}
+
+// reading holds the state of one report. Concurrent steps write different fields, except for the findings.
+type reading struct {
+	*Reader
+	Question
+	report    Report
+	target    rpc.Target
+	local     bool // the datacenter is the agent's own
+	loopback  bool
+	foreign   bool           // its servers answer, but tell this agent nothing about themselves
+	who       *acl.Principal // nil if the token could not be resolved
+	someStale atomic.Bool    // some agents or datacenters have no current names
+	mu        sync.Mutex     // guards report.Findings
+}
+
+// Routes returns the routes of the reports.
+func (rd *Reader) Routes() []edge.Route {
+	serve := func(_ http.ResponseWriter, req *http.Request) (any, error) {
+		q := Question{Datacenter: edge.Target(req).Datacenter, Name: req.PathValue("item"), Probe: req.URL.Path == ProbePath}
+		return rd.Read(req, q), nil
+	}
+	return []edge.Route{edge.Get(Path, serve), edge.Get(ProbePath, serve), edge.Get(NamePath, serve)}
+}
+
+// Read reports what the request's token may see. Whatever cannot be checked becomes a finding with the state Unknown.
+func (rd *Reader) Read(req *http.Request, q Question) *Report {
+	ctx, own := req.Context(), rd.Settings().Datacenter
+	q.Datacenter = cmp.Or(q.Datacenter, own)
+	r := &reading{
+		Reader: rd, Question: q, report: Report{Datacenter: q.Datacenter, State: Healthy, Findings: []Finding{}},
+		target: rpc.Target{Datacenter: q.Datacenter, Token: edge.Token(req)},
+		local:  catalog.EqualFold(q.Datacenter, own), loopback: edge.ClientAddr(req).IsLoopback(),
+	}
+	together(ctx, callTimeout, r.readLeader)
+	limit := callTimeout
+	if !r.report.Servers.Reached {
+		ctx, limit = acl.NoWait(ctx), cacheTimeout
+	}
+	together(ctx, limit, func(ctx context.Context) { r.readToken(req.WithContext(ctx)) })
+	together(ctx, limit, r.readVoters)
+	steps := []func(context.Context){r.readServices}
+	if q.Name != "" {
+		steps[0] = r.readDetail
+	} else if q.Probe {
+		limit = probeTimeout
+	}
+	for _, c := range Components() {
+		if q.Name == "" || c.everyName {
+			steps = append(steps, func(ctx context.Context) { r.readComponent(ctx, c) })
+		}
+	}
+	together(ctx, limit, steps...)
+	if q.Name == "" {
+		together(ctx, callTimeout, r.readDefaults)
+	}
+
+	// Within a state, the topics that explain other failures come first.
+	weight := func(f Finding) int {
+		return slices.Index([]string{TopicChecks, TopicPolicy, TopicWAN, TopicServers}, f.Topic)
+	}
+	all := r.report.Findings
+	slices.SortStableFunc(all, func(a, b Finding) int {
+		return cmp.Or(a.State.rank()-b.State.rank(), weight(b)-weight(a), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Title, b.Title))
+	})
+	if len(all) > 0 && all[0].State != Note {
+		r.report.State = all[0].State
+	}
+	return &r.report
+}
+
+func together(ctx context.Context, limit time.Duration, steps ...func(context.Context)) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, step := range steps {
+		wg.Go(func() { step(ctx) })
+	}
+	wg.Wait()
+}
+
+func (r *reading) add(f Finding) {
+	f.Subject = cmp.Or(f.Subject, f.Topic)
+	if f.State == Note {
+		f.Title = ""
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.report.Findings = append(r.report.Findings, f)
+}
+
+// unchecked notes that an error has kept something from being checked.
+func (r *reading) unchecked(topic, what string, err error) {
+	why, next := err.Error(), "try again, and run: consul doctor"
+	switch {
+	case errors.Is(err, fault.NotFound):
+		why, next = "a server runs an earlier release", "upgrade the servers; see docs/upgrade.md"
+	case errors.Is(err, fault.Denied):
+		next = "use a token that is valid in " + r.Datacenter
+	}
+	r.add(Finding{State: Unknown, Topic: topic, Text: "could not check " + what + ": " + why, Next: next})
+}
+
+// stale returns the options of a read that needs no leader.
+func (r *reading) stale() rpc.ReadOptions {
+	return rpc.ReadOptions{Target: r.target, Consistency: rpc.Stale}
+}
+
+// reads asks the Authorizer directly, so that an ACL dry run does not report a denial.
+func (r *reading) reads(what acl.Resource, name string) bool {
+	return r.who != nil && r.who.Authorizer.Allowed(what, name, acl.Read)
+}
+
+// readToken resolves the token, and notes what it may not see.
+func (r *reading) readToken(req *http.Request) {
+	f := Finding{State: Unknown, Topic: TopicToken, Next: "set -token or CONSUL_HTTP_TOKEN; on an enrolled machine, run the command as root"}
+	who, err := r.Principal(req)
+	if err == nil && !r.local && r.Guard != nil && r.report.Servers.Reached {
+		who, err = r.Guard.PrincipalIn(req.Context(), r.Datacenter, r.target.Token)
+	}
+	switch {
+	case errors.Is(err, fault.Denied):
+		f.Text = "little is checked, because the token is refused: " + err.Error()
+	case err != nil || acl.Assumed(who.Rules):
+		f.Text, f.Next = "little is checked, because no server can check the token", "bring back the servers, or those of the primary datacenter"
+	default:
+		r.who = who
+		var lacks []string
+		for _, p := range who.Authorizer.Lacks(
+			acl.Permission{Resource: acl.Service, Access: acl.Read, Scope: acl.AllNames},
+			acl.Permission{Resource: acl.Node, Access: acl.Read, Scope: acl.AllNames},
+			acl.Permission{Resource: acl.Operator, Access: acl.Read},
+			acl.Permission{Resource: acl.Agent, Access: acl.Read, Name: r.Settings().NodeName},
+		) {
+			lacks = append(lacks, p.String())
+		}
+		if lacks == nil {
+			return
+		}
+		f.Text = "failures may be hidden, because the token lacks " + phrase(lacks)
+	}
+	r.add(f)
+}

@@ -1,0 +1,150 @@
+package situation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/model/condition"
+	"consul.internal/rpc"
+)
+
+// memberAlive is the catalog.Member.Status of a member that answers gossip.
+const memberAlive = 1
+
+// readLeader asks any server for the leader and the remote datacenters, which needs no token.
+func (r *reading) readLeader(ctx context.Context) {
+	out, err := rpc.Call(ctx, r.Caller, rpc.StatusLeader, &rpc.StatusRequest{Target: r.target, Remote: true})
+	if errors.Is(err, fault.Invalid) || errors.Is(err, fault.Denied) { // as by a followed cluster of Consul, or from a branch
+		r.report.Servers.Reached, r.foreign = true, true
+		r.unchecked(TopicServers, "the servers", err)
+		return
+	}
+	if err != nil {
+		r.add(r.outage())
+		return
+	}
+	r.report.Servers, r.report.Datacenters = Servers{Reached: true, Leader: out.Leader != ""}, len(out.Remote)
+	if r.Name != "" {
+		return
+	}
+	by := map[condition.State][]string{}
+	for _, dc := range out.Remote {
+		by[dc.State] = append(by[dc.State], dc.Datacenter)
+	}
+	r.someStale.Store(by[condition.StateLost] != nil || by[condition.StateStale] != nil)
+	const next = "check the servers there and the path to them: consul federation status"
+	if lost := by[condition.StateLost]; lost != nil {
+		r.add(Finding{State: Down, Topic: TopicWAN, Title: Naming("datacenter", summary.Few(lost), "is lost", "are lost"), Next: next,
+			Text: "there are no current names from " + phrase(lost) + ", so failover goes to other datacenters"})
+	}
+	if slow := slices.Concat(by[condition.StateStale], by[condition.StateRecovering]); len(slow) > 0 {
+		r.add(Finding{State: Degraded, Topic: TopicWAN, Title: Naming("datacenter", summary.Few(slow), "is not steady", "are not steady"),
+			Text: "the names of " + phrase(slow) + " are stale, or were until a moment ago", Next: next})
+	}
+}
+
+// outage says why no server answers. Gossip tells dead servers from a blocked server port.
+func (r *reading) outage() Finding {
+	f := Finding{State: Down, Topic: TopicServers, Title: "No server of " + r.Datacenter + " answers"}
+	if !r.local {
+		f.Text, f.Next = "no server of "+r.Datacenter+" answers", "check the name, its servers and the path to them: consul federation status"
+		return f
+	}
+	alive := 0
+	for _, m := range r.Members(false) {
+		if m.Tags["role"] == "consul" && m.Status == memberAlive {
+			alive++
+		}
+	}
+	f.Text = "no server answers calls or gossip"
+	f.Next = "start the servers; if they run, open the firewall to their server and gossip ports; if they are lost, follow docs/recovery.md"
+	if alive > 0 {
+		f.Text = fmt.Sprintf("no server answers calls, although gossip finds %d alive", alive)
+		f.Next = "unless they have just stopped, a firewall blocks the server port (TCP 8300 by default), or TLS fails: run consul doctor"
+	}
+	f.Text += "; DNS gives the last known answers, or SERVFAIL where a traffic policy sets MaxStale"
+	return f
+}
+
+// readVoters finds the servers that are down. It works without a leader.
+func (r *reading) readVoters(ctx context.Context) {
+	s := &r.report.Servers
+	if !s.Reached || r.foreign {
+		return
+	}
+	if err := r.countVoters(ctx); err != nil {
+		r.unchecked(TopicServers, "the servers", err)
+	}
+	switch {
+	case !s.Leader:
+		f := Finding{State: Down, Topic: TopicServers, Title: "Quorum is lost in " + r.Datacenter,
+			Text: "there is no leader, so all writes fail, and DNS gives the last known answers",
+			Next: "start the missing servers, and delete no data directory; if they are lost, follow docs/recovery.md"}
+		if len(s.Dead) > 0 {
+			f.Text += "; down: " + phrase(s.Dead)
+		}
+		r.add(f)
+	case r.Name != "":
+	case len(s.Dead) > 0:
+		r.add(Finding{State: Degraded, Topic: TopicServers, Title: Naming("server", summary.Few(s.Dead), "is unhealthy", "are unhealthy"),
+			Text: "unhealthy: " + phrase(s.Dead) + "; the other servers have a leader, so writes work",
+			Next: "start them, or read their logs; the details are in: consul operator autopilot state"})
+	}
+}
+
+func (r *reading) countVoters(ctx context.Context) error {
+	s := &r.report.Servers
+	if !r.reads(acl.Operator, "") {
+		out, err := rpc.Call(ctx, r.Caller, rpc.StatusPeers, &rpc.StatusRequest{Target: r.target})
+		if err == nil {
+			s.Voters = len(out.Peers)
+		}
+		return err
+	}
+	raft, err := rpc.Call(ctx, r.Caller, rpc.RaftConfiguration, &rpc.RaftConfigurationRequest{ReadOptions: r.stale()})
+	if err != nil {
+		return err
+	}
+	s.Voters, s.Dead = VotersOf(raft, nil)
+	s.Checked = true
+	if !s.Leader {
+		return nil
+	}
+	state, err := rpc.Call(ctx, r.Caller, rpc.AutopilotState, &rpc.AutopilotRequest{ReadOptions: rpc.ReadOptions{Target: r.target}})
+	if err != nil {
+		return err
+	}
+	var unhealthy []string
+	for _, m := range state.Servers {
+		if !m.Healthy {
+			unhealthy = append(unhealthy, m.Name)
+		}
+	}
+	s.Voters, s.Dead = VotersOf(raft, unhealthy)
+	return nil
+}
+
+// VotersOf returns the number of raft voters and the names of the dead voters. A voter is dead if gossip does not report it as
+// alive, or if it is listed in unhealthy.
+func VotersOf(raft *rpc.RaftConfigurationReply, unhealthy []string) (voters int, dead []string) {
+	// If no server has a gossip status, the reply came from an earlier release that does not report it.
+	told := slices.ContainsFunc(raft.Servers, func(s *rpc.RaftServer) bool { return s.Status != "" })
+	for _, s := range raft.Servers {
+		if !s.Voter {
+			continue
+		}
+		voters++
+		if told && s.Status == "" { // gossip does not know the server, so show its address
+			dead = append(dead, s.Address)
+		} else if told && s.Status != "alive" || slices.Contains(unhealthy, s.Node) {
+			dead = append(dead, s.Node)
+		}
+	}
+	slices.Sort(dead)
+	return voters, dead
+}

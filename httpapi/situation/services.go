@@ -1,0 +1,93 @@
+package situation
+
+import (
+	"cmp"
+	"context"
+
+	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/rpc"
+)
+
+const (
+	maxCauses = 200 // that are read and grouped
+	maxGroups = 20  // that become findings
+)
+
+// lastResort is the next step for a service whose check may be wrong.
+const lastResort = `if the check itself is wrong, correct it; LastResort = "critical" in a traffic policy keeps the answers meanwhile`
+
+func (r *reading) summarize(ctx context.Context, q summary.Query) (summary.Result, error) {
+	out, err := rpc.Call(ctx, r.Caller, rpc.CatalogSummary, &rpc.SummaryRequest{ReadOptions: r.stale(), Query: q})
+	if err != nil {
+		return summary.Result{}, err
+	}
+	return out.Result, nil
+}
+
+// readServices counts the services, and adds a finding for each cause of failing checks.
+func (r *reading) readServices(ctx context.Context) {
+	if !r.report.Servers.Reached || r.who == nil {
+		return
+	}
+	counts, uncounted := summary.Count(func(q summary.Query) (summary.Result, error) { return r.summarize(ctx, q) })
+	causes, err := r.summarize(ctx, summary.Query{List: summary.Causes, Size: maxCauses})
+	if err = cmp.Or(uncounted, err); err != nil {
+		r.unchecked(TopicChecks, "the services", err)
+		return
+	}
+	r.report.Services, r.report.Nodes = &counts, causes.Nodes
+	groups := summary.Groups(causes.Causes)
+	for _, g := range groups[:min(len(groups), maxGroups)] {
+		r.add(r.findingOf(g))
+	}
+	if len(groups) > maxGroups || causes.Matches > maxCauses {
+		r.add(Finding{State: Note, Topic: TopicChecks, Text: "more checks fail than are shown or counted in these lines",
+			Next: "the Overview of the web UI lists all; for one service or node, run: consul status NAME"})
+	}
+}
+
+func (r *reading) findingOf(g *summary.Group) Finding {
+	f := Finding{State: Degraded, Topic: TopicChecks, Since: g.Since.At, Earlier: g.Since.Before}
+	f.Text = outputOf(g.Check, g.Text) + " on " + g.Nodes.Phrase(maxListed)
+	affected, down := g.Degraded, g.Down.Count > 0 && r.report.Services.Down.Count > 0 // a sidecar alone degrades its service
+	if g.Down.Count > 0 {
+		affected = g.Down
+	} else if affected.Count == 0 {
+		affected = g.Nodes
+	}
+	f.Subject, f.Next = affected.Phrase(2), "consul status "+argument(cmp.Or(g.Check.ServiceName, g.Check.Node))
+	if !r.local {
+		f.Next += " -datacenter=" + argument(r.Datacenter)
+	}
+	if g.Check.IsMaintenance() {
+		f.State, f.Text, f.Next = Note, "maintenance: "+f.Text, "when the work is done, end it there with: consul maint -disable"
+		if id := g.Check.ServiceID; id != "" {
+			f.Next += " -service=" + argument(id)
+		}
+		return f
+	}
+	silent := g.Check.CheckID == catalog.SerfHealth
+	// The servers and their service "consul" survive a mass failure, so they do not count.
+	f.Mass = down && many(r.report.Services.Down.Count, r.report.Services.All-1) ||
+		(down || silent) && many(g.Nodes.Count, r.report.Nodes-r.report.Servers.Voters)
+	if down {
+		f.State = Down
+		if g.Degraded.Count > 0 {
+			f.Text += " (also degrades " + g.Degraded.Phrase(2) + ")"
+		}
+	}
+	switch {
+	case silent && (down || f.Mass):
+		f.Next = "start the agents; if they run, open the firewall between them and the servers; " +
+			`LastResort = "unreachable" in a traffic policy keeps the answers meanwhile`
+	case silent:
+		f.Next = "start the agents; if they run, open the firewall between them and the servers"
+	case down && (f.Mass || g.Nodes.Count > 1):
+		f.Next += "; " + lastResort
+	}
+	return f
+}
+
+// many reports whether n failures among all are unlikely to be independent.
+func many(n, all int) bool { return n >= 10 || n >= 2 && 2*n >= all }
