@@ -1,10 +1,14 @@
 package acl
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
+
+	"consul.internal/model/history"
 )
 
 // IDs and secrets of built-in tokens and policies.
@@ -114,4 +118,14 @@ func (p *Policy) AppliesIn(datacenter string) bool { return appliesIn(p.Datacent
 func (p *Policy) ManagesACLs() bool {
 	rules, err := Parse(p.Rules)
 	return err == nil && NewAuthorizer(rules, Options{}).Allowed(ACL, "", Write)
+}
+
+// Author returns t as the author of a change. It shortens the name, which is stored with each change.
+func (t *Token) Author() history.Author {
+	const most = 80
+	name := cmp.Or(t.Name, t.Description)
+	if len(name) > most {
+		name = strings.ToValidUTF8(name[:most], "") + "..."
+	}
+	return history.Author{Via: history.ViaToken, Accessor: t.AccessorID, Name: name}
 }

@@ -12,11 +12,14 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/hashicorp/consul/api"
+
 	"consul.internal/generic"
 	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/history"
 	"consul.internal/model/intention"
 	"consul.internal/model/kv"
 	"consul.internal/model/query"
@@ -27,7 +30,6 @@ import (
 	"consul.internal/test/aclmatrix"
 	"consul.internal/test/harness"
 	"consul.internal/test/zones"
-	"github.com/hashicorp/consul/api"
 )
 
 // matrixNames returns the names in the test data that ACL rules can apply to, by
@@ -224,6 +226,11 @@ func (m *matrix) reset() {
 		ask(m, rpc.TSIGDelete, &rpc.TSIGRequest{Target: m.root(), Key: dnszone.TSIGKey{Name: name}})
 	}
 	ask(m, rpc.TSIGCreate, &rpc.TSIGRequest{Target: m.root(), Key: dnszone.TSIGKey{Name: "old-key", Zone: "corp.example"}})
+	for _, r := range state.Journal().All() {
+		if r.Kind == history.Config {
+			m.things["change-"+r.ID+"-"+r.Name] = fmt.Sprint(r.Number)
+		}
+	}
 	m.clean = m.Store().State().Index()
 }
 

@@ -16,6 +16,7 @@ import (
 	"consul.internal/httpapi/metricsproxy"
 	"consul.internal/httpapi/objects"
 	"consul.internal/httpapi/records"
+	"consul.internal/httpapi/revisions"
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/catalog"
 )
@@ -127,7 +128,7 @@ func (s *Server) routes() []edge.Route {
 		intentions.Routes(s.Base, proxy.TrialRecorder(s.deps.Log, s.deps.Metrics)),
 		inventoryRoutes(s.Base, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS),
 		records.Routes(s.Base, s.deps.OwnDNS), objects.Routes(s.Base, slices.Concat(generic.Kinds(), s.deps.TestKinds)),
-		enrolment.Routes(s.Base, s.deps.Enrolment))
+		enrolment.Routes(s.Base, s.deps.Enrolment), revisions.Routes(s.Base, s.deps.OwnDNS))
 }
 
 // Routes returns all routes, including the debug endpoints and the web UI.

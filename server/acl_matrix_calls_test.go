@@ -133,7 +133,7 @@ func (m *matrix) calls() map[string]call {
 	for _, some := range []map[string]call{catalogCalls(), keyCalls(), pageCalls(), sessionCalls(), tsigCalls(), objectCalls(),
 		queryCalls(), configCalls(), intentionCalls(), operatorCalls(), caCalls(), drainCalls(), zoneCalls(), aclCalls(), streamCalls(),
 		previewCalls(),
-		externalCalls(), enrolCalls()} {
+		externalCalls(), enrolCalls(), revisionCalls()} {
 		for name, c := range some {
 			all[name] = c
 		}

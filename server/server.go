@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 
+	"golang.org/x/time/rate"
+
 	"consul.internal/internal/fault"
 	"consul.internal/mesh/authority"
 	"consul.internal/rpc"
@@ -13,11 +15,11 @@ import (
 	"consul.internal/server/configops"
 	"consul.internal/server/drainops"
 	"consul.internal/server/enrolops"
+	"consul.internal/server/historyops"
 	"consul.internal/server/queryops"
 	"consul.internal/server/replication"
 	"consul.internal/server/zoneops"
 	"consul.internal/view"
-	"golang.org/x/time/rate"
 )
 
 // Server handles RPC operations against the local store.
@@ -61,6 +63,7 @@ func New(cfg backend.Config, deps Deps) *Server {
 	s.Replicator = replication.New(b, replication.Deps{Zones: s.Zones, Clusters: deps.Clusters})
 	s.ACLs = aclops.New(b, aclops.Deps{Replicator: s.Replicator, Primary: deps.Primary})
 	queryops.New(b)
+	historyops.New(b)
 	s.Enrolment = enrolops.New(b)
 	s.objectLock = backend.NewLock()
 	s.previews = make(chan struct{}, maxPreviews)

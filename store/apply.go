@@ -74,9 +74,16 @@ func (s *Store) applyAtLeast(ctx context.Context, shared capability.Level, t fsm
 			"repeat the write after the upgrade",
 			zap.Strings("fields", left))
 	}
-	cmd, err := s.fsm.EncodeAt(t, body, shared, now)
+	cmd, err := s.fsm.EncodeStamped(t, body, shared, now, s.stamp(ctx, t))
 	if err != nil {
 		return nil, 0, err
+	}
+	if t.HasRevisions() {
+		done, err := s.admitRevision(ctx)
+		if err != nil {
+			return nil, 0, err
+		}
+		defer done()
 	}
 	wait := enqueueTimeout
 	if deadline, ok := ctx.Deadline(); ok {
@@ -101,7 +108,7 @@ func (s *Store) applyAtLeast(ctx context.Context, shared capability.Level, t fsm
 	if !ok {
 		return nil, 0, fault.Newf(fault.Unknown, "bug: raft returned %T instead of the result of a write; please report this", f.Response())
 	}
-	s.state.History().Attribute(f.Index(), history.AuthorOf(ctx))
+	s.state.History().Attribute(f.Index(), history.AuthorOf(ctx).Accessor)
 	return r.Value, f.Index(), r.Err
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
+	"golang.org/x/sync/semaphore"
 
 	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
@@ -89,6 +90,8 @@ type Store struct {
 	bootstrapper *Bootstrapper
 	autopilot    *Autopilot
 	comparer     *checkpoint.Comparer
+
+	revising *semaphore.Weighted // see admitRevision
 }
 
 // node is a running raft instance together with its stores and transport.
@@ -144,6 +147,7 @@ func New(cfg Config, deps Deps) (*Store, error) {
 		saving: make(chan struct{}, 1), restoring: make(chan struct{}, 1), emptied: make(chan struct{}, 1),
 	}
 	s.state.KeepHistory(history.New(time.Now))
+	s.revising = semaphore.NewWeighted(allWriters)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	var err error
 	if s.fsm, err = fsm.New(s.state, s.fail); err != nil {

@@ -23,6 +23,7 @@ import (
 	"consul.internal/cmd/consul/event"
 	"consul.internal/cmd/consul/explain"
 	"consul.internal/cmd/consul/federation"
+	"consul.internal/cmd/consul/history"
 	"consul.internal/cmd/consul/intention"
 	"consul.internal/cmd/consul/keyring"
 	"consul.internal/cmd/consul/kv"
@@ -65,6 +66,7 @@ func commands() command.Set {
 	return command.Join(own,
 		acl.Commands(), announce.Commands(), catalog.Commands(), config.Commands(), connect.Commands(), debug.Commands(), dns.Commands(),
 		doctor.Commands(), drain.Commands(), event.Commands(), explain.Commands(), federation.Commands(), intention.Commands(),
+		history.Commands(),
 		keyring.Commands(), kv.Commands(), lock.Commands(), machines.Commands(), members.Commands(), migrate.Commands(),
 		operator.Commands(), proxy.Commands(), query.Commands(), services.Commands(), setup.Commands(), sidecars.Commands(),
 		snapshot.Commands(), status.Commands(), tls.Commands(), watch.Commands(),

@@ -53,6 +53,7 @@ func classOf(operation string) class {
 		rpc.SessionCreate.Name, rpc.SessionDestroy.Name, rpc.SessionRenew.Name, rpc.SessionGet.Name, rpc.SessionList.Name,
 		rpc.QueryApply.Name, rpc.QueryGet.Name, rpc.QueryList.Name, rpc.QueryExplain.Name,
 		rpc.DrainPreview.Name, rpc.DrainStart.Name, rpc.DrainCancel.Name, rpc.DrainList.Name,
+		rpc.RevisionList.Name, rpc.RevisionGet.Name, rpc.RevisionUndo.Name,
 		rpc.ConfigGet.Name, rpc.IntentionGet.Name, rpc.IntentionList.Name, rpc.IntentionCheck.Name, rpc.ZoneRecords.Name,
 		rpc.ZoneUnanswered.Name,
 		rpc.PoolKeyring.Name, rpc.PoolForceLeave.Name, rpc.PoolFlushDNS.Name, rpc.ForgetDatacenter.Name,

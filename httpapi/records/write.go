@@ -181,6 +181,11 @@ func (h handlers) await(ctx context.Context, w http.ResponseWriter, z dnszone.In
 	late.AddTo(w.Header())
 }
 
+// Await is handlers.await for a write that another route has made.
+func (o Own) Await(ctx context.Context, b *edge.Base, w http.ResponseWriter, z dnszone.Info, deleted bool) {
+	handlers{Base: b, own: o}.await(ctx, w, z, deleted)
+}
+
 // copied returns a raft index of the local datacenter that includes the write to zone z, or 0 if the write is not replicated yet.
 func (h handlers) copied(ctx context.Context, z dnszone.Info, deleted bool) (uint64, error) {
 	opts := rpc.ReadOptions{Target: rpc.Target{Token: h.own.Token()}, Consistency: rpc.Stale}

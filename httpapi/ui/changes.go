@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/warning"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
 )
@@ -20,6 +21,7 @@ type changesData struct {
 	Rows         []changeRow
 	Since        time.Time // start of the recorded history; zero if it covers the whole requested period
 	Tokens       bool      // the reader may see which tokens made the changes
+	Notes        warning.List
 }
 
 // read fetches the change history. If d.Tokens is set, it tries the leader first, because only the leader knows which token made
@@ -42,6 +44,8 @@ func (d *changesData) read(c *call, pg *page, in rpc.HistoryRequest) (*rpc.Histo
 type changeRow struct {
 	*history.Change
 	Title, Link string
+	Revision    string // the ID in the lasting history, or ""
+	Author      history.Author
 }
 
 // Token returns the beginning of the accessor ID of the token that made the change.
@@ -65,10 +69,11 @@ func changes(c *call, pg *page) error {
 	}
 	d := &changesData{
 		filters: filtersOf(c),
-		Spans:   choices(span, "10m", "last 10 minutes", "1h", "last hour", "24h", "last day", "168h", "last week"),
+		Spans:   choices(span, "10m", "last 10 minutes", "1h", "last hour", "24h", "last day", "168h", "last week", "720h", "last 30 days"),
 		Kinds: choices(kind, "", "everything", "check", "checks", "instance",
 			"instances", "node", "nodes", "key", "keys", "session", "sessions",
 			"config", "config entries, intentions", "query", "queries", "drain", "drains",
+			"zone", "DNS zones", "record", "DNS records", "tsig-key", "TSIG keys", "object", "machines, invitations",
 			"token", "tokens", "policy", "policies", "role", "roles"),
 	}
 	pg.Data = d
@@ -85,10 +90,16 @@ func changes(c *call, pg *page) error {
 	if out.Now.Sub(out.Since) < last {
 		d.Since = out.Since
 	}
-	var shown []*history.Change
-	shown, d.pager = paginate(c, out.Changes, servicesPerPage)
-	for _, change := range shown {
-		d.Rows = append(d.Rows, changeRow{change, cmp.Or(change.Name, change.ID), c.changeLink(change)})
+	rows, lasting := d.readRevisions(c, last, history.Kind(kind))
+	for _, change := range out.Changes {
+		if !lasting || !change.Lasting {
+			rows = append(rows, changeRow{Change: change})
+		}
+	}
+	slices.SortStableFunc(rows, func(a, b changeRow) int { return b.At.Compare(a.At) })
+	d.Rows, d.pager = paginate(c, rows, servicesPerPage)
+	for i, row := range d.Rows {
+		d.Rows[i].Title, d.Rows[i].Link = cmp.Or(row.Name, row.ID), c.changeLink(row.Change)
 	}
 	return nil
 }
@@ -99,6 +110,10 @@ func (c *call) changeLink(change *history.Change) string {
 		return ""
 	}
 	switch change.Kind {
+	case history.TSIGKey:
+		return ""
+	case history.Zone, history.Record:
+		return c.link(c.dc, "zones", change.Name)
 	case history.Key:
 		return c.keyLink(c.dc, change.Name)
 	case history.Session:

@@ -79,7 +79,7 @@ func notice(c *call) string {
 		"exists":   "Not created: a folder with this name already exists.",
 		"released": "The lock was released.", "ended": "The session was ended.",
 		"maintain": "Maintenance was started.", "resume": "Maintenance was ended.",
-		"drained": "The drain has started.", "undrained": "The drain has ended.",
+		"drained": "The drain has started.", "undrained": "The drain has ended.", "undone": "The change was undone.",
 		"unsaved": "Not saved. The form says why.", "unchanged": "There was no change to save.",
 		"primary": "This is stored in the primary datacenter, and is edited there.",
 		"unnamed": "A key needs a name.", "cancelled": "The invitation was cancelled.",

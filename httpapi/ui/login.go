@@ -135,6 +135,8 @@ func (a *app) post(c *call) (any, error) {
 		return changeKey(c)
 	case c.section() == "drains":
 		return changeDrain(c)
+	case c.section() == "changes":
+		return undoChange(c)
 	case c.section() == "machines":
 		return changeInvitation(c)
 	case c.section() == "sessions":

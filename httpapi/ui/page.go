@@ -217,7 +217,7 @@ func loaders() map[string][2]struct {
 	return map[string][2]one{
 		"overview":    {{"overview", overview}, {}},
 		"search":      {{"search", search}, {}},
-		"changes":     {{"changes", changes}, {}},
+		"changes":     {{"changes", changes}, {"revision", revision}},
 		"sessions":    {{"sessions", sessions}, {}},
 		"mesh":        {{"mesh", mesh}, {}},
 		"intentions":  {{"intentions", intentions}, {}},

@@ -19,6 +19,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.uber.org/zap/zaptest"
+
 	"consul.internal/acl"
 	"consul.internal/dnsserver"
 	"consul.internal/httpapi/edge"
@@ -33,7 +35,6 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/steer"
 	"consul.internal/test/harness"
-	"go.uber.org/zap/zaptest"
 )
 
 // evil is a name that tries to inject HTML.
@@ -166,6 +167,12 @@ func (w *world) Call(ctx context.Context, method string, in, out any) error {
 		w.names(func(n string) {
 			out.Changes = append(out.Changes, &history.Change{At: out.Now, Kind: history.Check, ID: n, Name: n, Node: n, Service: n, Detail: evil})
 		})
+	case *rpc.RevisionListReply:
+		out.Entries = []history.Entry{someChange(w.name).Entry}
+	case *rpc.RevisionGetReply:
+		out.Comparison = someChange(w.name)
+	case *rpc.UndoReply:
+		out.Effect = someChange(w.name)
 	case *rpc.ObjectListReply:
 		out.Objects = w.objects(in.(*rpc.ObjectListRequest).Kind)
 	case *rpc.KeyFindReply:
@@ -334,6 +341,7 @@ func everyPage(name string) []string {
 		"dc1/acls/tokens", "dc1/acls/policies", "dc1/acls/roles", "dc1/acls/tokens/" + n, "dc1/acls/policies/" + n, "dc1/acls/roles/" + n,
 		"dc1/config", "dc1/config/" + n + "/" + n, "dc1/events", "dc1/datacenters", "dc1/datacenters/dc2", "dc1/servers", ".login",
 		"dc1/overview", "dc1/changes?node=" + n, "dc1/sessions", "dc1/search?q=" + n, "dc1/mesh", "dc1/intentions?source=a&destination=" + n, "dc1/kv/?q=" + n,
+		"dc1/changes", "dc1/changes/7", "dc1/changes/7?undo",
 		"dc1/acls/tester?resource=key&name=" + n, "dc1/acls/tokens?new", "dc1/acls/tokens/a?edit", "dc1/acls/roles/a?edit", "dc1/acls/policies/a?edit",
 		"dc1/drains", "dc1/drains?zone=" + n, "dc1/services/" + n + "/topology", "dc1/services/" + n + "/elsewhere",
 		"dc1/services/" + n + "/routing", "dc1/services/" + n + "/routing?index=1&w1=1&service1=" + n + "&dc1=" + n + "&failover=" + n,

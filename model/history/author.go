@@ -1,32 +1,61 @@
 package history
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"sync/atomic"
 )
 
-// authorKey is the context key for the accessor ID of a request's token.
+// Author says who made a change. It is stored in the raft log.
+type Author struct {
+	Via      Via    `cbor:"v,omitempty"`
+	Accessor string `cbor:"a,omitempty" json:",omitempty"` // of a token
+	Name     string `cbor:"n,omitempty" json:",omitempty"` // of a token or a TSIG key
+}
+
+// Via says how a change reached the servers.
+type Via string
+
+const (
+	ViaToken       Via = "token"
+	ViaUpdate      Via = "TSIG key"
+	ViaAPI         Via = "API" // a request whose token was not checked, as when ACLs are disabled
+	ViaReplication Via = "replication"
+	ViaServers     Via = "servers"
+)
+
+func (a Author) String() string {
+	if name := cmp.Or(a.Name, a.Accessor); name != "" {
+		return fmt.Sprintf("%s (%s)", name, a.Via)
+	}
+	return string(a.Via)
+}
+
 type authorKey struct{}
 
-// WithAuthor returns a context in which SetAuthor can record the accessor ID of one request's token.
+// WithAuthor returns a context in which SetAuthor can record the author of one request.
 func WithAuthor(ctx context.Context) context.Context {
-	return context.WithValue(ctx, authorKey{}, new(atomic.Pointer[string]))
+	return context.WithValue(ctx, authorKey{}, new(atomic.Pointer[Author]))
 }
 
-// SetAuthor records the accessor ID of the request's token. Only the first call has an effect, because a request may go on to use
-// other tokens.
-func SetAuthor(ctx context.Context, accessor string) {
-	if p, ok := ctx.Value(authorKey{}).(*atomic.Pointer[string]); ok {
-		p.CompareAndSwap(nil, new(accessor))
+// SetAuthor records the author of the request. Only the first call has an effect, because a request may go on to use other tokens.
+func SetAuthor(ctx context.Context, a Author) {
+	if p, ok := ctx.Value(authorKey{}).(*atomic.Pointer[Author]); ok {
+		p.CompareAndSwap(nil, new(a))
 	}
 }
 
-// AuthorOf returns the accessor ID that SetAuthor has noted, or "".
-func AuthorOf(ctx context.Context) string {
-	if p, ok := ctx.Value(authorKey{}).(*atomic.Pointer[string]); ok && p.Load() != nil {
-		return *p.Load()
+// AuthorOf returns the author of the writes that are made with ctx.
+func AuthorOf(ctx context.Context) Author {
+	p, isRequest := ctx.Value(authorKey{}).(*atomic.Pointer[Author])
+	switch {
+	case !isRequest:
+		return Author{Via: ViaServers}
+	case p.Load() == nil:
+		return Author{Via: ViaAPI}
 	}
-	return ""
+	return *p.Load()
 }
 
 // By returns c with Accessor set to the given value. It makes a copy if the value differs, because readers share c.
@@ -39,8 +68,8 @@ func (c *Change) By(accessor string) *Change {
 	return &copied
 }
 
-// Attribute records which token made the changes of a raft log entry that has just been applied. The token is not in the entry
-// itself, so that the log format stays the same.
+// Attribute records which token made the changes of a raft log entry that has just been applied. Only entries with a Stamp
+// name the token themselves.
 func (l *Log) Attribute(entry uint64, accessor string) {
 	if accessor == "" {
 		return

@@ -1,8 +1,8 @@
-// Package history records recent changes to a server's state for the web UI.
+// Package history records the changes to a server's state, without KV values and secrets.
 //
-// The history is kept in memory and is not replicated: each server records when it applied a change.
-// Log entries have no times, and a replicated table would make every write larger.
-// The history contains no KV values and no secrets.
+// A Journal is the lasting history. It is replicated, and has a Revision with both versions for each change of what operators
+// configure. A Log also has the frequent changes, such as those of checks and keys, but no versions. Each server keeps its own Log
+// in memory, because replicating it would make every write larger.
 package history
 
 import (
@@ -26,6 +26,9 @@ const (
 	Token    Kind = "token"
 	Policy   Kind = "policy"
 	Role     Kind = "role"
+	Zone     Kind = "zone"
+	Record   Kind = "record"
+	TSIGKey  Kind = "tsig-key"
 	Object   Kind = "object" // an object of a kind that package generic declares
 )
 
@@ -53,6 +56,8 @@ type Change struct {
 	Detail   string
 	// Accessor is the accessor ID of the token that made the change. It is set only on the server that was the leader at the time.
 	Accessor string `cbor:",omitempty"`
+	// Lasting means that the Journal has this change too.
+	Lasting bool `cbor:",omitempty"`
 	// Entry is the raft index of the log entry that made the change, or 0 if unknown. Committed is the index of the last log entry
 	// in the same transaction.
 	Entry, Committed uint64 `cbor:"-" json:"-"`

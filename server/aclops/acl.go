@@ -3,12 +3,13 @@ package aclops
 import (
 	"context"
 
+	"github.com/hashicorp/go-memdb"
+
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
-	"github.com/hashicorp/go-memdb"
 )
 
 // aclDisabled is the error text returned when ACLs are disabled. Clients match on it.
@@ -43,7 +44,7 @@ func (s *Ops) authorizeChange(ctx context.Context, t rpc.Target) error {
 // context.
 func (s *Ops) noteAuthor(ctx context.Context, t rpc.Target) {
 	if b, err := s.Authenticate(ctx, t.Token); err == nil {
-		history.SetAuthor(ctx, b.Token.AccessorID)
+		history.SetAuthor(ctx, b.Token.Author())
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-memdb"
+
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/history"
@@ -14,7 +16,6 @@ import (
 	"consul.internal/store"
 	"consul.internal/store/state"
 	"consul.internal/view"
-	"github.com/hashicorp/go-memdb"
 )
 
 const (
@@ -232,7 +233,7 @@ func (r *Authorizer) Filter(ctx context.Context, t rpc.Target) (*Filter, error) 
 	if err != nil {
 		return nil, err
 	}
-	history.SetAuthor(ctx, b.Token.AccessorID)
+	history.SetAuthor(ctx, b.Token.Author())
 	who := b.principal()
 	if r.cfg.WouldDeny != nil && who.DefaultAllow() {
 		who = who.DryRun(func(p acl.Permission) { r.cfg.WouldDeny(ctx, b.Token.AccessorID, p) })

@@ -44,7 +44,7 @@ func (s *Backend) Call(ctx context.Context, name string, in, out any) error {
 	if !ok {
 		return fault.Newf(fault.NotFound, "this server does not know the operation %q; it may run an older version than the caller", name)
 	}
-	if s.Config.ACL.Enabled && rpc.ReadOf(in) == nil {
+	if rpc.ReadOf(in) == nil {
 		ctx = history.WithAuthor(ctx)
 	}
 	return m(ctx, in, out)

@@ -7,13 +7,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/go-memdb"
+	"github.com/miekg/dns"
+
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/history"
 	"consul.internal/rpc"
-	"github.com/hashicorp/go-memdb"
-	"github.com/miekg/dns"
 )
 
 // receiptMargin is how many seconds the receipt of a DNS UPDATE is kept after the message's signature expires. Receipts prevent
@@ -115,6 +117,7 @@ func (s *Ops) updateOnce(ctx context.Context, m *dns.Msg, zone string, key *dnsz
 		out.Index = p.Head.ModifyIndex
 	}
 	receipt.Rcode = out.Rcode
+	history.SetAuthor(ctx, history.Author{Via: history.ViaUpdate, Name: dnszone.Display(key.Name)})
 	_, err = s.Store.UpdateZone(ctx, p, receipt)
 	return out, err
 }

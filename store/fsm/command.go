@@ -11,6 +11,7 @@ import (
 	"consul.internal/model/ca"
 	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
+	"consul.internal/model/history"
 	"consul.internal/model/promotion"
 	"consul.internal/model/query"
 	"consul.internal/store/state"
@@ -53,6 +54,8 @@ type envelope[Body any] struct {
 	Level capability.Level `cbor:"l"`
 	Body  Body             `cbor:"b"`
 	Time  int64            `cbor:"n,omitempty"` // the leader's time in Unix milliseconds, or 0; see EncodeAt
+	// Stamp puts the command's changes into the lasting history. It does not raise Level, because release 0.3.0 may skip it.
+	Stamp *history.Stamp `cbor:"h,omitempty"`
 }
 
 // rawBody is an undecoded body. Unlike cbor.RawMessage it does not copy the bytes of the
@@ -231,8 +234,13 @@ func (f *FSM) Encode(t Type, body any, shared capability.Level) ([]byte, error) 
 // EncodeAt is like Encode, but also includes now, the leader's time in Unix milliseconds, from which instance warmups are measured.
 // The time is omitted if it is 0 or if shared is below capability.Steering.
 func (f *FSM) EncodeAt(t Type, body any, shared capability.Level, now int64) ([]byte, error) {
+	return f.EncodeStamped(t, body, shared, now, nil)
+}
+
+// EncodeStamped is like EncodeAt, but also includes the stamp for the lasting history, which may be nil.
+func (f *FSM) EncodeStamped(t Type, body any, shared capability.Level, now int64, stamp *history.Stamp) ([]byte, error) {
 	known := f.commands[t]
-	env := envelope[any]{Type: t, Level: f.LevelFor(t, body), Body: body}
+	env := envelope[any]{Type: t, Level: f.LevelFor(t, body), Body: body, Stamp: stamp}
 	if now != 0 && shared >= capability.Steering {
 		env.Time, env.Level = now, max(env.Level, capability.Steering)
 	}
@@ -279,12 +287,15 @@ func (f *FSM) decode(data []byte) (apply, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the command of type %d in the raft log entry cannot be decoded: %w", env.Type, err)
 	}
-	now := env.Time
-	if now == 0 {
+	now, stamp := env.Time, env.Stamp
+	if now == 0 && stamp == nil {
 		return do, nil
 	}
 	return func(tx *state.Txn) (any, error) {
-		tx.SetTime(now)
+		if now != 0 {
+			tx.SetTime(now)
+		}
+		tx.SetStamp(stamp)
 		return do(tx)
 	}, nil
 }

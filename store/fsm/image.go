@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/internal/snapfile"
 	"consul.internal/model/capability"
+	"consul.internal/model/history"
 	"consul.internal/store/state"
 )
 
@@ -52,7 +53,13 @@ func (im image) write(w io.Writer, snap *state.Snapshot, index uint64) error {
 		}
 		counts[table]++
 	}
-	if err := cmp.Or(enc.Encode(snapfile.Record{Counts: counts}), out.Close()); err != nil {
+	trailer := snapfile.Record{Counts: counts}
+	if all := snap.Journal().All(); len(all) > 0 {
+		if trailer.History, err = im.codec.enc.Marshal(all); err != nil {
+			return fmt.Errorf("could not write the history to the snapshot: %w", err)
+		}
+	}
+	if err := cmp.Or(enc.Encode(trailer), out.Close()); err != nil {
 		return fmt.Errorf("could not write the snapshot: %w", err)
 	}
 	return nil
@@ -162,7 +169,7 @@ func (im image) readRecords(dec *cbor.Decoder, restore *state.Restore) error {
 					return fmt.Errorf("the snapshot has %v records, but its trailer counts %v: it is damaged, use another one",
 						counts, rec.Counts)
 				}
-				return nil
+				return im.readHistory(rec.History, restore)
 			}
 			counts[rec.Table]++
 			if err := restore.Add(rec.Table, p.records[i]); err != nil {
@@ -171,4 +178,15 @@ func (im image) readRecords(dec *cbor.Decoder, restore *state.Restore) error {
 		}
 		return p.err
 	})
+}
+
+func (im image) readHistory(encoded []byte, restore *state.Restore) error {
+	if len(encoded) == 0 {
+		return nil
+	}
+	var all []*history.Revision
+	if err := im.codec.dec.Unmarshal(encoded, &all); err != nil {
+		return fmt.Errorf("the snapshot's history cannot be decoded: %w", err)
+	}
+	return restore.SetRevisions(all)
 }

@@ -28,3 +28,8 @@ func (f *FSM) LevelFor(t Type, body any) capability.Level {
 func (t Type) ChangesHealth() bool {
 	return t == TypeRegister || t == TypeDeregister || t == TypeTxn || t == TypeSession
 }
+
+// HasRevisions reports whether the lasting history keeps the changes of a command of type t.
+func (t Type) HasRevisions() bool {
+	return t == TypeConfig || t == TypeQuery || t == TypeACL || t == TypeDrain || t == TypeZone || t == TypeTSIG
+}

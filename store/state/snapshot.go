@@ -12,19 +12,21 @@ import (
 	"consul.internal/model/changefeed"
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/history"
 	prepared "consul.internal/model/query"
 )
 
 // Snapshot is an immutable, point-in-time view of the state.
 type Snapshot struct {
-	tx    *memdb.Txn
-	index uint64
+	tx      *memdb.Txn
+	index   uint64
+	journal *history.Journal
 }
 
 // Snapshot takes a snapshot, which is cheap. Only the goroutine that writes the state may call it, so that the index matches the
 // tables.
 func (s *State) Snapshot() *Snapshot {
-	return &Snapshot{tx: s.read(nil), index: s.Index()}
+	return &Snapshot{tx: s.read(nil), index: s.Index(), journal: s.Journal()}
 }
 
 // Index returns the index of the last transaction in the snapshot.

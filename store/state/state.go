@@ -30,6 +30,7 @@ type database struct {
 	immediate map[string]bool // tables with a unique secondary index; see records.immediate
 	restored  uint64          // lowest index that a read may report; see State.Restored
 	counts    atomic.Pointer[counts]
+	journal   atomic.Pointer[history.Journal]
 	summary   summaryCache
 	warmup    atomic.Pointer[warmupUse]                       // cached result of UsesWarmup
 	joined    memo.Table[serviceVersion, []*catalog.Instance] // cached results of ServiceInstances
@@ -53,6 +54,7 @@ func newDatabase() *database {
 	must(err)
 	d := &database{MemDB: db, replaced: make(chan struct{}), immediate: map[string]bool{}}
 	d.counts.Store(new(counts))
+	d.journal.Store(new(history.Journal))
 	for name, table := range tables.Tables {
 		for _, index := range table.Indexes {
 			d.immediate[name] = d.immediate[name] || index.Unique && index.Name != primary

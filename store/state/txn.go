@@ -44,6 +44,8 @@ type records struct {
 	// immediate is the set of tables whose writes bypass the buffer, because one record may need a
 	// unique key that another has just released.
 	immediate map[string]bool
+
+	revising revising
 }
 
 // pendingRecord is a record that memdb must insert or delete.
@@ -95,6 +97,7 @@ func (t *Txn) Next(index uint64) {
 // endEntry finishes the current log entry. Writing the index rows is deferred unless there are new
 // tombstones, because pruning depends on the order in which those are written.
 func (t *Txn) endEntry() {
+	t.revise()
 	t.stampHealthy()
 	t.raiseNames()
 	clear(t.names)
@@ -115,6 +118,7 @@ func (t *Txn) Commit() {
 		t.flush(table)
 	}
 	t.s.db.Load().counts.Store(&t.counts) // before the index, so that a reader of the new index sees the new counts
+	t.commitRevisions()
 	t.recordHistory()
 	t.s.db.Load().summary.commit(t, changes)
 	t.s.index.Store(t.index)
@@ -215,6 +219,7 @@ func (t *records) flush(table string) {
 }
 
 func (t *records) remember(table, key string, rec any) {
+	t.noteRow(table, key)
 	of := t.written[table]
 	if of == nil {
 		of = map[string]any{}

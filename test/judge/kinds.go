@@ -98,6 +98,7 @@ func kinds() []kind {
 		{"dead primary replaced", episode, 2, several, whole((*world).replaceDead)},
 		{"cut-off primary replaced", episode, 2, several, whole((*world).replaceCutOff)},
 		{"rival promotions", episode, 2, three, whole((*world).promoteRivals)},
+		{"undo", episode, 2, nil, whole((*world).undoChange)},
 	}
 }
 

@@ -30,6 +30,7 @@ const (
 	OnePrimary  Promise = "one primary" // all agents follow the last promotion
 	Replication Promise = "replication" // all datacenters get the primary's objects
 	Serials     Promise = "serials"     // a serial has one content, and secondary name servers converge
+	Undo        Promise = "undo"        // an undo restores the answers from before the change
 	Status      Promise = "status"      // the status shows lasting problems, and no others
 	Addresses   Promise = "addresses"   // the catalog has each machine's present name and address
 	Readiness   Promise = "readiness"   // a running agent is never down, and is ready only with current names

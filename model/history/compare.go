@@ -1,0 +1,95 @@
+package history
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"consul.internal/model/dnszone"
+)
+
+// Comparison shows what a change has done, or what its undo does.
+type Comparison struct {
+	Entry
+	Differences []Difference
+	Omitted     int `json:",omitempty"` // record sets that Differences leaves out
+	// Notes says what an undo does not bring back.
+	Notes []string `json:",omitempty"`
+}
+
+// Difference has the old and the new value of a field or a record set, as lines of text.
+type Difference struct {
+	Field         string
+	Before, After []string `json:",omitempty"`
+}
+
+// Compare returns the differences between two versions of the object of e.
+func Compare(e Entry, before, after Version) Comparison {
+	const maxDifferences, maxBytes = 200, 256 << 10
+	c := Comparison{Entry: e, Differences: fieldDifferences(before, after)}
+	sets := map[string][2]*dnszone.Set{}
+	for side, v := range []Version{before, after} {
+		for _, s := range v.Sets {
+			key := s.Key().String()
+			pair := sets[key]
+			pair[side] = s
+			sets[key] = pair
+		}
+	}
+	size := 0
+	lines := func(s *dnszone.Set) (out []string) {
+		if s == nil {
+			return nil
+		}
+		size += s.Size()
+		for _, text := range s.Texts() {
+			out = append(out, fmt.Sprintf("%s (TTL %d)", text, s.TTL))
+		}
+		return out
+	}
+	for _, key := range slices.Sorted(maps.Keys(sets)) {
+		if len(c.Differences) >= maxDifferences || size > maxBytes {
+			c.Omitted++
+			continue
+		}
+		c.Differences = append(c.Differences, Difference{key, lines(sets[key][0]), lines(sets[key][1])})
+	}
+	return c
+}
+
+// fieldDifferences compares the top-level fields of two versions.
+func fieldDifferences(before, after Version) []Difference {
+	var old, now map[string]json.RawMessage
+	_, _ = json.Unmarshal(before.JSON, &old), json.Unmarshal(after.JSON, &now) // an empty version has no fields
+	names := slices.AppendSeq(slices.Collect(maps.Keys(old)), maps.Keys(now))
+	slices.Sort(names)
+	all := []Difference{}
+	for _, name := range slices.Compact(names) {
+		d := Difference{name, linesOf(old[name]), linesOf(now[name])}
+		if name != "CreateIndex" && name != "ModifyIndex" && !slices.Equal(d.Before, d.After) {
+			all = append(all, d)
+		}
+	}
+	return all
+}
+
+// linesOf returns the lines of a string, or a line for each element of a list. It returns nil for a value that is not set.
+func linesOf(value json.RawMessage) (lines []string) {
+	var text string
+	var list []json.RawMessage
+	switch {
+	case slices.Contains([]string{"", "null", `""`, "{}"}, string(value)):
+	case json.Unmarshal(value, &text) == nil:
+		const most = 10_000 // a message cannot carry a list of any length
+		lines = strings.SplitN(strings.TrimSuffix(text, "\n"), "\n", most)
+	case json.Unmarshal(value, &list) == nil && len(list) > 0:
+		for _, element := range list {
+			lines = append(lines, string(element))
+		}
+	default:
+		lines = []string{string(value)}
+	}
+	return lines
+}

@@ -1,0 +1,61 @@
+package rpc
+
+import (
+	"time"
+
+	"consul.internal/internal/warning"
+	"consul.internal/model/dnszone"
+	"consul.internal/model/history"
+)
+
+// Operations on the lasting history. The reads do not block.
+var (
+	RevisionList = Method[RevisionListRequest, RevisionListReply]{Name: "Revision.List", Idempotent: true}
+	RevisionGet  = Method[RevisionGetRequest, RevisionGetReply]{Name: "Revision.Get", Idempotent: true}
+	RevisionUndo = Method[UndoRequest, UndoReply]{Name: "Revision.Undo", Takes: 30 * time.Second, Where: ByHandler}
+)
+
+// RevisionListRequest asks for the changes that affect a datacenter. All fields are optional.
+type RevisionListRequest struct {
+	ReadOptions
+	Since  time.Duration
+	Kind   history.Kind
+	Search string // a part of a name
+	Limit  int    // at most MaxListed
+	// ForSecondary leaves out the datacenter's local objects, and puts its name into the IDs.
+	ForSecondary bool
+}
+
+// RevisionListReply lists changes, newest first. Warnings says what the list lacks.
+type RevisionListReply struct {
+	ReadMeta
+	Entries  []history.Entry
+	Warnings warning.List
+}
+
+// RevisionGetRequest asks for the differences that one change has made.
+type RevisionGetRequest struct {
+	ReadOptions
+	ID history.ID
+}
+
+type RevisionGetReply struct {
+	ReadMeta
+	Comparison history.Comparison
+}
+
+// UndoRequest takes one change back. A dry run checks the rights too.
+type UndoRequest struct {
+	Target
+	Forwarding
+	ID     history.ID
+	DryRun bool
+}
+
+// UndoReply has the differences that the undo makes, and the warnings of its write.
+type UndoReply struct {
+	Effect history.Comparison
+	// Zone describes the DNS zone that the undo has written, as in ZoneApplyReply.
+	Zone     dnszone.Info `cbor:",omitzero"`
+	Warnings warning.List
+}

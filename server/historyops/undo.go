@@ -1,0 +1,180 @@
+package historyops
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/history"
+	"consul.internal/model/query"
+	"consul.internal/rpc"
+	"consul.internal/server/backend"
+	"consul.internal/store"
+)
+
+func (s *Ops) undo(ctx context.Context, in *rpc.UndoRequest) (*rpc.UndoReply, error) {
+	if s.inPrimary(in.ID) {
+		return backend.Forward(ctx, s.Backend, rpc.RevisionUndo, in)
+	}
+	journal, v, err := s.read(ctx, rpc.ReadOptions{Target: in.Target, Consistency: rpc.Consistent}, new(rpc.ReadMeta))
+	if err != nil {
+		return nil, err
+	}
+	r, err := s.find(journal, v, in.ID)
+	if err != nil {
+		return nil, err
+	}
+	u := &undoing{Ops: s, r: r, target: in.Target, restores: v.Authorizer.Allowed(acl.ACL, "", acl.Write)}
+	u.Effect = history.Compare(entryFor(v, r, in.ID.Datacenter), r.After, r.Before)
+	err = u.write(store.WithUndo(ctx, store.Undo{Revision: r, DryRun: in.DryRun}))
+	switch {
+	case errors.Is(err, store.ErrChangedSince):
+		return nil, fault.Newf(fault.Conflict, `%s has changed since change %s: undo the later changes first, which "consul history" lists`,
+			u.Effect.Subject(), in.ID)
+	case err != nil && !errors.Is(err, store.ErrDryRun):
+		return nil, err
+	}
+	return &u.UndoReply, nil
+}
+
+// undoing writes the former version of one revision, through the operation that a user would call.
+type undoing struct {
+	*Ops
+	rpc.UndoReply
+	r        *history.Revision
+	target   rpc.Target
+	restores bool // the token has acl:write, so it may restore IDs and read secrets
+}
+
+func (u *undoing) note(format string, args ...any) {
+	u.Effect.Notes = append(u.Effect.Notes, fmt.Sprintf(format, args...))
+}
+
+// former decodes the version before the change.
+func (u *undoing) former(into any) error {
+	if err := json.Unmarshal(u.r.Before.JSON, into); err != nil {
+		return fault.Newf(fault.Invalid, "the former version of %s cannot be decoded, so write it by hand: %w", u.Effect.Subject(), err)
+	}
+	return nil
+}
+
+func (u *undoing) write(ctx context.Context) error {
+	switch {
+	case !u.r.Versioned():
+		return fault.Newf(fault.Conflict, "the history keeps no version of %s, because it has a secret or the change was too large: "+
+			`write it again, or use "consul snapshot restore -only"`, u.Effect.Subject())
+	case !u.r.Local && !u.IsPrimary():
+		return fault.Newf(fault.Conflict, `datacenter %s has only a copy of %s: undo the change that "consul history" lists in the primary, %s`,
+			u.Config.Datacenter, u.Effect.Subject(), u.Primary())
+	case !u.Store.State().Unchanged(u.r):
+		return store.ErrChangedSince
+	}
+	switch u.r.Kind {
+	case history.Config:
+		return u.configEntry(ctx)
+	case history.Query:
+		return u.query(ctx)
+	case history.Drain:
+		return u.drain(ctx)
+	case history.Policy, history.Role:
+		return u.policyOrRole(ctx)
+	}
+	return u.zone(ctx)
+}
+
+func (u *undoing) configEntry(ctx context.Context) error {
+	in := &rpc.ConfigApplyRequest{Target: u.target, Kind: u.r.ID, Name: u.r.Name}
+	in.Restore = u.restores && in.Kind == configentry.KindServiceIntentions
+	in.Forwarded = true // after a promotion in this moment, the write must not reach the new primary as an ordinary one
+	if u.r.Verb != history.Created {
+		if err := u.former(&in.Put); err != nil {
+			return err
+		}
+	}
+	out, err := rpc.Call(ctx, u, rpc.ConfigApply, in)
+	if err == nil {
+		u.Warnings = out.Warnings
+	}
+	return err
+}
+
+func (u *undoing) policyOrRole(ctx context.Context) (err error) {
+	write := rpc.ACLWrite{Target: u.target, Forwarding: rpc.Forwarding{Forwarded: true}, Restore: true}
+	switch created := u.r.Verb == history.Created; {
+	case created && u.r.Kind == history.Policy:
+		_, err = rpc.Call(ctx, u, rpc.ACLPolicyDelete, &rpc.ACLDeleteRequest{ACLWrite: write, ID: u.r.ID})
+	case created:
+		_, err = rpc.Call(ctx, u, rpc.ACLRoleDelete, &rpc.ACLDeleteRequest{ACLWrite: write, ID: u.r.ID})
+	case u.r.Kind == history.Policy:
+		in := &rpc.ACLPolicySetRequest{ACLWrite: write}
+		if err = u.former(&in.Set); err == nil {
+			_, err = rpc.Call(ctx, u, rpc.ACLPolicySet, in)
+		}
+	default:
+		in := &rpc.ACLRoleSetRequest{ACLWrite: write}
+		if err = u.former(&in.Set); err == nil {
+			_, err = rpc.Call(ctx, u, rpc.ACLRoleSet, in)
+		}
+	}
+	return err
+}
+
+func (u *undoing) query(ctx context.Context) error {
+	if bytes.Equal(u.r.Before.JSON, u.r.After.JSON) {
+		return fault.Newf(fault.Conflict, "only the token of %s has changed, and the history keeps no tokens: set it again", u.Effect.Subject())
+	}
+	q := &query.Query{ID: u.r.ID}
+	in := &rpc.QueryApplyRequest{Target: u.target, Op: rpc.QueryUpdate, Query: q}
+	if u.r.Verb == history.Created {
+		in.Op = rpc.QueryDelete
+	} else if err := u.former(q); err != nil {
+		return err
+	}
+	_, now := u.Store.State().Queries().Get(nil, q.ID)
+	switch {
+	case q.Token == "":
+	case now != nil && now.Token != "" && u.restores: // others must not put a token that they cannot read into another definition
+		q.Token = now.Token
+		u.note("The query keeps its present token, because the history keeps no tokens.")
+	default:
+		q.Token = ""
+		u.note("The query comes back without its token, because the history keeps no tokens. Set the token again.")
+	}
+	in.Restore = now == nil && u.restores
+	if now == nil && !u.restores {
+		in.Op, q.ID = rpc.QueryCreate, ""
+		u.note("The query gets a new ID. A token with acl:write would restore the former one.")
+	}
+	_, err := rpc.Call(ctx, u, rpc.QueryApply, in)
+	return err
+}
+
+func (u *undoing) drain(ctx context.Context) error {
+	if u.r.Verb == history.Created {
+		_, err := rpc.Call(ctx, u, rpc.DrainCancel, &rpc.DrainCancelRequest{Target: u.target, ID: u.r.ID})
+		return err
+	}
+	var d catalog.Drain
+	if err := u.former(&d); err != nil {
+		return err
+	}
+	left := time.Until(d.Until).Truncate(time.Second)
+	if left <= 0 {
+		return fault.Newf(fault.Conflict, `the time of the drain of %s is over: start another with "consul drain"`, d.Selection())
+	}
+	u.note("The drain starts again with a new ID, for the rest of its time.")
+	out, err := rpc.Call(ctx, u, rpc.DrainStart, &rpc.DrainRequest{Target: u.target, Order: catalog.DrainOrder{
+		Zone: d.Zone, NodeMeta: d.NodeMeta, WholeDatacenter: d.Whole(), Service: d.Service, Reason: d.Reason, For: left,
+	}})
+	if err == nil {
+		u.Warnings = out.Warnings
+	}
+	return err
+}

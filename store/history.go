@@ -1,0 +1,74 @@
+package store
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
+	"consul.internal/model/history"
+	"consul.internal/store/fsm"
+)
+
+// Undo turns an ordinary write into the undo of a revision. The write's handler thus checks rights and content as it always does.
+type Undo struct {
+	Revision *history.Revision
+	DryRun   bool // the write ends with ErrDryRun just before it would enter the log
+	begun    bool // the first log entry was admitted; a large patch has more
+}
+
+// These errors end an Undo before it has written anything.
+var (
+	ErrDryRun       = fault.Newf(fault.Conflict, "nothing was written, because this is a dry run")
+	ErrChangedSince = fault.Newf(fault.Conflict, "the object has changed since")
+)
+
+type undoKey struct{}
+
+// WithUndo returns the context for the one write that performs u.
+func WithUndo(ctx context.Context, u Undo) context.Context {
+	return context.WithValue(ctx, undoKey{}, &u)
+}
+
+// KeepsHistory reports whether changes enter the lasting history, which needs all servers to support it.
+func (s *Store) KeepsHistory() bool { return s.RequireLevel(capability.Continuity) == nil }
+
+// stamp returns the time and author for a command, or nil if its changes stay out of the lasting history.
+func (s *Store) stamp(ctx context.Context, t fsm.Type) *history.Stamp {
+	if !t.HasRevisions() || !s.KeepsHistory() {
+		return nil
+	}
+	stamp := &history.Stamp{Time: time.Now().UnixMilli(), Author: history.AuthorOf(ctx)}
+	if stamp.Author.Via == history.ViaServers && !s.isPrimary(s.state.Cluster()) {
+		stamp.Author.Via = history.ViaReplication
+	}
+	if u, ok := ctx.Value(undoKey{}).(*Undo); ok {
+		stamp.Undoes = u.Revision.Number
+	}
+	return stamp
+}
+
+// allWriters is the size of Store.revising.
+const allWriters = math.MaxInt32
+
+// admitRevision lets ordinary writes run together, and an undo alone, so that no write comes between its check and its log entry.
+// The check cannot be part of the entry, because release 0.3.0 would replay that entry without it. Call done after the write.
+func (s *Store) admitRevision(ctx context.Context) (done func(), err error) {
+	u, undoes := ctx.Value(undoKey{}).(*Undo)
+	if undoes && u.DryRun {
+		return nil, ErrDryRun
+	}
+	checks, weight := undoes && !u.begun, int64(1)
+	if checks {
+		u.begun, weight = true, allWriters
+	}
+	if err := s.revising.Acquire(ctx, weight); err != nil {
+		return nil, fault.With(fault.Unavailable, err)
+	}
+	if checks && !s.state.Unchanged(u.Revision) {
+		s.revising.Release(weight)
+		return nil, ErrChangedSince
+	}
+	return func() { s.revising.Release(weight) }, nil
+}
