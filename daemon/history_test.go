@@ -16,7 +16,7 @@ import (
 
 // TestUndoInSecondary undoes at a secondary's client agent, first through the primary and then after a promotion.
 func TestUndoInSecondary(t *testing.T) {
-	withSites(t, "1s1 2s1 2c1", nil, func(s *sites) {
+	withSites(t, "1s1 2s1 2c1", func(string) string { return `primary_datacenter = "dc1"` }, func(s *sites) {
 		newest := func(via history.Via, warnings int) *rpc.UndoRequest {
 			s.t.Helper()
 			out := insist(s, "2c1", rpc.RevisionList, new(rpc.RevisionListRequest))

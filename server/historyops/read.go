@@ -3,6 +3,7 @@ package historyops
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -154,9 +155,18 @@ func visible(v *authz.Filter, r *history.Revision) bool {
 	case history.Drain:
 		return v.MayRead(acl.Operator, "")
 	case history.Query:
-		return v.Listed(&query.Query{Name: r.Name}) && (r.FormerName == nil || v.Listed(&query.Query{Name: *r.FormerName}))
+		return r.Versioned() && listsQuery(v, *cmp.Or(r.FormerName, &r.Name), r.Before) && listsQuery(v, r.Name, r.After)
 	}
 	return v.MayRead(acl.ACL, "")
+}
+
+// listsQuery reports whether the token may list one version of a query. Only an unnamed one is decoded, to see if it is a template.
+func listsQuery(v *authz.Filter, name string, version history.Version) bool {
+	q := &query.Query{Name: name}
+	if version.IsZero() {
+		return true
+	}
+	return (name != "" || json.Unmarshal(version.JSON, q) == nil) && v.Listed(q)
 }
 
 // entryFor returns r.Entry, which names the token or TSIG key only to a reader with acl:read.

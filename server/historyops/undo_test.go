@@ -220,6 +220,10 @@ func TestSecretsAndHiddenNames(t *testing.T) {
 	withSite(t, func(t *testing.T, s site) {
 		writer := s.token("writer", `query_prefix "open" { policy = "write" }`)
 		s.query(rpc.QueryCreate, query.Query{})
+		s.query(rpc.QueryCreate, query.Query{Template: query.Template{Type: query.PrefixMatch}})
+		if all := s.list(s.token("reader", `query_prefix "" { policy = "read" }`).SecretID, ""); len(all) != 1 {
+			t.Errorf("of an unnamed query and an unnamed template, the reader sees %+v", all)
+		}
 		id := s.query(rpc.QueryCreate, query.Query{Name: "hidden", Token: master})
 		s.query(rpc.QueryUpdate, query.Query{ID: id, Name: "open-1", Token: master})
 		s.refuses(writer.SecretID, s.newest(), fault.NotFound, "that the token may read")
