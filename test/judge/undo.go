@@ -25,7 +25,9 @@ func setUndoRecord(name, typ, data string) call {
 // undoChange makes some random mistakes, and undoes each. The leader may change in between.
 func (w *world) undoChange() {
 	home := w.servers(w.primary)[0]
-	w.must(home, http.MethodPut, "/v1/catalog/register", object{"Node": "undone", "Address": undoAddress, "Service": object{"Service": "undone"}})
+	for _, service := range []object{{"Service": "undone"}, {"Service": "mistaken", "Address": "10.9.0.8"}} {
+		w.must(home, http.MethodPut, "/v1/catalog/register", object{"Node": "undone", "Address": undoAddress, "Service": service})
+	}
 	w.must(home, http.MethodPut, undoZone, nil)
 	w.insist("dns record set", home, setUndoRecord("host", "A", undoAddress))
 	w.insist("dns record set", home, setUndoRecord("alias", "ALIAS", "undone.service.consul"))
@@ -38,7 +40,7 @@ func (w *world) undoChange() {
 		remove(mayAll, undoZone),
 		put(mayWriteServices, "/v1/config", object{"Kind": "service-resolver", "Name": "undone", "Redirect": object{"Service": "nothing"}}),
 		put(mayWriteServices, "/v1/config", object{
-			"Kind": "traffic-policy", "Name": "undone", "Split": []object{{"Weight": 100, "Service": "nothing"}},
+			"Kind": "traffic-policy", "Name": "undone", "Split": []object{{"Weight": 100, "Service": "mistaken"}},
 		}),
 	}
 	for _, i := range w.random.Perm(len(mistakes))[:3] {
