@@ -40,7 +40,7 @@ A token sees the changes of what it may read, and needs acl:read to see who made
 }
 
 func list(c *command.Command, parameters url.Values, asJSON bool) error {
-	client, err := open(c, parameters)
+	client, err := c.OpenAdding(parameters)
 	if err != nil {
 		return err
 	}

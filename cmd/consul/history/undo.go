@@ -62,7 +62,7 @@ write, and is refused if the object has changed since. The undo is itself in the
 }
 
 func undo(c *command.Command, dc string, id history.ID, dryRun bool) (effect history.Comparison, err error) {
-	client, err := open(c, url.Values{"dry-run": {strconv.FormatBool(dryRun)}})
+	client, err := c.OpenAdding(url.Values{"dry-run": {strconv.FormatBool(dryRun)}})
 	if err != nil {
 		return effect, err
 	}

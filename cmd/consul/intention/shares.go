@@ -2,24 +2,13 @@ package intention
 
 import (
 	"fmt"
-	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
 )
-
-// steeredTransport adds ?steered to each request. The official client has no option for it.
-type steeredTransport struct{ http.RoundTripper }
-
-func (t steeredTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	query := r.URL.Query()
-	query.Set("steered", "")
-	r.URL.RawQuery = query.Encode()
-	return t.RoundTripper.RoundTrip(r)
-}
 
 // share is an instance with the fraction of the connections that it receives.
 type share struct {
@@ -29,13 +18,11 @@ type share struct {
 
 // sharesOf asks the agent which fraction of a service's connections each instance receives.
 func sharesOf(c *command.Command, service string) (shares []share, err error) {
-	cfg := api.DefaultConfig()
-	client, err := c.OpenWith(cfg)
+	client, err := c.OpenAdding(url.Values{"steered": {""}})
 	if err != nil {
 		c.Report(err) // the explanation goes on without the shares
 		return nil, nil
 	}
-	cfg.HttpClient.Transport = steeredTransport{cfg.HttpClient.Transport}
 	_, err = client.Raw().Query("/v1/health/connect/"+service, &shares, c.Query())
 	return shares, err
 }

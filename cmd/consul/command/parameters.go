@@ -1,4 +1,4 @@
-package history
+package command
 
 import (
 	"maps"
@@ -6,12 +6,10 @@ import (
 	"net/url"
 
 	"github.com/hashicorp/consul/api"
-
-	"consul.internal/cmd/consul/command"
 )
 
-// open returns a client that adds parameters to each request, which the official client cannot do by itself.
-func open(c *command.Command, parameters url.Values) (*api.Client, error) {
+// OpenAdding returns a client that adds parameters to each request, which the official client cannot do by itself.
+func (c *Command) OpenAdding(parameters url.Values) (*api.Client, error) {
 	cfg := api.DefaultConfig()
 	client, err := c.OpenWith(cfg)
 	if err == nil {
