@@ -51,6 +51,7 @@ type Zone struct {
 	Create, Delete bool
 	Settings       *dnszone.Settings
 	Step           *dnszone.Step
+	Changes        []dnszone.Change `json:"-"` // replace Step in a preview that the leader asks of itself
 }
 
 // Instance selects an instance of a service. An empty Node means the node of the agent that gets the request.

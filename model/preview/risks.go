@@ -31,6 +31,24 @@ func StaleLimit(e *configentry.Entry) []string {
 		"set it only for the services that need it", p.MaxStale)}
 }
 
+// RemoteNames returns the risk of a change that narrows Everywhere, or nil. A preview cannot list the affected names, because they
+// are not in the local catalog. Either entry may be nil.
+func RemoteNames(before, after *configentry.Entry) []string {
+	reached := func(e *configentry.Entry) []string {
+		if e == nil || e.Body.TrafficPolicy == nil || !e.Body.TrafficPolicy.Everywhere || e.Body.TrafficPolicy.Failover == nil {
+			return nil
+		}
+		return slices.Clone(*e.Body.TrafficPolicy.Failover)
+	}
+	kept := reached(after)
+	lost := slices.DeleteFunc(reached(before), func(dc string) bool { return slices.Contains(kept, dc) })
+	if len(lost) == 0 || slices.Contains(kept, catalog.Nearest) {
+		return nil
+	}
+	return []string{fmt.Sprintf(`Everywhere on "*" no longer leads to %s, so the services that run only there have no answer elsewhere`,
+		strings.Join(lost, ", "))}
+}
+
 // Loss returns the risk of a write that deletes more than a third of a zone's records, or nil. A single record is no such risk.
 func Loss(zone string, deleted, records int) []string {
 	if deleted < 2 || 3*deleted <= records {

@@ -9,6 +9,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/miekg/dns"
+
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/model/dnszone"
@@ -69,7 +71,11 @@ func (r *Resolver) CompareZone(ctx context.Context, apex string, next *dnszone.Z
 		subtrees = append(subtrees, apex)
 	}
 	for _, s := range changed {
-		scope.owners = append(scope.owners, s.Name)
+		for _, at := range dns.Split(s.Name) { // a wildcard no longer matches the names above a new one
+			if dnszone.Within(s.Name[at:], apex) {
+				scope.owners = append(scope.owners, s.Name[at:])
+			}
+		}
 		if s.Type == dnszone.NS || s.Type == dnszone.DNAME {
 			subtrees = append(subtrees, s.Name)
 		}

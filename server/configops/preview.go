@@ -58,6 +58,7 @@ func (s *Ops) Preview(ctx context.Context, by rpc.Target, now *answers.Resolver,
 	if risks := preview.StaleLimit(in.Put); !slices.Equal(risks, preview.StaleLimit(replaced)) {
 		e.Risks = risks
 	}
+	e.Risks = append(e.Risks, preview.RemoteNames(replaced, in.Put)...)
 	for _, w := range warnings {
 		e.Notes = append(e.Notes, string(w))
 	}

@@ -11,6 +11,7 @@ import (
 	"consul.internal/agent/identity"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/history"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 )
@@ -26,6 +27,7 @@ func (s *Ops) admit(ctx context.Context, in *rpc.AdmitRequest) (*rpc.AdmitReply,
 		return nil, err
 	}
 	defer s.end()
+	history.SetAuthor(ctx, history.Author{Via: history.ViaServers})
 	m := new(in.Machine)
 	if in.Hash != "" {
 		if m, err = s.redeem(id, in); err != nil {

@@ -13,6 +13,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/history"
+	"consul.internal/model/preview"
 	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
@@ -41,7 +42,36 @@ func (s *Ops) undo(ctx context.Context, in *rpc.UndoRequest) (*rpc.UndoReply, er
 	case err != nil && !errors.Is(err, store.ErrDryRun):
 		return nil, err
 	}
+	if in.DryRun && u.change != nil {
+		u.noteRisks(ctx)
+	}
 	return &u.UndoReply, nil
+}
+
+// previewWait bounds the preview of an undo, which must not hold up a repair.
+const previewWait = 2 * time.Second
+
+// noteRisks adds the warnings that the same change would get from its own command.
+func (u *undoing) noteRisks(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, previewWait)
+	defer cancel()
+	e, err := rpc.Call(ctx, u, rpc.ChangePreview, &rpc.PreviewRequest{Target: u.target, Change: *u.change})
+	if err != nil {
+		u.note("The effect on DNS answers is not known: %s.", err)
+		return
+	}
+	var emptied []string
+	for _, n := range e.Names {
+		if n.Emptied {
+			emptied = append(emptied, n.Name)
+		}
+	}
+	if e.Emptied > 0 {
+		u.note("Names that lose their answer in %s (%d): %s", e.Datacenter, e.Emptied, backend.SomeOf(emptied))
+	}
+	if zone := u.change.Zone; zone == nil || !zone.Delete { // deleteZone has named the TSIG keys
+		u.Effect.Notes = append(u.Effect.Notes, e.Risks...)
+	}
 }
 
 // undoing writes the former version of one revision, through the operation that a user would call.
@@ -50,7 +80,8 @@ type undoing struct {
 	rpc.UndoReply
 	r        *history.Revision
 	target   rpc.Target
-	restores bool // the token has acl:write, so it may restore IDs and read secrets
+	restores bool            // the token has acl:write, so it may restore IDs and read secrets
+	change   *preview.Change // the write, if it can take an answer away
 }
 
 func (u *undoing) note(format string, args ...any) {
@@ -97,6 +128,9 @@ func (u *undoing) configEntry(ctx context.Context) error {
 		if err := u.former(&in.Put); err != nil {
 			return err
 		}
+	}
+	if in.Kind == configentry.KindServiceResolver || in.Kind == configentry.KindTrafficPolicy {
+		u.change = &preview.Change{Entry: &preview.Entry{Put: in.Put, Kind: in.Kind, Name: in.Name}}
 	}
 	out, err := rpc.Call(ctx, u, rpc.ConfigApply, in)
 	if err == nil {
@@ -151,6 +185,11 @@ func (u *undoing) query(ctx context.Context) error {
 	if now == nil && !u.restores {
 		in.Op, q.ID = rpc.QueryCreate, ""
 		u.note("The query gets a new ID. A token with acl:write would restore the former one.")
+	}
+	if in.Op == rpc.QueryDelete {
+		u.change = &preview.Change{Query: &preview.Query{ID: q.ID}}
+	} else if now != nil {
+		u.change = &preview.Change{Query: &preview.Query{ID: q.ID, Put: q}}
 	}
 	_, err := rpc.Call(ctx, u, rpc.QueryApply, in)
 	return err

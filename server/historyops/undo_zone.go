@@ -5,6 +5,7 @@ import (
 
 	"consul.internal/model/dnszone"
 	"consul.internal/model/history"
+	"consul.internal/model/preview"
 	"consul.internal/rpc"
 )
 
@@ -31,6 +32,9 @@ func (u *undoing) zone(ctx context.Context) error {
 			in.Changes = append(in.Changes, dnszone.Change{Verb: dnszone.VerbSet, Set: *set})
 		}
 	}
+	if !in.Create {
+		u.change = &preview.Change{Zone: &preview.Zone{Name: in.Zone, Settings: in.Settings, Changes: in.Changes}}
+	}
 	out, err := rpc.Call(ctx, u, rpc.ZoneApply, in)
 	if err == nil {
 		u.Zone, u.Warnings = out.Zone, out.Warnings
@@ -54,6 +58,7 @@ func (u *undoing) deleteZone(ctx context.Context, in *rpc.ZoneDeleteRequest) err
 			u.note("The zone loses its TSIG key %s, which no undo brings back.", dnszone.Display(k.Name))
 		}
 	}
+	u.change = &preview.Change{Zone: &preview.Zone{Name: in.Zone, Delete: true}}
 	out, err := rpc.Call(ctx, u, rpc.ZoneDelete, in)
 	if err == nil {
 		u.Zone = out.Zone

@@ -148,7 +148,7 @@ func (s *Ops) zoneWarnings(v *authz.Filter, p *dnszone.Patch, z *dnszone.Zone) (
 			warn(set, "no such datacenter is known; check the spelling")
 		case inDomain && !dnszone.Within(z.Name, s.domain()) && !delegation && m.Outcome != dnszone.Delegated:
 			warn(set, "the record is not answered, because its name is within the agent's domain")
-		case closest.Name != z.Name && !delegation:
+		case len(closest.Name) > len(z.Name) && !delegation: // a previewed zone is not in the list yet
 			warn(set, "the record is not answered, because its name belongs to DNS zone %s", dnszone.Display(closest.Name))
 		case m.Outcome == dnszone.Renamed, m.Outcome == dnszone.Delegated && !address && (m.Name != set.Name || !delegation):
 			warn(set, "the record is not answered, because %s has an NS or DNAME record", dnszone.Display(m.Name))

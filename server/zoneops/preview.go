@@ -18,7 +18,7 @@ import (
 
 // Preview checks a change to a DNS zone as a write does, and returns its effect. A secondary datacenter uses its own copy.
 func (s *Ops) Preview(ctx context.Context, v *authz.Filter, now *answers.Resolver, c *preview.Zone) (_ *preview.Effect, err error) {
-	in := &rpc.ZoneApplyRequest{Create: c.Create, Settings: c.Settings}
+	in := &rpc.ZoneApplyRequest{Create: c.Create, Settings: c.Settings, Changes: c.Changes}
 	if c.Create {
 		in.CAS = new(uint64)
 	}
@@ -50,8 +50,8 @@ func (s *Ops) previewEdit(ctx context.Context, v *authz.Filter, now *answers.Res
 		in.Changes, datacenter = []dnszone.Change{change}, change.Set.Datacenter
 	}
 	editor, err := s.beginEdit(v, in)
-	if err == nil && step != nil {
-		err = editor.Do(&in.Changes[0])
+	for i := 0; err == nil && i < len(in.Changes); i++ {
+		err = editor.Do(&in.Changes[i])
 	}
 	if err != nil {
 		return nil, err
