@@ -133,3 +133,16 @@ func TestAgentRepairsItsEntries(t *testing.T) {
 		}
 	})
 }
+
+func TestStatusOfWrongRedirectAndRemovedServer(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.enrolWatcher()
+		f.must("fra1", "PUT /v1/config", `{"Kind": "service-resolver", "Name": "web", "Redirect": {"Service": "wob"}}`)
+		f.wantStatus("c", "", situation.Down, "no healthy instance: web")
+		f.must("fra1", "DELETE /v1/config/service-resolver/web", "")
+		mustSucceed(f.t, f.stop(f.nodes["fra3"]))
+		f.wantStatus("c", "", situation.Degraded, "not in the cluster: fra3")
+		f.must("fra1", "PUT /v1/enrolment/revoke", `{"Node": "fra3"}`)
+		f.wantStatus("c", "", situation.Healthy, "with two servers")
+	})
+}

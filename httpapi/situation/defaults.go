@@ -15,7 +15,7 @@ import (
 )
 
 // lookBack is the next step for a fault that a write may have caused.
-const lookBack = `"consul history" shows what has changed, and "consul undo ID" takes it back`
+const lookBack = `"consul history" shows what has changed, and "consul undo ID" takes a mistake back`
 
 // readDefaults checks the traffic policy "*", which can take the answers from many names while all checks pass. It runs last,
 // because the effect of MaxStale depends on the other findings.
@@ -45,6 +45,7 @@ func (r *reading) readDefaults(ctx context.Context) {
 		r.checkFailover(ctx, *p.Failover, p.Everywhere)
 	}
 	r.noteChange(ctx, p)
+	r.noteDeletedZones(ctx)
 }
 
 func (r *reading) aboutDefaults(state State, text string) {

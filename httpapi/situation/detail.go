@@ -107,11 +107,16 @@ func (r *reading) readAnswers(ctx context.Context, d *Detail) {
 	switch {
 	case len(s.Used) > 0, d.Verdict == summary.Down:
 		return
+	case len(d.Instances) > 0 && !slices.ContainsFunc(d.Instances, func(i Instance) bool { return i.Status != catalog.Maintenance }):
+		f.State, f.Text = Note, f.Text+", because all instances are in maintenance"
+		f.Next = `end it with "consul maint -disable" at their agents`
 	case s.Doubt != nil:
 		f.Text += ": " + s.Doubt.Error()
 	case d.Verdict == "":
 		f.State, f.Text = Unknown, "no service or node of this name is visible in "+r.Datacenter+", and no traffic policy leads elsewhere"
 		f.Next = "check the spelling with: consul catalog services; " + lookBack
+	default:
+		d.Verdict = summary.Down
 	}
 	r.add(f)
 }

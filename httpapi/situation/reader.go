@@ -104,7 +104,7 @@ func (rd *Reader) Read(req *http.Request, q Question) *Report {
 	}
 	together(ctx, limit, steps...)
 	if q.Name == "" {
-		together(ctx, callTimeout, r.readDefaults)
+		together(ctx, callTimeout, r.readDefaults, r.readRedirects)
 	}
 
 	// Within a state, the topics that explain other failures come first.

@@ -2,14 +2,17 @@ package situation
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/model/condition"
+	"consul.internal/model/trust"
 	"consul.internal/rpc"
 )
 
@@ -94,6 +97,9 @@ func (r *reading) readVoters(ctx context.Context) {
 		r.add(Finding{State: Degraded, Topic: TopicServers, Title: Naming("server", summary.Few(s.Dead), "is unhealthy", "are unhealthy"),
 			Text: "unhealthy: " + phrase(s.Dead) + "; the other servers have a leader, so writes work",
 			Next: "start them, or read their logs; the details are in: consul operator autopilot state"})
+	case s.Voters == 2:
+		r.add(Finding{State: Note, Topic: TopicServers, Text: "with two servers, the loss of either stops all writes",
+			Next: `add a third; "consul members" shows one that was removed`})
 	}
 }
 
@@ -112,6 +118,7 @@ func (r *reading) countVoters(ctx context.Context) error {
 	}
 	s.Voters, s.Dead = VotersOf(raft, nil)
 	s.Checked = true
+	r.findRemovedServers(ctx, raft)
 	if !s.Leader {
 		return nil
 	}
@@ -127,6 +134,34 @@ func (r *reading) countVoters(ctx context.Context) error {
 	}
 	s.Voters, s.Dead = VotersOf(raft, unhealthy)
 	return nil
+}
+
+// findRemovedServers reports the enrolled servers that raft lacks. Autopilot removes a dead server within seconds, and the others
+// then look complete.
+func (r *reading) findRemovedServers(ctx context.Context, raft *rpc.RaftConfigurationReply) {
+	if r.Enrolment == nil || r.Name != "" {
+		return
+	}
+	out, err := rpc.Call(ctx, r.Caller, rpc.ObjectList, &rpc.ObjectListRequest{ReadOptions: r.stale(), Kind: trust.KindMachines})
+	if err != nil {
+		r.unchecked(TopicServers, "the enrolled servers", err)
+		return
+	}
+	var missing []string
+	for _, o := range out.Objects {
+		var m trust.Machine
+		if o == nil || json.Unmarshal(o.Value, &m) != nil || !m.Server || !catalog.EqualFold(m.Site.Datacenter, r.Datacenter) {
+			continue
+		}
+		if !slices.ContainsFunc(raft.Servers, func(s *rpc.RaftServer) bool { return s.Node == m.Name }) {
+			missing = append(missing, m.Name)
+		}
+	}
+	if slices.Sort(missing); len(missing) > 0 {
+		r.add(Finding{State: Degraded, Topic: TopicServers, Title: Naming("server", summary.Few(missing), "is missing", "are missing"),
+			Text: "enrolled, but not in the cluster: " + phrase(missing),
+			Next: "start them; for one that is gone for good, run: consul revoke NAME"})
+	}
 }
 
 // VotersOf returns the number of raft voters and the names of the dead voters. A voter is dead if gossip does not report it as

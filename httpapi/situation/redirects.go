@@ -1,0 +1,50 @@
+package situation
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"consul.internal/acl"
+	"consul.internal/httpapi/steered"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/rpc"
+)
+
+// maxRedirects limits the names that a report resolves, because a client agent subscribes to each.
+const maxRedirects = 32
+
+// readRedirects finds the service resolvers that lead a name away from its instances, to none.
+func (r *reading) readRedirects(ctx context.Context) {
+	if !r.report.Servers.Reached || r.foreign || !r.reads(acl.Operator, "") {
+		return
+	}
+	out, err := rpc.Call(ctx, r.Caller, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: r.stale(), Kind: configentry.KindServiceResolver})
+	if err != nil {
+		r.unchecked(TopicPolicy, "the service resolvers", err)
+		return
+	}
+	all := slices.DeleteFunc(slices.Clone(out.Entries), func(e *configentry.Entry) bool {
+		body := e.Body.ServiceResolver
+		return body == nil || body.Redirect == nil && body.DefaultSubset == ""
+	})
+	slices.SortFunc(all, func(a, b *configentry.Entry) int { return cmp.Compare(b.ModifyIndex, a.ModifyIndex) })
+	var empty []string
+	for _, e := range all[:min(len(all), maxRedirects)] {
+		s := r.Survey(ctx, steered.SurveyRequest{Service: e.Name, Token: r.target.Token, Datacenter: r.Datacenter})
+		if len(s.Used) == 0 && s.Doubt == nil && r.isServed(ctx, e.Name) {
+			empty = append(empty, e.Name)
+		}
+	}
+	if len(empty) > 0 {
+		r.add(Finding{State: Down, Topic: TopicPolicy, Title: "A service resolver leaves a name without an answer",
+			Text: "a service-resolver leads these names to no healthy instance: " + phrase(empty), Next: lookBack})
+	}
+}
+
+// isServed reports whether a service has a usable instance here. Every datacenter also has the resolvers of the others' services.
+func (r *reading) isServed(ctx context.Context, service string) bool {
+	out, err := rpc.Call(ctx, r.Caller, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: r.stale(), Service: service})
+	return err == nil && slices.ContainsFunc(out.Instances, func(i *catalog.Instance) bool { return i.Status() != catalog.Critical })
+}
