@@ -119,5 +119,9 @@ func TestAllChangesOfTrafficHaveDryRun(t *testing.T) {
 		if changes.MatchString(name) && c.Flags.Lookup("dry-run") == nil {
 			t.Errorf("%s has no -dry-run", name)
 		}
+		c.Do = func([]string) error { return nil }
+		if changes.MatchString(name) && c.Run([]string{"data", "-dryrun"}) == 0 {
+			t.Errorf("%s runs with a mistyped -dry-run", name)
+		}
 	}
 }

@@ -28,5 +28,8 @@ func (c *Command) parse(words []string) (args []string, _ error) {
 func (c *Command) isFlag(word string) bool {
 	name, hyphen := strings.CutPrefix(word, "-")
 	name, _, _ = strings.Cut(strings.TrimPrefix(name, "-"), "=")
+	if strings.HasPrefix(strings.ToLower(name), "dry") { // a mistyped dry run must fail, and not become the data of a real write
+		name = "dry-run"
+	}
 	return hyphen && c.Flags.Lookup(name) != nil
 }

@@ -116,7 +116,7 @@ func (g *Gate) Preview(client *api.Raw, opts *api.WriteOptions, change preview.C
 }
 
 func (g *Gate) show(e *preview.Effect, inDNS bool) {
-	if inDNS {
+	if inDNS && (e.Changed > 0 || len(e.Risks) == 0) { // a risk may concern names that the preview cannot list
 		g.c.Say("%s would answer differently in %s.", count(e.Changed), e.Datacenter)
 	}
 	for _, n := range e.Names {
