@@ -202,6 +202,15 @@ func (m *machine) connect(upstream string) net.Conn {
 	return c
 }
 
+// awaitHandover waits until p accepts no more connections.
+func (m *machine) awaitHandover(p *Process) {
+	m.Helper()
+	m.until("the handover", func() bool {
+		running := p.proxy.Load()
+		return p.retired.Load() && (running == nil || len(running.Listeners()) == 0)
+	})
+}
+
 func ping(c net.Conn) error {
 	_ = c.SetDeadline(time.Now().Add(2 * time.Minute))
 	_, _ = c.Write([]byte{1})
@@ -229,7 +238,7 @@ func TestAgentIsAway(t *testing.T) {
 	m.connect("query").Close()
 
 	next := m.startProcess()
-	m.until("the handover", old.retired.Load)
+	m.awaitHandover(old)
 	m.connect("db")
 	m.connect("query").Close()
 	must(0, ping(open))
@@ -257,7 +266,7 @@ func TestReplacedProcessObeysAndReports(t *testing.T) {
 	old := m.startProcess()
 	first := m.connect("db")
 	m.startProcess()
-	m.until("the handover", func() bool { return old.retired.Load() && len(old.proxy.Load().Listeners()) == 0 })
+	m.awaitHandover(old)
 	second := m.connect("db")
 	m.until("the status of both", func() bool {
 		s := m.feed.Status(t.Context())
@@ -307,7 +316,7 @@ func TestSecondCommandIsRefused(t *testing.T) {
 	first.parent = -1 // its parent has ended
 	first.mu.Unlock()
 	m.startProcess()
-	m.until("the handover", first.retired.Load)
+	m.awaitHandover(first)
 }
 
 func TestSettings(t *testing.T) {
