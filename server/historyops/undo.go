@@ -34,16 +34,24 @@ func (s *Ops) undo(ctx context.Context, in *rpc.UndoRequest) (*rpc.UndoReply, er
 	}
 	u := &undoing{Ops: s, r: r, target: in.Target, restores: v.Authorizer.Allowed(acl.ACL, "", acl.Write)}
 	u.Effect = history.Compare(entryFor(v, r, in.ID.Datacenter), r.After, r.Before)
-	err = u.write(store.WithUndo(ctx, store.Undo{Revision: r, DryRun: in.DryRun}))
+	// Every undo begins with a dry run, because its risks can be found only before the write.
+	if err = u.write(store.WithUndo(ctx, store.Undo{Revision: r, DryRun: true})); errors.Is(err, store.ErrDryRun) {
+		err = nil
+	}
+	if err == nil && u.change != nil {
+		u.noteRisks(ctx)
+	}
+	if err == nil && !in.DryRun {
+		notes := u.Effect.Notes
+		err = u.write(store.WithUndo(ctx, store.Undo{Revision: r}))
+		u.Effect.Notes = notes // the write has repeated its own
+	}
 	switch {
 	case errors.Is(err, store.ErrChangedSince):
 		return nil, fault.Newf(fault.Conflict, `%s has changed since change %s: undo the later changes first, which "consul history" lists`,
 			u.Effect.Subject(), in.ID)
-	case err != nil && !errors.Is(err, store.ErrDryRun):
+	case err != nil:
 		return nil, err
-	}
-	if in.DryRun && u.change != nil {
-		u.noteRisks(ctx)
 	}
 	return &u.UndoReply, nil
 }
