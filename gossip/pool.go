@@ -186,6 +186,7 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	p.prober.send = func(to peer, msg []byte) error {
 		return ml.SendToAddress(memberlist.Address{Addr: to.at.String(), Name: to.name}, msg)
 	}
+	p.transport.ping = p.prober.ping
 	p.transport.start()
 	p.run(p.handleEvents)
 	p.run(p.serveRequests)

@@ -47,6 +47,7 @@ type transport struct {
 	probeUnanswered func(name string)
 	unanswered      func(netip.AddrPort) // like probeUnanswered, but takes the member's address; may be nil
 	streamTimeout   time.Duration
+	ping            func(name string, at netip.AddrPort) (time.Duration, error)
 	// living reports whether a member is alive. A dial to a live member with streamTimeout identifies memberlist's periodic
 	// push/pull, which transport.pace may postpone.
 	living   func(name string) bool
@@ -244,6 +245,12 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	}
 	if exchange {
 		t.pace.exchangeStarted()
+	}
+	if at, err := netip.ParseAddrPort(to.Addr); err == nil && to.Name == "" {
+		c = &joinStream{Conn: c, patience: t.dialTimeout, deadline: time.Now().Add(timeout), pings: func() bool {
+			_, err := t.ping("", at)
+			return err == nil
+		}}
 	}
 	return t.track(t.verifier.dialed(c)), nil
 }
