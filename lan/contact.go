@@ -18,6 +18,9 @@ const (
 	// interval is at least contactPerMember times the pool size, and is multiplied by contactSlower while gossip reaches another
 	// server.
 	contactPause, contactPerMember, contactSlower = time.Second, 2 * time.Millisecond, 10
+	// quickProbes is the number of first probes to which contactSlower does not apply. In a partition, gossip lists the other
+	// servers as alive for some seconds, and this one may be the only server that answers.
+	quickProbes = 5
 	// contactMemory is how long an unresponsive server is still probed after the gossip pool has dropped it.
 	contactMemory = time.Hour
 	// contactWarning is the minimum interval between warnings that a server answers RPC but not gossip.
@@ -32,6 +35,7 @@ type contact struct {
 	inPool     bool      // the gossip pool still lists the server, as failed
 	answered   time.Time // zero until the first answer
 	called     time.Time
+	probes     int
 	remembered time.Time // when the server was loaded from serversFile; zero if it came from the pool
 }
 
@@ -146,12 +150,14 @@ func (l *ServerList) dueContacts() (due []contact, some bool) {
 	for id, sv := range l.All() {
 		slow = slow || !l.self.Server && sv.Status == gossip.StatusAlive && l.contacts[id] == nil
 	}
-	if slow {
-		pause *= contactSlower
-	}
 	for _, c := range l.contacts {
-		if time.Since(c.called) >= pause && time.Since(c.remembered) >= joinWait {
+		wait := pause
+		if slow && c.probes >= quickProbes {
+			wait *= contactSlower
+		}
+		if time.Since(c.called) >= wait && time.Since(c.remembered) >= joinWait {
 			c.called = time.Now()
+			c.probes++
 			due = append(due, *c)
 		}
 	}

@@ -64,6 +64,29 @@ func TestServerLostByGossip(t *testing.T) {
 	})
 }
 
+// TestFirstProbesAreQuick checks that one failed probe does not cost a client agent a server for ten seconds, and that later
+// probes are rare while gossip reaches another server.
+func TestFirstProbesAreQuick(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		defer l.net.Close()
+		first, second := l.open(l.config(1, true)), l.open(l.config(2, true, "10.0.0.1"))
+		client := l.open(l.config(3, false, "10.0.0.1"))
+		defer closeAll(t, first, second, client)
+		l.await(10*time.Second, "the join", allAlive(3, client))
+		l.net.Isolate("10.0.0.2")
+		l.await(time.Minute, "the failure", allAlive(2, client))
+		list := NewServerList(client, "", withStubs(ServerListDeps{Logger: zap.NewNop()}))
+		list.Refresh()
+		for round := range contactSlower {
+			if due, _ := list.dueContacts(); (len(due) == 1) != (round < quickProbes) {
+				t.Errorf("%d probes are due in round %d", len(due), round)
+			}
+			time.Sleep(contactPause)
+		}
+	})
+}
+
 // TestServerRefutesLeave checks that a client agent uses a server again that it has listed as leaving. The pool sends no event for that.
 func TestServerRefutesLeave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
