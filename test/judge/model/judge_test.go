@@ -84,6 +84,14 @@ func TestJudge(t *testing.T) {
 	}{
 		{"a slow local answer", G1, 0.1, 0.11, func(s *story, x float64) { s.says(30, local).Done += second(x) }},
 		{"a slow remote answer", G1, 0.5, 0.51, func(s *story, x float64) { s.says(30, remote, in2).Done += second(x) }},
+		{"the last result of a query without copies of tokens", R3, 34, 36, func(s *story, x float64) {
+			query := &Name{Text: "query", Query: true, Targets: targets[:1]}
+			s.Scenes[0].HasTokens[dc1] = false
+			s.has(0, dc1, "web", 1)
+			s.says(30, query, ip(dc1, 1))
+			late := s.says(x, query, ip(dc1, 1))
+			late.Stale, late.Done = true, late.Asked+localLimit
+		}},
 		{"a wait for a lost datacenter", G1, 33, 40, func(s *story, x float64) {
 			s.cut(30, s2)
 			s.says(x, failover, in3).Done += 450 * time.Millisecond

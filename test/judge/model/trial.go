@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"slices"
+	"sort"
 	"time"
 )
 
@@ -116,6 +117,9 @@ func (t *trial) examine(of Target) *target {
 		x.settled, x.mustBeLost = false, false // the agent may have no more than the last result
 		x.heard = min(x.heard, t.self.lastSettled(t.own, t.Asked))
 	}
+	if shown, ok := t.memory.shown[of]; ok && x.settled && t.mayAwaitToken(shown) {
+		x.settled, x.heard = false, shown
+	}
 	if x.settled {
 		x.heard = t.Asked
 	}
@@ -123,6 +127,16 @@ func (t *trial) examine(of Target) *target {
 	x.forgotten = !x.settled && !holds(forgotten, false, x.heard, t.Done)
 	x.gone = holds(t.self.refused[dc], true, t.Asked-catchUp, t.Done) && t.self.settled(t.own, t.Asked, t.Done)
 	return x
+}
+
+// mayAwaitToken reports whether a client agent may give the last result of a prepared query, because it has changed to a server that
+// must ask the primary datacenter for its token (docs/guides/queries.md). R3 permits that for five seconds after a current answer.
+func (t *trial) mayAwaitToken(shown time.Duration) bool {
+	if !t.Name.Query || t.self.server || !t.Stale || t.Done-t.Asked < localLimit || t.Asked-shown > staleLimit {
+		return false
+	}
+	next := sort.Search(len(t.Scenes), func(i int) bool { return t.Scenes[i].At > t.Asked })
+	return next > 0 && !t.Scenes[next-1].HasTokens[t.own]
 }
 
 // remember notes what the answer shows the agent to know.
