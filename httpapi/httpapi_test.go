@@ -96,6 +96,8 @@ func TestStatusAndText(t *testing.T) {
 		{"unknown path", "GET", "/nope", "", ok, 404, unknownPath},
 		{"trailing slash", "GET", "/v1/catalog/nodes/", "", ok, 404, unknownAPIPath},
 		{"no UI", "GET", "/", "", ok, 200, "Consul Agent: UI disabled"},
+		{"no UI at its path", "GET", "/ui", "", ok, 404, "set ui_config.enabled=true"},
+		{"no UI at a bookmark", "GET", "/ui/dc1/services", "", ok, 404, "set ui_config.enabled=true"},
 		{"pprof off", "GET", "/debug/pprof/heap", "", ok, 404, unknownPath},
 		{"method", "DELETE", "/v1/catalog/nodes", "", ok, 405, "method DELETE not allowed"},
 		{"HEAD", "HEAD", "/v1/status/leader", "", ok, 405, ""},

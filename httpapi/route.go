@@ -26,6 +26,7 @@ const (
 
 	unknownAPIPath = "Invalid URL path: not a recognized HTTP API endpoint\n"
 	unknownPath    = "Invalid URL path: if attempting to use the HTTP API, ensure the path starts with '/v1/'\n"
+	uiDisabled     = "Consul Agent: UI disabled. To enable, set ui_config.enabled=true in the agent configuration and restart."
 )
 
 // aclPolicy returns the default ACL policy, or "allow" if none is configured.
@@ -50,6 +51,8 @@ func (s *Server) Handler() http.Handler {
 			s.root(w, r)
 		case strings.HasPrefix(r.URL.Path, "/v1/"):
 			edge.Plain(w, http.StatusNotFound, unknownAPIPath)
+		case !s.config().UI && strings.HasPrefix(r.URL.Path+"/", s.config().Pages.At()):
+			edge.Plain(w, http.StatusNotFound, uiDisabled+"\n")
 		default:
 			edge.Plain(w, http.StatusNotFound, unknownPath)
 		}
@@ -246,5 +249,5 @@ func (s *Server) root(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, s.config().Pages.At(), http.StatusMovedPermanently)
 		return
 	}
-	edge.Plain(w, http.StatusOK, "Consul Agent: UI disabled. To enable, set ui_config.enabled=true in the agent configuration and restart.")
+	edge.Plain(w, http.StatusOK, uiDisabled)
 }

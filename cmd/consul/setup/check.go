@@ -62,7 +62,7 @@ func (l *layout) checkFiles(allowed func(key string) bool) error {
 		}
 		if keys = slices.DeleteFunc(keys, allowed); len(keys) > 0 {
 			return fmt.Errorf(`this machine has a configuration already, because %s sets %s: move that file away, `+
-				`or see "An existing cluster" in docs/enrolment.md`, path, strings.Join(keys, ", "))
+				`or see "An existing cluster" in docs/guides/enrolment.md`, path, strings.Join(keys, ", "))
 		}
 	}
 	// The files may need a server or a client agent, and the role is not known yet.
@@ -89,6 +89,8 @@ func keysOf(path string) ([]string, error) {
 func (l *layout) hasDefaultServer() bool {
 	path := filepath.Join(l.configDir, "agent.hcl")
 	keys, _ := keysOf(path) // Validate fails too
+	// The file of release 0.3.0 lacks this key.
+	keys = slices.DeleteFunc(keys, func(key string) bool { return key == "ui_config.enabled" })
 	s, _, err := configs.Validate([]string{path}, "", configs.SystemHost())
 	return err == nil && slices.Equal(keys, []string{"bind_addr", "bootstrap_expect", "data_dir", "server"}) &&
 		s.Server.Bootstrap && s.Addresses.Bind.IsLoopback()

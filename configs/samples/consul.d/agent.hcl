@@ -22,6 +22,12 @@ bind_addr = "127.0.0.1"
 # Addresses for DNS and HTTP, parted by blanks.
 client_addr = "127.0.0.1"
 
+# The web UI, at http://127.0.0.1:8500/ui/. To open it from another machine:
+# ssh -N -L 8500:127.0.0.1:8500 THIS-MACHINE
+ui_config {
+  enabled = true
+}
+
 # node_name = "machine-1"                  # default: the host name
 # node_meta { rack = "r1" }                # shown with the node
 # log_level = "INFO"                       # TRACE, DEBUG, INFO, WARN, ERROR
@@ -29,7 +35,7 @@ client_addr = "127.0.0.1"
 # retry_join = ["10.0.0.6", "10.0.0.7"]    # other agents of the datacenter
 # encrypt    = ""                          # gossip key, made by "consul keygen"
 
-# A server saves backups by itself. These are the defaults; see docs/backup.md.
+# A server saves backups by itself. These are the defaults; see docs/guides/backup.md.
 # snapshots {
 #   interval = "1h"                        # "0s" turns them off
 #   retain   = 24                          # and one for each of the last seven days
