@@ -128,16 +128,20 @@ fi
 
 # count: asks the client of dc1 for the shop 200 times, and counts the answers.
 count() { dig +short @127.0.1.100 -p 8600 $(printf 'shop.service.consul %.0s' $(seq 200)) | sort | uniq -c; }
-at=-http-addr=127.0.1.100:8500
-"$binary" config write $at "$dir/split.hcl" >/dev/null
+export CONSUL_HTTP_ADDR=127.0.1.100:8500
+"$binary" config write "$dir/split.hcl" >/dev/null
 for _ in $(seq 50); do
 	split=$(count)
 	[[ $split != *127.0.2.100* ]] || break
 	sleep 0.2
 done
-"$binary" drain $at -datacenter=dc1 -service=shop -for=3s -reason=demo >/dev/null
+"$binary" drain -datacenter=dc1 -service=shop -for=3s -reason=demo >/dev/null
 sleep 0.5
 drained=$(count)
+for _ in $(seq 50); do # the hints below assume that the drain has ended
+	[[ $(count) != *127.0.1.100* ]] || break
+	sleep 0.2
+done
 
 cat <<TEXT
 Two datacenters run on this machine, after $SECONDS seconds:
@@ -153,19 +157,20 @@ $split
 The same during "consul drain -datacenter=dc1 -service=shop -for=3s":
 $drained
 
-The web pages are at http://127.0.1.100:8500/ui/. Try in a second shell:
-  $binary explain $at shop.service.consul
+The web UI is at http://127.0.1.100:8500/ui/. Try in a second shell:
+  export CONSUL_HTTP_ADDR=$CONSUL_HTTP_ADDR
+  $binary explain shop.service.consul
   dig @127.0.2.100 -p 8600 web.service.dc1.consul SRV
   dig @127.0.1.100 -p 8600 +short web.service.all.consul
-  $binary members -wan -http-addr=127.0.1.1:8500
-  $binary catalog services -datacenter=dc2 -http-addr=127.0.1.100:8500
+  $binary federation status
+  $binary catalog services -datacenter=dc2
 Your user is the service "shell" of dc1. Reach web of dc2 over mutual TLS, by port and by name, then deny it:
   curl 127.0.1.100:9191
   sudo $dir/mesh-redirect start      # afterwards: stop
   curl --resolve web.virtual.dc2.consul:80:\$(dig @127.0.1.100 -p 8600 +short web.virtual.dc2.consul) web.virtual.dc2.consul
-  $binary intention create -http-addr=127.0.1.1:8500 -deny shell web
+  $binary intention create -deny shell web
 Let web fail over from dc1 to dc2:
-  $binary config write -http-addr=127.0.1.100:8500 $dir/failover.hcl
+  $binary config write $dir/failover.hcl
   curl -X PUT http://127.0.1.100:8500/v1/agent/check/fail/service:web
   dig @127.0.1.100 -p 8600 +short web.service.consul
 Make the service of dc2 fail, ask for it at dc1 again, then heal it:

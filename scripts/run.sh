@@ -14,7 +14,7 @@ export CONSUL_HTTP_ADDR=127.0.0.1:8500
 # In a process group of its own Ctrl-C reaches only this script, which then tells
 # the agent once: a second signal would end it by force.
 set -m
-"$binary" agent -ui -config-file="$samples/agent.hcl" -node=demo -data-dir="$dir/data" >"$dir/agent.log" 2>&1 &
+"$binary" agent -config-file="$samples/agent.hcl" -node=demo -data-dir="$dir/data" >"$dir/agent.log" 2>&1 &
 agent=$!
 set +m
 trap 'kill -TERM "$agent" 2>/dev/null || true' INT TERM
@@ -46,7 +46,7 @@ cat <<TEXT
 An agent is running (log: $dir/agent.log) with these services:
 $(sed 's/^/  /' "$dir/services.log")
 
-Its web pages are at http://127.0.0.1:8500/ui/. Try in a second shell:
+Its web UI is at http://127.0.0.1:8500/ui/. Try in a second shell:
   dig @127.0.0.1 -p 8600 web.service.dc1.consul SRV
   dig @127.0.0.1 -p 8600 demo.node.consul
   curl http://127.0.0.1:8500/v1/health/service/web?pretty

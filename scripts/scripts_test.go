@@ -83,7 +83,7 @@ func demo(t *testing.T, binary string) {
 	}
 
 	// The commands that it names are tried, those that only look.
-	tried := 0
+	tried, export := 0, regexp.MustCompile(`export .*\n`).FindString(said.String())
 	for _, line := range strings.Split(said.String(), "\n") {
 		if line = strings.TrimSpace(line); !regexp.MustCompile(`^(dig|/\S+/consul|curl) `).MatchString(line) {
 			continue
@@ -91,14 +91,14 @@ func demo(t *testing.T, binary string) {
 		want := `127\.0\.[12]\.100|client\.node`
 		if _, lookup, virtual := strings.Cut(line, "$("); virtual {
 			// Without the redirect, which needs root, a connection to a virtual address would
-			// leave this machine. Only the lookup is tried; docs/quickstart.md tests the rest.
+			// leave this machine. Only the lookup is tried; docs/tutorials/mesh.md tests the rest.
 			line, _, _ = strings.Cut(lookup, ")")
 			want = `^2[45]\d\.`
 		}
 		tried++
 		// An answer can depend on the command before, whose effect takes a moment.
 		harness.Eventually(t, line, func(ctx context.Context) error {
-			out, err := exec.CommandContext(ctx, "bash", "-c", line).CombinedOutput()
+			out, err := exec.CommandContext(ctx, "bash", "-c", export+line).CombinedOutput()
 			if err != nil || strings.HasPrefix(line, "dig") && !regexp.MustCompile(want).Match(out) {
 				return fmt.Errorf("error %v, output:\n%s", err, out)
 			}
