@@ -4,14 +4,6 @@
 GO      ?= go
 PREFIX  ?= /usr
 BINDIR  ?= $(PREFIX)/bin
-SYSCONFDIR ?= /etc
-UNITDIR ?= $(PREFIX)/lib/systemd/system
-SYSUSERSDIR ?= $(PREFIX)/lib/sysusers.d
-TMPFILESDIR ?= $(PREFIX)/lib/tmpfiles.d
-SAMPLEDIR ?= $(PREFIX)/share/consul/samples
-DESTDIR ?=
-
-SAMPLES := $(wildcard configs/samples/consul.d/*.hcl)
 
 BUILD   := build
 BINARY  := $(BUILD)/consul
@@ -26,7 +18,7 @@ LDFLAGS := -s -w $(if $(REVISION),-X $(VERSIONPKG).Revision=$(REVISION) -X $(VER
 export CGO_ENABLED ?= 0
 # Paths of this machine have no place in the binary. Builds, tests and linters all get the
 # flag, so that each package is compiled once, in whatever folder the repository is.
-export GOFLAGS := $(sort -trimpath $(shell $(GO) env GOFLAGS))
+export GOFLAGS := $(sort -trimpath $(shell $(GO) env GOFLAGS 2>/dev/null))
 
 # Tests that start the program use this binary; see test/harness.
 WITH_BINARY = CONSUL_BINARY=$(abspath $(BINARY))
@@ -73,10 +65,16 @@ run: build ## start an agent with the sample services until Ctrl-C
 demo: build ## run two datacenters on loopback until Ctrl-C, and ask a name across (SERVERS in each, default 3)
 	@scripts/demo.sh $(BINARY) $(BUILD)/demo
 
-packages: build discover kubernetes ## make build/packages/*.deb and *.rpm (VERSION, ARCH)
+packages: build discover kubernetes ## make a .deb, an .rpm and an archive for this machine in build/packages (VERSION)
 	GO=$(GO) scripts/packages.sh $(BINARY) $(BUILD)
 
-test-packages: build discover kubernetes ### install, run, upgrade and purge the package in a Debian root (root; debootstrap fetches some 100 MB)
+release: build ## make build/release: archives, packages and lists of libraries for amd64 and arm64, and checksums (SIGNING_KEY)
+	@GO=$(GO) scripts/release.sh $(BINARY) $(BUILD)
+
+test-release: ### build the release twice, compare the two, and run its arm64 binary under qemu (root)
+	@scripts/test-release.sh
+
+test-packages: build discover kubernetes ### install, run, upgrade from the release FROM, and purge the package in Debian roots (root; debootstrap fetches some 100 MB)
 	GO=$(GO) scripts/test-packages.sh $(BINARY) $(BUILD)
 
 test-restarts: build discover kubernetes ### restart, upgrade, kill and freeze agents under systemd, and count lost queries (root; 2 minutes)
@@ -97,8 +95,8 @@ test-all: ## run test-long, conformance, test-docs and test-cluster (root; half 
 test-long: build ### run every package in its long form (PACKAGES, TESTFLAGS)
 	$(GOTEST) -timeout 30m $(NOT_MANUAL_OR_RECORDED) $(TESTFLAGS) $(PACKAGES)
 
-test-docs: build ### run the commands of README.md and docs/*.md in namespaces (root); says what was skipped
-	$(GOTEST) -count=1 -parallel 6 -run '^Test(Pages|ParsedOnly)$$' ./test/docs
+test-docs: build ### run the commands of the README and the manual in namespaces, and check all links (root)
+	$(GOTEST) -count=1 -parallel 6 ./test/docs
 
 # make interop NAME=x runs the target interop-x. Without NAME it runs these, which leaves out the long build of Traefik.
 INTEROP_DEFAULT := api mesh prometheus metrics keys dns ui identity nomad vault haproxy \
@@ -132,7 +130,7 @@ interop-mesh: build ### run PostgreSQL, Redis, HTTP/2, HAProxy and other users t
 interop-mesh-traefik: build ### have Traefik with connectAware connect into the built-in proxy (root; builds Traefik once, which takes long)
 	@TRAEFIK=$$(GO=$(GO) scripts/traefik.sh) GO=$(GO) scripts/interop-mesh.sh $(BINARY) Traefik
 
-interop-ui: build ### open the web pages in headless Chromium against two datacenters (root; installs it on Debian); screenshots in build/ui
+interop-ui: build ### open the web UI in headless Chromium against two datacenters (root; installs it on Debian); screenshots in build/ui
 	@$(WITH_BINARY) GO=$(GO) scripts/interop-ui.sh
 
 interop-identity: build ### have OpenSSL, go-spiffe and HAProxy judge the mesh's certificates through a rotation (needs haproxy)
@@ -149,7 +147,7 @@ interop-nomad: build ### have Nomad register, check, deploy, render and run side
 interop-vault: build ### have Vault store its data and fail over, and use it as the mesh's authority (root; VAULT=binary, RUN=regexp)
 	@$(PROGRAMS) vault '$(RUN)'
 
-interop-terraform: build ### apply, change and destroy docs/terraform.md with OpenTofu and the providers consul and dns (root; TOFU=binary, TOFU_PLUGINS=directory)
+interop-terraform: build ### apply, change and destroy docs/guides/terraform.md with OpenTofu and the providers consul and dns (root; TOFU=binary, TOFU_PLUGINS=directory)
 	@$(PROGRAMS) terraform '$(RUN)'
 
 interop-haproxy: build ### have HAProxy find 120 instances by DNS (root; RUN=regexp)
@@ -182,7 +180,7 @@ interop-kubernetes: build ### run consul-kubernetes against real API servers: 10
 interop-federation: build ### join datacenters over real networks with faults, such as a path that drops large packets (root; RUN=regexp)
 	@$(PROGRAMS) federation '$(RUN)'
 
-interop-migration: build ### follow docs/migration.md from a real Consul, with Patroni moving over (root; OLD_CONSUL=binary, RUN=regexp)
+interop-migration: build ### follow docs/guides/migration.md from a real Consul, with Patroni moving over (root; OLD_CONSUL=binary, RUN=regexp)
 	@$(PROGRAMS) migration '$(RUN)'
 
 test-identity: ### renew certificates for a year of fake time, under outages and rotations, and for hours without a quorum
@@ -266,6 +264,9 @@ bench: ## run the benchmarks (BENCH=regexp, BENCHTIME, BENCHCOUNT)
 	@mkdir -p $(BUILD)
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem -benchtime $(BENCHTIME) ./... | tee $(BUILD)/bench.txt
 
+bench-table: build ### measure the table of docs/internals/performance.md again (root; half an hour; ONLY='dns mesh')
+	@GO=$(GO) scripts/bench-table.sh $(BINARY) $(BUILD)/bench-table
+
 bench-dns: build ### measure DNS beside NSD, gdnsd, unbound, dnsmasq and a bare echo: CPU, latency, floods (root for installing them; ROUNDS, NAMES, PARTS)
 	GO=$(GO) scripts/bench-dns.sh $(BINARY)
 
@@ -306,35 +307,19 @@ check: lint build ## lint, import rules, modules, the binary's promises
 	GO=$(GO) scripts/check-modules.sh
 	scripts/check-binary.sh $(BINARY)
 
-# Existing configuration is never overwritten: a new version of it is put beside
-# it as *.new where it differs.
-install: build ## put binary, units, users, directories and samples in place (DESTDIR, PREFIX)
-	install -d $(DESTDIR)$(BINDIR) $(DESTDIR)$(UNITDIR) $(DESTDIR)$(SYSUSERSDIR) $(DESTDIR)$(TMPFILESDIR) $(DESTDIR)$(SAMPLEDIR)
-	install -d -m 0750 $(DESTDIR)$(SYSCONFDIR)/consul.d
-	install -m 0755 $(BINARY) $(DESTDIR)$(BINDIR)/consul
-	for u in consul.service consul@.service consul-mesh.service consul-proxy.service consul-address.service; do \
-		sed 's#/usr/bin/consul#$(BINDIR)/consul#; s#/usr/share/consul#$(PREFIX)/share/consul#' systemd/$$u > $(BUILD)/$$u && \
-		install -m 0644 $(BUILD)/$$u $(DESTDIR)$(UNITDIR)/$$u || exit 1; done
-	install -D -m 0755 systemd/mesh-redirect $(DESTDIR)$(PREFIX)/share/consul/mesh-redirect
-	install -D -m 0644 -t $(DESTDIR)$(PREFIX)/share/consul/routing packaging/routing/*.conf
-	install -m 0644 systemd/consul.sysusers $(DESTDIR)$(SYSUSERSDIR)/consul.conf
-	install -m 0644 systemd/consul.tmpfiles $(DESTDIR)$(TMPFILESDIR)/consul.conf
-	install -m 0644 $(SAMPLES) $(DESTDIR)$(SAMPLEDIR)/
-	scripts/install-config.sh configs/samples/consul.d/agent.hcl $(DESTDIR)$(SYSCONFDIR)/consul.d/agent.hcl
-	@if [ -z "$(DESTDIR)" ]; then scripts/after-install.sh; \
-	else install -m 0644 systemd/consul-image.tmpfiles $(DESTDIR)$(TMPFILESDIR)/consul-image.conf; fi
+# INSTALLER runs packaging/install.sh for the binary $(1). That script reads DESTDIR, PREFIX and the other directories.
+INSTALLER = dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && scripts/stage.sh $(1) "$$dir" && bash "$$dir/install.sh"
 
-install-discover: discover ### put consul-discover beside the binary (DESTDIR, PREFIX)
+# An existing binary is not built again, because sudo often has no Go in its PATH.
+install: $(if $(wildcard $(BINARY)),$(filter build,$(MAKECMDGOALS)),build) ## install build/consul with all files of the package (DESTDIR, PREFIX)
+	@$(call INSTALLER,$(BINARY))
+
+install-discover: $(if $(wildcard $(BINARY)-discover),,discover) ### put consul-discover beside the binary (DESTDIR, PREFIX)
 	install -D -m 0755 $(BINARY)-discover $(DESTDIR)$(BINDIR)/consul-discover
 
 uninstall: ## remove what install put in place; data and configuration stay
-	rm -f $(DESTDIR)$(BINDIR)/consul $(DESTDIR)$(BINDIR)/consul-discover $(DESTDIR)$(UNITDIR)/consul.service $(DESTDIR)$(UNITDIR)/consul@.service
-	rm -f $(DESTDIR)$(UNITDIR)/consul-mesh.service $(DESTDIR)$(UNITDIR)/consul-proxy.service $(DESTDIR)$(PREFIX)/share/consul/mesh-redirect
-	rm -f $(DESTDIR)$(UNITDIR)/consul-address.service $(addprefix $(DESTDIR)$(PREFIX)/share/consul/routing/,bird.conf keepalived.conf)
-	rm -f $(DESTDIR)$(SYSUSERSDIR)/consul.conf $(DESTDIR)$(TMPFILESDIR)/consul.conf $(DESTDIR)$(TMPFILESDIR)/consul-image.conf
-	rm -f $(addprefix $(DESTDIR)$(SAMPLEDIR)/,$(notdir $(SAMPLES)))
-	-rmdir $(DESTDIR)$(SAMPLEDIR) $(DESTDIR)$(PREFIX)/share/consul/routing $(DESTDIR)$(PREFIX)/share/consul 2>/dev/null
-	@echo "kept: $(DESTDIR)$(SYSCONFDIR)/consul.d, $(DESTDIR)/var/lib/consul and $(DESTDIR)/var/lib/consul-snapshots"
+	@if [ -e $(DESTDIR)$(BINDIR)/consul ]; then $(call INSTALLER,$(DESTDIR)$(BINDIR)/consul) --remove; \
+	else echo "$(DESTDIR)$(BINDIR)/consul is not installed"; fi
 
 clean: ## remove build/
 	rm -rf $(BUILD)

@@ -23,6 +23,9 @@ var (
 	bootDir = flag.String("boot", "", "another one, to be booted")
 	older   = flag.String("deb", "", "the package")
 	newer   = flag.String("newer", "", "the package with a higher version")
+
+	upgradeDir = flag.String("upgrade", "", "a third root, to be booted")
+	former     = flag.String("former", "", "the package of the former release")
 )
 
 const (

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Builds consul-kubernetes, and links it into build/kubernetes with kube-apiserver, etcd and kubectl. The tests of
-# docs/kubernetes.md and test/interop/kubernetes look there. A program that is not on PATH is installed from conda-forge
+# docs/guides/kubernetes.md and test/interop/kubernetes look there. A program that is not on PATH is installed from conda-forge
 # with micromamba into the user's cache.
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -1,31 +1,24 @@
 #!/bin/bash
-# packages.sh BINARY BUILD: makes BUILD/packages/*.deb and *.rpm of BINARY and BINARY-discover.
-# VERSION and ARCH may be given; else they are the binary's and this machine's.
+# packages.sh BINARY BUILD: makes a .deb, an .rpm and an archive in BUILD/packages. FORMATS picks among deb, rpm and tar.
+# VERSION and ARCH are the binary's and this machine's, unless they are given. stage.sh describes NATIVE.
 set -euo pipefail
-binary=$(realpath "$1") build=$(realpath "$2") go=${GO:-go}
-cd "$(dirname "$0")/../packaging"
-if [ -z "${VERSION:-}" ]; then
-	# dpkg and rpm sort 1.21.0+0.3.0 after 1.21.0~dev, the version of releases 0.1.0 and 0.2.0.
-	VERSION=$("$binary" version | sed -n '1s/^Consul v//p')
-fi
+out=$(realpath -m "$2/packages") scripts=$(realpath "$(dirname "$0")") go=${GO:-go}
+# dpkg and rpm sort 1.21.0+0.3.0 after 1.21.0~dev, the version of releases 0.1.0 and 0.2.0.
+VERSION=${VERSION:-$("${NATIVE:-$1}" version | sed -n '1s/^Consul v//p')}
 ARCH=${ARCH:-$("$go" env GOARCH)}
-STAGE=$build/stage
-export VERSION ARCH STAGE
-# One commit gives one package.
-SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || echo 0)}
-export SOURCE_DATE_EPOCH
+# All files get the date of the commit, so that one commit gives one package.
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$scripts" log -1 --format=%ct 2>/dev/null || echo 0)}
+work=$(mktemp -d) name=consul_${VERSION}_linux_$ARCH
+trap 'rm -rf "$work"' EXIT
+export VERSION ARCH SOURCE_DATE_EPOCH STAGE=$work/$name LC_ALL=C TZ=UTC
 
-rm -rf "$STAGE"
-mkdir -p "$STAGE/units" "$build/packages"
-install -m 0755 "$binary" "$STAGE/consul"
-install -m 0755 "$binary-discover" "$STAGE/consul-discover"
-install -m 0755 "$binary-kubernetes" "$STAGE/consul-kubernetes"
-install -m 0644 ../systemd/*.service "$STAGE/units/"
-"$binary" manual "$STAGE/manual"
-gzip -9n "$STAGE"/manual/man1/*.1
-chmod -R u=rwX,go=rX "$STAGE"
-find "$STAGE" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
-for kind in deb rpm; do
-	"$go" tool nfpm package --config nfpm.yaml --packager "$kind" --target "$build/packages/"
+"$scripts/stage.sh" "$1" "$STAGE"
+find "$STAGE" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
+mkdir -p "$out"
+cd "$scripts/../packaging"
+for format in ${FORMATS:-deb rpm tar}; do
+	case $format in
+	tar) tar -C "$work" --format=gnu --sort=name --owner=0 --group=0 --numeric-owner -c "$name" | gzip -n >"$out/$name.tar.gz" ;;
+	*) env -u GOARCH "$go" tool nfpm package --config nfpm.yaml --packager "$format" --target "$out/" ;;
+	esac
 done
-rm -rf "$STAGE"

@@ -20,11 +20,12 @@ if [ ! -e "$image" ]; then
 fi
 work=$(mktemp -d "$build/test-packages.XXXXXX")
 trap 'rm -rf --one-file-system "$work"' EXIT
-mkdir "$work/root" "$work/boot" "$work/1" "$work/2"
-tar -C "$work/root" -xf "$image"
-tar -C "$work/boot" -xf "$image"
-VERSION=1.21.0~test1 "$scripts/packages.sh" "$binary" "$work/1"
-VERSION=1.21.0~test2 "$scripts/packages.sh" "$binary" "$work/2"
+mkdir "$work"/{root,boot,upgrade,former}
+for root in root boot upgrade; do tar -C "$work/$root" -xf "$image"; done
+FORMATS='deb rpm' VERSION=1.21.0~test "$scripts/packages.sh" "$binary" "$work/1"
+FORMATS=deb "$scripts/packages.sh" "$binary" "$work/2"
+git -C "$scripts/.." archive "${FROM:-7634738}" | tar -x -C "$work/former"
+make -s -C "$work/former" packages
 if command -v rpm >/dev/null; then
 	rpm -qpl "$work"/1/packages/*.rpm >"$work/rpm.txt"
 	for path in /usr/bin/consul /usr/bin/consul-discover /usr/lib/systemd/system/consul.service /usr/lib/sysusers.d/consul.conf /etc/consul.d/agent.hcl \
@@ -39,6 +40,6 @@ fi
 # A network of its own, so that ports of this machine do not matter.
 cd "$scripts/../packaging"
 "$go" test -c -o "$work/packages.test" .
-unshare --net --mount --fork bash -c 'ip link set lo up
-mount -t proc proc "$1/proc" && exec "$2" -test.v -root="$1" -boot="$3/boot" -deb="$(echo "$3"/1/packages/*.deb)" -newer="$(echo "$3"/2/packages/*.deb)"' \
-	- "$work/root" "$work/packages.test" "$work"
+unshare --net --mount --fork bash -c 'ip link set lo up && mount -t proc proc "$0/proc" && exec "$@"' "$work/root" \
+	"$work/packages.test" -test.v -root "$work/root" -boot "$work/boot" -upgrade "$work/upgrade" \
+	-deb "$work"/1/packages/*.deb -newer "$work"/2/packages/*.deb -former "$work"/former/build/packages/consul_*.deb

@@ -46,7 +46,7 @@ cgroup=$(findmnt -nft cgroup2 -o TARGET)/consul-restarts-$$
 mkdir "$cgroup" "$work"/{boot,1,2}
 trap 'find "$cgroup" -depth -type d -delete; rm -rf "$work"' EXIT
 cp "$scripts/../packaging/testdata/restarts.py" "$work"
-for n in 1 2; do VERSION=1.21.0~test$n "$scripts/packages.sh" "$1" "$work/$n" >/dev/null; done
+for n in 1 2; do FORMATS=deb VERSION=1.21.0~test$n "$scripts/packages.sh" "$1" "$work/$n" >/dev/null; done
 export -f boot
 (echo $BASHPID >"$cgroup/cgroup.procs" && exec unshare -nmuipCf --kill-child bash -ec 'boot "$1"' - "$work") || true
 cat "$work/log"

@@ -23,8 +23,8 @@ const maxExposure = 2.0
 // install runs a make target into dest and returns its output.
 func install(t *testing.T, target, dest string) string {
 	t.Helper()
-	// With -o, make takes the binary that the tests share and builds none.
-	cmd := exec.Command("make", "-C", "..", "-o", "build", target, "DESTDIR="+dest, "BUILD="+filepath.Dir(dest), "BINARY="+harness.Binary(t))
+	// An existing binary must be installed without Go, which sudo often does not find.
+	cmd := exec.Command("make", "-C", "..", target, "GO=missing-go", "DESTDIR="+dest, "BINARY="+harness.Binary(t))
 	cmd.Env = append(os.Environ(), "MAKEFLAGS=", "MAKELEVEL=")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -72,18 +72,23 @@ func TestInstall(t *testing.T) {
 	install(t, "install", dest)
 	first := tree(t, dest)
 	for path, mode := range map[string]string{
-		"/usr/bin/consul":                              "-rwxr-xr-x",
-		"/usr/lib/systemd/system/consul.service":       "-rw-r--r--",
-		"/usr/lib/systemd/system/consul@.service":      "-rw-r--r--",
-		"/usr/lib/systemd/system/consul-mesh.service":  "-rw-r--r--",
-		"/usr/lib/systemd/system/consul-proxy.service": "-rw-r--r--",
-		"/usr/share/consul/mesh-redirect":              "-rwxr-xr-x",
-		"/usr/share/consul/routing/bird.conf":          "-rw-r--r--",
-		"/usr/lib/sysusers.d/consul.conf":              "-rw-r--r--",
-		"/usr/lib/tmpfiles.d/consul.conf":              "-rw-r--r--",
-		"/usr/share/consul/samples/services.hcl":       "-rw-r--r--",
-		"/etc/consul.d":                                "drwxr-x---",
-		"/etc/consul.d/agent.hcl":                      "-rw-r-----",
+		"/usr/bin/consul":                               "-rwxr-xr-x",
+		"/usr/lib/systemd/system/consul.service":        "-rw-r--r--",
+		"/usr/lib/systemd/system/consul@.service":       "-rw-r--r--",
+		"/usr/lib/systemd/system/consul-mesh.service":   "-rw-r--r--",
+		"/usr/lib/systemd/system/consul-proxy.service":  "-rw-r--r--",
+		"/usr/share/consul/mesh-redirect":               "-rwxr-xr-x",
+		"/usr/share/consul/routing/bird.conf":           "-rw-r--r--",
+		"/usr/lib/sysusers.d/consul.conf":               "-rw-r--r--",
+		"/usr/lib/tmpfiles.d/consul.conf":               "-rw-r--r--",
+		"/usr/share/consul/samples/services.hcl":        "-rw-r--r--",
+		"/usr/share/consul/monitoring/alerts.yml":       "-rw-r--r--",
+		"/usr/share/consul/monitoring/dashboard.json":   "-rw-r--r--",
+		"/usr/share/man/man1/consul-agent.1.gz":         "-rw-r--r--",
+		"/usr/share/bash-completion/completions/consul": "-rw-r--r--",
+		"/usr/share/doc/consul/docs/guides/install.md":  "-rw-r--r--",
+		"/etc/consul.d":           "drwxr-x---",
+		"/etc/consul.d/agent.hcl": "-rw-r-----",
 	} {
 		if got, _, _ := strings.Cut(first[path], " "); got != mode {
 			t.Errorf("%s has mode %q, want %q", path, got, mode)

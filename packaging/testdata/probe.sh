@@ -27,6 +27,7 @@ grep -q '^NoNewPrivs:[[:space:]]*1$' "/proc/$first/status"
 grep -q '^CapEff:[[:space:]]*0000000000000400$' "/proc/$first/status" # NET_BIND_SERVICE alone
 step user
 answers
+curl -fsSL http://127.0.0.1:8500/ui/ | grep -q '<html'
 step answers
 systemctl reload consul
 systemctl is-active consul
@@ -59,7 +60,7 @@ chosen=$(modes)
 # The list is what apt has after an update; nothing is fetched.
 candidate() { apt-cache policy consul | sed -n 's/^ *Candidate: //p'; }
 own=$(candidate)
-sed -n '/^Package: consul$/,/^Pin-Priority:/p' /usr/share/doc/consul/docs/install.md >/pin
+sed -n '/^Package: consul$/,/^Pin-Priority:/p' /usr/share/doc/consul/docs/guides/install.md >/pin
 host=$(sed -n 's/^Pin: origin //p' /pin)
 echo "deb [trusted=yes] http://$host bookworm main" >/etc/apt/sources.list.d/other.list
 cat >"/var/lib/apt/lists/${host}_dists_bookworm_main_binary-$(dpkg --print-architecture)_Packages" <<END

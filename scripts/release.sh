@@ -1,0 +1,42 @@
+#!/bin/bash
+# release.sh BINARY BUILD: makes the files of a release in BUILD/release. BINARY is the build for this machine, which writes the
+# man pages. SIGNING_KEY names an SSH key that signs the checksums.
+set -euo pipefail
+NATIVE=$(realpath "$1") build=$(realpath "$2") key=${SIGNING_KEY:+$(realpath -e "$SIGNING_KEY")} go=${GO:-go}
+cd "$(dirname "$0")/.."
+changes=$(git status --porcelain)
+if [ -n "$changes" ]; then
+	printf 'a release is built from a commit, so commit or remove these changes:\n%s\n' "$changes" >&2
+	exit 1
+fi
+# The settings of the caller must not reach the files.
+unset FORMATS GOARCH GOEXPERIMENT MAKEFLAGS SOURCE_DATE_EPOCH
+VERSION=$("$NATIVE" version | sed -n '1s/^Consul v//p')
+export NATIVE VERSION LC_ALL=C CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath' GOAMD64=v1 GOARM64=v8.0
+
+work=$(mktemp -d "$build/release.XXXXXX")
+trap 'rm -rf "$work"' EXIT
+cyclonedx=$("$go" -C packaging tool -n cyclonedx-gomod)
+
+# libraries PROGRAM ARGUMENTS... writes the list of a program's libraries.
+libraries() {
+	GOARCH=$arch "$cyclonedx" app -json -licenses -assert-licenses -std -noserial -notimestamp \
+		-output "$work/packages/$1_${VERSION}_linux_$arch.cdx.json" "${@:2}"
+}
+
+for arch in amd64 arm64; do
+	GOARCH=$arch make -s build discover kubernetes GO="$go" BUILD="$work/$arch"
+	ARCH=$arch scripts/packages.sh "$work/$arch/consul" "$work" >/dev/null
+	libraries consul -main cmd/consul .
+	libraries consul-discover cmd/consul-discover
+	libraries consul-kubernetes cmd/consul-kubernetes
+done
+(cd "$work/packages" && sha256sum consul* >SHA256SUMS)
+if [ -n "$key" ]; then
+	ssh-keygen -q -Y sign -n file -f "$key" "$work/packages/SHA256SUMS"
+else
+	echo "the checksums are not signed, because SIGNING_KEY is not set"
+fi
+rm -rf "$build/release"
+mv "$work/packages" "$build/release"
+ls "$build"/release/*

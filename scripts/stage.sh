@@ -1,0 +1,37 @@
+#!/bin/bash
+# stage.sh BINARY DIR: lays out below DIR what an installation has below /usr, and install.sh beside it. The packages, the
+# archives and make install all take their files from here. If BINARY cannot run on this machine, NATIVE names one that can.
+set -euo pipefail
+umask 022
+binary=$(realpath "$1") dir=$(realpath -m "$2") native=$(realpath "${NATIVE:-$1}")
+cd "$(dirname "$0")/.."
+
+# put DIRECTORY FILE... copies files that are not programs.
+put() { install -D -m 0644 -t "$dir/$1" "${@:2}"; }
+
+install -D "$binary" "$dir/bin/consul"
+for extra in discover kubernetes; do
+	if [ -e "$binary-$extra" ]; then install "$binary-$extra" "$dir/bin/consul-$extra"; fi
+done
+install packaging/install.sh "$dir/"
+install -D systemd/mesh-redirect "$dir/share/consul/mesh-redirect"
+install -D -m 0644 systemd/consul.sysusers "$dir/lib/sysusers.d/consul.conf"
+install -D -m 0644 systemd/consul.tmpfiles "$dir/lib/tmpfiles.d/consul.conf"
+put . systemd/consul-image.tmpfiles
+put lib/systemd/system systemd/*.service
+put share/consul/routing packaging/routing/*.conf
+put share/consul/samples configs/samples/consul.d/*.hcl
+put share/consul/monitoring monitoring/{alerts.yml,dashboard.json}
+
+"$native" manual "$dir/share" >/dev/null
+mkdir "$dir/share/man"
+mv "$dir/share/man1" "$dir/share/man/"
+gzip -9n "$dir"/share/man/man1/*.1
+put share/zsh/vendor-completions "$dir/share/zsh/site-functions/_consul" # Debian's zsh looks only there
+
+# The manual keeps its layout, so that its links work.
+put share/doc/consul {README,ARCHITECTURE,CHANGELOG,CONTRIBUTING,SECURITY}.md
+put share/doc/consul/cmd/consul-kubernetes cmd/consul-kubernetes/manifest.yaml
+install -m 0644 LICENSE "$dir/share/doc/consul/copyright"
+find docs -type f \( -name '*.md' -o -name '*.png' -o -name '*.svg' \) -exec cp --parents -t "$dir/share/doc/consul" {} +
+chmod -R u=rwX,go=rX "$dir"
