@@ -64,7 +64,7 @@ func (r Review) Remedy(d *TokenUse) string {
 // Conditions returns a condition for each task whose token lacks a permission, or a single OK condition.
 func (r Review) Conditions() (l condition.List) {
 	for _, use := range r.Duties {
-		cure := r.Remedy(&use) + `; see "Tokens of the agent" in docs/acl.md`
+		cure := r.Remedy(&use) + `; see "Tokens of the agent" in docs/reference/security.md`
 		switch {
 		case use.Refused:
 			l.Add(condition.Degraded, "tokens", cure, "%s", use.Problem())

@@ -14,12 +14,12 @@ import (
 type connectFile struct {
 	Enabled               *bool          `hcl:"enabled" doc:"enable service certificates and intentions"`
 	BuiltinProxy          *bool          `hcl:"builtin_proxy" doc:"run the sidecar proxies for local services inside the agent"`
-	NomadSidecars         *bool          `hcl:"nomad_sidecars" doc:"let Nomad run the sidecars of its jobs with consul connect proxy; see docs/nomad.md"`
+	NomadSidecars         *bool          `hcl:"nomad_sidecars" doc:"let Nomad run the sidecars of its jobs with consul connect proxy; see docs/guides/nomad.md"`
 	ProxySocket           *string        `hcl:"proxy_socket" doc:"Unix socket at which the unit consul-proxy gets the sidecars, to run them outside the agent; the unit expects /run/consul/proxy.sock"`
 	RedirectPort          *int           `hcl:"redirect_port" doc:"port on 127.0.0.1 where the built-in proxy accepts connections to virtual addresses; -1 disables it"`
 	PostQuantum           *bool          `hcl:"post_quantum" doc:"make the built-in proxy offer the key exchange X25519MLKEM768 to its peers, which slows new connections"`
 	CAProvider            *string        `hcl:"ca_provider" doc:"provider that holds the CA's keys: consul or vault; read only when the CA is first created"`
-	CAConfig              map[string]any `hcl:"ca_config" doc:"CA settings (see docs/ca.md); read only when the CA is first created"`
+	CAConfig              map[string]any `hcl:"ca_config" doc:"CA settings (see docs/reference/mesh.md); read only when the CA is first created"`
 	MeshGatewayFederation *bool          `hcl:"enable_mesh_gateway_wan_federation" later:"mesh" doc:"reach other datacenters through mesh gateways"`
 	ServerlessPlugin      *bool          `hcl:"enable_serverless_plugin" later:"never" doc:"serverless functions in the mesh"`
 	Proxy                 map[string]any `hcl:"proxy" later:"never" doc:"legacy managed proxies"`
@@ -134,7 +134,7 @@ func (r *resolver) authority(s *Settings) authority.Config {
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.CAConfig)) {
 		if ca.SettingName(name) == "" {
-			r.warnf(key, "connect.ca_config.%s has no effect: see docs/ca.md for the supported settings", name)
+			r.warnf(key, "connect.ca_config.%s has no effect: see docs/reference/mesh.md for the supported settings", name)
 		}
 	}
 	return c

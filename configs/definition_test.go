@@ -117,17 +117,21 @@ func TestEveryKeyWithWrongValues(t *testing.T) {
 	}
 }
 
-// TestExamplesOfTheDocs checks that the examples in docs/checks.md are valid, and that
-// each kind of check has one in HCL and one in JSON.
+// TestExamplesOfTheDocs checks that the examples in docs/reference/checks.md are valid, and that
+// each kind of check has one. testdata/checks.jsonl has each kind in JSON.
 func TestExamplesOfTheDocs(t *testing.T) {
-	text, err := os.ReadFile("../docs/checks.md")
+	text, err := os.ReadFile("../docs/reference/checks.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	kinds := map[string]map[definition.CheckKind]bool{"hcl": {}, "json": {}}
-	for syntax, found := range kinds {
-		parts := strings.Split(string(text), "```"+syntax+"\n")
-		for _, part := range parts[1:] {
+	lines, err := os.ReadFile("testdata/checks.jsonl")
+	if err != nil {
+		t.Fatal(err)
+	}
+	examples := map[string][]string{"hcl": strings.Split(string(text), "```hcl\n")[1:], "json": slices.Collect(strings.Lines(string(lines)))}
+	for syntax, parts := range examples {
+		found := map[definition.CheckKind]bool{}
+		for _, part := range parts {
 			src, _, _ := strings.Cut(part, "```")
 			name := filepath.Join(t.TempDir(), "x."+syntax)
 			if err := os.WriteFile(name, []byte(src), 0o600); err != nil {

@@ -17,18 +17,18 @@ import (
 	"consul.internal/test/harness"
 )
 
-// TestHugeBodies sends bodies of 300 MB to every path in docs/api.md, with a length,
+// TestHugeBodies sends bodies of 300 MB to every path in docs/reference/api.md, with a length,
 // without one and compressed. The agent must refuse each, and its memory must not grow.
 func TestHugeBodies(t *testing.T) {
 	harness.Long(t, "bodies of 300 MB")
 	harness.Heavy(t)
-	page, err := os.ReadFile("../docs/api.md")
+	page, err := os.ReadFile("../docs/reference/api.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	routes := regexp.MustCompile("(?m)^\\| `(/v1/[^`]*)` \\| ([A-Z, ]+) \\|").FindAllStringSubmatch(string(page), -1)
 	if len(routes) < 30 {
-		t.Fatalf("docs/api.md names only %d paths", len(routes))
+		t.Fatalf("docs/reference/api.md names only %d paths", len(routes))
 	}
 	bin, dir, addr := harness.Binary(t), t.TempDir(), harness.Loopback(t)
 	p := spawn(t, bin, addr, dir)

@@ -88,7 +88,7 @@ func DefaultConfig() Config {
 			TCPConns:         1024,                   // each connection has a goroutine and 8 KiB of buffers
 			TCPConnsPerAddr:  128,                    // forwarders keep far fewer connections open
 			TCPIdle:          10 * time.Second,       // RFC 7766, section 6.2.3: seconds, not minutes
-			QueryTimeout:     100 * time.Millisecond, // this timeout and the next are documented in docs/dns.md
+			QueryTimeout:     100 * time.Millisecond, // this timeout and the next are documented in docs/reference/dns.md
 			RemoteTimeout:    500 * time.Millisecond,
 			DrainTimeout:     2 * time.Second, // longer than any single answer takes
 			LogPanicInterval: time.Second,     // a flood must not fill the disk

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestDocumented compares the endpoints in docs/api.md with the routes.
+// TestDocumented compares the endpoints in docs/reference/api.md with the routes.
 func TestDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/api.md")
+	page, err := os.ReadFile("../docs/reference/api.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,11 +27,11 @@ func TestDocumented(t *testing.T) {
 	for _, rt := range s.routes() {
 		methods := strings.Join(rt.Methods, ", ")
 		if got, ok := documented[rt.Path]; !ok || got != methods {
-			t.Errorf("docs/api.md says %q of %s, the table says %q", got, rt.Path, methods)
+			t.Errorf("docs/reference/api.md says %q of %s, the table says %q", got, rt.Path, methods)
 		}
 		delete(documented, rt.Path)
 	}
 	for path := range documented {
-		t.Errorf("docs/api.md names %s, which is not in the table", path)
+		t.Errorf("docs/reference/api.md names %s, which is not in the table", path)
 	}
 }

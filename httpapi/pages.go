@@ -22,7 +22,7 @@ func (s *Server) pages() []edge.Route {
 	}
 	routes, err := ui.Routes(cfg.Pages, deps)
 	if err != nil {
-		s.log.Error("could not load the web pages; the HTTP API works without them", zap.Error(err))
+		s.log.Error("could not load the web UI; the HTTP API works without it", zap.Error(err))
 	}
 	return routes
 }

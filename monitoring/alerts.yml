@@ -106,14 +106,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Secondary zones in datacenter {{ $labels.datacenter }} have expired, or were never copied: {{ $value }}"
-          description: "Their answers are stale or SERVFAIL. consul doctor names the zones and the causes. See docs/secondary-zones.md."
+          description: "Their answers are stale or SERVFAIL. consul doctor names the zones and the causes. See docs/guides/zone-transfers.md."
       - alert: ConsulSecondaryZoneBehind
         expr: sum by (job, datacenter) (max by (job, datacenter, state) (consul_dns_secondary_zones{state=~"failing|held"})) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: "Secondary zones in datacenter {{ $labels.datacenter }} are not being copied: {{ $value }}"
-          description: "Their transfers fail or are held. consul doctor names the zones and the causes. See docs/secondary-zones.md."
+          description: "Their transfers fail or are held. consul doctor names the zones and the causes. See docs/guides/zone-transfers.md."
       - alert: ConsulDrainEnds
         expr: min by (job, datacenter) (consul_state_drains_next_end) < 900
         labels: {severity: warning}
@@ -141,7 +141,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has saved no backup for {{ $value | humanizeDuration }}"
-          description: "consul doctor on this server names the cause. See docs/backup.md."
+          description: "consul doctor on this server names the cause. See docs/guides/backup.md."
       - alert: ConsulBackupFails
         expr: consul_snapshots_failing == 1
         for: 15m
@@ -157,7 +157,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} gets no current names of {{ $labels.datacenter }}"
-          description: "Its servers are down, have no leader, or cannot be reached. Run consul federation status on this server, and see docs/federation.md."
+          description: "Its servers are down, have no leader, or cannot be reached. Run consul federation status on this server, and see docs/reference/federation.md."
       - alert: ConsulLinkDown
         expr: consul_federation_links{state="down"} > 0
         for: 5m
@@ -250,13 +250,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the authority of tls.{{ $labels.listener }} ends in {{ $value | humanizeDuration }}"
-          description: "Add a new one to ca_file on all agents, then replace their certificates: see docs/tls.md."
+          description: "Add a new one to ca_file on all agents, then replace their certificates: see docs/guides/tls.md."
       - alert: ConsulAuthorityEndsSoon
         expr: consul_agent_tls_ca_expiry < 7 * 86400
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: the authority of tls.{{ $labels.listener }} ends in {{ $value | humanizeDuration }}"
-          description: "Add a new one to ca_file on all agents, then replace their certificates: see docs/tls.md."
+          description: "Add a new one to ca_file on all agents, then replace their certificates: see docs/guides/tls.md."
       - alert: ConsulMeshCertificateNotRenewed
         expr: consul_mesh_cert_expiry{kind!="root"} < consul_mesh_cert_lifetime / 3
         labels: {severity: critical}
@@ -268,7 +268,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the root of the mesh ends in {{ $value | humanizeDuration }}"
-          description: "Rotate it: see docs/ca.md."
+          description: "Rotate it: see docs/guides/mesh.md."
       - alert: ConsulMeshCannotSign
         expr: consul_mesh_ca_can_sign == 0
         for: 10m

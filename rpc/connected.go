@@ -72,7 +72,7 @@ func (r DisconnectedReply) Conditions() (l condition.List) {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
 	l.Add(condition.Degraded, "agents", `allow TCP from them to the server port in the firewall, and run consul doctor there, `+
-		`which checks their certificates; see "When the server port is blocked" in docs/cluster.md`,
+		`which checks their certificates; see "When the server port is blocked" in docs/reference/cluster.md`,
 		"these live agents are connected to no server, so their instances stay in DNS whatever their checks say: %s",
 		strings.Join(names, ", "))
 	return l

@@ -107,7 +107,7 @@ func (r *rejoin) run() {
 		v := r.verdict.Load().next(r.s.ClusterID(), n.GetConfiguration().Configuration(), term, peers)
 		if err := v.check(term); err != nil && err.Error() != logged {
 			logged = err.Error()
-			r.s.logger.Warn(`this server does not campaign after its long downtime; see "After a long downtime" in docs/recovery.md`,
+			r.s.logger.Warn(`this server does not campaign after its long downtime; see "After a long downtime" in docs/guides/recovery.md`,
 				zap.Error(err))
 		}
 		for _, p := range peers {

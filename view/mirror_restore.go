@@ -140,7 +140,7 @@ func (m *Mirror) keep(e *entry) {
 		m.sweepSoon()
 		m.deps.Logger.Warn(
 			"the servers are a new cluster that lacks services or nodes of the former one; they are answered as stale for now. "+
-				"Restore a snapshot (docs/backup.md), or run \"consul federation accept\" if none will come",
+				"Restore a snapshot (docs/guides/backup.md), or run \"consul federation accept\" if none will come",
 			zap.String("datacenter", m.cfg.Datacenter), zap.Stringer("example", e.subject))
 	}
 	same := *e.value.Load() // copy, because waiters detect an answer by a change of pointer

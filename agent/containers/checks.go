@@ -66,7 +66,7 @@ func (r *reading) checks(values settings, e endpoint) ([]definition.Check, error
 		case name == "CHECK_SCRIPT", name == "CHECK_CMD":
 			r.notef("%s is ignored, because containers cannot define scripts: give the container a health check of its own", prefix+name)
 		default:
-			r.notef("%q has no effect: docs/containers.md lists the settings of each kind of check", prefix+name)
+			r.notef("%q has no effect: docs/reference/sources.md lists the settings of each kind of check", prefix+name)
 		}
 	}
 	return all, nil

@@ -1,7 +1,7 @@
 // Package containers registers the services of Docker's or Podman's containers.
 //
 // It reads the engine's API with GET requests only. Labels and environment variables come from the author of an image, so
-// they are not trusted. docs/containers.md describes them.
+// they are not trusted. docs/reference/sources.md describes them.
 package containers
 
 import (

@@ -1,4 +1,4 @@
-// Command consul-kubernetes syncs the services of a Kubernetes cluster to the catalog; see docs/kubernetes.md. It is a separate
+// Command consul-kubernetes syncs the services of a Kubernetes cluster to the catalog; see docs/guides/kubernetes.md. It is a separate
 // module, so that the agent does not link client-go.
 package main
 

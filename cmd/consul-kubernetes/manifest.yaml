@@ -1,4 +1,4 @@
-# consul-kubernetes with the rights that it needs; see docs/kubernetes.md.
+# consul-kubernetes with the rights that it needs; see docs/guides/kubernetes.md.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -88,7 +88,7 @@ The help text for each command, as ` + "`-h`" + ` prints it. Options are written
 `, "'", "`") + `
 ## HTTP API options
 
-Commands that call an agent share these options:
+Commands that call an agent share these options. Some lack the options for another datacenter and for stale reads, and their sections say so.
 
 ` + "```text\n  " + common + "\n```\n" + body.String()
 }
@@ -99,10 +99,10 @@ func configurationPage() string {
 	b.WriteString("# Configuration keys\n\n" + madeBy + `
 Files are HCL (` + "`.hcl`" + `) or JSON (` + "`.json`" + `) with the same keys. Files in a directory are loaded in lexical order. ` + "`consul validate`" + ` reports
 errors. Unknown keys are rejected. A duration is a string such as ` + "`\"10s\"` or `\"5m\"`" + `. ` + "`consul reload`" + ` applies changes to keys with **reload** yes; other changes
-need a restart, and the reload reports them. Keys marked **no effect** are accepted with a warning, for compatibility.
+need a restart, and the reload reports them. The [appendix](#appendix-keys-without-effect) lists the keys that have no effect here.
 A file may contain up to 64 MiB of JSON or 16 MiB of HCL.
 `)
-	keys := configs.Keys()
+	keys := slices.DeleteFunc(configs.Keys(), func(k configs.Key) bool { return withoutEffect(k) != "" })
 	blocks := map[string]bool{}
 	for _, k := range keys {
 		if top, _, inside := strings.Cut(k.Name, "."); inside {
@@ -132,14 +132,25 @@ A file may contain up to 64 MiB of JSON or 16 MiB of HCL.
 			return inside && !strings.HasPrefix(k.Name, "services[].check[].") && !strings.HasPrefix(k.Name, "services[].checks[].")
 		})
 	}
+	b.WriteString("\n## Appendix: keys without effect\n\nThe agent accepts these keys, so that Consul's files work unchanged.\n\n")
+	b.WriteString("| key | type | why it has no effect |\n|---|---|---|\n")
+	for _, k := range configs.Keys() {
+		if why := withoutEffect(k); why != "" {
+			fmt.Fprintf(&b, "| %s | %s | %s |\n", keyNames(k), k.Type, why)
+		}
+	}
 	return b.String()
 }
 
-func keyRow(k configs.Key) string {
-	name := "`" + strings.NewReplacer("[]", "", ".*", ".NAME").Replace(k.Name) + "`"
+func keyNames(k configs.Key) string {
+	names := "`" + strings.NewReplacer("[]", "", ".*", ".NAME").Replace(k.Name) + "`"
 	for _, other := range k.Other {
-		name += ", `" + other + "`"
+		names += ", `" + other + "`"
 	}
+	return names
+}
+
+func keyRow(k configs.Key) string {
 	value, reload := "", ""
 	if k.Default != "" {
 		value = "`" + k.Default + "`"
@@ -151,23 +162,22 @@ func keyRow(k configs.Key) string {
 		reload = "yes"
 	}
 	about := strings.ReplaceAll(k.Doc, "|", `\|`)
-	if why := withoutEffect(k); why != "" && !k.Ignored {
-		about += "; **no effect**" + why
-	}
-	return fmt.Sprintf("| %s | %s | %s | %s | %s |\n", name, k.Type, value, reload, about)
+	return fmt.Sprintf("| %s | %s | %s | %s | %s |\n", keyNames(k), k.Type, value, reload, about)
 }
 
 // withoutEffect returns why a key has no effect, or "" if it has one.
 func withoutEffect(k configs.Key) string {
 	switch {
+	case k.Ignored:
+		return strings.TrimPrefix(k.Doc, "no effect: ")
 	case k.Built:
 		return ""
 	case k.Part == "mesh":
-		return ": this service mesh feature is not implemented"
+		return "this service mesh feature is not implemented"
 	case k.Part == "enterprise":
-		return ": Consul Enterprise only"
+		return "Consul Enterprise only"
 	case k.Part == "never":
-		return ": not used by this implementation"
+		return "not used by this implementation"
 	}
-	return " in this version"
+	return "not implemented"
 }

@@ -146,7 +146,7 @@ func (r *reading) unchecked(topic, what string, err error) {
 	why, next := err.Error(), "try again, and run: consul doctor"
 	switch {
 	case errors.Is(err, fault.NotFound):
-		why, next = "a server runs an earlier release", "upgrade the servers; see docs/upgrade.md"
+		why, next = "a server runs an earlier release", "upgrade the servers; see docs/guides/upgrade.md"
 	case errors.Is(err, fault.Denied):
 		next = "use a token that is valid in " + r.Datacenter
 	}

@@ -65,7 +65,7 @@ func (r *reading) outage() Finding {
 		}
 	}
 	f.Text = "no server answers calls or gossip"
-	f.Next = "start the servers; if they run, open the firewall to their server and gossip ports; if they are lost, follow docs/recovery.md"
+	f.Next = "start the servers; if they run, open the firewall to their server and gossip ports; if they are lost, follow docs/guides/recovery.md"
 	if alive > 0 {
 		f.Text = fmt.Sprintf("no server answers calls, although gossip finds %d alive", alive)
 		f.Next = "unless they have just stopped, a firewall blocks the server port (TCP 8300 by default), or TLS fails: run consul doctor"
@@ -87,7 +87,7 @@ func (r *reading) readVoters(ctx context.Context) {
 	case !s.Leader:
 		f := Finding{State: Down, Topic: TopicServers, Title: "Quorum is lost in " + r.Datacenter,
 			Text: "there is no leader, so all writes fail, and DNS gives the last known answers",
-			Next: "start the missing servers, and delete no data directory; if they are lost, follow docs/recovery.md"}
+			Next: "start the missing servers, and delete no data directory; if they are lost, follow docs/guides/recovery.md"}
 		if len(s.Dead) > 0 {
 			f.Text += "; down: " + phrase(s.Dead)
 		}

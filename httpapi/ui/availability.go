@@ -73,7 +73,7 @@ func (c *call) explainOutage(p *problem) {
 	case !c.availability.answered:
 		p.Title = "Not reachable"
 		p.Text = "No server of " + own + " answers this agent. DNS goes on with the last known names. " +
-			"Start the servers again; if they are lost for good, follow docs/recovery.md."
+			"Start the servers again; if they are lost for good, follow docs/guides/recovery.md."
 	case c.availability.silent(c.dc):
 		p.Title = "Not reachable"
 		p.Text = "No server of " + shorten(c.dc, shortText) + " answers. Check its servers, and the network between it and " + own + "."

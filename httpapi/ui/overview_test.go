@@ -40,7 +40,7 @@ func TestOutageIsTheHeadline(t *testing.T) {
 	for _, path := range []string{"/ui/dc1/overview", "/ui/dc1/overview?.live=new"} {
 		r := get(h, path)
 		page = r.Body.String()
-		if !strings.Contains(page, "<h2>No server of dc1 answers") || !strings.Contains(page, "docs/recovery.md") ||
+		if !strings.Contains(page, "<h2>No server of dc1 answers") || !strings.Contains(page, "docs/guides/recovery.md") ||
 			strings.Contains(page, "Quorum") || r.Header().Get("X-Outage") != "" {
 			t.Errorf("%s: %s", path, wordsOf(page))
 		}

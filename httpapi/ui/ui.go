@@ -128,7 +128,7 @@ func (a *app) readStatic() error {
 func (a *app) static(w http.ResponseWriter, r *http.Request, name string, versioned bool) (any, error) {
 	file, err := fs.ReadFile(embedded, "static/"+path.Base(name))
 	if err != nil {
-		return nil, edge.Failed(http.StatusNotFound, "the web pages have no file with this name")
+		return nil, edge.Failed(http.StatusNotFound, "the web UI has no file with this name")
 	}
 	h := w.Header()
 	tag := `"` + sum(file) + `"`

@@ -13,13 +13,13 @@ var writeReference = flag.Bool("write", false, "write docs/reference/metrics.md 
 
 const (
 	referencePage = "../../docs/reference/metrics.md"
-	guidePage     = "../../docs/metrics.md"
+	guidePage     = "../../docs/guides/monitoring.md"
 )
 
 // TestReference checks that the generated page of all metrics matches the code, and
-// that the metrics named in docs/metrics.md exist.
+// that the metrics named in docs/guides/monitoring.md exist.
 func TestReference(t *testing.T) {
-	want := "# All metrics\n\nWritten by `make docs`. [metrics.md](../metrics.md) says how to read and collect them.\n\n" +
+	want := "# All metrics\n\nWritten by `make docs`. [Monitoring](../guides/monitoring.md) says how to read and collect them.\n\n" +
 		table("Agent metrics", "", Definitions()) +
 		table("Library metrics", "Reported by raft, raft-wal, serf and memberlist. The part of a name in angle brackets varies.\n\n", Libraries()) +
 		table("Process metrics", "Exported only in the Prometheus format, without a prefix.\n\n", OfProcess())
@@ -45,7 +45,7 @@ func TestReference(t *testing.T) {
 			continue
 		}
 		if _, defined := Defined(name); !defined && !slices.Contains(notOurs(prose), name) {
-			t.Errorf("docs/metrics.md names %s, which does not exist", part)
+			t.Errorf("docs/guides/monitoring.md names %s, which does not exist", part)
 		}
 	}
 }

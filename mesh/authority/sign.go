@@ -123,10 +123,10 @@ func (a *Authority) maySign(i *issuer) error {
 	case a.deps.Store.LastContact() > i.settings.LeafCertTTL:
 		return fault.Newf(fault.NoLeader,
 			"this server signs no certificates: it has had no leader for more than the lifetime of a leaf (%s); "+
-				"see docs/recovery.md", i.settings.LeafCertTTL)
+				"see docs/guides/recovery.md", i.settings.LeafCertTTL)
 	case now.Before(i.cert.NotBefore), now.After(i.cert.NotAfter):
 		return fault.Newf(fault.Conflict,
-			"the authority's certificate %q is valid from %s to %s, and this server's clock shows %s: correct the clock, or see docs/ca.md",
+			"the authority's certificate %q is valid from %s to %s, and this server's clock shows %s: correct the clock, or see docs/guides/mesh.md",
 			i.cert.Subject, ca.Stamp(i.cert.NotBefore), ca.Stamp(i.cert.NotAfter), ca.Stamp(now))
 	}
 	return nil

@@ -35,7 +35,7 @@ func newVault(t *testing.T, name string) *vaultLab {
 		t.Cleanup(mock.Close)
 		v.address = mock.URL
 	}
-	page, err := os.ReadFile("../../docs/ca.md")
+	page, err := os.ReadFile("../../docs/guides/mesh.md")
 	must(t, err)
 	v.policy = strings.ReplaceAll(strings.Join(regexp.MustCompile(`(?m)^path ".*\n`).FindAllString(string(page), -1), ""), "mesh-", name+"-")
 	v.without("nothing")

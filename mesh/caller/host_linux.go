@@ -52,7 +52,7 @@ func (k *Kernel) CheckStamps() *Finding {
 	f := &Finding{
 		Problem: err.Error() + ": messages of programs that close right after sending can be lost, " +
 			"and a virtual address that is dialled at several ports can refuse connections",
-		Cure: `see "What the host needs" in docs/mesh-callers.md`,
+		Cure: `see "What the host needs" in docs/reference/mesh.md`,
 	}
 	if errors.Is(err, errNoStamp) {
 		f.Cure = "systemctl reload-or-restart consul-mesh; if that does not help, " + f.Cure

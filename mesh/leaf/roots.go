@@ -149,7 +149,7 @@ func (m *Manager) offer(next *ca.Roots, fromLeader bool) bool {
 		if m.offered == nil || !m.offered.Same(next) {
 			m.deps.Log.Warn("the servers have another certificate authority; " +
 				"this agent keeps its roots and leaves until they sign for it. " +
-				"If they have lost their data, restore a snapshot: see docs/backup.md")
+				"If they have lost their data, restore a snapshot: see docs/guides/backup.md")
 			m.offered = next
 			m.renewOutdated(next)
 		}

@@ -41,7 +41,7 @@ type ProxyDefaults struct {
 	PrioritizeByLocality *ByLocality      `json:",omitempty"`
 }
 
-// Types nested in service-defaults and proxy-defaults entries. See docs/mesh.md for the
+// Types nested in service-defaults and proxy-defaults entries. See docs/reference/mesh.md for the
 // settings that the built-in proxy honors.
 type (
 	// TransparentProxy configures proxies that intercept a service's outbound traffic.

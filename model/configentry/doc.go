@@ -3,5 +3,5 @@
 //
 // It decodes entries from JSON and HCL, validates each one (Entry.Prepare), and verifies
 // that they are consistent with each other (Check). Many service mesh settings are stored
-// and returned but have no effect; see docs/mesh.md.
+// and returned but have no effect; see docs/reference/mesh.md.
 package configentry

@@ -50,7 +50,7 @@ func (e *Entry) WarningsIn(s Surroundings) warning.List {
 
 func (w *inspector) policy(p *TrafficPolicy) {
 	if *p == (TrafficPolicy{}) {
-		w.addf("the entry sets no field, so it has no effect; docs/steering.md lists the fields")
+		w.addf("the entry sets no field, so it has no effect; docs/reference/steering.md lists the fields")
 	}
 	if p.Everywhere && len(valueOf(p.Failover)) == 0 {
 		w.addf("Everywhere has no effect without datacenters in Failover; list them")

@@ -45,7 +45,7 @@ func (e *Entry) Warnings(datacenters []string) warning.List {
 	case KindServiceSplitter:
 		w.splitter(b.ServiceSplitter)
 	default:
-		w.addf("entries of this kind are stored, but have no effect; docs/mesh.md says what the built-in proxy obeys")
+		w.addf("entries of this kind are stored, but have no effect; docs/reference/mesh.md says what the built-in proxy obeys")
 	}
 	return w.list
 }
@@ -62,7 +62,7 @@ func (w *inspector) addf(format string, args ...any) {
 }
 
 func (w *inspector) ignored(field string) {
-	w.addf("%s is stored, but has no effect; docs/mesh.md says what is obeyed", field)
+	w.addf("%s is stored, but has no effect; docs/reference/mesh.md says what is obeyed", field)
 }
 
 // only adds a "no effect" warning for each field that is set in the struct *block and not listed in obeyed. block may be a nil

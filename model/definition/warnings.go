@@ -8,7 +8,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-const noEffect = "service %.100q: %.100s is stored, but has no effect; docs/mesh.md says what the built-in proxy obeys"
+const noEffect = "service %.100q: %.100s is stored, but has no effect; docs/reference/mesh.md says what the built-in proxy obeys"
 
 // Warnings returns a warning for each setting in a service's registration that has no effect.
 func Warnings(name, kind string, p *catalog.Proxy) warning.List {
@@ -42,7 +42,7 @@ func (s *Service) Warnings() warning.List {
 // because the decoder of configuration files already warns about them.
 func unmarkedWarnings(name, kind string, p *catalog.Proxy) (list warning.List) {
 	if isGateway(kind) {
-		list.Addf("service %.100q: it is registered, but no %.64s runs here and no connection uses one; see docs/mesh.md", name, kind)
+		list.Addf("service %.100q: it is registered, but no %.64s runs here and no connection uses one; see docs/reference/mesh.md", name, kind)
 	}
 	obeyed := []string{
 		"DestinationType", "DestinationName", "DestinationPort", "Datacenter", "Config",

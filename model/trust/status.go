@@ -19,7 +19,7 @@ type Status struct {
 func (s *Status) Conditions() (l condition.List) {
 	const topic = "enrolment"
 	for _, refusal := range s.Refusals {
-		l.Add(condition.Down, topic, `see "Enrol a machine again" in docs/enrolment.md`, "this machine is refused by %s", refusal)
+		l.Add(condition.Down, topic, `see "Enrol a machine again" in docs/guides/enrolment.md`, "this machine is refused by %s", refusal)
 	}
 	if s.Unsaved {
 		l.Add(condition.Degraded, topic, "check the disk and the permissions of identity_dir", "the agent cannot save its identity")

@@ -81,7 +81,7 @@ func New(cfg Config, deps Deps) (*Mux, error) {
 		_ = c.Close() // best effort: the connection is being refused
 		m.stats.limited.Add(1)
 		m.log.Warn("Connection refused: too many connections from this address (limits.rpc_max_conns_per_client) or in total "+
-			"(LimitNOFILE; see docs/scale.md)", zap.Stringer("from", a))
+			"(LimitNOFILE; see docs/reference/ports-and-sizing.md)", zap.Stringer("from", a))
 	})
 	m.ctx, m.cancel = context.WithCancelCause(context.Background())
 	m.calls, m.names, m.paths = newListener(m), newListener(m), newListener(m)
@@ -350,7 +350,7 @@ func (m *Mux) acceptRaft(c net.Conn, state *tls.ConnectionState, plain bool) err
 	case h.Cluster != "" && cluster != "" && h.Cluster != cluster:
 		a = answer{reason: OtherCluster, id: cluster}
 		err = fault.Newf(fault.Conflict,
-			"refused a raft stream from cluster %q; this is cluster %s: see \"Two clusters in one pool\" in docs/cluster.md",
+			"refused a raft stream from cluster %q; this is cluster %s: see \"Two clusters in one pool\" in docs/guides/cluster.md",
 			h.Cluster, cluster)
 	case h.To != m.deps.NodeID:
 		a = answer{reason: OtherNode, id: m.deps.NodeID}

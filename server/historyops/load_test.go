@@ -65,7 +65,7 @@ func sendUpdates(t *testing.T, count int) {
 	})
 }
 
-// TestLoadOfWrites measures for docs/performance.md. The writes to one server with a log on disk take turns with and without the
+// TestLoadOfWrites measures for docs/internals/performance.md. The writes to one server with a log on disk take turns with and without the
 // history, which is off while the gossip pool has a server of release 0.3.0.
 func TestLoadOfWrites(t *testing.T) {
 	harness.Long(t, "a measurement")

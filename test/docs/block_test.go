@@ -2,6 +2,7 @@ package docs
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,21 +26,37 @@ func (b block) has(word string) bool {
 	return ok
 }
 
+// runs reports whether TestPages runs the block's commands.
+func (b block) runs() bool { return (b.lang == "sh" || b.lang == "console") && !b.has("install") }
+
 // top is the root of the repository.
 var top = filepath.Join("..", "..")
 
-// pages returns all documents except the generated ones.
+// read returns a file of the repository.
+func read(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(top, path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// glob returns the files of the repository that match a pattern. There must be some.
+func glob(t *testing.T, pattern string) []string {
+	t.Helper()
+	found, err := fs.Glob(os.DirFS(top), pattern)
+	if len(found) == 0 {
+		t.Fatalf("no file matches %s: %v", pattern, err)
+	}
+	return found
+}
+
+// pages returns the README and the pages of the manual, except the generated ones.
 func pages(t *testing.T) []string {
 	t.Helper()
-	found, err := filepath.Glob(filepath.Join(top, "docs", "*.md"))
-	if err != nil || len(found) < 10 {
-		t.Fatalf("%d pages, %v", len(found), err)
-	}
-	out := []string{"README.md"}
-	for _, path := range found {
-		out = append(out, filepath.Join("docs", filepath.Base(path)))
-	}
-	return out
+	generated := []string{"docs/reference/commands.md", "docs/reference/configuration.md", "docs/reference/metrics.md"}
+	return slices.DeleteFunc(append(glob(t, "docs/*/*.md"), "README.md"), func(page string) bool { return slices.Contains(generated, page) })
 }
 
 // blocks returns the fenced code blocks of a page. Indented code fails the test,
@@ -101,7 +118,7 @@ func TestLanguages(t *testing.T) {
 				t.Errorf("%v: unknown language %q", b, b.lang)
 			}
 			for w := range b.word {
-				if !slices.Contains(known, w) {
+				if w != "setup" && !slices.Contains(known, w) {
 					t.Errorf("%v: %s has no word %q", b, b.lang, w)
 				}
 			}

@@ -1,5 +1,5 @@
 // Package docs tests the examples in the documentation. Every fenced block in
-// README.md and docs/*.md is checked according to its info string:
+// README.md and in the folders of docs is checked according to its info string:
 //
 //	hcl, json          agent configuration; must load without a warning
 //	hcl server         the same, for a server
@@ -20,6 +20,7 @@
 //	together           run on those machines concurrently rather than in turn
 //	background         do not wait for the command; stop it at the end of the page
 //	needs=PROGRAM      run only if PROGRAM is installed; otherwise report a skip
+//	setup=NAME         continue on new machines, which testdata/NAME.sh defines
 //
 // A page's commands run in order, as a reader would type them. Each page gets its own
 // network, mount and PID namespaces, so agents can listen on the default ports.

@@ -1,12 +1,14 @@
 package docs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,18 +51,8 @@ func TestPages(t *testing.T) {
 		}
 	})
 	for _, page := range pages(t) {
-		var shown []block
-		runs := 0
-		for _, b := range blocks(t, page) {
-			if b.has("file") || (b.lang == "sh" || b.lang == "console") && !b.has("install") {
-				shown = append(shown, b)
-			}
-			if (b.lang == "sh" || b.lang == "console") && !b.has("install") {
-				runs++
-			}
-		}
-		if runs > 0 {
-			t.Run(page, func(t *testing.T) {
+		for _, shown := range examples(blocks(t, page)) {
+			t.Run(shown[0].String(), func(t *testing.T) {
 				t.Parallel()
 				out, err := runPage(t, page, bin, shown)
 				for _, m := range regexp.MustCompile(`(?m)^SKIPPED .*:(\d+): (.*)$`).FindAllStringSubmatch(out, -1) {
@@ -72,6 +64,20 @@ func TestPages(t *testing.T) {
 			})
 		}
 	}
+}
+
+// examples returns the commands and files of a page, divided at each block that names a setup.
+func examples(all []block) (parts [][]block) {
+	for _, b := range all {
+		if !b.runs() && !b.has("file") {
+			continue
+		}
+		if len(parts) == 0 || b.has("setup") {
+			parts = append(parts, nil)
+		}
+		parts[len(parts)-1] = append(parts[len(parts)-1], b)
+	}
+	return slices.DeleteFunc(parts, func(part []block) bool { return !slices.ContainsFunc(part, block.runs) })
 }
 
 // runPage writes the commands of the page into one script and runs it.
@@ -93,8 +99,8 @@ func runPage(t *testing.T, page, bin string, shown []block) (string, error) {
 	}
 	var s strings.Builder
 	fmt.Fprintf(&s, ". \"$TOP/test/docs/testdata/lib.sh\"\n")
-	setup := filepath.Join("test/docs/testdata", strings.TrimSuffix(filepath.Base(page), ".md")+".sh")
-	if _, err := os.Stat(filepath.Join(root, setup)); err == nil {
+	setup := filepath.Join("test/docs/testdata", cmp.Or(shown[0].word["setup"], strings.TrimSuffix(filepath.Base(page), ".md"))+".sh")
+	if _, err := os.Stat(filepath.Join(root, setup)); err == nil || shown[0].has("setup") {
 		fmt.Fprintf(&s, "AT=%s\n. \"$TOP/%s\"\n", setup, setup)
 	} else {
 		fmt.Fprintf(&s, "first server-1 10.0.0.1\n")

@@ -54,7 +54,8 @@ func TestParsedOnly(t *testing.T) {
 // programs lists the other programs that blocks which are not run may call.
 var programs = []string{"apt", "dnf", "systemctl", "resolvectl", "docker", "fstrm_capture",
 	"groupadd", "useradd", "mkdir", "printf", "systemd-tmpfiles", "apt-get", "cp", "editor",
-	"dnstap-ldns", "echo", "tee", "journalctl", "grep", "install", "sed", "vault", "/usr/share/consul/mesh-redirect"}
+	"dnstap-ldns", "echo", "tee", "journalctl", "grep", "install", "sed", "vault", "/usr/share/consul/mesh-redirect",
+	"curl", "rm", "ssh", "ssh-keygen", "sha256sum", "tar", "consul_*_amd64/install.sh"}
 
 func judgeCommand(t *testing.T, at string, words []string, known map[string][]string, targets []string) {
 	t.Helper()
@@ -164,55 +165,4 @@ func makeTargets(t *testing.T) (out []string) {
 		out = append(out, m[1])
 	}
 	return out
-}
-
-// TestLinks checks that the files and headings exist to which the pages link, and that
-// docs/README.md links to every page.
-func TestLinks(t *testing.T) {
-	all := append(pages(t), "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md",
-		"docs/reference/commands.md", "docs/reference/configuration.md", "docs/reference/metrics.md")
-	anchors := map[string][]string{}
-	for _, page := range all {
-		text, err := os.ReadFile(filepath.Join(top, page))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(string(text), -1) {
-			slug := regexp.MustCompile(`[^a-z0-9 _-]`).ReplaceAllString(strings.ToLower(m[1]), "")
-			anchors[page] = append(anchors[page], strings.ReplaceAll(slug, " ", "-"))
-		}
-		for _, m := range regexp.MustCompile(`<a name="([^"]+)">`).FindAllStringSubmatch(string(text), -1) {
-			anchors[page] = append(anchors[page], m[1])
-		}
-	}
-	linked := map[string]bool{}
-	for _, page := range all {
-		text, err := os.ReadFile(filepath.Join(top, page))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range regexp.MustCompile(`\]\(([^)\s]+)\)`).FindAllStringSubmatch(string(text), -1) {
-			path, anchor, _ := strings.Cut(m[1], "#")
-			if strings.Contains(path, "://") {
-				continue
-			}
-			target := page
-			if path != "" {
-				target = filepath.Join(filepath.Dir(page), path)
-			}
-			if page == "docs/README.md" {
-				linked[target] = true
-			}
-			if _, err := os.Stat(filepath.Join(top, target)); err != nil {
-				t.Errorf("%s: %s does not exist", page, m[1])
-			} else if anchor != "" && !slices.Contains(anchors[target], anchor) {
-				t.Errorf("%s: %s has no heading %q", page, target, anchor)
-			}
-		}
-	}
-	for _, page := range pages(t)[1:] {
-		if page != "docs/README.md" && !linked[page] {
-			t.Errorf("docs/README.md does not link to %s", page)
-		}
-	}
 }

@@ -118,7 +118,7 @@ func (w *world) open(m *machine, settings *configs.Settings, move *daemon.Move) 
 	}
 	w.change(func() {
 		m.agent, m.departing, m.announced = agent, false, 0
-		if m.Server && m.starts > 0 && agent.Store.Index() == 0 { // an interrupted repair leaves an empty disk (docs/resolver.md)
+		if m.Server && m.starts > 0 && agent.Store.Index() == 0 { // an interrupted repair leaves an empty disk (docs/reference/resolver.md)
 			m.resets++
 		}
 		m.starts++

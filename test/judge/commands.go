@@ -112,7 +112,7 @@ func (w *world) restore() {
 }
 
 // wouldBeLost reports whether the leave of m would part a client agent from its last server, whose address its retry_join may lack.
-// Only "consul join" would bring them together again (docs/cluster.md, "Leaving and failing").
+// Only "consul join" would bring them together again (docs/reference/cluster.md).
 func (w *world) wouldBeLost(m *machine) bool {
 	if !m.Server {
 		return w.moved[m.DC] && len(w.servers(m.DC)) == 1
@@ -147,7 +147,7 @@ func (w *world) left() undo {
 	})
 }
 
-// grow shrinks a datacenter to one server, and adds two empty ones during a fault (docs/cluster-by-hand.md, "From one server to three").
+// grow shrinks a datacenter to one server, and adds two empty ones during a fault (docs/guides/cluster-by-hand.md, "From one server to three").
 func (w *world) grow() {
 	w.focus = w.anyLarge() // at the end of the round, each of its servers must be able to lead
 	servers := w.servers(w.focus)

@@ -18,7 +18,7 @@ import (
 
 const snapshotPath = "/v1/snapshot"
 
-// restoreGrace is how long agents keep the names that a restored cluster lacks (docs/cluster.md).
+// restoreGrace is how long agents keep the names that a restored cluster lacks (docs/concepts/outages.md).
 const restoreGrace = 10 * time.Second
 
 // onDisk ends the run if an operation on the machines' files has failed.
@@ -171,7 +171,7 @@ func (w *world) damaged() undo {
 // putOneBack copies the disk of one of three servers. The undo starts the server from that copy.
 //
 // The server then votes as if it had never seen the later writes. The operator therefore empties its disk instead, unless both
-// other servers have them (docs/recovery.md, "After a disk was put back").
+// other servers have them (docs/guides/recovery.md, "After a disk was put back").
 func (w *world) putOneBack() undo {
 	m := w.weaken()
 	if m == nil {
@@ -277,7 +277,7 @@ func (w *world) startFromBackup(dc model.Datacenter) {
 	w.must(w.servers(dc)[0], http.MethodGet, "/v1/catalog/nodes?consistent", nil)
 	time.Sleep(restoreGrace)
 	if w.layout.TLS && !several(w.layout) {
-		time.Sleep(restoreGrace) // it waits 20 s for sites that may dial it (docs/failover.md)
+		time.Sleep(restoreGrace) // it waits 20 s for sites that may dial it (docs/concepts/outages.md)
 	}
 	if w.linked(first) {
 		w.awaitSite(dc)
@@ -286,7 +286,7 @@ func (w *world) startFromBackup(dc model.Datacenter) {
 }
 
 // awaitSite waits until a restored site is in the WAN pool. Its servers have new addresses, so they enter only when the pool lists
-// the former ones as failed (docs/links.md, "Replaced servers"). That needs no command (docs/federation.md, "Two clusters with one
+// the former ones as failed (docs/reference/federation.md, "Replaced servers"). That needs no command (docs/guides/federation.md, "Two clusters with one
 // name"), but in half of the cases the operator follows a status that suggests one.
 func (w *world) awaitSite(dc model.Datacenter) {
 	if w.random.IntN(2) == 0 {
@@ -310,7 +310,7 @@ func (w *world) rebuild() {
 }
 
 // putBack starts all servers of a datacenter from copies of their disks that are some seconds old. The operator then saves a snapshot
-// there and restores it, before anybody writes (docs/recovery.md).
+// there and restores it, before anybody writes (docs/guides/recovery.md).
 func (w *world) putBack() {
 	dc := w.anyDatacenter()
 	servers := w.servers(dc)

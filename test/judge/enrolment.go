@@ -17,7 +17,7 @@ import (
 	"consul.internal/test/notes"
 )
 
-// This file has the commands that enrol and revoke extra client agents, and that replace the root (docs/enrolment.md).
+// This file has the commands that enrol and revoke extra client agents, and that replace the root (docs/guides/enrolment.md).
 
 const (
 	// extraService is the service that an invitation lets its machine register.

@@ -13,10 +13,10 @@ import (
 
 // This file has the faults of a machine's address, name and clock.
 
-// moveLimit is how long a client agent may take to move: the new address must last for four seconds (docs/cluster.md).
+// moveLimit is how long a client agent may take to move: the new address must last for four seconds (docs/reference/cluster.md).
 const moveLimit = 10 * time.Second
 
-// restartGrace is how long each leader waits for an agent that has announced its restart (docs/cluster.md, "Restarting").
+// restartGrace is how long each leader waits for an agent that has announced its restart (docs/guides/cluster.md).
 const restartGrace = 10 * time.Second
 
 // system returns the host name and the network interface that an agent finds.
@@ -58,7 +58,7 @@ func (w *world) plugIn(m *machine) {
 }
 
 // mayMove lets one machine of a datacenter move in a round. Two that have only each other's old address need an operator,
-// and so does an agent that has left while its only server moves (docs/cluster.md). The same page lets the pools refuse
+// and so does an agent that has left while its only server moves (docs/reference/cluster.md). The manual lets the pools refuse
 // an agent that has a new name and a new address at once.
 func (w *world) mayMove(m *machine) bool {
 	if m.busy || m.renamedIn == w.rounds {
@@ -74,7 +74,7 @@ func (w *world) mayMove(m *machine) bool {
 // movedServer restarts a server at another address.
 func (w *world) movedServer() undo {
 	m := w.anyServer()
-	// An enrolled client agent that misses a new gossip key while all its servers move needs an operator (docs/cluster.md, "Identity").
+	// An enrolled client agent that misses a new gossip key while all its servers move needs an operator (docs/reference/cluster.md).
 	if w.layout.Enrolled && len(w.servers(m.DC)) == 1 || !w.mayMove(m) {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (w *world) gossipIsCut(m *machine) bool {
 // movedClient gives a running client agent another address, as DHCP does. It can still dial out, but nobody reaches it at the old one.
 func (w *world) movedClient() undo {
 	m := w.anyClient()
-	if m.awaitsRestart || !w.mayMove(m) { // such an agent does not move (docs/cluster.md)
+	if m.awaitsRestart || !w.mayMove(m) { // such an agent does not move (docs/reference/cluster.md)
 		return nil
 	}
 	lost, agent, moved := cutsOf(w.machines, []*machine{m}, lanPort), m.agent, make(chan *daemon.Move, 1)

@@ -13,7 +13,7 @@ func gossipKey(rotations int) string {
 	return base64.StdEncoding.EncodeToString(fmt.Appendf(nil, "%032d", rotations))
 }
 
-// rotateKey replaces the gossip key as docs/cluster-by-hand.md says. A fault hits each of the three commands, which is then repeated.
+// rotateKey replaces the gossip key as docs/guides/cluster-by-hand.md says. A fault hits each of the three commands, which is then repeated.
 func (w *world) rotateKey() {
 	old, next := gossipKey(w.rotations), gossipKey(w.rotations+1)
 	for _, step := range []struct{ name, method, key string }{

@@ -173,7 +173,7 @@ func isCopied(e *entry, all []contents, but model.Datacenter) bool {
 }
 
 // noteLoss exempts the values that only the lost disks of a datacenter have held. A deletion is among them, because a secondary
-// does not list what a rebuilt primary has in excess (docs/primary.md).
+// does not list what a rebuilt primary has in excess (docs/reference/federation.md).
 func (w *world) noteLoss(dc model.Datacenter) {
 	w.closeLedger()
 	all := w.allContents()
@@ -208,7 +208,7 @@ func (w *world) judgeLedger(reports []report) {
 		case now.value == e.due(), e.write != nil && now.value == e.write.value:
 		case now.value == e.settled.value && restored:
 			w.count(&w.counts.Rare, rareUndone)
-		case now.value == e.settled.value && e.mayGoBack: // all other data stay as they are (docs/backup.md, "Undo")
+		case now.value == e.settled.value && e.mayGoBack: // all other data stay as they are (docs/guides/backup.md)
 			w.count(&w.counts.Rare, rarePartUndone)
 		case e.exempt && (now.value == e.settled.value || now.value == ""):
 			w.count(&w.counts.Rare, rareLost)

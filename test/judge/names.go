@@ -9,7 +9,7 @@ import (
 )
 
 // This file defines the resolvers and prepared queries, and says what each name means according to
-// docs/dns.md and docs/queries.md.
+// docs/reference/dns.md and docs/reference/queries.md.
 
 const (
 	dc1, dc2, dc3, dc4 model.Datacenter = 0, 1, 2, 3

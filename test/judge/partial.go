@@ -15,7 +15,7 @@ import (
 	"consul.internal/test/notes"
 )
 
-// This file has "consul snapshot restore -only" (docs/backup.md, "Undo"). The command handles signals, which fake time does not
+// This file has "consul snapshot restore -only" (docs/guides/backup.md). The command handles signals, which fake time does not
 // permit, so the step calls the package that plans and writes for it.
 
 // partialRestore is the flags of the command.

@@ -108,7 +108,7 @@ func (w *world) handOver() {
 }
 
 // tryIncomplete tries to promote the secondaries that have never copied the DNS zones. Each must refuse, because all others would
-// delete their zones (G12, docs/primary.md).
+// delete their zones (G12, docs/reference/federation.md).
 func (w *world) tryIncomplete() {
 	for _, dc := range w.secondaries() {
 		if w.zoneless[dc] && w.hasZone(dc) != nil && w.agrees(dc) {

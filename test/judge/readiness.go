@@ -11,7 +11,7 @@ import (
 	"consul.internal/test/judge/model"
 )
 
-// This file checks the state that routers go by (docs/shared-address.md).
+// This file checks the state that routers go by (docs/reference/cluster.md).
 
 const statePause = 2 * time.Second
 

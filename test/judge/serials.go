@@ -62,7 +62,7 @@ func (w *world) watchSerial(dc model.Datacenter, s *state.State) {
 
 // serialsAreRight returns an error if a serial has meant two contents, or a secondary name server would not take the primary's version.
 //
-// Two primaries that do not know of each other cannot agree on numbers (docs/secondaries.md). The serial must then jump again, so that
+// Two primaries that do not know of each other cannot agree on numbers (docs/reference/zones.md). The serial must then jump again, so that
 // a secondary name server with either content gets the whole zone.
 func (w *world) serialsAreRight() error {
 	_, z := w.stateOf(w.primary).Zone(nil, ledgerZone)

@@ -30,7 +30,7 @@ func (w *world) startSessions(ctx context.Context, wg *sync.WaitGroup) {
 	}
 }
 
-// noSessions returns an error while a datacenter has a session. A leader ends one after twice its TTL (docs/keys.md).
+// noSessions returns an error while a datacenter has a session. A leader ends one after twice its TTL (docs/reference/kv.md).
 func (w *world) noSessions() error {
 	for dc := range w.layout.datacenters() {
 		if _, all := w.stateOf(dc).Sessions().List(nil); len(all) > 0 {

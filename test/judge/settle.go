@@ -17,7 +17,7 @@ const (
 	// recoveryLimit is the time after the last repair within which every datacenter takes writes (G11).
 	recoveryLimit = 30 * time.Second
 	// followLimit is the time within which all agents name one primary, all servers have its objects, and revoked tokens work nowhere.
-	// A leader asks the other datacenters at least every 15 s, and docs/primary.md gives clients 30 s.
+	// A leader asks the other datacenters at least every 15 s, and docs/reference/federation.md gives clients 30 s.
 	followLimit = 45 * time.Second
 	// poolLimit is the time within which the WAN pool has all servers. A site cannot ping the servers behind its hub, so it lists
 	// one that was pruned and still runs only after two minutes (gossip/erased.go). No promise depends on that.

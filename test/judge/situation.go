@@ -13,7 +13,7 @@ import (
 	"consul.internal/test/judge/model"
 )
 
-// This file checks what "consul status" says (docs/status.md).
+// This file checks what "consul status" says (docs/reference/diagnostics.md).
 
 // lasting is how long answers must have been stale or failing before the status must show it. R3 allows 5 s with a current server.
 const lasting = 15 * time.Second

@@ -16,7 +16,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// This file has a secondary zone, and the primary name server from which it is copied (docs/secondary-zones.md).
+// This file has a secondary zone, and the primary name server from which it is copied (docs/guides/zone-transfers.md).
 
 const (
 	copiedZone  = "copied.example."

@@ -9,7 +9,7 @@ import (
 	"consul.internal/model/history"
 )
 
-// This file has "consul history" and "consul undo" (docs/history.md). The step has objects of its own, because the workload's writes
+// This file has "consul history" and "consul undo" (docs/guides/history.md). The step has objects of its own, because the workload's writes
 // would make the servers refuse the undo.
 
 const (

@@ -146,8 +146,8 @@ func (w *world) startOutsideAskers(ctx context.Context, wg *sync.WaitGroup) {
 			switch {
 			case strings.Contains(got, forgedIP):
 				wrong = "a server was believed for a name outside its zone"
-			case private && anonymous: // it gets no forwarded zones, because the anonymous token reads no service (docs/resolver.md)
-			case private && got == recursorIP && knows == resets: // one that has never had the zone cannot know it (docs/resolver.md)
+			case private && anonymous: // it gets no forwarded zones, because the anonymous token reads no service (docs/guides/resolver.md)
+			case private && got == recursorIP && knows == resets: // one that has never had the zone cannot know it (docs/reference/resolver.md)
 				wrong = "a private name has gone to the recursors"
 			case private && (got == firstPrivateIP || got == secondPrivateIP):
 				knows = resets

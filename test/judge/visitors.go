@@ -7,7 +7,7 @@ import (
 	"consul.internal/test/judge/model"
 )
 
-// This file has the queries of a visitor: a client whose home is the next datacenter (docs/client-networks.md).
+// This file has the queries of a visitor: a client whose home is the next datacenter (docs/guides/client-networks.md).
 
 const visitorIP = "198.51.100.7"
 

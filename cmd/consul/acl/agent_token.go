@@ -68,7 +68,7 @@ func reviewAgent(client *api.Client) (*acl.Review, error) {
 	_, err := client.Raw().Query("/v1/internal/acl/agent", review, nil)
 	switch command.HTTPStatus(err) {
 	case http.StatusUnauthorized:
-		err = errors.New("ACLs are off at this agent: set acl.enabled and restart it, see docs/acl.md")
+		err = errors.New("ACLs are off at this agent: set acl.enabled and restart it, see docs/guides/acl.md")
 	case http.StatusNotFound:
 		err = errors.New("the agent runs an earlier release: upgrade it, or use consul acl set-agent-token")
 	}

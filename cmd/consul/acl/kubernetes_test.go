@@ -10,7 +10,7 @@ import (
 )
 
 // TestKubernetesLogin logs in with the token of a Kubernetes service account, as
-// docs/acl.md describes.
+// docs/guides/acl.md describes.
 func TestKubernetesLogin(t *testing.T) {
 	cluster := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		reply := `{"metadata":{"name":"web","namespace":"prod","uid":"u-1","annotations":{"consul.hashicorp.com/service-name":"shop"}}}`

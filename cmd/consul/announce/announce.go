@@ -19,7 +19,7 @@ func announceCommand(a *command.App) *command.Command {
 		`Puts each ADDRESS on the interface consul-ready or consul-stale, where BIRD or FRR finds
 it, and removes it while the agent is down. The agent must have the addresses in
 dns_config.shared_addresses. The unit consul-address runs this command, which needs
-CAP_NET_ADMIN and the program ip. See docs/shared-address.md.
+CAP_NET_ADMIN and the program ip. See docs/guides/shared-address.md.
 
 SIGTERM withdraws the addresses. SIGUSR2 leaves them to the next process.`).WithClient(false)
 	c.Service = true

@@ -34,7 +34,7 @@ func WithCode(code int, err error) error { return failure{failureOf(err).text, c
 func AdviseNoLeader(err error) error {
 	f := failureOf(err)
 	if strings.Contains(f.text, "No cluster leader") {
-		f.text += "\n" + `Without a leader, "consul operator raft list-peers -stale" shows the servers. docs/recovery.md has the next steps.`
+		f.text += "\n" + `Without a leader, "consul operator raft list-peers -stale" shows the servers. docs/guides/recovery.md has the next steps.`
 	}
 	return f
 }

@@ -23,7 +23,7 @@ func TestReport(t *testing.T) {
 		{"another code", WithCode(78, Failure("a\nb")), 78, "a\nb\n"},
 		{"no advice", AdviseNoLeader(Failure("a")), 1, "a\n"},
 		{"advice", AdviseNoLeader(Failure("No cluster leader")), 1, "No cluster leader\nWithout a leader, " +
-			"\"consul operator raft list-peers -stale\" shows the servers. docs/recovery.md has the next steps.\n"},
+			"\"consul operator raft list-peers -stale\" shows the servers. docs/guides/recovery.md has the next steps.\n"},
 	} {
 		var errs strings.Builder
 		if code := (&App{Err: &errs}).Report(tt.err); code != tt.code || errs.String() != tt.want {

@@ -19,7 +19,7 @@ func Commands() command.Set {
 		},
 		"connect ca": func(a *command.App) *command.Command {
 			return a.Parent("consul connect ca <subcommand> [options] [args]",
-				"Reads and changes the mesh's certificate authority", "Both subcommands need operator:write. See docs/ca.md.")
+				"Reads and changes the mesh's certificate authority", "Both subcommands need operator:write. See docs/guides/mesh.md.")
 		},
 		"connect ca get-config": getConfigCommand,
 		"connect ca set-config": setConfigCommand,

@@ -26,7 +26,7 @@ func (p *checker) backups(context.Context) {
 	const look = "read the agent's log (journalctl -u consul); consul snapshot list shows the archives"
 	switch {
 	case interval == 0:
-		p.advise("backups", `set snapshots { interval = "1h" } and restart the agent; see docs/backup.md`,
+		p.advise("backups", `set snapshots { interval = "1h" } and restart the agent; see docs/guides/backup.md`,
 			"off: this server saves no archives by itself")
 		return
 	case age > 2*interval && saved:

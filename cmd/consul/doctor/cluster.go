@@ -294,10 +294,10 @@ func (p *checker) protections(context.Context) {
 	if p.ACL.Enabled {
 		p.ok("acl", "on, default_policy is %s", p.ACL.DefaultPolicy)
 		if p.ACL.DefaultAllow() {
-			p.advise("acl", `acl { default_policy = "deny" }, once the tokens of agents and programs are in place; see docs/acl.md`, "requests without a token have all rights")
+			p.advise("acl", `acl { default_policy = "deny" }, once the tokens of agents and programs are in place; see docs/guides/acl.md`, "requests without a token have all rights")
 		}
 	} else {
-		p.advise("acl", `acl { enabled = true } on all agents, then: consul acl bootstrap; docs/acl.md has the steps for a running cluster`, "off: everybody who can connect to the agent can read and change everything")
+		p.advise("acl", `acl { enabled = true } on all agents, then: consul acl bootstrap; docs/guides/acl.md has the steps for a running cluster`, "off: everybody who can connect to the agent can read and change everything")
 	}
 	ring := filepath.Join(p.Paths.DataDir, "serf", "local.keyring")
 	if _, err := os.Stat(ring); p.enrolled || p.Gossip.Key != "" || p.Paths.DataDir != "" && err == nil {
@@ -306,7 +306,7 @@ func (p *checker) protections(context.Context) {
 	}
 	p.advise("gossip",
 		"encrypt = \"...\" with a key of: consul keygen, the same on all agents; "+
-			"docs/cluster-by-hand.md describes how to do it without an interruption",
+			"docs/guides/cluster-by-hand.md describes how to do it without an interruption",
 		"is not encrypted: everybody who can connect to its port can join")
 }
 
@@ -324,7 +324,7 @@ func (p *checker) gossipVerification() {
 	} {
 		if running, known := p.self["DebugConfig"][s.running].(bool); !s.on || known && !running {
 			p.fault("gossip", "once all agents have the key, remove "+s.key+
-				` and run consul reload, in the order of "Encrypting gossip" in docs/cluster-by-hand.md`,
+				` and run consul reload, in the order of "Encrypting gossip" in docs/guides/cluster-by-hand.md`,
 				"%s is false: %s", s.key, s.effect)
 		}
 	}

@@ -43,7 +43,7 @@ func (p *checker) readIdentity(dir string) {
 		settings, err = p.WithIdentity(id)
 	}
 	if err != nil {
-		p.fault("enrolment", `see "Enrol a machine again" in docs/enrolment.md`, "%v", err)
+		p.fault("enrolment", `see "Enrol a machine again" in docs/guides/enrolment.md`, "%v", err)
 		return
 	}
 	p.Settings = settings
@@ -53,7 +53,7 @@ func (p *checker) readIdentity(dir string) {
 func (p *checker) peerCertificates(context.Context) {
 	peers, _ := p.self["Stats"]["expiring_peers"].(map[string]any)
 	for _, addr := range slices.Sorted(maps.Keys(peers)) {
-		p.advise("certificates", "replace that agent's certificate unless you have done so since it connected, or enrol it (docs/enrolment.md)",
+		p.advise("certificates", "replace that agent's certificate unless you have done so since it connected, or enrol it (docs/guides/enrolment.md)",
 			"the agent at %s has connected with a certificate that expires on %v", addr, peers[addr])
 	}
 }

@@ -48,7 +48,7 @@ func (p *checker) blockedGossip(ctx context.Context) map[*api.AgentMember]bool {
 	}
 	if len(blocked) > 0 && len(p.lostAddresses()) == 0 { // a lost local address would be the cause, and is reported elsewhere
 		cure := fmt.Sprintf(
-			`allow TCP and UDP to the gossip port (here %d) between all agents; see "When gossip is blocked" in docs/cluster.md`,
+			`allow TCP and UDP to the gossip port (here %d) between all agents; see "When gossip is blocked" in docs/reference/cluster.md`,
 			p.Ports.SerfLAN)
 		p.fault("gossip", cure, "does not reach members that the leader finds alive: %s", strings.Join(names, ", "))
 	}

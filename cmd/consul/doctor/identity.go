@@ -37,10 +37,10 @@ func (p *checker) judgeIdentity(status ca.Status, now time.Time) {
 	used := first >= 0 || len(status.Leaves) > 0
 	for i, s := range status.Servers {
 		if s.CannotSign != "" && used {
-			p.fault("mesh", `see "Troubleshooting" in docs/ca.md`, "server %s cannot sign certificates: %s", s.Server, s.CannotSign)
+			p.fault("mesh", `see "Errors of the CA" in docs/guides/mesh.md`, "server %s cannot sign certificates: %s", s.Server, s.CannotSign)
 		}
 		if s.Upkeep != "" {
-			p.advise("mesh", `see "Troubleshooting" in docs/ca.md`,
+			p.advise("mesh", `see "Errors of the CA" in docs/guides/mesh.md`,
 				"server %s cannot keep the certificate authority up to date: %s", s.Server, s.Upkeep)
 		}
 		if i != first {
@@ -66,9 +66,9 @@ func (p *checker) judgeIdentity(status ca.Status, now time.Time) {
 // judgeLifetime reports a certificate that should have been replaced by now.
 func (p *checker) judgeLifetime(l ca.Lifetime, now time.Time) {
 	left, late := l.NotAfter.Sub(now), l.NotAfter.Sub(l.NotBefore)/3
-	cure, cause := `see "Troubleshooting" in docs/ca.md`, ""
+	cure, cause := `see "Errors of the CA" in docs/guides/mesh.md`, ""
 	if l.Kind == ca.KindRoot {
-		cure, late = `see "Rotate the root" in docs/ca.md`, min(late, rootWarning)
+		cure, late = `see "Rotate the root" in docs/guides/mesh.md`, min(late, rootWarning)
 	}
 	if l.Error != "" {
 		cause = "; the last request failed: " + l.Error

@@ -37,7 +37,7 @@ func (p *checker) kubernetes(ctx context.Context) {
 			if checks, _, _ := p.client.Health().Node(n.Node, matching("CheckID == %q", catalog.HeartbeatCheck)); len(checks) > 0 {
 				state = "critical"
 			}
-			p.fault("kubernetes", "start consul-kubernetes, or deregister the node if the cluster is gone; see docs/kubernetes.md",
+			p.fault("kubernetes", "start consul-kubernetes, or deregister the node if the cluster is gone; see docs/guides/kubernetes.md",
 				"the instances of cluster %s are %s: consul-kubernetes sends no heartbeats", n.Node, state)
 		}
 	}

@@ -47,17 +47,17 @@ func (p *checker) leader(ctx context.Context) {
 		return
 	}
 	text, cure := "none",
-		`start the missing servers; if most are lost for good, see "Most servers are lost" in docs/recovery.md. Delete no data directory`
+		`start the missing servers; if most are lost for good, see "Most servers are lost" in docs/guides/recovery.md. Delete no data directory`
 	if err != nil {
 		p.noServer = true
 		text = fmt.Sprintf("none; this agent reaches no server: %v", err)
-		cure = `start the servers (docs/recovery.md); if they run, see the lines on joining below, and allow TCP to their ports.server`
+		cure = `start the servers (docs/guides/recovery.md); if they run, see the lines on joining below, and allow TCP to their ports.server`
 	} else if peers, err := p.client.Status().PeersWithQueryOptions(q); err == nil && len(peers) == 0 {
 		text = "none; the cluster has not formed yet"
 		if p.Server.BootstrapExpect > 0 && p.members != nil {
 			text += fmt.Sprintf(": %d of %d servers have joined", len(p.servers())+1, p.Server.BootstrapExpect)
 		}
-		cure = `start as many servers as bootstrap_expect says, with each other in retry_join; see "Forming" in docs/cluster-by-hand.md, or docs/recovery.md if it has run before`
+		cure = `start as many servers as bootstrap_expect says, with each other in retry_join; see "Forming" in docs/guides/cluster-by-hand.md, or docs/guides/recovery.md if it has run before`
 	} else if err == nil {
 		silent := slices.DeleteFunc(slices.Clone(peers), func(addr string) bool { return p.dial(ctx, addr) == nil })
 		text = fmt.Sprintf("none; %d of %d servers can be reached", len(peers)-len(silent), len(peers))
@@ -65,7 +65,7 @@ func (p *checker) leader(ctx context.Context) {
 			text += ", not " + strings.Join(silent, ", ")
 		}
 		if 2*len(silent) < len(peers) {
-			cure = `that is a majority, so read the servers' logs for refused connections (certificates, firewalls); see "Find the cause" in docs/recovery.md`
+			cure = `that is a majority, so read the servers' logs for refused connections (certificates, firewalls); see "Find the cause" in docs/guides/recovery.md`
 		}
 	}
 	if r, err := p.room(p.Paths.DataDir); p.Server.Enabled && err == nil && (r.bytes < minSpace || r.files < minInodes) {
@@ -92,7 +92,7 @@ func (p *checker) membership(ctx context.Context) {
 	}
 	if all := command.Clusters(p.members); len(all) > 1 {
 		p.fault("cluster",
-			`keep one cluster, save a snapshot of the others, and start their servers with an empty data directory; see "Two clusters in one pool" in docs/cluster.md`,
+			`keep one cluster, save a snapshot of the others, and start their servers with an empty data directory; see "Two clusters in one pool" in docs/guides/cluster.md`,
 			"the servers form %d separate clusters, each with its own data: %s", len(all), strings.Join(all, " and "))
 	}
 }
@@ -129,11 +129,11 @@ func (p *checker) isolation(ctx context.Context, targets []netip.AddrPort) bool 
 			"this agent has joined nobody, although the gossip port is open at %s", open[0])
 	case len(open) > 0:
 		p.fault("joining",
-			`most likely its gossip key differs; its log has the reason. Write the cluster's key (consul keyring -list, at a member) into encrypt and restart; see "Encrypting gossip" in docs/cluster-by-hand.md`,
+			`most likely its gossip key differs; its log has the reason. Write the cluster's key (consul keyring -list, at a member) into encrypt and restart; see "Encrypting gossip" in docs/guides/cluster-by-hand.md`,
 			"this agent has joined nobody, although the gossip port is open at %s", open[0])
 	case !p.hasLeader:
 		p.fault("joining",
-			`start the agents there, allow TCP and UDP to that port, or correct retry_join; see "Forming" in docs/cluster-by-hand.md`,
+			`start the agents there, allow TCP and UDP to that port, or correct retry_join; see "Forming" in docs/guides/cluster-by-hand.md`,
 			"this agent is alone, and no address of retry_join can be reached: %v", targets)
 	default: // the first server of a cluster that will grow
 		return false

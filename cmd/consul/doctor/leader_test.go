@@ -75,7 +75,7 @@ func TestClusterStates(t *testing.T) {
 			w.args = []string{"-http-addr=" + s.URL}
 		}, `fault leader: .*\nfault agent: .*agent_recovery\nadvice ports: .*\nfault joining: .*gossip key.*\n`},
 		"missing tokens": {func(w *ward) { w.agent["/v1/internal/acl/agent"] = use(false) },
-			`fault tokens: no token is set for DNS.*service:read -> run: consul acl agent-token n1.*acl.md\n`},
+			`fault tokens: no token is set for DNS.*service:read -> run: consul acl agent-token n1.*security.md\n`},
 		"missing tokens, deny not loaded yet": {func(w *ward) { w.agent["/v1/internal/acl/agent"] = use(true) },
 			`fault acl: .* -> run: consul reload.*\nadvice tokens: not ready for default_policy deny.*\n`},
 		"plain gossip accepted": {func(w *ward) { w.config += "encrypt_verify_incoming = false" },

@@ -25,7 +25,7 @@ func (p *checker) builtinProxy(ctx context.Context) {
 	}
 	for _, s := range status.Sidecars {
 		for _, problem := range s.Problems {
-			p.fault("proxy", `see "Troubleshooting" in docs/mesh.md`, "%s: %s", s.ID, problem)
+			p.fault("proxy", `see "Troubleshooting" in docs/guides/mesh.md`, "%s: %s", s.ID, problem)
 		}
 	}
 	if f := status.Host.Cgroups; f != nil {

@@ -77,7 +77,7 @@ func (p *checker) localResolver(ctx context.Context) {
 	case !forwarded:
 		p.advise("dns", cure, "%s does not forward %s to the agent yet", r.name, domain)
 	case p.self != nil:
-		p.fault("dns", fmt.Sprintf("make %s the nameserver in /etc/resolv.conf (docs/forwarding.md); if it is: %s", r.name, r.reload),
+		p.fault("dns", fmt.Sprintf("make %s the nameserver in /etc/resolv.conf (docs/guides/forwarding.md); if it is: %s", r.name, r.reload),
 			"%s is configured to forward %s to the agent, but names do not resolve", r.name, domain)
 	default:
 		p.ok("dns", "%s forwards %s to the agent", r.name, domain)

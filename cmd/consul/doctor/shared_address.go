@@ -15,7 +15,7 @@ import (
 
 const sharedCheck = "shared address"
 
-// sharedAddresses checks the set-up of docs/shared-address.md.
+// sharedAddresses checks the set-up of docs/guides/shared-address.md.
 func (p *checker) sharedAddresses(ctx context.Context) {
 	shared := p.DNS.Shared()
 	if len(shared) == 0 {

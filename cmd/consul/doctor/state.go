@@ -204,7 +204,7 @@ func (p *checker) checkDamage(dir string) {
 			strings.Contains(path, string(filepath.Separator)+"raft"+string(filepath.Separator)):
 			p.fault("data", "if there are other servers, stop this one, remove "+filepath.Join(dir, "raft")+
 				" and start it, and it copies the data from them; "+
-				"if this is the only server, start it from a backup (consul agent -restore, see docs/backup.md)",
+				"if this is the only server, start it from a backup (consul agent -restore, see docs/guides/backup.md)",
 				"%s is empty: this server's raft log is damaged", path)
 		case filepath.Ext(name) == ".json":
 			p.fault("data", "remove the file and register its service or check again", "%s is empty", path)
@@ -266,7 +266,7 @@ func (p *checker) certificates(context.Context) {
 		protocol *tlsx.Protocol
 	}{{"tls.internal_rpc", settings.InternalRPC}, {"tls.https", settings.HTTPS}} {
 		if end, ok := d.protocol.AuthorityExpiry(); ok && end.Sub(p.now()) < expiryNotice {
-			p.advise("certificates", "consul tls ca create; add it to ca_file on all agents, then replace their certificates (docs/tls.md)",
+			p.advise("certificates", "consul tls ca create; add it to ca_file on all agents, then replace their certificates (docs/guides/tls.md)",
 				"the authority of %s expires on %s, in %d days", d.name, end.UTC().Format(time.DateOnly), int(end.Sub(p.now()).Hours()/24))
 		}
 		end, ok := d.protocol.Expiry()

@@ -32,8 +32,8 @@ func startCommand(a *command.App) *command.Command {
 		`Takes instances out of DNS, prepared queries and the mesh for a limited time. The health
 endpoints still list them. It needs operator:write.
 
-The command first shows what each service keeps. A drain never empties a name: a service
-with nowhere to go is still answered with its drained instances.
+The command first shows what each service keeps. If all healthy instances of a name
+are drained, DNS keeps returning them.
 
     $ consul drain -zone=b -for=2h -reason="power work"
     $ consul drain -datacenter=dc2 -node-meta=rack=7 -for=30m

@@ -105,7 +105,7 @@ func printOutcome(c *command.Command, plan, done *promotion.Outcome) {
 		case !f.Answers:
 			c.Say("%s does not answer. Keep the token until it has returned, follows, and has a replication token.", f.Datacenter)
 		case !f.Follows:
-			c.Fail("Warning: %s does not follow: %s; see docs/primary.md", f.Datacenter, f.Reason)
+			c.Fail("Warning: %s does not follow: %s; see docs/reference/federation.md", f.Datacenter, f.Reason)
 		}
 	}
 }

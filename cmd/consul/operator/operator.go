@@ -71,7 +71,7 @@ func raftListPeersCommand(a *command.App) *command.Command {
 		c.Table(rows)
 		if !hasLeader {
 			c.Fail("The cluster has no leader, so the State column shows each server's status in the gossip pool. " +
-				"docs/recovery.md has the next steps.")
+				"docs/guides/recovery.md has the next steps.")
 		}
 		return nil
 	})

@@ -89,7 +89,7 @@ func waitHealthy(a *command.App, timeout time.Duration, observe func(context.Con
 				"Give an ACL token with the permissions that -h lists, by -token-file or CONSUL_HTTP_TOKEN")
 		case timeout > 0 && time.Now().After(deadline) && (missing != "" || since.After(deadline.Add(waitSteady))):
 			return command.Failure("Cluster is not healthy after %s: %s\nRestart no other server. "+
-				"\"consul doctor\" and docs/recovery.md help to find the cause.",
+				"\"consul doctor\" and docs/guides/recovery.md help to find the cause.",
 				timeout, cmp.Or(missing, "the leader keeps changing"))
 		}
 		time.Sleep(waitInterval)

@@ -37,7 +37,7 @@ and tokens over their port 8300, through HTTPS_PROXY if that is set. It then wri
     $ sudo consul enroll
 
 The data of the package's default server is moved aside. An interrupted run can be
-repeated, and a second run changes nothing. See docs/enrolment.md.`)
+repeated, and a second run changes nothing. See docs/guides/enrolment.md.`)
 	r := &enrollRun{setup: newSetup(c), dial: link.DialServer}
 	c.Flags.StringVar(&r.file, "file", "", "File that holds the invitation, or - for standard input.")
 	c.Do = func(args []string) error {

@@ -46,11 +46,11 @@ func (s *setup) readExisting() (*existingAgent, error) {
 	switch {
 	case a.Paths.IdentityDir != "": // it is enrolled again, and may have dropped its former certificate and key
 	case !a.ACL.Enabled:
-		return nil, errors.New("-existing needs a cluster with ACLs: turn them on as docs/acl.md says")
+		return nil, errors.New("-existing needs a cluster with ACLs: turn them on as docs/guides/acl.md says")
 	case !a.TLS.InternalRPC.VerifyOutgoing:
-		return nil, errors.New("-existing needs a cluster with TLS and verify_outgoing: turn them on as docs/tls.md says")
+		return nil, errors.New("-existing needs a cluster with TLS and verify_outgoing: turn them on as docs/guides/tls.md says")
 	case len(a.lan) == 0:
-		return nil, errors.New(`-existing needs a cluster with a gossip key: see "Encrypting gossip" in docs/cluster-by-hand.md`)
+		return nil, errors.New(`-existing needs a cluster with a gossip key: see "Encrypting gossip" in docs/guides/cluster-by-hand.md`)
 	}
 	return a, cmp.Or(trust.CheckName(a.Node.Name), s.checkWritable())
 }

@@ -29,7 +29,7 @@ token goes into /etc/consul.token, which root's commands then use.
     $ sudo consul init -datacenter=fra
 
 The package's default server keeps its data. Any other configuration is refused. A second
-run changes nothing. Add machines with "consul invite"; see docs/enrolment.md.`)
+run changes nothing. Add machines with "consul invite"; see docs/guides/enrolment.md.`)
 	r := &initRun{setup: newSetup(c)}
 	c.Flags.StringVar(&r.datacenter, "datacenter", "", "Name of the datacenter. Default: dc1.")
 	c.Flags.Var(&r.services, "service", "Lets the agent register this service. May be repeated.")
@@ -85,9 +85,9 @@ func (r *initRun) found() error {
 	}
 	switch {
 	case exists(r.configFile()) && !exists(r.progressFile):
-		return fmt.Errorf(`%s exists, but the machine's identity is lost: see "Enrol a machine again" in docs/enrolment.md`, r.configFile())
+		return fmt.Errorf(`%s exists, but the machine's identity is lost: see "Enrol a machine again" in docs/guides/enrolment.md`, r.configFile())
 	case exists(filepath.Join(r.dataDir, "raft")) && !r.hasDefaultServer():
-		return fmt.Errorf(`%s has the data of another server: move it away, or see "An existing cluster" in docs/enrolment.md`, r.dataDir)
+		return fmt.Errorf(`%s has the data of another server: move it away, or see "An existing cluster" in docs/guides/enrolment.md`, r.dataDir)
 	}
 	id, err := r.newIdentity()
 	if err != nil {

@@ -102,7 +102,7 @@ func (l *layout) configFile() string { return filepath.Join(l.configDir, configN
 
 // save writes the configuration, and then the identity.
 func (l *layout) save(config string, id *trust.Identity) error {
-	config = "# Written by \"consul init\" or \"consul enroll\"; see docs/enrolment.md. It overrides agent.hcl.\n\n" + config
+	config = "# Written by \"consul init\" or \"consul enroll\"; see docs/guides/enrolment.md. It overrides agent.hcl.\n\n" + config
 	if err := durable.MkdirAll(l.configDir); err != nil {
 		return err
 	}

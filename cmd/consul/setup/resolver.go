@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// resolverChange makes the machine use the agent for DNS, as docs/forwarding.md and docs/resolver.md do by hand.
+// resolverChange makes the machine use the agent for DNS, as docs/guides/forwarding.md and docs/guides/resolver.md do by hand.
 // The zero value changes nothing.
 type resolverChange struct {
 	file      string   // the drop-in of systemd-resolved, or else resolv.conf
@@ -22,7 +22,7 @@ type resolverChange struct {
 
 // planResolver examines the machine whose /etc and /run are below root.
 func planResolver(root string) (resolverChange, error) {
-	const byHand = ": leave out -resolver, and see docs/forwarding.md"
+	const byHand = ": leave out -resolver, and see docs/guides/forwarding.md"
 	path := filepath.Join(root, "etc/resolv.conf")
 	servers := nameservers(path)
 	if slices.Contains(servers, "127.0.0.53") {
@@ -87,7 +87,7 @@ func (r resolverChange) apply(ctx context.Context, agent netip.AddrPort, domain 
 		}
 		return systemctl(ctx, "restart", "systemd-resolved")
 	case agent.String() != "127.0.0.1:53":
-		return fmt.Errorf("the agent answers DNS at %s, and not at 127.0.0.1:53: leave out -resolver, and see docs/forwarding.md", agent)
+		return fmt.Errorf("the agent answers DNS at %s, and not at 127.0.0.1:53: leave out -resolver, and see docs/guides/forwarding.md", agent)
 	}
 	former, err := os.ReadFile(r.file)
 	if err != nil {

@@ -63,10 +63,10 @@ func (s *setup) run(ctx context.Context, create func(context.Context) error, rep
 	case err != nil:
 		return err
 	case s.node != "" && s.node != id.Self.Name, s.datacenter != "" && s.datacenter != id.Self.Site.Datacenter, !repeats(&id.Self):
-		return fmt.Errorf(`this machine is already %s: see "Enrol a machine again" in docs/enrolment.md`, describe(&id.Self))
+		return fmt.Errorf(`this machine is already %s: see "Enrol a machine again" in docs/guides/enrolment.md`, describe(&id.Self))
 	case !exists(s.progressFile):
 		s.Say("This machine is already %s. Nothing was changed.", describe(&id.Self))
-		s.Say(`To change its settings, edit %s. For a new identity, see "Enrol a machine again" in docs/enrolment.md.`, s.configFile())
+		s.Say(`To change its settings, edit %s. For a new identity, see "Enrol a machine again" in docs/guides/enrolment.md.`, s.configFile())
 		return nil
 	}
 	if s.useResolver {

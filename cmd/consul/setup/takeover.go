@@ -31,7 +31,7 @@ func (r *initRun) newIdentity() (*trust.Identity, error) {
 		case trust.CheckServices(more) == nil:
 			f.Services = more
 		default:
-			r.Say(`Warning: the agent cannot update the service %q until its token allows that: see "Register services" in docs/enrolment.md.`, name)
+			r.Say(`Warning: the agent cannot update the service %q until its token allows that: see "Register services" in docs/guides/enrolment.md.`, name)
 		}
 	}
 	id, err := trust.Found(f, time.Now())

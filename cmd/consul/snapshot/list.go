@@ -64,7 +64,7 @@ func printList(c *command.Command, list *backup.List) {
 		c.Fail("%s has no usable archive.", list.Node)
 	}
 	if !list.Enabled {
-		c.Fail(`Warning: automatic backups are off. Turn them on with snapshots { interval = "1h" }; see docs/backup.md`)
+		c.Fail(`Warning: automatic backups are off. Turn them on with snapshots { interval = "1h" }; see docs/guides/backup.md`)
 	}
 	if list.Problem != "" {
 		c.Fail("Warning: %s", list.Problem)

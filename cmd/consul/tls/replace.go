@@ -12,7 +12,7 @@ func tlsCAReplaceCommand(a *command.App) *command.Command {
 	c := a.New("consul tls ca replace [options]", "Replaces the root of the enrolled machines",
 		`Creates a new root, which the former one signs. All enrolled machines renew their
 certificates, and the gossip keys are replaced. Machines that are off catch up when they
-return. It needs a global token with acl:write and operator:write. See docs/enrolment.md.`).WithClient(false)
+return. It needs a global token with acl:write and operator:write. See docs/guides/enrolment.md.`).WithClient(false)
 	return c.DoWithClient(func(client *api.Client) error {
 		var out struct {
 			Root    string

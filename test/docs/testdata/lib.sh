@@ -91,7 +91,7 @@ needs() {
 ip link set lo up
 printf 'fail\nsilent\nshow-error\n' >"$HOME/.curlrc" # what HTTP refuses is a failed command; no meter, as at a terminal
 
-# server EXPECT NAMES, client NAMES: agents as docs/cluster-by-hand.md has them, running.
+# server EXPECT NAMES, client NAMES: agents as docs/guides/cluster-by-hand.md has them, running.
 server() {
 	cat >"$W/agent.hcl" <<-HCL
 		server           = true

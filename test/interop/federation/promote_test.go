@@ -47,10 +47,10 @@ func (a *promoteAgent) shows(t *testing.T, pattern string, args ...string) {
 	})
 }
 
-// byThePage runs a command of docs/primary.md once.
+// byThePage runs a command of docs/guides/recovery.md once.
 func (a *promoteAgent) byThePage(t *testing.T, command string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/primary.md")
+	page, err := os.ReadFile("../../../docs/guides/recovery.md")
 	if err != nil || !strings.Contains(string(page), "$ consul "+command+"\n") {
 		t.Fatalf("the page lacks \"consul %s\": %v", command, err)
 	}

@@ -32,7 +32,7 @@ const (
 	dnsToken   = "6f0f7a3e-52c1-4d0b-9a55-0c1d3b7e8a02"
 )
 
-// config has the lines of docs/works-with.md, after those that the test needs. The argument is the socket's path.
+// config has the lines of docs/guides/integrations.md, after those that the test needs. The argument is the socket's path.
 const config = `
 global
   stats socket %[1]s

@@ -52,9 +52,9 @@ func (s shell) useRoot(c *api.Client, name, issuers string) error {
 	return err
 }
 
-// recipe returns the block of docs/identity.md that contains a text.
+// recipe returns the block of docs/guides/mesh.md that contains a text.
 func recipe(t *testing.T, part string) string {
-	page, err := os.ReadFile("../../../docs/identity.md")
+	page, err := os.ReadFile("../../../docs/guides/mesh.md")
 	must(t, err)
 	for _, block := range regexp.MustCompile("(?s)```[^\n]*\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
 		if strings.Contains(block[1], part) {

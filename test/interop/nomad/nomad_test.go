@@ -20,7 +20,7 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// rules are those of docs/works-with.md.
+// rules are those of docs/guides/integrations.md.
 const rules = `
 agent_prefix ""   { policy = "read" }
 node_prefix ""    { policy = "write" }

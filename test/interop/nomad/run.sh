@@ -4,7 +4,7 @@ set -euo pipefail
 [ $$ = 1 ] || exec unshare -m -p --fork --kill-child --mount-proc "$0" "$@"
 mount -t tmpfs none /run     # the network namespaces of allocations
 mount -t tmpfs none /var/lib # the addresses that the CNI plugins have leased
-{ cat /etc/passwd && echo 'consul-sidecar:x:64123:0::/:/usr/sbin/nologin'; } >/run/passwd # the user of docs/nomad.md
+{ cat /etc/passwd && echo 'consul-sidecar:x:64123:0::/:/usr/sbin/nologin'; } >/run/passwd # the user of docs/guides/nomad.md
 mount --bind /run/passwd /etc/passwd
 ip link add eth0 type bridge # the machine's address, at which Nomad maps the ports of sidecars
 ip address add 192.0.2.1/24 dev eth0

@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// sidecarClient is Nomad's client block for the jobs of docs/nomad.md. The tasks see only two programs and the users.
+// sidecarClient is Nomad's client block for the jobs of docs/guides/nomad.md. The tasks see only two programs and the users.
 const sidecarClient = `
   network_interface = "eth0"
   cni_path          = "/usr/lib/cni"
@@ -28,14 +28,14 @@ const sidecarClient = `
     "/etc/passwd"  = "/etc/passwd"
   }`
 
-// fromPage returns the block of docs/nomad.md that has this info string.
+// fromPage returns the block of docs/guides/nomad.md that has this info string.
 func fromPage(t *testing.T, info string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/nomad.md")
+	page, err := os.ReadFile("../../../docs/guides/nomad.md")
 	lab.Must(t, err)
 	found := regexp.MustCompile("(?s)```" + regexp.QuoteMeta(info) + "\n(.*?)```").FindSubmatch(page)
 	if found == nil {
-		t.Fatalf("docs/nomad.md has no block %q", info)
+		t.Fatalf("docs/guides/nomad.md has no block %q", info)
 	}
 	return string(found[1])
 }
@@ -64,7 +64,7 @@ func (s *site) files(pattern string) map[string]string {
 	return all
 }
 
-// TestSidecars runs the jobs of docs/nomad.md beside an agent that has the built-in proxy.
+// TestSidecars runs the jobs of docs/guides/nomad.md beside an agent that has the built-in proxy.
 func TestSidecars(t *testing.T) {
 	lab.Both(t, func(t *testing.T, d *lab.Datacenter) {
 		bin := t.TempDir()

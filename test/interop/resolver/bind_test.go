@@ -201,7 +201,7 @@ func TestSameAsBIND(t *testing.T) {
 	}
 }
 
-// listed is the difference in docs/resolver.md: BIND remembers a CNAME record from a query of another type, and does not ask again.
+// listed is the difference in docs/guides/resolver.md: BIND remembers a CNAME record from a query of another type, and does not ask again.
 const listed = "a server fails where BIND remembers a CNAME"
 
 // aServerFails reports whether one of the other servers answers SERVFAIL for an alias in a reply, because its own records form a loop.

@@ -149,7 +149,7 @@ func TestResolved(t *testing.T) {
 		"ip link set peer up; ip link set lan up")
 	server, client := serverAndClient(t, "-recursor="+siteAddr)
 	consul(t, server, "services", "register", "-name=web", "-address=10.0.9.9")
-	page, err := os.ReadFile("../../../docs/forwarding.md")
+	page, err := os.ReadFile("../../../docs/guides/forwarding.md")
 	lab.Must(t, err)
 	_, file, _ := strings.Cut(string(page), "file=/etc/systemd/resolved.conf.d/consul.conf\n")
 	file, _, _ = strings.Cut(file, "```")

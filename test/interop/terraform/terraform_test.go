@@ -1,6 +1,6 @@
 //go:build interop
 
-// Package terraform_test runs the example of docs/terraform.md with OpenTofu.
+// Package terraform_test runs the example of docs/guides/terraform.md with OpenTofu.
 package terraform_test
 
 import (
@@ -16,7 +16,7 @@ import (
 
 // block returns the page's first code block with the given info string.
 func block(t *testing.T, info string) string {
-	page, err := os.ReadFile("../../../docs/terraform.md")
+	page, err := os.ReadFile("../../../docs/guides/terraform.md")
 	lab.Must(t, err)
 	_, rest, found := strings.Cut(string(page), "```"+info+"\n")
 	if !found {

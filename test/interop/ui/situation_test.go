@@ -209,7 +209,7 @@ func TestSituations(t *testing.T) {
 	b.step("the banner leads to the dead servers and the recovery", func(*testing.T) {
 		b.follow("How to recover")
 		b.has("#dead", "server-2 server-3")
-		b.has("#recovery", "docs/recovery.md")
+		b.has("#recovery", "docs/guides/recovery.md")
 		b.portray("servers-no-quorum")
 		situation("lost-quorum", "critical", "Quorum is lost in dc1", "2 of 3 servers down")
 	})

@@ -16,7 +16,7 @@ import (
 	"consul.internal/test/interop/lab"
 )
 
-// rules are those of docs/works-with.md.
+// rules are those of docs/guides/integrations.md.
 const rules = `
 key_prefix "vault/" { policy = "write" }
 service "vault"     { policy = "write" }

@@ -208,7 +208,7 @@ func (t *trial) currency() *Violation {
 }
 
 // mayLackDatacenters reports whether a server of the agent's datacenter has not reached all others since its start. It may then
-// deny no datacenter, and neither may a client agent that asks it (R1, docs/failover.md).
+// deny no datacenter, and neither may a client agent that asks it (R1, docs/concepts/outages.md).
 func (t *trial) mayLackDatacenters() bool {
 	for s, agent := range t.Agents {
 		if !agent.Server || agent.DC != t.own || t.Agents[t.Agent].Server && s != t.Agent {
@@ -239,7 +239,7 @@ func (t *trial) currencyOf(order []*target) *Violation {
 			break
 		}
 	}
-	// A new server may not know all datacenters yet, and then denies no name that could be in one (docs/failover.md).
+	// A new server may not know all datacenters yet, and then denies no name that could be in one (docs/concepts/outages.md).
 	// It marks the answer for all datacenters as stale.
 	open := t.Name.Mode == Nearest || t.Name.Mode == Union
 	unsure := t.Failed && open && !found || !t.Failed && t.Name.Mode == Union

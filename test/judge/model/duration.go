@@ -20,7 +20,7 @@ func (t *trial) duration() *Violation {
 	local := len(t.targets) == 1 && t.targets[0].DC == t.own && t.Name.Mode != Union && t.Name.Mode != Nearest && !unsure(t.targets[0])
 	// A lost datacenter that has answered lately is worth the wait.
 	silent := func(x *target) bool {
-		// R2 counts from when a server with an empty disk has learned of the datacenter, which can take a minute (docs/failover.md).
+		// R2 counts from when a server with an empty disk has learned of the datacenter, which can take a minute (docs/concepts/outages.md).
 		reset := t.self.resets.at(t.Done).from
 		learning := t.self.server && reset > 0 && t.Asked-reset < time.Minute && t.self.lastSettled(x.DC, t.Asked) < reset
 		return x.mustBeLost && !learning && holds(t.self.reach[x.DC], unreachable, t.Asked-surely, t.Done)

@@ -9,7 +9,7 @@ func (c *circumstances) mayBeLost(dc Datacenter, at time.Duration) bool {
 	if sp := c.hasServers.at(at); !sp.value {
 		at = min(at, sp.from+fresh+verdictSlack) // the agent keeps its last verdict
 	}
-	// A suspend counts towards the age of the names (docs/cluster.md), so R2 calls their datacenter lost. A client agent has
+	// A suspend counts towards the age of the names (docs/concepts/outages.md), so R2 calls their datacenter lost. A client agent has
 	// no servers meanwhile, and keeps its verdict.
 	if c.server && !holds(c.asleep, false, at-lostAfter, at) {
 		return true

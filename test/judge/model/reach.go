@@ -85,7 +85,7 @@ func survey(r *Record) []circumstances {
 				if slices.ContainsFunc(former, func(l link) bool { return !slices.Contains(links[a][dc], l) }) {
 					c.setbacks[dc].put(scene.At, i, equal)
 				}
-				// A datacenter whose last server has left has forgotten the others too (docs/federation.md).
+				// A datacenter whose last server has left has forgotten the others too (docs/reference/federation.md).
 				c.forgotten[dc].put(scene.At, (scene.Forgotten[dc] || scene.MayReturn[r.Agents[a].DC]) && dc != r.Agents[a].DC, equal)
 				c.refused[dc].put(scene.At, scene.Forgotten[dc] && !scene.MayReturn[dc] && dc != r.Agents[a].DC, equal)
 			}
@@ -254,7 +254,7 @@ func (n network) presence(agent int) presence {
 			continue
 		}
 		answers := func(s int) bool {
-			if n.Machines[s].Departing { // R5 asks for a server, and one that leaves ends that role first (docs/cluster.md)
+			if n.Machines[s].Departing { // R5 asks for a server, and one that leaves ends that role first (docs/reference/cluster.md)
 				return false
 			}
 			subscribed := !n.Agents[agent].Server && m.Calls.Has(s) && n.reach(agent, dc) == reachable
@@ -268,7 +268,7 @@ func (n network) presence(agent int) presence {
 		case m.Departing:
 			return undecided
 		case n.Agents[agent].Server && n.Rebuilding[dc] && !n.HasTokens[dc]:
-			return undecided // R5 keeps an agent in the answers. This is a new node, whose token only the primary can check (docs/acl.md)
+			return undecided // R5 keeps an agent in the answers. This is a new node, whose token only the primary can check (docs/reference/security.md)
 		case n.anyServer(dc, answers):
 			return alive
 		}

@@ -104,9 +104,9 @@ type Machine struct {
 	Node string
 	// Departing reports that the agent is leaving or has lost its address, so that it takes its own services out.
 	Departing bool
-	// Awaited reports that the agent has announced a restart, for which its services stay in DNS (docs/cluster.md).
+	// Awaited reports that the agent has announced a restart, for which its services stay in DNS (docs/guides/cluster.md).
 	Awaited bool
-	// Entering reports that a server's predecessor may still hold its name in the WAN pool (docs/links.md), or that gossip may
+	// Entering reports that a server's predecessor may still hold its name in the WAN pool (docs/reference/federation.md), or that gossip may
 	// not have spread its new address. R3 asks for a server that can be reached, which takes its address.
 	Entering bool
 	// Empty reports that a server has not got the state of its cluster yet.

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// This file divides the traffic of a steered name by the rules of docs/steering.md, for an agent whose knowledge is given.
+// This file divides the traffic of a steered name by the rules of docs/reference/steering.md, for an agent whose knowledge is given.
 
 // knowledge is what an agent has of a service in one datacenter.
 type knowledge struct {

@@ -146,7 +146,7 @@ func (t *trial) play(s *scenarios) (out outcome, used []Rule, possible bool) {
 		return k
 	}
 	out = d.divide()
-	// A new server may not know all datacenters yet, and then denies no name that could be in one (docs/failover.md).
+	// A new server may not know all datacenters yet, and then denies no name that could be in one (docs/concepts/outages.md).
 	if len(out.pools) == 0 && slices.Contains(d.failover, "nearest") && (!t.self.settled(t.own, t.Asked, t.Done) || t.mayLackDatacenters()) && s.choose(2) == 1 {
 		out.failed = true
 	}
@@ -181,7 +181,7 @@ func (t *trial) deniesFirmly(x *target) bool {
 // variants returns each state of x as it is, as lost, and as older than MaxStale, as far as that is possible.
 func (t *trial) variants(x *target, d *division, states []knowledge) (all []knowledge) {
 	// After a restart, a server cannot tell the age of its log, and a saved name is as old as its last write.
-	// A suspend counts towards MaxStale (docs/cluster.md).
+	// A suspend counts towards MaxStale (docs/concepts/outages.md).
 	ageless := t.self.starts.at(t.Done).from > x.heard || !holds(t.self.asleep, false, x.heard, t.Done)
 	if limit := d.maxStale; limit > 0 && !x.settled && (ageless || t.Done-x.heard+fresh > limit) {
 		all = append(all, knowledge{unknown: true, tooOld: true})

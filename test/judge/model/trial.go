@@ -130,7 +130,7 @@ func (t *trial) examine(of Target) *target {
 }
 
 // mayAwaitToken reports whether a client agent may give the last result of a prepared query, because it has changed to a server that
-// must ask the primary datacenter for its token (docs/guides/queries.md). R3 permits that for five seconds after a current answer.
+// must ask the primary datacenter for its token (docs/reference/queries.md). R3 permits that for five seconds after a current answer.
 func (t *trial) mayAwaitToken(shown time.Duration) bool {
 	if !t.Name.Query || t.self.server || !t.Stale || t.Done-t.Asked < localLimit || t.Asked-shown > staleLimit {
 		return false
@@ -161,7 +161,7 @@ func (t *trial) remember(right bool) {
 			t.memory.askedSettled[x.Target] = t.Asked
 		}
 	}
-	// An agent keeps only the last result of a prepared query (docs/queries.md). When the query returns to an earlier failover target,
+	// An agent keeps only the last result of a prepared query (docs/reference/queries.md). When the query returns to an earlier failover target,
 	// the stale instances are those of whichever server answers.
 	for i, x := range t.targets {
 		if t.Name.Query && i > 0 && t.source != nil && x != t.source {
@@ -177,7 +177,7 @@ func (t *trial) remember(right bool) {
 }
 
 // kept returns the time of the last current answer from x that the agent cannot have forgotten. A crash takes the results of
-// prepared queries that were not on the disk yet (docs/queries.md). Other names are saved when they change, not when they are asked for.
+// prepared queries that were not on the disk yet (docs/reference/queries.md). Other names are saved when they change, not when they are asked for.
 func (t *trial) kept(x *target) (time.Duration, bool) {
 	if !t.Name.Query {
 		shown, ok := t.memory.shown[x.Target]
@@ -185,7 +185,7 @@ func (t *trial) kept(x *target) (time.Duration, bool) {
 	}
 	for _, at := range slices.Backward(t.memory.history[x.Target]) {
 		if started := t.self.starts.at(t.Done).from; started > at && x.history.some(at, started, empty) {
-			break // an empty result removes the saved one, and is not saved itself (docs/queries.md)
+			break // an empty result removes the saved one, and is not saved itself (docs/reference/queries.md)
 		}
 		crashes := func(sp span[bool]) bool { return sp.value && sp.from >= at }
 		if !slices.ContainsFunc(t.self.crashed.between(at, min(at+saveLimit, t.Asked)), crashes) {

@@ -22,13 +22,13 @@ type bootstrap struct {
 }
 
 const noEnvoy = `There is no Envoy: it is not part of this version. "consul connect proxy" runs the built-in proxy.
-For the sidecars of Nomad, set connect.nomad_sidecars = true on the agent; see docs/nomad.md.`
+For the sidecars of Nomad, set connect.nomad_sidecars = true on the agent; see docs/guides/nomad.md.`
 
 func envoyCommand(a *command.App) *command.Command {
 	c := a.New("consul connect envoy [options]", "Prepares the built-in proxy for a sidecar of Nomad",
 		`There is no Envoy. Nomad runs this command with -bootstrap before it starts a sidecar. If the
 agent has connect.nomad_sidecars = true, the command prints the file from which
-"consul connect proxy -bootstrap-file" starts. The file holds no token. See docs/nomad.md.`).WithClient(false)
+"consul connect proxy -bootstrap-file" starts. The file holds no token. See docs/guides/nomad.md.`).WithClient(false)
 	var b bootstrap
 	prints := c.Flags.Bool("bootstrap", false, "Print the file. This flag is required.")
 	c.Flags.StringVar(&b.ProxyID, "proxy-id", "", "ID of a sidecar that Nomad has registered.")

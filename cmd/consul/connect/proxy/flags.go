@@ -32,7 +32,7 @@ func (o *options) declare(f *flag.FlagSet) {
 		"Run the sidecar proxy registered for the service with this ID. Can also be set with CONNECT_SIDECAR_FOR.")
 	f.StringVar(&o.proxyID, "proxy-id", "", "ID of the registered proxy. Can also be set with CONNECT_PROXY_ID.")
 	f.StringVar(&o.bootstrapFile, "bootstrap-file", "",
-		"File from \"consul connect envoy -bootstrap\", with the proxy's ID and the agent's address. See docs/nomad.md.")
+		"File from \"consul connect envoy -bootstrap\", with the proxy's ID and the agent's address. See docs/guides/nomad.md.")
 	f.StringVar(&o.service, "service", "", "Name of the service, when the proxy is configured with flags.")
 	f.Func("upstream",
 		"With -service: upstream service and its local listener, as name:port or name:host:port; "+

@@ -1,0 +1,1 @@
+first laptop 10.0.0.1
