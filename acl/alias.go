@@ -11,7 +11,7 @@ import (
 // have this prefix.
 const aliasPrefix = "alias:"
 
-// InvalidAlias stands for no token. Every server refuses it as it refuses an unknown secret.
+// InvalidAlias is the alias of no token. Every server refuses it as it refuses an unknown secret.
 const InvalidAlias = aliasPrefix
 
 // Alias returns what the branch with the given site ID gets instead of a token's secret.
@@ -24,7 +24,7 @@ func Alias(accessor, secret, siteID string) string {
 // IsAlias reports whether a request's token has the form of an alias.
 func IsAlias(token string) bool { return strings.HasPrefix(token, aliasPrefix) }
 
-// Unalias returns the secret that an alias stands for at a branch, or InvalidAlias. secretOf returns "" for an unknown token.
+// Unalias returns the secret behind a branch's alias, or InvalidAlias. secretOf returns "" for an unknown token.
 func Unalias(alias, siteID string, secretOf func(accessor string) string) string {
 	accessor, _, _ := strings.Cut(strings.TrimPrefix(alias, aliasPrefix), ":")
 	secret := secretOf(accessor)

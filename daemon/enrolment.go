@@ -48,7 +48,7 @@ func (d *Daemon) applyIdentity(id *trust.Identity, certificates *tlsx.Identity) 
 	}
 }
 
-// ownTokens returns the configured tokens. Those of the enrolment stand in for the missing ones.
+// ownTokens returns the configured tokens. The enrolment supplies the missing ones.
 func (d *Daemon) ownTokens(s *configs.Settings) map[tokens.Kind]string {
 	all := agentTokens(d.settings.ACL.Enabled, s)
 	if d.keeper == nil {

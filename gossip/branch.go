@@ -22,7 +22,7 @@ const (
 	maxSerfState = 1 << 20
 )
 
-// branchFilter is a hub's allow-list for the gossip with one branch. It decodes each message from the branch and encodes it anew, so
+// branchFilter is a hub's allow-list for the gossip with one branch. It decodes each message from the branch and re-encodes it, so
 // that no member can read more into the message than the filter has seen. It drops compressed messages, which no agent sends.
 type branchFilter struct {
 	*Border

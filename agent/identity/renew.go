@@ -31,7 +31,7 @@ const (
 	exchangeEvery = 24 * time.Hour
 	// maxContacts is how many addresses of a datacenter's servers are saved.
 	maxContacts = 8
-	// anyHub stands for the datacenter that a branch reaches at federation.link.
+	// anyHub is a placeholder for the datacenter that a branch reaches at federation.link.
 	anyHub = ""
 )
 

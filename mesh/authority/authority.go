@@ -190,7 +190,8 @@ func (a *Authority) Configure(ctx context.Context, c ca.Config) error {
 			return err
 		}
 		if unknown := c.UnknownKeys(); len(unknown) > 0 {
-			a.deps.Log.Warn("the new CA configuration has unknown settings, which have no effect; docs/reference/mesh.md lists the known ones", zap.Strings("settings", unknown))
+			a.deps.Log.Warn("the new CA configuration has unknown settings, which have no effect; docs/reference/mesh.md lists the known ones",
+				zap.Strings("settings", unknown))
 		}
 		c.State, c.CreateIndex, c.ModifyIndex = nil, next.Config.CreateIndex, 0
 		return a.configure(ctx, next, c)

@@ -44,7 +44,7 @@ type Version struct {
 // IsZero reports whether v is empty.
 func (v Version) IsZero() bool { return len(v.JSON)+len(v.Sets) == 0 }
 
-// HiddenToken stands for the token in the version of a prepared query.
+// HiddenToken replaces the token in the version of a prepared query.
 const HiddenToken = "<hidden>"
 
 // LastingKinds returns the kinds that have revisions.

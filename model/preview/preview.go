@@ -12,7 +12,7 @@ import (
 // earlier release would ignore the parameter and make the write.
 const Path = "/v1/internal/preview"
 
-// NewID stands for the ID that the servers would give to a new object.
+// NewID is a placeholder for the ID that the servers would give to a new object.
 const NewID = "00000000-0000-0000-0000-000000000000"
 
 // Change is a write to assume. Exactly one field is set.

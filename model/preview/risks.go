@@ -10,7 +10,7 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// EvidentRisks returns the risks that c has in any state. They stand in for an Effect that the servers cannot compute.
+// EvidentRisks returns the risks that c has in any state. They are used when the servers cannot compute an Effect.
 func (c *Change) EvidentRisks() []string {
 	switch {
 	case c.Entry != nil:

@@ -102,7 +102,7 @@ func (r *Resolver) compare(ctx context.Context, after *Resolver, scope Scope) (*
 	err := each(ctx, len(names), func(ctx context.Context, i int) {
 		n := names[i]
 		if n.Kind == authdns.Query && !after.quotes(n) && len(scope.Queries) > 0 {
-			// Whoever may write a query could otherwise probe the instances of a service that the token may not read.
+			// A token with query:write could otherwise probe the instances of a service that it may not read.
 			return
 		}
 		was, is := r.resolve(ctx, n, maxChain), after.resolve(ctx, n, maxChain)

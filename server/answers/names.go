@@ -15,7 +15,7 @@ import (
 
 // Scope says what a change touches. Only the names that depend on it are resolved.
 type Scope struct {
-	Services []string // catalog.AllServices stands for all
+	Services []string // catalog.AllServices selects all
 	Queries  []*query.Query
 	owners   []string // names in DNS zones
 }

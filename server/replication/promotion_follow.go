@@ -67,7 +67,7 @@ func (s *Replicator) concerns(p promotion.Promotion) bool {
 }
 
 // isNews reports whether p affects this datacenter and supersedes the last promotion that it accepted.
-// The promotion of a branch never does, whoever has signed it.
+// The promotion of a branch never does, whichever token has signed it.
 func (s *Replicator) isNews(p promotion.Promotion) bool {
 	return p.Compare(s.PromotionRecord().Last()) > 0 && s.concerns(p) && !s.IsBranch(p.Datacenter)
 }

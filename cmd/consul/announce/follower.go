@@ -22,7 +22,7 @@ const (
 
 // follower polls the agent's state and applies it to the machine.
 type follower struct {
-	// addrs come from the operator, so that whoever has the agent's port cannot attract the traffic of other addresses.
+	// addrs come from the operator, so that a process on the agent's port cannot attract the traffic of other addresses.
 	addrs []netip.Addr
 	read  func(context.Context) (readiness.Status, error)
 	probe func(netip.AddrPort) error

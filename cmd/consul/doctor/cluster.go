@@ -294,10 +294,12 @@ func (p *checker) protections(context.Context) {
 	if p.ACL.Enabled {
 		p.ok("acl", "on, default_policy is %s", p.ACL.DefaultPolicy)
 		if p.ACL.DefaultAllow() {
-			p.advise("acl", `acl { default_policy = "deny" }, once the tokens of agents and programs are in place; see docs/guides/acl.md`, "requests without a token have all rights")
+			p.advise("acl", `acl { default_policy = "deny" }, once the tokens of agents and programs are in place; see docs/guides/acl.md`,
+				"requests without a token have all rights")
 		}
 	} else {
-		p.advise("acl", `acl { enabled = true } on all agents, then: consul acl bootstrap; docs/guides/acl.md has the steps for a running cluster`, "off: everybody who can connect to the agent can read and change everything")
+		p.advise("acl", `acl { enabled = true } on all agents, then: consul acl bootstrap; docs/guides/acl.md has the steps for a running cluster`,
+			"off: everybody who can connect to the agent can read and change everything")
 	}
 	ring := filepath.Join(p.Paths.DataDir, "serf", "local.keyring")
 	if _, err := os.Stat(ring); p.enrolled || p.Gossip.Key != "" || p.Paths.DataDir != "" && err == nil {

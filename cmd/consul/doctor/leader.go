@@ -57,7 +57,8 @@ func (p *checker) leader(ctx context.Context) {
 		if p.Server.BootstrapExpect > 0 && p.members != nil {
 			text += fmt.Sprintf(": %d of %d servers have joined", len(p.servers())+1, p.Server.BootstrapExpect)
 		}
-		cure = `start as many servers as bootstrap_expect says, with each other in retry_join; see "Forming" in docs/guides/cluster-by-hand.md, or docs/guides/recovery.md if it has run before`
+		cure = `start as many servers as bootstrap_expect says, with each other in retry_join; ` +
+			`see "Forming" in docs/guides/cluster-by-hand.md, or docs/guides/recovery.md if it has run before`
 	} else if err == nil {
 		silent := slices.DeleteFunc(slices.Clone(peers), func(addr string) bool { return p.dial(ctx, addr) == nil })
 		text = fmt.Sprintf("none; %d of %d servers can be reached", len(peers)-len(silent), len(peers))
@@ -92,7 +93,8 @@ func (p *checker) membership(ctx context.Context) {
 	}
 	if all := command.Clusters(p.members); len(all) > 1 {
 		p.fault("cluster",
-			`keep one cluster, save a snapshot of the others, and start their servers with an empty data directory; see "Two clusters in one pool" in docs/guides/cluster.md`,
+			`keep one cluster, save a snapshot of the others, and start their servers with an empty data directory; `+
+				`see "Two clusters in one pool" in docs/guides/cluster.md`,
 			"the servers form %d separate clusters, each with its own data: %s", len(all), strings.Join(all, " and "))
 	}
 }
@@ -129,7 +131,8 @@ func (p *checker) isolation(ctx context.Context, targets []netip.AddrPort) bool 
 			"this agent has joined nobody, although the gossip port is open at %s", open[0])
 	case len(open) > 0:
 		p.fault("joining",
-			`most likely its gossip key differs; its log has the reason. Write the cluster's key (consul keyring -list, at a member) into encrypt and restart; see "Encrypting gossip" in docs/guides/cluster-by-hand.md`,
+			`most likely its gossip key differs; its log has the reason. Write the cluster's key (consul keyring -list, at a member) `+
+				`into encrypt and restart; see "Encrypting gossip" in docs/guides/cluster-by-hand.md`,
 			"this agent has joined nobody, although the gossip port is open at %s", open[0])
 	case !p.hasLeader:
 		p.fault("joining",

@@ -25,7 +25,7 @@ func (s *setup) checkBind() error {
 	return fmt.Errorf(`-bind=%s is not one address of this machine: "ip address" lists them`, s.bind)
 }
 
-// expand returns the address that a value of bind_addr stands for, or the zero Addr.
+// expand returns the address that a value of bind_addr selects, or the zero Addr.
 func expand(bind string) netip.Addr {
 	text, _ := configs.SystemHost().Expand(bind)
 	addr, _ := netip.ParseAddr(text)
