@@ -122,7 +122,7 @@ type file struct {
 	DisableRemoteExec    *bool              `hcl:"disable_remote_exec" doc:"refuse consul exec on this node"`
 	Telemetry            telemetryFile      `hcl:"telemetry" doc:"metrics collection and export"`
 	HTTP                 httpFile           `hcl:"http_config" doc:"HTTP API settings"`
-	UI                   uiFile             `hcl:"ui_config" doc:"the web interface"`
+	UI                   uiFile             `hcl:"ui_config" doc:"the web UI"`
 	LogLevel             *string            `hcl:"log_level" reload:"yes" doc:"TRACE, DEBUG, INFO, WARN or ERROR"`
 	LogJSON              *bool              `hcl:"log_json" doc:"write logs as JSON"`
 	LogFile              *string            `hcl:"log_file" doc:"also log to this file, or to a file in this directory if the path ends in a slash"`

@@ -114,8 +114,8 @@ func flagDefs() []flagDef {
 		{"server", "server", boolFlag, "Run as a server."},
 		{"server-port", "ports.server", intFlag, "Port for server RPC and raft."},
 		{"syslog", "enable_syslog", boolFlag, "Also log to syslog."},
-		{"ui", "ui_config.enabled", boolFlag, "Serve the web interface."},
-		{"ui-content-path", "ui_config.content_path", textFlag, "URL path of the web interface."},
+		{"ui", "ui_config.enabled", boolFlag, "Serve the web UI."},
+		{"ui-content-path", "ui_config.content_path", textFlag, "URL path of the web UI."},
 		{"ui-dir", "ui_config.dir", textFlag, "Directory containing a custom web interface."},
 	}
 }

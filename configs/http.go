@@ -70,7 +70,7 @@ func (r *resolver) webPages(h *httpapi.Config) {
 	if _, named := r.where["ui_config.enabled"]; named && value(f.Enabled) {
 		r.errorf("ui_config.dir",
 			"ui_config.enabled and ui_config.dir are mutually exclusive: "+
-				"to serve the web interface from the directory, remove ui_config.enabled")
+				"to serve the web UI from the directory, remove ui_config.enabled")
 	}
 }
 

@@ -7,9 +7,9 @@ import (
 )
 
 type uiFile struct {
-	Enabled                 *bool             `hcl:"enabled" doc:"serve the web interface"`
+	Enabled                 *bool             `hcl:"enabled" doc:"serve the web UI"`
 	Dir                     *string           `hcl:"dir" doc:"directory containing a custom web interface"`
-	ContentPath             *string           `hcl:"content_path" doc:"URL path of the web interface"`
+	ContentPath             *string           `hcl:"content_path" doc:"URL path of the web UI"`
 	MetricsProvider         *string           `hcl:"metrics_provider" doc:"metrics provider for a custom web interface; with a provider other than prometheus, metrics_proxy.path_allowlist has no default"`
 	MetricsProviderFiles    []string          `hcl:"metrics_provider_files" later:"never" ignored:"the built-in web interface draws no charts and runs no third-party scripts"`
 	MetricsProviderOptsJSON *string           `hcl:"metrics_provider_options_json" later:"never" ignored:"the built-in web interface draws no charts and runs no third-party scripts"`

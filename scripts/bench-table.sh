@@ -1,0 +1,94 @@
+#!/bin/bash
+# bench-table.sh BINARY DIR: runs the benchmarks behind docs/internals/performance.md, keeps their output in DIR, and prints that
+# page's table. ONLY picks benchmarks, and the others keep their last output. It needs root and an idle machine.
+set -euo pipefail
+binary=$(realpath "$1") dir=$(realpath -m "$2") go=${GO:-go}
+cd "$(dirname "$0")/.."
+mkdir -p "$dir"
+export CONSUL_BINARY=$binary ROUNDS=3 SECONDS_EACH=1
+
+bench() { "$go" test -run '^$' -bench "$2" -benchtime "$3" "$1"; }
+
+measure() {
+	case $1 in
+	dns) scripts/bench-dns.sh "$binary" ;;
+	http) bench ./daemon 'HTTP$|Reads$|Register$|Scale$|Watchers$|MillionKeys$' 1x ;;
+	writes) bench ./store KeyWrites 10240x ;;
+	checks) bench ./checks Probe 1s ;;
+	mesh) scripts/interop-mesh.sh "$binary" '^TestSpeed$' ;;
+	agents) scripts/bench-scale.sh "$binary" ;;
+	sites) SITES=40 IDLE=30s scripts/bench-federation.sh "$binary" ;;
+	*) echo "there is no such benchmark" && return 1 ;;
+	esac
+}
+
+for name in ${ONLY-dns http writes checks mesh agents sites}; do
+	echo "bench-table: ${SECONDS}s: $name" >&2
+	measure "$name" >"$dir/$name.txt" 2>&1 || echo "bench-table: $name has failed or missed a goal; see $dir/$name.txt" >&2
+done
+
+# figure BENCHMARK PATTERN [NTH] prints a match of a Perl pattern in a benchmark's output, with three significant digits.
+figure() {
+	local found
+	found=$(grep -oP -- "$2" "$dir/$1.txt" | sed -n "${3:-1}p") || true
+	perl -e '$_ = shift // ""; s/^([\d.]+)/0 + sprintf("%.3g", $1)/e or $_ = "MISSING"; s/^(\d+)(\d{3})$/$1,$2/; s/\d\K(?=m?s$)/ /; print' "$found"
+}
+median() { figure dns "^\Q$1\E +\K[\d.]+(?= of)"; }
+metric() { figure "${2:-http}" "[\d.]+(?= \Q$1\E(\s|$))" "${3:-1}"; }
+beside() { echo "$(median "$1: consul") µs | $2: $(median "$1: $2") µs"; }
+mesh() { echo "$(figure mesh "$1[^|]*\| \K\d+") $2 | HAProxy: $(figure mesh "$1[^|]*\| \d+ \| \K\d+") $2"; }
+agents() { echo "$(figure agents "$1" 1)${2:-}; $(figure agents "$1" 2)${2:-}"; }
+
+tee "$dir/table.md" <<TABLE
+| case | consul | peer |
+|---|---|---|
+| **DNS: CPU for a query** | | a bare UDP echo: $(median 'A, 3 records: echo') µs |
+| A, 3 instances | $(beside 'A, 3 records' NSD) |
+| SRV, 3 instances | $(beside 'SRV, 3 + 3 records' NSD) |
+| NXDOMAIN | $(beside NXDOMAIN NSD) |
+| A, 500 instances | $(beside 'A, a name of 500' NSD), truncated |
+| one of 200,000 services | $(beside '200000 names, A' NSD) |
+| the same, with 1,000 changes a second | $(median 'the same, 1,000 changes/s: consul') µs | |
+| one of 100,000 records | $(median '100,000 records: server') µs | NSD: $(median '100,000 records: NSD') µs |
+| a weighted answer | $(beside 'weighted, 3' gdnsd) |
+| a split; a failover; a stale answer | $(median 'split over two datacenters'); $(median 'failover past a lost datacenter'); $(median stale) µs | |
+| a remote name at a client agent | $(median 'A of the other datacenter, client') µs | a local one: $(median 'the same at a client') µs |
+| over TCP, pipelined | $(median 'A over TCP, 8 x 32 pipelined') µs | |
+| one of 100,000 cached outside names | $(beside cached unbound) |
+| an uncached outside name | $(beside uncached unbound) |
+| **DNS: other costs** | | |
+| memory for a cached outside name | $(median 'memory: consul') bytes | unbound: $(median 'memory: unbound') bytes |
+| 99th percentile of latency at a server; at a client agent | $(median 'at a server'); $(median 'at a client') µs | echo: $(median echo) µs |
+| import of 100,000 records | $(figure dns '100000 records took \K\d+') ms | |
+| one of them changes, until a client agent answers it | $(figure dns 'large zone.*answered after \K\S+') | |
+| **HTTP API and storage** | | |
+| CPU for a read of a key | $(metric CPU-us/key) µs | ratio to bare \`net/http\`: $(metric key/bare) |
+| CPU for the health of 100 instances | $(metric CPU-us/100-instances) µs | ratio to bare \`net/http\`: $(metric 100-instances/bare) |
+| CPU of three servers for a read at a follower | $(metric cpu-us/follower-default) µs | with \`?stale\`: $(metric cpu-us/follower-stale) µs |
+| the last of 2,000 blocking queries is answered | $(metric 'last-woken-ms(median)') ms | bare \`net/http\`: $(metric 'floor-last-woken-ms(median)') ms |
+| memory for a blocking query | $(metric KiB/watcher) KiB | bare \`net/http\`: $(metric floor-KiB/watcher) KiB |
+| KV writes a second, 1 writer | $(metric writes/s writes) | bare Raft: $(metric bare-writes/s writes) |
+| KV writes a second, 64 writers | $(metric writes/s writes 3) | bare Raft: $(metric bare-writes/s writes 3) |
+| registrations a second at a client agent, 1 writer; 64 | $(metric client-one-writer/s); $(metric client/s) | |
+| a server's memory for an instance; for a key of 100 bytes | $(metric KiB/instance) KiB; $(metric B/key) bytes | |
+| a killed server with 30,000 instances answers DNS | $(metric 'restart-ms(median)') ms | |
+| a million keys: a snapshot; a restart | $(metric snapshot-s) s; $(metric keys-restart-s) s | |
+| CPU for a check over TCP; HTTP; HTTPS | $(metric cpu-us/op checks 3); $(metric cpu-us/op checks 1); $(metric cpu-us/op checks 2) µs | |
+| **Service mesh, both ends** | | |
+| CPU for a GB | $(mesh 'CPU per GB' ms) |
+| CPU for a new connection | $(mesh 'CPU per new connection' µs) |
+| memory for an idle connection | $(mesh 'memory per idle connection' KB) |
+| time to the first byte | $(mesh 'time to the first byte' µs) |
+| 99th percentile of round trips of 1 KB | $(mesh '1 KB round trips' µs) |
+| **Three servers with 1,000 agents; with 10,000** | | idle and alone: $(figure agents 'alone: \K[\d.]+') % of a core |
+| CPU of all servers for an idle agent | $(agents 'idle: \K[\d.]+' ' %') of a core | |
+| their memory for an agent | $(agents 'memory: \K\d+' ' KiB') | |
+| an idle agent's traffic in a minute, without gossip | $(agents 'traffic: \K\d+') bytes | |
+| a change has reached all agents | $(agents 'a change is.*, \K[^;]+') | |
+| all agents are current after a restart of all servers | $(agents 'restarted:.*, \K[^;]+') | |
+| **A hub with 40 sites** | | idle and alone: $(figure sites 'alone: \K[\d.]+') % of a core, $(figure sites 'alone:.* \K\d+') MiB |
+| CPU for an idle link; all its memory | $(figure sites '[\d.]+(?= % for each link)') % of a core; $(figure sites 'each link, \K\d+') MiB | |
+| an idle link's traffic in a minute | $(figure sites '[\d.]+(?= KB with it)') KB | |
+| from a write in one site to the answer in another | $(figure sites 'median \K[\d.]+') ms | |
+TABLE
+! grep -q MISSING "$dir/table.md"
