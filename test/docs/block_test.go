@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -59,6 +60,8 @@ func pages(t *testing.T) []string {
 	return slices.DeleteFunc(append(glob(t, "docs/*/*.md"), "README.md"), func(page string) bool { return slices.Contains(generated, page) })
 }
 
+var listItem = regexp.MustCompile(`^(-|\d+\.) `)
+
 // blocks returns the fenced code blocks of a page. Indented code fails the test,
 // because no test would run it.
 func blocks(t *testing.T, page string) (out []block) {
@@ -90,7 +93,7 @@ func blocks(t *testing.T, page string) (out []block) {
 		case strings.HasPrefix(line, "    ") && !list:
 			t.Errorf("%s:%d: code that is indented instead of fenced", page, i+1)
 		default:
-			list = strings.HasPrefix(line, "- ") || strings.HasPrefix(line, "1.") || list && (line == "" || strings.HasPrefix(line, "  "))
+			list = listItem.MatchString(line) || list && (line == "" || strings.HasPrefix(line, "  "))
 		}
 	}
 	if open != nil {

@@ -45,7 +45,9 @@ func TestParsedOnly(t *testing.T) {
 			continue // this page names commands that do not exist here
 		}
 		for _, m := range regexp.MustCompile("`((?:consul|make) [^`]+)`").FindAllStringSubmatch(string(text), -1) {
-			judgeCommand(t, page, strings.Fields(m[1]), known, targets)
+			for part := range strings.SplitSeq(m[1], "&&") {
+				judgeCommand(t, page, strings.Fields(part), known, targets)
+			}
 		}
 	}
 	t.Logf("blocks that are parsed and not run, by reason: %v", count)
@@ -55,7 +57,7 @@ func TestParsedOnly(t *testing.T) {
 var programs = []string{"apt", "dnf", "systemctl", "resolvectl", "docker", "fstrm_capture",
 	"groupadd", "useradd", "mkdir", "printf", "systemd-tmpfiles", "apt-get", "cp", "editor",
 	"dnstap-ldns", "echo", "tee", "journalctl", "grep", "install", "sed", "vault", "/usr/share/consul/mesh-redirect",
-	"curl", "rm", "ssh", "ssh-keygen", "sha256sum", "tar", "consul_*_amd64/install.sh"}
+	"curl", "export", "rm", "ssh", "ssh-keygen", "sha256sum", "tar", "consul_*_amd64/install.sh"}
 
 func judgeCommand(t *testing.T, at string, words []string, known map[string][]string, targets []string) {
 	t.Helper()
