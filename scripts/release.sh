@@ -16,20 +16,15 @@ export NATIVE VERSION LC_ALL=C CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath'
 
 work=$(mktemp -d "$build/release.XXXXXX")
 trap 'rm -rf "$work"' EXIT
-cyclonedx=$("$go" -C packaging tool -n cyclonedx-gomod)
-
-# libraries PROGRAM ARGUMENTS... writes the list of a program's libraries.
-libraries() {
-	GOARCH=$arch "$cyclonedx" app -json -licenses -assert-licenses -std -noserial -notimestamp \
-		-output "$work/packages/$1_${VERSION}_linux_$arch.cdx.json" "${@:2}"
-}
+"$go" -C packaging build -o "$work/sbom" ./sbom
 
 for arch in amd64 arm64; do
 	GOARCH=$arch make -s build discover kubernetes GO="$go" BUILD="$work/$arch"
 	ARCH=$arch scripts/packages.sh "$work/$arch/consul" "$work" >/dev/null
-	libraries consul -main cmd/consul .
-	libraries consul-discover cmd/consul-discover
-	libraries consul-kubernetes cmd/consul-kubernetes
+	for program in consul consul-discover consul-kubernetes; do
+		GOARCH=$arch env -C "cmd/$program" "$work/sbom" "$VERSION" "$work/$arch/$program" \
+			>"$work/packages/${program}_${VERSION}_linux_$arch.cdx.json"
+	done
 done
 (cd "$work/packages" && sha256sum consul* >SHA256SUMS)
 if [ -n "$key" ]; then

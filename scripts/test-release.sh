@@ -1,9 +1,9 @@
 #!/bin/bash
-# test-release.sh: builds the release of HEAD in two clones and compares them. It then checks the signature and the lists of
-# libraries, and has the arm64 binary open the data of all releases under qemu. It needs root and Debian.
+# test-release.sh: builds the release of HEAD in two clones and compares them. It then checks the signature,
+# and has the arm64 binary open the data of all releases under qemu. It needs root and Debian.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-(. scripts/debian.sh && debian qemu-user-static openssh-client jq bind9-dnsutils python3 iproute2)
+(. scripts/debian.sh && debian qemu-user-static openssh-client bind9-dnsutils python3 iproute2)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 ssh-keygen -q -t ed25519 -N '' -f "$work/key"
@@ -22,8 +22,6 @@ echo "two builds are equal"
 cd "$work/first/build/release"
 ssh-keygen -Y verify -f <(echo "consul $(<"$work/key.pub")") -I consul -n file -s SHA256SUMS.sig <SHA256SUMS
 sha256sum -c SHA256SUMS
-unlicensed=$(jq -r '.components[] | select(.licenses | not) | .name' ./*.cdx.json | sort -u)
-[ -z "$unlicensed" ] || { echo "these libraries have no licence in the lists: $unlicensed" >&2; exit 1; }
 
 tar -C "$work" -xzf consul_*_arm64.tar.gz
 PATH=/usr/bin:/bin DESTDIR=$work/root "$work"/consul_*_arm64/install.sh
