@@ -66,6 +66,7 @@ remove_files() {
 		if [ -d "$dir" ]; then find "$dir" -type d -empty -delete; fi
 	done
 	echo "kept: $config, $root/var/lib/consul, $root/var/lib/consul-identity and $root/var/lib/consul-snapshots"
+	if [ -e "$root/etc/consul.token" ]; then echo "this machine is still enrolled: revoke it, and delete $root/etc/consul.token"; fi
 }
 
 if [[ $# -gt 0 && $* != --remove ]]; then

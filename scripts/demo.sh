@@ -145,8 +145,8 @@ done
 
 cat <<TEXT
 Two datacenters run on this machine, after $SECONDS seconds:
-  dc1: $servers servers at 127.0.1.1 and on, a client at 127.0.1.100
-  dc2: $servers servers at 127.0.2.1 and on, a client at 127.0.2.100
+  dc1: servers at $(seq -s " " -f 127.0.1.%g "$servers"), a client at 127.0.1.100
+  dc2: servers at $(seq -s " " -f 127.0.2.%g "$servers"), a client at 127.0.2.100
 
 The client of dc1, asked for a service of dc2:
   dig +short @127.0.1.100 -p 8600 web.service.dc2.consul SRV
