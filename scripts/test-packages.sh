@@ -2,7 +2,7 @@
 # test-packages.sh BINARY BUILD: installs the package into a fresh Debian made by
 # debootstrap, runs the service there, upgrades, removes and purges. Root only. The
 # root is kept as BUILD/debian-*.tar for the next time; RPMs are looked into if rpm
-# is there.
+# is there. RUN picks tests.
 set -euo pipefail
 binary=$(realpath "$1") build=$(realpath "$2") go=${GO:-go}
 scripts=$(realpath "$(dirname "$0")")
@@ -41,5 +41,5 @@ fi
 cd "$scripts/../packaging"
 "$go" test -c -o "$work/packages.test" .
 unshare --net --mount --fork bash -c 'ip link set lo up && mount -t proc proc "$0/proc" && exec "$@"' "$work/root" \
-	"$work/packages.test" -test.v -root "$work/root" -boot "$work/boot" -upgrade "$work/upgrade" \
+	"$work/packages.test" -test.v -test.run "${RUN:-.}" -root "$work/root" -boot "$work/boot" -upgrade "$work/upgrade" \
 	-deb "$work"/1/packages/*.deb -newer "$work"/2/packages/*.deb -former "$work"/former/build/packages/consul_*.deb

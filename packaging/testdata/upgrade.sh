@@ -11,6 +11,7 @@ has_data() {
 	consul operator wait-healthy
 	[ "$(consul kv get app/color) $(ask web.service.consul) $(ask printer.corp.example)" = "green 10.0.0.7 10.0.0.40" ]
 }
+echo "127.0.0.1 localhost" >/etc/hosts # debootstrap writes none
 step booted
 dpkg -i /older.deb
 echo '# the operator was here' >>/etc/consul.d/agent.hcl
