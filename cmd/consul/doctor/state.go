@@ -274,7 +274,7 @@ func (p *checker) certificates(context.Context) {
 			continue
 		}
 		if left := end.Sub(p.now()); left < expiryNotice {
-			p.advise("certificates", "create a new one: consul tls cert create, replace the file and run: consul reload",
+			p.advise("certificates", "get a new one from its CA, as with consul tls cert create; replace the file and run: consul reload",
 				"the certificate of %s expires on %s, in %d days", d.name, end.UTC().Format(time.DateOnly), int(left.Hours()/24))
 		} else {
 			p.ok("certificates", "the certificate of %s is valid until %s", d.name, end.UTC().Format(time.DateOnly))

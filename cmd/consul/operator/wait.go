@@ -167,6 +167,8 @@ func missingServers(state *api.AutopilotState, members []*api.AgentMember, voter
 	}
 	for id, s := range state.Servers {
 		switch name := cmp.Or(s.Name, id); {
+		case s.Name == "": // autopilot lists such a server as left, also just after its start
+			missing = append(missing, fmt.Sprintf("the leader has not seen server %s in the gossip pool yet", id))
 		case s.NodeStatus != "alive":
 			missing = append(missing, fmt.Sprintf("server %s has the status %s", name, s.NodeStatus))
 		case !s.Healthy:

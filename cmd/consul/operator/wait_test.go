@@ -54,6 +54,7 @@ func TestObserve(t *testing.T) {
 		{"/v1/status/leader", "10.0.0.1:8300", "", "there is no leader"},
 		{state, `39,"Healthy":true`, `39,"Healthy":false`, "server n2 does not answer the leader or has not caught up"},
 		{state, `"alive"`, `"failed"`, "server n2 has the status failed"},
+		{state, `"Name":"n2"`, `"Name":""`, "the leader has not seen server i2 in the gossip pool yet"},
 		{state, `["i1","i2"]`, `["i1"]`, "server n2 has no vote yet; 1 of 2 expected servers vote"},
 		{state, states, `{}`, "the new leader has not checked the servers yet"},
 		{members, `"expect":"2"`, `"expect":"3"`, "2 of 3 expected servers vote"},
