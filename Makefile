@@ -68,7 +68,7 @@ demo: build ## run two datacenters on loopback until Ctrl-C, and ask a name acro
 packages: build discover kubernetes ## make a .deb, an .rpm and an archive for this machine in build/packages (VERSION)
 	GO=$(GO) scripts/packages.sh $(BINARY) $(BUILD)
 
-release: build ## make build/release: archives, packages and lists of libraries for amd64 and arm64, and checksums (SIGNING_KEY)
+release: build ## make the files of a release for amd64 and arm64 in build/release (SIGNING_KEY)
 	@GO=$(GO) scripts/release.sh $(BINARY) $(BUILD)
 
 test-release: ### build the release twice, compare the two, and run its arm64 binary under qemu (root)

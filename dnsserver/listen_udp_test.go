@@ -85,12 +85,12 @@ func TestTCPNotStarved(t *testing.T) {
 	for range most {
 		<-entered
 	}
+	for late := time.Now().Add(10 * time.Second); s.Stats().Dropped < 2*most && time.Now().Before(late); {
+		runtime.Gosched() // until all have been read; after the TCP query they would get its packed answer
+	}
 	c := &dns.Client{Net: "tcp", Timeout: 10 * time.Second}
 	if r, _, err := c.Exchange(question("web.service.consul.", dns.TypeA), addr); err != nil || len(r.Answer) != 1 {
 		t.Errorf("TCP: %v %v", r, err)
-	}
-	for late := time.Now().Add(10 * time.Second); s.Stats().Dropped < 2*most && time.Now().Before(late); {
-		runtime.Gosched() // until all have been read
 	}
 	close(gate)
 	in := make([]byte, 512)

@@ -153,7 +153,8 @@ func newRecursor(t testing.TB, w *network, change func(*Config), upstreams ...st
 	core, logs := observer.New(zap.InfoLevel)
 	w.logs = logs
 	logger := zap.New(zapcore.NewTee(core, zaptest.NewLogger(t, zaptest.Level(zap.InfoLevel)).Core()))
-	r, err := New(cfg, Deps{Logger: logger, Context: t.Context(), Dial: w.dial, InterfaceAddrs: interfaces})
+	enoughFiles := func(_, most int) int { return most }
+	r, err := New(cfg, Deps{Logger: logger, Context: t.Context(), Dial: w.dial, InterfaceAddrs: interfaces, FileShare: enoughFiles})
 	if err != nil {
 		t.Fatal(err)
 	}

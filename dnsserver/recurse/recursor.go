@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/dnsserver/udp"
+	"consul.internal/internal/connlimit"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/model/upstream"
@@ -35,6 +36,8 @@ type Deps struct {
 	RandomBool func() bool
 	// returns the addresses of this machine; optional, defaults to net.InterfaceAddrs
 	InterfaceAddrs func() ([]net.Addr, error)
+	// returns how many files the lookups may open; optional, defaults to connlimit.FileShare
+	FileShare func(parts, most int) int
 }
 
 // Recursor forwards queries to upstreams. It is safe for concurrent use.
@@ -108,6 +111,9 @@ func New(cfg Config, deps Deps) (*Recursor, error) {
 	if deps.RandomBool == nil {
 		deps.RandomBool = func() bool { return rand.Uint32()&1 == 0 }
 	}
+	if deps.FileShare == nil {
+		deps.FileShare = connlimit.FileShare
+	}
 	if deps.InterfaceAddrs == nil {
 		deps.InterfaceAddrs = net.InterfaceAddrs
 	}
@@ -140,7 +146,8 @@ func (r *Recursor) compile(cfg Config, old *settings) (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &settings{cfg: cfg, upstreams: r.remotes.setRecursors(cfg.Upstreams), trust: t, limits: cfg.Shares.limits(), epoch: old.epoch}, nil
+	limits := cfg.Shares.within(r.deps.FileShare(fileParts, cfg.Shares.Total))
+	return &settings{cfg: cfg, upstreams: r.remotes.setRecursors(cfg.Upstreams), trust: t, limits: limits, epoch: old.epoch}, nil
 }
 
 // Reload replaces the configuration, except for Limits. Queries in progress keep the old

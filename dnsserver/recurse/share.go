@@ -10,7 +10,6 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/net/publicsuffix"
 
-	"consul.internal/internal/connlimit"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 )
@@ -67,10 +66,8 @@ func (s *Shares) validate() error {
 // fileParts restricts lookups to 1/fileParts of the process's limit on open files.
 const fileParts = 4
 
-// limits returns the effective limits, indexed by shareKind. If the process's limit on open files is too low for s.Total, all
-// limits shrink in proportion.
-func (s *Shares) limits() [shareKinds]int { return s.within(connlimit.FileShare(fileParts, s.Total)) }
-
+// within returns the effective limits, indexed by shareKind. If the open files allow a total below s.Total, all limits shrink in
+// proportion.
 func (s *Shares) within(total int) [shareKinds]int {
 	limits := s.byKind()
 	for kind, n := range limits {
