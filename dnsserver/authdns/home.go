@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/netip"
 
+	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
@@ -81,8 +82,12 @@ func (h homeSource) Service(ctx context.Context, dc, name string) (*view.Service
 	dc = cmp.Or(dc, h.home)
 	svc, st, err := h.Source.Service(ctx, dc, name)
 	if err != nil && dc == h.home && !errors.Is(err, view.ErrWouldWait) {
-		if own, _, _ := h.Source.Service(ctx, "", name); own != nil && own.Rules != nil {
+		own, ownState, ownErr := h.Source.Service(ctx, "", name)
+		switch {
+		case own != nil && own.Rules != nil:
 			svc = &view.Service{Name: own.Name, Rules: own.Rules}
+		case ownErr != nil && errors.Is(err, fault.NotFound): // the home does not exist, but the name may have a failover
+			return nil, ownState, ownErr
 		}
 	}
 	return svc, st, err
