@@ -22,6 +22,8 @@ const (
 	quickRetry = time.Second
 	// quickPhase is how long quickRetry applies. The interval then doubles up to retry_interval.
 	quickPhase = 30 * time.Second
+	// eagerRetry and eagerPerMember limit the interval with Search.Eager. All members together then make at most 30 attempts a second.
+	eagerRetry, eagerPerMember = 2 * time.Second, time.Second / 30
 	// attemptTimeout bounds one attempt, so that a slow address does not hold up retries of the
 	// other addresses.
 	attemptTimeout = 15 * time.Second
@@ -65,6 +67,9 @@ type Search struct {
 	// Thorough makes the Joiner exchange state with a few more members after the first successful join; Pool.ExchangeWithOthers
 	// explains why.
 	Thorough bool
+	// Eager keeps the interval short for an agent that has lost its pool. A single server that has left knows no member when it
+	// returns, so the names of its client agents are stale until their next attempt.
+	Eager bool
 }
 
 // Joiner retries joining a pool until it succeeds, and starts over if no other member is alive.
@@ -279,6 +284,9 @@ func (j *Joiner) next() time.Duration {
 		j.pause *= 2
 	}
 	j.pause = min(j.pause, max(j.RetryInterval, quickRetry))
+	if j.Eager && j.found {
+		j.pause = min(j.pause, max(eagerRetry, time.Duration(j.pool.Size())*eagerPerMember))
+	}
 	return min(j.pause, j.RetryInterval)
 }
 

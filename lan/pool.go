@@ -44,7 +44,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 		},
 		gossip.Resolver{Port: port, Lookup: deps.Lookup, Expand: deps.Expand},
 		gossip.Search{
-			Kind: "LAN", Self: cfg.Identity.Name, Retry: cfg.Retry, Incomplete: p.noServers, Thorough: cfg.Identity.Server,
+			Kind: "LAN", Self: cfg.Identity.Name, Retry: cfg.Retry, Incomplete: p.noServers, Thorough: cfg.Identity.Server, Eager: true,
 		})
 	return p, err
 }

@@ -190,6 +190,23 @@ func TestFirstComesLast(t *testing.T) {
 	})
 }
 
+// TestOnlyServerReturnsLate checks that a client agent soon finds a server that has left, however long it was away.
+func TestOnlyServerReturnsLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		server, client := l.open(l.config(1, true)), l.open(l.config(2, false, "10.0.0.1"))
+		l.await(5*time.Second, "the join", allAlive(2, server, client))
+		if err := server.Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		closeAll(t, server)
+		time.Sleep(100 * time.Second)
+		server = l.open(l.config(1, true))
+		l.await(3*time.Second, "one pool", allAlive(2, server, client))
+		closeAll(t, server, client)
+	})
+}
+
 // TestAllMove checks that agents find the pool by names and files after all of them
 // have new addresses.
 func TestAllMove(t *testing.T) {
