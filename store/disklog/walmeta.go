@@ -149,6 +149,9 @@ func (p privateFS) OpenWriter(dir, name string) (types.WritableFile, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !p.readOnly { // the process may have been killed in Create, before the mode was set
+		_ = os.Chmod(filepath.Join(dir, name), durable.FileMode) // fails for another user's file, which must still open
+	}
 	return peekWriter{f, p.peek}, nil
 }
 
