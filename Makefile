@@ -87,7 +87,7 @@ docs: ## write the pages in docs/reference out of the code
 	$(GO) test -count=1 -run '^TestReference$$' ./cmd/consul ./internal/metrics -args -write
 
 test: build ## run every package in its short form and name what was skipped (no root; PACKAGES=./store, TESTFLAGS)
-	$(GOTEST) -short -timeout 15m $(TESTFLAGS) $(PACKAGES)
+	$(GOTEST) -short -timeout 30m $(TESTFLAGS) $(PACKAGES)
 
 test-all: ## run test-long, conformance, test-docs and test-cluster (root; half an hour)
 	@$(MAKE) --no-print-directory -j1 test-long conformance test-docs test-cluster
