@@ -170,7 +170,10 @@ func (n network) connects(from, to int, passes func(hub int) bool) bool {
 	if !n.Linked[a] && !n.Linked[b] || a == n.Hub || b == n.Hub || n.Forgotten[n.Hub] || n.Rebuilding[n.Hub] {
 		return false
 	}
-	return n.anyServer(n.Hub, func(h int) bool { return n.Machines[from].Calls.Has(h) && n.Machines[h].Calls.Has(to) && passes(h) })
+	return n.anyServer(n.Hub, func(h int) bool {
+		// A server that leaves is out of the WAN pool before it stops, and is then no relay (R3, docs/reference/cluster.md).
+		return !n.Machines[h].Departing && n.Machines[from].Calls.Has(h) && n.Machines[h].Calls.Has(to) && passes(h)
+	})
 }
 
 func (n network) reach(agent int, dc Datacenter) reach {

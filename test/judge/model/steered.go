@@ -58,7 +58,7 @@ func (s *scenarios) advance() bool {
 func (t *trial) steered() *Violation {
 	t.apply(Shares)
 	calm := t.calm()
-	if calm && t.Stale {
+	if calm && t.Stale && !t.mayLackNearest() {
 		return t.wrong(R3, "stale, although a current server can be reached", "")
 	}
 	var s scenarios
@@ -93,6 +93,13 @@ func (t *trial) steered() *Violation {
 // calm reports whether the agent must have the current state of all targets, and must count them.
 func (t *trial) calm() bool {
 	return !slices.ContainsFunc(t.targets, func(x *target) bool { return !x.settled || x.mayBeLost && !t.Name.Spelled })
+}
+
+// mayLackNearest reports whether the name fails over to the nearest datacenters while a new server may not know them all. The
+// answer then has the stale mark, as that for all datacenters has (R1, docs/concepts/outages.md).
+func (t *trial) mayLackNearest() bool {
+	nearest := func(k knowledge) bool { return slices.Contains(merge(k.own, k.defaults).failover, "nearest") }
+	return slices.ContainsFunc(t.options(t.targets[0]), nearest) && t.mayLackDatacenters()
 }
 
 // play returns the outcome of a scenario. It is impossible if it rests on a state that the answer rules out.
