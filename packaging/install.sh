@@ -54,7 +54,7 @@ prepare_machine() {
 		echo 'this machine has no systemd-sysusers, so create the user "consul" and its directory /var/lib/consul yourself'
 	fi
 	if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
-	echo 'installed; run "consul init" or "consul enroll", or start a local server with: systemctl enable --now consul'
+	echo 'installed; run "sudo consul init" or "sudo consul enroll", or start a local server with: sudo systemctl enable --now consul'
 }
 
 remove_files() {

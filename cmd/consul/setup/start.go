@@ -158,7 +158,7 @@ func (s *setup) sayNextSteps(id *trust.Identity) {
 	sudo := ""
 	if s.packaged {
 		sudo = "sudo "
-		s.Say("The web UI is at http://127.0.0.1:8500/ui/.")
+		s.Say("The web UI is at http://127.0.0.1:8500/ui/. Log in with the management token.")
 	}
 	s.Say(`The management token is in %s. Keep a copy in a safe place.
 
