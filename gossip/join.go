@@ -24,6 +24,9 @@ const (
 	quickPhase = 30 * time.Second
 	// eagerRetry and eagerPerMember limit the interval with Search.Eager. All members together then make at most 30 attempts a second.
 	eagerRetry, eagerPerMember = 2 * time.Second, time.Second / 30
+	// eagerPhase is how long Search.Eager applies to an agent that has not joined yet, and so does not know the pool's size. It covers
+	// the start of a whole site, whose servers may boot minutes after its other machines.
+	eagerPhase = 5 * time.Minute
 	// attemptTimeout bounds one attempt, so that a slow address does not hold up retries of the
 	// other addresses.
 	attemptTimeout = 15 * time.Second
@@ -284,7 +287,7 @@ func (j *Joiner) next() time.Duration {
 		j.pause *= 2
 	}
 	j.pause = min(j.pause, max(j.RetryInterval, quickRetry))
-	if j.Eager && j.found {
+	if j.Eager && (j.found || time.Since(j.began) < eagerPhase) {
 		j.pause = min(j.pause, max(eagerRetry, time.Duration(j.pool.Size())*eagerPerMember))
 	}
 	return min(j.pause, j.RetryInterval)

@@ -207,6 +207,18 @@ func TestOnlyServerReturnsLate(t *testing.T) {
 	})
 }
 
+// TestServerBootsLate checks that a client agent soon finds a server that starts minutes after it.
+func TestServerBootsLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		client := l.open(l.config(2, false, "10.0.0.1"))
+		time.Sleep(190 * time.Second)
+		server := l.open(l.config(1, true))
+		l.await(3*time.Second, "one pool", allAlive(2, server, client))
+		closeAll(t, server, client)
+	})
+}
+
 // TestAllMove checks that agents find the pool by names and files after all of them
 // have new addresses.
 func TestAllMove(t *testing.T) {
