@@ -120,9 +120,13 @@ func TestInitEnrollAndRestore(t *testing.T) {
 	late.setUp("init -restore="+archive, "", 0, "the server late of datacenter fra")
 	late.restart()
 	client.await("kept", "kv get", "a")
-	if list := late.await("late", "machines"); strings.Contains(list, "first") {
-		t.Errorf("the lost server is not revoked:\n%s", list)
-	}
+	// The leader records the new server and removes the lost one in separate raft entries.
+	harness.Eventually(t, "the revocation of the lost server", func(context.Context) error {
+		if list := late.await("late", "machines"); strings.Contains(list, "first") {
+			return fmt.Errorf("it is still listed:\n%s", list)
+		}
+		return nil
+	})
 }
 
 func TestEnrollExistingCluster(t *testing.T) {
