@@ -93,7 +93,13 @@ func (s *summary) endTest(e event, output []string) {
 		s.passed++
 	case "fail":
 		fmt.Fprint(s.out, strings.Join(output, ""))
-		s.failed = append(s.failed, fmt.Sprintf("failed: %s %s", e.Package, e.Test))
+		line := fmt.Sprintf("failed: %s %s", e.Package, e.Test)
+		// A CI service may keep only the end of the output, so the first messages are repeated there.
+		messages := slices.DeleteFunc(output, func(line string) bool { return !position.MatchString(line) })
+		for _, message := range messages[:min(len(messages), 3)] {
+			line += fmt.Sprintf("\n    %.300s", strings.TrimSpace(message))
+		}
+		s.failed = append(s.failed, line)
 	case "skip":
 		reason := "no reason given"
 		for _, line := range output { // the reason is the last message

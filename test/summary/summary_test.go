@@ -33,7 +33,7 @@ func TestSummarize(t *testing.T) {
 		"--- UNFINISHED: TestHangs\npanic: test timed out\nFAIL\tc\t60s\n" +
 		"d.go:1: undefined: x\n" +
 		"skipped: a TestRoot: cannot run: needs root\n" +
-		"failed: b TestBad\nfailed: c\n" +
+		"failed: b TestBad\n    b_test.go:5: got 1, want 2\nfailed: c\n" +
 		"1 passed, 2 failed, 1 skipped\n"
 	var got strings.Builder
 	if err := summarize(strings.NewReader(events), &got, io.Discard); err != nil || got.String() != want {
