@@ -57,7 +57,7 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 	}
 	asOf := arrived.Add(-max(0, e.LeaderAge))
 	if e.Heartbeat {
-		m.judge.noteHeartbeat(m.upstream.confirms(session, e.Position), asOf)
+		m.noteHeartbeat(session, e.Position, asOf)
 		m.handleHeartbeat(session, e.Position, e.LeaderAge, asOf)
 		if m.connector.doubts(session) {
 			notify.Signal(session.doubt)
@@ -160,9 +160,18 @@ func (m *Mirror) noteReply(session *serverSession, e *entry, refused bool) {
 	session.serves, m.unserved = true, nil
 	m.full.plan(0)
 	if b := session.beat.Load(); b != nil {
-		m.judge.noteHeartbeat(m.upstream.confirms(session, b.position), b.asOf)
+		m.noteHeartbeat(session, b.position, b.asOf)
 		m.relayHeartbeat(true)
 	}
+}
+
+// noteHeartbeat records whether a heartbeat proves that the names were current at asOf.
+func (m *Mirror) noteHeartbeat(session *serverSession, t Position, asOf time.Time) {
+	confirms := m.upstream.confirms(session, t)
+	if confirms {
+		m.upstream.confirmed = asOf
+	}
+	m.judge.noteHeartbeat(confirms, asOf)
 }
 
 // handleHeartbeat records a heartbeat. A heartbeat with a zero Position proves only that the server

@@ -45,6 +45,13 @@ func (m *Mirror) Status() MirrorStatus {
 	if last := m.last.Load(); last != nil && m.upstream.behind() { // the session's heartbeats confirm none of the names
 		fresh = m.stateAt(last, time.Now())
 	}
+	// A server that cannot check the token sends heartbeats, but no names.
+	if age := m.deps.Clock.Since(m.upstream.confirmed); !m.upstream.serving() && age > m.cfg.StaleAfter {
+		fresh.Stale = true
+		if !m.upstream.confirmed.IsZero() {
+			fresh.Age = max(fresh.Age, age)
+		}
+	}
 	m.mu.Unlock()
 	st := MirrorStatus{State: m.judged(fresh, nil), Heard: fresh != State{Stale: true}, Refused: refused, Behind: behind}
 	st.InvalidToken, st.Unshared = invalid, unshared

@@ -187,3 +187,28 @@ func TestRefusalOfRelayIsNotPassedOn(t *testing.T) {
 		}
 	})
 }
+
+// A server that has restarted while the primary datacenter is away sends heartbeats, but cannot check the token.
+func TestStatusOfServerThatServesNothing(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newServer()
+		s.apply(5, set("a", "w", "web", ""))
+		net := newNetwork(s)
+		var mute atomic.Bool
+		net.edit = func(e *view.Event) bool { return e.Heartbeat || !mute.Load() }
+		m := newMirror(t, net)
+		want(t, "at first", say(m, t, "web"), "web: a/w")
+		mute.Store(true)
+		net.replace(s)
+		time.Sleep(10 * time.Second)
+		want(t, "with heartbeats only", say(m, t, "web"), "web: a/w stale")
+		if st := m.Status(); !st.Stale || st.Age < 10*time.Second {
+			t.Errorf("with heartbeats only: %+v", st)
+		}
+		mute.Store(false)
+		net.replace(s)
+		if st := m.Status(); st.Stale {
+			t.Errorf("afterwards: %+v", st)
+		}
+	})
+}

@@ -49,6 +49,8 @@ type upstream struct {
 	// awaited is set to floor when a server fails to reach that position even though it has a leader. It is cleared once any server
 	// reaches the position.
 	awaited Position
+	// confirmed is the time of the last heartbeat for which confirms was true.
+	confirmed time.Time
 }
 
 func newUpstream(secret string) upstream {
