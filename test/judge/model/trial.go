@@ -184,8 +184,9 @@ func (t *trial) kept(x *target) (time.Duration, bool) {
 		return shown, ok
 	}
 	for _, at := range slices.Backward(t.memory.history[x.Target]) {
-		if started := t.self.starts.at(t.Done).from; started > at && x.history.some(at, started, empty) {
-			break // an empty result removes the saved one, and is not saved itself (docs/reference/queries.md)
+		started := t.self.starts.at(t.Done).from
+		if started > at && (x.history.some(at, started, empty) || !holds(t.self.accepted, true, at, started)) {
+			break // an empty result or a refusal removes the saved one, and is not saved itself (docs/reference/queries.md)
 		}
 		crashes := func(sp span[bool]) bool { return sp.value && sp.from >= at }
 		if !slices.ContainsFunc(t.self.crashed.between(at, min(at+saveLimit, t.Asked)), crashes) {
