@@ -8,9 +8,13 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
+	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/server/leader"
+	"consul.internal/store"
 	"consul.internal/test/servertest"
 	"consul.internal/test/stubs"
+	"github.com/hashicorp/raft"
 	"go.uber.org/zap/zaptest"
 )
 
@@ -82,6 +86,26 @@ func TestWithoutLeader(t *testing.T) {
 	out, err := rpc.Call(t.Context(), s, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale}})
 	if err != nil || out.KnownLeader || out.Index != 1 {
 		t.Errorf("stale read: %+v, %v", out, err)
+	}
+}
+
+// A server whose log awaits a repair runs without raft. Agents that gossip does not connect with it must still find it.
+func TestIdentityWithoutRaft(t *testing.T) {
+	cfg, log := store.DefaultConfig(), zaptest.NewLogger(t)
+	cfg.NodeID = servertest.NodeID
+	_, transport := raft.NewInmemTransport("")
+	unopened, err := store.New(cfg, stubs.Store(cfg, store.Deps{Logger: log, Transport: transport}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := server.New(backend.Config{Datacenter: "dc1"}, servertest.Deps(unopened, log))
+	for id, want := range map[string]bool{servertest.NodeID: true, "another": false} {
+		if out, err := rpc.Call(t.Context(), s, rpc.RaftStats, &rpc.RaftStatsRequest{ID: id}); err != nil || out.HasID != want {
+			t.Errorf("asked for %s: %+v, %v", id, out, err)
+		}
+	}
+	if _, err := rpc.Call(t.Context(), s, rpc.RaftStats, &rpc.RaftStatsRequest{}); !errors.Is(err, fault.NoLeader) {
+		t.Errorf("asked for its log position: %v", err)
 	}
 }
 

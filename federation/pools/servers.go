@@ -63,10 +63,10 @@ func (p *Pools) remoteServers() (out []federation.Server) {
 }
 
 // answers reports whether sv itself, rather than another server at its address, responds on the server port. If sv advertises a
-// raft cluster, the answer must name the same cluster.
+// raft cluster, the answer must not name another one. A server that has lost its log names none.
 func (p *Pools) answers(ctx context.Context, sv lan.Server, inUse bool) bool {
 	cluster, ok := p.router.Identify(ctx, toRoute(sv), inUse)
-	return ok && (sv.Cluster == "" || sv.Cluster == cluster)
+	return ok && (sv.Cluster == "" || cluster == "" || sv.Cluster == cluster)
 }
 
 // Servers returns the known servers of the datacenter by node ID, in any status. The map must not be modified.

@@ -22,6 +22,9 @@ import (
 	"go.uber.org/zap/zaptest"
 )
 
+// NodeID is the node ID of each server that this package opens.
+const NodeID = "aaaaaaaa-1111-1111-1111-111111111111"
+
 // Open returns a server with a store in memory. With bootstrap = false it never has a leader.
 func Open(t *testing.T, bootstrap bool, hold time.Duration) (*server.Server, *store.Store) {
 	t.Helper()
@@ -44,7 +47,7 @@ func OpenDeps(t *testing.T, bootstrap bool, hold time.Duration, change func(*ser
 func OpenAs(t *testing.T, bootstrap bool, hold time.Duration, change func(*backend.Config, *server.Deps)) (*server.Server, *store.Store) {
 	t.Helper()
 	cfg := store.DefaultConfig()
-	cfg.NodeID, cfg.Bootstrap = "aaaaaaaa-1111-1111-1111-111111111111", bootstrap
+	cfg.NodeID, cfg.Bootstrap = NodeID, bootstrap
 	addr, tr := raft.NewInmemTransport("127.0.0.1:8300")
 	tr.Connect(addr, tr)
 	log := zaptest.NewLogger(t)
@@ -114,7 +117,7 @@ func BesideOldServer(t *testing.T, as backend.Config, deps server.Deps) (s *serv
 func BesideServerOf(t *testing.T, level capability.Level, as backend.Config, deps server.Deps) (s *server.Server, st *store.Store, upgrade func()) {
 	t.Helper()
 	cfg := store.DefaultConfig()
-	cfg.NodeID, cfg.Bootstrap = "aaaaaaaa-1111-1111-1111-111111111111", true
+	cfg.NodeID, cfg.Bootstrap = NodeID, true
 	addr, wire := raft.NewInmemTransport("127.0.0.1:8300")
 	wire.Connect(addr, wire)
 	var old atomic.Bool
