@@ -125,6 +125,10 @@ func (t *trial) play(s *scenarios) (out outcome, used []Rule, possible bool) {
 		}
 		at := len(d.nearest)
 		if slices.Contains(d.failover, "nearest") { // any order is possible
+			// A datacenter that leaves is out of the list before its names are dropped, so a leg may still name it.
+			if slices.ContainsFunc(t.targets, func(x *target) bool { return x.DC == dc && x.forgotten }) && s.choose(2) == 1 {
+				continue
+			}
 			at -= s.choose(len(d.nearest))
 		}
 		d.nearest = slices.Insert(d.nearest, at, dc)

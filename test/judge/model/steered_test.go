@@ -76,6 +76,19 @@ func TestSteered(t *testing.T) {
 	machine := func(change func(*Machine)) func(*story) {
 		return func(s *story) { change(&s.Scenes[len(s.Scenes)-1].Machines[client]) }
 	}
+	spilling := func(s *story) {
+		s.steers(1, dc1, "a+ a+ a-", &Policy{
+			SpillBelow: new(70), Failover: &[]string{"nearest"}, Split: []Leg{{Weight: 25}, {Weight: 10, Datacenter: "dc2"}},
+		})
+		s.steers(1, dc2, "a+ a-", nil)
+		s.steers(1, dc3, "", nil)
+	}
+	dc2Leaves := func(s *story) {
+		s.cut(59.8)
+		scene := &s.Scenes[len(s.Scenes)-1]
+		scene.Forgotten[dc2], scene.MayReturn[dc2] = true, true
+	}
+	const nothingSpillsToDC2 = "11=65535 12=65535 21=34192"
 	type steps = []func(*story)
 	for _, c := range []struct {
 		story        string
@@ -102,6 +115,8 @@ func TestSteered(t *testing.T) {
 		{"Split", web, steps{is("a+", split)}, "11|21|11=65535 21=7282", "31|11 21|11=65535 21=65535"},
 		{"Split with an empty leg", web, steps{is("a-", split)}, "21", "|31"},
 		{"Split with a lost leg", web, steps{is("a+", split), cut(30, s2)}, "11", "21 stale|SERVFAIL"},
+		{"Split that spills", web, steps{spilling}, "11=65535 12=65535 21=39489", nothingSpillsToDC2},
+		{"Split that spills while a datacenter leaves", web, steps{spilling, dc2Leaves}, nothingSpillsToDC2, "11=65535 12=65535 21=65535"},
 		{"a leg without weight", web, steps{is("a-", split), later(1, dc2, "", nil)}, "31", ""},
 		{"Split with a datacenter in the name", spelled, steps{is("a+", split)}, "11", "21"},
 		{"Failover", web, steps{is("a-", standby)}, "21", "31||SERVFAIL"},
