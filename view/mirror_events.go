@@ -51,7 +51,9 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 	if m.upstream.held != nil {
 		return nil, m.handleHeld(e)
 	}
-	m.noteHistory(e.Position)
+	if e.Full == nil || e.Full.State == FullCurrent { // a relay's outdated full copy may still be that of a former cluster
+		m.noteHistory(e.Position)
+	}
 	if e.Position != (Position{}) && !e.Position.before(m.upstream.awaited) {
 		m.upstream.awaited = Position{}
 	}

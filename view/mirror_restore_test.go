@@ -158,3 +158,22 @@ func TestHeartbeatOfAnotherCluster(t *testing.T) {
 		want(t, "afterwards", say(m, t, "web"), "web: a/w stale")
 	})
 }
+
+// A relay whose full copy is still that of the lost cluster must not restart the time for which its subscribers keep names.
+func TestRestoreBehindRelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lost, next := newServer(), emptyCluster()
+		lost.apply(50, set("a", "w", "web", ""), set("a", "g", "gone", ""))
+		next.restore(9, set("x", "w", "web", ""))
+		net := newNetwork(lost)
+		hub := newMirror(t, net, remote, asServer())
+		branch := newMirror(t, throughHub{view.NewRelay(hub, view.DefaultFeedConfig())}, remote, asServer())
+		time.Sleep(2 * time.Second)
+		want(t, "at first", say(branch, t, "gone"), "gone: a/g")
+		net.count(func() { net.lag = 100 * time.Millisecond })
+		net.replace(next)
+		want(t, "its agent may still register it", say(branch, t, "gone"), "gone: a/g stale")
+		time.Sleep(9 * time.Second)
+		want(t, "neither restored nor registered", say(branch, t, "gone"), "absent")
+	})
+}
