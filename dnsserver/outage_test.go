@@ -271,7 +271,9 @@ func TestFastWithoutServers(t *testing.T) {
 		}
 		f.wantCourse("nosuch.service.consul.", time.Second, "SERVFAIL")
 		f.all["dc1"].reach(true)
-		f.wantCourse(name, 3*time.Second, addresses+" stale, "+addresses)
+		if got := f.watch(name, 3*time.Second); strings.TrimPrefix(got, addresses+" stale, ") != addresses { // it may reconnect before the first query
+			t.Errorf("after the outage: got the answers %q", got)
+		}
 	})
 }
 
