@@ -126,3 +126,19 @@ func TestBranchMovesToAnotherHub(t *testing.T) {
 		f.wantWeb("ams1", "shop1", "shop")
 	})
 }
+
+func TestLeaderGetsNewsThatOnlyFollowersHear(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.enrol("ams1", trust.NewDatacenter, "ams")
+		f.enrol("ams2", trust.Server, "ams")
+		f.enrol("ams3", trust.Server, "ams")
+		f.net.Cut(f.nodes["fra1"].ip, f.nodes["ams1"].ip)
+		f.must("fra1", "PUT /v1/enrolment/replace-root", "")
+		f.eventually("the new root at the leader", func() error {
+			if f.identity("ams1").Ledger.RootID() != f.identity("fra1").Ledger.RootID() {
+				return errors.New("it has the former one")
+			}
+			return nil
+		})
+	})
+}

@@ -83,6 +83,7 @@ func (d *Daemon) openKeeper(life context.Context) {
 	}
 	if d.srv != nil {
 		deps.Hubs, deps.DialHub, deps.LacksToken = d.settings.Federation.Link, d.paths.Links().DialHub, d.srv.Enrolment.LacksToken
+		deps.AheadOfLeader = d.srv.Enrolment.AheadOfLeader
 		d.wg.Go(func() { d.srv.Enrolment.Run(life) })
 		d.wg.Go(func() { d.srv.Enrolment.BorrowDNSToken(life, d.tokens.Substitute) })
 	}

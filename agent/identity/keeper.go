@@ -37,7 +37,9 @@ type Deps struct {
 	Primary   func() string
 	// LacksToken reports whether this server's state lacks one of the tokens.
 	LacksToken func(accessors trust.Tokens) bool
-	Audit      *audit.Log // nil without audit.enabled
+	// AheadOfLeader reports whether the ledger has news of other sites that raft lacks.
+	AheadOfLeader func() bool
+	Audit         *audit.Log // nil without audit.enabled
 }
 
 // Keeper holds the identity of a running agent.

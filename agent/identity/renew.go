@@ -36,7 +36,7 @@ const (
 )
 
 // runServer keeps up with each site outside branches, or in a branch with the hub. The servers of one site get their news
-// through raft, so they make exchanges with each other only while they have no leader.
+// through raft, so they make exchanges with each other only while they have no leader, or know more than it.
 func (k *Keeper) runServer(ctx context.Context) {
 	self := k.State().Self
 	own, running := self.Site.Datacenter, map[trust.Site]context.CancelFunc{}
@@ -77,6 +77,9 @@ func (k *Keeper) keepOwnSite(ctx context.Context) {
 			_, _, _ = k.exchange(ctx, self.Site.Datacenter) // exchange logs the error
 		} else if k.deps.HasLeader() {
 			k.noteExchange(self.Site.Datacenter, nil)
+			if k.deps.AheadOfLeader() { // a site that only dials out tells its news to one server, and the leader cannot ask it
+				_, _, _ = k.exchange(ctx, self.Site.Datacenter) // the next round tries another peer
+			}
 			if k.deps.LacksToken(self.Accessors) {
 				k.admitSelf(ctx, self.Site.Datacenter)
 			}

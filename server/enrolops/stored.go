@@ -70,17 +70,33 @@ func (s *Ops) records(ws memdb.WatchSet) []*generic.Object {
 	return append(active, revoked...)
 }
 
+func kindOf(m *trust.Machine) string {
+	if m.Revoked.IsZero() {
+		return trust.KindMachines
+	}
+	return trust.KindRevoked
+}
+
+// AheadOfLeader reports whether this server is a follower that has news of other sites which raft lacks.
+func (s *Ops) AheadOfLeader() bool {
+	stored, ours := s.storedLedger(nil)
+	if !ours || s.Store.IsLeader() {
+		return false
+	}
+	l := s.keeper.State().Ledger
+	for _, m := range l.Servers {
+		if _, o := s.Store.State().Object(nil, kindOf(m), m.ID()); o == nil {
+			return true
+		}
+	}
+	return len(stored.Roots) < len(l.Roots) || len(stored.RevokedSites) < len(l.RevokedSites) || stored.WAN.Generation < l.WAN.Generation
+}
+
 // commit merges more into the copy in raft, and then into the ledger. It also writes whatever else raft lacks, as after a restore.
 // The caller holds the lock.
 func (s *Ops) commit(ctx context.Context, more *trust.Ledger) error {
 	id := s.keeper.State()
 	l := id.Ledger.Merge(more)
-	kindOf := func(m *trust.Machine) string {
-		if m.Revoked.IsZero() {
-			return trust.KindMachines
-		}
-		return trust.KindRevoked
-	}
 	for m := range l.Machines() {
 		if _, o := s.Store.State().Object(nil, kindOf(m), m.ID()); o != nil {
 			continue
