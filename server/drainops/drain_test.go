@@ -77,6 +77,7 @@ func TestDrainEndsOrIsCancelled(t *testing.T) {
 		if d := servertest.Do(t, s, rpc.DrainCancel, &rpc.DrainCancelRequest{ID: long.ID}).Drain; d != nil || st.State().Index() != index {
 			t.Errorf("cancelled %+v again, or wrote to the log", d)
 		}
+		synctest.Wait() // EndDrains logs after its write
 		for message, n := range map[string]int{"a drain has started": 2, "a drain has ended": 1, "a drain was cancelled": 1} {
 			if got := logs.FilterMessage(message).Len(); got != n {
 				t.Errorf("%q was logged %d times, want %d", message, got, n)
