@@ -23,6 +23,8 @@ var (
 	progress = regexp.MustCompile(`^(=== (RUN|PAUSE|CONT|NAME|ATTR) |\s*--- SKIP|PASS\n|\?.*\[no test files\])`)
 	// position matches the file and line in front of a logged message.
 	position = regexp.MustCompile(`^\s*\S+\.go:\d+: `)
+	// logLine matches what a component logs through zaptest.
+	logLine = regexp.MustCompile(`^\s*logger\.go:\d+: `)
 )
 
 // summary collects the results of one run of go test.
@@ -95,7 +97,7 @@ func (s *summary) endTest(e event, output []string) {
 		fmt.Fprint(s.out, strings.Join(output, ""))
 		line := fmt.Sprintf("failed: %s %s", e.Package, e.Test)
 		// A CI service may keep only the end of the output, so the first messages are repeated there.
-		messages := slices.DeleteFunc(output, func(line string) bool { return !position.MatchString(line) })
+		messages := slices.DeleteFunc(output, func(line string) bool { return !position.MatchString(line) || logLine.MatchString(line) })
 		for _, message := range messages[:min(len(messages), 3)] {
 			line += fmt.Sprintf("\n    %.300s", strings.TrimSpace(message))
 		}

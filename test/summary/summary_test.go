@@ -17,6 +17,7 @@ func TestSummarize(t *testing.T) {
 {"Action":"output","Package":"a","Output":"PASS\n"}
 {"Action":"output","Package":"a","Output":"ok  \ta\t0.1s\n"}
 {"Action":"pass","Package":"a"}
+{"Action":"output","Package":"b","Test":"TestBad","Output":"    logger.go:146: started\n"}
 {"Action":"output","Package":"b","Test":"TestBad","Output":"    b_test.go:5: got 1, want 2\n"}
 {"Action":"fail","Package":"b","Test":"TestBad"}
 {"Action":"output","Package":"b","Output":"FAIL\tb\t0.2s\n"}
@@ -29,7 +30,7 @@ func TestSummarize(t *testing.T) {
 {"Action":"skip","Package":"e"}
 `
 	const want = "ok  \ta\t0.1s\n" +
-		"    b_test.go:5: got 1, want 2\nFAIL\tb\t0.2s\n" +
+		"    logger.go:146: started\n    b_test.go:5: got 1, want 2\nFAIL\tb\t0.2s\n" +
 		"--- UNFINISHED: TestHangs\npanic: test timed out\nFAIL\tc\t60s\n" +
 		"d.go:1: undefined: x\n" +
 		"skipped: a TestRoot: cannot run: needs root\n" +
