@@ -243,3 +243,24 @@ func TestWANEventText(t *testing.T) {
 		t.Error("the text of the log line has changed, which users search for")
 	}
 }
+
+// answeringRouter reaches every server, and each names the same raft cluster.
+type answeringRouter struct {
+	fakeRouter
+	cluster string
+}
+
+func (r *answeringRouter) Identify(context.Context, federation.Server, bool) (string, bool) {
+	return r.cluster, true
+}
+
+func TestServerAnswersUnlessItNamesAnotherCluster(t *testing.T) {
+	var server lan.Server
+	server.Cluster = "ours"
+	for named, want := range map[string]bool{"ours": true, "": true, "other": false} {
+		p := &Pools{router: &answeringRouter{cluster: named}}
+		if got := p.answers(t.Context(), server, true); got != want {
+			t.Errorf("a server that names the cluster %q answers: %t, want %t", named, got, want)
+		}
+	}
+}
