@@ -37,7 +37,8 @@ func (w *world) stateChecker(ctx context.Context, m *machine) func() {
 		stale := status.State == readiness.Ready && dig(agent, &answer) == nil && answer.Stale
 		w.mu.Lock()
 		runs := m.agent == agent && !m.frozen && !m.departing && ctx.Err() == nil
-		stale = stale && !w.rebuilding[m.DC] // the names of a former cluster do not count (docs/reference/cluster.md)
+		// A client agent keeps the names of a former cluster, which do not count (docs/reference/cluster.md).
+		stale = stale && (m.Server || !w.rebuilding[m.DC])
 		w.mu.Unlock()
 		if runs && (status.State == readiness.Down || stale && suspect) {
 			text := fmt.Sprintf("at %s %s is %s (%s); stale answers: %t\n", model.Clock(w.now()), m.Name, status.State, status.Reason, stale)
