@@ -56,6 +56,46 @@ func TestClientOfCutOffServerGetsNewKey(t *testing.T) {
 	})
 }
 
+// enrolCutOff adds the client agent c, which then reaches fra1 only by gossip. It returns their gossip key.
+func (f *fleet) enrolCutOff() string {
+	f.enrol("c", trust.Client, "fra")
+	f.wantWeb("fra1", "c", "fra")
+	f.net.CutPort(f.nodes["c"].ip, f.nodes["fra1"].ip, 8300)
+	return f.identity("c").Ledger.LAN.Keys[0]
+}
+
+func TestNewKeyWaitsForLiveMember(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		former := f.enrolCutOff()
+		f.must("fra1", "PUT /v1/enrolment/replace-root", "{}")
+		time.Sleep(25 * time.Second)
+		if addrs, err := f.resolve("fra1", "web.service.consul."); !slices.Contains(addrs, f.nodes["c"].ip) {
+			f.t.Fatalf("the live client agent is not among %v: %v", addrs, err)
+		}
+		f.eventually("the end of the wait", func() error {
+			if slices.Contains(f.identity("fra1").Ledger.LAN.Keys, former) {
+				return errors.New("the server has the former key")
+			}
+			return nil
+		})
+		f.wantAddress("fra1", "web.service.consul.", "c", false)
+		f.net.HealAll()
+		f.wantWeb("fra1", "c", "fra")
+	})
+}
+
+func TestKeyringDoesNotCutOffLiveMember(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		const key = `{"Key": "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="}`
+		f.enrolCutOff()
+		f.must("fra1", "POST /v1/operator/keyring", key)
+		_, err := f.request("fra1", f.root, "PUT /v1/operator/keyring", key)
+		f.wantRefusal(err, "member c has not fetched")
+		f.net.HealAll()
+		f.must("fra1", "PUT /v1/operator/keyring", key)
+	})
+}
+
 func TestNewSiteTakesRevokedName(t *testing.T) {
 	for _, role := range []trust.Role{trust.NewDatacenter, trust.NewBranch} {
 		t.Run(string(role), func(t *testing.T) {

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"bytes"
 	"context"
 	"math/rand/v2"
 	"net/netip"
@@ -18,6 +19,7 @@ const (
 	msgResult = 0xE2 // Node has answered the probe Seq
 	msgAsk    = 0xE3 // request to send From a msgResult with Seq, if Deps.Unsynced returns true
 	msgSync   = 0xE4 // request to call Deps.Sync
+	msgKeys   = 0xE5 // request to send From a msgResult with Seq, if Keys is not the digest of the ManagedKeys
 )
 
 const (
@@ -64,6 +66,7 @@ type prober struct {
 	receivesReports bool // whether this member receives reports
 	unsynced        func() bool
 	resync          func()
+	keys            *ManagedKeys // nil unless the agent is enrolled
 	run             func(func()) bool
 	ping            func(name string, at netip.AddrPort) (time.Duration, error)
 	send            func(to peer, msg []byte) error
@@ -72,13 +75,13 @@ type prober struct {
 	helping  chan struct{}
 
 	mu      sync.Mutex
-	waiting map[uint64]func() // by sequence number; called when a helper's probe is answered
+	waiting map[uint64]func(from string) // by sequence number; called for each msgResult
 }
 
 func newProber(cfg Config, g *memberFilter, deps Deps) *prober {
 	return &prober{
-		name: cfg.Name, filter: g, network: deps.Network, log: deps.Logger, unsynced: deps.Unsynced, resync: deps.Sync,
-		suspects: make(chan string, maxSuspects), helping: make(chan struct{}, maxHelping), waiting: map[uint64]func(){},
+		name: cfg.Name, filter: g, network: deps.Network, log: deps.Logger, unsynced: deps.Unsynced, resync: deps.Sync, keys: cfg.Encryption.Managed,
+		suspects: make(chan string, maxSuspects), helping: make(chan struct{}, maxHelping), waiting: map[uint64]func(string){},
 	}
 }
 
@@ -241,15 +244,20 @@ func (p *prober) connect(ctx context.Context, at netip.AddrPort, answered chan<-
 // await registers a new sequence number for indirect probes. Until forget is called, a helper's
 // result with that number is signaled on the channel.
 func (p *prober) await(answered chan<- time.Duration) (seq uint64, forget func()) {
-	seq = rand.Uint64() // hard to guess, so that others cannot forge a result
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.waiting[seq] = func() {
+	return p.onResult(func(string) {
 		select {
 		case answered <- 0:
 		default:
 		}
-	}
+	})
+}
+
+// onResult registers a new sequence number, and calls report for each result with it until forget is called. report must not block.
+func (p *prober) onResult(report func(from string)) (seq uint64, forget func()) {
+	seq = rand.Uint64() // hard to guess, so that others cannot forge a result
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.waiting[seq] = report
 	return seq, func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -261,6 +269,7 @@ type probeMessage struct {
 	Node string
 	From string
 	Seq  uint64
+	Keys []byte `codec:",omitempty"`
 }
 
 func (p *prober) sendMessage(to peer, kind byte, m probeMessage) {
@@ -324,12 +333,16 @@ func (p *prober) receive(buf []byte) {
 		if _, member := p.filter.where(m.From); member && p.resync != nil {
 			p.resync()
 		}
+	case msgKeys:
+		if back, member := p.filter.where(m.From); member && p.keys != nil && !bytes.Equal(m.Keys, p.keys.digest()) {
+			p.sendMessage(peer{m.From, back}, msgResult, probeMessage{From: p.name, Seq: m.Seq})
+		}
 	case msgResult:
 		p.mu.Lock()
 		report := p.waiting[m.Seq]
 		p.mu.Unlock()
 		if report != nil {
-			report()
+			report(m.From)
 		}
 	}
 }

@@ -5,10 +5,13 @@ import (
 	"slices"
 	"time"
 
+	"go.uber.org/zap"
+
 	"consul.internal/agent/identity"
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/catalog"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
@@ -19,6 +22,10 @@ const maxKeys = 8
 
 // refusalTime is how long a revoked server may need to miss its leader, and to ask its peers why.
 const refusalTime = 20 * time.Second
+
+// maxKeyWait is how long a step of a rotation waits for a live member that has missed the previous step. The wait must end, because
+// a revoked machine can use the old key meanwhile, also to answer in the name of another member.
+const maxKeyWait = 30 * time.Second
 
 // spreadTime is how long the members of a pool get to fetch a change of its keys. A member that misses it fetches the keys
 // when it loses its servers.
@@ -36,6 +43,34 @@ func (s *Ops) spreadTime(wan bool) time.Duration {
 	return 2*time.Second + time.Duration(len(s.pools.Members(false)))*2*time.Millisecond
 }
 
+// lagging returns a live member of the LAN pool that has not fetched the present keys, or "". Revoked machines do not count.
+func (s *Ops) lagging(ctx context.Context, id *identity.State) string {
+	enrolled := map[string]bool{}
+	for m := range id.Ledger.Machines() {
+		if m.Site == id.Self.Site && m.Revoked.IsZero() {
+			enrolled[catalog.Fold(m.Name)] = true
+		}
+	}
+	var names []string
+	for _, m := range s.pools.Members(false) {
+		if gossip.Status(m.Status) == gossip.StatusAlive && enrolled[catalog.Fold(m.Name)] {
+			names = append(names, m.Name)
+		}
+	}
+	return s.pools.FindOtherKeys(ctx, names)
+}
+
+// awaitsMember reports whether the next step of the LAN pool's rotation must wait, because it would cut off a live member.
+func (s *Ops) awaitsMember(ctx context.Context, id *identity.State, waited time.Duration) bool {
+	name := s.lagging(ctx, id)
+	if name == "" || waited < maxKeyWait {
+		return name != ""
+	}
+	s.Log.Warn("replacing the gossip key although a live member has not fetched it; the member is failed until it does. "+
+		"Allow TCP from it to the servers' port", zap.String("member", name))
+	return false
+}
+
 // rotation remembers when this leader first saw the present keyrings.
 type rotation struct{ lan, wan seenKeyring }
 
@@ -46,7 +81,7 @@ type seenKeyring struct {
 
 // rotate returns a ledger with the next step for each outdated keyring, if that step is due. The leaders of all sites outside
 // branches rotate the WAN key. They agree on the first step by a merge, and compute the same later steps.
-func (s *Ops) rotate(id *identity.State, r *rotation) (_ *trust.Ledger, rotating bool) {
+func (s *Ops) rotate(ctx context.Context, id *identity.State, r *rotation) (_ *trust.Ledger, rotating bool) {
 	step := func(k trust.Keyring, exposures int, seen *seenKeyring, wan bool) trust.Keyring {
 		if seen.generation != k.Generation {
 			*seen = seenKeyring{k.Generation, time.Now()}
@@ -55,7 +90,7 @@ func (s *Ops) rotate(id *identity.State, r *rotation) (_ *trust.Ledger, rotating
 			return k
 		}
 		rotating = true
-		if time.Since(seen.at) < s.spreadTime(wan) {
+		if waited := time.Since(seen.at); waited < s.spreadTime(wan) || !wan && k.Next != "" && s.awaitsMember(ctx, id, waited) {
 			return k
 		}
 		return k.Rotate(exposures)
@@ -118,6 +153,12 @@ func (s *Ops) changeKeys(ctx context.Context, in *rpc.KeyringRequest) error {
 		keys = slices.Insert(keys, 0, key)
 	case key == k.Keys[0]:
 		return fault.Newf(fault.Conflict, `Removing the primary key is not allowed: run "consul keyring -use" with another key first`)
+	}
+	if in.Op != rpc.KeyringInstall {
+		if name := s.lagging(ctx, id); name != "" {
+			return fault.Newf(fault.Conflict, "member %s has not fetched the last change of the gossip keys, so this one could cut it off: "+
+				"allow TCP from it to the servers' port, or revoke it, and try again", name)
+		}
 	}
 	return s.commit(ctx, &trust.Ledger{LAN: k.With(keys)})
 }

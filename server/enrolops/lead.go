@@ -54,7 +54,7 @@ func (s *Ops) pass(ctx context.Context, keys *rotation) (busy bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	next, rotating := s.rotate(id, keys)
+	next, rotating := s.rotate(ctx, id, keys)
 	err = errors.Join(s.deleteRevokedTokens(ctx), s.createPolicies(ctx, id), s.commit(ctx, next), s.deleteEnded(ctx))
 	s.end()
 	return s.removeRevoked(ctx, id) || rotating, err
