@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -201,6 +202,9 @@ func (r autopilotRaft) DemoteVoter(id raft.ServerID, prev uint64, wait time.Dura
 }
 
 func (r autopilotRaft) RemoveServer(id raft.ServerID, prev uint64, wait time.Duration) raft.IndexFuture {
+	if r.s.HasID(string(id)) {
+		return outcome{errors.New("the leader does not remove itself")} // see Members.RemoveServer
+	}
 	return autopilotFuture{r.Raft.RemoveServer(id, prev, wait), r}
 }
 

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -135,10 +136,19 @@ func (m Members) isGone(id string) bool {
 }
 
 // RemoveServer removes a server from the cluster. It returns fault.NotFound for an unknown one.
+//
+// A leader never removes itself. If no follower got that entry, this server would have the longest log and no right to be elected, and
+// a voter that needs its vote could never win. It transfers leadership instead, and returns fault.NotLeader so that the call is retried.
 func (m Members) RemoveServer(ctx context.Context, id string) error {
 	n, servers, err := m.requireLeader(ctx)
 	if err != nil {
 		return err
+	}
+	if voters, _ := m.successors(servers, ""); id == m.s.cfg.NodeID && len(voters) > 0 { // raft refuses to remove the last voter
+		if err := m.TransferLeadership(ctx, ""); err != nil {
+			return fmt.Errorf("server %s is the leader, and is removed only after another has taken over: %w", id, err)
+		}
+		return m.s.notLeader()
 	}
 	for _, sv := range servers {
 		if string(sv.ID) == id {
@@ -178,15 +188,6 @@ func (m Members) RemovePeer(ctx context.Context, id, addr string) error {
 		}
 	}
 	return fault.Newf(fault.NotFound, "address %q was not found in the Raft configuration", addr)
-}
-
-// DemoteServer demotes the server with the given ID to a non-voter.
-func (m Members) DemoteServer(ctx context.Context, id string) error {
-	n, _, err := m.requireLeader(ctx)
-	if err != nil {
-		return err
-	}
-	return m.awaitChange(ctx, n, n.DemoteVoter(raft.ServerID(id), 0, 0))
 }
 
 // PromoteServer promotes the server with the given ID to a voter.

@@ -2,11 +2,13 @@ package store
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"consul.internal/internal/fault"
 	"consul.internal/test/harness"
 )
 
@@ -100,7 +102,10 @@ func TestRemovedLeaderJoinsAgain(t *testing.T) {
 			l.start(id)
 		}
 		old := l.settled(3, 15*time.Second)
-		if err := old.Members().RemovePeer(t.Context(), old.cfg.NodeID, ""); err != nil {
+		if err := old.Members().RemovePeer(t.Context(), old.cfg.NodeID, ""); !errors.Is(err, fault.NotLeader) {
+			t.Fatalf("the leader has not handed over: %v", err)
+		}
+		if err := l.settled(3, time.Minute).Members().RemovePeer(t.Context(), old.cfg.NodeID, ""); err != nil { // the router's retry
 			t.Fatal(err)
 		}
 		if s := l.settled(3, time.Minute); s == old {

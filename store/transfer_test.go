@@ -182,3 +182,27 @@ func stuckTransfers(t *testing.T, dir string, snapshot bool) {
 		l.has(s.cfg.NodeID, written)
 	}
 }
+
+// TestLeaderDoesNotRemoveItself asks the leader of two voters for its own removal, first while the other is down.
+func TestLeaderDoesNotRemoveItself(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, dir)
+		l.stay = true
+		for _, id := range []string{"a", "b"} {
+			l.add(id, 2, false)
+			l.start(id)
+		}
+		leader := l.settled(2, time.Minute)
+		follower := slices.DeleteFunc(l.ids(), leader.HasID)[0]
+		l.stop(follower)
+		if err := leader.Members().RemoveServer(t.Context(), leader.cfg.NodeID); err == nil {
+			t.Error("the leader was removed without a successor")
+		}
+		l.start(follower)
+		leader = l.settled(2, time.Minute)
+		if err := leader.Members().RemoveServer(t.Context(), leader.cfg.NodeID); !errors.Is(err, fault.NotLeader) || leader.IsLeader() {
+			t.Errorf("the leader has not left its removal to a successor: %v", err)
+		}
+	})
+}
