@@ -90,7 +90,11 @@ func TestKeyringDoesNotCutOffLiveMember(t *testing.T) {
 		f.enrolCutOff()
 		f.must("fra1", "POST /v1/operator/keyring", key)
 		_, err := f.request("fra1", f.root, "PUT /v1/operator/keyring", key)
-		f.wantRefusal(err, "member c has not fetched")
+		f.wantRefusal(err, "allow TCP from c to")
+		list := f.must("fra1", "GET /v1/operator/keyring", "")
+		if !strings.Contains(list, `Cu5s=":1`) || !strings.Contains(list, `"c":"it has other keys`) {
+			f.t.Errorf("the list counts the client agent, or does not name it: %s", list)
+		}
 		f.net.HealAll()
 		f.must("fra1", "PUT /v1/operator/keyring", key)
 	})

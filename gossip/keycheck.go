@@ -5,44 +5,40 @@ import (
 	"context"
 	"crypto/sha256"
 	"slices"
-	"time"
+	"sync/atomic"
+
+	"consul.internal/internal/sleep"
 )
 
 // keyChecks is how often FindOtherKeys asks each member, in case packets are lost.
 const keyChecks = 3
 
-// FindOtherKeys returns one of the named members whose ManagedKeys differ from this member's, or "". Only such members reply, so
+// FindOtherKeys returns those of the named members whose ManagedKeys differ from this member's. Only such members reply, so
 // one that is down, or that lacks the key in use, is not found.
-func (p *Pool) FindOtherKeys(ctx context.Context, names []string) string {
+func (p *Pool) FindOtherKeys(ctx context.Context, names []string) []string {
 	if p.usable() != nil || p.prober.keys == nil {
-		return ""
+		return nil
 	}
-	found := make(chan string, 1)
+	replied := make(map[string]*atomic.Bool, len(names))
+	for _, name := range names {
+		replied[name] = new(atomic.Bool)
+	}
 	seq, forget := p.prober.onResult(func(from string) {
-		select {
-		case found <- from:
-		default:
+		if flag := replied[from]; flag != nil {
+			flag.Store(true)
 		}
 	})
 	defer forget()
 	question := probeMessage{From: p.cfg.Name, Seq: seq, Keys: p.prober.keys.digest()}
 	for range keyChecks {
 		for _, name := range names {
-			if at, known := p.filter.where(name); known && name != p.cfg.Name {
+			if at, known := p.filter.where(name); known && name != p.cfg.Name && !replied[name].Load() {
 				p.prober.sendMessage(peer{name, at}, msgKeys, question)
 			}
 		}
-		select {
-		case name := <-found:
-			if slices.Contains(names, name) {
-				return name
-			}
-		case <-ctx.Done():
-			return ""
-		case <-time.After(probePause):
-		}
+		sleep.For(ctx, probePause)
 	}
-	return ""
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !replied[name].Load() })
 }
 
 // digest identifies the keys, and which of them encrypts. It does not reveal a new key to a member that has only an old one.

@@ -125,9 +125,9 @@ func (p *Pools) ReadmitDatacenter(dc string) error {
 }
 
 // FindOtherKeys calls gossip.Pool.FindOtherKeys for the LAN pool.
-func (p *Pools) FindOtherKeys(ctx context.Context, names []string) string {
+func (p *Pools) FindOtherKeys(ctx context.Context, names []string) []string {
 	if pool := p.lan.Load(); pool != nil {
 		return pool.FindOtherKeys(ctx, names)
 	}
-	return ""
+	return nil
 }

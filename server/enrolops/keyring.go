@@ -43,8 +43,8 @@ func (s *Ops) spreadTime(wan bool) time.Duration {
 	return 2*time.Second + time.Duration(len(s.pools.Members(false)))*2*time.Millisecond
 }
 
-// lagging returns a live member of the LAN pool that has not fetched the present keys, or "". Revoked machines do not count.
-func (s *Ops) lagging(ctx context.Context, id *identity.State) string {
+// lagging returns the live members of the LAN pool that have not fetched the present keys. Revoked machines do not count.
+func (s *Ops) lagging(ctx context.Context, id *identity.State) []string {
 	enrolled := map[string]bool{}
 	for m := range id.Ledger.Machines() {
 		if m.Site == id.Self.Site && m.Revoked.IsZero() {
@@ -62,12 +62,12 @@ func (s *Ops) lagging(ctx context.Context, id *identity.State) string {
 
 // awaitsMember reports whether the next step of the LAN pool's rotation must wait, because it would cut off a live member.
 func (s *Ops) awaitsMember(ctx context.Context, id *identity.State, waited time.Duration) bool {
-	name := s.lagging(ctx, id)
-	if name == "" || waited < maxKeyWait {
-		return name != ""
+	names := s.lagging(ctx, id)
+	if len(names) == 0 || waited < maxKeyWait {
+		return len(names) > 0
 	}
-	s.Log.Warn("replacing the gossip key although a live member has not fetched it; the member is failed until it does. "+
-		"Allow TCP from it to the servers' port", zap.String("member", name))
+	s.Log.Warn("replacing the gossip key although live members have not fetched it; they are failed until they do. "+
+		"Allow TCP from them to the servers' port", zap.String("members", backend.SomeOf(names)))
 	return false
 }
 
@@ -100,7 +100,7 @@ func (s *Ops) rotate(ctx context.Context, id *identity.State, r *rotation) (_ *t
 }
 
 // Keyring performs an authorized keyring operation on the LAN pool of an enrolled server. It leaves out the WAN pool, because the
-// reply may pass through a client agent. The counts are those of the live members, which are not asked.
+// reply may pass through a client agent. The counts are those of the live members, without those that report other keys.
 func (s *Ops) Keyring(ctx context.Context, in *rpc.KeyringRequest) (*rpc.KeyringReply, error) {
 	if in.Op != rpc.KeyringList {
 		if err := s.changeKeys(ctx, in); err != nil {
@@ -108,16 +108,21 @@ func (s *Ops) Keyring(ctx context.Context, in *rpc.KeyringRequest) (*rpc.Keyring
 		}
 		sleep.For(ctx, s.spreadTime(false)) // the next command of a rotation relies on this one
 	}
-	pool := rpc.KeyringPool{Datacenter: s.Config.Datacenter, Keys: map[string]int{}}
+	pool := rpc.KeyringPool{Datacenter: s.Config.Datacenter, Keys: map[string]int{}, Messages: map[string]string{}}
+	if in.Op == rpc.KeyringList {
+		for _, name := range s.lagging(ctx, s.keeper.State()) {
+			pool.Messages[name] = "it has other keys than this server, and is not counted: allow TCP from it to the servers' port"
+		}
+	}
 	for _, m := range s.pools.Members(false) {
 		if gossip.Status(m.Status) == gossip.StatusAlive {
 			pool.NumNodes++
 		}
 	}
-	keys := s.keeper.State().Ledger.LAN.Keys
-	pool.PrimaryKeys = map[string]int{keys[0]: pool.NumNodes}
+	keys, holders := s.keeper.State().Ledger.LAN.Keys, pool.NumNodes-len(pool.Messages)
+	pool.PrimaryKeys = map[string]int{keys[0]: holders}
 	for _, key := range keys {
-		pool.Keys[key] = pool.NumNodes
+		pool.Keys[key] = holders
 	}
 	return &rpc.KeyringReply{Pools: []rpc.KeyringPool{pool}, OwnKeys: true}, nil
 }
@@ -155,9 +160,9 @@ func (s *Ops) changeKeys(ctx context.Context, in *rpc.KeyringRequest) error {
 		return fault.Newf(fault.Conflict, `Removing the primary key is not allowed: run "consul keyring -use" with another key first`)
 	}
 	if in.Op != rpc.KeyringInstall {
-		if name := s.lagging(ctx, id); name != "" {
-			return fault.Newf(fault.Conflict, "member %s has not fetched the last change of the gossip keys, so this one could cut it off: "+
-				"allow TCP from it to the servers' port, or revoke it, and try again", name)
+		if names := s.lagging(ctx, id); len(names) > 0 {
+			return fault.Newf(fault.Conflict, "this change of the gossip keys could cut off members that have not fetched the last one: "+
+				"allow TCP from %s to the servers' port, and try again", backend.SomeOf(names))
 		}
 	}
 	return s.commit(ctx, &trust.Ledger{LAN: k.With(keys)})

@@ -24,7 +24,7 @@ type Pools interface {
 	Members(wan bool) []catalog.Member
 	ServerAddresses(datacenter string, wan bool) (ports, gossip []string)
 	ForceLeave(context.Context, *rpc.ForceLeaveRequest) error
-	FindOtherKeys(ctx context.Context, names []string) string
+	FindOtherKeys(ctx context.Context, names []string) []string
 	ForgetDatacenter(datacenter string) error
 	ReadmitDatacenter(datacenter string) error
 }

@@ -24,7 +24,10 @@ one, use it, and remove the old one:
 
 The command changes all members of all pools, and fails if one of them fails. A key is
 not removed while a member, even a failed one, may lack the new key. Afterwards, set
-encrypt to the new key in every agent's configuration.`).WithClient(false).WithResult()
+encrypt to the new key in every agent's configuration.
+
+In an enrolled datacenter, the command changes only the LAN pool. Its agents need no
+encrypt, and a failed one fetches the keys when it returns.`).WithClient(false).WithResult()
 	list := c.Flags.Bool("list", false, "List the installed keys.")
 	listPrimary := c.Flags.Bool("list-primary", false, "List the keys that members encrypt with.")
 	install := c.Flags.String("install", "", "Add this key on all members.")
