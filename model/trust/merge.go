@@ -71,6 +71,11 @@ func (l *Ledger) Merge(o *Ledger) *Ledger {
 	return &next
 }
 
+// HasNewsFor reports whether a merge would give o another root, other keys for the WAN pool or a revoked site.
+func (l *Ledger) HasNewsFor(o *Ledger) bool {
+	return o.Merge(&Ledger{Roots: l.Roots, WAN: l.WAN, RevokedSites: l.RevokedSites}) != o
+}
+
 // hasNewerRoot breaks a tie by the certificates, because two datacenters can both be the primary during a partition.
 func (l *Ledger) hasNewerRoot(o *Ledger) bool {
 	return cmp.Or(cmp.Compare(len(l.Roots), len(o.Roots)), bytes.Compare(l.newestRoot().Cert, o.newestRoot().Cert)) > 0

@@ -187,3 +187,10 @@ func FuzzParseCode(f *testing.F) {
 		}
 	})
 }
+
+func TestWinnerOfATieIsNews(t *testing.T) {
+	loser, winner := &Ledger{WAN: NewKeyring([]string{"a"}, 0)}, &Ledger{WAN: NewKeyring([]string{"b"}, 0)}
+	if !winner.HasNewsFor(loser) || loser.HasNewsFor(winner) || winner.HasNewsFor(winner) {
+		t.Error("of two keyrings of one generation, only the one that wins a merge must be news")
+	}
+}

@@ -89,7 +89,7 @@ func (s *Ops) AheadOfLeader() bool {
 			return true
 		}
 	}
-	return len(stored.Roots) < len(l.Roots) || len(stored.RevokedSites) < len(l.RevokedSites) || stored.WAN.Generation < l.WAN.Generation
+	return l.HasNewsFor(stored)
 }
 
 // commit merges more into the copy in raft, and then into the ledger. It also writes whatever else raft lacks, as after a restore.
