@@ -143,6 +143,9 @@ func (w *world) left() undo {
 	}
 	return w.take("agent leaves", []*machine{m}, leave, func(m *machine) {
 		<-gone
+		if !m.Server {
+			w.change(func() { m.unannounced = w.gossipIsCut(m) })
+		}
 		w.start(m)
 	})
 }

@@ -117,7 +117,7 @@ type machine struct {
 	joins          []string      // the addresses in its retry_join
 	disks          int           // number of lost disks; each has taken the node ID with it
 	pooled         int           // that number when the WAN pool was last seen to have the server
-	unannounced    bool          // the server has moved while its gossip port was blocked
+	unannounced    bool          // its gossip port was blocked when the server moved, or when the client agent returned from a leave
 	programDown    bool          // nothing reports to the TTL check
 }
 

@@ -193,6 +193,8 @@ func (n network) reach(agent int, dc Datacenter) reach {
 	switch {
 	case !m.Up:
 		return doubtful
+	case m.Entering && !n.Agents[agent].Server: // it has left, and knows no server until it has joined by gossip (docs/reference/cluster.md)
+		return doubtful
 	case n.Agents[agent].Server && m.Calls.Has(agent) && serves(agent):
 		return reachable
 	case !n.Agents[agent].Server && n.anyServer(own, func(s int) bool { return m.Calls.Has(s) && serves(s) }):

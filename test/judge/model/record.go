@@ -108,6 +108,7 @@ type Machine struct {
 	Awaited bool
 	// Entering reports that a server's predecessor may still hold its name in the WAN pool (docs/reference/federation.md), or that gossip may
 	// not have spread its new address. R3 asks for a server that can be reached, which takes its address.
+	// For a client agent, it reports that the agent has left, and may not have joined again.
 	Entering bool
 	// Empty reports that a server has not got the state of its cluster yet.
 	Empty  bool
