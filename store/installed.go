@@ -69,6 +69,22 @@ func (n *node) endsInDeletedEntry() bool {
 	return err == nil && stored == 0
 }
 
+// matched implements transport.Config.Matched.
+func (s *Store) matched(term uint64) uint64 {
+	n := s.node.Load()
+	if n == nil || n.CurrentTerm() != term || n.endsInDeletedEntry() {
+		return 0
+	}
+	last, snap := n.ends()
+	if last.index < snap.index {
+		last = snap
+	}
+	if last.term != term {
+		return 0
+	}
+	return last.index
+}
+
 // position identifies a log entry.
 type position struct{ index, term uint64 }
 

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"io"
 	"math"
 	"os"
@@ -17,8 +18,9 @@ import (
 
 // installFaults are faults that all servers of a lab share.
 type installFaults struct {
-	loseReply atomic.Value // ID of a follower whose next acknowledgement of entries is lost, or ""
-	snapshots atomic.Int32 // how many more snapshots arrive
+	repeat    atomic.Pointer[func() error] // delivers the last snapshot again
+	loseReply atomic.Value                 // ID of a follower whose next acknowledgement of entries is lost, or ""
+	snapshots atomic.Int32                 // how many more snapshots arrive
 	logs      *observer.ObservedLogs
 }
 
@@ -47,7 +49,14 @@ func (w installTransport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddr
 	if w.snapshots.Add(-1) < 0 {
 		return errLost
 	}
-	return w.InmemTransport.InstallSnapshot(id, addr, in, out, data)
+	content, err := io.ReadAll(data)
+	if err != nil {
+		return err
+	}
+	w.repeat.Store(new(func() error {
+		return w.InmemTransport.InstallSnapshot(id, addr, in, new(raft.InstallSnapshotResponse), bytes.NewReader(content))
+	}))
+	return w.InmemTransport.InstallSnapshot(id, addr, in, out, bytes.NewReader(content))
 }
 
 // shortLogLab starts three servers that keep few entries after a snapshot.
@@ -82,6 +91,27 @@ func takeSnapshot(t *testing.T, s *Store) {
 	if err := s.Snapshot(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// TestLateSnapshot delivers a snapshot again after the follower has acknowledged later entries, as TCP does after a partition.
+func TestLateSnapshot(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		l, faults, leader, followers := shortLogLab(t, dir)
+		l.stop(followers[0])
+		outrun(t, leader)
+		follower := l.start(followers[0])
+		l.has(followers[0], 10)
+		before := follower.Index()
+		if err := (*faults.repeat.Load())(); err != nil {
+			t.Fatal(err)
+		}
+		if stored, err := follower.node.Load().deps.logs.LastIndex(); err != nil || min(stored, follower.Index()) < before {
+			t.Errorf("the log ends at %d and the state at %d, want at least %d: %v", stored, follower.Index(), before, err)
+		}
+		register(t, leader, 11)
+		l.has(followers[0], 11)
+	})
 }
 
 // TestSnapshotBelowEndOfLog gives a follower a snapshot that ends before its log does (hashicorp/raft issue 697).

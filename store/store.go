@@ -237,7 +237,7 @@ func newGuard(s *Store) *transport.Guard {
 	return transport.NewGuard(transport.Config{
 		Transport: s.deps.Transport, Gate: s.gate, Address: s.deps.Address,
 		Votes: s.bootstrapper.handleVote, Run: s.tasks.run, Elections: s.lease,
-		Redial: s.awaitsFollower, CheckVote: s.rejoin.checkVote, Committed: s.noteCommitted,
+		Redial: s.awaitsFollower, CheckVote: s.rejoin.checkVote, Committed: s.noteCommitted, Matched: s.matched,
 		Clock: s.deps.Clock, Outdated: s.isOutdated,
 	})
 }

@@ -110,6 +110,9 @@ type Config struct {
 	CheckVote func(lastTerm uint64) error
 	// Committed is called for each message from a leader that carries a commit index, with the message's term and that index.
 	Committed func(term, index uint64)
+	// Matched returns the index of this server's last entry if the present leader, whose term is given, has created it, and else 0.
+	// The log then equals that leader's up to the index.
+	Matched func(term uint64) uint64
 	// Outdated reports whether this leader lacks a recent confirmation by a majority. An outdated leader omits the commit index
 	// from its messages, because a follower treats a commit index as proof of being up to date.
 	Outdated func() bool
@@ -140,6 +143,8 @@ type Guard struct {
 	closed chan struct{}
 	keep   atomic.Bool
 	logEnd logEnd
+
+	matched entryID // the last entry when a snapshot was last skipped; only dispatch uses it
 
 	mu              sync.Mutex
 	pipelinesClosed bool
@@ -184,9 +189,16 @@ func (d *Guard) dispatch(call raft.RPC) {
 		respondError(call, err)
 		return
 	}
-	switch call.Command.(type) {
+	switch in := call.Command.(type) {
 	case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest, *raft.TimeoutNowRequest:
 		d.cfg.Votes(call, d.Deliver)
+	case *raft.InstallSnapshotRequest:
+		if !d.skipSnapshot(call, in) {
+			d.Deliver(call)
+		}
+	case *raft.AppendEntriesRequest:
+		call.Command = d.skipEntries(in)
+		d.Deliver(call)
 	default:
 		d.Deliver(call)
 	}
