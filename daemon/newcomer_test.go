@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,11 +31,19 @@ func TestNewServerDeniesNoDatacenter(t *testing.T) {
 // TestReturningServerDeniesNoDatacenter checks the same for a server that has left, and so has forgotten the other datacenters.
 func TestReturningServerDeniesNoDatacenter(t *testing.T) {
 	t.Parallel()
+	t.Run("with retry_join_wan", func(t *testing.T) { returnAfterLeave(t, true) })
+	t.Run("without, as in a hub", func(t *testing.T) { returnAfterLeave(t, false) })
+}
+
+func returnAfterLeave(t *testing.T, joinsWAN bool) {
 	withSites(t, "1s1 2s1 2s2 2s3 3s1", nil, func(s *sites) {
 		s.place("3s1", "web", "10.3.0.1")
 		mustSucceed(s.t, s.leave(s.nodes["2s3"]))
 		s.down("3s1")
 		time.Sleep(time.Minute)
+		if n := s.nodes["2s3"]; !joinsWAN {
+			n.args = slices.DeleteFunc(n.args, func(flag string) bool { return strings.Contains(flag, "-wan=") })
+		}
 		s.up("2s3")
 		for i := 0; i < 50 && !s.t.Failed(); i++ {
 			time.Sleep(100 * time.Millisecond)

@@ -52,6 +52,13 @@ func (l *ServerList) loadContacts() {
 	}
 }
 
+// IsSaved reports whether servers.json has been read or written. It is false at a first start, and at the start after a leave.
+func (l *ServerList) IsSaved() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.file.saved != nil
+}
+
 // saveServers writes all other servers that have not left to servers.json. l.mu must be held.
 func (l *ServerList) saveServers(servers []Server) {
 	if l.file.path == "" {

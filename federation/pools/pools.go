@@ -157,6 +157,9 @@ func (p *Pools) Open(ctx context.Context) (err error) {
 	list := lan.NewServerList(pool, p.cfg.DataDir, lan.ServerListDeps{
 		Logger: p.log, ClusterID: p.deps.ClusterID, Answers: p.answers, AddressLost: p.deps.AddressLost,
 	})
+	if p.self.Server && p.inWAN() && len(p.saved) == 0 && !list.IsSaved() { // also a hub, which has no retry_join_wan, must learn after a leave
+		p.learning.Store(true)
+	}
 	p.list.Store(list)
 	p.opened = time.Now()
 	p.lan.Store(pool)
