@@ -68,7 +68,7 @@ func TestNewKeyWaitsForLiveMember(t *testing.T) {
 	withFleet(t, func(f *fleet) {
 		former := f.enrolCutOff()
 		f.must("fra1", "PUT /v1/enrolment/replace-root", "{}")
-		time.Sleep(25 * time.Second)
+		time.Sleep(25 * time.Second) // in fake time: longer than a rotation that does not wait, and shorter than the wait
 		if addrs, err := f.resolve("fra1", "web.service.consul."); !slices.Contains(addrs, f.nodes["c"].ip) {
 			f.t.Fatalf("the live client agent is not among %v: %v", addrs, err)
 		}
