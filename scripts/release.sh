@@ -16,15 +16,16 @@ export NATIVE VERSION LC_ALL=C CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath'
 
 work=$(mktemp -d "$build/release.XXXXXX")
 trap 'rm -rf "$work"' EXIT
+mkdir "$work/packages"
 "$go" -C packaging build -o "$work/sbom" ./sbom
 
 for arch in amd64 arm64; do
 	GOARCH=$arch make -s build discover kubernetes GO="$go" BUILD="$work/$arch"
-	ARCH=$arch scripts/packages.sh "$work/$arch/consul" "$work" >/dev/null
 	for program in consul consul-discover consul-kubernetes; do
 		GOARCH=$arch env -C "cmd/$program" "$work/sbom" "$VERSION" "$work/$arch/$program" \
 			>"$work/packages/${program}_${VERSION}_linux_$arch.cdx.json"
 	done
+	ARCH=$arch scripts/packages.sh "$work/$arch/consul" "$work" >/dev/null
 done
 (cd "$work/packages" && sha256sum consul* >SHA256SUMS)
 if [ -n "$key" ]; then

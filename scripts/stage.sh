@@ -33,5 +33,6 @@ put share/zsh/vendor-completions "$dir/share/zsh/site-functions/_consul" # Debia
 put share/doc/consul {README,ARCHITECTURE,CHANGELOG,CONTRIBUTING,SECURITY}.md
 put share/doc/consul/cmd/consul-kubernetes cmd/consul-kubernetes/manifest.yaml
 install -m 0644 LICENSE "$dir/share/doc/consul/copyright"
+if [ -e "$binary.licences" ]; then put share/doc/consul "$binary"*.licences; fi # release.sh writes them
 find docs -type f \( -name '*.md' -o -name '*.png' -o -name '*.svg' \) -exec cp --parents -t "$dir/share/doc/consul" {} +
 chmod -R u=rwX,go=rX "$dir"

@@ -25,6 +25,9 @@ sha256sum -c SHA256SUMS
 
 tar -C "$work" -xzf consul_*_arm64.tar.gz
 PATH=/usr/bin:/bin DESTDIR=$work/root "$work"/consul_*_arm64/install.sh
+for program in "$work"/root/usr/bin/*; do
+	grep -q 'The Go Authors' "$work/root/usr/share/doc/consul/${program##*/}.licences"
+done
 printf '#!/bin/sh\nexec qemu-aarch64-static %q "$@"\n' "$work/root/usr/bin/consul" >"$work/consul"
 chmod +x "$work/consul"
 cd ../../test/released

@@ -11,36 +11,41 @@ import (
 
 var (
 	licenceFile = regexp.MustCompile(`^(?i:licen[cs]e|copying)`)
+	noticeFile  = regexp.MustCompile(`^(?i:notice|patents)`)
 	separators  = regexp.MustCompile(`[^a-z0-9]+`)
 )
 
-// licences returns the SPDX IDs of the licence files at the top of a module. An unknown licence is an error, so that somebody
-// reads it before a release.
-func licences(module fs.FS) ([]string, error) {
+// licences returns the SPDX IDs of the licence files at the top of a module, and the texts of those files and of its notices.
+// An unknown licence is an error, so that somebody reads it before a release.
+func licences(module fs.FS) (ids []string, texts []byte, err error) {
 	entries, err := fs.ReadDir(module, ".")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var ids []string
 	for _, entry := range entries {
-		if entry.IsDir() || !licenceFile.MatchString(entry.Name()) || strings.HasSuffix(entry.Name(), ".go") {
+		notice := noticeFile.MatchString(entry.Name())
+		if entry.IsDir() || !notice && !licenceFile.MatchString(entry.Name()) || strings.HasSuffix(entry.Name(), ".go") {
 			continue
 		}
 		text, err := fs.ReadFile(module, entry.Name())
 		if err != nil {
-			return nil, err
+			return nil, nil, err
+		}
+		texts = fmt.Appendf(texts, "---- %s\n\n%s\n\n", entry.Name(), text)
+		if notice {
+			continue
 		}
 		found := recognise(string(text))
 		if len(found) == 0 {
-			return nil, fmt.Errorf("%s has an unknown licence: read it, and add it to packaging/sbom/licences.go", entry.Name())
+			return nil, nil, fmt.Errorf("%s has an unknown licence: read it, and add it to packaging/sbom/licences.go", entry.Name())
 		}
 		ids = append(ids, found...)
 	}
 	if len(ids) == 0 {
-		return nil, errors.New("there is no licence file: replace this library")
+		return nil, nil, errors.New("there is no licence file: use a copy that has one, or another library")
 	}
 	slices.Sort(ids)
-	return slices.Compact(ids), nil
+	return slices.Compact(ids), texts, nil
 }
 
 // recognise returns the licences whose defining phrases a text has.

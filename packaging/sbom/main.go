@@ -2,10 +2,11 @@
 //
 //	sbom VERSION BINARY
 //
-// The output depends only on the version and the binary, so a release stays reproducible.
+// It also writes the licences' texts to BINARY.licences. The output depends only on the version and the binary, so a release stays reproducible.
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"debug/buildinfo"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"runtime/debug"
 	"strings"
 
 	cdx "github.com/CycloneDX/cyclonedx-go"
@@ -39,17 +41,22 @@ func write(w io.Writer, version, binary string) error {
 	if err != nil {
 		return err
 	}
-	components := []cdx.Component{library("stdlib", info.GoVersion, named("BSD-3-Clause"))}
-	for _, module := range info.Deps {
+	var components []cdx.Component
+	var texts bytes.Buffer
+	for _, module := range append([]*debug.Module{{Path: "stdlib", Version: info.GoVersion}}, info.Deps...) {
 		if module.Path == "consul.internal" { // consul-kubernetes imports the main module
 			continue
 		}
-		found, err := licences(os.DirFS(dirs[module.Path]))
+		found, text, err := licences(os.DirFS(dirs[module.Path]))
 		if err != nil {
 			return fmt.Errorf("module %s in %q: %w", module.Path, dirs[module.Path], err)
 		}
 		module = cmp.Or(module.Replace, module)
 		components = append(components, library(module.Path, module.Version, named(found...)))
+		fmt.Fprintf(&texts, "==== %s %s\n\n%s", module.Path, module.Version, text)
+	}
+	if err := os.WriteFile(binary+".licences", texts.Bytes(), 0o644); err != nil {
+		return err
 	}
 	bom := cdx.NewBOM()
 	bom.Components = &components
@@ -59,9 +66,10 @@ func write(w io.Writer, version, binary string) error {
 	return cdx.NewBOMEncoder(w, cdx.BOMFileFormatJSON).SetPretty(true).EncodeVersion(bom, cdx.SpecVersion1_6)
 }
 
-// moduleDirs returns the directory of each module that a package needs.
+// moduleDirs returns the directory of each module that a package needs, and that of Go itself as "stdlib".
 func moduleDirs(pkg string) (map[string]string, error) {
-	cmd := exec.Command(cmp.Or(os.Getenv("GO"), "go"), "list", "-deps", "-f", "{{with .Module}}{{.Path}} {{.Dir}}{{end}}", pkg)
+	const format = "{{with .Module}}{{.Path}} {{.Dir}}{{else}}stdlib {{.Root}}{{end}}"
+	cmd := exec.Command(cmp.Or(os.Getenv("GO"), "go"), "list", "-deps", "-f", format, pkg)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	dirs := map[string]string{}

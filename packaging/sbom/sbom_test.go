@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -20,8 +21,9 @@ func TestLicences(t *testing.T) {
 		{"LICENSE", "Business Source License 1.1. Change License: Apache License, Version 2.0", ""},
 		{"LICENSE", "All rights reserved.", ""},
 		{"license.go", bsd, ""},
+		{"NOTICE", bsd, ""},
 	} {
-		got, err := licences(fstest.MapFS{c.file: {Data: []byte(c.text)}})
+		got, _, err := licences(fstest.MapFS{c.file: {Data: []byte(c.text)}})
 		if strings.Join(got, " ") != c.want || (err != nil) != (c.want == "") {
 			t.Errorf("%s with %q: %v, %v; want %q", c.file, c.text, got, err, c.want)
 		}
@@ -48,5 +50,11 @@ func TestWrite(t *testing.T) {
 	}
 	if got["github.com/CycloneDX/cyclonedx-go"] != "Apache-2.0" || got["stdlib"] == "" || bom.Metadata.Component.Version != "1.2.3" {
 		t.Errorf("the libraries of %+v are %v", bom.Metadata.Component, got)
+	}
+	texts, err := os.ReadFile(binary + ".licences")
+	for _, want := range []string{"The Go Authors", "==== github.com/CycloneDX/cyclonedx-go v", "Apache License", "---- NOTICE"} {
+		if !bytes.Contains(texts, []byte(want)) {
+			t.Errorf("the licences' texts lack %q: %v", want, err)
+		}
 	}
 }
