@@ -321,10 +321,7 @@ func (r *Reconciler) reapOne(ctx context.Context, c *catalog.Check, met bool) (M
 	switch {
 	case w.kept, w.answers(), unheard:
 	case met || r.ForgetAfter > 0 && open > r.ForgetAfter:
-		r.Log.Info("deregistering member", zap.String("member", c.Node), zap.String("reason", "reaped"))
-		_, err = rpc.Call(ctx, r.Caller, rpc.CatalogDeregister,
-			&rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: c.Node}})
-		return Member{}, err
+		return Member{}, r.removeReaped(ctx, m)
 	case open > unseenGrace && c.Status != catalog.Critical:
 		r.Log.Info("member has not been seen since this server started, marking health critical", zap.String("member", c.Node))
 		err = r.critical(ctx, &catalog.Node{Name: c.Node})

@@ -208,14 +208,14 @@ func TestMembersInTheCatalog(t *testing.T) {
 			early := client("e", leader.Alive)
 			early.Server = &leader.ServerInfo{Port: 8300}
 			step("e passing", me, early, server, replica)
-			step("e gone", me, server, replica)
+			step("raft - id-e|e gone", me, server, replica)
 		}
 		w.refuse = nil
 		server.Status = leader.Leaving
 		step("raft + id-r 10.0.0.1:8300 false", me, server, replica)
 		server.Status = leader.Left
 		step("raft - id-s|s gone|raft + id-r 10.0.0.1:8300 false", me, server, replica)
-		step("r gone|c passing", me, client("c", leader.Alive)) // r was forgotten by the pool
+		step("raft - id-r|r gone|c passing", me, client("c", leader.Alive)) // r was forgotten by the pool
 
 		// Another node has the name now, so events about the old one must not affect it.
 		stranger := client("c", leader.Failed)

@@ -254,6 +254,20 @@ func (r *Reconciler) remove(ctx context.Context, m Member, why string) error {
 	return r.deregister(ctx, m, why)
 }
 
+// removeReaped removes a member that the pool has forgotten. "consul force-leave -prune" does that before the leader sees the member
+// as Left. A server must not stay in raft without its catalog entry: its release would be unknown, which blocks newer kinds of writes.
+func (r *Reconciler) removeReaped(ctx context.Context, m Member) error {
+	out, err := rpc.Call(ctx, r.Caller, rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: local(), Node: m.Name})
+	if err != nil {
+		return err
+	}
+	if m.ID == r.Self || !slices.ContainsFunc(out.Services, func(s *catalog.Service) bool { return s.ID == catalog.ServiceConsul }) {
+		return r.deregister(ctx, m, "reaped")
+	}
+	m.Server = &ServerInfo{}
+	return r.remove(ctx, m, "reaped")
+}
+
 // deregister removes a member from the catalog.
 func (r *Reconciler) deregister(ctx context.Context, m Member, why string) error {
 	node, check, err := r.lookup(ctx, m.Name)
