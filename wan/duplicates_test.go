@@ -1,6 +1,7 @@
 package wan
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -539,6 +540,27 @@ func TestStoppedRivalIsNotAccepted(t *testing.T) {
 		r.start(r.clones...)
 		time.Sleep(10 * time.Second)
 		r.want("the clone is back", 2, 1)
+	})
+}
+
+// Gossip replays old events to a new server. A report from before its start does not show that a rival is running.
+func TestReplayedReportOfRival(t *testing.T) {
+	withRivalry(t, func(r *rivalry) {
+		stopped := claim{Cluster: clusterID(9), remoteServer: remoteServer{
+			Name: r.known[0].cfg.name(), ID: clusterID(99), Datacenter: "dc2", Addr: netip.MustParseAddrPort("10.9.0.1:8302"), Port: 8300,
+		}}
+		for want, seen := range []time.Time{r.hub.opened.Add(-time.Minute), time.Now()} {
+			stopped.Seen = seen
+			payload, err := json.Marshal(excludedReport{stopped, answering})
+			if err != nil {
+				r.t.Fatal(err)
+			}
+			r.hub.receiveExcluded(payload)
+			<-time.After(10 * time.Second)
+			if got := r.hub.Problems(); len(got) != want {
+				r.t.Errorf("after a report from %v, the problems are %v, want %d", seen, got, want)
+			}
+		}
 	})
 }
 

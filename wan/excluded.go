@@ -166,7 +166,13 @@ func (p *Pool) receiveExcluded(payload []byte) {
 	if json.Unmarshal(payload, &in) != nil || !in.valid() || !gossip.ValidID(in.Cluster) {
 		return
 	}
-	if p.choices.get(in.Datacenter).duplicate(in.claim) && p.choices.hear(in) {
+	switch {
+	case !p.choices.get(in.Datacenter).duplicate(in.claim):
+	case in.Evidence == answering && in.Seen.Before(p.opened):
+		// Gossip replays old events to a new member, so the server may have stopped since. If the sender's clock is wrong instead,
+		// a probe or further reports show that the server is running.
+		p.sight(in.claim, false)
+	case p.choices.hear(in):
 		notify.Signal(p.resync)
 	}
 }
