@@ -49,6 +49,9 @@ func (w *world) restorePart() {
 			}
 		}
 	})
+	if p.only == "dns-zones" { // the command is forwarded to the primary, whose serial jumps (docs/reference/zones.md)
+		w.change(func() { w.serials.jumped[w.primary] = true })
+	}
 	backup := w.backups[m.DC]
 	w.commands.Go(func() {
 		err := w.attempt(w.t.Context(), "restore -only="+p.only, m, fmt.Sprintf("%+v", p), func(ctx context.Context) error {
