@@ -23,7 +23,9 @@ func (t *trial) duration() *Violation {
 		// R2 counts from when a server with an empty disk has learned of the datacenter, which can take a minute (docs/concepts/outages.md).
 		reset := t.self.resets.at(t.Done).from
 		learning := t.self.server && reset > 0 && t.Asked-reset < time.Minute && t.self.lastSettled(x.DC, t.Asked) < reset
-		return x.mustBeLost && !learning && holds(t.self.reach[x.DC], unreachable, t.Asked-surely, t.Done)
+		// A datacenter that has left is new when it joins again, and R2 counts from then. That can happen before the round ends.
+		returning := x.forgotten && !t.self.refused[x.DC].at(t.Done).value
+		return x.mustBeLost && !learning && !returning && holds(t.self.reach[x.DC], unreachable, t.Asked-surely, t.Done)
 	}
 	lost := slices.ContainsFunc(t.targets, silent)
 	open := slices.ContainsFunc(t.targets, func(x *target) bool { return !silent(x) && !x.settled })
