@@ -182,7 +182,12 @@ func (m *Mirror) handleHeartbeat(session *serverSession, t Position, leaderAge t
 	if t == (Position{}) {
 		return
 	}
-	if b := session.beat.Load(); b != nil && (t.before(b.position) || !asOf.After(b.asOf)) {
+	switch b := session.beat.Load(); {
+	case b == nil:
+	case b.position.before(t):
+		// The server may have advanced without a new contact with its leader. A relay's subscribers wait for this position.
+		asOf = later(asOf, b.asOf)
+	case t.before(b.position) || !asOf.After(b.asOf):
 		if led := leaderAge < LeaderSilence; led != b.hasLeader {
 			// Ignore the heartbeat's old position, but record that the server has lost or found its leader.
 			session.beat.Store(&heartbeat{b.position, b.asOf, led})

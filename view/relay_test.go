@@ -517,3 +517,26 @@ func TestRelayCatchesUp(t *testing.T) {
 		want(t, "afterwards", fmt.Sprint(source.pings.Load()), "1")
 	})
 }
+
+// A server may apply a change without a new contact with its leader. Its next heartbeat must still advance the unchanged names.
+func TestHeartbeatWithNewPositionOnly(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newServer()
+		s.apply(5, set("a", "w", "web", ""), set("a", "d", "db", ""))
+		net, contact := newNetwork(s), time.Now()
+		net.edit = func(e *view.Event) bool {
+			e.LeaderAge = time.Since(contact)
+			return true
+		}
+		upstream := newMirror(t, net, remote)
+		ask(t, upstream, "db")
+		m := newMirror(t, &relays{list: []*view.Relay{view.NewRelay(upstream, view.DefaultFeedConfig())}}, remote)
+		ask(t, m, "web")
+		synctest.Wait()
+		s.apply(6, set("b", "w", "web", ""))
+		<-time.After(time.Second + time.Millisecond)
+		want(t, "after the next heartbeat", ask(t, m, "db"), "db: a/d")
+		<-time.After(2 * time.Second)
+		want(t, "without a leader", ask(t, m, "db"), "db: a/d stale")
+	})
+}
