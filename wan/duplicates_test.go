@@ -564,6 +564,16 @@ func TestReplayedReportOfRival(t *testing.T) {
 	})
 }
 
+func TestFormerTagsAtSuccessorsAddress(t *testing.T) {
+	for owner, want := range map[string]bool{"former": true, "successor": false} {
+		p, addr := &Pool{choices: newChoices(Config{})}, netip.AddrPortFrom(gossip.Placeholder("dc2", owner), 8302)
+		p.sight(claim{remoteServer: remoteServer{Name: "n1.dc2", ID: "former", Datacenter: "dc2", Addr: addr}, Cluster: clusterID(9)}, true)
+		if got := p.keptOut("former"); got != want {
+			t.Errorf("at the address of the %s server, it is tracked as a rival: %t", owner, got)
+		}
+	}
+}
+
 // A rival that answers no probe counts as running when its messages go on.
 func TestRivalBehindFirewall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

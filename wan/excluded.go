@@ -156,6 +156,10 @@ func (k *choices) sighted(visit func(s *excludedServer, chosen choice, held bool
 }
 
 func (p *Pool) sight(s claim, tell bool) {
+	if addr := s.Addr.Addr(); gossip.IsPlaceholder(addr) && addr != gossip.Placeholder(s.Datacenter, s.ID) {
+		// While a server takes over a member name, gossip has its address with its predecessor's tags. It would answer the probes.
+		return
+	}
 	if p.choices.sight(s, tell) {
 		notify.Signal(p.resync) // triggers updateChoices
 	}
