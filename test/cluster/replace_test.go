@@ -21,10 +21,10 @@ func TestReplace(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			l := started(t, shape{servers: 3, clients: 1, expectAll: true})
 			l.backends()
-			w := l.write(2, 10*time.Millisecond, l.clients[0])
 			probe := l.clients[0].probeDNS(faultInterval, webName, webAddrs...)
 			var times []time.Duration
 			for range rounds(1, 10) {
+				w := l.write(2, 10*time.Millisecond, l.clients[0])
 				s := l.followers()[0]
 				s.kill()
 				pause(l.ctx, c.wait)
@@ -37,6 +37,7 @@ func TestReplace(t *testing.T) {
 					t.Errorf("%s: %v", s.name, err)
 				}
 				times = append(times, took)
+				w.end() // sameState reads the servers one after the other, so the catalog must not change
 				if err != nil {
 					break
 				}
@@ -45,7 +46,6 @@ func TestReplace(t *testing.T) {
 			}
 			judge(t, "server with an empty disk, old name and new ID, "+c.name+", whole again", times, replaceLimit, replaceLimit)
 			probe.end()
-			w.end()
 		})
 	}
 }
