@@ -25,16 +25,19 @@ type value struct {
 	asOf     time.Time      // when the value was last known to be current, by MirrorDeps.Clock
 	learned  time.Time      // Record.Learned, if the value is from disk
 	session  *serverSession // session that keeps the value current, or nil
-	earlier  time.Time      // asOf of the session's last heartbeat before this value arrived
+	earlier  *heartbeat     // the session's last heartbeat before this value arrived, or nil
 }
 
 // newValue returns an empty value at position t. session is the session that delivered the value, or nil.
 func newValue(t Position, session *serverSession, asOf time.Time) *value {
 	v := &value{position: t, changed: t.Index, asOf: asOf, session: session}
-	if b := v.beat(); b != nil {
-		v.earlier = b.asOf
-	}
+	v.earlier = v.beat()
 	return v
+}
+
+// follows reports whether b has a later time or a newer position than earlier, which may be nil.
+func (b *heartbeat) follows(earlier *heartbeat) bool {
+	return earlier == nil || b.asOf.After(earlier.asOf) || earlier.position.before(b.position)
 }
 
 // beat returns the latest heartbeat that confirms v, or nil. Heartbeats from another cluster do not count. Heartbeats received
@@ -43,7 +46,7 @@ func (v *value) beat() *heartbeat {
 	if v.session == nil {
 		return nil
 	}
-	if b := v.session.beat.Load(); b != nil && b.asOf.After(v.earlier) && v.position.mayConfirm(b.position) {
+	if b := v.session.beat.Load(); b != nil && b.follows(v.earlier) && v.position.mayConfirm(b.position) {
 		return b
 	}
 	return nil

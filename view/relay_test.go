@@ -529,6 +529,7 @@ func TestHeartbeatWithNewPositionOnly(t *testing.T) {
 			return true
 		}
 		upstream := newMirror(t, net, remote)
+		synctest.Wait() // the name arrives after the first heartbeat
 		ask(t, upstream, "db")
 		m := newMirror(t, &relays{list: []*view.Relay{view.NewRelay(upstream, view.DefaultFeedConfig())}}, remote)
 		ask(t, m, "web")
