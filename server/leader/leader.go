@@ -73,6 +73,8 @@ type Reconciler struct {
 	// Unsynced asks a member over gossip whether it has check results that the catalog lacks. It returns false if ctx is done
 	// before the member says yes.
 	Unsynced func(ctx context.Context, name string) bool
+	// AskToSync asks a member's agent to compare its services and checks with the catalog. It must not block.
+	AskToSync func(name string)
 	// GossipPort is this server's gossip port. It is logged for members whose port is unknown.
 	GossipPort int
 	// Cluster changes the raft configuration.

@@ -152,6 +152,32 @@ func newWorld() *fakeCluster {
 	return &fakeCluster{nodes: map[string]*catalog.Node{}, checks: map[string]*catalog.Check{}, consul: map[string]*catalog.Service{}}
 }
 
+// A member that was deregistered has lost its services. One that has only failed still has them.
+func TestRegisteredMemberIsAskedToSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var status leader.Status
+		var asked string
+		r := stubs.Reconciler(&leader.Reconciler{
+			Caller: newWorld(), Self: "id-me", PoolStarted: time.Now(), Log: zap.NewNop(),
+			Members:   func() []leader.Member { return []leader.Member{client("me", leader.Alive), client("c", status)} },
+			Reachable: func(context.Context, leader.Member) bool { return status == leader.Alive },
+			AskToSync: func(name string) { asked += name },
+		})
+		for i, step := range []struct {
+			status leader.Status
+			want   string
+		}{{leader.Alive, "c"}, {leader.Alive, ""}, {leader.Failed, ""}, {leader.Alive, ""}, {leader.Left, ""}, {leader.Alive, "c"}} {
+			status, asked = step.status, ""
+			if err := r.Reconcile(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if asked != step.want {
+				t.Errorf("step %d: asked %q, want %q", i, asked, step.want)
+			}
+		}
+	})
+}
+
 func TestMembersInTheCatalog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()

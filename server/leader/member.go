@@ -141,6 +141,9 @@ func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 		}
 		r.Log.Info("member joined, marking health alive", zap.String("member", m.Name))
 	}
+	if !known && m.ID != r.Self {
+		r.AskToSync(m.Name) // the node may have been deleted, which an agent notices only if its DNS token can read the node
+	}
 	switch {
 	case m.Server != nil:
 		return r.registerServer(ctx, m, passing)

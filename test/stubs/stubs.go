@@ -45,6 +45,7 @@ func Reconciler(r *leader.Reconciler) *leader.Reconciler {
 		Reachable:    func(context.Context, leader.Member) bool { return false },
 		Unresponsive: func(context.Context, string) bool { return false },
 		Unsynced:     func(context.Context, string) bool { return false },
+		AskToSync:    func(string) {},
 		Servers:      func() map[string]rpc.Caller { return nil },
 		Cluster:      noRaft{},
 		ClusterID:    func() string { return "" },
