@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -161,6 +162,44 @@ func TestRemote(t *testing.T) {
 		}
 		if n := e.of("dc2")[0].done.Load(); n != 2 {
 			t.Errorf("%d changes of 2", n)
+		}
+	})
+}
+
+// A client agent keeps its server while another datacenter is down, and leaves one that alone cannot reach it.
+func TestRemoteOutageKeepsOwnServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newFederation(t, "dc1", "dc2", "dc3")
+		defer e.close(t)
+		own := func() string {
+			out, err := getIn(t.Context(), e.client, "", rpc.Stale)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return out.By
+		}
+		first := own()
+		e.cut("dc1", "dc3")
+		e.cut("dc2", "dc3")
+		failed := make(chan error, 1)
+		go func() {
+			_, err := getIn(t.Context(), e.client, "dc3", rpc.Stale)
+			failed <- err
+		}()
+		for ; len(failed) == 0; <-time.After(50 * time.Millisecond) {
+			if now := own(); now != first {
+				t.Fatalf("the client has moved from %s to %s", first, now)
+			}
+		}
+		if <-failed == nil {
+			t.Fatal("dc3 has answered")
+		}
+		alone := e.servers[slices.IndexFunc(e.servers, func(s *server) bool { return s.id == first })]
+		for _, s := range e.servers {
+			e.net.Cut(alone.host.Addr().String(), s.host.Addr().String())
+		}
+		if _, err := getIn(t.Context(), e.client, "dc2", rpc.Stale); err != nil || own() == first {
+			t.Errorf("with %s cut off, the client uses %s and gets %v", first, own(), err)
 		}
 	})
 }

@@ -323,6 +323,9 @@ func (r *Router) round(ctx context.Context, t *task) error {
 		}
 		began := time.Now()
 		if err = r.ask(ctx, set, sv, t); !t.retryable(err) {
+			if t.remote && i > 0 && !errors.Is(err, fault.NoRoute) && !errors.Is(err, fault.Unknown) {
+				set.prefer(sv.ID) // it reaches the datacenter that the servers before it did not
+			}
 			break
 		}
 		if rest := others[i+1:]; len(rest) > 1 && !t.blocking && remote.Lost(err) && time.Since(began) >= firstTry {
@@ -344,7 +347,12 @@ func (r *Router) askAt(ctx context.Context, set *serverSet, sv Server, t *task, 
 		return err
 	}
 	err = t.try(remote.WithHop(ctx, hop), r.deps.Gate.To(sv.Datacenter, c))
-	if ctx.Err() == nil {
+	switch {
+	case expired(ctx): // the caller has given up, which says nothing about sv
+	case t.remote && r.deps.Local == nil && !remote.Lost(err):
+		// An outage of another datacenter must not move a client agent's local calls to a server that has not cached its tokens.
+		set.answered(sv.ID)
+	default:
 		r.recordResult(set, sv, err)
 	}
 	return err
