@@ -1,6 +1,8 @@
 package acl
 
 import (
+	"errors"
+	"strings"
 	"time"
 
 	"consul.internal/internal/fault"
@@ -34,10 +36,17 @@ func (b *Principal) Need(r Resource, name string, want Access) error {
 		return nil
 	}
 	if Assumed(b.Rules) {
-		return fault.Newf(fault.Denied, "Permission denied: the agent cannot check the token, because no server that knows it answers, "+
-			`and acl.down_policy does not grant '%s:%s'. Run "consul status"`, r, want)
+		return fault.Newf(fault.Denied, downDenial+`, and acl.down_policy does not grant '%s:%s'. Run "consul status"`, r, want)
 	}
 	return fault.Newf(fault.Denied, "%s", Refusal(b.Accessor, r, name, want))
+}
+
+const downDenial = "Permission denied: the agent cannot check the token, because no server that knows it answers"
+
+// DeniedByDownPolicy reports whether err is a denial that may end with an outage. It matches the text, because only an error's kind
+// and text survive an RPC.
+func DeniedByDownPolicy(err error) bool {
+	return errors.Is(err, fault.Denied) && strings.Contains(err.Error(), downDenial)
 }
 
 func (b *Principal) Expired(now time.Time) bool { return b.Ends != nil && !now.Before(*b.Ends) }

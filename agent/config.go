@@ -45,6 +45,9 @@ const (
 	// retry is quick, because elections take a second.
 	retryMin = 250 * time.Millisecond
 	retryMax = 15 * time.Second
+	// outageRetries is how often per sync interval a change is retried while its token cannot be checked. That is about every 2 s
+	// with up to 128 nodes, and every 15 s with 5,000.
+	outageRetries = 30
 	// callTimeout bounds one call to the servers, so that a server that hangs does not
 	// stop the synchronisation.
 	callTimeout = 30 * time.Second

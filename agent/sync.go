@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
@@ -111,7 +112,7 @@ func (s *Syncer) run(ctx context.Context) {
 		case p.denied():
 			denials++
 			// Retry soon: the servers may not know the node or the token yet.
-			full.Reset(sleep.Doubled(denials, retryMin, s.interval()))
+			full.Reset(sleep.Doubled(denials, retryMin, s.longestAfterDenial(p)))
 		case compare:
 			denials = 0
 			full.Reset(s.interval())
@@ -179,6 +180,17 @@ func (s *Syncer) interval() time.Duration {
 		d *= time.Duration(bits.Len(uint((n-1)/128)) + 1)
 	}
 	return d + time.Duration(s.deps.Rand(int64(d/4)+1))
+}
+
+// longestAfterDenial returns the longest pause after a pass in which ACLs denied a change. It is short if the servers could not
+// check the token, because nothing tells the agent when the primary datacenter is back.
+func (s *Syncer) longestAfterDenial(p *pass) time.Duration {
+	for _, err := range p.outcome {
+		if acl.DeniedByDownPolicy(err) {
+			return max(retryMin, s.interval()/outageRetries)
+		}
+	}
+	return s.interval()
 }
 
 // sync sends all pending changes to the servers, first comparing with the catalog if compare is

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
@@ -188,6 +189,27 @@ func TestRefusedOnesDoNotStopOthers(t *testing.T) {
 		time.Sleep(time.Second)
 		want(t, "catalog soon after the permission was granted", s.holds(), "service a", "service b")
 	})
+}
+
+// After a long outage of the primary datacenter, services return within seconds. Other denials are retried once an interval.
+func TestDenialEndsWithOutage(t *testing.T) {
+	for rules, soon := range map[string]bool{"nothing": true, "a fingerprint": false} {
+		synctest.Test(t, func(t *testing.T) {
+			s, cfg := newServers(), testConfig()
+			holder := acl.Principal{Authorizer: acl.NewAuthorizer(acl.Merge(), acl.Options{}), Rules: rules}
+			s.deny["a"] = holder.Need(acl.Service, "a", acl.Write)
+			cfg.Set.Services = []definition.Service{{Name: "a"}}
+			open(t, s, cfg)
+			<-time.After(80 * time.Second)
+			s.mu.Lock()
+			delete(s.deny, "a")
+			s.mu.Unlock()
+			<-time.After(3 * time.Second)
+			if got := s.holds(); (len(got) > 0) != soon {
+				t.Errorf("with the rules %q, the catalog has %q", rules, got)
+			}
+		})
+	}
 }
 
 func TestOutputAloneWaits(t *testing.T) {
