@@ -202,6 +202,11 @@ func TestJudge(t *testing.T) {
 			s.Scenes[0].Primary = [Datacenters]Datacenter{dc3, Datacenter(x), dc3}
 			s.says(60, remote, in2).Stale = true
 		}},
+		{"stale while the primary's server leaves", R3, 1, 0, func(s *story, x float64) {
+			s.Scenes[0].HasTokens[dc2], s.Scenes[0].Machines[s3].Departing = false, x > 0
+			s.Scenes[0].Primary = [Datacenters]Datacenter{dc3, dc3, dc3}
+			s.says(60, remote, in2).Stale = true
+		}},
 		{"an error after a repair", R3, 45, 46, func(s *story, x float64) {
 			s.cut(30, s2)
 			s.cut(40)

@@ -137,7 +137,9 @@ func (n network) current(server int) bool {
 func (n network) checks(server, agent int) bool {
 	dc := n.Agents[server].DC
 	primary := n.Primary[dc]
-	asks := func(p int) bool { return n.connects(server, p, func(int) bool { return true }) && n.current(p) }
+	asks := func(p int) bool { // a server that leaves is out of the WAN pool before it stops (R3, docs/reference/cluster.md)
+		return n.connects(server, p, func(int) bool { return true }) && n.current(p) && !n.Machines[p].Departing
+	}
 	switch {
 	case !n.Machines[agent].Accepted[dc], n.Machines[server].Empty: // R3 promises nothing through a server that knows no token
 		return false
