@@ -378,6 +378,36 @@ func withoutZoneRight(t *testing.T, keys string, test func(s *sites, policy acl.
 	})
 }
 
+// TestPromotedBackWithoutZones promotes dc1 again before it has copied dc2's zones. Its own indexes are above those of dc2's writes.
+func TestPromotedBackWithoutZones(t *testing.T) {
+	withPromotable(t, "1s1 2s1", promotable, func(s *sites) {
+		set := func(key, record string) {
+			insist(s, key, rpc.ZoneApply, &rpc.ZoneApplyRequest{Target: s.asRoot().Target, Zone: "corp.example.",
+				Changes: []dnszone.Change{zones.Change(s.t, "set "+record)}})
+		}
+		s.createZone("1s1", "corp")
+		promoter := s.tokenWith("1s1", acl.Policy{Name: "promoter", Rules: promoterRules}) // it may read no zone
+		s.wantToken("2s1", promoter, true)
+		<-time.After(5 * time.Second)
+		s.sever("1", "2")
+		for i := range 100 {
+			set("1s1", fmt.Sprintf("busy.corp.example. A 10.0.1.%d", i))
+		}
+		s.promoteWith("2s1", promoter.SecretID)
+		set("2s1", "late.corp.example. A 10.0.2.1")
+		s.mend("1", "2")
+		s.wantPrimary("1s1", "dc2")
+		s.down("2s1")
+		_, err := s.tryPromote("1s1", rpc.PromoteRequest{Target: s.asRoot().Target, Force: true})
+		mustSucceed(s.t, err)
+		s.up("2s1")
+		s.wantPrimary("2s1", "dc1")
+		if text := s.wantUncopied("2s1", "changed "+string(promotion.Zone)); !strings.Contains(text, "10.0.2.1") {
+			s.t.Errorf("the file lacks the record: %s", text)
+		}
+	})
+}
+
 func TestPromotionWithoutAKindNeedsForce(t *testing.T) {
 	withoutZoneRight(t, "1s1 2s1 3s1", func(s *sites, _ acl.Policy) {
 		s.down("1s1")

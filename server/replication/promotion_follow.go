@@ -178,7 +178,7 @@ func (s *Replicator) storePromotion(ctx context.Context, h promotion.History, ha
 	if former == own {
 		held = s.dataID()
 	}
-	copiedFrom := s.replica().Cluster
+	copiedFrom, unsaved := s.replica().Cluster, s.unsavedKinds()
 	if err := s.prepareReplica(ctx, p, handedOver); err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (s *Replicator) storePromotion(ctx context.Context, h promotion.History, ha
 		switch {
 		case p.Datacenter == own && former == own:
 		case p.Datacenter == own:
-			r.Base, r.Unsaved = s.digest(copiedFrom), false
+			r.Base, r.Unsaved = s.digest(copiedFrom, unsaved), false
 		case former == own:
 			r.WasPrimary, r.Unsaved, source = true, true, p.DataID
 			if h.Has(r.Last()) {

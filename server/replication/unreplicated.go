@@ -143,12 +143,12 @@ func (s *Replicator) findUnreplicated(ctx context.Context, kind promotion.Kind, 
 	// If other datacenters were primary in between, base includes their changes. A change that this datacenter never received then
 	// looks like a local write that reverted it.
 	uncertain := !asPrimary || len(r.History) > 1 && r.History[len(r.History)-2].Datacenter != s.Config.Datacenter
-	rebuilt := asPrimary && s.isRebuiltSince(base.Base)
+	otherIndexes := asPrimary && s.isRebuiltSince(base.Base) || kind == promotion.Zone && base.Base.Sums()[earlierZonesKey()] != 0
 	for i := range changes {
-		changes[i].Inherited = changes[i].Inherited || uncertain || rebuilt
+		changes[i].Inherited = changes[i].Inherited || uncertain || otherIndexes
 	}
 	switch {
-	case rebuilt:
+	case otherIndexes:
 		ourBase = promotion.NewDigest(nil)
 	case asPrimary && len(r.History) > 1 && !uncertain: // the new primary directly succeeded this datacenter
 		ourBase = nil

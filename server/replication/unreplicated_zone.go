@@ -37,6 +37,10 @@ func zoneIndexKey(name string) promotion.Sum {
 // lists for DNS zones.
 func sourceKey() promotion.Sum { return promotion.SumOf([]byte("source-cluster")) }
 
+// earlierZonesKey returns the key of a special promotion.Digest entry. The entry is present if the datacenter was promoted before it
+// had copied the DNS zones of its last primary. The digest's indexes then say nothing about that primary's writes.
+func earlierZonesKey() promotion.Sum { return promotion.SumOf([]byte("earlier-zones")) }
+
 // isRebuiltSince reports whether this cluster was restored from a backup and is not the cluster that the new primary replicated
 // from. If so, the two clusters have used the same raft indexes for different writes, and indexes cannot show which records the new
 // primary has.
