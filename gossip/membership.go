@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -58,33 +60,43 @@ func (p *Pool) Join(ctx context.Context, addrs []string, ignoreOld bool) (int, e
 	}
 }
 
-// joinQuickestFirst joins the agents in the order in which they answer a ping, and unresponsive agents last. The order matters
-// because serf joins one address at a time. A frozen agent accepts the connection, and would delay the remaining joins by the
-// stream timeout.
 func (p *Pool) joinQuickestFirst(addrs []string, ignoreOld bool) (joined int, err error) {
-	if len(addrs) == 1 {
-		return p.serfJoin(addrs, ignoreOld)
-	}
-	pinged := make(chan string, len(addrs))
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	for _, addr := range addrs {
-		wg.Go(func() {
-			if at, err := netip.ParseAddrPort(addr); err == nil {
-				_, _ = p.prober.ping("", at) // only the order in which the pings return matters
-			}
-			pinged <- addr
-		})
-	}
-	for left := len(addrs); left > 0; {
-		batch := []string{<-pinged} // each call of serf's Join costs a broadcast
-		for len(pinged) > 0 {
-			batch = append(batch, <-pinged)
-		}
+	for batch := range p.QuickestFirst(addrs) { // each call of serf's Join costs a broadcast
 		n, failure := p.serfJoin(batch, ignoreOld)
-		left, joined, err = left-len(batch), joined+n, errors.Join(err, failure)
+		joined, err = joined+n, errors.Join(err, failure)
 	}
 	return joined, err
+}
+
+// QuickestFirst yields batches of addresses in the order in which they answer a ping, and unresponsive ones last. The order matters
+// because serf joins one address at a time. A frozen agent accepts the connection, and would delay all other joins by the stream
+// timeout.
+func (p *Pool) QuickestFirst(addrs []string) iter.Seq[[]string] {
+	if len(addrs) == 1 {
+		return slices.Chunk(addrs, 1)
+	}
+	return func(yield func([]string) bool) {
+		pinged := make(chan string, len(addrs))
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		for _, addr := range addrs {
+			wg.Go(func() {
+				if at, err := netip.ParseAddrPort(addr); err == nil {
+					_, _ = p.prober.ping("", at) // only the order in which the pings return matters
+				}
+				pinged <- addr
+			})
+		}
+		for left := len(addrs); left > 0; {
+			batch := []string{<-pinged}
+			for len(pinged) > 0 {
+				batch = append(batch, <-pinged)
+			}
+			if left -= len(batch); !yield(batch) {
+				return
+			}
+		}
+	}
 }
 
 // serfJoin serializes calls to serf's Join. Unlike a wait for serf's own lock, the wait here is

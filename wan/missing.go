@@ -111,20 +111,26 @@ func (p *Pool) joinKnown(ctx context.Context) {
 	tick := time.NewTicker(p.cfg.Gossip.Timers.ReconnectInterval)
 	defer tick.Stop()
 	for {
-		for _, addr := range p.Reachable(ctx, p.missingAddresses()) {
-			if !slices.Contains(p.missingAddresses(), addr) { // an earlier join has already found this server
-				continue
-			}
-			if _, err := p.Pool.Join(ctx, []string{addr}, true); err != nil {
-				p.deps.Logger.Debug("could not join a saved server of another datacenter", zap.String("address", addr), zap.Error(err))
-			}
-			p.remember(seenInterval)
+		for batch := range p.QuickestFirst(p.Reachable(ctx, p.missingAddresses())) {
+			p.joinIfMissing(ctx, batch)
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+func (p *Pool) joinIfMissing(ctx context.Context, addrs []string) {
+	for _, addr := range addrs {
+		if !slices.Contains(p.missingAddresses(), addr) { // an earlier join has already found this server
+			continue
+		}
+		if _, err := p.Pool.Join(ctx, []string{addr}, true); err != nil {
+			p.deps.Logger.Debug("could not join a saved server of another datacenter", zap.String("address", addr), zap.Error(err))
+		}
+		p.remember(seenInterval)
 	}
 }
 

@@ -88,6 +88,21 @@ func TestFailedDatacenterSurvivesRestarts(t *testing.T) {
 	})
 }
 
+// A frozen server accepts the connection of a join, and must not hold up the join of another saved server.
+func TestSavedServersBesideFrozenOne(t *testing.T) {
+	for _, frozen := range []int{1, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			l := joinedByHand(t)
+			defer l.close()
+			l.stop(2, 1)
+			l.net.Host(ip(1, frozen)).Freeze()
+			defer l.net.Host(ip(1, frozen)).Thaw()
+			p := l.open(2, 1)
+			l.await(time.Second, "the running server is found", func() bool { return len(p.AgentPool.Members()) > 1 })
+		})
+	}
+}
+
 func TestDamagedFileIsReplacedFromOtherServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := joinedByHand(t)
