@@ -48,6 +48,8 @@ type Replica struct {
 	// Earlier is the Term of the primary that the Unsaved kinds come from. It is zero if unknown, or if they come from several
 	// primaries.
 	Earlier Term `cbor:",omitzero" level:"8"`
+	// EarlierZones is set while the DNS zones are no longer Unsaved, but some may still come from an earlier primary.
+	EarlierZones bool `cbor:",omitempty" level:"8"`
 	// Saved describes the files with unreplicated changes. It is cleared when an operator accepts the loss of the changes.
 	Saved []Saved `cbor:",omitempty" level:"8"`
 

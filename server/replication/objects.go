@@ -91,8 +91,8 @@ func keyObjects(keys []*dnszone.TSIGKey) objects {
 }
 
 // digest returns the hashes of all replicated objects in the local datacenter. source is the ID of the cluster that they came from,
-// or "" if unknown. The objects of the unsaved kinds are still those of an earlier primary.
-func (s *Replicator) digest(source string, unsaved promotion.Kinds) promotion.Digest {
+// or "" if unknown.
+func (s *Replicator) digest(source string) promotion.Digest {
 	all := map[promotion.Sum]object{}
 	for _, kind := range s.copiedKinds() {
 		maps.Copy(all, s.ownObjects(kind).byKey())
@@ -107,7 +107,7 @@ func (s *Replicator) digest(source string, unsaved promotion.Kinds) promotion.Di
 	if source != "" {
 		sums[sourceKey()] = promotion.SumOf([]byte(source))
 	}
-	if unsaved.Has(promotion.Zone) {
+	if s.replica().EarlierZones {
 		sums[earlierZonesKey()] = 1
 	}
 	return promotion.NewDigest(sums)

@@ -154,6 +154,7 @@ func (s *Replicator) prepareReplica(ctx context.Context, p promotion.Promotion, 
 		switch {
 		case promoted && wasPrimary:
 		case promoted:
+			r.EarlierZones = r.EarlierZones || s.unsavedKinds().Has(promotion.Zone)
 			r.Unsaved, r.Earlier, r.HandedOver = nil, promotion.Term{}, handedOver
 			if p.DataID == s.source.Expected() {
 				r.Missing = nil
@@ -178,7 +179,7 @@ func (s *Replicator) storePromotion(ctx context.Context, h promotion.History, ha
 	if former == own {
 		held = s.dataID()
 	}
-	copiedFrom, unsaved := s.replica().Cluster, s.unsavedKinds()
+	copiedFrom := s.replica().Cluster
 	if err := s.prepareReplica(ctx, p, handedOver); err != nil {
 		return err
 	}
@@ -186,7 +187,7 @@ func (s *Replicator) storePromotion(ctx context.Context, h promotion.History, ha
 		switch {
 		case p.Datacenter == own && former == own:
 		case p.Datacenter == own:
-			r.Base, r.Unsaved = s.digest(copiedFrom, unsaved), false
+			r.Base, r.Unsaved = s.digest(copiedFrom), false
 		case former == own:
 			r.WasPrimary, r.Unsaved, source = true, true, p.DataID
 			if h.Has(r.Last()) {

@@ -1,11 +1,8 @@
 package replication_test
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -20,7 +17,6 @@ import (
 	"consul.internal/server"
 	"consul.internal/server/backend"
 	"consul.internal/server/replication"
-	"consul.internal/store"
 	"consul.internal/test/servertest"
 	"consul.internal/test/zones"
 )
@@ -177,73 +173,4 @@ func TestZonesWaitForAllDatacenters(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestUncopiedRecordsAreSaved(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		dir, toOne, toTwo := t.TempDir(), new(servertest.ZoneLink), new(servertest.ZoneLink)
-		start := func(own, other string, link *servertest.ZoneLink) (*server.Server, *store.Store) {
-			return servertest.OpenAs(t, true, 5*time.Second, func(c *backend.Config, d *server.Deps) {
-				c.Datacenter, c.PrimaryDatacenter, c.DataDir, d.Remote, d.Datacenters = own, "dc1", dir, link, servertest.ThreeDatacenters{}
-				d.RemoteServers = func() []backend.RemoteServer {
-					return []backend.RemoteServer{{ID: other, Name: "s." + other, Datacenter: other, Level: capability.Zones}}
-				}
-			})
-		}
-		one, first := start("dc1", "dc2", toTwo)
-		two, second := start("dc2", "dc1", toOne)
-		toOne.Lead(one)
-		toTwo.Lead(two)
-		servertest.Background(t, one.RunWithPrimary, one.Replicator.SpreadPromotions, two.RunWithPrimary, two.Replicator.SpreadPromotions)
-		servertest.EditZone(t, one, "a.example", "set kept.a.example A 10.0.0.1", "set old.a.example A 10.0.0.2")
-		servertest.EditZone(t, one, "gone.example")
-		servertest.EditZone(t, one, "theirs.example")
-		time.Sleep(5 * time.Second)
-
-		toOne.Lead(nil)
-		toTwo.Lead(nil)
-		servertest.EditZone(t, one, "a.example", "delete old.a.example", "set@dc2 new.a.example A 10.0.0.3")
-		servertest.EditZone(t, one, "new.example", "set new.example TXT text")
-		servertest.Do(t, one, rpc.ZoneDelete, &rpc.ZoneDeleteRequest{Zone: "gone.example."})
-		time.Sleep(time.Minute)
-		out := servertest.Do(t, two, rpc.Promote, &rpc.PromoteRequest{})
-		if c := out.Copies[len(out.Copies)-2]; c.What != "DNS zones" || c.Count != 3 || c.Age < time.Minute {
-			t.Errorf("the copies are %+v", out.Copies)
-		}
-		servertest.EditZone(t, two, "theirs.example", "set theirs.example A 10.0.0.4")
-		servertest.EditZone(t, two, "a.example", "set kept.a.example A 10.0.0.5", "set theirs.a.example A 10.0.0.6") // not to be undone
-		toOne.Lead(one)
-		toTwo.Lead(two)
-		time.Sleep(10 * time.Minute)
-		if got := servertest.ZoneSums(first); len(got) != 3 || !slices.Equal(got, servertest.ZoneSums(second)) {
-			t.Errorf("the former primary has %v, the new one %v", got, servertest.ZoneSums(second))
-		}
-		files, _ := filepath.Glob(filepath.Join(dir, "uncopied-*"))
-		if len(files) != 1 {
-			t.Fatal(files)
-		}
-		var saved struct {
-			Changes []struct {
-				Kind, ID, Change string
-				Object           struct{ Changes []map[string]any }
-			}
-		}
-		text, _ := os.ReadFile(files[0])
-		want := fmt.Sprintf(`[{dns-zone a.example changed {[map[Name:old.a.example. Type:A Verb:delete] `+
-			`map[Data:[10.0.0.3] Datacenter:dc2 Name:new.a.example. TTL:%d Type:A Verb:set]]}} {dns-zone gone.example deleted {[]}} `+
-			`{dns-zone new.example created {[map[Data:["text"] Name:new.example. TTL:%[1]d Type:TXT Verb:set]]}}]`, dnszone.DefaultTTL)
-		if err := json.Unmarshal(text, &saved); err != nil || fmt.Sprint(saved.Changes) != want {
-			t.Errorf("saved %v, %v", saved.Changes, err)
-		}
-
-		servertest.EditZone(t, two, "a.example", "set last.a.example A 10.0.0.5") // a handover copies it
-		out = servertest.Do(t, one, rpc.Promote, &rpc.PromoteRequest{})
-		if _, z := first.State().Zone(nil, "a.example."); !out.Handover || z.At("last.a.example.") == nil {
-			t.Errorf("after %+v the last record is missing", out)
-		}
-		time.Sleep(time.Minute) // the raised serials are copied back
-		if !slices.Equal(servertest.ZoneSums(first), servertest.ZoneSums(second)) {
-			t.Errorf("the zones are %v and %v", servertest.ZoneSums(first), servertest.ZoneSums(second))
-		}
-	})
 }

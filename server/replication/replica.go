@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"reflect"
+	"slices"
 	"sync"
 
 	"consul.internal/model/promotion"
@@ -92,10 +93,14 @@ func (s *Replicator) heldKinds() (held promotion.Kinds) {
 
 // noteCopied records that the given kinds have been replicated from the primary.
 func (s *Replicator) noteCopied(ctx context.Context, kinds ...promotion.Kind) error {
-	if missing := s.replica().Missing; len(missing.Without(kinds...)) == len(missing) && s.replicaMemory.get() == nil {
+	now, zones := s.replica(), slices.Contains(kinds, promotion.Zone)
+	news := slices.ContainsFunc(kinds, now.Missing.Has) || zones && now.EarlierZones
+	if !news && s.replicaMemory.get() == nil {
 		return nil
 	}
-	return s.editReplica(ctx, func(r *promotion.Replica) { r.Missing = r.Missing.Without(kinds...) })
+	return s.editReplica(ctx, func(r *promotion.Replica) {
+		r.Missing, r.EarlierZones = r.Missing.Without(kinds...), r.EarlierZones && !zones
+	})
 }
 
 // noteMissing marks a kind as never replicated if this datacenter has no objects of that kind. Call it when the primary is known to

@@ -204,6 +204,7 @@ func (s *Replicator) reportUnreplicated(ctx context.Context, kind promotion.Kind
 	}
 	return s.editReplica(ctx, func(r *promotion.Replica) {
 		r.Unsaved = r.Unsaved.With(unsaved...).Without(kind)
+		r.EarlierZones = r.EarlierZones || kind == promotion.Zone
 		if saved != nil {
 			r.Report(*saved)
 		}
