@@ -21,13 +21,15 @@ import (
 // pinged is a running Reconciler, with one server at which agents answer pings. mu guards its fields.
 type pinged struct {
 	*fakeCluster
-	t       *testing.T
-	changed chan struct{}
+	t        *testing.T
+	changed  chan struct{}
+	suspects chan string
 
 	members           []leader.Member
 	gossip            bool // reaches the members
 	silent            map[string]bool
 	unsynced          bool
+	missed            bool // suspects answer none of the leader's probes
 	frozen            bool // there is a second server, which does not reply
 	calls, nodesAsked int
 }
@@ -72,9 +74,16 @@ func newPinged(t *testing.T, members int, pings bool) *pinged {
 		m.Pings, p.silent[m.Name] = pings, !pings
 		p.members = append(p.members, m)
 	}
+	p.suspects = make(chan string)
 	r := stubs.Reconciler(&leader.Reconciler{
 		Caller: p.fakeCluster, PoolStarted: time.Now(), Log: zap.NewNop(), Changed: p.changed,
-		Servers: p.servers,
+		Servers: p.servers, Suspects: p.suspects,
+		Unresponsive: func(ctx context.Context, _ string) bool {
+			p.mu.Lock()
+			missed := p.missed
+			p.mu.Unlock()
+			return missed && sleep.For(ctx, time.Second)
+		},
 		Members: func() []leader.Member { p.mu.Lock(); defer p.mu.Unlock(); return slices.Clone(p.members) },
 		Reachable: func(ctx context.Context, _ leader.Member) bool {
 			p.mu.Lock()
@@ -160,6 +169,24 @@ func TestAgentOfAFrozenServer(t *testing.T) {
 			if blocked {
 				p.after(2*time.Second, "c1 critical")
 			}
+		})
+	}
+}
+
+// TestServerFreezesAsGossipIsBlocked checks that an agent gets the time to move as soon as another suspect answers a ping. If both
+// are silent, they may have died with the server.
+func TestServerFreezesAsGossipIsBlocked(t *testing.T) {
+	for otherAnswers, want := range map[bool]string{true: "", false: "c1 critical|c0 critical"} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPinged(t, 2, true)
+			p.set(func() {
+				p.frozen, p.missed, p.gossip = true, true, false
+				p.silent["c1"], p.silent["c0"] = true, !otherAnswers
+			})
+			p.suspects <- "c1"
+			p.after(500*time.Millisecond, "")
+			p.suspects <- "c0"
+			p.after(1500*time.Millisecond, want)
 		})
 	}
 }

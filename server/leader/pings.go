@@ -128,7 +128,7 @@ func (p *pings) withinMove(lost time.Time) bool {
 }
 
 // mayMove reports whether a node's agent may be switching from an unresponsive server to another server. It also requires evidence
-// that gossip misses live members: some node must be passing only through pings. Without this condition, a machine that dies
+// that gossip misses live members: some other watched node must answer pings. Without this condition, a machine that dies
 // together with a server would stay in DNS longer.
 func (p *pings) mayMove(w watched, servers map[string]rpc.Caller) bool {
 	p.mu.Lock()
@@ -141,7 +141,7 @@ func (p *pings) mayMove(w watched, servers map[string]rpc.Caller) bool {
 		return false
 	}
 	for _, other := range p.nodes {
-		if other.kept {
+		if other.kept || other.answers() {
 			return true
 		}
 	}
