@@ -207,6 +207,14 @@ func TestJudge(t *testing.T) {
 			s.Scenes[0].Primary = [Datacenters]Datacenter{dc3, dc3, dc3}
 			s.says(60, remote, in2).Stale = true
 		}},
+		{"stale without gossip after the only server's leave", R3, 1, 0, func(s *story, x float64) {
+			s.Scenes[0].MayReturn[dc1], s.Scenes[0].Machines[client].Gossips = x > 0, 0
+			s.says(60, local).Stale = true
+		}},
+		{"stale with gossip after the only server's leave", R3, 0, 1, func(s *story, x float64) {
+			s.Scenes[0].MayReturn[dc1] = true
+			s.says(60, local).Stale = x > 0
+		}},
 		{"an error after a repair", R3, 45, 46, func(s *story, x float64) {
 			s.cut(30, s2)
 			s.cut(40)

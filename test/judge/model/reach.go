@@ -192,6 +192,8 @@ func (n network) reach(agent int, dc Datacenter) reach {
 			return n.connects(s, r, passes) && n.current(r) && !n.Machines[r].Departing && n.checks(r, s) && n.checks(r, agent)
 		})
 	}
+	// Client agents forget the only server when it leaves, and find it again at the gossip port (docs/reference/cluster.md).
+	knows := func(s int) bool { return !n.MayReturn[own] || m.Gossips.Has(s) }
 	switch {
 	case !m.Up:
 		return doubtful
@@ -199,7 +201,7 @@ func (n network) reach(agent int, dc Datacenter) reach {
 		return doubtful
 	case n.Agents[agent].Server && m.Calls.Has(agent) && serves(agent):
 		return reachable
-	case !n.Agents[agent].Server && n.anyServer(own, func(s int) bool { return m.Calls.Has(s) && serves(s) }):
+	case !n.Agents[agent].Server && n.anyServer(own, func(s int) bool { return m.Calls.Has(s) && knows(s) && serves(s) }):
 		return reachable
 	}
 	chain := n.chain(agent)
