@@ -116,6 +116,16 @@ func TestJudge(t *testing.T) {
 			s.cut(30, s2)
 			s.says(x, failover, in2).Stale = true
 		}},
+		{"a path to a server that has just lost its leader", R2, 33, 35, func(s *story, x float64) {
+			s.cut(30, s2)
+			s.cut(32, s2)
+			s.cut(x)
+			for _, scene := range s.Scenes[2:] {
+				m := &scene.Machines[s2]
+				m.Leads, m.HasLeader, m.InContact = false, false, false
+			}
+			s.says(38.5, failover, in2).Stale = true
+		}},
 		{"all with a dead datacenter", R2, 37, 39, func(s *story, x float64) {
 			s.cut(30, s2)
 			s.says(x, all, in2, in3).Stale = true

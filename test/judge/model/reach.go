@@ -46,6 +46,8 @@ type circumstances struct {
 	starts     series[int]
 	resets     series[int]
 	presence   series[presence]
+
+	knowsLeader series[bool] // Machine.HasLeader
 }
 
 // survey derives the circumstances of all agents from the scenes.
@@ -56,7 +58,7 @@ func survey(r *Record) []circumstances {
 		c.hasServers, c.hasLeader, c.accepted = newSeries[bool](), newSeries[bool](), newSeries[bool]()
 		c.starts, c.resets, c.presence, c.primary = newSeries[int](), newSeries[int](), newSeries[presence](), newSeries[reach]()
 		c.asleep, c.crashed, c.node = newSeries[bool](), newSeries[bool](), newSeries[string]()
-		c.server = r.Agents[a].Server
+		c.server, c.knowsLeader = r.Agents[a].Server, newSeries[bool]()
 		for dc := range Datacenters {
 			c.reach[dc], c.setbacks[dc], c.forgotten[dc] = newSeries[reach](), newSeries[int](), newSeries[bool]()
 			c.refused[dc] = newSeries[bool]()
@@ -67,6 +69,7 @@ func survey(r *Record) []circumstances {
 		n := network{r, scene, all}
 		for a, m := range scene.Machines {
 			all[a].starts.put(scene.At, m.Starts, equal)
+			all[a].knowsLeader.put(scene.At, m.HasLeader, equal)
 		}
 		for a, m := range scene.Machines {
 			c := &all[a]
@@ -79,6 +82,9 @@ func survey(r *Record) []circumstances {
 			c.resets.put(scene.At, m.Resets, equal)
 			c.presence.put(scene.At, n.presence(a), equal)
 			for dc := range Datacenters {
+				if i > 0 && c.reach[dc].at(scene.At).value == unreachable && n.findsRecent(r.Scenes[i-1], a, dc) {
+					c.reach[dc].put(scene.At, doubtful, equal)
+				}
 				c.reach[dc].put(scene.At, n.reach(a, dc), equal)
 				former := links[a][dc]
 				links[a][dc] = n.links(a, dc)
@@ -209,6 +215,15 @@ func (n network) reach(agent int, dc Datacenter) reach {
 		return doubtful
 	}
 	return unreachable
+}
+
+// findsRecent reports whether the agent has just got a path to a server that lost its leader less than freshLimit ago. That server's
+// names are not stale yet (R3), so the time until the datacenter is lost begins again (R2).
+func (n network) findsRecent(previous Scene, agent int, dc Datacenter) bool {
+	return n.anyServer(dc, func(s int) bool {
+		recent := !n.Machines[s].HasLeader && !holds(n.past[s].knowsLeader, false, n.At-freshLimit, n.At)
+		return recent && n.chain(agent).Has(s) && !network{n.Record, previous, n.past}.chain(agent).Has(s)
+	})
 }
 
 // link is a connection from an agent to a server, or with equal ends a server that is current.
