@@ -103,6 +103,16 @@ func TestJudge(t *testing.T) {
 			s.cut(30, s2)
 			s.says(40, remote).Failed = true
 		}},
+		{"an error for a query after a crash", G2, 29.5, 28, func(s *story, x float64) {
+			query := &Name{Text: "query", Query: true, Targets: targets[:1]}
+			s.has(0, dc1, "web", 1)
+			s.says(x, query, ip(dc1, 1))
+			s.says(29.9, query, ip(dc1, 1))
+			s.cut(30, client)
+			s.cut(31, client)
+			s.Scenes[1].Machines[client].Crashed, s.Scenes[2].Machines[client].Starts = true, 2
+			s.says(40, query).Failed = true
+		}},
 		{"NXDOMAIN after a registration", R1, 32, 33, func(s *story, x float64) {
 			s.has(30, dc1, "web", 1)
 			s.says(x, local)

@@ -188,12 +188,17 @@ func (t *trial) kept(x *target) (time.Duration, bool) {
 		if started > at && (x.history.some(at, started, empty) || !holds(t.self.accepted, true, at, started)) {
 			break // an empty result or a refusal removes the saved one, and is not saved itself (docs/reference/queries.md)
 		}
-		crashes := func(sp span[bool]) bool { return sp.value && sp.from >= at }
-		if !slices.ContainsFunc(t.self.crashed.between(at, min(at+saveLimit, t.Asked)), crashes) {
+		if !t.crashedBeforeSave(at) {
 			return at, true
 		}
 	}
 	return 0, false
+}
+
+// crashedBeforeSave reports whether the agent crashed before a query's result from a time had to be on its disk.
+func (t *trial) crashedBeforeSave(at time.Duration) bool {
+	crashes := func(sp span[bool]) bool { return sp.value && sp.from >= at }
+	return slices.ContainsFunc(t.self.crashed.between(at, min(at+saveLimit, t.Asked)), crashes)
 }
 
 // mayBeOld reports whether the answer may have the last known instances of x instead of the current ones.
