@@ -284,6 +284,7 @@ func (m *Mirror) Open(context.Context) error {
 	m.phase = phaseOpen
 	m.judge.open(m.deps.Verdict)
 	excess := m.load()
+	m.restore.loaded = m.upstream.floor
 	m.restore.noteAccepted(m.upstream.floor.Cluster)
 	m.subscribeZones()
 	m.hadZones = true

@@ -30,6 +30,7 @@ var errKept = fault.Newf(fault.Unavailable, "the remote datacenter is a new clus
 // The mirror's mu guards all fields except acceptedBy.
 type restoreWindow struct {
 	position Position  // has the cluster and the epoch of the latest event
+	loaded   Position  // the latest position among the names that were loaded at the start
 	until    time.Time // when to stop serving names inherited from a previous cluster
 	kept     bool      // whether any entry from a previous cluster is being served
 
@@ -60,6 +61,12 @@ func (w *restoreWindow) isFormer(cluster string) bool {
 
 // isOpen reports whether the mirror is still waiting for the servers to restore a former cluster's data.
 func (w *restoreWindow) isOpen() bool { return time.Now().Before(w.until) }
+
+// isRepeated reports whether the window is open only because the agent has restarted: it had seen the restore before, and keeps no
+// name for it.
+func (w *restoreWindow) isRepeated() bool {
+	return w.position.Epoch > 0 && w.position.sameLife(w.loaded) && !w.kept
+}
 
 // inherited reports whether e, which may be nil, holds content from a previous cluster.
 func (w *restoreWindow) inherited(e *entry) bool {
@@ -130,7 +137,7 @@ func (m *Mirror) AwaitsRestore(cluster string) bool {
 	defer m.mu.Unlock()
 	session := m.upstream.session.Load()
 	unknown := session == nil || session.beat.Load() == nil
-	return cluster != "" && (unknown || cluster != m.restore.position.Cluster && m.restore.isOpen())
+	return cluster != "" && (unknown || cluster != m.restore.position.Cluster && m.restore.isOpen() && !m.restore.isRepeated())
 }
 
 // keep answers the lookups waiting on e with e's stale value from a former cluster. The caller holds m.mu.

@@ -83,6 +83,40 @@ func TestUnchangedNameIsSavedForNewCluster(t *testing.T) {
 	})
 }
 
+// TestRestartAfterRestore checks that a restart begins the wait for a lost cluster's data again only if the wait may not be over.
+func TestRestartAfterRestore(t *testing.T) {
+	for name, c := range map[string]struct {
+		ranFor time.Duration // after the restore
+		awaits bool
+	}{
+		"stopped before the restore": {0, true},
+		"while names are kept":       {time.Second, true},
+		"after the wait":             {time.Minute, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			lost, next := newServer(), emptyCluster()
+			lost.apply(50, set("a", "w", "web", ""), set("a", "g", "gone", ""))
+			next.restore(9, set("x", "w", "web", ""))
+			net, path := newNetwork(lost), filepath.Join(t.TempDir(), "views")
+			start := func(net *network) *view.Mirror {
+				m := newMirror(t, net, func(_ *view.MirrorConfig, d *view.MirrorDeps) { d.Saved = newSaved(t, path) })
+				say(m, t, "web")
+				say(m, t, "gone")
+				<-time.After(2 * time.Second)
+				return m
+			}
+			start(net)
+			if c.ranFor > 0 {
+				net.replace(next)
+				<-time.After(c.ranFor)
+			}
+			if got := start(newNetwork(next)).AwaitsRestore(lost.cluster); got != c.awaits {
+				t.Errorf("%s: AwaitsRestore is %v", name, got)
+			}
+		})
+	}
+}
+
 // TestNewClusterWithoutRestore checks that names and indexes of a lost cluster do not
 // count forever.
 func TestNewClusterWithoutRestore(t *testing.T) {
