@@ -105,7 +105,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 			ClusterID: d.store.ClusterID, Changed: d.pools.Changed(),
 			Members:   func() []leader.Member { return leader.MembersOf(pool.Members()) },
 			Reachable: func(ctx context.Context, m leader.Member) bool { return pool.Reachable(ctx, m.Name, m.Address) },
-			Suspects:  pool.Suspects(), Unresponsive: pool.Unresponsive, AskToSync: pool.AskToSync,
+			Suspects:  pool.Suspects(), Silent: d.store.SilentFollowers, Unresponsive: pool.Unresponsive, AskToSync: pool.AskToSync,
 			PoolStarted: opened, ForgetAfter: s.Gossip.ReconnectTimeout, Log: log,
 			KeepSessions: cfg.SessionGrace > 0, Servers: d.pools.LiveServers, Unsynced: pool.Unsynced, GossipPort: s.Ports.SerfLAN,
 		}

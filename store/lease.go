@@ -295,3 +295,18 @@ func (l *lease) renewAlone(term uint64) bool {
 // HasLease reports whether a read of the state before this call is linearizable. If not, call
 // VerifyLeader and read again.
 func (s *Store) HasLease() bool { return s.lease.holds() }
+
+// SilentFollowers returns the IDs of the other servers that have not acknowledged a heartbeat for twice the length of a lease. It
+// returns nil unless this server leads.
+func (s *Store) SilentFollowers() (ids []string) {
+	n := s.node.Load()
+	if n == nil || n.State() != raft.Leader {
+		return nil
+	}
+	for _, sv := range n.GetConfiguration().Configuration().Servers { // answered from memory
+		if string(sv.ID) != s.cfg.NodeID && !s.lease.answeredWithin(sv.ID, n.CurrentTerm(), 2*s.lease.length) {
+			ids = append(ids, string(sv.ID))
+		}
+	}
+	return ids
+}

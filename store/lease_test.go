@@ -181,3 +181,30 @@ func TestLeaseNeedsServersThatKeepThePromise(t *testing.T) {
 		}
 	}
 }
+
+func TestSilentFollowers(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		l, ids := newLab(t, dir), []string{"a", "b", "c"}
+		l.stay = harness.Race // see leaseUnderFaults
+		for _, id := range ids {
+			l.add(id, 3, false)
+			l.start(id)
+		}
+		l.settled(3, 15*time.Second)
+		leader := l.leader()
+		wantAfter := func(d time.Duration, want ...string) {
+			t.Helper()
+			<-time.After(d)
+			if got := leader.SilentFollowers(); !slices.Equal(got, want) {
+				t.Errorf("the silent followers are %v, want %v", got, want)
+			}
+		}
+		wantAfter(10 * time.Second)
+		follower := ids[(slices.Index(ids, leader.cfg.NodeID)+1)%len(ids)]
+		l.connect(follower, false)
+		wantAfter(2*time.Second, follower)
+		l.connect(follower, true)
+		wantAfter(5 * time.Second)
+	})
+}

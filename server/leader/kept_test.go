@@ -28,6 +28,7 @@ type pinged struct {
 	members           []leader.Member
 	gossip            bool // reaches the members
 	silent            map[string]bool
+	silentInRaft      []string
 	unsynced          bool
 	missed            bool // suspects answer none of the leader's probes
 	frozen            bool // there is a second server, which does not reply
@@ -78,6 +79,7 @@ func newPinged(t *testing.T, members int, pings bool) *pinged {
 	r := stubs.Reconciler(&leader.Reconciler{
 		Caller: p.fakeCluster, PoolStarted: time.Now(), Log: zap.NewNop(), Changed: p.changed,
 		Servers: p.servers, Suspects: p.suspects,
+		Silent: func() []string { p.mu.Lock(); defer p.mu.Unlock(); return p.silentInRaft },
 		Unresponsive: func(ctx context.Context, _ string) bool {
 			p.mu.Lock()
 			missed := p.missed
@@ -187,6 +189,19 @@ func TestServerFreezesAsGossipIsBlocked(t *testing.T) {
 			p.after(500*time.Millisecond, "")
 			p.suspects <- "c0"
 			p.after(1500*time.Millisecond, want)
+		})
+	}
+}
+
+// TestSilentInRaft checks that a member which raft misses is probed without a report from gossip, and that the probes decide.
+func TestSilentInRaft(t *testing.T) {
+	for dead, want := range map[bool]string{true: "c1 critical", false: ""} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPinged(t, 2, true)
+			p.set(func() { p.missed, p.gossip, p.silent["c1"] = dead, !dead, true })
+			p.after(5*time.Second, "")
+			p.set(func() { p.silentInRaft = []string{"id-c1"} })
+			p.after(2500*time.Millisecond, want)
 		})
 	}
 }

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -9,15 +10,23 @@ import (
 	"go.uber.org/zap"
 )
 
+// silentPause is the time between two looks for servers that do not answer raft's heartbeats.
+const silentPause = time.Second
+
 // watchSuspects probes suspected members concurrently until ctx is done. An unresponsive member is
 // marked critical seconds before the pool declares it failed: gossip probes rarely and must avoid
 // false positives, whereas the leader probes often, both directly and through other agents.
 func (r *Reconciler) watchSuspects(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	tick := time.NewTicker(silentPause)
+	defer tick.Stop()
 	for {
 		var name string
 		select {
+		case <-tick.C:
+			r.suspectSilent()
+			continue
 		case name = <-r.Suspects:
 		case name = <-r.spread:
 		case <-ctx.Done():
@@ -31,6 +40,23 @@ func (r *Reconciler) watchSuspects(ctx context.Context) {
 			defer r.pings.endSuspicion(name)
 			r.checkSuspect(ctx, name)
 		})
+	}
+}
+
+// suspectSilent has the servers probed that raft misses but the pool considers alive. After a partition, gossip probes so rarely
+// that it can take over 10 s to suspect them.
+func (r *Reconciler) suspectSilent() {
+	silent := r.Silent()
+	if len(silent) == 0 {
+		return
+	}
+	for _, m := range r.Members() {
+		if m.Status == Alive && slices.Contains(silent, m.ID) {
+			select {
+			case r.spread <- m.Name:
+			default:
+			}
+		}
 	}
 }
 
