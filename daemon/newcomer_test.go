@@ -31,11 +31,12 @@ func TestNewServerDeniesNoDatacenter(t *testing.T) {
 // TestReturningServerDeniesNoDatacenter checks the same for a server that has left, and so has forgotten the other datacenters.
 func TestReturningServerDeniesNoDatacenter(t *testing.T) {
 	t.Parallel()
-	t.Run("with retry_join_wan", func(t *testing.T) { returnAfterLeave(t, true) })
-	t.Run("without, as in a hub", func(t *testing.T) { returnAfterLeave(t, false) })
+	t.Run("with retry_join_wan", func(t *testing.T) { returnAfterLeave(t, true, 0) })
+	t.Run("cut off at first", func(t *testing.T) { returnAfterLeave(t, true, 2*time.Minute) })
+	t.Run("without, as in a hub", func(t *testing.T) { returnAfterLeave(t, false, 0) })
 }
 
-func returnAfterLeave(t *testing.T, joinsWAN bool) {
+func returnAfterLeave(t *testing.T, joinsWAN bool, cutOff time.Duration) {
 	withSites(t, "1s1 2s1 2s2 2s3 3s1", nil, func(s *sites) {
 		s.place("3s1", "web", "10.3.0.1")
 		mustSucceed(s.t, s.leave(s.nodes["2s3"]))
@@ -44,8 +45,13 @@ func returnAfterLeave(t *testing.T, joinsWAN bool) {
 		if n := s.nodes["2s3"]; !joinsWAN {
 			n.args = slices.DeleteFunc(n.args, func(flag string) bool { return strings.Contains(flag, "-wan=") })
 		}
+		if cutOff > 0 {
+			s.sever("2s3", "")
+		}
 		s.up("2s3")
-		for i := 0; i < 50 && !s.t.Failed(); i++ {
+		<-time.After(cutOff)
+		s.mend("2s3", "")
+		for i := 0; i < 100 && !s.t.Failed(); i++ {
 			time.Sleep(100 * time.Millisecond)
 			if got, _ := s.ask("2s3", "web.service.any"); strings.HasPrefix(got, "NXDOMAIN") {
 				s.t.Errorf("while it joins, 2s3 answers %q", got)

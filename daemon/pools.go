@@ -22,6 +22,7 @@ func (d *Daemon) newPools() *pools.Pools {
 		Paths:     d.paths,
 		Services:  d.ownServices,
 		ClusterID: func() string { return d.store.ClusterID() },
+		Leads:     func() bool { return d.store.IsLeader() },
 		Cluster: func() (id, origin string) {
 			c := d.store.State().Cluster()
 			return c.ID, c.Origin

@@ -18,9 +18,6 @@ const (
 	// if only some servers follow a Consul cluster.
 	learnLimit = time.Minute
 	learnTick  = 250 * time.Millisecond
-	// aloneAfter is how long a server that restarts after a leave waits to find other local servers. The leave has also erased its
-	// saved server list.
-	aloneAfter = 3 * time.Second
 )
 
 // isLearning reports whether this server may still lack a datacenter that the other local servers know. This happens after a first
@@ -33,10 +30,11 @@ func (p *Pools) isLearning() bool {
 // learnDatacenters waits until this server knows all of its peers' datacenters, or for learnLimit, and then clears p.learning.
 func (p *Pools) learnDatacenters(ctx context.Context, hadCluster bool) {
 	defer p.learning.Store(false)
+	// A leave also erases the saved list of local servers. A server that finds none may be cut off, unless it can lead without them.
+	for hadCluster && len(p.Peers()) == 0 && !p.deps.Leads() && sleep.For(ctx, learnTick) {
+	}
 	ctx, cancel := context.WithTimeout(ctx, learnLimit)
 	defer cancel()
-	for hadCluster && len(p.Peers()) == 0 && time.Since(p.opened) < aloneAfter && sleep.For(ctx, learnTick) {
-	}
 	for !p.knowsWhatPeersKnow(ctx) && sleep.For(ctx, learnTick) {
 	}
 }

@@ -49,6 +49,8 @@ type Deps struct {
 	Services func() iter.Seq2[string, []string]
 	// ClusterID returns the ID of this server's raft cluster, "" if there is none yet.
 	ClusterID func() string
+	// Leads reports whether this server is the raft leader.
+	Leads func() bool
 	// Cluster returns the current values of Cluster and Origin for this server's gossip.Identity.
 	Cluster func() (id, origin string)
 	// Followed appends the followed Consul datacenters to a list.

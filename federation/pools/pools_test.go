@@ -72,6 +72,7 @@ func config(name, id, ip string, server bool) Config {
 
 func deps(t *testing.T) Deps {
 	return Deps{
+		Leads:       func() bool { return true },
 		Cluster:     func() (id, origin string) { return "", "" },
 		Followed:    func(names []string) []string { return names },
 		Unsynced:    func() bool { return false },
