@@ -14,7 +14,7 @@ import (
 // exist (R1). The same applies to a server that restarts after a leave, because a leave erases the saved datacenters.
 
 const (
-	// learnLimit is the longest time that a server waits to learn its peers' datacenters. Their lists may never match, for example
+	// learnLimit is the longest time that a server compares its datacenters with its peers'. Their lists may never match, for example
 	// if only some servers follow a Consul cluster.
 	learnLimit = time.Minute
 	learnTick  = 250 * time.Millisecond
@@ -28,6 +28,7 @@ func (p *Pools) isLearning() bool {
 }
 
 // learnDatacenters waits until this server knows all of its peers' datacenters, or for learnLimit, and then clears p.learning.
+// A server that had a cluster first waits, without a limit, until it has a peer or leads.
 func (p *Pools) learnDatacenters(ctx context.Context, hadCluster bool) {
 	defer p.learning.Store(false)
 	// A leave also erases the saved list of local servers. A server that finds none may be cut off, unless it can lead without them.
