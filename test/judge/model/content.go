@@ -30,8 +30,8 @@ func (t *trial) failure() *Violation {
 		return nil
 	}
 	x := t.targets[0]
-	if _, saved := t.kept(x); t.Name.Query && !saved && t.crashedBeforeSave(since) {
-		return nil // a result takes up to a second to reach the disk (docs/reference/queries.md)
+	if _, saved := t.kept(x); !saved && t.crashedBeforeSave(x, since) {
+		return nil
 	}
 	// A server that has restarted has lost the rights of the token, and needs its leader to trust its log.
 	restarted := t.Agents[t.Agent].Server && t.self.starts.at(t.Done).from > since

@@ -51,6 +51,14 @@ func (s *story) cut(at float64, isolated ...int) {
 	s.Scenes = append(s.Scenes, scene)
 }
 
+// crash makes the client crash, and start again a second later in isolation.
+func (s *story) crash(at float64) {
+	s.cut(at, client)
+	s.Scenes[len(s.Scenes)-1].Machines[client].Crashed = true
+	s.cut(at+1, client)
+	s.Scenes[len(s.Scenes)-1].Machines[client].Starts = 2
+}
+
 // has makes some instances the whole catalog of a datacenter from a time on.
 func (s *story) has(at float64, dc Datacenter, service string, numbers ...byte) {
 	c := Catalog{At: second(at), Healthy: map[string][]Instance{}}
@@ -76,6 +84,15 @@ func TestJudge(t *testing.T) {
 	all := &Name{Text: "all", Mode: Union, Targets: targets}
 	app := &Name{Text: "app", Targets: []Target{{DC: dc1, Service: PresenceService}}}
 	in2, in3 := ip(dc2, 1), ip(dc3, 1)
+	olderAfterCrash := func(s *story, repaired, answered float64) {
+		s.says(9, remote, in2)
+		s.cut(10, s2)
+		s.has(15, dc2, "web", 2)
+		s.cut(repaired)
+		s.says(answered, remote, ip(dc2, 2))
+		s.crash(30)
+		s.says(40, remote, in2).Stale = true
+	}
 	for _, c := range []struct {
 		name         string
 		rule         Rule
@@ -108,10 +125,17 @@ func TestJudge(t *testing.T) {
 			s.has(0, dc1, "web", 1)
 			s.says(x, query, ip(dc1, 1))
 			s.says(29.9, query, ip(dc1, 1))
-			s.cut(30, client)
-			s.cut(31, client)
-			s.Scenes[1].Machines[client].Crashed, s.Scenes[2].Machines[client].Starts = true, 2
+			s.crash(30)
 			s.says(40, query).Failed = true
+		}},
+		{"an older answer after a crash, by the time of the newer one", R3, 29.5, 28.5, func(s *story, x float64) { olderAfterCrash(s, 28, x) }},
+		{"an older answer after a crash, by the end of the outage", R3, 28, 22, func(s *story, x float64) { olderAfterCrash(s, x, 29.5) }},
+		{"an error for a new name after a crash", G2, 29.5, 28.5, func(s *story, x float64) {
+			s.cut(10, s2)
+			s.cut(28)
+			s.says(x, remote, in2)
+			s.crash(30)
+			s.says(40, remote).Failed = true
 		}},
 		{"NXDOMAIN after a registration", R1, 32, 33, func(s *story, x float64) {
 			s.has(30, dc1, "web", 1)

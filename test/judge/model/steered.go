@@ -327,7 +327,7 @@ func (t *trial) rememberSteered() {
 			t.memory.askedSettled[x.Target] = t.Asked
 		}
 		if shown && !t.mayBeOld(x) {
-			t.memory.shown[x.Target] = t.Asked
+			t.memory.show(x.Target, t.Asked)
 		}
 	}
 }

@@ -37,11 +37,17 @@ type memory struct {
 	answered time.Duration
 	// shown has for each target the time of the last answer from it that was not marked as stale.
 	shown map[Target]time.Duration
-	// history has the times of all such answers to a prepared query.
+	// history has the times of all such answers.
 	history map[Target][]time.Duration
 	// askedSettled has for each target the time of the last query that needed it while it was settled.
 	askedSettled map[Target]time.Duration
 	draw         draw
+}
+
+// show notes an answer from a target that was not marked as stale.
+func (m *memory) show(from Target, at time.Duration) {
+	m.shown[from] = at
+	m.history[from] = append(m.history[from], at)
 }
 
 // target is a Target with what the model knows about it at the time of an answer.
@@ -169,34 +175,31 @@ func (t *trial) remember(right bool) {
 		}
 	}
 	if right && t.source != nil && !t.mayBeOld(t.source) {
-		t.memory.shown[t.source.Target] = t.Asked
-		if t.Name.Query {
-			t.memory.history[t.source.Target] = append(t.memory.history[t.source.Target], t.Asked)
-		}
+		t.memory.show(t.source.Target, t.Asked)
 	}
 }
 
-// kept returns the time of the last current answer from x that the agent cannot have forgotten. A crash takes the results of
-// prepared queries that were not on the disk yet (docs/reference/queries.md). Other names are saved when they change, not when they are asked for.
+// kept returns the time of the last current answer from x that the agent cannot have forgotten.
 func (t *trial) kept(x *target) (time.Duration, bool) {
-	if !t.Name.Query {
-		shown, ok := t.memory.shown[x.Target]
-		return shown, ok
-	}
 	for _, at := range slices.Backward(t.memory.history[x.Target]) {
 		started := t.self.starts.at(t.Done).from
-		if started > at && (x.history.some(at, started, empty) || !holds(t.self.accepted, true, at, started)) {
+		if t.Name.Query && started > at && (x.history.some(at, started, empty) || !holds(t.self.accepted, true, at, started)) {
 			break // an empty result or a refusal removes the saved one, and is not saved itself (docs/reference/queries.md)
 		}
-		if !t.crashedBeforeSave(at) {
+		if !t.crashedBeforeSave(x, at) {
 			return at, true
 		}
 	}
 	return 0, false
 }
 
-// crashedBeforeSave reports whether the agent crashed before a query's result from a time had to be on its disk.
-func (t *trial) crashedBeforeSave(at time.Duration) bool {
+// crashedBeforeSave reports whether the agent crashed before an answer from x had to be on its disk. A query's result is saved within a
+// second of the answer (docs/reference/queries.md), and any other name within a second of the change's arrival (docs/reference/cluster.md).
+// Only an agent that is catching up can have received an old change that late.
+func (t *trial) crashedBeforeSave(x *target, at time.Duration) bool {
+	if !t.Name.Query && t.self.settled(x.DC, at-saveLimit, at) {
+		return false
+	}
 	crashes := func(sp span[bool]) bool { return sp.value && sp.from >= at }
 	return slices.ContainsFunc(t.self.crashed.between(at, min(at+saveLimit, t.Asked)), crashes)
 }
