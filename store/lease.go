@@ -296,15 +296,15 @@ func (l *lease) renewAlone(term uint64) bool {
 // VerifyLeader and read again.
 func (s *Store) HasLease() bool { return s.lease.holds() }
 
-// SilentFollowers returns the IDs of the other servers that have not acknowledged a heartbeat for twice the length of a lease. It
-// returns nil unless this server leads.
-func (s *Store) SilentFollowers() (ids []string) {
+// SilentFollowers returns the IDs of the other servers that have not acknowledged a heartbeat for d, or for twice the length of a
+// lease if that is longer. It returns nil unless this server leads.
+func (s *Store) SilentFollowers(d time.Duration) (ids []string) {
 	n := s.node.Load()
 	if n == nil || n.State() != raft.Leader {
 		return nil
 	}
 	for _, sv := range n.GetConfiguration().Configuration().Servers { // answered from memory
-		if string(sv.ID) != s.cfg.NodeID && !s.lease.answeredWithin(sv.ID, n.CurrentTerm(), 2*s.lease.length) {
+		if string(sv.ID) != s.cfg.NodeID && !s.lease.answeredWithin(sv.ID, n.CurrentTerm(), max(d, 2*s.lease.length)) {
 			ids = append(ids, string(sv.ID))
 		}
 	}

@@ -196,7 +196,7 @@ func TestSilentFollowers(t *testing.T) {
 		wantAfter := func(d time.Duration, want ...string) {
 			t.Helper()
 			<-time.After(d)
-			if got := leader.SilentFollowers(); !slices.Equal(got, want) {
+			if got := leader.SilentFollowers(0); !slices.Equal(got, want) {
 				t.Errorf("the silent followers are %v, want %v", got, want)
 			}
 		}
@@ -204,6 +204,9 @@ func TestSilentFollowers(t *testing.T) {
 		follower := ids[(slices.Index(ids, leader.cfg.NodeID)+1)%len(ids)]
 		l.connect(follower, false)
 		wantAfter(2*time.Second, follower)
+		if got := leader.SilentFollowers(3 * time.Second); len(got) > 0 {
+			t.Errorf("%v count as silent for 3 s after 2 s", got)
+		}
 		l.connect(follower, true)
 		wantAfter(5 * time.Second)
 	})

@@ -84,7 +84,7 @@ func (r *Reconciler) keepIfHeard(ctx context.Context, m Member) bool {
 			r.keep(ctx, m)
 			return true
 		}
-		if time.Since(w.since) >= pingWait+pingTick && !r.pings.mayMove(w, r.Servers()) || !sleep.For(ctx, pingTick/4) {
+		if time.Since(w.since) >= pingWait+pingTick && !r.pings.mayMove(w, r.Servers(), r.Silent(moveWait)) || !sleep.For(ctx, pingTick/4) {
 			return false
 		}
 	}

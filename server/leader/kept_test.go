@@ -32,6 +32,7 @@ type pinged struct {
 	unsynced          bool
 	missed            bool // suspects answer none of the leader's probes
 	frozen            bool // there is a second server, which does not reply
+	frozenAt          time.Time
 	calls, nodesAsked int
 }
 
@@ -79,7 +80,14 @@ func newPinged(t *testing.T, members int, pings bool) *pinged {
 	r := stubs.Reconciler(&leader.Reconciler{
 		Caller: p.fakeCluster, PoolStarted: time.Now(), Log: zap.NewNop(), Changed: p.changed,
 		Servers: p.servers, Suspects: p.suspects,
-		Silent: func() []string { p.mu.Lock(); defer p.mu.Unlock(); return p.silentInRaft },
+		Silent: func(d time.Duration) []string {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			if p.frozen && time.Since(p.frozenAt) > d {
+				return []string{"frozen"}
+			}
+			return p.silentInRaft
+		},
 		Unresponsive: func(ctx context.Context, _ string) bool {
 			p.mu.Lock()
 			missed := p.missed
@@ -189,6 +197,21 @@ func TestServerFreezesAsGossipIsBlocked(t *testing.T) {
 			p.after(500*time.Millisecond, "")
 			p.suspects <- "c0"
 			p.after(1500*time.Millisecond, want)
+		})
+	}
+}
+
+// TestOnlySuspectOfAFrozenServer checks that an agent has two seconds from its server's last sign of life to move to another.
+func TestOnlySuspectOfAFrozenServer(t *testing.T) {
+	for moves, want := range map[bool]string{true: "", false: "c0 critical"} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPinged(t, 1, true)
+			p.set(func() { p.frozen, p.frozenAt, p.missed, p.gossip, p.silent["c0"] = true, time.Now(), true, false, true })
+			p.after(250*time.Millisecond, "")
+			p.suspects <- "c0"
+			p.after(1500*time.Millisecond, "")
+			p.set(func() { p.silent["c0"] = !moves })
+			p.after(300*time.Millisecond, want)
 		})
 	}
 }

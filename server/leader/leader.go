@@ -64,8 +64,8 @@ type Reconciler struct {
 	// Suspects delivers the names of members that missed a probe, well
 	// before the pool declares them failed.
 	Suspects <-chan string
-	// Silent returns the node IDs of the servers that do not answer raft's heartbeats.
-	Silent func() []string
+	// Silent returns the node IDs of the servers that miss raft's heartbeats, and have done so for at least the given time.
+	Silent func(time.Duration) []string
 	// Unresponsive probes a suspected member for a while and reports whether every probe went
 	// unanswered.
 	Unresponsive func(ctx context.Context, name string) bool

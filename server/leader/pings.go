@@ -3,6 +3,7 @@ package leader
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -127,15 +128,17 @@ func (p *pings) withinMove(lost time.Time) bool {
 	return time.Since(lost) < p.moveTime()
 }
 
-// mayMove reports whether a node's agent may be switching from an unresponsive server to another server. It also requires evidence
-// that gossip misses live members: some other watched node must answer pings. Without this condition, a machine that dies
-// together with a server would stay in DNS longer.
-func (p *pings) mayMove(w watched, servers map[string]rpc.Caller) bool {
+// mayMove reports whether a node's agent may be switching from an unresponsive server to another server. For the servers in
+// longGone, which have been silent for moveWait, it also requires evidence that gossip misses live members: some other watched node
+// must answer pings. A machine that dies together with a server therefore stays in DNS for no more than moveWait on this account.
+func (p *pings) mayMove(w watched, servers map[string]rpc.Caller, longGone []string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	silent := false
+	var silent, recent bool
 	for id := range servers {
-		silent = silent || id != w.ID && p.replied[id].Before(w.since)
+		if id != w.ID && p.replied[id].Before(w.since) {
+			silent, recent = true, recent || !slices.Contains(longGone, id)
+		}
 	}
 	if !silent || time.Since(w.since) >= pingWait+p.moveTime() {
 		return false
@@ -145,7 +148,7 @@ func (p *pings) mayMove(w watched, servers map[string]rpc.Caller) bool {
 			return true
 		}
 	}
-	return false
+	return recent
 }
 
 // timeLeft returns how long a kept node still has to answer a ping. mu must be held.

@@ -46,7 +46,7 @@ func (r *Reconciler) watchSuspects(ctx context.Context) {
 // suspectSilent has the servers probed that raft misses but the pool considers alive. After a partition, gossip probes so rarely
 // that it can take over 10 s to suspect them.
 func (r *Reconciler) suspectSilent() {
-	silent := r.Silent()
+	silent := r.Silent(0)
 	if len(silent) == 0 {
 		return
 	}

@@ -4,6 +4,7 @@ package stubs
 import (
 	"context"
 	"net"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -46,7 +47,7 @@ func Reconciler(r *leader.Reconciler) *leader.Reconciler {
 		Unresponsive: func(context.Context, string) bool { return false },
 		Unsynced:     func(context.Context, string) bool { return false },
 		AskToSync:    func(string) {},
-		Silent:       func() []string { return nil },
+		Silent:       func(time.Duration) []string { return nil },
 		Servers:      func() map[string]rpc.Caller { return nil },
 		Cluster:      noRaft{},
 		ClusterID:    func() string { return "" },
