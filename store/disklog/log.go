@@ -32,9 +32,10 @@ import (
 // to a channel that has no reader yet, and so deadlocks with more than 8,192 entries. Package store
 // replays them instead, and raft then skips them without reading them (see store's resumedLog).
 //
-// A full disk does not stop the server. raft-wal cannot continue after a failed write, so the log is
-// closed, and reopening is retried until it succeeds. Meanwhile the gate is shut, writes fail and
-// reads block. After any other write error the disk contents are unknown, and the server stops.
+// A full disk does not stop the server. raft-wal rolls back a failed append, but not a failed rotation
+// or truncation. So after any failed write the log is closed, and reopening is retried until it succeeds.
+// Meanwhile the gate is shut, writes fail and reads block. After a write error other than a full disk,
+// the disk contents are unknown, and the server stops.
 type Log struct {
 	cfg Config
 

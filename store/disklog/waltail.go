@@ -15,8 +15,8 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// repairTail repairs a log whose process was killed during a segment rotation in raft-wal 0.4.0.
-// To rotate, raft-wal appends an index to the full segment and then adds a new segment to its list.
+// repairTail repairs a log whose process was killed during a segment rotation or a truncation.
+// For both, raft-wal appends an index to the last segment and then adds a new segment to its list.
 // A kill between these steps leaves a full segment at the end of the list. A kill during the first
 // step leaves a segment that looks full although its last batch is invalid. Either way, raft-wal
 // rejects all later writes, and a single server never becomes leader again.
@@ -60,9 +60,9 @@ func repairTail(dir string, st types.PersistentState, acked uint64) (types.Persi
 	return types.PersistentState{NextSegmentID: st.NextSegmentID + 1, Segments: segments}, nil
 }
 
-// indexTruncated writes the missing index of each truncated segment. When a follower deletes
-// entries that its new leader does not have, raft-wal 0.4.0 marks the segment as full without
-// writing an index, and cannot read it after a restart. The index is written after the last
+// indexTruncated writes the missing index of each segment that a release up to 0.4.0 has truncated.
+// When a follower deleted entries that its new leader did not have, their raft-wal marked the segment
+// as full without writing an index, and raft-wal cannot read such a segment. The index is written after the last
 // valid batch, where the file is empty, and then added to the list. A segment that lacks listed
 // entries is left alone, and the replay refuses it.
 func indexTruncated(dir string, st types.PersistentState) (types.PersistentState, bool, error) {
