@@ -28,7 +28,7 @@ apt-get install -y -o Dpkg::Options::=--force-confold /newer.deb
 [ "$(running)" != "$former" ]
 grep -q 'the operator was here' /etc/consul.d/agent.hcl
 has_data
-curl -sS http://127.0.0.1:8500/ui/ | grep -F ui_config.enabled
+curl -fsSL http://127.0.0.1:8500/ui/ | grep -F '<title>'
 step upgraded
 consul init -bind=127.0.0.1
 has_data

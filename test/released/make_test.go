@@ -18,7 +18,8 @@ const releasedTargets = `
 	interop-traefik interop-ui interop-updates interop-vault kubernetes lint lint-all man packages race race-all run
 	simulate test test-all test-backup test-cluster test-discover test-docs test-follow test-hostile test-identity
 	test-kubernetes test-large test-long test-migrate test-packages test-upgrade torture torture-names uninstall
-	vulnerabilities`
+	vulnerabilities
+	bench-enrol bench-table help-all interop-address interop-terraform release test-release test-restarts`
 
 // runMake runs make in the repository, without the flags of the make that runs this test.
 func runMake(t *testing.T, args ...string) (string, error) {

@@ -1,6 +1,7 @@
 package released
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -34,14 +35,17 @@ func run(t *testing.T, script string, args ...string) {
 }
 
 // TestReleases checks that this version opens the data of each earlier release with the
-// same answers, and that it still has each command, flag, configuration key, route and
-// metric.
+// same answers, that the machines which it has enrolled rejoin, and that it still has each
+// command, flag, configuration key, route and metric.
 func TestReleases(t *testing.T) {
 	harness.Heavy(t)
 	bin := harness.Binary(t)
 	var surfaces []string
 	for _, release := range releases(t) {
 		t.Run(release+"/data", func(t *testing.T) { run(t, "released.py", "check", bin, release) })
+		if _, err := os.Stat(filepath.Join(release, "enrolled.tar.xz")); err == nil {
+			t.Run(release+"/enrolled", func(t *testing.T) { run(t, "enrolled.py", "check", bin, release) })
+		}
 		surfaces = append(surfaces, filepath.Join(release, "surface.json"))
 	}
 	// One run checks all releases, because it starts the binary for each key and command.
