@@ -13,6 +13,7 @@ func (r *resolver) identity(s *Settings) {
 	if s.Paths.IdentityDir == "" {
 		return
 	}
+	s.Raft.Enrolled = true
 	if !s.ACL.Enabled {
 		r.errorf(key, "%s needs acl.enabled, because everybody could invite machines otherwise", key)
 	}

@@ -72,9 +72,11 @@ func alive(n *labNode) (count int) {
 
 // peers returns the raft servers as an agent reads them, each with "voter" or
 // "non-voter".
-func (c *cluster) peers(n *labNode) []string {
+func (c *cluster) peers(n *labNode) []string { return c.peersWith(n, "") }
+
+func (c *cluster) peersWith(n *labNode, token string) []string {
 	in := &rpc.RaftConfigurationRequest{}
-	in.Consistency = rpc.Stale
+	in.Consistency, in.Token = rpc.Stale, token
 	out, err := rpc.Call(c.t.Context(), n.d.Caller(), rpc.RaftConfiguration, in)
 	if err != nil {
 		return []string{"error: " + err.Error()}

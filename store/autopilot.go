@@ -49,9 +49,9 @@ func newAutopilot(s *Store) *Autopilot { return &Autopilot{s: s} }
 // Run runs autopilot until ctx is done. It must run only on the leader; see RunLeader.
 func (a *Autopilot) Run(ctx context.Context) {
 	n := a.s.node.Load()
-	p := &delegate{s: a.s}
-	ap := autopilot.New(autopilotRaft{n, a.s}, p,
-		autopilot.WithLogger(logx.HCLog(a.s.logger)), autopilot.WithPromoter(&promoter{p: p}),
+	p := &promoter{s: a.s, n: n, size: newClusterSize(a.s, n.servers())}
+	ap := autopilot.New(autopilotRaft{n, a.s}, &delegate{s: a.s},
+		autopilot.WithLogger(logx.HCLog(a.s.logger)), autopilot.WithPromoter(p),
 		autopilot.WithUpdateInterval(autopilotUpdate), autopilot.WithReconcileInterval(autopilotReconcile))
 	a.mu.Lock()
 	a.ap = ap
@@ -201,11 +201,11 @@ func (r autopilotRaft) DemoteVoter(id raft.ServerID, prev uint64, wait time.Dura
 	return autopilotFuture{r.Raft.DemoteVoter(id, prev, wait), r}
 }
 
-func (r autopilotRaft) RemoveServer(id raft.ServerID, prev uint64, wait time.Duration) raft.IndexFuture {
+func (r autopilotRaft) RemoveServer(id raft.ServerID, _ uint64, _ time.Duration) raft.IndexFuture {
 	if r.s.HasID(string(id)) {
 		return outcome{errors.New("the leader does not remove itself")} // see Members.RemoveServer
 	}
-	return autopilotFuture{r.Raft.RemoveServer(id, prev, wait), r}
+	return outcome{r.s.Members().RemoveServer(r.s.ctx, string(id))}
 }
 
 // delegate implements autopilot.ApplicationIntegration for a Store.
@@ -215,14 +215,9 @@ func (p *delegate) AutopilotConfig() *autopilot.Config {
 	c := p.s.autopilot.Config()
 	return &autopilot.Config{
 		CleanupDeadServers: c.CleanupDeadServers, MaxTrailingLogs: c.MaxTrailingLogs,
-		MinQuorum: uint(p.minVoters()), ServerStabilizationTime: c.ServerStabilizationTime,
+		MinQuorum: max(c.MinQuorum, uint(p.s.configuredSize())), ServerStabilizationTime: c.ServerStabilizationTime,
 		LastContactThreshold: c.LastContactThreshold + transport.IdleInterval, // allow for an idle leader's pause between messages
 	}
-}
-
-// minVoters returns the minimum number of voters that autopilot must keep.
-func (p *delegate) minVoters() int {
-	return max(int(p.s.autopilot.Config().MinQuorum), p.s.state.Cluster().Expect)
 }
 
 func (p *delegate) NotifyState(*autopilot.State) {}
@@ -287,26 +282,29 @@ func (p *delegate) RemoveFailedServer(sv *autopilot.Server) {
 	})
 }
 
-// promoter extends autopilot's default promoter so that removals never leave fewer than minVoters
-// voters. At that minimum, a dead voter is removed only after a replacement has been added.
+// promoter extends autopilot's default promoter, so that a dead voter is removed only after another server has gained a vote in its
+// place.
 type promoter struct {
 	autopilot.StablePromoter
-	p *delegate
+	s    *Store
+	n    *node
+	size *clusterSize
 }
 
 // CalculatePromotionsAndDemotions is like StablePromoter's, but never promotes servers that are configured as non-voters.
 func (r *promoter) CalculatePromotionsAndDemotions(c *autopilot.Config, st *autopilot.State) autopilot.RaftChanges {
 	changes := r.StablePromoter.CalculatePromotionsAndDemotions(c, st)
 	changes.Promotions = slices.DeleteFunc(changes.Promotions, func(id raft.ServerID) bool {
-		return r.p.s.deps.isNonVoter(string(id))
+		return r.s.deps.isNonVoter(string(id))
 	})
 	return changes
 }
 
-// FilterFailedServerRemovals limits removals so that at least minVoters voters remain.
+// FilterFailedServerRemovals limits removals to the voters beyond the size of the cluster. Autopilot calls it right after the
+// promotions of each round.
 func (r *promoter) FilterFailedServerRemovals(_ *autopilot.Config,
 	st *autopilot.State, f *autopilot.FailedServers) *autopilot.FailedServers {
-	spare := max(len(st.Voters)-r.p.minVoters(), 0)
+	spare := r.size.spare(r.n.servers(), st)
 	out := *f
 	out.StaleVoters = f.StaleVoters[:min(spare, len(f.StaleVoters))]
 	spare -= len(out.StaleVoters)

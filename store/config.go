@@ -23,6 +23,8 @@ type Config struct {
 	// Expect is the number of servers that bootstrap the cluster together (bootstrap_expect). If it
 	// is 0 and Bootstrap is false, this server waits for a leader to add it.
 	Expect int
+	// Enrolled is set on a server with an identity. Expect then says nothing about the size of the cluster; see clusterSize.
+	Enrolled bool
 	// Restore is the optional path of an archive that provides the initial state if this server
 	// bootstraps a cluster; see seed.go.
 	Restore string
@@ -107,8 +109,8 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// minVoters returns the minimum number of voters that autopilot must keep.
-func (c Config) minVoters() int {
+// founders returns the number of servers that bootstrap the cluster.
+func (c Config) founders() int {
 	if c.Bootstrap {
 		return 1
 	}

@@ -10,6 +10,7 @@
 // new addresses. A cluster is bootstrapped either by a single server (Config.Bootstrap) or jointly
 // by the expected number of servers (Config.Expect; see Bootstrapper and pledge.go). It starts empty
 // or from an archive (seed.go). The leader adds later servers (Members), and Autopilot promotes them.
+// Autopilot removes a dead voter only when it was replaced (size.go), and no removal ends the quorum (removal.go).
 //
 // Files in <data_dir>/raft:
 //

@@ -195,7 +195,7 @@ func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
 // address to raft's configuration, if they are missing or outdated.
 func (l *leadership) writeClusterInfo(ctx context.Context) error {
 	l.mu.Lock()
-	found := fsm.InitCluster{ID: l.clusterID, Expect: l.s.cfg.minVoters()}
+	found := fsm.InitCluster{ID: l.clusterID, Expect: l.s.cfg.founders()}
 	l.mu.Unlock()
 	if id := l.s.bootstrapper.ClusterID(); found.ID == "" {
 		found.ID = id

@@ -303,7 +303,7 @@ func (s *Store) SilentFollowers(d time.Duration) (ids []string) {
 	if n == nil || n.State() != raft.Leader {
 		return nil
 	}
-	for _, sv := range n.GetConfiguration().Configuration().Servers { // answered from memory
+	for _, sv := range n.servers() {
 		if string(sv.ID) != s.cfg.NodeID && !s.lease.answeredWithin(sv.ID, n.CurrentTerm(), max(d, 2*s.lease.length)) {
 			ids = append(ids, string(sv.ID))
 		}

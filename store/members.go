@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -135,29 +134,6 @@ func (m Members) isGone(id string) bool {
 	return !slices.ContainsFunc(m.s.deps.Pool(), func(c Candidate) bool { return c.ID == id && c.Status == "alive" })
 }
 
-// RemoveServer removes a server from the cluster. It returns fault.NotFound for an unknown one.
-//
-// A leader never removes itself. If no follower got that entry, this server would have the longest log and no right to be elected, and
-// a voter that needs its vote could never win. It transfers leadership instead, and returns fault.NotLeader so that the call is retried.
-func (m Members) RemoveServer(ctx context.Context, id string) error {
-	n, servers, err := m.requireLeader(ctx)
-	if err != nil {
-		return err
-	}
-	if voters, _ := m.successors(servers, ""); id == m.s.cfg.NodeID && len(voters) > 0 { // raft refuses to remove the last voter
-		if err := m.TransferLeadership(ctx, ""); err != nil {
-			return fmt.Errorf("server %s is the leader, and is removed only after another has taken over: %w", id, err)
-		}
-		return m.s.notLeader()
-	}
-	for _, sv := range servers {
-		if string(sv.ID) == id {
-			return m.awaitChange(ctx, n, n.RemoveServer(sv.ID, 0, 0))
-		}
-	}
-	return fault.Newf(fault.NotFound, "id %q was not found in the Raft configuration", id)
-}
-
 // RemoveForeign removes a non-voter that belongs to another cluster. Voters are left for an
 // operator to handle, because they did belong to this cluster when they were promoted.
 func (m Members) RemoveForeign(ctx context.Context, id string) error {
@@ -171,23 +147,6 @@ func (m Members) RemoveForeign(ctx context.Context, id string) error {
 		}
 	}
 	return nil
-}
-
-// RemovePeer removes the server with the given ID or, if id is empty, the given address.
-func (m Members) RemovePeer(ctx context.Context, id, addr string) error {
-	if id != "" {
-		return m.RemoveServer(ctx, id)
-	}
-	_, servers, err := m.requireLeader(ctx)
-	if err != nil {
-		return err
-	}
-	for _, sv := range servers {
-		if string(sv.Address) == addr {
-			return m.RemoveServer(ctx, string(sv.ID))
-		}
-	}
-	return fault.Newf(fault.NotFound, "address %q was not found in the Raft configuration", addr)
 }
 
 // PromoteServer promotes the server with the given ID to a voter.
@@ -270,6 +229,5 @@ func (s *Store) awaitsFollower(id raft.ServerID, addr raft.ServerAddress, term u
 	}
 	n := s.node.Load()
 	return n != nil && n.State() == raft.Leader && n.CurrentTerm() == term &&
-		slices.ContainsFunc(n.GetConfiguration().Configuration().Servers,
-			func(sv raft.Server) bool { return sv.ID == id && sv.Address == addr })
+		slices.ContainsFunc(n.servers(), func(sv raft.Server) bool { return sv.ID == id && sv.Address == addr })
 }

@@ -108,7 +108,7 @@ func (s *Store) ignoreSeed(reason string) {
 func (s *Store) installSeed(n *node, from *seed, clusterID string, servers raft.Configuration) error {
 	shared := sharedLevel(capability.Latest, s.cfg.NodeID, servers.Servers, s.deps.Pool())
 	index := jumpedIndex(from.index, from.meta)
-	image, size, err := s.writeImage(from.state, state.Cluster{ID: clusterID, Expect: s.cfg.minVoters()}, shared, index, s.state.ZoneMarks())
+	image, size, err := s.writeImage(from.state, state.Cluster{ID: clusterID, Expect: s.cfg.founders()}, shared, index, s.state.ZoneMarks())
 	if err != nil {
 		return fmt.Errorf("could not restore %s: %w", s.cfg.Restore, err)
 	}

@@ -70,6 +70,7 @@ type Store struct {
 	gate        *disklog.Gate
 	saving      chan struct{} // held from taking a snapshot until it is open
 	restoring   chan struct{} // held during a restore
+	removing    chan struct{} // held while a server is removed, so that each removal sees the result of the previous one
 	writes      sync.RWMutex  // write-locked by restoreOwnState to reject writes
 	emptied     chan struct{} // signals that raft has deleted its whole log
 
@@ -108,6 +109,9 @@ type node struct {
 	watched   chan struct{} // closed when this instance's leader tasks have ended for good
 }
 
+// servers returns raft's latest configuration, which raft answers from memory.
+func (n *node) servers() []raft.Server { return n.GetConfiguration().Configuration().Servers }
+
 // retire stops raft and the leader tasks, but leaves the transport open for the next raft instance.
 func (n *node) retire() error {
 	n.transport.KeepTransport()
@@ -145,6 +149,7 @@ func New(cfg Config, deps Deps) (*Store, error) {
 		cfg: cfg, deps: deps, logger: deps.Logger, state: state.New(deps.Feed),
 		nonCommands: &disklog.NonCommands{}, failed: make(chan error, 1), stopped: make(chan struct{}), gate: disklog.NewGate(deps.Logger),
 		saving: make(chan struct{}, 1), restoring: make(chan struct{}, 1), emptied: make(chan struct{}, 1),
+		removing: make(chan struct{}, 1),
 	}
 	s.state.KeepHistory(history.New(time.Now))
 	s.revising = semaphore.NewWeighted(allWriters)

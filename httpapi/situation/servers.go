@@ -136,8 +136,7 @@ func (r *reading) countVoters(ctx context.Context) error {
 	return nil
 }
 
-// findRemovedServers reports the enrolled servers that raft lacks. Autopilot removes a dead server within seconds, and the others
-// then look complete.
+// findRemovedServers reports the enrolled servers that raft lacks, because the others look complete without them.
 func (r *reading) findRemovedServers(ctx context.Context, raft *rpc.RaftConfigurationReply) {
 	if r.Enrolment == nil || r.Name != "" {
 		return

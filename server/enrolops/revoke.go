@@ -69,15 +69,31 @@ func (s *Ops) revokingNode(ctx context.Context, id *identity.State, in *rpc.Revo
 		}
 		return nil, fault.Newf(fault.NotLeader, "the server has handed over its leadership; try again")
 	}
-	for _, m := range s.pools.Members(false) {
-		if !machines[0].Server || !strings.EqualFold(m.Name, in.Node) {
-			continue
-		}
-		if err := s.Store.Members().RemoveServer(ctx, m.Tags["id"]); err != nil && !errors.Is(err, fault.NotFound) {
+	if machines[0].Server {
+		if err := s.removeServer(ctx, in.Node); err != nil {
 			return nil, err
 		}
 	}
 	return trust.Revoking(machines, time.Now()), nil
+}
+
+// removeServer takes the server with a name out of raft. The catalog has the ID of a server that died before this one started.
+func (s *Ops) removeServer(ctx context.Context, name string) error {
+	var ids []string
+	if node, ok := s.Store.State().Node(name); ok && strings.EqualFold(node.Name, name) {
+		ids = append(ids, node.ID)
+	}
+	for _, m := range s.pools.Members(false) {
+		if strings.EqualFold(m.Name, name) {
+			ids = append(ids, m.Tags["id"])
+		}
+	}
+	for _, id := range ids {
+		if err := s.Store.Members().RemoveServer(ctx, id); err != nil && !errors.Is(err, fault.NotFound) {
+			return err
+		}
+	}
+	return nil
 }
 
 // revokingSite returns the ledger that revokes a site. It works without the primary datacenter.

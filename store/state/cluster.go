@@ -16,7 +16,7 @@ type Cluster struct {
 	// Epoch increases when a user restores a snapshot. Indexes of different epochs are not
 	// comparable.
 	Epoch uint64
-	// Expect is the minimum number of voters; 0 if unknown.
+	// Expect is the number of servers that have bootstrapped the cluster; 0 if unknown.
 	Expect int
 	// Autopilot is nil until a user sets it.
 	Autopilot *catalog.Autopilot
