@@ -190,8 +190,8 @@ test-identity: ### renew certificates for a year of fake time, under outages and
 conformance: build ### run the recorded cases against real agents (ARGS=-only=regexp for some files)
 	$(WITH_BINARY) $(GO) test -count=1 -v -run '^TestRecordedBehaviour$$' ./test/conformance $(if $(ARGS),-args $(ARGS))
 
-test-cluster: build ## run a cluster of real processes under faults (root; FULL=1 for the long form, RUN=regexp, SEED)
-	@$(WITH_BINARY) GO=$(GO) SEED=$(SEED) RUN='$(RUN)' scripts/test-cluster.sh $(FULL)
+test-cluster: build ## run a cluster of real processes under faults (root; FULL=1 for the long form, RUN=regexp, SEED, FORMER=binary)
+	@$(WITH_BINARY) GO=$(GO) SEED=$(SEED) RUN='$(RUN)' FORMER=$(abspath $(FORMER)) scripts/test-cluster.sh $(FULL)
 
 # Twice that long: three servers, then five. make test-cluster has a short form of it.
 torture: build ### work on keys, locks and the catalog under random faults for DURATION (default 10m), judged by porcupine (root; FAULT='paused leader' for one kind)

@@ -2,6 +2,7 @@
 # test-cluster.sh [full]: the cluster tests on real processes in network
 # namespaces. RUN picks tests, TORTURE is how long TestTorture harms a cluster, and SEED
 # is the seed. By default the short form has the seed 1, and the long forms a random one.
+# FORMER is the binary of the former release, for the tests that upgrade a cluster.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 go=${GO:-go}
@@ -18,7 +19,7 @@ if [ -n "${TORTURE:-}" ]; then
 	limit=4h
 	seed=$RANDOM
 fi
-args+=(-seed "${SEED:-$seed}")
+args+=(-seed "${SEED:-$seed}" -former "${FORMER:-}")
 if [ "$(id -u)" != 0 ]; then
 	echo "test-cluster: root is needed for network namespaces; nothing was tested" >&2
 	exit 1

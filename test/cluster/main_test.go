@@ -21,6 +21,7 @@ var (
 	full        = flag.Bool("full", false, "run all rounds, and judge the worst times too")
 	torture     = flag.Duration("torture", 0, "how long TestTorture injects faults into each cluster; 0 = the default for the form")
 	seed        = flag.Uint64("seed", 1, "seed of all random choices")
+	former      = flag.String("former", "", "absolute path of the former release's binary, for the tests that upgrade a cluster")
 	keep        = flag.Bool("keep", false, "keep the folders with data and logs")
 )
 
