@@ -187,6 +187,9 @@ test-identity: ### renew certificates for a year of fake time, under outages and
 	$(GO) test -count=1 -v -timeout 30m -run '^TestYear$$' ./mesh/authority -args -ca.days=365
 	$(GO) test -count=1 -v -run '^TestLeavesOutliveServers$$' ./daemon -args -identity.full
 
+test-registrations: ### check the rules for changed registrations on 5,000 random sequences in fake time (SEED=n is the first)
+	$(GO) test -count=1 -timeout 30m -run '^TestRegistrationModel$$' ./agent -args -model.seeds=5000 -model.seed=$(or $(SEED),1)
+
 conformance: build ### run the recorded cases against real agents (ARGS=-only=regexp for some files)
 	$(WITH_BINARY) $(GO) test -count=1 -v -run '^TestRecordedBehaviour$$' ./test/conformance $(if $(ARGS),-args $(ARGS))
 

@@ -58,8 +58,9 @@ type ttlStates struct {
 
 // writtenState records what was last written to a TTL check's state file.
 type writtenState struct {
-	status catalog.Status
-	again  time.Time // after this time, a heartbeat rewrites the file to refresh the output
+	status    catalog.Status
+	unchecked bool
+	again     time.Time // after this time, a heartbeat rewrites the file to refresh the output
 }
 
 func newTTLStates(reg *registrar) *ttlStates {
@@ -68,29 +69,41 @@ func newTTLStates(reg *registrar) *ttlStates {
 	return t
 }
 
-// started queues the state file of a new TTL check, so that the file is written together with the registration. Without the file, a
-// restart would give the check its initial status for another full TTL. The registrar's mu must be held.
-func (t *ttlStates) started(c *catalog.Check, ttl time.Duration, restored bool) error {
-	deadline := time.Now().Add(ttl)
-	if c.Status != catalog.Critical {
-		t.schedule(c.CheckID, deadline)
+// isTTL reports whether the entry is a TTL check.
+func (e *checkEntry) isTTL() bool { return e.def != nil && e.def.Kind() == definition.TTLCheck }
+
+// started queues the state file of a check whose TTL starts, so that the file is written together with the registration. Without the
+// file, a restart would give the check its initial status for another full TTL. saved is the state that the check was restored
+// from, if any. The registrar's mu must be held.
+func (t *ttlStates) started(e *checkEntry, ttl time.Duration, saved savedState) error {
+	id, deadline := e.check.CheckID, time.Now().Add(ttl)
+	onDisk := saved.ID == id && saved.Traits == traitsOf(e.def)
+	if !onDisk || e.check.Status != catalog.Critical {
+		t.schedule(id, deadline)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	_, replaces := t.written[c.CheckID]
-	delete(t.written, c.CheckID) // the entry belongs to an earlier check with this ID
-	if restored || c.Status == catalog.Critical && !replaces {
+	delete(t.written, id) // the entry belongs to an earlier check with this ID
+	if onDisk {
 		return nil
 	}
-	t.written[c.CheckID] = writtenState{c.Status, time.Now().Add(min(ttl, maxStateAge))}
-	return t.reg.files.saveState(savedState{ID: c.CheckID, Status: c.Status, Output: c.Output, Expires: deadline})
+	return t.write(e, deadline)
+}
+
+// write queues the state file of a TTL check. mu and the registrar's mu must be held.
+func (t *ttlStates) write(e *checkEntry, deadline time.Time) error {
+	c := e.check
+	t.written[c.CheckID] = writtenState{c.Status, e.unchecked, time.Now().Add(min(e.def.TTL, maxStateAge))}
+	return t.reg.files.saveState(savedState{
+		ID: c.CheckID, Status: c.Status, Output: c.Output, Expires: deadline, Unchecked: e.unchecked, Traits: traitsOf(e.def),
+	})
 }
 
 // UpdateCheck implements checks.Sink by recording the result in the agent's state. It also saves a TTL check that has expired, so
 // that the check is still critical after a restart.
 func (t *ttlStates) UpdateCheck(id string, status catalog.Status, output string) {
 	if status == catalog.Critical {
-		if e, ok := t.reg.state.check(id); ok && e.check.Status != status && e.def != nil && e.def.Kind() == definition.TTLCheck {
+		if e, ok := t.reg.state.check(id); ok && e.isTTL() && (e.check.Status != status || e.unchecked) {
 			t.schedule(id, time.Now())
 		}
 	}
@@ -129,23 +142,22 @@ func (t *ttlStates) put(id string, deadline time.Time) (*fileGroup, error) {
 	t.reg.mu.Lock()
 	defer t.reg.mu.Unlock()
 	e, ok := t.reg.state.check(id)
-	if !ok || e.def == nil || e.def.Kind() != definition.TTLCheck {
+	if !ok || !e.isTTL() {
 		return nil, nil // the check has since been deregistered
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if w := t.written[id]; w.status == e.check.Status && time.Now().Before(w.again) {
+	if w := t.written[id]; w.status == e.check.Status && w.unchecked == e.unchecked && time.Now().Before(w.again) {
 		return nil, nil
 	}
-	if err := t.reg.files.saveState(savedState{ID: id, Status: e.check.Status, Output: e.check.Output, Expires: deadline}); err != nil {
+	if err := t.write(&e, deadline); err != nil {
 		return nil, err
 	}
-	t.written[id] = writtenState{e.check.Status, time.Now().Add(min(e.def.TTL, maxStateAge))}
 	return t.reg.files.queue.group(), nil
 }
 
-// ttlLeft returns the remaining TTL of a saved state. Expired checks are already critical
-// and get the whole TTL.
+// ttlLeft returns the remaining TTL of a saved state. A state without a deadline gets the whole TTL, and so does
+// an expired one, which is already critical.
 func ttlLeft(s savedState, ttl time.Duration) time.Duration {
 	if left := time.Until(s.Expires); left > 0 {
 		return min(left, ttl)

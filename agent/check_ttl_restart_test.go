@@ -66,8 +66,8 @@ func TestTTLOverRestarts(t *testing.T) {
 	}
 }
 
-// TestTTLStateOfOthers checks that saved states of removed checks, or of checks that
-// changed their kind, are ignored.
+// TestTTLStateOfOthers checks that the saved states of removed checks, and of checks that changed their kind, are deleted. The
+// latter keep their status until their first result.
 func TestTTLStateOfOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig()
@@ -77,9 +77,9 @@ func TestTTLStateOfOthers(t *testing.T) {
 		l.ttl("a", catalog.Warning, "")
 		l.ttl("b", catalog.Warning, "")
 		l.close()
-		cfg.Set.Checks = []definition.Check{{ID: "a", Name: "a", Args: []string{"true"}, Interval: time.Hour, Status: catalog.Passing}}
+		cfg.Set.Checks = []definition.Check{{ID: "a", Name: "a", Args: []string{"true"}, Interval: time.Hour, SuccessBeforePassing: 9}}
 		l = open(t, newServers(), cfg)
-		want(t, "states", l.states(), "a=passing")
+		want(t, "states", l.states(), "a=warning")
 		l.close()
 		if entries, err := os.ReadDir(cfg.DataDir + "/checks/state"); err != nil || len(entries) != 0 {
 			t.Errorf("files left: %v, %v", entries, err)

@@ -14,6 +14,12 @@ func (e *checkEntry) unconfirmed() bool {
 	return e.graced && !e.unchecked && e.check.Status == catalog.Critical
 }
 
+// staysUnchecked reports whether the check is still unchecked when it is registered again or the agent restarts. An initial status
+// that the servers have accepted counts as a result.
+func (e *checkEntry) staysUnchecked() bool {
+	return e.unchecked && (e.check.Status == catalog.Critical || e.known == nil)
+}
+
 // uncheckedOf returns the IDs of the checks in all that have no result yet (see checkEntry.unchecked). mu must be held.
 func (s *state) uncheckedOf(all []*catalog.Check) (ids []string) {
 	for _, c := range all {
@@ -33,7 +39,7 @@ func (s *state) aliasesUnchecked(id string, alias *checkEntry) bool {
 	}
 	found := false
 	for other, e := range s.checks {
-		if other == id || e.check.Status != catalog.Critical || !inAlias(e.check, d.AliasService) {
+		if other == id || e.check.Status != catalog.Critical || !inAlias(e.check, d.AliasService) || !s.counts(e) {
 			continue
 		}
 		if !e.unchecked {

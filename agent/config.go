@@ -212,8 +212,9 @@ type Deps struct {
 	// Node returns this node's entry in the agent's view of the catalog, or nil. The bool reports whether the view is current.
 	Node func(context.Context) (*catalog.Node, bool)
 	// Shown waits until this agent's DNS answers reflect all changes up to the given raft index.
-	Shown    func(ctx context.Context, index uint64) error
-	CheckTLS checks.TLSFunc // TLS settings for checks; nil without enable_agent_tls_for_checks
+	Shown     func(ctx context.Context, index uint64) error
+	CheckTLS  checks.TLSFunc  // TLS settings for checks; nil without enable_agent_tls_for_checks
+	CheckDial checks.DialFunc // opens the connections of checks; nil means the machine's network
 }
 
 func (d Deps) withDefaults() Deps {

@@ -227,7 +227,7 @@ func TestContainerChecksChange(t *testing.T) {
 		bare := healthy("a")
 		bare.Health, bare.Service.Checks = "", nil
 		l.mustPut(bare)
-		want(t, "catalog", s.holds(), "service a", "check service:a=critical")
+		want(t, "catalog", s.holds(), "service a", "check service:a=warning")
 	})
 }
 

@@ -41,6 +41,7 @@ type servers struct {
 	refuseNode           error // returned for a write of the node itself
 	calls                []string
 	ended                []string // checks that were written as critical without grace, which ends their sessions
+	committed            func()   // optional; called with mu held after each change of Catalog.Sync
 }
 
 // mark is an index whose changes can be awaited.
@@ -133,18 +134,13 @@ func (s *servers) Call(ctx context.Context, method string, in, out any) error {
 	switch in := in.(type) {
 	case *rpc.SyncRequest:
 		reply := out.(*rpc.SyncReply)
-		for _, c := range in.Changes {
-			var err error
-			if c.Register != nil {
-				err = s.register(c.Register)
-			} else {
-				err = s.deregister(c.Deregister)
+		reply.Results = make([]rpc.SyncResult, len(in.Changes))
+		for _, registers := range []bool{false, true} { // the servers commit the deregistrations of a call first
+			for i, c := range in.Changes {
+				if (c.Register != nil) == registers {
+					reply.Results[i] = rpc.NewSyncResult(s.commit(c, reply))
+				}
 			}
-			if err == nil {
-				s.index++
-				reply.Index = s.index
-			}
-			reply.Results = append(reply.Results, rpc.NewSyncResult(err))
 		}
 		s.synced++
 		return nil
@@ -156,15 +152,38 @@ func (s *servers) Call(ctx context.Context, method string, in, out any) error {
 	return fault.Newf(fault.Invalid, "method %s is not known", method)
 }
 
+// commit applies one change of a call.
+func (s *servers) commit(c rpc.SyncChange, reply *rpc.SyncReply) (err error) {
+	if c.Register != nil {
+		err = s.register(c.Register)
+	} else {
+		err = s.deregister(c.Deregister)
+	}
+	if err != nil {
+		return err
+	}
+	s.index++
+	reply.Index = s.index
+	if s.committed != nil {
+		s.committed()
+	}
+	return nil
+}
+
 func (s *servers) deregister(in *rpc.DeregisterRequest) error {
 	if err := s.refusal(in.Token, in.ServiceID+in.CheckID); err != nil {
 		return err
 	}
 	s.note("deregister %s%s", in.ServiceID, in.CheckID)
 	delete(s.services, in.ServiceID)
-	delete(s.checks, in.CheckID)
+	s.deleteCheck(in.CheckID)
 	maps.DeleteFunc(s.checks, func(_ string, c *catalog.Check) bool { return in.ServiceID != "" && c.ServiceID == in.ServiceID })
 	return nil
+}
+
+// deleteCheck deletes a check. Like the catalog, it ignores the case of the ID.
+func (s *servers) deleteCheck(id string) {
+	maps.DeleteFunc(s.checks, func(other string, _ *catalog.Check) bool { return strings.EqualFold(id, other) })
 }
 
 // refusal returns the error for changing a service or check, at all or with a token.
@@ -205,6 +224,9 @@ func (s *servers) register(in *rpc.RegisterRequest) error {
 		s.services[in.Service.ID] = in.Service
 	}
 	for _, c := range in.Checks {
+		if s.checks[c.CheckID] == nil {
+			s.deleteCheck(c.CheckID)
+		}
 		s.checks[c.CheckID] = c
 		if c.Status == catalog.Critical && !slices.Contains(in.Grace, c.CheckID) {
 			s.ended = append(s.ended, c.CheckID)

@@ -42,7 +42,7 @@ func New(cfg Config, deps Deps) (*Local, error) {
 	l.ttl = newTTLStates(l.reg)
 	aliases := &aliasReader{node: cfg.NodeName, state: l.state, caller: deps.Caller, target: l.syncer.target}
 	runner, err := checks.New(checks.Config{OutputMaxSize: cfg.CheckOutputMaxSize, Systemd: cfg.Systemd},
-		checks.Deps{Sink: l.ttl, Aliased: aliases.read, TLS: deps.CheckTLS, Logger: deps.Logger, Rand: deps.Rand})
+		checks.Deps{Sink: l.ttl, Aliased: aliases.read, TLS: deps.CheckTLS, Dial: deps.CheckDial, Logger: deps.Logger, Rand: deps.Rand})
 	if err != nil {
 		return nil, err
 	}
@@ -141,23 +141,27 @@ func (l *Local) reap(ctx context.Context) {
 		case <-tick.C:
 		}
 		for service, check := range l.state.overdue(time.Now()) {
-			if err := l.reapService(service); err != nil {
-				l.deps.Logger.Warn("Could not deregister a service that has been critical for too long; retrying",
-					zap.String("service", service), zap.String("check", check), zap.Error(err))
-				continue
-			}
-			l.deps.Logger.Info("Check has been critical for too long, deregistered its service",
-				zap.String("service", service), zap.String("check", check))
+			l.reapService(service, check)
 		}
 	}
 }
 
-func (l *Local) reapService(id string) error {
+// reapService deregisters a service and its sidecar, unless the overdue check has been registered again in the meantime.
+func (l *Local) reapService(id, check string) {
 	l.reg.mu.Lock()
 	defer l.reg.mu.Unlock()
+	if e, _ := l.state.check(check); !e.overdue(time.Now()) {
+		return
+	}
 	var err error
 	if car, ok := l.sidecarOf(id); ok {
 		err = l.deregisterService(car)
 	}
-	return errors.Join(err, l.deregisterService(id), l.reg.files.queue.flush())
+	if err := errors.Join(err, l.deregisterService(id), l.reg.files.queue.flush()); err != nil {
+		l.deps.Logger.Warn("Could not deregister a service that has been critical for too long; retrying",
+			zap.String("service", id), zap.String("check", check), zap.Error(err))
+		return
+	}
+	l.deps.Logger.Info("Check has been critical for too long, deregistered its service",
+		zap.String("service", id), zap.String("check", check))
 }

@@ -272,7 +272,7 @@ func TestReregistration(t *testing.T) {
 		for _, id := range []string{"a", "b", "c", "n"} {
 			l.ttl(id, catalog.Passing, "ok")
 		}
-		// A repeated registration keeps the status and the deadline.
+		// A repeated registration keeps the status, and restarts the TTL of the checks that it contains.
 		time.Sleep(50 * time.Minute)
 		l.service(`{"Name":"web","Tags":["new"],"Checks":[{"CheckID":"a","TTL":"1h"}]}`)
 		l.check(`{"ID":"n","Name":"n","TTL":"1h"}`)
@@ -281,9 +281,10 @@ func TestReregistration(t *testing.T) {
 			t.Errorf("tags of a check that stayed: %q", tags)
 		}
 		time.Sleep(11 * time.Minute)
-		if s := l.Checks()["a"].Status; s != catalog.Critical {
-			t.Errorf("a registration took the place of a heartbeat: %s", s)
-		}
+		const expired = "=critical TTL expired (last output before timeout follows): ok"
+		want(t, "after the first TTL", l.states(), "a=passing ok", "b"+expired, "c"+expired, "n=passing ok")
+		time.Sleep(50 * time.Minute)
+		want(t, "after the second TTL", l.states(), "a"+expired, "b"+expired, "c"+expired, "n"+expired)
 		// A changed definition of a service's check keeps the status; a single check
 		// takes the status of its definition.
 		l.ttl("b", catalog.Warning, "so so")

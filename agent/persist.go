@@ -49,7 +49,7 @@ type savedCheck struct {
 	Definition definition.Check
 }
 
-// savedState is the on-disk state of a TTL check.
+// savedState is the state that a check starts with. It is also the on-disk state of a TTL check.
 type savedState struct {
 	Format  int
 	ID      string
@@ -57,7 +57,8 @@ type savedState struct {
 	Output  string
 	Expires time.Time // when the TTL expires; a later file modification time overrides it
 
-	unchecked bool // the check has no result yet; set by takeResults
+	Unchecked bool   `json:",omitempty"` // the check had no result yet
+	Traits    traits `json:",omitzero"`
 }
 
 // files persists the registrations from the HTTP API in the data directory. If dir is "",
@@ -256,7 +257,7 @@ func (f *files) loadStates(now time.Time) (map[string]savedState, error) {
 				s.Expires = info.ModTime()
 			}
 			if !s.Expires.After(now) {
-				s.Status, s.Output = catalog.Critical, checks.Expired(s.Output)
+				s.Status, s.Output, s.Unchecked = catalog.Critical, checks.Expired(s.Output), false
 			}
 			out[s.ID] = s
 		}, nil

@@ -5,21 +5,14 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-
-	"consul.internal/checks"
-	"consul.internal/model/definition"
 )
 
 // load registers the services and checks from the configuration files and the data directory.
 // mu must be held.
 func (r *registrar) load(plan *setPlan, set *Set) error {
-	states, err := r.files.loadStates(time.Now())
+	ttls, err := r.files.loadStates(time.Now())
 	if err != nil {
 		return err
-	}
-	for id, s := range states { // the size limit may have been lowered since the output was saved
-		s.Output = checks.Clean(s.Output, r.cfg.CheckOutputMaxSize)
-		states[id] = s
 	}
 	services, err := r.files.loadServices()
 	if err != nil {
@@ -33,23 +26,16 @@ func (r *registrar) load(plan *setPlan, set *Set) error {
 	if err != nil {
 		return err
 	}
-	all := slices.Clone(saved)
+	persisted := slices.Clone(saved)
 	for _, s := range containers {
-		all = append(all, s.checks...)
+		persisted = append(persisted, s.checks...)
 	}
-	persisted := len(all)
-	all = append(all, plan.checks...)
-	for _, s := range plan.services {
-		all = append(all, s.checks...)
-	}
-	if err := r.removeOtherStates(states, all); err != nil {
-		return err
-	}
-	if err := r.takeResults(states, all, persisted); err != nil {
+	states, err := r.takeResults(ttls, persisted, plan.allChecks())
+	if err != nil {
 		return err
 	}
 	r.applySettings(set)
-	if err := r.applyServices(plan, states); err != nil {
+	if err := r.applyServices(plan, change{from: fromFile, restored: states}); err != nil {
 		return err
 	}
 	for _, p := range services {
@@ -63,7 +49,7 @@ func (r *registrar) load(plan *setPlan, set *Set) error {
 	if err := r.requireServices(plan); err != nil {
 		return err
 	}
-	if err := r.applyChecks(plan, states); err != nil {
+	if err := r.applyChecks(plan, change{from: fromFile, restored: states}); err != nil {
 		return err
 	}
 	if err := r.loadContainers(containers, states); err != nil {
@@ -72,8 +58,8 @@ func (r *registrar) load(plan *setPlan, set *Set) error {
 	if err := r.loadChecks(saved, states); err != nil {
 		return err
 	}
-	for id := range states { // delete orphaned states
-		if _, ok := r.state.check(id); !ok && !r.files.hasCheck(id) {
+	for id := range ttls { // delete the states of checks that are gone, or are no TTL checks any more
+		if e, ok := r.state.check(id); !e.isTTL() && (ok || !r.files.hasCheck(id)) {
 			if err := r.files.remove(r.files.statePath(id)); err != nil {
 				return err
 			}
@@ -82,21 +68,7 @@ func (r *registrar) load(plan *setPlan, set *Set) error {
 	return nil
 }
 
-// removeOtherStates deletes the saved states of checks that are no longer TTL checks.
-func (r *registrar) removeOtherStates(states map[string]savedState, all []*checkPlan) error {
-	for _, p := range all {
-		if _, ok := states[p.id]; ok && p.def != nil && p.def.Kind() != definition.TTLCheck {
-			delete(states, p.id)
-			if err := r.files.remove(r.files.statePath(p.id)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// loadChecks registers persisted checks. It deletes a check if its service no longer exists, or if the check was part of a service
-// definition that a configuration file now overrides. mu must be held.
+// loadChecks registers persisted checks. It deletes a check if its service no longer exists. mu must be held.
 func (r *registrar) loadChecks(saved []*checkPlan, states map[string]savedState) error {
 	var keep []*checkPlan
 	for _, p := range saved {
@@ -111,7 +83,7 @@ func (r *registrar) loadChecks(saved []*checkPlan, states map[string]savedState)
 					zap.String("check", p.id), zap.String("service", id))
 				continue
 			}
-			if !ok || p.ofService && e.from == fromFile {
+			if !ok {
 				r.log.Warn("Deleted a persisted check, because its service is not registered any more",
 					zap.String("check", p.id), zap.String("service", id))
 				if err := r.files.removeCheck(p.id); err != nil {

@@ -1,13 +1,12 @@
 package agent
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -30,31 +29,39 @@ type savedResults struct {
 }
 
 type savedResult struct {
-	Definition string // fingerprint from definitionSum
+	Definition string // fingerprint from definitionSum; releases up to 0.4.0 need it after a downgrade
 	Status     catalog.Status
 	Output     string
-	Unchecked  bool `json:",omitempty"` // the check had no result yet
+	Unchecked  bool   `json:",omitempty"` // the check had no result yet
+	Pending    bool   `json:",omitempty"` // the check had no result yet, and did not count
+	Traits     traits `json:",omitzero"`
 }
 
 func (f *files) resultsPath() string { return filepath.Join(f.dir, "check-results.json") }
 
-// definitionSum returns a fingerprint of what a check does. A new token does not change it.
-func definitionSum(def definition.Check) string {
-	def.Token = ""
-	data, _ := json.Marshal(def) // a Definition always marshals
-	sum := sha256.Sum256(data)
-	return hex.EncodeToString(sum[:])
-}
-
-// saveResults persists the results of all checks except TTL checks, which have their own files.
-func (r *registrar) saveResults() error {
-	saved := savedResults{Format: fileFormat, Saved: time.Now(), Results: map[string]savedResult{}}
-	for id, e := range r.state.allChecks() {
-		if e.def != nil && e.def.Kind() != definition.TTLCheck {
-			saved.Results[id] = savedResult{definitionSum(*e.def), e.check.Status, e.check.Output, e.unchecked}
+// results returns the results of all checks except TTL checks, which have their own files. It returns nil if nothing is registered.
+func (s *state) results() map[string]savedResult {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if len(s.checks) == 0 && len(s.services) == 0 {
+		return nil
+	}
+	out := make(map[string]savedResult)
+	for id, e := range s.checks {
+		if e.def != nil && !e.isTTL() {
+			out[id] = savedResult{
+				Definition: definitionSum(*e.def), Status: e.check.Status, Output: e.check.Output,
+				Unchecked: e.staysUnchecked(), Pending: !s.counts(e), Traits: traitsOf(e.def),
+			}
 		}
 	}
-	if len(saved.Results) == 0 && len(r.state.allServices()) == 0 {
+	return out
+}
+
+// saveResults persists the results for the next start.
+func (r *registrar) saveResults() error {
+	saved := savedResults{Format: fileFormat, Saved: time.Now(), Results: r.state.results()}
+	if saved.Results == nil {
 		return nil
 	}
 	r.mu.Lock()
@@ -62,27 +69,60 @@ func (r *registrar) saveResults() error {
 	return errors.Join(r.files.write(r.files.resultsPath(), saved), r.files.queue.flush())
 }
 
-// takeResults adds the initial state of each non-TTL check to states. The checks in all[:persisted] came from the HTTP API or from
-// containers.
+// takeResults returns the state that each check starts with, by check ID. ttls are the saved states of TTL checks. The checks in
+// persisted came from the HTTP API or from containers, and those in defined are in the configuration files.
 //
-// After a quick restart, a check with an unchanged definition starts from its saved result. After a crash or a long stop, every
-// check starts without a result (unchecked), because the services may have stopped too.
-func (r *registrar) takeResults(states map[string]savedState, all []*checkPlan, persisted int) error {
+// A check starts from the saved result of its predecessor. After a crash or a long stop, only TTL checks do. Every other check then
+// starts without a result (unchecked), because the services may have stopped too.
+func (r *registrar) takeResults(ttls map[string]savedState, persisted, defined []*checkPlan) (map[string]savedState, error) {
 	results, recent := r.readResults()
-	for i, p := range all {
-		if p.def == nil || p.def.Kind() == definition.TTLCheck {
-			continue
-		}
-		switch last := results[p.id]; {
-		case last.Unchecked, !recent && i < persisted:
-			states[p.id] = savedState{ID: p.id, Status: catalog.Critical, unchecked: true}
-		case !recent: // this may be the first start, where the definition's status applies; see compareChecks
-			states[p.id] = savedState{ID: p.id, Status: p.check.Status, unchecked: true}
-		case last.Status.Valid() && last.Definition == definitionSum(*p.def):
-			states[p.id] = savedState{ID: p.id, Status: last.Status, Output: checks.Clean(last.Output, r.cfg.CheckOutputMaxSize)}
+	last, former := maps.Clone(ttls), make(map[string]formerCheck)
+	for id, s := range ttls {
+		former[id] = formerCheck{s.Traits, s.Status}
+	}
+	for id, s := range results {
+		former[id] = formerCheck{s.Traits, s.Status}
+		delete(last, id)
+		if s.Status.Valid() && !s.Pending {
+			last[id] = savedState{Status: s.Status, Output: s.Output, Unchecked: s.Unchecked}
 		}
 	}
-	return r.files.remove(r.files.resultsPath()) // outdated as soon as the checks run
+	inFiles := idsOf(defined)
+	persisted = slices.DeleteFunc(slices.Clone(persisted), func(p *checkPlan) bool { return inFiles[p.id] })
+	for _, p := range persisted {
+		delete(former, p.id) // it keeps its definition, so no other check continues it
+	}
+	pairs := renamed(former, defined)
+
+	states := make(map[string]savedState)
+	for _, p := range slices.Concat(persisted, defined) {
+		if p.def == nil {
+			continue
+		}
+		s, ok := last[pairs[p.id]]
+		if !ok {
+			s, ok = last[p.id]
+		}
+		isTTL := p.def.Kind() == definition.TTLCheck
+		switch {
+		case ok && (recent || isTTL):
+			s.Output = checks.Clean(s.Output, r.cfg.CheckOutputMaxSize) // the limit may have been lowered
+			if s.Unchecked {
+				s.Status = catalog.Critical
+			}
+			states[p.id] = s
+		case recent: // the check is new
+		case isTTL:
+			if inFiles[p.id] && p.check.Status == catalog.Critical { // it may replace a check of another kind, which has sessions
+				states[p.id] = savedState{Status: catalog.Critical, Unchecked: true}
+			}
+		case inFiles[p.id]: // this may be the first start, where the definition's status applies; see compareChecks
+			states[p.id] = savedState{Status: p.check.Status, Unchecked: true}
+		default:
+			states[p.id] = savedState{Status: catalog.Critical, Unchecked: true}
+		}
+	}
+	return states, r.files.remove(r.files.resultsPath()) // outdated as soon as the checks run
 }
 
 // readResults returns the saved results by check ID, if they are at most resultLife old.

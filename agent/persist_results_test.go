@@ -17,11 +17,11 @@ func TestResultsSurviveRestart(t *testing.T) {
 		between func(l *testLocal, cfg *Config)
 		want    string
 	}{
-		"restart":     {func(l *testLocal, _ *Config) { l.close() }, "disk=passing fine"},
-		"new token":   {func(l *testLocal, c *Config) { l.close(); c.Set.Checks[0].Token = "t" }, "disk=passing fine"},
-		"long stop":   {func(l *testLocal, _ *Config) { l.close(); time.Sleep(time.Minute) }, "disk=critical"},
-		"leave":       {func(l *testLocal, _ *Config) { l.StopSync(); l.close() }, "disk=critical"},
-		"other check": {func(l *testLocal, c *Config) { l.close(); c.Set.Checks[0].Args = []string{"/missing/other"} }, "disk=critical"},
+		"restart":   {func(l *testLocal, _ *Config) { l.close() }, "disk=passing fine"},
+		"new token": {func(l *testLocal, c *Config) { l.close(); c.Set.Checks[0].Token = "t" }, "disk=passing fine"},
+		"long stop": {func(l *testLocal, _ *Config) { l.close(); time.Sleep(time.Minute) }, "disk=critical"},
+		"leave":     {func(l *testLocal, _ *Config) { l.StopSync(); l.close() }, "disk=critical"},
+		"edited":    {func(l *testLocal, c *Config) { l.close(); c.Set.Checks[0].Args = []string{"/missing/other"} }, "disk=passing fine"},
 		"damaged file": {func(l *testLocal, c *Config) {
 			l.close()
 			if err := os.Truncate(filepath.Join(c.DataDir, "check-results.json"), 20); err != nil {

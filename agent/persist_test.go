@@ -164,7 +164,7 @@ func TestFileWinsOverPersisted(t *testing.T) {
 		if svc := l.Services()["web"]; svc.Port != 2 {
 			t.Errorf("port %d", svc.Port)
 		}
-		if c := l.Checks(); len(c) != 1 || c["c"].Name != "c" {
+		if c := l.Checks(); len(c) != 2 || c["c"].Name != "c" || c["old"] == nil {
 			t.Errorf("checks %v", c)
 		}
 		l.close()
@@ -294,10 +294,8 @@ func TestReload(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		writes := s.take()
-		if len(writes) == 5 {
-			slices.Sort(writes[3:]) // services may be sent as soon as each is known
-		}
-		want(t, "writes", writes, "50m1s deregister old", "50m1s deregister gone", "50m1s register node",
+		slices.Sort(writes) // each change may be sent as soon as it is known
+		want(t, "writes", writes, "50m1s deregister gone", "50m1s deregister old", "50m1s register node",
 			"50m1s register two", "50m1s register web")
 		want(t, "checks", l.states(), "fc=passing ok", "hc=passing ok", "wc=passing ok")
 		if n := s.self(); n.Meta["rack"] != "r1" || n.Meta["consul-version"] != "1.21.0" {
@@ -323,14 +321,14 @@ func TestReload(t *testing.T) {
 		want(t, "services", slices.Sorted(maps.Keys(l.Services())), "http", "two", "web")
 
 		// A check from a file may belong to a service that was registered over HTTP;
-		// the file wins.
+		// the file takes the service over, but not the check from HTTP.
 		if err := l.Reload(&Set{Services: []definition.Service{{Name: "http", Port: 7}},
 			Checks: []definition.Check{{ID: "x", Name: "x", TTL: time.Hour, ServiceID: "http"}}}); err != nil {
 			t.Fatal(err)
 		}
-		want(t, "checks", slices.Sorted(maps.Keys(l.Checks())), "x")
-		if n := count(t, cfg, "services") + count(t, cfg, "checks"); n != 0 {
-			t.Errorf("%d persisted files are left", n)
+		want(t, "checks", slices.Sorted(maps.Keys(l.Checks())), "hc", "x")
+		if services, checks := count(t, cfg, "services"), count(t, cfg, "checks"); services != 0 || checks != 1 {
+			t.Errorf("%d services and %d checks are persisted, want 0 and 1", services, checks)
 		}
 	})
 }

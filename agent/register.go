@@ -80,7 +80,7 @@ func (l *Local) change(ctx context.Context, serviceID string, checkIDs []string,
 
 // registerService persists and applies p. The registrar's lock must be held.
 func (l *Local) registerService(p *servicePlan, opts RegisterOptions) error {
-	c := change{from: fromAPI, service: p, checks: p.checks}
+	c := change{from: fromAPI, service: p, checks: p.checks, requested: true}
 	if opts.ReplaceExistingChecks {
 		for _, id := range l.state.checkIDsOf(p.service.ID) {
 			// Keep maintenance checks: only an operator may remove them.
@@ -167,7 +167,7 @@ func (l *Local) registerCheck(p *checkPlan) error {
 	if err := l.reg.files.saveCheck(p); err != nil {
 		return err
 	}
-	return l.reg.start(change{from: fromAPI, checks: []*checkPlan{p}})
+	return l.reg.start(change{from: fromAPI, checks: []*checkPlan{p}, requested: true})
 }
 
 // DeregisterCheck removes the check with the given ID. Like RegisterService, it waits for the

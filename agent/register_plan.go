@@ -47,6 +47,15 @@ type setPlan struct {
 	ids      map[string]bool // IDs of the services
 }
 
+// allChecks returns the checks of the services and the standalone checks.
+func (p *setPlan) allChecks() []*checkPlan {
+	var all []*checkPlan
+	for _, s := range p.services {
+		all = append(all, s.checks...)
+	}
+	return append(all, p.checks...)
+}
+
 // plan validates a Set, applies defaults and assigns sidecar ports. It returns the first error.
 func (c *Config) plan(set *Set, free *ports) (*setPlan, error) {
 	files := definition.Set{Services: slices.Clone(set.Services), Checks: slices.Clone(set.Checks)}

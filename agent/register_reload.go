@@ -6,9 +6,11 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Reload replaces the services and checks defined in configuration files. Registrations from the
-// HTTP API are kept unless set defines the same ID, and unchanged checks keep running. If set is
-// invalid, nothing changes.
+// Reload replaces the services and checks defined in configuration files. Unchanged checks keep running. If set is invalid, nothing
+// changes.
+//
+// Each service and each check belongs to the source that has registered its ID last. Reload takes over the IDs that set defines,
+// and removes only what belongs to the files. A check from the HTTP API therefore stays for as long as its service does.
 func (l *Local) Reload(set *Set) error {
 	l.reg.ports.planning.Lock()
 	defer l.reg.ports.planning.Unlock()
@@ -22,14 +24,21 @@ func (l *Local) Reload(set *Set) error {
 	if err := l.reg.requireServices(plan); err != nil {
 		return err
 	}
-	if err := l.reg.dropOldSet(plan); err != nil {
+	defined := plan.allChecks()
+	obsolete := l.reg.obsoleteChecks(plan, idsOf(defined))
+	c := change{from: fromFile, predecessors: l.state.predecessors(defined, obsolete, nil)}
+	if err := l.reg.dropOldServices(plan); err != nil {
 		return err
 	}
 	l.reg.applySettings(set)
-	if err := l.reg.applyServices(plan, nil); err != nil {
+	if err := l.reg.applyServices(plan, c); err != nil {
 		return err
 	}
-	return errors.Join(l.reg.applyChecks(plan, nil), l.reg.files.queue.flush())
+	errs := []error{l.reg.applyChecks(plan, c)}
+	for _, id := range obsolete { // last, so that a failing instance is never without its renamed check
+		errs = append(errs, l.reg.dropCheck(id))
+	}
+	return errors.Join(append(errs, l.reg.files.queue.flush())...)
 }
 
 // requireServices returns an error if a check belongs to a service that will not exist.
@@ -56,9 +65,20 @@ func (r *registrar) applySettings(set *Set) {
 	r.state.setOptions(set)
 }
 
-// dropOldSet removes the file-defined services and checks that are no longer in plan. mu must be
-// held.
-func (r *registrar) dropOldSet(plan *setPlan) error {
+// obsoleteChecks returns the IDs of the checks that plan removes. They belong to the files or to a container whose service plan
+// takes over, and are not among the IDs in defined. mu must be held.
+func (r *registrar) obsoleteChecks(plan *setPlan, defined map[string]bool) (ids []string) {
+	for id, e := range r.state.allChecks() {
+		takenOver := e.from == fromContainer && plan.hasService(e.check.ServiceID)
+		if (e.from == fromFile || takenOver) && !defined[id] {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// dropOldServices removes the file-defined services that are no longer in plan, with all their checks. mu must be held.
+func (r *registrar) dropOldServices(plan *setPlan) error {
 	for id, e := range r.state.allServices() {
 		if e.from != fromFile || plan.hasService(id) {
 			continue
@@ -71,18 +91,12 @@ func (r *registrar) dropOldSet(plan *setPlan) error {
 		}
 		r.dropService(id, ids)
 	}
-	for id, e := range r.state.allChecks() {
-		if e.from == fromFile && !e.ofService && !hasCheck(plan.checks, id) {
-			if err := r.dropCheck(id); err != nil {
-				return err
-			}
-		}
-	}
 	return nil
 }
 
-// applyServices registers the services in the configuration files. mu must be held.
-func (r *registrar) applyServices(plan *setPlan, restored map[string]savedState) error {
+// applyServices registers the services in the configuration files. c supplies the results that their checks start
+// with. mu must be held.
+func (r *registrar) applyServices(plan *setPlan, c change) error {
 	r.setCallers(plan)
 	for _, p := range plan.services {
 		r.warnUndiscoverable(p)
@@ -91,15 +105,7 @@ func (r *registrar) applyServices(plan *setPlan, restored map[string]savedState)
 		if err := r.files.remove(r.files.servicePath(p.service.ID)); err != nil {
 			return err
 		}
-		c := change{from: fromFile, service: p, checks: p.checks, restored: restored}
-		for _, id := range r.state.checkIDsOf(p.service.ID) {
-			if e, ok := r.state.check(id); ok && e.ofService && !hasCheck(p.checks, id) {
-				c.dropChecks = append(c.dropChecks, id)
-				if err := r.files.removeCheck(id); err != nil {
-					return err
-				}
-			}
-		}
+		c.service, c.checks = p, p.checks
 		if err := r.removeSavedChecks(p.checks); err != nil {
 			return err
 		}
@@ -111,8 +117,8 @@ func (r *registrar) applyServices(plan *setPlan, restored map[string]savedState)
 }
 
 // applyChecks registers the checks in the configuration files that are not part of a
-// service. mu must be held.
-func (r *registrar) applyChecks(plan *setPlan, restored map[string]savedState) error {
+// service. c supplies the results that they start with. mu must be held.
+func (r *registrar) applyChecks(plan *setPlan, c change) error {
 	for _, p := range plan.checks {
 		if e, ok := r.state.service(p.check.ServiceID); ok && p.token == "" {
 			p.token = e.token
@@ -121,7 +127,8 @@ func (r *registrar) applyChecks(plan *setPlan, restored map[string]savedState) e
 	if err := r.removeSavedChecks(plan.checks); err != nil {
 		return err
 	}
-	return r.start(change{from: fromFile, checks: plan.checks, restored: restored})
+	c.checks = plan.checks
+	return r.start(c)
 }
 
 // removeSavedChecks deletes persisted checks that a configuration file now defines, but keeps

@@ -101,7 +101,7 @@ func (r *registrar) restore(before, after previous) error {
 		} else {
 			errs = append(errs, r.files.remove(r.files.checkPath(id)))
 		}
-		state := savedState{ID: id, Status: e.check.Status, Output: e.check.Output, unchecked: e.unchecked}
+		state := savedState{ID: id, Status: e.check.Status, Output: e.check.Output, Unchecked: e.unchecked}
 		if e.def != nil {
 			state.Expires = time.Now().Add(e.def.TTL)
 		}

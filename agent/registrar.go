@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"errors"
 	"reflect"
 	"slices"
 	"sync"
@@ -25,7 +26,7 @@ type registrar struct {
 	ports  *ports
 	proxy  Proxy // optional
 	// ttlStarted is called with mu held when a TTL check starts; see ttlStates.started.
-	ttlStarted func(c *catalog.Check, ttl time.Duration, restored bool) error
+	ttlStarted func(e *checkEntry, ttl time.Duration, saved savedState) error
 	// callers is nil until the configuration files have been loaded.
 	callers atomic.Pointer[fileCallers]
 
@@ -35,6 +36,15 @@ type registrar struct {
 
 func hasCheck(plans []*checkPlan, id string) bool {
 	return slices.ContainsFunc(plans, func(p *checkPlan) bool { return p.id == id })
+}
+
+// idsOf returns the set of the plans' IDs.
+func idsOf(plans []*checkPlan) map[string]bool {
+	ids := make(map[string]bool, len(plans))
+	for _, p := range plans {
+		ids[p.id] = true
+	}
+	return ids
 }
 
 // start applies a change to the state and the running checks. mu must be held.
@@ -47,21 +57,29 @@ func (r *registrar) start(c change) error {
 			return err
 		}
 	}
-	var add []*checkPlan
+	if c.predecessors == nil {
+		c.predecessors = r.state.predecessors(c.checks, c.dropChecks, r.numberedChecks(c.service))
+	}
+	var add, renew []*checkPlan
 	for _, p := range c.checks {
-		old, ok := r.state.check(p.id)
-		if ok && keepsResult(&old, p, c.from) && reflect.DeepEqual(old.def, p.def) {
-			continue // an unchanged check keeps running
+		old, _ := r.state.check(p.id)
+		if p.def != nil && reflect.DeepEqual(old.def, p.def) && !p.setsStatus(c.from) {
+			// An unchanged check keeps running. Otherwise frequent registrations would keep a slow check from ever failing.
+			if c.requested && p.def.Kind() == definition.TTLCheck {
+				r.runner.RestartTTL(p.id)
+				renew = append(renew, p)
+			}
+			continue
 		}
 		// A late result of the old check must not be reported for the new one.
 		r.runner.Remove(p.id)
-		if p.def == nil {
-			continue
+		if old.isTTL() {
+			if err := r.files.remove(r.files.statePath(p.id)); err != nil { // a new TTL check writes the file again
+				return err
+			}
 		}
-		add = append(add, p)
-		if after := p.def.DeregisterCriticalServiceAfter; after > 0 && after < minDeregisterAfter {
-			r.log.Warn("check has deregister interval below minimum; the minimum is used", zap.String("check", p.id),
-				zap.Duration("deregister_interval", after), zap.Duration("minimum_deregister_interval", minDeregisterAfter))
+		if p.def != nil {
+			add = append(add, p)
 		}
 	}
 	for _, id := range c.dropChecks {
@@ -74,32 +92,56 @@ func (r *registrar) start(c change) error {
 	if c.service != nil {
 		r.updateProxy(c.service.service.ID) // a sidecar must be listening before its check runs
 	}
-	sidecar := c.service != nil && c.service.sidecar != nil
+	var errs []error
 	for _, p := range add {
-		// A TTL keeps counting down across a restart.
-		var left = p.def.TTL
-		saved, restored := c.restored[p.id]
-		if restored {
-			left = ttlLeft(saved, p.def.TTL)
-		}
-		if err := r.runner.Add(p.id, p.def, left); err != nil {
-			return err
-		}
-		if saved.unchecked {
-			r.runner.StayCritical(p.id)
-		}
-		if wait := r.proxyStart(); sidecar && wait > 0 && (!restored || saved.unchecked) {
-			r.runner.RunAfter(p.id, wait)
-		} else {
-			r.runner.RunNow(p.id)
-		}
-		if e, ok := r.state.check(p.id); ok && p.def.Kind() == definition.TTLCheck {
-			if err := r.ttlStarted(e.check, left, restored); err != nil {
-				return err
-			}
-		}
+		errs = append(errs, r.run(&c, p))
 	}
-	return nil
+	for _, p := range renew {
+		e, _ := r.state.check(p.id)
+		errs = append(errs, r.ttlStarted(&e, p.def.TTL, savedState{}))
+	}
+	return errors.Join(errs...)
+}
+
+// numberedChecks returns the IDs of the registered checks of a service that have no explicit ID. p may be nil.
+func (r *registrar) numberedChecks(p *servicePlan) []string {
+	if p == nil {
+		return nil
+	}
+	return slices.DeleteFunc(r.state.checkIDsOf(p.service.ID), func(id string) bool {
+		e, _ := r.state.check(id)
+		return e.def == nil || !e.def.Numbered()
+	})
+}
+
+// run starts the check p, which the change c has put into the state. mu must be held.
+func (r *registrar) run(c *change, p *checkPlan) error {
+	if after := p.def.DeregisterCriticalServiceAfter; after > 0 && after < minDeregisterAfter {
+		r.log.Warn("check has deregister interval below minimum; the minimum is used", zap.String("check", p.id),
+			zap.Duration("deregister_interval", after), zap.Duration("minimum_deregister_interval", minDeregisterAfter))
+	}
+	saved, restored := c.restored[p.id]
+	left := ttlLeft(saved, p.def.TTL) // a TTL keeps counting down across a restart
+	if err := r.runner.Add(p.id, p.def, left); err != nil {
+		return err
+	}
+	e, _ := r.state.check(p.id)
+	keptResult := restored || c.predecessors[p.id] != nil
+	if e.unchecked || (keptResult && !e.pending && e.check.Status == catalog.Critical) {
+		r.runner.StayCritical(p.id)
+	}
+	sidecar := c.service != nil && c.service.sidecar != nil
+	if wait := r.proxyStart(); sidecar && wait > 0 && (!restored || saved.Unchecked) {
+		r.runner.RunAfter(p.id, wait)
+	} else {
+		r.runner.RunNow(p.id)
+	}
+	// A persisted check without a readable state starts as critical, now and at the next start. Leave a damaged file as it is.
+	stateless := c.from == fromAPI && c.restored != nil && !restored && e.check.Status == catalog.Critical
+	if !e.isTTL() || stateless {
+		return nil
+	}
+	return r.ttlStarted(&e, left, saved)
 }
 
 // dropService removes a service from the state and stops its checks. mu must be held.

@@ -75,6 +75,7 @@ type checkEntry struct {
 	refused       bool           // rejected by the servers; retried when registered again
 	lastRefused   bool           // like refused, but stays set during a retry
 	ran           bool           // the check has had a result since it was registered
+	edited        bool           // the output still comes from an earlier definition
 	known         *catalog.Check // the servers' copy, ignoring status and output; nil if they have none
 	criticalSince time.Time      // zero unless the check is critical
 	deferred      *time.Timer    // non-nil while an output update is being delayed
@@ -187,6 +188,10 @@ type change struct {
 	checks     []*checkPlan
 	restored   map[string]savedState // states from before a restart
 	dropChecks []string
+	// predecessors are the checks whose results the new checks keep. If it is nil, registrar.start finds them.
+	predecessors map[string]*checkEntry
+	// requested is true for a registration over HTTP. It restarts the timers of its checks, even if they are unchanged.
+	requested bool
 	// dropService is the ID of a service to remove along with its checks.
 	dropService string
 }
@@ -241,8 +246,11 @@ func (s *state) apply(c change) {
 		s.markLost(c.service.service.ID)
 	}
 	for _, p := range c.checks {
-		saved, ok := c.restored[p.id]
-		s.putCheck(p, c.from, saved, ok)
+		last, ok := s.lastResult(&c, p)
+		s.putCheck(p, c.from, last, ok)
+		if e := s.checks[p.id]; c.requested && e.check.Status == catalog.Critical {
+			e.criticalSince = time.Now()
+		}
 		// Checks from the HTTP API are sent immediately, even without a result.
 		if e := s.checks[p.id]; !ok && !e.synced && !e.unchecked && (c.from == fromFile || c.restored != nil) && e.known == nil {
 			e.pending = p.runsLater()
@@ -291,18 +299,15 @@ func (s *state) setServiceInfo(c *checkEntry, svc *catalog.Service) {
 	c.check, c.synced = &next, false
 }
 
-// putCheck adds a check. Its status comes from the first of these that applies: the state saved
-// before a restart, the check being replaced, or the definition. mu must be held.
-func (s *state) putCheck(p *checkPlan, from origin, saved savedState, restored bool) {
+// putCheck adds a check. It starts with the result last if hasLast is true, and otherwise with the status in its definition. mu must
+// be held.
+func (s *state) putCheck(p *checkPlan, from origin, last savedState, hasLast bool) {
 	check := *p.check
 	check.Node = s.node.Name
 	old := s.checks[p.id]
-	unchecked := false
-	switch {
-	case restored:
-		check.Status, check.Output, unchecked = saved.Status, saved.Output, saved.unchecked
-	case old != nil && keepsResult(old, p, from):
-		check.Status, check.Output, unchecked = old.check.Status, old.check.Output, old.unchecked
+	edited := old != nil && !reflect.DeepEqual(old.def, p.def)
+	if hasLast {
+		check.Status, check.Output = last.Status, last.Output
 	}
 	if s.discardOutput {
 		check.Output = ""
@@ -310,11 +315,12 @@ func (s *state) putCheck(p *checkPlan, from origin, saved savedState, restored b
 	if svc := s.services[check.ServiceID]; svc != nil {
 		check.ServiceName, check.ServiceTags = svc.service.Name, svc.service.Tags
 	}
-	e := &checkEntry{check: &check, def: p.def, token: p.token, from: from, ofService: p.ofService, unchecked: unchecked}
-	e.graced = unchecked || old != nil && old.graced
+	e := &checkEntry{check: &check, def: p.def, token: p.token, from: from, ofService: p.ofService, unchecked: last.Unchecked}
+	e.graced = e.unchecked || (old != nil && old.graced)
+	e.edited = edited || (old != nil && old.edited)
 	if check.Status == catalog.Critical {
 		e.criticalSince = time.Now()
-		if old != nil && !old.criticalSince.IsZero() {
+		if old != nil && !edited && !old.criticalSince.IsZero() {
 			e.criticalSince = old.criticalSince
 		}
 	}
@@ -331,7 +337,7 @@ func (s *state) putCheck(p *checkPlan, from origin, saved savedState, restored b
 		waits := old.deferred != nil
 		old.cancelDeferred()
 		if old.check.SameContent(&check) && old.token == p.token {
-			e.check, e.synced = old.check, old.synced && !old.refused
+			e.check, e.synced = old.check, old.synced && !old.refused && !e.unconfirmed()
 			// Re-registering a service must not postpone a delayed output update.
 			if waits {
 				s.deferOutput(p.id, e, time.Until(old.due))
@@ -339,15 +345,6 @@ func (s *state) putCheck(p *checkPlan, from origin, saved savedState, restored b
 		}
 	}
 	delete(s.goneChecks, p.id)
-}
-
-// keepsResult reports whether a check keeps its result when it is re-registered. Neither a reload
-// nor a client that re-registers its service every few seconds should turn the check critical.
-func keepsResult(old *checkEntry, p *checkPlan, from origin) bool {
-	if old.def == nil || p.def == nil || old.def.Kind() != p.def.Kind() || old.check.ServiceID != p.check.ServiceID {
-		return false
-	}
-	return p.ofService || from == fromFile || p.def.Status == "" && reflect.DeepEqual(old.def, p.def)
 }
 
 // unindex removes a check from byService. mu must be held.
@@ -386,8 +383,8 @@ func (s *state) UpdateCheck(id string, status catalog.Status, output string) {
 		output = ""
 	}
 	first, wasUnchecked := e.pending, e.unchecked
-	firstOutput := !e.ran && e.check.Output == ""
-	e.ran = true
+	firstOutput := e.edited || (!e.ran && e.check.Output == "")
+	e.ran, e.edited = true, false
 	e.pending, e.unchecked = false, status == catalog.Critical && s.aliasesUnchecked(id, e)
 	e.graced = e.graced || e.unchecked
 	confirms := wasUnchecked && e.unconfirmed()
@@ -405,11 +402,11 @@ func (s *state) UpdateCheck(id string, status catalog.Status, output string) {
 		}
 		return
 	}
-	if !same {
+	switch {
+	case status != catalog.Critical:
 		e.criticalSince = time.Time{}
-		if status == catalog.Critical {
-			e.criticalSince = time.Now()
-		}
+	case e.criticalSince.IsZero(), first && e.known == nil:
+		e.criticalSince = time.Now()
 	}
 	e.cancelDeferred()
 	e.synced = false
@@ -454,14 +451,19 @@ func (s *state) overdue(now time.Time) map[string]string {
 	defer s.mu.RUnlock()
 	out := make(map[string]string)
 	for id, e := range s.checks {
-		if e.def == nil || e.def.DeregisterCriticalServiceAfter <= 0 || e.check.ServiceID == "" || e.criticalSince.IsZero() {
-			continue
-		}
-		if now.Sub(e.criticalSince) >= max(e.def.DeregisterCriticalServiceAfter, minDeregisterAfter) {
+		if e.overdue(now) {
 			out[e.check.ServiceID] = id
 		}
 	}
 	return out
+}
+
+// overdue reports whether the check has been critical for so long that its service must be deregistered.
+func (e *checkEntry) overdue(now time.Time) bool {
+	if e.def == nil || e.def.DeregisterCriticalServiceAfter <= 0 || e.check.ServiceID == "" || e.criticalSince.IsZero() {
+		return false
+	}
+	return now.Sub(e.criticalSince) >= max(e.def.DeregisterCriticalServiceAfter, minDeregisterAfter)
 }
 
 // watch returns the version of the state, and a channel that is closed at the next
@@ -479,7 +481,7 @@ func (s *state) aliased(self, serviceID string) (found []*catalog.Check, exists 
 	defer s.mu.RUnlock()
 	for _, id := range slices.Sorted(maps.Keys(s.checks)) {
 		e := s.checks[id]
-		if id == self || !inAlias(e.check, serviceID) {
+		if id == self || !inAlias(e.check, serviceID) || !s.counts(e) {
 			continue
 		}
 		found = append(found, e.check)

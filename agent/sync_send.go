@@ -167,13 +167,15 @@ func (s *Syncer) change(j *job) rpc.SyncChange {
 	}}
 }
 
-// batches splits jobs into groups that each fit in one call.
+// batches splits jobs into groups that each fit in one call. The deregistrations of checks start a new group, because the servers
+// commit the deregistrations of a call before its registrations.
 func batches(jobs []*job) [][]*job {
 	var out [][]*job
 	begin, bytes := 0, 0
 	for i, j := range jobs {
 		n := j.weight()
-		if i > begin && (i-begin >= rpc.MaxSyncChanges || bytes+n > maxSyncBytes) {
+		full := i-begin >= rpc.MaxSyncChanges || bytes+n > maxSyncBytes
+		if i > begin && (full || (j.dropCheck != "" && jobs[i-1].dropCheck == "")) {
 			out = append(out, jobs[begin:i])
 			begin, bytes = i, 0
 		}

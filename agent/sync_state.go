@@ -28,7 +28,8 @@ type job struct {
 }
 
 // jobs returns the changes not yet sent to the servers, and the state version they correspond to.
-// Deregistrations come first, so that a new service can reuse a check ID.
+// Services are deregistered first, so that a new service can reuse a check ID. Checks are deregistered last, so that a failing
+// instance stays out of query results while its check is renumbered.
 func (s *state) jobs() ([]*job, uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -38,13 +39,6 @@ func (s *state) jobs() ([]*job, uint64) {
 		if id == catalog.ServiceConsul && s.own != nil && s.services[id] == nil { // restore the entry the leader registered for this server
 			out = append(out, &job{node: s.node, service: s.own, skipNodeInfo: true})
 		}
-	}
-	for _, id := range slices.Sorted(maps.Keys(s.goneChecks)) {
-		g := s.goneChecks[id]
-		if _, ok := s.goneServices[g.serviceID]; ok && g.serviceID != "" {
-			continue // deregistered with its service
-		}
-		out = append(out, &job{dropCheck: id, token: g.token})
 	}
 	if !s.nodeSynced {
 		out = append(out, &job{node: s.node})
@@ -81,7 +75,29 @@ func (s *state) jobs() ([]*job, uint64) {
 	for _, j := range out {
 		j.grace = s.uncheckedOf(j.checks)
 	}
-	return out, s.version
+	return append(out, s.checkRemovals()...), s.version
+}
+
+// checkRemovals returns the jobs that deregister checks. mu must be held.
+func (s *state) checkRemovals() (out []*job) {
+	if len(s.goneChecks) == 0 {
+		return nil
+	}
+	registered := make(map[string]bool, len(s.checks))
+	for id := range s.checks {
+		registered[catalog.Fold(id)] = true
+	}
+	for _, id := range slices.Sorted(maps.Keys(s.goneChecks)) {
+		g := s.goneChecks[id]
+		if _, ok := s.goneServices[g.serviceID]; ok && g.serviceID != "" {
+			continue // deregistered with its service
+		}
+		if registered[catalog.Fold(id)] {
+			continue // the catalog ignores case, so the check with the other spelling replaces this one
+		}
+		out = append(out, &job{dropCheck: id, token: g.token})
+	}
+	return out
 }
 
 // tokenFor returns the ACL token for a registration. In order of preference, that is the registration's own token, the agent token

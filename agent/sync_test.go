@@ -150,8 +150,8 @@ func TestCompareRepairs(t *testing.T) {
 		s.node = &node
 		s.mu.Unlock()
 		time.Sleep(2 * time.Minute)
-		want(t, "repairs", s.take(), "1m7.5s deregister zombie", "1m7.5s deregister ghost", "1m7.5s register node",
-			"1m7.5s register db", "1m7.5s register service:web=critical")
+		want(t, "repairs", s.take(), "1m7.5s deregister zombie", "1m7.5s register node",
+			"1m7.5s register db", "1m7.5s register service:web=critical", "1m7.5s deregister ghost")
 		if tags := s.service("web").Tags; len(tags) != 1 || tags[0] != "b" {
 			t.Errorf("tags of web in the catalog: %q", tags)
 		}

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"math/rand/v2"
+	"net"
 	"time"
 
 	"go.uber.org/zap"
@@ -87,7 +88,8 @@ type TLSFunc func() *tls.Config
 type Deps struct {
 	Sink    Sink
 	Aliased AliasFunc
-	TLS     TLSFunc // nil without enable_agent_tls_for_checks; checks then use the system CAs and no client certificate
+	TLS     TLSFunc  // nil without enable_agent_tls_for_checks; checks then use the system CAs and no client certificate
+	Dial    DialFunc // opens the connections of network checks; nil means the machine's network
 	Logger  *zap.Logger
 	Rand    func(int64) int64 // returns a number in [0, n); nil means math/rand/v2
 }
@@ -95,6 +97,9 @@ type Deps struct {
 func (d Deps) withDefaults() Deps {
 	if d.Rand == nil {
 		d.Rand = rand.Int64N
+	}
+	if d.Dial == nil {
+		d.Dial = new(net.Dialer).DialContext
 	}
 	if d.TLS == nil {
 		d.TLS = func() *tls.Config { return new(tls.Config) }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"sync"
 	"time"
 
@@ -46,7 +45,7 @@ func New(cfg Config, deps Deps) (*Runner, error) {
 	}
 	cfg, deps = cfg.withDefaults(), deps.withDefaults()
 	ctx, cancel := context.WithCancel(context.Background())
-	n := network{dial: new(net.Dialer).DialContext, tls: deps.TLS}
+	n := network{dial: deps.Dial, tls: deps.TLS}
 	return &Runner{
 		cfg: cfg, deps: deps, net: n, clients: newHTTPClients(n),
 		probes: newSlots(cfg.MaxProbes), scripts: newSlots(cfg.MaxScripts),

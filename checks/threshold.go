@@ -12,7 +12,7 @@ type threshold struct {
 }
 
 // StayCritical keeps a new check critical for as long as its runs fail. Otherwise failures_before_warning could turn the first
-// failures into a warning, which would put an instance that has never passed back into query results.
+// failures into a warning, which would put an instance that has not passed since it became critical back into query results.
 func (r *Runner) StayCritical(id string) {
 	r.mu.Lock()
 	c := r.checks[id]

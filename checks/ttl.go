@@ -24,10 +24,30 @@ func (r *Runner) UpdateTTL(id string, status catalog.Status, output string) (tim
 		return time.Time{}, fmt.Errorf("CheckID %q does not have associated TTL", id)
 	}
 	c.output = Clean(output, c.maxSize)
-	c.deadline = time.Now().Add(c.def.TTL)
-	c.timer.Reset(c.def.TTL)
+	c.restartTTL()
 	r.deps.Sink.UpdateCheck(id, status, c.output)
 	return c.deadline, nil
+}
+
+// RestartTTL gives a TTL check its whole TTL again, without changing its status. It has no effect on other checks.
+func (r *Runner) RestartTTL(id string) {
+	r.mu.Lock()
+	c := r.checks[id]
+	r.mu.Unlock()
+	if c == nil || c.kind != definition.TTLCheck {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.removed {
+		c.restartTTL()
+	}
+}
+
+// restartTTL sets the deadline to one TTL from now. mu must be held.
+func (c *check) restartTTL() {
+	c.deadline = time.Now().Add(c.def.TTL)
+	c.timer.Reset(c.def.TTL)
 }
 
 // expire makes a TTL check critical when its TTL has passed.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"strconv"
 	"strings"
 
 	"consul.internal/internal/fault"
@@ -173,6 +174,15 @@ func (s *Service) CheckIDs() []string {
 		ids[i] = cmp.Or(s.Checks[i].ID, own)
 	}
 	return ids
+}
+
+// Numbered reports whether the check's ID has the form that Service.CheckIDs generates. Such an ID changes when checks are added to
+// the service or removed from it.
+func (d *Check) Numbered() bool {
+	rest, own := strings.CutPrefix(d.ID, "service:"+d.ServiceID)
+	number, several := strings.CutPrefix(rest, ":")
+	_, err := strconv.ParseUint(number, 10, 32)
+	return own && d.ServiceID != "" && (rest == "" || (several && err == nil))
 }
 
 // OwnChecks returns the service's checks with ID, name, service and token set.

@@ -1,0 +1,209 @@
+package agent
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"maps"
+	"reflect"
+	"slices"
+
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
+)
+
+// A check that is registered again, edited or renumbered keeps its status until its next result. It takes that status from its
+// predecessor, which is usually the check that has its ID.
+//
+// IDs alone are not enough, because a check without an explicit ID is numbered by its place in its service. When a second check
+// is added, "service:web" becomes "service:web:1", and when the first of three is removed, "service:web:3" becomes "service:web:2".
+// The function renamed therefore pairs the old and the new checks of a service by their traits, most similar first. A request, a
+// reload and a restart all use it.
+
+// traits identify a check apart from its ID. They contain no secrets, and are saved with the check's result.
+type traits struct {
+	ServiceID string               `json:",omitempty"`
+	Numbered  bool                 `json:",omitempty"` // the ID comes from the check's place in its service
+	Kind      definition.CheckKind `json:",omitempty"`
+	Target    string               `json:",omitempty"` // fingerprint of what the check tests
+	Content   string               `json:",omitempty"` // fingerprint of the definition without its ID
+}
+
+func traitsOf(d *definition.Check) traits {
+	content := *d
+	content.ID = ""
+	target := definition.Check{
+		HTTP: d.HTTP, TCP: d.TCP, UDP: d.UDP, GRPC: d.GRPC, H2PING: d.H2PING, Args: d.Args, DockerContainerID: d.DockerContainerID,
+		OSService: d.OSService, AliasNode: d.AliasNode, AliasService: d.AliasService,
+	}
+	return traits{
+		ServiceID: d.ServiceID, Numbered: d.Numbered(), Kind: d.Kind(), Target: definitionSum(target), Content: definitionSum(content),
+	}
+}
+
+// definitionSum returns a fingerprint of what a check does. A new token does not change it.
+func definitionSum(def definition.Check) string {
+	def.Token = ""
+	data, _ := json.Marshal(def) // a Definition always marshals
+	sum := sha256.Sum256(data)
+	return hex.EncodeToString(sum[:])
+}
+
+// likeness is how much two checks of a service have in common. A lower value means more.
+type likeness int
+
+const (
+	sameContent likeness = iota
+	sameTarget
+	sameKind
+	bothNumbered
+)
+
+// at returns a value that is equal for all checks with the given likeness. ok is false if that likeness does not identify the
+// check. A TTL check has no target, so nothing but its ID identifies one that is not numbered.
+func (t traits) at(level likeness) (key traits, ok bool) {
+	hasTarget := t.Kind != "" && t.Kind != definition.TTLCheck
+	key = traits{ServiceID: t.ServiceID}
+	switch level {
+	case sameContent:
+		key.Content = t.Content
+	case sameTarget:
+		key.Target = t.Target
+	case sameKind:
+		key.Kind = t.Kind
+	}
+	return key, t.Numbered || (hasTarget && level <= sameTarget)
+}
+
+// formerCheck is a check from before a change, which may be the predecessor of a new one.
+type formerCheck struct {
+	traits
+	status catalog.Status
+}
+
+// renamed pairs plans with former checks, and returns the ID of the former check by the ID of the plan. An explicit ID that stays
+// is the same check whatever else has changed, so it is not paired. Among equally similar checks, a plan gets the one with its ID,
+// and otherwise the one with the worst status, so that a wrong guess does not put a failing instance into query results.
+func renamed(former map[string]formerCheck, plans []*checkPlan) map[string]string {
+	former = maps.Clone(former)
+	unpaired := make(map[string]traits, len(plans))
+	for _, p := range plans {
+		if _, stays := former[p.id]; p.def == nil || (stays && !p.def.Numbered()) {
+			delete(former, p.id)
+			continue
+		}
+		unpaired[p.id] = traitsOf(p.def)
+	}
+	pairs := make(map[string]string)
+	pair := func(id, old string) {
+		pairs[id] = old
+		delete(unpaired, id)
+		delete(former, old)
+	}
+	for level := sameContent; level <= bothNumbered; level++ {
+		for id, t := range unpaired {
+			key, ok := t.at(level)
+			if oldKey, oldOK := former[id].at(level); ok && oldOK && key == oldKey {
+				pair(id, id)
+			}
+		}
+		similar := worstFirst(former, level)
+		for _, p := range plans {
+			key, ok := unpaired[p.id].at(level)
+			if ids := similar[key]; ok && len(ids) > 0 {
+				pair(p.id, ids[0])
+				similar[key] = ids[1:]
+			}
+		}
+	}
+	return pairs
+}
+
+// worstFirst groups the IDs of the checks that have the given likeness. Each group starts with the worst status.
+func worstFirst(former map[string]formerCheck, level likeness) map[traits][]string {
+	groups := make(map[traits][]string)
+	ids := slices.Sorted(maps.Keys(former))
+	for _, status := range []catalog.Status{catalog.Critical, catalog.Warning, catalog.Passing} {
+		for _, id := range ids {
+			if key, ok := former[id].at(level); ok && former[id].status == status {
+				groups[key] = append(groups[key], id)
+			}
+		}
+	}
+	return groups
+}
+
+// predecessors returns the registered check that each plan continues, by the plan's ID. The change removes the checks in leaving.
+// It keeps those in staying, so a plan continues one of them only if it tests the same target.
+//
+// The entries are the state's own, so that they still get the results that arrive before the change is applied.
+func (s *state) predecessors(plans []*checkPlan, leaving, staying []string) map[string]*checkEntry {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	found := make(map[string]*checkEntry, len(plans))
+	former := make(map[string]formerCheck)
+	add := func(id string, stays bool) {
+		if e := s.checks[id]; e != nil && e.def != nil {
+			f := formerCheck{traitsOf(e.def), e.check.Status}
+			f.Numbered = f.Numbered && !stays
+			former[id] = f
+		}
+	}
+	var changed []*checkPlan
+	for _, p := range plans {
+		e := s.checks[p.id]
+		found[p.id] = e
+		if e == nil || !reflect.DeepEqual(e.def, p.def) {
+			changed = append(changed, p)
+			add(p.id, false)
+		}
+	}
+	if len(changed) == 0 {
+		return found
+	}
+	for _, id := range staying {
+		if _, planned := found[id]; !planned {
+			add(id, true)
+		}
+	}
+	for _, id := range leaving {
+		add(id, false)
+	}
+	if len(former) == 0 {
+		return found
+	}
+	for id, old := range renamed(former, changed) {
+		found[id] = s.checks[old]
+	}
+	return found
+}
+
+// lastResult returns the result that the check p starts with when c is applied. ok is false if the check starts with the status in
+// its definition. mu must be held.
+func (s *state) lastResult(c *change, p *checkPlan) (last savedState, ok bool) {
+	if saved, restored := c.restored[p.id]; restored {
+		return saved, true
+	}
+	if p.def == nil || p.setsStatus(c.from) {
+		return savedState{}, false
+	}
+	for _, e := range []*checkEntry{c.predecessors[p.id], s.checks[p.id]} {
+		if e != nil && e.def != nil && s.counts(e) {
+			return savedState{Status: e.check.Status, Output: e.check.Output, Unchecked: e.staysUnchecked()}, true
+		}
+	}
+	return savedState{}, false
+}
+
+// setsStatus reports whether the plan's status replaces the result of its predecessor. That is so only for a request that registers
+// a single check. In a service or a file, the status is the initial one, because programs and reloads repeat those unchanged.
+func (p *checkPlan) setsStatus(from origin) bool {
+	return from == fromAPI && !p.ofService && p.def != nil && p.def.Status != ""
+}
+
+// counts reports whether a check's status affects query results. A check that a reload has added to the node or to a registered
+// service does not count before its first result. mu must be held.
+func (s *state) counts(e *checkEntry) bool {
+	svc := s.services[e.check.ServiceID]
+	return !e.pending || e.known != nil || (svc != nil && !svc.known)
+}
