@@ -16,9 +16,9 @@ import (
 // This file shares the connections to an encrypted upstream among queries.
 
 const (
-	// maxConns is the maximum number of connections per upstream that accept new queries.
+	// maxConns is the maximum number of connections per upstream that accept new queries and are not stalled.
 	maxConns = 64
-	// maxOpen is the maximum number of open connections per upstream, including retired connections with queries in progress.
+	// maxOpen is the maximum number of open connections per upstream, including stalled and retired ones.
 	maxOpen = 4 * maxConns
 	// queriesPerConn is the number of queries in progress at which another connection is opened. HTTP/2 servers allow at least as
 	// many (RFC 9113, section 6.5.2).
@@ -48,6 +48,10 @@ type pool struct {
 	mu     sync.Mutex
 	conns  []*conn
 	serial bool // the server speaks HTTP/1.1, which carries one query at a time
+	// overtakes is the highest number of earlier queries that were still unanswered when a reply arrived on their connection.
+	overtakes int
+	// timedOut has the first query of each connection that has timed out, for as long as the server may work on it.
+	timedOut []*attempt
 }
 
 // conn is a connection of a pool.
@@ -59,17 +63,21 @@ type conn struct {
 	// The pool's mutex guards the other fields.
 	session   session
 	err       error
-	users     int
-	retired   bool // the connection accepts no new queries
+	attempts  []*attempt // the queries in progress
+	abandoned int        // queries that were given up, and that the server may still work on
+	retired   bool       // the connection accepts no new queries
+	readyAt   time.Time
 	usedAt    time.Time
 	repliedAt time.Time
 }
 
-// overPool sends a query to an encrypted upstream. It retries on another connection if the server closes the first connection. It
-// also retries if the first connection has received no reply halfway to the deadline, and then returns whichever reply arrives
-// first.
+// overPool sends a query to an encrypted upstream, and returns the first reply. It sends the query again on another connection:
+//   - if the server closes the connection
+//   - if the query is overdue, and others may block it
+//   - if the connection has received no reply halfway to the deadline
 func (x exchange) overPool(ctx context.Context, packed []byte) ([]byte, error) {
 	type outcome struct {
+		of    *attempt
 		wire  []byte
 		err   error
 		retry bool
@@ -78,48 +86,65 @@ func (x exchange) overPool(ctx context.Context, packed []byte) ([]byte, error) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	p := &x.u.pool
+	p, from, patience := &x.u.pool, originOf(x.q), x.u.overdueAfter(time.Until(x.end))
 	outcomes := make(chan outcome, maxTries)
 	tries, running := 0, 0
-	try := func() *conn {
-		c := x.r.take(x.u)
+	var latest, afterSilence *attempt
+	try := func(n need) bool {
+		a := &attempt{origin: from, patience: patience}
+		if tries == maxTries || !x.r.take(x.u, a, n) {
+			return false
+		}
+		latest = a
 		tries++
 		running++
 		wg.Go(func() {
-			var o outcome
+			o := outcome{of: a}
 			defer func() { outcomes <- o }()
 			defer x.r.recovered(x.q.Question.Name, &o.err)
-			o.wire, o.retry, o.err = x.useConn(ctx, c, packed)
+			o.wire, o.retry, o.err = x.useConn(ctx, a, packed)
 		})
-		return c
+		return true
 	}
-	sent := time.Now()
-	first := try()
-	half := time.NewTimer(time.Until(x.end) / 2)
+	began := time.Now()
+	try(need{})
+	overdue, half := time.NewTimer(patience), time.NewTimer(time.Until(x.end)/2)
+	defer overdue.Stop()
 	defer half.Stop()
 	for {
 		select {
 		case o := <-outcomes:
 			running--
-			switch {
-			case o.retry && tries < maxTries:
-				try()
-			case o.err == nil || running == 0:
+			if o.retry && running == 0 && try(need{}) {
+				overdue.Reset(patience)
+			}
+			if o.err == nil && o.of == afterSilence {
+				p.forgetOvertakes()
+			}
+			if o.err == nil || running == 0 {
 				return o.wire, o.err
 			}
+		case <-overdue.C:
+			left, blocked := p.blockedIn(latest)
+			if left > 0 {
+				overdue.Reset(left)
+			}
+			if blocked {
+				try(need{extra: true})
+			}
 		case <-half.C:
-			if tries == 1 && p.retireSilent(first, sent) {
-				try()
+			if p.retireSilent(latest) && try(need{extra: true, alive: began}) {
+				afterSilence = latest
 			}
 		}
 	}
 }
 
-// useConn sends a query on c, which must come from take, and then releases c. The retry result is true if the query failed but may
-// succeed on another connection.
-func (x exchange) useConn(ctx context.Context, c *conn, packed []byte) (wire []byte, retry bool, err error) {
-	p := &x.u.pool
-	defer p.release(c)
+// useConn sends a query on the connection that take has given to a, and then releases it. The retry result is true if the query
+// failed but may succeed on another connection.
+func (x exchange) useConn(ctx context.Context, a *attempt, packed []byte) (wire []byte, retry bool, err error) {
+	p, c := &x.u.pool, a.conn
+	defer p.release(a)
 	select {
 	case <-c.ready:
 	case <-ctx.Done():
@@ -135,42 +160,38 @@ func (x exchange) useConn(ctx context.Context, c *conn, packed []byte) (wire []b
 	switch {
 	case err == nil:
 		c.repliedAt = time.Now()
+		if !p.serial {
+			p.overtakes = max(p.overtakes, a.sentBefore(a.sentAt().Add(-sendJitter)))
+		}
 	case ctx.Err() != nil:
 		err = ctx.Err()
+		p.abandon(a, isTimeout(err))
 	case !errors.Is(err, errGarbage):
-		c.retired, retry = true, !c.repliedAt.IsZero()
+		c.retired, retry = true, !c.repliedAt.IsZero() || (!a.opened && !a.suspect)
 	}
 	return wire, retry, err
 }
 
-// take returns the first connection that has room for a query. It opens one if there is none.
-func (r *Recursor) take(u *remote) *conn {
+// take gives a a connection, which it opens if necessary. It can fail only for an extra attempt.
+func (r *Recursor) take(u *remote, a *attempt, n need) bool {
 	p, t := &u.pool, r.settings.Load().trust
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	room := queriesPerConn
-	if p.serial {
-		room = 1
-	}
-	var best *conn
-	inUse := 0
 	for _, c := range p.conns {
-		if c.trust != t || c.session != nil && c.session.closed() {
+		closed := c.session != nil && c.session.closed()
+		if c.trust != t || closed || c.abandoned > p.overtakes {
 			c.retire()
 		}
-		if c.retired {
-			continue
-		}
-		inUse++
-		if best == nil || best.users >= room && c.users < best.users {
-			best = c
-		}
 	}
-	if best == nil || best.users >= room && inUse < maxConns && len(p.conns) < maxOpen {
-		best = r.addConn(u, t)
+	a.takenAt = time.Now()
+	if a.conn, a.opened = p.choose(a, n); a.opened {
+		a.conn = r.addConn(u, t)
 	}
-	best.users++
-	return best
+	if a.conn == nil {
+		return false
+	}
+	a.conn.attempts = append(a.conn.attempts, a)
+	return true
 }
 
 var errNoConn = fmt.Errorf("%d connections to the server are open, and none takes queries", maxOpen)
@@ -203,7 +224,7 @@ func (r *Recursor) keep(u *remote, c *conn) {
 		idle = distrustFor
 	}
 	p.mu.Lock()
-	c.session, c.err = s, err
+	c.session, c.err, c.readyAt = s, err, time.Now()
 	if err == nil {
 		p.serial = serial
 	} else if !distrusted {
@@ -224,10 +245,11 @@ func (r *Recursor) keep(u *remote, c *conn) {
 		}
 		p.mu.Lock()
 		left := idle
-		if c.users == 0 {
+		if len(c.attempts) == 0 {
 			left -= time.Since(c.usedAt)
 		}
-		if done = r.ctx.Err() != nil || err != nil || c.users == 0 && c.retired || left <= 0; done {
+		if done = r.ctx.Err() != nil || err != nil || len(c.attempts) == 0 && c.retired || left <= 0; done {
+			c.retired = true
 			p.conns = slices.DeleteFunc(p.conns, func(o *conn) bool { return o == c })
 		}
 		p.mu.Unlock()
@@ -260,28 +282,39 @@ func (r *Recursor) open(ctx context.Context, a upstream.Address, t *trust) (s se
 // retire takes a connection out of use. The caller must hold the pool's mutex.
 func (c *conn) retire() {
 	c.retired = true
-	if c.users == 0 {
+	if len(c.attempts) == 0 {
 		notify.Signal(c.wake)
 	}
 }
 
-func (p *pool) release(c *conn) {
+func (p *pool) release(a *attempt) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c.users--
+	c := a.conn
+	c.attempts = slices.DeleteFunc(c.attempts, func(o *attempt) bool { return o == a })
 	c.usedAt = time.Now()
 	if c.retired {
 		c.retire()
 	}
 }
 
-// retireSilent retires c if it is established but has received no reply since the given time. It reports whether c was retired.
-func (p *pool) retireSilent(c *conn, since time.Time) bool {
+// retireSilent retires a's connection if it has received no reply since a was sent, and reports whether it did. A connection that
+// was opened for a has just shown that it works, and stays.
+func (p *pool) retireSilent(a *attempt) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	silent := c.session != nil && !c.repliedAt.After(since)
+	c := a.conn
+	silent := c.session != nil && !a.opened && !c.repliedAt.After(a.takenAt)
 	if silent {
 		c.retire()
 	}
 	return silent
+}
+
+// forgetOvertakes makes the pool learn anew how many queries the server takes at a time. Call it when a silent connection has held
+// up a query that the server can answer, because the server may have been replaced by one that takes fewer.
+func (p *pool) forgetOvertakes() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.overtakes = 0
 }

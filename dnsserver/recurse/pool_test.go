@@ -2,11 +2,13 @@ package recurse
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
 	"log"
+	"math"
 	"net"
 	"net/http"
 	"net/netip"
@@ -35,6 +37,8 @@ type secure struct {
 	caFile string
 	conns  atomic.Int32
 	open   atomic.Int32
+	// lanes is how many queries of a connection the server works on at a time, or 0 for all. Set it before the first query.
+	lanes int
 }
 
 // eachProtocol runs a test against an upstream of each protocol. The address has no name.
@@ -90,6 +94,9 @@ func startSecure(t *testing.T, protocol string, answer server) *secure {
 	web := &http.Server{Handler: dohHandler(reply), ErrorLog: log.New(io.Discard, "", 0), ConnState: func(_ net.Conn, state http.ConnState) {
 		s.open.Add(map[http.ConnState]int32{http.StateNew: 1, http.StateClosed: -1}[state])
 	}}
+	web.ConnContext = func(ctx context.Context, _ net.Conn) context.Context {
+		return context.WithValue(ctx, lanesKey{}, s.newLanes())
+	}
 	wg.Go(func() {
 		if protocol != "dot" {
 			_ = web.Serve(l)
@@ -112,13 +119,26 @@ func (s *secure) serveTLS(c net.Conn, reply func([]byte) []byte, wg *sync.WaitGr
 	s.open.Add(1)
 	defer s.open.Add(-1)
 	defer c.Close()
-	for wire, err := readFrame(c); err == nil; wire, err = readFrame(c) {
+	lanes := s.newLanes()
+	var broken atomic.Bool
+	for wire, err := readFrame(c); err == nil && !broken.Load(); wire, err = readFrame(c) {
+		lanes <- struct{}{}
 		wg.Go(func() {
+			defer func() { <-lanes }()
 			if out := reply(wire); out != nil {
-				_, _ = c.Write(frame(out))
+				_, err := c.Write(frame(out))
+				broken.Store(err != nil)
 			}
 		})
 	}
+}
+
+// lanesKey is the context key of the result of newLanes.
+type lanesKey struct{}
+
+// newLanes returns the semaphore for the queries of one connection.
+func (s *secure) newLanes() chan struct{} {
+	return make(chan struct{}, cmp.Or(s.lanes, math.MaxUint16))
 }
 
 func dohHandler(reply func([]byte) []byte) http.Handler {
@@ -127,7 +147,14 @@ func dohHandler(reply func([]byte) []byte) http.Handler {
 	mux.HandleFunc("/page", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<html>Welcome</html>") })
 	mux.HandleFunc("POST /dns-query", func(w http.ResponseWriter, req *http.Request) {
 		wire, _ := io.ReadAll(req.Body)
+		lanes := req.Context().Value(lanesKey{}).(chan struct{})
+		select {
+		case lanes <- struct{}{}:
+		case <-req.Context().Done():
+			return
+		}
 		out := reply(wire)
+		<-lanes
 		switch {
 		case req.Header.Get("Content-Type") != dnsMessageType:
 			w.WriteHeader(http.StatusUnsupportedMediaType)

@@ -1,0 +1,95 @@
+package recurse
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/miekg/dns"
+)
+
+// givesUpOnDead is a resolver that needs 10 s to give up on the names that contain "dead".
+func givesUpOnDead(network string, q *dns.Msg) []*dns.Msg {
+	if strings.Contains(strings.ToLower(q.Question[0].Name), "dead") {
+		time.Sleep(10 * time.Second)
+		return says(dns.RcodeServerFailure)(network, q)
+	}
+	return slowly(10*time.Millisecond)(network, q)
+}
+
+// TestDeadDomainBlocksNoConnection tests G13 with servers that work on few queries of a connection at a time.
+func TestDeadDomainBlocksNoConnection(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		lanes     int
+		dead      string
+		perSecond int
+		mostConns int32 // the connections that may be opened; BIND accepts 150 at a time
+	}{
+		{"one lane", 1, "n%d.dead.example.", 2, 30},
+		{"one lane, flood", 1, "n%d.dead.example.", 100, 120},
+		{"one lane, same registered domain", 1, "n%d.dead.example.com.", 40, 120},
+		{"one lane, same parent", 1, "dead%d.good.example.com.", 2, 60},
+		{"one lane, flood of domains", 1, "www.dead%d.example.", 100, 120},
+		{"four lanes", 4, "n%d.dead.example.", 40, 120},
+		{"23 lanes", 23, "n%d.dead.example.", 40, 120},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			eachProtocol(t, givesUpOnDead, func(t *testing.T, s *secure, address string) {
+				s.lanes = c.lanes
+				r := s.recursor(t, address)
+				resolve(t, r, "first.example.com.")
+				var wg sync.WaitGroup
+				var failed atomic.Int32
+				const seconds = 5
+				every := func(perSecond int, name, client string, check func(Answer, time.Duration)) {
+					for i := range seconds * perSecond {
+						wg.Go(func() {
+							time.Sleep(time.Duration(i) * time.Second / time.Duration(perSecond))
+							q, start := query(fmt.Sprintf(name, i), dns.TypeA), time.Now()
+							q.Client = netip.MustParseAddr(client)
+							a := r.Ask(t.Context(), q)
+							check(a, since(start))
+						})
+					}
+				}
+				every(c.perSecond, c.dead, "10.1.0.1", func(Answer, time.Duration) {})
+				every(9, "n%d.good.example.com.", "10.1.0.2", func(a Answer, took time.Duration) {
+					if a.Err != nil || took > DefaultTimeout/3 {
+						failed.Add(1)
+					}
+				})
+				wg.Wait()
+				reuses := !strings.HasSuffix(t.Name(), "http/1.1") // HTTP/1.1 ends a connection with each query that times out
+				if failed.Load() > 0 || (reuses && s.conns.Load() > c.mostConns) {
+					t.Errorf("%d of %d healthy names failed or were slow, with %d connections; want none, with at most %d",
+						failed.Load(), seconds*9, s.conns.Load(), c.mostConns)
+				}
+				_ = r.Close()
+				time.Sleep(20 * time.Second) // the server finishes its queries
+			})
+		})
+	}
+}
+
+// TestAllIdleConnectionsAreStranded tests that the retry after silence does not take another connection that a firewall has dropped.
+func TestAllIdleConnectionsAreStranded(t *testing.T) {
+	eachProtocol(t, slowly(600*time.Millisecond), func(t *testing.T, s *secure, address string) {
+		r := s.recursor(t, address)
+		var wg sync.WaitGroup
+		wg.Go(func() { resolve(t, r, "a.example.com.") })
+		time.Sleep(400 * time.Millisecond)
+		resolve(t, r, "b.example.net.")
+		wg.Wait()
+		if s.open.Load() != 2 {
+			t.Fatalf("%d connections are open, want 2", s.open.Load())
+		}
+		time.Sleep(time.Second)
+		s.net.Strand(agentIP, secureIP)
+		resolve(t, r, "c.example.org.")
+	})
+}
