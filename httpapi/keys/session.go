@@ -55,6 +55,17 @@ func (d *delay) UnmarshalJSON(raw []byte) error {
 	return nil
 }
 
+// checkList is a list of check IDs that tells null from a missing key. As in Consul, only a missing key selects the default.
+type checkList struct {
+	given bool
+	ids   []string // nil for null
+}
+
+func (l *checkList) UnmarshalJSON(raw []byte) error {
+	l.given = true
+	return json.Unmarshal(raw, &l.ids)
+}
+
 // sessionBody is the request body of /v1/session/create.
 type sessionBody struct {
 	Name          string
@@ -62,9 +73,22 @@ type sessionBody struct {
 	LockDelay     delay
 	Behavior      kv.Behavior
 	TTL           string
-	Checks        []string // legacy alias for NodeChecks
-	NodeChecks    []string
+	Checks        checkList // legacy alias for NodeChecks
+	NodeChecks    checkList
 	ServiceChecks []kv.ServiceCheck
+}
+
+// nodeChecks returns the IDs of the node's checks that the session depends on.
+func (b *sessionBody) nodeChecks() []string {
+	switch {
+	case b.NodeChecks.ids != nil:
+		return b.NodeChecks.ids
+	case b.Checks.ids != nil:
+		return b.Checks.ids
+	case b.NodeChecks.given, b.Checks.given:
+		return []string{}
+	}
+	return []string{catalog.SerfHealth}
 }
 
 func (s sessionAPI) create(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -72,17 +96,9 @@ func (s sessionAPI) create(_ http.ResponseWriter, r *http.Request) (any, error) 
 	if err := edge.Decode(r, &body); err != nil && r.ContentLength != 0 { // the body is optional
 		return nil, err
 	}
-	checks := body.NodeChecks
-	switch {
-	case checks != nil:
-	case body.Checks != nil:
-		checks = body.Checks
-	default:
-		checks = []string{catalog.SerfHealth}
-	}
 	in := &rpc.SessionCreateRequest{Target: edge.Target(r), Session: kv.Session{
 		Name: body.Name, Node: body.Node, LockDelay: time.Duration(body.LockDelay), Behavior: body.Behavior, TTL: body.TTL,
-		NodeChecks: checks, ServiceChecks: body.ServiceChecks,
+		NodeChecks: body.nodeChecks(), ServiceChecks: body.ServiceChecks,
 	}}
 	out, err := rpc.Call(r.Context(), s.Caller, rpc.SessionCreate, in)
 	if err != nil {
