@@ -13,7 +13,7 @@ import (
 )
 
 // hostNames are the names under which clients may reach the agent, in addition to IP
-// addresses and names without dots.
+// addresses and local names (see isLocalName).
 type hostNames struct {
 	Node    string   // node name
 	Domains []string // DNS zones of the agent
@@ -81,10 +81,7 @@ func (n *hostNames) knowsHost(hostport string) bool {
 	if host == "" {
 		return false
 	}
-	if !strings.Contains(host, ".") {
-		return true // a name without dots, such as "localhost", cannot be in a public DNS zone
-	}
-	if strings.EqualFold(host, strings.TrimSuffix(n.Node, ".")) {
+	if isLocalName(host) || strings.EqualFold(host, strings.TrimSuffix(n.Node, ".")) {
 		return true
 	}
 	for _, domain := range n.Domains {
@@ -93,6 +90,16 @@ func (n *hostNames) knowsHost(hostport string) bool {
 		}
 	}
 	return slices.Contains(n.Allowed, "*") || n.allows(host)
+}
+
+// isLocalName reports whether host is a name that no public DNS zone can contain, and that only the machine, its container engine
+// or its Kubernetes cluster resolves. A stranger cannot point such a name to the agent.
+func isLocalName(host string) bool {
+	switch host {
+	case "host.docker.internal", "host.containers.internal":
+		return true
+	}
+	return !strings.Contains(host, ".") || inDomain(host, "localhost") || inDomain(host, "svc.cluster.local")
 }
 
 // allows reports whether host matches an entry in allowed_hosts.
