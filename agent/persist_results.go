@@ -106,6 +106,7 @@ func (r *registrar) takeResults(ttls map[string]savedState, persisted, defined [
 		isTTL := p.def.Kind() == definition.TTLCheck
 		switch {
 		case ok && (recent || isTTL):
+			s.Output = catalog.WithoutSecrets(p.def.HTTP, s.Output)     // releases up to 0.4.0 saved the query
 			s.Output = checks.Clean(s.Output, r.cfg.CheckOutputMaxSize) // the limit may have been lowered
 			if s.Unchecked {
 				s.Status = catalog.Critical

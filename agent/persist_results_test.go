@@ -11,6 +11,19 @@ import (
 	"consul.internal/model/definition"
 )
 
+// TestSavedResultLacksTheQuery checks that an output which release 0.4.0 has saved loses the query of the check's URL.
+func TestSavedResultLacksTheQuery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := persistent(t)
+		const url = "http://127.0.0.1:1/health?key=s3cret"
+		cfg.Set.Checks = []definition.Check{{ID: "web", Name: "web", HTTP: url, Interval: time.Hour, FailuresBeforeCritical: 9}}
+		l := open(t, newServers(), cfg)
+		l.state.UpdateCheck("web", catalog.Passing, "HTTP GET "+url+": 200 OK")
+		l.close()
+		want(t, "after the start", open(t, newServers(), cfg).states(), "web=passing HTTP GET http://127.0.0.1:1/health: 200 OK")
+	})
+}
+
 // TestResultsSurviveRestart checks when a check begins with its last result.
 func TestResultsSurviveRestart(t *testing.T) {
 	for name, tt := range map[string]struct {

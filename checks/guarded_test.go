@@ -120,7 +120,7 @@ func TestURLStaysSecret(t *testing.T) {
 		d := task.Check()
 		_, own := withoutSecrets(d, httpProbe(d, &http.Client{CheckRedirect: redirects(d)}, 100))(t.Context())
 		masked := "***@" + s.Listener.Addr().String()
-		if strings.Contains(r.Output+own, "s3cret") || !strings.Contains(r.Output, masked+"/: 200") || !strings.Contains(own, masked+"/?a=@: 200") {
+		if strings.Contains(r.Output+own, "s3cret") || !strings.Contains(r.Output, masked+"/: 200") || !strings.Contains(own, masked+"/: 200") {
 			t.Errorf("%s: %s, and at its own agent %s", credentials, r.Output, own)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"consul.internal/model/catalog"
@@ -42,8 +43,9 @@ func newTransport(d *definition.Check, n network) *http.Transport {
 		DialContext:       n.dial,
 		// Use a dialer instead of TLSClientConfig, so each connection gets the current certificate.
 		DialTLSContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
-			return n.connect(ctx, d, addr, true)
+			return n.connect(ctx, d, addr, true, "h2", "http/1.1")
 		},
+		ForceAttemptHTTP2:      true, // net/http turns HTTP/2 off for a transport with its own dialer
 		MaxResponseHeaderBytes: maxHeaderBytes,
 	}
 }
@@ -87,17 +89,21 @@ func redirects(d *definition.Check) func(*http.Request, []*http.Request) error {
 
 // httpProbe returns a probe whose output has the beginning of the response's body.
 func httpProbe(d *definition.Check, client *http.Client, maxSize int) probe {
+	shown := catalog.WithoutSecrets(d.HTTP, d.HTTP)
 	return func(ctx context.Context) (catalog.Status, string) {
 		resp, err := request(ctx, d, client)
 		if errors.Is(err, context.DeadlineExceeded) {
-			return catalog.Critical, fmt.Sprintf("%s %q: no response within the timeout", methodOf(d), d.HTTP)
+			return catalog.Critical, fmt.Sprintf("%s %q: no response within the timeout", methodOf(d), shown)
+		}
+		if failed, ok := errors.AsType[*url.Error](err); ok {
+			failed.URL = catalog.WithoutSecrets(failed.URL, failed.URL) // a redirect's URL may repeat the query in another form
 		}
 		if err != nil {
 			return catalog.Critical, err.Error()
 		}
 		defer resp.Body.Close() //nolint:errcheck // nothing is lost: what was read is all that was wanted
 		body, err := io.ReadAll(io.LimitReader(resp.Body, int64(maxSize)))
-		output := fmt.Sprintf("HTTP %s %s: %s Output: %s", methodOf(d), d.HTTP, resp.Status, body)
+		output := fmt.Sprintf("HTTP %s %s: %s Output: %s", methodOf(d), shown, resp.Status, body)
 		if err != nil {
 			output += fmt.Sprintf(" (reading the body failed: %v)", err)
 		}
@@ -105,15 +111,12 @@ func httpProbe(d *definition.Check, client *http.Client, maxSize int) probe {
 	}
 }
 
-// withoutSecrets wraps p to remove the credentials in the check's URL from the output. For an untrusted check it also removes the
-// URL's query, which may come from a container's environment.
+// withoutSecrets wraps p to remove the credentials, the query and the fragment of the check's URL from the output, which may quote
+// the response. The output reaches everyone who may read the service, also in other datacenters.
 func withoutSecrets(d *definition.Check, p probe) probe {
 	return func(ctx context.Context) (catalog.Status, string) {
 		status, output := p(ctx)
-		if d.Untrusted {
-			return status, catalog.WithoutSecrets(d.HTTP, output)
-		}
-		return status, catalog.WithoutCredentials(d.HTTP, output)
+		return status, catalog.WithoutSecrets(d.HTTP, output)
 	}
 }
 

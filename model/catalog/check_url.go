@@ -2,9 +2,9 @@ package catalog
 
 import "strings"
 
-// WithoutCredentials returns text with the password of url masked. If url has a user name but no password, the user name is assumed
+// withoutCredentials returns text with the password of url masked. If url has a user name but no password, the user name is assumed
 // to be a token and is masked instead.
-func WithoutCredentials(url, text string) string {
+func withoutCredentials(url, text string) string {
 	scheme := "://"
 	_, rest, found := strings.Cut(url, scheme)
 	if !found { // a URL without a scheme can still appear in an error message
@@ -21,7 +21,7 @@ func WithoutCredentials(url, text string) string {
 	return strings.ReplaceAll(text, scheme+rest[:end]+"@", scheme+mask+"@")
 }
 
-// WithoutSecrets is like WithoutCredentials, but also removes the query and the fragment of the URL.
+// WithoutSecrets returns text with the credentials of url masked, and without its query and fragment.
 func WithoutSecrets(url, text string) string {
 	url, fragment, _ := strings.Cut(url, "#")
 	if fragment != "" {
@@ -30,5 +30,5 @@ func WithoutSecrets(url, text string) string {
 	if _, query, _ := strings.Cut(url, "?"); query != "" {
 		text = strings.ReplaceAll(text, "?"+query, "")
 	}
-	return WithoutCredentials(url, text)
+	return withoutCredentials(url, text)
 }
