@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"sync"
 
+	"consul.internal/agent/tokens"
 	"consul.internal/configs"
 	"consul.internal/dnsserver/prepared"
 	"consul.internal/federation/followed"
@@ -73,7 +74,7 @@ func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 	s := d.settings
 	own := view.NewLocal(s.Node.Datacenter, v.dir).Aging(d.savedRights.Aging(d.store.Age), steer.StaleAfter)
 	if s.ACL.Enabled {
-		own = own.Filtered()
+		own = own.Filtered().KeepingZones(d.tokens.LostDNS)
 	}
 	sources, err := followedSources(s, d.opts.Network)
 	if err != nil {
@@ -119,6 +120,7 @@ func (v *views) openClient(ctx context.Context, d *Daemon) (err error) {
 	deps := view.MirrorDeps{
 		Source: d.router, Budget: role.NewBudget(), Logger: d.log.Named("views"), Members: d.pools.Size,
 		Full: v.fullBudget(d), Refused: d.dnsRefused(), Replaced: func() { d.local.SyncNow() }, Clock: d.opts.Clock,
+		LostToken: d.tokens.LostDNS,
 	}
 	if v.saved != nil {
 		deps.Saved = v.saved
@@ -155,6 +157,10 @@ func (v *views) openDisk(ctx context.Context, d *Daemon) (err error) {
 	}
 	if v.saved, err = open(saved.DefaultConfig(filepath.Join(dir, "names"))); err != nil {
 		return err
+	}
+	if d.settings.ACL.Enabled {
+		owner := v.saved.ZonesOwner(d.settings.Node.Datacenter)
+		d.tokens.TrackLoss(d.settings.Paths.DataDir, owner != "" && owner != tokens.Owner(""))
 	}
 	copies := saved.FullConfig(filepath.Join(dir, "copies"), d.settings.FullCopy.Bytes)
 	if d.settings.FullCopy.Bytes == 0 {

@@ -228,7 +228,7 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) (r *dn
 func (s *Server) finish(r *dns.Msg, a *authdns.Reply, live *live, opt *dns.OPT, from client) (stale bool) {
 	var info uint16
 	switch {
-	case tokenRefused(a.Err):
+	case tokenRefused(a.Err), errors.Is(a.Err, view.ErrLostToken):
 		info = dns.ExtendedErrorCodeProhibited
 	case errors.Is(a.Err, view.ErrNotReady), errors.Is(a.Err, view.ErrNoRights):
 		info = dns.ExtendedErrorCodeNotReady

@@ -132,6 +132,9 @@ func explainFailure(own *dns.OPT, err error) {
 	if tokenRefused(err) {
 		text = "the servers do not accept the ACL token of this agent or prepared query"
 	}
+	if errors.Is(err, view.ErrLostToken) {
+		text = "this agent has lost its ACL token for DNS queries"
+	}
 	for _, o := range own.Option {
 		if e, is := o.(*dns.EDNS0_EDE); is {
 			e.ExtraText = text

@@ -45,6 +45,7 @@ type Unanswered struct {
 	Datacenter string
 	Agents     int      // the number of affected agents
 	Nodes      []string // the first few of their node names that the token may read
+	Tokenless  bool     `cbor:",omitempty" json:",omitempty"` // some of them have no DNS token
 }
 
 // UnansweredReply is the reply of GET /v1/internal/dns/unanswered.
@@ -72,6 +73,9 @@ func (u *Unanswered) Problem() string {
 	case LacksRelease:
 		why = "their release does not forward zones"
 	case LacksZone:
+		if u.Tokenless {
+			why = "they have no DNS token, or it lacks dns_zone:read"
+		}
 	}
 	return fmt.Sprintf("agents of %s (%s) ignore DNS zone %s and may give public answers for its names, because %s",
 		u.Datacenter, who, u.Zone, why)
@@ -95,11 +99,14 @@ func (c ZoneCause) Remedy() string {
 func (r UnansweredReply) Conditions() (l condition.List) {
 	const maxNamed = 10
 	for _, u := range r.Zones[:min(len(r.Zones), maxNamed)] {
-		cure := u.Remedy()
-		if u.Lacks == LacksZone {
+		severity, cure := condition.Advice, u.Remedy()
+		switch {
+		case u.Tokenless:
+			severity, cure = condition.Degraded, ZoneCause{Lacks: LacksToken}.Remedy()
+		case u.Lacks == LacksZone:
 			cure = "unless that is intended, " + cure
 		}
-		l.Add(condition.Advice, "zones", cure, "%s", u.Problem())
+		l.Add(severity, "zones", cure, "%s", u.Problem())
 	}
 	if more := len(r.Zones) - maxNamed; more > 0 {
 		l.Add(condition.Advice, "zones", "correct those above, and run this command again", "there are %d more such findings", more)

@@ -47,6 +47,7 @@ type Local struct {
 	staleAfter time.Duration
 	filter     *atomic.Pointer[localFilter] // nil allows all names
 	listed     atomic.Pointer[readableZones]
+	lost       LostToken
 }
 
 // localFilter holds a Local's filter, or the error that all lookups return. Each new localFilter

@@ -59,14 +59,14 @@ func (f *Filter) zones(d *changefeed.Document) *changefeed.Document {
 	return &changefeed.Document{Zones: &list}
 }
 
-// Zones returns the DNS zones that the token may read, or nil. While the token's rights are unknown, it returns all zones. Lookups
-// in those zones then fail instead of leaking to the recursors.
+// Zones returns the DNS zones that the token may read, or nil. While the token is lost or its rights are unknown, it returns all
+// zones. Lookups in those zones then fail instead of leaking to the recursors.
 func (l *Local) Zones(context.Context) *dnszone.List {
 	if l.dir.replaying.Load() {
 		return dnszone.UnknownList()
 	}
 	d, lf := l.dir.documents.load(ZonesSubject()), l.currentFilter()
-	if d == nil || lf.err != nil {
+	if d == nil || lf.err != nil || l.lostToken() {
 		return listOf(d)
 	}
 	if c := l.listed.Load(); c != nil && c.all == d && c.session == lf.session {
@@ -92,10 +92,15 @@ func (m *Mirror) Zone(ctx context.Context, apex, _ string) (*dnszone.Zone, State
 type zoneView interface {
 	Document(ctx context.Context, datacenter string, s Subject) (*changefeed.Document, State, error)
 	lastZone(apex string) *dnszone.Zone
+	lostToken() bool
 }
 
 func lookupZone(ctx context.Context, v zoneView, apex string) (*dnszone.Zone, State, error) {
 	d, st, err := v.Document(ctx, "", ZoneSubject(apex))
+	hidden := errors.Is(err, fault.Denied) || (d == nil && err == nil)
+	if hidden && v.lostToken() {
+		err = ErrLostToken
+	}
 	if errors.Is(err, ErrNoRights) {
 		if last := v.lastZone(apex); last != nil && !last.Empty() {
 			return last, st, err

@@ -332,6 +332,7 @@ func (s *feedSession) answer(sub *feedSubscription) *reply {
 	case KindZone:
 		e.Reset, e.Changes = s.zonePatch(sub, zoneOf(sub.filter.document(f.dir.documents.load(sub.subject))))
 	default:
+		e.Filtered = sub.subject.Kind == KindZones && sub.filter.Zone != nil
 		e.Reset, e.Changes = true, documentChanges(sub.filter.document(f.dir.documents.load(sub.subject)))
 	}
 	return newReply(e, service)

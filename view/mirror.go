@@ -102,6 +102,8 @@ type MirrorDeps struct {
 	// Removed is called when a server reports that the datacenter has been removed. It must not wait for the mirror to close. It is
 	// nil for the local datacenter.
 	Removed func(datacenter string)
+	// LostToken is set for a client agent's mirror of the local datacenter.
+	LostToken LostToken
 }
 
 // Mirror caches the names that callers have looked up in one datacenter. It keeps them current by subscribing through a Source, and

@@ -110,6 +110,9 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 			return nil, err
 		}
 	}
+	if en == m.zones.Load() {
+		m.keepHidden(complete)
+	}
 	old := en.value.Load()
 	if old == nil && complete.Position.before(en.floor) || old != nil && complete.Position.before(old.resume()) {
 		m.stats.Dropped++

@@ -183,6 +183,8 @@ type Event struct {
 	Refused string `cbor:",omitempty"`
 	// Unknown is set in reply to Ask.Hurry if the relay has no answer in memory. The event has no content.
 	Unknown bool `cbor:",omitempty"`
+	// Filtered is set for KindZones if the token may not read all DNS zones, so that the list may be incomplete.
+	Filtered bool `cbor:",omitempty"`
 	// Full reports the state of a full copy. It is set only if Subject.Kind is KindFull.
 	Full *Progress `cbor:",omitempty"`
 	// Shared caches the encoded content for all subscribers that receive this event. It is nil if the

@@ -85,7 +85,9 @@ func (g *Guard) Review(ctx context.Context) (*acl.Review, error) {
 				acl.Permission{Resource: acl.Node, Access: acl.Read, Scope: acl.AllNames})
 		}
 		if use.Kind == string(tokens.DNS) {
-			use.Lacks = append(use.Lacks, g.lackedZones(ctx, use.Secret, rights)...)
+			zones := g.lackedZones(ctx, use.Secret, rights)
+			use.Lacks = append(use.Lacks, zones...)
+			use.Refused = use.Refused || (zones != nil && !out.DefaultAllow && g.deps.Tokens.LostDNS())
 		}
 	}
 	return out, nil

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -57,6 +58,12 @@ type Store struct {
 	saved map[Kind]string // content of the file
 
 	substitutes map[string]string // see Substitute
+
+	lost     atomic.Bool // see LostDNS
+	hadMu    sync.Mutex  // guards the rest
+	hadPath  string      // "" before TrackLoss
+	had      hadTokens
+	hadSaved bool // the file exists
 }
 
 // New returns a Store initialised with the tokens from the configuration files and, if persist is
@@ -175,6 +182,7 @@ func (t *Store) Set(kind Kind, secret string) error {
 	if err := t.put(kind, secret); err != nil {
 		return err
 	}
+	t.noteTokens(kind)
 	t.notify()
 	return nil
 }
@@ -206,6 +214,7 @@ func (t *Store) put(kind Kind, secret string) error {
 // token was persisted.
 func (t *Store) Reload(files map[Kind]string) {
 	t.take(files)
+	t.noteTokens("")
 	t.notify()
 }
 

@@ -61,6 +61,7 @@ func Components() []Component {
 		{Source: Agent, topic: "tokens", what: "the agent's tokens", title: "A token of this agent is refused", read: (*reading).tokens},
 		{Source: Agent, topic: "upstreams", what: "the upstreams", title: deadUpstream, read: (*reading).upstreams},
 		{Source: AnyServer, topic: "zones", what: "the DNS zones", title: "A secondary zone is not current", read: (*reading).zones},
+		{Source: Leader, topic: "zones", what: "the agents' DNS zones", title: "Some agents ignore a DNS zone", read: (*reading).unanswered},
 		{Source: AnyServer, topic: TopicWAN, what: "the federation", title: "The federation has a problem", read: (*reading).federation},
 	}
 }
@@ -187,6 +188,16 @@ func (r *reading) zones(ctx context.Context) (condition.Reporter, error) {
 		l = append(l, z.Description().Conditions(time.Now())...)
 	}
 	return l, nil
+}
+
+// unanswered reports the agents of this datacenter that ignore a DNS zone. Other findings name the servers that do not answer.
+func (r *reading) unanswered(ctx context.Context) (condition.Reporter, error) {
+	out, err := rpc.Call(ctx, r.Caller, rpc.ZoneUnanswered, &rpc.UnansweredRequest{Target: r.target})
+	if err != nil {
+		return nil, err
+	}
+	remote := func(u rpc.Unanswered) bool { return !catalog.EqualFold(u.Datacenter, r.Datacenter) }
+	return rpc.UnansweredReply{Zones: slices.DeleteFunc(out.Zones, remote)}, nil
 }
 
 // federation returns only the problems, because readLeader reports the states of the datacenters.

@@ -80,16 +80,17 @@ func (a answer) err() error {
 // content is the part of an Event that is the same for all subscribers in the same
 // state. C is changefeed.Change or view.LegacyChange.
 type content[C any] struct {
-	Kind    view.Kind      `cbor:"k,omitempty"`
-	Name    string         `cbor:"n,omitempty"`
-	Reset   bool           `cbor:"r,omitempty"`
-	Changes []C            `cbor:"c,omitempty"`
-	Added   []uint64       `cbor:"a,omitempty"`
-	Removed []uint64       `cbor:"d,omitempty"`
-	End     string         `cbor:"e,omitempty"`
-	Refused string         `cbor:"f,omitempty"`
-	Full    *view.Progress `cbor:"p,omitempty"`
-	Unknown bool           `cbor:"u,omitempty"`
+	Kind     view.Kind      `cbor:"k,omitempty"`
+	Name     string         `cbor:"n,omitempty"`
+	Reset    bool           `cbor:"r,omitempty"`
+	Changes  []C            `cbor:"c,omitempty"`
+	Added    []uint64       `cbor:"a,omitempty"`
+	Removed  []uint64       `cbor:"d,omitempty"`
+	End      string         `cbor:"e,omitempty"`
+	Refused  string         `cbor:"f,omitempty"`
+	Full     *view.Progress `cbor:"p,omitempty"`
+	Unknown  bool           `cbor:"u,omitempty"`
+	Filtered bool           `cbor:"h,omitempty"`
 }
 
 var errFrame = fault.Newf(fault.Invalid, "the server sent a catalog update with an invalid header; the agent connects again")
@@ -206,7 +207,7 @@ func encodeContent(c *codec.Codec, e *view.Event, peerVersion int) ([]byte, erro
 }
 
 func contentOf[C any](e *view.Event, s view.Subject, changes []C) content[C] {
-	return content[C]{s.Kind, s.Name, e.Reset, changes, e.Added, e.Removed, e.End, e.Refused, e.Full, e.Unknown}
+	return content[C]{s.Kind, s.Name, e.Reset, changes, e.Added, e.Removed, e.End, e.Refused, e.Full, e.Unknown, e.Filtered}
 }
 
 // readEvent decodes the frame of an Event.
@@ -229,7 +230,7 @@ func decodeEvent(h head, rest []byte, c *codec.Codec) (view.Event, error) {
 		return view.Event{}, fault.Newf(fault.Invalid, "could not decode a catalog update from the server: %w", err)
 	}
 	e.Subject, e.Changes = view.FromLegacy(view.Subject{Kind: body.Kind, Name: body.Name}, body.Changes)
-	e.Reset, e.Added, e.Removed = body.Reset, body.Added, body.Removed
+	e.Reset, e.Added, e.Removed, e.Filtered = body.Reset, body.Added, body.Removed, body.Filtered
 	e.End, e.Refused, e.Full, e.Unknown = body.End, body.Refused, body.Full, body.Unknown
 	return e, nil
 }

@@ -229,6 +229,7 @@ func (s *Ops) ownUnanswered(ctx context.Context, v *authz.Filter, causes []rpc.Z
 		for _, g := range groups {
 			if g.lacks(c) {
 				u.Agents, u.Nodes = u.Agents+g.agents, firstNodes(append(u.Nodes, g.quoted...))
+				u.Tokenless = u.Tokenless || g.HidesForwarded
 			}
 		}
 		if u.Agents > 0 {
@@ -263,6 +264,7 @@ func joinUnanswered(replies []*rpc.UnansweredReply) *rpc.UnansweredReply {
 		if n := len(out.Zones); n > 0 && order(out.Zones[n-1], u) == 0 {
 			last := &out.Zones[n-1]
 			last.Agents, last.Nodes = last.Agents+u.Agents, firstNodes(slices.Concat(last.Nodes, u.Nodes))
+			last.Tokenless = last.Tokenless || u.Tokenless
 		} else {
 			out.Zones = append(out.Zones, u)
 		}

@@ -35,7 +35,7 @@ func TestUnansweredWithEarlierRelease(t *testing.T) {
 			}
 		}
 		out, err := rpc.Call(t.Context(), s.TrustedCaller(), rpc.ZoneUnanswered, new(rpc.UnansweredRequest))
-		const want = "&{[{{ad.example release } dc1 1 [old]}] [a server of dc1 runs an earlier release]}"
+		const want = "&{[{{ad.example release } dc1 1 [old] false}] [a server of dc1 runs an earlier release]}"
 		if got := fmt.Sprint(out); err != nil || got != want {
 			t.Errorf("got %s, %v; want %s", got, err, want)
 		}

@@ -37,3 +37,13 @@ func (e *entry) patch(before *entry) bool {
 	e.Changes = nil
 	return err == nil
 }
+
+// ZonesOwner returns the owner of the saved list of DNS zones, or "" if there is no list.
+func (s *Saved) ZonesOwner(datacenter string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.current[key{datacenter, view.ZonesSubject()}]; e != nil {
+		return e.owner
+	}
+	return ""
+}

@@ -1,0 +1,73 @@
+package tokens
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"go.uber.org/zap"
+
+	"consul.internal/internal/durable"
+)
+
+// This file notices that the agent has lost its token for DNS queries, as it does at a restart if the token was set by command.
+// The weaker token that takes its place may hide private DNS zones, whose names must still not go to the recursors.
+
+// hadFile is the file in the data directory that stores a hadTokens. It contains no secret.
+const hadFile = "acl-tokens-had.json"
+
+// hadTokens says which of the tokens for DNS queries the agent has had.
+type hadTokens struct{ DNS, Default bool }
+
+// TrackLoss makes the Store remember in dataDir which tokens for DNS queries it has had. hadOne says that other files show such a
+// token. It counts if dataDir has no record, because release 0.4.0 kept none.
+func (t *Store) TrackLoss(dataDir string, hadOne bool) {
+	defer t.noteTokens("")
+	t.hadMu.Lock()
+	defer t.hadMu.Unlock()
+	t.hadPath, t.had.Default = filepath.Join(dataDir, hadFile), hadOne
+	text, err := os.ReadFile(t.hadPath)
+	if err == nil {
+		err = json.Unmarshal(text, &t.had)
+	}
+	t.hadSaved = err == nil
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		t.log.Warn("could not read which tokens this agent has had; check the disk", zap.String("file", t.hadPath), zap.Error(err))
+	}
+}
+
+// LostDNS reports whether DNS queries have fallen back to the default or the anonymous token, although nobody has cleared their
+// former token by command.
+func (t *Store) LostDNS() bool { return t.lost.Load() }
+
+// noteTokens records the current tokens. byCommand is the kind that the HTTP API has just set or cleared, or "".
+func (t *Store) noteTokens(byCommand Kind) {
+	t.hadMu.Lock()
+	defer t.hadMu.Unlock()
+	if t.hadPath == "" {
+		return
+	}
+	has := hadTokens{t.Get(DNS) != "", t.Get(Default) != ""}
+	had := has
+	if byCommand != DNS {
+		had = hadTokens{has.DNS || t.had.DNS, has.Default || (t.had.Default && byCommand != Default)}
+	}
+	lost := !has.DNS && (had.DNS || (had.Default && !has.Default))
+	if was := t.lost.Swap(lost); lost && !was {
+		t.log.Warn("this agent has lost its token for DNS queries, so the names of DNS zones that it may no longer read are SERVFAIL; " +
+			"set acl.tokens.dns, or set the token by command with acl.enable_token_persistence on")
+	}
+	if had == t.had && t.hadSaved {
+		return
+	}
+	t.had, t.hadSaved = had, true
+	text, err := json.Marshal(had)
+	if err == nil {
+		err = durable.WriteFile(t.hadPath, append(text, '\n'))
+	}
+	if err != nil {
+		t.log.Warn("could not save which tokens this agent has had; check the disk", zap.String("file", t.hadPath), zap.Error(err))
+	}
+}

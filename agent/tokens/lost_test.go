@@ -1,0 +1,45 @@
+package tokens
+
+import (
+	"testing"
+
+	"go.uber.org/zap"
+)
+
+func TestLostDNS(t *testing.T) {
+	type files = map[Kind]string
+	for name, c := range map[string]struct {
+		before, commands, after files
+		hadOne, want            bool
+	}{
+		"never had one":          {},
+		"set by command":         {commands: files{DNS: "a"}, want: true},
+		"falls back to default":  {commands: files{DNS: "a"}, after: files{Default: "b"}, want: true},
+		"default set by command": {commands: files{Default: "a"}, want: true},
+		"gone from the files":    {before: files{DNS: "a"}, want: true},
+		"replaced":               {before: files{DNS: "a"}, after: files{DNS: "b"}},
+		"default replaced":       {before: files{Default: "a"}, after: files{Default: "b"}},
+		"cleared":                {before: files{DNS: "a", Default: "b"}, commands: files{DNS: ""}, after: files{Default: "b"}},
+		"earlier release":        {hadOne: true, want: true},
+		"earlier, then cleared":  {hadOne: true, commands: files{DNS: ""}},
+	} {
+		dir := t.TempDir()
+		start := func(configured files) *Store {
+			s, err := New(configured, dir, false, zap.NewNop())
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.TrackLoss(dir, c.hadOne)
+			return s
+		}
+		s := start(c.before)
+		for kind, secret := range c.commands {
+			if err := s.Set(kind, secret); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := start(c.after).LostDNS(); got != c.want {
+			t.Errorf("%s: LostDNS after a restart = %t, want %t", name, got, c.want)
+		}
+	}
+}

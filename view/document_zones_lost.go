@@ -1,0 +1,50 @@
+package view
+
+import (
+	"slices"
+
+	"consul.internal/model/changefeed"
+	"consul.internal/model/dnszone"
+)
+
+// This file keeps DNS zones private after the agent has lost its DNS token. The token that takes its place is valid, but may hide
+// zones. They then stay in the list of zones, and their lookups fail as they do while a token is refused.
+
+// ErrLostToken is returned for a DNS zone that the agent may no longer read. It matches ErrNoRights under errors.Is.
+var ErrLostToken = refusal("this agent has lost its token for DNS queries, and may not read the DNS zone without it: set acl.tokens.dns")
+
+// LostToken reports whether the agent has lost its DNS token. A nil LostToken never reports a loss.
+type LostToken func() bool
+
+func (f LostToken) now() bool { return f != nil && f() }
+
+// KeepingZones makes l keep all DNS zones private while the token is lost. It returns l.
+func (l *Local) KeepingZones(lost LostToken) *Local {
+	l.lost = lost
+	return l
+}
+
+func (l *Local) lostToken() bool  { return l.lost.now() }
+func (m *Mirror) lostToken() bool { return m.deps.LostToken.now() }
+
+// keepHidden adds the known DNS zones that it lacks to e, an event with the list of zones, if a lost token may be the cause.
+func (m *Mirror) keepHidden(e *Event) {
+	known := m.listed.Load()
+	if !e.Filtered || known == nil || listOf(known.document) == nil || !m.lostToken() {
+		return
+	}
+	old, now := listOf(known.document), listOf(nextDocument(nil, e))
+	var all []dnszone.Listed
+	if now != nil {
+		all = slices.Concat(now.Zones, now.Forwarded)
+	}
+	for _, z := range slices.Concat(old.Zones, old.Forwarded) {
+		if closest, _ := now.Closest(z.Name); closest.Name != z.Name {
+			all = append(all, z)
+		}
+	}
+	if list := dnszone.NewList(all); list != nil {
+		list.Clients = now.ClientNetworks()
+		e.Changes = documentChanges(&changefeed.Document{Zones: list})
+	}
+}
