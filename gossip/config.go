@@ -208,6 +208,8 @@ type Deps struct {
 	Unsynced func() bool
 	// Sync is called when another member calls Pool.AskToSync for this one. It must not block. LAN pool only.
 	Sync func()
+	// Beacon gets what anybody sends with Pool.SendBeacon, unverified. It must not block. LAN pool only.
+	Beacon func(payload []byte)
 	// Requests has the handlers for Pool.Request, by name. LAN pool only.
 	Requests map[string]func(payload []byte)
 }

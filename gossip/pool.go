@@ -53,6 +53,7 @@ type Pool struct {
 	queue   *queue
 
 	unanswered func(netip.AddrPort) // may be nil
+	beacon     func(payload []byte) // may be nil
 
 	prober   *prober
 	changed  chan struct{}                   // wakes the Joiner on member events
@@ -109,7 +110,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 		deps.Network = deps.Wrap(deps.Network)
 	}
 	p := &Pool{
-		system: system, unanswered: deps.Unanswered,
+		system: system, unanswered: deps.Unanswered, beacon: deps.Beacon,
 		cfg: cfg, log: deps.Logger, network: deps.Network, queue: newQueue(), tags: ownTags{m: maps.Clone(cfg.Tags)},
 		joining: make(chan struct{}, 1), changed: make(chan struct{}, 1), queried: make(chan struct{}, 1),
 		requests: make(chan *serf.Query, maxRequests), handlers: deps.Requests,
@@ -156,7 +157,7 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	}
 	p.filter.at = p.transport.advertise
 	p.transport.probeUnanswered, p.transport.streamTimeout = p.prober.probeUnanswered, p.cfg.Timers.StreamTimeout
-	p.transport.unanswered = p.unanswered
+	p.transport.unanswered, p.transport.beacon = p.unanswered, p.beacon
 	p.transport.living, p.transport.pace = p.filter.living, p.filter.pace
 	conf := p.serfConfig()
 	if p.transport.verifier, err = newVerifier(p.cfg, p.keys, conf.Logger); err != nil {

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -53,6 +54,7 @@ type transport struct {
 	living   func(name string) bool
 	pace     *pace
 	verifier *verifier
+	beacon   func(payload []byte) // may be nil
 
 	packetCh chan *memberlist.Packet
 	streamCh chan net.Conn
@@ -173,6 +175,10 @@ func (t *transport) receive() {
 			continue // for example an ICMP error for an earlier packet
 		}
 		if n == 0 || n > maxPacket {
+			continue
+		}
+		if payload, ok := bytes.CutPrefix(buf[:n], []byte(beaconPrefix)); ok && t.beacon != nil {
+			t.beacon(bytes.Clone(payload))
 			continue
 		}
 		packet, ok := t.verifier.received(append([]byte(nil), buf[:n]...), from)
