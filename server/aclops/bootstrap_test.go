@@ -52,3 +52,14 @@ func TestBootstrapInFormerSecondary(t *testing.T) {
 		})
 	}
 }
+
+// TestEnrolledBootstrapNeedsReset checks an enrolled server that has lost its data, and has no token yet.
+func TestEnrolledBootstrapNeedsReset(t *testing.T) {
+	var reset uint64
+	s, _ := servertest.OpenWithACLs(t, func(c *backend.Config) {
+		c.ACL.InitialManagement, c.ACL.TakeReset, c.ACL.AlwaysReset = "", func() uint64 { return reset }, true
+	})
+	servertest.Denied(t, s, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{}, fault.Denied, "(reset index: 1)")
+	reset = 1
+	servertest.Do(t, s, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{})
+}

@@ -53,6 +53,9 @@ func (s *Ops) bootstrap(ctx context.Context, in *rpc.ACLBootstrapRequest) (*rpc.
 		return nil, err
 	}
 	needed, reset := s.Store.State().ACLs(nil).ResetIndex(time.Now()), uint64(0)
+	if s.Config.ACL.AlwaysReset {
+		needed = max(needed, 1)
+	}
 	if s.Config.ACL.TakeReset != nil && needed > 0 {
 		reset = s.Config.ACL.TakeReset()
 	}
