@@ -105,7 +105,7 @@ func (s *state) checkRemovals() (out []*job) {
 func (s *state) tokenFor(own string, from origin, agents bool) string {
 	switch {
 	case own != "":
-		return own
+		return s.tokens.Renewed(own)
 	case agents:
 		return s.tokens.Agent()
 	case from == fromFile:

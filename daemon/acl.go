@@ -11,6 +11,7 @@ import (
 	"consul.internal/configs"
 	"consul.internal/server/aclops"
 	"consul.internal/server/replication"
+	"consul.internal/view"
 )
 
 // agentTokens returns the agent's configured tokens. enabled is whether ACLs were on at startup.
@@ -93,26 +94,27 @@ func (d *Daemon) openGuard() (err error) {
 func (d *Daemon) dnsTokenChanged() {
 	d.views.tokenMu.Lock() // serialize changes, so that the latest token wins
 	defer d.views.tokenMu.Unlock()
-	secret := d.tokens.DNS()
-	other := secret != d.views.secret
-	d.views.secret = secret
+	secret, owner := d.tokens.DNSWithOwner()
+	other := owner != d.views.owner
+	d.views.owner = owner
 	if other {
 		// Names saved during the switch may have been read with either token, so give them no owner.
 		d.views.setOwner(tokens.Nobody)
-		defer d.views.setOwner(d.tokenOwner(secret))
+		defer d.views.setOwner(d.ownerOf(owner))
 	}
+	token := view.Token{Secret: secret, Renewed: !other}
 	if d.views.names != nil {
-		d.views.names.SetSecret(secret)
+		d.views.names.SetToken(token)
 	}
 	if d.dnsRights != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second) // watchRights retries after a timeout
 		defer cancel()
 		d.dnsRights.Apply(ctx)
 	}
-	d.views.all.SetSecret(secret)
-	d.views.all.Reauthorize(context.Background()) // SetSecret does not restart name index subscriptions
+	d.views.all.SetToken(token)
+	d.views.all.Reauthorize(context.Background()) // SetToken does not restart name index subscriptions
 	if other {
-		d.views.queries.Forget(d.tokenOwner(secret))
+		d.views.queries.Forget(d.ownerOf(owner))
 	}
 }
 
@@ -124,8 +126,14 @@ func (d *Daemon) viewsDir() string {
 	return filepath.Join(d.settings.Paths.DataDir, "views")
 }
 
-// tokenOwner returns tokens.Owner(secret), or "" if ACLs are disabled.
-func (d *Daemon) tokenOwner(secret string) string {
+// tokenOwner returns the owner of the names that the DNS token reads.
+func (d *Daemon) tokenOwner() string {
+	_, owner := d.tokens.DNSWithOwner()
+	return d.ownerOf(owner)
+}
+
+// ownerOf returns tokens.Owner(secret), or "" if ACLs are disabled.
+func (d *Daemon) ownerOf(secret string) string {
 	if !d.settings.ACL.Enabled {
 		return ""
 	}

@@ -167,6 +167,9 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 		settings.ACL.Enabled && settings.ACL.TokenPersistence, opts.Logger); err != nil {
 		return nil, err
 	}
+	if d.keeper != nil {
+		d.applySecrets(d.keeper.State().Identity)
+	}
 	d.newAddressWatch()
 	d.watcher = tokens.NewWatcher(d.tokens, func(ctx context.Context, secret string) (*acl.Resolved, error) {
 		return tokens.Check(ctx, d.caller, secret)
@@ -303,7 +306,7 @@ func (d *Daemon) newLocal(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	d.views.secret = d.tokens.DNS()
+	_, d.views.owner = d.tokens.DNSWithOwner()
 	d.tokens.Changed(func() {
 		d.dnsTokenChanged()
 		d.watcher.Check()

@@ -63,7 +63,7 @@ func TestMachineBorrowsDNSToken(t *testing.T) {
 		f.wantText("ams-c", f.root, "GET /v1/health/node/printer?dc=fra", checkPassword)
 		f.wantDenied("ams-c", own.DNS, "GET /v1/health/node/printer?dc=fra&filter=Definition.Body==a", "", "cannot use a filter")
 		f.wantDenied("ams-c", own.DNS, "GET /v1/query?dc=fra", "", "ACL not found")
-		f.must("ams1", "PUT /v1/acl/token/"+own.Accessors().Agent, `{"Local": true, "NodeIdentities": [{"NodeName": "ams-c", "Datacenter": "ams"}]}`)
+		f.must("ams1", "PUT /v1/acl/token/"+own.Digests().Agent, `{"Local": true, "NodeIdentities": [{"NodeName": "ams-c", "Datacenter": "ams"}]}`)
 		for _, token := range []string{own.Agent, f.createToken("ams", `"Local": true, `+namesRights).SecretID} {
 			f.wantDenied("ams-c", token, "GET /v1/catalog/nodes?dc=fra", "", "ACL not found")
 		}

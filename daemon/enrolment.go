@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"path/filepath"
 
 	"go.uber.org/zap"
 
@@ -16,8 +17,9 @@ import (
 	"consul.internal/model/trust"
 )
 
-// enrolment is the state of an agent with identity_dir. Without that key all fields are nil.
+// enrolment is the state of an agent with identity_dir. Without that key all fields are zero.
 type enrolment struct {
+	identityDir      string
 	keeper           *identity.Keeper
 	gate             *border.Gate // on servers only
 	lanKeys, wanKeys *gossip.ManagedKeys
@@ -29,6 +31,7 @@ func (d *Daemon) loadIdentity() (err error) {
 	if s.Paths.IdentityDir == "" {
 		return nil
 	}
+	d.identityDir = s.Paths.IdentityDir
 	d.lanKeys, d.wanKeys = new(gossip.ManagedKeys), new(gossip.ManagedKeys)
 	if d.keeper, err = identity.New(s.Paths.IdentityDir, d.log.Named("enrolment"), d.applyIdentity); err != nil {
 		return err
@@ -46,16 +49,31 @@ func (d *Daemon) applyIdentity(id *trust.Identity, certificates *tlsx.Identity) 
 	if err := errors.Join(d.lanKeys.Set(id.Ledger.LAN.Keys), d.wanKeys.Set(id.Ledger.WAN.Keys)); err != nil {
 		d.log.Error("could not use the gossip keys that the servers have sent", zap.Error(err))
 	}
+	if d.tokens != nil { // New calls applySecrets once the tokens exist
+		d.applySecrets(id)
+	}
 }
 
-// ownTokens returns the configured tokens. The enrolment supplies the missing ones.
+// applySecrets makes the agent use the present secrets of the machine's tokens. It also renews the file "token" of
+// "consul enroll -dir". The package's agent cannot write root's file, so root's commands renew that themselves.
+func (d *Daemon) applySecrets(id *trust.Identity) {
+	first, now := id.Derived(), id.Secrets()
+	renewed := map[string]string{first.Agent: now.Agent, first.DNS: now.DNS, first.ReadOnly: now.ReadOnly, first.Replication: now.Replication}
+	d.tokens.Renew(renewed)
+	path := filepath.Join(filepath.Dir(filepath.Clean(d.identityDir)), "token")
+	if err := identity.RenewTokenFile(path, id); err != nil {
+		d.log.Warn("could not write the machine's new read-only token; check the permissions", zap.String("file", path), zap.Error(err))
+	}
+}
+
+// ownTokens returns the configured tokens. The enrolment supplies the missing ones, by their first secrets; see applySecrets.
 func (d *Daemon) ownTokens(s *configs.Settings) map[tokens.Kind]string {
 	all := agentTokens(d.settings.ACL.Enabled, s)
 	if d.keeper == nil {
 		return all
 	}
 	id := d.keeper.State()
-	t := id.Secrets()
+	t := id.Derived()
 	for kind, secret := range map[tokens.Kind]string{tokens.Agent: t.Agent, tokens.FileService: t.Agent, tokens.DNS: t.DNS} {
 		// In an existing cluster, a default token goes on serving for these kinds.
 		if all[kind] == "" && (all[tokens.Default] == "" || !id.Ledger.Adopted) {
@@ -74,7 +92,7 @@ func (d *Daemon) openKeeper(life context.Context) {
 	deps := identity.Deps{
 		Caller: d.router, Dial: d.mux.DialTCP, Servers: d.pools.ServerAddresses, HasLeader: d.hasLeader(), Primary: d.primary, Audit: d.audit,
 		LivePorts: d.pools.LivePorts,
-		JoinHosts: func() []string { return d.pools.JoinHosts(uint16(d.settings.Ports.Server)) },
+		JoinHosts: func(wan bool) []string { return d.pools.JoinHosts(wan, uint16(d.settings.Ports.Server)) },
 		Rejoin: func(ctx context.Context, datacenter string, addrs []string) {
 			if d.present.Load() {
 				d.pools.Rejoin(ctx, datacenter, addrs)
@@ -82,10 +100,11 @@ func (d *Daemon) openKeeper(life context.Context) {
 		},
 	}
 	if d.srv != nil {
-		deps.Hubs, deps.DialHub, deps.LacksToken = d.settings.Federation.Link, d.paths.Links().DialHub, d.srv.Enrolment.LacksToken
-		deps.AheadOfLeader = d.srv.Enrolment.AheadOfLeader
+		deps.Hubs, deps.DialHub, deps.Secrets = d.settings.Federation.Link, d.paths.Links().DialHub, d.srv.Enrolment.Secrets
+		deps.AheadOfLeader, deps.OldTokens = d.srv.Enrolment.AheadOfLeader, d.srv.Enrolment.OldTokens
 		d.wg.Go(func() { d.srv.Enrolment.Run(life) })
-		d.wg.Go(func() { d.srv.Enrolment.BorrowDNSToken(life, d.tokens.Substitute) })
+		own := d.keeper.State().Derived().DNS
+		d.wg.Go(func() { d.srv.Enrolment.BorrowDNSToken(life, func(secret string) { d.tokens.Substitute(own, secret) }) })
 	}
 	d.keeper.Open(life, deps)
 	d.onClose("renewals", d.keeper.Close)

@@ -17,7 +17,7 @@ func (d *Daemon) newPools() *pools.Pools {
 		AcceptsLinks: s.TLS.InternalRPC.CertFile != "" || d.keeper != nil,
 	}
 	cfg.LAN.Gossip.Encryption.Managed, cfg.WAN.Gossip.Encryption.Managed = d.lanKeys, d.wanKeys
-	return pools.New(cfg, pools.Deps{
+	deps := pools.Deps{
 		Logger: d.log, Network: d.opts.Network, Lookup: d.opts.Lookup, Expand: configs.SystemHost().Expand,
 		Paths:     d.paths,
 		Services:  d.ownServices,
@@ -36,7 +36,12 @@ func (d *Daemon) newPools() *pools.Pools {
 		NewServer:   func() { d.local.SyncNow() },
 		GaveUp:      d.finish,
 		DialWAN:     func(ctx context.Context, addr string) (net.Conn, error) { return d.mux.DialGossip(ctx, addr) },
-	})
+	}
+	if k := d.keeper; k != nil {
+		deps.Beacon = k.HearBeacon
+		deps.Trusts = func(server string) bool { return k.State().Ledger.TrustsServer(k.State().Self.Site, server) }
+	}
+	return pools.New(cfg, deps)
 }
 
 // ownServices returns the names and tags of this agent's services.

@@ -56,6 +56,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	cfg.Kinds = slices.Concat(generic.Kinds(), d.opts.TestKinds)
 	cfg.ACL.WouldDeny = d.dryRun.Report
 	cfg.ACL.TakeReset = func() uint64 { return aclops.TakeReset(s.Paths.DataDir, d.log) }
+	cfg.ACL.AlwaysReset = d.keeper != nil
 	cfg.ACL.ReplicationToken = func() string { return d.tokens.Get(tokens.Replication) }
 	d.applySite(&cfg)
 	primary, err := d.primaryTokens()
@@ -75,6 +76,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	if d.keeper != nil {
 		d.srv.Enrolment.Use(d.keeper, d.pools)
 		d.store.RunLeader(d.leadEnrolment)
+		d.store.RunLeader(d.srv.Enrolment.SendBeacons)
 	}
 	d.gate = d.newGate()
 	d.views.openServer(d)

@@ -32,7 +32,7 @@ type views struct {
 	saved    *saved.Saved       // keeps names across restarts; optional
 	copies   *saved.Saved       // persists full copies (all names of a datacenter) across restarts; optional
 	tokenMu  sync.Mutex         // held while the DNS token changes
-	secret   string             // DNS token used by the current subscriptions; guarded by tokenMu
+	owner    string             // of the DNS token of the current subscriptions; guarded by tokenMu
 }
 
 // loaded reports whether the agent can answer any name of its datacenter.
@@ -147,7 +147,7 @@ func (v *views) openDisk(ctx context.Context, d *Daemon) (err error) {
 		return nil
 	}
 	open := func(cfg saved.Config) (*saved.Saved, error) {
-		cfg.Owner = d.tokenOwner(d.tokens.DNS())
+		cfg.Owner = d.tokenOwner()
 		file, err := saved.New(cfg, d.log.Named("views"))
 		if err != nil {
 			return nil, err
@@ -248,7 +248,7 @@ func (v *views) openQueries(ctx context.Context, d *Daemon) error {
 	v.queries = servers.NewCache()
 	d.onClose("prepared queries", v.queries.Close)
 	if dir := d.viewsDir(); dir != "" {
-		return v.queries.Open(ctx, filepath.Join(dir, "queries"), d.tokenOwner(d.tokens.DNS()), d.log.Named("views"))
+		return v.queries.Open(ctx, filepath.Join(dir, "queries"), d.tokenOwner(), d.log.Named("views"))
 	}
 	return nil
 }

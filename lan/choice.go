@@ -60,6 +60,12 @@ func (c clusterChoice) next(servers []Server) clusterChoice {
 	return c
 }
 
+// among returns c without the servers that are not trusted.
+func (c clusterChoice) among(trusts func(name string) bool) clusterChoice {
+	c.Servers = slices.DeleteFunc(slices.Clone(c.Servers), func(name string) bool { return !trusts(name) })
+	return c
+}
+
 // remember appends s to list unless it is present, evicting the oldest entry if list is full.
 func remember(list []string, s string) []string {
 	if slices.Contains(list, s) {
@@ -75,14 +81,15 @@ const choiceSettles = 2 * time.Second
 type clusterChooser struct {
 	path    string // empty disables persistence
 	log     *zap.Logger
+	trusts  func(name string) bool // may be nil
 	current clusterChoice
 	before  clusterChoice // the choice before the last switch
 	changed time.Time
 }
 
 // newClusterChooser loads the choice from a data directory, which may be "".
-func newClusterChooser(dataDir string, log *zap.Logger) *clusterChooser {
-	c := &clusterChooser{log: log}
+func newClusterChooser(dataDir string, trusts func(name string) bool, log *zap.Logger) *clusterChooser {
+	c := &clusterChooser{trusts: trusts, log: log}
 	if dataDir == "" {
 		return c
 	}
@@ -99,9 +106,16 @@ func newClusterChooser(dataDir string, log *zap.Logger) *clusterChooser {
 }
 
 // choose returns the ID of the cluster to use, or "" if no server has one yet.
+//
+// An enrolled agent chooses only among the servers that it trusts. A revoked server thus cannot hold it, even while that server runs,
+// and the server of a rebuild cannot attract it before the agent follows that rebuild.
 func (c *clusterChooser) choose(servers []Server) string {
 	was := c.current
-	c.current = was.next(servers)
+	if c.trusts != nil {
+		servers = slices.DeleteFunc(slices.Clone(servers), func(sv Server) bool { return !c.trusts(sv.Name) })
+		c.current, c.before = c.current.among(c.trusts), c.before.among(c.trusts)
+	}
+	c.current = c.current.next(servers)
 	if time.Since(c.changed) < choiceSettles {
 		if revised := c.before.next(servers); revised.ID != "" {
 			c.current = revised

@@ -1,6 +1,7 @@
 package lan
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -27,19 +28,7 @@ func TestClusterChoice(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				dir, log := t.TempDir(), zaptest.NewLogger(t)
-				c, got := newClusterChooser(dir, log), ""
-				for step := range strings.SplitSeq(tt.steps, " | ") {
-					switch step {
-					case "wait":
-						time.Sleep(time.Minute)
-					case "restart":
-						c = newClusterChooser(dir, log)
-					default:
-						got = c.choose(parseServers(step))
-					}
-				}
-				if got != tt.want {
+				if got := chooseAfter(t, tt.steps, nil, nil); got != tt.want {
 					t.Errorf("uses cluster %q, want %q", got, tt.want)
 				}
 			})
@@ -55,4 +44,43 @@ func parseServers(text string) (out []Server) {
 		out = append(out, Server{Name: name, Cluster: cluster, Status: states[state]})
 	}
 	return out
+}
+
+// TestEnrolledClusterChoice checks the same for an enrolled agent. The step "trust NAMES" sets the servers that its ledger trusts.
+func TestEnrolledClusterChoice(t *testing.T) {
+	for name, tt := range map[string]struct{ steps, want string }{
+		"rebuilt before gossip notices the loss": {"trust a | a=X | wait | a=X n=N | a=X:failed n=N | trust n | restart | n=N", "N"},
+		"the former server keeps running":        {"trust a | a=X | wait | a=X n=N | trust n | a=X n=N", "N"},
+		"a rehearsal during an outage":           {"trust a | a=X | wait | a=X:failed n=N | wait | a=X n=N", "X"},
+		"restored with the same identities":      {"trust a b | a=X b=X | wait | a=N b=N", "N"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var trusted []string
+				trusts := func(name string) bool { return slices.Contains(trusted, name) }
+				if got := chooseAfter(t, tt.steps, trusts, func(names []string) { trusted = names }); got != tt.want {
+					t.Errorf("uses cluster %q, want %q", got, tt.want)
+				}
+			})
+		})
+	}
+}
+
+// chooseAfter returns the cluster that an agent uses after the steps.
+func chooseAfter(t *testing.T, steps string, trusts func(string) bool, trust func([]string)) (got string) {
+	dir, log := t.TempDir(), zaptest.NewLogger(t)
+	c := newClusterChooser(dir, trusts, log)
+	for step := range strings.SplitSeq(steps, " | ") {
+		switch words := strings.Fields(step); words[0] {
+		case "wait":
+			time.Sleep(time.Minute)
+		case "restart":
+			c = newClusterChooser(dir, trusts, log)
+		case "trust":
+			trust(words[1:])
+		default:
+			got = c.choose(parseServers(step))
+		}
+	}
+	return got
 }

@@ -23,6 +23,8 @@ type ServerListDeps struct {
 	// AddressLost reports whether the agent's advertised address has disappeared from this machine. If so, gossip failures do not
 	// point to a firewall.
 	AddressLost func() bool
+	// Trusts reports whether an enrolled agent knows the server with a name, and has not seen it revoked. It is nil without identity_dir.
+	Trusts func(name string) bool
 }
 
 // ServerList decides which of the datacenter's servers an agent uses. It includes servers that answer RPC although gossip cannot
@@ -51,7 +53,7 @@ func NewServerList(pool *Pool, dataDir string, deps ServerListDeps) *ServerList 
 		contacts: map[string]*contact{}, wake: make(chan struct{}, 1),
 	}
 	if !l.self.Server {
-		l.chooser = newClusterChooser(dataDir, l.log)
+		l.chooser = newClusterChooser(dataDir, deps.Trusts, l.log)
 	}
 	l.servers.Store(&map[string]Server{})
 	l.loadContacts()

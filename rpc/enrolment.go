@@ -59,12 +59,15 @@ type RevokeReply struct {
 type ReplaceRootRequest struct {
 	Target
 	Forwarding
+	Tokens bool // replace the tokens of machines even if no server was revoked
 }
 
 // ReplaceRootReply has the KeyID of the new root, and the time at which the former root retires.
 type ReplaceRootReply struct {
-	Root    string
-	Retires time.Time
+	Root     string
+	Retires  time.Time
+	Tokens   bool // the tokens of machines are replaced too
+	Warnings []string
 }
 
 // AdmitRequest makes the leader record a machine and create its missing tokens. Its token is trust.Ledger.Password.
@@ -73,18 +76,21 @@ type AdmitRequest struct {
 	Machine trust.Machine // of a new machine, only Name and Key count
 	Seed    []byte
 	Hash    string // of the invitation's secret; empty for a machine that is enrolled already
+	Fetches bool   // the machine takes the secrets in the reply; release 0.4.0 needs derived ones
 }
 
 type AdmitReply struct {
 	Machine trust.Machine
 	Primary string
+	Secrets trust.Tokens // of the machine's tokens that this datacenter writes
 }
 
-// EnrolWatchRequest waits until a field of Version that is set is outdated, or one of the tokens is missing.
+// EnrolWatchRequest waits until a field of Version that is set is outdated, or one of the tokens is missing or has another secret.
 type EnrolWatchRequest struct {
 	ReadOptions
 	Version   trust.Version
 	Accessors trust.Tokens
+	Digests   trust.Tokens // of the secrets; empty if they are the derived ones
 }
 
 // EnrolWatchReply has neither flag if the wait has timed out.

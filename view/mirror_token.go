@@ -120,6 +120,36 @@ func endFor(failed error) Event {
 	return Event{End: EndLimit}
 }
 
+// Token is the ACL token of a mirror.
+type Token struct {
+	Secret string
+	// Renewed means that only the secret of the present token has changed, so that the names which it has read stay.
+	Renewed bool
+}
+
+// SetToken sets the ACL token for all subscriptions, and reports whether it has removed the names.
+func (m *Mirror) SetToken(t Token) bool {
+	if !t.Renewed {
+		return m.SetSecret(t.Secret)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if t.Secret == m.upstream.secret {
+		return false
+	}
+	m.upstream.secret, m.unshared, m.index.refused = t.Secret, time.Time{}, false
+	m.upstream.resubscribe(m.index.entry)
+	for _, e := range m.entries {
+		m.upstream.resubscribe(e)
+	}
+	if m.full.budget != nil {
+		m.full.stop(FullWaiting)
+		m.full.plan(0)
+	}
+	m.subscribeZones()
+	return false
+}
+
 // SetSecret sets the ACL token for all subscriptions and reports whether it changed. Because a
 // new token may have different rights, a change removes all names from memory and disk, along
 // with their pins.

@@ -58,7 +58,10 @@ func (g *Guard) cacheFor(datacenter string) (*acl.Resolver, error) {
 // borrows reports whether a local token is a machine's, and may read all names of a remote datacenter.
 func borrows(said *acl.Resolved, secret, datacenter string) bool {
 	rights, err := acl.Grants{Policies: said.Policies}.Authorizer(datacenter, acl.Options{})
-	return err == nil && trust.AccessorOf(secret) == said.Accessor && rights.Under(acl.Service, "", acl.Read) && rights.Under(acl.Node, "", acl.Read)
+	if err != nil || !trust.IsMachineToken(said.Accessor, secret) {
+		return false
+	}
+	return rights.Under(acl.Service, "", acl.Read) && rights.Under(acl.Node, "", acl.Read)
 }
 
 func (r *remoteRights) setDefault(allow bool) {

@@ -77,7 +77,7 @@ func Enrol(ctx context.Context, dial Dial, a Application) (*Enrolled, error) {
 			if m := trust.Certified(chain, a.Code.Root); m == nil || !m.Server || m.Site.Datacenter != a.Code.Datacenter {
 				return nil, errOtherServer
 			}
-			return &enroll.Offer{Secret: a.Code.Secret, Name: a.Name, Seed: id.Seed(), Clock: time.Now().Unix()}, nil
+			return &enroll.Offer{Secret: a.Code.Secret, Name: a.Name, Seed: id.Seed(), Clock: time.Now().Unix(), Fetches: true}, nil
 		})
 		if err == nil {
 			return a.complete(id, out), nil
@@ -102,6 +102,7 @@ var errOtherServer = errors.New("it is not a server that the invitation names, s
 func (a Application) complete(id *trust.Identity, out *enroll.Answer) *Enrolled {
 	site := out.Machine.Site
 	id.Self, id.Chain, id.Ledger = out.Machine, out.Chain, out.Ledger
+	id.TakeSecrets(out.Secrets)
 	id.Contacts = map[string][]string{a.Code.Datacenter: a.Code.Servers}
 	e := &Enrolled{Identity: id, Primary: out.Primary, FoundsSite: site.Datacenter != a.Code.Datacenter, Join: out.Gossip, Hubs: out.Hubs}
 	if !e.FoundsSite {

@@ -4,11 +4,14 @@
 package identity
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"consul.internal/internal/durable"
 	"consul.internal/model/trust"
@@ -17,7 +20,10 @@ import (
 // File is the name of the identity in identity_dir. It is one file, so that a crash cannot part the key from its certificate.
 const File = "identity.json"
 
-const fileFormat = 1
+const (
+	fileFormat = 1
+	maxFile    = 1 << 30 // far above a ledger with the most records
+)
 
 type envelope struct {
 	Format   int
@@ -28,7 +34,7 @@ type envelope struct {
 // Load reads the identity in dir. The error wraps fs.ErrNotExist if there is none.
 func Load(dir string) (*trust.Identity, error) {
 	path := filepath.Join(dir, File)
-	data, err := os.ReadFile(path)
+	data, err := readRegular(path)
 	if err != nil {
 		return nil, fmt.Errorf(`could not read this machine's identity; "consul init" or "consul enroll" creates it: %w`, err)
 	}
@@ -39,6 +45,19 @@ func Load(dir string) (*trust.Identity, error) {
 		return nil, fmt.Errorf("%s is damaged, or from a later release: restore it, or revoke this machine, delete the file and enrol again", path)
 	}
 	return id, nil
+}
+
+// readRegular reads a file of at most maxFile bytes. Root's commands read the identity, which the agent's user can replace by a pipe.
+func readRegular(path string) ([]byte, error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+		return nil, cmp.Or(err, fmt.Errorf("%s is not a regular file", path))
+	}
+	return io.ReadAll(io.LimitReader(f, maxFile))
 }
 
 // Save replaces the identity in dir. Only the owner can read it.

@@ -18,7 +18,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// Deps are required, except Audit. A client agent has no Hubs, DialHub and LacksToken.
+// Deps are required, except Audit. A client agent has no Hubs, DialHub, Secrets and OldTokens.
 type Deps struct {
 	Caller rpc.Caller
 	Dial   Dial // within the federation's own networks
@@ -29,14 +29,17 @@ type Deps struct {
 	Servers func(datacenter string, wan bool) (ports, gossip []string)
 	// LivePorts returns the server ports of the servers that are alive in the LAN pool.
 	LivePorts func() []string
-	// JoinHosts returns the hosts of retry_join, with the server port. They are the last resort when all servers have moved.
-	JoinHosts func() []string
+	// JoinHosts returns the hosts of retry_join or retry_join_wan, with the server port. They are the last resort when all servers
+	// have moved, or when this server has never met the others.
+	JoinHosts func(wan bool) []string
 	// Rejoin joins a pool at the given addresses, unless the pool has a live server of the datacenter.
 	Rejoin    func(ctx context.Context, datacenter string, addrs []string)
 	HasLeader func() bool
 	Primary   func() string
-	// LacksToken reports whether this server's state lacks one of the tokens.
-	LacksToken func(accessors trust.Tokens) bool
+	// Secrets returns the secrets that this server's state has for the accessor IDs.
+	Secrets func(accessors trust.Tokens) trust.Tokens
+	// OldTokens returns the machines whose tokens a new root should have replaced.
+	OldTokens func() []string
 	// AheadOfLeader reports whether the ledger has news of other sites that raft lacks.
 	AheadOfLeader func() bool
 	Audit         *audit.Log // nil without audit.enabled
@@ -52,6 +55,7 @@ type Keeper struct {
 	state    atomic.Pointer[State]
 	open     atomic.Bool
 	failures failures
+	beacons  chan []byte
 
 	mu       sync.Mutex // serializes changes, and guards the fields below
 	unsaved  bool
@@ -69,6 +73,9 @@ type State struct {
 	Branches map[string]bool
 	// LAN and WAN are the results of trust.Ledger.Exposures.
 	LAN, WAN int
+	// TokenGeneration is the result of trust.Ledger.TokenGeneration. NewTokens is when it has grown, or zero if it has not since the start.
+	TokenGeneration int
+	NewTokens       time.Time
 	// Refused is set while the servers of the own site refuse this machine.
 	Refused bool
 	// Changed is closed when Version or Refused changes.
@@ -90,7 +97,7 @@ func New(dir string, log *zap.Logger, apply func(*trust.Identity, *tlsx.Identity
 	if err != nil {
 		return nil, err
 	}
-	k := &Keeper{dir: dir, log: log, apply: apply, refusals: map[string]string{}}
+	k := &Keeper{dir: dir, log: log, apply: apply, refusals: map[string]string{}, beacons: make(chan []byte, 1)}
 	if err := k.publish(id); err != nil {
 		return nil, err
 	}
@@ -108,6 +115,7 @@ func (k *Keeper) Open(ctx context.Context, deps Deps) {
 	} else {
 		k.wg.Go(func() { k.keepUpWith(ctx, self.Site.Datacenter) })
 		k.wg.Go(func() { k.askSilentServers(ctx) })
+		k.wg.Go(func() { k.followBeacons(ctx) })
 	}
 }
 
@@ -126,6 +134,11 @@ func (k *Keeper) Merge(l *trust.Ledger) {
 	k.change(func(id *trust.Identity) { id.Ledger = id.Ledger.Merge(l) })
 }
 
+// ForgetManagement removes the secret of the first management token from the identity, once the ACLs have it.
+func (k *Keeper) ForgetManagement() {
+	k.change(func(id *trust.Identity) { id.Management = "" })
+}
+
 // change lets edit replace fields in a copy of the identity. It also renews a server's certificate, retires roots and retries a
 // failed save. A change takes effect even if it cannot be saved, so that a full disk does not hold up a revocation.
 func (k *Keeper) change(edit func(*trust.Identity)) {
@@ -140,7 +153,8 @@ func (k *Keeper) change(edit func(*trust.Identity)) {
 		}
 	}
 	renewed := !slices.Equal(id.Chain[0], old.Chain[0])
-	changed := renewed || id.Ledger != old.Ledger || !maps.EqualFunc(id.Contacts, old.Contacts, slices.Equal)
+	secrets := id.Fetched != old.Fetched || id.Management != old.Management
+	changed := renewed || secrets || id.Ledger != old.Ledger || !maps.EqualFunc(id.Contacts, old.Contacts, slices.Equal)
 	if changed || len(id.Ledger.Trusted(now)) != k.trusted {
 		if err := k.publish(id); err != nil {
 			k.log.Error("a server has sent a malformed certificate or root, which is ignored", zap.Error(err))
@@ -171,6 +185,12 @@ func (k *Keeper) publish(id *trust.Identity) error {
 	}
 	next := &State{Identity: id, Version: id.Ledger.Version(), Branches: id.Ledger.Branches(), Changed: make(chan struct{})}
 	next.LAN, next.WAN = id.Ledger.Exposures(id.Self.Site)
+	next.TokenGeneration = id.Ledger.TokenGeneration()
+	if old := k.State(); old != nil && old.TokenGeneration < next.TokenGeneration {
+		next.NewTokens = time.Now()
+	} else if old != nil {
+		next.NewTokens = old.NewTokens
+	}
 	next.Refused = k.refusals[id.Self.Site.Datacenter] != ""
 	if old := k.State(); old != nil && old.Version == next.Version && old.Refused == next.Refused {
 		next.Changed = old.Changed
@@ -179,14 +199,17 @@ func (k *Keeper) publish(id *trust.Identity) error {
 	}
 	k.state.Store(next) // before TLS admits a new branch
 	k.trusted = len(roots)
-	k.apply(id, &tlsx.Identity{Certificate: cert, Roots: roots, Permit: id.Permit, Rules: id.Ledger.Revocations()})
+	k.apply(id, &tlsx.Identity{Certificate: cert, Roots: roots, Permit: id.Permit, Rules: id.Ledger.Restrictions()})
 	return nil
 }
 
 // Status describes the identity without its secrets.
 func (k *Keeper) Status() trust.Status {
 	s := k.State()
-	out := trust.Status{Machine: s.Self, Root: s.Ledger.RootID()}
+	out := trust.Status{Machine: s.Self, Root: s.Ledger.RootID(), Rebuild: s.Ledger.Rebuild.State}
+	if s.Self.Server && k.open.Load() {
+		out.OldTokens = k.deps.OldTokens()
+	}
 	if chain, err := x509.ParseCertificates(slices.Concat(s.Chain[:min(3, len(s.Chain))]...)); err == nil {
 		out.Expires, out.RootExpires = chain[0].NotAfter, chain[len(chain)-1].NotAfter
 	}

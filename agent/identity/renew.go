@@ -80,7 +80,7 @@ func (k *Keeper) keepOwnSite(ctx context.Context) {
 			if k.deps.AheadOfLeader() { // a site that only dials out tells its news to one server, and the leader cannot ask it
 				_, _, _ = k.exchange(ctx, self.Site.Datacenter) // the next round tries another peer
 			}
-			if k.deps.LacksToken(self.Accessors) {
+			if k.deps.Secrets(self.Accessors) != k.State().Secrets() {
 				k.admitSelf(ctx, self.Site.Datacenter)
 			}
 		}
@@ -88,11 +88,14 @@ func (k *Keeper) keepOwnSite(ctx context.Context) {
 	}
 }
 
-// admitSelf has the leader of a datacenter create the tokens of this server that belong there.
+// admitSelf has the leader of a datacenter create the tokens of this server that belong there, and takes their secrets.
 func (k *Keeper) admitSelf(ctx context.Context, datacenter string) {
-	if _, err := k.admit(ctx, datacenter, rpc.AdmitRequest{Machine: k.State().Self, Seed: k.State().Seed()}); err != nil {
+	out, err := k.admit(ctx, datacenter, rpc.AdmitRequest{Machine: k.State().Self, Seed: k.State().Seed(), Fetches: true})
+	if err != nil {
 		k.log.Debug("could not have this server's tokens created; retrying", zap.String("datacenter", datacenter), zap.Error(err))
+		return
 	}
+	k.change(func(id *trust.Identity) { id.TakeSecrets(out.Secrets) })
 }
 
 func (k *Keeper) admit(ctx context.Context, datacenter string, in rpc.AdmitRequest) (*rpc.AdmitReply, error) {
@@ -139,12 +142,18 @@ func (k *Keeper) askSilentServers(ctx context.Context) {
 			continue
 		}
 		for _, addr := range silent {
-			if peer, out, err := k.exchangeAt(ctx, k.deps.Dial, addr, own); err == nil {
-				k.accept(ctx, own, peer, out)
-			}
+			k.askServer(ctx, addr)
 		}
 		round++
 		due = time.Now().Add(sleep.Backoff(round, lookEvery, silentPause))
+	}
+}
+
+// askServer makes an exchange with the server of this machine's site at addr.
+func (k *Keeper) askServer(ctx context.Context, addr string) {
+	own := k.State().Self.Site.Datacenter
+	if peer, out, err := k.exchangeAt(ctx, k.deps.Dial, addr, own); err == nil {
+		k.accept(ctx, own, peer, out)
 	}
 }
 
@@ -156,7 +165,7 @@ func (k *Keeper) awaitNews(ctx context.Context, datacenter string, version trust
 	self := offered.Self
 	in := &rpc.EnrolWatchRequest{Version: trust.Version{Clients: version.Clients}, Accessors: self.Accessors}
 	if self.Server {
-		in.Version, in.Accessors = trust.Version{Servers: version.Servers}, self.GlobalAccessors()
+		in.Version, in.Accessors = trust.Version{Servers: version.Servers}, self.Global(self.Accessors)
 		k.wg.Go(func() {
 			defer cancel()
 			k.awaitOwnNews(ctx, offered)
@@ -164,6 +173,10 @@ func (k *Keeper) awaitNews(ctx context.Context, datacenter string, version trust
 	}
 	in.ReadOptions = rpc.ReadOptions{Target: rpc.Target{Datacenter: datacenter}, Consistency: rpc.Stale, MinIndex: 1}
 	for !k.State().NeedsRenewal(time.Now()) {
+		in.Digests = k.State().Secrets().Digests()
+		if self.Server {
+			in.Digests = self.Global(in.Digests)
+		}
 		out, err := rpc.Call(ctx, k.deps.Caller, rpc.EnrolWatch, in)
 		if err == nil && out.LacksToken && self.Server {
 			k.admitSelf(ctx, k.deps.Primary())
@@ -188,21 +201,9 @@ func (k *Keeper) awaitOwnNews(ctx context.Context, offered *State) {
 // exchange tries the servers of a datacenter until one answers, and returns that server's datacenter and version.
 func (k *Keeper) exchange(ctx context.Context, datacenter string) (answered string, _ trust.Version, failure error) {
 	defer func() { k.noteExchange(datacenter, failure) }()
-	s, dial := k.State(), k.deps.Dial
-	remote := datacenter != s.Self.Site.Datacenter
-	addrs, _ := k.deps.Servers(datacenter, remote)
-	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-	if remote && len(k.deps.Hubs) > 0 {
-		addrs, dial = slices.Concat(k.deps.Hubs, addrs), k.deps.DialHub
-	}
-	addrs = slices.Concat(addrs, s.Contacts[datacenter])
-	if !remote {
-		hosts := k.deps.JoinHosts()
-		rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
-		addrs = append(addrs, hosts[:min(len(hosts), maxContacts)]...)
-	}
+	addrs, dial := k.addresses(datacenter)
 	failure = fault.Newf(fault.NoRoute, "no address of a server is known")
-	for _, addr := range distinct(addrs) {
+	for _, addr := range addrs {
 		peer, out, err := k.exchangeAt(ctx, dial, addr, datacenter)
 		if err != nil {
 			failure = moreTelling(failure, err)
@@ -214,6 +215,24 @@ func (k *Keeper) exchange(ctx context.Context, datacenter string) (answered stri
 	return "", trust.Version{}, failure
 }
 
+// addresses returns the server ports at which a datacenter may answer, the likeliest first, and the way to dial them.
+func (k *Keeper) addresses(datacenter string) ([]string, Dial) {
+	s, dial := k.State(), k.deps.Dial
+	remote := datacenter != s.Self.Site.Datacenter
+	addrs, _ := k.deps.Servers(datacenter, remote)
+	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+	if remote && len(k.deps.Hubs) > 0 {
+		addrs, dial = slices.Concat(k.deps.Hubs, addrs), k.deps.DialHub
+	}
+	addrs = slices.Concat(addrs, s.Contacts[datacenter])
+	if !remote || len(addrs) == 0 {
+		hosts := k.deps.JoinHosts(remote)
+		rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
+		addrs = append(addrs, hosts[:min(len(hosts), maxContacts)]...)
+	}
+	return distinct(addrs), dial
+}
+
 // accept takes the news and, if one is due, the certificate from a server's answer.
 func (k *Keeper) accept(ctx context.Context, datacenter string, peer *trust.Machine, out *enroll.Answer) {
 	k.change(func(id *trust.Identity) {
@@ -223,6 +242,9 @@ func (k *Keeper) accept(ctx context.Context, datacenter string, peer *trust.Mach
 			id.Chain = out.Chain
 		}
 		addContacts(id, datacenter, out.Servers)
+		if !id.Self.Server {
+			id.TakeSecrets(out.Secrets)
+		}
 	})
 	if datacenter == k.State().Self.Site.Datacenter || len(k.deps.Hubs) == 0 {
 		k.deps.Rejoin(ctx, datacenter, out.Gossip)
@@ -230,6 +252,11 @@ func (k *Keeper) accept(ctx context.Context, datacenter string, peer *trust.Mach
 }
 
 func (k *Keeper) exchangeAt(ctx context.Context, dial Dial, addr, datacenter string) (peer *trust.Machine, _ *enroll.Answer, _ error) {
+	if datacenter != k.State().Self.Site.Datacenter {
+		if err := k.inquire(ctx, dial, addr); err != nil {
+			return nil, nil, err
+		}
+	}
 	s := k.State()
 	out, err := dial.exchange(ctx, addr, s.Identity, func(chain []*x509.Certificate) (_ *enroll.Offer, err error) {
 		if peer, err = s.Ledger.Recognize(chain); err != nil {
@@ -239,13 +266,17 @@ func (k *Keeper) exchangeAt(ctx context.Context, dial Dial, addr, datacenter str
 		if datacenter != s.Self.Site.Datacenter {
 			expected = peer.HoldsRoot() && (datacenter == anyHub || datacenter == peer.Site.Datacenter)
 		}
-		switch {
-		case !expected:
+		if !expected {
 			return nil, fault.Newf(fault.NoRoute, "the address leads to machine %s of %s", peer.Name, peer.Site.Datacenter)
-		case s.Self.Server:
-			return &enroll.Offer{Ledger: s.Ledger.For(&s.Self, peer)}, nil
 		}
-		return &enroll.Offer{Seed: s.Seed()}, nil
+		witness := enroll.Follows
+		if s.Ledger.IsOfUnknownRebuild(peer) {
+			witness = k.witness(ctx, peer.Site)
+		}
+		if s.Self.Server {
+			return &enroll.Offer{Ledger: s.Ledger.For(&s.Self, peer), Witness: witness}, nil
+		}
+		return &enroll.Offer{Seed: s.Seed(), Fetches: true, Digests: s.Secrets().Digests(), Witness: witness}, nil
 	})
 	return peer, out, err
 }

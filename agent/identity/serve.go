@@ -30,7 +30,13 @@ func (k *Keeper) Serve(ctx context.Context, c *tls.Conn) error {
 			return k.enrol(ctx, c.RemoteAddr().String(), chain[0], in)
 		case unknown != nil:
 			return nil, unknown
-		case peer.Server:
+		case in.Inquiry && peer.Server:
+			return k.answerInquiry(ctx, peer), nil
+		}
+		if err := k.decideRebuild(ctx, peer, in.Witness); err != nil {
+			return nil, err
+		}
+		if peer.Server {
 			return k.exchangeLedgers(peer, in)
 		}
 		return k.renewClient(ctx, peer, chain[0], in)
@@ -51,15 +57,22 @@ func (k *Keeper) renewClient(ctx context.Context, peer *trust.Machine, leaf *x50
 	if peer.Site != s.Self.Site {
 		return nil, fault.Newf(fault.Invalid, "it belongs to datacenter %s, and renews only the client agents there", s.Self.Site.Datacenter)
 	}
-	if recorded := s.Ledger.Machine(peer.ID()) != nil; !recorded || k.deps.LacksToken(peer.Accessors) {
+	recorded, secrets := s.Ledger.Machine(peer.ID()) != nil, k.deps.Secrets(peer.Accessors)
+	if !recorded || secrets.Digests() != in.Digests.Or(peer.Accessors) {
 		ctx, cancel := context.WithTimeout(ctx, tokenWait)
 		defer cancel()
-		_, err := k.admit(ctx, "", rpc.AdmitRequest{Machine: *peer, Seed: in.Seed})
-		if err != nil && !recorded { // only the leader knows whether the machine is revoked
+		admitted, err := k.admit(ctx, "", rpc.AdmitRequest{Machine: *peer, Seed: in.Seed, Fetches: in.Fetches})
+		if err == nil {
+			secrets = admitted.Secrets
+		} else if !recorded { // only the leader knows whether the machine is revoked
 			return nil, err
 		}
 	}
-	return k.answer(peer, leaf)
+	out, err := k.answer(peer, leaf)
+	if err == nil {
+		out.Secrets = secrets
+	}
+	return out, err
 }
 
 // enrol uses an invitation, and logs the attempt.
@@ -83,7 +96,7 @@ func (k *Keeper) admitNew(ctx context.Context, leaf *x509.Certificate, in *enrol
 			clock.UTC().Format(time.RFC3339), time.Now().UTC().Format(time.RFC3339))
 	}
 	applicant := trust.Machine{Name: in.Name, Key: trust.KeyID(leaf.RawSubjectPublicKeyInfo)}
-	admitted, err := k.admit(ctx, "", rpc.AdmitRequest{Machine: applicant, Seed: in.Seed, Hash: trust.HashOf(in.Secret)})
+	admitted, err := k.admit(ctx, "", rpc.AdmitRequest{Machine: applicant, Seed: in.Seed, Hash: trust.HashOf(in.Secret), Fetches: in.Fetches})
 	if IsRefusal(err) {
 		return nil, err
 	} else if err != nil {
@@ -92,7 +105,7 @@ func (k *Keeper) admitNew(ctx context.Context, leaf *x509.Certificate, in *enrol
 	k.Merge(trust.Of(&admitted.Machine))
 	out, err := k.answer(&admitted.Machine, leaf)
 	if err == nil {
-		out.Primary = admitted.Primary
+		out.Primary, out.Secrets = admitted.Primary, admitted.Secrets
 	}
 	return out, err
 }

@@ -57,6 +57,7 @@ type Store struct {
 	set   map[Kind]string // from the HTTP API; "" means no token, regardless of the configuration
 	saved map[Kind]string // content of the file
 
+	renewed     map[string]string // see Renew
 	substitutes map[string]string // see Substitute
 
 	lost     atomic.Bool // see LostDNS
@@ -127,13 +128,32 @@ func (t *Store) get(kind Kind) string {
 	if secret, ok := t.set[kind]; ok {
 		return secret
 	}
-	return cmp.Or(t.substitutes[t.files[kind]], t.files[kind])
+	return cmp.Or(t.substitutes[t.files[kind]], t.renewed[t.files[kind]], t.files[kind])
+}
+
+// Renew tells the Store the present secrets of an enrolled machine's tokens, by their first secrets.
+func (t *Store) Renew(secrets map[string]string) {
+	t.mu.Lock()
+	changed := !maps.Equal(t.renewed, secrets)
+	t.renewed = secrets
+	t.mu.Unlock()
+	if changed {
+		t.notify()
+	}
+}
+
+// Renewed returns the present secret of a token that was saved with a registration.
+func (t *Store) Renewed(secret string) string {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return cmp.Or(t.renewed[secret], secret)
 }
 
 // Substitute makes the Store return another secret in place of a configured one. An empty substitute ends that.
 func (t *Store) Substitute(configured, substitute string) {
 	t.mu.Lock()
-	changed := t.substitutes[configured] != substitute
+	present := cmp.Or(t.renewed[configured], configured)
+	changed := cmp.Or(t.substitutes[configured], present) != cmp.Or(substitute, present)
 	t.substitutes = map[string]string{configured: substitute}
 	t.mu.Unlock()
 	if changed {
@@ -161,6 +181,18 @@ func (t *Store) Agent() string { return t.first(Agent, Default) }
 
 // DNS returns the token for DNS queries; "" is the anonymous token.
 func (t *Store) DNS() string { return t.first(DNS, Default) }
+
+// DNSWithOwner returns DNS, and the secret that stands for that token on disk. A renewal or a substitute does not change owner.
+func (t *Store) DNSWithOwner() (secret, owner string) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for _, kind := range []Kind{DNS, Default} {
+		if secret = t.get(kind); secret != "" {
+			return secret, cmp.Or(t.set[kind], t.files[kind])
+		}
+	}
+	return "", ""
+}
 
 // FileServices returns the token for file-defined services that do not specify their own.
 func (t *Store) FileServices() string { return t.first(FileService, Default) }

@@ -115,15 +115,32 @@ func TestInitEnrollAndRestore(t *testing.T) {
 
 	archive := filepath.Join(t.TempDir(), "fra.snap")
 	first.await("Saved", "snapshot save", archive)
+	late.setUp("init -restore="+archive, "", 1, "server first answers at "+first.Addr)
+	if _, err := os.Stat(late.home); err == nil {
+		t.Error("a refused rebuild has left files")
+	}
+	newDirMachine(t, "spare").setUp("init -force -restore="+archive, "", 0, "the server spare of datacenter fra")
 	first.Kill(t)
 	late.Addr, client.token = first.Addr, first.token
-	late.setUp("init -restore="+archive, "", 0, "the server late of datacenter fra")
+	late.setUp("init -restore="+archive, "", 0, "These client agents are trusted again: client")
 	late.restart()
 	client.await("kept", "kv get", "a")
 	// The leader records the new server and removes the lost one in separate raft entries.
 	harness.Eventually(t, "the revocation of the lost server", func(context.Context) error {
 		if list := late.await("late", "machines"); strings.Contains(list, "first") {
 			return fmt.Errorf("it is still listed:\n%s", list)
+		}
+		return nil
+	})
+
+	// The lost server had the root's key, so a new root replaces the tokens, also in the machine's file.
+	client.token = client.home + "/token"
+	former := client.await("Read-only", "acl token read -self")
+	late.token = first.token
+	late.await("The machines get new tokens", "tls ca replace")
+	harness.Eventually(t, "the new read-only token", func(context.Context) error {
+		if now := client.await("Read-only token of the enrolled machine client in fra\n", "acl token read -self"); now == former {
+			return errors.New("the file has the former one")
 		}
 		return nil
 	})

@@ -46,20 +46,34 @@ func (p *Pools) ServerAddresses(datacenter string, wan bool) (ports, gossips []s
 // new gossip keys would otherwise wait for retry_interval.
 func (p *Pools) Rejoin(ctx context.Context, datacenter string, addrs []string) {
 	wan := datacenter != p.self.Datacenter
-	alive := func(m gossip.AgentMember) bool { return m.Status == gossip.StatusAlive && m.ID != p.self.ID }
+	alive := func(m gossip.AgentMember) bool {
+		return m.Status == gossip.StatusAlive && m.ID != p.self.ID && (wan || p.deps.Trusts(m.Name))
+	}
+	p.refresh() // the exchange may have changed which servers are trusted
 	if len(addrs) > 0 && !slices.ContainsFunc(p.serversOf(datacenter, wan), alive) {
 		_, _ = p.Join(ctx, addrs, wan) // the next exchange tries again
 	}
 }
 
-// JoinHosts returns the hosts of retry_join, each with the given port.
-func (p *Pools) JoinHosts(port uint16) (addrs []string) {
-	if pool := p.lan.Load(); pool != nil {
-		for _, a := range pool.JoinAddresses() {
-			addrs = append(addrs, netip.AddrPortFrom(a.Addr(), port).String())
-		}
+// JoinHosts returns the hosts of retry_join or retry_join_wan, each with the given port.
+func (p *Pools) JoinHosts(wan bool, port uint16) (addrs []string) {
+	var hosts []netip.AddrPort
+	if pool := p.wan.Load(); wan && pool != nil {
+		hosts = pool.JoinAddresses()
+	} else if pool := p.lan.Load(); !wan && pool != nil {
+		hosts = pool.JoinAddresses()
+	}
+	for _, a := range hosts {
+		addrs = append(addrs, netip.AddrPortFrom(a.Addr(), port).String())
 	}
 	return addrs
+}
+
+// SendBeacon sends a packet to an agent that may lack the keys of the LAN pool; see gossip.Pool.SendBeacon.
+func (p *Pools) SendBeacon(to netip.AddrPort, payload []byte) {
+	if pool := p.lan.Load(); pool != nil {
+		pool.SendBeacon(to, payload)
+	}
 }
 
 // LivePorts returns the server ports of the servers that are alive in the LAN pool.
@@ -71,3 +85,6 @@ func (p *Pools) LivePorts() (ports []string) {
 	}
 	return ports
 }
+
+// OwnServerAddress returns the server port of this server, as the LAN pool knows it.
+func (p *Pools) OwnServerAddress() netip.AddrPort { return p.Servers()[p.self.ID].Addr }

@@ -63,6 +63,9 @@ type Deps struct {
 	FlushDNS func(name string) (removed int)
 	// AddressLost reports whether the agent's advertised address has disappeared from this machine.
 	AddressLost func() bool
+	// Trusts and Beacon are set on an enrolled agent; see lan.ServerListDeps and gossip.Deps.
+	Trusts func(server string) bool
+	Beacon func(payload []byte)
 
 	ServersSet func()      // called after the router has received a new server list
 	NewServer  func()      // called when a new server is found
@@ -148,7 +151,7 @@ func (p *Pools) Open(ctx context.Context) (err error) {
 	pool, err := lan.New(cfg, lan.Deps{
 		Requests: p.requests(),
 		Unsynced: p.deps.Unsynced, Logger: p.log, Network: p.deps.Network, Lookup: p.deps.Lookup, Expand: p.deps.Expand,
-		Sync: p.deps.Sync,
+		Sync: p.deps.Sync, Beacon: p.deps.Beacon,
 	})
 	if err != nil {
 		return err
@@ -157,7 +160,7 @@ func (p *Pools) Open(ctx context.Context) (err error) {
 		return err
 	}
 	list := lan.NewServerList(pool, p.cfg.DataDir, lan.ServerListDeps{
-		Logger: p.log, ClusterID: p.deps.ClusterID, Answers: p.answers, AddressLost: p.deps.AddressLost,
+		Logger: p.log, ClusterID: p.deps.ClusterID, Answers: p.answers, AddressLost: p.deps.AddressLost, Trusts: p.deps.Trusts,
 	})
 	if p.self.Server && p.inWAN() && len(p.saved) == 0 && !list.IsSaved() { // also a hub, which has no retry_join_wan, must learn after a leave
 		p.learning.Store(true)

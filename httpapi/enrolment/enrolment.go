@@ -84,5 +84,11 @@ func (h handlers) revoke(_ http.ResponseWriter, r *http.Request) (any, error) {
 }
 
 func (h handlers) replaceRoot(_ http.ResponseWriter, r *http.Request) (any, error) {
-	return rpc.Call(r.Context(), h.Caller, rpc.EnrolReplaceRoot, &rpc.ReplaceRootRequest{Target: edge.Target(r)})
+	var body struct{ Tokens bool }
+	if r.ContentLength != 0 {
+		if err := edge.Decode(r, &body); err != nil {
+			return nil, err
+		}
+	}
+	return rpc.Call(r.Context(), h.Caller, rpc.EnrolReplaceRoot, &rpc.ReplaceRootRequest{Target: edge.Target(r), Tokens: body.Tokens})
 }

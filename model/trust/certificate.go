@@ -1,10 +1,13 @@
 package trust
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"consul.internal/internal/fault"
@@ -16,6 +19,7 @@ const (
 	unitBranch     = "consul enrolled branch"
 	unitServer     = "server"
 	unitClient     = "client"
+	unitEpoch      = "epoch " // followed by the Epoch of a server, unless that is 0
 )
 
 func (s Site) subject() pkix.Name {
@@ -48,8 +52,15 @@ func (l *Ledger) Certify(m *Machine, public crypto.PublicKey, now time.Time) ([]
 	if m.Server {
 		role, usage = unitServer, append(usage, x509.ExtKeyUsageServerAuth)
 	}
+	units, epoch := []string{role}, m.Epoch
+	if record := l.Servers[m.ID()]; record != nil {
+		epoch = max(epoch, record.Epoch)
+	}
+	if m.Server && epoch > 0 {
+		units = append(units, unitEpoch+strconv.FormatInt(int64(epoch), 10))
+	}
 	leaf, err := issuer.sign(&x509.Certificate{
-		Subject:   pkix.Name{CommonName: m.Name, SerialNumber: m.Invitation, OrganizationalUnit: []string{role}, Organization: m.Services},
+		Subject:   pkix.Name{CommonName: m.Name, SerialNumber: m.Invitation, OrganizationalUnit: units, Organization: m.Services},
 		DNSNames:  []string{role + "." + m.Site.Datacenter + "." + l.Domain},
 		NotBefore: now.Add(-MaxSkew), NotAfter: now.Add(leafLife),
 		BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: usage,
@@ -71,8 +82,18 @@ func claimOf(chain []*x509.Certificate) *Machine {
 	return &Machine{
 		Site: Site{ID: issuer.Subject.SerialNumber, Datacenter: issuer.Subject.CommonName, Branch: hasUnit(issuer, unitBranch)},
 		Name: leaf.Subject.CommonName, Server: hasUnit(leaf, unitServer), Key: KeyID(leaf.RawSubjectPublicKeyInfo),
-		Invitation: leaf.Subject.SerialNumber, Services: leaf.Subject.Organization,
+		Invitation: leaf.Subject.SerialNumber, Services: leaf.Subject.Organization, Epoch: epochOf(leaf),
 	}
+}
+
+func epochOf(leaf *x509.Certificate) Epoch {
+	for _, unit := range leaf.Subject.OrganizationalUnit {
+		if digits, ok := strings.CutPrefix(unit, unitEpoch); ok {
+			epoch, _ := strconv.ParseInt(digits, 10, 64) // 0 if it is malformed
+			return Epoch(epoch)
+		}
+	}
+	return 0
 }
 
 // Certified returns the machine that a chain names, or nil unless the chain leads to the root with the given KeyID. It ignores
@@ -116,17 +137,31 @@ func ErrRevoked(m *Machine) error {
 		m.Name, m.Site.Datacenter)
 }
 
+// endsAtReplacedRoot reports whether a verified chain has one of the ledger's roots, but not the newest.
+func (l *Ledger) endsAtReplacedRoot(chain []*x509.Certificate) bool {
+	inChain := func(r Root) bool {
+		return slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return bytes.Equal(c.Raw, r.Cert) })
+	}
+	return !inChain(l.newestRoot()) && slices.ContainsFunc(l.Roots, inChain)
+}
+
 // Permit returns an error unless the peer with a verified chain may have a connection with this machine. link is set for a link.
 func (id *Identity) Permit(chain []*x509.Certificate, link bool) error {
-	if !slices.ContainsFunc(chain, isIntermediate) {
+	replaced := id.Ledger.endsAtReplacedRoot(chain)
+	if !IsEnrolled(chain) && (!replaced || id.Ledger.Adopted) {
 		return nil // a certificate from a file
 	}
 	peer, own := claimOf(chain), id.Self.Site
 	switch {
+	case replaced && (peer == nil || id.Ledger.Machine(peer.ID()) == nil): // a thief may have that root's key
+		return fault.Newf(fault.Denied, "the peer's key is not recorded, and its certificate is from a replaced root: it must renew first")
 	case peer == nil:
 		return fault.Newf(fault.Denied, "the certificate of a site's intermediate cannot stand for a machine")
 	case id.Ledger.IsRevoked(peer):
 		return ErrRevoked(peer)
+	case id.Ledger.IsOfUnknownRebuild(peer):
+		return fault.Newf(fault.Denied, "server %.140q belongs to a rebuild of %s that this machine does not follow",
+			peer.Name, peer.Site.Datacenter)
 	case peer.Site == own:
 		return nil
 	case !peer.Server || !id.Self.Server || peer.Site.Datacenter == own.Datacenter:

@@ -20,7 +20,9 @@ type Identity struct {
 	Ledger *Ledger
 	// Contacts has the server ports at which the machine can make an exchange, by datacenter. They work without gossip.
 	Contacts map[string][]string `json:",omitempty"`
-	// Management is the secret with which the first server bootstraps the ACLs.
+	// Fetched has the secrets that the servers have given out in place of the derived ones.
+	Fetched Tokens `json:",omitzero"`
+	// Management is the secret with which the first server bootstraps the ACLs. It is removed afterwards.
 	Management string `json:",omitempty"`
 	// NewSite is set on the first server of a site that has had no servers before, or has lost them all.
 	NewSite bool `json:",omitempty"`
@@ -29,8 +31,19 @@ type Identity struct {
 // Seed returns what Machine.Secrets needs.
 func (id *Identity) Seed() []byte { return derive(id.Key, "seed of tokens") }
 
+// Derived returns the first secrets of the machine's ACL tokens.
+func (id *Identity) Derived() Tokens { return id.Self.Secrets(id.Seed()) }
+
 // Secrets returns the machine's ACL tokens.
-func (id *Identity) Secrets() Tokens { return id.Self.Secrets(id.Seed()) }
+func (id *Identity) Secrets() Tokens { return id.Fetched.Or(id.Derived()) }
+
+// TakeSecrets replaces the secrets that are set in t.
+func (id *Identity) TakeSecrets(t Tokens) {
+	id.Fetched = t.Or(id.Secrets())
+	if id.Fetched == id.Derived() {
+		id.Fetched = Tokens{}
+	}
+}
 
 // Certificate returns what the machine presents in a handshake. Before the enrolment, that is a self-signed certificate.
 func (id *Identity) Certificate() (*tls.Certificate, error) {
@@ -96,7 +109,7 @@ type Founding struct {
 
 // Found returns the identity of a federation's first server.
 func Found(f Founding, now time.Time) (*Identity, error) {
-	l, err := (&Ledger{Domain: f.Domain}).NextRoot(now)
+	l, err := (&Ledger{Domain: f.Domain}).NextRoot(now, false)
 	if err != nil {
 		return nil, err
 	}
@@ -107,20 +120,6 @@ func Found(f Founding, now time.Time) (*Identity, error) {
 	id, err := firstServer(l, Machine{Name: f.Name, Site: NewSite(f.Datacenter, false), Services: f.Services}, now)
 	if err == nil && !l.Adopted {
 		id.Management = uuidOf(random(16))
-	}
-	return id, err
-}
-
-// Recover returns the identity of a new server for a site that has lost all its servers. The arguments come from a snapshot.
-// The lost servers are revoked.
-func Recover(s *Stored, machines []*Machine, name string, now time.Time) (*Identity, error) {
-	if len(s.Ledger.Roots) == 0 {
-		return nil, fault.Newf(fault.Invalid, "the snapshot has no root: take one of an enrolled datacenter")
-	}
-	l := s.Ledger.Merge(Of(machines...))
-	id, err := firstServer(l.Merge(Revoking(l.ServersOf(s.Site), now)), Machine{Name: name, Site: s.Site}, now)
-	if err == nil {
-		id.NewSite = true
 	}
 	return id, err
 }
@@ -160,7 +159,7 @@ func firstServer(l *Ledger, self Machine, now time.Time) (*Identity, error) {
 		return nil, fault.Newf(fault.Invalid, "the CA cannot sign an intermediate; check its dates, path length and name constraints: %w", err)
 	}
 	id.Self.Key = KeyID(chain[0].RawSubjectPublicKeyInfo)
-	id.Self.Accessors = id.Secrets().Accessors()
+	id.Self.Accessors = id.Secrets().Digests()
 	id.Ledger = l.Merge(Of(new(id.Self)))
 	return id, nil
 }

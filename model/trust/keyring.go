@@ -10,7 +10,7 @@ import (
 type Keyring struct {
 	Keys       []string `json:",omitempty"` // in base64; the first key encrypts
 	Next       string   `json:",omitempty"` // the key that a running rotation ends with
-	Generation int      // grows with each change
+	Generation int64    // grows with each change
 	// Exposures is the result of Ledger.Exposures at the start of the last rotation. The keys are outdated if that has changed.
 	Exposures int
 }

@@ -27,6 +27,7 @@ type Ledger struct {
 	Clients   map[string]*Machine  `json:",omitempty"` // by Machine.ID
 	Cancelled map[string]time.Time `json:",omitempty"` // by the ID of the invitation
 	LAN       Keyring
+	Rebuild   Rebuild `json:",omitzero"`
 }
 
 // Of returns a ledger that adds records to another ledger in a merge.
@@ -58,11 +59,11 @@ func (l *Ledger) Machines() iter.Seq[*Machine] {
 // Machine returns the record with an ID, or nil.
 func (l *Ledger) Machine(id string) *Machine { return cmp.Or(l.Servers[id], l.Clients[id]) }
 
-// IsRevoked reports whether the machine or its site is revoked. m may come from a certificate.
+// IsRevoked reports whether the machine or its site is revoked, or whether a rebuild has replaced it. m may come from a certificate.
 func (l *Ledger) IsRevoked(m *Machine) bool {
 	_, site := l.RevokedSites[m.Site.ID]
 	record := l.Machine(m.ID())
-	return site || record != nil && !record.Revoked.IsZero()
+	return site || (record != nil && !record.Revoked.IsZero()) || (m.Server && l.isFormer(m))
 }
 
 // Named returns the machines of a site that have a name and are not revoked. Only a loss of data can make that more than one.
@@ -150,9 +151,25 @@ func (l *Ledger) Version() Version {
 	}
 }
 
-// Revocations counts the revoked machines and sites.
-func (l *Ledger) Revocations() int {
-	return len(l.RevokedSites) + countRevoked(l.Servers) + countRevoked(l.Clients)
+// Restrictions changes whenever Identity.Permit may refuse a peer that it has accepted: with each revocation, root and rebuild.
+func (l *Ledger) Restrictions() int {
+	rebuilt := 0
+	for _, m := range l.Servers {
+		if m.Epoch > 0 {
+			rebuilt++
+		}
+	}
+	return len(l.RevokedSites) + countRevoked(l.Servers) + countRevoked(l.Clients) + len(l.Roots) + rebuilt
+}
+
+// HasLostRootKey reports whether a server that had the root's key was ever revoked.
+func (l *Ledger) HasLostRootKey() bool {
+	for _, m := range l.Servers {
+		if m.HoldsRoot() && l.IsRevoked(m) {
+			return true
+		}
+	}
+	return false
 }
 
 func countRevoked(records map[string]*Machine) (n int) {

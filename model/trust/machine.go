@@ -41,6 +41,7 @@ type Machine struct {
 	Invitation string   `json:",omitempty"` // the ID of the invitation that the machine has used
 	Services   []string `json:",omitempty"` // the services that the invitation lets it register
 	Accessors  Tokens
+	Epoch      Epoch `json:",omitempty"` // of its site, when the machine was recorded
 	Enrolled   time.Time
 	Revoked    time.Time `json:",omitzero"`
 }
@@ -97,6 +98,9 @@ func (m *Machine) Validate() error {
 		if !idForm.MatchString(id) {
 			return fault.Newf(fault.Invalid, "the record of machine %.140q has the malformed ID %.80q", m.Name, id)
 		}
+	}
+	if m.Epoch < 0 || m.Epoch > MaxEpoch {
+		return fault.Newf(fault.Invalid, "the record of machine %.140q has the impossible epoch %d", m.Name, m.Epoch)
 	}
 	return cmp.Or(CheckName(m.Name), CheckDatacenter(m.Site.Datacenter), CheckServices(m.Services))
 }

@@ -57,23 +57,26 @@ func (l *Ledger) Merge(o *Ledger) *Ledger {
 	if o.WAN.replaces(l.WAN) {
 		next.WAN, changed = o.WAN, true
 	}
-	isNew := func(have map[string]time.Time, id string, _ time.Time) bool {
+	if o.Rebuild.replaces(l.Rebuild) {
+		next.Rebuild, changed = o.Rebuild, true
+	}
+	isNew := func(have map[string]time.Time, id string, at time.Time) (time.Time, bool) {
 		_, known := have[id]
-		return !known
+		return at, !known
 	}
 	changed = unite(&next.RevokedSites, o.RevokedSites, isNew) || changed
 	changed = unite(&next.Cancelled, o.Cancelled, isNew) || changed
-	changed = unite(&next.Servers, o.Servers, takesRecord) || changed
-	changed = unite(&next.Clients, o.Clients, takesRecord) || changed
+	changed = unite(&next.Servers, o.Servers, mergeRecord) || changed
+	changed = unite(&next.Clients, o.Clients, mergeRecord) || changed
 	if !changed {
 		return l
 	}
 	return &next
 }
 
-// HasNewsFor reports whether a merge would give o another root, other keys for the WAN pool or a revoked site.
+// HasNewsFor reports whether a merge would give o another root, other keys for the WAN pool, a revoked site or a verdict on a rebuild.
 func (l *Ledger) HasNewsFor(o *Ledger) bool {
-	return o.Merge(&Ledger{Roots: l.Roots, WAN: l.WAN, RevokedSites: l.RevokedSites}) != o
+	return o.Merge(&Ledger{Roots: l.Roots, WAN: l.WAN, RevokedSites: l.RevokedSites, Rebuild: l.Rebuild}) != o
 }
 
 // hasNewerRoot breaks a tie by the certificates, because two datacenters can both be the primary during a partition.
@@ -81,21 +84,34 @@ func (l *Ledger) hasNewerRoot(o *Ledger) bool {
 	return cmp.Or(cmp.Compare(len(l.Roots), len(o.Roots)), bytes.Compare(l.newestRoot().Cert, o.newestRoot().Cert)) > 0
 }
 
-// takesRecord reports whether m is new, or revokes a recorded machine.
-func takesRecord(have map[string]*Machine, id string, m *Machine) bool {
-	switch old := have[id]; {
-	case m == nil, old != nil && (m.Revoked.IsZero() || !old.Revoked.IsZero() || m.Invitation != old.Invitation):
-		return false
-	case old == nil && m.Server && m.Site.Branch && len((&Ledger{Servers: have}).serversIn(m.Site)) >= maxBranchServers:
-		return false
+// mergeRecord returns the record that have must store for m. takes is false unless m is new, revokes a recorded machine, or has
+// an epoch that release 0.4.0 has dropped from the recorded copy.
+func mergeRecord(have map[string]*Machine, id string, m *Machine) (_ *Machine, takes bool) {
+	if m == nil {
+		return nil, false
 	}
-	return id == m.ID() && m.Validate() == nil
+	old := have[id]
+	if old == nil {
+		full := m.Server && m.Site.Branch && len((&Ledger{Servers: have}).serversIn(m.Site)) >= maxBranchServers
+		return m, !full && id == m.ID() && m.Validate() == nil
+	}
+	revokes := old.Revoked.IsZero() && !m.Revoked.IsZero()
+	if m.Invitation != old.Invitation || (!revokes && m.Epoch <= old.Epoch) {
+		return nil, false
+	}
+	merged := *old
+	merged.Epoch = max(old.Epoch, m.Epoch)
+	if revokes {
+		merged.Revoked = m.Revoked
+	}
+	return &merged, id == m.ID() && m.Validate() == nil
 }
 
-// unite adds the entries of more that takes accepts. It copies the map before the first change, and reports whether there was one.
-func unite[V any](have *map[string]V, more map[string]V, takes func(have map[string]V, id string, v V) bool) (changed bool) {
+// unite stores what merge makes of each entry of more. It copies the map before the first change, and reports whether there was one.
+func unite[V any](have *map[string]V, more map[string]V, merge func(have map[string]V, id string, v V) (V, bool)) (changed bool) {
 	for id, v := range more {
-		if !takes(*have, id, v) {
+		v, takes := merge(*have, id, v)
+		if !takes {
 			continue
 		}
 		if !changed {

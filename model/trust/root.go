@@ -80,7 +80,8 @@ func parseKey(der []byte) (crypto.Signer, error) {
 }
 
 // NextRoot returns a ledger that replaces the newest root of l in a merge. If l has no root, the new root signs itself.
-func (l *Ledger) NextRoot(now time.Time) (*Ledger, error) {
+// With newTokens, the root also replaces the secrets of all machines; see TokenGeneration.
+func (l *Ledger) NextRoot(now time.Time, newTokens bool) (*Ledger, error) {
 	if len(l.Roots) >= maxRoots {
 		return nil, fault.Newf(fault.Conflict, "the federation has had %d roots, which is the limit", maxRoots)
 	}
@@ -93,6 +94,9 @@ func (l *Ledger) NextRoot(now time.Time) (*Ledger, error) {
 		return nil, err
 	}
 	t := authorityTemplate(pkix.Name{CommonName: "Consul enrolment root " + hex.EncodeToString(random(8))}, now, rootLife)
+	if newTokens {
+		t.Subject.OrganizationalUnit = []string{unitNewTokens}
+	}
 	roots := slices.Clone(l.Roots)
 	var cert []byte
 	if len(roots) == 0 {

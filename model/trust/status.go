@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"strings"
 	"time"
 
 	"consul.internal/model/condition"
@@ -13,6 +14,10 @@ type Status struct {
 	Expires, RootExpires time.Time
 	Unsaved              bool     // the last change is not on the disk
 	Refusals             []string // why servers refuse this machine
+
+	// The following fields are set only on servers.
+	Rebuild   RebuildState `json:",omitempty"`
+	OldTokens []string     `json:",omitempty"` // machines whose tokens a new root should have replaced
 }
 
 // Conditions says whether the certificate renews itself.
@@ -20,6 +25,14 @@ func (s *Status) Conditions() (l condition.List) {
 	const topic = "enrolment"
 	for _, refusal := range s.Refusals {
 		l.Add(condition.Down, topic, `see "Enrol a machine again" in docs/guides/enrolment.md`, "this machine is refused by %s", refusal)
+	}
+	if s.Rebuild == Void {
+		l.Add(condition.Down, topic, `switch this server off, or see "A former server answers" in docs/guides/rebuild.md`,
+			"no machine follows this rebuild of %s, because a former server has answered", s.Machine.Site.Datacenter)
+	}
+	if n := len(s.OldTokens); n > 0 {
+		l.Add(condition.Degraded, topic, "upgrade these machines and the servers of their datacenters to release 0.5.0",
+			"machines still have tokens that a stolen server may know (%d): %s", n, strings.Join(s.OldTokens[:min(n, 20)], ", "))
 	}
 	if s.Unsaved {
 		l.Add(condition.Degraded, topic, "check the disk and the permissions of identity_dir", "the agent cannot save its identity")

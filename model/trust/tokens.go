@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"fmt"
@@ -20,7 +21,25 @@ func (t Tokens) All() []string {
 	return slices.DeleteFunc([]string{t.Agent, t.DNS, t.ReadOnly, t.Replication}, func(s string) bool { return s == "" })
 }
 
-// Secrets derives the machine's tokens from its seed. The machine chooses the seed, but cannot choose a secret that way.
+// Or returns t, with the values of other in place of the empty ones.
+func (t Tokens) Or(other Tokens) Tokens {
+	return Tokens{
+		Agent: cmp.Or(t.Agent, other.Agent), DNS: cmp.Or(t.DNS, other.DNS),
+		ReadOnly: cmp.Or(t.ReadOnly, other.ReadOnly), Replication: cmp.Or(t.Replication, other.Replication),
+	}
+}
+
+// Map returns the results of f for the values that are set.
+func (t Tokens) Map(f func(string) string) Tokens {
+	for _, value := range []*string{&t.Agent, &t.DNS, &t.ReadOnly, &t.Replication} {
+		if *value != "" {
+			*value = f(*value)
+		}
+	}
+	return t
+}
+
+// Secrets derives the machine's first tokens from its seed. The machine chooses the seed, but cannot choose a secret that way.
 func (m *Machine) Secrets(seed []byte) Tokens {
 	secret := func(purpose string) string { return uuidOf(derive(seed, "token "+purpose+" "+m.ID())) }
 	t := Tokens{Agent: secret("agent"), DNS: secret("dns"), ReadOnly: secret("read-only")}
@@ -30,12 +49,10 @@ func (m *Machine) Secrets(seed []byte) Tokens {
 	return t
 }
 
-// Accessors returns the accessor IDs that belong to the secrets in t.
-func (t Tokens) Accessors() Tokens {
-	return Tokens{AccessorOf(t.Agent), AccessorOf(t.DNS), AccessorOf(t.ReadOnly), AccessorOf(t.Replication)}
-}
+// Digests returns values that identify the secrets in t, and do not reveal them. For derived secrets, these are the accessor IDs.
+func (t Tokens) Digests() Tokens { return t.Map(AccessorOf) }
 
-// AccessorOf returns the accessor ID of a machine's token. A stored token with this accessor ID is thereby known to be a machine's.
+// AccessorOf returns the accessor ID of the token with a derived secret.
 func AccessorOf(secret string) string {
 	if secret == "" {
 		return ""
@@ -54,10 +71,10 @@ func uuidOf(b []byte) string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:16])
 }
 
-// GlobalAccessors returns the accessor IDs of the machine's tokens that the primary datacenter stores.
-func (m *Machine) GlobalAccessors() Tokens {
+// Global returns the part of t that belongs to the machine's global tokens, which the primary datacenter stores.
+func (m *Machine) Global(t Tokens) Tokens {
 	if !m.HoldsRoot() {
 		return Tokens{}
 	}
-	return Tokens{DNS: m.Accessors.DNS, Replication: m.Accessors.Replication}
+	return Tokens{DNS: t.DNS, Replication: t.Replication}
 }

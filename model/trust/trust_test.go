@@ -93,7 +93,7 @@ func TestBranchSpeaksOnlyForItself(t *testing.T) {
 	if part := hub.Ledger.For(&hub.Self, branch); part.RootKey != nil || part.WAN.Keys != nil || part.LAN.Keys != nil {
 		t.Error("a branch gets a secret")
 	}
-	forged := hub.Ledger.Merge(must(hub.Ledger.NextRoot(epoch()))).Merge(Revoking([]*Machine{&hub.Self}, epoch()))
+	forged := hub.Ledger.Merge(must(hub.Ledger.NextRoot(epoch(), false))).Merge(Revoking([]*Machine{&hub.Self}, epoch()))
 	forged.WAN, forged.RevokedSites = forged.WAN.Rotate(9), map[string]time.Time{hub.Self.Site.ID: epoch()}
 	promoted := *branch
 	promoted.Site.Branch, promoted.Key = false, "aa"
@@ -117,7 +117,7 @@ func TestReplacedRoot(t *testing.T) {
 	old := id.Ledger
 	recorded, recordedChain := certified(old, id.Self.Site, false)
 	_, strayChain := certified(old, id.Self.Site, true)
-	id.Ledger = old.Merge(Of(recorded)).Merge(must(old.NextRoot(epoch())))
+	id.Ledger = old.Merge(Of(recorded)).Merge(must(old.NextRoot(epoch(), false)))
 	_, newChain := certified(id.Ledger, id.Self.Site, true)
 	must(id.Ledger.Recognize(recordedChain))
 	must(old.Recognize(newChain))
@@ -128,7 +128,7 @@ func TestReplacedRoot(t *testing.T) {
 		t.Error("the former root must retire after the overlap, and its certificates must be renewed")
 	}
 	foreign := founder().Ledger
-	if old.Merge(foreign.Merge(must(foreign.NextRoot(epoch())))) != old {
+	if old.Merge(foreign.Merge(must(foreign.NextRoot(epoch(), false)))) != old {
 		t.Error("another federation's ledger was merged")
 	}
 }
@@ -138,7 +138,7 @@ func TestOrderOfMerges(t *testing.T) {
 	l := id.Ledger
 	m, _ := certified(l, id.Self.Site, false)
 	parts := []*Ledger{
-		Of(m), Revoking([]*Machine{m}, epoch()), must(l.NextRoot(epoch())), must(l.NextRoot(epoch())),
+		Of(m), Revoking([]*Machine{m}, epoch()), must(l.NextRoot(epoch(), false)), must(l.NextRoot(epoch(), false)),
 		{WAN: l.WAN.Rotate(2)}, {WAN: l.WAN.Rotate(2)}, {Cancelled: map[string]time.Time{"a": epoch()}}, l,
 	}
 	results, chance := map[string]bool{}, rand.New(rand.NewPCG(1, 2))

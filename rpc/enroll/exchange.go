@@ -20,10 +20,26 @@ const (
 	maxApplication = 4 << 10
 )
 
+// Witness is what a machine says about the rebuild that the other end of an exchange belongs to. Release 0.4.0 says nothing.
+type Witness int
+
+const (
+	Follows       Witness = iota + 1 // it knows that server's epoch already
+	ReachesNone                      // none of the servers that it trusts for the site answers
+	ReachesFormer                    // one of them answers
+)
+
 // Offer is the request of an exchange. The TLS handshake has proved the sender's key.
 type Offer struct {
 	Seed   []byte        // from a new machine or a client agent; see trust.Machine.Secrets
 	Ledger *trust.Ledger // from a server
+	// Fetches is set by a new machine or a client agent that takes Answer.Secrets. Release 0.4.0 knows only derived secrets.
+	Fetches bool
+	// Digests identifies the secrets that a client agent has.
+	Digests trust.Tokens
+	Witness Witness
+	// Inquiry makes the server of a pending rebuild get only Answer.Witness and Answer.Epoch.
+	Inquiry bool
 
 	// The following fields come from a new machine.
 	Secret []byte // of the invitation
@@ -37,10 +53,15 @@ type Answer struct {
 	Chain   [][]byte      // its new certificate; enrolled servers sign their own
 	Ledger  *trust.Ledger
 	Version trust.Version
-	Primary string   // only for a new machine
-	Servers []string // the server ports of the answering datacenter
-	Gossip  []string // the addresses of these servers in the pool that they share with the machine
-	Hubs    []string // federation.link, for a server of the same site
+	Primary string       // only for a new machine
+	Servers []string     // the server ports of the answering datacenter
+	Gossip  []string     // the addresses of these servers in the pool that they share with the machine
+	Hubs    []string     // federation.link, for a server of the same site
+	Secrets trust.Tokens // the tokens of a new machine or a client agent, as far as they exist
+
+	// The following fields answer an inquiry about the asking server's site.
+	Witness Witness
+	Epoch   trust.Epoch
 
 	Kind  fault.Kind
 	Error string

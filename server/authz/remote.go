@@ -11,7 +11,7 @@ import (
 // This file checks the tokens of requests that leave an enrolled datacenter; see package border.
 
 // ofMachine reports whether an enrolment has created the token.
-func ofMachine(t *acl.Token) bool { return trust.AccessorOf(t.SecretID) == t.AccessorID }
+func ofMachine(t *acl.Token) bool { return trust.IsMachineToken(t.AccessorID, t.SecretID) }
 
 // MayBorrow reports whether secret is a machine's local token that may read all names of a remote datacenter.
 func (r *Authorizer) MayBorrow(ctx context.Context, datacenter, secret string) bool {

@@ -14,6 +14,7 @@ import (
 	"consul.internal/model/history"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
+	"consul.internal/server/backend"
 )
 
 // admit records a machine if it is not recorded yet, and creates its missing tokens. The record is the only write that spends
@@ -41,19 +42,26 @@ func (s *Ops) admit(ctx context.Context, in *rpc.AdmitRequest) (*rpc.AdmitReply,
 	if record := id.Ledger.Machine(m.ID()); record != nil {
 		m = record
 	} else {
-		m.Accessors, m.Enrolled = secrets.Accessors(), trust.Stamp(time.Now())
+		if in.Hash == "" {
+			if id, err = s.revokePredecessor(ctx, id, m); err != nil {
+				return nil, err
+			}
+		}
+		m.Accessors, m.Enrolled = secrets.Digests(), trust.Stamp(time.Now())
+		m.Epoch = max(m.Epoch, id.Ledger.EpochOf(m.Site))
 		if err := s.record(ctx, id, m); err != nil {
 			return nil, err
 		}
 	}
-	if secrets.Accessors() != m.Accessors {
+	if secrets.Digests() != m.Accessors {
 		return nil, fault.Newf(fault.Denied, "machine %s has sent another seed for its tokens than at its enrolment", m.Name)
 	}
 	out := &rpc.AdmitReply{Machine: *m, Primary: s.Primary()}
 	if m.Site == id.Self.Site {
 		out.Primary = s.ConfiguredPrimary() // a promotion applies only to servers whose files name a primary that it overrides
 	}
-	return out, s.createTokens(ctx, id, m, secrets)
+	out.Secrets, err = s.createTokens(ctx, id, m, secrets, in.Fetches)
+	return out, err
 }
 
 // redeem returns the record that an invitation gives a new machine. A machine that repeats its enrolment gets its earlier record.
@@ -71,6 +79,7 @@ func (s *Ops) redeem(id *identity.State, in *rpc.AdmitRequest) (*trust.Machine, 
 		return nil, err
 	}
 	m := &trust.Machine{Name: name, Site: i.Site, Server: i.Role != trust.Client, Key: in.Machine.Key, Invitation: i.ID(), Services: i.Services}
+	m.Epoch = id.Ledger.EpochOf(m.Site)
 	_, inCatalog := s.Store.State().Node(name)
 	switch {
 	case i.Node != "" && i.Node != name:
@@ -88,6 +97,21 @@ func checkRepetition(m *trust.Machine, i *trust.Invitation, name string) error {
 			m.Name, m.Invitation)
 	}
 	return nil
+}
+
+// revokePredecessor frees the name of a client agent that was enrolled after the snapshot of a rebuild. The machine that has the
+// name in the snapshot must have been revoked before that. It returns the state afterwards.
+func (s *Ops) revokePredecessor(ctx context.Context, id *identity.State, m *trust.Machine) (*identity.State, error) {
+	epoch := id.Ledger.EpochOf(m.Site)
+	earlier := backend.Keep(id.Ledger.Named(m.Site, m.Name), func(o *trust.Machine) bool { return o.Epoch < epoch })
+	if m.Server || len(earlier) == 0 {
+		return id, nil
+	}
+	if err := s.commit(ctx, trust.Revoking(earlier, time.Now())); err != nil {
+		return nil, err
+	}
+	s.Log.Warn("revoked a machine of the snapshot, because one that was enrolled later has its name", zap.String("node", m.Name))
+	return s.keeper.State(), nil
 }
 
 func (s *Ops) record(ctx context.Context, id *identity.State, m *trust.Machine) error {

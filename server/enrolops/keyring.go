@@ -75,7 +75,7 @@ func (s *Ops) awaitsMember(ctx context.Context, id *identity.State, waited time.
 type rotation struct{ lan, wan seenKeyring }
 
 type seenKeyring struct {
-	generation int
+	generation int64
 	at         time.Time
 }
 

@@ -6,14 +6,13 @@ package enrolops
 import (
 	"cmp"
 	"context"
-	"slices"
+	"net/netip"
 
 	"consul.internal/acl"
 	"consul.internal/agent/identity"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog"
-	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
 	"github.com/hashicorp/go-memdb"
@@ -27,6 +26,8 @@ type Pools interface {
 	FindOtherKeys(ctx context.Context, names []string) []string
 	ForgetDatacenter(datacenter string) error
 	ReadmitDatacenter(datacenter string) error
+	OwnServerAddress() netip.AddrPort
+	SendBeacon(to netip.AddrPort, payload []byte)
 }
 
 // Ops has the handlers and the tasks of enrolment.
@@ -99,10 +100,9 @@ func (s *Ops) begin(ctx context.Context) (*identity.State, error) {
 
 func (s *Ops) end() { <-s.lock }
 
-// LacksToken reports whether this server's state lacks a token with one of the accessor IDs.
-func (s *Ops) LacksToken(accessors trust.Tokens) bool {
-	now := s.Store.State().ACLs(nil)
-	return slices.ContainsFunc(accessors.All(), func(id string) bool { return now.Token(id) == nil })
+// lacksToken reports whether this server's state lacks one of the watched tokens, or has another secret for it.
+func (s *Ops) lacksToken(in *rpc.EnrolWatchRequest) bool {
+	return s.Secrets(in.Accessors).Digests() != in.Digests.Or(in.Accessors)
 }
 
 func (s *Ops) watch(ctx context.Context, in *rpc.EnrolWatchRequest) (*rpc.EnrolWatchReply, error) {
@@ -118,10 +118,10 @@ func (s *Ops) watch(ctx context.Context, in *rpc.EnrolWatchRequest) (*rpc.EnrolW
 			return nil, err
 		}
 		ws.Add(id.Changed)
-		s.Store.State().ACLs(ws).Stamp() // adds deletions of tokens to ws
+		s.Store.State().ACLs(ws).Stamp() // adds deletions and changes of tokens to ws
 		want, have := in.Version, id.Version
 		out.Outdated = want.Clients != "" && want.Clients != have.Clients || want.Servers != "" && want.Servers != have.Servers
-		out.LacksToken = s.LacksToken(in.Accessors)
+		out.LacksToken = s.lacksToken(in)
 		if out.Outdated || out.LacksToken || in.MinIndex == 0 || ws.WatchCtx(ctx) != nil {
 			return out, nil
 		}

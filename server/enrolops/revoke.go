@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -171,7 +173,8 @@ func (s *Ops) replaceRoot(ctx context.Context, in *rpc.ReplaceRootRequest) (*rpc
 		return nil, err
 	}
 	defer s.end()
-	next, err := id.Ledger.NextRoot(time.Now())
+	out := &rpc.ReplaceRootReply{Tokens: in.Tokens || id.Ledger.HasLostRootKey()}
+	next, err := id.Ledger.NextRoot(time.Now(), out.Tokens)
 	if err != nil {
 		return nil, err
 	}
@@ -179,5 +182,19 @@ func (s *Ops) replaceRoot(ctx context.Context, in *rpc.ReplaceRootRequest) (*rpc
 		return nil, err
 	}
 	s.Log.Info("replaced the root of the enrolled machines", zap.String("root", next.RootID()))
-	return &rpc.ReplaceRootReply{Root: next.RootID(), Retires: next.Roots[len(next.Roots)-2].Retires}, nil
+	out.Root, out.Retires = next.RootID(), next.Roots[len(next.Roots)-2].Retires
+	if !out.Tokens {
+		return out, nil
+	}
+	id = s.keeper.State()
+	if old := s.findOldAgents(id).running; len(old) > 0 {
+		out.Warnings = append(out.Warnings, "agents of release 0.4.0 keep their tokens until they are upgraded, and so do all machines "+
+			"in the datacenter of such a server: "+backend.SomeOf(slices.Sorted(maps.Keys(old))))
+	}
+	if n := len(s.invitations()); n > 0 {
+		out.Warnings = append(out.Warnings, fmt.Sprintf(`%s has open invitations (%d), which a thief of the former root can intercept: `+
+			`cancel them with "consul invite cancel"`, s.Config.Datacenter, n))
+	}
+	_, err = s.replaceSecrets(ctx, id)
+	return out, err
 }

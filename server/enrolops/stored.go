@@ -22,11 +22,19 @@ type copies struct {
 	merged map[*generic.Object]bool
 }
 
-// Run merges each change in raft into the ledger, until ctx is done. It runs on every enrolled server.
+// Run merges each change in raft into the ledger, until ctx is done. It runs on every enrolled server. It also removes the first
+// management token from the identity, so that the token cannot be created again after an administrator has deleted it.
 func (s *Ops) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		ws := memdb.NewWatchSet()
 		s.read(ws)
+		if s.keeper.State().Management != "" {
+			now := s.Store.State().ACLs(ws)
+			now.TokenIndex() // adds new tokens to ws
+			if now.Bootstrapped() > 0 {
+				s.keeper.ForgetManagement()
+			}
+		}
 		_ = ws.WatchCtx(ctx) // fails only when ctx is done
 	}
 }

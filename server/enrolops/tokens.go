@@ -68,16 +68,40 @@ func tokensOf(m *trust.Machine, secrets trust.Tokens) []*acl.Token {
 	return all
 }
 
-// createTokens creates the machine's missing tokens that belong into this datacenter. It never overwrites an administrator's changes.
-func (s *Ops) createTokens(ctx context.Context, id *identity.State, m *trust.Machine, secrets trust.Tokens) error {
-	now := s.Store.State().ACLs(nil)
-	missing := slices.DeleteFunc(tokensOf(m, secrets), func(t *acl.Token) bool {
-		return now.Token(t.AccessorID) != nil || t.Local && m.Site != id.Self.Site || !t.Local && !s.IsPrimary()
-	})
-	if len(missing) == 0 {
-		return nil
+// createTokens creates the machine's missing tokens that belong into this datacenter, and returns the secrets of all that do.
+// It never overwrites the rights that an administrator has given. A machine that fetches no secrets gets its derived ones back.
+func (s *Ops) createTokens(ctx context.Context, id *identity.State, m *trust.Machine, derived trust.Tokens,
+	fetches bool) (trust.Tokens, error) {
+	now, c := s.Store.State().ACLs(nil), &fsm.ChangeACL{Copied: true}
+	secrets := map[string]string{} // by accessor ID
+	for _, t := range tokensOf(m, derived) {
+		if !s.writes(id, m, t) {
+			continue
+		}
+		switch stored := now.Token(t.AccessorID); {
+		case stored == nil:
+			if fetches && id.TokenGeneration > 0 && !(t.Local && s.findOldAgents(id).server) {
+				t = withSecret(t, trust.NewTokenSecret(t.AccessorID, id.TokenGeneration))
+			}
+			c.Tokens = append(c.Tokens, t)
+		case !fetches && stored.SecretID != t.SecretID:
+			c.Tokens = append(c.Tokens, withSecret(stored, t.SecretID))
+		default:
+			t = stored
+		}
+		secrets[t.AccessorID] = t.SecretID
 	}
-	return s.ApplyACLs(ctx, &fsm.ChangeACL{Tokens: missing})
+	for _, t := range c.Tokens {
+		if overlap := trust.RetiringAccessor(t.SecretID); now.Token(overlap) != nil {
+			c.DeleteTokens = append(c.DeleteTokens, overlap)
+		}
+	}
+	if len(c.Tokens) > 0 {
+		if err := s.ApplyACLs(ctx, c); err != nil {
+			return trust.Tokens{}, err
+		}
+	}
+	return m.Accessors.Map(func(accessor string) string { return secrets[accessor] }), nil
 }
 
 // createPolicies creates the policies of machines in the primary datacenter, and the management token of a new federation.
@@ -121,15 +145,17 @@ func (s *Ops) deleteRevokedTokens(ctx context.Context) error {
 }
 
 // BorrowDNSToken lets this server use a peer's DNS token while its own does not exist, until ctx is done. That token is global,
-// so a server that enrols while the primary datacenter is down would otherwise answer no names.
-func (s *Ops) BorrowDNSToken(ctx context.Context, substitute func(own, borrowed string)) {
-	own := s.keeper.State().Secrets().DNS
+// so a server that enrols while the primary datacenter is down would otherwise answer no names. The server also uses the stored
+// secret of its own token, which the replication may bring earlier or later than the primary's reply.
+func (s *Ops) BorrowDNSToken(ctx context.Context, use func(secret string)) {
 	for ctx.Err() == nil {
 		id, ws, borrowed := s.keeper.State(), memdb.NewWatchSet(), ""
 		ws.Add(id.Changed)
 		now := s.Store.State().ACLs(ws)
 		now.Stamp()
-		if id.Self.HoldsRoot() && now.Token(id.Self.Accessors.DNS) == nil {
+		if own := now.Token(id.Self.Accessors.DNS); own != nil {
+			borrowed = own.SecretID
+		} else if id.Self.HoldsRoot() {
 			now.TokenIndex() // adds new tokens to ws
 			for _, peer := range id.Ledger.ServersOf(id.Self.Site) {
 				if t := now.Token(peer.Accessors.DNS); t != nil {
@@ -137,7 +163,7 @@ func (s *Ops) BorrowDNSToken(ctx context.Context, substitute func(own, borrowed 
 				}
 			}
 		}
-		substitute(own, borrowed)
+		use(borrowed)
 		_ = ws.WatchCtx(ctx) // fails only when ctx is done
 	}
 }

@@ -30,7 +30,7 @@ func (w *world) serverPorts(dc model.Datacenter) (addrs []string) {
 
 // issueIdentities writes the identity of each machine.
 func (w *world) issueIdentities() {
-	shared, err := (&trust.Ledger{Domain: "consul"}).NextRoot(time.Now())
+	shared, err := (&trust.Ledger{Domain: "consul"}).NextRoot(time.Now(), false)
 	w.onDisk(err)
 	shared.WAN = trust.NewKeyring(nil, 1)
 	ids := map[*machine]*trust.Identity{}
@@ -63,7 +63,7 @@ func (w *world) newIdentity(l *trust.Ledger, self trust.Machine) *trust.Identity
 	cert, err := id.Certificate()
 	w.onDisk(err)
 	id.Self.Key = trust.KeyID(cert.Leaf.RawSubjectPublicKeyInfo)
-	id.Self.Accessors = id.Secrets().Accessors()
+	id.Self.Accessors = id.Secrets().Digests()
 	return id
 }
 

@@ -150,9 +150,9 @@ func (w *Views) Close() error {
 // SetMaxStale limits the age of stale answers for remote datacenters; 0 means no limit.
 func (w *Views) SetMaxStale(d time.Duration) { w.maxStale.Store(int64(d)) }
 
-// SetSecret changes the ACL token for all subscriptions, including prefetched names.
+// SetToken changes the ACL token for all subscriptions, including prefetched names.
 // Config.Mirror must already return the new token when SetSecret is called.
-func (w *Views) SetSecret(secret string) {
+func (w *Views) SetToken(t view.Token) {
 	w.mu.Lock() // a new mirror has the old or the new token, never a mix
 	defer w.mu.Unlock()
 	if w.life.Err() != nil {
@@ -160,7 +160,7 @@ func (w *Views) SetSecret(secret string) {
 	}
 	next := maps.Clone(*w.mirrors.Load())
 	for dc, r := range next {
-		if !r.mirror.SetSecret(secret) {
+		if !r.mirror.SetToken(t) {
 			continue
 		}
 		r.end()

@@ -249,14 +249,14 @@ func TestPrefetchAndToken(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		want("at first", "one pay-a", "one pay-b", "one web")
 
-		w.SetSecret("one")
+		w.SetToken(view.Token{Secret: "one"})
 		time.Sleep(2 * time.Minute)
 		want("the same token")
 
 		now := "two"
 		secret.Store(&now)
 		r.barred.Store(&now)
-		w.SetSecret(now)
+		w.SetToken(view.Token{Secret: now})
 		time.Sleep(5 * time.Second)
 		want("a token that is not known yet", "two pay-a", "two pay-b", "two web")
 		if lists.Load() != 4 {

@@ -70,6 +70,9 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 			*o.to = o.from
 		}
 	}
+	if cfg.TokenFile == RootTokenFile || (cfg.TokenFile == "" && cfg.Token == "") {
+		renewSavedToken(RootTokenFile, IdentityDir)
+	}
 	if c.client.token == "" && cfg.TokenFile != "" {
 		var err error
 		if cfg.Token, err = hclconf.ReadToken(cfg.TokenFile); err != nil {

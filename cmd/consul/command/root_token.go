@@ -5,11 +5,23 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/agent/identity"
 	"consul.internal/internal/hclconf"
 )
 
 // RootTokenFile has the token that "consul init" or "consul enroll" has saved for root's commands.
 const RootTokenFile = "/etc/consul.token"
+
+// IdentityDir is the identity_dir of the package's agent.
+const IdentityDir = "/var/lib/consul-identity"
+
+// renewSavedToken writes the machine's present read-only token into path, if that file has an earlier one. It does nothing for other
+// users than root, who can read neither file. After a failure the agent refuses the outdated token, and that is the user's error.
+func renewSavedToken(path, identityDir string) {
+	if id, err := identity.Load(identityDir); err == nil {
+		_ = identity.RenewTokenFile(path, id)
+	}
+}
 
 // useSavedToken gives cfg the token in path, unless the user has named a token or another agent than this machine's.
 func useSavedToken(cfg *api.Config, path string) {

@@ -1,11 +1,16 @@
 package command
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/agent/identity"
+	"consul.internal/model/trust"
 )
 
 func TestSavedToken(t *testing.T) {
@@ -24,6 +29,26 @@ func TestSavedToken(t *testing.T) {
 	} {
 		if useSavedToken(cfg, path); cfg.Token != want || cfg.Address == "localhost:8500" {
 			t.Errorf("%s gets the token %q, want %q", cfg.Address, cfg.Token, want)
+		}
+	}
+}
+
+// TestSavedTokenIsRenewed checks that root's file gets the machine's new read-only secret, and keeps any other token.
+func TestSavedTokenIsRenewed(t *testing.T) {
+	id, err := trust.Found(trust.Founding{Name: "a", Datacenter: "fra", Domain: "consul"}, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, accessor := t.TempDir(), id.Self.Accessors.ReadOnly
+	path, now := filepath.Join(dir, "token"), trust.NewTokenSecret(accessor, 2)
+	id.TakeSecrets(trust.Tokens{ReadOnly: now})
+	for saved, want := range map[string]string{id.Derived().ReadOnly: now, trust.NewTokenSecret(accessor, 1): now, id.Management: id.Management} {
+		if err := errors.Join(identity.Save(dir, id), os.WriteFile(path, []byte(saved+"\n"), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		renewSavedToken(path, dir)
+		if got, err := os.ReadFile(path); err != nil || string(got) != want+"\n" {
+			t.Errorf("the file with %s now has %q, want %s: %v", saved, got, want, err)
 		}
 	}
 }

@@ -18,6 +18,7 @@ type initRun struct {
 	caFile, keyFile  string
 	archive, primary string
 	join, services   command.List
+	force            bool
 }
 
 func initCommand(a *command.App) *command.Command {
@@ -35,15 +36,19 @@ run changes nothing. Add machines with "consul invite"; see docs/guides/enrolmen
 	c.Flags.Var(&r.services, "service", "Lets the agent register this service. May be repeated.")
 	c.Flags.StringVar(&r.caFile, "ca", "", "With -existing: PEM file with the cluster's CA, or with an intermediate of it.")
 	c.Flags.StringVar(&r.keyFile, "key", "", "With -existing: PEM file with the private key for -ca.")
-	c.Flags.StringVar(&r.archive, "restore", "", "Rebuild a site that has lost all servers from this snapshot. Its former servers are revoked.")
+	c.Flags.StringVar(&r.archive, "restore", "", "Rebuild a site that has lost all servers from this snapshot. "+
+		"Its former servers are revoked; see docs/guides/rebuild.md.")
 	c.Flags.StringVar(&r.primary, "primary", "", "With -restore: the primary datacenter. Required if there are several sites.")
 	c.Flags.Var(&r.join, "join", "With -restore: a server of another datacenter, or for a branch the hub as HOST:PORT. May be repeated.")
+	c.Flags.BoolVar(&r.force, "force", false, "With -restore: rebuild the site even if a former server answers, for example a stolen one. "+
+		"Client agents and other sites then leave the former servers for good.")
 	for _, name := range []string{"ca", "key"} {
 		c.Requires("existing", name)
 		c.Requires(name, "existing")
 	}
 	c.Requires("primary", "restore")
 	c.Requires("join", "restore")
+	c.Requires("force", "restore")
 	c.Exclusive("existing", "restore", "datacenter")
 	c.Exclusive("existing", "restore", "service")
 	c.Do = func(args []string) error {

@@ -3,19 +3,17 @@ package setup
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"consul.internal/agent/identity"
-	"consul.internal/generic"
 	"consul.internal/gossip"
 	"consul.internal/internal/durable"
-	"consul.internal/internal/snapfile"
 	"consul.internal/model/trust"
 )
 
@@ -29,15 +27,24 @@ func (r *initRun) restore(ctx context.Context) error {
 		return err
 	}
 	defer archive.Close()
-	stored, machines, err := readLedger(archive)
+	backup, taken, err := identity.ReadBackup(archive)
 	if err != nil {
 		return fmt.Errorf("could not read the snapshot %s: %w", r.archive, err)
 	}
-	id, err := trust.Recover(stored, machines, r.node, time.Now())
+	// This identity only asks questions. Its epoch is the latest, so that no site takes it for a former server.
+	asking, err := trust.Recover(backup, trust.Recovery{Name: r.node, Seen: trust.MaxEpoch}, time.Now())
 	if err != nil {
 		return err
 	}
-	e, err := r.placeInFederation(id)
+	e, err := r.placeInFederation(asking)
+	if err != nil {
+		return err
+	}
+	seen, err := r.searchFormer(ctx, backup, asking)
+	if err != nil {
+		return err
+	}
+	e.Identity, err = trust.Recover(backup, trust.Recovery{Name: r.node, Seen: seen, Force: r.force}, time.Now())
 	if err != nil {
 		return err
 	}
@@ -54,7 +61,38 @@ func (r *initRun) restore(ctx context.Context) error {
 	if err := writeAs(copied, archive, durable.FileMode, r.uid, r.gid); err != nil {
 		return err
 	}
-	return r.install(e, fmt.Sprintf("\n# Delete this key and its file once the server runs.\nrestore = %q\n", copied))
+	if err := r.install(e, fmt.Sprintf("\n# Delete this key and its file once the server runs.\nrestore = %q\n", copied)); err != nil {
+		return err
+	}
+	r.sayWhatIsTrusted(backup, taken)
+	return nil
+}
+
+// sayWhatIsTrusted lists the machines whose later revocations the snapshot cannot know.
+func (r *initRun) sayWhatIsTrusted(b *trust.Backup, taken time.Time) {
+	l := b.Merged()
+	var clients, sites []string
+	for _, m := range l.Clients {
+		if !l.IsRevoked(m) {
+			clients = append(clients, m.Name)
+		}
+	}
+	for _, site := range l.Sites() {
+		if site != b.Site {
+			sites = append(sites, site.Datacenter)
+		}
+	}
+	slices.Sort(clients)
+	r.Say("All former servers of %s are revoked, and the snapshot's invitations are cancelled (%d).", b.Site.Datacenter, len(b.Invitations))
+	r.Say("Warning: the snapshot is from %s, and cannot know what was revoked or deleted later. Repeat that now.",
+		taken.UTC().Format(time.RFC3339))
+	if len(clients) > 0 {
+		r.Say("These client agents are trusted again: %s", strings.Join(clients, ", "))
+	}
+	if len(sites) > 0 {
+		r.Say("These sites are trusted again, unless another datacenter remembers their revocation: %s", strings.Join(sites, ", "))
+	}
+	r.Say(`Client agents that were enrolled later are trusted too, and appear in "consul machines" when they return.`)
 }
 
 // placeInFederation adds what a snapshot does not have: the primary datacenter, and the way to the other sites.
@@ -76,32 +114,4 @@ func (r *initRun) placeInFederation(id *trust.Identity) (*identity.Enrolled, err
 		}
 	}
 	return e, nil
-}
-
-// readLedger verifies an archive, and returns its records of enrolment.
-func readLedger(archive io.Reader) (stored *trust.Stored, machines []*trust.Machine, err error) {
-	stored = new(trust.Stored)
-	add := func(record snapfile.Record) error {
-		if record.Table != "objects" {
-			return nil
-		}
-		var o generic.Object
-		if err := record.Decode(&o); err != nil {
-			return err
-		}
-		switch o.Kind {
-		case trust.KindLedger:
-			return json.Unmarshal(o.Value, stored)
-		case trust.KindMachines, trust.KindRevoked:
-			m := new(trust.Machine)
-			machines = append(machines, m)
-			return json.Unmarshal(o.Value, m)
-		}
-		return nil
-	}
-	_, err = snapfile.Stream(archive, func(state io.Reader) error {
-		_, err := snapfile.Records(state, add)
-		return err
-	})
-	return stored, machines, err
 }

@@ -1,0 +1,18 @@
+package identity
+
+import (
+	"consul.internal/internal/durable"
+	"consul.internal/internal/hclconf"
+	"consul.internal/model/trust"
+)
+
+// RenewTokenFile replaces an outdated secret of the machine's read-only token in the file at path. It leaves any other token alone,
+// and does nothing if the file cannot be read.
+func RenewTokenFile(path string, id *trust.Identity) error {
+	saved, _ := hclconf.ReadToken(path)
+	current := id.Secrets().ReadOnly
+	if _, own := trust.GenerationOf(id.Self.Accessors.ReadOnly, saved); !own || saved == current {
+		return nil
+	}
+	return durable.WriteFile(path, []byte(current+"\n"))
+}

@@ -1,0 +1,198 @@
+package daemon_test
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"consul.internal/model/trust"
+	"consul.internal/rpc"
+	"consul.internal/rpc/enroll"
+)
+
+// secretsOnDisk returns all that has the form of a token in a machine's files, and the secrets that derive from its identity.
+func (f *fleet) secretsOnDisk(key string) []string {
+	f.t.Helper()
+	id, uuid := f.identity(key), regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+	secrets := append(id.Derived().All(), id.Ledger.Password())
+	for _, dir := range []string{f.nodes[key].dir, f.identityDir(key)} {
+		mustSucceed(f.t, filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+			if err != nil || !e.Type().IsRegular() {
+				return err
+			}
+			data, err := os.ReadFile(path)
+			secrets = append(secrets, uuid.FindAllString(string(data), -1)...)
+			return err
+		}))
+	}
+	slices.Sort(secrets)
+	return slices.Compact(secrets)
+}
+
+// validAt returns those of the secrets that a server accepts.
+func (f *fleet) validAt(server string, secrets []string) []string {
+	return slices.DeleteFunc(slices.Clone(secrets), func(secret string) bool {
+		_, err := f.request(server, secret, "GET /v1/acl/token/self", "")
+		return err != nil
+	})
+}
+
+// replaceManagementToken does for the management token what the guide says for every token of a person or a program.
+func (f *fleet) replaceManagementToken() {
+	const next = "11111111-2222-4333-8444-555555555555"
+	f.must("fra1", "PUT /v1/acl/token", `{"SecretID": "`+next+`", "Policies": [{"Name": "global-management"}]}`)
+	f.root = next
+	f.must("fra1", "DELETE /v1/acl/token/"+trust.AccessorOf(f.identity("fra1").Self.ID()), "")
+}
+
+func TestStolenServerIsLockedOut(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		for _, server := range []string{"fra2", "stolen"} {
+			f.enrol(server, trust.Server, "fra")
+		}
+		f.enrol("on", trust.Client, "fra")
+		f.enrol("off", trust.Client, "fra")
+		f.enrol("ams1", trust.NewDatacenter, "ams")
+		f.enrol("ams-c", trust.Client, "ams")
+		f.enrolBranch("shop1", "shop", f.nodes["fra1"].ip, func(*trust.Identity) {})
+		off := f.identity("off")
+		f.must("fra1", "PUT /v1/acl/token/"+off.Self.Accessors.Agent, `{"Local": true, "NodeIdentities": [{"NodeName": "off", "Datacenter": "fra"}],
+			"ServiceIdentities": [{"ServiceName": "web"}, {"ServiceName": "added"}]}`)
+		time.Sleep(30 * time.Second) // until all are voters
+		before := f.snapshot("fra1")
+		mustSucceed(f.t, f.kill(f.nodes["stolen"]), f.kill(f.nodes["off"]))
+		thief, secrets := f.identity("stolen"), f.secretsOnDisk("stolen")
+		for _, key := range []string{"ams1", "ams-c", "shop1"} { // a server may have seen their seeds
+			secrets = append(secrets, f.identity(key).Derived().All()...)
+		}
+		if n := len(f.validAt("fra1", secrets)); n < 15 {
+			f.t.Fatalf("the disk has only %d valid secrets, so the test would prove little", n)
+		}
+
+		f.must("fra1", "PUT /v1/enrolment/revoke", `{"Node": "stolen"}`)
+		watchers := []string{"fra2", "on", "ams1", "ams-c", "shop1"}
+		for _, at := range watchers {
+			f.wantWeb(at, "on", "fra")
+		}
+		f.must("fra1", "PUT /v1/enrolment/replace-root", "")
+		f.wantForgeryRefused(thief)
+		for range 200 {
+			for _, at := range watchers {
+				if addrs, err := f.resolve(at, "web.service.fra.consul."); !slices.Contains(addrs, f.nodes["on"].ip) {
+					f.t.Fatalf("DNS at %s has a gap while the tokens are replaced: %v %v", at, addrs, err)
+				}
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		f.replaceManagementToken()
+		time.Sleep(time.Minute)
+		for _, server := range []string{"fra1", "fra2", "ams1", "shop1"} {
+			if valid := f.validAt(server, secrets); len(valid) > 0 {
+				f.t.Errorf("%s accepts these secrets of the stolen disk: %v", server, valid)
+			}
+			if status := f.wantReply(server, "GET /v1/agent/enrolment"); strings.Contains(status, "OldTokens") {
+				f.t.Errorf("%s reports old tokens: %s", server, status)
+			}
+		}
+
+		mustSucceed(f.t, f.start(f.nodes["off"]))
+		for _, at := range append(watchers, "off") {
+			f.wantWeb(at, "off", "fra")
+			f.wantWeb(at, "ams-c", "ams")
+		}
+		off = f.identity("off")
+		f.wantText("off", off.Secrets().Agent, "GET /v1/acl/token/self", "added")
+		f.must("fra1", "PUT /v1/enrolment/revoke", `{"Node": "off"}`)
+		f.wantLockedOut("off", "fra1", off)
+
+		f.must("fra1", "PUT /v1/snapshot", before)
+		time.Sleep(2 * time.Second)
+		if valid := f.validAt("fra1", f.identity("on").Derived().All()); len(valid) > 0 {
+			f.t.Errorf("a restore has brought these secrets back: %v", valid)
+		}
+		f.wantWeb("on", "on", "fra")
+	})
+}
+
+// wantForgeryRefused signs a certificate for a new key with a thief's root, which has been replaced but is still trusted.
+func (f *fleet) wantForgeryRefused(thief *trust.Identity) {
+	f.t.Helper()
+	key, err := trust.NewKey()
+	forged := &trust.Identity{Self: trust.Machine{Name: "forged", Site: thief.Self.Site, Server: true}, Key: key, Ledger: thief.Ledger}
+	mustSucceed(f.t, err, forged.SignOwn(time.Now()))
+	chain, err := x509.ParseCertificates(slices.Concat(forged.Chain...))
+	mustSucceed(f.t, err)
+	f.eventually("the refusal of a forged certificate", func() error {
+		if f.identity("fra1").Permit(chain, false) == nil {
+			return errors.New("it is accepted")
+		}
+		return nil
+	})
+}
+
+// TestOldAgentKeepsDerivedTokens makes the exchange of release 0.4.0, which cannot fetch secrets, after they were replaced.
+func TestOldAgentKeepsDerivedTokens(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		e, err := f.apply("10.9.9.9", "old", f.invite("fra1", rpc.InviteRequest{}))
+		mustSucceed(f.t, err)
+		old := e.Identity
+		f.must("fra1", "PUT /v1/enrolment/replace-root", "")
+		time.Sleep(time.Minute)
+		if valid := f.validAt("fra1", old.Derived().All()); len(valid) != 3 {
+			f.t.Fatalf("a new root without a theft has left %d of 3 tokens", len(valid))
+		}
+		f.must("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
+		time.Sleep(time.Minute)
+		if valid := f.validAt("fra1", old.Derived().All()); len(valid) > 0 {
+			f.t.Fatalf("a machine that is off has kept these tokens: %v", valid)
+		}
+		own, err1 := old.Certificate()
+		c, err2 := f.net.Host("10.9.9.9").Dial(f.t.Context(), f.nodes["fra1"].ip+":8300")
+		mustSucceed(f.t, err1, err2)
+		out, err := enroll.Exchange(f.t.Context(), c, own, func([]*x509.Certificate) (*enroll.Offer, error) {
+			return &enroll.Offer{Seed: old.Seed()}, nil
+		})
+		if mustSucceed(f.t, err); out.Secrets != old.Derived() {
+			f.t.Errorf("its tokens are %v, want the derived ones", out.Secrets)
+		}
+	})
+}
+
+// TestEnrolledBootstrap empties the data of the only server, after its management token was deleted.
+func TestEnrolledBootstrap(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		first, server := f.root, f.nodes["fra1"]
+		f.replaceManagementToken()
+		if text, err := os.ReadFile(f.identityDir("fra1") + "/identity.json"); err != nil || strings.Contains(string(text), first) {
+			f.t.Fatalf("the identity still has the management token: %v", err)
+		}
+		mustSucceed(f.t, f.stop(server), os.RemoveAll(server.dir), f.start(server))
+		f.wantNode("fra1", "fra1", "fra")
+		if valid := f.validAt("fra1", []string{first}); len(valid) > 0 {
+			f.t.Error("the deleted management token is valid again")
+		}
+		_, err := f.request("fra1", "", "PUT /v1/acl/bootstrap", "")
+		f.wantRefusal(err, "reset index")
+		index := regexp.MustCompile(`reset index: (\d+)`).FindStringSubmatch(err.Error())[1]
+		mustSucceed(f.t, os.WriteFile(server.dir+"/acl-bootstrap-reset", []byte(index), 0o600))
+		_, err = f.request("fra1", "", "PUT /v1/acl/bootstrap", fmt.Sprintf(`{"BootstrapSecret": %q}`, f.root))
+		mustSucceed(f.t, err)
+		f.must("fra1", "PUT /v1/kv/a", "")
+	})
+}
+
+// wantReply makes a request with the machine's own read-only token.
+func (f *fleet) wantReply(at, line string) string {
+	f.t.Helper()
+	reply, err := f.request(at, f.identity(at).Secrets().ReadOnly, line, "")
+	mustSucceed(f.t, err)
+	return reply
+}
