@@ -150,6 +150,9 @@ func (f *fleet) eventually(what string, check func() error) {
 	}
 }
 
+// wait lets fake time pass.
+func (f *fleet) wait(d time.Duration) { time.Sleep(d) }
+
 // printLogs prints the end of each agent's log.
 func (f *fleet) printLogs() {
 	for key, n := range f.nodes {

@@ -115,7 +115,7 @@ func TestRebuildFromOldSnapshot(t *testing.T) {
 				}
 				f.rebuild(r)
 				f.wantKey("on", "data?raw", "old")
-				time.Sleep(10 * time.Minute)
+				f.wait(10 * time.Minute)
 				mustSucceed(f.t, f.start(f.nodes["off"]), f.stop(f.nodes["on"]), f.start(f.nodes["on"]))
 				for _, client := range []string{"on", "off"} {
 					f.wantKey(client, "data?raw", "old")
@@ -137,12 +137,12 @@ func TestRebuildRevokesUnknownServers(t *testing.T) {
 		snapshot := f.oldAndLive()
 		f.enrol("late1", trust.Server, "fra")
 		f.enrol("late2", trust.Server, "fra")
-		time.Sleep(30 * time.Second) // until all are voters
+		f.wait(30 * time.Second) // until all are voters
 		mustSucceed(f.t, f.kill(f.nodes["c"]), f.kill(f.nodes["fra1"]), f.kill(f.nodes["late1"]), f.kill(f.nodes["late2"]))
 		f.rebuild(rebuilding{key: "new", ip: f.nodes["fra1"].ip, snapshot: snapshot, join: "ams1"})
 		f.wantKey("ams1", "data?raw&dc=fra", "old")
 		mustSucceed(f.t, f.start(f.nodes["late1"]), f.start(f.nodes["late2"]), f.start(f.nodes["c"]))
-		time.Sleep(time.Minute)
+		f.wait(time.Minute)
 		f.wantKey("c", "data?raw", "old")
 		f.wantKey("ams1", "data?raw&dc=fra", "old")
 		for _, at := range []string{"new", "ams1"} {
@@ -190,7 +190,7 @@ func TestRehearsalBesideLiveSite(t *testing.T) {
 					f.net.Heal(spare, n.ip)
 				}
 				mustSucceed(f.t, f.kill(f.nodes["fra1"]))
-				time.Sleep(2 * time.Minute)
+				f.wait(2 * time.Minute)
 				mustSucceed(f.t, f.start(f.nodes["fra1"]))
 				f.wantKey("c", "data?raw", "live")
 				f.wantKey("ams1", "data?raw&dc=fra", "live")
@@ -213,7 +213,7 @@ func TestRehearsalOfBranch(t *testing.T) {
 		f.net.Cut("10.7.0.1", f.nodes["shop1"].ip)
 		f.rebuild(rebuilding{key: "spare", ip: "10.7.0.1", snapshot: snapshot, join: "fra1"})
 		f.wantRebuild("spare", trust.Void)
-		time.Sleep(time.Minute)
+		f.wait(time.Minute)
 		f.wantKey("fra1", "data?raw&dc=shop", "live")
 
 		mustSucceed(f.t, f.kill(f.nodes["shop1"]), f.kill(f.nodes["spare"]))

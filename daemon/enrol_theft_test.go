@@ -66,7 +66,7 @@ func TestStolenServerIsLockedOut(t *testing.T) {
 		off := f.identity("off")
 		f.must("fra1", "PUT /v1/acl/token/"+off.Self.Accessors.Agent, `{"Local": true, "NodeIdentities": [{"NodeName": "off", "Datacenter": "fra"}],
 			"ServiceIdentities": [{"ServiceName": "web"}, {"ServiceName": "added"}]}`)
-		time.Sleep(30 * time.Second) // until all are voters
+		f.wait(30 * time.Second) // until all are voters
 		before := f.snapshot("fra1")
 		mustSucceed(f.t, f.kill(f.nodes["stolen"]), f.kill(f.nodes["off"]))
 		thief, secrets := f.identity("stolen"), f.secretsOnDisk("stolen")
@@ -90,10 +90,10 @@ func TestStolenServerIsLockedOut(t *testing.T) {
 					f.t.Fatalf("DNS at %s has a gap while the tokens are replaced: %v %v", at, addrs, err)
 				}
 			}
-			time.Sleep(100 * time.Millisecond)
+			f.wait(100 * time.Millisecond)
 		}
 		f.replaceManagementToken()
-		time.Sleep(time.Minute)
+		f.wait(time.Minute)
 		for _, server := range []string{"fra1", "fra2", "ams1", "shop1"} {
 			if valid := f.validAt(server, secrets); len(valid) > 0 {
 				f.t.Errorf("%s accepts these secrets of the stolen disk: %v", server, valid)
@@ -114,7 +114,7 @@ func TestStolenServerIsLockedOut(t *testing.T) {
 		f.wantLockedOut("off", "fra1", off)
 
 		f.must("fra1", "PUT /v1/snapshot", before)
-		time.Sleep(2 * time.Second)
+		f.wait(2 * time.Second)
 		if valid := f.validAt("fra1", f.identity("on").Derived().All()); len(valid) > 0 {
 			f.t.Errorf("a restore has brought these secrets back: %v", valid)
 		}
@@ -145,12 +145,12 @@ func TestOldAgentKeepsDerivedTokens(t *testing.T) {
 		mustSucceed(f.t, err)
 		old := e.Identity
 		f.must("fra1", "PUT /v1/enrolment/replace-root", "")
-		time.Sleep(time.Minute)
+		f.wait(time.Minute)
 		if valid := f.validAt("fra1", old.Derived().All()); len(valid) != 3 {
 			f.t.Fatalf("a new root without a theft has left %d of 3 tokens", len(valid))
 		}
 		f.must("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
-		time.Sleep(time.Minute)
+		f.wait(time.Minute)
 		if valid := f.validAt("fra1", old.Derived().All()); len(valid) > 0 {
 			f.t.Fatalf("a machine that is off has kept these tokens: %v", valid)
 		}
