@@ -196,3 +196,27 @@ func (f *fleet) wantReply(at, line string) string {
 	mustSucceed(f.t, err)
 	return reply
 }
+
+// TestCutOffClientGetsNewTokens lets a client agent return after its former secrets have ended.
+func TestCutOffClientGetsNewTokens(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.enrol("c", trust.Client, "fra")
+		for range 3 { // the agent's pauses are random
+			f.net.Cut(f.nodes["c"].ip, f.nodes["fra1"].ip)
+			f.must("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
+			f.wait(2 * time.Minute)
+			f.net.Heal(f.nodes["c"].ip, f.nodes["fra1"].ip)
+			failed := 0
+			for range 300 {
+				if _, err := f.resolve("c", "fra1.node.consul."); err != nil && strings.Contains(err.Error(), "SERVFAIL") {
+					failed++
+				}
+				f.wait(100 * time.Millisecond)
+			}
+			if failed > 20 {
+				f.t.Errorf("DNS has failed for %d of 300 queries, want at most 20", failed)
+			}
+			f.wantWeb("c", "c", "fra")
+		}
+	})
+}

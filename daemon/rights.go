@@ -33,7 +33,13 @@ func (d *Daemon) watchRights(ctx context.Context, own *view.Local) {
 
 // dnsRefused returns the callback to run when a datacenter rejects the DNS token.
 func (d *Daemon) dnsRefused() func(datacenter string, err error) error {
-	return d.watcher.OnRefusedDNS(d.settings.Node.Datacenter)
+	report := d.watcher.OnRefusedDNS(d.settings.Node.Datacenter)
+	return func(datacenter string, err error) error {
+		if d.keeper != nil {
+			d.keeper.TokenRefused()
+		}
+		return report(datacenter, err)
+	}
 }
 
 // watchTokens warns about agent tokens that are invalid or about to expire, until ctx is done.

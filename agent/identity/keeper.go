@@ -52,10 +52,11 @@ type Keeper struct {
 	apply func(*trust.Identity, *tlsx.Identity)
 	deps  Deps
 
-	state    atomic.Pointer[State]
-	open     atomic.Bool
-	failures failures
-	beacons  chan []byte
+	state        atomic.Pointer[State]
+	open         atomic.Bool
+	failures     failures
+	beacons      chan []byte
+	tokenRefused chan struct{}
 
 	mu       sync.Mutex // serializes changes, and guards the fields below
 	unsaved  bool
@@ -97,7 +98,9 @@ func New(dir string, log *zap.Logger, apply func(*trust.Identity, *tlsx.Identity
 	if err != nil {
 		return nil, err
 	}
-	k := &Keeper{dir: dir, log: log, apply: apply, refusals: map[string]string{}, beacons: make(chan []byte, 1)}
+	k := &Keeper{
+		dir: dir, log: log, apply: apply, refusals: map[string]string{}, beacons: make(chan []byte, 1), tokenRefused: make(chan struct{}, 1),
+	}
 	if err := k.publish(id); err != nil {
 		return nil, err
 	}

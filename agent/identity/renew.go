@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
@@ -123,7 +124,26 @@ func (k *Keeper) keepUpWith(ctx context.Context, datacenter string) {
 		if k.State().Version != before.Version || time.Since(began) > longestPause {
 			futile = 0
 		}
-		sleep.For(ctx, sleep.Backoff(futile, firstPause, longestPause))
+		k.pause(ctx, datacenter, sleep.Backoff(futile, firstPause, longestPause))
+	}
+}
+
+// TokenRefused tells the Keeper that a server has refused a token, which may have a new secret. It does not block.
+func (k *Keeper) TokenRefused() { notify.Signal(k.tokenRefused) }
+
+// pause waits between two exchanges. A refused token ends the wait for the datacenter that has its secret, because a machine that
+// returns from an outage answers no names until it has that secret.
+func (k *Keeper) pause(ctx context.Context, datacenter string, d time.Duration) {
+	refused := k.tokenRefused
+	if k.State().Self.Server && datacenter != k.deps.Primary() {
+		refused = nil
+	}
+	over := time.After(d)
+	sleep.For(ctx, min(d, firstPause))
+	select {
+	case <-over:
+	case <-refused:
+	case <-ctx.Done():
 	}
 }
 
