@@ -187,10 +187,11 @@ func (w *world) revoke() {
 	})
 }
 
+// replaceRoot also replaces the tokens of the machines in every second round, as after a theft.
 func (w *world) replaceRoot() {
-	at := w.anyRunning(w.anyDatacenter())
+	at, body := w.anyRunning(w.anyDatacenter()), object{"Tokens": w.rounds%2 == 0}
 	w.commands.Go(func() {
-		if _, err := w.order(w.t.Context(), "tls ca replace", at, put(mayEnrol, "/v1/enrolment/replace-root", nil)); err == nil {
+		if _, err := w.order(w.t.Context(), "tls ca replace", at, put(mayEnrol, "/v1/enrolment/replace-root", body)); err == nil {
 			w.change(func() { w.enrolment.rootReplaced = true })
 		}
 	})

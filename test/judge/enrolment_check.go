@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -90,7 +91,23 @@ func (w *world) isServing(x *extra) error {
 	if err := dig(x.agent, &a); err != nil || a.Stale || !slices.Contains(a.Addrs, *x.nic.Load()) {
 		return errors.Join(fmt.Errorf("%s answers %s with %v", x, a.Name.Text, &a), err)
 	}
-	return w.credentialsWork(x, true)
+	return cmp.Or(w.firstSecretsAreEnded(x), w.credentialsWork(x, true))
+}
+
+// firstSecretsAreEnded returns an error if a root has replaced the tokens, and a server still accepts a derived secret of the machine.
+func (w *world) firstSecretsAreEnded(x *extra) error {
+	id := w.identityOf(x.machine)
+	if id.Ledger.TokenGeneration() == 0 {
+		return nil
+	}
+	for _, m := range w.servers(x.DC) {
+		for _, secret := range id.Derived().All() {
+			if reply := request(w.t.Context(), m.agent, secret, http.MethodGet, "/v1/acl/token/self?stale", nil); reply.Code == http.StatusOK {
+				return fmt.Errorf("%s accepts a secret of %s that a new root has replaced", m, x)
+			}
+		}
+	}
+	return nil
 }
 
 // isLockedOut returns an error while anything on the disk of a revoked machine is of use.
