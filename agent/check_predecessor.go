@@ -119,11 +119,16 @@ func renamed(former map[string]formerCheck, plans []*checkPlan) map[string]strin
 	return pairs
 }
 
-// worstFirst groups the IDs of the checks that have the given likeness. Each group starts with the worst status.
+// worstFirst groups the IDs of the checks that have the given likeness. Each group starts with the worst status. Checks that are
+// merely numbered alike may be unrelated, so they hand on a failure, but never a success.
 func worstFirst(former map[string]formerCheck, level likeness) map[traits][]string {
 	groups := make(map[traits][]string)
 	ids := slices.Sorted(maps.Keys(former))
-	for _, status := range []catalog.Status{catalog.Critical, catalog.Warning, catalog.Passing} {
+	statuses := []catalog.Status{catalog.Critical, catalog.Warning}
+	if level != bothNumbered {
+		statuses = append(statuses, catalog.Passing)
+	}
+	for _, status := range statuses {
 		for _, id := range ids {
 			if key, ok := former[id].at(level); ok && former[id].status == status {
 				groups[key] = append(groups[key], id)

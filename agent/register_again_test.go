@@ -98,10 +98,12 @@ func TestEditedChecksKeepTheirStatus(t *testing.T) {
 		"other case":     {webWith(withID("mine", a)), webWith(withID("Mine", a)), []catalog.Status{fail}, []string{"Mine=critical"}},
 		"moved out": {webWith(a), Set{Services: webWith().Services, Checks: []definition.Check{outside}}, []catalog.Status{fail},
 			[]string{"outside=critical"}},
-		"other kind":    {webWith(a), webWith(tcp), []catalog.Status{pass}, []string{"service:web=passing"}},
-		"to TTL":        {webWith(a), webWith(ttl), []catalog.Status{pass}, []string{"service:web=passing"}},
-		"from TTL":      {webWith(ttl), webWith(a), []catalog.Status{pass}, []string{"service:web=passing"}},
-		"still failing": {webWith(a), webWith(lenient), []catalog.Status{fail}, []string{"service:web=critical"}},
+		"nothing alike, failing": {webWith(a), webWith(tcp, tcp), []catalog.Status{fail}, []string{"service:web:1=critical"}},
+		"nothing alike, passing": {webWith(a), webWith(tcp, tcp), []catalog.Status{pass}, nil},
+		"other kind":             {webWith(a), webWith(tcp), []catalog.Status{pass}, []string{"service:web=passing"}},
+		"to TTL":                 {webWith(a), webWith(ttl), []catalog.Status{pass}, []string{"service:web=passing"}},
+		"from TTL":               {webWith(ttl), webWith(a), []catalog.Status{pass}, []string{"service:web=passing"}},
+		"still failing":          {webWith(a), webWith(lenient), []catalog.Status{fail}, []string{"service:web=critical"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFiles(t, tt.before, func(t *testing.T, s *servers, l *testLocal, apply func(Set) *testLocal) {

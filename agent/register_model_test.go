@@ -35,7 +35,7 @@ var (
 func TestRegistrationModel(t *testing.T) {
 	seeds := *modelSeeds
 	if seeds == 0 {
-		seeds = harness.Size[uint64](10, 40)
+		seeds = harness.Size[uint64](20, 60)
 	}
 	for seed := *modelSeed; seed < *modelSeed+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -198,9 +198,9 @@ func (w *world) verifyAnswers(before map[string]bool) {
 func (w *world) newDraft(service, id string) draft {
 	w.serial++
 	return draft{
-		serial: w.serial, target: w.serial, id: id, service: service, ttl: pick(w, 40*time.Second, 5*time.Minute),
+		serial: w.serial, target: w.serial, id: id, service: service, ttl: pick(w, 15*time.Second, 40*time.Second, 5*time.Minute),
 		kind:   pick(w, definition.TTLCheck, definition.TCPCheck, definition.HTTPCheck),
-		status: pick(w, "", "", "", catalog.Passing), deadline: w.random.IntN(4) == 0,
+		status: pick(w, "", "", "", catalog.Passing), deadline: w.random.IntN(3) == 0,
 	}
 }
 
@@ -220,12 +220,13 @@ func (w *world) edited(d draft) draft {
 	return d
 }
 
-// editList returns the checks of a service after one change. It adds, removes or moves a check only if renumber is true.
+// editList returns the checks of a service after one change. The change affects the IDs of existing checks only if renumber is
+// true.
 func (w *world) editList(service string, list []draft, renumber bool) []draft {
 	list = slices.Clone(list)
 	at := w.random.IntN(len(list) + 1)
 	switch action := w.random.IntN(6); {
-	case renumber && action < 2 && len(list) < 3:
+	case len(list) == 0, renumber && action < 2 && len(list) < 3:
 		id := pick(w, "", "", "", "named-"+service)
 		if slices.ContainsFunc(list, func(d draft) bool { return d.id == id && id != "" }) {
 			id = ""
@@ -260,15 +261,19 @@ func (w *world) current(service string, list []draft) bool {
 // nextList returns the next version of a source's checks for a service. If the other source has interfered, the author starts
 // again with one check that has an explicit ID.
 func (w *world) nextList(service string, list []draft, renumber bool) []draft {
-	if w.current(service, list) {
+	if w.current(service, list) || w.current(service, nil) {
 		return w.editList(service, list, renumber)
 	}
 	return []draft{w.newDraft(service, pick(w, "named-"+service, fmt.Sprint("own-", w.serial)))}
 }
 
 func (w *world) register() {
-	service, replace := pick(w, "a", "b", "b"), w.random.IntN(3) > 0
-	list := w.nextList(service, w.programs.services[service], replace)
+	service, replace := pick(w, "program", "program", "shared"), w.random.IntN(3) > 0
+	list := w.programs.services[service]
+	if repeats := w.random.IntN(2) == 0 && len(list) > 0 && w.current(service, list); !repeats {
+		// Two sources that both number several checks leave it open which check continues which.
+		list = w.nextList(service, list, replace && service != "shared")
+	}
 	if !replace && w.random.IntN(4) == 0 && w.rules.services[service] == fromFile && w.current(service, nil) {
 		list = []draft{w.newDraft(service, "")}
 	}
@@ -304,7 +309,7 @@ func (w *world) registerCheck() {
 }
 
 func (w *world) deregister() {
-	id := pick(w, append(slices.Sorted(maps.Keys(w.rules.checks)), "a", "b")...)
+	id := pick(w, append(slices.Sorted(maps.Keys(w.rules.checks)), "file", "program", "shared")...)
 	w.note("deregister %s", id)
 	w.verify(func() {
 		if w.rules.services[id] != 0 {
@@ -319,7 +324,7 @@ func (w *world) deregister() {
 
 // editFiles changes one thing in the files, or nothing.
 func (w *world) editFiles() {
-	service := pick(w, "a", "a", "b")
+	service := pick(w, "file", "file", "shared")
 	switch list, action := w.files.services[service], w.random.IntN(12); {
 	case action == 0:
 		delete(w.files.services, service)
@@ -327,7 +332,7 @@ func (w *world) editFiles() {
 		delete(w.files.alone, "alone-")
 	case action == 2:
 		w.nextAlone(&w.files, "")
-	case action == 3:
+	case action == 3 && service == "shared":
 		w.files.services[service] = nil
 	case action < 10:
 		w.files.services[service] = w.nextList(service, list, true)

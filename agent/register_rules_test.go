@@ -12,7 +12,7 @@ import (
 )
 
 // modelAfter is the deregister_critical_service_after of the checks that have one.
-const modelAfter = 2 * time.Minute
+const modelAfter = time.Minute
 
 // draft is a check as its author sees it. The model knows the author's intent by serial, which the agent never sees.
 type draft struct {
