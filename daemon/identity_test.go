@@ -260,3 +260,32 @@ func TestLeafRightsWithoutServers(t *testing.T) {
 		}
 	}
 }
+
+// TestDropFormerRoots checks the wiring from the operation to the agents of two datacenters.
+func TestDropFormerRoots(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		s1 := c.add(spec{key: "s1", server: true, expect: 1})
+		s2 := c.add(spec{key: "s2", server: true, expect: 1, flags: []string{"-datacenter=dc2", `-hcl=primary_datacenter = "dc1"`, "-retry-join-wan=" + s1.ip}})
+		c.check(c.start(s1), c.start(s2))
+		former := []*leaf.Leaf{c.leaf(s1, s1, "web", ""), c.leaf(s2, s1, "db", "")}
+		config := ca.Config{Provider: ca.Consul, Config: map[string]any{"RootGeneration": 1}}
+		_, err := rpc.Call(t.Context(), s1.d.Caller(), rpc.CADropRoots, &rpc.CAConfigRequest{Config: config})
+		c.check(err)
+		time.Sleep(900 * time.Millisecond) // no leaf is renewed yet, so the roots must have come by themselves
+		for _, n := range []*labNode{s1, s2} {
+			roots, err := n.d.Leaves().Roots(t.Context(), 0)
+			c.check(err)
+			for _, l := range former {
+				chain, err := ca.ParseChain(l.CertPEM)
+				c.check(err)
+				if ca.Verify(chain, roots.Pool, time.Now()) == nil {
+					t.Errorf("%s accepts the former leaf of %s", n.key, l.ID.Service)
+				}
+			}
+		}
+		c.leaf(s1, s2, "web", "")
+		c.leaf(s2, s1, "db", "")
+	})
+}

@@ -151,6 +151,7 @@ func All() Contract {
 		CASign.Operation(),
 		CAConfigGet.Operation(),
 		CAConfigSet.Operation(),
+		CADropRoots.Operation(),
 		CASecondary.Operation(),
 		CAForget.Operation(),
 		CAStatus.Operation(),

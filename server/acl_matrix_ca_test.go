@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"crypto/x509"
+	"math/rand/v2"
 	"net/url"
 	"time"
 
@@ -31,6 +32,10 @@ func caCalls() map[string]call {
 		"CA.Status":       plain(rpc.CAStatus, func(_ *matrix, s string) *rpc.Target { return new(servertest.By(s)) }),
 		"CA.ConfigSet": plain(rpc.CAConfigSet, func(_ *matrix, s string) *rpc.CAConfigRequest {
 			return &rpc.CAConfigRequest{Target: servertest.By(s), Config: ca.Config{Provider: ca.Consul}}
+		}),
+		"CA.DropRoots": plain(rpc.CADropRoots, func(_ *matrix, s string) *rpc.CAConfigRequest {
+			newRoot := map[string]any{"RootGeneration": rand.Int32()}
+			return &rpc.CAConfigRequest{Target: servertest.By(s), Config: ca.Config{Provider: ca.Consul, Config: newRoot}}
 		}),
 		"CA.Secondary": plain(rpc.CASecondary, func(_ *matrix, s string) *rpc.CASecondaryRequest {
 			return &rpc.CASecondaryRequest{Target: servertest.By(s), Name: "dc2"}

@@ -28,6 +28,7 @@ func handleCA(s *Server) {
 	backend.Handle(s.Backend, rpc.CASign, s.caSign)
 	backend.Handle(s.Backend, rpc.CAConfigGet, s.caConfigGet)
 	backend.Handle(s.Backend, rpc.CAConfigSet, s.caConfigSet)
+	backend.Handle(s.Backend, rpc.CADropRoots, s.caDropRoots)
 	backend.Handle(s.Backend, rpc.CASecondary, s.caSecondary)
 	backend.Handle(s.Backend, rpc.CAForget, s.caForget)
 	backend.Handle(s.Backend, rpc.CAStatus, s.caStatus)
@@ -62,7 +63,8 @@ func (s *Server) caRoots(ctx context.Context, in *rpc.CARootsRequest) (*rpc.CARo
 	}
 	out := new(rpc.CARootsReply)
 	return out, s.Watch(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (uint64, error) {
-		out.Roots, out.Now = s.Store.State().CA(ws).Clone().Roots, time.Now()
+		state := s.Store.State().CA(ws).Clone()
+		out.Roots, out.Rotated, out.Now = state.Roots, state.Rotated(), time.Now()
 		return out.Roots.Index, nil
 	})
 }
@@ -101,6 +103,13 @@ func (s *Server) caConfigSet(ctx context.Context, in *rpc.CAConfigRequest) (*rpc
 		return nil, err
 	}
 	return new(rpc.Empty), s.authority.Configure(ctx, in.Config)
+}
+
+func (s *Server) caDropRoots(ctx context.Context, in *rpc.CAConfigRequest) (*rpc.Empty, error) {
+	if err := s.checkCAOperator(ctx, in.Target); err != nil {
+		return nil, err
+	}
+	return new(rpc.Empty), s.authority.DropFormerRoots(ctx, in.Config)
 }
 
 func (s *Server) caSecondary(ctx context.Context, in *rpc.CASecondaryRequest) (*rpc.CASecondaryReply, error) {

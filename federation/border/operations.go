@@ -79,7 +79,8 @@ func classOf(operation string) class {
 	case rpc.ACLLogin.Name, rpc.ACLLogout.Name, rpc.ACLMethodSet.Name, rpc.ACLMethodDelete.Name, rpc.ACLMethodGet.Name,
 		rpc.ACLMethodList.Name, rpc.ACLBindingSet.Name, rpc.ACLBindingDelete.Name, rpc.ACLBindingGet.Name,
 		rpc.ACLBindingList.Name, rpc.TSIGList.Name, rpc.Promote.Name, rpc.ChangePreview.Name,
-		rpc.CARoots.Name, rpc.CASign.Name, rpc.CAConfigGet.Name, rpc.CAConfigSet.Name, rpc.CASecondary.Name, rpc.CAForget.Name:
+		rpc.CARoots.Name, rpc.CASign.Name, rpc.CAConfigGet.Name, rpc.CAConfigSet.Name, rpc.CASecondary.Name, rpc.CAForget.Name,
+		rpc.CADropRoots.Name:
 		return closed
 		// Agents use these operations among themselves.
 	case rpc.CatalogSync.Name, rpc.ExternalTake.Name, rpc.ExternalReport.Name, rpc.PoolPing.Name, rpc.PoolConnected.Name,

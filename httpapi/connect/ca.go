@@ -84,7 +84,8 @@ func (h handlers) configuration(_ http.ResponseWriter, r *http.Request) (any, er
 func (h handlers) configure(r *http.Request) error {
 	var body struct {
 		ca.Config
-		Force bool `json:"force_without_cross_signing"`
+		Force           bool `json:"force_without_cross_signing"`
+		DropFormerRoots bool
 	}
 	dec := json.NewDecoder(r.Body)
 	dec.DisallowUnknownFields()
@@ -92,7 +93,11 @@ func (h handlers) configure(r *http.Request) error {
 		return edge.DecodeFailed(err)
 	}
 	body.ForceWithoutCrossSigning = body.ForceWithoutCrossSigning || body.Force
-	_, err := rpc.Call(r.Context(), h.Caller, rpc.CAConfigSet, &rpc.CAConfigRequest{Target: edge.Target(r), Config: body.Config})
+	method := rpc.CAConfigSet
+	if body.DropFormerRoots {
+		method = rpc.CADropRoots
+	}
+	_, err := rpc.Call(r.Context(), h.Caller, method, &rpc.CAConfigRequest{Target: edge.Target(r), Config: body.Config})
 	return edge.Remote(err)
 }
 

@@ -179,6 +179,11 @@ func notCreated(err error) error {
 // Configure replaces the CA configuration and rotates the root if c requires a different one.
 // On error the state is unchanged.
 func (a *Authority) Configure(ctx context.Context, c ca.Config) error {
+	return a.setConfig(ctx, c, a.configure)
+}
+
+// setConfig prepares an operator's configuration for storage, and passes it to apply.
+func (a *Authority) setConfig(ctx context.Context, c ca.Config, apply func(context.Context, *ca.State, ca.Config) error) error {
 	return a.change(ctx, func(next *ca.State) error {
 		if c.ModifyIndex != 0 && c.ModifyIndex != next.Config.ModifyIndex {
 			return fault.Newf(fault.Conflict,
@@ -194,7 +199,7 @@ func (a *Authority) Configure(ctx context.Context, c ca.Config) error {
 				zap.Strings("settings", unknown))
 		}
 		c.State, c.CreateIndex, c.ModifyIndex = nil, next.Config.CreateIndex, 0
-		return a.configure(ctx, next, c)
+		return apply(ctx, next, c)
 	})
 }
 
@@ -210,13 +215,17 @@ func (a *Authority) configure(ctx context.Context, next *ca.State, c ca.Config) 
 	if c.Provider != old.Config.Provider || intermediateSettings(settings) != intermediateSettings(before) {
 		next.Intermediate = ca.Signer{}
 	}
-	// Always query Vault, since its root can be replaced out of band.
-	if a.isPrimary() && (c.Provider == ca.Vault || old.RootKey == "" || rootSettings(settings) != rootSettings(before)) {
+	if a.isPrimary() && mayChangeRoot(old, c.Provider, settings) {
 		if err := a.rotate(ctx, old, next, c.ForceWithoutCrossSigning); err != nil {
 			return err
 		}
 	}
-	if next.Intermediate.Cert == "" && (!a.isPrimary() || c.Provider == ca.Vault || settings.UseIntermediate) {
+	return a.prepareSigning(ctx, next, settings)
+}
+
+// prepareSigning obtains an intermediate if next needs one, and signs a test certificate.
+func (a *Authority) prepareSigning(ctx context.Context, next *ca.State, settings ca.Settings) error {
+	if next.Intermediate.Cert == "" && (!a.isPrimary() || next.Config.Provider == ca.Vault || settings.UseIntermediate) {
 		if err := a.renewIntermediate(ctx, next); err != nil {
 			return err
 		}
@@ -224,6 +233,13 @@ func (a *Authority) configure(ctx context.Context, next *ca.State, c ca.Config) 
 	root := next.Roots.Active()
 	root.LeafTTL = max(root.LeafTTL, settings.LeafCertTTL)
 	return a.trySigning(ctx, next)
+}
+
+// mayChangeRoot reports whether a new configuration requires asking the provider for its root. Vault is always asked, since its
+// root can be replaced out of band.
+func mayChangeRoot(old *ca.State, provider string, settings ca.Settings) bool {
+	before, _ := old.Config.Settings() // zero if invalid, which counts as changed
+	return provider == ca.Vault || old.RootKey == "" || rootSettings(settings) != rootSettings(before)
 }
 
 // rootSettings returns the settings that, when changed, make the consul provider rotate its root.

@@ -121,7 +121,11 @@ func (a *Authority) Secondary(ctx context.Context, in *rpc.CASecondaryRequest) (
 		if next.Secondaries == nil {
 			next.Secondaries = map[string]string{}
 		}
-		next.Secondaries[in.Name], used.LeafTTL = used.ID, max(used.LeafTTL, min(in.LeafTTL, ca.MaxLeafTTL))
+		// A datacenter that still reports a dropped root keeps its entry, so that it counts as behind.
+		if in.RootID == "" || next.Secondaries[in.Name] != in.RootID {
+			next.Secondaries[in.Name] = used.ID
+		}
+		used.LeafTTL = max(used.LeafTTL, min(in.LeafTTL, ca.MaxLeafTTL))
 		out.Roots, out.CrossSigning = next.Clone().Roots, secondariesMayCrossSign(next.Roots.Active())
 		return nil
 	})

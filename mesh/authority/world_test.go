@@ -209,8 +209,8 @@ func (s *server) perform(ctx context.Context, in, out any) error {
 				return err
 			}
 		}
-		roots := s.CA().Clone().Roots
-		*out.(*rpc.CARootsReply) = rpc.CARootsReply{ReadMeta: rpc.ReadMeta{Index: max(roots.Index, 1)}, Roots: roots}
+		state := s.CA().Clone()
+		*out.(*rpc.CARootsReply) = rpc.CARootsReply{ReadMeta: rpc.ReadMeta{Index: max(state.Roots.Index, 1)}, Roots: state.Roots, Rotated: state.Rotated()}
 	case *rpc.CASignRequest:
 		skew, skewed := read(s.dc.world, func() time.Duration { return s.dc.skew }), *in
 		skewed.Now = in.Now.Add(skew)

@@ -117,7 +117,7 @@ func (m *Manager) renew(e *entry) error {
 	return nil
 }
 
-// request asks a server to sign a new key. If the servers reject the trust domain, it fetches
+// request asks a server to sign a new key. If the servers reject the trust domain or sign with a former root, it fetches
 // their current roots and tries once more.
 func (m *Manager) request(id ca.ID, old *Leaf, tokens []string) (*Leaf, *ca.Roots, error) {
 	if old != nil {
@@ -188,6 +188,12 @@ func (m *Manager) sign(caller rpc.Caller, id ca.ID, roots *ca.Roots, old *Leaf, 
 	}
 	if err := m.noteClock(out.Now, out.Chain != ""); err != nil {
 		return nil, nil, err
+	}
+	// A late reply, or one from a partitioned server, must not bring a dropped root back. After a restore, the leader confirms the
+	// older roots when request fetches them.
+	if known := m.serversRoots(); out.Roots.Index < known.Index && known.Position(out.Roots.ActiveRootID) < 0 {
+		return nil, nil, fault.Newf(fault.Invalid,
+			"a server has signed with a root that is no longer trusted: check that all servers have a leader")
 	}
 	next, err := newLeaf(out.Chain, key, out.Roots.ActiveRootID, in.Token)
 	if err == nil {

@@ -115,7 +115,7 @@ func (m *Manager) fetchRoots(caller rpc.Caller, index uint64) (uint64, error) {
 		return 0, err
 	}
 	m.mu.Lock()
-	changed := m.offer(&out.Roots, fromLeader)
+	changed := m.offer(&out.Roots, out.Rotated, fromLeader)
 	m.mu.Unlock()
 	if changed {
 		m.saveRoots()
@@ -139,13 +139,15 @@ func related(a, b *ca.Roots) bool {
 }
 
 // offer adopts roots received from a server, and reports whether the roots changed. It ignores outdated roots. If the agent has
-// leaves, roots of an unrelated CA wait in m.offered, because they would invalidate all leaves at once. m.mu must be held.
-func (m *Manager) offer(next *ca.Roots, fromLeader bool) bool {
+// leaves, roots of an unrelated CA wait in m.offered, because they would invalidate all leaves at once. If the agent's own CA has
+// rotated and dropped all former roots, that is the purpose, so the new roots do not wait. m.mu must be held.
+func (m *Manager) offer(next *ca.Roots, rotated, fromLeader bool) bool {
 	have := m.roots.value
+	ownRotation := rotated && have != nil && have.TrustDomain == next.TrustDomain
 	switch {
 	case next.Active() == nil:
 		return false
-	case have != nil && !related(&have.Roots, next) && m.hasLeaves():
+	case have != nil && !ownRotation && !related(&have.Roots, next) && m.hasLeaves():
 		if m.offered == nil || !m.offered.Same(next) {
 			m.deps.Log.Warn("the servers have another certificate authority; " +
 				"this agent keeps its roots and leaves until they sign for it. " +

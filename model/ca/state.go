@@ -162,6 +162,12 @@ func (s *State) At(index uint64) *State {
 	return c
 }
 
+// Rotated reports whether the active root is younger than the CA. That is not so in a CA that was just created after a loss of data.
+func (s *State) Rotated() bool {
+	root := s.Roots.Active()
+	return root != nil && root.CreateIndex > s.Config.CreateIndex
+}
+
 // RootSigner returns the active root with its key.
 func (s *State) RootSigner() Signer { return Signer{s.Roots.Active().RootCert, s.RootKey} }
 

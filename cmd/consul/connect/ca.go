@@ -53,6 +53,8 @@ Changing the provider, key, root certificate or RootGeneration rotates the root.
 	file := c.Flags.String("config-file", "", "JSON file with Provider and Config, as get-config prints it.")
 	force := c.Flags.Bool("force-without-cross-signing", false,
 		"Rotate without having the current root cross-sign the new one. Connections fail until both sides have the new one.")
+	drop := c.Flags.Bool("drop-former-roots", false,
+		"Rotate without cross-signing, and stop trusting all former roots at once, as after a theft. The file must rotate the root.")
 	return c.DoWithClient(func(client *api.Client) error {
 		if *file == "" {
 			return command.Failure("The -config-file flag is required")
@@ -70,7 +72,11 @@ Changing the provider, key, root certificate or RootGeneration rotates the root.
 		// Ignore ForceWithoutCrossSigning in the file. get-config prints the value from the last change, which must not carry over
 		// to the next rotation.
 		config.ForceWithoutCrossSigning = *force
-		if _, err := client.Connect().CASetConfig(&config, c.Write()); err != nil {
+		body := struct {
+			api.CAConfig
+			DropFormerRoots bool `json:",omitempty"` // an agent that does not know this field refuses the request
+		}{config, *drop}
+		if _, err := client.Raw().Write("/v1/connect/ca/configuration", body, nil, c.Write()); err != nil {
 			return command.Failure("Error setting CA configuration: %s", err)
 		}
 		c.Say("Configuration updated!")
