@@ -98,7 +98,7 @@ func dnsZone(c *call, pg *page) error {
 	upstreams := c.upstreamsFor(pg, head.Zone)
 	d := &zoneData{
 		filters: filtersOf(c), Zone: c.zoneRow(head.Zone, upstreams), MayConfigure: c.allowed(acl.Operator, "", acl.Write),
-		Upstreams: c.upstreamList(serving(upstreams, pg.Title)), Remarks: head.Zone.Copy.Remarks(),
+		Upstreams: c.upstreamList(serving(upstreams, pg.Title)), Remarks: head.Zone.Description().Remarks(),
 	}
 	pg.Data, pg.MayWrite = d, d.Zone.Writable() && c.allowed(acl.DNSZone, pg.Title, acl.Write)
 	if d.Zone.Forwarded() {

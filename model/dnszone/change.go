@@ -77,8 +77,9 @@ func (e *Editor) Do(c *Change) error {
 // Info summarizes a zone for zone listings.
 type Info struct {
 	Head
-	Records int
-	Sum     uint64
+	Records  int
+	Sum      uint64
+	Uncopied []string `cbor:",omitempty" json:",omitempty"` // from Zone.Uncopied; set only in replies for operators
 }
 
-func (z *Zone) Info() Info { return Info{z.Head, z.records, z.sum} }
+func (z *Zone) Info() Info { return Info{Head: z.Head, Records: z.records, Sum: z.sum} }

@@ -149,5 +149,9 @@ func (z Description) Conditions(now time.Time) (l condition.List) {
 		l.Add(condition.Advice, "zones", `correct them at the primary; "consul dns zone status `+z.Name+`" names them`,
 			"secondary zone %s lacks records that a zone cannot have here: %d", z.Name, z.Copy.LeftOut)
 	}
+	for _, name := range z.Uncopied {
+		problem, remedy := z.uncopiedText(name)
+		l.Add(condition.Advice, "zones", remedy, "%s", problem)
+	}
 	return l
 }

@@ -21,6 +21,7 @@ type Description struct {
 	Records                  int
 	CreateIndex, ModifyIndex uint64
 	Copy                     CopyStatus `json:",omitzero"`
+	Uncopied                 []string   `json:",omitempty"` // see Zone.Uncopied
 }
 
 // Configuration is the body of a write to a zone's settings. It embeds Description, so that a client can write back what it has
@@ -32,7 +33,7 @@ type Configuration struct {
 
 // Description returns the form for the HTTP API.
 func (i Info) Description() Description {
-	return Description{Display(i.Name), i.Settings, i.Serial, i.Records, i.CreateIndex, i.ModifyIndex, i.Copy}
+	return Description{Display(i.Name), i.Settings, i.Serial, i.Records, i.CreateIndex, i.ModifyIndex, i.Copy, i.Uncopied}
 }
 
 // RefuseRead returns an error for a forwarded zone, and for a secondary zone that has never been transferred. The records of such a

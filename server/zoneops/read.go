@@ -12,14 +12,17 @@ import (
 )
 
 func (s *Ops) list(ctx context.Context, in *rpc.ZoneListRequest) (*rpc.ZoneListReply, error) {
-	out := new(rpc.ZoneListReply)
+	out, describe := new(rpc.ZoneListReply), s.describe
+	if in.Complete { // replication needs no notes
+		describe = (*dnszone.Zone).Info
+	}
 	return out, s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, all := s.Store.State().Zones(ws)
 		out.Zones, out.Sum = nil, 0
 		for _, z := range authz.Readable(v, all, func(z *dnszone.Zone) bool { return v.MayRead(acl.DNSZone, dnszone.Display(z.Name)) }) {
 			out.Sum += z.Sum()
 			if z.ModifyIndex > in.Since && (in.KnowsTypes || in.Complete || z.Info().Description().RefuseRead() == nil) {
-				out.Zones = append(out.Zones, z.Info())
+				out.Zones = append(out.Zones, describe(z))
 			}
 		}
 		if in.Complete && v.Removed {
@@ -46,6 +49,9 @@ func (s *Ops) records(ctx context.Context, in *rpc.ZoneRecordsRequest) (*rpc.Zon
 			return 0, err
 		}
 		out.Zone, out.Sets = z.Info(), z.At(in.Name)
+		if in.Name == "" { // describe reads the whole zone
+			out.Zone = s.describe(z)
+		}
 		if !in.KnowsTypes && out.Zone.Description().RefuseRead() != nil {
 			return 0, fault.Newf(fault.Conflict, "DNS zone %s is a %s zone, which this agent would show as an empty one: "+
 				"upgrade the agent to release 0.4.0, or ask another one", dnszone.Display(name), z.Settings.Type())

@@ -91,16 +91,22 @@ func (s *Ops) awaitCopy(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyR
 	defer cancel()
 	s.copier.Check(ctx, out.Zone.Name)
 	if z := s.storedZone(out.Zone.Name); z != nil {
-		out.Zone = quotedInfo(v, z)
+		out.Zone = s.quotedInfo(v, z)
 	}
 }
 
-// quotedInfo returns z.Info. It omits the transfer notes if the token may not read the zone, because the notes contain record
-// names.
-func quotedInfo(v *authz.Filter, z *dnszone.Zone) dnszone.Info {
+// describe returns z.Info, with the delegations that need a copy of their own.
+func (s *Ops) describe(z *dnszone.Zone) dnszone.Info {
 	info := z.Info()
+	info.Uncopied = z.Uncopied(func(name string) bool { return s.storedZone(name) != nil })
+	return info
+}
+
+// quotedInfo is like describe, but omits the notes if the token may not read the zone, because they contain record names.
+func (s *Ops) quotedInfo(v *authz.Filter, z *dnszone.Zone) dnszone.Info {
+	info := s.describe(z)
 	if !v.QuotesZone(z.Name) {
-		info.Copy.Notes = nil
+		info.Copy.Notes, info.Uncopied = nil, nil
 	}
 	return info
 }
@@ -129,7 +135,7 @@ func (s *Ops) changeSource(done string, do sourceChange) backend.Handler[rpc.Zon
 		if z == nil {
 			return nil, dnszone.Absent(in.Zone)
 		}
-		return &rpc.ZoneApplyReply{Zone: quotedInfo(v, z), Changed: true, Warnings: warnings}, nil
+		return &rpc.ZoneApplyReply{Zone: s.quotedInfo(v, z), Changed: true, Warnings: warnings}, nil
 	}
 }
 

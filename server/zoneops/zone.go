@@ -112,7 +112,7 @@ func (s *Ops) edit(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyReques
 	case err != nil:
 		return nil, err
 	case p == nil:
-		return &rpc.ZoneApplyReply{Zone: quotedInfo(v, next)}, nil
+		return &rpc.ZoneApplyReply{Zone: s.quotedInfo(v, next)}, nil
 	case in.DryRun:
 		return new(rpc.ZoneApplyReply), s.authorizeSets(v, p)
 	case p.Base == 0 && !in.Create && in.Settings == nil && next.Records() == 0:
@@ -124,7 +124,7 @@ func (s *Ops) edit(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyReques
 	if p.Base == 0 {
 		s.Log.Info("a DNS zone was created", zap.String("zone", dnszone.Display(next.Name)))
 	}
-	out := &rpc.ZoneApplyReply{Zone: quotedInfo(v, next), Changed: true, Warnings: s.zoneWarnings(v, p, next)}
+	out := &rpc.ZoneApplyReply{Zone: s.quotedInfo(v, next), Changed: true, Warnings: s.zoneWarnings(v, p, next)}
 	s.transferWarnings(&out.Warnings, v, p, e.Base(), next)
 	if !in.Restore && (p.Base == 0 || next.Settings.Type() == dnszone.Forwarded) {
 		s.warnUnanswered(ctx, &out.Warnings, v, in.Token, next)
@@ -254,5 +254,5 @@ func (s *Ops) delete(ctx context.Context, in *rpc.ZoneDeleteRequest) (*rpc.ZoneA
 	}
 	s.dropUnusedKeys(ctx)
 	s.Log.Info("a DNS zone was deleted", zap.String("zone", dnszone.Display(z.Name)), zap.Int("records", z.Records()))
-	return &rpc.ZoneApplyReply{Zone: quotedInfo(nil, z), Changed: true}, nil
+	return &rpc.ZoneApplyReply{Zone: s.quotedInfo(nil, z), Changed: true}, nil
 }

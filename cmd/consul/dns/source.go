@@ -93,7 +93,7 @@ func (a agent) reportCopy(z dnszone.Description) error {
 }
 
 func (a agent) sayRemarks(z dnszone.Description) {
-	for _, line := range z.Copy.Remarks() {
+	for _, line := range z.Remarks() {
 		a.c.Say("Note: %s", line)
 	}
 }
