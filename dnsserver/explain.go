@@ -139,6 +139,9 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 		if left {
 			out.By = "delegation of " + dnszone.Display(a.Via.Zone)
 		}
+	case left && len(out.Steps) > 0 && out.Steps[0].Source == dnszone.FromSpecialUse:
+		out.By = out.Steps[0].Who()
+		return out, nil
 	case left:
 		if out.By = "recursors"; a.Via.Zone != "" {
 			out.By = "forwarded zone " + dnszone.Display(a.Via.Zone)

@@ -55,6 +55,14 @@ func (t *stepTrace) addOwn(x *resolution, name string, qtype uint16) {
 	}
 }
 
+// addSpecial records that the agent has answered a special-use name.
+func (t *stepTrace) addSpecial(x *resolution, name string, qtype uint16, rcode int) {
+	if t != nil && len(x.finding) == 0 {
+		step := ExplainedStep{Name: name, Type: dns.Type(qtype).String(), Source: dnszone.FromSpecialUse, Status: dns.RcodeToString[rcode]}
+		t.steps = append(t.steps, step)
+	}
+}
+
 // end records err if it concerns the CNAME chain as a whole; err may be nil. Other errors mention specific servers or services, and
 // belong to the step that caused them.
 func (t *stepTrace) end(err error) {
@@ -69,6 +77,10 @@ func (x *resolution) explainSteps(ctx context.Context, src authdns.Source, trace
 	ctx, cancel := context.WithTimeout(ctx, x.live.cfg.Limits.RemoteTimeout)
 	defer cancel()
 	for _, s := range traced {
+		if s.Source == dnszone.FromSpecialUse {
+			steps = append(steps, s)
+			continue
+		}
 		for range dnszone.MaxChain + 1 {
 			w := &authdns.Tracer{Source: src}
 			name, qtype := x.live.zone.Parse(s.Name), dns.StringToType[s.Type]

@@ -58,7 +58,7 @@ func (s *Server) approved(q *fastpath.Query, from client, own *view.Validity, no
 		return recurse.Encoded{}, false
 	}
 	key := recurse.Key{
-		Name: q.Name(), Type: q.Type, Class: dns.ClassINET, CD: q.Flags&fastpath.FlagCD != 0, DO: q.DO, Subnet: q.SubnetOption(),
+		Name: q.Name(), Type: q.Type, Class: dns.ClassINET, CD: q.Flags&fastpath.FlagCD != 0, DO: q.DO, Subnet: q.Subnet(),
 	}
 	hit, ok := s.recursor.Approved(&key, uint64(s.fast.routing.version(own, s.fast.elapsed(now))), now)
 	return hit, ok && s.recursor.Allows(from.addr)

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/dnsserver/recurse"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
@@ -70,7 +71,7 @@ func outsideReply(q *dns.Msg, tcp bool) *dns.Msg {
 	}
 	if opt := q.IsEdns0(); opt != nil && !has("old") {
 		own := m.SetEdns0(1400, opt.Do()).IsEdns0()
-		if e := subnetOf(opt); e != nil && !has("auth") {
+		if e := recurse.SubnetOf(opt); e != nil && !has("auth") {
 			own.Option = append(own.Option, &dns.EDNS0_SUBNET{Family: e.Family, SourceNetmask: e.SourceNetmask, SourceScope: 20, Address: e.Address})
 		}
 		if has("error") {

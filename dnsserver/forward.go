@@ -72,18 +72,9 @@ func queryTo(q dns.Question, m *dns.Msg, opt *dns.OPT, from client) recurse.Quer
 	out := recurse.Query{Question: q, RD: m.RecursionDesired, CD: m.CheckingDisabled, TCP: from.tcp, Client: from.addr, OnWait: from.onWait}
 	if opt != nil {
 		out.DO = opt.Do()
-		out.Subnet = subnetOf(opt)
+		out.Subnet = recurse.SubnetOf(opt)
 	}
 	return out
-}
-
-func subnetOf(opt *dns.OPT) *dns.EDNS0_SUBNET {
-	for _, o := range opt.Option {
-		if e, ok := o.(*dns.EDNS0_SUBNET); ok {
-			return e
-		}
-	}
-	return nil
 }
 
 // unforwardable reports whether qtype is a meta or zone-transfer type that cannot be forwarded.
@@ -159,7 +150,7 @@ func joinedOPT(opt *dns.OPT) *dns.OPT {
 	}
 	joined := replyOPT(opt, 0)
 	joined.SetDo(opt.Do())
-	if e := subnetOf(joined); e != nil {
+	if e := recurse.SubnetOf(joined); e != nil {
 		e.SourceScope = e.SourceNetmask
 	}
 	return joined
@@ -208,7 +199,7 @@ func forwardedOPT(opt *dns.OPT, a *recurse.Answer) *dns.OPT {
 	if a.OPT.Do() {
 		own.SetDo()
 	}
-	if e := subnetOf(a.OPT); e != nil && subnetOf(opt) != nil {
+	if e := recurse.SubnetOf(a.OPT); e != nil && recurse.SubnetOf(opt) != nil {
 		own.Option = slices.DeleteFunc(own.Option, func(o dns.EDNS0) bool { return o.Option() == dns.EDNS0SUBNET })
 		own.Option = append(own.Option, e)
 	}

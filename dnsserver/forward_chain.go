@@ -160,6 +160,11 @@ func (x *resolution) take(c *chain, name authdns.Name, qtype uint16, a *authdns.
 // ask queries the upstream servers for name and adds their answer to c. The local reply a says which servers to ask. ask returns
 // the next name to resolve, or "" if the chain ends here.
 func (x *resolution) ask(ctx context.Context, c *chain, name authdns.Name, qtype uint16, a *authdns.Reply) (next string) {
+	if own, ok := x.special(ctx, name.Owner, qtype); ok {
+		x.lookups++ // this answer stands in for an upstream's
+		x.from.trace.addSpecial(x, name.Owner, qtype, own.Rcode)
+		return x.take(c, name, qtype, &own)
+	}
 	q := x.query
 	q.Question.Name, q.Question.Qtype, q.Route = name.Owner, qtype, x.route(ctx, a)
 	if x.lookups++; x.lookups > maxLookups {

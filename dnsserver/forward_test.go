@@ -13,6 +13,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/dnsserver/recurse"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
@@ -71,7 +72,7 @@ func startUpstream(t testing.TB, records ...string) *testUpstream {
 		}
 		if o := q.IsEdns0(); o != nil {
 			m.SetEdns0(1400, o.Do())
-			if e := subnetOf(o); e != nil {
+			if e := recurse.SubnetOf(o); e != nil {
 				scoped := *e
 				scoped.SourceScope = 20
 				m.IsEdns0().Option = append(m.IsEdns0().Option, &scoped)
@@ -247,7 +248,7 @@ func TestForward(t *testing.T) {
 	m := withEDNS(question("long.example.com.", dns.TypeA), 1232, false)
 	m.IsEdns0().Option = append(m.IsEdns0().Option, &dns.EDNS0_SUBNET{Code: dns.EDNS0SUBNET, Family: 1, SourceNetmask: 24, Address: net.IP{198, 51, 100, 0}})
 	r, _ = askAs(t, s, m, "127.0.0.1", false)
-	if e := subnetOf(r.IsEdns0()); e == nil || e.SourceScope != 20 || e.SourceNetmask != 24 {
+	if e := recurse.SubnetOf(r.IsEdns0()); e == nil || e.SourceScope != 20 || e.SourceNetmask != 24 {
 		t.Errorf("client subnet %v", e)
 	}
 	for _, q := range []uint16{dns.TypeAXFR, dns.TypeIXFR, dns.TypeTKEY, dns.TypeNone} {

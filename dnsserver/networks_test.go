@@ -12,6 +12,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
+	"consul.internal/dnsserver/recurse"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/clientnet"
@@ -39,7 +40,7 @@ func (f *federation) wantFor(network, name, want string, scope uint8) {
 	if err := m.Unpack(wire); err != nil {
 		f.t.Fatal(err)
 	}
-	if got, bits := summary(f.t, wire), subnetOf(m.IsEdns0()).SourceScope; got != want || bits != scope {
+	if got, bits := summary(f.t, wire), recurse.SubnetOf(m.IsEdns0()).SourceScope; got != want || bits != scope {
 		f.t.Errorf("%s for %s: %q with scope %d, want %q with %d", name, network, got, bits, want, scope)
 	}
 	synctest.Wait()

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/dnsserver/recurse"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 )
@@ -75,7 +76,7 @@ func TestQuery(t *testing.T) {
 		if tt.bits == 0 {
 			continue
 		}
-		if e := subnetOf(r.IsEdns0()); e == nil || e.SourceScope != tt.scope || e.SourceNetmask != tt.bits {
+		if e := recurse.SubnetOf(r.IsEdns0()); e == nil || e.SourceScope != tt.scope || e.SourceNetmask != tt.bits {
 			t.Errorf("%s: subnet %v, want scope %d", tt.name, e, tt.scope)
 		}
 	}

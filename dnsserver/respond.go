@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
+	"consul.internal/dnsserver/recurse"
 	"consul.internal/internal/timeout"
 	"consul.internal/view"
 )
@@ -254,7 +255,7 @@ func (s *Server) finish(r *dns.Msg, a *authdns.Reply, live *live, opt *dns.OPT, 
 	if opt != nil {
 		own = replyOPT(opt, info)
 		explainFailure(own, a.Err)
-		if e := subnetOf(own); e != nil {
+		if e := recurse.SubnetOf(own); e != nil {
 			bits := 0
 			if networks := live.zone.Networks(); a.ByLocality || networks.AnyAway() {
 				bits = networks.Scope(clientOf(opt, from))
@@ -306,7 +307,7 @@ func fastClientOf(q *fastpath.Query, from client) netip.Addr {
 // sender's address otherwise.
 func clientOf(opt *dns.OPT, from client) netip.Addr {
 	if opt != nil {
-		if e := subnetOf(opt); e != nil && e.SourceNetmask > 0 {
+		if e := recurse.SubnetOf(opt); e != nil && e.SourceNetmask > 0 {
 			if a, ok := netip.AddrFromSlice(e.Address); ok {
 				return a.Unmap()
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 	"unique"
 
@@ -48,6 +49,14 @@ func (s CacheState) String() string { return [...]string{"miss", "hit", "stale"}
 // Ask answers a query from the cache or an upstream. If ctx is done first, Ask returns early
 // and the lookup continues in the background for the benefit of later queries.
 func (r *Recursor) Ask(ctx context.Context, q Query) Answer {
+	own := q.Subnet
+	q.conceal()
+	a := r.ask(ctx, q)
+	a.echoSubnet(own)
+	return a
+}
+
+func (r *Recursor) ask(ctx context.Context, q Query) Answer {
 	r.count.queries.Add(1)
 	set := r.settings.Load()
 	if len(set.upstreams) == 0 && q.Route.Zone == "" {
@@ -89,7 +98,7 @@ func (r *Recursor) Ask(ctx context.Context, q Query) Answer {
 
 // cached returns the entry that may answer a query, fresh or stale, or nil.
 func (r *Recursor) cached(key string, q *Query, now time.Duration) (*entry, CacheUse) {
-	e := r.cache.get(key, q.Route.ID)
+	e := r.entryFor(key, q)
 	switch {
 	case e == nil || !q.RD:
 	case now < e.expires():
@@ -98,6 +107,18 @@ func (r *Recursor) cached(key string, q *Query, now time.Duration) (*entry, Cach
 		return e, CacheUse{CacheStale, now - e.at, 0}
 	}
 	return nil, CacheUse{}
+}
+
+// entryFor returns the entry for q's own key, or else one that suits all client subnets, or nil. It prefers the newer one.
+func (r *Recursor) entryFor(key string, q *Query) *entry {
+	e := r.cache.get(key, q.Route.ID)
+	if q.Subnet == nil {
+		return e
+	}
+	if shared := r.cache.get(q.sharedKey(), q.Route.ID); shared != nil && shared.suitsAll && (e == nil || shared.at > e.at) {
+		return shared
+	}
+	return e
 }
 
 // refresh looks up a cached name again, in the background.
@@ -119,7 +140,7 @@ func (r *Recursor) postpone(e *entry) {
 // next refresh of the cached answer.
 func (r *Recursor) remember(set *settings, key string, q *Query, m *dns.Msg, res *result) {
 	if res.err != nil {
-		old := r.cache.get(key, q.Route.ID)
+		old := r.entryFor(key, q)
 		if old != nil && q.RD && !errors.Is(res.err, ErrBusy) { // a limit is not a failure of the upstream
 			r.postpone(old)
 		}
@@ -130,6 +151,10 @@ func (r *Recursor) remember(set *settings, key string, q *Query, m *dns.Msg, res
 		longest = min(longest, res.maxAge)
 	}
 	keep := wireTTL(min(lifetime(m, &set.cfg), longest))
+	shared := suitsAll(m, q)
+	if opt := m.IsEdns0(); shared && opt != nil { // other clients must not see this one's subnet
+		opt.Option = slices.DeleteFunc(opt.Option, func(o dns.EDNS0) bool { return o.Option() == dns.EDNS0SUBNET })
+	}
 	e, err := newEntry(m, q.Question.Name, wireTTL(longest))
 	if err != nil {
 		res.err, res.info = fmt.Errorf("%s: %w: %w", res.Server, errUnreadable, err), dns.ExtendedErrorCodeInvalidData
@@ -137,6 +162,9 @@ func (r *Recursor) remember(set *settings, key string, q *Query, m *dns.Msg, res
 	}
 	e.key, e.route, e.server, e.at = key, q.Route.ID, unique.Make(res.Server), r.cache.clock(time.Now())
 	e.truncated, e.brief = res.truncated, res.maxAge > 0
+	if shared {
+		e.key, e.suitsAll = q.sharedKey(), true
+	}
 	res.entry = e
 	switch {
 	case !q.RD || res.caseMismatch || m.Truncated || set.cfg.CacheSize == 0:
@@ -144,7 +172,7 @@ func (r *Recursor) remember(set *settings, key string, q *Query, m *dns.Msg, res
 		e.lifetime = keep
 		r.cache.put(set.epoch, e)
 	default: // the new answer cannot be cached, but it outdates the cached one
-		if old := r.cache.get(key, q.Route.ID); old != nil {
+		if old := r.entryFor(key, q); old != nil {
 			r.cache.forget(old)
 		}
 	}

@@ -30,6 +30,7 @@ type entry struct {
 	addresses addressSet
 	truncated bool // the upstream truncated its answer over UDP
 	brief     bool // a negative answer from a fallback upstream; never served as stale
+	suitsAll  bool // the answer is valid for every client subnet; its key has none
 	aliased   bool // the answer has a CNAME record
 
 	uses       atomic.Uint32 // counts the replies after the first
@@ -56,13 +57,10 @@ const (
 	recordTTL     = 4  // offset of the TTL from the end of the owner name
 )
 
-// newEntry encodes m, a NOERROR or NXDOMAIN reply to a query for name, and caps its TTLs at longest seconds. It modifies m.
+// newEntry encodes m, a final reply to a query for name, and caps its TTLs at longest seconds. It modifies m.
 func newEntry(m *dns.Msg, name string, longest uint32) (*entry, error) {
 	opt := strip(m)
-	each(m, func(rr dns.RR) {
-		rr.Header().Ttl = min(ttlOf(rr.Header()), longest)
-		dnszone.EscapeBackslashes(rr)
-	})
+	each(m, func(rr dns.RR) { rr.Header().Ttl = min(ttlOf(rr.Header()), longest) })
 	restoreCase(m, name)
 	records := len(m.Answer) + len(m.Ns) + len(m.Extra)
 	if opt != nil {
@@ -160,12 +158,7 @@ func (e *entry) decode(name string, age, rotation uint32) (*dns.Msg, error) {
 		return nil, err
 	}
 	e.adjust(msg, age, rotation)
-	m := new(dns.Msg)
-	if err := m.Unpack(msg); err != nil {
-		return nil, err
-	}
-	each(m, dnszone.EscapeBackslashes)
-	return m, nil
+	return unpack(msg)
 }
 
 // within reports whether the query name or any CNAME target is at or below one of the given names, which must be canonical.

@@ -1,6 +1,9 @@
 package recurse
 
-import "time"
+import (
+	"net/netip"
+	"time"
+)
 
 // Approve allows the fast path to serve this answer: Recursor.Approved will return it to callers that pass the same version. The
 // version identifies the caller's routing state and must not be 0. Approve has no effect on an answer that is not cached.
@@ -19,8 +22,7 @@ type Encoded struct {
 // Approved returns the fresh cached answer for k, if Answer.Approve was called on it with the same version. It neither waits nor
 // allocates. It reports false for an answer that is due for a refresh, because a refresh needs the route, which only Ask has.
 func (r *Recursor) Approved(k *Key, version uint64, at time.Time) (Encoded, bool) {
-	var key [maxKey]byte
-	e := r.cache.tryGet(k.appendTo(key[:0]))
+	e := r.tryEntryFor(*k)
 	if e == nil || version == 0 || e.approved.Load() != version {
 		return Encoded{}, false
 	}
@@ -29,6 +31,26 @@ func (r *Recursor) Approved(k *Key, version uint64, at time.Time) (Encoded, bool
 		return Encoded{}, false
 	}
 	return Encoded{e, e.age(now)}, true
+}
+
+// tryEntryFor is like entryFor, but never waits, and takes the subnet as the client has sent it. It does not find the answers for a
+// subnet that the recursors get only in part, because their replies need another OPT record.
+func (r *Recursor) tryEntryFor(k Key) *entry {
+	var key [maxKey]byte
+	e, subnet := r.cache.tryGet(k.appendTo(key[:0])), k.Subnet
+	if !subnet.IsValid() {
+		return e
+	}
+	k.Subnet = netip.Prefix{}
+	shared := r.cache.tryGet(k.appendTo(key[:0]))
+	if shared == nil || (e != nil && e.at >= shared.at) {
+		return e
+	}
+	concealed := shared.route == 0 && !forRecursors(subnet).IsValid()
+	if shared.suitsAll || concealed {
+		return shared
+	}
+	return e
 }
 
 // Message returns the wire-format message without its OPT record, and the upstream's OPT record, which may be empty. The header's

@@ -2,7 +2,7 @@ package recurse
 
 import (
 	"encoding/binary"
-	"net"
+	"net/netip"
 
 	"github.com/miekg/dns"
 
@@ -14,11 +14,11 @@ type Key struct {
 	Name        []byte // case-folded and in wire format
 	Type, Class uint16
 	CD, DO      bool
-	Subnet      []byte // content of the client subnet option, without a scope or bits beyond the prefix; optional
+	Subnet      netip.Prefix // the client subnet, without bits beyond the prefix; optional
 }
 
 // maxKey is the length of the longest key: a name, type, class, flags and an IPv6 subnet.
-const maxKey = 255 + 2 + 2 + 1 + 20
+const maxKey = 255 + 2 + 2 + 1 + 17
 
 // Flag bits in a key.
 const (
@@ -37,7 +37,8 @@ func (k *Key) appendTo(b []byte) []byte {
 	b = append(b, k.Name...)
 	b = binary.BigEndian.AppendUint16(b, k.Type)
 	b = binary.BigEndian.AppendUint16(b, k.Class)
-	return append(append(b, flags), k.Subnet...)
+	b, _ = k.Subnet.AppendBinary(append(b, flags)) // never fails
+	return b
 }
 
 // key returns the query's cache key.
@@ -45,14 +46,13 @@ func (q *Query) key() string {
 	var name, key [maxKey]byte
 	n, _ := dns.PackDomainName(catalog.Fold(q.Question.Name), name[:], 0, nil, false) // an invalid name is never answered
 	k := Key{Name: name[:min(n, len(name))], Type: q.Question.Qtype, Class: q.Question.Qclass, CD: q.CD, DO: q.DO}
-	if s := q.Subnet; s != nil {
-		addr := s.Address
-		if s.Family == 1 {
-			addr = addr.To4()
-		}
-		bits := int(s.SourceNetmask)
-		addr = addr.Mask(net.CIDRMask(bits, 8*len(addr)))
-		k.Subnet = append([]byte{0, byte(s.Family), s.SourceNetmask, 0}, addr[:min(len(addr), (bits+7)/8)]...)
-	}
+	k.Subnet = prefixOf(q.Subnet)
 	return string(k.appendTo(key[:0]))
+}
+
+// sharedKey returns the cache key of the query without its client subnet.
+func (q *Query) sharedKey() string {
+	plain := *q
+	plain.Subnet = nil
+	return plain.key()
 }

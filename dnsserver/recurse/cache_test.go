@@ -88,13 +88,41 @@ func TestCache(t *testing.T) {
 			sent(i+2, fmt.Sprintf("another query, %d", i))
 		}
 		entries := r.Stats().Entries
-		if entries != 4 { // A, DO, CD, subnet; the reply for AAAA and those without RD are not cached
+		if entries != 3 { // A, DO, CD; the reply for the subnet suits all and replaces A, and the reply for AAAA and those without RD are not cached
 			t.Errorf("%d entries", entries)
 		}
-		time.Sleep(200 * time.Second)
+		time.Sleep(300 * time.Second)
 		if got := texts(r.Ask(t.Context(), q)); !slices.Equal(got, []string{anA}) {
 			t.Errorf("after its lifetime: %q", got)
 		}
+	})
+}
+
+// TestStaleWaitsForHealthyServer tests that a slow server is waited for, unless it has stopped answering.
+func TestStaleWaitsForHealthyServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var dead atomic.Bool
+		w := &network{servers: map[string]server{one: func(network string, q *dns.Msg) []*dns.Msg {
+			if dead.Load() {
+				return nil
+			}
+			return slowly(700*time.Millisecond)(network, q)
+		}}}
+		r := newRecursor(t, w, nil, one)
+		want := func(when string, stale bool, wait time.Duration) {
+			start := time.Now()
+			if a := r.Ask(t.Context(), query("x.example.com.", dns.TypeA)); a.Err != nil || a.Stale != stale || since(start) != wait {
+				t.Errorf("%s: stale %t after %v, %v; want %t after %v", when, a.Stale, since(start), a.Err, stale, wait)
+			}
+			time.Sleep(time.Hour)
+		}
+		want("at first", false, 700*time.Millisecond)
+		want("after the expiry", false, 700*time.Millisecond)
+		dead.Store(true)
+		for range suspectAfter {
+			want("before the outage is known", true, 1800*time.Millisecond)
+		}
+		want("in the outage", true, 500*time.Millisecond)
 	})
 }
 
@@ -118,7 +146,7 @@ func TestStale(t *testing.T) {
 		is(silent)
 		time.Sleep(301 * time.Second)
 		a, d := ask()
-		if got := texts(a); !a.Stale || a.Info != dns.ExtendedErrorCodeStaleAnswer || d != 500*time.Millisecond ||
+		if got := texts(a); !a.Stale || a.Info != dns.ExtendedErrorCodeStaleAnswer || d != 1800*time.Millisecond ||
 			!slices.Equal(got, []string{"x.example.com. 30 IN A 192.0.2.1"}) {
 			t.Errorf("got %q, %+v after %v", got, a, d)
 		}
@@ -144,10 +172,10 @@ func TestStale(t *testing.T) {
 		// A slow reply refreshes the answer for the next client.
 		time.Sleep(61 * time.Second)
 		is(func(network string, q *dns.Msg) []*dns.Msg {
-			time.Sleep(800 * time.Millisecond)
+			time.Sleep(1900 * time.Millisecond)
 			return says(dns.RcodeNameError, soa)(network, q)
 		})
-		if a, d := ask(); !a.Stale || a.Info != dns.ExtendedErrorCodeStaleNXDOMAINAnswer || d != 500*time.Millisecond {
+		if a, d := ask(); !a.Stale || a.Info != dns.ExtendedErrorCodeStaleNXDOMAINAnswer || d != 1800*time.Millisecond {
 			t.Errorf("got %+v after %v", a, d)
 		}
 		time.Sleep(time.Second)

@@ -36,6 +36,7 @@ type Limits struct {
 	MaxNegative  time.Duration // maximum lifetime of a negative answer
 	MaxStale     time.Duration // how long expired answers are kept
 	StaleAfter   time.Duration // how long a query waits for a refresh before an expired answer is served
+	StaleInDoubt time.Duration // replaces StaleAfter while the first upstream is down or has missed several queries
 	RecheckAfter time.Duration // how long to serve an expired answer after a failure before retrying
 }
 
@@ -57,11 +58,12 @@ func DefaultConfig() Config {
 		AllowLocal:  true, RandomCase: true,
 		Shares: Shares{Total: 5000, PerClient: 2500, PerZone: 2000, PerDomain: 1000},
 		Limits: Limits{
-			Waiting:      mostQueries,      // each query has a goroutine and two small buffers
-			Total:        10 * time.Second, // stub resolvers have given up twice by then (resolv.conf: 5 s)
-			MaxNegative:  3 * time.Hour,    // RFC 2308, section 5
-			MaxStale:     24 * time.Hour,   // RFC 8767, section 5: one to three days
-			StaleAfter:   500 * time.Millisecond,
+			Waiting:      mostQueries,             // each query has a goroutine and two small buffers
+			Total:        10 * time.Second,        // stub resolvers have given up twice by then (resolv.conf: 5 s)
+			MaxNegative:  3 * time.Hour,           // RFC 2308, section 5
+			MaxStale:     24 * time.Hour,          // RFC 8767, section 5: one to three days
+			StaleAfter:   1800 * time.Millisecond, // RFC 8767, section 5
+			StaleInDoubt: 500 * time.Millisecond,
 			RecheckAfter: 30 * time.Second, // RFC 8767, section 5
 		},
 	}
@@ -112,7 +114,7 @@ func (c *Config) Validate() error {
 	}
 	errs = append(errs, c.Shares.validate())
 	l := &c.Limits
-	if l.Waiting <= 0 || l.Total <= 0 || l.MaxNegative <= 0 || l.MaxStale < 0 || l.StaleAfter <= 0 || l.RecheckAfter < 0 {
+	if l.Waiting <= 0 || l.Total <= 0 || l.MaxNegative <= 0 || l.MaxStale < 0 || min(l.StaleAfter, l.StaleInDoubt) <= 0 || l.RecheckAfter < 0 {
 		bad("", "recurse: each value of Config.Limits must be above zero, except those of the cache, which must not be negative")
 	}
 	return errors.Join(errs...)

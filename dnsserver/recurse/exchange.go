@@ -100,11 +100,14 @@ func (x exchange) tryOnce(ctx context.Context, spelled string, edns bool) (*dns.
 		return nil, reply{}, err
 	}
 	if x.u.addr.Transport != upstream.Plain {
-		wire, err := x.overPool(ctx, packed)
+		got, err := x.overPool(ctx, packed)
 		if err != nil {
 			return nil, reply{}, err
 		}
-		m, err := x.decode(wire, ask)
+		m, err := x.decode(got.wire, ask)
+		if err == nil {
+			reduceTTLs(m, got.age)
+		}
 		return m, reply{}, err
 	}
 	if x.q.TCP && !x.u.lacksTCP(time.Now()) {
@@ -187,13 +190,12 @@ func (x exchange) overUDP(ctx context.Context, ask *dns.Msg, packed []byte) (m *
 		if err != nil {
 			return nil, false, err
 		}
-		m := new(dns.Msg)
-		if m.Unpack(buf[:n]) == nil {
+		if m, err := unpack(buf[:n]); err == nil {
 			if ok, exact := answers(m, ask); ok {
 				m.Truncated = m.Truncated || lacksAnswers(m, buf[:n])
 				return m, exact, nil
 			}
-		} else if m := head(buf[:n]); m != nil {
+		} else if m, _ := head(buf[:n]); m != nil {
 			switch ok, exact := answers(m, ask); {
 			case !ok:
 			case exact && !m.Truncated && n < len(buf):
@@ -212,7 +214,6 @@ func (x exchange) overUDP(ctx context.Context, ask *dns.Msg, packed []byte) (m *
 // lacksAnswers reports whether m has fewer answers than the ANCOUNT in wire. The DNS library returns no error for a message that is
 // cut off between two records.
 func lacksAnswers(m *dns.Msg, wire []byte) bool {
-	const answerCount = 6 // offset in the header
 	return len(m.Answer) < int(binary.BigEndian.Uint16(wire[answerCount:]))
 }
 
@@ -247,8 +248,8 @@ func (x exchange) overTCP(ctx context.Context, ask *dns.Msg, packed []byte) (*dn
 
 // decode unpacks a reply that arrived over TCP, TLS or HTTPS. Unlike over UDP, a message that does not match ask is an error.
 func (x exchange) decode(wire []byte, ask *dns.Msg) (*dns.Msg, error) {
-	m := new(dns.Msg)
-	if err := m.Unpack(wire); err != nil {
+	m, err := unpack(wire)
+	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnreadable, err)
 	}
 	if ok, _ := answers(m, ask); !ok {
@@ -271,20 +272,4 @@ func readFrame(r io.Reader) ([]byte, error) {
 	wire := make([]byte, binary.BigEndian.Uint16(length[:]))
 	_, err := io.ReadFull(r, wire)
 	return wire, err
-}
-
-// head decodes only the header and question of a message whose records are malformed. It returns
-// nil if that fails too.
-func head(wire []byte) *dns.Msg {
-	const counts, end = 6, 12 // offset and end of the record counts in the header
-	if len(wire) < end {
-		return nil
-	}
-	only := append([]byte(nil), wire...)
-	clear(only[counts:end])
-	m := new(dns.Msg)
-	if m.Unpack(only) != nil {
-		return nil
-	}
-	return m
 }

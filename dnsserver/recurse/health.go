@@ -67,6 +67,13 @@ func (r *Recursor) failed(u *remote, zone string, sent time.Time, err error) {
 	}
 }
 
+// inDoubt reports whether u is down, or has missed enough queries to be probed.
+func (u *remote) inDoubt() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.down.Load() || u.failures >= suspectAfter
+}
+
 // startWatch runs r.watch for u in the background, if it is not already running.
 func (r *Recursor) startWatch(u *remote, zone string) {
 	if !u.watched.Swap(true) {

@@ -40,25 +40,32 @@ func newHTTPSession(ctx context.Context, c *tls.Conn, a upstream.Address) (sessi
 	return &httpSession{c, cc, "https://" + strings.TrimSuffix(host, ":443") + a.Path}, nil
 }
 
-func (s *httpSession) roundTrip(ctx context.Context, wire []byte) ([]byte, error) {
+func (s *httpSession) roundTrip(ctx context.Context, wire []byte) (response, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url, bytes.NewReader(wire))
 	if err != nil {
-		return nil, err
+		return response{}, err
 	}
 	req.Header = http.Header{"Content-Type": {dnsMessageType}, "Accept": {dnsMessageType}, "User-Agent": {""}}
 	resp, err := s.http.RoundTrip(req)
 	if err != nil {
-		return nil, err
+		return response{}, err
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode/100 != 2 {
-		return nil, fmt.Errorf("%w: HTTP status %d; check the path in the address", errGarbage, resp.StatusCode)
+		return response{}, fmt.Errorf("%w: HTTP status %d; check the path in the address", errGarbage, resp.StatusCode)
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, dns.MaxMsgSize+1))
 	if err == nil && (len(body) > dns.MaxMsgSize || !isReply(body)) {
 		err = fmt.Errorf("%w: check the path in the address", errGarbage)
 	}
-	return body, err
+	return response{body, ageOf(resp.Header)}, err
+}
+
+// ageOf returns the seconds in the header Age, or 0 if it is missing or invalid (RFC 9111, section 5.1).
+func ageOf(h http.Header) uint32 {
+	first, _, _ := strings.Cut(h.Get("Age"), ",")
+	age, _ := strconv.ParseUint(strings.TrimSpace(first), 10, 32) // an overflow gives the highest value
+	return uint32(age)
 }
 
 func (s *httpSession) closed() bool { return s.http.Err() != nil }

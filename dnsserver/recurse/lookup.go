@@ -65,8 +65,12 @@ func (r *Recursor) wait(ctx context.Context, set *settings, key string, q *Query
 		return result{err: err, info: dns.ExtendedErrorCodeNoReachableAuthority}, true
 	}
 	if hasOld {
+		patience := r.limits.StaleAfter
+		if p.servers[0].inDoubt() {
+			patience = r.limits.StaleInDoubt
+		}
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, r.limits.StaleAfter)
+		ctx, cancel = context.WithTimeout(ctx, patience)
 		defer cancel()
 	}
 	if q.OnWait != nil {

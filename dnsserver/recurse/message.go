@@ -112,21 +112,22 @@ func answers(m, ask *dns.Msg) (ok, exact bool) {
 	}
 	if len(m.Question) == 0 {
 		// Servers that cannot parse a query reply without the question.
-		return m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError, true
+		return !final(m), true
 	}
 	if len(m.Question) != 1 {
 		return false, false
 	}
 	got, want := m.Question[0], ask.Question[0]
-	if got.Qtype != want.Qtype || got.Qclass != want.Qclass || !catalog.EqualFold(got.Name, want.Name) {
+	if got.Qtype != want.Qtype || got.Qclass != want.Qclass || !catalog.EqualFold(got.Name, want.Name) || isForOtherSubnet(m, ask) {
 		return false, false
 	}
 	return true, got.Name == want.Name
 }
 
-// final reports whether m is definitive (NOERROR or NXDOMAIN), so no other upstream need be tried.
+// final reports whether m is definitive, so no other upstream need be tried. YXDOMAIN says that a DNAME record makes the name too
+// long (RFC 6672, section 2.2).
 func final(m *dns.Msg) bool {
-	return m.Rcode == dns.RcodeSuccess || m.Rcode == dns.RcodeNameError
+	return m.Rcode == dns.RcodeSuccess || m.Rcode == dns.RcodeNameError || m.Rcode == dns.RcodeYXDomain
 }
 
 var errReferral = errors.New("the server refers to other servers instead of resolving the name: allow this agent to use its recursion")
@@ -187,7 +188,7 @@ func ttlOf(h *dns.RR_Header) uint32 {
 
 // lifetime returns how long an answer may be cached; 0 means not at all.
 func lifetime(m *dns.Msg, cfg *Config) time.Duration {
-	if m.Truncated || !final(m) || len(m.Question) != 1 {
+	if m.Truncated || !final(m) || m.Rcode == dns.RcodeYXDomain || len(m.Question) != 1 {
 		return 0
 	}
 	qtype := m.Question[0].Qtype
@@ -215,6 +216,22 @@ func lifetime(m *dns.Msg, cfg *Config) time.Duration {
 		least = min(least, ttlOf(rr.Header()))
 	}
 	return min(time.Duration(least)*time.Second, cfg.Limits.MaxNegative, cfg.MaxTTL)
+}
+
+// reduceTTLs subtracts the seconds that m has spent in an HTTP cache from its TTLs (RFC 8484, section 5.1).
+func reduceTTLs(m *dns.Msg, age uint32) {
+	if age == 0 {
+		return
+	}
+	for _, rr := range m.Ns {
+		if soa, ok := rr.(*dns.SOA); ok { // a negative answer lasts for the lower of the two
+			soa.Hdr.Ttl = min(ttlOf(&soa.Hdr), soa.Minttl)
+		}
+	}
+	each(m, func(rr dns.RR) {
+		ttl := ttlOf(rr.Header())
+		rr.Header().Ttl = ttl - min(age, ttl)
+	})
 }
 
 // wireTTL converts a duration to a TTL.

@@ -20,7 +20,7 @@ import (
 // The message and the reply are neither modified nor cached. An update is never retried, not even at another server, once a server
 // may have received it.
 func (r *Recursor) PassThrough(ctx context.Context, route Route, client netip.Addr, wire []byte, tcp bool) ([]byte, error) {
-	m := head(wire)
+	m, _ := head(wire)
 	if m == nil || m.Response || len(m.Question) != 1 || len(wire) > dns.MaxMsgSize {
 		return nil, fault.Newf(fault.Invalid, "the DNS message was not passed on: it is not a request with one question or zone")
 	}
@@ -80,8 +80,8 @@ func (x exchange) passEncrypted(ctx context.Context) (wire []byte, delivered boo
 	}
 	defer s.close()
 	x.r.count.sent.Add(1)
-	wire, err = s.roundTrip(ctx, x.q.verbatim)
-	return wire, true, err
+	got, err := s.roundTrip(ctx, x.q.verbatim)
+	return got.wire, true, err
 }
 
 func (x exchange) passTCP(ctx context.Context) (wire []byte, delivered bool, err error) {

@@ -37,10 +37,16 @@ const (
 // session is an established connection that carries concurrent queries.
 type session interface {
 	// roundTrip returns the reply to a message. An error that wraps errGarbage leaves the session usable.
-	roundTrip(ctx context.Context, wire []byte) ([]byte, error)
+	roundTrip(ctx context.Context, wire []byte) (response, error)
 	// closed reports whether the connection has ended.
 	closed() bool
 	close()
+}
+
+// response is the reply that a session has received.
+type response struct {
+	wire []byte
+	age  uint32 // the seconds that the reply has spent in an HTTP cache
 }
 
 // pool holds the connections to one upstream.
@@ -75,10 +81,10 @@ type conn struct {
 //   - if the server closes the connection
 //   - if the query is overdue, and others may block it
 //   - if the connection has received no reply halfway to the deadline
-func (x exchange) overPool(ctx context.Context, packed []byte) ([]byte, error) {
+func (x exchange) overPool(ctx context.Context, packed []byte) (response, error) {
 	type outcome struct {
 		of    *attempt
-		wire  []byte
+		got   response
 		err   error
 		retry bool
 	}
@@ -102,7 +108,7 @@ func (x exchange) overPool(ctx context.Context, packed []byte) ([]byte, error) {
 			o := outcome{of: a}
 			defer func() { outcomes <- o }()
 			defer x.r.recovered(x.q.Question.Name, &o.err)
-			o.wire, o.retry, o.err = x.useConn(ctx, a, packed)
+			o.got, o.retry, o.err = x.useConn(ctx, a, packed)
 		})
 		return true
 	}
@@ -122,7 +128,7 @@ func (x exchange) overPool(ctx context.Context, packed []byte) ([]byte, error) {
 				p.forgetOvertakes()
 			}
 			if o.err == nil || running == 0 {
-				return o.wire, o.err
+				return o.got, o.err
 			}
 		case <-overdue.C:
 			left, blocked := p.blockedIn(latest)
@@ -142,19 +148,19 @@ func (x exchange) overPool(ctx context.Context, packed []byte) ([]byte, error) {
 
 // useConn sends a query on the connection that take has given to a, and then releases it. The retry result is true if the query
 // failed but may succeed on another connection.
-func (x exchange) useConn(ctx context.Context, a *attempt, packed []byte) (wire []byte, retry bool, err error) {
+func (x exchange) useConn(ctx context.Context, a *attempt, packed []byte) (got response, retry bool, err error) {
 	p, c := &x.u.pool, a.conn
 	defer p.release(a)
 	select {
 	case <-c.ready:
 	case <-ctx.Done():
-		return nil, false, fmt.Errorf("no TLS connection: %w", ctx.Err())
+		return got, false, fmt.Errorf("no TLS connection: %w", ctx.Err())
 	}
 	if c.err != nil {
-		return nil, false, c.err
+		return got, false, c.err
 	}
 	x.r.count.sent.Add(1)
-	wire, err = c.session.roundTrip(ctx, packed)
+	got, err = c.session.roundTrip(ctx, packed)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -169,7 +175,7 @@ func (x exchange) useConn(ctx context.Context, a *attempt, packed []byte) (wire 
 	case !errors.Is(err, errGarbage):
 		c.retired, retry = true, !c.repliedAt.IsZero() || (!a.opened && !a.suspect)
 	}
-	return wire, retry, err
+	return got, retry, err
 }
 
 // take gives a a connection, which it opens if necessary. It can fail only for an extra attempt.

@@ -145,7 +145,7 @@ func dohHandler(reply func([]byte) []byte) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/moved", http.RedirectHandler("/dns-query", http.StatusTemporaryRedirect))
 	mux.HandleFunc("/page", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<html>Welcome</html>") })
-	mux.HandleFunc("POST /dns-query", func(w http.ResponseWriter, req *http.Request) {
+	answer := func(w http.ResponseWriter, req *http.Request) {
 		wire, _ := io.ReadAll(req.Body)
 		lanes := req.Context().Value(lanesKey{}).(chan struct{})
 		select {
@@ -161,9 +161,12 @@ func dohHandler(reply func([]byte) []byte) http.Handler {
 		case out == nil:
 			<-req.Context().Done()
 		default:
+			w.Header()["Age"] = []string{req.PathValue("age")}
 			_, _ = w.Write(out)
 		}
-	})
+	}
+	mux.HandleFunc("POST /dns-query", answer)
+	mux.HandleFunc("POST /cached/{age}", answer)
 	return mux
 }
 
@@ -286,4 +289,24 @@ func TestEncryptedRelay(t *testing.T) {
 			t.Errorf("got %x, %v", got, err)
 		}
 	})
+}
+
+func TestAgeReducesTTLs(t *testing.T) {
+	const soa = "example.com. 3600 IN SOA ns. h. 1 2 3 4 300"
+	for _, record := range []string{anA, soa} {
+		synctest.Test(t, func(t *testing.T) {
+			s := startSecure(t, "h2", says(dns.RcodeSuccess, record))
+			for age, want := range map[string]uint32{"250": 50, "250,1": 50, "301": 0, "99999999999": 0, "soon": 300, "-1": 300} {
+				r := newRecursor(t, s.network, func(c *Config) { c.CAFile = s.caFile }, "https://"+secureIP+":853/cached/"+age)
+				a := r.Ask(t.Context(), query("x.example.com.", dns.TypeA))
+				if a.Err != nil {
+					t.Fatal(a.Err)
+				}
+				ttl := min(300, slices.Concat(a.Msg.Answer, a.Msg.Ns)[0].Header().Ttl)
+				if ttl != want || a.Cache.Left != time.Duration(want)*time.Second {
+					t.Errorf("%s with the age %s: TTL %d, cached for %v; want %d", record, age, ttl, a.Cache.Left, want)
+				}
+			}
+		})
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -80,7 +81,7 @@ type settings struct {
 	upstreams []*remote
 	trust     *trust
 	limits    [shareKinds]int
-	epoch     uint64 // cache epoch; advances with each Reload and Flush
+	epoch     uint64 // cache epoch; advances whenever answers are removed by Reload or Flush
 }
 
 // Errors reported in Answer.Err.
@@ -151,7 +152,7 @@ func (r *Recursor) compile(cfg Config, old *settings) (*settings, error) {
 }
 
 // Reload replaces the configuration, except for Limits. Queries in progress keep the old
-// configuration. The cache is emptied. On error, the configuration is left unchanged.
+// configuration. The cache is emptied if a setting or the CA file has changed. On error, the configuration is left unchanged.
 func (r *Recursor) Reload(cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -164,7 +165,9 @@ func (r *Recursor) Reload(cfg Config) error {
 	if err != nil {
 		return err
 	}
-	next.epoch = r.cache.empty(cfg.CacheConfig)
+	if next.trust != old.trust || !reflect.DeepEqual(cfg, old.cfg) {
+		next.epoch = r.cache.empty(cfg.CacheConfig)
+	}
 	r.settings.Store(next)
 	return nil
 }

@@ -493,7 +493,11 @@ func TestReload(t *testing.T) {
 		r := newRecursor(t, w, nil, one)
 		q := query("x.example.com.", dns.TypeA)
 		r.Ask(t.Context(), q)
-		cfg := r.settings.Load().cfg
+		cfg := DefaultConfig()
+		cfg.Upstreams = addresses(one)
+		if err := r.Reload(cfg); err != nil || r.Ask(t.Context(), q).Cache.State != CacheHit {
+			t.Errorf("%v; the same settings have emptied the cache", err)
+		}
 		cfg.Timeout = time.Minute
 		if err := r.Reload(cfg); err != nil || r.Stats().Entries != 0 {
 			t.Errorf("%v; the same upstreams, %d entries", err, r.Stats().Entries)

@@ -74,11 +74,11 @@ func (s *tlsSession) register(own uint16, reply chan []byte) (uint16, error) {
 	return id, nil
 }
 
-func (s *tlsSession) roundTrip(ctx context.Context, wire []byte) ([]byte, error) {
+func (s *tlsSession) roundTrip(ctx context.Context, wire []byte) (response, error) {
 	reply := make(chan []byte, 1)
 	id, err := s.register(binary.BigEndian.Uint16(wire), reply)
 	if err != nil {
-		return nil, err
+		return response{}, err
 	}
 	defer func() {
 		s.mu.Lock()
@@ -88,21 +88,21 @@ func (s *tlsSession) roundTrip(ctx context.Context, wire []byte) ([]byte, error)
 	framed := frame(wire)
 	binary.BigEndian.PutUint16(framed[2:], id)
 	if err := s.write(ctx, framed); err != nil {
-		return nil, err
+		return response{}, err
 	}
 	var got []byte
 	select {
 	case got = <-reply:
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return response{}, ctx.Err()
 	case <-s.done:
 		if len(reply) == 0 {
-			return nil, s.err
+			return response{}, s.err
 		}
 		got = <-reply
 	}
 	copy(got, wire[:2])
-	return got, nil
+	return response{wire: got}, nil
 }
 
 func (s *tlsSession) write(ctx context.Context, framed []byte) error {

@@ -16,6 +16,7 @@ const (
 	FromRecursors   StepSource = "recursors"
 	FromException   StepSource = "exception"    // the recursors, because the zone is forwarded to them
 	FromFallThrough StepSource = "fall-through" // the recursors, because the zone lacks the name
+	FromSpecialUse  StepSource = "special-use"  // the agent, because the name is reserved
 )
 
 // ChainStep describes how one name in a CNAME chain was answered. Names that an upstream server resolved in a single answer share
@@ -59,6 +60,8 @@ func (s ChainStep) Who() string {
 		who = "recursors, by the exception " + s.Zone
 	case FromFallThrough:
 		who = "recursors, because zone " + s.Zone + " falls through"
+	case FromSpecialUse:
+		who = "this agent, as a special-use name"
 	case FromCatalog, FromRecursors:
 	}
 	if s.InFile {
