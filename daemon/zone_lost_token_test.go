@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"consul.internal/httpapi/situation"
@@ -34,6 +35,7 @@ func TestZonesStayPrivateWithoutToken(t *testing.T) {
 		restart := func() {
 			for key := range strings.FieldsSeq(all) {
 				e.down(key)
+				synctest.Wait()
 				e.up(key)
 			}
 			time.Sleep(30 * time.Second)

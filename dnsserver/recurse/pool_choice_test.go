@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/miekg/dns"
@@ -85,6 +86,7 @@ func TestAllIdleConnectionsAreStranded(t *testing.T) {
 		time.Sleep(400 * time.Millisecond)
 		resolve(t, r, "b.example.net.")
 		wg.Wait()
+		synctest.Wait()
 		if s.open.Load() != 2 {
 			t.Fatalf("%d connections are open, want 2", s.open.Load())
 		}

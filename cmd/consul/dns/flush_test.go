@@ -57,8 +57,8 @@ func TestFlush(t *testing.T) {
 	left("1", "0", "1")
 
 	fill()
-	put("/v1/agent/reload", "")
-	left("1", "0", "1")
+	put("/v1/agent/reload", "") // with the same settings
+	left("1", "1", "1")
 
 	fill()
 	put("/v1/event/fire/flush-dns", ".")
