@@ -34,9 +34,12 @@ type fleetEdges struct {
 }
 
 // withFleet begins with the server fra1 of the datacenter fra.
-func withFleet(t *testing.T, do func(*fleet)) {
+func withFleet(t *testing.T, do func(*fleet)) { withFleetAhead(t, 0, do) }
+
+// withFleetAhead sets fra1 up with a clock that is ahead.
+func withFleetAhead(t *testing.T, ahead time.Duration, do func(*fleet)) {
 	synctest.Test(t, func(t *testing.T) {
-		id, err := trust.Found(trust.Founding{Name: "fra1", Datacenter: "fra", Domain: "consul"}, time.Now())
+		id, err := trust.Found(trust.Founding{Name: "fra1", Datacenter: "fra", Domain: "consul"}, time.Now().Add(ahead))
 		mustSucceed(t, err)
 		f := &fleet{newCluster(t), id.Management, map[*daemon.Daemon]fleetEdges{}}
 		f.install(f.add(spec{key: "fra1"}), &identity.Enrolled{Identity: id, Primary: "fra"})

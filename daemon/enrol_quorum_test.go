@@ -2,7 +2,9 @@ package daemon_test
 
 import (
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -100,6 +102,44 @@ func TestNoCommandEndsQuorum(t *testing.T) {
 					}
 					return nil
 				})
+			})
+		})
+	}
+}
+
+// TestEmptyServersWaitForLostOne follows the remedy that the status gives.
+func TestEmptyServersWaitForLostOne(t *testing.T) {
+	for lost, remaining := range map[string][]string{"fra3": {"fra1", "fra2"}, "fra1, fra3": {"fra2"}} {
+		withThreeVoters(t, func(f *fleet) {
+			f.enrol("c", trust.Client, "fra")
+			for _, n := range f.running(true) {
+				mustSucceed(f.t, f.stop(n), os.RemoveAll(n.dir))
+			}
+			for _, key := range remaining {
+				mustSucceed(f.t, f.start(f.nodes[key]))
+			}
+			setting := fmt.Sprint("bootstrap_expect = ", len(remaining))
+			for _, at := range []string{remaining[0], "c"} {
+				f.eventually("the missing servers at "+at, func() error {
+					status, _ := f.request(at, "", "GET /v1/agent/status", "")
+					own, _ := f.request(at, "", "GET /v1/agent/enrolment", "")
+					if !strings.Contains(status, "wait for "+lost+" to") || !strings.Contains(status, setting) || !strings.Contains(own, "Missing") {
+						return fmt.Errorf("the status is %s, and the enrolment %s", status, own)
+					}
+					return nil
+				})
+			}
+			for _, key := range remaining {
+				n := f.nodes[key]
+				n.args = append(n.args, "-config-file="+n.dir+"-expect.hcl")
+				mustSucceed(f.t, f.stop(n), os.WriteFile(n.dir+"-expect.hcl", []byte(setting), 0o600), f.start(n))
+			}
+			f.eventually("a leader", func() error {
+				if status, _ := f.request(remaining[0], "", "GET /v1/agent/status", ""); !strings.Contains(status, `"Leader":true`) ||
+					strings.Contains(status, "wait for") {
+					return fmt.Errorf("the status is %s", status)
+				}
+				return nil
 			})
 		})
 	}

@@ -110,6 +110,15 @@ func (d *Daemon) openKeeper(life context.Context) {
 	d.onClose("renewals", d.keeper.Close)
 }
 
+// enrolmentStatus adds to the keeper's status whom the servers wait for, if none of those that run belongs to a cluster.
+func (d *Daemon) enrolmentStatus() trust.Status {
+	status := d.keeper.Status()
+	if waiting := d.pools.AwaitingBootstrap(); waiting != nil {
+		status.Awaited = d.keeper.State().Ledger.Awaited(status.Machine.Site, waiting)
+	}
+	return status
+}
+
 // leadEnrolment is a task of the leader. It needs the members of both pools.
 func (d *Daemon) leadEnrolment(ctx context.Context) {
 	if d.pools.Routed(ctx) {

@@ -29,7 +29,7 @@ func (d *Daemon) httpDeps() httpapi.Deps {
 		OwnDNS: records.Own{Token: d.tokens.DNS, WaitIndex: d.waitIndex}, FlushDNS: d.flushDNS, DNSState: d.dnsState,
 	}
 	if d.keeper != nil {
-		deps.Enrolment = d.keeper.Status
+		deps.Enrolment = d.enrolmentStatus
 	}
 	if d.backups != nil {
 		deps.Backups = d.backups

@@ -57,6 +57,7 @@ type Keeper struct {
 	failures     failures
 	beacons      chan []byte
 	tokenRefused chan struct{}
+	skew         atomic.Pointer[skew]
 
 	mu       sync.Mutex // serializes changes, and guards the fields below
 	unsaved  bool
@@ -105,6 +106,7 @@ func New(dir string, log *zap.Logger, apply func(*trust.Identity, *tlsx.Identity
 		return nil, err
 	}
 	k.Merge(new(trust.Ledger))
+	k.logClock()
 	return k, nil
 }
 
@@ -182,7 +184,7 @@ func (k *Keeper) publish(id *trust.Identity) error {
 	if err != nil {
 		return err
 	}
-	roots, err := x509.ParseCertificates(slices.Concat(id.Ledger.Trusted(time.Now())...))
+	roots, err := id.Ledger.Anchors(time.Now())
 	if err != nil {
 		return err
 	}
@@ -209,7 +211,7 @@ func (k *Keeper) publish(id *trust.Identity) error {
 // Status describes the identity without its secrets.
 func (k *Keeper) Status() trust.Status {
 	s := k.State()
-	out := trust.Status{Machine: s.Self, Root: s.Ledger.RootID(), Rebuild: s.Ledger.Rebuild.State}
+	out := trust.Status{Machine: s.Self, Root: s.Ledger.RootID(), Rebuild: s.Ledger.Rebuild.State, Clock: k.clock()}
 	if s.Self.Server && k.open.Load() {
 		out.OldTokens = k.deps.OldTokens()
 	}

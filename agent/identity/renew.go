@@ -180,7 +180,7 @@ func (k *Keeper) askServer(ctx context.Context, addr string) {
 // awaitNews returns when another exchange is needed. A failed call counts too, because outdated keys may be its cause.
 // offered is this agent's state at the start of the last exchange.
 func (k *Keeper) awaitNews(ctx context.Context, datacenter string, version trust.Version, offered *State) {
-	ctx, cancel := context.WithTimeout(ctx, sleep.Jitter(exchangeEvery))
+	ctx, cancel := context.WithTimeout(ctx, sleep.Jitter(k.exchangeInterval()))
 	defer cancel()
 	self := offered.Self
 	in := &rpc.EnrolWatchRequest{Version: trust.Version{Clients: version.Clients}, Accessors: self.Accessors}
@@ -255,6 +255,7 @@ func (k *Keeper) addresses(datacenter string) ([]string, Dial) {
 
 // accept takes the news and, if one is due, the certificate from a server's answer.
 func (k *Keeper) accept(ctx context.Context, datacenter string, peer *trust.Machine, out *enroll.Answer) {
+	defer k.noteClock(peer.Name, out.Clock)
 	k.change(func(id *trust.Identity) {
 		id.Ledger = id.Ledger.Merge(out.Ledger.For(peer, &id.Self))
 		offered := &trust.Identity{Chain: out.Chain, Ledger: id.Ledger}

@@ -122,7 +122,7 @@ func (k *Keeper) answer(peer *trust.Machine, leaf *x509.Certificate) (_ *enroll.
 	case !peer.Server && s.LAN < s.Ledger.LAN.Exposures:
 		return nil, fault.Newf(fault.Unavailable, "it lacks a revocation until it catches up with its leader: try again")
 	}
-	out := &enroll.Answer{Machine: *peer, Ledger: s.Ledger.For(&s.Self, peer), Version: s.Version}
+	out := &enroll.Answer{Machine: *peer, Ledger: s.Ledger.For(&s.Self, peer), Version: s.Version, Clock: time.Now().Unix()}
 	out.Servers, out.Gossip = k.deps.Servers(s.Self.Site.Datacenter, remote)
 	if !remote && peer.Server {
 		out.Hubs = k.deps.Hubs

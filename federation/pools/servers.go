@@ -77,6 +77,24 @@ func (p *Pools) Servers() map[string]lan.Server {
 	return nil
 }
 
+// AwaitingBootstrap returns the names of the live servers if none of them belongs to a cluster, and they are too few to bootstrap one.
+func (p *Pools) AwaitingBootstrap() (names []string) {
+	expected := 0
+	for _, sv := range p.Servers() {
+		if sv.Status != gossip.StatusAlive {
+			continue
+		}
+		if sv.Cluster != "" {
+			return nil
+		}
+		names, expected = append(names, sv.Name), max(expected, sv.Expect)
+	}
+	if len(names) >= expected {
+		return nil
+	}
+	return names
+}
+
 // otherServers returns the datacenter's servers that are in use, except this agent, in random order. The
 // slice must not be modified.
 func (p *Pools) otherServers() []federation.Server { return *p.others.Load() }

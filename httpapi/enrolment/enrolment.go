@@ -30,7 +30,7 @@ type handlers struct {
 	status func() trust.Status
 }
 
-// self needs no token for its refusals, because a revoked machine has no server to check one.
+// self needs no token for the causes that leave a machine without a server to check one, such as its revocation.
 func (h handlers) self(_ http.ResponseWriter, r *http.Request) (any, error) {
 	who, err := h.Principal(r)
 	if err == nil {
@@ -40,8 +40,10 @@ func (h handlers) self(_ http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, cmp.Or(err, edge.Failed(http.StatusNotFound, "This agent is not enrolled"))
 	}
 	status := h.status()
-	if err != nil && len(status.Refusals) > 0 && edge.ClientAddr(r).IsLoopback() {
-		return trust.Status{Refusals: status.Refusals, Expires: status.Expires, RootExpires: status.RootExpires}, nil
+	if err != nil && status.CutOff() && edge.ClientAddr(r).IsLoopback() {
+		return trust.Status{
+			Refusals: status.Refusals, Expires: status.Expires, RootExpires: status.RootExpires, Clock: status.Clock, Awaited: status.Awaited,
+		}, nil
 	}
 	return status, err
 }

@@ -70,6 +70,9 @@ func (r *reading) outage() Finding {
 		f.Text = fmt.Sprintf("no server answers calls, although gossip finds %d alive", alive)
 		f.Next = "unless they have just stopped, a firewall blocks the server port (TCP 8300 by default), or TLS fails: run consul doctor"
 	}
+	if r.Enrolment != nil && len(r.Enrolment().Clock.Conditions().Faults()) > 0 {
+		f.Next = "a wrong clock makes TLS fail, so correct the clock first"
+	}
 	f.Text += "; DNS gives the last known answers, or SERVFAIL where a traffic policy sets MaxStale"
 	return f
 }

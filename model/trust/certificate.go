@@ -62,7 +62,7 @@ func (l *Ledger) Certify(m *Machine, public crypto.PublicKey, now time.Time) ([]
 	leaf, err := issuer.sign(&x509.Certificate{
 		Subject:   pkix.Name{CommonName: m.Name, SerialNumber: m.Invitation, OrganizationalUnit: units, Organization: m.Services},
 		DNSNames:  []string{role + "." + m.Site.Datacenter + "." + l.Domain},
-		NotBefore: now.Add(-MaxSkew), NotAfter: now.Add(leafLife),
+		NotBefore: now.Add(-Backdate), NotAfter: now.Add(leafLife),
 		BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: usage,
 	}, public)
 	chain := [][]byte{leaf, issuer.Cert}

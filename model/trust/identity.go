@@ -78,11 +78,11 @@ func (id *Identity) NeedsRenewal(now time.Time) bool {
 		return true
 	}
 	if now.Before(leaf.NotBefore) {
-		return now.After(id.Self.Enrolled) // a clock from before the enrolment is wrong itself
+		return now.After(id.Self.Enrolled.Add(-unsetClock))
 	}
 	const earliest = 20 * day
 	chance := time.Duration(binary.BigEndian.Uint64(derive(leaf.Raw, "renewal")) % uint64(earliest))
-	return now.Sub(leaf.NotBefore) > earliest+chance
+	return now.Sub(leaf.NotAfter.Add(-leafLife)) > earliest+chance
 }
 
 // SignOwn gives a server a new certificate.

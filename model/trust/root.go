@@ -17,8 +17,6 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// MaxSkew is how far a machine's clock may be wrong. Certificates are valid from this long before they are signed.
-	MaxSkew = time.Hour
 	// RootOverlap is how long a replaced root stays trusted, so that all connected machines can renew first.
 	RootOverlap = 10 * time.Minute
 
@@ -110,7 +108,7 @@ func (l *Ledger) NextRoot(now time.Time, newTokens bool) (*Ledger, error) {
 
 func authorityTemplate(subject pkix.Name, now time.Time, life time.Duration) *x509.Certificate {
 	return &x509.Certificate{
-		Subject: subject, NotBefore: now.Add(-MaxSkew), NotAfter: now.Add(life),
+		Subject: subject, NotBefore: now.Add(-Backdate), NotAfter: now.Add(life),
 		BasicConstraintsValid: true, IsCA: true, KeyUsage: x509.KeyUsageCertSign,
 	}
 }

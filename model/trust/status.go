@@ -12,6 +12,8 @@ type Status struct {
 	Machine              Machine
 	Root                 string // the KeyID of the newest root
 	Expires, RootExpires time.Time
+	Clock                Clock    `json:",omitzero"`
+	Awaited              *Awaited `json:",omitempty"`
 	Unsaved              bool     // the last change is not on the disk
 	Refusals             []string // why servers refuse this machine
 
@@ -20,9 +22,15 @@ type Status struct {
 	OldTokens []string     `json:",omitempty"` // machines whose tokens a new root should have replaced
 }
 
+// CutOff reports whether the status has a cause for which no server may be able to check a token.
+func (s *Status) CutOff() bool {
+	return len(s.Refusals) > 0 || s.Awaited != nil || len(s.Clock.Conditions().Faults()) > 0
+}
+
 // Conditions says whether the certificate renews itself.
 func (s *Status) Conditions() (l condition.List) {
 	const topic = "enrolment"
+	l = append(s.Clock.Conditions(), s.Awaited.Conditions()...)
 	for _, refusal := range s.Refusals {
 		l.Add(condition.Down, topic, `see "Enrol a machine again" in docs/guides/enrolment.md`, "this machine is refused by %s", refusal)
 	}

@@ -53,6 +53,7 @@ type Answer struct {
 	Chain   [][]byte      // its new certificate; enrolled servers sign their own
 	Ledger  *trust.Ledger
 	Version trust.Version
+	Clock   int64        // Unix seconds
 	Primary string       // only for a new machine
 	Servers []string     // the server ports of the answering datacenter
 	Gossip  []string     // the addresses of these servers in the pool that they share with the machine

@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -45,6 +46,42 @@ func TestRollingRebootsAfterUpgrade(t *testing.T) {
 	}
 	l.servers[0].command(harness.Binary(t), "operator", "autopilot", "set-config", "-min-quorum=0") // it would hide the fault
 	l.rebootInTurn("rolling reboots of enrolled servers after an upgrade")
+}
+
+// TestEnrolledClientWithWrongClock starts a client agent whose clock is three days behind.
+func TestEnrolledClientWithWrongClock(t *testing.T) {
+	need(t)
+	l := enrolled(t, harness.Binary(t))
+	c := l.clients[0]
+	l.net.Isolate(c.host) // so that the agent has its wrong clock before it meets a server
+	c.kill()
+	c.start()
+	if _, err := await(l.ctx, longWait, func(ctx context.Context) error {
+		conn, err := c.host.DialContext(ctx, "tcp", fmt.Sprint("127.0.0.1:", httpPort))
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.process().ShiftClock(-72 * time.Hour); errors.Is(err, rig.ErrNoClock) {
+		t.Skip(err)
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	l.net.HealAll()
+	c.awaitWrite()
+	const want = "clock is 72h0m0s behind that of server"
+	if _, err := await(l.ctx, longWait, func(ctx context.Context) error {
+		out, _ := c.cli(ctx, "doctor", "-config-dir="+filepath.Join(filepath.Dir(c.dir), "config")) // it finds a fault
+		if !strings.Contains(out, want) || !strings.Contains(c.logs(), want) {
+			return fmt.Errorf("doctor and the log must say %q; doctor says:\n%s", want, out)
+		}
+		return nil
+	}); err != nil {
+		t.Error(err)
+	}
 }
 
 // enrolled returns a running cluster of three servers and a client agent, which a binary has set up as docs/guides/enrolment.md says.

@@ -16,6 +16,7 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
 	"consul.internal/model/condition"
+	"consul.internal/model/trust"
 )
 
 const (
@@ -114,6 +115,8 @@ type checker struct {
 	noServer  bool // the agent cannot reach any server
 	hasLeader bool
 	enrolled  bool
+
+	trust trust.Status // the agent's enrolment status; only its Clock if the agent does not answer
 }
 
 func (p *checker) ok(check, format string, args ...any) {

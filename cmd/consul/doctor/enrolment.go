@@ -26,10 +26,14 @@ func (p *checker) enrolmentStatus(ctx context.Context) {
 	defer cancel()
 	var status trust.Status
 	if p.get(ctx, "/v1/agent/enrolment", &status) == nil {
-		p.enrolled = true
+		p.enrolled, p.trust = true, status
 		p.show(status.Conditions())
+	} else {
+		p.show(p.trust.Clock.Conditions())
 	}
 }
+
+func (p *checker) hasWrongClock() bool { return len(p.trust.Clock.Conditions().Faults()) > 0 }
 
 // readIdentity completes the settings as the agent does when it starts.
 func (p *checker) readIdentity(dir string) {
@@ -46,7 +50,7 @@ func (p *checker) readIdentity(dir string) {
 		p.fault("enrolment", `see "Enrol a machine again" in docs/guides/enrolment.md`, "%v", err)
 		return
 	}
-	p.Settings = settings
+	p.Settings, p.trust.Clock = settings, id.Clock()
 }
 
 // peerCertificates warns of the certificates from files that a server's peers have presented, if they expire soon.

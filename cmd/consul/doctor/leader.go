@@ -69,6 +69,12 @@ func (p *checker) leader(ctx context.Context) {
 			cure = `that is a majority, so read the servers' logs for refused connections (certificates, firewalls); see "Find the cause" in docs/guides/recovery.md`
 		}
 	}
+	if p.trust.Awaited != nil {
+		cure = "see the line on the bootstrap below"
+	}
+	if p.hasWrongClock() {
+		cure = "a wrong clock makes TLS fail, so correct that first; see the lines on the clock below"
+	}
 	if r, err := p.room(p.Paths.DataDir); p.Server.Enabled && err == nil && (r.bytes < minSpace || r.files < minInodes) {
 		cure = "this server's disk is full, so free some space first; see the lines on data below"
 	}
@@ -120,7 +126,7 @@ func (p *checker) isolation(ctx context.Context, targets []netip.AddrPort) bool 
 		return int(a.Port()) == p.Ports.SerfLAN && (a.Addr() == p.Addresses.AdvertiseLAN ||
 			a.Addr() == p.Addresses.Bind || p.Addresses.Bind.IsUnspecified() && slices.Contains(p.own(), a.Addr().String()))
 	})
-	if len(targets) == 0 || !p.alone() || len(p.lostAddresses()) > 0 {
+	if len(targets) == 0 || !p.alone() || len(p.lostAddresses()) > 0 || p.hasWrongClock() {
 		return false
 	}
 	open := p.reachableOf(ctx, targets)

@@ -32,6 +32,10 @@ func TestClusterStates(t *testing.T) {
 		w.agent[path] = first
 		w.m.sleep = func(time.Duration) { w.agent[path] = healthy }
 	}
+	enrolled := func(w *ward, fields string) {
+		w.enrol(time.Now())
+		w.agent["/v1/agent/enrolment"] = `{"Expires":"9999-01-01T00:00:00Z","RootExpires":"9999-01-01T00:00:00Z",` + fields + "}"
+	}
 	use := func(allow bool) string {
 		return fmt.Sprintf(`{"Node":"n1","DefaultAllow":%v,"Duties":[{"What":"DNS","Kind":"dns","Refused":%v,
 			"Accessor":"00000000-0000-0000-0000-000000000002","Lacks":[{"Resource":11,"Access":2}]}]}`, allow, !allow)
@@ -55,6 +59,15 @@ func TestClusterStates(t *testing.T) {
 			w.agent["/v1/agent/members"] = "[" + server("n1", "a", 1) + "," + server("n2", "a", 4) + "," + server("n3", "a", 4) + "]"
 			w.agent["/v1/health/state/passing"] = `[{"Node":"n1","CheckID":"serfHealth"},{"Node":"n2","CheckID":"serfHealth"}]`
 		}, `fault gossip: does not reach .*: n2 \(127.0.0.1 port 0\) -> allow TCP and UDP .*8301.*\n(advice agent: member n3 .*\n|advice agent: member n2 .*\n)+`},
+		"servers without data wait for a lost one": {func(w *ward) {
+			leaderless(w, `[]`, server("n1", "", 1)+","+server("n2", "", 1))
+			enrolled(w, `"Awaited":{"Waiting":["n1","n2"],"Missing":["n3"]}`)
+		}, `fault leader: .* -> see the line on the bootstrap below\nfault bootstrap: .*wait for n3 .*bootstrap_expect = 2.*consul revoke n3.*\n`},
+		"the clock is far behind": {func(w *ward) {
+			w.agent["/v1/agent/self"] = alone
+			delete(w.agent, "/v1/status/leader")
+			enrolled(w, `"Clock":{"Starts":"9000-01-01T00:00:00Z"}`)
+		}, `fault leader: .* -> a wrong clock .*\nfault clock: .*not valid yet: it starts at 9000-01-01.* -> .*timedatectl.*\n`},
 		"an election": {func(w *ward) { later(w, "/v1/status/leader", `""`) }, ``},
 		"two clusters": {func(w *ward) {
 			w.agent["/v1/agent/members"] = "[" + server("n1", "a", 1) + "," + server("n2", "b", 1) + "," + server("n3", "a", 1) + "]"

@@ -37,6 +37,7 @@ func (p *checker) clock(context.Context) {
 	switch ok, err := p.synced(); {
 	case err != nil:
 		p.advise("clock", "check with: timedatectl", "could not check whether the clock is synchronised: %v", err)
+	case ok && p.hasWrongClock(): // the enrolment has reported it
 	case !ok:
 		p.advise("clock", "run: timedatectl set-ntp true (or install chrony or systemd-timesyncd); for a container do so on its host",
 			"the clock is not synchronised; certificates, tokens and logs depend on it")

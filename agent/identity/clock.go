@@ -1,0 +1,63 @@
+package identity
+
+import (
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/model/trust"
+)
+
+// skewEvery is how often a machine compares its clock again while it differs from a server's. A result counts for twice as long.
+const skewEvery = time.Minute
+
+// skew is a difference beyond trust.MaxSkew between this machine's clock and a server's.
+type skew struct {
+	server string
+	ahead  time.Duration
+	at     time.Time // without a monotonic reading, so that a step of the clock outdates the result
+}
+
+// noteClock compares the clocks after an exchange. A server of release 0.4.0 sends no time.
+func (k *Keeper) noteClock(server string, unix int64) {
+	now, old := time.Now().Round(0), k.currentSkew()
+	switch ahead := now.Sub(time.Unix(unix, 0)); {
+	case unix != 0 && ahead.Abs() > trust.MaxSkew:
+		k.skew.Store(&skew{server: server, ahead: ahead, at: now})
+		if old == nil {
+			k.logClock()
+		}
+	case old != nil && old.server == server:
+		k.skew.Store(nil)
+	}
+}
+
+// currentSkew returns nil unless a recent exchange has found a difference.
+func (k *Keeper) currentSkew() *skew {
+	if s := k.skew.Load(); s != nil && time.Since(s.at).Abs() < 2*skewEvery {
+		return s
+	}
+	return nil
+}
+
+// exchangeInterval returns the longest time until the next exchange.
+func (k *Keeper) exchangeInterval() time.Duration {
+	if k.currentSkew() != nil {
+		return skewEvery
+	}
+	return exchangeEvery
+}
+
+func (k *Keeper) clock() trust.Clock {
+	c := k.State().Clock()
+	if s := k.currentSkew(); s != nil {
+		c.Skew, c.SkewTo = s.ahead, s.server
+	}
+	return c
+}
+
+func (k *Keeper) logClock() {
+	for _, c := range k.clock().Conditions() {
+		k.log.Warn("a clock is wrong, or was wrong when a certificate was signed", zap.String("problem", c.Text), zap.String("remedy", c.Remedy))
+	}
+}

@@ -1,0 +1,43 @@
+package trust
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"consul.internal/model/condition"
+)
+
+// Awaited describes servers that have no data, and wait for the other enrolled servers before they bootstrap a cluster.
+type Awaited struct {
+	Waiting, Missing []string // node names
+}
+
+// Awaited returns whom the servers with the given names wait for, or nil if the site has no other servers.
+func (l *Ledger) Awaited(site Site, waiting []string) *Awaited {
+	var missing []string
+	for _, m := range l.ServersOf(site) {
+		if !slices.ContainsFunc(waiting, func(name string) bool { return strings.EqualFold(name, m.Name) }) {
+			missing = append(missing, m.Name)
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	slices.Sort(missing)
+	return &Awaited{Waiting: slices.Sorted(slices.Values(waiting)), Missing: missing}
+}
+
+// Conditions names the missing servers, and the way to go on without them. a may be nil.
+func (a *Awaited) Conditions() (l condition.List) {
+	if a == nil {
+		return nil
+	}
+	waiting, missing := strings.Join(a.Waiting, ", "), strings.Join(a.Missing, ", ")
+	remedy := fmt.Sprintf("start %s. Only if gone for good, run on %s: "+
+		"echo 'bootstrap_expect = %d' | sudo tee /etc/consul.d/expect.hcl && sudo systemctl restart consul. "+
+		`Then delete that file, and run "consul revoke %s"; see "Into a new cluster" in docs/guides/backup.md`,
+		missing, waiting, len(a.Waiting), strings.Join(a.Missing, `" and "consul revoke `))
+	l.Add(condition.Down, "bootstrap", remedy, "the running servers (%s) have no data, and wait for %s to bootstrap a cluster", waiting, missing)
+	return l
+}

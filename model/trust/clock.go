@@ -1,0 +1,74 @@
+package trust
+
+import (
+	"crypto/x509"
+	"slices"
+	"time"
+
+	"consul.internal/model/condition"
+)
+
+const (
+	// MaxSkew is how far the clocks of two machines may differ. Beyond it, a machine cannot enrol, and an enrolled one reports a fault.
+	MaxSkew = time.Hour
+	// Backdate is how long before its signing a certificate is valid. It covers a hardware clock in local time, and one that stood
+	// still for days.
+	Backdate = 7 * day
+	// unsetClock is how far before its enrolment a machine's clock is certainly wrong, as in 1970. A smaller difference may come from
+	// a clock that was ahead at the enrolment.
+	unsetClock = 20 * 365 * day
+)
+
+// Anchors returns the roots with which a machine verifies its peers. Their start is not checked, as RFC 5280 allows for trust anchors.
+// Servers can sign all other certificates again after a clock was corrected, but a new root needs a leader, and so connections.
+func (l *Ledger) Anchors(now time.Time) ([]*x509.Certificate, error) {
+	roots, err := x509.ParseCertificates(slices.Concat(l.Trusted(now)...))
+	for _, root := range roots {
+		root.NotBefore = time.Time{}
+	}
+	return roots, err
+}
+
+// Clock has the facts that point to a wrong clock.
+type Clock struct {
+	Starts     time.Time `json:",omitzero"` // when the machine's certificate and its intermediate are both valid
+	RootStarts time.Time `json:",omitzero"`
+	// Skew is how far this machine's clock is ahead of that of the server SkewTo. Both are set only beyond MaxSkew.
+	Skew   time.Duration `json:",omitempty"`
+	SkewTo string        `json:",omitempty"`
+}
+
+// Clock returns the dates of the machine's certificates.
+func (id *Identity) Clock() (c Clock) {
+	chain, err := x509.ParseCertificates(slices.Concat(id.Chain[:min(3, len(id.Chain))]...))
+	if err == nil && len(chain) == 3 {
+		c.Starts = slices.MaxFunc([]time.Time{chain[0].NotBefore, chain[1].NotBefore}, time.Time.Compare)
+		c.RootStarts = chain[2].NotBefore
+	}
+	return c
+}
+
+// Conditions reports clocks that differ, and certificates that are not valid yet.
+func (c Clock) Conditions() (l condition.List) {
+	const topic, set = "clock", "run: timedatectl set-ntp true"
+	now, say := time.Now(), func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+	if c.SkewTo != "" {
+		direction := "ahead of"
+		if c.Skew < 0 {
+			direction = "behind"
+		}
+		l.Add(condition.Degraded, topic, "on the machine whose clock is wrong, "+set,
+			"this machine's clock is %s %s that of server %s", c.Skew.Abs().Round(time.Minute), direction, c.SkewTo)
+	}
+	switch {
+	case now.Before(c.Starts):
+		l.Add(condition.Down, topic, "if this clock is wrong, "+set+". Otherwise correct the servers' clocks, and the running agent "+
+			`renews its certificate; for a branch, also run "consul tls ca replace" at the hub`,
+			"this machine's certificate is not valid yet: it starts at %s, and the clock says %s", say(c.Starts), say(now))
+	case now.Before(c.RootStarts):
+		l.Add(condition.Advice, topic, "if this clock is wrong, "+set+". Otherwise run: consul tls ca replace",
+			"the root certificate is not valid yet: it starts at %s, and the clock says %s. Agents accept it anyway",
+			say(c.RootStarts), say(now))
+	}
+	return l
+}
