@@ -20,9 +20,6 @@ type upgradeFeature struct {
 	read, want string // a path, and a text that its answer has once the object is stored
 }
 
-// thisRelease is the value of since for what the former release cannot read.
-const thisRelease = 4
-
 func upgradeFeatures() []upgradeFeature {
 	return []upgradeFeature{
 		{"key", 1, "PUT /v1/kv/NAME?dc=dc1", "NAME", "/v1/kv/NAME", "NAME"},
@@ -75,8 +72,8 @@ func (u *upgradeCluster) try(try upgradeTry) {
 	switch f := try.feature; {
 	case f.since <= u.former, u.upgraded() && u.runsNewer(at):
 		u.store(f, at)
-	case f.since == thisRelease && u.former == thisRelease-1:
-		want := "0.4.0"
+	case u.hadZones() && f.since == u.former+1:
+		want := fmt.Sprintf("0.%d.0", f.since)
 		if !u.runsNewer(at) {
 			want = http.StatusText(http.StatusBadRequest) // it does not know the field
 		}
@@ -158,7 +155,7 @@ func (u *upgradeCluster) refusesNewData(leader int) {
 		}
 	}
 	for _, f := range upgradeFeatures() {
-		if u.hadZones() && f.since == thisRelease || !u.hadZones() && f.name == "zone" {
+		if (u.hadZones() && f.since > u.former) || (!u.hadZones() && f.name == "zone") {
 			u.refuses(f, u.servers[leader].Agent, want)
 		}
 	}
