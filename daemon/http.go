@@ -29,7 +29,7 @@ func (d *Daemon) httpDeps() httpapi.Deps {
 		OwnDNS: records.Own{Token: d.tokens.DNS, WaitIndex: d.waitIndex}, FlushDNS: d.flushDNS, DNSState: d.dnsState,
 	}
 	if d.keeper != nil {
-		deps.Enrolment = d.enrolmentStatus
+		deps.Enrolment, deps.Finder = d.enrolmentStatus, finder{d.keeper, d.settings.Ports.Server}
 	}
 	if d.backups != nil {
 		deps.Backups = d.backups

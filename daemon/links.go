@@ -54,6 +54,8 @@ func (d *Daemon) newPaths() *paths.Paths {
 			id := d.keeper.State()
 			return id.Branches[datacenter] || id.Self.Site.Branch && datacenter == id.Self.Site.Datacenter
 		}
+		deps.Learned = func() map[string][]string { return d.keeper.State().HubContacts(s.Federation.Link) }
+		deps.IsRevoked = func(datacenter, name string) bool { return d.keeper.State().Ledger.IsRevokedServer(datacenter, name) }
 	}
 	links := link.New(link.Config{
 		Self: link.Peer{Datacenter: s.Node.Datacenter, ID: d.nodeID, Name: s.Node.Name, Gossip: self}, Hubs: s.Federation.Link,

@@ -49,22 +49,6 @@ func (s agentAPI) members(w http.ResponseWriter, r *http.Request) (any, error) {
 	return edge.List(members), nil
 }
 
-// join serves /v1/agent/join/, which makes this agent join a gossip pool.
-func (s agentAPI) join(_ http.ResponseWriter, r *http.Request) (any, error) {
-	addr, err := edge.Item(r, "Missing address to join")
-	if err != nil {
-		return nil, err
-	}
-	wan, err := edge.Bool(r, "wan")
-	if err != nil {
-		return nil, err
-	}
-	if _, err := s.deps.Pool.Join(r.Context(), []string{addr}, wan); err != nil {
-		return nil, edge.Remote(err)
-	}
-	return nil, nil
-}
-
 // forceLeave serves /v1/agent/force-leave/. It forwards the request to a server, so that the
 // endpoint works on any agent.
 func (s agentAPI) forceLeave(_ http.ResponseWriter, r *http.Request) (any, error) {

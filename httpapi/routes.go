@@ -42,7 +42,7 @@ func (s *Server) routes() []edge.Route {
 		edge.Get("/v1/agent/dns/state", agt.dnsState),
 		edge.Get("/v1/agent/dns/up", agt.dnsUp),
 		edge.Get("/v1/agent/host", grd.operatorRead(agt.host)),
-		edge.Put("/v1/agent/join/", grd.agentWrite(agt.join)),
+		edge.Put("/v1/agent/join/", agt.joinAsRoot(grd.agentWrite(agt.join))),
 		edge.Put("/v1/agent/leave", grd.agentWrite(agt.leave)),
 		edge.Put("/v1/agent/maintenance", grd.nodeWrite(agt.maintenance)),
 		edge.Get("/v1/agent/members", agt.members),

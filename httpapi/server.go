@@ -88,6 +88,8 @@ type Deps struct {
 	TestKinds []generic.Kind
 	// Enrolment is nil without identity_dir.
 	Enrolment func() trust.Status
+	// Finder is nil without identity_dir.
+	Finder Finder
 }
 
 // Server serves the HTTP API of an agent.

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"time"
 
@@ -104,6 +105,7 @@ func (a Application) complete(id *trust.Identity, out *enroll.Answer) *Enrolled 
 	id.Self, id.Chain, id.Ledger = out.Machine, out.Chain, out.Ledger
 	id.TakeSecrets(out.Secrets)
 	id.Contacts = map[string][]string{a.Code.Datacenter: a.Code.Servers}
+	maps.Copy(id.Contacts, out.HubContacts)
 	e := &Enrolled{Identity: id, Primary: out.Primary, FoundsSite: site.Datacenter != a.Code.Datacenter, Join: out.Gossip, Hubs: out.Hubs}
 	if !e.FoundsSite {
 		return e
@@ -114,7 +116,7 @@ func (a Application) complete(id *trust.Identity, out *enroll.Answer) *Enrolled 
 		e.Hubs = a.Code.Servers
 	}
 	if site.Branch {
-		id.Ledger.WAN, id.Contacts, e.Hubs = trust.NewKeyring(nil, wan), nil, a.Code.Servers
+		id.Ledger.WAN, e.Hubs = trust.NewKeyring(nil, wan), a.Code.Servers
 	}
 	return e
 }

@@ -18,13 +18,15 @@ import (
 	"consul.internal/rpc"
 )
 
-// Deps are required, except Audit. A client agent has no Hubs, DialHub, Secrets and OldTokens.
+// Deps are required, except Audit. A client agent has no Hubs, DialHub, HubAddresses, Secrets and OldTokens.
 type Deps struct {
 	Caller rpc.Caller
 	Dial   Dial // within the federation's own networks
 	// Hubs is federation.link, and DialHub connects as a link does.
 	Hubs    []string
 	DialHub Dial
+	// HubAddresses returns the addresses of the hubs that have a link now, by datacenter.
+	HubAddresses func() map[string][]string
 	// Servers returns the server ports and the gossip addresses of a datacenter's servers, from the LAN pool or the WAN pool.
 	Servers func(datacenter string, wan bool) (ports, gossip []string)
 	// LivePorts returns the server ports of the servers that are alive in the LAN pool.
@@ -212,6 +214,7 @@ func (k *Keeper) publish(id *trust.Identity) error {
 func (k *Keeper) Status() trust.Status {
 	s := k.State()
 	out := trust.Status{Machine: s.Self, Root: s.Ledger.RootID(), Rebuild: s.Ledger.Rebuild.State, Clock: k.clock()}
+	out.RevokedServers = s.Ledger.RevokedServers()
 	if s.Self.Server && k.open.Load() {
 		out.OldTokens = k.deps.OldTokens()
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -71,8 +70,7 @@ func (k *Keeper) runServer(ctx context.Context) {
 func (k *Keeper) keepOwnSite(ctx context.Context) {
 	self := k.State().Self
 	for round := 1; ctx.Err() == nil; round++ {
-		ports, _ := k.deps.Servers(self.Site.Datacenter, false)
-		k.change(func(id *trust.Identity) { addContacts(id, self.Site.Datacenter, ports) })
+		k.saveServers()
 		s := k.State()
 		if !k.deps.HasLeader() && len(s.Ledger.ServersOf(self.Site)) > 1 {
 			_, _, _ = k.exchange(ctx, self.Site.Datacenter) // exchange logs the error
@@ -244,7 +242,7 @@ func (k *Keeper) addresses(datacenter string) ([]string, Dial) {
 	if remote && len(k.deps.Hubs) > 0 {
 		addrs, dial = slices.Concat(k.deps.Hubs, addrs), k.deps.DialHub
 	}
-	addrs = slices.Concat(addrs, s.Contacts[datacenter])
+	addrs = slices.Concat(addrs, k.contactsOf(datacenter))
 	if !remote || len(addrs) == 0 {
 		hosts := k.deps.JoinHosts(remote)
 		rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
@@ -262,7 +260,7 @@ func (k *Keeper) accept(ctx context.Context, datacenter string, peer *trust.Mach
 		if id.NeedsRenewal(time.Now()) && !offered.NeedsRenewal(time.Now()) {
 			id.Chain = out.Chain
 		}
-		addContacts(id, datacenter, out.Servers)
+		k.addContacts(id, peer.Site.Datacenter, out.Servers)
 		if !id.Self.Server {
 			id.TakeSecrets(out.Secrets)
 		}
@@ -317,16 +315,6 @@ func (k *Keeper) noteExchange(datacenter string, err error) {
 	}
 	if s := k.State(); s.Refused != (k.refusals[s.Self.Site.Datacenter] != "") {
 		_ = k.publish(s.Identity) // this identity was published before
-	}
-}
-
-// addContacts puts addrs before the saved addresses of a datacenter, unless all of them are saved.
-func addContacts(id *trust.Identity, datacenter string, addrs []string) {
-	saved := id.Contacts[datacenter]
-	all := distinct(slices.Concat(slices.Sorted(slices.Values(addrs)), saved))
-	if len(all) > len(saved) {
-		id.Contacts = maps.Collect(maps.All(id.Contacts))
-		id.Contacts[datacenter] = all[:min(len(all), maxContacts)]
 	}
 }
 

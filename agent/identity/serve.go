@@ -125,7 +125,7 @@ func (k *Keeper) answer(peer *trust.Machine, leaf *x509.Certificate) (_ *enroll.
 	out := &enroll.Answer{Machine: *peer, Ledger: s.Ledger.For(&s.Self, peer), Version: s.Version, Clock: time.Now().Unix()}
 	out.Servers, out.Gossip = k.deps.Servers(s.Self.Site.Datacenter, remote)
 	if !remote && peer.Server {
-		out.Hubs = k.deps.Hubs
+		out.Hubs, out.HubContacts = k.deps.Hubs, s.HubContacts(k.deps.Hubs)
 	}
 	if remote && peer.Site.Branch {
 		if out.Ledger.Issuer, err = s.Ledger.IssuerOf(peer.Site, time.Now()); err != nil {

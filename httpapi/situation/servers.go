@@ -19,6 +19,9 @@ import (
 // memberAlive is the catalog.Member.Status of a member that answers gossip.
 const memberAlive = 1
 
+// JoinAgain is a next step for an enrolled agent that reaches no server.
+const JoinAgain = "if they have new addresses, give an enrolled agent one with: sudo consul join ADDRESS"
+
 // readLeader asks any server for the leader and the remote datacenters, which needs no token.
 func (r *reading) readLeader(ctx context.Context) {
 	out, err := rpc.Call(ctx, r.Caller, rpc.StatusLeader, &rpc.StatusRequest{Target: r.target, Remote: true})
@@ -66,6 +69,9 @@ func (r *reading) outage() Finding {
 	}
 	f.Text = "no server answers calls or gossip"
 	f.Next = "start the servers; if they run, open the firewall to their server and gossip ports; if they are lost, follow docs/guides/recovery.md"
+	if r.Enrolment != nil {
+		f.Next += "; " + JoinAgain
+	}
 	if alive > 0 {
 		f.Text = fmt.Sprintf("no server answers calls, although gossip finds %d alive", alive)
 		f.Next = "unless they have just stopped, a firewall blocks the server port (TCP 8300 by default), or TLS fails: run consul doctor"

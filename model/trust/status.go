@@ -16,6 +16,7 @@ type Status struct {
 	Awaited              *Awaited `json:",omitempty"`
 	Unsaved              bool     // the last change is not on the disk
 	Refusals             []string // why servers refuse this machine
+	RevokedServers       []string `json:",omitempty"` // see Ledger.RevokedServers
 
 	// The following fields are set only on servers.
 	Rebuild   RebuildState `json:",omitempty"`

@@ -39,6 +39,7 @@ const (
 // Server is a server that the WAN pool lists as alive or failed.
 type Server struct {
 	Datacenter, ID string
+	Name           string // its node name
 	Address        string // its server port, as "host:port"
 	Alive          bool
 }
@@ -51,7 +52,7 @@ type entry struct {
 	again   chan struct{} // asks for a lookup
 }
 
-// target is the dial state of one address. The address comes from federation.link, or is advertised by a server of a hub
+// target is the dial state of one address. The address comes from federation.link, or is or was advertised by a server of a hub
 // datacenter.
 type target struct {
 	host        string // for the TLS server name
@@ -172,14 +173,18 @@ func (s *Links) wanted() map[string]string {
 	want := map[string]string{}
 	missing, missingAlive := false, false
 	for _, sv := range s.servers {
-		if !s.linked(sv.Datacenter, sv.ID) {
+		if !s.linked(sv.Datacenter, sv.ID) && !s.isRevoked(sv) {
 			missing, missingAlive = true, missingAlive || sv.Alive
 			if sv.Address != "" && !s.leads(sv.Address) {
 				want[sv.Address], _, _ = net.SplitHostPort(sv.Address)
 			}
 		}
 	}
+	s.wantLearned(want)
 	for _, e := range s.entries {
+		if !missingAlive && s.isFormer(e) {
+			continue
+		}
 		served := slices.ContainsFunc(e.addrs, s.leads)
 		for _, addr := range e.addrs {
 			// While a live server lacks a link, redial even the addresses that already have a link. Such an address may be a load
@@ -263,7 +268,7 @@ func (s *Links) attempt(addr string, t *target, limit time.Duration) {
 		t.peer, t.established, s.hubs[peer.Datacenter] = peer, time.Now(), true
 	case errors.Is(err, errLinked), final:
 		longest = pauseRefused
-	case slices.ContainsFunc(s.All(), func(l *Link) bool { return !l.Incoming && l.Up() }):
+	case s.reaches(AnyHub):
 		longest = pauseOther
 	}
 	t.next = time.Now().Add(sleep.Backoff(t.failures, firstPause, longest))
@@ -277,7 +282,7 @@ func (s *Links) attempt(addr string, t *target, limit time.Duration) {
 	if t.problem = printable(err.Error(), 2*maxText); t.failing.IsZero() {
 		t.failing = time.Now()
 	}
-	if final || time.Since(t.failing) >= reportAfter {
+	if (final || time.Since(t.failing) >= reportAfter) && !s.isFormerAddress(addr) {
 		s.warn(addr, "could not make a link; retrying", addr, t.problem)
 	}
 }

@@ -41,6 +41,10 @@ type Deps struct {
 	Logger *zap.Logger
 	// IsBranch reports whether a datacenter, which may be the local one, is a branch. It is nil without identity_dir.
 	IsBranch func(datacenter string) bool
+	// Learned returns the addresses of the hubs that were saved from Links.HubAddresses, the newest first. IsRevoked reports whether
+	// a server is revoked. Both are nil without identity_dir, and must not block.
+	Learned   func() map[string][]string
+	IsRevoked func(datacenter, name string) bool
 }
 
 // Links holds the links that a server has dialed or accepted.

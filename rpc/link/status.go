@@ -137,13 +137,14 @@ func (s *Links) Status(problem func(*Link) string) []condition.Link {
 			out, listed[lost.last.Address] = append(out, lost.last), true
 		}
 	}
+	want := s.wanted()
 	for addr, t := range s.targets {
-		if t.problem != "" && !listed[addr] && !s.leads(addr) {
+		if _, wanted := want[addr]; wanted && t.problem != "" && !listed[addr] && !s.leads(addr) && !s.isFormerAddress(addr) {
 			out = append(out, condition.Link{Address: addr, Datacenter: t.peer.Datacenter, Server: t.peer.Name, Problem: t.problem})
 		}
 	}
 	for _, e := range s.entries {
-		if e.problem != "" {
+		if e.problem != "" && !s.isFormer(e) {
 			out = append(out, condition.Link{Address: e.text, Problem: e.problem})
 		}
 	}

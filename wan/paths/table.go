@@ -67,7 +67,8 @@ func (p *Paths) SetMembers(pool []gossip.AgentMember, own []gossip.ServerMember,
 			t.byDatacenter[sv.Datacenter] = append(t.byDatacenter[sv.Datacenter], one)
 		}
 		if one.alive || m.Status == gossip.StatusFailed {
-			remote = append(remote, link.Server{Datacenter: sv.Datacenter, ID: sv.ID, Address: one.port, Alive: one.alive})
+			name := strings.TrimSuffix(m.Name, "."+sv.Datacenter)
+			remote = append(remote, link.Server{Datacenter: sv.Datacenter, ID: sv.ID, Name: name, Address: one.port, Alive: one.alive})
 		}
 	}
 	for _, sv := range own { // the servers of one datacenter reach each other at their LAN addresses

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/httpapi/situation"
 )
 
 // electionTime is how long to wait for a leader before reporting a fault.
@@ -52,6 +53,9 @@ func (p *checker) leader(ctx context.Context) {
 		p.noServer = true
 		text = fmt.Sprintf("none; this agent reaches no server: %v", err)
 		cure = `start the servers (docs/guides/recovery.md); if they run, see the lines on joining below, and allow TCP to their ports.server`
+		if p.enrolled || p.self == nil { // without servers, an agent does not say whether it is enrolled
+			cure += "; " + situation.JoinAgain
+		}
 	} else if peers, err := p.client.Status().PeersWithQueryOptions(q); err == nil && len(peers) == 0 {
 		text = "none; the cluster has not formed yet"
 		if p.Server.BootstrapExpect > 0 && p.members != nil {

@@ -9,7 +9,8 @@ import (
 func joinCommand(a *command.App) *command.Command {
 	c := a.New("consul join [options] address ...", "Makes the agent join a cluster",
 		"Makes a running agent join a cluster through the given addresses. One member\nthat answers is enough. "+
-			"To join at every start, set retry_join in the configuration.").WithClient(false)
+			"To join at every start, set retry_join in the configuration.\n\n"+
+			"On an enrolled machine, root can give the address of a server even while the agent\nreaches none. The agent remembers it.").WithClient(false)
 	wan := c.Flags.Bool("wan", false, "Join the WAN pool, which connects datacenters. The agent must be a server.")
 	c.Do = func(args []string) error {
 		if len(args) == 0 {

@@ -1,0 +1,61 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"consul.internal/httpapi/edge"
+)
+
+// Finder lets an enrolled agent find its servers at a new address. It needs neither a current gossip key nor a reachable server.
+type Finder interface {
+	// IsRootToken reports whether secret is the token of root's commands on this machine.
+	IsRootToken(secret string) bool
+	// Find contacts an enrolled server at an address as "consul join" takes it, and joins that server's pool.
+	Find(ctx context.Context, addr string, wan bool) error
+}
+
+func joinTarget(r *http.Request) (addr string, wan bool, err error) {
+	if addr, err = edge.Item(r, "Missing address to join"); err == nil {
+		wan, err = edge.Bool(r, "wan")
+	}
+	return addr, wan, err
+}
+
+// join serves /v1/agent/join/, which makes this agent join a gossip pool.
+func (s agentAPI) join(_ http.ResponseWriter, r *http.Request) (any, error) {
+	addr, wan, err := joinTarget(r)
+	if err != nil {
+		return nil, err
+	}
+	_, err = s.deps.Pool.Join(r.Context(), []string{addr}, wan)
+	if err == nil {
+		return nil, nil
+	}
+	if s.deps.Finder == nil {
+		return nil, edge.Remote(err)
+	}
+	if notFound := s.deps.Finder.Find(r.Context(), addr, wan); notFound != nil { // the gossip key may be outdated
+		return nil, edge.Remote(errors.Join(err, notFound))
+	}
+	return nil, nil
+}
+
+// joinAsRoot serves /v1/agent/join/ for root's token on an enrolled machine, and passes other requests to next. That token lacks
+// agent:write, so it leads only to servers that prove their enrolment.
+func (s agentAPI) joinAsRoot(next edge.Handler) edge.Handler {
+	return func(w http.ResponseWriter, r *http.Request) (any, error) {
+		if s.deps.Finder == nil || !s.deps.Finder.IsRootToken(edge.OwnToken(r)) {
+			return next(w, r)
+		}
+		addr, wan, err := joinTarget(r)
+		if err != nil {
+			return nil, err
+		}
+		if err := s.deps.Finder.Find(r.Context(), addr, wan); err != nil {
+			return nil, edge.Remote(err)
+		}
+		return nil, nil
+	}
+}
