@@ -69,7 +69,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 		Links: d.federationLinks, Problems: d.federationProblems,
 		RoundTrips: d.pools.RoundTrips, Heartbeat: heartbeats.Beat, LacksHealth: d.reconcileMember, Deregistered: d.askToSync,
 		Store: d.store, Pools: d.pools, Outdated: d.pools.Outdated, Disconnected: connections.Disconnected,
-		RefusedAgents: func() []string { return d.views.feed.RefusedAgents() }, DeadRecursors: d.deadRecursors,
+		RefusedAgents: func() []string { return d.views.feed.RefusedAgents() }, DeadRecursors: d.deadRecursors, Twins: d.pools.Twins,
 		Datacenters: d.pools, FollowedFeed: d.views.followed.Feed, Log: log, Primary: primary, RemoteServers: d.remoteServers,
 		Dial: d.dialTCP, Clusters: d.pools, TransfersDomain: func() bool { return d.transfers.On() }, DNSToken: d.tokens.DNS,
 	})

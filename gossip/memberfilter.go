@@ -56,13 +56,15 @@ type memberFilter struct {
 	byID   map[string]string // node ID to name
 	self   int64             // latest start time seen in gossip about this node
 	logged map[string]time.Time
+	// contests has only names that byName has too.
+	contests map[string]contest
 }
 
 func newMemberFilter(cfg Config, check func(Member) error, log *zap.Logger) *memberFilter {
 	return &memberFilter{
 		name: cfg.Name, id: cfg.NodeID, max: cfg.MaxMembers, check: check, log: log,
 		reannounce: make(chan struct{}, 1), pace: &pace{timers: cfg.Timers},
-		byName: map[string]*record{}, byID: map[string]string{}, logged: map[string]time.Time{},
+		byName: map[string]*record{}, byID: map[string]string{}, logged: map[string]time.Time{}, contests: map[string]contest{},
 	}
 }
 
@@ -214,6 +216,9 @@ func (f *memberFilter) NotifyConflict(existing, other *memberlist.Node) {
 	if m.ID == "" || m.ID != was[tagID] {
 		err := conflict(existing.Name, was[tagID], netip.AddrPortFrom(toAddr(existing.Addr), existing.Port), m)
 		f.logRejection(m, err)
+		if parseStart(now) > parseStart(was) { // otherwise it may be old gossip about a replaced machine
+			f.noteClaim(fromNode(existing, was), m.AddrPort(), joinSilence)
+		}
 		return
 	}
 	if existing.Name == f.name {
@@ -230,6 +235,7 @@ func (f *memberFilter) NotifyConflict(existing, other *memberlist.Node) {
 	}
 	f.log.Info(fmt.Sprintf("serf: %s (%s) has moved from %s to %s", existing.Name, m.ID,
 		netip.AddrPortFrom(toAddr(existing.Addr), existing.Port), m.AddrPort()))
+	f.noteClaim(fromNode(existing, was), m.AddrPort(), moveSilence)
 	existing.Addr, existing.Port = other.Addr, other.Port
 }
 
@@ -277,6 +283,7 @@ func (f *memberFilter) forget(name string) {
 func (f *memberFilter) drop(name string) {
 	if r := f.byName[name]; r != nil {
 		delete(f.byName, name)
+		delete(f.contests, name)
 		if f.byID[r.id] == name {
 			delete(f.byID, r.id)
 		}

@@ -22,4 +22,6 @@ type AcceptDatacenterReply struct {
 	// NamesKept is the error text if the rebuilt datacenter could not be told that it was accepted. Agents then keep answering DNS
 	// queries from that datacenter's old data.
 	NamesKept string `cbor:",omitempty" json:",omitempty"`
+	// OnlyHere reports that the receiver is a branch, whose acceptance reaches no other datacenter.
+	OnlyHere bool `cbor:",omitempty" json:",omitempty"`
 }

@@ -32,6 +32,13 @@ type ConnectedReply struct {
 type DNSFaults struct {
 	RefusedTokens []string       `json:",omitempty"` // the agents, servers included, whose DNS token is not valid
 	DeadRecursors []DeadRecursor `json:",omitempty"`
+	Twins         []Twins        `json:",omitempty"`
+}
+
+// Twins are two running agents with one node name, such as a machine and its clone.
+type Twins struct {
+	Node      string
+	Addresses [2]string // for gossip
 }
 
 // DeadRecursor is a recursor that does not answer a server.
@@ -56,6 +63,13 @@ func (r DisconnectedReply) Conditions() (l condition.List) {
 	if len(r.RefusedTokens) > 0 {
 		l.Add(condition.Down, "agents", `run "consul acl agent-token NODE" at each with a management token, or enrol it again`,
 			"the DNS token of %s was deleted, has expired or is blocked, so names are SERVFAIL there", summary.Few(r.RefusedTokens).Phrase(maxNamed))
+	}
+	for _, t := range r.Twins[:min(len(r.Twins), maxNamed)] {
+		l.Add(condition.Degraded, "agents", `stop the agent of the copy; see "Rename or clone a machine" in docs/guides/cluster.md`,
+			"two agents run as node %s, at %s and at %s, so DNS has only one of them at a time", t.Node, t.Addresses[0], t.Addresses[1])
+	}
+	if more := len(r.Twins) - maxNamed; more > 0 {
+		l.Add(condition.Degraded, "agents", "/v1/operator/disconnected-agents lists all", "%d more nodes run twice", more)
 	}
 	for _, d := range r.DeadRecursors {
 		l.Add(condition.Degraded, "upstreams", "check the recursor and the way to it, or correct recursors at that server",

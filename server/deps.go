@@ -66,6 +66,8 @@ type Deps struct {
 	Connected func() []string
 	// RefusedAgents returns the client agents whose DNS token this server has refused.
 	RefusedAgents func() []string
+	// Twins returns the nodes whose name two running agents claim.
+	Twins func() []rpc.Twins
 	// DeadRecursors returns the addresses of the recursors that do not answer this server.
 	DeadRecursors func(context.Context) []string
 	// Disconnected returns the live client agents that have no push session with any server. Only the leader tracks them.

@@ -14,7 +14,7 @@ import (
 
 // dnsFaults returns what fails at this server, and at the agents that subscribe here.
 func (s *Server) dnsFaults(ctx context.Context) rpc.DNSFaults {
-	out := rpc.DNSFaults{RefusedTokens: s.deps.RefusedAgents()}
+	out := rpc.DNSFaults{RefusedTokens: s.deps.RefusedAgents(), Twins: s.deps.Twins()}
 	if _, err := s.NameFilter(acl.NoWait(ctx), s.deps.DNSToken()); errors.Is(err, fault.Denied) {
 		out.RefusedTokens = append(out.RefusedTokens, s.Config.Node)
 	}
@@ -42,11 +42,14 @@ func (s *Server) allDNSFaults(ctx context.Context) *rpc.DisconnectedReply {
 			}
 			out.RefusedTokens = append(out.RefusedTokens, reply.Faults.RefusedTokens...)
 			out.DeadRecursors = append(out.DeadRecursors, reply.Faults.DeadRecursors...)
+			out.Twins = append(out.Twins, reply.Faults.Twins...)
 		})
 	}
 	wg.Wait()
 	slices.Sort(out.RefusedTokens)
 	out.RefusedTokens = slices.Compact(out.RefusedTokens)
 	slices.SortStableFunc(out.DeadRecursors, func(a, b rpc.DeadRecursor) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortStableFunc(out.Twins, func(a, b rpc.Twins) int { return cmp.Compare(a.Node, b.Node) })
+	out.Twins = slices.CompactFunc(out.Twins, func(a, b rpc.Twins) bool { return a.Node == b.Node })
 	return out
 }

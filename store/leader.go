@@ -237,7 +237,10 @@ func (s *Store) Ready(ctx context.Context) error {
 		case <-tick.C:
 			if n := s.node.Load(); n != nil && s.LeaderAddr() != "" && n.State() == raft.Follower &&
 				n.CommitIndex() > 0 && n.AppliedIndex() >= n.CommitIndex() {
-				s.leadership.once.Do(func() { close(s.leadership.caughtUp) })
+				s.leadership.once.Do(func() {
+					s.state.History().Reset() // it has dated the missed changes at the present
+					close(s.leadership.caughtUp)
+				})
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/rpc"
 )
 
 // Self returns this agent's member record in the LAN pool, or in the WAN pool if wan is true.
@@ -43,6 +44,16 @@ func (p *Pools) Members(wan bool) (out []catalog.Member) {
 		out = append(out, toMember(m.Member))
 	}
 	return out
+}
+
+// Twins returns the members of the LAN pool whose name two running agents claim.
+func (p *Pools) Twins() (all []rpc.Twins) {
+	if pool := p.lan.Load(); pool != nil {
+		for _, t := range pool.Twins() {
+			all = append(all, rpc.Twins{Node: t.Name, Addresses: [2]string{t.Addresses[0].String(), t.Addresses[1].String()}})
+		}
+	}
+	return all
 }
 
 // Join joins the LAN or WAN pool through addrs and returns the number of members contacted.

@@ -78,16 +78,18 @@ func (r *reading) checkFailover(ctx context.Context, targets []string, everywher
 
 // noteChange mentions a change within the last hour. A policy that has lost a field is valid, so only the time points to it.
 func (r *reading) noteChange(ctx context.Context, p *configentry.TrafficPolicy) {
-	in := &rpc.HistoryRequest{ReadOptions: r.stale(), Last: time.Hour, Kind: history.Config, Search: catalog.AllServices}
-	out, err := rpc.Call(ctx, r.Caller, rpc.HistoryList, in)
-	if err != nil {
-		return // only a note is lost
-	}
-	i := slices.IndexFunc(out.Changes, func(c *history.Change) bool { return c.ID == configentry.KindTrafficPolicy })
+	changes := r.recentChanges(ctx, history.Config, catalog.AllServices)
+	i := slices.IndexFunc(changes, func(c history.Entry) bool {
+		return c.Object == configentry.KindTrafficPolicy && c.Name == catalog.AllServices
+	})
 	if i < 0 {
 		return
 	}
-	text := "applies to every service, and was changed at " + out.Changes[i].At.UTC().Format("15:04:05 MST")
+	what := "was changed"
+	if changes[i].Author.Via == history.ViaReplication { // the primary's change may be much older, as in a new datacenter
+		what = "was copied from the primary datacenter"
+	}
+	text := "applies to every service, and " + what + " at " + changes[i].Time.UTC().Format("15:04:05 MST")
 	if !p.Everywhere && r.report.Datacenters > 0 {
 		text += "; without Everywhere, the services that run only elsewhere have no answer here"
 	}

@@ -89,6 +89,8 @@ func (s *Ops) removeRevoked(ctx context.Context, id *identity.State) (waiting bo
 			_ = s.pools.ForceLeave(ctx, &rpc.ForceLeaveRequest{Node: m.Name}) // the next pass tries again
 		}
 	}
+	waiting = s.removeRevokedFromWAN(ctx, id) || waiting
+	waiting = s.deregisterRevoked(ctx, id, gone) || waiting
 	for _, dc := range s.Datacenters() {
 		if goneSites[dc] {
 			waiting = true

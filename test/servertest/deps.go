@@ -26,7 +26,7 @@ func Deps(st *store.Store, log *zap.Logger) server.Deps {
 		Store: st, Log: log, Datacenters: alone{}, Clusters: alone{}, Remote: alone{}, Names: alone{}, Leases: alone{},
 		Feed: view.NewFeed(view.DefaultFeedConfig(), view.FeedDeps{}, view.NewDirectory()),
 
-		RefusedAgents: none[[]string], DeadRecursors: func(context.Context) []string { return nil },
+		RefusedAgents: none[[]string], Twins: none[[]rpc.Twins], DeadRecursors: func(context.Context) []string { return nil },
 		Peers: none[[]rpc.Caller], Connected: none[[]string], Disconnected: none[[]rpc.DisconnectedAgent],
 		RemoteServers: none[[]backend.RemoteServer], TransfersDomain: none[bool], Joining: none[bool], DNSToken: none[string],
 		Followed: none[[]rpc.FollowedDatacenter], RoundTrips: none[map[string]time.Duration],

@@ -6,6 +6,9 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
 
 	"consul.internal/agent/identity"
 	"consul.internal/model/trust"
@@ -28,12 +31,22 @@ func (p *checker) enrolmentStatus(ctx context.Context) {
 	if p.get(ctx, "/v1/agent/enrolment", &status) == nil {
 		p.enrolled, p.trust = true, status
 		p.show(status.Conditions())
+		p.dropRevoked(status.RevokedServers)
 	} else {
 		p.show(p.trust.Clock.Conditions())
 	}
 }
 
 func (p *checker) hasWrongClock() bool { return len(p.trust.Clock.Conditions().Faults()) > 0 }
+
+// dropRevoked takes the revoked servers out of the members, which list them until gossip forgets them. They need no repair.
+func (p *checker) dropRevoked(names []string) {
+	isRevoked := func(name string) bool { return slices.Contains(names, strings.ToLower(name)) }
+	p.members = slices.DeleteFunc(p.members, func(m *api.AgentMember) bool {
+		return m.Tags["role"] == "consul" && isRevoked(m.Name+"."+m.Tags["dc"])
+	})
+	p.wan = slices.DeleteFunc(p.wan, func(m *api.AgentMember) bool { return isRevoked(m.Name) })
+}
 
 // readIdentity completes the settings as the agent does when it starts.
 func (p *checker) readIdentity(dir string) {

@@ -35,6 +35,7 @@ changes that were never copied.`).WithClient(true)
 			Cluster    string
 			NamesKept  string
 			Follows    bool
+			OnlyHere   bool
 		}
 		if _, err := client.Raw().Write("/v1/operator/federation/accept/"+url.PathEscape(args[0]), nil, &out, nil); err != nil {
 			return command.Failure("Error accepting datacenter %s: %s", args[0], err)
@@ -51,6 +52,9 @@ changes that were never copied.`).WithClient(true)
 		}
 		if out.Replicates {
 			c.Say("Replication continues, and replaces the copies of the former data.")
+		}
+		if out.OnlyHere {
+			c.Say("A branch accepts only for itself. To end the former names of %s, also run the command outside of branches.", args[0])
 		}
 		if out.NamesKept != "" {
 			return command.Failure("Error telling datacenter %s, whose former names are therefore still answered; repeat the command: "+

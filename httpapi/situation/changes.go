@@ -8,17 +8,22 @@ import (
 	"consul.internal/rpc"
 )
 
-// noteDeletedZones mentions the DNS zones that were deleted within the last hour, because no check fails for their names.
-func (r *reading) noteDeletedZones(ctx context.Context) {
-	in := &rpc.RevisionListRequest{ReadOptions: r.stale(), Since: time.Hour, Kind: history.Zone}
+// recentChanges returns the changes of the last hour, the newest first. It reads the lasting history, which has the leader's times.
+func (r *reading) recentChanges(ctx context.Context, kind history.Kind, search string) []history.Entry {
+	in := &rpc.RevisionListRequest{ReadOptions: r.stale(), Since: time.Hour, Kind: kind, Search: search}
 	in.ForSecondary = true // lists the server's own copies, and so never waits for the primary
 	out, err := rpc.Call(ctx, r.Caller, rpc.RevisionList, in)
 	if err != nil {
-		return // only a note is lost
+		return nil // only a note is lost
 	}
+	return out.Entries
+}
+
+// noteDeletedZones mentions the DNS zones that were deleted within the last hour, because no check fails for their names.
+func (r *reading) noteDeletedZones(ctx context.Context) {
 	var deleted []string
 	seen := map[string]bool{}
-	for _, c := range out.Entries { // the newest comes first
+	for _, c := range r.recentChanges(ctx, history.Zone, "") {
 		if !seen[c.Name] && c.Verb == history.Deleted {
 			deleted = append(deleted, c.Name)
 		}

@@ -1,0 +1,63 @@
+package gossip
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// Two processes that claim one member's name are twins, such as a machine and its clone. With the same node ID, each takes the
+// name back as soon as it hears of the other, so the member moves between two addresses every few seconds. With different IDs the
+// first keeps the name, and the other claims it at each attempt to join. A single claim is a move or a replaced machine, so twins
+// are reported only after twinClaims claims that concern the same two addresses.
+const (
+	twinClaims = 3
+	// A contest ends moveSilence after the last move, or joinSilence after the last refused claim. The latter is longer than the
+	// default of retry_interval.
+	moveSilence, joinSilence = 20 * time.Second, 45 * time.Second
+)
+
+// Twins are two processes that claim the name of one member.
+type Twins struct {
+	Name      string
+	Addresses [2]netip.AddrPort // in ascending order
+}
+
+// contest counts the claims on a member's name.
+type contest struct {
+	addresses [2]netip.AddrPort
+	holder    string // the node ID of the member
+	claims    int
+	ends      time.Time
+}
+
+// noteClaim records that the process at claimant has claimed the name of a member. The caller holds f.mu.
+func (f *memberFilter) noteClaim(holder Member, claimant netip.AddrPort, silence time.Duration) {
+	if f.byName[holder.Name] == nil { // drop ends the contests of members only
+		return
+	}
+	addresses := [2]netip.AddrPort{holder.AddrPort(), claimant}
+	slices.SortFunc(addresses[:], netip.AddrPort.Compare)
+	c := f.contests[holder.Name]
+	if c.addresses != addresses || c.holder != holder.ID || time.Now().After(c.ends) {
+		c = contest{addresses: addresses, holder: holder.ID}
+	}
+	c.claims, c.ends = c.claims+1, time.Now().Add(silence)
+	f.contests[holder.Name] = c
+}
+
+// Twins returns the other members whose name two running processes claim, sorted by name.
+func (p *Pool) Twins() (all []Twins) {
+	f := p.filter
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for name, c := range f.contests {
+		r := f.byName[name]
+		if c.claims >= twinClaims && time.Now().Before(c.ends) && r.id == c.holder && r.status == StatusAlive {
+			all = append(all, Twins{name, c.addresses})
+		}
+	}
+	slices.SortFunc(all, func(a, b Twins) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}
