@@ -88,7 +88,7 @@ func TestBranchLeavesFormerHub(t *testing.T) {
 			config, err := os.ReadFile(path)
 			mustSucceed(f.t, err, os.WriteFile(path, []byte(strings.ReplaceAll(string(config), f.nodes["fra1"].ip, "10.9.9.9")), 0o600))
 		})
-		time.Sleep(20 * time.Second)
+		f.wait(20 * time.Second)
 		f.wantStatus("shop1", "", situation.Down, "the link to 10.9.9.9:8300 is down", "no current names from fra")
 	})
 }

@@ -25,7 +25,7 @@ func TestStatusOfClone(t *testing.T) {
 				want := fmt.Sprintf("two agents run as node app1, at %s:8301 and at %s:8301", original.ip, clone.ip)
 				f.wantStatus("app2", "", situation.Degraded, want)
 				for range 10 {
-					time.Sleep(10 * time.Second)
+					f.wait(10 * time.Second)
 					if body := f.must("app2", "GET "+situation.Path, ""); !strings.Contains(body, want) {
 						t.Fatalf("the report has ended while the clone runs: %s", body)
 					}
@@ -61,7 +61,7 @@ func TestRevokedServerLeavesNoRemains(t *testing.T) {
 		f.wantText("fra1", f.root, "GET /v1/status/peers", f.nodes["fra3"].ip)
 		snapshot := f.must("fra1", "GET /v1/snapshot", "")
 		mustSucceed(f.t, f.kill(f.nodes["fra3"]))
-		time.Sleep(3 * time.Second)
+		f.wait(3 * time.Second)
 		f.must("fra1", "PUT /v1/enrolment/revoke", `{"Node": "fra3"}`)
 		f.wantText("ams1", f.root, "GET /v1/agent/enrolment", `"RevokedServers":["fra3.fra"]`)
 		for _, at := range []string{"fra1", "ams1"} {
@@ -108,7 +108,7 @@ func TestStatusOfChangeAtNewServer(t *testing.T) {
 		f.must("fra1", "PUT /v1/config", `{"Kind": "traffic-policy", "Name": "*", "Failover": ["nearest"]}`)
 		changed := "was changed at " + time.Now().UTC().Format("15:04:")
 		f.must("fra1", "PUT /v1/agent/check/register", `{"Name": "disk", "TTL": "1h", "Status": "warning"}`)
-		time.Sleep(5 * time.Minute)
+		f.wait(5 * time.Minute)
 		f.enrol("fra2", trust.Server, "fra")
 		f.wantStatus("fra2", "", situation.Degraded, changed, `"Earlier":true`) // it does not know since when the check warns
 		f.enrol("ams1", trust.NewDatacenter, "ams")

@@ -52,7 +52,8 @@ func TestRollingUpgradeEnrolled(t *testing.T) {
 	u.insist("fra2", "revoke", "fra1")
 	u.machines["fra1"].Kill(t)
 	delete(u.machines, "fra1")
-	u.check("a revocation has replaced the gossip keys")
+	u.insist("fra2", "tls", "ca", "replace")
+	u.check("a revocation and a new root have replaced the gossip keys, and the tokens of the upgraded machines")
 	u.restart("kiosk", newer)
 	u.restart("old", newer)
 	for name := range u.machines {
