@@ -2,7 +2,6 @@ package daemon_test
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -59,7 +58,7 @@ func TestRevokedServerLeavesNoRemains(t *testing.T) {
 		f.enrol("fra2", trust.Server, "fra")
 		f.enrol("fra3", trust.Server, "fra")
 		f.wantText("fra1", f.root, "GET /v1/status/peers", f.nodes["fra3"].ip)
-		snapshot := f.must("fra1", "GET /v1/snapshot", "")
+		snapshot := f.snapshot("fra1")
 		mustSucceed(f.t, f.kill(f.nodes["fra3"]))
 		f.wait(3 * time.Second)
 		f.must("fra1", "PUT /v1/enrolment/revoke", `{"Node": "fra3"}`)
@@ -70,12 +69,7 @@ func TestRevokedServerLeavesNoRemains(t *testing.T) {
 
 		// The pools of a rebuilt site have never known the servers in its snapshot.
 		mustSucceed(f.t, f.kill(f.nodes["fra1"]), f.kill(f.nodes["fra2"]))
-		l := f.identity("fra2").Ledger
-		id, err := trust.Recover(&trust.Stored{Site: f.identity("fra2").Self.Site, Ledger: *l}, nil, "fra4", time.Now())
-		n := f.add(spec{key: "fra4"})
-		n.args = append(n.args, "-restore="+n.dir+".snap")
-		mustSucceed(f.t, err, os.WriteFile(n.dir+".snap", []byte(snapshot), 0o600))
-		f.install(n, &identity.Enrolled{Identity: id, Primary: "fra"})
+		f.rebuild(rebuilding{key: "fra4", snapshot: snapshot})
 		f.eventually("the end of the former servers' nodes", func() error {
 			nodes := f.must("fra4", "GET /v1/catalog/nodes", "")
 			if strings.Count(nodes, `"Node":`) != 1 || !strings.Contains(nodes, "fra4") {
