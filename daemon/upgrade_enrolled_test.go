@@ -105,7 +105,9 @@ func (u *upgradeEnrolled) setUp(name, datacenter, binary string, args ...string)
 	m.start(u.t)
 }
 
-func (m *enrolledMachine) start(t *testing.T) { m.Start(t, "-config-dir="+filepath.Join(m.Dir, "config")) }
+func (m *enrolledMachine) start(t *testing.T) {
+	m.Start(t, "-config-dir="+filepath.Join(m.Dir, "config"))
+}
 
 func (u *upgradeEnrolled) enrol(name, datacenter, binary, invitation string) {
 	u.t.Helper()
