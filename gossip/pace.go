@@ -124,6 +124,18 @@ func (p *pace) stop() {
 	p.set(alone)
 }
 
+// release stops the tickers for good. A reset after memberlist's shutdown starts a ticker again, and a test that then skips a year
+// of fake time never ends.
+func (p *pace) release() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ticks.probe != nil {
+		p.ticks.probe.Stop()
+		p.ticks.gossip.Stop()
+		p.ticks.probe, p.ticks.gossip = nil, nil
+	}
+}
+
 // start resumes gossip and probing. It is called when another member may have appeared.
 func (p *pace) start() {
 	p.mu.Lock()

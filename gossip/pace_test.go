@@ -70,3 +70,20 @@ func TestPace(t *testing.T) {
 		l.close(first)
 	})
 }
+
+func TestClosedPoolHasNoTicker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		p := l.open(l.config(0))
+		ticker := p.filter.pace.ticks.gossip
+		if err := p.Close(); err != nil {
+			t.Fatal(err)
+		}
+		p.filter.pace.start() // as a late message does
+		select {
+		case <-ticker.C:
+			t.Error("the gossip ticker runs after Close")
+		case <-time.After(time.Minute):
+		}
+	})
+}

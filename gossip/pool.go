@@ -428,6 +428,7 @@ func (p *Pool) Close() error {
 	var errs []error
 	if p.serf != nil {
 		errs = append(errs, p.serf.Shutdown())
+		p.filter.pace.release()
 		// Shutdown does not wait for an in-flight probe, which can last one probe interval, or
 		// several if the health score is bad. That is harmless in production, but tests on a fake
 		// network must wait, because no goroutine may outlive a synctest bubble.
