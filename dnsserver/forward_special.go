@@ -40,7 +40,8 @@ func (x *resolution) special(ctx context.Context, owner string, qtype uint16) (a
 	}
 	if len(a.Answer) == 0 { // the SOA record is that of RFC 6303, section 3
 		a.Ns = []dns.RR{&dns.SOA{
-			Hdr: header(top, dns.TypeSOA), Ns: top, Mbox: "nobody.invalid.", Serial: 1, Refresh: 3600, Retry: 1200, Expire: 604800, Minttl: specialTTL,
+			Hdr: header(top, dns.TypeSOA), Ns: top, Mbox: "nobody.invalid.",
+			Serial: 1, Refresh: 3600, Retry: 1200, Expire: 604800, Minttl: specialTTL,
 		}}
 	}
 	return a, true

@@ -88,7 +88,8 @@ func TestCache(t *testing.T) {
 			sent(i+2, fmt.Sprintf("another query, %d", i))
 		}
 		entries := r.Stats().Entries
-		if entries != 3 { // A, DO, CD; the reply for the subnet suits all and replaces A, and the reply for AAAA and those without RD are not cached
+		// The reply for the subnet suits all clients, and has replaced the first one.
+		if entries != 3 { // A, DO, CD; the reply for AAAA and those without RD are not cached
 			t.Errorf("%d entries", entries)
 		}
 		time.Sleep(300 * time.Second)

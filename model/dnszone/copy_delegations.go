@@ -58,7 +58,8 @@ func (z Description) uncopiedText(name string) (problem, remedy string) {
 	if primaries := z.Source.Primaries; len(primaries) > 0 {
 		remedy += fmt.Sprintf(`, with "consul dns zone create -primary=%s %s"`, primaries[0], name)
 	}
-	return fmt.Sprintf("secondary zone %s delegates %s to its own primary, so those names fail while the primary is down", z.Name, name), remedy
+	problem = fmt.Sprintf("secondary zone %s delegates %s to its own primary, so those names fail while the primary is down", z.Name, name)
+	return problem, remedy
 }
 
 // Remarks describes what the copy of a secondary zone lacks.
