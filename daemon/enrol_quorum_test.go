@@ -76,6 +76,7 @@ func TestNoCommandEndsQuorum(t *testing.T) {
 		f.net.CutPort(f.nodes[stays].ip, f.nodes[goes].ip, 8301) // so that it cannot refute the command
 		time.Sleep(30 * time.Second)
 		once(f, stays, "PUT /v1/agent/force-leave/"+goes+"?prune", "")
+		time.Sleep(10 * time.Second) // the leader probes the server first
 	}
 	for _, c := range []struct {
 		name, stays, goes string
