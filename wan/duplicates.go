@@ -47,6 +47,10 @@ func (p *Pool) updateChoices() error {
 		s := toClaim(m)
 		before[s.Datacenter] = p.choices.get(s.Datacenter).Cluster
 		s.Level = p.lastLevel(m)
+		// A rebuilt site takes over as soon as its former servers are revoked. Gossip needs up to a minute to find them failed.
+		if p.deps.Revoked != nil && p.deps.Revoked(s.Datacenter, strings.TrimSuffix(m.Name, "."+s.Datacenter)) {
+			s.pooled = gossip.StatusFailed
+		}
 		now.servers[s.Datacenter] = append(now.servers[s.Datacenter], s)
 	}
 	others := slices.DeleteFunc(members, func(m gossip.AgentMember) bool { return m.Name == p.cfg.name() })

@@ -63,9 +63,10 @@ type Deps struct {
 	FlushDNS func(name string) (removed int)
 	// AddressLost reports whether the agent's advertised address has disappeared from this machine.
 	AddressLost func() bool
-	// Trusts and Beacon are set on an enrolled agent; see lan.ServerListDeps and gossip.Deps.
-	Trusts func(server string) bool
-	Beacon func(payload []byte)
+	// Trusts, Revoked and Beacon are set on an enrolled agent; see lan.ServerListDeps, wan.Deps and gossip.Deps.
+	Revoked func(datacenter, server string) bool
+	Trusts  func(server string) bool
+	Beacon  func(payload []byte)
 
 	ServersSet func()      // called after the router has received a new server list
 	NewServer  func()      // called when a new server is found
