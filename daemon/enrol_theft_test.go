@@ -220,3 +220,29 @@ func TestCutOffClientGetsNewTokens(t *testing.T) {
 		}
 	})
 }
+
+// TestCutOffSiteGetsNewTokens lets a datacenter return after the secrets of its server have ended, and a management token was deleted.
+func TestCutOffSiteGetsNewTokens(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.enrol("ams1", trust.NewDatacenter, "ams")
+		f.wantNode("ams1", "fra1", "fra")
+		former := f.root
+		f.net.Cut(f.nodes["ams1"].ip, f.nodes["fra1"].ip)
+		f.must("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
+		f.replaceManagementToken()
+		f.wait(25 * time.Second)
+		f.net.Heal(f.nodes["ams1"].ip, f.nodes["fra1"].ip)
+		failed, accepted := 0, 0
+		for range 600 {
+			if _, err := f.resolve("ams1", "fra1.node.fra.consul."); err != nil && strings.Contains(err.Error(), "SERVFAIL") {
+				failed++
+			}
+			accepted += len(f.validAt("ams1", []string{former}))
+			f.wait(100 * time.Millisecond)
+		}
+		if failed > 30 || accepted > 50 {
+			f.t.Errorf("of 600 rounds, DNS has failed in %d and the deleted token was valid in %d; want at most 30 and 50", failed, accepted)
+		}
+		f.wantNode("ams1", "fra1", "fra")
+	})
+}

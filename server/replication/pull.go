@@ -84,7 +84,7 @@ func (s *puller) replicate(ctx context.Context, k kind) {
 	s.replications.update(name, func(*ReplicationStatus) {})
 	defer s.replications.remove(name)
 	for ctx.Err() == nil {
-		began := time.Now()
+		began, token := time.Now(), s.agentReplicationToken()
 		next, err := uint64(0), s.awaitPromoted(ctx)
 		if err == nil {
 			next, err = s.pull(ctx, k, index)
@@ -125,7 +125,18 @@ func (s *puller) replicate(ctx context.Context, k kind) {
 		} else if errors.Is(err, fault.NoRoute) {
 			pause = min(pause, retryAway)
 		}
-		sleep.For(ctx, sleep.Jitter(pause))
+		s.pauseWith(ctx, token, sleep.Jitter(pause))
+	}
+}
+
+// pauseWith waits for d, or until the replication token is another one. The primary may have refused that token, and revocations
+// must not wait for the rest of the pause.
+func (s *Replicator) pauseWith(ctx context.Context, token string, d time.Duration) {
+	const look = time.Second
+	for ; d > 0 && sleep.For(ctx, min(d, look)); d -= look {
+		if s.agentReplicationToken() != token {
+			return
+		}
 	}
 }
 
