@@ -140,7 +140,11 @@ func TestRebuildRevokesUnknownServers(t *testing.T) {
 		f.wait(30 * time.Second) // until all are voters
 		mustSucceed(f.t, f.kill(f.nodes["c"]), f.kill(f.nodes["fra1"]), f.kill(f.nodes["late1"]), f.kill(f.nodes["late2"]))
 		f.rebuild(rebuilding{key: "new", ip: f.nodes["fra1"].ip, snapshot: snapshot, join: "ams1"})
+		began := time.Now()
 		f.wantKey("ams1", "data?raw&dc=fra", "old")
+		if took := time.Since(began); took > 30*time.Second {
+			f.t.Errorf("ams follows the rebuild after %s, want at most 30s", took)
+		}
 		mustSucceed(f.t, f.start(f.nodes["late1"]), f.start(f.nodes["late2"]), f.start(f.nodes["c"]))
 		f.wait(time.Minute)
 		f.wantKey("c", "data?raw", "old")
@@ -197,6 +201,50 @@ func TestRehearsalBesideLiveSite(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestRehearsalMeetsLostClient rehearses with a snapshot whose servers have all been replaced. A client agent that was off meanwhile
+// reaches no live server, and is the first to answer.
+func TestRehearsalMeetsLostClient(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		const spare = "10.7.0.1"
+		f.enrol("c", trust.Client, "fra")
+		f.enrol("lost", trust.Client, "fra")
+		snapshot := f.oldAndLive()
+		mustSucceed(f.t, f.stop(f.nodes["lost"]))
+		f.enrol("fra2", trust.Server, "fra")
+		f.wait(30 * time.Second) // until it is a voter
+		f.must("fra2", "PUT /v1/enrolment/revoke", `{"Node": "fra1"}`)
+		mustSucceed(f.t, f.kill(f.nodes["fra1"]))
+		f.wait(2 * time.Minute) // until the gossip key is another one
+		f.net.Cut(spare, f.nodes["c"].ip)
+		mustSucceed(f.t, f.start(f.nodes["lost"]))
+		f.rebuild(rebuilding{key: "spare", ip: spare, snapshot: snapshot})
+		f.wait(8 * time.Second)
+		f.net.Heal(spare, f.nodes["c"].ip)
+		f.wantRebuild("spare", trust.Void)
+		f.wantKey("c", "data?raw", "live")
+	})
+}
+
+// TestRebuildAfterTheft replaces the root right after a forced rebuild at a new address, while the stolen server runs.
+func TestRebuildAfterTheft(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.enrol("c", trust.Client, "fra")
+		f.enrolBranch("shop1", "shop", f.nodes["fra1"].ip, func(*trust.Identity) {})
+		snapshot := f.oldAndLive()
+		mustSucceed(f.t, f.stop(f.nodes["c"]))
+		f.rebuild(rebuilding{key: "new", snapshot: snapshot, force: true})
+		f.must("new", "PUT /v1/enrolment/replace-root", "")
+		f.wait(time.Minute)
+		mustSucceed(f.t, f.start(f.nodes["c"]))
+		f.wantKey("c", "data?raw", "old")
+		f.wantWeb("new", "c", "fra")
+
+		f.wantReply("shop1", "PUT /v1/agent/join/"+f.nodes["new"].ip+"?wan=1")
+		f.wantNode("shop1", "new", "fra")
+		f.wantWeb("new", "shop1", "shop")
+	})
 }
 
 // TestRehearsalOfBranch restores a branch where only its hub reaches the real server.

@@ -56,6 +56,7 @@ type Keeper struct {
 
 	state        atomic.Pointer[State]
 	open         atomic.Bool
+	hearing      hearing
 	failures     failures
 	beacons      chan []byte
 	tokenRefused chan struct{}

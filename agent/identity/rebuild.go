@@ -19,8 +19,12 @@ import (
 
 // This file decides whether machines follow a rebuild. docs/internals/rebuilds.md has the design.
 
-// searchTimeout is how long a search for former servers takes at most. Two of them fit into one exchange.
-const searchTimeout = 1800 * time.Millisecond
+const (
+	// searchTimeout is how long a search for former servers takes at most. Two of them fit into one exchange.
+	searchTimeout = 1800 * time.Millisecond
+	// hearingTime is how long machines can object to a rebuild. It is longer than the pauses between their exchanges.
+	hearingTime = longestPause + time.Second
+)
 
 // Sighting is a server that has proved its identity.
 type Sighting struct {
@@ -56,13 +60,14 @@ func FindServers(ctx context.Context, dial Dial, l *trust.Ledger, site trust.Sit
 }
 
 // Inquire asks the server of another site at addr what it knows about the site of id. That changes nothing there.
-func Inquire(ctx context.Context, dial Dial, id *trust.Identity, addr string) (*enroll.Answer, error) {
-	return dial.exchange(ctx, addr, id, func(chain []*x509.Certificate) (*enroll.Offer, error) {
-		if peer, err := id.Ledger.Recognize(chain); err != nil || !peer.HoldsRoot() || peer.Site == id.Self.Site {
+func Inquire(ctx context.Context, dial Dial, id *trust.Identity, addr string) (peer *trust.Machine, _ *enroll.Answer, _ error) {
+	out, err := dial.exchange(ctx, addr, id, func(chain []*x509.Certificate) (_ *enroll.Offer, err error) {
+		if peer, err = id.Ledger.Recognize(chain); err != nil || !peer.HoldsRoot() || peer.Site == id.Self.Site {
 			return nil, fault.Newf(fault.NoRoute, "it is not a trusted server of another datacenter")
 		}
 		return &enroll.Offer{Inquiry: true, Ledger: new(trust.Ledger)}, nil
 	})
+	return peer, out, err
 }
 
 // witness says whether this machine reaches one of the servers that it trusts for a site. It dials them, and also makes a call,
@@ -96,23 +101,57 @@ func (k *Keeper) answerInquiry(ctx context.Context, peer *trust.Machine) *enroll
 	return out
 }
 
-// decideRebuild returns nil if peer may have the ledger of this server's site. The first peer that does not follow a pending
-// rebuild yet decides it, together with this server's own search. That search is the only one if the peer runs release 0.4.0.
+// hearing collects what the machines say about a pending rebuild. One machine's word is not enough, because a machine that was off
+// may know only servers that have been replaced since.
+type hearing struct {
+	mu    sync.Mutex
+	began time.Time       // when the first machine has reached no former server
+	heard map[string]bool // the IDs of those client agents, and of the sites of those servers
+}
+
+// add records a machine that reaches no former server. It reports whether all that l knows have said so, or have had time to object.
+func (h *hearing) add(l *trust.Ledger, own trust.Site, peer *trust.Machine) (over bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.heard == nil {
+		h.began, h.heard = time.Now(), map[string]bool{}
+	}
+	if peer.Server {
+		h.heard[peer.Site.ID] = true
+	} else if l.Clients[peer.ID()] != nil {
+		h.heard[peer.ID()] = true
+	}
+	if time.Since(h.began) >= hearingTime {
+		return true
+	}
+	for id, m := range l.Clients {
+		if !h.heard[id] && m.Epoch < l.Rebuild.Epoch && !l.IsRevoked(m) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(l.Sites(), func(site trust.Site) bool { return site != own && !h.heard[site.ID] })
+}
+
+// decideRebuild returns nil if peer may have the ledger of this server's site. The machines that do not follow a pending rebuild yet
+// decide it, together with this server's own search. That search is the only one if they run release 0.4.0.
 func (k *Keeper) decideRebuild(ctx context.Context, peer *trust.Machine, w enroll.Witness) error {
 	s := k.State()
-	if w == enroll.Follows {
+	switch r := s.Ledger.Rebuild; {
+	case w == enroll.Follows:
 		return nil
+	case r.State != trust.Pending:
+	case w == enroll.ReachesFormer:
+		k.setVerdict(peer, trust.Void)
+	case !k.hearing.add(s.Ledger, s.Self.Site, peer):
+	case k.reachesFormer(ctx, r):
+		k.setVerdict(peer, trust.Void)
+	case ctx.Err() == nil:
+		k.setVerdict(peer, trust.Final)
 	}
-	if r := s.Ledger.Rebuild; r.State == trust.Pending {
-		verdict := trust.Final
-		if w == enroll.ReachesFormer || k.reachesFormer(ctx, r) {
-			verdict = trust.Void
-		} else if ctx.Err() != nil {
-			return fault.Newf(fault.Unavailable, "it could not finish its search for the former servers: try again")
-		}
-		k.setVerdict(peer, verdict)
-	}
-	if k.State().Ledger.Rebuild.State == trust.Void {
+	switch k.State().Ledger.Rebuild.State {
+	case trust.Pending:
+		return fault.Newf(fault.Unavailable, "server %s is from a rebuild, and still asks whether a former server answers", s.Self.Name)
+	case trust.Void:
 		return fault.Newf(fault.Unavailable, "server %s is from a rebuild that is void, because a former server has answered", s.Self.Name)
 	}
 	return nil
@@ -134,7 +173,8 @@ func (k *Keeper) setVerdict(peer *trust.Machine, verdict trust.RebuildState) {
 		if r.State != trust.Pending {
 			return
 		}
-		id.Ledger = id.Ledger.Merge(&trust.Ledger{Rebuild: trust.Rebuild{Epoch: r.Epoch, State: verdict}})
+		r.State, r.Former = verdict, nil
+		id.Ledger = id.Ledger.Merge(&trust.Ledger{Rebuild: r})
 		if verdict == trust.Final {
 			k.log.Info("the rebuild is final, because no former server answers", zap.String("checked_with", peer.Name))
 			return
@@ -150,11 +190,11 @@ func (k *Keeper) inquire(ctx context.Context, dial Dial, addr string) error {
 	if state := s.Ledger.Rebuild.State; state != trust.Pending && state != trust.Void {
 		return nil
 	}
-	out, err := Inquire(ctx, dial, s.Identity, addr)
+	peer, out, err := Inquire(ctx, dial, s.Identity, addr)
 	if err != nil {
 		return err
 	}
-	return k.decideRebuild(ctx, &trust.Machine{Name: addr}, out.Witness)
+	return k.decideRebuild(ctx, peer, out.Witness)
 }
 
 // HearBeacon takes a packet from the gossip port that may be a beacon. It does not block.

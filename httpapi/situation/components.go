@@ -57,7 +57,7 @@ func Components() []Component {
 		{Source: Leader, topic: "external", what: "the external checks", read: (*reading).external,
 			Path: "/v1/operator/external-checks", New: func() condition.Reporter { return new(rpc.ExternalStatusReply) }},
 		{Source: Machine, topic: "dns", what: "DNS", title: "This agent has no current answers", read: (*reading).answers, everyName: true},
-		{Source: Machine, topic: "enrolment", what: "the enrolment", title: "This machine's identity fails", read: (*reading).enrolment},
+		{Source: Machine, topic: "enrolment", what: "the enrolment", title: "The enrolment has a fault", read: (*reading).enrolment},
 		{Source: Agent, topic: "tokens", what: "the agent's tokens", title: "A token of this agent is refused", read: (*reading).tokens},
 		{Source: Agent, topic: "upstreams", what: "the upstreams", title: deadUpstream, read: (*reading).upstreams},
 		{Source: AnyServer, topic: "zones", what: "the DNS zones", title: "A secondary zone is not current", read: (*reading).zones},

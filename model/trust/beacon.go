@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
-	"time"
 
 	"consul.internal/internal/fault"
 )
@@ -27,17 +26,14 @@ func (b *beacon) digest() []byte {
 	return sum[:]
 }
 
-// Beacon returns the packet that leads client agents to this server's port.
-func (id *Identity) Beacon(server netip.AddrPort, now time.Time) ([]byte, error) {
-	issuer, err := id.Ledger.IssuerOf(id.Self.Site, now)
+// Beacon returns the packet that leads the client agents of a rebuilt site to this server's port.
+func (id *Identity) Beacon(server netip.AddrPort) ([]byte, error) {
+	r := id.Ledger.Rebuild
+	key, err := parseKey(r.Issuer.Key)
 	if err != nil {
 		return nil, err
 	}
-	key, err := parseKey(issuer.Key)
-	if err != nil {
-		return nil, err
-	}
-	b := beacon{Server: server, Epoch: id.Ledger.EpochOf(id.Self.Site)}
+	b := beacon{Server: server, Epoch: r.Epoch}
 	if b.Signature, err = key.Sign(rand.Reader, b.digest(), nil); err != nil {
 		return nil, err
 	}

@@ -43,6 +43,9 @@ type Rebuild struct {
 	Epoch  Epoch
 	State  RebuildState
 	Former []string `json:",omitempty"` // the server ports of the former servers, while the state is Pending
+	// Issuer is the site's intermediate at the time of the rebuild. It goes on signing beacons after the root has been replaced,
+	// because a client agent that has not returned yet knows no other.
+	Issuer *Issuer `json:",omitempty"`
 }
 
 func (r Rebuild) replaces(old Rebuild) bool {
@@ -125,9 +128,13 @@ func Recover(b *Backup, r Recovery, now time.Time) (*Identity, error) {
 	}
 	l := new(*b.Merged())
 	epoch := min(max(Epoch(now.UnixMilli()), max(l.EpochOf(b.Site), r.Seen)+epochGap), MaxEpoch)
-	l.Rebuild = Rebuild{Epoch: epoch, State: Pending, Former: b.Servers}
+	issuer, err := l.IssuerOf(b.Site, now)
+	if err != nil {
+		return nil, err
+	}
+	l.Rebuild = Rebuild{Epoch: epoch, State: Pending, Former: b.Servers, Issuer: issuer}
 	if r.Force {
-		l.Rebuild = Rebuild{Epoch: epoch, State: Final}
+		l.Rebuild.State, l.Rebuild.Former = Final, nil
 	}
 	l.Cancelled = maps.Collect(maps.All(l.Cancelled))
 	for _, id := range b.Invitations {

@@ -50,7 +50,9 @@ func TestEpochSurvivesOldRelease(t *testing.T) {
 func TestBeacon(t *testing.T) {
 	lost, addr := founder(), netip.MustParseAddrPort("10.0.0.9:8300")
 	rebuilt := must(Recover(backupOf(lost), Recovery{Name: "new"}, epoch()))
-	packet := must(rebuilt.Beacon(addr, epoch().Add(time.Hour)))
+	later := must(Recover(backupOf(lost), Recovery{Name: "later"}, epoch().Add(time.Hour)))
+	rebuilt.Ledger = rebuilt.Ledger.Merge(must(rebuilt.Ledger.NextRoot(epoch(), true)))
+	packet := must(rebuilt.Beacon(addr))
 	if got, err := lost.ReadBeacon(packet); err != nil || got != addr {
 		t.Errorf("ReadBeacon = %s, %v; want %s", got, err, addr)
 	}
@@ -59,7 +61,7 @@ func TestBeacon(t *testing.T) {
 		packet []byte
 	}{
 		"another federation": {founder(), packet},
-		"a former server":    {rebuilt, must(lost.Beacon(addr, epoch()))},
+		"a former server":    {later, packet},
 		"another address":    {lost, []byte(string(packet[:19]) + "7" + string(packet[20:]))},
 		"cut short":          {lost, packet[:len(packet)/2]},
 	} {

@@ -40,7 +40,8 @@ func (s *Status) Conditions() (l condition.List) {
 			"no machine follows this rebuild of %s, because a former server has answered", s.Machine.Site.Datacenter)
 	}
 	if n := len(s.OldTokens); n > 0 {
-		l.Add(condition.Degraded, topic, "upgrade these machines and the servers of their datacenters to release 0.5.0",
+		l.Add(condition.Degraded, topic, "upgrade them and their servers if those run release 0.4.0; "+
+			`otherwise run "consul federation status"`,
 			"machines still have tokens that a stolen server may know (%d): %s", n, strings.Join(s.OldTokens[:min(n, 20)], ", "))
 	}
 	if s.Unsaved {

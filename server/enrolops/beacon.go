@@ -13,18 +13,25 @@ import (
 	"consul.internal/model/trust"
 )
 
-// The pause between two rounds of beacons doubles from firstBeaconPause to longestBeaconPause.
-const firstBeaconPause, longestBeaconPause = time.Second, 20 * time.Second
+// Beacons are sent every quickBeacons while the rebuild is pending, and in a leader's first quickRounds. Later ones are slowBeacons apart.
+const (
+	quickBeacons, slowBeacons = 2 * time.Second, 16 * time.Second
+	quickRounds               = 30
+)
 
 // SendBeacons leads the agents of a rebuilt site to this server, until ctx is done. It runs on the leader. The agents that do not
 // follow the rebuild yet have another gossip key, and may know only the addresses of the former servers.
 func (s *Ops) SendBeacons(ctx context.Context) {
-	for round := 0; sleep.For(ctx, sleep.Doubled(round/3, firstBeaconPause, longestBeaconPause)); round++ {
+	for round, pause := 0, quickBeacons; sleep.For(ctx, pause); round++ {
 		id := s.keeper.State()
-		if id.Ledger.EpochOf(id.Self.Site) == 0 || id.Ledger.Rebuild.State == trust.Void {
+		rebuild := id.Ledger.Rebuild
+		if rebuild.State != trust.Pending && round >= quickRounds {
+			pause = slowBeacons
+		}
+		if rebuild.Issuer == nil || rebuild.State == trust.Void {
 			continue
 		}
-		packet, err := id.Beacon(s.pools.OwnServerAddress(), time.Now())
+		packet, err := id.Beacon(s.pools.OwnServerAddress())
 		if err != nil {
 			s.Log.Warn("could not sign the beacon for the client agents of this rebuilt site; retrying", zap.Error(err))
 			continue

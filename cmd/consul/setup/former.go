@@ -65,14 +65,16 @@ func (r *initRun) searchFormer(ctx context.Context, b *trust.Backup, asking *tru
 func inquire(ctx context.Context, asking *trust.Identity, addr string) (*enroll.Answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	if asking.Self.Site.Branch {
-		return identity.Inquire(ctx, link.DialServer, asking, addr)
+	dial := identity.Dial(link.DialServer)
+	if !asking.Self.Site.Branch {
+		host, _, err := net.SplitHostPort(addr)
+		if err != nil {
+			host = strings.Trim(addr, "[]")
+		}
+		dial, addr = dialServer, net.JoinHostPort(host, serverPort)
 	}
-	host, _, err := net.SplitHostPort(addr)
-	if err != nil {
-		host = strings.Trim(addr, "[]")
-	}
-	return identity.Inquire(ctx, dialServer, asking, net.JoinHostPort(host, serverPort))
+	_, out, err := identity.Inquire(ctx, dial, asking, addr)
+	return out, err
 }
 
 // dialServer connects as the agent does within the federation's own networks, without a proxy.
