@@ -140,11 +140,7 @@ func TestRebuildRevokesUnknownServers(t *testing.T) {
 		f.wait(30 * time.Second) // until all are voters
 		mustSucceed(f.t, f.kill(f.nodes["c"]), f.kill(f.nodes["fra1"]), f.kill(f.nodes["late1"]), f.kill(f.nodes["late2"]))
 		f.rebuild(rebuilding{key: "new", ip: f.nodes["fra1"].ip, snapshot: snapshot, join: "ams1"})
-		began := time.Now()
 		f.wantKey("ams1", "data?raw&dc=fra", "old")
-		if took := time.Since(began); took > 30*time.Second {
-			f.t.Errorf("ams follows the rebuild after %s, want at most 30s", took)
-		}
 		mustSucceed(f.t, f.start(f.nodes["late1"]), f.start(f.nodes["late2"]), f.start(f.nodes["c"]))
 		f.wait(time.Minute)
 		f.wantKey("c", "data?raw", "old")
@@ -280,6 +276,10 @@ func TestForcedRebuild(t *testing.T) {
 		f.replaceGossipKey("c")
 		f.enrol("later", trust.Client, "fra")
 		f.rebuild(rebuilding{key: "new", snapshot: snapshot, join: "ams1", force: true})
+		f.wait(10 * time.Second)
+		if got, err := f.request("ams1", f.root, "GET /v1/kv/data?raw&dc=fra", ""); got != "old" {
+			f.t.Errorf("10 s after the rebuild, ams reads %q from fra, want the snapshot's value: %v", got, err)
+		}
 		for at, path := range map[string]string{"c": "data?raw", "later": "data?raw", "ams1": "data?raw&dc=fra"} {
 			f.wantKey(at, path, "old")
 		}

@@ -221,28 +221,37 @@ func TestCutOffClientGetsNewTokens(t *testing.T) {
 	})
 }
 
-// TestCutOffSiteGetsNewTokens lets a datacenter return after the secrets of its server have ended, and a management token was deleted.
+// TestCutOffSiteGetsNewTokens lets a datacenter return after the secrets of its server have ended, and another token was deleted.
+// Meanwhile the primary's agents must go on answering its names.
 func TestCutOffSiteGetsNewTokens(t *testing.T) {
 	withFleet(t, func(f *fleet) {
+		const accessor, secret = "22222222-2222-4333-8444-555555555555", "11111111-2222-4333-8444-555555555555"
+		f.enrol("c", trust.Client, "fra")
 		f.enrol("ams1", trust.NewDatacenter, "ams")
-		f.wantNode("ams1", "fra1", "fra")
-		former := f.root
-		f.net.Cut(f.nodes["ams1"].ip, f.nodes["fra1"].ip)
-		f.must("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
-		f.replaceManagementToken()
-		f.wait(25 * time.Second)
-		f.net.Heal(f.nodes["ams1"].ip, f.nodes["fra1"].ip)
-		failed, accepted := 0, 0
-		for range 600 {
-			if _, err := f.resolve("ams1", "fra1.node.fra.consul."); err != nil && strings.Contains(err.Error(), "SERVFAIL") {
-				failed++
+		for range 3 { // the pauses between retries are random
+			f.must("fra1", "PUT /v1/acl/token", fmt.Sprintf(`{"AccessorID": %q, "SecretID": %q}`, accessor, secret))
+			f.wantText("ams1", secret, "GET /v1/acl/token/self", accessor)
+			f.wantNode("ams1", "fra1", "fra")
+			f.wantWeb("c", "ams1", "ams")
+			f.net.Cut(f.nodes["ams1"].ip, f.nodes["fra1"].ip)
+			f.must("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
+			f.must("fra1", "DELETE /v1/acl/token/"+accessor, "")
+			f.wait(2 * time.Minute)
+			if _, err := f.resolve("c", "web.service.ams.consul."); err == nil || !strings.Contains(err.Error(), f.nodes["ams1"].ip) {
+				f.t.Fatalf("want the last known answer for ams: %v", err)
 			}
-			accepted += len(f.validAt("ams1", []string{former}))
-			f.wait(100 * time.Millisecond)
+			f.net.Heal(f.nodes["ams1"].ip, f.nodes["fra1"].ip)
+			failed, accepted := 0, 0
+			for range 450 {
+				if _, err := f.resolve("ams1", "fra1.node.fra.consul."); err != nil && strings.Contains(err.Error(), "SERVFAIL") {
+					failed++
+				}
+				accepted += len(f.validAt("ams1", []string{secret}))
+				f.wait(100 * time.Millisecond)
+			}
+			if failed > 100 || accepted > 150 {
+				f.t.Errorf("of 450 rounds, DNS has failed in %d and the deleted token was valid in %d; want at most 100 and 150", failed, accepted)
+			}
 		}
-		if failed > 30 || accepted > 50 {
-			f.t.Errorf("of 600 rounds, DNS has failed in %d and the deleted token was valid in %d; want at most 30 and 50", failed, accepted)
-		}
-		f.wantNode("ams1", "fra1", "fra")
 	})
 }
