@@ -141,6 +141,8 @@ func TestStatusOfWrongRedirectAndRemovedServer(t *testing.T) {
 		f.wantStatus("c", "", situation.Down, "no healthy instance: web")
 		f.must("fra1", "DELETE /v1/config/service-resolver/web", "")
 		mustSucceed(f.t, f.stop(f.nodes["fra3"]))
+		f.wantStatus("c", "", situation.Degraded, "unhealthy: fra3")
+		f.must("fra1", "DELETE /v1/operator/raft/peer?id="+f.nodes["fra3"].id, "")
 		f.wantStatus("c", "", situation.Degraded, "not in the cluster: fra3")
 		f.must("fra1", "PUT /v1/enrolment/revoke", `{"Node": "fra3"}`)
 		f.wantStatus("c", "", situation.Healthy, "with two servers")
