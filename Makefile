@@ -193,7 +193,7 @@ test-registrations: ### check the rules for changed registrations on 5,000 rando
 conformance: build ### run the recorded cases against real agents (ARGS=-only=regexp for some files)
 	$(WITH_BINARY) $(GO) test -count=1 -v -run '^TestRecordedBehaviour$$' ./test/conformance $(if $(ARGS),-args $(ARGS))
 
-test-cluster: build ## run a cluster of real processes under faults (root; FULL=1 for the long form, RUN=regexp, SEED, FORMER=binary)
+test-cluster: build ## run a cluster of real processes under faults (root; FULL=1 runs longer; RUN, SEED, FORMER=binary)
 	@$(WITH_BINARY) GO=$(GO) SEED=$(SEED) RUN='$(RUN)' FORMER=$(abspath $(FORMER)) scripts/test-cluster.sh $(FULL)
 
 # Twice that long: three servers, then five. make test-cluster has a short form of it.
