@@ -75,6 +75,25 @@ func TestDropFormerRoots(t *testing.T) {
 	})
 }
 
+// TestDropInAnotherCA drops the roots in a site that was rebuilt from a snapshot without a CA. The agent cannot renew its leaf.
+func TestDropInAnotherCA(t *testing.T) {
+	withAgent(t, func(t *testing.T, d *datacenter, a *agent) {
+		a.leaf("web")
+		stolen := signWithCopy(t, d.stored())
+		d.run(false, false, false)
+		d.update(func() { d.state, d.revoked = nil, "" })
+		d.run(true, true, true)
+		d.agent().roots() // creates the other CA
+		time.Sleep(time.Minute)
+		must(t, verify(stolen, a.roots()))
+		must(t, d.drop(ca.Consul, values{"RootGeneration": 1}))
+		time.Sleep(10 * time.Second)
+		if verify(stolen, a.roots()) == nil {
+			t.Error("the agent still verifies a leaf of the stolen root")
+		}
+	})
+}
+
 func TestDropNeedsANewKey(t *testing.T) {
 	withAgent(t, func(t *testing.T, d *datacenter, a *agent) {
 		wantError(t, d.drop(ca.Consul, nil), "does not rotate") // there is no CA yet

@@ -139,15 +139,16 @@ func related(a, b *ca.Roots) bool {
 }
 
 // offer adopts roots received from a server, and reports whether the roots changed. It ignores outdated roots. If the agent has
-// leaves, roots of an unrelated CA wait in m.offered, because they would invalidate all leaves at once. If the agent's own CA has
-// rotated and dropped all former roots, that is the purpose, so the new roots do not wait. m.mu must be held.
+// leaves, roots of an unrelated CA wait in m.offered, because they would invalidate all leaves at once. If an operator has dropped all
+// former roots, that is the purpose, so the new roots do not wait. That also holds for another CA, because a site may have been rebuilt
+// from a snapshot that lacks the stolen one. m.mu must be held.
 func (m *Manager) offer(next *ca.Roots, rotated, fromLeader bool) bool {
 	have := m.roots.value
-	ownRotation := rotated && have != nil && have.TrustDomain == next.TrustDomain
+	dropped := rotated && have != nil && (have.TrustDomain == next.TrustDomain || len(next.Roots) == 1)
 	switch {
 	case next.Active() == nil:
 		return false
-	case have != nil && !ownRotation && !related(&have.Roots, next) && m.hasLeaves():
+	case have != nil && !dropped && !related(&have.Roots, next) && m.hasLeaves():
 		if m.offered == nil || !m.offered.Same(next) {
 			m.deps.Log.Warn("the servers have another certificate authority; " +
 				"this agent keeps its roots and leaves until they sign for it. " +
