@@ -61,7 +61,8 @@ type DisconnectedAgent struct{ Node, Address string }
 func (r DisconnectedReply) Conditions() (l condition.List) {
 	const maxNamed = 10
 	if len(r.RefusedTokens) > 0 {
-		l.Add(condition.Down, "agents", `run "consul acl agent-token NODE" at each with a management token, or enrol it again`,
+		l.Add(condition.Down, "agents", `run "consul acl agent-token NODE" at each with a management token; `+
+			"an enrolled agent needs only a connection to its servers and to the primary datacenter",
 			"the DNS token of %s was deleted, has expired or is blocked, so names are SERVFAIL there", summary.Few(r.RefusedTokens).Phrase(maxNamed))
 	}
 	for _, t := range r.Twins[:min(len(r.Twins), maxNamed)] {

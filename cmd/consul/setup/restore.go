@@ -92,6 +92,9 @@ func (r *initRun) sayWhatIsTrusted(b *trust.Backup, taken time.Time) {
 	if len(sites) > 0 {
 		r.Say("These sites are trusted again, unless another datacenter remembers their revocation: %s", strings.Join(sites, ", "))
 	}
+	if !b.Site.Branch && len(l.Branches()) > 0 {
+		r.Say(`If this address is new, run "consul join -wan" with it on the servers of this site's branches. They trust the former servers until then.`)
+	}
 	r.Say(`Client agents that were enrolled later are trusted too, and appear in "consul machines" when they return.`)
 }
 
