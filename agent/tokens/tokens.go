@@ -182,7 +182,7 @@ func (t *Store) Agent() string { return t.first(Agent, Default) }
 // DNS returns the token for DNS queries; "" is the anonymous token.
 func (t *Store) DNS() string { return t.first(DNS, Default) }
 
-// DNSWithOwner returns DNS, and the secret that stands for that token on disk. A renewal or a substitute does not change owner.
+// DNSWithOwner returns DNS, and the secret that identifies the token in saved files. A renewal or a substitute does not change owner.
 func (t *Store) DNSWithOwner() (secret, owner string) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
