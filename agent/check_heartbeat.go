@@ -72,13 +72,3 @@ func (s *state) resend(f previous) {
 	s.notify()
 	s.changed()
 }
-
-// withdrawn records that the agent has removed a service from the catalog, because none of its tokens may update the service's
-// checks.
-func (s *state) withdrawn(serviceID string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if e := s.services[serviceID]; e != nil {
-		e.known, e.refused, e.lastRefused = false, true, true
-	}
-}

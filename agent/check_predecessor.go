@@ -19,6 +19,9 @@ import (
 // is added, "service:web" becomes "service:web:1", and when the first of three is removed, "service:web:3" becomes "service:web:2".
 // The function renamed therefore pairs the old and the new checks of a service by their traits, most similar first. A request, a
 // reload and a restart all use it.
+//
+// A check without a predecessor must neither take a healthy instance out of query results nor let a failing one in. It therefore
+// starts with the failure of its instance, if there is one; see failures.
 
 // traits identify a check apart from its ID. They contain no secrets, and are saved with the check's result.
 type traits struct {
@@ -79,6 +82,12 @@ func (t traits) at(level likeness) (key traits, ok bool) {
 type formerCheck struct {
 	traits
 	status catalog.Status
+	stays  bool // the change keeps the check, so only a copy of it can continue it
+}
+
+func (f formerCheck) at(level likeness) (key traits, ok bool) {
+	key, ok = f.traits.at(level)
+	return key, ok && (!f.stays || level <= sameTarget)
 }
 
 // renamed pairs plans with former checks, and returns the ID of the former check by the ID of the plan. An explicit ID that stays
@@ -138,20 +147,51 @@ func worstFirst(former map[string]formerCheck, level likeness) map[traits][]stri
 	return groups
 }
 
+// failures is the worst status of each service before a change, by service ID. The node is under "". Healthy ones are missing.
+type failures map[string]catalog.Status
+
+func (f failures) add(serviceID string, status catalog.Status) {
+	if status == catalog.Critical || (status == catalog.Warning && f[serviceID] == "") {
+		f[serviceID] = status
+	}
+}
+
+// inherited returns the status that the new check p takes from its instance, or "". held is the status of the unrelated check that
+// had its ID, or "". Without an inherited status, p would start with held, or else not count if it comes from a file.
+func (f failures) inherited(p *checkPlan, from origin, held catalog.Status) catalog.Status {
+	if p.def == nil || p.def.Status != "" || held == catalog.Critical {
+		return ""
+	}
+	if held == "" && (from != fromFile || !p.runsLater()) {
+		return "" // it starts as critical anyway
+	}
+	if f[""] == catalog.Critical {
+		return catalog.Critical
+	}
+	return f[p.check.ServiceID]
+}
+
+// movedIDs returns the former IDs in the pairs that renamed has made.
+func movedIDs(pairs map[string]string) map[string]bool {
+	moved := make(map[string]bool, len(pairs))
+	for _, old := range pairs {
+		moved[old] = true
+	}
+	return moved
+}
+
 // predecessors returns the registered check that each plan continues, by the plan's ID. The change removes the checks in leaving.
-// It keeps those in staying, so a plan continues one of them only if it tests the same target.
+// It keeps those in staying, so a plan continues one of them only if it tests the same target, or if both are numbered TTL checks.
 //
 // The entries are the state's own, so that they still get the results that arrive before the change is applied.
-func (s *state) predecessors(plans []*checkPlan, leaving, staying []string) map[string]*checkEntry {
+func (s *state) predecessors(from origin, plans []*checkPlan, leaving, staying []string) map[string]*checkEntry {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	found := make(map[string]*checkEntry, len(plans))
 	former := make(map[string]formerCheck)
 	add := func(id string, stays bool) {
 		if e := s.checks[id]; e != nil && e.def != nil {
-			f := formerCheck{traitsOf(e.def), e.check.Status}
-			f.Numbered = f.Numbered && !stays
-			former[id] = f
+			former[id] = formerCheck{traitsOf(e.def), e.check.Status, stays}
 		}
 	}
 	var changed []*checkPlan
@@ -174,14 +214,47 @@ func (s *state) predecessors(plans []*checkPlan, leaving, staying []string) map[
 	for _, id := range leaving {
 		add(id, false)
 	}
-	if len(former) == 0 {
-		return found
-	}
-	for id, old := range renamed(former, changed) {
-		found[id] = s.checks[old]
+	pairs := renamed(former, changed)
+	moved, failing := movedIDs(pairs), s.failuresOf(changed)
+	for _, p := range changed {
+		if old, paired := pairs[p.id]; paired {
+			found[p.id] = s.checks[old]
+		} else if moved[p.id] {
+			found[p.id] = nil
+		}
+		if s.hasResult(found[p.id]) {
+			continue
+		}
+		var held catalog.Status
+		if e := s.checks[p.id]; s.hasResult(e) {
+			held = e.check.Status
+		}
+		if status := failing.inherited(p, from, held); status != "" {
+			found[p.id] = &checkEntry{def: p.def, check: &catalog.Check{Status: status}, unchecked: status == catalog.Critical}
+		}
 	}
 	return found
 }
+
+// failuresOf returns the failures of the node and of the services that the plans belong to. mu must be held.
+func (s *state) failuresOf(plans []*checkPlan) failures {
+	owners := map[string]bool{"": true}
+	for _, p := range plans {
+		owners[p.check.ServiceID] = true
+	}
+	failing := failures{}
+	for id := range owners {
+		for _, e := range s.byService[id] {
+			if s.hasResult(e) {
+				failing.add(id, e.check.Status)
+			}
+		}
+	}
+	return failing
+}
+
+// hasResult reports whether e has a status that another check can take. e may be nil. mu must be held.
+func (s *state) hasResult(e *checkEntry) bool { return e != nil && e.def != nil && s.counts(e) }
 
 // lastResult returns the result that the check p starts with when c is applied. ok is false if the check starts with the status in
 // its definition. mu must be held.
@@ -193,7 +266,7 @@ func (s *state) lastResult(c *change, p *checkPlan) (last savedState, ok bool) {
 		return savedState{}, false
 	}
 	for _, e := range []*checkEntry{c.predecessors[p.id], s.checks[p.id]} {
-		if e != nil && e.def != nil && s.counts(e) {
+		if s.hasResult(e) {
 			return savedState{Status: e.check.Status, Output: e.check.Output, Unchecked: e.staysUnchecked()}, true
 		}
 	}
@@ -206,7 +279,7 @@ func (p *checkPlan) setsStatus(from origin) bool {
 	return from == fromAPI && !p.ofService && p.def != nil && p.def.Status != ""
 }
 
-// counts reports whether a check's status affects query results. A check that a reload has added to the node or to a registered
+// counts reports whether a check's status affects query results. A check that a reload has added to a healthy node or
 // service does not count before its first result. mu must be held.
 func (s *state) counts(e *checkEntry) bool {
 	svc := s.services[e.check.ServiceID]

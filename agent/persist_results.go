@@ -78,13 +78,19 @@ func (r *registrar) takeResults(ttls map[string]savedState, persisted, defined [
 	results, recent := r.readResults()
 	last, former := maps.Clone(ttls), make(map[string]formerCheck)
 	for id, s := range ttls {
-		former[id] = formerCheck{s.Traits, s.Status}
+		former[id] = formerCheck{traits: s.Traits, status: s.Status}
 	}
 	for id, s := range results {
-		former[id] = formerCheck{s.Traits, s.Status}
+		former[id] = formerCheck{traits: s.Traits, status: s.Status}
 		delete(last, id)
 		if s.Status.Valid() && !s.Pending {
 			last[id] = savedState{Status: s.Status, Output: s.Output, Unchecked: s.Unchecked}
+		}
+	}
+	failing := failures{}
+	for id, s := range last {
+		if f := former[id]; recent && f.Kind != "" { // releases up to 0.4.0 saved no traits
+			failing.add(f.ServiceID, s.Status)
 		}
 	}
 	inFiles := idsOf(defined)
@@ -93,6 +99,7 @@ func (r *registrar) takeResults(ttls map[string]savedState, persisted, defined [
 		delete(former, p.id) // it keeps its definition, so no other check continues it
 	}
 	pairs := renamed(former, defined)
+	moved := movedIDs(pairs)
 
 	states := make(map[string]savedState)
 	for _, p := range slices.Concat(persisted, defined) {
@@ -102,6 +109,11 @@ func (r *registrar) takeResults(ttls map[string]savedState, persisted, defined [
 		s, ok := last[pairs[p.id]]
 		if !ok {
 			s, ok = last[p.id]
+			isNew := !ok || moved[p.id] || pairs[p.id] != ""
+			unchanged := results[p.id].Definition == definitionSum(*p.def) // it did not count before the restart either
+			if status := failing.inherited(p, fromFile, s.Status); status != "" && isNew && !unchanged && inFiles[p.id] {
+				s, ok = savedState{Status: status, Unchecked: status == catalog.Critical, Expires: s.Expires}, true
+			}
 		}
 		isTTL := p.def.Kind() == definition.TTLCheck
 		switch {

@@ -66,6 +66,7 @@ func (l *Local) change(ctx context.Context, serviceID string, checkIDs []string,
 	version, _ := l.state.watch()
 	saved := l.reg.files.queue.group()
 	l.reg.mu.Unlock()
+	defer l.state.settle(checkIDs)
 	if err != nil {
 		return errors.Join(err, saved.wait())
 	}

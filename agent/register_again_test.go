@@ -78,6 +78,9 @@ func TestEditedChecksKeepTheirStatus(t *testing.T) {
 	tcp := definition.Check{TCP: "127.0.0.1:1", Interval: time.Hour, FailuresBeforeCritical: 1000}
 	lenient := silent("a")
 	lenient.FailuresBeforeWarning = 1
+	lenientB := silent("b")
+	lenientB.FailuresBeforeWarning = 1
+	bothCritical := []string{"service:web:1=critical", "service:web:2=critical"}
 	outside := withID("outside", a)
 	outside.ServiceID = "web"
 	const pass, fail = catalog.Passing, catalog.Critical
@@ -86,9 +89,9 @@ func TestEditedChecksKeepTheirStatus(t *testing.T) {
 		results       []catalog.Status // of the checks in before
 		want          []string
 	}{
-		"second check":   {webWith(a), webWith(a, b), []catalog.Status{fail}, []string{"service:web:1=critical"}},
+		"second check":   {webWith(a), webWith(a, b), []catalog.Status{fail}, bothCritical},
 		"new first":      {webWith(a), webWith(b, a), []catalog.Status{pass}, []string{"service:web:2=passing"}},
-		"edited as well": {webWith(a), webWith(c, b), []catalog.Status{fail}, []string{"service:web:1=critical"}},
+		"edited as well": {webWith(a), webWith(c, b), []catalog.Status{fail}, bothCritical},
 		"first removed":  {webWith(a, b), webWith(b), []catalog.Status{pass, fail}, []string{"service:web=critical"}},
 		"either of two":  {webWith(a, b), webWith(c), []catalog.Status{pass, fail}, []string{"service:web=critical"}},
 		"swapped": {webWith(a, b), webWith(b, a), []catalog.Status{pass, fail},
@@ -98,7 +101,13 @@ func TestEditedChecksKeepTheirStatus(t *testing.T) {
 		"other case":     {webWith(withID("mine", a)), webWith(withID("Mine", a)), []catalog.Status{fail}, []string{"Mine=critical"}},
 		"moved out": {webWith(a), Set{Services: webWith().Services, Checks: []definition.Check{outside}}, []catalog.Status{fail},
 			[]string{"outside=critical"}},
-		"nothing alike, failing": {webWith(a), webWith(tcp, tcp), []catalog.Status{fail}, []string{"service:web:1=critical"}},
+		"nothing alike, failing": {webWith(a), webWith(tcp, tcp), []catalog.Status{fail}, bothCritical},
+		"replaced, failing":      {webWith(withID("old", a)), webWith(withID("new", lenientB)), []catalog.Status{fail}, []string{"new=critical"}},
+		"replaced, warning": {webWith(withID("old", a)), webWith(withID("new", b)), []catalog.Status{catalog.Warning},
+			[]string{"new=warning"}},
+		"replaced, passing": {webWith(withID("old", a)), webWith(withID("new", b)), []catalog.Status{pass}, nil},
+		"replaced under a healthy check's ID": {webWith(a, withID("old", b)), webWith(c, a), []catalog.Status{pass, fail},
+			[]string{"service:web:1=critical", "service:web:2=passing"}},
 		"nothing alike, passing": {webWith(a), webWith(tcp, tcp), []catalog.Status{pass}, nil},
 		"other kind":             {webWith(a), webWith(tcp), []catalog.Status{pass}, []string{"service:web=passing"}},
 		"to TTL":                 {webWith(a), webWith(ttl), []catalog.Status{pass}, []string{"service:web=passing"}},
@@ -193,6 +202,16 @@ func TestRegisterAgainOverHTTP(t *testing.T) {
 			}
 		}
 		want(t, "with a second check", l.states(), "c=critical", "service:web=passing", "service:web:1=passing", "service:web:2=critical")
+	})
+}
+
+// TestCopyOfATTLCheckKeepsItsStatus adds a second check over HTTP. The TTL check then exists under its old and its new ID.
+func TestCopyOfATTLCheckKeepsItsStatus(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := open(t, newServers(), testConfig())
+		l.service(`{"Name":"web","Check":{"TTL":"1h","Status":"passing"}}`)
+		l.service(`{"Name":"web","Checks":[{"TTL":"2h"},{"TTL":"3h"}]}`)
+		want(t, "checks", l.states(), "service:web=passing", "service:web:1=passing", "service:web:2=critical")
 	})
 }
 

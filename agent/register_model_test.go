@@ -225,7 +225,7 @@ func (w *world) edited(d draft) draft {
 func (w *world) editList(service string, list []draft, renumber bool) []draft {
 	list = slices.Clone(list)
 	at := w.random.IntN(len(list) + 1)
-	switch action := w.random.IntN(6); {
+	switch action := w.random.IntN(7); {
 	case len(list) == 0, renumber && action < 2 && len(list) < 3:
 		id := pick(w, "", "", "", "named-"+service)
 		if slices.ContainsFunc(list, func(d draft) bool { return d.id == id && id != "" }) {
@@ -237,6 +237,10 @@ func (w *world) editList(service string, list []draft, renumber bool) []draft {
 		return slices.Delete(list, at, at+1)
 	case renumber && action == 3:
 		list[0], list[at] = list[at], list[0]
+	case renumber && action == 4 && list[at].id != "": // an unrelated check replaces it
+		return slices.Insert(slices.Delete(list, at, at+1), 0, w.newDraft(service, ""))
+	case renumber && action == 4:
+		list[at] = w.newDraft(service, fmt.Sprint("own-", w.serial))
 	default:
 		list[at] = w.edited(list[at])
 	}
@@ -276,6 +280,9 @@ func (w *world) register() {
 	}
 	if !replace && w.random.IntN(4) == 0 && w.rules.services[service] == fromFile && w.current(service, nil) {
 		list = []draft{w.newDraft(service, "")}
+	}
+	if old := w.programs.services[service]; !replace && service == "program" && len(old) == 1 && w.current(service, old) {
+		list = slices.Insert(slices.Clone(old), w.random.IntN(2), w.newDraft(service, "")) // the old ID stays beside its copy
 	}
 	w.programs.services[service] = list
 	w.note("register %s, replace %t: %+v", service, replace, list)
@@ -394,6 +401,11 @@ func (w *world) result() {
 	w.verify(func() {
 		e.set(status, time.Now())
 		if e.kind != definition.TTLCheck {
+			for _, twin := range w.rules.checks { // a check and its copy have one target
+				if twin.kind == e.kind && twin.target == e.target {
+					twin.set(status, time.Now())
+				}
+			}
 			w.targets.answer(e.address(), e.kind, status)
 			return
 		}

@@ -26,7 +26,7 @@ func (l *Local) Reload(set *Set) error {
 	}
 	defined := plan.allChecks()
 	obsolete := l.reg.obsoleteChecks(plan, idsOf(defined))
-	c := change{from: fromFile, predecessors: l.state.predecessors(defined, obsolete, nil)}
+	c := change{from: fromFile, predecessors: l.state.predecessors(fromFile, defined, obsolete, nil)}
 	if err := l.reg.dropOldServices(plan); err != nil {
 		return err
 	}

@@ -85,6 +85,7 @@ type rules struct {
 	services map[string]origin
 	checks   map[string]*expected
 	started  time.Time
+	lost     bool // the files are being applied after a restart that has lost the results
 }
 
 // put registers checks from one source. before are the checks at the start of the request or reload. fresh is true if the service is
@@ -98,13 +99,44 @@ func (m *rules) put(before map[string]*expected, from origin, fresh bool, list .
 			continue
 		}
 		e := &expected{draft: d, from: from, now: cmp.Or(d.status, catalog.Critical), critical: time.Now(), expires: time.Now().Add(d.ttl)}
-		if last := lastOf(before, d); last != nil {
+		last := lastOf(before, d)
+		if last != nil {
 			e.now, e.graced = last.now, last.graced
 		} else {
 			e.hidden = from == fromFile && !fresh && d.kind != definition.TTLCheck && d.status == ""
 		}
+		// A new check does not improve the health of its instance before it has run.
+		improves := e.hidden || e.now != catalog.Critical
+		if failure := failureOf(before, d.service); failure != "" && improves && d.status == "" && !m.lost && isNew(before, d, list) {
+			e.now, e.hidden, e.graced = failure, false, failure == catalog.Critical
+		}
 		m.checks[d.id] = e
 	}
+}
+
+// failureOf returns critical if a service or its node is critical, warning if the service has a warning, and otherwise "".
+func failureOf(checks map[string]*expected, service string) (failure catalog.Status) {
+	for _, e := range checks {
+		switch {
+		case e.hidden:
+		case e.now == catalog.Critical && (e.service == service || e.service == ""):
+			return catalog.Critical
+		case e.now == catalog.Warning && e.service == service:
+			failure = catalog.Warning
+		}
+	}
+	return failure
+}
+
+// isNew reports whether d, which is in list, continues no check that counts.
+func isNew(before map[string]*expected, d draft, list []draft) bool {
+	for _, e := range before {
+		if e.serial == d.serial {
+			return e.hidden
+		}
+	}
+	holder := before[d.id]
+	return holder == nil || holder.hidden || slices.ContainsFunc(list, func(o draft) bool { return o.serial == holder.serial })
 }
 
 func (d draft) definitionEquals(o draft) bool {
@@ -133,6 +165,11 @@ func (m *rules) register(service string, list []draft, replace bool) {
 	}
 	m.services[service] = fromAPI
 	m.put(before, fromAPI, false, numbered(service, list)...)
+	for id, e := range m.checks {
+		if before[id] == e && slices.ContainsFunc(list, func(d draft) bool { return d.serial == e.serial }) {
+			e.serial = -e.serial // the copy under the new ID is now the author's check
+		}
+	}
 }
 
 // registerCheck is PUT /v1/agent/check/register.
@@ -174,7 +211,9 @@ func (m *rules) restart(f *drafts, quick bool, listed map[string]catalog.Status)
 	quick = quick && len(m.services)+len(m.checks) > 0 // otherwise it is a first start
 	m.expire()
 	before := maps.Clone(m.checks)
+	m.lost = !quick
 	m.reload(f)
+	m.lost = false
 	m.started = time.Now()
 	for id, e := range m.checks {
 		e.critical = time.Now()

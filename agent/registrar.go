@@ -57,8 +57,8 @@ func (r *registrar) start(c change) error {
 			return err
 		}
 	}
-	if c.predecessors == nil {
-		c.predecessors = r.state.predecessors(c.checks, c.dropChecks, r.numberedChecks(c.service))
+	if c.predecessors == nil && c.restored == nil {
+		c.predecessors = r.state.predecessors(c.from, c.checks, c.dropChecks, r.numberedChecks(c.service))
 	}
 	var add, renew []*checkPlan
 	for _, p := range c.checks {
@@ -126,7 +126,7 @@ func (r *registrar) run(c *change, p *checkPlan) error {
 		return err
 	}
 	e, _ := r.state.check(p.id)
-	keptResult := restored || c.predecessors[p.id] != nil
+	keptResult := restored || c.predecessors[p.id] != nil || e.edited
 	if e.unchecked || (keptResult && !e.pending && e.check.Status == catalog.Critical) {
 		r.runner.StayCritical(p.id)
 	}

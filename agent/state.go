@@ -77,6 +77,8 @@ type checkEntry struct {
 	ran           bool           // the check has had a result since it was registered
 	edited        bool           // the output still comes from an earlier definition
 	known         *catalog.Check // the servers' copy, ignoring status and output; nil if they have none
+	listed        *catalog.Check // the servers' copy, even if it has an earlier definition; nil if they have none
+	tentative     bool           // the request that registered it is waiting, and rolls it back if the servers refuse it
 	criticalSince time.Time      // zero unless the check is critical
 	deferred      *time.Timer    // non-nil while an output update is being delayed
 	due           time.Time      // when deferred fires
@@ -248,6 +250,7 @@ func (s *state) apply(c change) {
 	for _, p := range c.checks {
 		last, ok := s.lastResult(&c, p)
 		s.putCheck(p, c.from, last, ok)
+		s.checks[p.id].tentative = c.requested
 		if e := s.checks[p.id]; c.requested && e.check.Status == catalog.Critical {
 			e.criticalSince = time.Now()
 		}
@@ -333,7 +336,7 @@ func (s *state) putCheck(p *checkPlan, from origin, last savedState, hasLast boo
 	}
 	s.byService[check.ServiceID][p.id] = e
 	if old != nil {
-		e.known, e.lastRefused = old.known, old.lastRefused
+		e.known, e.listed, e.lastRefused = old.known, old.listed, old.lastRefused
 		waits := old.deferred != nil
 		old.cancelDeferred()
 		if old.check.SameContent(&check) && old.token == p.token {

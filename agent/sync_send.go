@@ -5,9 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
-
-	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
@@ -33,79 +30,6 @@ func (s *Syncer) write(ctx context.Context, jobs []*job, p *pass) (progress bool
 		}
 	}
 	return progress, err
-}
-
-// retryDenied retries jobs that ACLs denied, because the jobs' tokens may have been deleted. The retry uses the agent token, which
-// may deregister services and update the results of existing checks. If the retry is denied too and a check is critical, the
-// check's service is deregistered, so that DNS does not return a failed instance.
-func (s *Syncer) retryDenied(ctx context.Context, jobs []*job, errs []error, p *pass) {
-	own := s.target("").Token
-	var again []*job
-	of := make(map[*job]int)
-	for i, j := range jobs {
-		if !errors.Is(errs[i], fault.Denied) {
-			continue
-		}
-		next := s.state.resultsOnly(j)
-		if j.dropService != "" || j.dropCheck != "" {
-			next = &job{dropService: j.dropService, dropCheck: j.dropCheck}
-		}
-		if next != nil {
-			next.token = own
-			again, of[next] = append(again, next), i
-		}
-	}
-	var last []*job
-	for k, err := range s.send(ctx, again, p) {
-		next, i := again[k], of[again[k]]
-		failing := next.failing()
-		switch {
-		case err == nil && next.checks == nil:
-			errs[i] = nil
-		case err == nil:
-			s.markDone(p, jobs[i], next, &errs[i])
-		case errors.Is(err, fault.Denied) && failing != nil:
-			drop := &job{dropService: failing.ServiceID, token: own}
-			last, of[drop] = append(last, drop), i
-		case !errors.Is(err, fault.Denied):
-			errs[i] = err
-		}
-	}
-	for k, err := range s.send(ctx, last, p) {
-		i := of[last[k]]
-		if err != nil {
-			continue
-		}
-		s.deps.Logger.Warn(
-			"Deregistered a critical service from the catalog, because no token may update its checks. "+
-				"Register it again, or send a heartbeat, with a valid token",
-			zap.String("service", last[k].dropService), zap.Error(errs[i]))
-		s.markDone(p, jobs[i], s.state.resultsOnly(jobs[i]), &errs[i])
-		s.state.withdrawn(last[k].dropService)
-	}
-}
-
-// markDone records the checks in part as synchronised and removes them from j.
-func (s *Syncer) markDone(p *pass, j, part *job, err *error) {
-	s.log(nil, part)
-	s.state.done(part, false)
-	for _, key := range part.keys() {
-		p.outcome[key] = nil
-	}
-	j.checks = slices.DeleteFunc(slices.Clone(j.checks), func(c *catalog.Check) bool { return slices.Contains(part.checks, c) })
-	if j.service == nil && len(j.checks) == 0 {
-		*err = nil
-	}
-}
-
-// failing returns the first critical service check in j, or nil.
-func (j *job) failing() *catalog.Check {
-	for _, c := range j.checks {
-		if c.Status == catalog.Critical && c.ServiceID != "" {
-			return c
-		}
-	}
-	return nil
 }
 
 // send sends jobs in one call and returns the result of each.

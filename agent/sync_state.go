@@ -136,23 +136,6 @@ func unsynced[E any](entries map[string]E, synced func(E) bool) []string {
 	return out
 }
 
-// resultsOnly returns a job limited to the checks in j whose definitions the servers already have,
-// or nil if there are none. The agent token is allowed to update such checks.
-func (s *state) resultsOnly(j *job) *job {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	var known []*catalog.Check
-	for _, c := range j.checks {
-		if e := s.checks[c.CheckID]; e != nil && sameButResult(e.known, c) {
-			known = append(known, c)
-		}
-	}
-	if known == nil {
-		return nil
-	}
-	return &job{node: j.node, checks: known, grace: j.grace, skipNodeInfo: true}
-}
-
 // done records that the servers have accepted a job, or refused it permanently.
 func (s *state) done(j *job, refused bool) {
 	s.mu.Lock()
@@ -188,7 +171,7 @@ func (s *state) done(j *job, refused bool) {
 		}
 		e.lastRefused = refused
 		if !refused {
-			e.known = c
+			e.known, e.listed = c, c
 			e.graced = e.unchecked || slices.Contains(j.grace, c.CheckID)
 		}
 		switch {
@@ -278,7 +261,7 @@ func (s *state) compareChecks(checks []*catalog.Check) {
 			s.notify()
 		}
 		e.synced, e.refused = r != nil && sameCheck(e.check, r, e.deferred != nil) && !e.unconfirmed(), false
-		e.known = nil
+		e.known, e.listed = nil, r
 		if r != nil && sameResults(e.check, r) {
 			e.known = e.check
 		}
