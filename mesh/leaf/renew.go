@@ -129,17 +129,19 @@ func (m *Manager) request(id ca.ID, old *Leaf, tokens []string) (*Leaf, *ca.Root
 	if id.Agent != "" {
 		caller = m.deps.Enroll
 	}
-	for fetched := false; ; fetched = true {
-		if roots := m.serversRoots(); roots != nil {
-			next, roots, err := m.sign(caller, id, roots, old, tokens)
-			if fetched || !errors.Is(err, fault.Invalid) {
-				return next, roots, explain(err)
+	for retry := false; ; retry = true {
+		if retry || m.serversRoots() == nil {
+			if _, err := m.fetchRoots(caller, 0); err != nil {
+				return nil, nil, explain(err)
 			}
-		} else if fetched {
+		}
+		roots := m.serversRoots()
+		if roots == nil {
 			return nil, nil, errors.New("the servers have sent no root certificates of the mesh: run \"consul doctor\"")
 		}
-		if _, err := m.fetchRoots(caller, 0); err != nil {
-			return nil, nil, explain(err)
+		next, roots, err := m.sign(caller, id, roots, old, tokens)
+		if retry || !errors.Is(err, fault.Invalid) {
+			return next, roots, explain(err)
 		}
 	}
 }
