@@ -524,6 +524,7 @@ func TestNewAddresses(t *testing.T) {
 func TestLeaderDies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "")
+		l.stay = harness.Race // raft 1.8.0 reads a peer's ID without its lock while it writes that peer's new address
 		for _, id := range []string{"a", "b", "c"} {
 			l.add(id, 3, false)
 			l.start(id)
