@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/model/trust"
 )
 
 const (
@@ -99,7 +100,7 @@ func waitHealthy(a *command.App, timeout time.Duration, observe func(context.Con
 // observer asks one agent for the health of its cluster.
 type observer struct {
 	client   *api.Client
-	voters   int // required voters; 0 means bootstrap_expect
+	voters   int // required voters; 0 means as many as the servers expect
 	services bool
 }
 
@@ -123,7 +124,7 @@ func (o observer) observe(ctx context.Context) observation {
 	if len(members) == 0 { // every agent lists at least itself, so ACLs have hidden the members
 		return observation{missing: []string{"the token may read no member: it lacks node:read"}, denied: true}
 	}
-	missing := missingServers(state, members, o.voters)
+	missing := o.missingServers(q, state, members)
 	if o.services {
 		more, err := o.missingServices(q)
 		if err != nil {
@@ -148,18 +149,18 @@ func failedObservation(what string, err error) observation {
 
 // missingServers lists server problems found by comparing autopilot's state with the gossip pool.
 // Autopilot alone reports a healthy cluster even if a server has left or is not yet a voter.
-func missingServers(state *api.AutopilotState, members []*api.AgentMember, voters int) []string {
+func (o observer) missingServers(q *api.QueryOptions, state *api.AutopilotState, members []*api.AgentMember) []string {
 	if len(state.Servers) == 0 {
 		return []string{"the new leader has not checked the servers yet"}
 	}
 	var missing []string
-	expect, replicas := 0, map[string]bool{}
+	expect, datacenter, replicas := 0, "", map[string]bool{}
 	for _, m := range members {
 		if !m.IsConsulServer() || memberStatus(m) != "alive" {
 			continue
 		}
 		n, _ := strconv.Atoi(m.Tags["expect"]) // 0 without bootstrap_expect
-		expect = max(expect, n)
+		expect, datacenter = max(expect, n), m.Tags["dc"]
 		replicas[m.Tags["id"]] = m.Tags[api.MemberTagKeyReadReplica] == api.MemberTagValueReadReplica
 		if _, ok := state.Servers[m.Tags["id"]]; !ok {
 			missing = append(missing, fmt.Sprintf("server %s is not in the leader's raft cluster", m.Name))
@@ -178,10 +179,43 @@ func missingServers(state *api.AutopilotState, members []*api.AgentMember, voter
 		}
 	}
 	slices.Sort(missing)
-	if want := cmp.Or(voters, expect); len(state.Voters) < want {
-		missing = append(missing, fmt.Sprintf("%d of %d expected servers vote", len(state.Voters), want))
+	want := cmp.Or(o.voters, expect)
+	if len(state.Voters) >= want {
+		return missing
 	}
-	return missing
+	// An enrolled server announces how many servers were enrolled at its start. That number is too high after a revocation.
+	if o.voters == 0 {
+		if absent, ok := o.absentServers(q, state, datacenter); ok {
+			for _, name := range absent {
+				missing = append(missing, fmt.Sprintf(`server %[1]s is enrolled, but not in the cluster `+
+					`(if it is gone for good, run "consul revoke %[1]s")`, name))
+			}
+			return missing
+		}
+	}
+	return append(missing, fmt.Sprintf("%d of %d expected servers vote", len(state.Voters), want))
+}
+
+// absentServers returns the names of the datacenter's enrolled servers that raft lacks. ok is false if the enrolled servers cannot
+// be read, or if raft has a server that is not enrolled.
+func (o observer) absentServers(q *api.QueryOptions, state *api.AutopilotState, datacenter string) (absent []string, ok bool) {
+	var machines []struct{ Value trust.Machine }
+	if _, err := o.client.Raw().Query("/v1/"+trust.KindMachines, &machines, q); err != nil {
+		return nil, false
+	}
+	enrolled := map[string]bool{}
+	for _, m := range machines {
+		if m.Value.Server && strings.EqualFold(m.Value.Site.Datacenter, datacenter) {
+			enrolled[m.Value.Name] = true
+		}
+	}
+	for _, s := range state.Servers {
+		if !enrolled[s.Name] {
+			return nil, false
+		}
+		delete(enrolled, s.Name)
+	}
+	return slices.Sorted(maps.Keys(enrolled)), true
 }
 
 // missingServices lists the problems that keep the agent's services out of DNS answers.

@@ -84,6 +84,38 @@ func TestObserve(t *testing.T) {
 	}
 }
 
+// TestObserveEnrolledServers has two voters, of which one has started while three servers were enrolled.
+func TestObserveEnrolledServers(t *testing.T) {
+	server := func(name, datacenter string) string {
+		return `{"Value":{"Name":"` + name + `","Server":true,"Site":{"Datacenter":"` + datacenter + `"}}},`
+	}
+	both := server("n1", "fra") + server("n2", "fra")
+	for _, tt := range []struct {
+		name, enrolled string
+		voters         int
+		want           string
+	}{
+		{"the third is revoked", both + server("n3", "ams"), 0, ""},
+		{"the third is only removed", both + server("n3", "fra"), 0,
+			`server n3 is enrolled, but not in the cluster (if it is gone for good, run "consul revoke n3")`},
+		{"a voter is not enrolled", server("n1", "fra"), 0, "2 of 3 expected servers vote"},
+		{"the flag asks for three", both, 3, "2 of 3 expected servers vote"},
+	} {
+		commandtest.Answering(t, map[string]string{
+			"/v1/operator/autopilot/state": states, "/v1/status/leader": `"10.0.0.1:8300"`,
+			"/v1/agent/members": `[{"Name":"n1","Status":1,"Tags":{"role":"consul","dc":"fra","id":"i1","expect":"3"}}]`,
+			"/v1/machines":      `[` + tt.enrolled + `{"Value":{"Name":"client","Site":{"Datacenter":"fra"}}}]`,
+		})
+		client, err := api.NewClient(api.DefaultConfig())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(observer{client: client, voters: tt.voters}.observe(t.Context()).missing, "; "); got != tt.want {
+			t.Errorf("%s: missing %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
 // TestObserveStartingAgent checks that neither a closed port nor a token that a server does not
 // know yet ends the wait.
 func TestObserveStartingAgent(t *testing.T) {
