@@ -65,6 +65,9 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 			d.noteUnheard(ctx)
 			return
 		}
+		if d.yieldToTwin() {
+			return
+		}
 		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 		defer cancel()
 		if d.store != nil {
@@ -98,6 +101,24 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 	})
 	<-d.left
 	return alone
+}
+
+// yieldToTwin reports whether another running agent has this node's name and ID. A leave would remove that agent from raft, the
+// catalog and the gossip pools, so this agent only stops acting as the node.
+func (d *Daemon) yieldToTwin() bool {
+	pool := d.pools.LAN()
+	if pool == nil {
+		return false
+	}
+	twin, ok := pool.YieldToTwin()
+	if !ok {
+		return false
+	}
+	d.log.Warn("another agent runs with this node's name and ID, so the node stays in the cluster", zap.Stringer("address", twin))
+	d.local.StopSync()
+	d.views.keepPolicies()
+	d.present.Store(false)
+	return true
 }
 
 // noteUnheard handles a leave in which the node could not be deregistered. It sets d.unheard if gossip cannot carry the leave to a

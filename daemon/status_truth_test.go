@@ -1,7 +1,9 @@
 package daemon_test
 
 import (
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,6 +36,38 @@ func TestStatusOfClone(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestCloneLeaves follows the advice of the status, and stops a clone that has run for a while.
+func TestCloneLeaves(t *testing.T) {
+	withStatusFleet(t, func(f *fleet) {
+		created := func() uint64 {
+			var reply struct{ Node struct{ CreateIndex uint64 } }
+			mustSucceed(f.t, json.Unmarshal([]byte(f.must("fra1", "GET /v1/catalog/node/app1", "")), &reply))
+			return reply.Node.CreateIndex
+		}
+		before := created()
+		original, clone := f.nodes["app1"], f.add(spec{key: "clone", name: "app1"})
+		clone.id = original.id
+		f.install(clone, &identity.Enrolled{Identity: f.identity("app1"), Primary: "fra", Join: []string{f.nodes["fra1"].ip}})
+		f.wait(time.Minute)
+		began := time.Now()
+		mustSucceed(f.t, f.leave(clone))
+		if took := time.Since(began); took > 20*time.Second {
+			f.t.Errorf("the clone took %s to stop, want at most 20s", took)
+		}
+		if addrs, err := f.resolve("app2", "app1.node.fra.consul."); err != nil || !slices.Equal(addrs, []string{original.ip}) {
+			f.t.Errorf("app1 resolves to %v (%v), want %s", addrs, err, original.ip)
+		}
+		if after := created(); after != before {
+			f.t.Errorf("the node of app1 has the CreateIndex %d, want %d: the clone has deregistered it", after, before)
+		}
+
+		mustSucceed(f.t, f.leave(original))
+		if after := created(); after != 0 {
+			f.t.Error("app1 is still in the catalog after its own leave")
+		}
+	})
 }
 
 func TestStatusOfMovedAgent(t *testing.T) {

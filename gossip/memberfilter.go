@@ -58,6 +58,8 @@ type memberFilter struct {
 	logged map[string]time.Time
 	// contests has only names that byName has too.
 	contests map[string]contest
+	// twin is the last address at which a process with this node's ID has taken its name.
+	twin netip.AddrPort
 }
 
 func newMemberFilter(cfg Config, check func(Member) error, log *zap.Logger) *memberFilter {
@@ -222,6 +224,9 @@ func (f *memberFilter) NotifyConflict(existing, other *memberlist.Node) {
 		return
 	}
 	if existing.Name == f.name {
+		if parseStart(now) > parseStart(was) { // otherwise it may be old gossip about an earlier run
+			f.twin = m.AddrPort()
+		}
 		notify.Signal(f.reannounce)
 		return
 	}

@@ -192,6 +192,7 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	p.run(p.handleEvents)
 	p.run(p.serveRequests)
 	p.run(p.watchLeaving)
+	p.run(p.defendAddress)
 	p.run(p.keepFailed)
 	p.run(func() { p.queue.deliver(p.ctx) })
 	return nil
@@ -303,8 +304,6 @@ func (p *Pool) handleEvents() {
 			if probeCount <= 0 {
 				keyring.Stop()
 			}
-		case <-p.filter.reannounce:
-			p.run(p.reannounce)
 		case <-p.ctx.Done():
 			return
 		}
@@ -367,6 +366,19 @@ func (p *Pool) reconcile(announced map[string]Status) {
 	p.filter.prune(now)
 }
 
+// defendAddress calls reannounce whenever gossip has another address for this node. It makes one call at a time, because a twin
+// causes such gossip faster than an announcement can be sent, and Close waits for every call.
+func (p *Pool) defendAddress() {
+	for {
+		select {
+		case <-p.filter.reannounce:
+			p.reannounce()
+		case <-p.ctx.Done():
+			return
+		}
+	}
+}
+
 // reannounce announces this node's new address. Otherwise the other members would keep gossiping
 // the address it had before restarting.
 func (p *Pool) reannounce() {
@@ -395,11 +407,14 @@ func (p *Pool) ExchangeWithOthers(except map[netip.AddrPort]bool) {
 	})
 	rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
 	for _, m := range peers[:min(len(peers), exchangePeers)] {
-		p.run(func() { // in parallel, bypassing serf's serial Join, so that a frozen member delays no other exchange
-			if _, err := p.serf.Memberlist().Join([]string{m.AddrPort().String()}); err != nil && p.ctx.Err() == nil {
-				p.log.Debug("serf: could not exchange state with a member; the regular exchanges follow", zap.Error(err))
-			}
-		})
+		p.run(func() { p.exchangeWith(m.AddrPort()) })
+	}
+}
+
+// exchangeWith runs a push/pull. It bypasses serf's serial Join, so that a frozen member delays no other exchange.
+func (p *Pool) exchangeWith(at netip.AddrPort) {
+	if _, err := p.serf.Memberlist().Join([]string{at.String()}); err != nil && p.ctx.Err() == nil {
+		p.log.Debug("serf: could not exchange state with a member; the regular exchanges follow", zap.Error(err))
 	}
 }
 

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"cmp"
+	"context"
 	"net/netip"
 	"slices"
 	"time"
@@ -60,4 +61,24 @@ func (p *Pool) Twins() (all []Twins) {
 	}
 	slices.SortFunc(all, func(a, b Twins) int { return cmp.Compare(a.Name, b.Name) })
 	return all
+}
+
+// YieldToTwin gives this node's name up if a twin with the same node ID runs, and returns the twin's address. The caller must not
+// leave the pool then, because the leave would apply to the twin.
+func (p *Pool) YieldToTwin() (twin netip.AddrPort, ok bool) {
+	p.filter.mu.Lock()
+	twin = p.filter.twin
+	p.filter.mu.Unlock()
+	if !twin.IsValid() || p.usable() != nil {
+		return twin, false
+	}
+	ctx, cancel := context.WithTimeout(p.ctx, answerWait)
+	defer cancel()
+	if _, err := p.PingAt(ctx, p.cfg.Name, twin); err != nil {
+		return twin, false
+	}
+	p.left.Store(true)
+	// The twin takes the name back when it hears of this node's last claim.
+	p.run(func() { p.exchangeWith(twin) })
+	return twin, true
 }
