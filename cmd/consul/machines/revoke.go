@@ -1,7 +1,11 @@
 package machines
 
 import (
+	"errors"
+	"net/http"
 	"strings"
+
+	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
 	"consul.internal/rpc"
@@ -31,7 +35,7 @@ needs acl:write and operator:write, and prints what the revocation cannot do.
 		}
 		var out rpc.RevokeReply
 		if _, err := client.Raw().Write("/v1/enrolment/revoke", body, &out, c.Write()); err != nil {
-			return failure("revoking "+body.Node+body.Site, err)
+			return revokeFailure(body.Node+body.Site, err)
 		}
 		if body.Site != "" {
 			c.Say("Site %s is revoked, with its client agents and its servers: %s.", body.Site, strings.Join(out.Machines, ", "))
@@ -47,4 +51,14 @@ needs acl:write and operator:write, and prints what the revocation cannot do.
 		return nil
 	}
 	return c
+}
+
+// revokeFailure explains an error. A revocation closes the machine's connections, so the reply can be lost if the command was sent
+// through that machine.
+func revokeFailure(name string, err error) error {
+	if status, ok := errors.AsType[api.StatusError](err); ok && status.Code >= http.StatusInternalServerError {
+		return command.Failure("Error revoking %s: %s\nThe revocation may have succeeded. "+
+			"Repeat the command at another server; that is safe, and shows the result.", name, status.Body)
+	}
+	return failure("revoking "+name, err)
 }
