@@ -108,6 +108,29 @@ func TestNoCommandEndsQuorum(t *testing.T) {
 	}
 }
 
+func TestStatusOfMostServersWithoutData(t *testing.T) {
+	withThreeVoters(t, func(f *fleet) {
+		emptied := []*labNode{f.nodes["fra1"], f.nodes["fra2"]}
+		for _, n := range emptied {
+			mustSucceed(f.t, f.stop(n), os.RemoveAll(n.dir))
+		}
+		for _, n := range emptied {
+			n.id = "9" + n.id[1:] // the node ID was in data_dir too
+			mustSucceed(f.t, f.start(n))
+		}
+		for _, at := range []string{"fra1", "fra3"} {
+			f.eventually("the servers without data at "+at, func() error {
+				status, _ := f.request(at, f.root, "GET /v1/agent/status", "")
+				if !strings.Contains(status, "without a vote: fra1 and fra2") || !strings.Contains(status, `raft recover\" on fra3.`) ||
+					strings.Contains(status, "start the missing") || strings.Contains(status, "start them") {
+					return fmt.Errorf("the status is %s", status)
+				}
+				return nil
+			})
+		}
+	})
+}
+
 // TestEmptyServersWaitForLostOne follows the remedy that the status gives.
 func TestEmptyServersWaitForLostOne(t *testing.T) {
 	for lost, remaining := range map[string][]string{"fra3": {"fra1", "fra2"}, "fra1, fra3": {"fra2"}} {

@@ -100,6 +100,12 @@ func (r *reading) readVoters(ctx context.Context) {
 		if len(s.Dead) > 0 {
 			f.Text += "; down: " + phrase(s.Dead)
 		}
+		if empty, intact := r.serversByData(); len(empty) > 0 && len(intact) > 0 {
+			f.Text += "; running without data, and so without a vote: " + phrase(empty)
+			f.Next = "start any other server that still has its data. Only if most servers have lost theirs for good, " +
+				`follow "Most servers are lost" in docs/guides/recovery.md, which runs "consul operator raft recover" on ` +
+				phrase(intact) + ". Delete no data directory"
+		}
 		r.add(f)
 	case r.Name != "":
 	case len(s.Dead) > 0:
@@ -110,6 +116,24 @@ func (r *reading) readVoters(ctx context.Context) {
 		r.add(Finding{State: Note, Topic: TopicServers, Text: "with two servers, the loss of either stops all writes",
 			Next: `add a third; "consul members" shows one that was removed`})
 	}
+}
+
+// serversByData returns the names of the live servers without data and with data, as gossip reports them. A server announces its
+// cluster as soon as it has data. Both lists are empty for a remote datacenter.
+func (r *reading) serversByData() (empty, intact []string) {
+	if !r.local {
+		return nil, nil
+	}
+	for _, m := range r.Members(false) {
+		switch {
+		case m.Tags["role"] != "consul" || m.Status != memberAlive:
+		case m.Tags["cluster"] == "":
+			empty = append(empty, m.Name)
+		default:
+			intact = append(intact, m.Name)
+		}
+	}
+	return empty, intact
 }
 
 func (r *reading) countVoters(ctx context.Context) error {
@@ -156,10 +180,14 @@ func (r *reading) findRemovedServers(ctx context.Context, raft *rpc.RaftConfigur
 		return
 	}
 	var missing []string
+	empty, _ := r.serversByData()
 	for _, o := range out.Objects {
 		var m trust.Machine
 		if o == nil || json.Unmarshal(o.Value, &m) != nil || !m.Server || !catalog.EqualFold(m.Site.Datacenter, r.Datacenter) {
 			continue
+		}
+		if !r.report.Servers.Leader && slices.Contains(empty, m.Name) {
+			continue // it runs, and the finding on the quorum explains it
 		}
 		if !slices.ContainsFunc(raft.Servers, func(s *rpc.RaftServer) bool { return s.Node == m.Name }) {
 			missing = append(missing, m.Name)
