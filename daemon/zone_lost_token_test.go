@@ -66,7 +66,9 @@ func TestZonesStayPrivateWithoutToken(t *testing.T) {
 		e.expectResolved("with the token again", all, "db.own.example", "10.0.0.80")
 		wantStatus("with the token again", "healthy", "")
 		setToken("")
-		restart()
-		e.expectResolved("after the token was cleared", all, "db.own.example", publicServer)
+		e.expectResolved("after the token was cleared", all, "db.own.example", "SERVFAIL")
+		e.expectResolved("after the token was cleared", all, "pc.ad.example", "10.9.0.1")
+		setToken("anonymous")
+		e.expectResolved("with the anonymous token by choice", all, "db.own.example", publicServer)
 	})
 }

@@ -13,7 +13,8 @@ import (
 )
 
 // This file notices that the agent has lost its token for DNS queries, as it does at a restart if the token was set by command.
-// The weaker token that takes its place may hide private DNS zones, whose names must still not go to the recursors.
+// The weaker token that takes its place may hide private DNS zones, whose names must still not go to the recursors. The cause of the
+// loss does not matter: an empty token in a command is more often an unset variable than a wish to publish those names.
 
 // hadFile is the file in the data directory that stores a hadTokens. It contains no secret.
 const hadFile = "acl-tokens-had.json"
@@ -24,7 +25,7 @@ type hadTokens struct{ DNS, Default bool }
 // TrackLoss makes the Store remember in dataDir which tokens for DNS queries it has had. hadOne says that other files show such a
 // token. It counts if dataDir has no record, because release 0.4.0 kept none.
 func (t *Store) TrackLoss(dataDir string, hadOne bool) {
-	defer t.noteTokens("")
+	defer t.noteTokens()
 	t.hadMu.Lock()
 	defer t.hadMu.Unlock()
 	t.hadPath, t.had.Default = filepath.Join(dataDir, hadFile), hadOne
@@ -38,22 +39,18 @@ func (t *Store) TrackLoss(dataDir string, hadOne bool) {
 	}
 }
 
-// LostDNS reports whether DNS queries have fallen back to the default or the anonymous token, although nobody has cleared their
-// former token by command.
+// LostDNS reports whether DNS queries have fallen back from their former token to the default or the anonymous token.
 func (t *Store) LostDNS() bool { return t.lost.Load() }
 
-// noteTokens records the current tokens. byCommand is the kind that the HTTP API has just set or cleared, or "".
-func (t *Store) noteTokens(byCommand Kind) {
+// noteTokens records the current tokens.
+func (t *Store) noteTokens() {
 	t.hadMu.Lock()
 	defer t.hadMu.Unlock()
 	if t.hadPath == "" {
 		return
 	}
 	has := hadTokens{t.Get(DNS) != "", t.Get(Default) != ""}
-	had := has
-	if byCommand != DNS {
-		had = hadTokens{has.DNS || t.had.DNS, has.Default || (t.had.Default && byCommand != Default)}
-	}
+	had := hadTokens{has.DNS || t.had.DNS, has.Default || t.had.Default}
 	lost := !has.DNS && (had.DNS || (had.Default && !has.Default))
 	if was := t.lost.Swap(lost); lost && !was {
 		t.log.Warn("this agent has lost its token for DNS queries, so the names of DNS zones that it may no longer read are SERVFAIL; " +

@@ -214,7 +214,7 @@ func (t *Store) Set(kind Kind, secret string) error {
 	if err := t.put(kind, secret); err != nil {
 		return err
 	}
-	t.noteTokens(kind)
+	t.noteTokens()
 	t.notify()
 	return nil
 }
@@ -246,7 +246,7 @@ func (t *Store) put(kind Kind, secret string) error {
 // token was persisted.
 func (t *Store) Reload(files map[Kind]string) {
 	t.take(files)
-	t.noteTokens("")
+	t.noteTokens()
 	t.notify()
 }
 
