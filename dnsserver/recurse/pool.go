@@ -166,6 +166,7 @@ func (x exchange) useConn(ctx context.Context, a *attempt, packed []byte) (got r
 	switch {
 	case err == nil:
 		c.repliedAt = time.Now()
+		p.markLive(a.parent)
 		if !p.serial {
 			p.overtakes = max(p.overtakes, a.sentBefore(a.sentAt().Add(-sendJitter)))
 		}

@@ -23,6 +23,10 @@ import (
 // For example, n1.dead.example and www.example.net are sent to dnsdist on one connection. After 200 ms, www.example.net is sent
 // again on a second connection. While n1.dead.example is overdue, further names of dead.example get connections of their own, and
 // share them once there are 24.
+//
+// A share also holds back the healthy names of its parent or client, because a new name does not show whether it is dead. A parent
+// that has healthy names therefore gets the larger share of a client. Still larger shares hurt other clients: 15 dead queries a
+// second, each on its own connection, fill the 150 places of a BIND behind dnsdist. Half as many do if others queue behind them.
 
 const (
 	// leastOverdue is the minimum time after which a query is overdue.
@@ -68,6 +72,7 @@ type attempt struct {
 	extra    bool // see need
 	opened   bool // the connection was opened for this attempt
 	suspect  bool // a query of the same parent was overdue, so this one counts as overdue from the start
+	live     bool // a query of the same parent has got a reply since takenAt
 }
 
 // overdueAfter returns how long a query may wait for u before it is overdue. Most of the timeout remains for another attempt.
@@ -133,7 +138,9 @@ type survey struct {
 func (p *pool) survey(o origin, now time.Time) (s survey) {
 	const parent, domain, client = 0, 1, 2
 	var held [3][]*conn
+	live := false
 	count := func(a *attempt) {
+		live = live || (a.live && a.parent == o.parent)
 		for kind, related := range [...]bool{a.parent == o.parent, a.domain == o.domain, a.client == o.client && (a.extra || !a.suspect)} {
 			if related && !slices.Contains(held[kind], a.conn) {
 				held[kind] = append(held[kind], a.conn)
@@ -161,6 +168,8 @@ func (p *pool) survey(o origin, now time.Time) (s survey) {
 	limits := [...]int{parent: few, domain: few + few/2, client: connsPerClient}
 	if len(p.conns)+len(p.timedOut) >= maxConns {
 		limits[parent] = leastPerParent
+	} else if live {
+		limits[parent], limits[domain] = connsPerClient, connsPerClient
 	}
 	for kind, conns := range held {
 		if len(conns) >= limits[kind] {
@@ -169,6 +178,15 @@ func (p *pool) survey(o origin, now time.Time) (s survey) {
 		}
 	}
 	return s
+}
+
+// markLive records in the unanswered queries of a parent that one of its names has got a reply. The caller must hold the pool's mutex.
+func (p *pool) markLive(parent string) {
+	for _, c := range p.conns {
+		for _, a := range c.attempts {
+			a.live = a.live || a.parent == parent
+		}
+	}
 }
 
 // abandon records that a has ended without a reply. The caller must hold the pool's mutex.

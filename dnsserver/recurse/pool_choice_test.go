@@ -77,6 +77,57 @@ func TestDeadDomainBlocksNoConnection(t *testing.T) {
 	}
 }
 
+// TestHealthySiblingsOfDeadNames sends two dead names a second, for longer than serverPatience.
+func TestHealthySiblingsOfDeadNames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startSecure(t, "dot", givesUpOnDead)
+		s.lanes = 1
+		r := s.recursor(t, "tls://"+secureIP)
+		var wg sync.WaitGroup
+		for i := range 60 {
+			wg.Go(func() { r.Ask(t.Context(), query(fmt.Sprintf("dead%d.corp.net.", i), dns.TypeA)) })
+			time.Sleep(250 * time.Millisecond)
+			wg.Go(func() { resolve(t, r, fmt.Sprintf("good%d.corp.net.", i)) })
+			time.Sleep(250 * time.Millisecond)
+		}
+		wg.Wait()
+		_ = r.Close()
+		time.Sleep(20 * time.Second) // the server finishes its queries
+	})
+}
+
+// TestMixedClientLeavesServerToOthers tests that a client with both dead and healthy names cannot fill a server that works on 150
+// queries in all, and on one of each connection, as dnsdist does in front of BIND.
+func TestMixedClientLeavesServerToOthers(t *testing.T) {
+	for _, pattern := range []string{"www.%s%d.com.", "%s%d.corp.net."} {
+		synctest.Test(t, func(t *testing.T) {
+			places := make(chan struct{}, 150)
+			s := startSecure(t, "dot", func(network string, q *dns.Msg) []*dns.Msg {
+				places <- struct{}{}
+				defer func() { <-places }()
+				return givesUpOnDead(network, q)
+			})
+			s.lanes = 1
+			r := s.recursor(t, "tls://"+secureIP)
+			var wg sync.WaitGroup
+			for i := range 240 {
+				for _, label := range []string{"dead", "good"} {
+					q := query(fmt.Sprintf(pattern, label, i), dns.TypeA)
+					q.Client = netip.MustParseAddr("10.1.0.1")
+					wg.Go(func() { r.Ask(t.Context(), q) })
+					time.Sleep(25 * time.Millisecond)
+				}
+				if i%4 == 0 {
+					wg.Go(func() { resolve(t, r, fmt.Sprintf("www.other%d.org.", i)) })
+				}
+			}
+			wg.Wait()
+			_ = r.Close()
+			time.Sleep(time.Minute) // the server finishes its queries
+		})
+	}
+}
+
 // TestAllIdleConnectionsAreStranded tests that the retry after silence does not take another connection that a firewall has dropped.
 func TestAllIdleConnectionsAreStranded(t *testing.T) {
 	eachProtocol(t, slowly(600*time.Millisecond), func(t *testing.T, s *secure, address string) {
