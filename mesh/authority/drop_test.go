@@ -5,12 +5,14 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"net/url"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"consul.internal/internal/fault"
 	"consul.internal/internal/tlsx"
 	"consul.internal/mesh/leaf"
 	"consul.internal/model/ca"
@@ -136,6 +138,30 @@ func TestDropReportsWaitingDatacenter(t *testing.T) {
 			t.Errorf("after the partition: got %v for the former leaf and %v behind, want an error and none", err, behind)
 		}
 	})
+}
+
+// TestDropAfterOutage checks that an agent that has reached its servers again does not wait for the backoff of their outage.
+func TestDropAfterOutage(t *testing.T) {
+	for name, token := range map[string]string{"signed": "", "denied": "nobody"} {
+		t.Run(name, func(t *testing.T) {
+			withAgent(t, func(t *testing.T, d *datacenter, a *agent) {
+				for generation := 1; generation <= 3; generation++ { // the backoff is random
+					first := d.agent().leaf("web")
+					a.roots()
+					d.run(false, false, false)
+					time.Sleep(5 * time.Minute)
+					d.run(true, true, true)
+					_, err := a.Leaf(t.Context(), fmt.Sprint("db", generation), token, 0)
+					if errors.Is(err, fault.Denied) != (name == "denied") {
+						t.Fatalf("the request for a leaf: got %v, want it %s", err, name)
+					}
+					must(t, d.drop(ca.Consul, values{"RootGeneration": generation}))
+					time.Sleep(500 * time.Millisecond)
+					wantError(t, verify(first, a.roots()), "unknown authority")
+				}
+			})
+		})
+	}
 }
 
 // slowSigning delays the replies to signing requests.

@@ -51,6 +51,9 @@ func (m *Manager) keep(e *entry) {
 		err := m.renew(e)
 		e.trying, e.denied = nil, errors.Is(err, fault.Denied) || err != nil && e.denied
 		e.finish(err)
+		if err == nil || errors.Is(err, fault.Denied) {
+			m.roots.wakeUp() // A server has answered, so end the backoff of the roots query.
+		}
 		if err == nil || m.ctx.Err() != nil {
 			failures, e.demanded = 0, false
 			continue
