@@ -1,10 +1,10 @@
 package setup
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"consul.internal/agent/identity"
-	"consul.internal/gossip"
 	"consul.internal/internal/durable"
 	"consul.internal/model/trust"
+	"consul.internal/rpc/link"
 )
 
 // restore sets up the first server of a site that has lost all its servers. The agent restores the archive when it starts.
@@ -31,20 +31,10 @@ func (r *initRun) restore(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("could not read the snapshot %s: %w", r.archive, err)
 	}
-	// This identity only asks questions. Its epoch is the latest, so that no site takes it for a former server.
-	asking, err := trust.Recover(backup, trust.Recovery{Name: r.node, Seen: trust.MaxEpoch}, time.Now())
-	if err != nil {
-		return err
-	}
-	e, err := r.placeInFederation(asking)
-	if err != nil {
-		return err
-	}
-	seen, err := r.searchFormer(ctx, backup, asking)
-	if err != nil {
-		return err
-	}
-	e.Identity, err = trust.Recover(backup, trust.Recovery{Name: r.node, Seen: seen, Force: r.force}, time.Now())
+	e, err := identity.Recover(ctx, identity.Recovery{
+		Backup: backup, Name: r.node, Primary: r.primary, Join: r.join, Force: r.force, Dial: dialServer, DialHub: link.DialServer,
+		Warn: func(text string) { r.Say("Warning: %s", text) },
+	})
 	if err != nil {
 		return err
 	}
@@ -98,23 +88,7 @@ func (r *initRun) sayWhatIsTrusted(b *trust.Backup, taken time.Time) {
 	r.Say(`Client agents that were enrolled later are trusted too, and appear in "consul machines" when they return.`)
 }
 
-// placeInFederation adds what a snapshot does not have: the primary datacenter, and the way to the other sites.
-func (r *initRun) placeInFederation(id *trust.Identity) (*identity.Enrolled, error) {
-	own, sites := id.Self.Site, id.Ledger.Sites()
-	e := &identity.Enrolled{Identity: id, Primary: cmp.Or(r.primary, own.Datacenter), FoundsSite: true, Join: r.join}
-	others := slices.ContainsFunc(sites, func(s trust.Site) bool { return s != own && !s.Branch })
-	switch {
-	case others && (r.primary == "" || len(r.join) == 0):
-		return nil, fmt.Errorf("%s is one of several datacenters: name the primary with -primary, and a server of another with -join", own.Datacenter)
-	case !slices.ContainsFunc(sites, func(s trust.Site) bool { return s.Datacenter == e.Primary && !s.Branch }):
-		return nil, fmt.Errorf("the snapshot knows no datacenter %q that can be the primary: check -primary", e.Primary)
-	case own.Branch:
-		e.Hubs = r.join
-	}
-	for _, hub := range e.Hubs {
-		if gossip.CheckHostPort(hub) != nil {
-			return nil, fmt.Errorf("-join=%s is not the address of a hub: give it as HOST:PORT", hub)
-		}
-	}
-	return e, nil
+// dialServer connects as the agent does within the federation's own networks, without a proxy.
+func dialServer(ctx context.Context, addr string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", addr)
 }
