@@ -10,6 +10,7 @@ import (
 	"consul.internal/lan"
 	"consul.internal/mesh/leaf"
 	"consul.internal/model/condition"
+	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/rpc/link"
 	"consul.internal/store"
@@ -74,3 +75,11 @@ func (d *Daemon) OpenOrder() (names []string) {
 
 // Metrics returns the agent's metrics as Prometheus gets them.
 func (d *Daemon) Metrics() string { return string(d.opts.Metrics.PrometheusText()) }
+
+// Identity returns nil unless the agent is enrolled.
+func (d *Daemon) Identity() *trust.Identity {
+	if d.keeper == nil {
+		return nil
+	}
+	return d.keeper.State().Identity
+}

@@ -188,5 +188,7 @@ func startUnbound(ctx context.Context, s *configs.Settings, opts daemon.Options)
 		return reply
 	}
 	onlyWith := func(key string) bool { return d.Pool().EncryptsWith(key) && d.Pool().Keys() == 1 }
-	return &judge.Agent{Daemon: d, DNS: ask, HTTP: api, Store: d.Store(), Subscribers: d.Subscribers, GossipsOnlyWith: onlyWith}, nil
+	return &judge.Agent{
+		Daemon: d, DNS: ask, HTTP: api, Store: d.Store(), Subscribers: d.Subscribers, GossipsOnlyWith: onlyWith, Identity: d.Identity,
+	}, nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/configs"
 	"consul.internal/daemon"
+	"consul.internal/model/trust"
 	"consul.internal/store"
 	"consul.internal/test/judge/model"
 	"consul.internal/test/memnet"
@@ -28,6 +29,8 @@ type Agent struct {
 	Subscribers func(datacenter string) (served int, subscribes bool)
 	// GossipsOnlyWith reports whether the agent's LAN pool has a key, and no other.
 	GossipsOnlyWith func(key string) bool
+	// Identity returns nil unless the agent is enrolled.
+	Identity func() *trust.Identity
 
 	// crashed is set while a process closes whose disk was taken from an earlier instant. What it does then never happened.
 	crashed atomic.Bool

@@ -121,7 +121,7 @@ func (n network) anyServer(dc Datacenter, is func(server int) bool) bool {
 func (n network) leads(server int) bool {
 	var servers, connected int
 	for s, agent := range n.Agents {
-		if agent.Server && agent.DC == n.Agents[server].DC {
+		if agent.Server && agent.DC == n.Agents[server].DC && !n.Machines[s].Spare {
 			servers++
 			if n.Machines[server].Calls.Has(s) && n.Machines[s].InContact {
 				connected++

@@ -96,6 +96,8 @@ type Standing struct {
 // Machine is the state of an agent in a Scene.
 type Machine struct {
 	Up, Frozen bool
+	// Spare reports that the machine is no part of its datacenter: it is not enrolled yet, or it was revoked and taken away.
+	Spare bool
 	// Asleep reports that the machine is suspended. Its own clock counts that as longer than every limit of the rules.
 	Asleep bool
 	// Crashed reports that the agent has ended without saving anything.
