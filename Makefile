@@ -215,6 +215,12 @@ simulate: ## run whole agents in fake time under random faults (SEEDS=50, ROUNDS
 		$(if $(PLAN),-sim.plan=$(abspath $(PLAN))) $(if $(LOG),-sim.log=$(abspath $(LOG))) $(if $(SHRINK),-sim.shrink) \
 		$(if $(TRACE),-sim.trace=$(abspath $(TRACE)))
 
+# It takes ONLY='name name', LIMIT=10m for each patch, SEED, ROUNDS, and JOBS, whose default here is the number of cores.
+mutate: ## measure which deliberate faults the simulation finds (up to LIMIT=10m for each; ONLY=name)
+	@$(if $(wildcard /dev/shm),TMPDIR=/dev/shm GOTMPDIR=$(or $(GOTMPDIR),$(TMPDIR),/tmp)) $(GO) run ./test/mutate -go=$(GO) \
+		-out=$(BUILD)/mutate -only='$(ONLY)' $(if $(LIMIT),-limit=$(LIMIT)) $(if $(SEED),-seed=$(SEED)) \
+		$(if $(ROUNDS),-rounds=$(ROUNDS)) $(if $(filter-out file,$(origin JOBS)),-jobs=$(JOBS))
+
 torture-names: simulate ### another name for simulate
 
 test-hostile: ### besiege a real agent with slow and idle clients, floods, large requests and random names (10,000 connections; some minutes)

@@ -136,18 +136,18 @@ func simulate(t *testing.T, plan judge.Plan, trace *memnet.Trace) judge.Counts {
 	}
 	if len(result.Failures) > 0 && *simOut != "" {
 		plan.Rounds = plan.Rounds[:result.Rounds]
-		keepPlan(t, plan, result.Failures[0].Promise, log.Bytes())
+		keepPlan(t, plan, result.Failures, log.Bytes())
 	}
 	return result.Counts
 }
 
-// keepPlan writes the plan and the log of a failure into files. The order of goroutines differs from run to run, so the shrinker
-// tries each plan twice.
-func keepPlan(t *testing.T, plan judge.Plan, broken judge.Promise, log []byte) {
+// keepPlan writes the plan and the log of a failure into files, and for test/mutate the broken promises, one a line. The order of
+// goroutines differs from run to run, so the shrinker tries each plan twice.
+func keepPlan(t *testing.T, plan judge.Plan, found []judge.Failure, log []byte) {
 	fails := func(p judge.Plan) bool {
 		for range 2 {
 			failures := judge.Run(t, judge.Options{Start: startUnbound, Plan: p}).Failures
-			if slices.ContainsFunc(failures, func(f judge.Failure) bool { return f.Promise == broken }) {
+			if slices.ContainsFunc(failures, func(f judge.Failure) bool { return f.Promise == found[0].Promise }) {
 				return true
 			}
 		}
@@ -157,7 +157,12 @@ func keepPlan(t *testing.T, plan judge.Plan, broken judge.Promise, log []byte) {
 		plan = judge.Shrink(plan, fails)
 	}
 	file := filepath.Join(*simOut, strconv.FormatUint(plan.Seed, 10))
-	err := errors.Join(os.MkdirAll(*simOut, 0o755), os.WriteFile(file+".json", []byte(plan.String()), 0o644))
+	var broken []byte
+	for _, f := range found {
+		broken = fmt.Appendln(broken, f.Promise)
+	}
+	err := errors.Join(os.MkdirAll(*simOut, 0o755), os.WriteFile(file+".json", []byte(plan.String()), 0o644),
+		os.WriteFile(file+".broken", broken, 0o644))
 	if err == nil && len(log) > 0 {
 		err = os.WriteFile(file+".log", log, 0o644)
 	}

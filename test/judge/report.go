@@ -27,6 +27,8 @@ const (
 	Enrolment   Promise = "enrolment"   // an invited machine enrols, is in the catalog and answers
 	Invitations Promise = "invitations" // an invitation for one use never enrols two machines
 	Keys        Promise = "keys"        // enrolled agents agree on the root and the gossip keys
+	Return      Promise = "return"      // a machine that is not revoked returns by itself
+	Rebuild     Promise = "rebuild"     // a rebuild beside a live site is refused, or harms nothing
 	OnePrimary  Promise = "one primary" // all agents follow the last promotion
 	Replication Promise = "replication" // all datacenters get the primary's objects
 	Serials     Promise = "serials"     // a serial has one content, and secondary name servers converge
@@ -36,6 +38,9 @@ const (
 	Readiness   Promise = "readiness"   // a running agent is never down, and is ready only with current names
 	Progress    Promise = "progress"    // a command succeeds once the faults have ended
 	Simulation  Promise = "simulation"  // the simulation itself works
+
+	// Registrations is broken unless an agent keeps the changes that it has acknowledged, and the catalog soon has them.
+	Registrations Promise = "G9"
 )
 
 // Failure is a broken promise, with the timeline that has led to it.
