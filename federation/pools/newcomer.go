@@ -28,15 +28,16 @@ func (p *Pools) isLearning() bool {
 }
 
 // learnDatacenters waits until this server knows all of its peers' datacenters, or for learnLimit, and then clears p.learning.
-// A server that had a cluster first waits, without a limit, until it has a peer or leads.
+// The limit begins when the server has met another one. Until then, p.learning changes no answer.
 func (p *Pools) learnDatacenters(ctx context.Context, hadCluster bool) {
 	defer p.learning.Store(false)
 	// A leave also erases the saved list of local servers. A server that finds none may be cut off, unless it can lead without them.
-	for hadCluster && len(p.Peers()) == 0 && !p.deps.Leads() && sleep.For(ctx, learnTick) {
+	cutOff := func() bool { return hadCluster && len(p.Peers()) == 0 && !p.deps.Leads() }
+	for cutOff() && !p.isLearning() && sleep.For(ctx, learnTick) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, learnLimit)
 	defer cancel()
-	for !p.knowsWhatPeersKnow(ctx) && sleep.For(ctx, learnTick) {
+	for (cutOff() || !p.knowsWhatPeersKnow(ctx)) && sleep.For(ctx, learnTick) {
 	}
 }
 
