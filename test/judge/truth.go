@@ -196,7 +196,8 @@ func (w *world) observe(m *machine) model.Machine {
 	seen := model.Machine{Up: m.agent != nil, Frozen: m.frozen, Departing: m.departing, Starts: m.starts, Resets: m.resets}
 	seen.Awaited = m.agent == nil && m.announced > 0 && w.now() < max(m.announced, w.elected[m.DC])+restartGrace
 	seen.Asleep, seen.Crashed, seen.Node = m.asleep, m.programDown, m.node
-	seen.Entering = m.Server && w.linked(m) && m.disks != m.pooled && !w.rebuilding[m.DC] || m.unannounced
+	seen.Entering = m.unannounced
+	seen.Replaced = m.Server && w.linked(m) && m.disks != m.pooled && !w.rebuilding[m.DC]
 	for dc := range model.Datacenters {
 		seen.Accepted[dc] = w.truth[w.truth[dc].primary].tokens[m.token] && (!w.copies[dc] || w.truth[dc].tokens[m.token])
 	}
@@ -220,6 +221,9 @@ func (w *world) observe(m *machine) model.Machine {
 		}
 		if w.cuts[cut{m, to, lanPort}] == 0 {
 			seen.Gossips.Add(to.index)
+		}
+		if w.cuts[cut{m, to, wanPort}] > 0 {
+			seen.WANBlocked.Add(to.index)
 		}
 	}
 	return seen

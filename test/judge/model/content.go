@@ -13,7 +13,7 @@ func (t *trial) denial() *Violation {
 	t.apply(R1)
 	for _, x := range t.targets {
 		switch {
-		case x.forgotten, t.current(x, empty):
+		case x.absent, t.current(x, empty):
 		case !t.Stale && !t.mayBeOld(x):
 			return t.wrong(R1, "no instances and no stale mark, although there are instances", x.DC.String())
 		case !t.mayBeEmpty(x):
@@ -25,22 +25,24 @@ func (t *trial) denial() *Violation {
 
 // failure judges errors by G2. The check currency demands an answer where a server can be reached.
 func (t *trial) failure() *Violation {
-	since := t.memory.answered
-	if len(t.targets) != 1 || t.Name.HTTP || since == always {
-		return nil
-	}
-	x := t.targets[0]
-	if _, saved := t.kept(x); !saved && t.crashedBeforeSave(x, since) {
-		return nil
-	}
-	// A server that has restarted has lost the rights of the token, and needs its leader to trust its log.
-	restarted := t.Agents[t.Agent].Server && t.self.starts.at(t.Done).from > since
-	// After a stale answer, the agent can learn of a time without instances that lies before that answer.
-	emptied := x.history.some(min(since, x.heard), t.Done, empty)
-	if restarted || x.forgotten || !holds(t.self.accepted, true, since-catchUp, t.Done) || emptied {
+	if t.Name.HTTP || !slices.ContainsFunc(t.targets, t.mustKeep) {
 		return nil
 	}
 	return t.wrong(G2, "an error for a name that the agent has answered before", "")
+}
+
+// mustKeep reports whether the agent's last answer had instances of x, and the agent must still have some.
+func (t *trial) mustKeep(x *target) bool {
+	since := t.memory.answered
+	if !slices.Contains(t.memory.sources, x.Target) {
+		return false
+	}
+	if _, saved := t.kept(x); !saved && t.crashedBeforeSave(x, since) {
+		return false
+	}
+	// After a stale answer, the agent can learn of a time without instances that lies before that answer.
+	emptied := x.history.some(min(since, x.heard), t.Done, empty)
+	return !x.forgotten && holds(t.self.accepted, true, since-catchUp, t.Done) && !emptied
 }
 
 // orders returns the orders in which the targets may be tried.
@@ -155,14 +157,19 @@ func (t *trial) undisturbed(since time.Duration) bool {
 	return t.self.starts.at(t.Done).from < since && holds(t.self.accepted, true, since-catchUp, t.Done)
 }
 
+// from returns the answer's addresses that x has ever had.
+func (t *trial) from(x *target) addrs {
+	return slices.DeleteFunc(slices.Clone(t.Addrs), func(addr netip.Addr) bool {
+		return !x.history.some(always, t.Done, func(a addrs) bool { return slices.Contains(a, addr) })
+	})
+}
+
 // union judges an answer with the instances of all targets.
 func (t *trial) union() *Violation {
 	t.apply(R3)
 	left := len(t.Addrs)
 	for _, x := range t.targets {
-		part := slices.DeleteFunc(slices.Clone(t.Addrs), func(addr netip.Addr) bool {
-			return !x.history.some(always, t.Done, func(a addrs) bool { return slices.Contains(a, addr) })
-		})
+		part := t.from(x)
 		left -= len(part)
 		var v *Violation
 		switch {
@@ -170,7 +177,7 @@ func (t *trial) union() *Violation {
 			if v = t.age(x, part); v == nil {
 				v = t.lost(x)
 			}
-		case !t.Stale && !x.mayBeLost && !x.forgotten && !t.current(x, empty):
+		case !t.Stale && !x.mayBeLost && !x.absent && !t.current(x, empty):
 			v = t.wrong(R3, "a datacenter is missing, and there is no stale mark", x.DC.String())
 		default:
 			v = t.passedOver([]*target{x})
@@ -198,7 +205,7 @@ func (t *trial) currency() *Violation {
 	if t.Name.HTTP && !holds(t.self.hasLeader, true, t.Asked-catchUp, t.Done) {
 		return nil
 	}
-	if len(t.targets) == 0 && (t.Stale || t.mayLackDatacenters()) {
+	if len(t.targets) == 0 && t.mayLackDatacenters() {
 		return nil
 	}
 	var v *Violation
@@ -208,23 +215,6 @@ func (t *trial) currency() *Violation {
 		}
 	}
 	return v
-}
-
-// mayLackDatacenters reports whether a server of the agent's datacenter has not reached all others since its start. It may then
-// deny no datacenter, and neither may a client agent that asks it (R1, docs/concepts/outages.md).
-func (t *trial) mayLackDatacenters() bool {
-	for s, agent := range t.Agents {
-		if !agent.Server || agent.DC != t.own || t.Agents[t.Agent].Server && s != t.Agent {
-			continue
-		}
-		for dc := range t.datacenters() {
-			c := &t.agents[s]
-			if c.lastSettled(dc, t.Asked-fresh) < c.starts.at(t.Done).from || !holds(c.forgotten[dc], false, t.Asked-fresh, t.Done) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 func (t *trial) currencyOf(order []*target) *Violation {

@@ -1,9 +1,6 @@
 package model
 
-import (
-	"slices"
-	"time"
-)
+import "slices"
 
 // duration judges the time that a DNS answer took, by G1.
 func (t *trial) duration() *Violation {
@@ -21,8 +18,7 @@ func (t *trial) duration() *Violation {
 	// A lost datacenter that has answered lately is worth the wait.
 	silent := func(x *target) bool {
 		// R2 counts from when a server with an empty disk has learned of the datacenter, which can take a minute (docs/concepts/outages.md).
-		reset := t.self.resets.at(t.Done).from
-		learning := t.self.server && reset > 0 && t.Asked-reset < time.Minute && t.self.lastSettled(x.DC, t.Asked) < reset
+		learning := t.self.server && t.isLearning(t.self, x.DC)
 		// A datacenter that has left is new when it joins again, and R2 counts from then. That can happen before the round ends.
 		returning := x.forgotten && !t.self.refused[x.DC].at(t.Done).value
 		return x.mustBeLost && !learning && !returning && holds(t.self.reach[x.DC], unreachable, t.Asked-surely, t.Done)

@@ -59,6 +59,23 @@ func (s *story) crash(at float64) {
 	s.Scenes[len(s.Scenes)-1].Machines[client].Starts = 2
 }
 
+// last returns the latest scene.
+func (s *story) last() *Scene { return &s.Scenes[len(s.Scenes)-1] }
+
+// restart starts an agent again, on a new disk if resets is 1. The isolated agents stay so.
+func (s *story) restart(at float64, agent, resets int, isolated ...int) {
+	s.cut(at, isolated...)
+	s.last().Machines[agent].Starts, s.last().Machines[agent].Resets = 2, resets
+}
+
+// leave lets dc2 leave at 30 s. Its server can join again from a time on.
+func (s *story) leave(back float64) {
+	s.cut(30, s2)
+	s.last().Forgotten[dc2], s.last().MayReturn[dc2] = true, true
+	s.cut(back)
+	s.last().Forgotten[dc2], s.last().MayReturn[dc2] = true, true
+}
+
 // has makes some instances the whole catalog of a datacenter from a time on.
 func (s *story) has(at float64, dc Datacenter, service string, numbers ...byte) {
 	c := Catalog{At: second(at), Healthy: map[string][]Instance{}}
@@ -83,6 +100,7 @@ func TestJudge(t *testing.T) {
 	nearest := &Name{Text: "any", Mode: Nearest, Targets: targets}
 	all := &Name{Text: "all", Mode: Union, Targets: targets}
 	app := &Name{Text: "app", Targets: []Target{{DC: dc1, Service: PresenceService}}}
+	nowhere := &Name{Text: "dc9"}
 	in2, in3 := ip(dc2, 1), ip(dc3, 1)
 	olderAfterCrash := func(s *story, repaired, answered float64) {
 		s.says(9, remote, in2)
@@ -119,6 +137,63 @@ func TestJudge(t *testing.T) {
 			}
 			s.cut(30, s2)
 			s.says(40, remote).Failed = true
+		}},
+		{"an error for a known name at a restarted server", G2, 1, 0, func(s *story, x float64) {
+			s.says(20, remote, in2).Agent = s1
+			s.restart(30, s1, int(x), s1)
+			a := s.says(600, remote)
+			a.Agent, a.Failed = s1, true
+		}},
+		{"an error for a known name with a failover", G2, 25, 70, func(s *story, x float64) {
+			s.has(0, dc1, "web", 1)
+			s.has(x, dc1, "web")
+			s.says(20, failover, ip(dc1, 1))
+			s.cut(30, client)
+			s.says(60, failover).Failed = true
+		}},
+		{"an error for a name that has failed over", G2, 25, 70, func(s *story, x float64) {
+			s.has(x, dc2, "web")
+			s.says(20, failover, in2)
+			s.cut(30, client)
+			s.says(60, failover).Failed = true
+		}},
+		{"an error for a known name of all datacenters", G2, 25, 70, func(s *story, x float64) {
+			s.has(22, dc2, "web")
+			s.has(x, dc3, "web")
+			s.says(20, all, in2, in3)
+			s.cut(30, client)
+			s.says(60, all).Failed = true
+		}},
+		{"an error for an unknown datacenter after a restart", R3, 1, 0, func(s *story, x float64) {
+			s.cut(30, s3)
+			s.restart(40, s1, int(x), s3)
+			s.says(60, nowhere).Failed = true
+		}},
+		{"an error for an unknown datacenter beside a new server", R3, 100, 103, func(s *story, x float64) {
+			s.cut(30, s3)
+			s.restart(40, s1, 1, s3)
+			s.says(x, nowhere).Failed = true
+		}},
+		{"a stale denial of an unknown datacenter", R3, 0, 1, func(s *story, x float64) { s.says(60, nowhere).Stale = x > 0 }},
+		{"a denial after a datacenter has returned", R1, 70, 76, func(s *story, x float64) {
+			s.leave(40)
+			s.says(x, remote)
+		}},
+		{"a denial while a datacenter cannot return", R1, 1, 0, func(s *story, x float64) {
+			s.leave(40)
+			s.last().Machines[s2].WANBlocked = Set(x) << s1
+			s.says(140, remote)
+		}},
+		{"a denial in an outage after a datacenter's return", R1, 1, 0, func(s *story, x float64) {
+			s.says(20, remote, in2)
+			s.leave(40)
+			s.cut(100, s2)
+			s.says(140, remote).Stale = x > 0
+		}},
+		{"stale while a moved server is unknown", R3, 65, 66, func(s *story, x float64) {
+			s.cut(30)
+			s.last().Machines[s2].Entering = true
+			s.says(x, remote, in2).Stale = true
 		}},
 		{"an error for a query after a crash", G2, 29.5, 28, func(s *story, x float64) {
 			query := &Name{Text: "query", Query: true, Targets: targets[:1]}
@@ -253,11 +328,11 @@ func TestJudge(t *testing.T) {
 		}},
 		{"stale without gossip after the only server's leave", R3, 1, 0, func(s *story, x float64) {
 			s.Scenes[0].MayReturn[dc1], s.Scenes[0].Machines[client].Gossips = x > 0, 0
-			s.says(60, local).Stale = true
+			s.says(20, local).Stale = true
 		}},
 		{"stale with gossip after the only server's leave", R3, 0, 1, func(s *story, x float64) {
 			s.Scenes[0].MayReturn[dc1] = true
-			s.says(60, local).Stale = x > 0
+			s.says(20, local).Stale = x > 0
 		}},
 		{"an error after a repair", R3, 45, 46, func(s *story, x float64) {
 			s.cut(30, s2)

@@ -45,6 +45,8 @@ type circumstances struct {
 	server     bool
 	starts     series[int]
 	resets     series[int]
+	blank      series[int] // counts the starts without a list of datacenters: the first, on another disk, and after a leave
+	calls      series[Set]
 	presence   series[presence]
 
 	knowsLeader series[bool] // Machine.HasLeader
@@ -58,6 +60,7 @@ func survey(r *Record) []circumstances {
 		c.hasServers, c.hasLeader, c.accepted = newSeries[bool](), newSeries[bool](), newSeries[bool]()
 		c.starts, c.resets, c.presence, c.primary = newSeries[int](), newSeries[int](), newSeries[presence](), newSeries[reach]()
 		c.asleep, c.crashed, c.node = newSeries[bool](), newSeries[bool](), newSeries[string]()
+		c.blank, c.calls = newSeries[int](), newSeries[Set]()
 		c.server, c.knowsLeader = r.Agents[a].Server, newSeries[bool]()
 		for dc := range Datacenters {
 			c.reach[dc], c.setbacks[dc], c.forgotten[dc] = newSeries[reach](), newSeries[int](), newSeries[bool]()
@@ -65,9 +68,18 @@ func survey(r *Record) []circumstances {
 		}
 	}
 	links := make([][Datacenters][]link, len(r.Agents))
-	for i, scene := range r.Scenes {
+	ran := make([]Machine, len(r.Agents)) // each machine when its agent last ran
+	scenes := withReturns(r)
+	for i, scene := range scenes {
 		n := network{r, scene, all}
 		for a, m := range scene.Machines {
+			if last := ran[a]; m.Starts > last.Starts && (last.Starts == 0 || last.Departing || m.Resets > last.Resets) {
+				all[a].blank.put(scene.At, m.Starts, equal)
+			}
+			if m.Up {
+				ran[a] = m
+			}
+			all[a].calls.put(scene.At, m.Calls, equal)
 			all[a].starts.put(scene.At, m.Starts, equal)
 			all[a].knowsLeader.put(scene.At, m.HasLeader, equal)
 		}
@@ -82,7 +94,7 @@ func survey(r *Record) []circumstances {
 			c.resets.put(scene.At, m.Resets, equal)
 			c.presence.put(scene.At, n.presence(a), equal)
 			for dc := range Datacenters {
-				if i > 0 && c.reach[dc].at(scene.At).value == unreachable && n.findsRecent(r.Scenes[i-1], a, dc) {
+				if i > 0 && c.reach[dc].at(scene.At).value == unreachable && n.findsRecent(scenes[i-1], a, dc) {
 					c.reach[dc].put(scene.At, doubtful, equal)
 				}
 				c.reach[dc].put(scene.At, n.reach(a, dc), equal)
@@ -165,12 +177,22 @@ func (n network) checks(server, agent int) bool {
 	return false
 }
 
+// outside reports whether a server may not be in the gossip pools, so that nobody knows its address.
+func (n network) outside(server int) bool {
+	return n.Machines[server].Entering || n.Machines[server].Replaced
+}
+
 // connects reports whether a server reaches one of another datacenter. If either only dials out, a server of the hub
 // that passes may be between them.
 func (n network) connects(from, to int, passes func(hub int) bool) bool {
-	if n.Agents[from].DC != n.Agents[to].DC && (n.Machines[from].Entering || n.Machines[to].Entering) {
+	if n.Agents[from].DC != n.Agents[to].DC && (n.outside(from) || n.outside(to)) {
 		return false
 	}
+	return n.hasPath(from, to, passes)
+}
+
+// hasPath is connects for servers that know each other's addresses.
+func (n network) hasPath(from, to int, passes func(hub int) bool) bool {
 	if n.Machines[from].Calls.Has(to) {
 		return true
 	}
@@ -187,7 +209,7 @@ func (n network) connects(from, to int, passes func(hub int) bool) bool {
 func (n network) reach(agent int, dc Datacenter) reach {
 	m, own := n.Machines[agent], n.Agents[agent].DC
 	serves := func(s int) bool { // s is a server of the agent's datacenter
-		if n.Rebuilding[own] || n.Rebuilding[dc] || n.Machines[s].Departing || n.Machines[s].Entering {
+		if n.Rebuilding[own] || n.Rebuilding[dc] || n.Machines[s].Departing || n.outside(s) {
 			return false
 		}
 		if dc == own {

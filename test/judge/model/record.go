@@ -108,10 +108,10 @@ type Machine struct {
 	Departing bool
 	// Awaited reports that the agent has announced a restart, for which its services stay in DNS (docs/guides/cluster.md).
 	Awaited bool
-	// Entering reports that a server's predecessor may still hold its name in the WAN pool (docs/reference/federation.md), or that gossip may
-	// not have spread its new address. R3 asks for a server that can be reached, which takes its address.
-	// For a client agent, it reports that the agent has left, and may not have joined again.
+	// Entering reports that the gossip port was blocked when a server moved, or when a client agent returned from a leave.
 	Entering bool
+	// Replaced reports that a linked server has an empty disk, and that its predecessor may still hold its name in the WAN pool.
+	Replaced bool
 	// Empty reports that a server has not got the state of its cluster yet.
 	Empty  bool
 	Starts int // number of starts so far
@@ -123,6 +123,8 @@ type Machine struct {
 	// Calls are the agents whose server port this one can connect to, directly or over a link. Gossips are
 	// those that get its gossip packets. Both are empty unless the agent runs, and have running agents only.
 	Calls, Gossips Set
+	// WANBlocked are the running agents at which only the port of the WAN pool is blocked for this one.
+	WANBlocked Set
 	// Accepted reports for each datacenter whether the agent's DNS token is valid there.
 	Accepted [Datacenters]bool
 }

@@ -186,7 +186,7 @@ func (t *trial) cold(o outcome) (list addrs) {
 
 // deniesFirmly reports whether the answer is a denial that only a current state of x may explain.
 func (t *trial) deniesFirmly(x *target) bool {
-	return empty(t.Addrs) && !t.Failed && !t.Stale && !x.forgotten
+	return empty(t.Addrs) && !t.Failed && !t.Stale && !x.absent
 }
 
 // variants returns each state of x as it is, as lost, and as older than MaxStale, as far as that is possible.
@@ -257,9 +257,14 @@ func (t *trial) options(x *target) []knowledge {
 	}
 	states := t.states(serviceIn{x.Service, x.DC})
 	shown, known := t.memory.shown[x.Target]
-	known = known && t.undisturbed(shown) && holds(t.self.forgotten[x.DC], false, shown-catchUp, t.Done) &&
+	if !t.undisturbed(shown) { // G2 keeps the healthy instances over a restart. Without any, not knowing is SERVFAIL (R1)
+		healthy := func(m Member) bool { return m.Health == Passing && cmp.Or(x.Tag, m.Tag) == m.Tag }
+		shown, known = t.kept(x)
+		known = known && !states.some(shown-fresh, t.Done, func(s service) bool { return !slices.ContainsFunc(s.members, healthy) })
+	}
+	known = known && holds(t.self.accepted, true, shown-catchUp, t.Done) && holds(t.self.forgotten[x.DC], false, shown-catchUp, t.Done) &&
 		!states.some(shown-fresh, t.Done, func(s service) bool { return len(s.members) == 0 })
-	if known { // the agent has followed the target since, for as long as it could
+	if known && t.undisturbed(shown) { // the agent has followed the target since, for as long as it could
 		x.heard = max(x.heard, shown, t.self.lastSettled(x.DC, min(t.Asked, shown+followLimit)))
 	}
 	part := t.partOf(x)
@@ -270,7 +275,7 @@ func (t *trial) options(x *target) []knowledge {
 	if !x.settled && !known {
 		x.options = append(x.options, knowledge{unknown: true})
 	}
-	if x.forgotten {
+	if x.absent || x.forgotten && (t.Stale || notEmpty(t.Addrs)) {
 		x.options = append(x.options, knowledge{})
 	}
 	if !x.gone {

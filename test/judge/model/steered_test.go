@@ -158,6 +158,10 @@ func TestSteered(t *testing.T) {
 			"21 stale|SERVFAIL", "stale",
 		},
 		{"without MaxStale", remote, steps{said(20, remote, "21"), cut(30, s2)}, "21 stale", "SERVFAIL"},
+		{
+			"after a restart", remote, steps{said(20, remote, "21"), func(s *story) { s.restart(30, client, 0, client) }},
+			"21 stale", "SERVFAIL",
+		},
 		{"Sticky", web, steps{is("a+ a+", sticky), said(50, web, "11")}, "11", "12"},
 		{
 			"Sticky after another's failure", web, steps{is("a+ a+ a+", sticky), said(50, web, "11"), later(51, dc1, "a+ a+ a-", sticky)},

@@ -35,6 +35,8 @@ type interest struct {
 type memory struct {
 	// answered is the time of the last answer other than an error, if that had addresses.
 	answered time.Duration
+	// sources are the targets that those addresses came from.
+	sources []Target
 	// shown has for each target the time of the last answer from it that was not marked as stale.
 	shown map[Target]time.Duration
 	// history has the times of all such answers.
@@ -58,9 +60,9 @@ type target struct {
 	settled bool
 	// mayBeLost and mustBeLost bound the verdict of R2.
 	mayBeLost, mustBeLost bool
-	// forgotten reports that the agent may take the datacenter for one that does not exist, and gone
-	// that it must.
-	forgotten, gone bool
+	// forgotten reports that the agent may have dropped the datacenter's names since it last heard of them. absent reports that it may
+	// still take the datacenter for one that does not exist, and gone that it must.
+	forgotten, absent, gone bool
 	// heard is a time at which the agent certainly knew the target as it was then.
 	heard time.Duration
 	// options and further cache the results of the trial's methods with these names.
@@ -131,6 +133,7 @@ func (t *trial) examine(of Target) *target {
 	}
 	forgotten := t.self.forgotten[dc]
 	x.forgotten = !x.settled && !holds(forgotten, false, x.heard, t.Done)
+	x.absent = x.forgotten && !holds(forgotten, false, t.Asked-catchUp, t.Done)
 	x.gone = holds(t.self.refused[dc], true, t.Asked-catchUp, t.Done) && t.self.settled(t.own, t.Asked, t.Done)
 	return x
 }
@@ -156,11 +159,14 @@ func (t *trial) remember(right bool) {
 		}
 		return
 	}
-	t.memory.answered = always
+	t.memory.answered, t.memory.sources = always, nil
 	if notEmpty(t.Addrs) {
 		t.memory.answered = t.Asked
 	}
 	for i, x := range t.targets {
+		if x == t.source || t.Name.Mode == Union && notEmpty(t.from(x)) {
+			t.memory.sources = append(t.memory.sources, x.Target)
+		}
 		// An agent need not look at the targets after the one that has instances.
 		needed := t.source == nil || x == t.source || i == 0 || t.Name.Mode == InOrder && i < slices.Index(t.targets, t.source)
 		if x.settled && needed {
