@@ -44,6 +44,7 @@ func (w *world) arguments(m *machine) []string {
 		job = fmt.Sprintf(`services { name = "job", address = "%s", check { id = "job", ttl = "%s" } }`, jobAddress(m), model.CheckTTL)
 	}
 	args = append(args, "-hcl", w.namer(m.DC).visitorSettings())
+	args = append(args, w.listedArgument(m))
 	if w.layout.TLS {
 		args = append(args, "-hcl", w.linkSettings(m))
 	}

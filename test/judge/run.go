@@ -103,6 +103,7 @@ func (w *world) run() {
 		w.startSteeredAskers(ctx, &users)
 	}
 	w.startPrograms(ctx, &users)
+	w.startRegistrations(ctx, &users)
 	time.Sleep(warmUp)
 	w.prepareRound()
 	for _, round := range w.opts.Plan.Rounds {
@@ -116,6 +117,7 @@ func (w *world) run() {
 		w.random = rand.New(rand.NewPCG(w.opts.Plan.Seed, uint64(len(round.Steps))))
 		w.settle()
 	}
+	w.registerWithoutServerPort()
 	w.closeLedger()
 	closed := w.now()
 	if w.layout.Asked {

@@ -34,6 +34,7 @@ func (w *world) settle() {
 		w.by(G11, healed+recoveryLimit, func() error { return w.takesWrites(w.servers(dc)[0]) })
 	}
 	w.paused.Store(true)
+	w.settleRegistrations()
 	w.by(OnePrimary, healed+followLimit, func() error {
 		named, err := w.namedPrimary()
 		if err == nil && w.promoted && named != w.primary {

@@ -84,6 +84,8 @@ type world struct {
 	record     model.Record
 	events     []model.Event
 	failures   []Failure
+
+	registrations registrations
 }
 
 // machine is a host with an agent.
