@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"consul.internal/configs"
@@ -15,16 +16,38 @@ import (
 
 // This file configures, starts and kills the agents.
 
-func (w *world) dataDir(m *machine) string { return filepath.Join(w.dir, m.Name) }
+func (w *world) dataDir(m *machine) string { return filepath.Join(w.dir, m.home) }
 
+// hostArguments returns the flags that fit an agent to its simulated machine.
+func (w *world) hostArguments(m *machine) []string {
+	return []string{"-node-id=" + m.id(), "-bind=0.0.0.0", "-recursor=" + recursorIP, "-http-port=-1", "-dns-port=-1", "-data-dir=" + w.dataDir(m)}
+}
+
+// arguments returns the command line of an agent. An enrolled one gets all that concerns its cluster from the product.
 func (w *world) arguments(m *machine) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var serverTokens, job string
-	args := []string{
-		"-node=" + m.node, "-node-id=" + m.id(), "-datacenter=" + m.DC.String(),
-		"-bind=0.0.0.0", "-recursor=" + recursorIP, "-http-port=-1", "-dns-port=-1", "-data-dir=" + w.dataDir(m),
+	args := w.hostArguments(m)
+	if w.layout.Enrolled {
+		args = append(args, "-hcl", m.enrolled.Config(w.identityDir(m)))
+	} else {
+		args = append(args, w.handWritten(m)...)
 	}
+	if m.restore != "" {
+		args = append(args, "-restore="+m.restore)
+	}
+	if !m.Server {
+		args = append(args, "-hcl", fmt.Sprintf(`services { name = "job", address = "%s", check { id = "job", ttl = "%s" } }`, jobAddress(m), model.CheckTTL))
+	}
+	return append(args, w.listedArgument(m), "-hcl", w.namer(m.DC).visitorSettings(), "-hcl", fmt.Sprintf(`
+		services { name = %q, address = "%s" }
+		locality { region = %q, zone = %q }`, model.PresenceService, m.Presence, m.Region, m.Zone))
+}
+
+// handWritten returns the settings of a cluster that is built by hand. The caller holds w.mu.
+func (w *world) handWritten(m *machine) []string {
+	var serverTokens string
+	args := []string{"-node=" + m.node, "-datacenter=" + m.DC.String()}
 	for _, s := range w.where(func(s *machine) bool { return s.Server && s != m }) {
 		if s.DC == m.DC {
 			args = append(args, "-retry-join="+s.ip)
@@ -40,19 +63,12 @@ func (w *world) arguments(m *machine) []string {
 		if m.DC == dc1 {
 			serverTokens += fmt.Sprintf("initial_management = %q", rootToken)
 		}
-	} else {
-		job = fmt.Sprintf(`services { name = "job", address = "%s", check { id = "job", ttl = "%s" } }`, jobAddress(m), model.CheckTTL)
 	}
-	args = append(args, "-hcl", w.namer(m.DC).visitorSettings())
-	args = append(args, w.listedArgument(m))
 	if w.layout.TLS {
 		args = append(args, "-hcl", w.linkSettings(m))
 	}
 	if w.layout.Encrypted {
 		args = append(args, "-encrypt="+gossipKey(w.rotations))
-	}
-	if m.restore != "" {
-		args = append(args, "-restore="+m.restore)
 	}
 	return append(args, "-hcl", fmt.Sprintf(`
 		primary_datacenter = %q
@@ -66,11 +82,7 @@ func (w *world) arguments(m *machine) []string {
 				dns = %q
 				%s
 			}
-		}
-		services { name = %q, address = "%s" }
-		locality { region = %q, zone = %q }
-		%s`, dc1, w.layout.Replicates || m.DC != dc1 && w.copies[m.DC], rootToken, m.token, serverTokens,
-		model.PresenceService, m.Presence, m.Region, m.Zone, job))
+		}`, dc1, w.layout.Replicates || m.DC != dc1 && w.copies[m.DC], rootToken, m.token, serverTokens))
 }
 
 // load reads the configuration of a machine.
@@ -89,7 +101,9 @@ func (w *world) start(m *machine) {
 	m.restore, m.joins, m.awaitsRestart = "", nil, false
 	m.args = w.arguments(m)
 	for _, s := range w.servers(m.DC) {
-		m.joins = append(m.joins, s.ip)
+		if !w.layout.Enrolled || slices.Contains(m.enrolled.Join, fmt.Sprintf("%s:%d", s.ip, lanPort)) {
+			m.joins = append(m.joins, s.ip)
+		}
 	}
 	w.open(m, settings, nil)
 }
@@ -114,11 +128,14 @@ func (w *world) open(m *machine, settings *configs.Settings, move *daemon.Move) 
 	if err != nil {
 		w.abort(G11, "%s does not start: %v", m.Name, err)
 	}
+	if w.layout.isBranch(m.DC) {
+		agent.branch = m.DC
+	}
 	if m.Server {
 		w.watchCatalog(m, agent)
 	}
 	w.change(func() {
-		m.agent, m.departing, m.announced = agent, false, 0
+		m.agent, m.departing, m.announced = agent, m.revoked, 0
 		if m.Server && m.starts > 0 && agent.Store.Index() == 0 { // an interrupted repair leaves an empty disk (docs/reference/resolver.md)
 			m.resets++
 		}

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/internal/sleep"
 	"consul.internal/test/judge/model"
 	"github.com/miekg/dns"
 )
@@ -37,7 +36,7 @@ func (w *world) startAskers(ctx context.Context, wg *sync.WaitGroup) {
 		w.every(ctx, wg, executionPause, func(r *rand.Rand) { w.ask(ctx, m, n.execution(r, int(w.newNames.Load()))) })
 		// This asker draws nothing from w.random, so that the saved plans keep their course.
 		wg.Go(func() {
-			for check := w.stateChecker(ctx, m); sleep.For(ctx, statePause); {
+			for check := w.stateChecker(ctx, m); w.rest(ctx, statePause); {
 				check()
 			}
 		})
@@ -51,7 +50,7 @@ func (w *world) startAskers(ctx context.Context, wg *sync.WaitGroup) {
 func (w *world) every(ctx context.Context, wg *sync.WaitGroup, pause time.Duration, do func(*rand.Rand)) {
 	random := rand.New(rand.NewPCG(w.opts.Plan.Seed, w.random.Uint64()))
 	wg.Go(func() {
-		for sleep.For(ctx, between(random, pause/2, pause*3/2)) {
+		for w.rest(ctx, between(random, pause/2, pause*3/2)) {
 			do(random)
 		}
 	})
@@ -72,7 +71,9 @@ func (w *world) ask(ctx context.Context, m *machine, name *model.Name) {
 	}
 	a := model.Answer{Agent: m.index, Name: name, Asked: w.now()}
 	var err error
-	if name.HTTP {
+	if name.HTTP && w.layout.Enrolled {
+		err = execute(ctx, agent, agent.Identity().Secrets().DNS, &a)
+	} else if name.HTTP {
 		err = execute(ctx, agent, token, &a)
 	} else {
 		err = dig(agent, &a)

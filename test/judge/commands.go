@@ -111,23 +111,14 @@ func (w *world) restore() {
 	w.meanwhile("restore", w.anyRunning(dc), put(mayAll, snapshotPath, w.backups[dc]))
 }
 
-// wouldBeLost reports whether the leave of m would part a client agent from its last server, whose address its retry_join may lack.
-// Only "consul join" would bring them together again (docs/reference/cluster.md).
-func (w *world) wouldBeLost(m *machine) bool {
-	if !m.Server {
-		return w.moved[m.DC] && len(w.servers(m.DC)) == 1
-	}
-	outdated := func(c *machine) bool { return !slices.Contains(c.joins, m.ip) }
-	return w.removed[m.DC]+1 >= len(w.servers(m.DC)) && slices.ContainsFunc(w.clients(m.DC), outdated)
-}
-
 // left lets an agent leave. The undo starts it again with its data.
 func (w *world) left() undo {
 	m, gone := w.anyMachine(), make(chan struct{})
-	if m.busy || w.wouldBeLost(m) || !w.mayRemove(m) {
+	if m.busy || !w.mayRemove(m) {
 		return nil
 	}
 	w.departed[m.DC] = true
+	w.noteAstray(m)
 	leave := func(m *machine) {
 		w.change(func() {
 			m.departing = true
@@ -152,9 +143,7 @@ func (w *world) left() undo {
 
 // grow shrinks a datacenter to one server, and adds two empty ones during a fault (docs/guides/cluster-by-hand.md, "From one server to three").
 func (w *world) grow() {
-	w.focus = w.anyLarge() // at the end of the round, each of its servers must be able to lead
-	servers := w.servers(w.focus)
-	w.random.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
+	servers := w.shuffledServers() // at the end of the round, each of them must be able to lead
 	first := servers[0]
 	leave := func(m *machine) {
 		w.change(func() { m.departing = true })

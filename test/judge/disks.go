@@ -229,22 +229,22 @@ func (w *world) backUp() {
 	}
 }
 
-// destroy empties the disks of all servers of a datacenter, some seconds after a cut in half of the cases.
-func (w *world) destroy(dc model.Datacenter) {
+// destroy stops all servers of a datacenter, some seconds after a cut in half of the cases. lose then takes each disk away.
+func (w *world) destroy(dc model.Datacenter, lose func(*machine)) {
 	w.sleep(2, 5) // for writes that the backup lacks
 	if several(w.layout) && w.random.IntN(2) == 0 {
 		defer w.cutOff("datacenter cut off", w.apart(w.all(dc)))()
 		w.sleep(1, 3)
 	}
 	w.begin("all disks of the servers lost", dc.String(), nil)
-	w.wipeServers(dc)
+	w.wipeServers(dc, lose)
 	w.noteLoss(dc)
 }
 
-func (w *world) wipeServers(dc model.Datacenter) {
+func (w *world) wipeServers(dc model.Datacenter, lose func(*machine)) {
 	w.stopServers(dc)
 	for _, m := range w.servers(dc) {
-		w.erase(m)
+		lose(m)
 	}
 }
 
@@ -266,15 +266,29 @@ func (w *world) stopServers(dc model.Datacenter) {
 
 // startFromBackup forms a new cluster from the last backup, and waits until the agents have taken its names.
 func (w *world) startFromBackup(dc model.Datacenter) {
-	w.note("REPAIR  %s starts from its backup", dc)
-	w.noteJump(dc)
-	first := w.servers(dc)[0]
-	first.restore = filepath.Join(w.dir, dc.String()+".snap")
-	w.onDisk(os.WriteFile(first.restore, w.backups[dc], 0o600))
+	w.placeBackup(w.servers(dc)[0])
 	for _, m := range w.servers(dc) {
 		w.start(m)
 	}
-	w.must(w.servers(dc)[0], http.MethodGet, "/v1/catalog/nodes?consistent", nil)
+	w.awaitRestore(dc)
+}
+
+// placeBackup lets the next start of a server restore the last backup.
+func (w *world) placeBackup(m *machine) {
+	w.note("REPAIR  %s starts from its backup", m.DC)
+	w.noteJump(m.DC)
+	m.restore = w.saveBackup(m.DC)
+}
+
+func (w *world) saveBackup(dc model.Datacenter) (path string) {
+	path = filepath.Join(w.dir, dc.String()+".snap")
+	w.onDisk(os.WriteFile(path, w.backups[dc], 0o600))
+	return path
+}
+
+func (w *world) awaitRestore(dc model.Datacenter) {
+	first := w.servers(dc)[0]
+	w.must(first, http.MethodGet, "/v1/catalog/nodes?consistent", nil)
 	time.Sleep(restoreGrace)
 	if w.layout.TLS && !several(w.layout) {
 		time.Sleep(restoreGrace) // it waits 20 s for sites that may dial it (docs/concepts/outages.md)
@@ -304,7 +318,7 @@ func (w *world) awaitSite(dc model.Datacenter) {
 // rebuild destroys all servers of a datacenter, and forms a new cluster from the last backup.
 func (w *world) rebuild() {
 	dc := pick(w.random, []model.Datacenter{w.primary, w.anyDatacenter()})
-	w.destroy(dc)
+	w.destroy(dc, w.erase)
 	w.sleep(8, 14)
 	w.startFromBackup(dc)
 }

@@ -3,82 +3,86 @@ package judge
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"consul.internal/agent/identity"
-	"consul.internal/configs"
-	"consul.internal/daemon"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/trust"
 	"consul.internal/test/judge/model"
-	"consul.internal/test/notes"
 )
 
-// This file has the commands that enrol and revoke extra client agents, and that replace the root (docs/guides/enrolment.md).
+// This file has the commands that enrol and revoke extra client agents and sites, that cancel invitations, and that replace the root
+// (docs/guides/enrolment.md).
 
 const (
 	// extraService is the service that an invitation lets its machine register.
 	extraService = "extra"
 	// maxExtras is the number of running extra machines at which no more are invited. Each agent slows the run.
-	maxExtras = 6
+	maxExtras = 4
+	// extraSite begins the name of an extra datacenter or branch.
+	extraSite = "site-"
 )
 
 // enrolment is the state of a run with Layout.Enrolled.
 type enrolment struct {
-	extras []*extra
+	extras  []*extra
+	formers []*former
 	// saved has an unused invitation that is in the last backup, so that a restore brings it back after its use.
-	saved [model.Datacenters]*trust.Code
-	root  string // at the beginning of the round
+	saved     [model.Datacenters]*trust.Code
+	cancelled []*cancellation
+	before    map[*machine]*trust.Identity // at the beginning of the round
 	// rootReplaced is set if the round has an acknowledged replacement. The mutex of the world guards it.
 	rootReplaced bool
 }
 
-// extra is a client agent that enrols during the run. It is not among the machines of the world, so no fault picks it and
-// package model does not judge its answers. It shares the cuts of a neighbour instead.
+// extra is a client agent, or the only server of a site, that enrols during the run. Its DC is the datacenter that has invited it.
 //
 // A command owns the fields that it sets until the round settles.
 type extra struct {
 	*machine
+	role  trust.Role
 	key   []byte
 	rival *extra // has the same invitation; optional
 
-	code     *trust.Code     // nil if the invitation has failed
-	enrolled *trust.Identity // as the enrolment has returned it
-	refusal  error
+	code    *trust.Code // nil if the invitation has failed
+	refusal error
 
-	invitedIn, revokedIn int  // rounds
-	revoked              bool // the revocation is acknowledged
+	invitedIn, revokedIn int // rounds; revoked is set when the revocation is acknowledged
+}
+
+// cancellation is an unused invitation that the operator cancels.
+type cancellation struct {
+	code         *trust.Code
+	dc           model.Datacenter
+	acknowledged bool
+}
+
+func isExtraSite(name string) bool { return strings.HasPrefix(name, extraSite) }
+
+// site returns the name of the machine's own site.
+func (x *extra) site() string {
+	if x.role.FoundsSite() {
+		return extraSite + x.Name
+	}
+	return x.DC.String()
 }
 
 // newExtra connects a machine that has only a key.
-func (w *world) newExtra(neighbour *machine) *extra {
-	n := len(w.enrolment.extras) + 1
-	addr := netip.AddrFrom4([4]byte{10, 0, byte(100 + n>>8), byte(n)})
-	m := &machine{Agent: model.Agent{Name: fmt.Sprintf("%s-x%d", neighbour.DC, n), DC: neighbour.DC}, index: len(w.machines) + n}
-	m.nic.Store(&addr)
-	m.ip, m.host = addr.String(), w.net.Host(addr.String())
-	w.change(func() {
-		neighbour.beside = append(neighbour.beside, m.ip)
-		for _, other := range w.machines {
-			w.wire(neighbour, other)
-			w.wire(other, neighbour)
-		}
-	})
-	x := &extra{machine: m, key: w.newKey(), invitedIn: w.rounds}
+func (w *world) newExtra(role trust.Role, neighbour *machine) *extra {
+	name := fmt.Sprintf("%s-x%d", neighbour.DC, len(w.enrolment.extras)+1)
+	x := &extra{machine: w.newAside(name, neighbour), role: role, key: w.newKey(), invitedIn: w.rounds}
+	x.Server = role.FoundsSite()
 	w.enrolment.extras = append(w.enrolment.extras, x)
 	return x
 }
 
-func (w *world) runningExtras() []*extra {
-	return slices.DeleteFunc(slices.Clone(w.enrolment.extras), func(x *extra) bool { return w.running(x.machine) == nil })
-}
-
-// invite creates an invitation for one client agent.
-func (w *world) invite(at *machine) (*trust.Code, error) {
-	reply, err := w.order(w.t.Context(), "invite", at, put(mayEnrol, "/v1/enrolment/invite", object{"Services": []string{extraService}}))
+// invite creates an invitation for one machine.
+func (w *world) invite(at *machine, invitation object) (*trust.Code, error) {
+	reply, err := w.order(w.t.Context(), "invite", at, put(mayEnrol, "/v1/enrolment/invite", invitation))
 	if err != nil {
 		return nil, err
 	}
@@ -89,24 +93,40 @@ func (w *world) invite(at *machine) (*trust.Code, error) {
 	return trust.ParseCode(out.Code)
 }
 
-// enrol invites and enrols a machine. In a third of the cases two machines race for the invitation.
+func forClient() object { return object{"Services": []string{extraService}} }
+
+// enrol invites and enrols a client agent. In a third of the cases two machines race for the invitation.
 func (w *world) enrol() {
 	if len(w.runningExtras()) >= maxExtras {
 		return
 	}
 	dc := w.anyDatacenter()
-	racers := []*extra{w.newExtra(pick(w.random, w.clients(dc)))}
+	racers := []*extra{w.newExtra(trust.Client, pick(w.random, w.clients(dc)))}
 	if w.random.IntN(3) == 0 {
-		racers = append(racers, w.newExtra(pick(w.random, w.clients(dc))))
+		racers = append(racers, w.newExtra(trust.Client, pick(w.random, w.clients(dc))))
 		racers[0].rival, racers[1].rival = racers[1], racers[0]
 	}
-	at, code := w.anyRunning(dc), w.enrolment.saved[dc]
+	w.enrolMeanwhile(racers, w.enrolment.saved[dc], forClient())
 	w.enrolment.saved[dc] = nil
+}
+
+// enrolSite invites and enrols the first server of a datacenter or a branch.
+func (w *world) enrolSite() {
+	if len(w.runningExtras()) >= maxExtras {
+		return
+	}
+	x := w.newExtra(pick(w.random, []trust.Role{trust.NewDatacenter, trust.NewBranch}), pick(w.random, w.clients(w.anyTrusted())))
+	w.enrolMeanwhile([]*extra{x}, nil, object{"Role": x.role, "Site": x.site(), "Services": []string{extraService}})
+}
+
+// enrolMeanwhile lets machines enrol with a code while the round goes on. Without one, it first creates the invitation.
+func (w *world) enrolMeanwhile(racers []*extra, code *trust.Code, invitation object) {
+	at := w.anyRunning(racers[0].DC)
 	// An enrolment takes a few round trips, which a fault seldom hits. The operator therefore interrupts some first attempts.
 	first := pick(w.random, []time.Duration{commandLimit, between(w.random, 4*lanDelay, 12*lanDelay)})
 	w.commands.Go(func() {
 		if code == nil {
-			if code, _ = w.invite(at); code == nil {
+			if code, _ = w.invite(at, invitation); code == nil {
 				return
 			}
 		}
@@ -139,39 +159,21 @@ func (w *world) tryEnrolment(ctx context.Context, x *extra, limit time.Duration)
 	if err != nil {
 		return err
 	}
-	x.enrolled = e.Identity
-	if err := w.startExtra(x.machine, e); err != nil {
-		w.fail(Failure{Enrolment, fmt.Sprintf("%s does not start: %v", x, err)})
+	x.enrolled, x.args = e, append(w.asideArguments(x.machine, e), "-hcl", fmt.Sprintf("services { name = %q, address = %q }", extraService, x.ip))
+	if err := errors.Join(identity.Save(w.identityDir(x.machine), e.Identity), w.startAside(x.machine)); err != nil {
+		w.fail(Failure{Enrolment, err.Error()})
 	}
 	return nil
 }
 
-// startExtra starts an agent with only the files and tokens of its enrolment.
-func (w *world) startExtra(m *machine, e *identity.Enrolled) error {
-	if err := identity.Save(w.identityDir(m), e.Identity); err != nil {
-		return err
-	}
-	settings, _, err := configs.Load([]string{
-		"-node-id=" + m.id(), "-bind=0.0.0.0", "-recursor=" + recursorIP, "-http-port=-1", "-dns-port=-1", "-data-dir=" + w.dataDir(m),
-		"-hcl", e.Config(w.identityDir(m)), "-hcl", fmt.Sprintf("services { name = %q, address = %q }", extraService, m.ip),
-	}, m.system())
-	if err != nil {
-		return err
-	}
-	opts := daemon.Options{
-		Logger: w.log.Named(m.Name), Network: m.host, Host: m.system(), TestKinds: notes.Kinds(),
-		Clock: func(time.Time) time.Duration { return 0 },
-	}
-	agent, err := w.opts.Start(w.t.Context(), settings, opts)
-	w.change(func() { m.agent = agent })
-	return err
-}
-
 func revocationOf(x *extra) call {
+	if x.role.FoundsSite() {
+		return put(mayEnrol, "/v1/enrolment/revoke", object{"Site": x.site()})
+	}
 	return put(mayEnrol, "/v1/enrolment/revoke", object{"Node": x.Name})
 }
 
-// revoke revokes an extra machine, which keeps running.
+// revoke revokes an extra machine or site, which keeps running.
 func (w *world) revoke() {
 	valid := slices.DeleteFunc(w.runningExtras(), func(x *extra) bool { return x.revokedIn > 0 })
 	if len(valid) == 0 {
@@ -187,9 +189,25 @@ func (w *world) revoke() {
 	})
 }
 
+func (c *cancellation) call() call { return put(mayEnrol, "/v1/enrolment/cancel/"+c.code.ID(), nil) }
+
+// cancelInvitation cancels the invitation that is in the last backup.
+func (w *world) cancelInvitation() {
+	dc := w.anyDatacenter()
+	if w.enrolment.saved[dc] == nil {
+		return
+	}
+	c, at := &cancellation{code: w.enrolment.saved[dc], dc: dc}, w.anyRunning(dc)
+	w.enrolment.saved[dc], w.enrolment.cancelled = nil, append(w.enrolment.cancelled, c)
+	w.commands.Go(func() {
+		_, err := w.order(w.t.Context(), "invite cancel", at, c.call())
+		c.acknowledged = err == nil
+	})
+}
+
 // replaceRoot also replaces the tokens of the machines in every second round, as after a theft.
 func (w *world) replaceRoot() {
-	at, body := w.anyRunning(w.anyDatacenter()), object{"Tokens": w.rounds%2 == 0}
+	at, body := w.anyRunning(w.anyTrusted()), object{"Tokens": w.rounds%2 == 0}
 	w.commands.Go(func() {
 		if _, err := w.order(w.t.Context(), "tls ca replace", at, put(mayEnrol, "/v1/enrolment/replace-root", body)); err == nil {
 			w.change(func() { w.enrolment.rootReplaced = true })
@@ -201,27 +219,17 @@ func (w *world) replaceRoot() {
 func (w *world) prepareEnrolment() {
 	for _, x := range w.runningExtras() {
 		if x.revoked && x.revokedIn < w.rounds {
-			w.stopExtra(x)
+			w.stopAside(x.machine)
 		}
 	}
 	for dc := range w.layout.datacenters() {
 		w.await(func() (err error) {
-			w.enrolment.saved[dc], err = w.invite(w.servers(dc)[0])
+			w.enrolment.saved[dc], err = w.invite(w.servers(dc)[0], forClient())
 			return err
 		})
 	}
-	w.enrolment.root, w.enrolment.rootReplaced = w.identityOf(w.machines[0]).Ledger.RootID(), false
-}
-
-// stopExtra ends an agent. The host stays up, because the judge goes on trying the machine's certificate from there.
-func (w *world) stopExtra(x *extra) {
-	w.kill(x.machine, false)
-	x.closing.Wait()
-	x.host.Up()
-}
-
-func (w *world) stopExtras() {
-	for _, x := range w.runningExtras() {
-		w.stopExtra(x)
+	w.enrolment.before, w.enrolment.rootReplaced = map[*machine]*trust.Identity{}, false
+	for _, m := range w.active() {
+		w.enrolment.before[m] = w.identityOf(m)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"consul.internal/agent/identity"
@@ -32,8 +33,12 @@ func (w *world) settleEnrolment() {
 			x.revoked = true
 		}
 	}
+	w.checkCancellations()
 	deadline := w.now() + followLimit
+	w.by(Return, deadline, w.allHaveReturned)
+	w.by(Revocations, deadline, w.formersAreLockedOut)
 	w.by(Keys, deadline, w.keysAgree)
+	w.by(Revocations, deadline, w.replacedSecretsAreEnded)
 	for _, x := range invited {
 		w.checkInvitation(x)
 		if x.revoked {
@@ -44,22 +49,47 @@ func (w *world) settleEnrolment() {
 	}
 }
 
+// checkCancellations repeats the cancellations that have failed, and checks that their invitations enrol no machine.
+func (w *world) checkCancellations() {
+	for _, c := range w.enrolment.cancelled {
+		server := w.servers(c.dc)[0]
+		w.await(func() error {
+			if c.acknowledged {
+				return nil
+			}
+			_, err := w.order(w.t.Context(), "invite cancel", server, c.call())
+			if err != nil && strings.Contains(err.Error(), ": 404 ") { // it is cancelled already, or has expired
+				return nil
+			}
+			return err
+		})
+		c.code.Servers = w.serverPorts(c.dc)
+		w.mustBeRefused(w.clients(c.dc)[0], c.code, "is cancelled")
+	}
+	w.enrolment.cancelled = nil
+}
+
+// mustBeRefused checks that an invitation enrols no further machine at the address of m.
+func (w *world) mustBeRefused(m *machine, code *trust.Code, because string) {
+	w.await(func() error {
+		_, err := identity.Enrol(w.t.Context(), m.host.Dial, identity.Application{Code: code, Name: "latecomer", Key: w.newKey()})
+		if err == nil {
+			w.abort(Invitations, "invitation %s %s, and has enrolled a machine now", code.ID(), because)
+		}
+		if identity.IsRefusal(err) {
+			return nil
+		}
+		return err
+	})
+}
+
 // checkInvitation checks that the invitation of a machine has enrolled one machine, and that it enrols no other now.
 func (w *world) checkInvitation(x *extra) {
 	switch rivalWon := x.rival != nil && x.rival.enrolled != nil; {
 	case x.enrolled != nil && rivalWon:
 		w.abort(Invitations, "both %s and %s have enrolled with invitation %s", x, x.rival, x.code.ID())
 	case x.enrolled != nil:
-		w.await(func() error {
-			_, err := identity.Enrol(w.t.Context(), x.host.Dial, identity.Application{Code: x.code, Name: "latecomer", Key: w.newKey()})
-			if err == nil {
-				w.abort(Invitations, "invitation %s has enrolled %s, and now a second machine", x.code.ID(), x)
-			}
-			if identity.IsRefusal(err) {
-				return nil
-			}
-			return err
-		})
+		w.mustBeRefused(x.machine, x.code, "was used by "+x.Name)
 	case x.invitedIn < w.rounds:
 	case rivalWon:
 		w.count(&w.counts.Rare, rareRaceLost)
@@ -76,34 +106,28 @@ func (w *world) restoredInRound(dc model.Datacenter) bool {
 	return slices.ContainsFunc(w.record.Catalogs[dc], func(c model.Catalog) bool { return c.Restored && c.At >= w.roundBegan })
 }
 
-func (w *world) isRegistered(x *extra) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.ContainsFunc(w.truth[x.DC].catalog.Healthy[extraService], func(i model.Instance) bool { return i.Addr == *x.nic.Load() })
-}
-
-// isServing returns an error unless a machine has a healthy service in the catalog, and gives a current answer for its own name.
+// isServing returns an error unless a machine and the datacenter that has invited it give current answers for each other.
 func (w *world) isServing(x *extra) error {
-	if x.agent == nil || !w.isRegistered(x) {
-		return fmt.Errorf("%s has enrolled, but its service is not healthy in the catalog", x)
+	if x.agent == nil {
+		return fmt.Errorf("%s has enrolled, but does not run", x)
 	}
-	a := model.Answer{Name: w.namer(x.DC).in(x.DC, "", x.Name+".node", model.Target{})}
-	if err := dig(x.agent, &a); err != nil || a.Stale || !slices.Contains(a.Addrs, *x.nic.Load()) {
-		return errors.Join(fmt.Errorf("%s answers %s with %v", x, a.Name.Text, &a), err)
+	server := w.servers(x.DC)[0]
+	err := cmp.Or(resolves(server, extraService+".service."+x.site(), x.machine), resolves(x.machine, server.node+".node."+x.DC.String(), server))
+	if err != nil || x.role.FoundsSite() {
+		return err
 	}
-	return cmp.Or(w.firstSecretsAreEnded(x), w.credentialsWork(x, true))
+	if id := w.identityOf(x.machine); id.Ledger.TokenGeneration() > 0 {
+		err = w.secretsWork(x.machine, id.Derived(), x.DC, false)
+	}
+	return cmp.Or(err, w.credentialsWork(x.machine, x.DC, true))
 }
 
-// firstSecretsAreEnded returns an error if a root has replaced the tokens, and a server still accepts a derived secret of the machine.
-func (w *world) firstSecretsAreEnded(x *extra) error {
-	id := w.identityOf(x.machine)
-	if id.Ledger.TokenGeneration() == 0 {
-		return nil
-	}
-	for _, m := range w.servers(x.DC) {
-		for _, secret := range id.Derived().All() {
-			if reply := request(w.t.Context(), m.agent, secret, http.MethodGet, "/v1/acl/token/self?stale", nil); reply.Code == http.StatusOK {
-				return fmt.Errorf("%s accepts a secret of %s that a new root has replaced", m, x)
+// replacedSecretsAreEnded returns an error if a root has replaced the tokens in this round, and a former secret still works.
+func (w *world) replacedSecretsAreEnded() error {
+	for _, m := range w.active() {
+		if old := w.enrolment.before[m]; old != nil && w.identityOf(m).Ledger.TokenGeneration() > old.Ledger.TokenGeneration() {
+			if err := w.secretsWork(m, old.Secrets(), m.DC, false); err != nil {
+				return fmt.Errorf("a new root has replaced the tokens, but %w", err)
 			}
 		}
 	}
@@ -112,49 +136,59 @@ func (w *world) firstSecretsAreEnded(x *extra) error {
 
 // isLockedOut returns an error while anything on the disk of a revoked machine is of use.
 func (w *world) isLockedOut(x *extra) error {
-	current := w.identityOf(w.servers(x.DC)[0]).Ledger.LAN.Keys
-	for _, key := range slices.Concat(x.enrolled.Ledger.LAN.Keys, w.identityOf(x.machine).Ledger.LAN.Keys) {
+	keys := func(l *trust.Ledger) []string { return slices.Concat(l.LAN.Keys, l.WAN.Keys) }
+	current := keys(w.identityOf(w.servers(x.DC)[0]).Ledger)
+	for _, key := range slices.Concat(keys(x.enrolled.Identity.Ledger), keys(w.identityOf(x.machine).Ledger)) {
 		if slices.Contains(current, key) {
 			return fmt.Errorf("%s is revoked, and has a gossip key of its pool", x)
 		}
 	}
-	if w.isRegistered(x) {
-		return fmt.Errorf("%s is revoked, and its service is healthy in the catalog", x)
+	if resolves(w.servers(x.DC)[0], extraService+".service."+x.site(), x.machine) == nil {
+		return fmt.Errorf("%s is revoked, and its service is in a current answer", x)
 	}
-	return w.credentialsWork(x, false)
+	return w.credentialsWork(x.machine, x.DC, false)
 }
 
-// credentialsWork returns an error unless the whole datacenter takes, or else refuses, the tokens and the certificate of a machine.
-func (w *world) credentialsWork(x *extra, want bool) error {
-	id, status := w.identityOf(x.machine), http.StatusForbidden
+// secretsWork returns an error unless all agents of a datacenter take, or else refuse, some tokens of the machine m.
+func (w *world) secretsWork(m *machine, secrets trust.Tokens, dc model.Datacenter, want bool) error {
+	status := http.StatusForbidden
 	if want {
 		status = http.StatusOK
 	}
-	for _, m := range w.all(x.DC) {
-		for _, secret := range id.Secrets().All() {
-			if reply := request(w.t.Context(), m.agent, secret, http.MethodGet, "/v1/acl/token/self?stale", nil); reply.Code != status {
-				return fmt.Errorf("%s answers %d for a token of %s; revoked: %t", m, reply.Code, x, !want)
+	for _, at := range w.all(dc) {
+		for _, secret := range secrets.All() {
+			if reply := request(w.t.Context(), at.agent, secret, http.MethodGet, "/v1/acl/token/self?stale", nil); reply.Code != status {
+				return fmt.Errorf("%s answers %d instead of %d for a token of %s: %.200s", at, reply.Code, status, m, reply.Body)
 			}
 		}
 	}
+	return nil
+}
+
+// credentialsWork is secretsWork for the tokens and the certificate on the disk of a machine.
+func (w *world) credentialsWork(m *machine, dc model.Datacenter, want bool) error {
+	id := w.identityOf(m)
+	if err := w.secretsWork(m, id.Secrets(), dc, want); err != nil {
+		return err
+	}
 	cert, err := id.Certificate()
 	w.onDisk(err)
-	for _, addr := range w.serverPorts(x.DC) {
-		c, err := x.host.Dial(w.t.Context(), addr)
+	for _, addr := range w.serverPorts(dc) {
+		c, err := m.host.Dial(w.t.Context(), addr)
 		if err != nil {
 			return err
 		}
-		if takesCertificate(c, cert) != want {
-			return fmt.Errorf("the server at %s takes the certificate of %s: %t; revoked: %[3]t", addr, x, !want)
+		if takesCertificate(c, cert, 100*lanDelay+8*w.delays[m.DC][dc]) != want {
+			return fmt.Errorf("the server at %s takes the certificate of %s: %t; revoked: %[3]t", addr, m, !want)
 		}
 	}
 	return nil
 }
 
 // takesCertificate reports whether a server keeps a connection open after the handshake. It closes c.
-func takesCertificate(c net.Conn, cert *tls.Certificate) bool {
+func takesCertificate(c net.Conn, cert *tls.Certificate, wait time.Duration) bool {
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(100 * lanDelay)) // a closed connection fails below
+	_ = c.SetDeadline(time.Now().Add(wait)) // a closed connection fails below
 	_, err := io.Copy(io.Discard, tls.Client(c, &tls.Config{
 		InsecureSkipVerify:   true, // only the server's verdict matters
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cert, nil },
@@ -164,8 +198,8 @@ func takesCertificate(c net.Conn, cert *tls.Certificate) bool {
 
 // keysAgree returns an error unless all agents have a certificate below the same root, and each pool has finished replacing its key.
 func (w *world) keysAgree() error {
-	machines, first := slices.Clone(w.machines), w.identityOf(w.machines[0]).Ledger
-	if w.enrolment.rootReplaced && first.RootID() == w.enrolment.root {
+	machines, first := w.active(), w.identityOf(w.servers(dc1)[0]).Ledger
+	if w.enrolment.rootReplaced && first.RootID() == w.enrolment.before[w.clients(dc1)[0]].Ledger.RootID() {
 		return fmt.Errorf("%s has the root that was replaced", machines[0])
 	}
 	for _, x := range w.runningExtras() {
@@ -175,6 +209,9 @@ func (w *world) keysAgree() error {
 	}
 	for _, m := range machines {
 		id, server := w.identityOf(m), w.servers(m.DC)[0]
+		if isExtraSite(id.Self.Site.Datacenter) {
+			server = m
+		}
 		l := id.Ledger
 		switch lan, wan := l.Exposures(id.Self.Site); {
 		case l.RootID() != first.RootID():
@@ -185,7 +222,7 @@ func (w *world) keysAgree() error {
 			return fmt.Errorf("%s has an outdated gossip key", m)
 		case !slices.Equal(l.LAN.Keys, w.identityOf(server).Ledger.LAN.Keys):
 			return fmt.Errorf("%s has other keys for the LAN pool than %s", m, server)
-		case m.Server && !slices.Equal(l.WAN.Keys, first.WAN.Keys):
+		case id.Self.HoldsRoot() && !slices.Equal(l.WAN.Keys, first.WAN.Keys):
 			return fmt.Errorf("%s has other keys for the WAN pool than %s", m, machines[0])
 		case !m.agent.GossipsOnlyWith(l.LAN.Keys[0]):
 			return fmt.Errorf("%s gossips with other keys than its identity has", m)

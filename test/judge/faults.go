@@ -81,6 +81,11 @@ func (w *world) isolated() undo {
 
 // revoked deletes the DNS token of an agent that has its own. The agent gets a new one after the episode.
 func (w *world) revoked() undo {
+	if w.layout.Enrolled { // the servers create a machine's token again
+		m := w.anyClient()
+		w.meanwhile("acl token delete", w.anyRunning(m.DC), remove(mayManageACLs, "/v1/acl/token/"+m.enrolled.Identity.Self.Accessors.DNS))
+		return nil
+	}
 	m := pick(w.random, w.where(func(m *machine) bool { return m.OwnToken }))
 	if !w.isToken(m.token) {
 		return nil

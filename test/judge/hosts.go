@@ -57,25 +57,21 @@ func (w *world) plugIn(m *machine) {
 	})
 }
 
-// mayMove lets one machine of a datacenter move in a round. Two that have only each other's old address need an operator,
-// and so does an agent that has left while its only server moves (docs/reference/cluster.md). The manual lets the pools refuse
-// an agent that has a new name and a new address at once.
+// mayMove lets one machine of a datacenter move in a round, because two may have only each other's old address. The manual lets
+// the pools refuse an agent that has a new name and a new address at once.
 func (w *world) mayMove(m *machine) bool {
-	if m.busy || m.renamedIn == w.rounds {
-		return false
-	}
-	if w.moved[m.DC] || w.removed[m.DC] >= len(w.servers(m.DC)) || w.departed[m.DC] && len(w.servers(m.DC)) == 1 {
+	if m.busy || m.renamedIn == w.rounds || w.moved[m.DC] {
 		return false
 	}
 	w.moved[m.DC], m.movedIn = true, w.rounds
+	w.noteAstray(m)
 	return true
 }
 
 // movedServer restarts a server at another address.
 func (w *world) movedServer() undo {
 	m := w.anyServer()
-	// An enrolled client agent that misses a new gossip key while all its servers move needs an operator (docs/reference/cluster.md).
-	if w.layout.Enrolled && len(w.servers(m.DC)) == 1 || !w.mayMove(m) {
+	if !w.mayMove(m) {
 		return nil
 	}
 	return w.take("server moved", []*machine{m}, func(m *machine) { w.kill(m, false) }, func(m *machine) {

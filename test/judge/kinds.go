@@ -1,6 +1,9 @@
 package judge
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // class says how a step relates to the others of its round.
 type class int
@@ -21,13 +24,20 @@ type kind struct {
 	run func(*world) undo
 }
 
-func several(l *Layout) bool   { return len(l.Servers) > 1 }
-func three(l *Layout) bool     { return len(l.Servers) > 2 }
-func hasLarge(l *Layout) bool  { return len(l.large()) > 0 }
-func linked(l *Layout) bool    { return len(l.Linked) > 0 }
-func encrypted(l *Layout) bool { return l.Encrypted }
-func unlinked(l *Layout) bool  { return !linked(l) }
-func enrolled(l *Layout) bool  { return l.Enrolled }
+func several(l *Layout) bool      { return len(l.Servers) > 1 }
+func three(l *Layout) bool        { return len(l.Servers) > 2 }
+func twoTrusted(l *Layout) bool   { return len(l.trusted()) > 1 }
+func threeTrusted(l *Layout) bool { return len(l.trusted()) > 2 }
+func hasLarge(l *Layout) bool     { return len(l.large()) > 0 }
+func linked(l *Layout) bool       { return len(l.Linked) > 0 }
+func encrypted(l *Layout) bool    { return l.Encrypted }
+func unlinked(l *Layout) bool     { return !linked(l) }
+func enrolled(l *Layout) bool     { return l.Enrolled }
+
+func largeEnrolled(l *Layout) bool { return hasLarge(l) && l.Enrolled }
+
+// unaskedEnrolled is for steps in which servers outside the layout give answers. Package model does not know their catalogs.
+func unaskedEnrolled(l *Layout) bool { return !l.Asked && l.Enrolled }
 
 // unenrolled is for steps that an identity rules out: it fixes the node name, and always has a DNS token.
 func unenrolled(l *Layout) bool      { return !l.Enrolled }
@@ -69,6 +79,7 @@ func kinds() []kind {
 		{"DNS token revoked", fault, 1, nil, (*world).revoked},
 		{"upstream fails", fault, 1, nil, (*world).upstreamFails},
 		{"leave", fault, 2, nil, (*world).left},
+		{"former server switched on", fault, 2, enrolled, (*world).formerSwitchedOn},
 
 		{"transfer-leader", command, 4, hasLarge, whole((*world).transferLeader)},
 		{"force-leave", command, 1, nil, whole((*world).forceLeave)},
@@ -93,29 +104,63 @@ func kinds() []kind {
 		{"disks put back", episode, 2, nil, whole((*world).putBack)},
 		{"gossip key rotated", episode, 3, encrypted, whole((*world).rotateKey)},
 		{"datacenter forgotten", episode, 1, several, whole((*world).forget)},
-		{"primary emptied", episode, 3, several, whole((*world).emptyPrimary)},
-		{"handover", episode, 2, several, whole((*world).handOver)},
-		{"dead primary replaced", episode, 2, several, whole((*world).replaceDead)},
-		{"cut-off primary replaced", episode, 2, several, whole((*world).replaceCutOff)},
-		{"rival promotions", episode, 2, three, whole((*world).promoteRivals)},
+		{"primary emptied", episode, 3, twoTrusted, whole((*world).emptyPrimary)},
+		{"handover", episode, 2, twoTrusted, whole((*world).handOver)},
+		{"dead primary replaced", episode, 2, twoTrusted, whole((*world).replaceDead)},
+		{"cut-off primary replaced", episode, 2, twoTrusted, whole((*world).replaceCutOff)},
+		{"rival promotions", episode, 2, threeTrusted, whole((*world).promoteRivals)},
 		{"undo", episode, 2, nil, whole((*world).undoChange)},
 	}
 }
+
+// lifeKinds lists the episodes of a cluster's planned life. Every seed may have all that fit its layout.
+func lifeKinds() []kind {
+	return []kind{
+		{"rolling reboots", episode, 2, hasLarge, whole((*world).rebootInTurn)},
+		{"majority restarted", episode, 1, hasLarge, whole((*world).restartMajority)},
+		{"all servers replaced", episode, 3, enrolled, whole((*world).replaceAllServers)},
+		{"server revoked beside a dead one", episode, 2, largeEnrolled, whole((*world).revokeBesideDead)},
+		{"long time off", episode, 1, enrolled, whole((*world).switchAllOff)},
+		{"init -restore after a loss", episode, 3, enrolled, whole((*world).rebuildSite)},
+		{"init -restore after a theft", episode, 2, unaskedEnrolled, whole((*world).rebuildStolenSite)},
+		{"init -restore beside a live site", episode, 1, enrolled, whole((*world).rehearse)},
+	}
+}
+
+// needsPresentRoot reports whether a step rebuilds a site. The guide asks for a snapshot from after the last new root, and the
+// backups are from the beginning of the round.
+func needsPresentRoot(s Step) bool { return strings.HasPrefix(s.Kind, "init -restore") }
 
 // enrolmentKinds lists the commands that an enrolled plan adds to every round, also to that of an episode.
 func enrolmentKinds() []kind {
 	return []kind{
 		{"enroll", command, 3, enrolled, whole((*world).enrol)},
+		{"enroll a site", command, 1, unaskedEnrolled, whole((*world).enrolSite)},
 		{"revoke", command, 3, enrolled, whole((*world).revoke)},
-		{"root replaced", command, 1, enrolled, whole((*world).replaceRoot)},
+		{"invite cancel", command, 1, enrolled, whole((*world).cancelInvitation)},
+		{rootReplaced, command, 1, enrolled, whole((*world).replaceRoot)},
 	}
+}
+
+const rootReplaced = "root replaced"
+
+func (k kind) fits(l *Layout) bool { return k.needs == nil || k.needs(l) }
+
+// weighted returns the kinds that fit a layout, each as often as its weight says.
+func weighted(all []kind, l *Layout) (found []kind) {
+	for _, k := range all {
+		if k.fits(l) {
+			found = append(found, slices.Repeat([]kind{k}, k.weight)...)
+		}
+	}
+	return found
 }
 
 func isEnrolment(s Step) bool {
 	return slices.ContainsFunc(enrolmentKinds(), func(k kind) bool { return k.name == s.Kind })
 }
 
-func allKinds() []kind { return append(kinds(), enrolmentKinds()...) }
+func allKinds() []kind { return slices.Concat(kinds(), lifeKinds(), enrolmentKinds()) }
 
 func kindNamed(name string) (kind, bool) {
 	for _, k := range allKinds() {
@@ -131,7 +176,7 @@ func (w *world) anyFault() undo {
 	lasting := []string{"server replaced", "server damaged", "server put back", "server moved", "client moved", "agent renamed", "leave"}
 	for {
 		k := pick(w.random, kinds())
-		if k.class != fault || slices.Contains(lasting, k.name) || k.needs != nil && !k.needs(w.layout) {
+		if k.class != fault || slices.Contains(lasting, k.name) || !k.fits(w.layout) {
 			continue
 		}
 		if end := k.run(w); end != nil {

@@ -33,8 +33,11 @@ func (w *world) isLink(from, to *machine) bool {
 // raiseFirewalls leaves the linked datacenters nothing but the way from their servers to the server ports of the hub.
 func (w *world) raiseFirewalls() {
 	var cuts []cut
-	for _, in := range w.where(w.linked) {
-		for _, out := range w.others(w.all(in.DC)) {
+	for _, in := range w.machines {
+		for _, out := range w.machines {
+			if !w.linked(in) || in.DC == out.DC {
+				continue
+			}
 			if !w.isLink(in, out) {
 				cuts = append(cuts, cut{in, out, allPorts}, cut{out, in, allPorts})
 				continue
@@ -85,9 +88,6 @@ func (w *world) linkSettings(m *machine) string {
 			internal_rpc { verify_server_hostname = true }
 		}
 		`, filepath.Join(w.dir, "ca.pem"), w.dataDir(m)+".pem", w.dataDir(m)+"-key.pem")
-	if w.layout.Enrolled {
-		text = fmt.Sprintf("identity_dir = %q\n", w.identityDir(m))
-	}
 	if len(hubs) > 0 {
 		text += fmt.Sprintf("federation { link = [%s] }", strings.Join(hubs, ", "))
 	}
@@ -100,7 +100,7 @@ func (w *world) awaitLinks() {
 	w.await(func() error {
 		up := 0
 		for _, l := range w.status(w.record.Hub).Links {
-			if l.Up {
+			if l.Up && !isExtraSite(l.Datacenter) {
 				up++
 			}
 		}

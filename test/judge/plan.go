@@ -33,7 +33,7 @@ type Layout struct {
 	Zoneless   []model.Datacenter `json:",omitempty"` // those whose replication token lacks dns_zone
 	Asked      bool               `json:",omitempty"` // the catalogs change, and every agent is asked for names
 	Steered    bool               `json:",omitempty"` // so do traffic policies and drains
-	Enrolled   bool               `json:",omitempty"` // certificates and gossip keys come from identity_dir
+	Enrolled   bool               `json:",omitempty"` // "consul init" and "consul enroll" build it, and the linked sites are branches
 }
 
 // Round is some steps that overlap. After it all faults are repaired, and the promises are checked.
@@ -69,15 +69,12 @@ func (l *Layout) large() (found []model.Datacenter) {
 func Draw(seed uint64, rounds int) Plan {
 	r := rand.New(rand.NewPCG(seed, 1))
 	p := Plan{Seed: seed, Layout: drawLayout(r)}
-	if rand.New(rand.NewPCG(seed, 2)).IntN(4) == 0 { // a stream of its own leaves the plans of the other seeds as they are
-		p.Layout.Enrolled, p.Layout.TLS, p.Layout.Replicates, p.Layout.Encrypted = true, true, true, false
-	}
 	var overlapping, episodes []kind
 	for len(overlapping) == 0 {
 		overlapping, episodes = nil, nil
 		for _, k := range kinds() {
 			switch {
-			case r.IntN(2) == 0 || k.needs != nil && !k.needs(&p.Layout):
+			case r.IntN(2) == 0 || !k.fits(&p.Layout):
 			case k.class == episode:
 				episodes = append(episodes, slices.Repeat([]kind{k}, k.weight)...)
 			default:
@@ -90,7 +87,9 @@ func Draw(seed uint64, rounds int) Plan {
 		if large := p.Layout.large(); len(large) > 0 && r.IntN(2) == 0 {
 			round.Focus = pick(r, large)
 		}
-		if len(episodes) > 0 && r.IntN(3) == 0 {
+		if life := weighted(lifeKinds(), &p.Layout); len(life) > 0 && r.IntN(lifeShare(&p.Layout)) == 0 {
+			round.Steps = []Step{{Kind: pick(r, life).name, Seed: r.Uint32()}}
+		} else if len(episodes) > 0 && r.IntN(3) == 0 {
 			round.Steps = []Step{{Kind: pick(r, episodes).name, Seed: r.Uint32()}}
 		} else {
 			for range drawLength(r) {
@@ -98,18 +97,26 @@ func Draw(seed uint64, rounds int) Plan {
 			}
 		}
 		if p.Layout.Enrolled {
-			round.Steps = withEnrolment(r, round.Steps)
+			round.Steps = withEnrolment(r, &p.Layout, round.Steps)
 		}
 		p.Rounds = append(p.Rounds, round)
 	}
 	return p
 }
 
+// lifeShare returns how many rounds there are for each with an episode of lifeKinds.
+func lifeShare(l *Layout) int {
+	if l.Enrolled {
+		return 3
+	}
+	return 10
+}
+
 // withEnrolment inserts commands of enrolment before the last step, which may be an episode.
-func withEnrolment(r *rand.Rand, steps []Step) []Step {
-	var commands []kind
-	for _, k := range enrolmentKinds() {
-		commands = append(commands, slices.Repeat([]kind{k}, k.weight)...)
+func withEnrolment(r *rand.Rand, l *Layout, steps []Step) []Step {
+	commands := weighted(enrolmentKinds(), l)
+	if needsPresentRoot(steps[0]) {
+		commands = slices.DeleteFunc(commands, func(k kind) bool { return k.name == rootReplaced })
 	}
 	for range 2 + len(steps)/4 {
 		steps = slices.Insert(steps, r.IntN(len(steps)), drawStep(r, pick(r, commands)))
@@ -152,6 +159,12 @@ func drawLayout(r *rand.Rand) Layout {
 		}
 	}
 	l.Encrypted = r.IntN(3) == 0
+	if r.IntN(4) > 0 {
+		l.Enrolled, l.TLS, l.Replicates, l.Encrypted, l.Zoneless = true, true, true, false, nil
+		if i := slices.Index(l.Linked, dc1); i >= 0 { // "consul init" founds no branch
+			l.Linked[i], l.Hub = l.Hub, dc1
+		}
+	}
 	return l
 }
 

@@ -26,12 +26,14 @@ func (p *Plan) check() error {
 			switch k, known := kindNamed(s.Kind); {
 			case !known:
 				return fmt.Errorf("round %d has the unknown step %q: see test/judge/kinds.go", i+1, s.Kind)
-			case k.needs != nil && !k.needs(&p.Layout):
+			case !k.fits(&p.Layout):
 				return fmt.Errorf("round %d has the step %q, which does not fit the layout: see test/judge/kinds.go", i+1, s.Kind)
 			case min(s.After, s.Lasts) < 0 || max(s.After, s.Lasts) > maxMilliseconds:
 				return fmt.Errorf("round %d has the step %q with a negative time, or one above %d ms", i+1, s.Kind, maxMilliseconds)
 			case k.class == episode && len(slices.DeleteFunc(slices.Clone(r.Steps), isEnrolment)) > 1:
 				return fmt.Errorf("round %d has the episode %q, which needs a round to itself", i+1, s.Kind)
+			case s.Kind == rootReplaced && slices.ContainsFunc(r.Steps, needsPresentRoot):
+				return fmt.Errorf("round %d replaces the root, so its backups are useless for init -restore", i+1)
 			case k.class != fault && s.Lasts > 0:
 				return fmt.Errorf("round %d has the step %q with Lasts, which only a fault can have", i+1, s.Kind)
 			}
@@ -51,6 +53,8 @@ func (l *Layout) check() error {
 		return fmt.Errorf("the layout's Linked needs TLS, and must not have the Hub")
 	case l.Enrolled && (!l.TLS || !l.Replicates || l.Encrypted):
 		return fmt.Errorf("the layout's Enrolled needs TLS and Replicates, and replaces Encrypted")
+	case l.Enrolled && (len(l.Zoneless) > 0 || l.isBranch(dc1)):
+		return fmt.Errorf("the layout's Enrolled rules out Zoneless, and the first datacenter in Linked")
 	case l.Steered && !l.Asked:
 		return fmt.Errorf("the layout's Steered needs Asked")
 	}

@@ -22,9 +22,9 @@ func (w *world) secondaries() (found []model.Datacenter) {
 	return found
 }
 
-// successors returns the secondaries in random order. The first n of them can be promoted.
+// successors returns the secondaries other than branches, in random order. The first n of them can be promoted.
 func (w *world) successors(n int) []model.Datacenter {
-	all := w.secondaries()
+	all := slices.DeleteFunc(w.secondaries(), w.layout.isBranch)
 	w.random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	for _, dc := range all[:n] {
 		w.copyTokens(dc)
@@ -175,7 +175,7 @@ func (w *world) emptyPrimary() {
 	for _, dc := range candidates {
 		w.copyTokens(dc)
 	}
-	w.destroy(emptied)
+	w.destroy(emptied, w.erase)
 	if w.random.IntN(3) > 0 {
 		w.note("        %s starts empty", emptied)
 		w.change(func() { w.empty[emptied] = true })
@@ -189,7 +189,7 @@ func (w *world) emptyPrimary() {
 				w.abort(Status, "the primary has lost its data, and %s reports no problem", dc)
 			}
 		}
-		w.wipeServers(emptied)
+		w.wipeServers(emptied, w.erase)
 	}
 	w.sleep(4, 6)
 	if i := slices.IndexFunc(candidates, w.agrees); i >= 0 {
@@ -201,7 +201,7 @@ func (w *world) emptyPrimary() {
 
 // namedPrimary returns the primary that all agents name.
 func (w *world) namedPrimary() (named model.Datacenter, _ error) {
-	for i, m := range w.machines {
+	for i, m := range w.active() {
 		reply, err := w.operate(w.t.Context(), m, http.MethodGet, "/v1/agent/self", nil)
 		if err != nil {
 			return 0, err
@@ -212,7 +212,7 @@ func (w *world) namedPrimary() (named model.Datacenter, _ error) {
 		w.decode(reply, &self)
 		dc := datacenterNamed(self.Config.PrimaryDatacenter)
 		if i > 0 && dc != named {
-			return 0, fmt.Errorf("%s has the primary %s, and %s has %s", w.machines[0], named, m, dc)
+			return 0, fmt.Errorf("%s has the primary %s, and %s has %s", w.active()[0], named, m, dc)
 		}
 		named = dc
 	}

@@ -50,7 +50,7 @@ func (w *world) stateChecker(ctx context.Context, m *machine) func() {
 
 // allAreReady returns an error unless every agent with a valid DNS token is ready.
 func (w *world) allAreReady() error {
-	for _, m := range w.machines {
+	for _, m := range w.active() {
 		if status := dnsState(w.t.Context(), m.agent); status.State != readiness.Ready && w.isToken(m.token) {
 			return fmt.Errorf("%s is %s: %s", m, status.State, status.Reason)
 		}

@@ -13,8 +13,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"consul.internal/internal/sleep"
 )
 
 // This file changes the services of all agents, over HTTP and in their files. The file registrations_check.go judges the result.
@@ -146,7 +144,7 @@ func (w *world) startRegistrations(ctx context.Context, wg *sync.WaitGroup) {
 	for _, m := range w.machines {
 		r := &registrant{world: w, m: m, random: rand.New(rand.NewPCG(w.opts.Plan.Seed, 1<<32+uint64(m.index)))}
 		wg.Go(func() {
-			for sleep.For(ctx, between(r.random, registrationPause/2, registrationPause*3/2)) {
+			for w.rest(ctx, between(r.random, registrationPause/2, registrationPause*3/2)) {
 				r.step(ctx)
 			}
 		})

@@ -2,6 +2,7 @@ package judge
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -17,12 +18,20 @@ const acceptPath = "/v1/operator/federation/accept/"
 
 // status is the part of "consul federation status" that the judge reads.
 type status struct {
-	Links    []struct{ Up bool }
+	Links []struct {
+		Datacenter string
+		Up         bool
+	}
 	Problems []struct{ Text string }
 }
 
 func (w *world) status(dc model.Datacenter) (s status) {
 	w.decode(w.must(w.servers(dc)[0], http.MethodGet, "/v1/operator/federation/status", nil), &s)
+	s.Problems = slices.DeleteFunc(s.Problems, func(p struct{ Text string }) bool { // a revoked branch that keeps dialing is reported
+		return slices.ContainsFunc(w.runningExtras(), func(x *extra) bool {
+			return x.revokedIn > 0 && strings.Contains(p.Text, fmt.Sprintf("%q is revoked", x.site()))
+		})
+	})
 	return s
 }
 

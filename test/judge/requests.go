@@ -36,6 +36,9 @@ func request(ctx context.Context, agent *Agent, token, method, path string, body
 	}
 	r := httptest.NewRequestWithContext(ctx, method, "http://127.0.0.1"+path, bytes.NewReader(data))
 	r.RemoteAddr = "127.0.0.1:1"
+	if agent.branch != dc1 {
+		token = localSecret(agent.branch, token)
+	}
 	r.Header.Set("X-Consul-Token", token)
 	reply = httptest.NewRecorder()
 	agent.HTTP.ServeHTTP(reply, r)

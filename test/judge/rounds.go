@@ -46,6 +46,7 @@ func (w *world) play(round Round) {
 	}
 	until(w.now() + time.Hour)
 	w.commands.Wait()
+	w.joinAstray()
 }
 
 // sleep waits for a random number of seconds.

@@ -34,6 +34,18 @@ type Agent struct {
 
 	// crashed is set while a process closes whose disk was taken from an earlier instant. What it does then never happened.
 	crashed atomic.Bool
+	// branch is the agent's site if that is a branch, which the first datacenter never is.
+	branch model.Datacenter
+	// seen and secrets spare each scene the derivation of an enrolled machine's secrets. The mutex of the world guards them.
+	seen    *trust.Identity
+	secrets trust.Tokens
+}
+
+func (a *Agent) dnsSecret() string {
+	if id := a.Identity(); id != a.seen {
+		a.seen, a.secrets = id, id.Secrets()
+	}
+	return a.secrets.DNS
 }
 
 // Options describes one run.

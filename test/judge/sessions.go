@@ -47,7 +47,7 @@ func (w *world) noStraySubscribers() error {
 		var total int
 		var subscribers []*machine
 		byServer := map[string]int{}
-		for _, m := range w.machines {
+		for _, m := range w.active() {
 			served, subscribes := m.agent.Subscribers(dc.String())
 			if total += served; served > 0 {
 				byServer[m.Name] = served

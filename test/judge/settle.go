@@ -80,7 +80,7 @@ func (w *world) settle() {
 
 // prepareRound replaces what the last round has taken away, saves the backups, and lets the writes begin.
 func (w *world) prepareRound() {
-	for _, m := range w.machines {
+	for _, m := range w.active() {
 		if !w.isToken(m.token) {
 			w.note("        %s gets a new token", m.Name)
 			w.issueToken(m)
@@ -126,6 +126,11 @@ func (w *world) copied(dc model.Datacenter, s scope) bool {
 	return s == global || s == tokens && w.copies[dc] || s == zones && !w.zoneless[dc]
 }
 
+// reachesBranches reports whether a branch gets copies of a kind (docs/guides/enrolment.md, "Branches").
+func (k *objectKind) reachesBranches() bool {
+	return slices.Contains([]string{"policies", "roles", "dns-zones", "config-entries"}, k.part)
+}
+
 // sameObjects returns an error unless all servers have the objects of the primary.
 func (w *world) sameObjects() (err error) {
 	for dc := range w.layout.datacenters() {
@@ -141,7 +146,7 @@ func (w *world) hasObjects(dc model.Datacenter) error {
 		own := m.agent.Store.State()
 		got := contentsOf(own)
 		for _, e := range w.ledger.entries {
-			if w.copied(dc, e.kind.scope) && got[e.name] != want[e.name] {
+			if w.copied(dc, e.kind.scope) && (!w.layout.isBranch(dc) || e.kind.reachesBranches()) && got[e.name] != want[e.name] {
 				return fmt.Errorf("%s has %q, and the primary %s has %q, for %s", m, got[e.name].value, w.primary, want[e.name].value, e)
 			}
 		}
@@ -185,7 +190,7 @@ func (w *world) tokensAreRight() error {
 	for _, e := range w.ledger.entries {
 		var secret string
 		var valid bool
-		machines := w.machines
+		machines := w.active()
 		switch now := all[w.holder(e)][e.name]; {
 		case e.kind.name == "block":
 			secret, valid, machines = blockable(e.name), now.value == "", w.all(e.dc)
@@ -195,8 +200,11 @@ func (w *world) tokensAreRight() error {
 			secret, valid = e.settled.id, now == e.settled
 		}
 		for _, m := range machines {
+			if valid && w.layout.isBranch(m.DC) { // it asks its hub, which has blocks of its own
+				continue
+			}
 			if reply := request(w.t.Context(), m.agent, secret, http.MethodGet, "/v1/acl/token/self?stale", nil); (reply.Code == http.StatusOK) != valid {
-				return fmt.Errorf("%s answers %d for the token of %s; valid: %t", m, reply.Code, e, valid)
+				return fmt.Errorf("%s answers %d for the token of %s; valid: %t: %.200s", m, reply.Code, e, valid, reply.Body)
 			}
 		}
 	}
@@ -205,14 +213,21 @@ func (w *world) tokensAreRight() error {
 
 // catalogsHaveMachines returns an error unless each machine is healthy in its catalog, with its present name and address.
 func (w *world) catalogsHaveMachines() error {
+	for _, m := range w.active() {
+		if err := w.catalogHas(m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *world) catalogHas(m *machine) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, m := range w.machines {
-		c := w.truth[m.DC].catalog
-		healthy := slices.ContainsFunc(c.Healthy[model.PresenceService], func(i model.Instance) bool { return i.Addr == m.Presence })
-		if c.Nodes[m.node] != *m.nic.Load() || !healthy {
-			return fmt.Errorf("%s is the node %s at %s, but the catalog has %s; its service is healthy: %t", m, m.node, m.nic.Load(), c.Nodes[m.node], healthy)
-		}
+	c := w.truth[m.DC].catalog
+	healthy := slices.ContainsFunc(c.Healthy[model.PresenceService], func(i model.Instance) bool { return i.Addr == m.Presence })
+	if c.Nodes[m.node] != *m.nic.Load() || !healthy {
+		return fmt.Errorf("%s is the node %s at %s, but the catalog has %s; its service is healthy: %t", m, m.node, m.nic.Load(), c.Nodes[m.node], healthy)
 	}
 	return nil
 }

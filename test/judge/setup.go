@@ -18,15 +18,17 @@ type object = map[string]any
 
 // build starts the datacenters and stores the tokens, resolvers and prepared queries.
 func (w *world) build() {
-	if w.layout.Enrolled {
-		w.issueIdentities()
-	} else if w.layout.TLS {
+	if w.layout.TLS && !w.layout.Enrolled {
 		w.issueCertificates()
 	}
 	w.raiseFirewalls()
 	w.watchScenes()
-	for _, m := range w.servers(w.primary) {
-		w.start(m)
+	if w.layout.Enrolled {
+		w.found()
+	} else {
+		for _, m := range w.servers(w.primary) {
+			w.start(m)
+		}
 	}
 	primary := w.servers(w.primary)[0]
 	w.createToken(sharedToken)
@@ -37,7 +39,10 @@ func (w *world) build() {
 	for _, entry := range w.resolvers() {
 		w.must(primary, http.MethodPut, "/v1/config", entry)
 	}
-	for _, m := range w.machines {
+	if w.layout.Enrolled {
+		w.enrolAll()
+	}
+	for _, m := range w.active() {
 		if m.OwnToken {
 			w.issueToken(m)
 		}

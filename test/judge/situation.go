@@ -35,7 +35,7 @@ func (w *world) watchStatus(ctx context.Context, m *machine, dc model.Datacenter
 		a := model.Answer{Name: &model.Name{Text: fmt.Sprintf("%s.service.%s.consul.", model.PresenceService, dc)}}
 		return agent != nil && w.running(m) == agent && dig(agent, &a) == nil && (a.Stale || a.Failed)
 	}
-	for since := w.now(); sleep.For(ctx, statePause); {
+	for since := w.now(); w.rest(ctx, statePause); {
 		agent := w.running(m)
 		if !broken(agent) {
 			since = w.now()

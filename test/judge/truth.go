@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog"
 	"consul.internal/store/state"
 	"consul.internal/test/judge/model"
@@ -146,7 +145,7 @@ func (w *world) watchScenes() {
 	ctx, w.unwatch = context.WithCancel(context.Background())
 	w.watchers.Go(func() {
 		var indexes [model.Datacenters]uint64
-		for sleep.For(ctx, sceneInterval) {
+		for w.rest(ctx, sceneInterval) {
 			w.change(func() {
 				w.due = indexes
 				for dc, truth := range w.truth {
@@ -193,13 +192,20 @@ func (w *world) recordScene() {
 }
 
 func (w *world) observe(m *machine) model.Machine {
-	seen := model.Machine{Up: m.agent != nil, Frozen: m.frozen, Departing: m.departing, Starts: m.starts, Resets: m.resets}
+	seen := model.Machine{Up: m.agent != nil, Frozen: m.frozen, Starts: m.starts, Resets: m.resets}
 	seen.Awaited = m.agent == nil && m.announced > 0 && w.now() < max(m.announced, w.elected[m.DC])+restartGrace
+	seen.Spare, seen.Departing = m.spare.Load(), m.departing || m.astray || m.unlisted
 	seen.Asleep, seen.Crashed, seen.Node = m.asleep, m.programDown, m.node
-	seen.Entering = m.unannounced
+	seen.Entering = m.unannounced || m.astray
 	seen.Replaced = m.Server && w.linked(m) && m.disks != m.pooled && !w.rebuilding[m.DC]
+	if m.agent != nil && w.layout.Enrolled {
+		m.dnsSecret = m.agent.dnsSecret()
+	}
 	for dc := range model.Datacenters {
 		seen.Accepted[dc] = w.truth[w.truth[dc].primary].tokens[m.token] && (!w.copies[dc] || w.truth[dc].tokens[m.token])
+		if w.layout.Enrolled {
+			seen.Accepted[dc] = w.acceptsEnrolled(m, dc)
+		}
 	}
 	if m.agent == nil || m.frozen {
 		return seen

@@ -54,7 +54,7 @@ func (w *world) undoChange() {
 		if w.random.IntN(2) == 0 {
 			_, _ = w.order(w.t.Context(), "transfer-leader", home, transferTo(pick(w.random, w.servers(w.primary)))) // it may lead already
 		}
-		w.undoNewest(w.anyRunning(w.anyDatacenter()), mistakes[i].rights)
+		w.undoNewest(w.anyRunning(w.anyTrusted()), mistakes[i].rights)
 		w.by(Undo, w.now()+5*time.Second, w.undoAnswers)
 	}
 	w.must(home, http.MethodDelete, undoZone, nil)

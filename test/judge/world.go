@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/agent/identity"
 	"consul.internal/test/judge/model"
 	"consul.internal/test/memnet"
 	"go.uber.org/zap"
@@ -36,13 +37,15 @@ type world struct {
 	random    *rand.Rand // each step has its own
 	net       *memnet.Net
 	log       *zap.Logger
-	machines  []*machine
+	machines  []*machine // those of the layout, with the spare ones; see active
+	beside    []*machine // see asides.go
 	delays    [model.Datacenters][model.Datacenters]time.Duration
 	upstreams []*nameServer // the recursor comes first
 	backups   [model.Datacenters][]byte
 	enrolment enrolment
 
-	tokens, addresses int              // numbers of those issued
+	tokens, addresses int // numbers of those issued
+	asides            int
 	primary           model.Datacenter // as of the last round, or of a later promotion
 	promoted          bool             // the round has promoted primary, and must end with it
 
@@ -55,9 +58,11 @@ type world struct {
 	departed   [model.Datacenters]bool // an agent has left in this round
 	commands   sync.WaitGroup          // those that run in the background
 
-	paused   atomic.Bool  // the workload changes nothing
-	wide     atomic.Bool  // policies and drains may affect all services, so only steered names are asked for
-	newNames atomic.Int64 // number of the newest service of newService
+	paused   atomic.Bool   // the workload changes nothing
+	wide     atomic.Bool   // policies and drains may affect all services, so only steered names are asked for
+	newNames atomic.Int64  // number of the newest service of newService
+	powerAt  atomic.Int64  // the end of the last time in which all machines were off
+	timeOff  time.Duration // the sum of those times
 	watchers sync.WaitGroup
 	unwatch  context.CancelFunc
 
@@ -95,6 +100,7 @@ type machine struct {
 	nic   atomic.Pointer[netip.Addr]
 	slept atomic.Int64 // the time that only its clock has counted
 	busy  bool         // a fault is using the machine
+	spare atomic.Bool  // see model.Machine
 	// restore is the archive that the next start uses; optional.
 	restore string
 	closing sync.WaitGroup
@@ -104,10 +110,16 @@ type machine struct {
 
 	movedIn, renamedIn int // the last rounds in which it got another address and another name
 
-	node           string   // the present node name
-	formerNodes    []string // earlier ones, which the gossip pools may still have
-	ip             string   // the address in the network, which follows nic
-	beside         []string // the addresses of the extra machines that share its cuts
+	home           string             // the name of its directories
+	enrolled       *identity.Enrolled // the result of "consul init" or "consul enroll"
+	dnsSecret      string             // of an enrolled machine, as its agent last had it
+	revoked        bool               // the operator has begun to revoke this server
+	unlisted       bool               // its token does not allow its services yet
+	astray         bool               // see noteAstray
+	node           string             // the present node name
+	formerNodes    []string           // earlier ones, which the gossip pools may still have
+	ip             string             // the address in the network, which follows nic
+	beside         []string           // the addresses of the extra machines that share its cuts
 	host           *memnet.Host
 	agent          *Agent // nil while the agent is down
 	frozen, asleep bool
@@ -134,7 +146,7 @@ func newWorld(t *testing.T, opts Options, dir string) *world {
 	w.net.SetTrace(opts.Trace)
 	w.log = w.newLogger()
 	for dc := range layout.datacenters() {
-		w.copies[dc], w.equipped[dc] = dc == dc1 || layout.Replicates, dc != dc1
+		w.copies[dc], w.equipped[dc] = dc == dc1 || layout.Replicates, dc != dc1 || layout.Enrolled
 		w.record.Linked[dc], w.zoneless[dc] = slices.Contains(layout.Linked, dc), slices.Contains(layout.Zoneless, dc)
 		servers := layout.Servers[dc]
 		for i := range servers {
@@ -143,8 +155,13 @@ func newWorld(t *testing.T, opts Options, dir string) *world {
 		clients := min(servers, 2)
 		for i := range clients {
 			// Servers know the shared token as their own. A client of the last datacenter always has one that they must ask about.
-			own := i == clients-1 && (servers > 1 || dc == layout.datacenters()-1)
+			own := i == clients-1 && (servers > 1 || dc == layout.datacenters()-1) && !layout.Enrolled
 			w.add(model.Agent{Name: fmt.Sprintf("%s-c%d", dc, i+1), DC: dc, OwnToken: own})
+		}
+	}
+	for dc := range layout.datacenters() {
+		if layout.Enrolled {
+			w.add(model.Agent{Name: fmt.Sprintf("%s-s%d", dc, layout.Servers[dc]+1), DC: dc, Server: true}).spare.Store(true)
 		}
 	}
 	w.connect()
@@ -163,8 +180,8 @@ func (w *world) newLogger() *zap.Logger {
 	return zap.New(zapcore.NewCore(zapcore.NewConsoleEncoder(enc), zapcore.Lock(zapcore.AddSync(out)), level), zap.Hooks(w.countRare))
 }
 
-func (w *world) add(a model.Agent) {
-	m := &machine{Agent: a, index: len(w.machines), node: a.Name, token: sharedToken}
+func (w *world) add(a model.Agent) *machine {
+	m := &machine{Agent: a, index: len(w.machines), node: a.Name, home: a.Name, token: sharedToken}
 	m.Region, m.Zone = region(a.DC), [...]string{"a", "b"}[(uint64(m.index)+w.opts.Plan.Seed)%2]
 	m.Presence = address(a.DC, presenceBlock, m.index+1)
 	w.newAddress(m)
@@ -172,6 +189,7 @@ func (w *world) add(a model.Agent) {
 	m.host = w.net.Host(m.ip)
 	w.machines = append(w.machines, m)
 	w.record.Agents = append(w.record.Agents, m.Agent)
+	return m
 }
 
 // connect puts the datacenters on a line. Their distances differ enough for "nearest" to have one meaning.
@@ -203,9 +221,12 @@ func (w *world) note(format string, args ...any) {
 	w.events = append(w.events, model.Event{At: w.now(), Text: text})
 }
 
-// where returns the machines with a property.
+// active returns the machines without the spare ones.
+func (w *world) active() []*machine { return w.where(func(*machine) bool { return true }) }
+
+// where returns the active machines with a property.
 func (w *world) where(is func(*machine) bool) []*machine {
-	return slices.DeleteFunc(slices.Clone(w.machines), func(m *machine) bool { return !is(m) })
+	return slices.DeleteFunc(slices.Clone(w.machines), func(m *machine) bool { return m.spare.Load() || !is(m) })
 }
 
 func (w *world) all(dc model.Datacenter) []*machine {
@@ -221,7 +242,7 @@ func (w *world) clients(dc model.Datacenter) []*machine {
 }
 
 func (w *world) close() {
-	w.ended = w.now()
+	w.ended = w.now() - w.timeOff
 	w.stopExtras()
 	for _, m := range w.machines {
 		if m.agent != nil {

@@ -1,0 +1,83 @@
+package judge
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"consul.internal/agent/identity"
+	"consul.internal/configs"
+	"consul.internal/daemon"
+	"consul.internal/test/judge/model"
+	"consul.internal/test/notes"
+)
+
+// This file runs the machines beside those of the layout: extra machines, former servers and rehearsals. No fault picks them, and
+// package model does not judge their answers. Each shares the cuts of a neighbour instead.
+
+// newAside connects an empty machine.
+func (w *world) newAside(name string, neighbour *machine) *machine {
+	w.asides++
+	m := &machine{Agent: model.Agent{Name: name, DC: neighbour.DC}, index: len(w.machines) + w.asides, node: name, home: name}
+	m.nic.Store(new(netip.AddrFrom4([4]byte{10, 0, byte(100 + w.asides>>8), byte(w.asides)})))
+	w.placeBeside(m, neighbour)
+	return m
+}
+
+func (w *world) placeBeside(m, neighbour *machine) {
+	m.ip = m.nic.Load().String()
+	m.host = w.net.Host(m.ip)
+	m.host.Up()
+	w.change(func() {
+		w.beside = append(w.beside, m)
+		neighbour.beside = append(neighbour.beside, m.ip)
+		for _, other := range w.machines {
+			w.wire(neighbour, other)
+			w.wire(other, neighbour)
+		}
+	})
+}
+
+// asideArguments returns the command line of an agent that has only the files of its enrolment.
+func (w *world) asideArguments(m *machine, e *identity.Enrolled) []string {
+	return append(w.hostArguments(m), "-hcl", e.Config(w.identityDir(m)))
+}
+
+// startAside starts an agent with m.args.
+func (w *world) startAside(m *machine) error {
+	settings, _, err := configs.Load(m.args, m.system())
+	if err != nil {
+		return fmt.Errorf("the configuration of %s is refused: %w", m, err)
+	}
+	opts := daemon.Options{
+		Logger: w.log.Named(m.Name), Network: m.host, Host: m.system(), TestKinds: notes.Kinds(),
+		Clock: func(time.Time) time.Duration { return 0 },
+	}
+	agent, err := w.opts.Start(w.t.Context(), settings, opts)
+	if err != nil {
+		return fmt.Errorf("%s does not start: %w", m, err)
+	}
+	w.change(func() { m.agent = agent })
+	return nil
+}
+
+// stopAside ends an agent. The host stays up, because the judge goes on trying the machine's certificate from there.
+func (w *world) stopAside(m *machine) {
+	w.kill(m, false)
+	m.closing.Wait()
+	m.host.Up()
+}
+
+// stopExtras stops all agents beside those of the layout.
+func (w *world) stopExtras() {
+	for _, m := range w.beside {
+		if w.running(m) != nil {
+			w.stopAside(m)
+		}
+	}
+}
+
+func (w *world) runningExtras() []*extra {
+	return slices.DeleteFunc(slices.Clone(w.enrolment.extras), func(x *extra) bool { return w.running(x.machine) == nil })
+}

@@ -1,0 +1,64 @@
+package judge
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+)
+
+// This file has the one repair that an agent may need: "consul join". The manual prescribes it if a client agent knows no present
+// address of its servers (docs/reference/cluster.md, "Leaving and failing"; docs/guides/enrolment.md, "The servers have new addresses").
+
+// astrayLimit is how long the operator waits for such an agent to return by itself.
+const astrayLimit = 15 * time.Second
+
+// noteAstray marks the client agents that may know no server any more, after m has left or moved:
+//   - the last server has left, and retry_join has former addresses;
+//   - the only server has moved, and the agent has left or, if it is enrolled, may have missed a new gossip key.
+func (w *world) noteAstray(m *machine) {
+	servers := w.servers(m.DC)
+	for _, c := range w.clients(m.DC) {
+		outdated := slices.ContainsFunc(servers, func(s *machine) bool { return !slices.Contains(c.joins, s.ip) }) || w.moved[m.DC]
+		forgotten := w.removed[m.DC] >= len(servers) || len(servers) == 1 && w.departed[m.DC]
+		if outdated && forgotten || w.layout.Enrolled && len(servers) == 1 && servers[0].movedIn == w.rounds {
+			w.change(func() { c.astray = true })
+		}
+	}
+}
+
+// joinAstray gives each such agent the address of a server, unless it returns by itself.
+func (w *world) joinAstray() {
+	deadline := w.now() + astrayLimit
+	for _, m := range w.where(func(m *machine) bool { return m.astray }) {
+		server := w.servers(m.DC)[0]
+		w.by(Return, deadline+patience, func() error {
+			err := w.takesWrites(m)
+			if err != nil && w.now() > deadline {
+				_ = w.join(m, server) // the next attempt shows the outcome
+			}
+			return err
+		})
+		w.change(func() { m.astray = false })
+	}
+}
+
+// join is "consul join" on m. On a server, it has -wan. An enrolled machine has a token that needs no server. Without one, the
+// operator types the command at the server.
+func (w *world) join(m, server *machine) error {
+	if !w.layout.Enrolled {
+		_, err := w.order(w.t.Context(), "join", server, put(mayControlAgents, "/v1/agent/join/"+m.ip, nil))
+		return err
+	}
+	path := fmt.Sprintf("/v1/agent/join/%s", server.ip)
+	if m.Server {
+		path += "?wan=true"
+	}
+	return w.attempt(w.t.Context(), "join", m, path, func(ctx context.Context) error {
+		if reply := request(ctx, m.agent, m.agent.Identity().Secrets().ReadOnly, http.MethodPut, path, nil); reply.Code != http.StatusOK {
+			return fmt.Errorf("%s at %s: %d %s", path, m, reply.Code, reply.Body)
+		}
+		return nil
+	})
+}
