@@ -195,9 +195,19 @@ func (w *world) checkCopies() {
 	w.change(func() { w.ledger.open = true })
 }
 
+// deliverLateWrites lets the failed writes of a round take effect now, if they ever do. A request that was sent into a cut arrives with
+// TCP's next retransmission, which can be long after the repair. It would then look like a change without a write in the next round.
+func (w *world) deliverLateWrites() {
+	failed := func(e *entry) bool { return e.write != nil && !e.acknowledged }
+	if slices.ContainsFunc(w.ledger.entries, failed) && w.net.Retransmit() {
+		time.Sleep(time.Second) // the servers forward and commit them
+	}
+}
+
 // judgeLedger checks that each acknowledged write is in effect, was undone by a restore, or is in a reported file. It then begins
 // the next round.
 func (w *world) judgeLedger(reports []report) {
+	w.deliverLateWrites()
 	l, all := &w.ledger, w.allContents()
 	for _, e := range l.entries {
 		now := all[w.holder(e)][e.name]

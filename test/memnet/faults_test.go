@@ -135,3 +135,29 @@ func TestFreeze(t *testing.T) {
 		}
 	})
 }
+
+func TestRetransmit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := New(1)
+		a, b := dialed(t, n)
+		n.Cut(ipA, ipB)
+		write(t, a, "late")
+		a.Close()
+		time.Sleep(30 * time.Second)
+		if n.Retransmit() {
+			t.Error("Retransmit reports data on a stream that is still cut")
+		}
+		silent(t, b)
+		n.Heal(ipA, ipB)
+		healed := time.Now()
+		if !n.Retransmit() {
+			t.Error("Retransmit reports no data after the cut")
+		}
+		if n.Retransmit() {
+			t.Error("Retransmit reports the same data twice")
+		}
+		if read(t, b, "late"); time.Since(healed) != 0 {
+			t.Errorf("the data took %v after Retransmit, want no time", time.Since(healed))
+		}
+	})
+}

@@ -149,6 +149,27 @@ func (n *Net) changeStreams(a, b string, alter func(*pipe)) {
 	})
 }
 
+// Retransmit ends the backoff of all streams that are no longer cut, and reports whether any data was waiting for that.
+func (n *Net) Retransmit() (waited bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for p := range n.pipes {
+		rule := n.rule(p.link)
+		soon := time.Now().Add(rule.Delay + rule.Jitter)
+		if n.held(p) || len(p.queue) == 0 || !p.last.After(soon) {
+			continue
+		}
+		for i := range p.queue {
+			if s := &p.queue[i]; s.at.After(soon) {
+				s.at = soon
+			}
+		}
+		p.last, waited = soon, true
+		p.moved.wake()
+	}
+	return waited
+}
+
 // Isolate cuts a host off from all other existing hosts.
 func (n *Net) Isolate(ip string) {
 	n.change(func() {
