@@ -23,6 +23,23 @@ func (l *monitoredConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
+// abandon closes the connection, and discards what it has not sent. After a normal close the kernel would go on sending the requests
+// of the failed calls. They could arrive a minute later, and overwrite what their callers have written since.
+func (l *monitoredConn) abandon() {
+	socket := l.Conn
+	for {
+		wrapper, ok := socket.(interface{ NetConn() net.Conn })
+		if !ok {
+			break
+		}
+		socket = wrapper.NetConn()
+	}
+	if tcp, ok := socket.(interface{ SetLinger(int) error }); ok { // a stream of a link has no socket of its own
+		_ = tcp.SetLinger(0) // fails only if the socket is closed
+	}
+	_ = l.Close() // the error does not matter
+}
+
 // begin registers an in-flight call, starts the liveness checks and returns the gRPC channel for the call. It must be paired with
 // end. If doubt is set, this connection must prove itself: until it receives data, traffic on other connections
 // (ConnConfig.LastHeard) does not replace a ping.
@@ -94,7 +111,7 @@ func (c *Conn) checkLiveness() {
 	c.mu.Unlock()
 	switch {
 	case dead:
-		_ = l.Close() // the error does not matter
+		l.abandon()
 	case silent:
 		ctx, cancel := context.WithTimeout(c.life, pingInterval)
 		_ = c.Ping(ctx) // only the received data matters

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"
+	"consul.internal/test/memnet"
 )
 
 // TestHeardElsewhere checks that a waiting call needs few pings while the server's heartbeats arrive on another connection,
@@ -63,4 +64,39 @@ func TestHeardElsewhere(t *testing.T) {
 			})
 		})
 	}
+}
+
+// layer wraps a connection, as TLS does.
+type layer struct{ net.Conn }
+
+func (l layer) NetConn() net.Conn { return l.Conn }
+
+// TestLostCallDoesNotArriveLater checks that a request which has failed in a cut is not performed when the cut ends.
+func TestLostCallDoesNotArriveLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		defer p.close(t)
+		p.net.SetDefault(memnet.Rule{Jitter: 50 * time.Millisecond}) // the server reads a request before the end of its stream
+		conn := connect(t, func(ctx context.Context, addr string) (net.Conn, error) {
+			c, err := p.net.Host("10.0.0.2").Dial(ctx, addr)
+			return layer{layer{c}}, err
+		})
+		defer conn.Close()
+		const cuts = 10
+		for range cuts {
+			if _, err := rpc.Call(t.Context(), conn, echo, &thing{}); err != nil {
+				t.Fatal(err)
+			}
+			p.net.Cut("10.0.0.1", "10.0.0.2")
+			if _, err := rpc.Call(t.Context(), conn, echo, &thing{}); !remote.Lost(err) {
+				t.Fatalf("a call during the cut returned %v, want a lost connection", err)
+			}
+			time.Sleep(15 * time.Second)
+			p.net.Heal("10.0.0.1", "10.0.0.2")
+			time.Sleep(time.Minute)
+		}
+		if got := p.handler.calls.Load(); got != cuts {
+			t.Errorf("the server performed %d calls, want only the %d that succeeded", got, cuts)
+		}
+	})
 }

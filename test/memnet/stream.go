@@ -127,6 +127,7 @@ type conn struct {
 	closed            bool
 	readDone          bool
 	wroteEnd          bool
+	resets            bool // see SetLinger
 	readBy, writtenBy time.Time
 }
 
@@ -279,12 +280,25 @@ func (c *conn) Close() error {
 	return nil
 }
 
+// SetLinger with 0 makes Close discard the data that a cut is holding up, and reset the stream. Data for a frozen host is still
+// delivered, because its kernel has taken it.
+func (c *conn) SetLinger(seconds int) error {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	c.resets = seconds == 0
+	return nil
+}
+
 func (c *conn) closeLocked() {
 	if c.closed {
 		return
 	}
 	c.closed = true
-	c.net.send(c.out, segment{end: gone})
+	if c.resets && (c.out.lost || c.net.stalled(c.out.link) || c.net.drops[c.out.dial]) {
+		c.net.sever(c.out, time.Now())
+	} else {
+		c.net.send(c.out, segment{end: gone})
+	}
 	c.in.deaf = true
 	c.in.queue, c.in.size = nil, 0
 	delete(c.net.pipes, c.in)
