@@ -76,7 +76,11 @@ func (p *Pool) updateChoices() error {
 // admit records m for probing. It implements gossip.Deps.Admit.
 func (p *Pool) admit(m gossip.Member) bool {
 	s := toClaim(gossip.ReadAgent(m)) // Pool.check has validated m's tags
-	if m.Name == p.cfg.name() {       // m is this server at a former address, or a duplicate server
+	if !p.removed.admits(s.Datacenter) {
+		p.deps.Logger.Warn(`ignored a server of a datacenter that was removed; use "consul join -wan" to add it again`, zap.String("member", m.Name))
+		return false
+	}
+	if m.Name == p.cfg.name() { // m is this server at a former address, or a duplicate server
 		return s.Cluster == "" || s.Cluster == p.choices.get(s.Datacenter).Cluster
 	}
 	if p.choices.admits(s) {

@@ -112,8 +112,7 @@ func (p *Pool) Open(ctx context.Context) error {
 	return nil
 }
 
-// check rejects m unless it has valid server tags, its name ends in ".<datacenter>", and that
-// datacenter has not been removed.
+// check rejects m unless it has valid server tags, and its name ends in ".<datacenter>".
 func (p *Pool) check(m gossip.Member) error {
 	s, err := gossip.ParseServer(m)
 	if err != nil {
@@ -121,10 +120,6 @@ func (p *Pool) check(m gossip.Member) error {
 	}
 	if !strings.HasSuffix(m.Name, "."+s.Datacenter) {
 		return fault.Newf(fault.Denied, "Member '%s' must have a name that ends in its datacenter, '.%s'", m.Name, s.Datacenter)
-	}
-	if !p.removed.admits(s.Datacenter) {
-		return fault.Newf(fault.Denied,
-			"Member '%s' is of datacenter '%s', which was removed; use \"consul join -wan\" to add it again", m.Name, s.Datacenter)
 	}
 	p.sightNamesake(m)
 	return nil

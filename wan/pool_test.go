@@ -192,6 +192,26 @@ func TestFlood(t *testing.T) {
 
 // TestForget checks that a removed datacenter stays out, also after a restart of the
 // servers that know it, until an operator joins it again.
+// TestJoinBesideRemoved joins a new server whose own pool has a server of a removed datacenter.
+func TestJoinBesideRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		defer l.close()
+		p := l.open(1, 1)
+		if err := p.removed.set("dc2", true); err != nil {
+			t.Fatal(err)
+		}
+		l.open(2, 1)
+		l.open(3, 1, ip(2, 1))
+		l.await(15*time.Second, "two have met", func() bool { return alive(l.pools["n1.dc3"]) == "n1.dc2 n1.dc3" })
+		time.Sleep(time.Minute) // until neither has news to gossip
+		if _, err := l.pools["n1.dc3"].Join(t.Context(), []string{ip(1, 1)}); err != nil {
+			t.Fatal(err)
+		}
+		l.await(5*time.Second, "only the new one is a member", func() bool { return alive(p) == "n1.dc1 n1.dc3" })
+	})
+}
+
 func TestForget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
