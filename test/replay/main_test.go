@@ -1,6 +1,8 @@
 package main
 
 import (
+	"go/parser"
+	"go/token"
 	"go/version"
 	"os"
 	"os/exec"
@@ -11,6 +13,23 @@ import (
 
 	"consul.internal/test/harness"
 )
+
+// TestEditsFit writes the overlay for the installed release of Go, and parses its files. It compiles nothing, so CI runs it.
+func TestEditsFit(t *testing.T) {
+	dir := t.TempDir()
+	if err := run([]string{dir}); err != nil {
+		t.Fatal(err)
+	}
+	files, err := filepath.Glob(filepath.Join(dir, "*.go.txt"))
+	if err != nil || len(files) == 0 {
+		t.Fatalf("the overlay has the files %v: %v", files, err)
+	}
+	for _, file := range files {
+		if _, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution); err != nil {
+			t.Errorf("an edit has broken the syntax: %v", err)
+		}
+	}
+}
 
 func TestMisfit(t *testing.T) {
 	src := t.TempDir()
