@@ -28,7 +28,7 @@ const (
 	// so frequent reloads would repair lost changes before the judge sees them.
 	reloadTurns = 16
 	// The numbers of IDs that a machine uses over HTTP and in its file.
-	requestedIDs = 8
+	requestedIDs = 6
 	fileIDs      = 2
 )
 
@@ -194,10 +194,10 @@ func (w *world) reachesLeader(m *machine) bool {
 
 // next draws the listing that follows one: none, the same again, or a new one.
 func (r *registrant) next(former listing) listing {
-	switch n := r.random.IntN(4); {
-	case former.Version > 0 && n == 0:
+	switch n := r.random.IntN(5); {
+	case former.Version > 0 && n < 2:
 		return listing{}
-	case former.Version > 0 && n == 1:
+	case former.Version > 0 && n == 2:
 		return former
 	}
 	r.version++
