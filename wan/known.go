@@ -17,6 +17,8 @@ const (
 	maxKnown = 4096
 	// seenInterval is how often the last-seen times of live servers are written to disk.
 	seenInterval = time.Hour
+	// lastChance is the least time for which a server keeps its saved servers after a start.
+	lastChance = 5 * time.Minute
 )
 
 // remoteServer is what is remembered of a server in another datacenter. It fits into a gossip event.
@@ -101,7 +103,12 @@ func (k *knownServers) load() error {
 	if err := readJSON(k.path, &saved); err != nil {
 		return err
 	}
+	// A server that was off for longer than the timeout knows nothing about the others, so it looks for them before it forgets them.
+	oldest := time.Now().Add(min(lastChance, k.timeout) - k.timeout)
 	for _, r := range saved {
+		if !r.Left && r.Seen.Before(oldest) {
+			r.Seen = oldest
+		}
 		k.adopt(r)
 	}
 	return nil
