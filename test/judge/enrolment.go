@@ -131,7 +131,7 @@ func (w *world) enrolMeanwhile(racers []*extra, code *trust.Code, invitation obj
 			}
 		}
 		for _, x := range racers {
-			x.code = code
+			x.code, x.DC = code, datacenterNamed(code.Datacenter) // the primary datacenter invites all sites
 			w.commands.Go(func() {
 				ctx, cancel := context.WithTimeout(w.t.Context(), commandLimit)
 				defer cancel()

@@ -91,6 +91,7 @@ func (w *world) checkInvitation(x *extra) {
 	case x.enrolled != nil:
 		w.mustBeRefused(x.machine, x.code, "was used by "+x.Name)
 	case x.invitedIn < w.rounds:
+	case x.role.FoundsSite() && strings.Contains(x.refusal.Error(), "has become the primary datacenter"):
 	case rivalWon:
 		w.count(&w.counts.Rare, rareRaceLost)
 	case w.identityOf(w.servers(x.DC)[0]).Ledger.Usages()[x.code.ID()] != trust.Usage{}:
@@ -178,7 +179,11 @@ func (w *world) credentialsWork(m *machine, dc model.Datacenter, want bool) erro
 		if err != nil {
 			return err
 		}
-		if takesCertificate(c, cert, 100*lanDelay+8*w.delays[m.DC][dc]) != want {
+		wait := time.Second // for a refusal from another datacenter
+		if want {
+			wait = 100 * lanDelay
+		}
+		if takesCertificate(c, cert, wait) != want {
 			return fmt.Errorf("the server at %s takes the certificate of %s: %t; revoked: %[3]t", addr, m, !want)
 		}
 	}

@@ -105,11 +105,11 @@ func (w *world) enrolAll() {
 
 // foundSite enrols the first server of a datacenter or a branch.
 func (w *world) foundSite(dc model.Datacenter) {
-	first, host, role := w.servers(dc)[0], dc1, trust.NewDatacenter
+	role := trust.NewDatacenter
 	if w.layout.isBranch(dc) {
-		host, role = w.layout.Hub, trust.NewBranch
+		role = trust.NewBranch
 	}
-	w.admitAs(first, host, object{"Role": role, "Site": dc.String()}, w.await)
+	w.admitAs(w.servers(dc)[0], dc1, object{"Role": role, "Site": dc.String()}, w.await)
 	if role == trust.NewBranch {
 		w.grantLocalRights(dc)
 	}

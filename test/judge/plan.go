@@ -161,9 +161,10 @@ func drawLayout(r *rand.Rand) Layout {
 	l.Encrypted = r.IntN(3) == 0
 	if r.IntN(4) > 0 {
 		l.Enrolled, l.TLS, l.Replicates, l.Encrypted, l.Zoneless = true, true, true, false, nil
-		if i := slices.Index(l.Linked, dc1); i >= 0 { // "consul init" founds no branch
-			l.Linked[i], l.Hub = l.Hub, dc1
+		if i := slices.Index(l.Linked, dc1); i >= 0 { // the primary datacenter invites the branches, and is their hub
+			l.Linked[i] = l.Hub
 		}
+		l.Hub = dc1
 	}
 	return l
 }

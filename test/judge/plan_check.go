@@ -53,8 +53,8 @@ func (l *Layout) check() error {
 		return fmt.Errorf("the layout's Linked needs TLS, and must not have the Hub")
 	case l.Enrolled && (!l.TLS || !l.Replicates || l.Encrypted):
 		return fmt.Errorf("the layout's Enrolled needs TLS and Replicates, and replaces Encrypted")
-	case l.Enrolled && (len(l.Zoneless) > 0 || l.isBranch(dc1)):
-		return fmt.Errorf("the layout's Enrolled rules out Zoneless, and the first datacenter in Linked")
+	case l.Enrolled && (len(l.Zoneless) > 0 || l.Hub != dc1):
+		return fmt.Errorf("the layout's Enrolled rules out Zoneless, and needs the Hub 0")
 	case l.Steered && !l.Asked:
 		return fmt.Errorf("the layout's Steered needs Asked")
 	}

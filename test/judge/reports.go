@@ -97,6 +97,11 @@ func (w *world) collectReports() []report {
 				w.onDisk(os.Remove(file))
 			}
 		}
+		for _, x := range w.runningExtras() {
+			if x.role.FoundsSite() && s.mentions(x.site()+" has saved changes") {
+				_, _ = w.order(w.t.Context(), "accept", w.servers(dc)[0], put(mayOperate, acceptPath+w.primary.String()+"?dc="+x.site(), nil)) // see statusIsRight
+			}
+		}
 		if s.mentions("uncopied-changes-") {
 			w.insist("accept", w.servers(dc)[0], put(mayOperate, acceptPath+w.primary.String(), nil))
 		}

@@ -169,7 +169,7 @@ func (w *world) copiesOrReports(dc model.Datacenter) error {
 // statusIsRight returns an error unless only those datacenters report a problem that cannot copy the DNS zones.
 func (w *world) statusIsRight() error {
 	// G12 reports each kind when it is replaced, so a new file may follow the operator's accept.
-	if slices.ContainsFunc(w.machines, func(m *machine) bool { return len(w.reportFiles(m)) > 0 }) {
+	if slices.ContainsFunc(w.machines, func(m *machine) bool { return len(w.reportFiles(m)) > 0 }) || w.status(w.primary).mentions(extraSite) {
 		w.collectReports()
 	}
 	_, z := w.stateOf(w.primary).Zone(nil, ledgerZone)
