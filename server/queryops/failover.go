@@ -81,6 +81,9 @@ func (s *Ops) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExecute
 // answered.
 func describeFailover(c *steer.Choice, out *rpc.QueryExecuteReply) {
 	out.Stale, out.Reasons, out.Failovers = c.Stale, c.Reasons(), len(c.Targets)-1
+	if c.Stale {
+		out.Consistency = rpc.Stale
+	}
 	if len(c.Used) > 0 {
 		used := c.Used[0]
 		out.Datacenter, out.Instances, out.DataAge = used.Datacenter, used.Instances, used.Age
@@ -88,9 +91,6 @@ func describeFailover(c *steer.Choice, out *rpc.QueryExecuteReply) {
 		// count of 0 would make agents watch the result as if it were purely local.
 		if n := slices.IndexFunc(c.Targets, func(t steer.Target) bool { return t.Datacenter == used.Datacenter }); n > 0 {
 			out.Failovers, out.Sorted = n, false
-		}
-		if c.Stale {
-			out.Consistency = rpc.Stale
 		}
 		return
 	}

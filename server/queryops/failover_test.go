@@ -63,6 +63,8 @@ func TestFailover(t *testing.T) {
 			memory: &fakeView{services: map[string]*view.Service{"dc2": {Instances: passing}}}, want: "dc2:far", failovers: 1, asked: "dc2"},
 		"broken, but remembered": {service: query.Service{Failover: query.Failover{NearestN: 1}}, there: &fakeRemote{broken: map[string]bool{"dc2": true}},
 			memory: &fakeView{services: map[string]*view.Service{"dc2": {Instances: passing}}, stale: true}, want: "dc2:far", failovers: 1, stale: true},
+		"a lost one had none": {service: query.Service{Failover: query.Failover{Datacenters: []string{"dc2"}}},
+			memory: &fakeView{lost: "dc2"}, want: "dc2:", failovers: 1, stale: true},
 		"brief: out of memory": {service: query.Service{Failover: query.Failover{NearestN: 1}}, in: rpc.QueryExecuteRequest{Brief: true},
 			memory: &fakeView{services: map[string]*view.Service{"dc2": {Instances: passing}}}, want: "dc2:far", failovers: 1},
 		"brief: the query's own wishes": {service: query.Service{OnlyPassing: true, Failover: query.Failover{NearestN: 1}},
@@ -106,7 +108,7 @@ func TestFailover(t *testing.T) {
 			if len(out.Unknown) > 0 {
 				got += " unknown " + strings.Join(out.Unknown, " ")
 			}
-			if got != tt.want || out.Failovers != tt.failovers || out.Stale != tt.stale ||
+			if got != tt.want || out.Failovers != tt.failovers || out.Stale != tt.stale || (out.Consistency == rpc.Stale) != tt.stale ||
 				out.DNS.TTL != "9s" || out.Service != tt.service.Service {
 				t.Errorf("%q with %+v, want %q after %d", got, out, tt.want, tt.failovers)
 			}
