@@ -64,9 +64,9 @@ func between(random *rand.Rand, least, most time.Duration) time.Duration {
 func (w *world) ask(ctx context.Context, m *machine, name *model.Name) {
 	w.mu.Lock()
 	agent, frozen, token := m.agent, m.frozen, m.token
-	defined := w.defines(m, name)
+	judged := agent != nil && !frozen && w.judges(m, name)
 	w.mu.Unlock()
-	if agent == nil || frozen || token == "" || !defined {
+	if !judged {
 		return
 	}
 	a := model.Answer{Agent: m.index, Name: name, Asked: w.now()}
@@ -83,7 +83,7 @@ func (w *world) ask(ctx context.Context, m *machine, name *model.Name) {
 	defer w.mu.Unlock()
 	switch a.Done = w.now(); {
 	case m.agent != agent || m.frozen || m.token != token || ctx.Err() != nil:
-	case err == nil && !w.defines(m, name): // R1 goes by the committed catalog, which has lost the definitions meanwhile
+	case err == nil && !w.judges(m, name):
 	case err != nil:
 		text := fmt.Sprintf("at %s the reply of %s for %s is invalid: %v", model.Clock(a.Asked), m.Name, name.Text, err)
 		w.failures = append(w.failures, Failure{Promise(model.G1), text})
@@ -92,9 +92,11 @@ func (w *world) ask(ctx context.Context, m *machine, name *model.Name) {
 	}
 }
 
-// defines reports whether the datacenters have the resolvers and prepared queries that give a name its meaning. The caller holds w.mu.
-func (w *world) defines(m *machine, name *model.Name) bool {
-	return !w.empty[m.DC] && (len(name.Targets) == 0 || !w.empty[name.Targets[0].DC])
+// judges reports whether a machine's answer for a name has a meaning. That takes a token, and the resolvers and prepared queries of
+// the datacenters. The caller holds w.mu.
+func (w *world) judges(m *machine, name *model.Name) bool {
+	undefined := w.empty[m.DC] || len(name.Targets) > 0 && w.empty[name.Targets[0].DC]
+	return !w.exempt(model.NoDNSToken, m.token == "") && !w.exempt(model.EmptyDatacenter, undefined)
 }
 
 // dig fills in the answer to a DNS query.
@@ -160,7 +162,7 @@ func readSRV(reply *dns.Msg, a *model.Answer) error {
 // execute fills in the result of a prepared query.
 func execute(ctx context.Context, agent *Agent, token string, a *model.Answer) error {
 	reply := request(ctx, agent, token, http.MethodGet, a.Name.Text, nil)
-	a.Status = strconv.Itoa(reply.Code)
+	a.Status, a.Stale = strconv.Itoa(reply.Code), reply.Header().Get("X-Consul-Effective-Consistency") == "stale"
 	if reply.Code != http.StatusOK {
 		a.Status += fmt.Sprintf(" (%s)", reply.Body)
 		a.Failed = reply.Code != http.StatusNotFound

@@ -13,14 +13,10 @@ import (
 
 // The rare branches that a long run must reach.
 const (
-	rareUndone     = "a restore has undone a write"
-	rarePartUndone = "a partial restore has undone a write"
-	rareLost       = "a write was lost with its last disk"
-	rareSaved      = "a write was saved in a file of uncopied changes"
-	rareRepair     = "a server has repaired its damaged data"
-	rareRefused    = "a promotion was refused"
-	rareRepeated   = "an interrupted enrolment was repeated"
-	rareRaceLost   = "a machine has lost the race for an invitation"
+	rareRepair   = "a server has repaired its damaged data"
+	rareRefused  = "a promotion was refused"
+	rareRepeated = "an interrupted enrolment was repeated"
+	rareRaceLost = "a machine has lost the race for an invitation"
 )
 
 // Counts says what runs have covered.
@@ -35,12 +31,24 @@ type Counts struct {
 	Outside  map[string]int     // answers for public and private names
 	Forms    map[string]int     // answers by form of name
 	Rules    map[model.Rule]int // answers of which a rule demanded something
+	// Exempted counts the answers and checks that have used an exemption.
+	Exempted map[model.Exemption]int
 }
 
 func (w *world) count(table *map[string]int, key string) {
 	w.counting.Lock()
 	defer w.counting.Unlock()
 	*table = sum(*table, map[string]int{key: 1})
+}
+
+// exempt counts a use of an exemption if its condition holds, and returns the condition.
+func (w *world) exempt(e model.Exemption, condition bool) bool {
+	if condition {
+		w.counting.Lock()
+		defer w.counting.Unlock()
+		w.counts.Exempted = sum(w.counts.Exempted, map[model.Exemption]int{e: 1})
+	}
+	return condition
 }
 
 // countRare counts the branches that only the agents' logs show.
@@ -56,7 +64,7 @@ func (c *Counts) Add(o Counts) {
 	c.Seeds += o.Seeds
 	c.Time += o.Time
 	c.Steps, c.Faults, c.Commands = sum(c.Steps, o.Steps), sum(c.Faults, o.Faults), sum(c.Commands, o.Commands)
-	c.Outside = sum(c.Outside, o.Outside)
+	c.Outside, c.Exempted = sum(c.Outside, o.Outside), sum(c.Exempted, o.Exempted)
 	c.Writes, c.Rare, c.Forms, c.Rules = sum(c.Writes, o.Writes), sum(c.Rare, o.Rare), sum(c.Forms, o.Forms), sum(c.Rules, o.Rules)
 }
 
@@ -81,7 +89,10 @@ func (c Counts) Unreached() (missing []string) {
 	for _, rule := range model.Rules() {
 		want(string(rule), c.Rules[rule])
 	}
-	for _, branch := range []string{rareUndone, rarePartUndone, rareLost, rareSaved, rareRepair, rareRefused, rareRepeated, rareRaceLost} {
+	for _, e := range []model.Exemption{model.Undone, model.PartlyUndone, model.LostWrite, model.SavedWrite} {
+		want(string(e), c.Exempted[e])
+	}
+	for _, branch := range []string{rareRepair, rareRefused, rareRepeated, rareRaceLost} {
 		want(branch, c.Rare[branch])
 	}
 	return missing
@@ -90,7 +101,17 @@ func (c Counts) Unreached() (missing []string) {
 func (c Counts) String() string {
 	return fmt.Sprintf("%d seeds, %v of fake time\n", c.Seeds, c.Time.Round(time.Second)) +
 		table("faults", c.Faults) + table("commands", c.Commands) + table("acknowledged writes", c.Writes) + table("rare branches", c.Rare) +
-		table("answers of other name servers", c.Outside) + table("answers", c.Forms) + table("demands on answers", c.Rules)
+		table("answers of other name servers", c.Outside) + table("answers", c.Forms) + table("demands on answers", c.Rules) +
+		table("uses of exemptions", c.allExemptions())
+}
+
+// allExemptions returns Exempted with the exemptions that were never used.
+func (c Counts) allExemptions() map[model.Exemption]int {
+	all := map[model.Exemption]int{}
+	for _, e := range model.Exemptions() {
+		all[e.Name] = c.Exempted[e.Name]
+	}
+	return all
 }
 
 func table[K ~string](title string, counts map[K]int) string {

@@ -96,7 +96,7 @@ func (w *world) checkInvitation(x *extra) {
 		w.count(&w.counts.Rare, rareRaceLost)
 	case w.identityOf(w.servers(x.DC)[0]).Ledger.Usages()[x.code.ID()] != trust.Usage{}:
 		w.abort(Enrolment, "invitation %s is spent, although it has enrolled no machine: %v", x.code.ID(), x.refusal)
-	case !w.restoredInRound(x.DC): // a restore undoes the writes since the backup (docs/guides/backup.md)
+	case !w.exempt(model.Undone, w.restoredInRound(x.DC)):
 		w.abort(Enrolment, "%s is refused, although its invitation is unused: %v", x, x.refusal)
 	}
 }

@@ -16,9 +16,6 @@ import (
 // moveLimit is how long a client agent may take to move: the new address must last for four seconds (docs/reference/cluster.md).
 const moveLimit = 10 * time.Second
 
-// restartGrace is how long each leader waits for an agent that has announced its restart (docs/guides/cluster.md).
-const restartGrace = 10 * time.Second
-
 // system returns the host name and the network interface that an agent finds.
 func (m *machine) system() configs.Host {
 	addrs := func() ([]netip.Addr, error) { return []netip.Addr{*m.nic.Load()}, nil }

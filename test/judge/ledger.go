@@ -211,27 +211,31 @@ func (w *world) judgeLedger(reports []report) {
 	l, all := &w.ledger, w.allContents()
 	for _, e := range l.entries {
 		now := all[w.holder(e)][e.name]
-		restored := l.restored[e.dc] || e.kind.scope != local && slices.Contains(l.restored[:], true) // it may have been the primary
-		switch {
-		case e.wentBack && now.value != e.settled.value:
-			w.abort(G5, "although a partial restore has succeeded, %q is the value of %s", now.value, e)
-		case now.value == e.due(), e.write != nil && now.value == e.write.value:
-		case now.value == e.settled.value && restored:
-			w.count(&w.counts.Rare, rareUndone)
-		case now.value == e.settled.value && e.mayGoBack: // all other data stay as they are (docs/guides/backup.md)
-			w.count(&w.counts.Rare, rarePartUndone)
-		case e.exempt && (now.value == e.settled.value || now.value == ""):
-			w.count(&w.counts.Rare, rareLost)
-		case e.kind.scope == local:
-			w.abort(G5, "%q is the value of %s", now.value, e)
-		case l.lossless:
-			w.abort(G12, "although the primary has handed over, %q is the value of %s", now.value, e)
-		case !slices.ContainsFunc(reports, func(r report) bool { return r.has(e) }):
-			w.abort(G12, "%q is the value of %s, and none of the %d reported files has the write", now.value, e, len(reports))
-		default:
-			w.count(&w.counts.Rare, rareSaved)
+		if broken, text := w.judgeEntry(e, now.value, reports); broken != "" {
+			w.abort(broken, "%s", text)
 		}
 		*e = entry{kind: e.kind, dc: e.dc, name: e.name, settled: now}
 	}
 	l.restored, l.lossless, l.rescued = [model.Datacenters]bool{}, false, nil
+}
+
+// judgeEntry returns the promise that the present value of an object breaks, and how. The promise is empty if the value is right.
+func (w *world) judgeEntry(e *entry, now string, reports []report) (broken Promise, text string) {
+	l, earlier := &w.ledger, now == e.settled.value
+	restored := l.restored[e.dc] || e.kind.scope != local && slices.Contains(l.restored[:], true) // it may have been the primary
+	switch {
+	case e.wentBack && !earlier:
+		return G5, fmt.Sprintf("although a partial restore has succeeded, %q is the value of %s", now, e)
+	case now == e.due(), e.write != nil && now == e.write.value:
+	case w.exempt(model.Undone, earlier && restored):
+	case w.exempt(model.PartlyUndone, earlier && e.mayGoBack):
+	case w.exempt(model.LostWrite, e.exempt && (earlier || now == "")):
+	case e.kind.scope == local:
+		return G5, fmt.Sprintf("%q is the value of %s", now, e)
+	case l.lossless:
+		return G12, fmt.Sprintf("although the primary has handed over, %q is the value of %s", now, e)
+	case !w.exempt(model.SavedWrite, slices.ContainsFunc(reports, func(r report) bool { return r.has(e) })):
+		return G12, fmt.Sprintf("%q is the value of %s, and none of the %d reported files has the write", now, e, len(reports))
+	}
+	return "", ""
 }

@@ -36,9 +36,7 @@ func (w *world) stateChecker(ctx context.Context, m *machine) func() {
 		status, answer := dnsState(ctx, agent), model.Answer{Name: name}
 		stale := status.State == readiness.Ready && dig(agent, &answer) == nil && answer.Stale
 		w.mu.Lock()
-		runs := m.agent == agent && !m.frozen && !m.departing && ctx.Err() == nil
-		// A client agent keeps the names of a former cluster, which do not count (docs/reference/cluster.md).
-		stale = stale && (m.Server || !w.rebuilding[m.DC])
+		runs := m.agent == agent && !m.frozen && ctx.Err() == nil && !w.exempt(model.Leaving, m.departing)
 		w.mu.Unlock()
 		if runs && (status.State == readiness.Down || stale && suspect) {
 			text := fmt.Sprintf("at %s %s is %s (%s); stale answers: %t\n", model.Clock(w.now()), m.Name, status.State, status.Reason, stale)
@@ -51,7 +49,7 @@ func (w *world) stateChecker(ctx context.Context, m *machine) func() {
 // allAreReady returns an error unless every agent with a valid DNS token is ready.
 func (w *world) allAreReady() error {
 	for _, m := range w.active() {
-		if status := dnsState(w.t.Context(), m.agent); status.State != readiness.Ready && w.isToken(m.token) {
+		if status := dnsState(w.t.Context(), m.agent); status.State != readiness.Ready && !w.exempt(model.TokenRefused, !w.isToken(m.token)) {
 			return fmt.Errorf("%s is %s: %s", m, status.State, status.Reason)
 		}
 	}

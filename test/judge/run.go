@@ -89,6 +89,7 @@ func Run(t *testing.T, opts Options) Result {
 	verdict := model.Judge(&w.record)
 	c := w.counts
 	c.Seeds, c.Time, c.Forms, c.Rules = 1, w.ended, forms(w.record.Answers), verdict.Judged
+	c.Exempted = sum(c.Exempted, verdict.Exempted)
 	return Result{c, append(w.wrongAnswers(verdict), w.failures...), w.rounds}
 }
 

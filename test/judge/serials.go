@@ -61,9 +61,6 @@ func (w *world) watchSerial(dc model.Datacenter, s *state.State) {
 }
 
 // serialsAreRight returns an error if a serial has meant two contents, or a secondary name server would not take the primary's version.
-//
-// Two primaries that do not know of each other cannot agree on numbers (docs/reference/zones.md). The serial must then jump again, so that
-// a secondary name server with either content gets the whole zone.
 func (w *world) serialsAreRight() error {
 	_, z := w.stateOf(w.primary).Zone(nil, ledgerZone)
 	w.mu.Lock()
@@ -74,7 +71,7 @@ func (w *world) serialsAreRight() error {
 		return nil
 	}
 	for _, serial := range slices.Sorted(maps.Keys(all.reused)) {
-		if len(all.jumped) < 2 || z.Since(serial) != nil {
+		if !w.mayReuseSerial(z.Since(serial) == nil) {
 			return all.reused[serial]
 		}
 	}
@@ -85,4 +82,10 @@ func (w *world) serialsAreRight() error {
 	clear(all.reused)
 	clear(all.jumped)
 	return nil
+}
+
+// mayReuseSerial reports whether a serial may have had two contents in this round. That takes two primaries, and a later jump, so that
+// a secondary name server with either content gets the whole zone. The caller holds w.mu.
+func (w *world) mayReuseSerial(jumpedSince bool) bool {
+	return w.exempt(model.RivalSerials, len(w.serials.jumped) > 1 && jumpedSince)
 }

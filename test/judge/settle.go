@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"consul.internal/test/judge/model"
@@ -177,11 +178,16 @@ func (w *world) statusIsRight() error {
 		switch problems := w.status(dc).Problems; {
 		case w.zoneless[dc] && dc != w.primary && z != nil && len(problems) == 0:
 			return fmt.Errorf("%s cannot copy the DNS zones, and reports no problem", dc)
-		case len(problems) > 0 && !slices.Contains(w.zoneless[:], true):
+		case slices.ContainsFunc(problems, func(p struct{ Text string }) bool { return !w.outlastsRound(p.Text) }):
 			return fmt.Errorf("%s still reports %v", dc, problems)
 		}
 	}
 	return nil
+}
+
+// outlastsRound reports whether a problem in the status is about the DNS zones, which some datacenter has no right to copy.
+func (w *world) outlastsRound(problem string) bool {
+	return w.exempt(model.LastingFault, slices.Contains(w.zoneless[:], true) && strings.Contains(problem, "DNS zones"))
 }
 
 // tokensAreRight returns an error unless every agent refuses the deleted and blocked tokens, and takes the others.

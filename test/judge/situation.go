@@ -67,7 +67,7 @@ func (w *world) lastingFaultsAreShown() error {
 		if refused && !shows("agents") || problems && !shows(situation.TopicWAN) {
 			return fmt.Errorf("the status of %s is %v; a DNS token is refused: %t; the federation has problems: %t", at, found, refused, problems)
 		}
-		if shows(situation.TopicServers) || shows("agents") && !refused && !w.layout.Enrolled { // a revoked machine may still run
+		if shows(situation.TopicServers) || shows("agents") && !refused && !w.exempt(model.LastingFault, w.layout.Enrolled) {
 			return fmt.Errorf("the status of %s still shows %v", at, found)
 		}
 	}

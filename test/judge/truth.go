@@ -173,13 +173,7 @@ func (w *world) recordScene() {
 		scene.Primary[dc] = truth.primary
 	}
 	for _, m := range w.machines {
-		leads := m.agent != nil && m.Server && m.agent.Store.IsLeader()
-		if leads && !m.leads {
-			w.elected[m.DC] = w.now()
-		}
-		m.leads = leads
-	}
-	for _, m := range w.machines {
+		m.leads = m.agent != nil && m.Server && m.agent.Store.IsLeader()
 		scene.Machines = append(scene.Machines, w.observe(m))
 	}
 	if n := len(w.record.Scenes); n > 0 {
@@ -192,11 +186,11 @@ func (w *world) recordScene() {
 }
 
 func (w *world) observe(m *machine) model.Machine {
-	seen := model.Machine{Up: m.agent != nil, Frozen: m.frozen, Starts: m.starts, Resets: m.resets}
-	seen.Awaited = m.agent == nil && m.announced > 0 && w.now() < max(m.announced, w.elected[m.DC])+restartGrace
-	seen.Spare, seen.Departing = m.spare.Load(), m.departing || m.astray || m.unlisted
+	seen := model.Machine{Up: m.agent != nil, Frozen: m.frozen, Departing: m.departing, Starts: m.starts, Resets: m.resets}
+	seen.Awaited = m.agent == nil && m.announced > 0
+	seen.Spare, seen.Astray, seen.Unlisted = m.spare.Load(), m.astray, m.unlisted
 	seen.Asleep, seen.Crashed, seen.Node = m.asleep, m.programDown, m.node
-	seen.Entering = m.unannounced || m.astray
+	seen.Entering = m.unannounced
 	seen.Replaced = m.Server && w.linked(m) && m.disks != m.pooled && !w.rebuilding[m.DC]
 	if m.agent != nil && w.layout.Enrolled {
 		m.dnsSecret = m.agent.dnsSecret()

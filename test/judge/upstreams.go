@@ -126,11 +126,10 @@ func outsideName(n int, zone string) string { return fmt.Sprintf("host%d.%s", n,
 // startOutsideAskers asks every agent for public and private names until ctx is done.
 func (w *world) startOutsideAskers(ctx context.Context, wg *sync.WaitGroup) {
 	for _, m := range w.machines {
-		knows := -1 // the machine's resets when its agent has last shown that it has privateZone
+		var knows *setup // what the machine had when its agent last used privateZone
 		w.every(ctx, wg, outsidePause, func(r *rand.Rand) {
 			w.mu.Lock()
-			agent, resets, usable := m.agent, m.resets, !m.frozen && !w.rebuilding[m.DC]
-			anonymous := m.token == ""
+			agent, usable, now := m.agent, !m.frozen, setup{m.disks, m.token}
 			w.mu.Unlock()
 			if agent == nil || !usable {
 				return
@@ -142,24 +141,36 @@ func (w *world) startOutsideAskers(ctx context.Context, wg *sync.WaitGroup) {
 			if w.running(m) != agent || ctx.Err() != nil {
 				return
 			}
-			var wrong string
-			switch {
-			case strings.Contains(got, forgedIP):
-				wrong = "a server was believed for a name outside its zone"
-			case private && anonymous: // it gets no forwarded zones, because the anonymous token reads no service (docs/guides/resolver.md)
-			case private && got == recursorIP && knows == resets: // one that has never had the zone cannot know it (docs/reference/resolver.md)
-				wrong = "a private name has gone to the recursors"
-			case private && (got == firstPrivateIP || got == secondPrivateIP):
-				knows = resets
-			case !private && got != recursorIP && !m.Server: // a server forwards nothing while it reads its data
-				wrong = "a public name has no answer, although the recursor works"
+			if private && (got == firstPrivateIP || got == secondPrivateIP) {
+				knows = &now
 			}
-			if wrong != "" {
+			if wrong := w.judgeOutside(private, got, now, knows); wrong != "" {
 				text := fmt.Sprintf("%s: at %s %s answered %s with %s\n", wrong, model.Clock(w.now()), m, name, got)
 				w.fail(Failure{G13, text + w.timeline(nil, w.now()-2*timelineLength, w.now())})
 			}
 		})
 	}
+}
+
+// setup is what an agent's list of zones belongs to.
+type setup struct {
+	disks int
+	token string
+}
+
+// judgeOutside returns what is wrong with an answer for a public or private name. known is the setup with which the agent has last
+// used privateZone; optional.
+func (w *world) judgeOutside(private bool, got string, now setup, known *setup) string {
+	switch {
+	case strings.Contains(got, forgedIP):
+		return "a server was believed for a name outside its zone"
+	case !private && got != recursorIP:
+		return "a public name has no answer, although the recursor works"
+	case !private || got != recursorIP:
+	case !w.exempt(model.NoZoneList, known == nil || *known != now) && !w.exempt(model.NoDNSToken, now.token == ""):
+		return "a private name has gone to the recursors"
+	}
+	return ""
 }
 
 // resolve returns the address in an agent's answer, after "CNAME" if there is one, or else the code.

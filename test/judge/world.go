@@ -77,9 +77,8 @@ type world struct {
 	forgotten  [model.Datacenters]bool
 	mayReturn  [model.Datacenters]bool
 	rebuilding [model.Datacenters]bool
-	empty      [model.Datacenters]bool          // it has lost the definitions of its names
-	elected    [model.Datacenters]time.Duration // when its last leader was first seen
-	rotations  int                              // of the gossip key
+	empty      [model.Datacenters]bool // it has lost the definitions of its names
+	rotations  int                     // of the gossip key
 	truth      [model.Datacenters]committed
 	due        [model.Datacenters]uint64 // the indexes that were committed a sceneInterval ago
 	policies   map[string]*model.Policy  // all that were written, by their number

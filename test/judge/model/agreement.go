@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"sort"
-	"time"
 )
 
 // peers identifies the answers that must be equal by R4.
@@ -15,10 +14,6 @@ type peers struct {
 	servers Set // reachable servers of the own datacenter
 	reach   [Datacenters]reach
 }
-
-// reorderLimit is how long the agents may take to follow a new order of the datacenters: the time between two
-// updates of a server's coordinate.
-const reorderLimit = 5 * time.Second
 
 // reference returns the answer that this one must equal, or nil if there is none for now. Distances are estimates that
 // settle slowly after an outage, so the order of the datacenters may change once in a quiet period. Then all agents must agree again.
@@ -32,8 +27,9 @@ func (t *trial) reference(key peers, first *Answer) *Answer {
 		return first
 	case moved == nil:
 		t.reorders[key] = t.Answer
+		t.exempt(NewOrder, true)
 		return nil
-	case t.Asked-moved.Asked <= reorderLimit:
+	case t.Asked-moved.Asked <= fresh:
 		return nil
 	case first.Asked <= moved.Asked: // either of the two may have been the agent that lagged
 		t.agreed[key] = t.Answer

@@ -17,7 +17,7 @@ const (
 	backAfter = 10 * time.Second
 	// quietAfter is the time without a change after which agents agree (R4).
 	quietAfter = 20 * time.Second
-	// saveLimit is how long a name or the result of a prepared query may take to reach the disk.
+	// saveLimit is how long a name may take to reach the disk.
 	saveLimit = time.Second
 	// followLimit is how long an agent certainly stays subscribed to a name that is not asked for.
 	followLimit = 5 * time.Minute

@@ -13,8 +13,8 @@ func (t *trial) denial() *Violation {
 	t.apply(R1)
 	for _, x := range t.targets {
 		switch {
-		case x.absent, t.current(x, empty):
-		case !t.Stale && !t.mayBeOld(x):
+		case t.current(x, empty), t.exempt(DatacenterGone, x.absent):
+		case !t.Stale:
 			return t.wrong(R1, "no instances and no stale mark, although there are instances", x.DC.String())
 		case !t.mayBeEmpty(x):
 			return t.wrong(R1, "no instances, although there were some when the agent last heard of them", x.DC.String())
@@ -25,7 +25,12 @@ func (t *trial) denial() *Violation {
 
 // failure judges errors by G2. The check currency demands an answer where a server can be reached.
 func (t *trial) failure() *Violation {
-	if t.Name.HTTP || !slices.ContainsFunc(t.targets, t.mustKeep) {
+	if t.Name.HTTP {
+		return nil
+	}
+	if !slices.ContainsFunc(t.targets, t.mustKeep) {
+		former := t.memories[asked{t.Agent, t.self.resets.at(t.self.resets.at(t.Done).from - 1).value, t.Name.ID()}]
+		t.exempt(NewDisk, t.memory.answered == always && former != nil && former.answered != always)
 		return nil
 	}
 	return t.wrong(G2, "an error for a name that the agent has answered before", "")
@@ -37,12 +42,12 @@ func (t *trial) mustKeep(x *target) bool {
 	if !slices.Contains(t.memory.sources, x.Target) {
 		return false
 	}
-	if _, saved := t.kept(x); !saved && t.crashedBeforeSave(x, since) {
-		return false
-	}
+	_, saved := t.kept(x)
 	// After a stale answer, the agent can learn of a time without instances that lies before that answer.
-	emptied := x.history.some(min(since, x.heard), t.Done, empty)
-	return !x.forgotten && holds(t.self.accepted, true, since-catchUp, t.Done) && !emptied
+	return !t.exempt(EmptiedName, x.history.some(min(since, x.heard), t.Done, empty)) &&
+		!t.exempt(DatacenterGone, x.forgotten) &&
+		!t.exempt(TokenRefused, !holds(t.self.accepted, true, since-catchUp, t.Done)) &&
+		!t.exempt(UnsavedName, !saved && t.crashedBeforeSave(x, since))
 }
 
 // orders returns the orders in which the targets may be tried.
@@ -98,12 +103,14 @@ func (t *trial) age(x *target, got addrs) *Violation {
 		return t.wrong(R3, "instances of a datacenter that was forgotten", x.DC.String())
 	case t.current(x, same(got)):
 		return nil
-	case !t.Stale && !t.mayBeOld(x):
+	case !t.Stale:
 		return t.wrong(R3, "old instances without the stale mark", x.DC.String())
 	case x.settled:
 		return t.wrong(R3, "old instances, although a current server can be reached", x.DC.String())
 	}
-	if shown, ok := t.kept(x); ok && !x.history.some(shown-fresh, t.Done, same(got)) {
+	older := func(shown time.Duration, ok bool) bool { return ok && !x.history.some(shown-fresh, t.Done, same(got)) }
+	last, ok := t.memory.shown[x.Target]
+	if older(last, ok) && !t.exempt(OneQueryResult, t.memory.displaced[x.Target]) && !t.exempt(UnsavedName, !older(t.kept(x))) {
 		return t.wrong(R3, "instances that are older than those of an earlier answer", x.DC.String())
 	}
 	return nil
@@ -139,9 +146,10 @@ func (t *trial) outlived(a, b *target) bool {
 func (t *trial) passedOver(skipped []*target) *Violation {
 	for _, x := range skipped {
 		t.apply(R2)
-		if !x.mayBeLost && !t.mayBeEmpty(x) && t.knows(x) {
+		if !x.mayBeLost && !t.mayBeEmpty(x) && !t.exempt(UnknownTarget, !t.knows(x)) {
 			return t.wrong(R2, "passed over a target that has instances and is not lost", x.DC.String())
 		}
+		t.exempt(Suspend, x.DC != t.own && t.self.hasSlept(t.Asked) && !t.current(x, empty))
 	}
 	return nil
 }
@@ -177,7 +185,7 @@ func (t *trial) union() *Violation {
 			if v = t.age(x, part); v == nil {
 				v = t.lost(x)
 			}
-		case !t.Stale && !x.mayBeLost && !x.absent && !t.current(x, empty):
+		case !t.Stale && !x.mayBeLost && !t.current(x, empty) && !t.exempt(DatacenterGone, x.absent):
 			v = t.wrong(R3, "a datacenter is missing, and there is no stale mark", x.DC.String())
 		default:
 			v = t.passedOver([]*target{x})
@@ -202,7 +210,7 @@ func (t *trial) currency() *Violation {
 	if (len(t.targets) != 1 || t.Name.Query || t.Name.Redirect) && !t.self.settled(t.own, t.Asked, t.Done) {
 		return nil
 	}
-	if t.Name.HTTP && !holds(t.self.hasLeader, true, t.Asked-catchUp, t.Done) {
+	if t.exempt(ExecutionByLeader, t.Name.HTTP && !holds(t.self.hasLeader, true, t.Asked-catchUp, t.Done)) {
 		return nil
 	}
 	if len(t.targets) == 0 && t.mayLackDatacenters() {

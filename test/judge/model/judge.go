@@ -42,7 +42,9 @@ type Violation struct {
 // Verdict is the result of Judge.
 type Verdict struct {
 	// Judged counts for each rule the answers of which it demanded something.
-	Judged     map[Rule]int
+	Judged map[Rule]int
+	// Exempted counts for each exemption the right answers that have used it.
+	Exempted   map[Exemption]int
 	Violations []Violation
 	judge      *judge
 }
@@ -56,7 +58,7 @@ func Judge(r *Record) *Verdict {
 		wanted:   map[interest]time.Duration{},
 		services: map[serviceIn]series[service]{}, homes: homes(r), repairs: repairs(r),
 	}
-	v := &Verdict{Judged: map[Rule]int{}, judge: j}
+	v := &Verdict{Judged: map[Rule]int{}, Exempted: map[Exemption]int{}, judge: j}
 	for i := range r.Answers {
 		t := j.newTrial(&r.Answers[i])
 		wrong := t.run()
@@ -65,6 +67,11 @@ func Judge(r *Record) *Verdict {
 		}
 		if wrong != nil {
 			v.Violations = append(v.Violations, *wrong)
+		} else {
+			t.inheritReach()
+			for _, e := range t.used {
+				v.Exempted[e]++
+			}
 		}
 		t.remember(wrong == nil)
 	}

@@ -195,13 +195,16 @@ func TestJudge(t *testing.T) {
 			s.last().Machines[s2].Entering = true
 			s.says(x, remote, in2).Stale = true
 		}},
-		{"an error for a query after a crash", G2, 29.5, 28, func(s *story, x float64) {
+		{"an error for a query after a crash", G2, 0, 1, func(s *story, x float64) {
 			query := &Name{Text: "query", Query: true, Targets: targets[:1]}
 			s.has(0, dc1, "web", 1)
-			s.says(x, query, ip(dc1, 1))
 			s.says(29.9, query, ip(dc1, 1))
 			s.crash(30)
-			s.says(40, query).Failed = true
+			if a := s.says(40, query); x > 0 {
+				a.Failed = true
+			} else {
+				a.Addrs, a.Stale = addrs{ip(dc1, 1)}, true
+			}
 		}},
 		{"an older answer after a crash, by the time of the newer one", R3, 29.5, 28.5, func(s *story, x float64) { olderAfterCrash(s, 28, x) }},
 		{"an older answer after a crash, by the end of the outage", R3, 28, 22, func(s *story, x float64) { olderAfterCrash(s, x, 29.5) }},
@@ -273,15 +276,29 @@ func TestJudge(t *testing.T) {
 			s.cut(31)
 			s.says(32, failover, in3).Agent = int(x)
 		}},
-		{"a crash takes the last result of a query", R3, 20.5, 21.5, func(s *story, x float64) {
+		{"a crash takes the last result of a query", R3, 2, 1, func(s *story, x float64) {
 			query := &Name{Text: "query", Query: true, Targets: targets[1:2]}
 			s.says(9, query, in2)
 			s.has(10, dc2, "web", 2)
 			s.says(20, query, ip(dc2, 2))
-			s.cut(x, client)
-			s.Scenes[1].Machines[client].Crashed = true
-			s.cut(25, client)
-			s.says(40, query, in2).Stale = true
+			s.crash(20.5)
+			s.says(40, query, ip(dc2, byte(x))).Stale = true
+		}},
+		{"an older result after an empty one and a restart", R3, 2, 1, func(s *story, x float64) {
+			query := &Name{Text: "query", Query: true, Targets: targets[1:2]}
+			s.has(10, dc2, "web", 2)
+			s.says(20, query, ip(dc2, 2))
+			s.has(25, dc2, "web")
+			s.restart(30, client, 0, client)
+			s.says(40, query, ip(dc2, byte(x))).Stale = true
+		}},
+		{"a slow answer for a local query without a result", G1, 0.1, 0.11, func(s *story, x float64) {
+			s.says(30, &Name{Text: "query", Query: true, Targets: targets[:1]}).Done += second(x)
+		}},
+		{"an old result over HTTP", R3, 1, 0, func(s *story, x float64) {
+			s.cut(30, s2)
+			s.has(30, dc2, "web", 2)
+			s.says(34, &Name{Text: "execute", Query: true, HTTP: true, Targets: targets[1:2]}, in2).Stale = x > 0
 		}},
 		{"all is stale beside a new server", R3, 31, 40, func(s *story, x float64) {
 			s.Scenes[0].Machines[s1].Starts = 0
@@ -324,7 +341,7 @@ func TestJudge(t *testing.T) {
 		{"stale while the primary's server leaves", R3, 1, 0, func(s *story, x float64) {
 			s.Scenes[0].HasTokens[dc2], s.Scenes[0].Machines[s3].Departing = false, x > 0
 			s.Scenes[0].Primary = [Datacenters]Datacenter{dc3, dc3, dc3}
-			s.says(60, remote, in2).Stale = true
+			s.says(20, remote, in2).Stale = true
 		}},
 		{"stale without gossip after the only server's leave", R3, 1, 0, func(s *story, x float64) {
 			s.Scenes[0].MayReturn[dc1], s.Scenes[0].Machines[client].Gossips = x > 0, 0
@@ -357,7 +374,7 @@ func TestJudge(t *testing.T) {
 			s.says(x+6, nearest, in2).Agent = s1
 			s.says(x+6, nearest, in3)
 		}},
-		{"an agent does not follow a new order", R4, 29, 31, func(s *story, x float64) {
+		{"an agent does not follow a new order", R4, 27, 28, func(s *story, x float64) {
 			s.says(21, nearest, in2).Agent = s1
 			s.says(25, nearest, in3).Agent = s1
 			s.says(x, nearest, in3).Agent = s1

@@ -29,12 +29,18 @@ func (t *trial) liveness() *Violation {
 			continue
 		}
 		t.apply(R5)
-		presence, answered := t.agents[a].presence, slices.Contains(t.Addrs, agent.Presence)
+		c, answered := &t.agents[a], slices.Contains(t.Addrs, agent.Presence)
+		contrary, since, what := alive, t.Asked-fresh-reviveLimit, "an agent that answers a server is missing"
+		if answered {
+			contrary, since, what = dead, t.Asked-fresh-buryLimit, "a dead agent is answered"
+		}
 		switch {
-		case !answered && holds(presence, alive, t.Asked-fresh-reviveLimit, t.Done):
-			return t.wrong(R5, "an agent that answers a server is missing", agent.Name)
-		case answered && holds(presence, dead, t.Asked-fresh-buryLimit, t.Done) && !t.restored(x.DC, t.Asked-fresh-buryLimit):
-			return t.wrong(R5, "a dead agent is answered", agent.Name)
+		case holds(c.presence, contrary, since, t.Done):
+			if !answered || !t.restored(x.DC, since) {
+				return t.wrong(R5, what, agent.Name)
+			}
+		case holds(c.strictPresence, contrary, since, t.Done):
+			t.inherit(c.presenceExcuses, since)
 		}
 	}
 	return nil
@@ -55,7 +61,7 @@ func (t *trial) returnedUnchecked(x *target, addr netip.Addr, reports []time.Dur
 		}
 		present := slices.Contains(sp.value, addr)
 		if present && absent {
-			return !t.restored(x.DC, expired)
+			return !t.restored(x.DC, max(expired, t.Asked-recoveryLimit))
 		}
 		absent = !present
 	}
@@ -65,5 +71,6 @@ func (t *trial) returnedUnchecked(x *target, addr netip.Addr, reports []time.Dur
 // restored reports whether a backup has replaced a catalog between a time and the answer. A backup has
 // the health of its own time.
 func (t *trial) restored(dc Datacenter, since time.Duration) bool {
-	return slices.ContainsFunc(t.Catalogs[dc], func(c Catalog) bool { return c.Restored && c.At >= since && c.At <= t.Done })
+	restores := func(c Catalog) bool { return c.Restored && c.At >= since && c.At <= t.Done }
+	return t.exempt(RestoredHealth, slices.ContainsFunc(t.Catalogs[dc], restores))
 }

@@ -4,14 +4,18 @@ import "time"
 
 // This file bounds the verdict of R2 about a remote datacenter.
 
+// hasSlept reports whether a server has just been suspended, which makes the other datacenters lost. A client agent has no servers
+// meanwhile, and keeps its verdict.
+func (c *circumstances) hasSlept(at time.Duration) bool {
+	return c.server && !holds(c.asleep, false, at-lostAfter, at)
+}
+
 // mayBeLost reports whether the agent may pass over a datacenter at a time.
 func (c *circumstances) mayBeLost(dc Datacenter, at time.Duration) bool {
 	if sp := c.hasServers.at(at); !sp.value {
 		at = min(at, sp.from+fresh+verdictSlack) // the agent keeps its last verdict
 	}
-	// A suspend counts towards the age of the names (docs/concepts/outages.md), so R2 calls their datacenter lost. A client agent has
-	// no servers meanwhile, and keeps its verdict.
-	if c.server && !holds(c.asleep, false, at-lostAfter, at) {
+	if c.hasSlept(at) {
 		return true
 	}
 	// The datacenter counts if it was current for long enough, and has not been out of reach for lostAfter since.

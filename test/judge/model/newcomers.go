@@ -1,26 +1,21 @@
 package model
 
-import (
-	"slices"
-	"time"
-)
+import "slices"
 
 // This file says when a server may not know which datacenters exist. It then denies no datacenter, and neither does a client agent
 // that asks it.
 
-// learnLimit is how long a new server may take to learn the datacenters that the other servers know (docs/concepts/outages.md).
-const learnLimit = time.Minute
-
 // mayLackDatacenters reports whether a server that the agent may have asked can be unsure of the list of datacenters.
 func (t *trial) mayLackDatacenters() bool {
-	return t.asksServer(t.isAlone) || t.asksServer(func(c *circumstances) bool {
+	learns := func(c *circumstances) bool {
 		for dc := range t.datacenters() {
 			if t.isLearning(c, dc) {
 				return true
 			}
 		}
 		return false
-	})
+	}
+	return t.exempt(NewServer, t.asksServer(learns)) || t.exempt(NoOtherDatacenter, t.asksServer(t.isAlone))
 }
 
 // asksServer reports whether a server that the agent may have used for the answer has a property.

@@ -50,6 +50,11 @@ type circumstances struct {
 	presence   series[presence]
 
 	knowsLeader series[bool] // Machine.HasLeader
+
+	// These have the exemptions that change reach and presence, and what presence would be without them.
+	reachExcuses    [Datacenters]series[excuses]
+	presenceExcuses series[excuses]
+	strictPresence  series[presence]
 }
 
 // survey derives the circumstances of all agents from the scenes.
@@ -61,17 +66,18 @@ func survey(r *Record) []circumstances {
 		c.starts, c.resets, c.presence, c.primary = newSeries[int](), newSeries[int](), newSeries[presence](), newSeries[reach]()
 		c.asleep, c.crashed, c.node = newSeries[bool](), newSeries[bool](), newSeries[string]()
 		c.blank, c.calls = newSeries[int](), newSeries[Set]()
+		c.presenceExcuses, c.strictPresence = newSeries[excuses](), newSeries[presence]()
 		c.server, c.knowsLeader = r.Agents[a].Server, newSeries[bool]()
 		for dc := range Datacenters {
 			c.reach[dc], c.setbacks[dc], c.forgotten[dc] = newSeries[reach](), newSeries[int](), newSeries[bool]()
-			c.refused[dc] = newSeries[bool]()
+			c.refused[dc], c.reachExcuses[dc] = newSeries[bool](), newSeries[excuses]()
 		}
 	}
 	links := make([][Datacenters][]link, len(r.Agents))
 	ran := make([]Machine, len(r.Agents)) // each machine when its agent last ran
 	scenes := withReturns(r)
 	for i, scene := range scenes {
-		n := network{r, scene, all}
+		n := network{Record: r, Scene: scene, past: all, used: new(excuses)}
 		for a, m := range scene.Machines {
 			if last := ran[a]; m.Starts > last.Starts && (last.Starts == 0 || last.Departing || m.Resets > last.Resets) {
 				all[a].blank.put(scene.At, m.Starts, equal)
@@ -92,12 +98,17 @@ func survey(r *Record) []circumstances {
 			c.crashed.put(scene.At, m.Crashed, equal)
 			c.node.put(scene.At, m.Node, equal)
 			c.resets.put(scene.At, m.Resets, equal)
-			c.presence.put(scene.At, n.presence(a), equal)
+			present, strict, used := excused(n, func(n network) presence { return n.presence(a) })
+			c.presence.put(scene.At, present, equal)
+			c.strictPresence.put(scene.At, strict, equal)
+			c.presenceExcuses.put(scene.At, used, slices.Equal)
 			for dc := range Datacenters {
 				if i > 0 && c.reach[dc].at(scene.At).value == unreachable && n.findsRecent(scenes[i-1], a, dc) {
 					c.reach[dc].put(scene.At, doubtful, equal)
 				}
-				c.reach[dc].put(scene.At, n.reach(a, dc), equal)
+				reached, _, used := excused(n, func(n network) reach { return n.reach(a, dc) })
+				c.reach[dc].put(scene.At, reached, equal)
+				c.reachExcuses[dc].put(scene.At, used, slices.Equal)
 				former := links[a][dc]
 				links[a][dc] = n.links(a, dc)
 				if slices.ContainsFunc(former, func(l link) bool { return !slices.Contains(links[a][dc], l) }) {
@@ -117,7 +128,9 @@ func survey(r *Record) []circumstances {
 type network struct {
 	*Record
 	Scene
-	past []circumstances
+	past   []circumstances
+	strict bool
+	used   *excuses // unless strict
 }
 
 func (n network) anyServer(dc Datacenter, is func(server int) bool) bool {
@@ -155,19 +168,22 @@ func (n network) current(server int) bool {
 func (n network) checks(server, agent int) bool {
 	dc := n.Agents[server].DC
 	primary := n.Primary[dc]
-	asks := func(p int) bool { // a server that leaves is out of the WAN pool before it stops (R3, docs/reference/cluster.md)
-		return n.connects(server, p, func(int) bool { return true }) && n.current(p) && !n.Machines[p].Departing
+	asks := func(p int) bool {
+		return n.current(p) && n.connects(server, p, func(int) bool { return true }) && !n.leaves(p)
 	}
 	switch {
-	case !n.Machines[agent].Accepted[dc], n.Machines[server].Empty: // R3 promises nothing through a server that knows no token
+	case n.exempt(TokenRefused, !n.Machines[agent].Accepted[dc]), n.exempt(TokenUnchecked, n.Machines[server].Empty):
 		return false
 	case n.HasTokens[dc]:
 		return true
 	case n.Primary[primary] == primary && n.anyServer(primary, asks):
 		return true
-	case n.Agents[agent].OwnToken:
-		return false
 	}
+	return !n.exempt(TokenUnchecked, n.Agents[agent].OwnToken || !n.hasAskedPrimary(server))
+}
+
+// hasAskedPrimary reports whether a server has had the time to learn its own token from the primary datacenter since its start.
+func (n network) hasAskedPrimary(server int) bool {
 	started := n.past[server].starts.at(n.At).from
 	for sp := range n.past[server].primary.before(n.At) {
 		if sp.value == reachable && sp.to-max(sp.from, started) >= catchUp {
@@ -179,8 +195,15 @@ func (n network) checks(server, agent int) bool {
 
 // outside reports whether a server may not be in the gossip pools, so that nobody knows its address.
 func (n network) outside(server int) bool {
-	return n.Machines[server].Entering || n.Machines[server].Replaced
+	return n.exempt(MovedServer, n.Machines[server].Entering) || n.exempt(NameTaken, n.Machines[server].Replaced)
 }
+
+// leaves reports whether an agent has ended its role, or is about to.
+func (n network) leaves(agent int) bool { return n.exempt(Leaving, n.Machines[agent].Departing) }
+
+func (n network) awaitsRestore(dc Datacenter) bool { return n.exempt(AwaitedRestore, n.Rebuilding[dc]) }
+
+func (n network) isGone(dc Datacenter) bool { return n.exempt(DatacenterGone, n.Forgotten[dc]) }
 
 // connects reports whether a server reaches one of another datacenter. If either only dials out, a server of the hub
 // that passes may be between them.
@@ -197,35 +220,33 @@ func (n network) hasPath(from, to int, passes func(hub int) bool) bool {
 		return true
 	}
 	a, b := n.Agents[from].DC, n.Agents[to].DC
-	if !n.Linked[a] && !n.Linked[b] || a == n.Hub || b == n.Hub || n.Forgotten[n.Hub] || n.Rebuilding[n.Hub] {
+	if !n.Linked[a] && !n.Linked[b] || a == n.Hub || b == n.Hub || n.isGone(n.Hub) || n.awaitsRestore(n.Hub) {
 		return false
 	}
 	return n.anyServer(n.Hub, func(h int) bool {
-		// A server that leaves is out of the WAN pool before it stops, and is then no relay (R3, docs/reference/cluster.md).
-		return !n.Machines[h].Departing && n.Machines[from].Calls.Has(h) && n.Machines[h].Calls.Has(to) && passes(h)
+		return n.Machines[from].Calls.Has(h) && n.Machines[h].Calls.Has(to) && !n.leaves(h) && passes(h)
 	})
 }
 
 func (n network) reach(agent int, dc Datacenter) reach {
 	m, own := n.Machines[agent], n.Agents[agent].DC
 	serves := func(s int) bool { // s is a server of the agent's datacenter
-		if n.Rebuilding[own] || n.Rebuilding[dc] || n.Machines[s].Departing || n.outside(s) {
+		if n.awaitsRestore(own) || n.awaitsRestore(dc) || n.leaves(s) || n.outside(s) {
 			return false
 		}
 		if dc == own {
 			return n.current(s) && n.checks(s, agent)
 		}
-		return !n.Forgotten[dc] && !n.Forgotten[own] && n.checks(s, agent) && n.checks(s, s) && n.anyServer(dc, func(r int) bool {
+		return !n.isGone(dc) && !n.isGone(own) && n.checks(s, agent) && n.checks(s, s) && n.anyServer(dc, func(r int) bool {
 			passes := func(h int) bool { return n.checks(h, h) && n.checks(h, s) && n.checks(h, agent) && n.checks(r, h) }
-			return n.connects(s, r, passes) && n.current(r) && !n.Machines[r].Departing && n.checks(r, s) && n.checks(r, agent)
+			return n.current(r) && n.connects(s, r, passes) && !n.leaves(r) && n.checks(r, s) && n.checks(r, agent)
 		})
 	}
-	// Client agents forget the only server when it leaves, and find it again at the gossip port (docs/reference/cluster.md).
-	knows := func(s int) bool { return !n.MayReturn[own] || m.Gossips.Has(s) }
+	knows := func(s int) bool { return !n.exempt(Rejoining, n.MayReturn[own] && !m.Gossips.Has(s)) }
 	switch {
 	case !m.Up:
 		return doubtful
-	case m.Entering && !n.Agents[agent].Server: // it has left, and knows no server until it has joined by gossip (docs/reference/cluster.md)
+	case n.exempt(Astray, m.Astray), n.exempt(Rejoining, m.Entering && !n.Agents[agent].Server):
 		return doubtful
 	case n.Agents[agent].Server && m.Calls.Has(agent) && serves(agent):
 		return reachable
@@ -244,7 +265,7 @@ func (n network) reach(agent int, dc Datacenter) reach {
 func (n network) findsRecent(previous Scene, agent int, dc Datacenter) bool {
 	return n.anyServer(dc, func(s int) bool {
 		recent := !n.Machines[s].HasLeader && !holds(n.past[s].knowsLeader, false, n.At-freshLimit, n.At)
-		return recent && n.chain(agent).Has(s) && !network{n.Record, previous, n.past}.chain(agent).Has(s)
+		return recent && n.chain(agent).Has(s) && !network{Record: n.Record, Scene: previous}.chain(agent).Has(s)
 	})
 }
 
@@ -300,21 +321,18 @@ func (n network) presence(agent int) presence {
 			continue
 		}
 		answers := func(s int) bool {
-			if n.Machines[s].Departing { // R5 asks for a server, and one that leaves ends that role first (docs/reference/cluster.md)
-				return false
-			}
 			subscribed := !n.Agents[agent].Server && m.Calls.Has(s) && n.reach(agent, dc) == reachable
-			return gossip(agent, s) && gossip(s, l) || subscribed && n.Machines[l].Calls.Has(s)
+			return (gossip(agent, s) && gossip(s, l) || subscribed && n.Machines[l].Calls.Has(s)) && !n.leaves(s)
 		}
 		switch {
-		case m.Awaited:
+		case n.exempt(AnnouncedRestart, m.Awaited):
 			return undecided
 		case !m.Up || m.Frozen:
 			return dead
-		case m.Departing:
+		case n.leaves(agent), n.exempt(Astray, m.Astray):
 			return undecided
-		case n.Agents[agent].Server && n.Rebuilding[dc] && !n.HasTokens[dc]:
-			return undecided // R5 keeps an agent in the answers. This is a new node, whose token only the primary can check (docs/reference/security.md)
+		case n.exempt(RebuiltServer, n.Agents[agent].Server && n.Rebuilding[dc] && (m.Unlisted || !n.HasTokens[dc])):
+			return undecided
 		case n.anyServer(dc, answers):
 			return alive
 		}

@@ -106,10 +106,14 @@ type Machine struct {
 	Node string
 	// Departing reports that the agent is leaving or has lost its address, so that it takes its own services out.
 	Departing bool
-	// Awaited reports that the agent has announced a restart, for which its services stay in DNS (docs/guides/cluster.md).
+	// Awaited reports that the agent is down, and has announced its restart.
 	Awaited bool
 	// Entering reports that the gossip port was blocked when a server moved, or when a client agent returned from a leave.
 	Entering bool
+	// Astray reports that a client agent may know no present address of its servers.
+	Astray bool
+	// Unlisted reports that the token of a rebuilt server does not allow its services yet.
+	Unlisted bool
 	// Replaced reports that a linked server has an empty disk, and that its predecessor may still hold its name in the WAN pool.
 	Replaced bool
 	// Empty reports that a server has not got the state of its cluster yet.
@@ -159,7 +163,7 @@ type Name struct {
 	Query bool
 	// Redirect reports that a resolver of the own datacenter names the target.
 	Redirect bool
-	// HTTP reports that the answer cannot be marked as stale, and that it needs a leader.
+	// HTTP reports that the answer needs a leader.
 	HTTP bool
 	// Spelled reports that a steered name has its datacenter in it.
 	Spelled bool

@@ -5,22 +5,15 @@ import (
 	"time"
 )
 
-// This file bounds the states in which an agent or a datacenter is outside a gossip pool. The run cannot see when such a state must
-// end, so its scenes keep the state until the end of the round.
-
-const (
-	// rejoinLimit is how long agents that can reach each other may take to meet in a pool (G11). It is also the longest pause between
-	// two attempts to join.
-	rejoinLimit = 30 * time.Second
-	// successionLimit is how long the WAN pool may take to list a server as failed, so that another one can have its name.
-	successionLimit = time.Minute
-)
+// This file limits the exemptions for an agent or a datacenter that is absent. The run cannot see when such a state must end, so its
+// scenes may keep the state until the end of the round.
 
 // absence is a state of the scenes that must end when nothing has kept it up for a time.
 type absence struct {
 	limit time.Duration
 	// lasts reports whether a scene has the state, and is not the beginning of another absence.
-	lasts   func(network) bool
+	lasts func(network) bool
+	// canJoin reports whether the limit runs; optional.
 	canJoin func(network) bool
 	end     func(*Scene)
 }
@@ -30,26 +23,39 @@ func withReturns(r *Record) []Scene {
 	scenes := r.Scenes
 	for dc := range r.datacenters() {
 		scenes = absence{
-			limit:   rejoinLimit,
+			limit:   recoveryLimit,
 			lasts:   func(n network) bool { return n.MayReturn[dc] && !n.anyServer(dc, n.departing) },
 			canJoin: func(n network) bool { return n.datacenterCanJoin(dc) },
 			end:     func(s *Scene) { s.Forgotten[dc], s.MayReturn[dc] = false, false },
 		}.bound(r, scenes)
+		scenes = absence{
+			limit: restoreLimit,
+			lasts: func(n network) bool { return n.Rebuilding[dc] },
+			end:   func(s *Scene) { s.Rebuilding[dc] = false },
+		}.bound(r, scenes)
 	}
 	for a := range r.Agents {
-		ofAgent := func(limit time.Duration, flag func(*Machine) *bool) absence {
-			return absence{
-				limit:   limit,
-				lasts:   func(n network) bool { return *flag(&n.Machines[a]) && n.Machines[a].Up },
-				canJoin: func(n network) bool { return n.agentCanJoin(a) },
+		up, canJoin := func(m Machine) bool { return m.Up }, func(n network) bool { return n.agentCanJoin(a) }
+		for _, state := range []struct {
+			limit   time.Duration
+			flag    func(*Machine) *bool
+			while   func(Machine) bool
+			canJoin func(network) bool
+		}{
+			{recoveryLimit, func(m *Machine) *bool { return &m.Entering }, up, canJoin},
+			{successionLimit, func(m *Machine) *bool { return &m.Replaced }, up, canJoin},
+			{recoveryLimit, func(m *Machine) *bool { return &m.Departing }, up, nil},
+			{restartLimit, func(m *Machine) *bool { return &m.Awaited }, func(m Machine) bool { return !m.Up }, nil},
+		} {
+			scenes = absence{
+				limit: state.limit, canJoin: state.canJoin,
+				lasts: func(n network) bool { return *state.flag(&n.Machines[a]) && state.while(n.Machines[a]) },
 				end: func(s *Scene) {
 					s.Machines = slices.Clone(s.Machines)
-					*flag(&s.Machines[a]) = false
+					*state.flag(&s.Machines[a]) = false
 				},
-			}
+			}.bound(r, scenes)
 		}
-		scenes = ofAgent(rejoinLimit, func(m *Machine) *bool { return &m.Entering }).bound(r, scenes)
-		scenes = ofAgent(successionLimit, func(m *Machine) *bool { return &m.Replaced }).bound(r, scenes)
 	}
 	return scenes
 }
@@ -58,9 +64,9 @@ func withReturns(r *Record) []Scene {
 func (a absence) bound(r *Record, scenes []Scene) (bounded []Scene) {
 	due, ended := never, false
 	for i, s := range scenes {
-		n := network{Record: r, Scene: s}
+		n := network{Record: r, Scene: s, strict: true}
 		ended = ended && a.lasts(n)
-		if !ended && a.lasts(n) && a.canJoin(n) {
+		if !ended && a.lasts(n) && (a.canJoin == nil || a.canJoin(n)) {
 			due = min(due, s.At+a.limit)
 		} else {
 			due = never
@@ -79,9 +85,14 @@ func (a absence) bound(r *Record, scenes []Scene) (bounded []Scene) {
 
 func (n network) departing(agent int) bool { return n.Machines[agent].Departing }
 
-// datacenterCanJoin reports whether nothing keeps the servers of a datacenter from the other agents.
+// datacenterCanJoin reports whether nothing keeps the agents of a datacenter from the servers.
 func (n network) datacenterCanJoin(dc Datacenter) bool {
-	return !n.anyServer(dc, func(s int) bool { return !n.Machines[s].Spare && !n.agentCanJoin(s) })
+	for a, agent := range n.Agents {
+		if agent.DC == dc && !n.Machines[a].Spare && !n.agentCanJoin(a) {
+			return false
+		}
+	}
+	return true
 }
 
 // agentCanJoin reports whether an agent can gossip with the servers of its datacenter. A server must also reach all other servers.

@@ -14,6 +14,8 @@ type knowledge struct {
 	unknown bool // the agent has nothing, or only what is older than MaxStale
 	tooOld  bool
 	lost    bool
+	// exemption permits this knowledge; optional.
+	exemption Exemption
 }
 
 // division is the question of one agent, and what the agent knows.

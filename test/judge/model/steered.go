@@ -65,6 +65,8 @@ func (t *trial) steered() *Violation {
 	var first outcome
 	explained, certain := false, calm
 	for n := 0; n == 0 || (!explained || certain) && s.advance(); n++ {
+		before := t.used
+		t.used = slices.Clone(before)
 		out, used, possible := t.play(&s)
 		if n == 0 || first.failed && !certain {
 			first = out
@@ -75,6 +77,8 @@ func (t *trial) steered() *Violation {
 			for _, rule := range used {
 				t.apply(rule)
 			}
+		} else {
+			t.used = before // only the scenario that explains the answer uses its exemptions
 		}
 	}
 	switch {
@@ -112,6 +116,7 @@ func (t *trial) play(s *scenarios) (out outcome, used []Rule, possible bool) {
 	}
 	options := t.options(first)
 	home := options[s.choose(len(options))]
+	t.exempt(home.exemption, home.exemption != "")
 	if home.unknown {
 		return outcome{failed: true}, nil, true
 	}
@@ -126,7 +131,8 @@ func (t *trial) play(s *scenarios) (out outcome, used []Rule, possible bool) {
 		at := len(d.nearest)
 		if slices.Contains(d.failover, "nearest") { // any order is possible
 			// A datacenter that leaves is out of the list before its names are dropped, so a leg may still name it.
-			if slices.ContainsFunc(t.targets, func(x *target) bool { return x.DC == dc && x.forgotten }) && s.choose(2) == 1 {
+			if slices.ContainsFunc(t.targets, func(x *target) bool { return x.DC == dc && x.forgotten }) &&
+				t.exempt(DatacenterGone, s.choose(2) == 1) {
 				continue
 			}
 			at -= s.choose(len(d.nearest))
@@ -147,6 +153,7 @@ func (t *trial) play(s *scenarios) (out outcome, used []Rule, possible bool) {
 			options = t.further(x, d, home)
 		}
 		k := options[s.choose(len(options))]
+		t.exempt(k.exemption, k.exemption != "")
 		if k.tooOld {
 			d.used = append(d.used, maxStaleRule)
 		}
@@ -157,9 +164,9 @@ func (t *trial) play(s *scenarios) (out outcome, used []Rule, possible bool) {
 		return k
 	}
 	out = d.divide()
-	// A new server may not know all datacenters yet, and then denies no name that could be in one (docs/concepts/outages.md).
-	if len(out.pools) == 0 && slices.Contains(d.failover, "nearest") && (!t.self.settled(t.own, t.Asked, t.Done) || t.mayLackDatacenters()) && s.choose(2) == 1 {
-		out.failed = true
+	// An agent that may not know all datacenters denies no name that could be in one.
+	if len(out.pools) == 0 && slices.Contains(d.failover, "nearest") && s.choose(2) == 1 {
+		out.failed = out.failed || !t.self.settled(t.own, t.Asked, t.Done) || t.mayLackDatacenters()
 	}
 	out.cold = t.cold(out)
 	if home.defaults != nil {
@@ -191,17 +198,33 @@ func (t *trial) deniesFirmly(x *target) bool {
 
 // variants returns each state of x as it is, as lost, and as older than MaxStale, as far as that is possible.
 func (t *trial) variants(x *target, d *division, states []knowledge) (all []knowledge) {
-	// After a restart, a server cannot tell the age of its log, and a saved name is as old as its last write.
-	// A suspend counts towards MaxStale (docs/concepts/outages.md).
-	ageless := t.self.starts.at(t.Done).from > x.heard || !holds(t.self.asleep, false, x.heard, t.Done)
-	if limit := d.maxStale; limit > 0 && !x.settled && (ageless || t.Done-x.heard+fresh > limit) {
-		all = append(all, knowledge{unknown: true, tooOld: true})
-		since := t.Asked - limit - transit
-		// A new connection may bring a later state from a server that was cut off later.
-		if !x.forgotten && holds(t.self.reach[x.DC], unreachable, since, t.Done) && t.repairs.at(t.Done).from < since {
-			return all
+	if limit := d.maxStale; limit > 0 && !x.settled {
+		tooOld := knowledge{unknown: true, tooOld: true}
+		switch {
+		case t.Done-x.heard+fresh > limit:
+		case !holds(t.self.asleep, false, x.heard, t.Done):
+			tooOld.exemption = Suspend
+		case t.self.starts.at(t.Done).from > x.heard: // a server cannot tell the age of its log, and a saved name is as old as its last write
+			tooOld.exemption = UnknownAge
+		default:
+			return t.verdicts(x, d, states)
+		}
+		all = append(all, tooOld)
+		if since := t.Asked - limit - transit; !x.forgotten && holds(t.self.reach[x.DC], unreachable, since, t.Done) {
+			if t.repairs.at(t.Done).from < since {
+				return all
+			}
+			states = slices.Clone(states)
+			for i := range states {
+				states[i].exemption = LaterState
+			}
 		}
 	}
+	return append(all, t.verdicts(x, d, states)...)
+}
+
+// verdicts returns each state of x as it is and as lost, as far as that is possible.
+func (t *trial) verdicts(x *target, d *division, states []knowledge) (all []knowledge) {
 	for _, k := range states {
 		if !x.mustBeLost || d.spelled {
 			all = append(all, k)
@@ -276,7 +299,7 @@ func (t *trial) options(x *target) []knowledge {
 		x.options = append(x.options, knowledge{unknown: true})
 	}
 	if x.absent || x.forgotten && (t.Stale || notEmpty(t.Addrs)) {
-		x.options = append(x.options, knowledge{})
+		x.options = append(x.options, knowledge{exemption: DatacenterGone})
 	}
 	if !x.gone {
 		for _, sp := range slices.Backward(states.between(since-fresh, t.Done)) {

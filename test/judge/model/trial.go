@@ -17,6 +17,7 @@ type trial struct {
 	targets []*target
 	source  *target // the target that explains the addresses, once it is found
 	applied []Rule
+	used    excuses
 }
 
 // asked identifies a name at an agent, until the agent forgets its names.
@@ -43,12 +44,14 @@ type memory struct {
 	history map[Target][]time.Duration
 	// askedSettled has for each target the time of the last query that needed it while it was settled.
 	askedSettled map[Target]time.Duration
-	draw         draw
+	// displaced has the targets whose last result of a prepared query was replaced by that of another target.
+	displaced map[Target]bool
+	draw      draw
 }
 
 // show notes an answer from a target that was not marked as stale.
 func (m *memory) show(from Target, at time.Duration) {
-	m.shown[from] = at
+	m.shown[from], m.displaced[from] = at, false
 	m.history[from] = append(m.history[from], at)
 }
 
@@ -75,7 +78,7 @@ func (j *judge) newTrial(a *Answer) *trial {
 	key := asked{a.Agent, t.self.resets.at(a.Done).value, a.Name.ID()}
 	if j.memories[key] == nil {
 		j.memories[key] = &memory{answered: always, shown: map[Target]time.Duration{}, askedSettled: map[Target]time.Duration{}}
-		j.memories[key].history = map[Target][]time.Duration{}
+		j.memories[key].history, j.memories[key].displaced = map[Target][]time.Duration{}, map[Target]bool{}
 	}
 	t.memory = j.memories[key]
 	for _, of := range a.Name.Targets {
@@ -125,7 +128,7 @@ func (t *trial) examine(of Target) *target {
 		x.settled, x.mustBeLost = false, false // the agent may have no more than the last result
 		x.heard = min(x.heard, t.self.lastSettled(t.own, t.Asked))
 	}
-	if shown, ok := t.memory.shown[of]; ok && x.settled && t.mayAwaitToken(shown) {
+	if shown, ok := t.memory.shown[of]; ok && x.settled && t.exempt(TokenFetch, t.mayAwaitToken(shown)) {
 		x.settled, x.heard = false, shown
 	}
 	if x.settled {
@@ -139,7 +142,7 @@ func (t *trial) examine(of Target) *target {
 }
 
 // mayAwaitToken reports whether a client agent may give the last result of a prepared query, because it has changed to a server that
-// must ask the primary datacenter for its token (docs/reference/queries.md). R3 permits that for five seconds after a current answer.
+// must ask the primary datacenter for its token.
 func (t *trial) mayAwaitToken(shown time.Duration) bool {
 	if !t.Name.Query || t.self.server || !t.Stale || t.Done-t.Asked < localLimit || t.Asked-shown > staleLimit {
 		return false
@@ -173,11 +176,9 @@ func (t *trial) remember(right bool) {
 			t.memory.askedSettled[x.Target] = t.Asked
 		}
 	}
-	// An agent keeps only the last result of a prepared query (docs/reference/queries.md). When the query returns to an earlier failover target,
-	// the stale instances are those of whichever server answers.
 	for i, x := range t.targets {
 		if t.Name.Query && i > 0 && t.source != nil && x != t.source {
-			delete(t.memory.history, x.Target)
+			t.memory.displaced[x.Target] = true
 		}
 	}
 	if right && t.source != nil && !t.mayBeOld(t.source) {
@@ -185,13 +186,9 @@ func (t *trial) remember(right bool) {
 	}
 }
 
-// kept returns the time of the last current answer from x that the agent cannot have forgotten.
+// kept returns the time of the last current answer from x that the agent cannot have lost in a crash.
 func (t *trial) kept(x *target) (time.Duration, bool) {
 	for _, at := range slices.Backward(t.memory.history[x.Target]) {
-		started := t.self.starts.at(t.Done).from
-		if t.Name.Query && started > at && (x.history.some(at, started, empty) || !holds(t.self.accepted, true, at, started)) {
-			break // an empty result or a refusal removes the saved one, and is not saved itself (docs/reference/queries.md)
-		}
 		if !t.crashedBeforeSave(x, at) {
 			return at, true
 		}
@@ -199,11 +196,10 @@ func (t *trial) kept(x *target) (time.Duration, bool) {
 	return 0, false
 }
 
-// crashedBeforeSave reports whether the agent crashed before an answer from x had to be on its disk. A query's result is saved within a
-// second of the answer (docs/reference/queries.md), and any other name within a second of the change's arrival (docs/reference/cluster.md).
-// Only an agent that is catching up can have received an old change that late.
+// crashedBeforeSave reports whether the agent crashed before an answer from x had to be on its disk. Only an agent that is catching up
+// can have received an old change that late.
 func (t *trial) crashedBeforeSave(x *target, at time.Duration) bool {
-	if !t.Name.Query && t.self.settled(x.DC, at-saveLimit, at) {
+	if t.Name.Query || t.self.settled(x.DC, at-saveLimit, at) {
 		return false
 	}
 	crashes := func(sp span[bool]) bool { return sp.value && sp.from >= at }
@@ -211,7 +207,7 @@ func (t *trial) crashedBeforeSave(x *target, at time.Duration) bool {
 }
 
 // mayBeOld reports whether the answer may have the last known instances of x instead of the current ones.
-func (t *trial) mayBeOld(x *target) bool { return !x.settled && (t.Stale || t.Name.HTTP) }
+func (t *trial) mayBeOld(x *target) bool { return !x.settled && t.Stale }
 
 // current reports whether the target's addresses had a property within the last two seconds.
 func (t *trial) current(x *target, is func(addrs) bool) bool {
@@ -220,7 +216,7 @@ func (t *trial) current(x *target, is func(addrs) bool) bool {
 
 // mayBeEmpty reports whether the agent may know x to have no instances.
 func (t *trial) mayBeEmpty(x *target) bool {
-	return x.forgotten || x.history.some(x.heard-fresh, t.Done, empty)
+	return x.history.some(x.heard-fresh, t.Done, empty) || t.exempt(DatacenterGone, x.forgotten)
 }
 
 // available reports whether the agent must know that x counts and has instances.

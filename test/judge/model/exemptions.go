@@ -1,0 +1,238 @@
+package model
+
+import "time"
+
+// Exemption names a case in which the judge accepts what a promise, read alone, would forbid.
+//
+// The table leaves out what defines the promises' own terms, such as "can be reached" (reach.go) and "lost" (lost.go). It also leaves
+// out the accuracy of the record, and the figures for promises that have none (bounds.go).
+type Exemption string
+
+// The exemptions for answers.
+const (
+	AllDatacenters    Exemption = "a name for all datacenters"
+	AnnouncedRestart  Exemption = "an announced restart"
+	Astray            Exemption = "an agent knows no address of a server"
+	AwaitedRestore    Exemption = "a cluster awaits its restore"
+	DatacenterGone    Exemption = "a datacenter has left or was removed"
+	EmptiedName       Exemption = "a name has lost its instances"
+	ExecutionByLeader Exemption = "an execution over HTTP needs a leader"
+	LaterState        Exemption = "a later state after a repair"
+	Leaving           Exemption = "an agent leaves"
+	MovedServer       Exemption = "a moved server is unknown"
+	NameTaken         Exemption = "a predecessor holds a server's name"
+	NewDisk           Exemption = "a new disk or DNS token"
+	NewOrder          Exemption = "a new order of the datacenters"
+	NewServer         Exemption = "a new server learns the datacenters"
+	NoOtherDatacenter Exemption = "a server knows no other datacenter"
+	OneQueryResult    Exemption = "one result for each prepared query"
+	RebuiltServer     Exemption = "a rebuilt server cannot register"
+	Rejoining         Exemption = "an agent joins after a leave"
+	RestoredHealth    Exemption = "a backup has the health of its time"
+	Suspend           Exemption = "a suspend ages the names"
+	TokenFetch        Exemption = "a server fetches a token"
+	TokenRefused      Exemption = "a DNS token is refused"
+	TokenUnchecked    Exemption = "a DNS token cannot be checked"
+	UnknownAge        Exemption = "a restart hides the age of a name"
+	UnknownTarget     Exemption = "a target is unknown"
+	UnsavedName       Exemption = "a crash takes a new name"
+)
+
+// The exemptions for the checks of package judge.
+const (
+	EmptyDatacenter Exemption = "a datacenter has started empty"
+	LastingFault    Exemption = "the status shows a lasting fault"
+	LostWrite       Exemption = "a write was lost with its last disk"
+	NoDNSToken      Exemption = "an agent has no DNS token"
+	NoZoneList      Exemption = "an agent has never had the zones"
+	PartlyUndone    Exemption = "a partial restore has undone a write"
+	RivalSerials    Exemption = "two primaries share a serial"
+	SavedWrite      Exemption = "a write is in a file of uncopied changes"
+	Undone          Exemption = "a restore has undone a write"
+)
+
+// The limits of the exemptions.
+const (
+	// restartLimit is how long the leader waits for an agent that has announced its restart.
+	restartLimit = 10 * time.Second
+	// recoveryLimit is the time in which the cluster recovers from a fault or a command (G11). It is also the longest pause between
+	// two attempts to join.
+	recoveryLimit = 30 * time.Second
+	// learnLimit is how long a new server may take to learn the datacenters that the other servers know.
+	learnLimit = time.Minute
+	// successionLimit is how long the WAN pool may take to list a server as failed, so that another one can have its name.
+	successionLimit = time.Minute
+	// restoreLimit is how long agents wait for the restore of a new cluster.
+	restoreLimit = time.Hour
+)
+
+// Terms are the terms of an exemption.
+type Terms struct {
+	Name Exemption
+	// Condition says when the judge accepts what.
+	Condition string
+	// Limit is how long the exemption lasts at most. It is zero if the permit has no limit either, and Until then says what ends it.
+	Limit time.Duration
+	Until string
+	// Permit is the promise or the designed limit that allows the case. It must be older than the first failure that it excuses.
+	Permit string
+}
+
+// Exemptions returns all exemptions.
+func Exemptions() []Terms { return append(AnswerExemptions(), RunExemptions()...) }
+
+// AnswerExemptions returns the exemptions that Judge applies.
+func AnswerExemptions() []Terms {
+	return []Terms{{
+		Name: AllDatacenters, Limit: remoteLimit,
+		Condition: "An answer for any or all datacenters takes more than 100 ms, although there is only one datacenter.",
+		Permit:    "G1 gives 100 ms only to the names of the own datacenter.",
+	}, {
+		Name: AnnouncedRestart, Limit: restartLimit,
+		Condition: "An agent that has announced its restart is in the answers while it is down.",
+		Permit:    "docs/guides/cluster.md: the leader waits for it to return.",
+	}, {
+		Name: Astray, Until: "the operator has run consul join",
+		Condition: "A client agent is stale and missing after its last server has left or moved, and its retry_join has former addresses.",
+		Permit:    "R3 and R5 ask for a server that can be reached, which takes its address. docs/reference/cluster.md has the operator's step.",
+	}, {
+		Name: AwaitedRestore, Limit: restoreLimit,
+		Condition: "Names are stale or fail from the loss of a datacenter's disks until its restore has reached the agents.",
+		Permit:    "R3 names this exception.",
+	}, {
+		Name: DatacenterGone, Limit: recoveryLimit,
+		Condition: "A datacenter's names are denied, dropped or waited for after it was removed, or after its last server or the own " +
+			"one has left. The limit begins when a datacenter that has left can join again.",
+		Permit: "docs/reference/federation.md: a leave and consul federation forget end a datacenter. G11 gives the limit.",
+	}, {
+		Name: EmptiedName, Until: "a server can be reached",
+		Condition: "A known name fails, and has had no healthy instance at some time since the agent heard of it.",
+		Permit:    "R1: not knowing is SERVFAIL.",
+	}, {
+		Name: ExecutionByLeader, Limit: catchUp,
+		Condition: "An execution over HTTP fails without a leader. The limit begins when the agent reaches one.",
+		Permit:    "G2 holds for DNS. docs/reference/api.md: the default consistency needs a leader.",
+	}, {
+		Name: LaterState, Until: "MaxStale has passed since the repair",
+		Condition: "A name is answered beyond MaxStale after a repair, which may have led to a server with a later state.",
+		Permit:    "docs/reference/steering.md: MaxStale limits the age of the data.",
+	}, {
+		Name: Leaving, Limit: recoveryLimit,
+		Condition: "An agent that leaves or has lost its address is missing or down. Such a server is no source, relay or witness.",
+		Permit:    "docs/reference/cluster.md: a leave removes the node from the catalog and the pool before the agent stops.",
+	}, {
+		Name: MovedServer, Limit: recoveryLimit,
+		Condition: "A server that has moved while its gossip port was blocked is no source. The limit begins when the port is open.",
+		Permit:    "R3 asks for a server that can be reached, which takes its address. G11 gives the limit.",
+	}, {
+		Name: NameTaken, Limit: successionLimit,
+		Condition: "A linked server with an empty disk is no source until it is in the WAN pool. The limit begins when it reaches all servers.",
+		Permit:    "docs/guides/cluster.md: an agent cannot take the name of another one until that has failed.",
+	}, {
+		Name: NewDisk, Until: "the agent has answered the name again",
+		Condition: "A known name fails after the agent's disk was lost, damaged or put back, or after its DNS token was replaced.",
+		Permit:    "G2 covers a restart. docs/reference/cluster.md: the names are in data_dir, and belong to the token.",
+	}, {
+		Name: NewOrder, Limit: fresh,
+		Condition: "Agents disagree on the nearest datacenter while they change their choice, once in a quiet period.",
+		Permit:    "R4 asks that the agents agree, and R3 lets an answer be two seconds old.",
+	}, {
+		Name: NewServer, Limit: learnLimit,
+		Condition: "A server that is new or has left, and has not reached all datacenters, denies none and may wait for one that is " +
+			"down. The limit begins when it is in its cluster.",
+		Permit: "R1: not knowing is SERVFAIL. docs/concepts/outages.md gives the limit.",
+	}, {
+		Name: NoOtherDatacenter, Until: "the server has reached another datacenter",
+		Condition: "A server that is meant to have other datacenters, and knows none, denies none.",
+		Permit:    "R1: not knowing is SERVFAIL.",
+	}, {
+		Name: OneQueryResult, Until: "the query has had a current result from that target again",
+		Condition: "A prepared query that returns to an earlier failover target has older stale instances than it once had from there.",
+		Permit:    "docs/reference/queries.md: an agent keeps the last result of a name.",
+	}, {
+		Name: RebuiltServer, Limit: restoreLimit,
+		Condition: "A server is missing from the answers during the rebuild of its datacenter, which has no copies of the tokens, or " +
+			"whose operator has not allowed the new machine's services yet.",
+		Permit: "G7, and docs/reference/security.md: a registration needs a token that the servers can check, and that allows it.",
+	}, {
+		Name: Rejoining, Limit: recoveryLimit,
+		Condition: "A client agent has no server while its gossip port is blocked, after it or its only server has left. The limit " +
+			"begins when the port is open.",
+		Permit: "docs/reference/configuration.md: after a leave, only rejoin_after_leave keeps the members. G11 gives the limit.",
+	}, {
+		Name: RestoredHealth, Limit: recoveryLimit,
+		Condition: "A dead agent or an unchecked instance is in the answers after a restore.",
+		Permit:    "docs/guides/backup.md: a restore replaces the whole state. G11 gives the limit.",
+	}, {
+		Name: Suspend, Limit: lostAfter,
+		Condition: "A server that has slept takes the other datacenters for lost. Any agent that has slept is beyond MaxStale until " +
+			"it reaches a server.",
+		Permit: "R2 and docs/concepts/outages.md: a suspend counts towards the age of the names.",
+	}, {
+		Name: TokenFetch, Limit: staleLimit,
+		Condition: "A client agent gives the last result of a prepared query in a datacenter without copies of the tokens.",
+		Permit:    "R3 lets a name be stale for five seconds.",
+	}, {
+		Name: TokenRefused, Until: "the agent has a valid token and reaches a server",
+		Condition: "A known name is stale or fails after a datacenter has refused the agent's DNS token.",
+		Permit:    "G7, and docs/guides/acl.md: agents drop the subscriptions of a deleted token.",
+	}, {
+		Name: TokenUnchecked, Until: "the primary datacenter can be reached, or the server has its data",
+		Condition: "Names are stale or fail through a server that has no copy of the DNS token, and cannot ask for one.",
+		Permit:    "G7, and docs/concepts/outages.md: the DNS token cannot be checked.",
+	}, {
+		Name: UnknownAge, Until: "a server can be reached",
+		Condition: "A name with MaxStale fails before that time, because the agent has restarted since it heard of the name.",
+		Permit:    "G2 does not hold if the operator has set a limit.",
+	}, {
+		Name: UnknownTarget, Until: "the target's datacenter can be reached",
+		Condition: "A failover passes over a target that is not lost, because the agent does not have it and cannot ask for it.",
+		Permit:    "docs/concepts/outages.md: a later target is then answered, marked as stale.",
+	}, {
+		Name: UnsavedName, Limit: saveLimit,
+		Condition: "A crash takes a name or a change that has just arrived at an agent that was catching up. Prepared queries are not covered.",
+		Permit:    "docs/reference/cluster.md: a change is on disk within a second.",
+	}}
+}
+
+// RunExemptions returns the exemptions that package judge applies during a run.
+func RunExemptions() []Terms {
+	return []Terms{{
+		Name: EmptyDatacenter, Until: "the datacenter is restored",
+		Condition: "Answers are not judged while their datacenter runs without its resolvers and prepared queries.",
+		Permit:    "The rules go by the committed catalog, which then gives the names no meaning.",
+	}, {
+		Name: LastingFault, Until: "the operator has repaired the fault",
+		Condition: "The status shows a problem after a round: with the DNS zones while a replication token lacks that right, or " +
+			"with an agent while a revoked machine may run.",
+		Permit: "G12, and docs/reference/diagnostics.md: the status shows what is broken.",
+	}, {
+		Name: LostWrite, Until: "the round ends",
+		Condition: "An acknowledged write is gone with all disks of its datacenter, and no other datacenter had copied it.",
+		Permit:    "G5 covers the loss of a minority.",
+	}, {
+		Name: NoDNSToken, Until: "the agent has a token",
+		Condition: "An agent without a DNS token is not asked for the cluster's names, and may send private names to the recursors.",
+		Permit:    "G7, and docs/guides/resolver.md: it gets the forwarded zones only if the anonymous token may read a service.",
+	}, {
+		Name: NoZoneList, Until: "the agent has used the zone once with its present disk and token",
+		Condition: "A private name goes to the recursors.",
+		Permit:    "docs/reference/resolver.md: an agent that has never received the list of zones cannot know that a name is private.",
+	}, {
+		Name: PartlyUndone, Until: "the round ends",
+		Condition: "An object has its value from before the round, after a partial restore that covers it.",
+		Permit:    "docs/guides/backup.md: that is what the command is for.",
+	}, {
+		Name: RivalSerials, Until: "the serial has jumped again, which the end of the round demands",
+		Condition: "A serial has had two contents in a round in which two datacenters were promoted or restored.",
+		Permit:    "docs/reference/zones.md: primaries that cannot reach each other cannot agree on numbers, and jump when they meet.",
+	}, {
+		Name: SavedWrite, Until: "the round ends",
+		Condition: "A write at a former primary is not in effect, and the status names a file that has it. A handover is not covered.",
+		Permit:    "G12: a datacenter saves and reports what it drops.",
+	}, {
+		Name: Undone, Until: "the round ends",
+		Condition: "An object has its value from before the round, or an invitation is unknown, after a restore.",
+		Permit:    "docs/guides/backup.md: a restore undoes the writes since the backup.",
+	}}
+}

@@ -1,0 +1,259 @@
+package model
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+)
+
+// pair is a story that is inside an exemption with one argument, and just outside it with the other.
+type pair struct {
+	inside, outside float64
+	tell            func(s *story, x float64)
+}
+
+func exemptionPairs() map[Exemption][]pair {
+	targets := []Target{{DC: dc1, Service: "web"}, {DC: dc2, Service: "web"}, {DC: dc3, Service: "web"}}
+	local, remote := &Name{Text: "local", Targets: targets[:1]}, &Name{Text: "remote", Targets: targets[1:2]}
+	failover, nearest := &Name{Text: "failover", Targets: targets}, &Name{Text: "any", Mode: Nearest, Targets: targets}
+	nowhere, app := &Name{Text: "dc9"}, &Name{Text: "app", Targets: []Target{{DC: dc1, Service: PresenceService}}}
+	steered := Name{Text: "web.dc2", Mode: Steered, Spelled: true, Targets: targets[1:2]}
+	in2, in3 := ip(dc2, 1), ip(dc3, 1)
+	// staleAfter changes the scene at 30 s, and gives a stale answer at x.
+	staleAfter := func(change func(*Scene)) func(*story, float64) {
+		return func(s *story, x float64) {
+			s.cut(30)
+			change(s.last())
+			s.says(x, remote, in2).Stale = true
+		}
+	}
+	// deadClient lets the client agent die at 30 s, and stay in the catalog.
+	deadClient := func(s *story) *Machine {
+		s.has(0, dc1, PresenceService, 101, 102)
+		s.cut(30, client)
+		s.last().Machines[client].Up = false
+		return &s.last().Machines[client]
+	}
+	limited := func(s *story, seconds Seconds) {
+		s.steers(0, dc2, "a+", &Policy{MaxStale: &seconds})
+		s.answers(40, steered, "21")
+	}
+	return map[Exemption][]pair{
+		AllDatacenters: {{0.5, 0.51, func(s *story, x float64) {
+			s.says(30, &Name{Text: "all", Mode: Union, Targets: targets[:1]}).Done += second(x)
+		}}},
+		AnnouncedRestart: {{48, 49, func(s *story, x float64) {
+			deadClient(s).Awaited = true
+			s.says(x, app, ip(dc1, 101), ip(dc1, 102)).Agent = s1
+		}}},
+		Astray: {{105, 106, func(s *story, x float64) {
+			s.Scenes[0].Machines[client].Astray = true
+			s.cut(100)
+			s.says(x, local).Stale = true
+		}}},
+		AwaitedRestore: {{3635, 3636, staleAfter(func(s *Scene) { s.Rebuilding[dc2] = true })}},
+		DatacenterGone: {{75, 76, func(s *story, x float64) {
+			s.leave(40)
+			s.says(x, remote)
+		}}},
+		EmptiedName: {{59, 61, func(s *story, x float64) {
+			s.says(20, remote, in2)
+			s.cut(30, s2)
+			s.has(x, dc2, "web")
+			s.says(60, remote).Failed = true
+		}}},
+		ExecutionByLeader: {{45, 46, func(s *story, x float64) {
+			s.cut(30)
+			s.last().Machines[s1].Leads = false
+			s.cut(40)
+			s.says(x, &Name{Text: "execute", HTTP: true, Targets: targets[1:2]}).Failed = true
+		}}},
+		LaterState: {{56, 54, func(s *story, x float64) {
+			limited(s, 5)
+			s.cut(50, client)
+			s.cut(x, s2)
+			s.answers(60, steered, "21 stale")
+		}}},
+		Leaving: {
+			{65, 66, staleAfter(func(s *Scene) { s.Machines[s2].Departing = true })},
+			{72, 73, func(s *story, x float64) {
+				s.has(0, dc1, PresenceService, 101)
+				s.cut(30)
+				s.Scenes[0].Machines[client].Gossips, s.Scenes[0].Machines[client].Calls = 0, 0
+				s.last().Machines[client].Departing = true
+				s.says(x, app, ip(dc1, 101)).Agent = s1
+			}},
+		},
+		MovedServer: {{65, 66, staleAfter(func(s *Scene) { s.Machines[s2].Entering = true })}},
+		NameTaken:   {{95, 96, staleAfter(func(s *Scene) { s.Machines[s2].Replaced = true })}},
+		NewDisk: {{1, 0, func(s *story, x float64) {
+			s.says(20, remote, in2)
+			s.restart(30, client, int(x), client)
+			s.says(40, remote).Failed = true
+		}}},
+		NewOrder: {{27, 28, func(s *story, x float64) {
+			s.says(21, nearest, in2).Agent = s1
+			s.says(25, nearest, in3).Agent = s1
+			s.says(x, nearest, in3).Agent = s1
+			s.says(x, nearest, in2)
+		}}},
+		NewServer: {{102, 103, func(s *story, x float64) {
+			s.cut(30, s3)
+			s.restart(40, s1, 1, s3)
+			s.says(x, nowhere).Failed = true
+		}}},
+		NoOtherDatacenter: {{207, 208, func(s *story, x float64) {
+			s.restart(40, s1, 1, s2, s3)
+			s.restart(200, s1, 1, s3)
+			s.says(x, nowhere).Failed = true
+		}}},
+		OneQueryResult: {{3, 2, func(s *story, x float64) {
+			query := &Name{Text: "query", Query: true, Targets: targets}
+			s.has(10, dc2, "web", 2)
+			s.says(20, query, ip(dc2, 2))
+			s.cut(30, s2)
+			if s.says(36, query, in3); x < 3 {
+				s.Answers = s.Answers[:1]
+			}
+			s.cut(37, s2, s3)
+			s.says(50, query, in2).Stale = true
+		}}},
+		RebuiltServer: {{0, 1, func(s *story, x float64) {
+			s.has(0, dc1, PresenceService, 102)
+			s.Scenes[0].Rebuilding[dc1], s.Scenes[0].HasTokens[dc1] = true, x > 0
+			s.says(60, app, ip(dc1, 102))
+		}}, {1, 0, func(s *story, x float64) {
+			s.has(0, dc1, PresenceService, 102)
+			s.Scenes[0].Rebuilding[dc1], s.Scenes[0].Machines[s1].Unlisted = x > 0, true
+			s.says(60, app, ip(dc1, 102))
+		}}},
+		Rejoining: {
+			{65, 66, staleAfter(func(s *Scene) { s.Machines[client].Entering = true })},
+			{45, 46, func(s *story, x float64) {
+				s.Scenes[0].MayReturn[dc1], s.Scenes[0].Machines[client].Gossips = true, 0
+				s.cut(40)
+				s.last().MayReturn[dc1] = true
+				s.says(x, local).Stale = true
+			}},
+		},
+		RestoredHealth: {
+			{48, 49, func(s *story, x float64) {
+				deadClient(s)
+				s.has(40, dc1, PresenceService, 101, 102)
+				s.Catalogs[dc1][1].Restored = true
+				s.says(x, app, ip(dc1, 101), ip(dc1, 102)).Agent = s1
+			}},
+			{70, 71, func(s *story, x float64) {
+				s.Reports = map[netip.Addr][]time.Duration{ip(dc1, 1): {second(20)}}
+				s.has(40, dc1, "web", 1)
+				s.Catalogs[dc1][0].Restored = true
+				s.says(x, local, ip(dc1, 1))
+			}},
+		},
+		Suspend: {
+			{36, 60, func(s *story, x float64) {
+				s.says(29, failover, in2).Agent = s1
+				s.cut(30, s1)
+				s.last().Machines[s1].Asleep = true
+				s.cut(31)
+				s.says(x, failover, in3).Agent = s1
+			}},
+			{1, 0, func(s *story, x float64) {
+				limited(s, 60)
+				s.cut(59, client)
+				s.last().Machines[client].Asleep = x > 0
+				s.answers(60, steered, "SERVFAIL")
+			}},
+		},
+		TokenFetch: {{35, 35.1, func(s *story, x float64) {
+			query := &Name{Text: "query", Query: true, Targets: targets[:1]}
+			s.Scenes[0].HasTokens[dc1] = false
+			s.has(0, dc1, "web", 1)
+			s.says(30, query, ip(dc1, 1))
+			late := s.says(x, query, ip(dc1, 1))
+			late.Stale, late.Done = true, late.Asked+localLimit
+		}}},
+		TokenRefused: {{45, 46, func(s *story, x float64) {
+			s.says(20, remote, in2)
+			s.cut(30)
+			s.last().Machines[client].Accepted[dc2] = false
+			s.cut(40)
+			s.says(x, remote).Failed = true
+		}}},
+		TokenUnchecked: {{45, 46, func(s *story, x float64) {
+			s.Agents[client].OwnToken = true
+			s.cut(30, s3)
+			s.cut(40)
+			for i := range s.Scenes {
+				s.Scenes[i].HasTokens[dc2], s.Scenes[i].Primary = false, [Datacenters]Datacenter{dc3, dc3, dc3}
+			}
+			s.says(x, remote, in2).Stale = true
+		}}},
+		UnknownAge: {{1, 0, func(s *story, x float64) {
+			limited(s, 60)
+			s.cut(59, client)
+			s.last().Machines[client].Starts += int(x)
+			s.answers(60, steered, "SERVFAIL")
+		}}},
+		UnknownTarget: {{0, 1, func(s *story, x float64) {
+			if x > 0 {
+				s.says(29, failover, in2)
+			}
+			s.cut(30, s2)
+			s.says(32, failover, in3).Stale = true
+		}}},
+		UnsavedName: {{29.1, 28.9, func(s *story, x float64) {
+			s.cut(10, s2)
+			s.cut(28)
+			s.says(x, remote, in2)
+			s.crash(30)
+			s.says(40, remote).Failed = true
+		}}},
+	}
+}
+
+// TestExemptions checks that the judge accepts and counts a story inside each exemption, and refuses the last answer just outside it.
+func TestExemptions(t *testing.T) {
+	pairs := exemptionPairs()
+	if len(pairs) != len(AnswerExemptions()) {
+		t.Errorf("%d exemptions have stories, and the table has %d", len(pairs), len(AnswerExemptions()))
+	}
+	for _, e := range AnswerExemptions() {
+		t.Run(string(e.Name), func(t *testing.T) {
+			if len(pairs[e.Name]) == 0 {
+				t.Fatal("it has no pair of stories")
+			}
+			for _, p := range pairs[e.Name] {
+				inside, outside := newStory(), newStory()
+				p.tell(inside, p.inside)
+				p.tell(outside, p.outside)
+				if v := Judge(&inside.Record); len(v.Violations) > 0 || v.Exempted[e.Name] == 0 {
+					t.Errorf("with %v: the violations %v and the uses %v, want only a use", p.inside, v.Violations, v.Exempted)
+				}
+				found := Judge(&outside.Record).Violations
+				if len(found) != 1 || found[0].Answer != &outside.Answers[len(outside.Answers)-1] {
+					t.Errorf("with %v: %v, want a violation by the last answer", p.outside, found)
+				}
+			}
+		})
+	}
+}
+
+func TestExemptionsHaveTerms(t *testing.T) {
+	seen := map[Exemption]bool{}
+	for _, e := range Exemptions() {
+		if seen[e.Name] || e.Condition == "" || e.Permit == "" || (e.Limit > 0) == (e.Until != "") {
+			t.Errorf("%+v: want a name of its own, a condition, a permit, and either Limit or Until", e)
+		}
+		seen[e.Name] = true
+	}
+}
+
+func TestRightAnswersUseNoExemption(t *testing.T) {
+	s := newStory()
+	s.says(30, &Name{Text: "remote", Targets: []Target{{DC: dc2, Service: "web"}}}, ip(dc2, 1))
+	s.says(30, &Name{Text: "dc9"})
+	if v := Judge(&s.Record); len(v.Violations)+len(v.Exempted) > 0 {
+		t.Errorf("got the violations %v and the uses %v, want none", v.Violations, v.Exempted)
+	}
+}
