@@ -255,3 +255,26 @@ func TestCutOffSiteGetsNewTokens(t *testing.T) {
 		}
 	})
 }
+
+// TestNewTokensKeepTSIGKeys lets a secondary datacenter wait for a change of the keys, with a secret that ends meanwhile.
+func TestNewTokensKeepTSIGKeys(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.enrol("ams1", trust.NewDatacenter, "ams")
+		f.must("fra1", "PUT /v1/dns/zones/corp.example", "")
+		f.must("fra1", "PUT /v1/dns/keys/first", `{"Zone": "corp.example"}`)
+		f.wait(5 * time.Second)
+		f.must("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
+		f.wait(12 * time.Second)
+		f.must("fra1", "PUT /v1/dns/keys/second", `{"Zone": "corp.example"}`)
+		for range 50 {
+			if f.wait(100 * time.Millisecond); f.nodes["ams1"].d.Store().State().TSIGKey("first.") == nil {
+				f.t.Fatal("ams has deleted its copy of a key")
+			}
+		}
+		for key, n := range f.nodes {
+			if n.logs.FilterMessageSnippet("expires soon").Len() > 0 {
+				f.t.Errorf("%s tells the operator to replace a token that the servers replace", key)
+			}
+		}
+	})
+}

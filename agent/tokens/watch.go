@@ -14,6 +14,7 @@ import (
 	"consul.internal/internal/logx"
 	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/trust"
 )
 
 const (
@@ -158,7 +159,7 @@ func (w *Watcher) update(u use, said *acl.Resolved, err error) time.Duration {
 	if left > warnBefore {
 		return min(checkEvery, left-warnBefore)
 	}
-	if s.expiryLog.Allow(warnEvery) {
+	if said.Accessor != trust.RetiringAccessor(u.secret) && s.expiryLog.Allow(warnEvery) { // an enrolled machine fetches its next secret
 		w.log.Warn("An ACL token of this agent expires soon, and then "+consequence[u.kind]+". Create another one and "+remedy(u.kind),
 			zap.String("token", string(u.kind)), zap.String("accessor", said.Accessor), zap.Time("ends", *said.Ends))
 	}

@@ -48,14 +48,15 @@ func (s *Replicator) pullKeys(ctx context.Context, index uint64) (uint64, error)
 // If the replication token may not list keys, primaryKeys compares a hash of the local keys with KeySum in the primary's zone list.
 // On a match it returns the local keys. On a mismatch it returns no keys, because any local key may have been revoked.
 func (s *Replicator) primaryKeys(ctx context.Context, index uint64) ([]*dnszone.TSIGKey, uint64, error) {
-	out, err := rpc.Call(ctx, &s.source, rpc.TSIGList, &rpc.TSIGListRequest{ReadOptions: s.PrimaryReadOptions(index), Secrets: true})
+	options := s.PrimaryReadOptions(index)
+	out, err := rpc.Call(ctx, &s.source, rpc.TSIGList, &rpc.TSIGListRequest{ReadOptions: options, Secrets: true})
 	switch {
 	case errors.Is(err, fault.NotFound) && !s.deps.Zones.HasZones(): // the primary was downgraded to release 0.2.0
 		if index > 0 {
 			sleep.For(ctx, primaryWait)
 		}
 		return nil, 1, nil
-	case errors.Is(err, fault.Denied):
+	case errors.Is(err, fault.Denied) && options.Token == s.agentReplicationToken(): // a replaced token says nothing about the present one
 	case err != nil:
 		return nil, 0, err
 	case !slices.ContainsFunc(out.Keys, func(k *dnszone.TSIGKey) bool { return k.Secret == "" }):
