@@ -1,10 +1,8 @@
 package judge
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"time"
 
@@ -16,8 +14,7 @@ import (
 // which repair everything.
 const syncLimit = 3 * time.Second
 
-// serviceEntry and checkEntry are the fields that the judge compares, as /v1/agent has them. They leave out a check's output, which
-// may follow minutes later.
+// serviceEntry and checkEntry are the fields that the judge compares. They leave out a check's output, which may follow minutes later.
 type (
 	serviceEntry struct {
 		Service, Address string
@@ -78,16 +75,11 @@ func (w *world) registerWithoutServerPort() {
 // matchesCatalog returns an error unless the catalog has exactly the services and checks of an agent. It ends the run if the agent
 // differs from its receipts or its file.
 func (w *world) matchesCatalog(m *machine) error {
-	var own holdings
-	for path, into := range map[string]any{"/v1/agent/services": &own.services, "/v1/agent/checks": &own.checks} {
-		reply, err := w.operate(w.t.Context(), m, http.MethodGet, path, nil)
-		if err == nil {
-			err = json.Unmarshal(reply, into)
-		}
-		if err != nil {
-			return err
-		}
+	agent := w.running(m)
+	if agent == nil {
+		return fmt.Errorf("%s does not run", m.Name)
 	}
+	own := agent.holdings()
 	for id, possible := range w.possibleListings(m) {
 		if !slices.ContainsFunc(possible, func(l listing) bool { return own.has(id, l) }) {
 			w.abort(Registrations, "%s was last given %s as one of %+v, but has %+v", m, id, possible, own)
@@ -130,6 +122,19 @@ func (h holdings) has(id string, l listing) bool {
 		return l.Version == 0 && len(got) == 0
 	}
 	return s.Port == l.Version && slices.Equal(s.Tags, []string{l.label()}) && s.Meta["v"] == l.label() && maps.Equal(got, want)
+}
+
+// holdings returns what the agent has. It does not ask /v1/agent, which hides entries from a token without rights: for acl.token_ttl,
+// a client agent keeps the rights that it got from servers which had lost their policies.
+func (a *Agent) holdings() holdings {
+	h := holdings{map[string]serviceEntry{}, map[string]checkEntry{}}
+	for id, s := range a.Local.Services() {
+		h.services[id] = serviceEntry{s.Service, s.Address, s.Port, s.Tags, s.Meta}
+	}
+	for id, c := range a.Local.Checks() {
+		h.checks[id] = checkEntry{c.ServiceID, c.Name, c.Notes, c.Status}
+	}
+	return h
 }
 
 // catalogHoldings returns what the catalog has for the node of a machine, apart from the leader's own entries.

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/agent"
 	"consul.internal/configs"
 	"consul.internal/daemon"
 	"consul.internal/model/trust"
@@ -25,6 +26,7 @@ type Agent struct {
 	DNS   func(query []byte) (reply []byte)
 	HTTP  http.Handler
 	Store *store.Store // nil on a client agent
+	Local *agent.Local
 	// Subscribers returns how many push sessions for the names of a datacenter the agent serves, and whether it has one itself.
 	Subscribers func(datacenter string) (served int, subscribes bool)
 	// GossipsOnlyWith reports whether the agent's LAN pool has a key, and no other.
