@@ -13,7 +13,7 @@ func (d *Daemon) viewFilter() view.FilterFunc {
 	if !d.settings.ACL.Enabled {
 		return nil
 	}
-	return d.srv.NameFilter
+	return d.srv.SubscriberFilter
 }
 
 // watchRights restricts the local datacenter's view to what the DNS token may read. Until ctx is done, it applies ACL changes to

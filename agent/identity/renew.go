@@ -261,7 +261,11 @@ func (k *Keeper) accept(ctx context.Context, datacenter string, peer *trust.Mach
 			id.Chain = out.Chain
 		}
 		k.addContacts(id, peer.Site.Datacenter, out.Servers)
-		if !id.Self.Server {
+		switch {
+		case id.Self.Server:
+		case out.Unconfirmed:
+			id.TakeNewerSecrets(out.Secrets)
+		default: // the leader may also go back to derived secrets, for a server of release 0.4.0
 			id.TakeSecrets(out.Secrets)
 		}
 	})

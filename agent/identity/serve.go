@@ -58,6 +58,7 @@ func (k *Keeper) renewClient(ctx context.Context, peer *trust.Machine, leaf *x50
 		return nil, fault.Newf(fault.Invalid, "it belongs to datacenter %s, and renews only the client agents there", s.Self.Site.Datacenter)
 	}
 	recorded, secrets := s.Ledger.Machine(peer.ID()) != nil, k.deps.Secrets(peer.Accessors)
+	unconfirmed := false
 	if !recorded || secrets.Digests() != in.Digests.Or(peer.Accessors) {
 		ctx, cancel := context.WithTimeout(ctx, tokenWait)
 		defer cancel()
@@ -67,10 +68,11 @@ func (k *Keeper) renewClient(ctx context.Context, peer *trust.Machine, leaf *x50
 		} else if !recorded { // only the leader knows whether the machine is revoked
 			return nil, err
 		}
+		unconfirmed = err != nil
 	}
 	out, err := k.answer(peer, leaf)
 	if err == nil {
-		out.Secrets = secrets
+		out.Secrets, out.Unconfirmed = secrets, unconfirmed
 	}
 	return out, err
 }

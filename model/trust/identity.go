@@ -45,6 +45,24 @@ func (id *Identity) TakeSecrets(t Tokens) {
 	}
 }
 
+// TakeNewerSecrets is like TakeSecrets, but takes only the secrets of a later generation than the present ones.
+func (id *Identity) TakeNewerSecrets(t Tokens) {
+	accessors, present := id.Self.Accessors, id.Secrets()
+	newer := func(accessor, present, offered string) string {
+		has, _ := GenerationOf(accessor, present)
+		if generation, _ := GenerationOf(accessor, offered); generation > has {
+			return offered
+		}
+		return present
+	}
+	id.TakeSecrets(Tokens{
+		Agent:       newer(accessors.Agent, present.Agent, t.Agent),
+		DNS:         newer(accessors.DNS, present.DNS, t.DNS),
+		ReadOnly:    newer(accessors.ReadOnly, present.ReadOnly, t.ReadOnly),
+		Replication: newer(accessors.Replication, present.Replication, t.Replication),
+	})
+}
+
 // Certificate returns what the machine presents in a handshake. Before the enrolment, that is a self-signed certificate.
 func (id *Identity) Certificate() (*tls.Certificate, error) {
 	key, err := parseKey(id.Key)

@@ -59,6 +59,8 @@ type Answer struct {
 	Gossip  []string     // the addresses of these servers in the pool that they share with the machine
 	Hubs    []string     // federation.link, for a server of the same site
 	Secrets trust.Tokens // the tokens of a new machine or a client agent, as far as they exist
+	// Unconfirmed is set if no leader has answered, so that Secrets may be older than those of the client agent.
+	Unconfirmed bool
 	// HubContacts has the saved addresses of the hubs, by datacenter, because the servers in Hubs may be gone.
 	HubContacts map[string][]string
 

@@ -279,7 +279,7 @@ func (r *Authorizer) AuthorizeWrite(ctx context.Context, t rpc.Target, what acl.
 	return v.Need(what, name, acl.Write)
 }
 
-// NameFilter returns a filter for the local names that a token may read. It is a view.FilterFunc.
+// NameFilter returns a filter for the local names that a token may read.
 func (r *Authorizer) NameFilter(ctx context.Context, secret string) (view.Filter, error) {
 	if !r.cfg.Enabled {
 		return view.Filter{}, nil

@@ -66,6 +66,12 @@ func (r *Authorizer) MayHaveMissed(secret string) bool {
 	return secret != "" && storedHere && r.Lags() && r.store.State().ACLs(nil).TokenBySecret(secret) == nil
 }
 
+// SubscriberFilter is NameFilter for the token of another agent, which may be newer than this server's state. It is a view.FilterFunc.
+func (r *Authorizer) SubscriberFilter(ctx context.Context, secret string) (view.Filter, error) {
+	f, err := r.NameFilter(ctx, secret)
+	return f, r.unlessMissed(secret, err)
+}
+
 // FilterOf returns the name filter for a token, from an earlier reply of the primary datacenter.
 func (r *Authorizer) FilterOf(said *acl.Resolved) (view.Filter, error) {
 	grants := acl.Grants{Policies: said.Policies}
@@ -89,11 +95,8 @@ func (r *Authorizer) MayShare(ctx context.Context, datacenter, own, subscriber s
 	if err != nil && !r.asksPrimary() && r.awaitsBootstrap(r.store.State().ACLs(nil)) {
 		return false, fault.Newf(fault.Unavailable, "this server has no ACL tokens yet: run \"consul acl bootstrap\"")
 	}
-	if err != nil && r.MayHaveMissed(subscriber) {
-		return false, fault.Newf(fault.NoLeader, "No cluster leader")
-	}
 	if err != nil {
-		return false, err
+		return false, r.unlessMissed(subscriber, err)
 	}
 	ownOK, err := r.readsAllIn(ctx, datacenter, own, r.policy.Load().allow)
 	switch {
