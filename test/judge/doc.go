@@ -3,7 +3,7 @@
 //
 // Draw turns a seed into a Plan (plan.go): a layout of one to four datacenters, and rounds of steps. kinds.go lists the steps. They are
 // faults (faults.go, disks.go, hosts.go, links.go, upstreams.go), commands (commands.go, partial.go) and longer episodes
-// (episodes.go, promotions.go, keyring.go).
+// (episodes.go, promotions.go, keyring.go, life.go).
 //
 // Run follows a plan (rounds.go). Meanwhile writers change objects of many kinds (objects.go, ledger.go), and a name server
 // changes a secondary zone (source.go). After each round all faults end, and settle.go checks the promises that report.go names.
@@ -11,8 +11,11 @@
 // In half of the plans the catalogs change too (workload.go, steering.go), and every agent is asked for every form of name (names.go,
 // askers.go). The run records what is true (truth.go), and package model judges the answers by it.
 //
-// In a quarter of the plans all agents are enrolled (identities.go). Extra client agents then enrol and are revoked during the faults,
-// and the root is replaced (enrolment.go, enrolment_check.go).
+// In three quarters of the plans the code of "consul init" and "consul enroll" builds the cluster (founding.go). Its servers are then
+// replaced and revoked (life.go), its sites are rebuilt (rebuilds.go), and former servers are switched on again (formers.go). Extra
+// machines (asides.go) enrol and are revoked during the faults, and the root is replaced (enrolment.go, enrolment_check.go).
+//
+// The judge repairs an agent only as the manual tells an operator to (astray.go, rebuilds.go).
 //
 // A plan does not fix the order of goroutines or the agents' own random numbers, so a rare failure may need several runs,
 // or the overlay of test/replay.

@@ -91,7 +91,7 @@ func (w *world) checkInvitation(x *extra) {
 	case x.enrolled != nil:
 		w.mustBeRefused(x.machine, x.code, "was used by "+x.Name)
 	case x.invitedIn < w.rounds:
-	case x.role.FoundsSite() && strings.Contains(x.refusal.Error(), "has become the primary datacenter"):
+	case w.isFromFormerPrimary(x):
 	case rivalWon:
 		w.count(&w.counts.Rare, rareRaceLost)
 	case w.identityOf(w.servers(x.DC)[0]).Ledger.Usages()[x.code.ID()] != trust.Usage{}:
@@ -99,6 +99,11 @@ func (w *world) checkInvitation(x *extra) {
 	case !w.exempt(model.Undone, w.restoredInRound(x.DC)):
 		w.abort(Enrolment, "%s is refused, although its invitation is unused: %v", x, x.refusal)
 	}
+}
+
+// isFromFormerPrimary reports whether a site was refused because the datacenter that has invited it is no longer the primary.
+func (w *world) isFromFormerPrimary(x *extra) bool {
+	return w.exempt(model.FormerPrimary, x.role.FoundsSite() && strings.Contains(x.refusal.Error(), "has become the primary datacenter"))
 }
 
 func (w *world) restoredInRound(dc model.Datacenter) bool {

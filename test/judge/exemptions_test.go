@@ -1,9 +1,11 @@
 package judge
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
+	"consul.internal/model/trust"
 	"consul.internal/test/judge/model"
 )
 
@@ -22,6 +24,14 @@ func TestExemptions(t *testing.T) {
 		model.EmptyDatacenter: func(w *world, inside bool) bool {
 			w.empty[dc2], w.empty[dc3] = inside, true
 			return !w.judges(&machine{token: sharedToken}, name)
+		},
+		model.FormerPrimary: func(w *world, inside bool) bool {
+			refusal := errors.New(either(inside, "dc2 has become the primary datacenter", "the invitation has expired"))
+			return w.isFromFormerPrimary(&extra{role: trust.NewBranch, refusal: refusal})
+		},
+		model.GlobalTokenAtBranch: func(w *world, inside bool) bool {
+			w.layout = &Layout{Enrolled: true, Linked: []model.Datacenter{dc2}}
+			return w.isRightVerdict(&machine{Agent: model.Agent{DC: dc2}}, !inside, inside)
 		},
 		model.LastingFault: func(w *world, inside bool) bool {
 			w.zoneless[dc2] = true

@@ -34,6 +34,19 @@ func TestPlansAreData(t *testing.T) {
 	}
 }
 
+func TestMostPlansAreEnrolled(t *testing.T) {
+	const seeds = 300
+	enrolled := 0
+	for seed := range uint64(seeds) {
+		if Draw(seed, 1).Layout.Enrolled {
+			enrolled++
+		}
+	}
+	if 3*enrolled < 2*seeds {
+		t.Errorf("%d of %d seeds are enrolled, want at least two thirds", enrolled, seeds)
+	}
+}
+
 func TestShrinkKeepsWhatFails(t *testing.T) {
 	p := Draw(3, 10)
 	p.Rounds[2].Steps = append(p.Rounds[2].Steps, Step{Kind: "first"})

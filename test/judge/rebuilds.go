@@ -115,14 +115,22 @@ func (w *world) rebuildFromBackup(stolen bool) {
 		e, err = w.initRestore(first, r)
 		return err
 	})
+	setAstray := func(astray bool) {
+		for _, m := range w.clients(dc) {
+			w.change(func() { m.astray = astray })
+		}
+	}
+	setAstray(true)
 	w.change(func() { first.unlisted = true })
 	w.placeBackup(first)
 	w.install(first, e)
 	for _, m := range servers[1:] {
 		w.change(func() { m.spare.Store(true) })
 	}
+	deadline := w.now() + followLimit
 	w.followGuideAfterRebuild(first, moves)
-	w.by(Return, w.now()+followLimit, w.allHaveReturned)
+	w.by(Return, deadline, w.allHaveReturned)
+	setAstray(false)
 	w.awaitRestore(dc)
 	w.change(func() { w.ledger.open = true })
 

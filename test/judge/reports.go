@@ -2,7 +2,6 @@ package judge
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -27,11 +26,6 @@ type status struct {
 
 func (w *world) status(dc model.Datacenter) (s status) {
 	w.decode(w.must(w.servers(dc)[0], http.MethodGet, "/v1/operator/federation/status", nil), &s)
-	s.Problems = slices.DeleteFunc(s.Problems, func(p struct{ Text string }) bool { // a revoked branch that keeps dialing is reported
-		return slices.ContainsFunc(w.runningExtras(), func(x *extra) bool {
-			return x.revokedIn > 0 && strings.Contains(p.Text, fmt.Sprintf("%q is revoked", x.site()))
-		})
-	})
 	return s
 }
 

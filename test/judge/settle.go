@@ -185,9 +185,16 @@ func (w *world) statusIsRight() error {
 	return nil
 }
 
-// outlastsRound reports whether a problem in the status is about the DNS zones, which some datacenter has no right to copy.
+// outlastsRound reports whether a problem in the status is about the DNS zones, which some datacenter has no right to copy, or about
+// a revoked machine that still runs.
 func (w *world) outlastsRound(problem string) bool {
-	return w.exempt(model.LastingFault, slices.Contains(w.zoneless[:], true) && strings.Contains(problem, "DNS zones"))
+	revoked := slices.ContainsFunc(w.runningExtras(), func(x *extra) bool { return x.revoked && strings.Contains(problem, x.Name) })
+	return w.exempt(model.LastingFault, revoked || slices.Contains(w.zoneless[:], true) && strings.Contains(problem, "DNS zones"))
+}
+
+// isRightVerdict reports whether an agent may answer a request with a global token so.
+func (w *world) isRightVerdict(m *machine, accepted, valid bool) bool {
+	return accepted == valid || w.exempt(model.GlobalTokenAtBranch, valid && w.layout.isBranch(m.DC))
 }
 
 // tokensAreRight returns an error unless every agent refuses the deleted and blocked tokens, and takes the others.
@@ -206,10 +213,8 @@ func (w *world) tokensAreRight() error {
 			secret, valid = e.settled.id, now == e.settled
 		}
 		for _, m := range machines {
-			if valid && w.layout.isBranch(m.DC) { // it asks its hub, which has blocks of its own
-				continue
-			}
-			if reply := request(w.t.Context(), m.agent, secret, http.MethodGet, "/v1/acl/token/self?stale", nil); (reply.Code == http.StatusOK) != valid {
+			reply := request(w.t.Context(), m.agent, secret, http.MethodGet, "/v1/acl/token/self?stale", nil)
+			if !w.isRightVerdict(m, reply.Code == http.StatusOK, valid) {
 				return fmt.Errorf("%s answers %d for the token of %s; valid: %t: %.200s", m, reply.Code, e, valid, reply.Body)
 			}
 		}

@@ -67,7 +67,8 @@ func (w *world) lastingFaultsAreShown() error {
 		if refused && !shows("agents") || problems && !shows(situation.TopicWAN) {
 			return fmt.Errorf("the status of %s is %v; a DNS token is refused: %t; the federation has problems: %t", at, found, refused, problems)
 		}
-		if shows(situation.TopicServers) || shows("agents") && !refused && !w.exempt(model.LastingFault, w.layout.Enrolled) {
+		accuses := func(f situation.Finding) bool { return f.Topic == "agents" && !refused && !w.outlastsRound(f.Text) }
+		if shows(situation.TopicServers) || slices.ContainsFunc(found, accuses) {
 			return fmt.Errorf("the status of %s still shows %v", at, found)
 		}
 	}

@@ -40,15 +40,17 @@ const (
 
 // The exemptions for the checks of package judge.
 const (
-	EmptyDatacenter Exemption = "a datacenter has started empty"
-	LastingFault    Exemption = "the status shows a lasting fault"
-	LostWrite       Exemption = "a write was lost with its last disk"
-	NoDNSToken      Exemption = "an agent has no DNS token"
-	NoZoneList      Exemption = "an agent has never had the zones"
-	PartlyUndone    Exemption = "a partial restore has undone a write"
-	RivalSerials    Exemption = "two primaries share a serial"
-	SavedWrite      Exemption = "a write is in a file of uncopied changes"
-	Undone          Exemption = "a restore has undone a write"
+	EmptyDatacenter     Exemption = "a datacenter has started empty"
+	FormerPrimary       Exemption = "a former primary has invited a site"
+	GlobalTokenAtBranch Exemption = "a global token at a branch"
+	LastingFault        Exemption = "the status shows a lasting fault"
+	LostWrite           Exemption = "a write was lost with its last disk"
+	NoDNSToken          Exemption = "an agent has no DNS token"
+	NoZoneList          Exemption = "an agent has never had the zones"
+	PartlyUndone        Exemption = "a partial restore has undone a write"
+	RivalSerials        Exemption = "two primaries share a serial"
+	SavedWrite          Exemption = "a write is in a file of uncopied changes"
+	Undone              Exemption = "a restore has undone a write"
 )
 
 // The limits of the exemptions.
@@ -92,9 +94,11 @@ func AnswerExemptions() []Terms {
 		Condition: "An agent that has announced its restart is in the answers while it is down.",
 		Permit:    "docs/guides/cluster.md: the leader waits for it to return.",
 	}, {
-		Name: Astray, Until: "the operator has run consul join",
-		Condition: "A client agent is stale and missing after its last server has left or moved, and its retry_join has former addresses.",
-		Permit:    "R3 and R5 ask for a server that can be reached, which takes its address. docs/reference/cluster.md has the operator's step.",
+		Name: Astray, Until: "the operator has run consul join, or 45 s have passed since the rebuild",
+		Condition: "A client agent is stale and missing after its last server has left or moved, and its retry_join has former " +
+			"addresses. The same holds until it follows the rebuild of its site.",
+		Permit: "R3 and R5 ask for a server that can be reached, which takes its address. docs/reference/cluster.md has the operator's " +
+			"step, and docs/guides/rebuild.md the time.",
 	}, {
 		Name: AwaitedRestore, Limit: restoreLimit,
 		Condition: "Names are stale or fail from the loss of a datacenter's disks until its restore has reached the agents.",
@@ -202,9 +206,17 @@ func RunExemptions() []Terms {
 		Condition: "Answers are not judged while their datacenter runs without its resolvers and prepared queries.",
 		Permit:    "The rules go by the committed catalog, which then gives the names no meaning.",
 	}, {
+		Name: FormerPrimary, Until: "the operator has created a new invitation",
+		Condition: "An unused invitation for a site is refused, because another datacenter was promoted since.",
+		Permit:    "docs/reference/api.md: invitations for new sites are in the primary datacenter.",
+	}, {
+		Name: GlobalTokenAtBranch, Until: "the operator uses a local token",
+		Condition: "A branch refuses a valid global token, for example one that its hub has blocked. It must refuse all invalid ones.",
+		Permit:    "SECURITY.md: a branch gets no token of another datacenter.",
+	}, {
 		Name: LastingFault, Until: "the operator has repaired the fault",
 		Condition: "The status shows a problem after a round: with the DNS zones while a replication token lacks that right, or " +
-			"with an agent while a revoked machine may run.",
+			"with a revoked machine that still runs.",
 		Permit: "G12, and docs/reference/diagnostics.md: the status shows what is broken.",
 	}, {
 		Name: LostWrite, Until: "the round ends",
