@@ -172,7 +172,10 @@ func localSecret(branch model.Datacenter, secret string) string {
 // acceptsEnrolled reports whether the DNS token of an enrolled machine gives it the names of a datacenter. Only the servers
 // outside branches have a global token; the others ask through their own servers. The caller holds w.mu.
 func (w *world) acceptsEnrolled(m *machine, dc model.Datacenter) bool {
-	has := func(dc model.Datacenter) bool { return w.truth[dc].tokens[m.dnsSecret] }
+	has := func(dc model.Datacenter) bool {
+		end, replaced := w.truth[dc].ends[m.dnsSecret]
+		return w.truth[dc].tokens[m.dnsSecret] && (!replaced || time.Until(end) > sceneInterval) // the scene holds until the next one
+	}
 	if !m.Server || w.layout.isBranch(m.DC) {
 		return has(m.DC)
 	}

@@ -148,8 +148,13 @@ func drawLayout(r *rand.Rand) Layout {
 	for range pick(r, []int{0, 1, 1, 1, 2}) {
 		l.Servers[r.IntN(len(l.Servers))] = 3
 	}
-	links, zoneless := r.IntN(3) == 0, r.IntN(4) == 0
-	hub := model.Datacenter(r.IntN(len(l.Servers)))
+	l.Enrolled = r.IntN(4) > 0
+	links, zoneless, hub := r.IntN(3) == 0, r.IntN(4) == 0, model.Datacenter(r.IntN(len(l.Servers)))
+	l.Encrypted = r.IntN(3) == 0
+	if l.Enrolled { // the primary datacenter invites the branches, and is their hub
+		l.TLS, l.Replicates, l.Encrypted = true, true, false
+		links, zoneless, hub = r.IntN(2) == 0, false, dc1
+	}
 	for dc := range l.datacenters() {
 		if links && dc != hub && r.IntN(3) > 0 {
 			l.Linked, l.Hub, l.TLS = append(l.Linked, dc), hub, true
@@ -157,14 +162,6 @@ func drawLayout(r *rand.Rand) Layout {
 		if zoneless && dc != dc1 && r.IntN(2) == 0 {
 			l.Zoneless = append(l.Zoneless, dc)
 		}
-	}
-	l.Encrypted = r.IntN(3) == 0
-	if r.IntN(4) > 0 {
-		l.Enrolled, l.TLS, l.Replicates, l.Encrypted, l.Zoneless = true, true, true, false, nil
-		if i := slices.Index(l.Linked, dc1); i >= 0 { // the primary datacenter invites the branches, and is their hub
-			l.Linked[i] = l.Hub
-		}
-		l.Hub = dc1
 	}
 	return l
 }

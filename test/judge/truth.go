@@ -31,7 +31,8 @@ type committed struct {
 	catalog                  model.Catalog
 	backup                   model.Catalog // as in the last backup
 	steering, steeringBackup model.Steering
-	tokens                   map[string]bool // by secret
+	tokens                   map[string]bool      // by secret
+	ends                     map[string]time.Time // of the tokens that expire
 	resolvers                int
 	primary                  model.Datacenter
 }
@@ -79,9 +80,13 @@ func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.
 	_, nodes := s.Inventory(nil).Nodes("")
 	next := committed{cluster: cluster, state: s, index: index, epoch: epoch, catalog: readCatalog(s, nodes), tokens: map[string]bool{}}
 	next.backup, next.steeringBackup, next.steering = former.backup, former.steeringBackup, w.readSteering(s, nodes)
+	next.ends = map[string]time.Time{}
 	_, tokens := s.ACLs(nil).Tokens()
 	for _, token := range tokens {
 		next.tokens[token.SecretID] = true
+		if token.ExpirationTime != nil {
+			next.ends[token.SecretID] = *token.ExpirationTime
+		}
 	}
 	_, entries := s.ConfigEntries().List(nil, "service-resolver")
 	next.resolvers = len(entries)
