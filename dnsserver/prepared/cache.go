@@ -176,14 +176,24 @@ func (a *Answer) predates(cached *Answer) bool {
 	return a.Lagging && a.Cluster == cached.Cluster && a.Index < cached.Index
 }
 
+// follows reports whether this answer comes from a lagging server and has a higher raft index than the cached instances. It is false
+// for a tombstone, because the index at which a query was deleted is unknown.
+func (a *Answer) follows(cached *Answer) bool {
+	return a.Lagging && a.Cluster == cached.Cluster && a.Index > cached.Index && len(cached.Instances) > 0
+}
+
 // behind reports whether this answer is stale and older than the cached answer, which it then must not replace.
 //
-// A cached answer from a different datacenter wins only until that datacenter is known to have changed. An empty answer counts as
-// older only if its index is lower too, because a restarted server cannot tell the age of its data.
+// The indexes decide where they can, because a restarted server cannot tell the age of its data. For the same reason, an empty answer
+// counts as older only if its index is lower too. A cached answer from a different datacenter wins only until that datacenter is known
+// to have changed.
 func (a *Answer) behind(cached *Answer) bool {
 	const slack = time.Second // reply latency makes the same data appear to differ in age
 	if a.predates(cached) {
 		return true
+	}
+	if a.follows(cached) {
+		return false
 	}
 	if !a.Stale || len(a.Instances) == 0 && a.Index >= cached.Index || !a.Confirmed.Add(slack).Before(cached.Confirmed) {
 		return false

@@ -33,6 +33,7 @@ type servers struct {
 	calls   int
 	waiting int
 
+	lagging  bool // the results have Answer.Lagging
 	failover bool // the queries have a failover, which finds nothing
 }
 
@@ -83,7 +84,7 @@ func (s *servers) fetch(ctx context.Context, ask authdns.PreparedQuery, after ui
 			return prepared.Answer{}, fault.Newf(fault.NotFound, "Query not found")
 		}
 		a := prepared.Answer{Index: s.index, Lasts: !s.varies, Sorted: s.sorted, Cluster: "lost"}
-		a.Confirmed, a.Stale = time.Now().Add(-s.lag), s.lag > 0
+		a.Confirmed, a.Stale, a.Lagging = time.Now().Add(-s.lag), s.lag > 0, s.lagging
 		a.NeedsFailover = s.failover && ask.NoFailover && list == ""
 		if s.failover && !ask.NoFailover && list == "" {
 			a.Datacenter, a.Reasons = "dc2", []steer.Reason{{Current: true}, {Datacenter: "dc2", Current: true}}
@@ -248,6 +249,8 @@ func TestEmptyResultStays(t *testing.T) {
 			ask("q")
 			s.set(func() { s.nodes["q"], s.lag = "b", 10*time.Second })
 			want(t, "from a server that has missed the deletion", ask("q"), "stale ")
+			s.set(func() { s.lagging = true })
+			want(t, "from one that has only the changes before the deletion", ask("q"), "stale ")
 		})
 	}
 }

@@ -44,9 +44,8 @@ type saved struct {
 
 // Timing of cache file writes.
 const (
-	saveDelay = 500 * time.Millisecond // a new result is on disk within a second
-	saveShare = 20                     // spend at most 1/saveShare of the time writing
-	saveRetry = 5 * time.Second        // pause after an error, such as a full disk
+	saveShare = 20              // spend at most 1/saveShare of the time writing
+	saveRetry = 5 * time.Second // pause after an error, such as a full disk
 )
 
 // Open loads results from the file at path and starts saving changes to it. Results saved by a
@@ -78,28 +77,23 @@ func (c *Cache) Open(_ context.Context, path, owner string, log *zap.Logger) err
 }
 
 // save rewrites the file after changes, and flushes any pending changes on Close.
+//
+// It writes at once and pauses afterwards. A result that is not watched changes only when it is asked for, so the one in the file can
+// be of any age, and a crash before the write would bring it back.
 func (c *Cache) save(path string, log *zap.Logger) {
-	pause, failing := saveDelay, false
+	failing := false
 	for ended := false; !ended; {
-		behind := false
 		select {
-		case <-c.ctx.Done():
 		case <-c.dirty:
-			behind = true
-			c.sleep(pause)
+		case <-c.ctx.Done():
+			if len(c.dirty) == 0 {
+				return
+			}
 		}
 		ended = c.ctx.Err() != nil
-		select {
-		case <-c.dirty:
-			behind = true
-		default:
-		}
-		if !behind {
-			continue
-		}
 		began := time.Now()
 		err := c.write(path)
-		pause = max(saveDelay, saveShare*time.Since(began))
+		pause := saveShare * time.Since(began)
 		if err != nil {
 			c.markDirty()
 			pause = saveRetry
@@ -109,6 +103,7 @@ func (c *Cache) save(path string, log *zap.Logger) {
 				zap.String("file", path), zap.Error(err))
 		}
 		failing = err != nil
+		c.sleep(pause)
 	}
 }
 

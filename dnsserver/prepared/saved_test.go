@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 )
@@ -202,18 +203,9 @@ func TestSavedResultKeepsItsAge(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "queries")
 		synctest.Test(t, func(t *testing.T) {
 			run := func(node string, confirmed time.Time, stale bool) string {
-				c := New(DefaultConfig(), func(context.Context, authdns.PreparedQuery, uint64) (Answer, error) {
-					instances := []*catalog.Instance{{Node: &catalog.Node{Name: node}, Service: &catalog.Service{}}}
-					return Answer{Confirmed: confirmed, Result: authdns.Result{Datacenter: "dc1", Instances: instances, Stale: stale}}, nil
-				})
-				if err := c.Open(t.Context(), path, "", zaptest.NewLogger(t)); err != nil {
-					t.Fatal(err)
-				}
-				r, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "q", Datacenter: "dc1"})
-				if err := errors.Join(err, c.Close()); err != nil {
-					t.Fatal(err)
-				}
-				return r.Instances[0].Node.Name
+				a := resultOn(node)
+				a.Confirmed, a.Stale = confirmed, stale
+				return askAfterStart(t, path, a, nil)
 			}
 			began := time.Now()
 			run("saved", began, false)
@@ -223,4 +215,79 @@ func TestSavedResultKeepsItsAge(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestCrashKeepsTheLastResult starts an agent without servers from the file of one that has just answered. The results are not
+// watched, so the result before the last one can be of any age.
+func TestCrashKeepsTheLastResult(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "queries")
+	synctest.Test(t, func(t *testing.T) {
+		var node string
+		ask := authdns.PreparedQuery{Name: "q"}
+		c := New(DefaultConfig(), func(context.Context, authdns.PreparedQuery, uint64) (Answer, error) { return resultOn(node), nil })
+		if err := c.Open(t.Context(), path, "", zaptest.NewLogger(t)); err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		for _, node = range []string{"first", "second", "third"} {
+			if _, err := c.Execute(t.Context(), ask); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			data, err := os.ReadFile(path)
+			if err == nil {
+				err = os.WriteFile(path+".crashed", data, 0o600)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := askAfterStart(t, path+".crashed", Answer{}, fault.Newf(fault.Unavailable, "down"))
+			if got != node {
+				t.Errorf("after a crash: got the %s result, want the %s one", got, node)
+			}
+		}
+	})
+}
+
+// TestSavedResultYieldsToHigherIndex restarts an agent that then reaches only a restarted server without a leader. That server cannot
+// tell the age of its data, so the index decides. Indexes of different clusters say nothing.
+func TestSavedResultYieldsToHigherIndex(t *testing.T) {
+	for _, c := range []struct {
+		index         uint64
+		cluster, want string
+	}{{6, "a", "saved"}, {7, "a", "saved"}, {8, "a", "server's"}, {8, "b", "saved"}} {
+		path := filepath.Join(t.TempDir(), "queries")
+		synctest.Test(t, func(t *testing.T) {
+			a := resultOn("saved")
+			a.Index, a.Cluster, a.Confirmed = 7, "a", time.Now()
+			askAfterStart(t, path, a, nil)
+			a = resultOn("server's")
+			a.Index, a.Cluster, a.Confirmed = c.index, c.cluster, time.Now().Add(-boottime.UnknownAge)
+			a.Stale, a.Lagging = true, true
+			if got := askAfterStart(t, path, a, nil); got != c.want {
+				t.Errorf("index %d of cluster %s: got the %s result, want the %s one", c.index, c.cluster, got, c.want)
+			}
+		})
+	}
+}
+
+// resultOn returns a result with one instance on a node.
+func resultOn(node string) Answer {
+	instances := []*catalog.Instance{{Node: &catalog.Node{Name: node}, Service: &catalog.Service{}}}
+	return Answer{Result: authdns.Result{Datacenter: "dc1", Instances: instances}}
+}
+
+// askAfterStart opens the file at path and executes one query, to which the servers give reply and failure. It returns the node of the
+// result.
+func askAfterStart(t *testing.T, path string, reply Answer, failure error) string {
+	t.Helper()
+	c := New(DefaultConfig(), func(context.Context, authdns.PreparedQuery, uint64) (Answer, error) { return reply, failure })
+	if err := c.Open(t.Context(), path, "", zaptest.NewLogger(t)); err != nil {
+		t.Fatal(err)
+	}
+	r, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "q"})
+	if err := errors.Join(err, c.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return r.Instances[0].Node.Name
 }
