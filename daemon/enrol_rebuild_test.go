@@ -161,6 +161,18 @@ func TestRebuildRevokesUnknownServers(t *testing.T) {
 	})
 }
 
+// TestRebuildJoinsLaterDatacenter names a datacenter with -join that the snapshot does not know.
+func TestRebuildJoinsLaterDatacenter(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		snapshot := f.oldAndLive()
+		f.enrol("ams1", trust.NewDatacenter, "ams")
+		mustSucceed(f.t, f.kill(f.nodes["fra1"]))
+		f.rebuild(rebuilding{key: "new", snapshot: snapshot, join: "ams1"})
+		f.wantKey("ams1", "data?raw&dc=fra", "old")
+		f.wantWeb("new", "ams1", "ams")
+	})
+}
+
 // TestRehearsalBesideLiveSite starts a spare machine whose command has not found the live server. Nothing may follow it, even
 // when the live server is down later.
 func TestRehearsalBesideLiveSite(t *testing.T) {

@@ -197,6 +197,13 @@ func (k *Keeper) inquire(ctx context.Context, dial Dial, addr string) error {
 	return k.decideRebuild(ctx, peer, out.Witness)
 }
 
+// meetJoinedSite makes one exchange with the datacenter of "init -restore -join", which may be younger than the snapshot.
+func (k *Keeper) meetJoinedSite(ctx context.Context) {
+	for round := 0; k.Find(ctx, k.deps.JoinHosts(true), true) != nil && sleep.For(ctx, sleep.Backoff(round, firstPause, longestPause)); {
+		round++
+	}
+}
+
 // HearBeacon takes a packet from the gossip port that may be a beacon. It does not block.
 func (k *Keeper) HearBeacon(packet []byte) {
 	select {

@@ -42,6 +42,8 @@ func (k *Keeper) runServer(ctx context.Context) {
 	own, running := self.Site.Datacenter, map[trust.Site]context.CancelFunc{}
 	if self.Site.Branch {
 		k.wg.Go(func() { k.keepUpWith(ctx, anyHub) })
+	} else if k.State().Ledger.Rebuild.Epoch > 0 {
+		k.wg.Go(func() { k.meetJoinedSite(ctx) })
 	}
 	k.wg.Go(func() { k.keepOwnSite(ctx) })
 	for ctx.Err() == nil {
