@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"consul.internal/test/judge/model"
 )
 
 // This file has the one repair that an agent may need: "consul join". The manual prescribes it if a client agent knows no present
@@ -14,17 +16,26 @@ import (
 // astrayLimit is how long the operator waits for such an agent to return by itself.
 const astrayLimit = 15 * time.Second
 
-// noteAstray marks the client agents that may know no server any more, after m has left or moved:
+// noteAstray marks the client agents that may know no server any more, after a leave, a move or a new key:
 //   - the last server has left, and retry_join has former addresses;
 //   - the only server has moved, and the agent has left or, if it is enrolled, may have missed a new gossip key.
-func (w *world) noteAstray(m *machine) {
-	servers := w.servers(m.DC)
-	for _, c := range w.clients(m.DC) {
-		outdated := slices.ContainsFunc(servers, func(s *machine) bool { return !slices.Contains(c.joins, s.ip) }) || w.moved[m.DC]
-		forgotten := w.removed[m.DC] >= len(servers) || len(servers) == 1 && w.departed[m.DC]
-		if outdated && forgotten || w.layout.Enrolled && len(servers) == 1 && servers[0].movedIn == w.rounds {
+func (w *world) noteAstray(dc model.Datacenter) {
+	servers := w.servers(dc)
+	for _, c := range w.clients(dc) {
+		outdated := slices.ContainsFunc(servers, func(s *machine) bool { return !slices.Contains(c.joins, s.ip) }) || w.moved[dc]
+		forgotten := w.removed[dc] >= len(servers) || len(servers) == 1 && w.departed[dc]
+		missesKey := w.enrolment.rekeyedIn == w.rounds && len(servers) == 1 && servers[0].movedIn == w.rounds
+		if outdated && forgotten || missesKey {
 			w.change(func() { c.astray = true })
 		}
+	}
+}
+
+// noteRekeying notes a command that replaces gossip keys.
+func (w *world) noteRekeying() {
+	w.enrolment.rekeyedIn = w.rounds
+	for dc := range w.layout.datacenters() {
+		w.noteAstray(dc)
 	}
 }
 

@@ -118,7 +118,7 @@ func (w *world) left() undo {
 		return nil
 	}
 	w.departed[m.DC] = true
-	w.noteAstray(m)
+	w.noteAstray(m.DC)
 	leave := func(m *machine) {
 		w.change(func() {
 			m.departing = true

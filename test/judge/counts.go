@@ -23,7 +23,7 @@ const (
 type Counts struct {
 	Seeds    int
 	Time     time.Duration      // fake time
-	Steps    map[string]int     // of the plans, by kind
+	Steps    map[string]int     // those of the plans that have done something, by kind
 	Faults   map[string]int     // those that have taken effect
 	Commands map[string]int     // by name and outcome
 	Writes   map[string]int     // acknowledged, by kind of object

@@ -35,8 +35,9 @@ type enrolment struct {
 	saved     [model.Datacenters]*trust.Code
 	cancelled []*cancellation
 	before    map[*machine]*trust.Identity // at the beginning of the round
-	// rootReplaced is set if the round has an acknowledged replacement. The mutex of the world guards it.
-	rootReplaced bool
+	// These are set if the round has an acknowledged replacement. The mutex of the world guards them.
+	rootReplaced, tokensReplaced bool
+	rekeyedIn                    int // the last round with a command that replaces gossip keys
 }
 
 // extra is a client agent, or the only server of a site, that enrols during the run. Its DC is the datacenter that has invited it.
@@ -181,6 +182,7 @@ func (w *world) revoke() {
 	}
 	x := pick(w.random, valid)
 	x.revokedIn = w.rounds
+	w.noteRekeying()
 	at := w.anyRunning(x.DC)
 	w.note("        %s is stolen", x)
 	w.commands.Go(func() {
@@ -207,10 +209,11 @@ func (w *world) cancelInvitation() {
 
 // replaceRoot also replaces the tokens of the machines in every second round, as after a theft.
 func (w *world) replaceRoot() {
-	at, body := w.anyRunning(w.anyTrusted()), object{"Tokens": w.rounds%2 == 0}
+	at, tokens := w.anyRunning(w.anyTrusted()), w.rounds%2 == 0
+	w.noteRekeying()
 	w.commands.Go(func() {
-		if _, err := w.order(w.t.Context(), "tls ca replace", at, put(mayEnrol, "/v1/enrolment/replace-root", body)); err == nil {
-			w.change(func() { w.enrolment.rootReplaced = true })
+		if _, err := w.order(w.t.Context(), "tls ca replace", at, put(mayEnrol, "/v1/enrolment/replace-root", object{"Tokens": tokens})); err == nil {
+			w.change(func() { w.enrolment.rootReplaced, w.enrolment.tokensReplaced = true, tokens })
 		}
 	})
 }
@@ -228,7 +231,7 @@ func (w *world) prepareEnrolment() {
 			return err
 		})
 	}
-	w.enrolment.before, w.enrolment.rootReplaced = map[*machine]*trust.Identity{}, false
+	w.enrolment.before, w.enrolment.rootReplaced, w.enrolment.tokensReplaced = map[*machine]*trust.Identity{}, false, false
 	for _, m := range w.active() {
 		w.enrolment.before[m] = w.identityOf(m)
 	}

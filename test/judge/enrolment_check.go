@@ -22,9 +22,9 @@ import (
 
 // settleEnrolment repeats the commands that the faults have interrupted, and then checks each extra machine of the whole run.
 func (w *world) settleEnrolment() {
+	w.giveUpOutdated()
 	invited := slices.DeleteFunc(slices.Clone(w.enrolment.extras), func(x *extra) bool { return x.code == nil })
 	for _, x := range invited {
-		x.code.Servers = w.serverPorts(x.DC) // a server may have moved
 		if x.enrolled == nil && x.refusal == nil {
 			w.await(func() error { return w.tryEnrolment(w.t.Context(), x, commandLimit) })
 		}
@@ -49,28 +49,42 @@ func (w *world) settleEnrolment() {
 	}
 }
 
+// giveUpOutdated ends the interrupted enrolments whose invitations name no present server. The servers may have recorded such a
+// machine, so the operator revokes it.
+func (w *world) giveUpOutdated() {
+	for _, x := range w.enrolment.extras {
+		present := func(addr string) bool { return slices.Contains(w.serverPorts(x.DC), addr) }
+		if x.code != nil && x.enrolled == nil && x.refusal == nil && !slices.ContainsFunc(x.code.Servers, present) {
+			w.removeIfKnown("revoke", w.servers(x.DC)[0], revocationOf(x))
+			x.code = nil
+		}
+	}
+}
+
+// removeIfKnown repeats a command until it succeeds, or says that its object does not exist.
+func (w *world) removeIfKnown(name string, at *machine, c call) {
+	w.await(func() error {
+		if _, err := w.order(w.t.Context(), name, at, c); err != nil && !strings.Contains(err.Error(), ": 404 ") {
+			return err
+		}
+		return nil
+	})
+}
+
 // checkCancellations repeats the cancellations that have failed, and checks that their invitations enrol no machine.
 func (w *world) checkCancellations() {
 	for _, c := range w.enrolment.cancelled {
-		server := w.servers(c.dc)[0]
-		w.await(func() error {
-			if c.acknowledged {
-				return nil
-			}
-			_, err := w.order(w.t.Context(), "invite cancel", server, c.call())
-			if err != nil && strings.Contains(err.Error(), ": 404 ") { // it is cancelled already, or has expired
-				return nil
-			}
-			return err
-		})
-		c.code.Servers = w.serverPorts(c.dc)
+		if !c.acknowledged {
+			w.removeIfKnown("invite cancel", w.servers(c.dc)[0], c.call())
+		}
 		w.mustBeRefused(w.clients(c.dc)[0], c.code, "is cancelled")
 	}
 	w.enrolment.cancelled = nil
 }
 
-// mustBeRefused checks that an invitation enrols no further machine at the address of m.
+// mustBeRefused checks that an invitation enrols no further machine at the address of m, even for a thief who knows the present servers.
 func (w *world) mustBeRefused(m *machine, code *trust.Code, because string) {
+	code.Servers = w.serverPorts(m.DC)
 	w.await(func() error {
 		_, err := identity.Enrol(w.t.Context(), m.host.Dial, identity.Application{Code: code, Name: "latecomer", Key: w.newKey()})
 		if err == nil {
@@ -131,8 +145,12 @@ func (w *world) isServing(x *extra) error {
 // replacedSecretsAreEnded returns an error if a root has replaced the tokens in this round, and a former secret still works.
 func (w *world) replacedSecretsAreEnded() error {
 	for _, m := range w.active() {
-		if old := w.enrolment.before[m]; old != nil && w.identityOf(m).Ledger.TokenGeneration() > old.Ledger.TokenGeneration() {
-			if err := w.secretsWork(m, old.Secrets(), m.DC, false); err != nil {
+		old := w.enrolment.before[m]
+		if old == nil || !w.enrolment.tokensReplaced && w.identityOf(m).Ledger.TokenGeneration() == old.Ledger.TokenGeneration() {
+			continue
+		}
+		for dc := range w.layout.datacenters() {
+			if err := w.secretsWork(m, old.Secrets(), dc, false); err != nil {
 				return fmt.Errorf("a new root has replaced the tokens, but %w", err)
 			}
 		}
@@ -152,7 +170,23 @@ func (w *world) isLockedOut(x *extra) error {
 	if resolves(w.servers(x.DC)[0], extraService+".service."+x.site(), x.machine) == nil {
 		return fmt.Errorf("%s is revoked, and its service is in a current answer", x)
 	}
-	return w.credentialsWork(x.machine, x.DC, false)
+	if x.role.FoundsSite() {
+		return w.worksNowhere(x.machine, w.layout.trusted())
+	}
+	return w.worksNowhere(x.machine, []model.Datacenter{x.DC})
+}
+
+// worksNowhere returns an error if a token of m works in any site, or its certificate in one of those that it can dial.
+func (w *world) worksNowhere(m *machine, dialed []model.Datacenter) (err error) {
+	secrets := w.identityOf(m).Secrets()
+	for dc := range w.layout.datacenters() {
+		if slices.Contains(dialed, dc) {
+			err = cmp.Or(err, w.credentialsWork(m, dc, false))
+		} else {
+			err = cmp.Or(err, w.secretsWork(m, secrets, dc, false))
+		}
+	}
+	return err
 }
 
 // secretsWork returns an error unless all agents of a datacenter take, or else refuse, some tokens of the machine m.

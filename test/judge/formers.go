@@ -13,7 +13,7 @@ import (
 // former is a server that has been taken away. Like an extra machine, it shares the cuts of its successor.
 type former struct {
 	*machine
-	since int // round
+	since, ranIn int // rounds
 }
 
 // retire takes the stopped server of m away, and leaves m a machine with a new name, a new address and an empty disk.
@@ -37,7 +37,7 @@ func (w *world) retireKeepingAddress(m *machine) *former {
 func (w *world) keepDisk(m *machine) *former {
 	m.closing.Wait()
 	w.rescueReports(m)
-	f := &former{&machine{Agent: m.Agent, node: m.node, home: m.home}, w.rounds}
+	f := &former{&machine{Agent: m.Agent, node: m.node, home: m.home}, w.rounds, w.rounds}
 	f.Name, f.args = "former "+m.home, slices.DeleteFunc(slices.Clone(m.args), func(arg string) bool { return strings.HasPrefix(arg, "-restore=") })
 	w.enrolment.formers = append(w.enrolment.formers, f)
 	w.change(func() {
@@ -58,10 +58,11 @@ func (w *world) formerSwitchedOn() undo {
 	return w.switchOn(w.formersOf(one.DC, one.since))
 }
 
+// formersOf returns the servers that a site has lost in a round, for a step that may switch them on.
 func (w *world) formersOf(dc model.Datacenter, round int) (found []*machine) {
 	for _, f := range w.enrolment.formers {
 		if f.DC == dc && f.since == round {
-			found = append(found, f.machine)
+			f.ranIn, found = w.rounds, append(found, f.machine)
 		}
 	}
 	return found
@@ -71,20 +72,18 @@ func (w *world) switchOn(formers []*machine) undo {
 	return w.take("former server switched on", formers, func(m *machine) { w.onDisk(w.startAside(m)) }, w.stopAside)
 }
 
-// formersAreLockedOut returns an error while the certificate or a token of a server works that was taken away in the last two rounds.
+// formersAreLockedOut returns an error while the certificate or a token of a former server works that has run in the last two rounds.
 func (w *world) formersAreLockedOut() error {
 	for _, f := range w.enrolment.formers {
-		if f.since < w.rounds-1 {
+		if f.ranIn < w.rounds-1 {
 			continue
 		}
 		sites := w.layout.trusted()
 		if w.layout.isBranch(f.DC) {
 			sites = []model.Datacenter{f.DC, w.layout.Hub}
 		}
-		for _, dc := range sites {
-			if err := w.credentialsWork(f.machine, dc, false); err != nil {
-				return err
-			}
+		if err := w.worksNowhere(f.machine, sites); err != nil {
+			return err
 		}
 	}
 	return nil

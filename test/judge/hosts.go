@@ -61,7 +61,7 @@ func (w *world) mayMove(m *machine) bool {
 		return false
 	}
 	w.moved[m.DC], m.movedIn = true, w.rounds
-	w.noteAstray(m)
+	w.noteAstray(m.DC)
 	return true
 }
 

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 
 	"consul.internal/agent/identity"
 	errkind "consul.internal/internal/fault"
@@ -161,9 +162,10 @@ func (w *world) followGuideAfterRebuild(first *machine, moved bool) {
 	w.by(Return, w.now()+recoveryLimit, func() error { return w.catalogHas(first) })
 	w.change(func() { first.unlisted = false })
 
-	var astray []*machine
-	if moved && first.DC == w.layout.Hub {
-		astray = w.dialers()
+	for _, m := range w.dialers() {
+		if moved && first.DC == w.layout.Hub {
+			w.await(func() error { return w.join(m, first) })
+		}
 	}
 	for _, x := range w.enrolment.extras {
 		if x.DC != first.DC || x.enrolled == nil {
@@ -172,12 +174,17 @@ func (w *world) followGuideAfterRebuild(first *machine, moved bool) {
 		if x.revokedIn == w.rounds {
 			x.revoked = false // the round's end repeats the command
 		}
-		if moved && w.running(x.machine) != nil && (x.role == trust.NewBranch && !x.revoked || x.role == trust.Client && x.invitedIn == w.rounds) {
-			astray = append(astray, x.machine)
+		unknown := x.role == trust.NewBranch || x.role == trust.Client && x.invitedIn == w.rounds
+		if !moved || !unknown || x.revoked || w.running(x.machine) == nil {
+			continue
 		}
-	}
-	for _, m := range astray {
-		w.await(func() error { return w.join(m, first) })
+		w.await(func() error {
+			err := w.join(x.machine, first)
+			if err != nil && x.revokedIn > 0 && strings.Contains(err.Error(), "is revoked") { // another datacenter has remembered it
+				return nil
+			}
+			return err
+		})
 	}
 }
 

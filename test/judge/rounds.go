@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"slices"
+	"testing/synctest"
 	"time"
 
 	"consul.internal/test/judge/model"
@@ -39,14 +40,25 @@ func (w *world) play(round Round) {
 		time.Sleep(begins - w.now())
 		k, _ := kindNamed(step.Kind) // ReadPlan has checked it
 		w.random = rand.New(rand.NewPCG(w.opts.Plan.Seed, uint64(step.Seed)))
-		w.counts.Steps[step.Kind]++
+		before := w.eventCount()
 		if end := k.run(w); end != nil {
 			due = append(due, repair{w.now() + milliseconds(step.Lasts), end})
+		}
+		if synctest.Wait(); w.eventCount() > before { // a command in the background has written its line by now
+			w.counts.Steps[step.Kind]++
+		} else {
+			w.note("        the step %q has found nothing to act on", step.Kind)
 		}
 	}
 	until(w.now() + time.Hour)
 	w.commands.Wait()
 	w.joinAstray()
+}
+
+func (w *world) eventCount() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.events)
 }
 
 // sleep waits for a random number of seconds.

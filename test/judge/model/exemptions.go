@@ -95,8 +95,8 @@ func AnswerExemptions() []Terms {
 		Permit:    "docs/guides/cluster.md: the leader waits for it to return.",
 	}, {
 		Name: Astray, Until: "the operator has run consul join, or 45 s have passed since the rebuild",
-		Condition: "A client agent is stale and missing after its last server has left or moved, and its retry_join has former " +
-			"addresses. The same holds until it follows the rebuild of its site.",
+		Condition: "A client agent is stale and missing after its last server has left or moved, and it has former " +
+			"addresses in its retry_join or may have missed a gossip key. The same holds until it follows the rebuild of its site.",
 		Permit: "R3 and R5 ask for a server that can be reached, which takes its address. docs/reference/cluster.md has the operator's " +
 			"step, and docs/guides/rebuild.md the time.",
 	}, {
