@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -211,4 +212,38 @@ func TestStatusOfServerThatServesNothing(t *testing.T) {
 			t.Errorf("afterwards: %+v", st)
 		}
 	})
+}
+
+// A hub lends its token to a branch, so the relay sees the same token, and only Event.ForOtherToken protects the branch.
+func TestRefusalOfLentTokenKeepsNames(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := &rights{names: map[string]string{"hub": "all"}}
+		s := &server{feed: filteredFeed(r)}
+		with := func(cfg *view.MirrorConfig, _ *view.MirrorDeps) { cfg.Secret, cfg.CheckSecret = "hub", true }
+		hub := &relays{list: []*view.Relay{view.NewRelay(newMirror(t, newNetwork(s), remote, with, asServer()), view.DefaultFeedConfig())}}
+		time.Sleep(time.Second)
+		branch, same := newMirror(t, lending{hub}, remote, with, asServer()), newMirror(t, hub, remote, with, asServer())
+		size := strings.TrimPrefix(copyOf(branch), "current ")
+		known := ask(t, branch, "web")
+		r.rule("hub", "")
+		s.feed.Reauthorize(t.Context())
+		time.Sleep(10 * time.Second)
+		want(t, "a known name", ask(t, branch, "web"), known+" stale")
+		want(t, "the full copies", copyOf(branch)+", "+copyOf(same), "waiting "+size+", relay 0")
+	})
+}
+
+// lending is a Source whose server reads names with its own token.
+type lending struct{ view.Source }
+
+type lendingSession struct{ view.Session }
+
+func (s lending) Session(ctx context.Context, dc string) (view.Session, error) {
+	session, err := s.Source.Session(ctx, dc)
+	return lendingSession{session}, err
+}
+
+func (s lendingSession) Recv() (view.Event, error) {
+	e, err := s.Session.Recv()
+	return e.ForOtherToken(), err
 }

@@ -32,12 +32,16 @@ func (s *relaySession) startFull(sub *relaySubscription, a Ask) error {
 }
 
 // refusalFor returns the FullState to send to sub while the relay itself has no full copy. Normally that is FullNoRelay. If the
-// relay's token was refused and sub uses a different token, it is FullWaiting, so that the subscriber keeps its copy.
+// relay's token was refused and sub uses a different token, it is FullWaiting, so that the subscriber keeps its copy. With the same
+// token it is FullToken; see Event.ForOtherToken.
 func (f *fullCopy) refusalFor(sub *relaySubscription) FullState {
-	if f.state == FullToken && sub.hasOtherToken() {
+	switch {
+	case f.state != FullToken:
+		return FullNoRelay
+	case sub.hasOtherToken():
 		return FullWaiting
 	}
-	return FullNoRelay
+	return FullToken
 }
 
 // continueFull handles Ask.More, a subscriber's request for the next chunk of a full copy.

@@ -54,11 +54,23 @@ func (sub *relaySubscription) hasOtherToken() bool {
 // endEvent returns the event that ends sub because the mirror's own subscription has ended. If the mirror's token was refused and
 // sub uses a different token, the event is EndUnavailable, so that the subscriber keeps its cached names.
 func (sub *relaySubscription) endEvent(why Event) Event {
-	if why.End == EndDenied && why.Refused != "" && sub.hasOtherToken() {
-		why = Event{End: EndUnavailable, Refused: RefusedOther}
+	if sub.hasOtherToken() {
+		why = why.ForOtherToken()
 	}
 	why.Subject, why.Seq = sub.subject, sub.seq
 	return why
+}
+
+// ForOtherToken returns the event for a subscriber whose names are read with the server's token instead of its own. A refusal of that
+// token becomes a fault of the server, so that the subscriber keeps its names and its full copy.
+func (e Event) ForOtherToken() Event {
+	switch {
+	case e.End == EndDenied && e.Refused != "":
+		e.End, e.Refused = EndUnavailable, RefusedOther
+	case e.Full != nil && e.Full.State == FullToken:
+		e.Full = &Progress{State: FullWaiting}
+	}
+	return e
 }
 
 // Reauthorize ends the subscriptions whose ACL tokens are no longer accepted. Call it when ACLs

@@ -40,6 +40,7 @@ func hub() *Gate {
 	return &Gate{
 		Site: trust.Site{Datacenter: "fra"}, Ledger: func() *trust.Ledger { return ledger }, Tokens: globalTokens{},
 		ReplicationToken: func() string { return "replication" }, Linked: func(net.Conn) string { return "Shop" },
+		DNSToken: func() string { return "dns" },
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync/atomic"
+	"time"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
@@ -42,7 +44,7 @@ func (g *Gate) callFromBranch(ctx context.Context, next rpc.Caller, branch, oper
 	case public:
 		return next.Call(ctx, operation, rpc.WithToken(in, ""), out)
 	case names:
-		return borrow(ctx, next, g.DNSToken(), operation, in, out)
+		return g.borrowDNSToken(ctx, next, operation, in, out)
 	case replication:
 		return borrow(ctx, next, g.ReplicationToken(), operation, in, out)
 	case ofHub:
@@ -115,7 +117,7 @@ func (g *Gate) Subscribe(next push.Subscribe) push.Subscribe {
 		if err != nil {
 			return nil, err
 		}
-		return subscriber{s, g, c}, nil
+		return &subscriber{Subscriber: s, gate: g, conn: c}, nil
 	}
 }
 
@@ -123,14 +125,29 @@ type subscriber struct {
 	view.Subscriber
 	gate *Gate
 	conn net.Conn
+	lent atomic.Bool // the latest subscription uses this server's token; a mirror has one token for all of them
 }
 
-func (s subscriber) Send(a view.Ask) error {
-	switch branch := s.gate.FromBranch(s.conn); {
-	case branch && a.Secret == "":
+func (s *subscriber) Send(a view.Ask) error {
+	branch := s.gate.FromBranch(s.conn)
+	lent := branch && a.Secret == ""
+	switch {
+	case lent:
 		a.Secret = s.gate.DNSToken()
 	case branch, s.gate.misusesAlias(s.conn, a.Secret):
 		a.Secret = acl.InvalidAlias
 	}
+	if !a.Stop && !a.More {
+		s.lent.Store(lent)
+	}
 	return s.Subscriber.Send(a)
+}
+
+// Next reports a refusal of the lent token as a fault of this server, so that the branch keeps its names and tries another one.
+func (s *subscriber) Next(beat bool) (view.Event, bool, time.Time, error) {
+	e, ok, again, err := s.Subscriber.Next(beat)
+	if s.lent.Load() {
+		e = e.ForOtherToken()
+	}
+	return e, ok, again, err
 }

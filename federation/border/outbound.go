@@ -1,6 +1,7 @@
 package border
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"errors"
@@ -34,10 +35,22 @@ func (g *Gate) To(peer string, conn rpc.Caller) rpc.Caller {
 func (g *Gate) lending(next rpc.Caller) callerFunc {
 	return func(ctx context.Context, operation string, in, out any) error {
 		if classOf(operation) == names && g.Tokens.MayBorrow(ctx, rpc.DatacenterOf(in), rpc.TokenOf(in)) {
-			return borrow(ctx, next, g.DNSToken(), operation, in, out)
+			return g.borrowDNSToken(ctx, next, operation, in, out)
 		}
 		return next.Call(ctx, operation, in, out)
 	}
+}
+
+// borrowDNSToken reads names with this server's DNS token. If that token is at fault, the error is no denial, because the caller would
+// take it for a refusal of its own token and drop what it has cached.
+func (g *Gate) borrowDNSToken(ctx context.Context, next rpc.Caller, operation string, in, out any) error {
+	token, datacenter := g.DNSToken(), cmp.Or(rpc.DatacenterOf(in), g.Site.Datacenter)
+	err := borrow(ctx, next, token, operation, in, out)
+	if errors.Is(err, fault.Denied) && g.Tokens.RequireAllNames(ctx, datacenter, token) != nil {
+		return fault.Newf(fault.Unavailable, "a server of %s cannot read the names of %.80q with its DNS token (%s): run \"consul doctor\" there",
+			g.Site.Datacenter, datacenter, err)
+	}
+	return err
 }
 
 // borrow performs a read with a token of this server.

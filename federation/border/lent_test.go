@@ -1,0 +1,84 @@
+package border
+
+import (
+	"context"
+	"reflect"
+	"testing"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+	"consul.internal/rpc/push"
+	"consul.internal/view"
+)
+
+// repeating is a session that always has the same event to send.
+type repeating struct {
+	view.Subscriber
+	event view.Event
+}
+
+func (repeating) Send(view.Ask) error { return nil }
+
+func (r repeating) Next(bool) (view.Event, bool, time.Time, error) {
+	return r.event, true, time.Time{}, nil
+}
+
+func TestRefusalOfLentTokenInSession(t *testing.T) {
+	web := view.ServiceSubject("web")
+	end := func(how, refused string) view.Event {
+		return view.Event{Subject: web, Seq: 7, End: how, Refused: refused}
+	}
+	full := func(state view.FullState) view.Event { return view.Event{Seq: 7, Full: &view.Progress{State: state}} }
+	refused, unserved := end(view.EndDenied, view.RefusedToken), end(view.EndUnavailable, view.RefusedOther)
+	for name, c := range map[string]struct {
+		secret     string
+		sent, want view.Event
+	}{
+		"the hub's token is refused":         {"", refused, unserved},
+		"a relay refuses the hub's token":    {"", end(view.EndDenied, view.RefusedOther), unserved},
+		"the hub's full copy is refused":     {"", full(view.FullToken), full(view.FullWaiting)},
+		"the hub has no full copy":           {"", full(view.FullNoRelay), full(view.FullNoRelay)},
+		"the subject may not be read":        {"", end(view.EndDenied, ""), end(view.EndDenied, "")},
+		"the branch's own token is rejected": {acl.InvalidAlias, refused, refused},
+	} {
+		s, err := hub().Subscribe(func(context.Context, push.Request, func()) (view.Subscriber, error) {
+			return repeating{event: c.sent}, nil
+		})(t.Context(), push.Request{}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, a := range []view.Ask{{Subject: web, Secret: c.secret}, {Stop: true}, {More: true}} {
+			if err := s.Send(a); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got, _, _, _ := s.Next(false); !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+// lender lets every caller borrow. own is the result of checking the server's token.
+type lender struct {
+	Tokens
+	own error
+}
+
+func (lender) MayBorrow(context.Context, string, string) bool          { return true }
+func (l lender) RequireAllNames(context.Context, string, string) error { return l.own }
+
+func TestRefusalOfLentTokenInCall(t *testing.T) {
+	refusing := callerFunc(func(context.Context, string, any, any) error { return acl.ErrNoToken() })
+	// While the server's token is valid, the refusal concerns the token of the query.
+	for own, want := range map[error]error{nil: fault.Denied, acl.ErrNoToken(): fault.Unavailable} {
+		g := hub()
+		g.Tokens = lender{own: own}
+		for from, caller := range map[string]rpc.Caller{"a branch": g.Caller(refusing), "a machine": g.To("ams", refusing)} {
+			if _, err := rpc.Call(t.Context(), caller, rpc.QueryExecute, new(rpc.QueryExecuteRequest)); fault.Of(err) != want {
+				t.Errorf("with %v for the server's token, %s gets %v, want the kind %v", own, from, err, want)
+			}
+		}
+	}
+}
