@@ -204,6 +204,23 @@ func TestRemoteOutageKeepsOwnServer(t *testing.T) {
 	})
 }
 
+// The servers that a client agent has passed over may be ahead of its own in the list. Their errors must not bring them back.
+func TestRemoteOutageKeepsPassedOverServers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newFederation(t, "dc1", "dc2", "dc3")
+		defer e.close(t)
+		own := e.client.UseLastServer()
+		e.cut("dc1", "dc3")
+		e.cut("dc2", "dc3")
+		if _, err := getIn(t.Context(), e.client, "dc3", rpc.Stale); err == nil {
+			t.Fatal("dc3 has answered")
+		}
+		if out, err := getIn(t.Context(), e.client, "", rpc.Stale); err != nil || out.By != own {
+			t.Errorf("got %+v and %v, want an answer of %s", out, err, own)
+		}
+	})
+}
+
 // TestRemoteSilent checks that a frozen or disconnected server delays one call for a
 // limited time, and is then skipped until it replies again.
 func TestRemoteSilent(t *testing.T) {

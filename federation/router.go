@@ -351,7 +351,7 @@ func (r *Router) askAt(ctx context.Context, set *serverSet, sv Server, t *task, 
 	case expired(ctx): // the caller has given up, which says nothing about sv
 	case t.remote && r.deps.Local == nil && !remote.Lost(err):
 		// An outage of another datacenter must not move a client agent's local calls to a server that has not cached its tokens.
-		set.answered(sv.ID)
+		// Even clearing an old failure of sv could do so, because sv may be ahead of the current server in the list.
 	default:
 		r.recordResult(set, sv, err)
 	}
