@@ -27,6 +27,8 @@ type leadership struct {
 	clusterID string // written to the state by the first leader
 	tasks     []func(context.Context)
 	term      uint64        // term in which this server is the established leader, or 0
+	since     uint64        // see LeadsSince
+	reign     int64         // see LeadsSince
 	changed   chan struct{} // closed and replaced when term changes
 	caughtUp  chan struct{} // closed when this server first becomes leader or catches up with one
 	once      sync.Once
@@ -36,6 +38,18 @@ func (l *leadership) init(s *Store) {
 	l.s = s
 	l.changed = make(chan struct{})
 	l.caughtUp = make(chan struct{})
+}
+
+// LeadsSince returns the end of the log when this server became the leader. It is at least as high as every
+// index that an earlier leader has applied, unless the disks were put back. reign is that time in Unix nanoseconds, because a disk
+// that was put back repeats raft's terms. Both are 0 unless this server leads.
+func (s *Store) LeadsSince() (index uint64, reign int64) {
+	s.leadership.mu.Lock()
+	defer s.leadership.mu.Unlock()
+	if s.leadership.term == 0 {
+		return 0, 0
+	}
+	return s.leadership.since, s.leadership.reign
 }
 
 // setClusterID sets the ID of the cluster that this server bootstraps or belongs to.
@@ -166,7 +180,7 @@ func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
 	defer warn.Stop()
 	n := l.s.node.Load()
 	for ctx.Err() == nil {
-		term, began := n.CurrentTerm(), l.s.deps.Clock.Now()
+		term, since, began := n.CurrentTerm(), n.LastIndex(), l.s.deps.Clock.Now()
 		err := l.s.await(ctx, n, n.Barrier(0))
 		l.s.transfers.noteRefusal(err)
 		if err == nil && n.CurrentTerm() != term {
@@ -180,6 +194,9 @@ func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
 		}
 		if err == nil {
 			l.s.noteLeading(began)
+			l.mu.Lock()
+			l.since, l.reign = since, time.Now().UnixNano()
+			l.mu.Unlock()
 			return term, true
 		}
 		l.s.logger.Debug("leadership is not established yet", zap.Error(err))

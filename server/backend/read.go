@@ -111,6 +111,7 @@ func (s *Backend) Watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Re
 		meta.DataCluster = s.Store.State().Cluster().ID
 	}
 	if meta.DataChecked && !anyServer {
+		meta.DataSince, meta.DataReign = s.Store.LeadsSince()
 		meta.DataIndex = s.Store.Index()
 	}
 	meta.KnownLeader = s.Store.LeaderAddr() != ""

@@ -87,16 +87,16 @@ func (p *Source) Call(ctx context.Context, method string, in, out any) error {
 		return p.s.Remote.Call(ctx, method, in, out)
 	}
 	rpc.ExpectData(in, p.Expected())
-	var index uint64
+	var seen position
 	before := p.progress.Load()
 	if before != nil {
-		index = before.index.Load()
+		seen = before.advance(position{})
 	}
 	err := p.s.Remote.Call(ctx, method, in, out)
 	switch meta := rpc.DataChecked(out); {
 	case err == nil && meta != nil:
 		p.setStopped(false)
-		return p.noteReply(ctx, meta, before, index)
+		return p.noteReply(ctx, meta, before, seen)
 	case err == nil, errors.Is(err, fault.Conflict): // the primary did not check the data ID, or may have rejected it
 		return cmp.Or(p.Verify(ctx), err)
 	}

@@ -2,7 +2,7 @@ package replication
 
 import (
 	"context"
-	"sync/atomic"
+	"sync"
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/promotion"
@@ -16,12 +16,36 @@ import (
 // index goes backwards.
 type progress struct {
 	cluster string
-	index   atomic.Uint64
+	mu      sync.Mutex
+	seen    position
+}
+
+// position is how far the primary's log has come, and where and when its present leader took over; see rpc.ReadMeta.
+type position struct {
+	index, since uint64
+	reign        int64
+}
+
+// follows reports whether a later reply continues the same log. After a rollback the index can overtake its former value, but
+// the leader has still taken over below that.
+func (p position) follows(earlier position) bool {
+	sameLeader := p.reign == earlier.reign || p.reign == 0 || earlier.reign == 0
+	return p.index >= earlier.index && (sameLeader || p.since >= earlier.index)
+}
+
+// advance notes a position of the same log, and returns the latest one.
+func (p *progress) advance(to position) position {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if to.index >= p.seen.index {
+		p.seen = to
+	}
+	return p.seen
 }
 
 // noteReply checks whether a reply shows that the primary's cluster has changed or its raft index has gone backwards. before and
-// index are the values of p.progress from before the request was sent.
-func (p *Source) noteReply(ctx context.Context, meta *rpc.ReadMeta, before *progress, index uint64) error {
+// seen are the values of p.progress from before the request was sent.
+func (p *Source) noteReply(ctx context.Context, meta *rpc.ReadMeta, before *progress, seen position) error {
 	if !p.s.Store.IsLeader() {
 		return nil
 	}
@@ -36,10 +60,9 @@ func (p *Source) noteReply(ctx context.Context, meta *rpc.ReadMeta, before *prog
 	if err := p.noteCluster(ctx, cluster); err != nil || meta.DataIndex == 0 {
 		return err
 	}
-	if before != nil && before.cluster == cluster && meta.DataIndex >= index {
-		for seen := before.index.Load(); seen < meta.DataIndex && !before.index.CompareAndSwap(seen, meta.DataIndex); {
-			seen = before.index.Load()
-		}
+	now := position{meta.DataIndex, meta.DataSince, meta.DataReign}
+	if before != nil && before.cluster == cluster && now.follows(seen) {
+		before.advance(now)
 		return nil
 	}
 	done, err := p.deciding.Acquire(ctx)
@@ -47,7 +70,10 @@ func (p *Source) noteReply(ctx context.Context, meta *rpc.ReadMeta, before *prog
 		return err
 	}
 	defer done()
-	if p.progress.Load() != before { // a concurrent reply has already handled the change
+	if latest := p.progress.Load(); latest != before { // a concurrent reply has already handled the change
+		if latest != nil && latest.cluster == cluster && now.follows(latest.advance(position{})) {
+			latest.advance(now)
+		}
 		return nil
 	}
 	if before != nil && before.cluster == cluster {
@@ -55,9 +81,7 @@ func (p *Source) noteReply(ctx context.Context, meta *rpc.ReadMeta, before *prog
 			return err
 		}
 	}
-	next := &progress{cluster: cluster}
-	next.index.Store(meta.DataIndex)
-	p.progress.Store(next)
+	p.progress.Store(&progress{cluster: cluster, seen: now})
 	return nil
 }
 
