@@ -127,6 +127,15 @@ func TestJudge(t *testing.T) {
 			late := s.says(x, query, ip(dc1, 1))
 			late.Stale, late.Done = true, late.Asked+localLimit
 		}},
+		{"a denial by a server with an empty disk", R1, 29, 10, func(s *story, x float64) {
+			s.says(1, local).Agent = s1
+			s.has(x, dc1, "web", 1)
+			s.restart(30, s1, 1, s1)
+			m := &s.last().Machines[s1]
+			m.Empty, m.Leads, m.HasLeader, m.InContact = true, false, false, false
+			denial := s.says(40, local)
+			denial.Agent, denial.Stale = s1, true
+		}},
 		{"a wait for a lost datacenter", G1, 33, 40, func(s *story, x float64) {
 			s.cut(30, s2)
 			s.says(x, failover, in3).Done += 450 * time.Millisecond

@@ -116,6 +116,10 @@ func (t *trial) examine(of Target) *target {
 	if !ok {
 		asked = t.wanted[key]
 	}
+	// A server has all names of its datacenter, so one that has lost its data can know nothing older than its last current state.
+	if dc == t.own && t.scene().Machines[t.Agent].Empty {
+		asked = t.Asked
+	}
 	for _, c := range t.deciders(dc) {
 		x.settled = x.settled && c.settled(dc, t.Asked, t.Done)
 		x.heard = min(x.heard, c.lastSettled(dc, asked))
@@ -147,8 +151,12 @@ func (t *trial) mayAwaitToken(shown time.Duration) bool {
 	if !t.Name.Query || t.self.server || !t.Stale || t.Done-t.Asked < localLimit || t.Asked-shown > staleLimit {
 		return false
 	}
-	next := sort.Search(len(t.Scenes), func(i int) bool { return t.Scenes[i].At > t.Asked })
-	return next > 0 && !t.Scenes[next-1].HasTokens[t.own]
+	return !t.scene().HasTokens[t.own]
+}
+
+// scene returns the one in which the question was asked.
+func (t *trial) scene() *Scene {
+	return &t.Scenes[max(sort.Search(len(t.Scenes), func(i int) bool { return t.Scenes[i].At > t.Asked })-1, 0)]
 }
 
 // remember notes what the answer shows the agent to know.
