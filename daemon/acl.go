@@ -92,8 +92,8 @@ func (d *Daemon) openGuard() (err error) {
 // dnsTokenChanged restarts all name subscriptions with the new DNS token. It also runs on every
 // reload and when other tokens change; in those cases it must keep the last known answers.
 func (d *Daemon) dnsTokenChanged() {
-	d.views.tokenMu.Lock() // serialize changes, so that the latest token wins
-	defer d.views.tokenMu.Unlock()
+	done, _ := d.views.tokenMu.Acquire(context.Background()) // serialize changes, so that the latest token wins
+	defer done()
 	secret, owner := d.tokens.DNSWithOwner()
 	other := owner != d.views.owner
 	d.views.owner = owner

@@ -35,6 +35,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/rpc/wire"
 	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/server/leader"
 	"consul.internal/store"
 	"consul.internal/store/archiver"
@@ -306,6 +307,7 @@ func (d *Daemon) newLocal(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	d.views.tokenMu = backend.NewLock()
 	_, d.views.owner = d.tokens.DNSWithOwner()
 	d.tokens.Changed(func() {
 		d.dnsTokenChanged()

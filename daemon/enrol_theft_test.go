@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/internal/notify"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/rpc/enroll"
@@ -275,6 +276,28 @@ func TestNewTokensKeepTSIGKeys(t *testing.T) {
 			if n.logs.FilterMessageSnippet("expires soon").Len() > 0 {
 				f.t.Errorf("%s tells the operator to replace a token that the servers replace", key)
 			}
+		}
+	})
+}
+
+// TestSlowTokenChangeHoldsUpNothing lets a server's switch to its new secrets take long, as when it must ask a silent primary.
+func TestSlowTokenChangeHoldsUpNothing(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.enrol("c", trust.Client, "fra")
+		d, switching, over := f.nodes["fra1"].d, make(chan struct{}, 1), make(chan struct{})
+		defer close(over)
+		secret := d.Identity().Secrets().Agent
+		d.Tokens().Changed(func() {
+			if d.Identity().Secrets().Agent != secret && d.Tokens().Agent() != secret {
+				notify.Signal(switching)
+				<-over
+			}
+		})
+		f.must("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
+		<-switching
+		f.must("fra1", "PUT /v1/enrolment/revoke", `{"Node": "c"}`)
+		if !d.Identity().Ledger.IsRevoked(&f.identity("c").Self) {
+			f.t.Error("the server trusts the revoked machine")
 		}
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"consul.internal/configs"
 	"consul.internal/federation/border"
 	"consul.internal/gossip"
+	"consul.internal/internal/notify"
 	"consul.internal/internal/tlsx"
 	"consul.internal/model/trust"
 )
@@ -21,6 +22,7 @@ import (
 type enrolment struct {
 	identityDir      string
 	keeper           *identity.Keeper
+	identityChanged  chan struct{}
 	gate             *border.Gate // on servers only
 	lanKeys, wanKeys *gossip.ManagedKeys
 }
@@ -31,7 +33,7 @@ func (d *Daemon) loadIdentity() (err error) {
 	if s.Paths.IdentityDir == "" {
 		return nil
 	}
-	d.identityDir = s.Paths.IdentityDir
+	d.identityDir, d.identityChanged = s.Paths.IdentityDir, make(chan struct{}, 1)
 	d.lanKeys, d.wanKeys = new(gossip.ManagedKeys), new(gossip.ManagedKeys)
 	if d.keeper, err = identity.New(s.Paths.IdentityDir, d.log.Named("enrolment"), d.applyIdentity); err != nil {
 		return err
@@ -49,8 +51,19 @@ func (d *Daemon) applyIdentity(id *trust.Identity, certificates *tlsx.Identity) 
 	if err := errors.Join(d.lanKeys.Set(id.Ledger.LAN.Keys), d.wanKeys.Set(id.Ledger.WAN.Keys)); err != nil {
 		d.log.Error("could not use the gossip keys that the servers have sent", zap.Error(err))
 	}
-	if d.tokens != nil { // New calls applySecrets once the tokens exist
-		d.applySecrets(id)
+	notify.Signal(d.identityChanged)
+}
+
+// followSecrets applies each new identity's secrets until ctx is done. A change of a token may wait for the primary datacenter, so
+// it must not happen in applyIdentity, where it would hold up revocations.
+func (d *Daemon) followSecrets(ctx context.Context) {
+	for {
+		select {
+		case <-d.identityChanged:
+			d.applySecrets(d.keeper.State().Identity)
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
@@ -107,6 +120,7 @@ func (d *Daemon) openKeeper(life context.Context) {
 		own := d.keeper.State().Derived().DNS
 		d.wg.Go(func() { d.srv.Enrolment.BorrowDNSToken(life, func(secret string) { d.tokens.Substitute(own, secret) }) })
 	}
+	d.wg.Go(func() { d.followSecrets(life) })
 	d.keeper.Open(life, deps)
 	d.onClose("renewals", d.keeper.Close)
 }

@@ -39,8 +39,8 @@ var (
 // longRun is the fake time from which a run must have reached every kind of step and every rare branch.
 const longRun = 12 * time.Hour
 
-// spinLimit is the real time after which a seed counts as stuck. One takes about half a minute.
-const spinLimit = 15 * time.Minute
+// spinLimit is the real time after which a seed counts as stuck. One takes about a minute.
+const spinLimit = 8 * time.Minute
 
 // TestSimulation runs the plans of some seeds; see package judge and "make simulate".
 func TestSimulation(t *testing.T) {
@@ -127,7 +127,7 @@ func simulate(t *testing.T, plan judge.Plan, trace *memnet.Trace) judge.Counts {
 	}
 	watchdog := time.AfterFunc(spinLimit, func() {
 		debug.SetTraceback("all")
-		panic(fmt.Sprintf("seed %d has not ended within %v; a goroutine that never blocks stops fake time", plan.Seed, spinLimit))
+		panic(fmt.Sprintf("seed %d has not ended within %v; fake time stands still while a goroutine spins or waits for a mutex", plan.Seed, spinLimit))
 	})
 	result := judge.Run(t, opts)
 	watchdog.Stop()

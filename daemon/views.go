@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"sync"
 
 	"consul.internal/agent/tokens"
 	"consul.internal/configs"
@@ -31,7 +30,7 @@ type views struct {
 	followed followed.Set       // followed Consul datacenters; on servers only
 	saved    *saved.Saved       // keeps names across restarts; optional
 	copies   *saved.Saved       // persists full copies (all names of a datacenter) across restarts; optional
-	tokenMu  sync.Mutex         // held while the DNS token changes
+	tokenMu  backend.Lock       // held while the DNS token changes, which may wait for the primary datacenter
 	owner    string             // of the DNS token of the current subscriptions; guarded by tokenMu
 }
 
