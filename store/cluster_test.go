@@ -58,6 +58,7 @@ var labs atomic.Uint64
 
 func newLab(t testing.TB, dir string) *lab {
 	l := &lab{t: t, dir: dir, nodes: map[string]*labNode{}, log: zap.NewNop()}
+	l.stay = harness.Race // raft 1.8.0 reads a peer's ID without its lock while it writes that peer's new address
 	l.rand = rand.New(&lockedSource{source: rand.NewPCG(1, labs.Add(1))})
 	t.Cleanup(func() {
 		for _, id := range l.ids() {
@@ -524,7 +525,6 @@ func TestNewAddresses(t *testing.T) {
 func TestLeaderDies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "")
-		l.stay = harness.Race // raft 1.8.0 reads a peer's ID without its lock while it writes that peer's new address
 		for _, id := range []string{"a", "b", "c"} {
 			l.add(id, 3, false)
 			l.start(id)

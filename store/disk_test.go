@@ -337,6 +337,7 @@ func TestPeersFile(t *testing.T) {
 				for _, id := range l.ids() {
 					l.stop(id)
 				}
+				l.stay = false // a single server has no peer that could race with its new address
 				path := filepath.Join(dir, "a", "raft", peersFile)
 				write(t, path, []byte(`[{"id": "b", "address": "10.0.9.9:8300"}]`))
 				if _, err := l.tryStart("a"); err == nil || !strings.Contains(err.Error(), "is not in the list") {

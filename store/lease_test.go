@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/test/harness"
 	"github.com/hashicorp/raft"
 )
 
@@ -38,7 +37,6 @@ func TestLeaseExcludesOtherLeaders(t *testing.T) {
 
 func leaseUnderFaults(t *testing.T, dir string, r *rand.Rand) {
 	l := newLab(t, dir)
-	l.stay = harness.Race // raft 1.8.0 reads a follower's address without its lock to log a failed pipeline
 	var slow atomic.Bool
 	l.wrap = func(w *raft.InmemTransport) raft.Transport {
 		return slowTransport{w, func(most time.Duration) time.Duration {
@@ -186,7 +184,6 @@ func TestSilentFollowers(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		l, ids := newLab(t, dir), []string{"a", "b", "c"}
-		l.stay = harness.Race // see leaseUnderFaults
 		for _, id := range ids {
 			l.add(id, 3, false)
 			l.start(id)
