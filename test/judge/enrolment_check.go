@@ -82,7 +82,7 @@ func (w *world) checkCancellations() {
 	w.enrolment.cancelled = nil
 }
 
-// mustBeRefused checks that an invitation enrols no further machine at the address of m, even for a thief who knows the present servers.
+// mustBeRefused checks that the servers refuse an invitation sent from m. It uses their current addresses, as a thief could.
 func (w *world) mustBeRefused(m *machine, code *trust.Code, because string) {
 	code.Servers = w.serverPorts(m.DC)
 	w.await(func() error {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestOpenPlans checks that the failures which are not fixed can still be run, and say what is known about them.
+// TestOpenPlans checks that the plan of each open failure is valid and has a description.
 func TestOpenPlans(t *testing.T) {
 	files, err := filepath.Glob("../../daemon/testdata/plans/open/*")
 	if err != nil || len(files) == 0 {

@@ -39,7 +39,7 @@ type registrations struct {
 	files    map[*machine][fileIDs]listing
 }
 
-// listing is one definition of a service. The zero value stands for none.
+// listing is one definition of a service. The zero value means that the service is not registered.
 type listing struct {
 	Version int // is the port, and is in the tag, the metadata and the notes of the checks
 	Checks  int // how many

@@ -96,7 +96,7 @@ type Standing struct {
 // Machine is the state of an agent in a Scene.
 type Machine struct {
 	Up, Frozen bool
-	// Spare reports that the machine is no part of its datacenter: it is not enrolled yet, or it was revoked and taken away.
+	// Spare reports that the machine is not a member of its datacenter: it is not enrolled yet, or it was revoked and taken away.
 	Spare bool
 	// Asleep reports that the machine is suspended. Its own clock counts that as longer than every limit of the rules.
 	Asleep bool
