@@ -63,6 +63,7 @@ Each line starts with ok, advice or fault, with the remedy below. Nothing is cha
 Without -config-dir and -config-file it checks /etc/consul.d with the data in
 /var/lib/consul, the package's paths. If those files do not exist, or the running agent
 reads no files, it checks that agent's settings. Run it as the agent's user or as root.
+An agent that does not run is a fault, except for named files before their first start.
 Exit code 0: no fault; 1: at least one.`).WithClient(false)
 	in := &configs.Input{CheckOnly: true}
 	file := func(path string) error { in.Files = append(in.Files, path); return nil }
@@ -110,6 +111,7 @@ type checker struct {
 
 	overview *condition.Overview // federation status; nil if it could not be fetched
 
+	unnamed   bool // the user gave neither -config-dir nor -config-file
 	fromAgent bool // Settings came from the running agent, so secrets are missing
 	answers   bool // an agent responded, even if only to deny access
 	noServer  bool // the agent cannot reach any server
@@ -134,7 +136,7 @@ func (p *checker) fault(check, cure, format string, args ...any) {
 // runChecks runs all checks. unnamed is true if the user gave neither -config-dir nor -config-file. runChecks fails only if it
 // cannot create the API client.
 func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.Input, unnamed bool) ([]Finding, error) {
-	p := &checker{machine: m}
+	p := &checker{machine: m, unnamed: unnamed}
 	if unnamed {
 		var err error
 		if p.client, err = c.Open(); err != nil {
@@ -217,10 +219,13 @@ func (p *checker) connect(c *command.Command) error {
 	return err
 }
 
-// agent reads the running agent's configuration and members. A stopped agent is not a fault,
-// because doctor can be used before the first start.
+// agent reads the running agent's configuration and members.
 func (p *checker) agent(ctx context.Context) {
 	self, err := p.describe(ctx)
+	if err != nil && absent(err) {
+		p.noAgent(ctx)
+		return
+	}
 	if err != nil {
 		p.unanswered(err)
 		return
@@ -243,6 +248,7 @@ func (p *checker) agent(ctx context.Context) {
 	}
 	p.self = self
 	p.ok("agent", "%s in %s runs", name, p.Node.Datacenter)
+	p.startsAtBoot(ctx)
 	if p.members, err = p.client.Agent().Members(false); err == nil && p.Server.Enabled {
 		p.wan, err = p.client.Agent().Members(true)
 	}
@@ -268,8 +274,6 @@ func (p *checker) describe(ctx context.Context) (self map[string]map[string]any,
 // unanswered records a finding for a failed /v1/agent/self request.
 func (p *checker) unanswered(err error) {
 	switch status, _ := errors.AsType[api.StatusError](err); {
-	case absent(err):
-		p.ok("agent", "no agent runs here; the checks that need one are skipped")
 	case strings.Contains(status.Body, "ACL system must be bootstrapped"):
 		p.answers = true
 		p.fault("agent", "the first leader creates acl.tokens.initial_management; without that key, then run: consul acl bootstrap",

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -36,6 +37,8 @@ type machine struct {
 	root   string                          // directory that contains /etc and /run
 	now    func() time.Time
 	sleep  func(time.Duration)
+
+	systemctl func(ctx context.Context, question, unit string) string // returns the answer, such as "active"
 }
 
 // room is a file system's free space, in bytes and inodes.
@@ -47,8 +50,13 @@ func systemMachine() machine {
 		lookup: func(ctx context.Context, name string) ([]netip.Addr, error) {
 			return net.DefaultResolver.LookupNetIP(ctx, "ip", name)
 		},
-		synced: synced, files: openFiles, room: roomAt, root: "/", now: time.Now, sleep: time.Sleep,
+		synced: synced, files: openFiles, room: roomAt, root: "/", now: time.Now, sleep: time.Sleep, systemctl: askSystemctl,
 	}
+}
+
+func askSystemctl(ctx context.Context, question, unit string) string {
+	out, _ := exec.CommandContext(ctx, "systemctl", question, unit).Output() // the exit code only repeats the answer
+	return strings.TrimSpace(string(out))
 }
 
 // listen tests whether addr can be bound, by opening and closing a listener.

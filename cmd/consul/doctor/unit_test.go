@@ -1,0 +1,76 @@
+package doctor
+
+import (
+	"context"
+	"testing"
+
+	"consul.internal/configs"
+)
+
+func TestAgentMustRun(t *testing.T) {
+	for name, tt := range map[string]struct {
+		dir, active, enabled     string // active is empty without systemd
+		hasRun, enrolled, isBare bool
+		level                    Level
+		text                     string
+	}{
+		"before the first start":  {dir: "/etc/consul.d", active: "inactive", enabled: "disabled", level: OK, text: "no agent has been started"},
+		"not set up, as a gate":   {dir: "/etc/consul.d", isBare: true, level: Fault, text: "is not set up"},
+		"has run before":          {dir: "/srv/a", hasRun: true, level: Fault, text: "is set up, but no agent runs"},
+		"enrolled, never started": {dir: "/srv/a", enrolled: true, level: Fault, text: "is set up, but no agent runs"},
+		"enabled and stopped":     {dir: "/etc/consul.d/", active: "inactive", enabled: "enabled", level: Fault, text: "unit consul is stopped"},
+		"first start has failed":  {dir: "/etc/consul@a.d", active: "failed", level: Fault, text: `unit consul@a is "failed"`},
+		"restarts over and over":  {dir: "/etc/consul.d", active: "activating", level: Fault, text: `"activating"`},
+		"runs at another address": {dir: "/etc/consul.d", active: "active", level: Fault, text: "no agent answers at the HTTP address"},
+		"another agent's unit":    {dir: "/etc/consul.data", active: "failed", level: OK, text: "no agent has been started"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWard(t)
+			p := w.withUnit(tt.dir, tt.active, tt.enabled)
+			p.unnamed = tt.isBare
+			if tt.hasRun {
+				w.write(w.dir+"/node-id", "id-1")
+			}
+			if tt.enrolled {
+				p.Paths.IdentityDir = w.dir + "-identity"
+			}
+			p.noAgent(t.Context())
+			wantFinding(t, p.found, "agent", tt.level, tt.text)
+		})
+	}
+}
+
+// withUnit returns a checker of the files in dir, on a machine whose systemctl gives the answers.
+func (w *ward) withUnit(dir, active, enabled string) *checker {
+	if active != "" {
+		w.etc("run/systemd/system/unit", "")
+	}
+	w.m.systemctl = func(_ context.Context, question, _ string) string {
+		return map[string]string{"is-active": active, "is-enabled": enabled}[question]
+	}
+	p := &checker{machine: w.m, Settings: new(configs.Settings)}
+	p.Paths.Config, p.Paths.DataDir = []string{dir}, w.dir
+	return p
+}
+
+func TestDeadAgentFailsTheCommand(t *testing.T) {
+	w := newWard(t)
+	w.write(w.dir+"/node-id", "id-1")
+	code, found := w.run()
+	if code != 1 {
+		t.Errorf("exit %d, want 1: %+v", code, found)
+	}
+	wantFinding(t, found, "agent", Fault, "no agent runs")
+}
+
+func TestUnitMustStartAgain(t *testing.T) {
+	for enabled, want := range map[string]string{"enabled": "", "disabled": "after a reboot", "masked": "is masked"} {
+		p := newWard(t).withUnit("/etc/consul.d", "active", enabled)
+		p.startsAtBoot(t.Context())
+		if want != "" {
+			wantFinding(t, p.found, "agent", Fault, want)
+		} else if len(p.found) > 0 {
+			t.Errorf("an enabled unit has the findings %+v", p.found)
+		}
+	}
+}
