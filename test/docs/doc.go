@@ -27,5 +27,31 @@
 // testdata/PAGE.sh defines the page's machines and initial setup. Running the commands
 // requires root; without it the test reports a skip.
 //
+// # Enrolled clusters
+//
+// A setup that sources testdata/enrolled.sh builds its cluster with the real commands:
+//
+//	. "$TOP/test/docs/testdata/enrolled.sh"
+//	first server-1 10.0.0.1                  # the page's first machine
+//	machine web-1 10.0.0.11
+//	init                                     # consul init, with any flags
+//	enroll web-1 -service=web                # consul invite with these flags, and consul enroll
+//	configure web-1 web.hcl <<<'service {}'  # a file in /etc/consul.d, and a reload
+//	at web-1 <<<'consul members'             # any commands, as root
+//
+// Each machine needs init, enroll or package, which only installs. The option
+// setup=first-server gives a single enrolled server.
+//
+// The page's commands then run as a user who has no token, and who cannot read root's
+// files. sudo makes that user root of that machine, and drops the environment. Each
+// machine's shell keeps its variables from block to block. All machines share the
+// working directory, which stands for files that the reader copies. Root writes the
+// files that have an absolute path, with mode 0644.
+//
+// Before its first section, a guide has a paragraph that says on which machine of an
+// "enrolled" cluster its commands run, and with which "token". Otherwise its first line
+// says that it is about a cluster "by hand". A section with such a setup of its own says
+// so before its first block.
+//
 // There is nothing to import here.
 package docs

@@ -20,6 +20,20 @@ import (
 // idle machine.
 const patience = 3 * time.Minute
 
+// readerRights is a page that passes only if the reader has no more rights than a user with sudo.
+var readerRights = []block{
+	{lang: "sh", word: map[string]string{"setup": "first-server"}, text: `
+		refused() { if "$@"; then echo "not refused: $*" && exit 1; fi; }
+		refused consul kv put a b
+		refused cat /etc/consul.token
+		refused ls /etc/consul.d
+		refused systemctl reload consul
+		sudo consul kv put a b
+		export CONSUL_HTTP_TOKEN=unknown
+		kept=yes`},
+	{lang: "sh", text: `[ "$CONSUL_HTTP_TOKEN $kept" = "unknown yes" ]; sudo consul kv put a c`},
+}
+
 // TestPages runs the commands of every page and compares their output with the page.
 func TestPages(t *testing.T) {
 	harness.Long(t, "the commands of the manual")
@@ -48,6 +62,12 @@ func TestPages(t *testing.T) {
 		wrong := block{page: "none.md", line: 7, lang: "sh", text: "true\nfalse\ntrue\n"}
 		if out, err := runPage(t, wrong.page, bin, []block{wrong}); err == nil || !strings.Contains(out, "FAILED at none.md:7: false\n") {
 			t.Errorf("%v, %s", err, out)
+		}
+	})
+	t.Run("the reader of an enrolled page", func(t *testing.T) {
+		t.Parallel()
+		if out, err := runPage(t, "none.md", bin, readerRights); err != nil {
+			t.Errorf("%v\n%s", err, out)
 		}
 	})
 	for _, page := range pages(t) {
@@ -105,7 +125,7 @@ func runPage(t *testing.T, page, bin string, shown []block) (string, error) {
 	} else {
 		fmt.Fprintf(&s, "first server-1 10.0.0.1\n")
 	}
-	fmt.Fprintf(&s, "cd \"$W/work\"\n")
+	fmt.Fprintf(&s, "cd \"$W/work\"\nif $enrolled; then begin; fi\n")
 	for n, b := range shown {
 		writeBlock(t, &s, dir, n, b)
 	}
@@ -127,7 +147,7 @@ func writeBlock(t *testing.T, s *strings.Builder, dir string, n int, b block) {
 	fmt.Fprintf(s, "AT=%s\n", b)
 	file := func(suffix, text string) string {
 		path := filepath.Join(dir, fmt.Sprintf("%d%s", n, suffix))
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		return path
@@ -146,20 +166,20 @@ func writeBlock(t *testing.T, s *strings.Builder, dir string, n int, b block) {
 	case b.lang == "console":
 		for i, c := range commands(t, b) {
 			path := file(fmt.Sprintf("-%d.sh", i), c.line)
-			run := ". " + path
+			run := "block " + path
 			if b.has("on") {
-				run = "on " + where + " " + path
+				run = "$run " + where + " " + path
 			}
 			fmt.Fprintf(s, "AT=%s:%d\nexpect %s %s\n", b.page, c.at, pattern(c.output), run)
 		}
 	case b.has("background"):
-		fmt.Fprintf(s, "on %s %s >\"$W/background.%d\" 2>&1 &\n", where, file(".sh", b.text), n)
+		fmt.Fprintf(s, "$run %s %s >\"$W/background.%d\" 2>&1 &\n", where, file(".sh", b.text), n)
 	case b.has("together"):
 		fmt.Fprintf(s, "together %s %s\n", where, file(".sh", b.text))
 	case b.has("on"):
-		fmt.Fprintf(s, "on %s %s\n", where, file(".sh", b.text))
+		fmt.Fprintf(s, "$run %s %s\n", where, file(".sh", b.text))
 	default:
-		fmt.Fprintf(s, ". %s\n", file(".sh", b.text))
+		fmt.Fprintf(s, "block %s\n", file(".sh", b.text))
 	}
 }
 

@@ -1,3 +1,4 @@
+. "$TOP/test/docs/testdata/enrolled.sh"
 first fra-1 10.0.0.1
 machine web-1 10.0.0.11
 machine ams-1 10.1.0.1
@@ -5,13 +6,6 @@ machine db-1 10.1.0.11
 machine old-1 10.2.0.1
 machine old-2 10.2.0.2
 machine old-client 10.2.0.11
-cd "$W/work"
-
-# at NAMES: runs the commands on the standard input at machines.
-at() {
-	cat >"$W/at.sh"
-	on "$1" "$W/at.sh"
-}
 
 # The branch is behind a router that translates addresses. Nothing else has a route to it.
 machine router 10.9.0.1
@@ -29,17 +23,7 @@ ip addr add 192.168.1.2/24 dev eth0
 ip route replace default via 192.168.1.1
 END
 
-# Each machine gets the package's configuration, and runs its script. /run/packaged makes systemctl use the unit's user.
-at fra-1,web-1,ams-1,db-1,shop-1,old-1,old-2,old-client <<'END'
-rm -rf /etc/consul.d /etc/resolv.conf /var/lib/consul /var/lib/consul-snapshots
-echo 'nameserver 10.0.0.53' >/etc/resolv.conf
-mkdir -p /run/systemd/system /run/packaged
-touch /run/packaged/consul
-mount --bind "$(readlink -f "$W/bin/consul")" /run/packaged/consul
-install -d -m 0750 /etc/consul.d
-install -m 0640 "$TOP/configs/samples/consul.d/agent.hcl" /etc/consul.d/
-sh "$TOP/packaging/scripts/after-install.sh" configure "" >/dev/null
-END
+package fra-1,web-1,ams-1,db-1,shop-1,old-1,old-2,old-client
 machine upstream 10.0.0.53
 at upstream <<<'setsid consul agent -dev -client=10.0.0.53 -dns-port=53 -domain=example >/dev/null 2>&1 &'
 

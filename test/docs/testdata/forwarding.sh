@@ -1,4 +1,4 @@
+. "$TOP/test/docs/testdata/enrolled.sh"
 first server-1 10.0.0.1
-echo 'service { name = "web" port = 80 }' >"$W/web.hcl"
-put server-1 "$W/web.hcl" /etc/consul.d/web.hcl
-server 1 server-1
+init -service=web
+configure server-1 web.hcl <<<'service { name = "web" port = 80 }'

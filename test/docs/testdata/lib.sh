@@ -1,10 +1,13 @@
 # Sourced before a page's blocks, in network, mount, process and host name
 # namespaces of the page's own. W is the page's directory, TOP the tree's.
 set -Eeuo pipefail
+umask 022
 trap 'status=$?; echo "FAILED at ${AT:-the start}: $BASH_COMMAND" >&2; exit $status' ERR
 
 declare -A pids=() # of the machines but the first, by name
 machines=0
+enrolled=false # see enrolled.sh
+run=on         # the function that runs a script at machines
 
 # first NAME ADDRESS: the machine that the page is read at.
 first() {
@@ -44,20 +47,31 @@ on() {
 	done
 }
 
-# together NAMES SCRIPT: the same, at all of them at once.
+# at NAMES: the same for the commands on the standard input.
+at() {
+	cat >"$W/at.sh"
+	on "$1" "$W/at.sh"
+}
+
+# block SCRIPT: runs a block that names no machine. Later blocks see its variables.
+block() {
+	if $enrolled; then as_reader "$here" "$1"; else . "$1"; fi
+}
+
+# together NAMES SCRIPT: runs a script at all of these machines at once.
 together() {
 	local name jobs=()
 	for name in ${1//,/ }; do
-		on "$name" "$2" &
+		$run "$name" "$2" &
 		jobs+=($!)
 	done
 	for name in "${jobs[@]}"; do wait "$name"; done
 }
 
-# put NAMES FILE PATH: a file of the page, at machines.
+# put NAMES FILE PATH: a file of the page, at machines. Root writes it if the path is absolute.
 put() {
 	printf 'mkdir -p "$(dirname %q)"; cp %q %q\n' "$3" "$2" "$3" >"$W/put.sh"
-	on "$1" "$W/put.sh"
+	if [[ $3 == /* ]]; then on "$1" "$W/put.sh"; else $run "$1" "$W/put.sh"; fi
 }
 
 # expect PATTERN COMMAND...: what a command prints, asked again for some seconds.
