@@ -43,6 +43,11 @@ enroll() {
 	together "$names" "$W/enroll.sh"
 }
 
+# voters COUNT: waits until the datacenter has that many voters.
+voters() {
+	until [ "$(consul operator raft list-peers | grep -c ' true ')" = "$1" ]; do sleep 0.2; done
+}
+
 # configure NAME FILE [restart]: writes the standard input to /etc/consul.d/FILE, and reloads or restarts the agent.
 configure() {
 	cat >"$W/configure.hcl"
@@ -59,19 +64,21 @@ as_reader() {
 		[ "$name" = "$here" ] || enter=(nsenter -t "${pids[$name]}" -n -m -u)
 		"${enter[@]}" setpriv --reuid=reader --regid=reader --clear-groups --inh-caps=$caps --ambient-caps=$caps \
 			env -i W="$W" TOP="$TOP" PATH="/run/packaged:$PATH" HOME="$HOME" LC_ALL="$LC_ALL" \
-			bash -Eeuo pipefail "$W/shell.sh" "$2" || return
+			bash "$errexit" -Euo pipefail "$W/shell.sh" "$2" || return
 	done
 }
 
 # begin: hands the machines over to the reader.
 begin() {
 	cat >"$W/shell.sh" <<-'END'
-		trap 'echo "failed on $(hostname): $BASH_COMMAND" >&2' ERR
+		[[ $- != *e* ]] || trap 'echo "failed on $(hostname): $BASH_COMMAND" >&2' ERR
 		cd "$W/work"
 		[ ! -e "$W/shells/$(hostname)" ] || . "$W/shells/$(hostname)"
 		. "$1"
+		set -- $?
 		declare -p $(compgen -e) $(compgen -v | sed -n '/^[a-z]/p') >"$W/shells/$(hostname).$$"
 		mv "$W/shells/$(hostname).$$" "$W/shells/$(hostname)"
+		exit "$1"
 	END
 	mkdir "$W/shells"
 	chown reader: "$W" "$W/shells" "$W/work"

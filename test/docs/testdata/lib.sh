@@ -8,6 +8,7 @@ declare -A pids=() # of the machines but the first, by name
 machines=0
 enrolled=false # see enrolled.sh
 run=on         # the function that runs a script at machines
+errexit=-e     # the reader's shell stops at a command that fails
 
 # first NAME ADDRESS: the machine that the page is read at.
 first() {
@@ -76,7 +77,7 @@ put() {
 
 # expect PATTERN COMMAND...: what a command prints, asked again for some seconds.
 expect() {
-	local pattern=$1 code
+	local pattern=$1 code errexit=+e
 	shift
 	for _ in $(seq 100); do
 		code=0

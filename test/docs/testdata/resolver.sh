@@ -1,7 +1,8 @@
+. "$TOP/test/docs/testdata/enrolled.sh"
 first server-1 10.0.0.1
 machine public 10.0.0.53
 machine dc1 10.0.0.10
-mkdir -p /etc/consul.d
+init -service=web
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=resolver \
 	-addext subjectAltName=DNS:resolver.corp.example -keyout "$W/key.pem" -out "$W/cert.pem" 2>/dev/null
 cp "$W/cert.pem" /etc/consul.d/corp-ca.pem
@@ -30,6 +31,4 @@ local-data: "dc1.ad.corp.example A 10.0.0.10"
 local-data: "ip-10-8-0-7.eu-west-1.compute.internal A 10.8.0.7"
 local-data: "gateway.vpn.example A 10.9.0.1"
 END
-echo 'service { name = "web" port = 80 }' >"$W/web.hcl"
-put server-1 "$W/web.hcl" /etc/consul.d/web.hcl
-server 1 server-1
+configure server-1 web.hcl <<<'service { name = "web" port = 80 }'

@@ -1,7 +1,6 @@
+. "$TOP/test/docs/testdata/enrolled.sh"
 first server-1 10.0.0.1
-cat >"$W/web.hcl" <<'HCL'
-service { name = "sms" port = 81 check { tcp = "127.0.0.1:81" interval = "1s" } }
-HCL
-put server-1 "$W/web.hcl" /etc/consul.d/web.hcl
-server 1 server-1
-ready
+machine web-1 10.0.0.11
+init
+enroll web-1 -service=sms
+configure web-1 sms.hcl <<<'service { name = "sms" port = 81 check { tcp = "127.0.0.1:81" interval = "1s" } }'
