@@ -80,6 +80,13 @@ test-packages: build discover kubernetes ### install, run, upgrade from the rele
 test-restarts: build discover kubernetes ### restart, upgrade, kill and freeze agents under systemd, and count lost queries (root; 2 minutes)
 	GO=$(GO) scripts/test-restarts.sh $(BINARY)
 
+test-machines: build ### enrol, reboot, upgrade and purge throw-away machines with many kinds of resolver and network (root; RUN=regexp for some kinds)
+	@GO=$(GO) scripts/test-machines.sh $(BINARY) -test.parallel $(JOBS) -test.run 'TestMachines/$(if $(RUN),($(value RUN)))'
+
+machine: build ### keep a throw-away server and a client of KIND (default networkd) running until Ctrl-C (root)
+	@rm -rf $(BUILD)/machine && mkdir $(BUILD)/machine && trap 'rm -rf $(BUILD)/machine' EXIT INT TERM && \
+		GO=$(GO) scripts/test-machines.sh $(BINARY) -test.run TestByHand -kind $(or $(KIND),networkd) -entrances $(BUILD)/machine
+
 man: build ### write manual pages and completions for shells into build/manual
 	$(BINARY) manual $(BUILD)/manual
 

@@ -1,0 +1,7 @@
+// Package machines tests the package on throw-away machines with real systemd. scripts/test-machines.sh runs it.
+//
+// Each test has a site of its own with three machines: a router, a server and a client. The router has the bridge, the
+// upstream name server (unbound) and the DHCP server (dnsmasq). No link leaves the site.
+//
+// kinds_test.go has the kinds of client, and life_test.go has the steps that each kind goes through.
+package machines
