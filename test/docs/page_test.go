@@ -100,6 +100,15 @@ func examples(all []block) (parts [][]block) {
 	return slices.DeleteFunc(parts, func(part []block) bool { return !slices.ContainsFunc(part, block.runs) })
 }
 
+// setupOf returns the script that defines the machines for these blocks of a page, or "" if one bare machine is enough.
+func setupOf(page string, shown []block) string {
+	setup := filepath.Join("test/docs/testdata", cmp.Or(shown[0].word["setup"], strings.TrimSuffix(filepath.Base(page), ".md"))+".sh")
+	if _, err := os.Stat(filepath.Join(top, setup)); err != nil && !shown[0].has("setup") {
+		return ""
+	}
+	return setup
+}
+
 // runPage writes the commands of the page into one script and runs it.
 func runPage(t *testing.T, page, bin string, shown []block) (string, error) {
 	t.Helper()
@@ -119,8 +128,7 @@ func runPage(t *testing.T, page, bin string, shown []block) (string, error) {
 	}
 	var s strings.Builder
 	fmt.Fprintf(&s, ". \"$TOP/test/docs/testdata/lib.sh\"\n")
-	setup := filepath.Join("test/docs/testdata", cmp.Or(shown[0].word["setup"], strings.TrimSuffix(filepath.Base(page), ".md"))+".sh")
-	if _, err := os.Stat(filepath.Join(root, setup)); err == nil || shown[0].has("setup") {
+	if setup := setupOf(page, shown); setup != "" {
 		fmt.Fprintf(&s, "AT=%s\n. \"$TOP/%s\"\n", setup, setup)
 	} else {
 		fmt.Fprintf(&s, "first server-1 10.0.0.1\n")

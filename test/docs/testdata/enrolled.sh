@@ -2,6 +2,16 @@
 enrolled=true
 cd "$W/work"
 
+# share PROGRAMS: lets every user of this machine run programs, which may be below a directory that only root can enter.
+share() {
+	local program
+	for program; do
+		touch "/run/packaged/$program"
+		mount --bind "$(readlink -f "$(command -v "$program")")" "/run/packaged/$program"
+	done
+}
+export -f share
+
 # package NAMES: gives machines the package's configuration, and runs its script. /run/packaged makes systemctl use the unit's user.
 package() {
 	at "$1" <<-'END'
@@ -11,9 +21,8 @@ package() {
 		echo "reader:x:1990:1990::$HOME:/bin/bash" >>/etc/passwd
 		echo 'reader:x:1990:' >>/etc/group
 		mkdir -p /run/systemd/system /run/packaged
-		touch /run/packaged/consul
-		mount --bind "$(readlink -f "$W/bin/consul")" /run/packaged/consul
-		cp "$TOP"/test/docs/testdata/bin/* /run/packaged/ # the reader may be unable to enter $TOP
+		share consul
+		cp "$TOP"/test/docs/testdata/bin/* /run/packaged/
 		chmod 0750 /etc/consul.d
 		rm /etc/consul.d/quick.hcl # "consul init" refuses other files
 		install -m 0640 "$TOP/configs/samples/consul.d/agent.hcl" /etc/consul.d/

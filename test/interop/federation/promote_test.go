@@ -51,7 +51,7 @@ func (a *promoteAgent) shows(t *testing.T, pattern string, args ...string) {
 func (a *promoteAgent) byThePage(t *testing.T, command string) string {
 	t.Helper()
 	page, err := os.ReadFile("../../../docs/guides/recovery.md")
-	if err != nil || !strings.Contains(string(page), "$ consul "+command+"\n") {
+	if err != nil || !strings.Contains(string(page), "$ sudo consul "+command+"\n") {
 		t.Fatalf("the page lacks \"consul %s\": %v", command, err)
 	}
 	out, err := a.cli().Try(t.Context(), strings.Fields(command)...)
@@ -94,7 +94,7 @@ func TestPromote(t *testing.T) {
 	two.byThePage(t, "federation promote -yes")
 	machine := startPromoteAgent(t, "dc3", "web-1", "", "-retry-join="+three.Addr)
 	machine.AwaitLeader(t)
-	machine.byThePage(t, "acl agent-token web-1")
+	machine.cli().Insist(t, "acl", "agent-token", "web-1")
 	three.shows(t, "web-1", "catalog", "nodes")
 	t.Logf("the new machine is in the catalog %s after the loss", time.Since(began).Round(100*time.Millisecond))
 	self, err := machine.Call(t.Context(), "GET", "/v1/agent/self?token="+promoteToken, "")

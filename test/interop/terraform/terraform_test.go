@@ -30,7 +30,7 @@ func TestExample(t *testing.T) {
 	d, dir := lab.WithACLs(t), t.TempDir()
 	address := "CONSUL_HTTP_ADDR=" + d.Server.Addr + ":8500"
 	consul := lab.Program{Path: harness.Binary(t), Env: []string{address, "CONSUL_HTTP_TOKEN=" + d.Root}}
-	token := d.Token(t, "terraform", block(t, "hcl rules"))
+	token := d.Token(t, "terraform", block(t, "hcl rules file=terraform.hcl"))
 	program := lab.Program{Path: os.Getenv("TOFU"), Env: []string{address, "CONSUL_HTTP_TOKEN=" + token, "HOME=" + t.TempDir()}}
 	program.Env = append(program.Env, "PATH="+filepath.Dir(consul.Path)+":"+os.Getenv("PATH"))
 	tofu := func(args ...string) error {
