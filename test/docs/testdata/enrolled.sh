@@ -23,6 +23,7 @@ package() {
 		mkdir -p /run/systemd/system /run/packaged
 		share consul
 		cp "$TOP"/test/docs/testdata/bin/* /run/packaged/
+		install -d -o consul -g consul /run/consul # the unit's RuntimeDirectory
 		chmod 0750 /etc/consul.d
 		rm /etc/consul.d/quick.hcl # "consul init" refuses other files
 		install -m 0640 "$TOP/configs/samples/consul.d/agent.hcl" /etc/consul.d/
