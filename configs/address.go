@@ -263,7 +263,7 @@ func (r *locator) addresses(p Ports) Addresses {
 
 	a.SerfLAN = r.serf("serf_lan", f.SerfLAN, a.Bind, p.SerfLAN)
 	a.SerfWAN = r.serf("serf_wan", f.SerfWAN, a.Bind, p.SerfWAN)
-	a.DNS = withPort(r.orClient("addresses.dns", f.Addresses.DNS, a.Client, nil), p.DNS)
+	a.DNS = withPort53(withPort(r.orClient("addresses.dns", f.Addresses.DNS, a.Client, nil), p.DNS), value(f.DataDir))
 	a.DNSTLS = withPort(r.orClient("addresses.dns", f.Addresses.DNS, a.Client, nil), p.DNSTLS)
 	a.HTTP = withPort(r.orClient("addresses.http", f.Addresses.HTTP, a.Client, &a.HTTPSockets), p.HTTP)
 	if p.HTTP <= 0 {

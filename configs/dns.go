@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"consul.internal/dnsserver"
 	"consul.internal/dnsserver/recurse"
+	"consul.internal/dnsserver/routing"
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/hclconf"
@@ -42,6 +44,19 @@ func (r *resolver) dns(a *Addresses) dnsserver.Config {
 		r.errorf("recursors", "%v", err)
 	}
 	return d
+}
+
+// withPort53 adds 127.0.0.1:53 to the DNS addresses if "consul resolver on" has asked for it. resolv.conf cannot name a port.
+func withPort53(addrs []netip.AddrPort, dataDir string) []netip.AddrPort {
+	want := netip.MustParseAddrPort("127.0.0.1:53")
+	covers := func(a netip.AddrPort) bool { return a == want || (a.Port() == want.Port() && a.Addr().IsUnspecified()) }
+	if len(addrs) == 0 || dataDir == "" || slices.ContainsFunc(addrs, covers) {
+		return addrs
+	}
+	if _, err := os.Stat(routing.PortRequest(dataDir)); err != nil {
+		return addrs
+	}
+	return append(addrs, want)
 }
 
 // validateDNS records the DNS server's configuration errors along with their file positions.

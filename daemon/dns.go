@@ -69,6 +69,7 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 	d.onClose("DNS server", d.dns.Close)
 	d.openedDNS.Store(d.dns)
 	d.trackReadiness(ctx)
+	d.publishZones(ctx)
 	for _, a := range d.dns.TLSAddrs() {
 		d.log.Info("Started DNS server", zap.Stringer("address", a), zap.String("network", "tls"))
 	}

@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/observe"
+	"consul.internal/model/dnszone"
 	"consul.internal/steer"
 )
 
@@ -25,6 +26,9 @@ func (d Direct) ClientAt(from netip.Addr) steer.Client { return d.s.current().zo
 
 // Parse splits name into its components, such as service, tag and datacenter, using the agent's configured domains.
 func (d Direct) Parse(name string) authdns.Name { return d.s.live.Load().zone.Parse(dns.Fqdn(name)) }
+
+// ForwardZones returns dns_config.forward_zones, or nil.
+func (d Direct) ForwardZones() *dnszone.List { return d.s.live.Load().zone.InFile() }
 
 // OnlyPassing returns dns_config.only_passing.
 func (d Direct) OnlyPassing() bool { return d.s.live.Load().cfg.OnlyPassing }

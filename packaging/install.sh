@@ -53,11 +53,27 @@ prepare_machine() {
 	else
 		echo 'this machine has no systemd-sysusers, so create the user "consul" and its directory /var/lib/consul yourself'
 	fi
-	if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
+	if [ -d /run/systemd/system ]; then
+		systemctl daemon-reload
+		"$bin/consul" resolver convert || echo 'the resolver stays as it was: "consul doctor" has advice' >&2
+	fi
 	echo 'installed; run "sudo consul init" or "sudo consul enroll", or start a local server with: sudo systemctl enable --now consul'
 }
 
+# disconnect_resolver undoes "consul resolver on". A binary without that command exits with 127.
+disconnect_resolver() {
+	local code=0 said
+	said=$(bin/consul resolver off 2>&1) || code=$?
+	if [ $code = 127 ]; then
+		echo 'if this machine was set up with -resolver, remove the agent from /etc/resolv.conf or /etc/systemd/resolved.conf.d'
+		return
+	fi
+	echo "$said"
+	[ $code = 0 ] || { echo 'nothing was removed, because this machine would lose its name resolution' >&2 && exit 1; }
+}
+
 remove_files() {
+	if [ -z "$root" ]; then disconnect_resolver; fi
 	for file in "${files[@]}" bin/consul-{discover,kubernetes} lib/tmpfiles.d/consul-image.conf; do
 		locate "$file"
 		rm -f "$target"

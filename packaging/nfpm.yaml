@@ -40,12 +40,12 @@ overrides:
   deb:
     # kill, for reloads, is procps there and util-linux here.
     depends: [passwd, procps]
-    recommends: [ca-certificates]
-    suggests: [bind9-dnsutils, nftables, iproute2]
+    recommends: [ca-certificates, iproute2]
+    suggests: [bind9-dnsutils, nftables]
   rpm:
     depends: [shadow-utils, util-linux]
-    recommends: [ca-certificates]
-    suggests: [bind-utils, nftables, iproute]
+    recommends: [ca-certificates, iproute]
+    suggests: [bind-utils, nftables]
 rpm:
   group: System Environment/Daemons
   summary: DNS-first service discovery

@@ -156,7 +156,7 @@ func verifyUnits(t *testing.T, dest string) {
 	harness.Need(t, analyze)
 	for unit, name := range map[string]string{
 		"consul.service": "consul.service", "consul@.service": "consul@one.service", "consul-proxy.service": "consul-proxy.service",
-		"consul-address.service": "consul-address.service",
+		"consul-address.service": "consul-address.service", "consul-resolver.service": "consul-resolver.service",
 	} {
 		raw, err := os.ReadFile(filepath.Join(dest, "usr/lib/systemd/system", unit))
 		if err != nil {

@@ -33,6 +33,7 @@ import (
 	"consul.internal/cmd/consul/migrate"
 	"consul.internal/cmd/consul/operator"
 	"consul.internal/cmd/consul/query"
+	"consul.internal/cmd/consul/resolver"
 	"consul.internal/cmd/consul/services"
 	"consul.internal/cmd/consul/setup"
 	"consul.internal/cmd/consul/snapshot"
@@ -68,8 +69,8 @@ func commands() command.Set {
 		doctor.Commands(), drain.Commands(), event.Commands(), explain.Commands(), federation.Commands(), intention.Commands(),
 		history.Commands(),
 		keyring.Commands(), kv.Commands(), lock.Commands(), machines.Commands(), members.Commands(), migrate.Commands(),
-		operator.Commands(), proxy.Commands(), query.Commands(), services.Commands(), setup.Commands(), sidecars.Commands(),
-		snapshot.Commands(), status.Commands(), tls.Commands(), watch.Commands(),
+		operator.Commands(), proxy.Commands(), query.Commands(), resolver.Commands(), services.Commands(), setup.Commands(),
+		sidecars.Commands(), snapshot.Commands(), status.Commands(), tls.Commands(), watch.Commands(),
 	)
 }
 

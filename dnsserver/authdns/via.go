@@ -44,6 +44,9 @@ func (z *Zone) ParseForwardZones() (*dnszone.List, error) {
 	return dnszone.NewList(all), nil
 }
 
+// InFile returns the forwarded zones of the agent's configuration, or nil.
+func (z *Zone) InFile() *dnszone.List { return z.forwarded }
+
 func (z *Zone) parseForwardZone(text string, servers []string) (l dnszone.Listed, err error) {
 	if l.Name, err = dnszone.ParseZoneName(text); err != nil {
 		return l, err

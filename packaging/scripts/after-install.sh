@@ -43,6 +43,8 @@ restart() {
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	if [ -n "$upgrade" ]; then
+		systemctl try-restart consul-resolver.service || echo "consul-resolver did not restart: see journalctl -u consul-resolver" >&2
+		/usr/bin/consul resolver convert || echo 'the resolver stays as it was: "consul doctor" has advice' >&2
 		# A server that restarts says so to the others, and answers DNS from what it
 		# has saved. Agents restart one after the other, each when the one before is
 		# ready; servers of one datacenter on several machines are upgraded likewise.

@@ -10,5 +10,6 @@ remove | 0)
 		systemctl stop consul.service 'consul@*.service' consul-mesh.service consul-proxy.service consul-address.service || true
 		[ ! -e /sys/class/net/consul-ready ] || ip link delete consul-ready || true
 	fi
+	/usr/bin/consul resolver off || echo "the machine's resolver may still ask the agent: see /etc/resolv.conf and resolvectl" >&2
 	;;
 esac

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	machineresolver "consul.internal/cmd/consul/resolver"
 	"consul.internal/model/upstream"
 )
 
@@ -29,6 +30,27 @@ type resolver struct {
 	others []string       // non-agent servers that also receive queries for the domain
 }
 
+// switchedResolver checks a resolver that "consul resolver on" has set up for this agent, and reports whether there is one.
+func (p *checker) switchedResolver(ctx context.Context, domain string) (isOn bool) {
+	if p.Paths.DataDir != packageData {
+		return false
+	}
+	m := machineresolver.ThisMachine(nil)
+	m.Root = p.root
+	found := m.Check(ctx)
+	for _, f := range found {
+		if f.Fault {
+			p.fault("dns", f.Remedy, "%s", f.Text)
+		} else {
+			p.advise("dns", f.Remedy, "%s", f.Text)
+		}
+	}
+	if m.IsOn() && len(found) == 0 {
+		p.ok("dns", "this machine resolves the names under %s, and the cluster's zones", domain)
+	}
+	return m.IsOn()
+}
+
 // localResolver checks whether programs on this machine can resolve the agent's names
 // through the system resolver, and says which configuration is missing.
 func (p *checker) localResolver(ctx context.Context) {
@@ -37,6 +59,9 @@ func (p *checker) localResolver(ctx context.Context) {
 		return
 	}
 	at, domain := reachable(p.Addresses.DNS[0]), strings.TrimSuffix(p.DNS.Domain, ".")
+	if p.switchedResolver(ctx, domain) {
+		return
+	}
 	if p.self != nil {
 		name := p.Node.Name + ".node." + p.Node.Datacenter + "." + p.DNS.Domain
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
@@ -60,7 +85,7 @@ func (p *checker) localResolver(ctx context.Context) {
 		if at.Port() == dnsPort {
 			cure = "give the agent recursors, and write into /etc/resolv.conf:\nnameserver " + at.Addr().String()
 		}
-		p.advise("dns", cure,
+		p.advise("dns", p.orSwitch(cure),
 			"names under %s can only be resolved by querying the agent directly (dig @%s -p %d): no local resolver forwards them",
 			domain, at.Addr(), at.Port())
 		return
@@ -75,13 +100,21 @@ func (p *checker) localResolver(ctx context.Context) {
 	case wrong != "":
 		p.fault("dns", cure, "%s forwards %s to %s, but the agent listens at %s", r.name, domain, wrong, at)
 	case !forwarded:
-		p.advise("dns", cure, "%s does not forward %s to the agent yet", r.name, domain)
+		p.advise("dns", p.orSwitch(cure), "%s does not forward %s to the agent yet", r.name, domain)
 	case p.self != nil:
 		p.fault("dns", fmt.Sprintf("make %s the nameserver in /etc/resolv.conf (docs/guides/forwarding.md); if it is: %s", r.name, r.reload),
 			"%s is configured to forward %s to the agent, but names do not resolve", r.name, domain)
 	default:
 		p.ok("dns", "%s forwards %s to the agent", r.name, domain)
 	}
+}
+
+// orSwitch replaces the steps by hand with the command, if this is the package's agent and the machine has no dnsmasq.
+func (p *checker) orSwitch(byHand string) string {
+	if p.Paths.DataDir != packageData || p.exists("/etc/dnsmasq.conf") {
+		return byHand
+	}
+	return "sudo consul resolver on"
 }
 
 func dnsmasqLine(at netip.AddrPort, domain string) string {

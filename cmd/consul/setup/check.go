@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"consul.internal/cmd/consul/resolver"
 	"consul.internal/configs"
 	"consul.internal/internal/durable"
 	"consul.internal/model/trust"
@@ -53,7 +54,8 @@ func (l *layout) checkFiles(allowed func(key string) bool) error {
 	}
 	for _, e := range entries {
 		path, format := filepath.Join(l.configDir, e.Name()), strings.ToLower(filepath.Ext(e.Name()))
-		if e.Name() == configName || format != ".hcl" && format != ".json" || e.Name() == "agent.hcl" && l.hasDefaultServer() {
+		isOwn := e.Name() == configName || e.Name() == resolver.ConfigName || (e.Name() == "agent.hcl" && l.hasDefaultServer())
+		if isOwn || (format != ".hcl" && format != ".json") {
 			continue
 		}
 		keys, err := keysOf(path)

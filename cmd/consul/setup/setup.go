@@ -14,6 +14,7 @@ import (
 
 	"consul.internal/agent/identity"
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/resolver"
 	"consul.internal/configs"
 	"consul.internal/internal/durable"
 	"consul.internal/model/trust"
@@ -26,17 +27,17 @@ type setup struct {
 	existing, useResolver       bool
 
 	*layout
-	resolver resolverChange
+	resolver *resolver.Machine
 }
 
 func newSetup(c *command.Command) *setup {
-	s := &setup{Command: c.WithClient(false)}
+	s := &setup{Command: c.WithClient(false), resolver: resolver.ThisMachine(c.Say)}
 	c.Flags.StringVar(&s.dir, "dir", "", "Keep all files below this directory, and print the command that starts the agent. "+
 		"This needs neither root nor systemd.")
 	c.Flags.StringVar(&s.node, "node", "", "Name of this machine. Default: the host name.")
 	c.Flags.StringVar(&s.bind, "bind", "", "Address at which other agents reach this machine, or a go-sockaddr template. "+
 		"With -dir, a loopback address is also used for DNS and HTTP.")
-	c.Flags.BoolVar(&s.useResolver, "resolver", false, "Also make this machine use the agent for DNS.")
+	c.Flags.BoolVar(&s.useResolver, "resolver", false, `Also run "consul resolver on", which makes this machine resolve the agent's names.`)
 	c.Flags.BoolVar(&s.existing, "existing", false, "Keep the configuration and the data of an agent whose cluster has TLS and ACLs. "+
 		"The HTTP API options apply only with this flag.")
 	c.Exclusive("dir", "resolver")
@@ -64,14 +65,12 @@ func (s *setup) run(ctx context.Context, create func(context.Context) error, rep
 		return err
 	case s.node != "" && s.node != id.Self.Name, s.datacenter != "" && s.datacenter != id.Self.Site.Datacenter, !repeats(&id.Self):
 		return fmt.Errorf(`this machine is already %s: see "Enrol a machine again" in docs/guides/enrolment.md`, describe(&id.Self))
-	case !exists(s.progressFile):
-		s.Say("This machine is already %s. Nothing was changed.", describe(&id.Self))
-		s.Say(`To change its settings, edit %s. For a new identity, see "Enrol a machine again" in docs/guides/enrolment.md.`, s.configFile())
-		return nil
+	case !exists(s.progressFile) && (!s.packaged || unitIsOn(ctx)):
+		return s.repeat(ctx, id)
 	}
 	if s.useResolver {
-		if s.resolver, err = planResolver("/"); err != nil {
-			return err
+		if err := s.resolver.Refusal(ctx); err != nil {
+			return fmt.Errorf("%w. Nothing was changed; correct that, or leave out -resolver", err)
 		}
 	}
 	if isNew {
@@ -80,6 +79,17 @@ func (s *setup) run(ctx context.Context, create func(context.Context) error, rep
 		}
 	}
 	return s.start(ctx)
+}
+
+// repeat finishes a run on a machine that is enrolled, and whose agent runs.
+func (s *setup) repeat(ctx context.Context, id *trust.Identity) error {
+	if s.useResolver && (!s.resolver.IsOn() || len(s.resolver.Check(ctx)) > 0) {
+		s.Say("This machine is already %s.", describe(&id.Self))
+		return s.resolver.On(ctx)
+	}
+	s.Say("This machine is already %s. Nothing was changed.", describe(&id.Self))
+	s.Say(`To change its settings, edit %s. For a new identity, see "Enrol a machine again" in docs/guides/enrolment.md.`, s.configFile())
+	return nil
 }
 
 func describe(m *trust.Machine) string {
@@ -109,7 +119,7 @@ func (s *setup) install(e *identity.Enrolled, more string) error {
 	if !s.packaged && isLoopback(s.bind) {
 		config += fmt.Sprintf("client_addr        = %q\n", s.bind)
 	}
-	config += e.Config(s.identityDir) + "\nui_config {\n  enabled = true\n}\n" + s.resolver.config() + more
+	config += e.Config(s.identityDir) + "\nui_config {\n  enabled = true\n}\n" + more
 	if !s.packaged && e.Identity.Self.Server { // the directory turns automatic backups on
 		if err := durable.MkdirAll(s.dataDir + "-snapshots"); err != nil {
 			return err

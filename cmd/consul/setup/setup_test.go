@@ -79,23 +79,6 @@ func TestBlockedPort(t *testing.T) {
 	})
 }
 
-func TestPlanResolver(t *testing.T) {
-	for text, want := range map[string]string{
-		"nameserver 10.0.0.1":            `recursors = ["10.0.0.1"] ports { dns = 53 }`,
-		ownLines + "nameserver 10.0.0.1": `recursors = ["10.0.0.1"] ports { dns = 53 }`,
-		"nameserver 127.0.0.53":          `recursors = ["10.0.0.2"]`,
-		"nameserver 127.0.0.1":           "",
-	} {
-		root := t.TempDir()
-		writeFile(t, root+"/etc/resolv.conf", text)
-		writeFile(t, root+"/run/systemd/resolve/resolv.conf", "nameserver 127.0.0.1\nnameserver 10.0.0.2")
-		change, err := planResolver(root)
-		if got := strings.Join(strings.Fields(change.config()), " "); got != want || (err != nil) != (want == "") {
-			t.Errorf("%q: got %q, %v", text, got, err)
-		}
-	}
-}
-
 func TestWrappedInvitationAtThePrompt(t *testing.T) {
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET, 0) // gives one line to each read, as a terminal does
 	if err != nil {

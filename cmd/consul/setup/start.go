@@ -36,6 +36,11 @@ func systemctl(ctx context.Context, verb, unit string) error {
 	return nil
 }
 
+// unitIsOn reports whether the agent runs, and starts at boot.
+func unitIsOn(ctx context.Context) bool {
+	return systemctl(ctx, "is-active", "consul") == nil && systemctl(ctx, "is-enabled", "consul") == nil
+}
+
 // clearData stops the agent and moves its data aside, because that belongs to another cluster or identity.
 func (s *setup) clearData(ctx context.Context) error {
 	if s.packaged {
@@ -77,7 +82,11 @@ func (s *setup) start(ctx context.Context) error {
 }
 
 func (s *setup) startUnit(ctx context.Context, id *trust.Identity, settings *configs.Settings) error {
-	if err := cmp.Or(systemctl(ctx, "restart", "consul"), systemctl(ctx, "enable", "consul")); err != nil {
+	verb := "start"
+	if exists(s.progressFile) { // the files are new
+		verb = "restart"
+	}
+	if err := cmp.Or(systemctl(ctx, verb, "consul"), systemctl(ctx, "enable", "consul")); err != nil {
 		return err
 	}
 	if s.existing {
@@ -90,19 +99,27 @@ func (s *setup) startUnit(ctx context.Context, id *trust.Identity, settings *con
 	agent := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, at.String())
 	}}
-	err := await(ctx, func(ctx context.Context) error {
+	answers := func(ctx context.Context) error {
 		addrs, _ := agent.LookupHost(ctx, name+".") // the error would name the server in resolv.conf
 		if !slices.Contains(addrs, settings.Addresses.AdvertiseLAN.String()) {
 			return errors.New("its DNS does not answer " + name)
 		}
 		return nil
-	})
-	if err != nil {
+	}
+	if err := await(ctx, answers); err != nil {
 		return err
 	}
 	s.Say("DNS answers: dig @%s -p %d %s", at.Addr(), at.Port(), name)
+	if s.useResolver || s.resolver.IsOn() { // a new enrolment may have another domain, and has replaced the recursors of an old one
+		if err := s.resolver.On(ctx); err != nil {
+			return fmt.Errorf("the agent is enrolled and runs, but the machine's resolver could not be turned on: %w", err)
+		}
+		if err := await(ctx, answers); err != nil { // the agent may have been restarted
+			return err
+		}
+	}
 	awaitReplication(ctx, id, settings)
-	return s.resolver.apply(ctx, at, id.Ledger.Domain)
+	return nil
 }
 
 // awaitReplication gives the tokens of a new server, and the policies of a new site, some seconds to be replicated. Root's token

@@ -1,0 +1,136 @@
+package resolver
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"consul.internal/configs"
+	"consul.internal/dnsserver/routing"
+	"consul.internal/model/upstream"
+)
+
+// This file converts what the flag -resolver of release 0.4.0 wrote. That flag made the agent the global server of
+// systemd-resolved, or moved it from port 8600 to port 53.
+
+const (
+	dropIn        = "/etc/systemd/resolved.conf.d/consul.conf"
+	enrolmentFile = configDir + "/enrolment.hcl"
+	resolvedUnit  = "systemd-resolved.service"
+	portLines     = "\nports {\n  dns = 53\n}\n"
+)
+
+// flagRecursors matches the place in enrolmentFile where the flag wrote the machine's name servers, if the machine had any.
+var flagRecursors = regexp.MustCompile(`\nui_config \{\n  enabled = true\n\}\n(?:\nrecursors = \[(.*)\]\n)?`)
+
+func dropInText(r request) string {
+	return fmt.Sprintf("[Resolve]\nDNS=\nDNS=%s\nDNSSEC=false\nDomains=~%s\n", r.Server, r.Domain)
+}
+
+// Convert turns the resolver on where the flag had done so. The agent may still be the former release, and is not told.
+func (m *Machine) Convert(ctx context.Context) error {
+	hasLines := strings.Contains(m.read(resolvConf), ownLines)
+	if m.IsOn() || (!hasLines && !m.exists(dropIn)) {
+		return nil
+	}
+	unlock, err := m.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	s, err := m.agentSettings()
+	if err != nil {
+		return err
+	}
+	if r, ok := requestFor(s); ok && hasLines && !m.usesResolved() {
+		want := files{}
+		m.planPort(want, r, s)
+		_, err := m.change(ctx, want, false) // the agent keeps its socket on port 53
+		return err
+	}
+	if !m.flagWroteDropIn(ctx, s) {
+		m.say(`%s was written or changed by hand, and stays. "consul doctor" has advice.`, dropIn)
+		return nil
+	}
+	if err := m.Refusal(ctx); err != nil {
+		return fmt.Errorf("%s stays, because %w", dropIn, err)
+	}
+	want, err := m.plan(ctx, s)
+	if err != nil {
+		return err
+	}
+	domain := ""
+	if m.active(ctx, agentUnit) {
+		domain = domainOf(s)
+	}
+	return m.try(ctx, want, domain, false)
+}
+
+// planPort opens port 53 beside the agent's own port. It moves the agent back to port 8600, unless other machines may ask it.
+func (m *Machine) planPort(want files, r request, s *configs.Settings) {
+	r.Server = netip.MustParseAddrPort(agentOnPort53)
+	want[routing.PortRequest(dataDir)] = r.String()
+	if text := m.read(enrolmentFile); strings.Contains(text, portLines) && slices.Equal(s.Addresses.DNS, []netip.AddrPort{r.Server}) {
+		want[enrolmentFile] = strings.Replace(text, portLines, "", 1)
+	}
+}
+
+// flagWroteDropIn reports whether the drop-in comes from the flag, and can go without a change to the servers that answer outside
+// names. The manual showed the same drop-in, so only the recursors tell the two apart.
+func (m *Machine) flagWroteDropIn(ctx context.Context, s *configs.Settings) bool {
+	r, ok := requestFor(s)
+	written := flagRecursors.FindStringSubmatch(m.read(enrolmentFile))
+	if !ok || written == nil || m.read(dropIn) != dropInText(r) || !m.usesResolved() {
+		return false
+	}
+	recursors := s.DNS.Recursion.Upstreams
+	if len(recursors) == 0 {
+		// The flag took no loopback servers, and lost all servers at a second enrolment. It did take those of the links.
+		links, err := m.serversOfResolved(ctx, []string{})
+		return err == nil && len(links.usable) == 0
+	}
+	servers, err := m.serversOfResolved(ctx, m.configuredServers())
+	return err == nil && !slices.ContainsFunc(recursors, func(a upstream.Address) bool {
+		isServer := func(text string) bool {
+			host, _, _ := strings.Cut(text, "#")
+			at, _ := upstream.ParseAddr(host, upstream.PlainPort) // an invalid one matches nothing
+			return upstream.At(at) == a
+		}
+		return !strings.Contains(written[1], `"`+a.Addr.Addr().String()+`"`) || !slices.ContainsFunc(servers.all, isServer)
+	})
+}
+
+// configuredServers returns the global servers that systemd-resolved would have without the drop-in. The result is not nil.
+func (m *Machine) configuredServers() []string {
+	byName := map[string]string{}
+	for _, dir := range []string{"/usr/lib", "/usr/local/lib", "/run", "/etc"} { // a later one overrides a file of the same name
+		if m.exists(dir + "/systemd/resolved.conf") {
+			byName[""] = dir + "/systemd/resolved.conf"
+		}
+		paths, _ := filepath.Glob(m.path(dir + "/systemd/resolved.conf.d/*.conf")) // the pattern is valid
+		for _, path := range paths {
+			if name := dir + "/systemd/resolved.conf.d/" + filepath.Base(path); name != dropIn {
+				byName[filepath.Base(path)] = name
+			}
+		}
+	}
+	servers := []string{}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		for line := range strings.Lines(m.read(byName[name])) {
+			key, value, _ := strings.Cut(line, "=")
+			if strings.TrimSpace(key) != "DNS" {
+				continue
+			}
+			if strings.TrimSpace(value) == "" {
+				servers = servers[:0]
+			}
+			servers = append(servers, strings.Fields(value)...)
+		}
+	}
+	return servers
+}

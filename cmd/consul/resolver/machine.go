@@ -1,0 +1,123 @@
+package resolver
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"consul.internal/configs"
+	"consul.internal/dnsserver/routing"
+)
+
+const (
+	configDir = "/etc/consul.d"
+	dataDir   = "/var/lib/consul"
+	// ConfigName is the file in the agent's configuration directory that contains the machine's name servers as recursors.
+	ConfigName = "machine-resolver.hcl"
+
+	agentUnit, linkUnit = "consul.service", "consul-resolver.service"
+	// runTimeout exceeds the time that systemd gives the agent to stop and to start.
+	runTimeout = 5 * time.Minute
+)
+
+// Machine is the machine whose resolver is changed or checked. Tests replace its fields.
+type Machine struct {
+	Root string // the directory that contains /etc, /run and /var
+	// Run runs a program without a shell, and returns its standard output.
+	Run func(ctx context.Context, program string, args ...string) (string, error)
+
+	say      func(format string, args ...any)
+	outside  func(ctx context.Context, servers []string) outcome
+	portFree func() bool // whether the agent could listen on port 53
+}
+
+// ThisMachine returns the machine on which the process runs. say prints one line for the user.
+func ThisMachine(say func(format string, args ...any)) *Machine {
+	return &Machine{Root: "/", Run: run, say: say, outside: askOutside, portFree: portFree}
+}
+
+func run(ctx context.Context, program string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, runTimeout)
+	defer cancel()
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Env, cmd.Stderr = append(os.Environ(), "SYSTEMD_COLORS=0", "LC_ALL=C"), &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		err = fmt.Errorf(`"%s %.60s" failed (%s)`, program, strings.Join(args, " "),
+			cmp.Or(strings.Join(strings.Fields(stderr.String()), " "), err.Error()))
+	}
+	return string(out), err
+}
+
+func portFree() bool {
+	udp, err := net.ListenPacket("udp", agentOnPort53)
+	if err != nil {
+		return false
+	}
+	defer udp.Close()
+	tcp, err := net.Listen("tcp", agentOnPort53)
+	return err == nil && tcp.Close() == nil
+}
+
+func (m *Machine) path(name string) string { return filepath.Join(m.Root, name) }
+
+// read returns the content of a file, or "" if it cannot be read.
+func (m *Machine) read(name string) string {
+	text, _ := os.ReadFile(m.path(name))
+	return string(text)
+}
+
+func (m *Machine) exists(name string) bool {
+	_, err := os.Lstat(m.path(name))
+	return err == nil
+}
+
+func (m *Machine) systemctl(ctx context.Context, args ...string) error {
+	_, err := m.Run(ctx, "systemctl", args...)
+	return err
+}
+
+func (m *Machine) active(ctx context.Context, unit string) bool {
+	return m.systemctl(ctx, "is-active", "--quiet", unit) == nil
+}
+
+// agentSettings returns the configuration of the package's agent.
+func (m *Machine) agentSettings() (*configs.Settings, error) {
+	in := &configs.Input{Files: []string{m.path(configDir)}, Fragments: []string{fmt.Sprintf("data_dir = %q", m.path(dataDir))}, CheckOnly: true}
+	s, _, err := configs.Resolve(in, configs.SystemHost())
+	if err != nil {
+		return nil, fmt.Errorf("the agent's configuration must be corrected first: %w", err)
+	}
+	return s, nil
+}
+
+// request is the content of root's file that records that the resolver is on. See routing.LinkRequest and routing.PortRequest.
+type request struct {
+	Server netip.AddrPort // the agent's DNS address
+	Domain string
+}
+
+func (r request) String() string {
+	text, _ := json.Marshal(r) // its fields cannot fail
+	return string(text) + "\n"
+}
+
+func (m *Machine) readRequest(name string) (r request, ok bool) {
+	err := json.Unmarshal([]byte(m.read(name)), &r)
+	return r, err == nil && r.Server.IsValid() && routing.ValidName(r.Domain)
+}
+
+// IsOn reports whether the operator has turned the resolver on.
+func (m *Machine) IsOn() bool {
+	return m.exists(routing.LinkRequest(dataDir)) || m.exists(routing.PortRequest(dataDir))
+}

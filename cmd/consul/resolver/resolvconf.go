@@ -1,0 +1,91 @@
+package resolver
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+const (
+	resolvConf    = "/etc/resolv.conf"
+	loopback      = "127.0.0.1"
+	agentOnPort53 = loopback + ":53"
+	// ownLines go to the top of resolv.conf. The former servers stay below, and answer while the agent is stopped.
+	ownLines = "# The consul agent\nnameserver " + loopback + "\n"
+)
+
+// values returns the words that follow a keyword in the text of a resolv.conf.
+func values(text, keyword string) (all []string) {
+	for line := range strings.Lines(text) {
+		if i := strings.IndexAny(line, "#;"); i >= 0 {
+			line = line[:i]
+		}
+		if f := strings.Fields(line); len(f) > 1 && f[0] == keyword {
+			all = append(all, f[1:]...)
+		}
+	}
+	return all
+}
+
+func nameservers(text string) []string {
+	return slices.DeleteFunc(values(text, "nameserver"), func(s string) bool {
+		_, err := netip.ParseAddr(s)
+		return err != nil
+	})
+}
+
+func agentIsFirst(text string) bool { return slices.Index(nameservers(text), loopback) == 0 }
+
+// usesResolved reports whether the machine's programs ask the stub of systemd-resolved.
+func (m *Machine) usesResolved() bool {
+	return slices.Contains(nameservers(m.read(resolvConf)), stubAddr)
+}
+
+// refusePlain returns why the agent cannot be the first name server in resolv.conf, or nil.
+func (m *Machine) refusePlain() error {
+	text := m.read(resolvConf)
+	if slices.Contains(values(text, "options"), "rotate") {
+		return fmt.Errorf(`%s has "options rotate", so only some lookups would reach the agent: remove that option`, resolvConf)
+	}
+	// If the operator has told the other program to put the agent first, the file needs no change.
+	if program, remedy := m.owner(strings.ReplaceAll(text, ownLines, "")); program != "" && !agentIsFirst(text) {
+		return fmt.Errorf("%s belongs to %s, which would undo a change: %s", resolvConf, program, remedy)
+	}
+	return nil
+}
+
+// owner returns the program that writes resolv.conf, and that program's own way to add the agent. It returns "" for the operator's file.
+func (m *Machine) owner(text string) (program, remedy string) {
+	target, _ := os.Readlink(m.path(resolvConf)) // "" for a regular file
+	marks := strings.ToLower(target)
+	for line := range strings.Lines(strings.ToLower(text)) {
+		if strings.HasPrefix(line, "#") || strings.HasPrefix(line, ";") {
+			marks += line
+		}
+	}
+	has := func(words ...string) bool {
+		return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(marks, word) })
+	}
+	generated := target != "" || has("generated", "do not edit", "created by", "managed by", "overwritten")
+	dhclients, _ := filepath.Glob(m.path("/run/dhclient*.pid")) // the pattern is valid
+	switch {
+	case !generated && len(dhclients) > 0, generated && has("dhclient"): // Debian's script leaves no comment
+		return "dhclient", `add "prepend domain-name-servers 127.0.0.1;" to /etc/dhcp/dhclient.conf, and renew the lease`
+	case !generated:
+		return "", ""
+	case has("networkmanager"):
+		return "NetworkManager", `install systemd-resolved, or run "nmcli connection modify NAME ipv4.dns 127.0.0.1" and "nmcli connection up NAME"`
+	case has("systemd/resolve"):
+		return "systemd-resolved", "turn on its DNSStubListener, and make the file a link to /run/systemd/resolve/stub-resolv.conf"
+	case has("dhcpcd"):
+		return "dhcpcd", `write "nameserver 127.0.0.1" into /etc/resolv.conf.head, and run "dhcpcd -n"`
+	case has("resolvconf"):
+		return "resolvconf", `write "nameserver 127.0.0.1" into /etc/resolvconf/resolv.conf.d/head, and run "resolvconf -u"`
+	case has("netconfig"):
+		return "netconfig", `put 127.0.0.1 first in NETCONFIG_DNS_STATIC_SERVERS, and run "netconfig update -f"`
+	}
+	return "another program", "make 127.0.0.1 the first name server in that program's settings"
+}

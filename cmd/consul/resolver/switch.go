@@ -1,0 +1,252 @@
+package resolver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"consul.internal/configs"
+	"consul.internal/dnsserver/routing"
+	"consul.internal/internal/durable"
+	"consul.internal/internal/sleep"
+	"consul.internal/model/upstream"
+)
+
+// listingTimeout is how long On waits for the agent to list its zones.
+const listingTimeout = 3 * time.Second
+
+// Refusal returns why this machine's resolver cannot be turned on, or nil. It needs no agent, and changes nothing.
+func (m *Machine) Refusal(ctx context.Context) error {
+	if !m.usesResolved() {
+		if err := m.refusePlain(); err != nil {
+			return err
+		}
+		if !m.portFree() && !m.agentHasPort53(ctx) {
+			return errors.New("another resolver on this machine has port 53: let it forward to the agent, as docs/guides/forwarding.md shows")
+		}
+		return nil
+	}
+	if m.resolvedBefore(ctx, 246, 0) {
+		return errors.New("systemd-resolved before version 246 cannot ask a server on port 8600: see docs/guides/forwarding.md")
+	}
+	if _, err := m.Run(ctx, "ip", "-V"); err != nil {
+		return errors.New("the program ip is missing, which creates the link for systemd-resolved: install iproute2")
+	}
+	// resolved drops its fallback servers as soon as any link has a server.
+	servers, err := m.serversOfResolved(ctx, nil)
+	if err == nil && len(servers.all) == 0 && m.lookUpOutside(ctx) > failed {
+		return errors.New("systemd-resolved has only its fallback servers, and would stop using them: " +
+			"write them as DNS= into /etc/systemd/resolved.conf, and restart it")
+	}
+	return err
+}
+
+func (m *Machine) agentHasPort53(ctx context.Context) bool {
+	s, err := m.agentSettings()
+	return err == nil && m.active(ctx, agentUnit) && slices.ContainsFunc(s.Addresses.DNS, func(a netip.AddrPort) bool {
+		return a.String() == agentOnPort53 || (a.Port() == 53 && a.Addr().IsUnspecified())
+	})
+}
+
+// On makes the machine resolve the agent's names. It leaves the machine as it was if that fails.
+func (m *Machine) On(ctx context.Context) error {
+	unlock, err := m.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := m.Refusal(ctx); err != nil {
+		return fmt.Errorf("%w. Nothing was changed", err)
+	}
+	if !m.active(ctx, agentUnit) {
+		return errors.New(`the agent does not run: set it up with "consul init" or "consul enroll", or run "systemctl start consul"`)
+	}
+	s, err := m.agentSettings()
+	if err != nil {
+		return err
+	}
+	want, err := m.plan(ctx, s)
+	if err != nil {
+		return fmt.Errorf("%w. Nothing was changed", err)
+	}
+	if err := m.try(ctx, want, domainOf(s), true); err != nil {
+		return err
+	}
+	m.say("This machine resolves the names under %s, and the cluster's zones.", domainOf(s))
+	for _, f := range m.checkZones(ctx) {
+		m.say("Warning: %s: %s.", f.Text, f.Remedy)
+	}
+	return nil
+}
+
+// Off undoes On, and what release 0.4.0 did in its place.
+func (m *Machine) Off(ctx context.Context) error {
+	unlock, err := m.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	want := allOff()
+	if text := m.read(resolvConf); strings.Contains(text, ownLines) {
+		want[resolvConf] = strings.ReplaceAll(text, ownLines, "")
+	}
+	if s, err := m.agentSettings(); err == nil && m.flagWroteDropIn(ctx, s) {
+		want[dropIn] = ""
+	}
+	wasOn := m.IsOn() || len(want) > len(allOff())
+	if !wasOn { // there is nothing to look up, but an interrupted run may have left files
+		_, err = m.change(ctx, want, true)
+	} else if err = m.try(ctx, want, "", true); err == nil {
+		m.say("This machine no longer asks the agent.")
+	}
+	if err != nil {
+		return err
+	}
+	switch {
+	case m.exists(dropIn):
+		m.say("Warning: %s sends this machine's queries to the agent. If that is not wanted, delete the file and restart systemd-resolved.", dropIn)
+	case wasOn && agentIsFirst(m.read(resolvConf)):
+		m.say("Warning: %s still names %s, where the agent no longer answers. Remove it where you added it.", resolvConf, loopback)
+	case !wasOn:
+		m.say("The machine's resolver does not use the agent. Nothing was changed.")
+	}
+	return durable.Remove(m.path(routing.ListingFile(dataDir)))
+}
+
+// try makes a change, and undoes it if a lookup fails afterwards. An empty domain is not looked up.
+func (m *Machine) try(ctx context.Context, want files, domain string, tellAgent bool) error {
+	before := m.lookUpOutside(ctx)
+	former, err := m.change(ctx, want, tellAgent)
+	if err == nil && tellAgent && want[routing.LinkRequest(dataDir)] != "" {
+		err = m.awaitZones(ctx)
+	}
+	if err = cmp.Or(err, ctx.Err()); err == nil {
+		err = m.verify(ctx, domain, before)
+	}
+	if err == nil {
+		return nil
+	}
+	m.say("Undoing the changes.")
+	if _, undoErr := m.change(context.WithoutCancel(ctx), former, tellAgent); undoErr != nil {
+		return fmt.Errorf(`%w, and the changes could not all be undone (%w): run "consul resolver off"`, err, undoErr)
+	}
+	return fmt.Errorf(`%w, so the changes were undone: see "journalctl -u consul -u consul-resolver", and the line "hosts" in /etc/nsswitch.conf`, err)
+}
+
+// awaitZones gives the agent time to list its zones, and the unit time to route them. An agent that is late does no harm.
+func (m *Machine) awaitZones(ctx context.Context) error {
+	for deadline := time.Now().Add(listingTimeout); time.Now().Before(deadline) && sleep.For(ctx, pollEvery); {
+		if !slices.ContainsFunc(m.checkZones(ctx), func(f Finding) bool { return f.pending }) {
+			break
+		}
+	}
+	return ctx.Err()
+}
+
+// plan returns the files of a machine whose resolver is on.
+func (m *Machine) plan(ctx context.Context, s *configs.Settings) (files, error) {
+	r, ok := requestFor(s)
+	if !ok {
+		return nil, errors.New("the agent's DNS server is off, or its domain is not a host name: see ports.dns and domain")
+	}
+	want, text := allOff(), m.read(resolvConf)
+	var servers []upstream.Address
+	if m.usesResolved() {
+		var globals []string
+		if m.read(dropIn) == dropInText(r) {
+			want[dropIn], globals = "", m.configuredServers()
+		}
+		resolved, err := m.serversOfResolved(ctx, globals)
+		if err != nil {
+			return nil, err
+		}
+		if globals != nil && len(resolved.all) == 0 && len(s.DNS.Recursion.Upstreams) > 0 {
+			return nil, fmt.Errorf("without %s, systemd-resolved would have no name server: "+
+				"write the agent's recursors as DNS= into /etc/systemd/resolved.conf", dropIn)
+		}
+		servers = slices.DeleteFunc(resolved.usable, func(a upstream.Address) bool { return a.Addr == r.Server })
+		m.planLink(want, r)
+	} else {
+		for _, server := range nameservers(text) {
+			if a, ok := recursorFor(server, "no"); ok {
+				servers = append(servers, a)
+			}
+		}
+		if !agentIsFirst(text) {
+			want[resolvConf] = ownLines + strings.ReplaceAll(text, ownLines, "")
+		}
+		m.planPort(want, r, s)
+	}
+	if !m.hasOwnRecursors(s) {
+		want[recursorsFile] = recursorsText(servers)
+	}
+	return want, nil
+}
+
+func (m *Machine) planLink(want files, r request) {
+	want[routing.LinkRequest(dataDir)] = r.String()
+	if m.exists("/etc/NetworkManager") {
+		want[networkManagerFile] = writtenBy + "[device-consul-dns]\nmatch-device=interface-name:" + linkName + "*\nmanaged=0\n"
+	}
+	if m.exists("/etc/systemd/network") {
+		want[networkdFile] = writtenBy + "[Match]\nName=" + linkName + "*\n\n[Link]\nUnmanaged=yes\n"
+	}
+}
+
+func requestFor(s *configs.Settings) (_ request, ok bool) {
+	if len(s.Addresses.DNS) == 0 {
+		return request{}, false
+	}
+	at := s.Addresses.DNS[max(0, slices.IndexFunc(s.Addresses.DNS, func(a netip.AddrPort) bool {
+		return a.Addr().IsLoopback() || a.Addr().IsUnspecified()
+	}))]
+	if at.Addr().IsUnspecified() {
+		at = netip.AddrPortFrom(netip.MustParseAddr(loopback), at.Port())
+	}
+	return request{at, domainOf(s)}, routing.ValidName(domainOf(s))
+}
+
+func domainOf(s *configs.Settings) string { return strings.ToLower(strings.Trim(s.DNS.Domain, ".")) }
+
+// hasOwnRecursors reports whether the agent has a recursor from another file than recursorsFile.
+func (m *Machine) hasOwnRecursors(s *configs.Settings) bool {
+	text := m.read(recursorsFile)
+	return slices.ContainsFunc(s.DNS.Recursion.Upstreams, func(a upstream.Address) bool {
+		return !strings.Contains(text, strconv.Quote(a.String()))
+	})
+}
+
+// recursorsText returns the content of recursorsFile. The agent needs recursors for the outside names that its own names lead to.
+func recursorsText(servers []upstream.Address) string {
+	var quoted []string
+	for _, a := range servers {
+		if text := strconv.Quote(a.String()); !slices.Contains(quoted, text) {
+			quoted = append(quoted, text)
+		}
+	}
+	if len(quoted) == 0 {
+		return ""
+	}
+	return writtenBy + "recursors = [" + strings.Join(quoted, ", ") + "]\n"
+}
+
+// lock keeps two commands from changing the resolver at once.
+func (m *Machine) lock() (unlock func(), _ error) {
+	// Any user could lock a file that all may read, and so keep the package from cleaning up.
+	file, err := os.OpenFile(m.path("/run/consul-resolver.lock"), os.O_RDONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		return nil, errors.Join(errors.New(`another "consul resolver" runs: wait for it`), file.Close())
+	}
+	return func() { _ = file.Close() }, nil // nothing was written
+}

@@ -1,0 +1,77 @@
+package resolver
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/internal/sleep"
+)
+
+const (
+	// outsideName is reserved by RFC 2606. Where it has no address, NXDOMAIN still shows that a name server was reached.
+	outsideName = "example.com"
+	// lookupTimeout is how long a lookup may take, and how long a failing one is repeated after a change.
+	lookupTimeout = 5 * time.Second
+)
+
+// outcome is the result of looking up the outside name. A greater value is better.
+type outcome int
+
+const (
+	failed outcome = iota
+	denied         // NXDOMAIN, or an empty answer
+	found
+)
+
+// askOutside asks the servers of resolv.conf in turn, as the C library does. Unlike getent, it can tell NXDOMAIN from a failure.
+func askOutside(ctx context.Context, servers []string) outcome {
+	client := &dns.Client{Timeout: lookupTimeout}
+	for _, server := range servers[:min(len(servers), 3)] { // the C library ignores further ones
+		reply, _, err := client.ExchangeContext(ctx, new(dns.Msg).SetQuestion(outsideName+".", dns.TypeA), net.JoinHostPort(server, "53"))
+		switch {
+		case err != nil:
+		case reply.Rcode == dns.RcodeSuccess && len(reply.Answer) > 0:
+			return found
+		case reply.Rcode == dns.RcodeSuccess, reply.Rcode == dns.RcodeNameError:
+			return denied
+		}
+	}
+	return failed
+}
+
+func (m *Machine) lookUpOutside(ctx context.Context) outcome {
+	return m.outside(ctx, nameservers(m.read(resolvConf)))
+}
+
+// lookUpPrivate resolves a name of the agent as the machine's programs do. The name encodes its own address, so the agent needs
+// neither a server nor a token to answer it.
+func (m *Machine) lookUpPrivate(ctx context.Context, domain string) error {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	name := "c0000201.addr." + domain
+	if out, _ := m.Run(ctx, "getent", "hosts", name+"."); !strings.HasPrefix(out, "192.0.2.1 ") {
+		return fmt.Errorf(`this machine's programs cannot resolve names under %s ("getent hosts %s" finds nothing)`, domain, name)
+	}
+	return nil
+}
+
+// verify returns an error if the outside name resolves worse than before, or if the names under domain do not resolve. An empty
+// domain is not looked up.
+func (m *Machine) verify(ctx context.Context, domain string, before outcome) (err error) {
+	for deadline := time.Now().Add(lookupTimeout); ; {
+		if err = nil; domain != "" {
+			err = m.lookUpPrivate(ctx, domain)
+		}
+		if err == nil && before > failed && m.lookUpOutside(ctx) < before {
+			err = fmt.Errorf("the outside name %s no longer resolves", outsideName)
+		}
+		if err == nil || time.Now().After(deadline) || !sleep.For(ctx, pollEvery) {
+			return err
+		}
+	}
+}
