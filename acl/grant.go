@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Finder looks up policies and roles by ID. Its methods return nil for an unknown ID.
@@ -89,6 +90,13 @@ func (g Grants) Fingerprint(datacenter string) string {
 		}
 	}
 	return hex.EncodeToString(h.Sum(nil))
+}
+
+// NamesMissingRight reports whether a refusal says that its token needs more rights. It matches the text, because only a status and
+// a text reach a client.
+func NamesMissingRight(refusal string) bool {
+	return strings.Contains(refusal, "Permission denied") &&
+		(strings.Contains(refusal, "lacks permission") || strings.Contains(refusal, " needs ") || strings.Contains(refusal, "use a global token"))
 }
 
 // Refusal returns the permission-denied message for the token's accessor ID.

@@ -252,7 +252,7 @@ func (s *Syncer) target(token string) rpc.Target {
 	if token == "" {
 		token = s.deps.Tokens.Agent()
 	}
-	return rpc.Target{Datacenter: s.cfg.Datacenter, Token: token}
+	return rpc.Target{Datacenter: s.cfg.Datacenter, Token: s.deps.Tokens.Renewed(token)}
 }
 
 // logDenied reports whether err is an ACL denial. Repeated denials of the same operation are logged

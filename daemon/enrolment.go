@@ -4,15 +4,17 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"path/filepath"
+	"net"
 
 	"go.uber.org/zap"
 
+	"consul.internal/acl"
 	"consul.internal/agent/identity"
 	"consul.internal/agent/tokens"
 	"consul.internal/configs"
 	"consul.internal/federation/border"
 	"consul.internal/gossip"
+	"consul.internal/httpapi"
 	"consul.internal/internal/notify"
 	"consul.internal/internal/tlsx"
 	"consul.internal/model/trust"
@@ -23,6 +25,8 @@ type enrolment struct {
 	identityDir      string
 	keeper           *identity.Keeper
 	identityChanged  chan struct{}
+	localSecret      *identity.LocalSecret
+	root             *httpapi.Root
 	gate             *border.Gate // on servers only
 	lanKeys, wanKeys *gossip.ManagedKeys
 }
@@ -39,8 +43,27 @@ func (d *Daemon) loadIdentity() (err error) {
 		return err
 	}
 	id := d.keeper.State()
+	d.localSecret = identity.NewLocalSecret(&id.Self)
+	d.root = &httpapi.Root{Secret: d.localSecret.Secret, ReadOnly: func() string { return d.keeper.State().Secrets().ReadOnly }}
+	if d.root.Rights, err = acl.Root(id.Self.Name); err != nil {
+		return err
+	}
 	d.settings, err = s.WithIdentity(id.Identity)
 	return err
+}
+
+// saveLocalSecret tells root's commands the secret of this run, and the addresses to which they may send it.
+func (d *Daemon) saveLocalSecret(listeners []net.Addr) {
+	if d.keeper == nil {
+		return
+	}
+	for _, addr := range listeners {
+		d.localSecret.Addresses = append(d.localSecret.Addresses, addr.String())
+	}
+	if err := d.localSecret.Save(d.identityDir); err != nil {
+		d.log.Warn("could not save the local secret, so root's commands have only the rights of their token; "+
+			"check the disk and the permissions of identity_dir, and restart the agent", zap.Error(err))
+	}
 }
 
 func (d *Daemon) applyIdentity(id *trust.Identity, certificates *tlsx.Identity) {
@@ -73,7 +96,7 @@ func (d *Daemon) applySecrets(id *trust.Identity) {
 	first, now := id.Derived(), id.Secrets()
 	renewed := map[string]string{first.Agent: now.Agent, first.DNS: now.DNS, first.ReadOnly: now.ReadOnly, first.Replication: now.Replication}
 	d.tokens.Renew(renewed)
-	path := filepath.Join(filepath.Dir(filepath.Clean(d.identityDir)), "token")
+	path := identity.TokenFileBeside(d.identityDir)
 	if err := identity.RenewTokenFile(path, id); err != nil {
 		d.log.Warn("could not write the machine's new read-only token; check the permissions", zap.String("file", path), zap.Error(err))
 	}

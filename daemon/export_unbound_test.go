@@ -26,6 +26,7 @@ func (d *Daemon) Unbound(ctx context.Context) (dnsserver.Direct, http.Handler, e
 	if err != nil {
 		return dnsserver.Direct{}, nil, err
 	}
+	d.saveLocalSecret(nil)
 	return dnsserver.NewDirect(d.dns), api.Handler(), nil
 }
 

@@ -27,6 +27,7 @@ func (d *Daemon) httpDeps() httpapi.Deps {
 		Connect: d.connectDeps(), Tokens: d.tokens, Audit: d.audit, Sources: &d.sources,
 		Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
 		OwnDNS: records.Own{Token: d.tokens.DNS, WaitIndex: d.waitIndex}, FlushDNS: d.flushDNS, DNSState: d.dnsState,
+		Root: d.root,
 	}
 	if d.keeper != nil {
 		deps.Enrolment, deps.Finder = d.enrolmentStatus, finder{d.keeper, d.settings.Ports.Server}
@@ -79,6 +80,7 @@ func (d *Daemon) openHTTP(ctx context.Context) error {
 		defer cancel()
 		return d.http.Close(ctx)
 	})
+	d.saveLocalSecret(d.http.Addrs())
 	for i, a := range d.http.Addrs() {
 		protocol := "http"
 		if i >= len(d.http.Addrs())-len(cfg.SecureAddrs) {
@@ -107,7 +109,12 @@ func (d *Daemon) openAudit() error {
 		Dropped: func(n uint64) { d.opts.Metrics.Counter(metrics.AuditDropped).Add(float64(n)) },
 	}
 	if d.settings.ACL.Enabled { // d.guard is still nil here, but is set before HTTP opens
-		deps.Accessor = func(ctx context.Context, secret string) string { return d.guard.Accessor(ctx, secret) }
+		deps.Accessor = func(ctx context.Context, secret string) string {
+			if d.root != nil && secret == d.root.Secret {
+				return d.root.Rights.Accessor
+			}
+			return d.guard.Accessor(ctx, secret)
+		}
 	}
 	var err error
 	d.audit, err = audit.Open(sinks, deps)

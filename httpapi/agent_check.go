@@ -23,7 +23,7 @@ func (s agentAPI) checkRegister(_ http.ResponseWriter, r *http.Request) (any, er
 		return nil, edge.DecodeFailed(err)
 	}
 	if def.Token == "" {
-		def.Token = edge.OwnToken(r) // if empty, the agent's default token is looked up at the time of use
+		def.Token = s.tokenToKeep(r) // if empty, the agent's default token is looked up at the time of use
 	}
 	if err := s.guard().needCheckWriteFor(r, def.ServiceID); err != nil {
 		return nil, err

@@ -92,6 +92,15 @@ func (s agentGuard) needServiceIDWrite(r *http.Request, id string) error {
 	return s.needKnownToken(r)
 }
 
+// needServiceControl returns an error unless the request may deregister a service or put it into maintenance. Root may do that to
+// every service of its agent, since it may do the same to the whole node.
+func (s agentGuard) needServiceControl(r *http.Request, id string) error {
+	if edge.Root(r) != nil {
+		return nil
+	}
+	return s.needServiceIDWrite(r, id)
+}
+
 // needKnownToken returns an error if the request's token does not exist.
 func (s agentGuard) needKnownToken(r *http.Request) error {
 	_, err := s.Principal(r)

@@ -83,6 +83,12 @@ func (s agentAPI) serviceRead(w http.ResponseWriter, r *http.Request) (any, erro
 	return info, nil
 }
 
+// tokenToKeep returns the token that a registration stores. For a token of this machine that is its first secret, which outlives
+// a replacement.
+func (s agentAPI) tokenToKeep(r *http.Request) string {
+	return s.deps.Tokens.FirstSecret(edge.OwnToken(r))
+}
+
 func (s agentAPI) serviceRegister(w http.ResponseWriter, r *http.Request) (any, error) {
 	def, err := definition.DecodeService(r.Body)
 	if err != nil {
@@ -101,7 +107,7 @@ func (s agentAPI) serviceRegister(w http.ResponseWriter, r *http.Request) (any, 
 		return nil, err
 	}
 	if def.Token == "" {
-		def.Token = edge.OwnToken(r) // if empty, the agent's default token is looked up at the time of use
+		def.Token = s.tokenToKeep(r) // if empty, the agent's default token is looked up at the time of use
 	}
 	if err := s.guard().needRegister(r, def); err != nil {
 		return nil, err
@@ -116,7 +122,7 @@ func (s agentAPI) serviceRegister(w http.ResponseWriter, r *http.Request) (any, 
 
 func (s agentAPI) serviceDeregister(_ http.ResponseWriter, r *http.Request) (any, error) {
 	id := r.PathValue("item")
-	if err := s.guard().needServiceIDWrite(r, id); err != nil {
+	if err := s.guard().needServiceControl(r, id); err != nil {
 		return nil, err
 	}
 	return nil, remoteError(s.deps.Local.DeregisterService(r.Context(), id))
@@ -144,7 +150,7 @@ func (s agentAPI) serviceMaintenance(_ http.ResponseWriter, r *http.Request) (an
 	if err != nil {
 		return nil, err
 	}
-	if err := s.guard().needServiceIDWrite(r, id); err != nil {
+	if err := s.guard().needServiceControl(r, id); err != nil {
 		return nil, err
 	}
 	if enable {

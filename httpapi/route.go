@@ -59,6 +59,9 @@ func (s *Server) Handler() http.Handler {
 	})
 	all := s.front(verbatim(items, mux))
 	audited := s.deps.Audit.Handler(all, func(r *http.Request) string {
+		if s.actsAsMachine(r) {
+			return s.deps.Root.Secret
+		}
 		return cmp.Or(s.tokenOf(r), s.deps.Tokens.Default())
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -198,8 +201,7 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 			edge.Plain(w, http.StatusMethodNotAllowed, "method "+r.Method+" not allowed")
 			return
 		}
-		if r.Method != http.MethodGet && rt.Path != dns.QueryPath && rt.Path != dns.ExplainPath &&
-			rt.Path != lacksPath && !writeAllowed(s.config().WriteFrom, r.RemoteAddr) {
+		if isWrite(rt, r) && !writeAllowed(s.config().WriteFrom, r.RemoteAddr) {
 			edge.Plain(w, http.StatusForbidden, "HTTP write requests from this address are denied (http_config.allow_write_http_from)")
 			return
 		}
@@ -215,7 +217,7 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 		}
 		r = edge.WithToken(r, s.deps.Tokens.Default())
 		r = s.withOrigin(r)
-		v, err := rt.Handle(w, r)
+		v, err := s.handle(rt, w, r)
 		for _, text := range warning.From(h) {
 			s.log.Warn("a request has written something that has no effect", zap.String("warning", string(text)))
 		}
@@ -228,6 +230,18 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 		}
 		s.answer(w, r, v)
 	})
+}
+
+func (s *Server) handle(rt edge.Route, w http.ResponseWriter, r *http.Request) (any, error) {
+	if s.isRoot(r) {
+		return s.handleAsRoot(rt, w, r)
+	}
+	return rt.Handle(w, r)
+}
+
+// isWrite reports whether a request may change something. Some reads have a body, and therefore another method than GET.
+func isWrite(rt edge.Route, r *http.Request) bool {
+	return r.Method != http.MethodGet && rt.Path != dns.QueryPath && rt.Path != dns.ExplainPath && rt.Path != lacksPath
 }
 
 // writeAllowed reports whether a client address may make write requests. Unix socket clients

@@ -90,6 +90,8 @@ type Deps struct {
 	Enrolment func() trust.Status
 	// Finder is nil without identity_dir.
 	Finder Finder
+	// Root is nil without identity_dir.
+	Root *Root
 }
 
 // Server serves the HTTP API of an agent.

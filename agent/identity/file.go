@@ -34,7 +34,7 @@ type envelope struct {
 // Load reads the identity in dir. The error wraps fs.ErrNotExist if there is none.
 func Load(dir string) (*trust.Identity, error) {
 	path := filepath.Join(dir, File)
-	data, err := readRegular(path)
+	data, err := readRegular(path, maxFile)
 	if err != nil {
 		return nil, fmt.Errorf(`could not read this machine's identity; "consul init" or "consul enroll" creates it: %w`, err)
 	}
@@ -47,9 +47,9 @@ func Load(dir string) (*trust.Identity, error) {
 	return id, nil
 }
 
-// readRegular reads a file of at most maxFile bytes. Root's commands read the identity, which the agent's user can replace by a pipe.
-func readRegular(path string) ([]byte, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+// readRegular reads at most limit bytes of a file. Root's commands read files that the agent's user can replace by a pipe or a link.
+func readRegular(path string, limit int64) ([]byte, error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func readRegular(path string) ([]byte, error) {
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		return nil, cmp.Or(err, fmt.Errorf("%s is not a regular file", path))
 	}
-	return io.ReadAll(io.LimitReader(f, maxFile))
+	return io.ReadAll(io.LimitReader(f, limit))
 }
 
 // Save replaces the identity in dir. Only the owner can read it.

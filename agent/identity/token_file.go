@@ -1,10 +1,17 @@
 package identity
 
 import (
+	"path/filepath"
+
 	"consul.internal/internal/durable"
 	"consul.internal/internal/hclconf"
 	"consul.internal/model/trust"
 )
+
+// TokenFileBeside returns the file with the token for commands that "consul enroll -dir" writes beside an identity_dir.
+func TokenFileBeside(dir string) string {
+	return filepath.Join(filepath.Dir(filepath.Clean(dir)), "token")
+}
 
 // RenewTokenFile replaces an outdated secret of the machine's read-only token in the file at path. It leaves any other token alone,
 // and does nothing if the file cannot be read.

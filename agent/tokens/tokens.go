@@ -149,6 +149,18 @@ func (t *Store) Renewed(secret string) string {
 	return cmp.Or(t.renewed[secret], secret)
 }
 
+// FirstSecret is the inverse of Renewed.
+func (t *Store) FirstSecret(secret string) string {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for first, present := range t.renewed {
+		if subtle.ConstantTimeCompare([]byte(present), []byte(secret)) == 1 {
+			return first
+		}
+	}
+	return secret
+}
+
 // Substitute makes the Store return another secret in place of a configured one. An empty substitute ends that.
 func (t *Store) Substitute(configured, substitute string) {
 	t.mu.Lock()

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"consul.internal/cmd/consul/command"
 	"consul.internal/test/harness"
 )
 
@@ -69,6 +70,15 @@ func (m *dirMachine) await(want, line string, args ...string) (out string) {
 	return out
 }
 
+// refuses checks that a command at the agent fails, and prints want.
+func (m *dirMachine) refuses(want, line string) {
+	m.t.Helper()
+	code, _, errs := execute(m.t, append(strings.Fields(line), "-http-addr="+m.Addr+":8500", "-token-file="+m.token)...)
+	if code == 0 || !strings.Contains(errs, want) {
+		m.t.Errorf("%s at %s: exit %d, want a failure with %q: %s", line, m.name, code, want, errs)
+	}
+}
+
 func TestInitEnrollAndRestore(t *testing.T) {
 	first, client, late := newDirMachine(t, "first"), newDirMachine(t, "client"), newDirMachine(t, "late")
 	sample, err := os.ReadFile("../../configs/samples/consul.d/agent.hcl")
@@ -108,6 +118,13 @@ func TestInitEnrollAndRestore(t *testing.T) {
 	if strings.Contains(report, "TLS is off") || strings.Contains(report, "not encrypted") {
 		t.Errorf("doctor takes the machine for unprotected:\n%s", report)
 	}
+	client.refuses("lacks permission 'node:write'", "maint -enable") // the token alone only reads
+	t.Setenv(command.IdentityDirEnv, client.home+"/identity")
+	client.await("enabled", "maint -enable")
+	client.await("disabled", "maint -disable")
+	client.await("triggered", "reload")
+	client.refuses("sudo consul allow -datacenter=fra -service=cache client", "services register -name=cache")
+	client.refuses(`/etc/consul.token on the machine of "consul init"`, "operator raft transfer-leader")
 	late.setUp("enroll", invitation, 1, "has been used")
 	if _, err := os.Stat(late.home); err == nil {
 		t.Error("a refused enrolment has left files")

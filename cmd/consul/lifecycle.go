@@ -41,7 +41,8 @@ func reloadCommand(a *command.App) *command.Command {
 func leaveCommand(a *command.App) *command.Command {
 	c := a.New("consul leave [options]", "Makes the agent leave the cluster and stop",
 		"Makes the agent leave gracefully: its services disappear from DNS and the catalog,\nthe other members list it as "+
-			"left rather than failed, and its process exits.").WithClient(false)
+			"left rather than failed, and its process exits.\n\n"+
+			"The package's unit stays enabled, so the agent joins again when the machine boots.").WithClient(false)
 	return c.DoWithClient(func(client *api.Client) error {
 		var result struct{ Unheard bool }
 		client.AddHeader("Accept", "application/json")
@@ -51,9 +52,14 @@ func leaveCommand(a *command.App) *command.Command {
 		if result.Unheard {
 			c.Say("The agent has stopped, but no server heard that it left. Its services leave DNS when a\n" +
 				"leader finds it silent. Its node stays in the catalog as critical for reconnect_timeout.")
-			return nil
+		} else {
+			c.Say("Graceful leave complete")
 		}
-		c.Say("Graceful leave complete")
+		if own := c.PackagedAgent(); own != nil {
+			c.Say(`The agent joins again at the next boot, or with "sudo systemctl start consul". To retire this machine:
+    sudo systemctl disable consul    # here
+    sudo consul revoke -datacenter=%s %s    # on the machine with the management token`, own.Datacenter, own.Node)
+		}
 		return nil
 	})
 }

@@ -2,9 +2,11 @@ package edge
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
 	"consul.internal/acl"
+	"consul.internal/internal/fault"
 )
 
 // Guard resolves a token secret to its permissions. An empty secret means the anonymous token.
@@ -15,8 +17,17 @@ type Guard interface {
 }
 
 // Principal resolves the request's token. If ACLs are disabled, it returns a principal with
-// full access.
+// full access. While no server can check the token, a request of root has root's own rights.
 func (b *Base) Principal(r *http.Request) (*acl.Principal, error) {
+	who, err := b.resolve(r)
+	unchecked := errors.Is(err, fault.Unavailable) || (err == nil && acl.Assumed(who.Rules))
+	if root := Root(r); root != nil && unchecked {
+		return root, nil
+	}
+	return who, err
+}
+
+func (b *Base) resolve(r *http.Request) (*acl.Principal, error) {
 	if b.Guard == nil {
 		return acl.Unguarded(), nil
 	}
@@ -25,11 +36,28 @@ func (b *Base) Principal(r *http.Request) (*acl.Principal, error) {
 
 // Need returns an error unless the request's token has access to a resource.
 func (b *Base) Need(r *http.Request, what acl.Resource, name string, want acl.Access) error {
-	who, err := b.Principal(r)
+	if root := Root(r); root != nil && root.Allowed(what, name, want) {
+		return nil
+	}
+	who, err := b.resolve(r)
 	if err != nil {
 		return err
 	}
 	return who.Need(what, name, want)
+}
+
+// rootKey is the context key for the rights set by WithRoot.
+type rootKey struct{}
+
+// WithRoot marks the context of a request that has the agent's local secret.
+func WithRoot(ctx context.Context, rights *acl.Principal) context.Context {
+	return context.WithValue(ctx, rootKey{}, rights)
+}
+
+// Root returns the rights that a request has beside those of its token, or nil if it lacks the agent's local secret.
+func Root(r *http.Request) *acl.Principal {
+	rights, _ := r.Context().Value(rootKey{}).(*acl.Principal)
+	return rights
 }
 
 // tokenKey is the context key for the fallback token set by WithToken.

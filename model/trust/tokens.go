@@ -8,6 +8,9 @@ import (
 	"slices"
 )
 
+// LocalSecretHeader is the HTTP header in which root's commands send the local secret of their own agent.
+const LocalSecretHeader = "X-Consul-Local-Secret"
+
 // Tokens has either the secrets or the accessor IDs of a machine's ACL tokens.
 type Tokens struct {
 	Agent       string // writes the node and its services

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/agent/identity"
 	"consul.internal/internal/hclconf"
 )
 
@@ -17,6 +18,7 @@ type clientFlags struct {
 	partition                            string
 	stale                                bool
 	names                                map[string]bool
+	packaged                             *identity.LocalSecret // see PackagedAgent
 }
 
 // WithClient registers the flags for connecting to an agent and returns c. If read is true, it
@@ -70,6 +72,7 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 			*o.to = o.from
 		}
 	}
+	own := localSecretSender{dir: ownIdentityDir(cfg, c.client.token)}
 	if cfg.TokenFile == RootTokenFile || (cfg.TokenFile == "" && cfg.Token == "") {
 		renewSavedToken(RootTokenFile, IdentityDir)
 	}
@@ -80,6 +83,7 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 		}
 	}
 	useSavedToken(cfg, RootTokenFile)
+	useLoopback(cfg, own.dir)
 	// Hide the token file from the API client. It would read the file again, and would let CONSUL_HTTP_TOKEN_FILE override -token.
 	defer unsetEnv(api.HTTPTokenFileEnvName)()
 	cfg.TokenFile = ""
@@ -104,10 +108,18 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 	if err != nil {
 		return nil, Failure("Error connecting to Consul agent: %s", err)
 	}
-	cfg.HttpClient.Transport = &warningPrinter{RoundTripper: cfg.HttpClient.Transport, app: c.App}
+	own.RoundTripper, own.proxy = cfg.HttpClient.Transport, cfg.Transport.Proxy
+	cfg.HttpClient.Transport = &warningPrinter{RoundTripper: refusalNoter{own, c}, app: c.App}
+	if secret, err := identity.LoadLocalSecret(IdentityDir); err == nil && secret.IsFor(cfg.Address) {
+		c.client.packaged = secret
+	}
 	c.idle = append(c.idle, cfg.Transport)
 	return client, nil
 }
+
+// PackagedAgent describes the agent of the last Open, if root has opened the package's agent on an enrolled machine. Otherwise it
+// returns nil.
+func (c *Command) PackagedAgent() *identity.LocalSecret { return c.client.packaged }
 
 // unsetEnv removes an environment variable and returns a function that restores it, so that child
 // processes still inherit the variable.

@@ -17,6 +17,8 @@ import (
 type App struct {
 	In       io.Reader
 	Out, Err io.Writer
+
+	refusals refusals
 }
 
 // Command is a subcommand of the consul CLI. Its Do function receives the positional arguments

@@ -12,16 +12,21 @@ import (
 	"github.com/mattn/go-isatty"
 )
 
-// Say prints a line to standard output; Fail prints one to standard error. Write errors are ignored, because there is no other
-// stream to report them on.
+// Say prints a line to standard output. Write errors are ignored, because there is no other stream to report them on.
 //
 // Control characters in the arguments are escaped, even if the output is a pipe. This keeps text written by other users from
 // controlling a terminal or injecting lines. Pass multi-line arguments as Lines.
-func (a *App) Say(format string, args ...any)  { say(a.Out, format, args) }
-func (a *App) Fail(format string, args ...any) { say(a.Err, format, args) }
+func (a *App) Say(format string, args ...any) {
+	_, _ = fmt.Fprintf(a.Out, format+"\n", escapeAll(args)...)
+}
 
-func say(w io.Writer, format string, args []any) {
-	_, _ = fmt.Fprintf(w, format+"\n", escapeAll(args)...)
+// Fail is like Say, but prints to standard error. It adds the next step to a message that quotes a refusal of the agent.
+func (a *App) Fail(format string, args ...any) {
+	text := fmt.Sprintf(format+"\n", escapeAll(args)...)
+	if next := a.refusals.take(text); next != "" {
+		text += next + "\n"
+	}
+	_, _ = io.WriteString(a.Err, text)
 }
 
 // Data is like Say, but escapes control characters only if standard output is a terminal. Use it for keys and values that other

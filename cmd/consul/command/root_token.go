@@ -15,6 +15,9 @@ const RootTokenFile = "/etc/consul.token"
 // IdentityDir is the identity_dir of the package's agent.
 const IdentityDir = "/var/lib/consul-identity"
 
+// The default address of an agent, and that of the API client.
+const local, clientDefault = "127.0.0.1:8500", "localhost:8500"
+
 // renewSavedToken writes the machine's present read-only token into path, if that file has an earlier one. It does nothing for other
 // users than root, who can read neither file. After a failure the agent refuses the outdated token, and that is the user's error.
 func renewSavedToken(path, identityDir string) {
@@ -25,7 +28,6 @@ func renewSavedToken(path, identityDir string) {
 
 // useSavedToken gives cfg the token in path, unless the user has named a token or another agent than this machine's.
 func useSavedToken(cfg *api.Config, path string) {
-	const local, clientDefault = "127.0.0.1:8500", "localhost:8500"
 	addr := strings.TrimPrefix(cfg.Address, "http://")
 	if cfg.Token != "" || cfg.TokenFile != "" || addr != local && addr != clientDefault {
 		return
@@ -33,5 +35,16 @@ func useSavedToken(cfg *api.Config, path string) {
 	// Reading fails for other users, and on machines that are not enrolled.
 	if token, err := hclconf.ReadToken(path); err == nil {
 		cfg.Token, cfg.Address = token, local // localhost may lead to ::1, where any user can listen
+	}
+}
+
+// useLoopback replaces the client's default address by the agent's, if the local secret in dir is for that. A machine that has
+// enrolled with -existing has a local secret, but no saved token.
+func useLoopback(cfg *api.Config, dir string) {
+	if dir == "" || strings.TrimPrefix(cfg.Address, "http://") != clientDefault {
+		return
+	}
+	if secret, err := identity.LoadLocalSecret(dir); err == nil && secret.IsFor(local) {
+		cfg.Address = local
 	}
 }

@@ -3,7 +3,6 @@ package machines
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"regexp"
 	"strings"
 	"time"
@@ -103,13 +102,9 @@ needs acl:write and operator:write.`).WithClient(true)
 	return c
 }
 
-// failure shows the agent's own sentence, and adds the remedy for a missing right.
+// failure shows the agent's own sentence.
 func failure(doing string, err error) error {
-	status, answered := errors.AsType[api.StatusError](err)
-	switch {
-	case status.Code == http.StatusForbidden:
-		return command.Failure("Error %s: %s\nUse sudo on the machine of \"consul init\", or give a token with that right.", doing, status.Body)
-	case answered && status.Body != "":
+	if status, _ := errors.AsType[api.StatusError](err); status.Body != "" {
 		return command.Failure("Error %s: %s", doing, status.Body)
 	}
 	return command.Failure("Error %s: %s", doing, err)

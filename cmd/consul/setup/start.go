@@ -159,7 +159,8 @@ func (s *setup) sayHowToStart(id *trust.Identity, settings *configs.Settings) {
 	switch {
 	case !s.existing:
 		s.Say("Start the agent:\n    consul agent -config-dir=%s", s.configDir)
-		s.Say("Other commands need:\n    export CONSUL_HTTP_ADDR=%s CONSUL_HTTP_TOKEN_FILE=%s", httpAddress(settings), s.tokenFile)
+		s.Say("Other commands need:\n    export CONSUL_HTTP_ADDR=%s CONSUL_HTTP_TOKEN_FILE=%s %s=%s",
+			httpAddress(settings), s.tokenFile, command.IdentityDirEnv, s.identityDir)
 	case mustLead(id):
 		s.Say(`Restart the agent. Then make it the leader with "consul operator raft transfer-leader -id=ID".`)
 	default:

@@ -1,0 +1,121 @@
+package command
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"consul.internal/acl"
+	"consul.internal/agent/identity"
+)
+
+// This file adds the next step to every refusal that a command prints. The transport notes each reply with the status 403, and
+// chooses the step while it knows who has asked. App.Fail prints that step below the first message that quotes the reply. A
+// refusal that a command tolerates thus gets no advice.
+
+const (
+	maxRefusals    = 16
+	maxRefusalText = 32 << 10
+
+	whereManagement = `The management token is in ` + RootTokenFile + ` on the machine of "consul init"`
+)
+
+// refusal is the text of an agent, and the next step for the user.
+type refusal struct{ text, next string }
+
+// refusals are those of one run that have not been printed.
+type refusals struct {
+	mu  sync.Mutex // a command may send several requests at once
+	all []refusal
+}
+
+func (rs *refusals) add(r refusal) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.all = append(rs.all[max(0, len(rs.all)+1-maxRefusals):], r)
+}
+
+// take returns the next step for the latest refusal that message quotes, or "".
+func (rs *refusals) take(message string) (next string) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.all = slices.DeleteFunc(rs.all, func(r refusal) bool {
+		quoted := strings.Contains(message, r.text)
+		if quoted {
+			next = r.next
+		}
+		return quoted
+	})
+	return next
+}
+
+// asker describes who has sent a refused request.
+type asker struct {
+	own        *identity.LocalSecret // nil unless root has asked its own agent
+	hasToken   bool
+	needsSudo  bool // the machine is enrolled, and the user cannot read root's token
+	canAddress bool // the command has -datacenter, and it is not set
+}
+
+// refusalNoter is a transport that notes refusals.
+type refusalNoter struct {
+	localSecretSender
+	c *Command
+}
+
+func (n refusalNoter) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := n.localSecretSender.RoundTrip(r)
+	if err != nil || resp.StatusCode != http.StatusForbidden {
+		return resp, err
+	}
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusalText)) // the command reports what has arrived
+	_ = resp.Body.Close()
+	resp.Body = io.NopCloser(bytes.NewReader(body))
+	_, unreadable := os.ReadFile(RootTokenFile)
+	who := asker{
+		own: n.secretFor(r), hasToken: r.Header.Get("X-Consul-Token") != "", needsSudo: os.IsPermission(unreadable),
+		canAddress: n.c.client.names["datacenter"] && n.c.client.datacenter == "",
+	}
+	text := strings.TrimSpace(string(body))
+	if next := who.nextStep(r.URL.Path, text); next != "" {
+		n.c.refusals.add(refusal{text, next})
+	}
+	return resp, nil
+}
+
+var lackedService = regexp.MustCompile(`lacks permission 'service:write' on "([a-z0-9_-]+)"$`)
+
+// nextStep returns the advice for a refusal. It returns "" if another token would not help, or if the text has advice of its own.
+func (who asker) nextStep(path, text string) string {
+	service := lackedService.FindStringSubmatch(text)
+	switch {
+	case text == acl.ErrNoToken().Error() && who.own != nil:
+		return `The servers do not know this machine's token. "sudo consul doctor" says whether the machine is revoked.`
+	case text == acl.ErrNoToken().Error():
+		return "The token is mistyped, deleted, expired, or local to another datacenter. Check -token, -token-file, CONSUL_HTTP_TOKEN " +
+			"and CONSUL_HTTP_TOKEN_FILE.\nOn an enrolled machine, a command with sudo needs no token."
+	case !acl.NamesMissingRight(text):
+		return ""
+	case who.own != nil && service != nil && strings.HasPrefix(path, "/v1/agent/"):
+		return fmt.Sprintf("This machine may not register that service. %s. Allow the service there:\n"+
+			"    sudo consul allow -datacenter=%s -service=%s %s", whereManagement, who.own.Datacenter, service[1], who.own.Node)
+	case who.own != nil:
+		there := "Run the command there with sudo"
+		if who.canAddress {
+			there += " and -datacenter=" + who.own.Datacenter
+		}
+		return fmt.Sprintf("Root may read the cluster's state and operate this machine, but this needs another token.\n"+
+			"%s. %s, or give a token with that right in -token-file.", whereManagement, there)
+	case who.needsSudo && !who.hasToken:
+		return "Run the command with sudo, which lets you read the cluster's state and operate this machine.\n" +
+			"Other changes need a token in -token-file. " + whereManagement + "."
+	}
+	return "Give a token with that right in -token-file or CONSUL_HTTP_TOKEN. On an enrolled machine, sudo is enough to operate that machine.\n" +
+		whereManagement + `, or is the one that "consul acl bootstrap" has printed.`
+}

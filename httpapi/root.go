@@ -1,0 +1,70 @@
+package httpapi
+
+import (
+	"bytes"
+	"crypto/subtle"
+	"net/http"
+	"slices"
+	"strings"
+
+	"consul.internal/acl"
+	"consul.internal/httpapi/edge"
+	"consul.internal/model/trust"
+)
+
+// Root describes the rights of root's commands at the agent of an enrolled machine.
+//
+// Such a command sends the agent's local secret in a header of its own, beside the token in root's file. The agent then allows
+// what Rights allows, without a server. For all else it tries the machine's tokens in turn, until one is not refused. Each
+// attempt is an ordinary request with one token, so servers of any release decide it, and no cache mixes the rights of two tokens.
+type Root struct {
+	Secret   string
+	Rights   *acl.Principal
+	ReadOnly func() string // returns the present secret of the machine's read-only token
+}
+
+func (s *Server) isRoot(r *http.Request) bool {
+	root := s.deps.Root
+	return root != nil && subtle.ConstantTimeCompare([]byte(r.Header.Get(trust.LocalSecretHeader)), []byte(root.Secret)) == 1
+}
+
+// actsAsMachine reports whether a request is root's, and has no other token than the machine's.
+func (s *Server) actsAsMachine(r *http.Request) bool {
+	return s.isRoot(r) && (edge.OwnToken(r) == "" || edge.OwnToken(r) == s.deps.Root.ReadOnly())
+}
+
+// rootTokens returns the tokens to try for a request of root. The first is the most likely to have the right.
+func (s *Server) rootTokens(rt edge.Route, r *http.Request) []string {
+	readOnly, agent := []string{s.deps.Root.ReadOnly()}, []string{s.deps.Tokens.Agent(), s.deps.Tokens.FileServices()}
+	// Lists of keys, sessions and events would not refuse the read-only token, but be empty.
+	hidden := slices.ContainsFunc([]string{"/v1/kv/", "/v1/session/", "/v1/event/"}, func(p string) bool { return strings.HasPrefix(rt.Path, p) })
+	all := slices.Concat(readOnly, agent)
+	if hidden || isWrite(rt, r) {
+		all = slices.Concat(agent, readOnly)
+	}
+	if own := edge.Token(r); own != "" && own != readOnly[0] {
+		all = slices.Insert(all, 0, own)
+	}
+	return slices.Compact(all)
+}
+
+// handleAsRoot serves a request of root. If all tokens are refused, it returns the first refusal.
+func (s *Server) handleAsRoot(rt edge.Route, w http.ResponseWriter, r *http.Request) (_ any, refusal error) {
+	body, buffered := r.Body.(bufferedBody)
+	for _, token := range s.rootTokens(rt, r) {
+		attempt := r.Clone(edge.WithRoot(r.Context(), s.deps.Root.Rights))
+		attempt.Header.Del(trust.LocalSecretHeader)
+		attempt.Header.Set("X-Consul-Token", token)
+		if buffered {
+			attempt.Body = bufferedBody{bytes.NewBuffer(body.Bytes())}
+		}
+		v, err := rt.Handle(w, attempt)
+		if err == nil || edge.StatusOf(err) != http.StatusForbidden || streamsBody(r) {
+			return v, err
+		}
+		if refusal == nil {
+			refusal = err
+		}
+	}
+	return nil, refusal
+}
