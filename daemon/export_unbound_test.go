@@ -22,6 +22,7 @@ func (d *Daemon) Unbound(ctx context.Context) (dnsserver.Direct, http.Handler, e
 	}
 	d.onClose("DNS server", d.dns.Close)
 	d.trackReadiness(life)
+	d.publishZones(life)
 	api, err := httpapi.New(d.settings.HTTP, d.httpDeps())
 	if err != nil {
 		return dnsserver.Direct{}, nil, err

@@ -94,6 +94,7 @@ func (w *world) load(m *machine) (*configs.Settings, error) {
 // start starts the agent of a machine.
 func (w *world) start(m *machine) {
 	m.closing.Wait()
+	w.requestListing(m)
 	settings, err := w.load(m)
 	if err != nil {
 		w.abort(Simulation, "the configuration of %s is refused: %v", m.Name, err)

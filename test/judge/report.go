@@ -36,6 +36,7 @@ const (
 	Status      Promise = "status"      // the status shows lasting problems, and no others
 	Addresses   Promise = "addresses"   // the catalog has each machine's present name and address
 	Readiness   Promise = "readiness"   // a running agent is never down, and is ready only with current names
+	Listings    Promise = "listings"    // the machine's resolver learns of all zones
 	Progress    Promise = "progress"    // a command succeeds once the faults have ended
 	Simulation  Promise = "simulation"  // the simulation itself works
 

@@ -17,6 +17,7 @@ var kindByHand = flag.String("kind", "", "the kind of client that TestByHand kee
 const anyOutsideName = "n$RANDOM." + outsideDomain
 
 func TestMachines(t *testing.T) {
+	runResolverCases(t)
 	for _, k := range kinds() {
 		t.Run(k.name, func(t *testing.T) {
 			t.Parallel()

@@ -79,6 +79,9 @@ func read(ctx context.Context, c *command.Command, client *api.Client, name stri
 	case err != nil:
 		return nil, command.Failure("Error reading the status: %s", err)
 	}
+	if name == "" {
+		addResolver(r, checkResolver(ctx, c))
+	}
 	return r, nil
 }
 
