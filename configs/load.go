@@ -49,13 +49,18 @@ func Resolve(in *Input, host Host) (*Settings, []string, error) {
 	default:
 		return nil, nil, fault.Mistake(fault.Newf(fault.Invalid, "-config-format must be either 'hcl' or 'json', not %q", in.Format))
 	}
-	for _, path := range in.Files {
+	l.sources()
+	return l.resolve(host, nil)
+}
+
+// sources loads the files, and then the fragments.
+func (l *loader) sources() {
+	for _, path := range l.in.Files {
 		l.path(path)
 	}
-	for i, text := range in.Fragments {
+	for i, text := range l.in.Fragments {
 		l.text(fmt.Sprintf("flags-%d.hcl", i), []byte(text), "hcl")
 	}
-	return l.resolve(host, nil)
 }
 
 func newLoader(in *Input) *loader {
@@ -83,7 +88,7 @@ func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error
 		loc: &locator{findings: found, f: &l.merged, host: host},
 	}
 	s := r.settings()
-	s.input, s.texts = in, l.texts
+	s.input, s.texts, s.certificates = in, l.texts, s.sumCertificates()
 	if err := r.err(); err != nil {
 		return nil, nil, invalid(err, len(r.errs) > r.passing)
 	}
@@ -111,6 +116,7 @@ type loader struct {
 	// Whether a source sets the legacy keys that implicitly enable ACLs or token replication.
 	olderACL, olderReplication bool
 	comparing                  bool // set by Merge: positions are dropped, and values that cannot be decoded are skipped
+	textsOnly                  bool // set by Reread: the sources are read, but not parsed
 }
 
 // implied enables the features that legacy keys imply, unless the current keys are set explicitly.
@@ -233,6 +239,9 @@ func (l *loader) file(path, format string) {
 
 func (l *loader) text(name string, text []byte, format string) {
 	l.texts = append(l.texts, sourceText{name, format, text})
+	if l.textsOnly {
+		return
+	}
 	parse := l.opts.Parse
 	if format == "json" {
 		parse = l.opts.ParseJSON

@@ -56,6 +56,8 @@ type Settings struct {
 	Definitions Definitions
 	RemoteExec  bool // whether to run "consul exec" jobs
 
+	certificates checksums // of the files that the sources name, as they were at the load
+
 	effective file          // merged sources, compared by Diff
 	where     hclconf.Found // source position of each key, used by Place
 	input     *Input        // input and texts are the original sources, which MovedTo resolves again

@@ -32,6 +32,7 @@ import (
 	"consul.internal/internal/fdstore"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/tlsx"
+	"consul.internal/model/condition"
 	"consul.internal/rpc"
 	"consul.internal/rpc/wire"
 	"consul.internal/server"
@@ -48,6 +49,8 @@ type Options struct {
 	// Reload handles reload requests over HTTP: it reads the configuration and calls
 	// Daemon.Reload.
 	Reload func(context.Context) error
+	// Configuration returns the result of CompareFiles, with the error of the latest reload; optional.
+	Configuration func() condition.Configuration
 	// Metrics is the registry for all metrics; nil creates one from the settings.
 	Metrics *metrics.Registry
 	// Monitor lets the API stream the log; optional.

@@ -124,6 +124,9 @@ func (d *Daemon) changes(before, next *configs.Settings) httpapi.Reloaded {
 	} else if !next.ACL.Enabled { // setDefaultPolicy ignores a reload that disables ACLs
 		changed = slices.DeleteFunc(changed, func(key string) bool { return key == "acl.default_policy" })
 	}
+	if next.Raft.Restore == "" { // the key has done its work at the start
+		restart = slices.DeleteFunc(restart, func(key string) bool { return key == "restore" })
+	}
 	switch pool := d.pools.LAN(); {
 	case pool == nil:
 	case pool.Keys() == 0: // the verify settings have no effect without a gossip key

@@ -9,6 +9,7 @@ import (
 	"consul.internal/internal/tlsx"
 	"consul.internal/internal/version"
 	"consul.internal/model/catalog"
+	"consul.internal/model/condition"
 )
 
 // Process lets the HTTP API inspect and control the agent process.
@@ -62,6 +63,14 @@ func (s agentAPI) reload(_ http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, nil
 	}
 	return result, nil
+}
+
+// configuration serves GET /v1/agent/configuration.
+func (s agentAPI) configuration(http.ResponseWriter, *http.Request) (any, error) {
+	if s.deps.Configuration == nil {
+		return condition.Configuration{}, nil
+	}
+	return s.deps.Configuration(), nil
 }
 
 type LeaveResult struct {

@@ -8,5 +8,6 @@ func (s *Server) situation() *situation.Reader {
 	return &situation.Reader{
 		Base: s.Base, Members: func(wan bool) []Member { return d.Pool.Members(wan) }, Survey: d.Steered.Survey,
 		FullCopies: d.FullCopies, Sources: d.Sources.List, DNSState: d.DNSState, DNS: d.DNS, Tokens: d.ReviewTokens, Enrolment: d.Enrolment,
+		Configuration: d.Configuration,
 	}
 }

@@ -35,6 +35,7 @@ func (s *Server) routes() []edge.Route {
 		edge.Put("/v1/agent/check/warn/", agt.checkTTL(catalog.Warning)),
 		edge.Get("/v1/agent/checks", agt.checks),
 		edge.Put("/v1/agent/force-leave/", grd.operatorWrite(agt.forceLeave)),
+		edge.Get("/v1/agent/configuration", grd.agentRead(agt.configuration)),
 		edge.Get("/v1/agent/full-copies", grd.agentRead(agt.fullCopies)),
 		edge.Get("/v1/agent/health/service/id/", agt.healthByID),
 		edge.Get("/v1/agent/health/service/name/", agt.healthByName),

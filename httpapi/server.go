@@ -33,6 +33,7 @@ import (
 	"consul.internal/internal/tlsx"
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/catalog"
+	"consul.internal/model/condition"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/steer"
@@ -86,6 +87,8 @@ type Deps struct {
 	Connect connect.Deps
 	// TestKinds are object kinds that tests add to generic.Kinds.
 	TestKinds []generic.Kind
+	// Configuration compares the agent with its files. It is nil if the agent has no command line, as in tests.
+	Configuration func() condition.Configuration
 	// Enrolment is nil without identity_dir.
 	Enrolment func() trust.Status
 	// Finder is nil without identity_dir.

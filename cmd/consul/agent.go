@@ -103,7 +103,11 @@ func agent(a *command.App, args []string) (code int, err error) {
 	}
 	defer func() { err = errors.Join(err, closeLog()) }()
 	tuneMemory()
-	r := &agentRun{out: a.Out, args: args, log: log, warnings: warnings, signals: make(chan os.Signal, signalQueue)}
+	r := &agentRun{
+		out: a.Out, files: &reloader{args: args, log: log}, log: log, warnings: warnings,
+		signals: make(chan os.Signal, signalQueue), asked: make(chan chan<- error),
+	}
+	defer listenForReloads(r.asked, log.Logger)()
 	signal.Notify(r.signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, restartSignal)
 	defer signal.Stop(r.signals)
 	pidFile := settings.Paths.PIDFile
@@ -135,11 +139,12 @@ func agent(a *command.App, args []string) (code int, err error) {
 // another address.
 type agentRun struct {
 	out      io.Writer
-	args     []string
+	files    *reloader
 	log      *logx.Logger
 	warnings []string // configuration warnings
 	signals  chan os.Signal
-	changed  chan struct{} // signals a changed configuration file; nil without auto_reload_config
+	changed  chan struct{}     // signals a changed configuration file; nil without auto_reload_config
+	asked    chan chan<- error // requests from the reload socket
 	wrotePID bool
 	sockets  *fdstore.Store
 	opened   atomic.Pointer[daemon.Daemon]
@@ -155,20 +160,19 @@ func (r *agentRun) alive(ctx context.Context) error {
 
 // run builds an agent and supervises it until it stops. move is non-nil if the agent is being rebuilt at a new address.
 func (r *agentRun) run(settings *configs.Settings, move *daemon.Move) (code int, err error) {
-	log := r.log
+	log, files := r.log, r.files
 	registry, err := openMetrics(settings, log)
 	if err != nil {
 		return 1, err
 	}
-	files := &reloader{args: r.args, log: log}
 	d, err := daemon.New(settings, daemon.Options{
 		Logger: log.Logger, Reload: files.reload, Metrics: registry, Monitor: log.Listen, Host: configs.SystemHost(), Move: move,
-		Sockets: r.sockets,
+		Sockets: r.sockets, Configuration: files.status,
 	})
 	if err != nil {
 		return 1, err
 	}
-	files.apply = d.Reload
+	files.attach(d)
 	if move == nil {
 		if !settings.Log.JSON { // programs that read JSON logs expect nothing but log lines
 			_, _ = io.WriteString(r.out, banner(settings, d.Info().NodeID)) // write errors are ignored, as in command.App.Say
@@ -195,7 +199,7 @@ func (r *agentRun) run(settings *configs.Settings, move *daemon.Move) (code int,
 			return nil
 		},
 		reload: files.reload, leave: d.Leave, announceRestart: d.AnnounceRestart, close: d.Close, done: d.Done(), err: d.Err,
-		notify: systemdNotify, changed: r.changed, log: log.Logger,
+		notify: systemdNotify, changed: r.changed, asked: r.asked, log: log.Logger,
 		leaveOnInterrupt: !settings.Leaving.SkipOnInterrupt, leaveOnTerminate: settings.Leaving.OnTerminate,
 	}
 	return p.supervise(r.signals)
@@ -221,34 +225,6 @@ func openMetrics(s *configs.Settings, log *logx.Logger) (*metrics.Registry, erro
 	r.OnCollect(func() { dropped.Reach(log.Dropped()) })
 	_, err := gometrics.NewGlobal(&gometrics.Config{FilterDefault: true, TimerGranularity: time.Millisecond}, r.Sink())
 	return r, err
-}
-
-// reloader reloads the configuration for SIGHUP and for the HTTP API.
-type reloader struct {
-	args  []string
-	log   *logx.Logger
-	apply func(*configs.Settings) error
-	mu    sync.Mutex
-}
-
-// reload reads the configuration and applies it. An invalid configuration changes nothing.
-func (r *reloader) reload(context.Context) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	systemdNotify(stateReloading())
-	defer systemdNotify(stateReady)
-	r.log.Info("Reloading configuration...")
-	settings, warnings, err := configs.Load(r.args, configs.SystemHost())
-	if err != nil {
-		return err
-	}
-	for _, w := range warnings {
-		r.log.Warn(w)
-	}
-	if err := r.apply(settings); err != nil {
-		return err
-	}
-	return r.log.SetLevel(settings.Log.Level)
 }
 
 func writePID(path string) error {

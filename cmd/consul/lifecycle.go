@@ -20,7 +20,10 @@ func reloadCommand(a *command.App) *command.Command {
 		"Makes the agent read its configuration files again and apply what can change\nwithout a restart. "+
 			"Prints the keys that have changed, and those that need a restart.\nIf the files contain an error, "+
 			"it is printed and nothing changes.").WithClient(false)
-	return c.DoWithClient(func(client *api.Client) error {
+	pid := c.Flags.Int("pid", 0, "Reload the agent with this process ID, without HTTP and without a token, as \"systemctl reload\" does. "+
+		"Needs root or the agent's user. The changed keys are in the agent's log.")
+	c.Exclusive("pid", "http-addr")
+	c.DoWithClient(func(client *api.Client) error {
 		var result struct{ Changed, NeedRestart []string }
 		client.AddHeader("Accept", "application/json")
 		// An unwrapped io.EOF is an empty response from an older agent. A wrapped io.EOF is a lost connection.
@@ -36,6 +39,18 @@ func reloadCommand(a *command.App) *command.Command {
 		}
 		return nil
 	})
+	overHTTP := c.Do
+	c.Do = func(args []string) error {
+		if *pid == 0 || len(args) > 0 {
+			return overHTTP(args)
+		}
+		if err := reloadProcess(*pid); err != nil {
+			return command.Failure("Error reloading the agent's configuration: %s", err)
+		}
+		c.Say("Configuration reload triggered")
+		return nil
+	}
+	return c
 }
 
 func leaveCommand(a *command.App) *command.Command {

@@ -24,7 +24,9 @@ type process struct {
 	notify          func(state string)
 	// changed signals that a configuration file has changed. A nil channel disables automatic reloads.
 	changed <-chan struct{}
-	log     *zap.Logger
+	// asked delivers requests for a reload. Each is a channel with room for the result.
+	asked <-chan chan<- error
+	log   *zap.Logger
 
 	leaveOnInterrupt, leaveOnTerminate bool
 }
@@ -56,13 +58,24 @@ func (p *process) handleEvents(ctx context.Context, cancel context.CancelFunc, w
 	var reloaded chan error // not nil while a reload runs
 	var again bool          // another reload was requested meanwhile
 	var done <-chan struct{}
-	startReload := func() {
+	startReload := func(askers ...chan<- error) {
 		reloaded = make(chan error, 1)
-		ch := reloaded
-		wg.Go(func() { ch <- p.reload(ctx) })
+		results := append(askers, reloaded)
+		wg.Go(func() {
+			err := p.reload(ctx)
+			for _, ch := range results {
+				ch <- err
+			}
+		})
 	}
 	for {
+		asked := p.asked
+		if opened != nil || reloaded != nil { // a start or reload in progress may have missed the change
+			asked = nil
+		}
 		select {
+		case result := <-asked:
+			startReload(result)
 		case err := <-opened:
 			if err != nil {
 				return 1, errors.Join(err, p.shut(signals))

@@ -1,6 +1,11 @@
 package main
 
 import (
+	"context"
+	"errors"
+	"io/fs"
+
+	"consul.internal/cmd/consul/agentuser"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
 	"consul.internal/daemon"
@@ -10,7 +15,8 @@ func validateCommand(a *command.App) *command.Command {
 	c := a.New("consul validate [options] FILE_OR_DIRECTORY...", "Checks configuration files",
 		"Checks configuration files and directories as the agent does when it starts,\nwithout starting it. "+
 			"Errors are printed with file, line and column. "+
-			"Problems that\ndepend on the machine, such as a missing file or address, are warnings.\nExit code 0: "+
+			"Problems that\ndepend on the machine, such as a missing file or address, are warnings.\n"+
+			"Run it as root to learn whether the agent's user can read the files.\nExit code 0: "+
 			"the configuration is valid; 1: it is not.")
 	quiet := c.Flags.Bool("quiet", false, "Print nothing if the configuration is valid.")
 	format := c.Flags.String("config-format", "", "Parse every file as this format, whatever its extension: hcl or json.")
@@ -24,11 +30,18 @@ func validateCommand(a *command.App) *command.Command {
 			more, err = daemon.CheckFiles(settings)
 			warnings = append(warnings, more...)
 		}
+		if errors.Is(err, fs.ErrPermission) {
+			return command.Failure("The configuration was not checked, because this user may not read it: %v\n"+
+				"Run the command with sudo. If the agent runs as this user, make the file readable.", err)
+		}
 		if err != nil {
 			return command.Failure("Config validation failed: %v", err)
 		}
 		for _, w := range warnings {
 			c.Fail("%s", w)
+		}
+		if err := checkReadable(c, settings); err != nil {
+			return err
 		}
 		if !*quiet {
 			c.Say("Configuration is valid!")
@@ -36,4 +49,21 @@ func validateCommand(a *command.App) *command.Command {
 		return nil
 	}
 	return c
+}
+
+// checkReadable reports the files that the agent's user cannot read. They are errors in the directory of a packaged unit, and
+// warnings elsewhere, because such files may be copies that have yet to be installed.
+func checkReadable(c *command.Command, s *configs.Settings) error {
+	unit := configs.UnitOf(s.Paths.Config)
+	if unit == "" {
+		for _, file := range agentuser.OfData(s.Paths.DataDir).Unreadable(s) {
+			c.Fail("%s, who owns data_dir, cannot read %s (checked on this machine)", file.User.Name, file.Path)
+		}
+		return nil
+	}
+	files := agentuser.OfUnit(context.Background(), unit).Unreadable(s)
+	for _, file := range files {
+		c.Fail("Config validation failed: %v; %s", file, file.Remedy())
+	}
+	return command.Exit(min(len(files), 1))
 }

@@ -37,32 +37,36 @@ type Component struct {
 	Path string
 	New  func() condition.Reporter
 
-	topic, what string
-	title       string // the headline for a fault
-	everyName   bool   // a fault also concerns a report on one name
-	read        func(*reading, context.Context) (condition.Reporter, error)
+	What string // the component in a sentence
+
+	topic     string
+	title     string // the headline for a fault
+	everyName bool   // a fault also concerns a report on one name
+	read      func(*reading, context.Context) (condition.Reporter, error)
 }
 
 // Components lists all components that report conditions.
 func Components() []Component {
 	return []Component{
-		{Source: AnyServer, topic: "drains", what: "the drains", read: (*reading).drains,
+		{Source: AnyServer, topic: "drains", What: "the drains", read: (*reading).drains,
 			Path: "/v1/drains", New: func() condition.Reporter { return new(condition.Each[*catalog.Drain]) }},
-		{Source: Agent, topic: "names", what: "the full copies", read: (*reading).fullCopies,
+		{Source: Agent, topic: "configuration", What: "the files", title: "This agent differs from its files", read: (*reading).configuration,
+			Path: "/v1/agent/configuration", New: func() condition.Reporter { return new(condition.Configuration) }, everyName: true},
+		{Source: Agent, topic: "names", What: "the full copies", read: (*reading).fullCopies,
 			Path: "/v1/agent/full-copies", New: func() condition.Reporter { return new(datacenters.FullCopies) }},
-		{Source: Agent, topic: "sources", what: "the sources", title: "A source of services fails", read: (*reading).sources,
+		{Source: Agent, topic: "sources", What: "the sources", title: "A source of services fails", read: (*reading).sources,
 			Path: "/v1/agent/sources", New: func() condition.Reporter { return new(condition.Each[sources.Source]) }},
-		{Source: Leader, topic: "agents", what: "the agents", title: "Some agents fail", read: (*reading).agents,
+		{Source: Leader, topic: "agents", What: "the agents", title: "Some agents fail", read: (*reading).agents,
 			Path: "/v1/operator/disconnected-agents", New: func() condition.Reporter { return new(rpc.DisconnectedReply) }, everyName: true},
-		{Source: Leader, topic: "external", what: "the external checks", read: (*reading).external,
+		{Source: Leader, topic: "external", What: "the external checks", read: (*reading).external,
 			Path: "/v1/operator/external-checks", New: func() condition.Reporter { return new(rpc.ExternalStatusReply) }},
-		{Source: Machine, topic: "dns", what: "DNS", title: "This agent has no current answers", read: (*reading).answers, everyName: true},
-		{Source: Machine, topic: "enrolment", what: "the enrolment", title: "The enrolment has a fault", read: (*reading).enrolment},
-		{Source: Agent, topic: "tokens", what: "the agent's tokens", title: "A token of this agent is refused", read: (*reading).tokens},
-		{Source: Agent, topic: "upstreams", what: "the upstreams", title: deadUpstream, read: (*reading).upstreams},
-		{Source: AnyServer, topic: "zones", what: "the DNS zones", title: "A secondary zone is not current", read: (*reading).zones},
-		{Source: Leader, topic: "zones", what: "the agents' DNS zones", title: "Some agents ignore a DNS zone", read: (*reading).unanswered},
-		{Source: AnyServer, topic: TopicWAN, what: "the federation", title: "The federation has a problem", read: (*reading).federation},
+		{Source: Machine, topic: "dns", What: "DNS", title: "This agent has no current answers", read: (*reading).answers, everyName: true},
+		{Source: Machine, topic: "enrolment", What: "the enrolment", title: "The enrolment has a fault", read: (*reading).enrolment},
+		{Source: Agent, topic: "tokens", What: "the agent's tokens", title: "A token of this agent is refused", read: (*reading).tokens},
+		{Source: Agent, topic: "upstreams", What: "the upstreams", title: deadUpstream, read: (*reading).upstreams},
+		{Source: AnyServer, topic: "zones", What: "the DNS zones", title: "A secondary zone is not current", read: (*reading).zones},
+		{Source: Leader, topic: "zones", What: "the agents' DNS zones", title: "Some agents ignore a DNS zone", read: (*reading).unanswered},
+		{Source: AnyServer, topic: TopicWAN, What: "the federation", title: "The federation has a problem", read: (*reading).federation},
 	}
 }
 
@@ -81,7 +85,7 @@ func (r *reading) readComponent(ctx context.Context, c Component) {
 	}
 	status, err := c.read(r, ctx)
 	if err != nil {
-		r.unchecked(c.topic, c.what, err)
+		r.unchecked(c.topic, c.What, err)
 		return
 	}
 	for _, found := range status.Conditions() {
@@ -101,6 +105,14 @@ func (r *reading) drains(ctx context.Context) (condition.Reporter, error) {
 		return nil, err
 	}
 	return condition.Each[*catalog.Drain](out.Drains), nil
+}
+
+func (r *reading) configuration(context.Context) (condition.Reporter, error) {
+	if r.Configuration == nil {
+		return condition.List{}, nil
+	}
+	status := r.Configuration()
+	return &status, nil
 }
 
 func (r *reading) fullCopies(context.Context) (condition.Reporter, error) {

@@ -18,6 +18,7 @@ import (
 	"consul.internal/httpapi/steered"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/condition"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/view/datacenters"
@@ -43,6 +44,8 @@ type Reader struct {
 	DNS        dns.Prober                                 // nil if DNS is off
 	Tokens     func(context.Context) (*acl.Review, error) // nil without ACLs
 	Enrolment  func() trust.Status                        // nil without identity_dir
+
+	Configuration func() condition.Configuration // nil if the agent has no command line
 }
 
 // Question selects a report.

@@ -113,6 +113,8 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 	if secret, err := identity.LoadLocalSecret(IdentityDir); err == nil && secret.IsFor(cfg.Address) {
 		c.client.packaged = secret
 	}
+	c.hidden = &hiddenResults{RoundTripper: cfg.HttpClient.Transport}
+	cfg.HttpClient.Transport = c.hidden
 	c.idle = append(c.idle, cfg.Transport)
 	return client, nil
 }

@@ -44,6 +44,8 @@ type Command struct {
 	client   *clientFlags // nil if the command does not call an agent
 	// idle lists the transports created by Open. Run closes their idle connections on return.
 	idle []*http.Transport
+	// hidden belongs to the latest client that Open has created.
+	hidden *hiddenResults
 	// listFlags is true if -h lists the flags. Parent commands have none.
 	listFlags bool
 	// rules check the combination of flags, see Exclusive and Requires. Each returns an
@@ -102,7 +104,11 @@ func (c *Command) Run(args []string) int {
 		}
 	}()
 	err = c.Do(args)
-	return c.Report(cmp.Or(c.resultErr, err))
+	code := c.Report(cmp.Or(c.resultErr, err))
+	if c.hidden != nil {
+		c.hidden.warn(c.App)
+	}
+	return code
 }
 
 // AutocompleteArgs returns the shell completer for positional arguments. It suggests file names

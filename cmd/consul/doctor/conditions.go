@@ -2,8 +2,11 @@ package doctor
 
 import (
 	"context"
+	"net/http"
 	"slices"
+	"strings"
 
+	"consul.internal/cmd/consul/command"
 	"consul.internal/httpapi/situation"
 	"consul.internal/model/condition"
 )
@@ -23,6 +26,7 @@ func (p *checker) show(all condition.List) {
 
 // components fetches the status of several components, each from its HTTP endpoint, and reports their conditions.
 func (p *checker) components(ctx context.Context) {
+	var refused []string
 	for _, c := range situation.Components() {
 		available := p.hasLeader
 		if c.Source == situation.Agent {
@@ -32,11 +36,20 @@ func (p *checker) components(ctx context.Context) {
 			continue
 		}
 		status := c.New()
-		// An error means that the token lacks a right, or that the agent's release lacks the component.
-		if p.get(ctx, c.Path, status) == nil {
+		switch err := p.get(ctx, c.Path, status); {
+		case command.HTTPStatus(err) == http.StatusForbidden:
+			refused = append(refused, c.What)
+		case command.HTTPStatus(err) == http.StatusNotFound: // the agent's release lacks the component
+		case err != nil && c.Source == situation.Agent:
+			p.fault("agent", "run consul doctor again, and read the agent's log", "could not check %s: %v", c.What, err)
+		case err == nil:
 			// p.upstreams checks this machine's upstreams, and those of the servers are left to "consul status".
 			p.show(slices.DeleteFunc(status.Conditions(), func(c condition.Condition) bool { return c.Topic == "upstreams" }))
 		}
+	}
+	if len(refused) > 0 {
+		p.advise("rights", "set a token that has operator:read; on an enrolled machine, run the command with sudo",
+			"not checked, because the token lacks the rights: %s", strings.Join(refused, ", "))
 	}
 }
 

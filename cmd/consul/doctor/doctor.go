@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/cmd/consul/agentuser"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
 	"consul.internal/model/condition"
@@ -144,7 +146,7 @@ func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.I
 		}
 	}
 	if !unnamed || p.takeRunning(ctx) {
-		p.readFiles(in)
+		p.readFiles(ctx, in)
 	}
 	if p.Settings == nil {
 		p.Settings = new(configs.Settings)
@@ -170,11 +172,29 @@ func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.I
 
 // readFiles loads the configuration into p.Settings. If the configuration is invalid, it reports the errors as faults and leaves
 // p.Settings nil.
-func (p *checker) readFiles(in *configs.Input) {
+func (p *checker) readFiles(ctx context.Context, in *configs.Input) {
+	var agent *agentuser.User
+	if unit := configs.UnitOf(in.Files); unit != "" {
+		agent = p.userOf(ctx, unit)
+	}
 	s, warnings, err := configs.Resolve(in, p.host)
-	if err == nil {
+	isAgent := agent != nil && agent.UID == p.euid
+	switch {
+	case p.euid != 0 && agent != nil && !isAgent:
+		p.fault("rights", "run: sudo consul doctor", "this machine was not checked, because only root and the user %s may read "+
+			"the agent's files", agent.Name)
+		return
+	case errors.Is(err, fs.ErrPermission) && !isAgent:
+		p.fault("rights", "run the command with sudo; if the agent runs as this user, make the file readable",
+			"this machine was not checked, because this user may not read the configuration: %v", err)
+		return
+	case err == nil:
 		p.Settings = s
-		p.configuration(warnings)
+		unreadable := agent.Unreadable(s)
+		for _, file := range unreadable {
+			p.fault("configuration", file.Remedy(), "%v", file)
+		}
+		p.configuration(warnings, len(unreadable) == 0)
 		return
 	}
 	for line := range strings.SplitSeq(strings.TrimSpace(err.Error()), "\n") {
@@ -188,8 +208,7 @@ func (p *checker) readFiles(in *configs.Input) {
 // checkedHere is the suffix of address warnings that may not apply on a different machine.
 const checkedHere = " (checked on this machine)"
 
-func (p *checker) configuration(warnings []string) {
-	clean := true
+func (p *checker) configuration(warnings []string, clean bool) {
 	for _, w := range warnings {
 		if text, network := strings.CutSuffix(w, checkedHere); network {
 			p.fault("addresses",

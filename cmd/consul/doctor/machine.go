@@ -18,6 +18,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/cmd/consul/agentuser"
 	"consul.internal/configs"
 )
 
@@ -39,6 +40,8 @@ type machine struct {
 	sleep  func(time.Duration)
 
 	systemctl func(ctx context.Context, question, unit string) string // returns the answer, such as "active"
+	userOf    func(ctx context.Context, unit string) *agentuser.User
+	euid      int
 }
 
 // room is a file system's free space, in bytes and inodes.
@@ -51,6 +54,7 @@ func systemMachine() machine {
 			return net.DefaultResolver.LookupNetIP(ctx, "ip", name)
 		},
 		synced: synced, files: openFiles, room: roomAt, root: "/", now: time.Now, sleep: time.Sleep, systemctl: askSystemctl,
+		userOf: agentuser.OfUnit, euid: os.Geteuid(),
 	}
 }
 

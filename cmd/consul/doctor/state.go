@@ -133,7 +133,7 @@ func (p *checker) checkOwner(dir string, info fs.FileInfo) {
 	}
 	owner, known := uid(info)
 	if me := os.Geteuid(); known && me != 0 && owner != uint32(me) {
-		p.fault("data", "run the agent as the user who owns it, or: chown -R "+strconv.Itoa(me)+" "+dir,
+		p.fault("data", "run this command with sudo; if the agent is to run as this user: chown -R "+strconv.Itoa(me)+" "+dir,
 			"%s belongs to user %d, but this is user %d", dir, owner, me)
 		return
 	}

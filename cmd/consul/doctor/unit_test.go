@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"consul.internal/cmd/consul/agentuser"
 	"consul.internal/configs"
 )
 
@@ -73,4 +74,16 @@ func TestUnitMustStartAgain(t *testing.T) {
 			t.Errorf("an enabled unit has the findings %+v", p.found)
 		}
 	}
+}
+
+func TestOtherUserIsToldToUseSudo(t *testing.T) {
+	w := newWard(t)
+	w.m.euid = 1000
+	w.m.userOf = func(context.Context, string) *agentuser.User { return &agentuser.User{Name: "consul", UID: 4711} }
+	p := &checker{machine: w.m}
+	p.readFiles(t.Context(), &configs.Input{Files: []string{"/etc/consul@test.d"}, CheckOnly: true})
+	if len(p.found) != 1 || p.found[0].Remedy != "run: sudo consul doctor" {
+		t.Errorf("got %+v, want only the advice to use sudo", p.found)
+	}
+	wantFinding(t, p.found, "rights", Fault, "was not checked")
 }

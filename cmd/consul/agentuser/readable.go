@@ -1,0 +1,85 @@
+package agentuser
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"consul.internal/configs"
+)
+
+// Unreadable is a file or directory that the agent needs, and that its user cannot read.
+type Unreadable struct {
+	Path string
+	User *User
+}
+
+func (e Unreadable) Error() string {
+	return fmt.Sprintf("the agent's user %s cannot read %s, so the agent would neither reload nor start", e.User.Name, e.Path)
+}
+
+// Remedy returns the next step.
+func (e Unreadable) Remedy() string {
+	path := e.Path
+	if strings.ContainsAny(path, " '\"$;&|<>()*?\\`") {
+		path = "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+	}
+	return fmt.Sprintf("run: sudo chgrp %s %[2]s && sudo chmod g+rX %[2]s", e.User.Group, path)
+}
+
+// Unreadable returns the files of s that u cannot read, or the directories that keep u from them. Only root can take on the rights
+// of another user, so the result is empty for others. It is also empty for a nil u.
+func (u *User) Unreadable(s *configs.Settings) (all []Unreadable) {
+	if u == nil || u.UID == 0 || os.Geteuid() != 0 {
+		return nil
+	}
+	paths := s.Files()
+	targets := make([]string, len(paths))
+	for i, path := range paths {
+		targets[i], _ = filepath.EvalSymlinks(path) // a missing file is not reported here
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		// The kernel decides, because modes say nothing of ACLs. These calls change only this thread, which ends with the
+		// goroutine because it stays locked.
+		runtime.LockOSThread()
+		if errors.Join(unix.Setgroups(u.Groups), unix.Setfsgid(u.GID), unix.Setfsuid(u.UID)) != nil {
+			return // as in a container without these capabilities
+		}
+		for i, path := range paths {
+			found := Unreadable{cmp.Or(obstacle(targets[i]), obstacle(path)), u}
+			if found.Path != "" && !slices.Contains(all, found) {
+				all = append(all, found)
+			}
+		}
+	})
+	wg.Wait()
+	return all
+}
+
+// obstacle returns the file or directory whose permissions forbid reading path, or "".
+func obstacle(path string) string {
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err == nil {
+		_ = f.Close() // nothing was written
+	}
+	if !errors.Is(err, fs.ErrPermission) {
+		return ""
+	}
+	for {
+		if _, err := os.Lstat(path); err == nil || path == filepath.Dir(path) {
+			return path
+		}
+		path = filepath.Dir(path)
+	}
+}

@@ -1,0 +1,46 @@
+package condition
+
+import (
+	"fmt"
+	"strings"
+)
+
+// maxErrorText is how many characters of an error a condition quotes.
+const maxErrorText = 600
+
+// Configuration compares a running agent with its files. It is the body of GET /v1/agent/configuration.
+type Configuration struct {
+	Unit        string   `json:",omitempty"` // the packaged systemd unit that reads the files
+	ReloadError string   `json:",omitempty"` // why the latest reload failed
+	StartError  string   `json:",omitempty"` // why the agent would not start with the present files
+	NeedReload  []string `json:",omitempty"` // changed keys and certificate files that a reload would apply
+	NeedRestart []string `json:",omitempty"` // changed keys that only a restart applies
+}
+
+// Conditions reports each difference between the agent and its files as a fault.
+func (c *Configuration) Conditions() (l List) {
+	const topic = "configuration"
+	reload, restart := "run: consul reload", "restart the agent"
+	if c.Unit != "" {
+		reload, restart = "run: sudo systemctl reload "+c.Unit, "run: sudo systemctl restart "+c.Unit
+	}
+	switch {
+	case c.StartError != "" && c.ReloadError != "":
+		l.Add(Degraded, topic, "correct that, and then "+reload,
+			"the last reload failed, and the agent would not start again: %s", oneLine(c.StartError))
+	case c.StartError != "":
+		l.Add(Degraded, topic, "correct that, and then "+reload, "the agent would not start again: %s", oneLine(c.StartError))
+	case c.ReloadError != "":
+		l.Add(Degraded, topic, "if that is corrected, "+reload, "the last reload failed: %s", oneLine(c.ReloadError))
+	case len(c.NeedReload) > 0:
+		l.Add(Degraded, topic, reload, "the agent has not loaded the changes to %s", strings.Join(c.NeedReload, ", "))
+	}
+	if len(c.NeedRestart) > 0 {
+		l.Add(Degraded, topic, restart, "the changes to %s take effect only at a restart", strings.Join(c.NeedRestart, ", "))
+	}
+	return l
+}
+
+func oneLine(text string) string {
+	return fmt.Sprintf("%.*s", maxErrorText, strings.Join(strings.Fields(text), " "))
+}
