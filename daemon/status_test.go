@@ -63,6 +63,43 @@ func TestStatusOfChecks(t *testing.T) {
 	})
 }
 
+// TestStatusSaysWhatClientsGet asks with the machine's own token, which is not valid in the datacenter that the clients go to.
+func TestStatusSaysWhatClientsGet(t *testing.T) {
+	withStatusFleet(t, func(f *fleet) {
+		f.enrol("ams1", trust.NewDatacenter, "ams")
+		for _, service := range []string{"db", "mail"} {
+			f.must("fra1", "PUT /v1/catalog/register", fmt.Sprintf(`{"Node": "x", "Address": "192.0.2.1", "Service": {"Service": %q},
+				"Check": {"Name": %[1]q, "ServiceID": %[1]q, "Status": "critical", "Output": "refused"}}`, service))
+		}
+		f.must("ams1", "PUT /v1/catalog/register", `{"Node": "y", "Address": "192.0.2.2", "Service": {"Service": "db"}}`)
+		f.wantStatus("app1", "", situation.Down, `"Text":"clients get no answer: refused on x"`)
+		f.must("fra1", "PUT /v1/config", `{"Kind": "traffic-policy", "Name": "db", "Failover": ["ams"]}`)
+		for _, at := range []string{"app1", "fra1"} {
+			f.wantStatus(at, "", situation.Down, `"Text":"clients get no answer (mail); down here, answered from ams (db): refused on x"`)
+			f.wantStatus(at, "/name/db", situation.Down, `"Text":"down here, answered from ams: no instance is healthy"`)
+		}
+		f.must("fra1", "PUT /v1/config", `{"Kind": "traffic-policy", "Name": "mail", "LastResort": "critical"}`)
+		f.wantStatus("app1", "/name/mail", situation.Down, `"Text":"clients get only a last resort`)
+		if body, _ := f.request("app1", "", "GET "+situation.NamePath+"db", ""); strings.Contains(body, `"Impacts"`) {
+			t.Errorf("a stranger learns of the failover: %s", body)
+		}
+	})
+}
+
+func TestStatusOfDNSNames(t *testing.T) {
+	withStatusFleet(t, func(f *fleet) {
+		for _, name := range []string{"web.service.consul", "WEB.service.fra.consul.", "_web._tcp.service.consul"} {
+			f.wantStatus("app2", "/name/"+name, situation.Healthy, `"Name":"web"`, `"Verdict":"healthy"`)
+		}
+		f.wantStatus("app2", "/name/app1.node.consul", situation.Healthy, `"Node":true`)
+		f.wantStatus("app2", "/name/web.node.consul", situation.Unknown, "no node of this name")
+		f.wantStatus("app2", "/name/v9.web.service.consul", situation.Unknown, "only the whole service", "explain v9.web.service.consul")
+		f.wantStatus("app2", "/name/web.service.ams.consul", situation.Down, `"Datacenter":"ams"`)
+		f.wantStatus("app2", "/name/www.example.com", situation.Unknown, "consul explain www.example.com")
+		f.wantStatusAs("app2", "", "/name/web", situation.Unknown, "the token lacks the right to read a service of this name")
+	})
+}
+
 func TestStatusOfDefaultPolicy(t *testing.T) {
 	withStatusFleet(t, func(f *fleet) {
 		f.must("fra1", "PUT /v1/config", `{"Kind": "traffic-policy", "Name": "*", "Failover": ["asm"], "Everywhere": true}`)

@@ -5,9 +5,13 @@ import "consul.internal/httpapi/situation"
 // situation returns the reader behind /v1/agent/status and the Overview of the web UI.
 func (s *Server) situation() *situation.Reader {
 	d := &s.deps
-	return &situation.Reader{
+	r := &situation.Reader{
 		Base: s.Base, Members: func(wan bool) []Member { return d.Pool.Members(wan) }, Survey: d.Steered.Survey,
 		FullCopies: d.FullCopies, Sources: d.Sources.List, DNSState: d.DNSState, DNS: d.DNS, Tokens: d.ReviewTokens, Enrolment: d.Enrolment,
 		Configuration: d.Configuration,
 	}
+	if d.DNS != nil {
+		r.ParseName = d.DNS.Parse
+	}
+	return r
 }

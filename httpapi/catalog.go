@@ -7,6 +7,7 @@ import (
 
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/shape"
+	"consul.internal/internal/warning"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 	"consul.internal/model/extcheck"
@@ -84,7 +85,15 @@ func (s catalogAPI) register(w http.ResponseWriter, r *http.Request) (any, error
 	if _, err := rpc.Call(r.Context(), s.deps.Caller, rpc.CatalogRegister, in); err != nil {
 		return nil, edge.Remote(err)
 	}
-	append(definition.Warnings(service.Name, service.Kind, &service.Proxy), extcheck.Warnings(&in.Registration)...).AddTo(w.Header())
+	var warnings warning.List
+	for _, text := range slices.Concat(
+		definition.Warnings(service.Name, service.Kind, &service.Proxy), extcheck.Warnings(&in.Registration),
+		definition.AddressWarnings("service", service.Name, service.Address, service.TaggedAddresses),
+		definition.AddressWarnings("node", in.Node.Name, in.Node.Address, nil),
+	) {
+		warnings.Addf("%s", text)
+	}
+	warnings.AddTo(w.Header())
 	return true, nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"consul.internal/dnsserver"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/observe"
 	"consul.internal/httpapi/edge"
 )
@@ -21,6 +22,7 @@ type Server interface {
 	Prober
 	Explainer
 	Assuming(dnsserver.Assumption) dnsserver.Direct
+	Parse(name string) authdns.Name
 }
 
 // Counters reports which queries the agent's DNS server has answered. Show the data only to tokens with agent:read.

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"consul.internal/dnsserver"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/observe"
 	"consul.internal/httpapi/edge"
 	"consul.internal/model/catalog"
@@ -22,6 +23,8 @@ import (
 
 // echo is a DNS server that returns the query.
 type echo struct{ Prober }
+
+func (echo) Parse(string) authdns.Name { return authdns.Name{} }
 
 func (echo) Message(q []byte, from netip.Addr) ([]byte, uint32) {
 	if len(q) < 12 {

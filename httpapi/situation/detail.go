@@ -6,7 +6,10 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 
+	"consul.internal/acl"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/httpapi/steered"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
@@ -21,7 +24,10 @@ func (r *reading) readDetail(ctx context.Context) {
 		return
 	}
 	if r.report.Servers.Reached {
-		err := r.readService(ctx, d)
+		var err error
+		if !r.nodeOnly {
+			err = r.readService(ctx, d)
+		}
 		if err == nil && d.Verdict == "" {
 			err = r.readNode(ctx, d)
 		}
@@ -32,9 +38,34 @@ func (r *reading) readDetail(ctx context.Context) {
 	}
 	order := []catalog.Status{catalog.Critical, catalog.Warning, catalog.Maintenance, catalog.Passing}
 	slices.SortStableFunc(d.Instances, func(a, b Instance) int { return slices.Index(order, a.Status) - slices.Index(order, b.Status) })
-	if !d.Node {
+	switch {
+	case d.Node:
+	case r.nodeOnly:
+		r.add(Finding{State: Unknown, Topic: TopicChecks, Subject: r.Name, Text: "no node of this name is visible in " + r.Datacenter,
+			Next: "check the spelling with: consul catalog nodes"})
+	default:
 		r.readAnswers(ctx, d)
 	}
+	if r.narrowName != "" {
+		r.add(Finding{State: Unknown, Topic: TopicPolicy, Subject: r.Name, Next: "consul explain " + argument(r.narrowName),
+			Text: "only the whole service was checked, but the DNS name selects some of its instances"})
+	}
+}
+
+// fromDNSName returns the question for the service or node that q.Name stands for, if that is one of the agent's DNS names.
+func (rd *Reader) fromDNSName(q Question) Question {
+	if rd.ParseName == nil || !strings.Contains(q.Name, ".") {
+		return q
+	}
+	n := rd.ParseName(q.Name)
+	if !slices.Contains([]authdns.Kind{authdns.Service, authdns.Mesh, authdns.Node}, n.Kind) || n.Label == "" {
+		return q
+	}
+	if n.Tag+n.ID+n.PortName+n.Instance != "" {
+		q.narrowName = q.Name
+	}
+	q.Name, q.Datacenter, q.nodeOnly = n.Label, cmp.Or(n.Datacenter, q.Datacenter), n.Kind == authdns.Node
+	return q
 }
 
 func (r *reading) readService(ctx context.Context, d *Detail) error {
@@ -58,7 +89,9 @@ func (r *reading) readService(ctx context.Context, d *Detail) error {
 	}
 	switch d.Verdict = row.Verdict(); d.Verdict {
 	case summary.Down:
-		r.add(Finding{State: Down, Topic: TopicChecks, Subject: r.Name, Text: "no instance is healthy", Next: "repair one; " + lastResort})
+		r.readImpacts(ctx, []string{r.Name})
+		text := r.withImpact(summary.Few([]string{r.Name}), "no instance is healthy")
+		r.add(Finding{State: Down, Topic: TopicChecks, Subject: r.Name, Text: text, Next: "repair one; " + lastResort})
 	case summary.Degraded:
 		r.add(Finding{State: Degraded, Topic: TopicChecks, Subject: r.Name, Text: "some checks fail or warn", Next: "repair those instances"})
 	}
@@ -112,6 +145,11 @@ func (r *reading) readAnswers(ctx context.Context, d *Detail) {
 		f.Next = `end it with "consul maint -disable" at their agents`
 	case s.Doubt != nil:
 		f.Text += ": " + s.Doubt.Error()
+	case d.Verdict == "" && !r.reads(acl.Service, r.Name):
+		f.State, f.Text, f.Next = Unknown, "the token lacks the right to read a service of this name", useToken
+	case d.Verdict == "" && strings.Contains(r.Name, "."):
+		f.State, f.Text = Unknown, "no service or node of this name is visible in "+r.Datacenter
+		f.Next = "check the spelling; for the DNS name of a record or a query, run: consul explain " + argument(r.Name)
 	case d.Verdict == "":
 		f.State, f.Text = Unknown, "no service or node of this name is visible in "+r.Datacenter+", and no traffic policy leads elsewhere"
 		f.Next = "check the spelling with: consul catalog services; " + lookBack

@@ -12,6 +12,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/agent/sources"
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/readiness"
 	"consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
@@ -33,6 +34,9 @@ const (
 	probeTimeout = 10 * time.Second
 )
 
+// useToken is the next step for a caller that lacks rights.
+const useToken = "on an enrolled machine, run the command with sudo; otherwise set -token or CONSUL_HTTP_TOKEN"
+
 // Reader makes the reports of one agent.
 type Reader struct {
 	*edge.Base
@@ -45,14 +49,18 @@ type Reader struct {
 	Tokens     func(context.Context) (*acl.Review, error) // nil without ACLs
 	Enrolment  func() trust.Status                        // nil without identity_dir
 
+	ParseName     func(string) authdns.Name      // nil if DNS is off
 	Configuration func() condition.Configuration // nil if the agent has no command line
 }
 
 // Question selects a report.
 type Question struct {
 	Datacenter string
-	Name       string // a service or a node; "" for the whole datacenter
+	Name       string // a service or a node, or its DNS name; "" for the whole datacenter
 	Probe      bool   // also send queries to the upstream DNS servers
+
+	nodeOnly   bool   // Name is that of a node
+	narrowName string // the DNS name that was asked for, if it selects only some instances
 }
 
 // reading holds the state of one report. Concurrent steps write different fields, except for the findings.
@@ -81,6 +89,7 @@ func (rd *Reader) Routes() []edge.Route {
 // Read reports what the request's token may see. Whatever cannot be checked becomes a finding with the state Unknown.
 func (rd *Reader) Read(req *http.Request, q Question) *Report {
 	ctx, own := req.Context(), rd.Settings().Datacenter
+	q = rd.fromDNSName(q)
 	q.Datacenter = cmp.Or(q.Datacenter, own)
 	r := &reading{
 		Reader: rd, Question: q, report: Report{Datacenter: q.Datacenter, State: Healthy, Findings: []Finding{}},
@@ -168,7 +177,7 @@ func (r *reading) reads(what acl.Resource, name string) bool {
 
 // readToken resolves the token, and notes what it may not see.
 func (r *reading) readToken(req *http.Request) {
-	f := Finding{State: Unknown, Topic: TopicToken, Next: "set -token or CONSUL_HTTP_TOKEN; on an enrolled machine, run the command as root"}
+	f := Finding{State: Unknown, Topic: TopicToken, Next: useToken}
 	who, err := r.Principal(req)
 	if err == nil && !r.local && r.Guard != nil && r.report.Servers.Reached {
 		who, err = r.Guard.PrincipalIn(req.Context(), r.Datacenter, r.target.Token)

@@ -51,6 +51,7 @@ type Report struct {
 	Nodes       int
 	Datacenters int       // the number of other datacenters
 	Findings    []Finding // the worst first
+	Impacts     []Impact  `json:",omitempty"` // for the first services that are down
 	Detail      *Detail   `json:",omitempty"`
 }
 

@@ -3,6 +3,7 @@ package situation
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
@@ -38,8 +39,23 @@ func (r *reading) readServices(ctx context.Context) {
 	}
 	r.report.Services, r.report.Nodes = &counts, causes.Nodes
 	groups := summary.Groups(causes.Causes)
-	for _, g := range groups[:min(len(groups), maxGroups)] {
-		r.add(r.findingOf(g))
+	shown, down := groups[:min(len(groups), maxGroups)], slices.Clone(counts.Down.First)
+	for _, g := range shown {
+		down = append(down, g.Down.First...)
+	}
+	if counts.Down.Count > 0 {
+		r.readImpacts(ctx, down)
+	}
+	var covered []Finding // they come after the causes that affect clients
+	for _, g := range shown {
+		if r.report.Failover(g.Down) != "" {
+			covered = append(covered, r.findingOf(g))
+		} else {
+			r.add(r.findingOf(g))
+		}
+	}
+	for _, f := range covered {
+		r.add(f)
 	}
 	if len(groups) > maxGroups || causes.Matches > maxCauses {
 		r.add(Finding{State: Note, Topic: TopicChecks, Text: "more checks fail than are shown or counted in these lines",
@@ -72,7 +88,7 @@ func (r *reading) findingOf(g *summary.Group) Finding {
 	f.Mass = down && many(r.report.Services.Down.Count, r.report.Services.All-1) ||
 		(down || silent) && many(g.Nodes.Count, r.report.Nodes-r.report.Servers.Voters)
 	if down {
-		f.State = Down
+		f.State, f.Text = Down, r.withImpact(g.Down, f.Text)
 		if g.Degraded.Count > 0 {
 			f.Text += " (also degrades " + g.Degraded.Phrase(2) + ")"
 		}

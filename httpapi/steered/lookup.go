@@ -37,12 +37,7 @@ func (q *question) subject(service string) view.Subject {
 }
 
 func (h *Handler) lookUp(ctx context.Context, q *question, datacenter, service string) lookup {
-	l := lookup{datacenter: cmp.Or(datacenter, q.Client.Datacenter), service: service}
-	find := h.deps.Views.Service
-	if q.Connect {
-		find = h.deps.Views.Endpoints
-	}
-	l.found, l.state, l.err = find(ctx, datacenter, service)
+	l := h.find(ctx, q, datacenter, service)
 	if h.deps.Rights == nil || l.err != nil && !errors.Is(l.err, fault.Denied) {
 		return l
 	}
@@ -54,6 +49,17 @@ func (h *Handler) lookUp(ctx context.Context, q *question, datacenter, service s
 	if err != nil {
 		l.found, l.who, l.err, l.filtered = nil, nil, err, l.found != nil
 	}
+	return l
+}
+
+// find is lookUp without the token's rights.
+func (h *Handler) find(ctx context.Context, q *question, datacenter, service string) lookup {
+	l := lookup{datacenter: cmp.Or(datacenter, q.Client.Datacenter), service: service}
+	find := h.deps.Views.Service
+	if q.Connect {
+		find = h.deps.Views.Endpoints
+	}
+	l.found, l.state, l.err = find(ctx, datacenter, service)
 	return l
 }
 

@@ -25,6 +25,8 @@ type SurveyRequest struct {
 	// Connect selects the service's mesh instances. Spelled is the datacenter that a proxy upstream names explicitly, if any.
 	Connect bool
 	Spelled string
+	// Unfiltered ignores Token, and counts all instances that the agent knows. The caller must not show them.
+	Unfiltered bool
 	// Policy optionally overrides the stored traffic policies, like resolve.Name.Policy.
 	Policy func(service string, stored *catalog.Policy) *catalog.Policy
 }
@@ -52,13 +54,17 @@ func (h *Handler) Survey(ctx context.Context, in SurveyRequest) *Survey {
 		Datacenter: catalog.Fold(in.Spelled), Policy: in.Policy,
 		OnlyPassing: !in.Connect && h.deps.DNS != nil && h.deps.DNS.OnlyPassing(), OneHop: !in.Connect,
 	}
+	lookUp := h.lookUp
+	if in.Unfiltered {
+		lookUp = h.find
+	}
 	var mu sync.Mutex // lookups are concurrent
 	var lookups []lookup
 	n.Source = func(ctx context.Context, datacenter, service string) (*view.Service, view.State, error) {
 		if remote {
 			datacenter = cmp.Or(datacenter, in.Datacenter)
 		}
-		l := h.lookUp(ctx, q, datacenter, service)
+		l := lookUp(ctx, q, datacenter, service)
 		svc := l.restrict()
 		l.state.Lost = l.state.Lost && !catalog.EqualFold(l.datacenter, in.Datacenter) // a client never sees its local datacenter as lost
 		mu.Lock()

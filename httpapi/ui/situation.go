@@ -62,7 +62,14 @@ func (s *scene) findings() (all []finding) {
 			s.call.link(lost.First[0], "servers"), "How to recover"})
 	}
 	if n := services.Down; n.Count > 0 {
-		all = append(all, s.about(broken, n, "is down", "are down", "In "+here+", there is no healthy instance of "))
+		f := s.about(broken, n, "is down", "are down", "In "+here+", there is no healthy instance of ")
+		if from := s.report.Failover(n); from != "" {
+			f.Title += " here, answered from " + shorten(from, shortText)
+			f.Text = "Clients get healthy instances by failover. " + f.Text
+		} else if impact, _ := s.report.ImpactOn(n); impact != "" {
+			f.Text = sentence(impact) + " " + f.Text
+		}
+		all = append(all, f)
 	}
 	if n := services.Degraded; n.Count > 0 {
 		all = append(all, s.about(degraded, n, "is degraded", "are degraded", "Some checks fail or warn for "))

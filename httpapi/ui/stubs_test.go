@@ -24,7 +24,7 @@ func withStubs(d Deps) Deps {
 		d.Blocked = func(string) bool { return false }
 	}
 	d.Situation = &situation.Reader{
-		Base: d.Base, DNS: d.Upstreams, Members: func(bool) []catalog.Member { return nil },
+		Survey: d.Shares.Survey, Base: d.Base, DNS: d.Upstreams, Members: func(bool) []catalog.Member { return nil },
 		FullCopies: func() []dcviews.FullCopy { return nil }, Sources: func() []agentsources.Source { return nil },
 		DNSState: func(context.Context) readiness.Status { return readiness.Status{State: readiness.Ready} },
 	}

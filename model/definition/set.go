@@ -94,7 +94,7 @@ func (e *examiner) service(s *Service) {
 	if err := s.ValidateGateway(); err != nil { // only warn: the agent must still start with files that an earlier release accepted
 		e.warnf(s.Pos, "service %q: %s", s.Name, err)
 	}
-	for _, w := range unmarkedWarnings(s.Name, s.Kind, &s.Proxy) {
+	for _, w := range append(unmarkedWarnings(s.Name, s.Kind, &s.Proxy), AddressWarnings("service", s.Name, s.Address, s.TaggedAddresses)...) {
 		e.warnf(s.Pos, "%s", w)
 	}
 	if id := cmp.Or(s.ID, s.Name); id != "" {

@@ -30,10 +30,12 @@ func Warnings(name, kind string, p *catalog.Proxy) warning.List {
 // Warnings returns a warning for each setting in s or its sidecar that has no effect.
 func (s *Service) Warnings() warning.List {
 	list := Warnings(s.Name, s.Kind, &s.Proxy)
+	more := AddressWarnings("service", s.Name, s.Address, s.TaggedAddresses)
 	if car := s.SidecarService("", 1); car != nil {
-		for _, w := range car.Warnings() {
-			list.Addf("%s", w)
-		}
+		more = append(more, car.Warnings()...)
+	}
+	for _, w := range more {
+		list.Addf("%s", w)
 	}
 	return list
 }

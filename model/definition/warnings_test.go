@@ -55,3 +55,21 @@ func TestInvalidGateways(t *testing.T) {
 		}
 	}
 }
+
+func TestAddressWarnings(t *testing.T) {
+	for address, want := range map[string]string{
+		"": "", "10.0.0.5": "", "fe80::1": "", "db.example.com.": "", "my_host": "",
+		"10.0.0.5:8080":       "write 10.0.0.5 as the address, and 8080 as the port",
+		"[2001:db8::1]:80":    "write 2001:db8::1 as the address",
+		"db.example.com:5432": "write db.example.com as the address",
+		"http://10.0.0.5":     "write only the address", "10.0.0.5/24": "write only", "10.0.0.256": "write only", "[::1]": "write only",
+	} {
+		for _, fields := range []string{`"Address":"` + address + `"`, `"TaggedAddresses":{"wan":{"Address":"` + address + `"}}`} {
+			s := decoded(t, fields)
+			inFile := (&Set{Services: []Service{*s}}).Examine(Rules{}).Warnings
+			if got := s.Warnings(); len(got) != min(1, len(want)) || len(inFile) != len(got) || want != "" && !strings.Contains(string(got[0]), want) {
+				t.Errorf("%s: %q, and in a file %q, want %q", fields, got, inFile, want)
+			}
+		}
+	}
+}

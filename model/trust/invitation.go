@@ -125,8 +125,34 @@ func (c *Code) Encode() string {
 	return codePrefix + base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)))
 }
 
-// ParseCode reverses Encode. It ignores the line breaks and quotes that mail programs and editors add.
+// maxCodeLines is the number of lines over which a code may be wrapped if other text surrounds it.
+const maxCodeLines = 200
+
+// ParseCode reverses Encode. It ignores the line breaks and quotes that mail programs and editors add, and text around the code,
+// such as the other lines of "consul invite". The checksum tells where the code ends.
 func ParseCode(text string) (*Code, error) {
+	code, err := parseBareCode(text)
+	if err == nil {
+		return code, nil
+	}
+	for _, rest := range strings.Split(text, codePrefix)[1:] {
+		var found *Code
+		words := strings.Fields(rest)
+		for n := 1; found == nil && n <= min(len(words), maxCodeLines); n++ {
+			found, err = parseBareCode(codePrefix + strings.Join(words[:n], ""))
+		}
+		if found != nil && code != nil && found.ID() != code.ID() {
+			return nil, fault.Newf(fault.Invalid, "the text contains several invitations: keep only one")
+		}
+		code = cmp.Or(found, code)
+	}
+	if code == nil {
+		return nil, err
+	}
+	return code, nil
+}
+
+func parseBareCode(text string) (*Code, error) {
 	text, ok := strings.CutPrefix(strings.Trim(strings.Join(strings.Fields(text), ""), "\ufeff\"'`"), codePrefix)
 	if !ok {
 		return nil, fault.Newf(fault.Invalid, `this is not an invitation: copy the line of "consul invite" that begins with %s`, codePrefix)

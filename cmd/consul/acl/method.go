@@ -57,7 +57,7 @@ func newMethodFlags(c *command.Command) *methodFlags {
 		description: c.Flags.String("description", "", "Description."),
 		locality:    c.Flags.String("token-locality", "", "Where its tokens are valid: local (this datacenter, the default) or global."),
 		config:      c.Flags.String("config", "", "Configuration as JSON, @FILE, or - for standard input."),
-		ttl:         c.Flags.Duration("max-token-ttl", 0, "Lifetime of the tokens it issues, such as 8h."),
+		ttl:         c.LongDuration("max-token-ttl", 0, "Lifetime of the tokens it issues, such as 8h or 1d."),
 		kubernetes: map[string]*string{
 			"Host": c.Flags.String("kubernetes-host", "", "For type kubernetes: address of the Kubernetes API server."),
 			"CACert": c.Flags.String("kubernetes-ca-cert", "",

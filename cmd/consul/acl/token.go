@@ -68,7 +68,7 @@ func tokenCreate(a *command.App) *command.Command {
 	c.Flags.StringVar(&t.SecretID, "secret", "", "Secret of the token. Default: a random one.")
 	c.Flags.StringVar(&t.Description, "description", "", "Description.")
 	c.Flags.BoolVar(&t.Local, "local", false, "Make the token valid in this datacenter only.")
-	ttl := c.Flags.Duration("expires-ttl", 0, "Lifetime of the token, such as 8h.")
+	ttl := c.LongDuration("expires-ttl", 0, "Lifetime of the token, such as 8h or 1d.")
 	g, meta, f := grantFlags(c, true), metaFlag(c), formatFlag(c)
 	return c.DoWithClient(func(client *api.Client) error {
 		if g.empty() {

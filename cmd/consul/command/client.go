@@ -109,7 +109,7 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 		return nil, Failure("Error connecting to Consul agent: %s", err)
 	}
 	own.RoundTripper, own.proxy = cfg.HttpClient.Transport, cfg.Transport.Proxy
-	cfg.HttpClient.Transport = &warningPrinter{RoundTripper: refusalNoter{own, c}, app: c.App}
+	cfg.HttpClient.Transport = &warningPrinter{RoundTripper: datacenterNoter{refusalNoter{own, c}, c}, app: c.App}
 	if secret, err := identity.LoadLocalSecret(IdentityDir); err == nil && secret.IsFor(cfg.Address) {
 		c.client.packaged = secret
 	}

@@ -89,6 +89,9 @@ func (c *Command) Run(args []string) int {
 			c.Say("%s", Lines(c.Help()))
 			return 0
 		}
+		if hint := c.flagHint(err); hint != "" {
+			c.Fail("%s", hint)
+		}
 		if c.Service {
 			return MistakeCode()
 		}

@@ -31,5 +31,8 @@ func (c *Command) isFlag(word string) bool {
 	if strings.HasPrefix(strings.ToLower(name), "dry") { // a mistyped dry run must fail, and not become the data of a real write
 		name = "dry-run"
 	}
+	if name == "json" { // it gets the hint of an unknown flag
+		name = "format"
+	}
 	return hyphen && c.Flags.Lookup(name) != nil
 }

@@ -103,7 +103,7 @@ func TestWhatIsWritten(t *testing.T) {
 		{"-datacenter=dc2 -for=1h list", "", "Too many arguments"},
 		{"-zone=b", "", "-for is missing"},
 		{"-zone=b -for=0s", "", "give a positive duration"},
-		{"-zone=b -for=1d", "", "24h for a day"},
+		{"-zone=b -for=1w", "", "such as 90m or 1d"},
 		{"-zone=a -zone=b -for=1h", "", "-zone is given 2 times"},
 		{"-zone=a -service=web -service=db -for=1h", "", "-service is given 2 times"},
 		{"-datacenter=dc1 -datacenter=dc2 -for=1h", "", "-datacenter is given 2 times"},

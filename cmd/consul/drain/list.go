@@ -61,6 +61,8 @@ func readAll(c *command.Command, client *api.Client) (all []located, failed int,
 		case status.Code == http.StatusConflict: // an older release or a followed Consul cluster, which has no drains
 			c.Fail("Datacenter %s is left out: %s", dc, status.Body)
 			continue
+		case len(names) == 1 && command.IsUnknownDatacenter(errs[i]):
+			return all, 1, errs[i]
 		case errors.Is(errs[i], context.DeadlineExceeded):
 			c.Fail("Datacenter %s did not answer within %s. If it has no leader, -stale reads its drains.", dc, listWait)
 		case status.Code >= http.StatusInternalServerError:

@@ -130,8 +130,8 @@ func check(c *command.Command, o *catalog.DrainOrder, dc, lasts string) (err err
 	if lasts == "" {
 		return errors.New("-for is missing: a drain must end, so give a duration such as -for=2h")
 	}
-	if o.For, err = time.ParseDuration(lasts); err != nil || o.For <= 0 {
-		return fmt.Errorf("-for is %.40q: give a positive duration in h, m or s, such as 90m, or 24h for a day", lasts)
+	if o.For, err = command.ParseDuration(lasts); err != nil || o.For <= 0 {
+		return fmt.Errorf("-for is %.40q: give a positive duration in d, h, m or s, such as 90m or 1d", lasts)
 	}
 	return o.Validate()
 }

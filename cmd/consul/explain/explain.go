@@ -114,7 +114,7 @@ With -top it lists the names that clients queried most in the last 10 to 20 minu
 			return err
 		}
 		if namesConnection(args) {
-			return intention.Explain(c, client, args)
+			return intention.Explain(c, client, []string{serviceOf(args[0]), serviceOf(args[1])})
 		}
 		var reply json.RawMessage
 		assumed.Name, assumed.Type = args[0], strings.ToUpper(cmp.Or(strings.Join(args[1:], ""), "A"))
@@ -148,11 +148,19 @@ func namesConnection(args []string) bool {
 	if len(args) != 2 {
 		return false
 	}
-	if strings.HasPrefix(args[0], "default/") || strings.HasPrefix(args[1], "default/") {
+	if strings.HasPrefix(args[0], "default/") || strings.HasPrefix(args[1], "default/") || serviceOf(args[1]) != args[1] {
 		return true
 	}
 	types := regexp.MustCompile(`^(A|(?i:AAAA|ANY|[AI]XFR|CAA|CNAME|DNSKEY|DS|HTTPS|MX|NS|PTR|SOA|SRV|SVCB|TXT|TYPE\d+))$`)
 	return args[0] != "consul" && !strings.Contains(args[0], ".") && !types.MatchString(args[1])
+}
+
+// serviceOf returns the service of a DNS name such as web.service.consul, and any other argument unchanged.
+func serviceOf(arg string) string {
+	if m := regexp.MustCompile(`^([^./]+)\.(service|connect|virtual)\.`).FindStringSubmatch(arg); m != nil {
+		return m[1]
+	}
+	return arg
 }
 
 func printVerdict(c *command.Command, e *explanation) {

@@ -24,7 +24,7 @@ The token needs intentions:write for DST. Without arguments the command lists th
     $ consul intention trial -for 2h db
     $ consul intention trial
     $ consul intention trial -end db`).WithClient(true).WithResult()
-	length := c.Flags.Duration("for", 0, "Start a trial that ends after this time, at most 168h. It replaces a running one.")
+	length := c.LongDuration("for", 0, "Start a trial that ends after this time, at most 7d. It replaces a running one.")
 	end := c.Flags.Bool("end", false, "End the trial now.")
 	c.Exclusive("for", "end", "format")
 	gate := dryrun.NeverAsking(c)

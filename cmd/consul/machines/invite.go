@@ -36,7 +36,7 @@ needs acl:write and operator:write, and for a new site a global token.
 	server := c.Flags.Bool("server", false, "Invite one more server.")
 	datacenter := c.Flags.String("new-datacenter", "", "Invite the first server of a datacenter with this name.")
 	branch := c.Flags.String("branch", "", "Invite the first server of a branch with this name. A branch only dials out, and is trusted less.")
-	ttl := c.Flags.Duration("ttl", time.Hour, "How long the invitation is valid, such as 24h.")
+	ttl := c.LongDuration("ttl", time.Hour, "How long the invitation is valid, such as 8h or 30d.")
 	c.Flags.IntVar(&o.Uses, "uses", 1, "How many client agents may enrol with the invitation.")
 	c.Flags.StringVar(&o.Node, "node", "", "The only node name that may enrol. A node that is in the catalog already needs this flag.")
 	c.Flags.Var(&o.Services, "service", "A service that the machine may register. May be repeated.")

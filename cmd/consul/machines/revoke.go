@@ -56,7 +56,7 @@ needs acl:write and operator:write, and prints what the revocation cannot do.
 // revokeFailure explains an error. A revocation closes the machine's connections, so the reply can be lost if the command was sent
 // through that machine.
 func revokeFailure(name string, err error) error {
-	if status, ok := errors.AsType[api.StatusError](err); ok && status.Code >= http.StatusInternalServerError {
+	if status, ok := errors.AsType[api.StatusError](err); ok && status.Code >= http.StatusInternalServerError && !command.IsUnknownDatacenter(err) {
 		return command.Failure("Error revoking %s: %s\nThe revocation may have succeeded. "+
 			"Repeat the command at another server; that is safe, and shows the result.", name, status.Body)
 	}

@@ -49,7 +49,7 @@ func headline(r *situation.Report) string {
 	}
 	one, many := "service is", "services are"
 	if n.Down.Count > 0 {
-		parts = append(parts, count(n.Down.Count, one, many)+" down")
+		parts = append(parts, count(n.Down.Count, one, many)+" down"+answeredFrom(r, n.Down))
 		one, many = "is", "are"
 	}
 	if n.Degraded.Count > 0 {
@@ -64,6 +64,14 @@ func headline(r *situation.Report) string {
 		return "not everything could be checked"
 	}
 	return "a check fails"
+}
+
+// answeredFrom returns the words that follow "down" if a failover covers all the services.
+func answeredFrom(r *situation.Report, services summary.Names) string {
+	if from := r.Failover(services); from != "" {
+		return " here, answered from " + from
+	}
+	return ""
 }
 
 func figures(r *situation.Report) string {
@@ -93,9 +101,9 @@ func showDetail(c *command.Command, r *situation.Report) {
 	if d.Verdict == summary.Planned {
 		verdict = "in maintenance"
 	}
-	text := fmt.Sprintf("%s %s is %s.", kind, d.Name, verdict)
+	text := fmt.Sprintf("%s %s is %s%s.", kind, d.Name, verdict, answeredFrom(r, summary.Few([]string{d.Name})))
 	if d.Verdict == "" {
-		text = "no server has listed an instance of " + d.Name + "."
+		text = "no instance of " + d.Name + " is visible."
 	}
 	var targets []string
 	for _, dc := range slices.Sorted(maps.Keys(d.Answers)) {

@@ -23,6 +23,8 @@ const (
 	watchPause = 2 * time.Second
 	// agentTimeout is longer than all steps of a report together.
 	agentTimeout = 40 * time.Second
+	// listTimeout bounds the question for the datacenters, which must not delay the report of an outage much.
+	listTimeout = time.Second
 )
 
 func Commands() command.Set { return command.Set{"status": statusCommand} }
@@ -31,7 +33,8 @@ func statusCommand(a *command.App) *command.Command {
 	c := a.New("consul status [options] [NAME]", "Shows what is broken, and the next step",
 		`Shows what is down or degraded in the datacenter, the worst first. Failing checks are
 grouped by their cause, and each line has its next step. With NAME it shows one service,
-or else the node of that name. It also works without servers.
+or else the node of that name. NAME may be a DNS name, such as web.service.consul.
+The command also works without servers.
 
     $ consul status
     $ consul status web
@@ -82,7 +85,23 @@ func read(ctx context.Context, c *command.Command, client *api.Client, name stri
 	if name == "" {
 		addResolver(r, checkResolver(ctx, c))
 	}
+	if !r.Servers.Reached && (name != "" || c.Query().Datacenter != "") { // a DNS name may contain a datacenter too
+		return r, checkDatacenter(ctx, client, r.Datacenter)
+	}
 	return r, nil
+}
+
+// checkDatacenter tells a mistyped datacenter from one whose servers are down.
+func checkDatacenter(ctx context.Context, client *api.Client, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	var known []string
+	// The list stays empty if the agent's own servers are down.
+	_, _ = client.Raw().Query("/v1/catalog/datacenters", &known, new(api.QueryOptions).WithContext(ctx))
+	if text := command.UnknownDatacenter(name, known); text != "" {
+		return command.Failure("%s", text)
+	}
+	return nil
 }
 
 func exitCode(s situation.State) int {

@@ -16,6 +16,7 @@ import (
 func TestStatus(t *testing.T) {
 	const servers = `{"Datacenter": "fra", "Nodes": 41, "Datacenters": 2, "Servers": {"Reached": true, "Checked": true, "Voters": 3}, `
 	const figures = " 3 of 3 servers, 41 nodes, 2 other datacenters.\n"
+	const lookBack = "To see what has changed, run: consul history -since=1h\n"
 	for report, c := range map[string]commandtest.Case{
 		servers + `"State": "healthy"}`: {Out: "fra: all is well." + figures},
 		servers + `"State": "unknown"}`: {Code: 4, Out: "fra: not everything could be checked." + figures},
@@ -26,6 +27,15 @@ func TestStatus(t *testing.T) {
 		},
 		servers + `"State": "degraded", "Detail": {"Name": "web", "Verdict": "degraded", "Answers": {"ams": 2}}}`: {
 			Args: []string{"web"}, Asked: "/name/web", Code: 2, Out: "fra: service web is degraded. Lookups go to 2 instances in ams.\n",
+		},
+		servers + `"State": "down", "Services": {"Down": {"Count": 2, "First": ["a", "b"]}},
+			"Impacts": [{"Service": "a", "From": ["lon"]}, {"Service": "b", "From": ["ams"]}]}`: {
+			Code: 3, Out: "fra: 2 services are down here, answered from ams and lon." + figures + lookBack,
+		},
+		servers + `"State": "down", "Services": {"Down": {"Count": 2, "First": ["a", "b"]}},
+			"Impacts": [{"Service": "a", "From": ["lon"]}, {"Service": "b"}]}`: {Code: 3, Out: "fra: 2 services are down." + figures + lookBack},
+		servers + `"State": "down", "Detail": {"Name": "web", "Verdict": "down"}, "Impacts": [{"Service": "web", "From": ["ams"]}]}`: {
+			Args: []string{"web"}, Code: 3, Out: "fra: service web is down here, answered from ams.\n",
 		},
 		"": {Args: []string{"unserved"}, Code: 1, Errs: "The agent is too old", ErrsPrefix: true},
 	} {
@@ -55,4 +65,16 @@ func TestWatchPrintsChanges(t *testing.T) {
 			t.Errorf("got %q, %v", got, err)
 		}
 	})
+}
+
+func TestMistypedDatacenterIsNoOutage(t *testing.T) {
+	for dc, c := range map[string]commandtest.Case{
+		"asm": {Code: 1, Errs: `The servers know no datacenter named "asm". Did you mean "ams"? They know ams, fra.` + "\n"},
+		"ams": {Code: 3, Out: "ams: a check fails. This is what the agent knows by itself.\n"},
+	} {
+		c.Args = []string{"status", "-datacenter=" + dc}
+		c.Check(t, Commands(), commandtest.Answering(t, map[string]string{
+			situation.ProbePath: `{"Datacenter": "` + dc + `", "State": "down"}`, "/v1/catalog/datacenters": `["fra", "ams"]`,
+		}))
+	}
 }

@@ -1,0 +1,128 @@
+package situation
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/httpapi/steered"
+	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/steer"
+)
+
+const (
+	maxImpacts = 32 // services whose names one report follows
+	// impactTimeout bounds the lookups, which may have to ask other datacenters.
+	impactTimeout = time.Second
+)
+
+// Impact says what the clients of a service get while it is down.
+type Impact struct {
+	Service    string
+	From       []string `json:",omitempty"` // the datacenters, or the other services, whose instances they get
+	LastResort bool     `json:",omitempty"` // those instances fail too, or their datacenter is lost
+}
+
+// IsCovered reports whether the clients get healthy instances.
+func (i Impact) IsCovered() bool { return len(i.From) > 0 && !i.LastResort }
+
+func (i Impact) String() string {
+	switch {
+	case i.IsCovered():
+		return "down here, answered from " + phrase(i.From)
+	case i.LastResort:
+		return "clients get only a last resort, which may fail too"
+	}
+	return "clients get no answer"
+}
+
+// ImpactOn says what the clients of some services get, the worst first. It returns "" if that is not known. covered is true if the
+// clients of each service get healthy instances.
+func (r *Report) ImpactOn(services summary.Names) (text string, covered bool) {
+	by, n := map[string][]string{}, 0
+	for _, i := range r.Impacts {
+		if slices.Contains(services.First, i.Service) {
+			by[i.String()] = append(by[i.String()], i.Service)
+			if i.IsCovered() {
+				n++
+			}
+		}
+	}
+	parts := slices.Sorted(maps.Keys(by)) // "clients get" sorts before "down here"
+	for i, part := range parts {
+		if len(by[part]) < services.Count {
+			parts[i] += " (" + phrase(by[part]) + ")"
+		}
+	}
+	return strings.Join(parts, "; "), n > 0 && n == services.Count
+}
+
+// Failover returns where the clients of all the services go, as in "ams and lon", or "" unless each service is covered.
+func (r *Report) Failover(services summary.Names) string {
+	if _, covered := r.ImpactOn(services); !covered {
+		return ""
+	}
+	var from []string
+	for _, i := range r.Impacts {
+		if slices.Contains(services.First, i.Service) {
+			from = append(from, i.From...)
+		}
+	}
+	slices.Sort(from)
+	return phrase(slices.Compact(from))
+}
+
+// readImpacts follows the names of services that the token has seen to be down.
+func (r *reading) readImpacts(ctx context.Context, services []string) {
+	var unique []string
+	for _, name := range services {
+		if len(unique) < maxImpacts && !slices.Contains(unique, name) {
+			unique = append(unique, name)
+		}
+	}
+	found := make([]*Impact, len(unique))
+	var steps []func(context.Context)
+	for i, name := range unique {
+		steps = append(steps, func(ctx context.Context) { found[i] = r.impactOf(ctx, name) })
+	}
+	together(ctx, impactTimeout, steps...)
+	for _, i := range found {
+		if i != nil {
+			r.report.Impacts = append(r.report.Impacts, *i)
+		}
+	}
+}
+
+// impactOf returns nil if the agent does not know what the clients get. It ignores the token's rights, because the token of a
+// machine is not valid in the datacenters that its clients fail over to. The result contains no instance.
+func (r *reading) impactOf(ctx context.Context, service string) *Impact {
+	s := r.Survey(ctx, steered.SurveyRequest{Service: service, Datacenter: r.Datacenter, Unfiltered: true})
+	if s.Doubt != nil {
+		return nil
+	}
+	impact := &Impact{Service: service, LastResort: len(s.Used) > 0 && s.Resort > steer.ResortDrained}
+	for _, t := range s.Used {
+		from, here := cmp.Or(t.Datacenter, r.Datacenter), t.Datacenter == "" || catalog.EqualFold(t.Datacenter, r.Datacenter)
+		if !catalog.EqualFold(t.Service, service) {
+			from = t.Service + " in " + from
+		} else if here && !impact.LastResort {
+			return nil // the agent's view and the server disagree for a moment
+		}
+		if !slices.Contains(impact.From, from) {
+			impact.From = append(impact.From, from)
+		}
+	}
+	return impact
+}
+
+// withImpact puts what the clients of the services get before a text.
+func (r *reading) withImpact(services summary.Names, text string) string {
+	if impact, _ := r.report.ImpactOn(services); impact != "" {
+		return impact + ": " + text
+	}
+	return text
+}
