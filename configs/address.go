@@ -13,10 +13,13 @@ import (
 // locator resolves the address keys of a configuration.
 type locator struct {
 	*findings
-	f         *file
-	host      Host
-	hostAddrs []named // read on first use
-	only      string  // if set, pick considers only the addresses of this interface
+	f    *file
+	host Host
+	all  []Interface // read on first use
+	only string      // if set, pick considers only the addresses of this interface
+
+	last, chosen chosen     // of the last run, and of this one; see keep
+	missing      netip.Addr // see Addresses.Missing
 }
 
 // named pairs a local IP address with the name of its interface.
@@ -25,23 +28,27 @@ type named struct {
 	addr  netip.Addr
 }
 
-// local returns this machine's addresses, excluding link-local ones, which require a zone.
-func (r *locator) local() []named {
-	if r.hostAddrs == nil {
-		ifaces, err := r.host.Interfaces()
+func (r *locator) interfaces() []Interface {
+	if r.all == nil {
+		all, err := r.host.Interfaces()
 		if err != nil {
 			r.network("", "cannot list the network interfaces: %v", err)
 		}
-		r.hostAddrs = []named{}
-		for _, i := range ifaces {
-			for _, a := range i.Addrs {
-				if !a.IsLinkLocalUnicast() && !a.IsMulticast() {
-					r.hostAddrs = append(r.hostAddrs, named{i.Name, a})
-				}
+		r.all = append([]Interface{}, all...)
+	}
+	return r.all
+}
+
+// local returns this machine's addresses, excluding link-local ones, which require a zone.
+func (r *locator) local() (found []named) {
+	for _, i := range r.interfaces() {
+		for _, a := range i.Addrs {
+			if !a.IsLinkLocalUnicast() && !a.IsMulticast() {
+				found = append(found, named{i.Name, a})
 			}
 		}
 	}
-	return r.hostAddrs
+	return found
 }
 
 func choices(list []named) string {
@@ -57,7 +64,7 @@ func choices(list []named) string {
 
 // expand evaluates any go-sockaddr templates in text.
 func (r *locator) expand(key, text string) string {
-	if !strings.Contains(text, "{{") {
+	if !isTemplate(text) {
 		return strings.TrimSpace(text)
 	}
 	out, err := r.host.Expand(text)
@@ -107,8 +114,20 @@ func (r *locator) one(key string, text *string) netip.Addr {
 	if text == nil || *text == "" {
 		return netip.Addr{}
 	}
-	expanded := r.expand(key, *text)
+	return r.keep(*text, !isTemplate(*text), func() netip.Addr { return r.evaluate(key, *text) })
+}
+
+func isTemplate(text string) bool { return strings.Contains(text, "{{") }
+
+// evaluate is one without a memory of the last run.
+func (r *locator) evaluate(key, text string) netip.Addr {
+	expanded := r.expand(key, text)
 	fields := strings.Fields(expanded)
+	if isTemplate(text) && len(fields) > 0 {
+		if fields = r.identifying(fields); len(fields) == 0 {
+			r.passingf(key, "%s: the template finds only %s, which consul has added itself; the machine needs an address of its own", key, expanded)
+		}
+	}
 	switch {
 	case unbraced(expanded):
 		r.errorf(key, "%s: a template needs braces: {{ %s }}", key, expanded)
@@ -117,7 +136,7 @@ func (r *locator) one(key string, text *string) netip.Addr {
 		return netip.Addr{}
 	case len(fields) > 1:
 		report := r.errorf
-		if strings.Contains(*text, "{{") { // The error may be transient: an interface can briefly have both its old and its new address.
+		if isTemplate(text) { // The error may be transient: an interface can briefly have both its old and its new address.
 			report = r.passingf
 		}
 		report(key, "%s: multiple addresses found: %s; choose one", key, strings.Join(fields, ", "))
@@ -133,6 +152,16 @@ func (r *locator) one(key string, text *string) netip.Addr {
 		r.errorf(key, "%s: %s is in dns_config.shared_addresses; use an address that only this machine has", key, a)
 	}
 	return a
+}
+
+// identifying removes from the result of a template the addresses of the product's own interfaces. It also removes a temporary
+// address if the result has its stable one.
+func (r *locator) identifying(fields []string) []string {
+	return slices.DeleteFunc(slices.Clone(fields), func(field string) bool {
+		a, _ := parseAddr(field) // evaluate reports an error
+		stable := Lasting(r.interfaces(), a)
+		return IsOurs(r.interfaces(), a) || (stable != a && slices.Contains(fields, stable.String()))
+	})
 }
 
 // many parses a space-separated list of addresses. If sockets is non-nil, Unix socket paths
@@ -189,22 +218,24 @@ func (r *locator) listenable(key string, addrs []netip.AddrPort) {
 	}
 }
 
-// carrierNAT is the shared address space of RFC 6598, private in practice.
-var carrierNAT = netip.MustParsePrefix("100.64.0.0/10")
+// anyAddress begins the entry of chosen for what pick has returned. The value "0.0.0.0" itself always gives 0.0.0.0.
+const anyAddress = "advertised for "
 
 // pick returns the address to advertise if the agent binds to all addresses: the only
 // private IPv4 address, or for "::" the only public IPv6 address.
 func (r *locator) pick(bind netip.Addr) netip.Addr {
 	var found []named
 	kind := "private IPv4"
-	keep := func(a netip.Addr) bool { return a.Is4() && (a.IsPrivate() || carrierNAT.Contains(a)) }
+	fits := func(a netip.Addr) bool { return a.Is4() && IsPrivate(a) }
 	if bind.Is6() {
 		kind = "public IPv6"
-		keep = func(a netip.Addr) bool { return a.Is6() && a.IsGlobalUnicast() && !a.IsPrivate() }
+		fits = func(a netip.Addr) bool { return a.Is6() && a.IsGlobalUnicast() && !a.IsPrivate() }
 	}
-	for _, n := range r.local() {
-		if keep(n.addr) && !r.isShared(n.addr) && (r.only == "" || n.iface == r.only) {
-			found = append(found, n)
+	for _, i := range r.interfaces() {
+		for _, a := range r.own(i) {
+			if fits(a) && (r.only == "" || i.Name == r.only) {
+				found = append(found, named{i.Name, a})
+			}
 		}
 	}
 	switch len(found) {
@@ -245,7 +276,7 @@ func (r *locator) addresses(p Ports) Addresses {
 		case a.AdvertiseLANIPv6.IsValid() && a.Bind.IsUnspecified():
 			a.AdvertiseLAN = a.AdvertiseLANIPv6
 		case a.Bind.IsUnspecified():
-			a.AdvertiseLAN = r.pick(a.Bind)
+			a.AdvertiseLAN = r.keep(anyAddress+a.Bind.String(), false, func() netip.Addr { return r.pick(a.Bind) })
 		default:
 			a.AdvertiseLAN = a.Bind
 		}
@@ -281,6 +312,7 @@ func (r *locator) addresses(p Ports) Addresses {
 	r.orClient("addresses.grpc", f.Addresses.GRPC, nil, &[]string{})
 	r.orClient("addresses.grpc_tls", f.Addresses.GRPCTLS, nil, &[]string{})
 	a.SocketUser, a.SocketGroup, a.SocketMode = value(f.UnixSockets.User), value(f.UnixSockets.Group), value(f.UnixSockets.Mode)
+	a.chosen, a.missing = r.chosen, r.missing
 	return a
 }
 
@@ -471,6 +503,9 @@ type Addresses struct {
 	SocketUser       string
 	SocketGroup      string
 	SocketMode       string // octal
+
+	chosen  chosen
+	missing netip.Addr
 }
 
 // Ports holds the agent's port numbers. A port of -1 disables the listener.

@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"time"
 
 	"consul.internal/checks"
@@ -21,12 +20,6 @@ type Host struct {
 	Expand  func(text string) (string, error) // evaluates go-sockaddr templates
 	Lookup  func(host string) ([]netip.Addr, error)
 	Systemd checks.Systemd // for os_service checks
-}
-
-// Interface is a network interface that is up.
-type Interface struct {
-	Name  string
-	Addrs []netip.Addr
 }
 
 // SystemHost returns a Host backed by the operating system.
@@ -45,12 +38,7 @@ func (h Host) Addresses() ([]netip.Addr, error) {
 // InterfaceOf returns the name of the interface that has address a, or "". It ignores interfaces that are down.
 func (h Host) InterfaceOf(a netip.Addr) string {
 	all, _ := h.Interfaces() // on error the list is empty
-	for _, i := range all {
-		if slices.Contains(i.Addrs, a.WithZone("")) {
-			return i.Name
-		}
-	}
-	return ""
+	return holder(all, a).Name
 }
 
 // lookupTimeout bounds the lookup of a recursor's host name. The system resolver may point to
@@ -61,37 +49,4 @@ func lookup(host string) ([]netip.Addr, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
 	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-}
-
-func interfaces() ([]Interface, error) {
-	all, err := net.Interfaces()
-	if err != nil {
-		return nil, err
-	}
-	var out []Interface
-	for _, i := range all {
-		if i.Flags&net.FlagUp == 0 {
-			continue
-		}
-		addrs, err := i.Addrs()
-		if err != nil {
-			continue // the interface may be gone
-		}
-		out = append(out, Interface{Name: i.Name, Addrs: ipsOf(addrs)})
-	}
-	return out, nil
-}
-
-func allAddrs() ([]netip.Addr, error) {
-	addrs, err := net.InterfaceAddrs()
-	return ipsOf(addrs), err
-}
-
-func ipsOf(addrs []net.Addr) (out []netip.Addr) {
-	for _, a := range addrs {
-		if p, err := netip.ParsePrefix(a.String()); err == nil {
-			out = append(out, p.Addr().Unmap())
-		}
-	}
-	return out
 }

@@ -127,6 +127,7 @@ func TestDefaults(t *testing.T) {
 		Bind: any4, Client: []netip.Addr{lo}, AdvertiseLAN: lan, AdvertiseLANIPv4: lan, AdvertiseWAN: lan, AdvertiseWANIPv4: lan,
 		SerfLAN: netip.AddrPortFrom(any4, 8301), SerfWAN: netip.AddrPortFrom(any4, 8302),
 		DNS: []netip.AddrPort{netip.AddrPortFrom(lo, 8600)}, HTTP: []netip.AddrPort{netip.AddrPortFrom(lo, 8500)},
+		chosen: chosen{anyAddress + "0.0.0.0": lan},
 	}
 	got, wanted := reflect.ValueOf(*s), reflect.ValueOf(*want)
 	for i := range got.NumField() {

@@ -30,7 +30,10 @@ func (a *Addresses) Advertised() []netip.Addr {
 // Relocate re-evaluates the address settings after the machine has lost the given addresses. Each new advertised address must be on
 // the same interface as the old address, whose interface is given by interfaceOf. If the agent cannot move, the error says why.
 func (s *Settings) Relocate(host Host, lost []netip.Addr, interfaceOf func(netip.Addr) string) (Addresses, error) {
-	r := &locator{findings: &findings{where: s.where}, f: &s.effective, host: host, only: interfaceOf(s.Addresses.AdvertiseLAN)}
+	r := &locator{
+		findings: &findings{where: s.where}, f: &s.effective, host: host,
+		only: interfaceOf(s.Addresses.AdvertiseLAN), last: s.Addresses.chosen,
+	}
 	next := r.addresses(s.Ports)
 	if err := r.err(); err != nil {
 		return next, err

@@ -58,6 +58,9 @@ func (r *resolver) settings() *Settings {
 	if r.moveTo != nil {
 		s.Addresses = r.moveTo.addresses
 	} else {
+		if !r.dev && s.Paths.DataDir != "" {
+			r.loc.recall(s.Paths.DataDir, s.Node.Name)
+		}
 		s.Addresses = r.loc.addresses(s.Ports)
 	}
 	r.loc.distinct(&s.Addresses, s.Server.Enabled, s.Ports)

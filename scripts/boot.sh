@@ -37,6 +37,8 @@ boot() {
 	ln -s pts/ptmx dev/ptmx
 	ln -s /proc/self/fd dev/fd
 	ln -s fd/0 dev/stdin
+	ln -s fd/1 dev/stdout
+	ln -s fd/2 dev/stderr
 	[ -d former ] || first_boot
 	pivot_root . former
 	umount -l /former

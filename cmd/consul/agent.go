@@ -27,6 +27,7 @@ import (
 	"consul.internal/internal/fdstore"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
+	"consul.internal/internal/sleep"
 )
 
 // signalQueue is the number of signals that can be buffered while one is being handled.
@@ -83,6 +84,26 @@ func load(a *command.App, args []string) (*configs.Settings, []string, error) {
 	return configs.Resolve(in, configs.SystemHost())
 }
 
+// lateAddressWait is how long a starting agent waits for its last address. A machine counts as online with its first address, and
+// that from DHCP or a router advertisement may follow some seconds later.
+const lateAddressWait = 5 * time.Second
+
+// loadWithLastAddress repeats load while the agent's last address may only be late.
+func loadWithLastAddress(load func() (*configs.Settings, []string, error)) (*configs.Settings, []string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), lateAddressWait)
+	defer cancel()
+	for {
+		settings, warnings, err := load()
+		if err != nil || !settings.Addresses.Missing().IsValid() {
+			return settings, warnings, err
+		}
+		if !sleep.For(ctx, time.Second/2) {
+			moved := fmt.Sprintf("this machine no longer has the address %s, so the agent takes one of another subnet", settings.Addresses.Missing())
+			return settings, append(warnings, moved), nil
+		}
+	}
+}
+
 func agent(a *command.App, args []string) (code int, err error) {
 	sockets, err := storedSockets()
 	defer func() {
@@ -93,7 +114,7 @@ func agent(a *command.App, args []string) (code int, err error) {
 	if err != nil {
 		return 1, err
 	}
-	settings, warnings, err := load(a, args)
+	settings, warnings, err := loadWithLastAddress(func() (*configs.Settings, []string, error) { return load(a, args) })
 	if err != nil {
 		return 1, err
 	}
@@ -187,6 +208,9 @@ func (r *agentRun) run(settings *configs.Settings, move *daemon.Move) (code int,
 				return err
 			}
 			r.opened.Store(d)
+			if err := settings.SaveAddresses(); err != nil {
+				log.Warn("could not save the agent's address, so a restart may choose another one; check data_dir", zap.Error(err))
+			}
 			if r.wrotePID {
 				return nil
 			}

@@ -74,11 +74,15 @@ func (s *site) checkRunning(on bool) {
 	s.checkOutside()
 }
 
-// checkAgent asks port 8600 for the client's own address.
+// checkAgent asks port 8600 of both agents for the client's address.
 func (s *site) checkAgent() {
 	s.t.Helper()
-	s.client.insist(fmt.Sprintf(`dig @127.0.0.1 -p 8600 +short +tries=1 client.node.consul %s | tee /dev/stderr | grep -qxF %s`,
-		s.network.recordType(), s.address))
+	ask := fmt.Sprintf(`dig @127.0.0.1 -p 8600 +short +tries=1 client.node.consul %s | tee /dev/stderr | grep -qxF %s`,
+		s.network.recordType(), s.address)
+	s.client.insist(ask)
+	s.server.insist(ask)
+	// The answers may be from before a restart, so the agent's socket is checked too.
+	s.client.insist(fmt.Sprintf(`ss -Hltn src '[%s]:8301' | grep -q .`, s.address))
 }
 
 // checkOnlyOutside checks a client whose resolver does not use the agent.

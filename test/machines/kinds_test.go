@@ -15,6 +15,9 @@ type kind struct {
 
 	refused  bool // the product must refuse to change this resolver
 	lateFlag bool // the machine first enrols without -resolver
+
+	secondAddress string // what eth0 gets for good after the enrolment; the cluster cannot reach it
+	newLease      bool   // DHCP gives the client another address while its agent runs
 }
 
 // slaacAddress is the address that the client derives from its hardware address.
@@ -40,6 +43,14 @@ func kinds() []kind {
 		{name: "networkd-zone-is-search-domain", searchDomain: "example.org", setUp: networkd("DHCP=ipv4") + resolved()},
 		{name: "networkd-ipv6", network: privateIPv6, address: slaacAddress, setUp: networkd("IPv6AcceptRA=yes") + resolved()},
 
+		{name: "address-docker", network: publicIPv4, serverSetUp: guestBridges(),
+			setUp: publicIPv4.static("eth0", clientHost) + resolvConf(publicIPv4) + guestBridges()},
+		{name: "address-larger-subnet", secondAddress: "172.16.0.10/12", newLease: true, setUp: networkd("DHCP=ipv4") + resolved()},
+		{name: "address-ipv4-beside-ipv6", network: privateIPv6, address: slaacAddress, secondAddress: "172.16.0.10/12",
+			setUp: networkd("IPv6AcceptRA=yes") + resolved()},
+		{name: "address-ipv6-privacy", network: privateIPv6, address: slaacAddress,
+			setUp: networkd("IPv6AcceptRA=yes", "IPv6PrivacyExtensions=yes") + resolved()},
+
 		// Fedora and Ubuntu's desktop ask resolved through its NSS module.
 		{name: "network-manager", setUp: networkManager("dns=systemd-resolved") + resolved() +
 			"sed -i 's/^hosts:.*/hosts: files resolve [!UNAVAIL=return] dns/' /etc/nsswitch.conf\n"},
@@ -63,6 +74,13 @@ func kinds() []kind {
 
 func resolvConf(n network, more ...string) string {
 	return file("/etc/resolv.conf", append([]string{"nameserver " + n.address(routerHost)}, more...)...)
+}
+
+// guestBridges adds Docker's bridge, and one with a container whose name no list has.
+func guestBridges() string {
+	return ifupdown("docker0", "inet static", "address 172.17.0.1/16", "pre-up ip link add docker0 type bridge") +
+		ifupdown("guests", "inet static", "address 192.168.77.1/24", "pre-up ip link add guests type bridge",
+			"pre-up ip link add guest0 up master guests type veth peer name guest1", "pre-up ip link set guest1 up")
 }
 
 func resolved(settings ...string) string {

@@ -52,6 +52,11 @@ func (s *site) liveNew() {
 		s.enrol(false)
 	}
 	s.enrol(on)
+	if s.secondAddress != "" {
+		s.addAddress()
+		s.client.run("systemctl restart consul")
+		s.checkRunning(on)
+	}
 
 	if on {
 		s.step("create a zone")
@@ -89,6 +94,9 @@ func (s *site) liveUpgraded() {
 	} else {
 		s.must(err)
 	}
+	if s.secondAddress != "" {
+		s.addAddress()
+	}
 	// The former release breaks some kinds. Only names that resolve now must resolve throughout the upgrade.
 	var working []string
 	if s.resolvesOutside() == nil {
@@ -116,8 +124,18 @@ func (s *site) liveUpgraded() {
 // liveOn is the common end of both lives. before is the state of the resolver without the package.
 func (s *site) liveOn(on bool, before []string) {
 	s.step("reboot")
-	s.client.reboot()
+	s.reboot()
 	s.checkRunning(on)
+
+	if s.newLease {
+		s.step("get another address by DHCP")
+		s.address = s.network.address(leasedHost)
+		s.router.run(lease(s.network, leasedHost) + "systemctl restart dhcp")
+		s.client.insist("networkctl renew eth0; sleep 1; ip -o address show dev eth0 | grep -qF " + s.address)
+		s.awaitNetwork()
+		s.checkAgent()
+		s.checkRunning(on)
+	}
 
 	s.step("stop the agent")
 	s.withoutGap("systemctl stop consul", anyOutsideName)
@@ -139,12 +157,32 @@ func (s *site) liveOn(on bool, before []string) {
 	s.checkResolverFiles(before)
 
 	s.step("reboot without the package")
-	s.client.reboot()
+	s.reboot()
 	s.checkOnlyOutside()
 	s.checkResolverFiles(before)
 }
 
 func (s *site) step(name string) { s.steps = append(s.steps, name) }
+
+// addAddress also puts the second address into networkd's configuration, so that it is the first one to appear at a boot.
+func (s *site) addAddress() {
+	s.step("add an address")
+	s.client.run(fmt.Sprintf("ip address add %s dev eth0\n", s.secondAddress) +
+		file("/usr/lib/systemd/network/eth0.network.d/second.conf", "[Network]", "Address="+s.secondAddress))
+}
+
+func (s *site) reboot() {
+	s.t.Helper()
+	s.client.reboot()
+	s.awaitNetwork()
+}
+
+// awaitNetwork waits for the name servers, because networkd counts a machine as online once it has any address.
+func (s *site) awaitNetwork() {
+	s.t.Helper()
+	s.client.insist(fmt.Sprintf(`ip -o address show dev eth0 -tentative | grep -qF ' %s/'
+		! systemctl -q is-enabled systemd-networkd || resolvectl dns eth0 | grep -qF %s`, s.address, s.network.address(routerHost)))
+}
 
 func (s *site) invite() {
 	s.t.Helper()

@@ -31,6 +31,7 @@ const (
 	routerHost  = 1
 	serverHost  = 2
 	clientHost  = 10
+	leasedHost  = 11  // the client's second lease
 	privateHost = 108 // what the cluster's zones answer
 	outsideHost = 207 // what the upstream answers for outside names
 	publicHost  = 208 // what the upstream answers for the names in the cluster's zones
@@ -94,9 +95,14 @@ func newSite(t *testing.T, k kind, deb string) *site {
 			t.Logf("the steps so far: %s", strings.Join(s.steps, ", "))
 		}
 	})
+	s.awaitNetwork()
 
 	s.server.run("dpkg -i " + deb)
-	s.server.run("consul init")
+	if deb == formerPackage && s.serverSetUp != "" { // the former release would choose a bridge
+		s.server.run("consul init -bind=" + s.network.address(serverHost))
+	} else {
+		s.server.run("consul init")
+	}
 	for _, name := range []string{zoneName, nameBelowSearchDomain} {
 		s.createZone(name)
 	}

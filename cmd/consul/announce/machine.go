@@ -22,8 +22,8 @@ const (
 	// but do not stay when nothing watches the agent.
 	Lifetime = 10 * time.Second
 
-	readyInterface = "consul-ready"
-	staleInterface = "consul-stale"
+	readyInterface = configs.ReadyInterface
+	staleInterface = configs.StaleInterface
 )
 
 // Owns reports whether an interface is one of the two that hold the addresses for BIRD or FRR.

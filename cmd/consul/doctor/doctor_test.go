@@ -235,6 +235,11 @@ func TestPlantedFaults(t *testing.T) {
 		}, "ports", Fault, "no permission to listen at udp 127.0.0.1:53 (DNS)", "CAP_NET_BIND_SERVICE"},
 		"an address of another machine": {func(w *ward) { w.config = `bind_addr = "192.0.2.7"` }, "addresses", Fault, "192.0.2.7", "10.0.0.5"},
 		"loopback advertised":           {func(w *ward) { w.config = `bind_addr = "127.0.0.1"` }, "addresses", Fault, "advertises 127.0.0.1", "advertise_addr"},
+		"Docker's bridge advertised": {func(w *ward) {
+			w.m.host.Interfaces = func() ([]configs.Interface, error) {
+				return []configs.Interface{{Name: "docker0", Addrs: interfaces[1].Addrs}}, nil
+			}
+		}, "addresses", Advice, "advertises 10.0.0.5 of docker0", "set bind_addr"},
 		"an unsynchronised clock": {func(w *ward) {
 			w.m.synced = func() (bool, error) { return false, nil }
 		}, "clock", Advice, "not synchronised", "timedatectl set-ntp true"},

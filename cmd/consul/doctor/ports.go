@@ -107,6 +107,14 @@ func (p *checker) addresses(context.Context) {
 			"set bind_addr or advertise_addr to an address that the other machines can reach, such as \"{{ GetPrivateIP }}\"",
 			"the agent advertises %s, which other machines cannot reach", a)
 	}
+	interfaces, _ := p.host.Interfaces() // the configuration's check reports an error
+	for _, i := range interfaces {
+		if a := p.Addresses.AdvertiseLAN; i.ForGuests() && slices.Contains(i.Addrs, a) {
+			bad = true
+			p.advise("addresses", "if other machines are to reach this agent, set bind_addr to an address of another interface, and restart it",
+				"the agent advertises %s of %s, which only this machine's containers or virtual machines reach", a, i.Name)
+		}
+	}
 	if !bad && p.Addresses.AdvertiseLAN.IsValid() { // p.configuration reports an undetermined advertise address
 		p.ok("addresses", "bound to %s, %s is advertised", p.Addresses.Bind, p.Addresses.AdvertiseLAN)
 	}

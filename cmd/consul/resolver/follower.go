@@ -13,6 +13,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
+	"consul.internal/configs"
 	"consul.internal/dnsserver/routing"
 	"consul.internal/internal/sleep"
 )
@@ -20,7 +21,7 @@ import (
 const (
 	// The link is one end of a veth pair. Some kernels lack the type dummy, and a bridge without ports loses its carrier when udev
 	// gives it a MAC address.
-	linkName, peerName = "consul-dns", "consul-dns-end"
+	linkName, peerName = configs.ResolverInterface, configs.ResolverInterface + "-end"
 	// linkAddr is the IPv4 dummy address of RFC 7600. systemd-resolved ignores a link that has no address of scope site or global.
 	linkAddr = "192.0.0.8/32"
 

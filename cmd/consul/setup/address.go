@@ -1,12 +1,10 @@
 package setup
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 
 	"consul.internal/configs"
@@ -27,28 +25,76 @@ func (s *setup) checkBind() error {
 
 // expand returns the address that a value of bind_addr selects, or the zero Addr.
 func expand(bind string) netip.Addr {
-	text, _ := configs.SystemHost().Expand(bind)
+	host := configs.SystemHost()
+	text, _ := host.Expand(bind)
 	addr, _ := netip.ParseAddr(text)
-	return addr
+	interfaces, _ := host.Interfaces() // only a temporary address needs them
+	return configs.Lasting(interfaces, addr)
 }
 
 func isLoopback(bind string) bool { return expand(bind).IsLoopback() }
 
-// defaultBind chooses a private address, or else a public one.
+// defaultBind returns bind_addr for a machine that has reached no server.
 func defaultBind() (string, error) {
-	addr := cmp.Or(expand("{{ GetPrivateIP }}"), expand("{{ GetPublicIP }}"))
-	if !addr.IsValid() {
-		return "", errors.New("found no address at which other machines reach this one: give it with -bind")
+	interfaces, err := configs.SystemHost().Interfaces()
+	if err != nil {
+		return "", fmt.Errorf("could not list this machine's addresses (%w): give one with -bind", err)
 	}
-	return bindFor(addr), nil
+	addr, err := chooseAddress(interfaces)
+	if err != nil {
+		return "", err
+	}
+	return bindFor(interfaces, addr), nil
+}
+
+// candidate is an address at which other machines may reach this one.
+type candidate struct {
+	addr    netip.Addr
+	iface   string
+	primary bool // it is the first of its family on an interface with a default route
+}
+
+func (c candidate) String() string { return fmt.Sprintf("%s (%s)", c.addr, c.iface) }
+
+// rank is lowest for the preferred addresses: private before public, and then IPv4 before IPv6.
+func (c candidate) rank() (rank int) {
+	if !configs.IsPrivate(c.addr) {
+		rank += 2
+	}
+	if c.addr.Is6() {
+		rank++
+	}
+	return rank
+}
+
+// chooseAddress returns the only address of the best rank, or else the only primary one among them.
+func chooseAddress(interfaces []configs.Interface) (netip.Addr, error) {
+	var all []candidate
+	for _, i := range slices.DeleteFunc(slices.Clone(interfaces), configs.Interface.ForGuests) {
+		stable := i.Stable()
+		for n, addr := range stable {
+			first := slices.IndexFunc(stable, func(a netip.Addr) bool { return a.Is4() == addr.Is4() })
+			all = append(all, candidate{addr: addr, iface: i.Name, primary: i.DefaultRoute && n == first})
+		}
+	}
+	if len(all) == 0 {
+		return netip.Addr{}, errors.New("found no address at which other machines reach this one: give it with -bind")
+	}
+	best := slices.MinFunc(all, func(a, b candidate) int { return a.rank() - b.rank() })
+	found := slices.DeleteFunc(slices.Clone(all), func(c candidate) bool { return c.rank() != best.rank() })
+	if len(found) > 1 {
+		found = slices.DeleteFunc(found, func(c candidate) bool { return !c.primary })
+	}
+	if len(found) != 1 {
+		return netip.Addr{}, fmt.Errorf("this machine has the addresses %v: give the one at which other machines reach it with -bind", all)
+	}
+	return found[0].addr, nil
 }
 
 // bindFor returns bind_addr for an address. It names the interface if it can, so that the agent follows a change by DHCP.
-func bindFor(addr netip.Addr) string {
-	interfaces, _ := configs.SystemHost().Interfaces() // the plain address works too
+func bindFor(interfaces []configs.Interface, addr netip.Addr) string {
 	for _, i := range interfaces {
-		template := "{{ GetInterfaceIP `^" + regexp.QuoteMeta(i.Name) + "$` }}"
-		if slices.Contains(i.Addrs, addr) && expand(template) == addr {
+		if template := configs.InterfaceTemplate(i.Name); slices.Contains(i.Addrs, addr) && expand(template) == addr {
 			return template
 		}
 	}
@@ -58,8 +104,10 @@ func bindFor(addr netip.Addr) string {
 // bindOf returns bind_addr for a machine that has reached a server over c. A proxy on loopback reveals no useful address.
 func bindOf(c net.Conn, server string) (string, error) {
 	source, _ := netip.ParseAddrPort(c.LocalAddr().String())
-	if source.Addr().IsLoopback() && c.RemoteAddr().String() != server {
+	interfaces, _ := configs.SystemHost().Interfaces() // the plain address works too
+	addr := configs.Lasting(interfaces, source.Addr())
+	if (addr.IsLoopback() && c.RemoteAddr().String() != server) || configs.IsOurs(interfaces, addr) {
 		return defaultBind()
 	}
-	return bindFor(source.Addr()), nil
+	return bindFor(interfaces, addr), nil
 }

@@ -1,0 +1,130 @@
+package configs
+
+import (
+	"encoding/json"
+	"io"
+	"maps"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+
+	"consul.internal/internal/durable"
+)
+
+// A template, and a bind_addr of 0.0.0.0, choose among the machine's addresses. Their choice can change when the machine gets one
+// more address, although other machines still reach only the first. The agent therefore saves what each value has given, and
+// keeps that address while the machine has it. An edited value has no entry, so it chooses anew.
+//
+// For example, {{ GetInterfaceIP `^eth0$` }} has given 10.0.0.2/24, and eth0 gets 10.9.0.2/16, which the template prefers. The
+// agent keeps 10.0.0.2. If DHCP later replaces that by 10.0.0.7/24, the agent takes 10.0.0.7, because it is in the same subnet.
+
+const (
+	keptFile = "addresses.json"
+	// maxDataFile bounds what is read of a file in data_dir. Root's commands read them too, and the agent's user owns them.
+	maxDataFile = 4 << 20
+)
+
+// chosen maps the values of address keys to the addresses that they have given.
+type chosen map[string]netip.Addr
+
+// InterfaceTemplate returns the value of bind_addr that follows the address of an interface.
+func InterfaceTemplate(name string) string {
+	return "{{ GetInterfaceIP `^" + regexp.QuoteMeta(name) + "$` }}"
+}
+
+// SaveAddresses stores the chosen addresses in data_dir, for the next start.
+func (s *Settings) SaveAddresses() error {
+	if s.Dev || s.Paths.DataDir == "" || maps.Equal(readChosen(s.Paths.DataDir), s.Addresses.chosen) {
+		return nil
+	}
+	text, err := json.Marshal(s.Addresses.chosen)
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(filepath.Join(s.Paths.DataDir, keptFile), text)
+}
+
+// Missing returns an address of the last run that the machine lacks, if the replacement is in another subnet. During a boot, such
+// an address may only be late. Otherwise Missing returns the zero Addr.
+func (a *Addresses) Missing() netip.Addr { return a.missing }
+
+// readChosen returns nil if the file is missing or damaged. The values then choose anew.
+func readChosen(dataDir string) (c chosen) {
+	if json.Unmarshal(readDataFile(filepath.Join(dataDir, keptFile)), &c) != nil {
+		return nil
+	}
+	return c
+}
+
+func readDataFile(path string) []byte {
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	text, _ := io.ReadAll(io.LimitReader(f, maxDataFile)) // the callers cope with a part
+	return text
+}
+
+// recall reads what the agent's last run has chosen.
+func (r *locator) recall(dataDir, node string) {
+	if r.last = readChosen(dataDir); r.last != nil {
+		return
+	}
+	// Release 0.4.0 saved no choice, but serf's snapshot has the node's address. It can only have come from bind_addr.
+	bind := value(r.f.BindAddr)
+	if !isTemplate(bind) || named4or6(r.f.AdvertiseAddr) {
+		return
+	}
+	var last netip.AddrPort
+	for line := range strings.Lines(string(readDataFile(filepath.Join(dataDir, "serf", "local.snapshot")))) {
+		if at, ok := strings.CutPrefix(strings.TrimSpace(line), "alive: "+node+" "); ok {
+			last, _ = netip.ParseAddrPort(at)
+		}
+	}
+	if bind == InterfaceTemplate(holder(r.interfaces(), last.Addr()).Name) {
+		r.last = chosen{bind: Lasting(r.interfaces(), last.Addr())}
+	}
+}
+
+// keep returns the address that a value gave at the last run, if the machine still has it. Otherwise it calls choose.
+// fixed says that the value is an address, which is replaced only if it is a temporary one.
+func (r *locator) keep(value string, fixed bool, choose func() netip.Addr) netip.Addr {
+	last := r.last[value]
+	if last.IsValid() && slices.Contains(r.own(holder(r.interfaces(), last)), last) {
+		return r.note(value, last)
+	}
+	given := choose()
+	if !given.IsValid() || (fixed && given.Is4()) { // the interfaces need not be read
+		return given
+	}
+	a := Lasting(r.interfaces(), given)
+	if fixed && a == given {
+		return a
+	}
+	if i := holder(r.interfaces(), a); last.IsValid() && slices.Contains(r.own(i), a) {
+		a = i.closest(append([]netip.Addr{a}, r.own(i)...), last)
+		if i.closeness(a, last) < sameSubnet {
+			r.missing = last
+		}
+	}
+	return r.note(value, a)
+}
+
+func (r *locator) note(value string, a netip.Addr) netip.Addr {
+	if r.chosen == nil {
+		r.chosen = chosen{}
+	}
+	r.chosen[value] = a
+	return a
+}
+
+// own returns the addresses of an interface that can be the agent's.
+func (r *locator) own(i Interface) []netip.Addr { return slices.DeleteFunc(i.Stable(), r.isShared) }
