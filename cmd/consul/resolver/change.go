@@ -58,7 +58,7 @@ func (m *Machine) change(ctx context.Context, want files, tellAgent bool) (forme
 	if changed(networkManagerFile) && m.active(ctx, "NetworkManager.service") {
 		_ = m.systemctl(ctx, "reload", "NetworkManager.service") // its udev rules leave a veth alone too
 	}
-	if changed(networkdFile) && m.active(ctx, "systemd-networkd.service") {
+	if changed(networkdFile) && m.exists(networkdFile) && m.active(ctx, "systemd-networkd.service") && m.networkdWantsLink(ctx) {
 		_, _ = m.Run(ctx, "networkctl", "reload") // the lookups show whether it has taken the link
 	}
 	var agentErr, resolvedErr error

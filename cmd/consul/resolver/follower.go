@@ -155,7 +155,7 @@ func setRoutes(routes []string) []string {
 func (f *follower) ensureLink(ctx context.Context) error {
 	var commands [][]string
 	if link, err := net.InterfaceByName(linkName); err != nil {
-		if _, err := f.Run(ctx, "ip", "link", "add", linkName, "type", "veth", "peer", "name", peerName); err != nil {
+		if err := f.addLink(ctx); err != nil {
 			return err
 		}
 	} else if addrs, _ := link.Addrs(); link.Flags&net.FlagRunning != 0 && slices.ContainsFunc(addrs, isLinkAddr) {
