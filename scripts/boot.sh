@@ -10,8 +10,9 @@ set -euo pipefail
 
 # first_boot takes this machine's identity out of the new root. None of this machine's own units may start.
 first_boot() {
-	rm -rf etc/systemd/system/* etc/{fstab,machine-id,consul*} var/lib/consul* var/lib/man-db/auto-update usr/sbin/policy-rc.d \
+	rm -rf etc/systemd/system/* etc/{machine-id,consul*} var/lib/consul* var/lib/man-db/auto-update usr/sbin/policy-rc.d \
 		usr/lib/systemd/{system/*.wants,system-generators,system/systemd-{remount-fs,tmpfiles-setup}.service}
+	: >etc/fstab
 	tr -d - </proc/sys/kernel/random/uuid >etc/machine-id
 	mkdir former
 }

@@ -16,6 +16,8 @@ type kind struct {
 	refused  bool // the product must refuse to change this resolver
 	lateFlag bool // the machine first enrols without -resolver
 
+	brokenByFormer []string // the names that the former release's -resolver breaks until the upgrade
+
 	secondAddress string // what eth0 gets for good after the enrolment; the cluster cannot reach it
 	newLease      bool   // DHCP gives the client another address while its agent runs
 }
@@ -33,13 +35,15 @@ func kinds() []kind {
 		{name: "plain-ipv6", network: privateIPv6, setUp: privateIPv6.static("eth0", clientHost) + resolvConf(privateIPv6)},
 
 		{name: "resolved", setUp: static + resolved("DNS="+upstream)},
-		{name: "resolved-tls", setUp: static + resolved("DNS="+upstream+"#"+upstreamName, "DNSOverTLS=yes")},
-		{name: "resolved-local-upstream", setUp: static + resolved("DNS=127.0.2.1") +
+		{name: "resolved-tls", brokenByFormer: []string{anyOutsideName, nodeName},
+			setUp: static + resolved("DNS="+upstream+"#"+upstreamName, "DNSOverTLS=yes")},
+		{name: "resolved-local-upstream", brokenByFormer: []string{anyOutsideName}, setUp: static + resolved("DNS=127.0.2.1") +
 			unbound("interface: 127.0.2.1", "forward-zone:", "name: .", "forward-addr: "+upstream)},
 		{name: "resolved-later-drop-in", setUp: static + resolved() +
 			file("/etc/systemd/resolved.conf.d/dns_servers.conf", "[Resolve]", "DNS="+upstream)},
 
 		{name: "networkd", setUp: networkd("DHCP=ipv4") + resolved()},
+		{name: "networkd-all-links", setUp: networkd("DHCP=ipv4") + resolved() + "sed -i s/Name=eth0/Type=ether/ /etc/systemd/network/*\n"},
 		{name: "networkd-zone-is-search-domain", searchDomain: "example.org", setUp: networkd("DHCP=ipv4") + resolved()},
 		{name: "networkd-ipv6", network: privateIPv6, address: slaacAddress, setUp: networkd("IPv6AcceptRA=yes") + resolved()},
 

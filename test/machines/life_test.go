@@ -97,13 +97,9 @@ func (s *site) liveUpgraded() {
 	if s.secondAddress != "" {
 		s.addAddress()
 	}
-	// The former release breaks some kinds. Only names that resolve now must resolve throughout the upgrade.
-	var working []string
-	if s.resolvesOutside() == nil {
-		working = append(working, anyOutsideName)
-	}
-	if !s.refused && s.resolves(nodeName, serverHost) == nil {
-		working = append(working, nodeName)
+	working := without([]string{anyOutsideName, nodeName}, s.brokenByFormer)
+	if s.refused {
+		working = []string{anyOutsideName}
 	}
 
 	s.step("upgrade")
@@ -165,6 +161,7 @@ func (s *site) liveOn(on bool, before []string) {
 func (s *site) step(name string) { s.steps = append(s.steps, name) }
 
 // addAddress also puts the second address into networkd's configuration, so that it is the first one to appear at a boot.
+// networkd has not loaded that file, so a reload by the product would interrupt the network.
 func (s *site) addAddress() {
 	s.step("add an address")
 	s.client.run(fmt.Sprintf("ip address add %s dev eth0\n", s.secondAddress) +
