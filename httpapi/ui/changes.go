@@ -11,6 +11,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
 	"consul.internal/model/history"
+	"consul.internal/model/trust"
 	"consul.internal/rpc"
 )
 
@@ -18,6 +19,7 @@ type changesData struct {
 	filters
 	pager
 	Spans, Kinds []choice
+	Span         string // the chosen one of Spans
 	Rows         []changeRow
 	Since        time.Time // start of the recorded history; zero if it covers the whole requested period
 	Tokens       bool      // the reader may see which tokens made the changes
@@ -46,6 +48,32 @@ type changeRow struct {
 	Title, Link string
 	Revision    string // the ID in the lasting history, or ""
 	Author      history.Author
+	Steps       int // the number of rows that were folded into this one
+}
+
+func (r changeRow) isInvitation() bool {
+	return r.Kind == history.Object && r.ID == trust.KindInvitations
+}
+
+// Noun says what kind of thing has changed.
+func (r changeRow) Noun() string {
+	switch {
+	case r.Kind == history.Object && r.ID == trust.KindMachines:
+		return "machine"
+	case r.isInvitation():
+		return "invitation"
+	case r.Kind == history.Config, r.Kind == history.Object:
+		return r.ID
+	}
+	return string(r.Kind)
+}
+
+// Did says what has happened to it.
+func (r changeRow) Did() string {
+	if r.Machine == nil {
+		return r.Verb
+	}
+	return cmp.Or(map[string]string{history.Created: "enrolled", history.Deleted: "revoked"}[r.Verb], r.Verb)
 }
 
 // Token returns the beginning of the accessor ID of the token that made the change.
@@ -97,15 +125,44 @@ func changes(c *call, pg *page) error {
 		}
 	}
 	slices.SortStableFunc(rows, func(a, b changeRow) int { return b.At.Compare(a.At) })
+	nameTokens(rows)
+	if d.Search+c.q.Get("service")+c.q.Get("node") == "" && kind == "" {
+		rows = foldEnrolments(rows)
+	}
+	d.Span = span
 	d.Rows, d.pager = paginate(c, rows, servicesPerPage)
 	for i, row := range d.Rows {
 		d.Rows[i].Title, d.Rows[i].Link = cmp.Or(row.Name, row.ID), c.changeLink(row.Change)
+		if row.Machine != nil {
+			d.Rows[i].Title = row.Node
+		}
 	}
 	return nil
 }
 
+// nameTokens gives each row the name of its token if another row has it. Only the lasting history records such names.
+func nameTokens(rows []changeRow) {
+	names := map[string]string{}
+	for _, r := range slices.Backward(rows) {
+		if r.Kind == history.Token {
+			names[r.ID] = r.Name
+		}
+		if r.Author.Name != "" {
+			names[r.Accessor] = r.Author.Name
+		}
+	}
+	for i, r := range rows {
+		if r.Accessor != "" {
+			rows[i].Author.Name = cmp.Or(r.Author.Name, names[r.Accessor])
+		}
+	}
+}
+
 // changeLink returns the URL of the changed object's page, or "" if the object was deleted or has no page.
 func (c *call) changeLink(change *history.Change) string {
+	if change.Machine != nil && change.Verb != history.Deleted {
+		return c.link(cmp.Or(change.Machine.Datacenter, c.dc), "nodes", change.Node)
+	}
 	if change.Verb == history.Deleted || change.Kind == history.Drain || change.Kind == history.Object {
 		return ""
 	}

@@ -68,7 +68,7 @@ type loginData struct {
 func loginPage(c *call, pg *page) error {
 	pg.Title = "Log in"
 	d := &loginData{Next: c.next(c.q.Get("next")), Failed: map[string]string{
-		"unknown": "Nobody knows this token. Enter the SecretID of a token, not its AccessorID.",
+		"unknown": "This token is not valid. Enter the SecretID of a token, not its AccessorID.",
 		"failed":  "The token could not be checked because the servers do not answer. Try again.",
 	}[c.q.Get("failed")]}
 	pg.Data = d

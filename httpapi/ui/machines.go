@@ -1,10 +1,12 @@
 package ui
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"consul.internal/acl"
@@ -14,7 +16,13 @@ import (
 	"consul.internal/rpc"
 )
 
-type machineRow struct{ *trust.Machine }
+// machinesInterval is how often the page reads the states, which costs one call for each row.
+const machinesInterval = 10 * time.Second
+
+type machineRow struct {
+	*trust.Machine
+	State, Verdict string // the style and the text of its badge
+}
 
 func (r machineRow) Role() string {
 	if r.Server {
@@ -85,7 +93,7 @@ func machines(c *call, pg *page) error {
 
 func (d *machinesData) listMachines(c *call, pg *page, all []*trust.Machine) {
 	for _, m := range all {
-		if r := (machineRow{m}); matches(d.Search, m.Name, r.Role(), m.Site.Datacenter, m.Invitation) || matches(d.Search, m.Services...) {
+		if r := (machineRow{Machine: m}); matches(d.Search, m.Name, r.Role(), m.Site.Datacenter, m.Invitation) || matches(d.Search, m.Services...) {
 			d.Machines = append(d.Machines, r)
 		}
 	}
@@ -101,6 +109,39 @@ func (d *machinesData) listMachines(c *call, pg *page, all []*trust.Machine) {
 		return r.Name
 	})
 	d.Machines, d.pager = paginate(c, d.Machines, nodesPerPage)
+	pg.interval = machinesInterval
+	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
+	defer cancel()
+	began := time.Now()
+	var wg sync.WaitGroup
+	for i := range d.Machines {
+		wg.Go(func() { d.Machines[i].readState(ctx, c) })
+	}
+	wg.Wait()
+	pg.waited += time.Since(began)
+}
+
+// readState asks the machine's own datacenter whether its agent answers.
+func (r *machineRow) readState(ctx context.Context, c *call) {
+	in := &rpc.NodeRequest{ReadOptions: c.options(), Node: r.Name}
+	in.Datacenter = r.Site.Datacenter
+	out, err := rpc.Call(ctx, c.Caller, rpc.HealthNode, in)
+	if err != nil || out.Filtered && len(out.Checks) == 0 {
+		r.State, r.Verdict = unknown, "unknown"
+		return
+	}
+	r.State, r.Verdict = unknown, "left or not started"
+	for _, check := range out.Checks {
+		switch {
+		case check.CheckID == catalog.SerfHealth && check.Status == catalog.Critical:
+			r.State, r.Verdict = broken, "down"
+			return
+		case check.CheckID == catalog.NodeMaintenance:
+			r.State, r.Verdict = planned, "maintenance"
+		case check.CheckID == catalog.SerfHealth && r.State != planned:
+			r.State, r.Verdict = healthy, "up"
+		}
+	}
 }
 
 func (d *machinesData) listInvitations(c *call, all []*trust.Invitation, usages map[string]trust.Usage) {

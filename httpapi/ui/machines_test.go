@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/generic"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 )
@@ -68,6 +69,33 @@ func TestMachinesPage(t *testing.T) {
 		page := get(serve(t, w, false, Config{}), "/ui/dc1/machines"+tt.path).Body.String()
 		if !strings.Contains(page, tt.want) || strings.Contains(page, tt.absent) {
 			t.Errorf("%s: want %q and not %q in\n%s", tt.name, tt.want, tt.absent, page)
+		}
+	}
+}
+
+func TestMachinesHaveAState(t *testing.T) {
+	serf := func(s catalog.Status) *catalog.Check { return &catalog.Check{CheckID: catalog.SerfHealth, Status: s} }
+	planned := &catalog.Check{CheckID: catalog.NodeMaintenance, Status: catalog.Critical}
+	for want, tt := range map[string]struct {
+		checks []*catalog.Check
+		err    error
+	}{
+		"up":                  {checks: []*catalog.Check{serf(catalog.Passing), {CheckID: "web", Status: catalog.Critical}}},
+		"down":                {checks: []*catalog.Check{planned, serf(catalog.Critical)}},
+		"maintenance":         {checks: []*catalog.Check{planned, serf(catalog.Passing)}},
+		"left or not started": {},
+		"unknown":             {err: fault.NoRoute},
+	} {
+		w := &world{many: 1, name: "m", edit: func(reply any) error {
+			out, ok := reply.(*rpc.ChecksReply)
+			if !ok {
+				return nil
+			}
+			out.Checks = tt.checks
+			return tt.err
+		}}
+		if page := wordsOf(get(serve(t, w, false, Config{}), "/ui/dc1/machines").Body.String()); !strings.Contains(page, "m-0 "+want+" client") {
+			t.Errorf("want the state %q in %s", want, page)
 		}
 	}
 }

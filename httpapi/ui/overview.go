@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/situation"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
@@ -30,6 +31,7 @@ type overviewData struct {
 	Shown        []*site
 	Farther      int  // number of datacenters that are not shown
 	Partial      bool // the token cannot read some nodes or services
+	NeedsLogin   bool // the visitor is not logged in, and sees no node
 	Drains       []*catalog.Drain
 	MoreDrains   int
 }
@@ -54,6 +56,7 @@ func overview(c *call, pg *page) error {
 	pg.Data, d.Farther = d, len(f.Sites)-len(d.Shown)
 	who, err := c.Principal(c.r)
 	d.Partial = err != nil || !who.Authorizer.Under(acl.Node, "", acl.Read) || !who.Authorizer.Under(acl.Service, "", acl.Read)
+	d.NeedsLogin = d.Partial && causes.Nodes == 0 && edge.OwnToken(c.r) == ""
 	if (pg.Leaderless || !report.Servers.Leader && report.Servers.Voters > 0) && f.Hub.Name == c.dc {
 		f.Hub.badge = badge{broken, noQuorum}
 	}

@@ -1,14 +1,20 @@
 package ui
 
 import (
+	"context"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
+	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/steered"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
+	"consul.internal/steer"
 )
 
 func TestOverviewShowsDrains(t *testing.T) {
@@ -55,7 +61,7 @@ func TestOverviewOfOlderServers(t *testing.T) {
 		return nil
 	}}
 	page := wordsOf(get(serve(t, w, false, Config{}), "/ui/dc1/overview").Body.String())
-	if !strings.Contains(page, "No failure in sight Could not check the agents: a server runs an earlier release") {
+	if !strings.Contains(page, "Not everything could be checked Could not check the agents: a server runs an earlier release") {
 		t.Error(page)
 	}
 }
@@ -105,6 +111,28 @@ func TestOverviewShowsRecursorsOfServers(t *testing.T) {
 	}}
 	page := wordsOf(get(serve(t, w, false, Config{}), "/ui/dc1/overview").Body.String())
 	if !strings.Contains(page, "An upstream DNS server is down The recursor 192.0.2.1:53 does not answer server s1") {
+		t.Error(page)
+	}
+}
+
+type answeredFromAms struct{}
+
+func (answeredFromAms) Survey(_ context.Context, in steered.SurveyRequest) *steered.Survey {
+	return &steered.Survey{Choice: steer.Choice{Used: []steer.Target{{Datacenter: "ams", Service: in.Service}}}}
+}
+
+func TestOverviewSaysThatFailoverWorks(t *testing.T) {
+	w := &world{many: 1, name: "web", status: catalog.Critical}
+	base := &edge.Base{Caller: w, Guard: readsAll, Settings: func() edge.Settings { return edge.Settings{Datacenter: "dc1", ACLs: true} }}
+	routes, err := Routes(Config{}, withStubs(Deps{Base: base, Shares: answeredFromAms{}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	v, err := routes[0].Handle(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/ui/dc1/overview", nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if page := wordsOf(string(v.(edge.WithStatus).Value.(edge.Raw))); !strings.Contains(page, "is down here, answered from ams") {
 		t.Error(page)
 	}
 }

@@ -102,10 +102,12 @@ func (s *scene) findings() (all []finding) {
 	switch {
 	case len(all) > 0:
 		return all
+	case s.NeedsLogin:
+		return []finding{{State: unknown, Title: "Services and nodes are hidden", Text: "Without a token, this page cannot tell whether they are healthy."}}
 	case s.Partial:
-		return []finding{{State: unknown, Title: "No failure in sight", Text: "No check that your token may read fails."}}
+		return []finding{{State: unknown, Title: "Not everything could be checked", Text: "No check that your token may read fails."}}
 	case s.report.State != situation.Healthy:
-		return []finding{{State: unknown, Title: "No failure in sight", Text: sentence(s.report.Findings[0].Text)}}
+		return []finding{{State: unknown, Title: "Not everything could be checked", Text: sentence(s.report.Findings[0].Text)}}
 	case len(s.Groups) > 0:
 		return []finding{{State: healthy, Title: "All is well", Text: "Nothing fails in " + here + ". Some maintenance is going on."}}
 	}

@@ -236,9 +236,12 @@ func TestBoxSaysWhatIsDown(t *testing.T) {
 }
 
 func TestOverviewWithoutLogin(t *testing.T) {
-	page := wordsOf(pageWith(t, new(world), nil, "", "overview"))
-	if strings.Contains(page, "0 services") || !strings.Contains(page, "services hidden") || !strings.Contains(page, "Log in to see the services") {
+	page := wordsOf(pageWith(t, &world{name: "leader"}, nil, "", "overview"))
+	if strings.Contains(page, "0 services") || !strings.Contains(page, "services hidden") || !strings.Contains(page, "Services and nodes are hidden") {
 		t.Error(page)
+	}
+	if _, main, _ := strings.Cut(page, "Overview of dc1"); strings.Count(main, "Log in") != 1 || !strings.Contains(main, "/etc/consul.token") {
+		t.Errorf("want one login below the header, and the place of the token: %s", main)
 	}
 	if page := wordsOf(pageWith(t, new(world), nil, `service_prefix "" { policy = "read" }`, "overview")); !strings.Contains(page, "0 services") {
 		t.Error(page)

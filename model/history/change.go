@@ -58,13 +58,25 @@ type Change struct {
 	Accessor string `cbor:",omitempty"`
 	// Lasting means that the Journal has this change too.
 	Lasting bool `cbor:",omitempty"`
+	// Machine is set for the record of an enrolled machine, whose name is in Node. A server of release 0.4.0 sets neither.
+	Machine *Machine `cbor:",omitempty" json:"-"`
 	// Entry is the raft index of the log entry that made the change, or 0 if unknown. Committed is the index of the last log entry
 	// in the same transaction.
 	Entry, Committed uint64 `cbor:"-" json:"-"`
 }
 
+// Machine describes an enrolled machine in a Change.
+type Machine struct {
+	Datacenter string
+	Parts      []string // the accessor IDs of its tokens, and the ID of its invitation
+}
+
 // size estimates the memory retained by c, in bytes.
 func (c *Change) size() int {
-	const fixed = 232
-	return fixed + len(c.ID) + len(c.Name) + len(c.Node) + len(c.Service) + len(c.Detail)
+	const fixed, machine = 240, 320
+	n := fixed + len(c.ID) + len(c.Name) + len(c.Node) + len(c.Service) + len(c.Detail)
+	if c.Machine != nil {
+		n += machine
+	}
+	return n
 }

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"encoding/json"
 	"strings"
 
 	"consul.internal/acl"
@@ -11,6 +12,7 @@ import (
 	"consul.internal/model/history"
 	"consul.internal/model/kv"
 	prepared "consul.internal/model/query"
+	"consul.internal/model/trust"
 )
 
 // KeepHistory makes commits record their changes in l. It must be called before any other use
@@ -137,6 +139,9 @@ func describe(before, after any) (history.Change, bool) {
 		c.Kind, c.ID, c.Name = history.Role, r.ID, r.Name
 	case *generic.Object:
 		c.Kind, c.ID, c.Name, c.Detail = history.Object, r.Kind, r.Name, r.Kind
+		if m := new(trust.Machine); r.Kind == trust.KindMachines && json.Unmarshal(r.Value, m) == nil {
+			c.Node, c.Machine = m.Name, &history.Machine{Datacenter: m.Site.Datacenter, Parts: append(m.Accessors.All(), m.Invitation)}
+		}
 	default:
 		return c, false
 	}

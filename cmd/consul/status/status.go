@@ -39,7 +39,7 @@ The command also works without servers.
     $ consul status
     $ consul status web
 
-Exit code 0: healthy; 1: an error; 2: degraded; 3: down; 4: no failure is in sight, but
+Exit code 0: healthy; 1: an error; 2: degraded; 3: down; 4: no failure was found, but
 something could not be checked.`).WithClient(true)
 	asJSON := c.JSONFormat()
 	watching := c.Flags.Bool("watch", false, "Keep running, and print the status again whenever it changes.")

@@ -2,8 +2,8 @@ package ui
 
 // accessibility is a script that returns the accessibility problems of a page. It
 // checks the contrast of every text (WCAG 2.1, 1.4.3: 4.5 to 1, or 3 to 1 for large
-// text), names of all controls, unique IDs, a single h1, headings that skip no level,
-// and landmarks.
+// text), underlined links in text (1.4.1), names of all controls, unique IDs, a single h1,
+// headings that skip no level, and landmarks.
 const accessibility = `
 const problems = [];
 const rgba = (s) => { const m = s.match(/[\d.]+/g).map(Number); return s.startsWith("color(srgb") ? [m[0]*255, m[1]*255, m[2]*255, m[3] ?? 1] : [m[0], m[1], m[2], m[3] ?? 1]; };
@@ -33,6 +33,10 @@ for (const e of document.querySelectorAll("a, button, summary, input:not([type=h
   if (!name) problems.push("no name: " + about(e) + " " + e.outerHTML.slice(0, 80));
 }
 for (const e of document.querySelectorAll("img, svg")) if (!e.closest("[aria-hidden=true]") && !e.getAttribute("aria-label") && !e.getAttribute("alt")) problems.push("no name: " + e.outerHTML.slice(0, 80));
+for (const e of document.querySelectorAll("main a")) {
+  const style = getComputedStyle(e), inText = [...e.parentElement.childNodes].some((n) => n.nodeType === 3 && /\p{L}{2}/u.test(n.textContent));
+  if (seen(e) && inText && style.display === "inline" && style.textDecorationLine === "none" && !e.matches(".tag")) problems.push("only colour marks " + about(e));
+}
 const ids = [...document.querySelectorAll("[id]")].map((e) => e.id);
 for (const id of new Set(ids)) if (ids.filter((x) => x === id).length > 1) problems.push("ID twice: " + id);
 const heads = [...document.querySelectorAll("h1,h2,h3,h4,h5,h6")].map((e) => +e.tagName[1]);

@@ -15,7 +15,7 @@ func TestCalm(t *testing.T) {
 		for _, page := range []string{"services/web", "nodes/worker", "kv/top/edit", "services", "overview"} {
 			b.open(dc1 + page)
 			if page == "overview" {
-				b.sees("Log in to see the services")
+				b.sees("/etc/consul.token")
 			} else {
 				b.sees("Log in to see it")
 			}

@@ -283,7 +283,7 @@ func TestAccess(t *testing.T) {
 	b.follow("Log in with a token")
 	b.write("input[name=token]", "00000000-0000-0000-0000-00000000dead")
 	b.click("css selector", ".login button")
-	b.sees("Nobody knows this token")
+	b.sees("This token is not valid")
 	b.shoot("login-dark")
 	b.accessible()
 	b.write("input[name=token]", secret)
