@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"consul.internal/cmd/consul/agentuser"
+	"consul.internal/cmd/consul/agentunit"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
 	"consul.internal/daemon"
@@ -56,12 +56,12 @@ func validateCommand(a *command.App) *command.Command {
 func checkReadable(c *command.Command, s *configs.Settings) error {
 	unit := configs.UnitOf(s.Paths.Config)
 	if unit == "" {
-		for _, file := range agentuser.OfData(s.Paths.DataDir).Unreadable(s) {
+		for _, file := range agentunit.OfData(s.Paths.DataDir).Unreadable(s) {
 			c.Fail("%s, who owns data_dir, cannot read %s (checked on this machine)", file.User.Name, file.Path)
 		}
 		return nil
 	}
-	files := agentuser.OfUnit(context.Background(), unit).Unreadable(s)
+	files := agentunit.OfUnit(context.Background(), unit).Unreadable(s)
 	for _, file := range files {
 		c.Fail("Config validation failed: %v; %s", file, file.Remedy())
 	}

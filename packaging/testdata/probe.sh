@@ -31,20 +31,6 @@ curl -fsSL http://127.0.0.1:8500/ui/ | grep -q '<html'
 step answers
 systemctl reload consul
 systemctl is-active consul
-# A file that the agent cannot read fails the reload, and every check until a reload succeeds.
-refused() { if "$@"; then return 1; fi; }
-install -m 0600 /dev/null /etc/consul.d/web.hcl
-echo 'service { name = "web" }' >/etc/consul.d/web.hcl
-refused systemctl reload consul
-systemctl is-active consul
-refused consul validate /etc/consul.d
-chmod 0644 /etc/consul.d/web.hcl
-consul validate /etc/consul.d
-refused consul status
-refused consul doctor
-rm /etc/consul.d/web.hcl
-systemctl reload consul
-consul doctor
 [ "$(pid)" = "$first" ]
 step reloaded
 # Two more agents on this machine, of which one is off.
@@ -58,10 +44,6 @@ done
 systemctl enable --now consul@east
 systemctl enable consul@west
 instance=$(pid consul@east)
-echo 'nonsense = 1' >/etc/consul@east.d/wrong.hcl
-refused systemctl reload consul@east
-rm /etc/consul@east.d/wrong.hcl
-systemctl reload consul@east
 # Owners and modes that an operator has chosen stay.
 cd /etc/consul.d
 touch mine.json theirs.hcl

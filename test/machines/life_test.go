@@ -18,6 +18,10 @@ const anyOutsideName = "n$RANDOM." + outsideDomain
 
 func TestMachines(t *testing.T) {
 	runResolverCases(t)
+	t.Run("case-reloads", func(t *testing.T) {
+		t.Parallel()
+		reportFailedReloads(t)
+	})
 	for _, k := range kinds() {
 		t.Run(k.name, func(t *testing.T) {
 			t.Parallel()

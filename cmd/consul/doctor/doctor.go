@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"consul.internal/cmd/consul/agentuser"
+	"consul.internal/cmd/consul/agentunit"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
 	"consul.internal/model/condition"
@@ -173,7 +173,7 @@ func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.I
 // readFiles loads the configuration into p.Settings. If the configuration is invalid, it reports the errors as faults and leaves
 // p.Settings nil.
 func (p *checker) readFiles(ctx context.Context, in *configs.Input) {
-	var agent *agentuser.User
+	var agent *agentunit.User
 	if unit := configs.UnitOf(in.Files); unit != "" {
 		agent = p.userOf(ctx, unit)
 	}
@@ -267,7 +267,7 @@ func (p *checker) agent(ctx context.Context) {
 	}
 	p.self = self
 	p.ok("agent", "%s in %s runs", name, p.Node.Datacenter)
-	p.startsAtBoot(ctx)
+	p.show(agentunit.CheckBoot(ctx, p.systemctl, configs.UnitOf(p.Paths.Config)))
 	if p.members, err = p.client.Agent().Members(false); err == nil && p.Server.Enabled {
 		p.wan, err = p.client.Agent().Members(true)
 	}

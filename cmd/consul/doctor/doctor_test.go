@@ -70,6 +70,8 @@ func newWard(t *testing.T) *ward {
 		room:   func(string) (room, error) { return room{bytes: 100 << 30, files: 1 << 20}, nil },
 		root:   root, now: func() time.Time { return time.Now().Add(slept) },
 		sleep: func(d time.Duration) { slept += d },
+
+		systemctl: func(context.Context, string, string) string { return "" },
 	}
 	if err := errors.Join(os.Mkdir(w.dir, 0o700), os.Mkdir(w.dir+"-snapshots", 0o700)); err != nil {
 		t.Fatal(err)

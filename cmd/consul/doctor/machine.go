@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -18,7 +17,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/cmd/consul/agentuser"
+	"consul.internal/cmd/consul/agentunit"
 	"consul.internal/configs"
 )
 
@@ -39,8 +38,8 @@ type machine struct {
 	now    func() time.Time
 	sleep  func(time.Duration)
 
-	systemctl func(ctx context.Context, question, unit string) string // returns the answer, such as "active"
-	userOf    func(ctx context.Context, unit string) *agentuser.User
+	systemctl agentunit.Ask
+	userOf    func(ctx context.Context, unit string) *agentunit.User
 	euid      int
 }
 
@@ -53,14 +52,9 @@ func systemMachine() machine {
 		lookup: func(ctx context.Context, name string) ([]netip.Addr, error) {
 			return net.DefaultResolver.LookupNetIP(ctx, "ip", name)
 		},
-		synced: synced, files: openFiles, room: roomAt, root: "/", now: time.Now, sleep: time.Sleep, systemctl: askSystemctl,
-		userOf: agentuser.OfUnit, euid: os.Geteuid(),
+		synced: synced, files: openFiles, room: roomAt, root: "/", now: time.Now, sleep: time.Sleep, systemctl: agentunit.Systemctl,
+		userOf: agentunit.OfUnit, euid: os.Geteuid(),
 	}
-}
-
-func askSystemctl(ctx context.Context, question, unit string) string {
-	out, _ := exec.CommandContext(ctx, "systemctl", question, unit).Output() // the exit code only repeats the answer
-	return strings.TrimSpace(string(out))
 }
 
 // listen tests whether addr can be bound, by opening and closing a listener.

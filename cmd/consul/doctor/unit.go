@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"consul.internal/configs"
 )
@@ -14,8 +13,8 @@ func (p *checker) noAgent(ctx context.Context) {
 	unit := configs.UnitOf(p.Paths.Config)
 	_, err := os.Stat(filepath.Join(p.Paths.DataDir, "node-id"))
 	hasRun := p.Paths.DataDir != "" && err == nil
-	isSetUp := hasRun || p.Paths.IdentityDir != "" || p.unitState(ctx, "is-enabled", unit) == "enabled"
-	state := p.unitState(ctx, "is-active", unit)
+	isSetUp := hasRun || p.Paths.IdentityDir != "" || p.systemctl(ctx, "is-enabled", unit) == "enabled"
+	state := p.systemctl(ctx, "is-active", unit)
 	switch {
 	case state == "failed" || state == "activating":
 		p.fault("agent", "read why with: journalctl -u "+unit+" -n 30; then run: sudo systemctl restart "+unit,
@@ -33,26 +32,4 @@ func (p *checker) noAgent(ctx context.Context) {
 	default:
 		p.ok("agent", "no agent has been started with these files; the checks that need one are skipped")
 	}
-}
-
-// startsAtBoot checks that the unit of a running agent is enabled.
-func (p *checker) startsAtBoot(ctx context.Context) {
-	unit := configs.UnitOf(p.Paths.Config)
-	if p.unitState(ctx, "is-active", unit) != "active" {
-		return
-	}
-	switch state := p.unitState(ctx, "is-enabled", unit); {
-	case strings.HasPrefix(state, "masked"):
-		p.fault("agent", "run: sudo systemctl unmask "+unit, "the unit %s is masked, so the agent would not start again", unit)
-	case state == "disabled" || state == "enabled-runtime":
-		p.fault("agent", "run: sudo systemctl enable "+unit, "the unit %s is not enabled, so the agent would not start after a reboot", unit)
-	}
-}
-
-// unitState returns systemctl's answer to a question such as is-active. It returns "" without a unit or without systemd.
-func (p *checker) unitState(ctx context.Context, question, unit string) string {
-	if _, err := os.Stat(p.etc("/run/systemd/system")); err != nil || unit == "" {
-		return ""
-	}
-	return p.systemctl(ctx, question, unit)
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"consul.internal/cmd/consul/agentuser"
+	"consul.internal/cmd/consul/agentunit"
 	"consul.internal/configs"
 )
 
@@ -43,10 +43,10 @@ func TestAgentMustRun(t *testing.T) {
 
 // withUnit returns a checker of the files in dir, on a machine whose systemctl gives the answers.
 func (w *ward) withUnit(dir, active, enabled string) *checker {
-	if active != "" {
-		w.etc("run/systemd/system/unit", "")
-	}
-	w.m.systemctl = func(_ context.Context, question, _ string) string {
+	w.m.systemctl = func(_ context.Context, question, unit string) string {
+		if unit == "" {
+			return ""
+		}
 		return map[string]string{"is-active": active, "is-enabled": enabled}[question]
 	}
 	p := &checker{machine: w.m, Settings: new(configs.Settings)}
@@ -67,7 +67,7 @@ func TestDeadAgentFailsTheCommand(t *testing.T) {
 func TestUnitMustStartAgain(t *testing.T) {
 	for enabled, want := range map[string]string{"enabled": "", "disabled": "after a reboot", "masked": "is masked"} {
 		p := newWard(t).withUnit("/etc/consul.d", "active", enabled)
-		p.startsAtBoot(t.Context())
+		p.show(agentunit.CheckBoot(t.Context(), p.systemctl, "consul"))
 		if want != "" {
 			wantFinding(t, p.found, "agent", Fault, want)
 		} else if len(p.found) > 0 {
@@ -79,7 +79,7 @@ func TestUnitMustStartAgain(t *testing.T) {
 func TestOtherUserIsToldToUseSudo(t *testing.T) {
 	w := newWard(t)
 	w.m.euid = 1000
-	w.m.userOf = func(context.Context, string) *agentuser.User { return &agentuser.User{Name: "consul", UID: 4711} }
+	w.m.userOf = func(context.Context, string) *agentunit.User { return &agentunit.User{Name: "consul", UID: 4711} }
 	p := &checker{machine: w.m}
 	p.readFiles(t.Context(), &configs.Input{Files: []string{"/etc/consul@test.d"}, CheckOnly: true})
 	if len(p.found) != 1 || p.found[0].Remedy != "run: sudo consul doctor" {

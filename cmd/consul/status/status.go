@@ -84,6 +84,7 @@ func read(ctx context.Context, c *command.Command, client *api.Client, name stri
 	}
 	if name == "" {
 		addResolver(r, checkResolver(ctx, c))
+		addUnit(ctx, c, r)
 	}
 	if !r.Servers.Reached && (name != "" || c.Query().Datacenter != "") { // a DNS name may contain a datacenter too
 		return r, checkDatacenter(ctx, client, r.Datacenter)

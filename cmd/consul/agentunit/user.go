@@ -1,5 +1,4 @@
-// Package agentuser finds the agent's user, and checks what that user can read.
-package agentuser
+package agentunit
 
 import (
 	"cmp"

@@ -1,4 +1,4 @@
-package agentuser
+package agentunit
 
 import (
 	"fmt"

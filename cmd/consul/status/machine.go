@@ -1,0 +1,39 @@
+package status
+
+import (
+	"context"
+	"os"
+	"slices"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/agentunit"
+	"consul.internal/cmd/consul/command"
+	"consul.internal/httpapi/situation"
+)
+
+// isAboutThisMachine is false if the user asks about another agent or datacenter.
+func isAboutThisMachine(c *command.Command) bool {
+	return c.Flags.Lookup("http-addr").Value.String() == "" && os.Getenv(api.HTTPAddrEnvName) == "" && c.Query().Datacenter == ""
+}
+
+// addUnit adds a fault to a report if the package's agent would not start at boot. The agent cannot see that itself.
+func addUnit(ctx context.Context, c *command.Command, r *situation.Report) {
+	if !isAboutThisMachine(c) {
+		return
+	}
+	for _, f := range agentunit.CheckBoot(ctx, agentunit.Systemctl, "consul") {
+		addDegraded(r, f.Topic, "This agent would not start again", f.Text, f.Remedy)
+	}
+}
+
+// addDegraded adds a finding behind those that are down.
+func addDegraded(r *situation.Report, topic, title, text, next string) {
+	afterDown := len(slices.DeleteFunc(slices.Clone(r.Findings), func(f situation.Finding) bool { return f.State != situation.Down }))
+	r.Findings = slices.Insert(r.Findings, afterDown, situation.Finding{
+		State: situation.Degraded, Topic: topic, Subject: topic, Title: title, Text: text, Next: next,
+	})
+	if r.State != situation.Down {
+		r.State = situation.Degraded
+	}
+}
