@@ -31,6 +31,14 @@ func (d *Daemon) Unbound(ctx context.Context) (dnsserver.Direct, http.Handler, e
 	return dnsserver.NewDirect(d.dns), api.Handler(), nil
 }
 
+// LocalSecret returns "" unless the agent is enrolled.
+func (d *Daemon) LocalSecret() string {
+	if d.root == nil {
+		return ""
+	}
+	return d.root.Secret
+}
+
 // Subscribers returns how many push sessions for the names of a datacenter this agent serves, and whether it has one itself.
 func (d *Daemon) Subscribers(datacenter string) (served int, subscribes bool) {
 	switch {

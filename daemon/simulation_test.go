@@ -195,6 +195,6 @@ func startUnbound(ctx context.Context, s *configs.Settings, opts daemon.Options)
 	onlyWith := func(key string) bool { return d.Pool().EncryptsWith(key) && d.Pool().Keys() == 1 }
 	return &judge.Agent{
 		Daemon: d, DNS: ask, HTTP: api, Store: d.Store(), Local: d.Local(),
-		Subscribers: d.Subscribers, GossipsOnlyWith: onlyWith, Identity: d.Identity,
+		Subscribers: d.Subscribers, GossipsOnlyWith: onlyWith, Identity: d.Identity, LocalSecret: d.LocalSecret(),
 	}, nil
 }

@@ -37,6 +37,7 @@ func (w *world) settleEnrolment() {
 	deadline := w.now() + followLimit
 	w.by(Return, deadline, w.allHaveReturned)
 	w.by(Revocations, deadline, w.formersAreLockedOut)
+	w.checkRootAway()
 	w.by(Keys, deadline, w.keysAgree)
 	w.by(Revocations, deadline, w.replacedSecretsAreEnded)
 	for _, x := range invited {

@@ -29,6 +29,7 @@ const (
 	Keys        Promise = "keys"        // enrolled agents agree on the root and the gossip keys
 	Return      Promise = "return"      // a machine that is not revoked returns by itself
 	Rebuild     Promise = "rebuild"     // a rebuild beside a live site is refused, or harms nothing
+	Root        Promise = "root"        // root controls its own agent, also without servers, and no other
 	OnePrimary  Promise = "one primary" // all agents follow the last promotion
 	Replication Promise = "replication" // all datacenters get the primary's objects
 	Serials     Promise = "serials"     // a serial has one content, and secondary name servers converge

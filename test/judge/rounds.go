@@ -49,6 +49,7 @@ func (w *world) play(round Round) {
 		} else {
 			w.note("        the step %q has found nothing to act on", step.Kind)
 		}
+		w.checkRootAtHome()
 	}
 	until(w.now() + time.Hour)
 	w.commands.Wait()

@@ -33,6 +33,8 @@ type Agent struct {
 	GossipsOnlyWith func(key string) bool
 	// Identity returns nil unless the agent is enrolled.
 	Identity func() *trust.Identity
+	// LocalSecret is "" unless the agent is enrolled.
+	LocalSecret string
 
 	// crashed is set while a process closes whose disk was taken from an earlier instant. What it does then never happened.
 	crashed atomic.Bool
