@@ -95,8 +95,9 @@ func (g Grants) Fingerprint(datacenter string) string {
 // NamesMissingRight reports whether a refusal says that its token needs more rights. It matches the text, because only a status and
 // a text reach a client.
 func NamesMissingRight(refusal string) bool {
-	return strings.Contains(refusal, "Permission denied") &&
-		(strings.Contains(refusal, "lacks permission") || strings.Contains(refusal, " needs ") || strings.Contains(refusal, "use a global token"))
+	has := func(part string) bool { return strings.Contains(refusal, part) }
+	return has("Permission denied") &&
+		slices.ContainsFunc([]string{"lacks permission", " needs ", "use a global token", "which only reads", "which manages only"}, has)
 }
 
 // Refusal returns the permission-denied message for the token's accessor ID.

@@ -178,6 +178,15 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 	return current(f.principal, time.Now())
 }
 
+// Expire makes the next request with a secret ask the servers. The cached rights remain for the down policy.
+func (r *Resolver) Expire(secret string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if t, limit := r.tokens[secret], time.Now().Add(-r.cfg.TTL); t != nil && t.at.After(limit) {
+		t.at = limit
+	}
+}
+
 // Resolved returns the servers' last reply for secret, for callers that evaluate the policies
 // themselves. It returns an error if no such reply is available.
 func (r *Resolver) Resolved(ctx context.Context, secret string) (*Resolved, error) {

@@ -49,8 +49,8 @@ func (d *TokenUse) Problem() string {
 // Remedy returns instructions for giving the agent a token that is sufficient for d.
 func (r Review) Remedy(d *TokenUse) string {
 	if d.Accessor != "" && d.Accessor == r.EnrolledToken && len(d.Lacks) > 0 && d.Lacks[0].Resource == Service {
-		return fmt.Sprintf("on a machine with a management token, run: consul acl token update -datacenter=%s -accessor-id=%s "+
-			"-append-service-identity=NAME", r.Datacenter, d.Accessor)
+		return fmt.Sprintf("on the machine with the management token, run: sudo consul allow -datacenter=%s -service=%s %s",
+			r.Datacenter, d.Lacks[0].Name, r.Node)
 	}
 	switch d.Kind {
 	case "":

@@ -88,7 +88,7 @@ func (t Containers) Apply(ctx context.Context, changes []reconcile.Change[string
 	for _, c := range changes {
 		if err := outcome[serviceKey(c.Key)]; err != nil {
 			if errors.Is(err, fault.Denied) {
-				err = fmt.Errorf("containers.token may not write it: %w", err)
+				err = fmt.Errorf(`containers.token may not write it; on an enrolled machine without that key, see "consul allow": %w`, err)
 			}
 			errs[c.Key] = errors.Join(fmt.Errorf("the servers refused the service %q: %w", c.Value.Service.Name, err), t.remove(c.Key))
 		}

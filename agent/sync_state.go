@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/agent/tokens"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 )
@@ -111,7 +112,7 @@ func (s *state) tokenFor(own string, from origin, agents bool) string {
 	case from == fromFile:
 		return s.tokens.FileServices()
 	case from == fromContainer:
-		return cmp.Or(s.containerToken, acl.AnonymousSecret) // "" would select the agent token
+		return cmp.Or(s.containerToken, s.tokens.Get(tokens.Containers), acl.AnonymousSecret) // "" would select the agent token
 	}
 	return s.tokens.Default()
 }

@@ -12,7 +12,7 @@ import (
 type containersFile struct {
 	Enabled    *bool   `hcl:"enabled" doc:"register the containers of Docker or Podman on this machine"`
 	Socket     *string `hcl:"socket" doc:"path of the engine's Unix socket, to which access is as good as root; /var/run/docker.sock if not set"`
-	Token      *string `hcl:"token" reload:"yes" doc:"ACL token that registers the services of containers; the anonymous token if not set"`
+	Token      *string `hcl:"token" reload:"yes" doc:"ACL token that registers the services of containers; if not set, the anonymous token, or the agent token of an enrolled machine"`
 	Network    *string `hcl:"network" doc:"containers in this network are registered with their own address, and not with published ports"`
 	ImageNames *bool   `hcl:"image_names" doc:"accept a service name or ID that only the image gives"`
 	Unnamed    *bool   `hcl:"unnamed" doc:"register containers without a service name under the name of their image"`
@@ -43,7 +43,7 @@ func (r *resolver) containers(s *Settings) containers.Config {
 	case f.Enabled == nil && f != containersFile{}:
 		r.warnf(r.first("containers.socket", "containers.token", "containers.network", "containers.image_names", "containers.unnamed"),
 			"the containers block has no effect: set containers.enabled = true")
-	case c.Enabled && s.ACL.Enabled && s.ACL.DefaultPolicy == "deny" && value(f.Token) == "":
+	case c.Enabled && s.ACL.Enabled && s.ACL.DefaultPolicy == "deny" && value(f.Token) == "" && value(r.f.IdentityDir) == "":
 		r.warnf("containers.enabled", "containers are registered with the anonymous token: set containers.token to one with service:write")
 	}
 	if !c.Enabled {

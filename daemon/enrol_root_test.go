@@ -65,6 +65,12 @@ func TestRootOperatesItsMachine(t *testing.T) {
 		f.rootGets("c", "GET /v1/snapshot", http.StatusForbidden, "lacks permission")
 		f.rootGets("c", "PUT /v1/kv/a b", http.StatusForbidden, "'key:write'")
 
+		f.enrol("Web.example.org", trust.Client, "fra")
+		f.rootGets("Web.example.org", `PUT /v1/agent/service/register {"Name": "db"}`, http.StatusForbidden, "")
+		f.must("fra1", "PUT /v1/acl/token/"+f.identity("Web.example.org").Self.Accessors.Agent, `{"Local": true,
+			"NodeIdentities": [{"NodeName": "Web.example.org", "Datacenter": "fra"}], "ServiceIdentities": [{"ServiceName": "db"}]}`)
+		f.rootGets("Web.example.org", `PUT /v1/agent/service/register {"Name": "db"}`, http.StatusOK, "") // without a wait for the cache
+
 		// Root shares the rights that an administrator gives the agent's token, and controls the services of other tokens.
 		f.must("fra1", "PUT /v1/acl/policy", `{"Name": "keys", "Rules": "key_prefix \"\" { policy = \"write\" }"}`)
 		f.must("fra1", "PUT /v1/acl/token/"+f.identity("c").Self.Accessors.Agent, `{"Local": true, "Policies": [{"Name": "keys"}],
@@ -73,6 +79,17 @@ func TestRootOperatesItsMachine(t *testing.T) {
 		f.rootGets("c", "GET /v1/kv/?keys", http.StatusOK, `"a"`)
 		f.must("c", "PUT /v1/agent/service/register", `{"Name": "db"}`)
 		f.rootGets("c", "PUT /v1/agent/service/deregister/db", http.StatusOK, "")
+	})
+}
+
+func TestRootIsToldOfOtherDatacenters(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.enrol("ams1", trust.NewDatacenter, "ams")
+		f.wantText("ams1", f.identity("ams1").Secrets().ReadOnly, "GET /v1/catalog/nodes?dc=fra", "fra1")
+		f.rootGets("ams1", "GET /v1/catalog/nodes?dc=fra", http.StatusOK, "fra1")
+		f.rootGets("ams1", `PUT /v1/config {"Kind": "service-defaults", "Name": "db"}`, http.StatusForbidden, "service:write")
+		f.rootGets("ams1", `PUT /v1/acl/policy {"Name": "a"}`, http.StatusForbidden, "only in ams, and another datacenter decides")
+		f.rootGets("ams1", "PUT /v1/kv/a?dc=fra", http.StatusForbidden, "needs a global token")
 	})
 }
 

@@ -44,7 +44,10 @@ func (d *Daemon) loadIdentity() (err error) {
 	}
 	id := d.keeper.State()
 	d.localSecret = identity.NewLocalSecret(&id.Self)
-	d.root = &httpapi.Root{Secret: d.localSecret.Secret, ReadOnly: func() string { return d.keeper.State().Secrets().ReadOnly }}
+	d.root = &httpapi.Root{
+		Secret: d.localSecret.Secret, ReadOnly: func() string { return d.keeper.State().Secrets().ReadOnly },
+		Expire: func(secret string) { d.guard.Expire(secret) }, // d.guard is set before HTTP opens
+	}
 	if d.root.Rights, err = acl.Root(id.Self.Name); err != nil {
 		return err
 	}
@@ -115,6 +118,9 @@ func (d *Daemon) ownTokens(s *configs.Settings) map[tokens.Kind]string {
 		if all[kind] == "" && (all[tokens.Default] == "" || !id.Ledger.Adopted) {
 			all[kind] = secret
 		}
+	}
+	if !id.Ledger.Adopted { // an existing cluster may have given rights to the anonymous token
+		all[tokens.Containers] = t.Agent
 	}
 	all[tokens.Replication] = cmp.Or(all[tokens.Replication], t.Replication)
 	return all

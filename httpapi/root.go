@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/fault"
 	"consul.internal/model/trust"
 )
 
@@ -20,7 +21,8 @@ import (
 type Root struct {
 	Secret   string
 	Rights   *acl.Principal
-	ReadOnly func() string // returns the present secret of the machine's read-only token
+	ReadOnly func() string       // returns the present secret of the machine's read-only token
+	Expire   func(secret string) // ends the caching of a token's rights
 }
 
 func (s *Server) isRoot(r *http.Request) bool {
@@ -52,6 +54,9 @@ func (s *Server) rootTokens(rt edge.Route, r *http.Request) []string {
 func (s *Server) handleAsRoot(rt edge.Route, w http.ResponseWriter, r *http.Request) (_ any, refusal error) {
 	body, buffered := r.Body.(bufferedBody)
 	for _, token := range s.rootTokens(rt, r) {
+		if isWrite(rt, r) {
+			s.deps.Root.Expire(token) // "consul allow" may have changed it a moment ago
+		}
 		attempt := r.Clone(edge.WithRoot(r.Context(), s.deps.Root.Rights))
 		attempt.Header.Del(trust.LocalSecretHeader)
 		attempt.Header.Set("X-Consul-Token", token)
@@ -63,8 +68,30 @@ func (s *Server) handleAsRoot(rt edge.Route, w http.ResponseWriter, r *http.Requ
 			return v, err
 		}
 		if refusal == nil {
-			refusal = err
+			refusal = s.explainForeign(rt, attempt, err)
 		}
 	}
 	return nil, refusal
+}
+
+// explainForeign replaces the refusal of another datacenter, which does not know a local token that is valid here. That datacenter
+// names no right, so the message has the usual one for the writes that only the primary datacenter performs.
+func (s *Server) explainForeign(rt edge.Route, r *http.Request, refusal error) error {
+	if refusal.Error() != acl.ErrNoToken().Error() {
+		return refusal
+	}
+	if who, err := s.Principal(r); err != nil || !trust.IsMachineToken(who.Accessor, edge.Token(r)) {
+		return refusal
+	}
+	right := ""
+	for prefix, usual := range map[string]string{
+		"/v1/acl/": "acl:write", "/v1/config": "service:write or operator:write", "/v1/connect/intentions": "intention:write",
+		"/v1/dns/": "dns_zone:write",
+	} {
+		if isWrite(rt, r) && strings.HasPrefix(rt.Path, prefix) {
+			right = " with " + usual
+		}
+	}
+	return fault.Newf(fault.Denied, "Permission denied: this machine's tokens are valid only in %s, and another datacenter decides "+
+		"this request, so it needs a global token%s", s.config().Datacenter, right)
 }

@@ -109,6 +109,13 @@ func (g *Guard) resolve(ctx context.Context, secret string) (*acl.Principal, err
 	return g.unlessBlocked(ctx, g.cache, secret)
 }
 
+// Expire makes a client agent ask the servers at the next use of a token.
+func (g *Guard) Expire(secret string) {
+	if g.cache != nil {
+		g.cache.Expire(secret)
+	}
+}
+
 // Accessor returns the accessor ID of a token, or "" if the token cannot be resolved.
 func (g *Guard) Accessor(ctx context.Context, secret string) string {
 	who, err := g.Principal(ctx, secret)

@@ -30,6 +30,9 @@ const (
 	Replication Kind = "replication"                      // for replication from the primary datacenter
 	DNS         Kind = "dns"                              // for DNS queries
 	FileService Kind = "config_file_service_registration" // for services in configuration files
+
+	// Containers is for containers without containers.token. Only an enrolment sets it.
+	Containers Kind = "containers"
 )
 
 // fileFormat is the version of the file. Files with other versions are not loaded.

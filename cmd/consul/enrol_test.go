@@ -124,6 +124,11 @@ func TestInitEnrollAndRestore(t *testing.T) {
 	client.await("disabled", "maint -disable")
 	client.await("triggered", "reload")
 	client.refuses("sudo consul allow -datacenter=fra -service=cache client", "services register -name=cache")
+	first.await("may register: cache, mail\n", "allow -service=mail -service=cache", "client")
+	first.await("may write: external-db\n", "allow -external=db", "client")
+	first.await("may register: cache\n", "allow -remove -service=mail", "CLIENT")
+	first.refuses(`no enrolled machine "typo"`, "allow -service=cache typo")
+	client.refuses("lacks permission 'acl:read'", "allow -service=mail client")
 	client.refuses(`/etc/consul.token on the machine of "consul init"`, "operator raft transfer-leader")
 	late.setUp("enroll", invitation, 1, "has been used")
 	if _, err := os.Stat(late.home); err == nil {
@@ -161,6 +166,8 @@ func TestInitEnrollAndRestore(t *testing.T) {
 		}
 		return nil
 	})
+	client.await("Registered", "services register -name=cache")
+	client.refuses("consul allow", "services register -name=mail")
 }
 
 func TestEnrollExistingCluster(t *testing.T) {

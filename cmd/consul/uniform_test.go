@@ -4,11 +4,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"consul.internal/acl"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/test/harness"
 )
@@ -53,6 +56,34 @@ func TestAllCommandsExplainMistakesBriefly(t *testing.T) {
 			strings.Contains(all, "refused") && !strings.Contains(all, "No agent answers at "+nobody) {
 			t.Errorf("%s without arguments and agent: exit %d\n%s", name, code, all)
 		}
+	}
+}
+
+func TestAllCommandsAdviseAfterRefusal(t *testing.T) {
+	refusal := acl.Refusal("id", acl.Operator, "", acl.Write)
+	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, refusal, http.StatusForbidden) }))
+	defer agent.Close()
+	t.Setenv("CONSUL_HTTP_ADDR", agent.URL)
+	t.Chdir(t.TempDir())
+	acts := regexp.MustCompile(`^(init|enroll|doctor|debug|resolver.*|connect (proxy|envoy|sidecars)|dns announce)$`)
+	refused := 0
+	for name, c := range runnable() {
+		if c.Flags.Lookup("http-addr") == nil || acts.MatchString(name) { // these would wait, or look at this machine
+			continue
+		}
+		for _, args := range []string{"", "a", "a b", "-id=a", "-name=a", "-accessor-id=a"} {
+			_, out, errs := execute(t, strings.Fields(name+" "+args)...)
+			if !strings.Contains(out+errs, "403") && !strings.Contains(out+errs, "lacks permission") {
+				continue
+			}
+			if refused++; !strings.Contains(errs, "'operator:write'") || strings.Count(errs, "The management token is in") != 1 {
+				t.Errorf("%s %s lacks the right or the next step:\n%s%s", name, args, out, errs)
+			}
+			break
+		}
+	}
+	if refused < 80 {
+		t.Errorf("only %d commands have reached the agent", refused)
 	}
 }
 

@@ -17,6 +17,9 @@ import (
 	"consul.internal/model/definition"
 )
 
+// NodePrefix and the ID of a service make the name of the node on which "consul services register -external" puts it.
+const NodePrefix = "external-"
+
 // The metadata and the check ID that consul-esm uses.
 const (
 	MetaNode  = "external-node"  // "true" lets checkers run the node's checks

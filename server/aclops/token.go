@@ -114,7 +114,7 @@ func (s *Ops) setToken(ctx context.Context, in *rpc.ACLTokenSetRequest) (*rpc.AC
 		err = prepareNewToken(&t, in.TTL)
 	}
 	if err == nil {
-		err = resolveLinks(&t.Policies, &t.Roles, t.ServiceIdentities, t.NodeIdentities, t.TemplatedPolicies, now)
+		err = resolveLinks(&t.Policies, &t.Roles, t.ServiceIdentities, addedNodes(&t, now), t.TemplatedPolicies, now)
 	}
 	if err != nil {
 		return nil, err
@@ -124,6 +124,13 @@ func (s *Ops) setToken(ctx context.Context, in *rpc.ACLTokenSetRequest) (*rpc.AC
 		return nil, err
 	}
 	return s.tokenReply(t.AccessorID)
+}
+
+// addedNodes returns the node identities that the stored form of t lacks. Only these are validated, because the token of an enrolled
+// machine has the machine's name, which may have dots and capital letters.
+func addedNodes(t *acl.Token, now state.ACLs) []acl.NodeIdentity {
+	old := now.Token(t.AccessorID)
+	return backend.Keep(t.NodeIdentities, func(n acl.NodeIdentity) bool { return old == nil || !slices.Contains(old.NodeIdentities, n) })
 }
 
 // prepareNewToken validates a new token and sets its IDs and times.

@@ -57,10 +57,11 @@ func (rs *refusals) take(message string) (next string) {
 
 // asker describes who has sent a refused request.
 type asker struct {
-	own        *identity.LocalSecret // nil unless root has asked its own agent
-	hasToken   bool
-	needsSudo  bool // the machine is enrolled, and the user cannot read root's token
-	canAddress bool // the command has -datacenter, and it is not set
+	own         *identity.LocalSecret // nil unless root has asked its own agent
+	hasToken    bool
+	needsSudo   bool // the machine is enrolled, and the user cannot read root's token
+	lacksSecret bool // root has used its saved token, but the agent has written no local secret
+	canAddress  bool // the command has -datacenter, and it is not set
 }
 
 // refusalNoter is a transport that notes refusals.
@@ -78,9 +79,11 @@ func (n refusalNoter) RoundTrip(r *http.Request) (*http.Response, error) {
 	_ = resp.Body.Close()
 	resp.Body = io.NopCloser(bytes.NewReader(body))
 	_, unreadable := os.ReadFile(RootTokenFile)
+	_, noSecret := identity.LoadLocalSecret(IdentityDir)
 	who := asker{
 		own: n.secretFor(r), hasToken: r.Header.Get("X-Consul-Token") != "", needsSudo: os.IsPermission(unreadable),
-		canAddress: n.c.client.names["datacenter"] && n.c.client.datacenter == "",
+		lacksSecret: n.dir == IdentityDir && r.URL.Host == local && unreadable == nil && noSecret != nil,
+		canAddress:  n.c.client.names["datacenter"] && n.c.client.datacenter == "",
 	}
 	text := strings.TrimSpace(string(body))
 	if next := who.nextStep(r.URL.Path, text); next != "" {
@@ -96,7 +99,7 @@ func (who asker) nextStep(path, text string) string {
 	service := lackedService.FindStringSubmatch(text)
 	switch {
 	case text == acl.ErrNoToken().Error() && who.own != nil:
-		return `The servers do not know this machine's token. "sudo consul doctor" says whether the machine is revoked.`
+		return `The servers do not know the token of root's commands. "sudo consul doctor" says whether the machine is revoked.`
 	case text == acl.ErrNoToken().Error():
 		return "The token is mistyped, deleted, expired, or local to another datacenter. Check -token, -token-file, CONSUL_HTTP_TOKEN " +
 			"and CONSUL_HTTP_TOKEN_FILE.\nOn an enrolled machine, a command with sudo needs no token."
@@ -112,6 +115,9 @@ func (who asker) nextStep(path, text string) string {
 		}
 		return fmt.Sprintf("Root may read the cluster's state and operate this machine, but this needs another token.\n"+
 			"%s. %s, or give a token with that right in -token-file.", whereManagement, there)
+	case who.lacksSecret:
+		return "Root can operate this machine once its agent runs this release: sudo systemctl restart consul\n" +
+			"Other changes need a token in -token-file. " + whereManagement + "."
 	case who.needsSudo && !who.hasToken:
 		return "Run the command with sudo, which lets you read the cluster's state and operate this machine.\n" +
 			"Other changes need a token in -token-file. " + whereManagement + "."

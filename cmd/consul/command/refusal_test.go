@@ -44,7 +44,9 @@ func TestRefusalNamesTheNextStep(t *testing.T) {
 			t.Errorf("%s with %s, refused with %q, prints\n%s\nwant the refusal and then %q", c.path, c.flag, c.reply, &errs, c.want)
 		}
 	}
-	if next := (asker{needsSudo: true}).nextStep("/v1/agent/leave", operator); !strings.HasPrefix(next, "Run the command with sudo") {
-		t.Errorf("a user of an enrolled machine gets the advice %q, want sudo", next)
+	for who, want := range map[asker]string{{needsSudo: true}: "Run the command with sudo", {lacksSecret: true}: "systemctl restart consul"} {
+		if next := who.nextStep("/v1/agent/leave", operator); !strings.Contains(next, want) {
+			t.Errorf("%+v gets the advice %q, want %q", who, next, want)
+		}
 	}
 }

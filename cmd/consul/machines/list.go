@@ -28,9 +28,8 @@ func list[V any](c *command.Command, client *api.Client, kind string) ([]V, erro
 func machinesCommand(a *command.App) *command.Command {
 	c := a.New("consul machines [options]", "Lists the enrolled machines",
 		`Lists the enrolled servers of all sites, and the client agents of one datacenter. It needs
-operator:read. The last column has the accessor ID with which you change an agent's rights:
-
-    $ consul acl token update -datacenter=fra -accessor-id=ID -append-service-identity=web`).WithClient(true)
+operator:read. The last column has the accessor ID of the agent's token. "consul allow"
+changes the services that this token may register.`).WithClient(true)
 	asJSON := c.JSONFormat()
 	return c.DoWithClient(func(client *api.Client) error {
 		all, err := list[trust.Machine](c, client, trust.KindMachines)

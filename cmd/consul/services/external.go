@@ -20,7 +20,7 @@ import (
 
 // externalNode returns the node name for an external service. Each service gets its own node, so that a failed ping probe of the
 // node affects only that service.
-func externalNode(id string) string { return "external-" + id }
+func externalNode(id string) string { return extcheck.NodePrefix + id }
 
 // externalRegistration is a body of /v1/catalog/register. The API client's type lacks some fields of a check's definition.
 type externalRegistration struct {

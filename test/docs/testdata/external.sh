@@ -1,3 +1,4 @@
+. "$TOP/test/docs/testdata/enrolled.sh"
 first server-1 10.0.0.1
 machine client-1 10.0.0.11
 machine db 10.20.0.5
@@ -5,6 +6,5 @@ cat >"$W/db.sh" <<'SH'
 perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(LocalAddr => "10.20.0.5:5432", Listen => 9) or die; close $c while $c = $s->accept' &
 SH
 on db "$W/db.sh"
-server 1 server-1
-client client-1
-ready
+init
+enroll client-1

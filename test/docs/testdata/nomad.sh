@@ -1,0 +1,5 @@
+. "$TOP/test/docs/testdata/enrolled.sh"
+first server-1 10.0.0.1
+machine worker-1 10.0.0.11
+init
+enroll worker-1
