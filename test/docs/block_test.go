@@ -111,7 +111,7 @@ func TestLanguages(t *testing.T) {
 		"sh":      {"install", "on", "together", "background", "needs"},
 		"console": {"on", "needs"},
 		"conf":    {"file", "on"},
-		"yaml":    {},
+		"yaml":    {"file", "on"},
 		"text":    {},
 	}
 	for _, page := range pages(t) {

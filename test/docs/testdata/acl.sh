@@ -1,4 +1,5 @@
-first m1 10.0.0.1
-machine m2 10.0.0.11
-server 1 m1
-client m2
+. "$TOP/test/docs/testdata/enrolled.sh"
+first server-1 10.0.0.1
+machine web-1 10.0.0.11
+init
+enroll web-1
