@@ -13,8 +13,9 @@ type kind struct {
 	searchDomain string  // what DHCP hands out; default: defaultSearchDomain
 	address      string  // at which the cluster must list the client; default: clientHost in the network
 
-	refused  bool // the product must refuse to change this resolver
-	lateFlag bool // the machine first enrols without -resolver
+	refused     bool // the product must refuse to change this resolver
+	lateFlag    bool // the machine first enrols without -resolver
+	reinstalled bool // the package is removed and installed again before the purge
 
 	brokenByFormer []string // the names that the former release's -resolver breaks until the upgrade
 
@@ -30,11 +31,11 @@ func kinds() []kind {
 	static, upstream := n.static("eth0", clientHost), n.address(routerHost)
 	all := []kind{
 		{name: "plain", setUp: static + resolvConf(n)},
-		{name: "plain-late-flag", setUp: static + resolvConf(n), lateFlag: true},
+		{name: "plain-late-flag", setUp: static + resolvConf(n), lateFlag: true, reinstalled: true},
 		{name: "plain-rotate", setUp: static + resolvConf(n, "options rotate"), refused: true},
 		{name: "plain-ipv6", network: privateIPv6, setUp: privateIPv6.static("eth0", clientHost) + resolvConf(privateIPv6)},
 
-		{name: "resolved", setUp: static + resolved("DNS="+upstream)},
+		{name: "resolved", setUp: static + resolved("DNS="+upstream), reinstalled: true},
 		{name: "resolved-tls", brokenByFormer: []string{anyOutsideName, nodeName},
 			setUp: static + resolved("DNS="+upstream+"#"+upstreamName, "DNSOverTLS=yes")},
 		{name: "resolved-local-upstream", brokenByFormer: []string{anyOutsideName}, setUp: static + resolved("DNS=127.0.2.1") +

@@ -108,7 +108,7 @@ func (s *site) liveUpgraded() {
 
 	s.step("upgrade")
 	s.server.run("dpkg -i " + presentPackage)
-	s.server.insist("consul kv put upgraded")
+	s.server.insist("consul kv put upgraded && consul doctor")
 	s.withoutGap("dpkg -i "+presentPackage+"; sleep 1", working...)
 	if s.refused {
 		// The former release has changed a file that the present one would leave alone.
@@ -131,7 +131,7 @@ func (s *site) liveOn(on bool, before []string) {
 		s.step("get another address by DHCP")
 		s.address = s.network.address(leasedHost)
 		s.router.run(lease(s.network, leasedHost) + "systemctl restart dhcp")
-		s.client.insist("networkctl renew eth0; sleep 1; ip -o address show dev eth0 | grep -qF " + s.address)
+		s.client.run("networkctl reconfigure eth0")
 		s.awaitNetwork()
 		s.checkAgent()
 		s.checkRunning(on)
@@ -150,6 +150,14 @@ func (s *site) liveOn(on bool, before []string) {
 	s.invite()
 	s.client.run("systemctl stop consul; rm /var/lib/consul-identity/identity.json")
 	s.enrol(on)
+
+	if s.reinstalled {
+		s.step("remove and install the package")
+		s.withoutGap("dpkg --remove consul", anyOutsideName)
+		s.checkOnlyOutside()
+		s.client.run("dpkg -i " + presentPackage)
+		s.enrol(on)
+	}
 
 	s.step("purge")
 	s.withoutGap("dpkg --purge consul", anyOutsideName)

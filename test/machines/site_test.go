@@ -101,7 +101,8 @@ func newSite(t *testing.T, k kind, deb string) *site {
 	if deb == formerPackage && s.serverSetUp != "" { // the former release would choose a bridge
 		s.server.run("consul init -bind=" + s.network.address(serverHost))
 	} else {
-		s.server.run("consul init")
+		s.server.run("consul init -resolver")
+		s.server.run("getent ahosts " + nodeName + ". a." + outsideDomain + ".")
 	}
 	for _, name := range []string{zoneName, nameBelowSearchDomain} {
 		s.createZone(name)
