@@ -82,6 +82,9 @@ func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 	if err := v.openDisk(ctx, d); err != nil {
 		return err
 	}
+	if v.saved != nil {
+		v.dir.SaveZones(v.saved, s.Node.Datacenter)
+	}
 	if err := v.newRemote(ctx, d, own, d.mirrorRole().NewBudget()); err != nil {
 		return err
 	}

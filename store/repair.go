@@ -73,7 +73,7 @@ func (s *Store) refetch(f raftDeps, cluster string) error {
 	if err := s.disk.wipe(); err != nil {
 		return fmt.Errorf("could not delete the damaged raft data of this server: %w", err)
 	}
-	f.hideUntil = s.Index() // meanwhile, views keep serving what could be read, such as the list of private DNS zones
+	f.hideUntil = s.Index() // meanwhile, views keep serving what could be read
 	if err := s.rejoinAsNew(f); err != nil {
 		return err
 	}

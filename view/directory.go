@@ -44,6 +44,7 @@ type Directory struct {
 	ready     atomic.Bool
 	replaying atomic.Bool
 	names     nameHashes
+	zones     savedZones
 
 	mu        sync.Mutex // held by Apply; guards the fields below
 	instances map[string]map[string]*catalog.Instance
@@ -94,6 +95,7 @@ func (d *Directory) SetReady() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.ready.Store(true)
+	d.saveZones()
 }
 
 // SetReplaying records whether the server is still loading its state from disk. During that time, the directory does not know which

@@ -32,6 +32,7 @@ func (d *Directory) Apply(b changefeed.Batch) {
 	}
 	u.publish(b.Index)
 	d.index.Store(b.Index)
+	d.saveZones()
 }
 
 // update stages a batch's changes by name until they are published to readers.

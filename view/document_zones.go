@@ -65,7 +65,7 @@ func (l *Local) Zones(context.Context) *dnszone.List {
 	if l.dir.replaying.Load() {
 		return dnszone.UnknownList()
 	}
-	d, lf := l.dir.documents.load(ZonesSubject()), l.currentFilter()
+	d, lf := l.dir.zoneList(), l.currentFilter()
 	if d == nil || lf.err != nil || l.lostToken() {
 		return listOf(d)
 	}
