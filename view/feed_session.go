@@ -21,6 +21,7 @@ type feedSession struct {
 
 	subscriptions map[Subject]*feedSubscription
 	waiting       []*feedSubscription // subscriptions whose position is ahead of this server's
+	secret        string              // the token of the latest subscription; earlier ones may carry a former token
 	tokenRefused  bool
 }
 
@@ -66,6 +67,7 @@ func (s *feedSession) Send(a Ask) error {
 	if a.Stop {
 		return nil
 	}
+	s.secret = a.Secret
 	if err != nil {
 		why := endWithoutFilter(err)
 		if a.Subject != probeSubject() && !s.canAnswer(a.From) {

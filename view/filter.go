@@ -155,7 +155,7 @@ func (f *Feed) applyFilter(all []*feedSubscription, filter Filter, err error) {
 // event per existing subscription.
 func (s *feedSession) deny(sub *feedSubscription, why Event) {
 	s.drop(sub)
-	s.tokenRefused = s.tokenRefused || why.Refused == RefusedToken
+	s.tokenRefused = s.tokenRefused || (why.Refused == RefusedToken && sub.secret == s.secret)
 	why.Subject, why.Seq = sub.subject, sub.seq
 	s.ends = append(s.ends, why)
 	s.wake()

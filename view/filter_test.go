@@ -218,3 +218,40 @@ func TestFilteredLocal(t *testing.T) {
 		t.Errorf("nobody can tell: %d, %d, %v", n, session, err)
 	}
 }
+
+// TestRefusedAgents checks that only an agent's present token counts. A subscription may still carry a former one, as the probe of
+// Mirror.WaitIndex does.
+func TestRefusedAgents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &rights{names: map[string]string{"former": "all", "present": "all"}}
+		f := filteredFeed(r)
+		defer f.Close()
+		s, err := f.SubscribeAs(t.Context(), "n1", func() {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		send := func(a view.Ask) {
+			if err := s.Send(a); err != nil {
+				t.Fatal(err)
+			}
+		}
+		want := func(when string, nodes ...string) {
+			t.Helper()
+			f.Reauthorize(t.Context())
+			if got := f.RefusedAgents(); !slices.Equal(got, nodes) {
+				t.Errorf("%s: the refused agents are %q, want %q", when, got, nodes)
+			}
+		}
+		send(view.Ask{Subject: view.ServiceSubject("db"), Secret: "former"})
+		send(view.Ask{Subject: view.ServiceSubject("web"), Secret: "present"})
+		send(view.Ask{Subject: view.ServiceSubject("mail"), Stop: true})
+		r.rule("former", "")
+		want("after the former token was deleted")
+		r.rule("present", "")
+		want("after the present token was deleted", "n1")
+		r.rule("next", "all")
+		send(view.Ask{Subject: view.ServiceSubject("web"), Secret: "next"})
+		want("with a new token")
+	})
+}
