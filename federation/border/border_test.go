@@ -32,6 +32,7 @@ func TestEveryOperationIsListed(t *testing.T) {
 type globalTokens struct{ Tokens }
 
 func (globalTokens) MayBorrow(context.Context, string, string) bool         { return false }
+func (globalTokens) MayHaveMissed(string) bool                              { return false }
 func (globalTokens) GlobalAccessor(context.Context, string) (string, error) { return "accessor", nil }
 
 // hub returns a gate at which all connections come from the branch shop.

@@ -2,6 +2,7 @@ package border
 
 import (
 	"context"
+	"errors"
 	"reflect"
 	"testing"
 	"time"
@@ -62,7 +63,7 @@ func TestRefusalOfLentTokenInSession(t *testing.T) {
 
 // lender lets every caller borrow. own is the result of checking the server's token.
 type lender struct {
-	Tokens
+	globalTokens
 	own error
 }
 
@@ -79,6 +80,34 @@ func TestRefusalOfLentTokenInCall(t *testing.T) {
 			if _, err := rpc.Call(t.Context(), caller, rpc.QueryExecute, new(rpc.QueryExecuteRequest)); fault.Of(err) != want {
 				t.Errorf("with %v for the server's token, %s gets %v, want the kind %v", own, from, err, want)
 			}
+		}
+	}
+}
+
+// lagging knows no token. missed says whether that may be because the server lags behind its leader.
+type lagging struct {
+	globalTokens
+	missed bool
+}
+
+func (l lagging) MayHaveMissed(string) bool { return l.missed }
+
+// TestLaggingServerPassesOnNoRefusal checks the calls of a machine whose local token the server cannot recognize yet. The remote
+// datacenter refuses that token, and the machine would drop its cached result.
+func TestLaggingServerPassesOnNoRefusal(t *testing.T) {
+	for _, c := range []struct {
+		missed       bool
+		remote, want error
+	}{
+		{true, acl.ErrNoToken(), fault.NoLeader},
+		{false, acl.ErrNoToken(), fault.Denied},
+		{true, nil, nil}, // a global token works without a copy
+	} {
+		g := hub()
+		g.Tokens = lagging{missed: c.missed}
+		remote := callerFunc(func(context.Context, string, any, any) error { return c.remote })
+		if _, err := rpc.Call(t.Context(), g.To("ams", remote), rpc.QueryExecute, new(rpc.QueryExecuteRequest)); !errors.Is(err, c.want) {
+			t.Errorf("the server lags: %t, and the remote datacenter says %v: got %v, want %v", c.missed, c.remote, err, c.want)
 		}
 	}
 }

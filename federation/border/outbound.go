@@ -31,13 +31,22 @@ func (g *Gate) To(peer string, conn rpc.Caller) rpc.Caller {
 	return g.lending(conn)
 }
 
-// lending lets a machine's local token read names with this server's DNS token.
+// lending lets a machine's local token read names with this server's DNS token. A server that lags may not recognize such a token.
+// It then passes on no refusal, because the machine would drop what it has cached.
 func (g *Gate) lending(next rpc.Caller) callerFunc {
 	return func(ctx context.Context, operation string, in, out any) error {
-		if classOf(operation) == names && g.Tokens.MayBorrow(ctx, rpc.DatacenterOf(in), rpc.TokenOf(in)) {
+		if classOf(operation) != names {
+			return next.Call(ctx, operation, in, out)
+		}
+		missed := g.Tokens.MayHaveMissed(rpc.TokenOf(in)) // asked first, because this server may catch up during the call
+		if g.Tokens.MayBorrow(ctx, rpc.DatacenterOf(in), rpc.TokenOf(in)) {
 			return g.borrowDNSToken(ctx, next, operation, in, out)
 		}
-		return next.Call(ctx, operation, in, out)
+		err := next.Call(ctx, operation, in, out)
+		if missed && errors.Is(err, fault.Denied) {
+			return fault.Newf(fault.NoLeader, "No cluster leader")
+		}
+		return err
 	}
 }
 
