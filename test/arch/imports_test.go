@@ -71,7 +71,8 @@ func broken(pkg, imported string) *rule {
 // libraries lists the packages that may import a library.
 var libraries = map[string][]string{
 	"github.com/miekg/dns": {
-		"cmd/consul/doctor", "dnsserver", "model/dnszone", "server", "scripts", "test/conformance", "test/judge", "test/zones",
+		"cmd/consul/doctor", "cmd/consul/resolver", "dnsserver", "model/dnszone", "server", "scripts",
+		"test/conformance", "test/judge", "test/zones",
 	},
 	"github.com/hashicorp/hcl/v2":   {"internal/hclconf"},
 	"github.com/hashicorp/raft":     {"store", "test/servertest"},
