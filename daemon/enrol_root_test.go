@@ -90,6 +90,7 @@ func TestRootIsToldOfOtherDatacenters(t *testing.T) {
 		f.rootGets("ams1", `PUT /v1/config {"Kind": "service-defaults", "Name": "db"}`, http.StatusForbidden, "service:write")
 		f.rootGets("ams1", `PUT /v1/acl/policy {"Name": "a"}`, http.StatusForbidden, "only in ams, and another datacenter decides")
 		f.rootGets("ams1", "PUT /v1/kv/a?dc=fra", http.StatusForbidden, "needs a global token")
+		f.rootGets("ams1", `PUT /v1/agent/service/register {"Name": "web", "Token": "deleted"}`, http.StatusForbidden, "ACL not found")
 	})
 }
 

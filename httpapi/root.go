@@ -77,7 +77,7 @@ func (s *Server) handleAsRoot(rt edge.Route, w http.ResponseWriter, r *http.Requ
 // explainForeign replaces the refusal of another datacenter, which does not know a local token that is valid here. That datacenter
 // names no right, so the message has the usual one for the writes that only the primary datacenter performs.
 func (s *Server) explainForeign(rt edge.Route, r *http.Request, refusal error) error {
-	if refusal.Error() != acl.ErrNoToken().Error() {
+	if refusal.Error() != acl.ErrNoToken().Error() || strings.HasPrefix(rt.Path, "/v1/agent/") {
 		return refusal
 	}
 	if who, err := s.Principal(r); err != nil || !trust.IsMachineToken(who.Accessor, edge.Token(r)) {

@@ -65,7 +65,7 @@ func TestAllCommandsAdviseAfterRefusal(t *testing.T) {
 	defer agent.Close()
 	t.Setenv("CONSUL_HTTP_ADDR", agent.URL)
 	t.Chdir(t.TempDir())
-	acts := regexp.MustCompile(`^(init|enroll|doctor|debug|resolver.*|connect (proxy|envoy|sidecars)|dns announce)$`)
+	acts := regexp.MustCompile(`^(init|enroll|doctor|debug|resolver.*|migrate.*|connect (proxy|envoy|sidecars)|dns announce|operator wait-healthy)$`)
 	refused := 0
 	for name, c := range runnable() {
 		if c.Flags.Lookup("http-addr") == nil || acts.MatchString(name) { // these would wait, or look at this machine
