@@ -103,7 +103,8 @@ func (s *scene) findings() (all []finding) {
 	case len(all) > 0:
 		return all
 	case s.NeedsLogin:
-		return []finding{{State: unknown, Title: "Services and nodes are hidden", Text: "Without a token, this page cannot tell whether they are healthy."}}
+		return []finding{{State: unknown, Title: "Services and nodes are hidden",
+			Text: "Without a token, this page cannot tell whether they are healthy."}}
 	case s.Partial:
 		return []finding{{State: unknown, Title: "Not everything could be checked", Text: "No check that your token may read fails."}}
 	case s.report.State != situation.Healthy:

@@ -237,7 +237,8 @@ func TestBoxSaysWhatIsDown(t *testing.T) {
 
 func TestOverviewWithoutLogin(t *testing.T) {
 	page := wordsOf(pageWith(t, &world{name: "leader"}, nil, "", "overview"))
-	if strings.Contains(page, "0 services") || !strings.Contains(page, "services hidden") || !strings.Contains(page, "Services and nodes are hidden") {
+	if strings.Contains(page, "0 services") || !strings.Contains(page, "services hidden") ||
+		!strings.Contains(page, "Services and nodes are hidden") {
 		t.Error(page)
 	}
 	if _, main, _ := strings.Cut(page, "Overview of dc1"); strings.Count(main, "Log in") != 1 || !strings.Contains(main, "/etc/consul.token") {

@@ -67,7 +67,8 @@ func TestAddressWarnings(t *testing.T) {
 		for _, fields := range []string{`"Address":"` + address + `"`, `"TaggedAddresses":{"wan":{"Address":"` + address + `"}}`} {
 			s := decoded(t, fields)
 			inFile := (&Set{Services: []Service{*s}}).Examine(Rules{}).Warnings
-			if got := s.Warnings(); len(got) != min(1, len(want)) || len(inFile) != len(got) || want != "" && !strings.Contains(string(got[0]), want) {
+			got := s.Warnings()
+			if len(got) != min(1, len(want)) || len(inFile) != len(got) || want != "" && !strings.Contains(string(got[0]), want) {
 				t.Errorf("%s: %q, and in a file %q, want %q", fields, got, inFile, want)
 			}
 		}
