@@ -284,6 +284,9 @@ func (r *Authorizer) NameFilter(ctx context.Context, secret string) (view.Filter
 	if !r.cfg.Enabled {
 		return view.Filter{}, nil
 	}
+	if r.store.AwaitsData() { // the primary may be down, and does not know local tokens
+		return view.Filter{}, fault.Newf(fault.NoLeader, "No cluster leader")
+	}
 	b, err := r.Authenticate(ctx, secret)
 	if err != nil {
 		return view.Filter{}, err
