@@ -22,7 +22,9 @@ func TestNameFilterAwaitsData(t *testing.T) {
 			cfg := store.DefaultConfig()
 			cfg.NodeID = nodeID
 			_, transport := raft.NewInmemTransport("127.0.0.1:8300")
-			pool := func() []store.Candidate { return []store.Candidate{{ID: "peer", Status: "alive", ClusterID: "cluster"}} }
+			pool := func() []store.Candidate {
+				return []store.Candidate{{ID: "peer", Status: "alive", ClusterID: "cluster"}}
+			}
 			st, err := store.New(cfg, stubs.Store(cfg, store.Deps{Logger: zap.NewNop(), Transport: transport, Pool: pool}))
 			if err != nil {
 				t.Fatal(err)
