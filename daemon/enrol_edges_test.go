@@ -107,7 +107,7 @@ func TestRootKeyIsOnlyInSnapshots(t *testing.T) {
 			}
 		}
 		page := f.must("ui", "GET /ui/fra/changes?kind=object", "")
-		if !strings.Contains(page, f.identity("ui").Self.ID()) || strings.Contains(page, trust.KindLedger) {
+		if !strings.Contains(page, ">ui<") || !strings.Contains(page, "enrolled") || strings.Contains(page, trust.KindLedger) {
 			f.t.Errorf("want the machine and not the ledger in\n%s", page)
 		}
 		_, err := rpc.Call(f.t.Context(), f.nodes["ui"].d.Caller(), rpc.ObjectList, &rpc.ObjectListRequest{

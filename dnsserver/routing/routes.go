@@ -38,8 +38,9 @@ func Routes(domain string, l Listing, others []string) ([]string, []Problem) {
 	}
 	zones := slices.Clone(l.Zones[:min(len(l.Zones), 2*dnszone.MaxZones)]) // the cluster's, and those in the agent's file
 	slices.SortStableFunc(zones, func(a, b Zone) int { return shorterFirst(a.Name, b.Name) })
-	for _, name := range l.Domains[:min(len(l.Domains), 2)] {
+	for _, name := range append([]string{domain}, l.Domains[:min(len(l.Domains), 2)]...) {
 		t.route(name, name)
+		t.routeNames(Zone{Name: name}, others) // another link may have a search domain such as service.consul
 	}
 	for _, z := range zones {
 		if !z.FallThrough {

@@ -63,11 +63,10 @@ func (m *Machine) change(ctx context.Context, want files, tellAgent bool) (forme
 	}
 	var agentErr, resolvedErr error
 	if tellAgent && m.active(ctx, agentUnit) {
-		lacksPort := m.exists(routing.PortRequest(dataDir)) && m.portFree() // an earlier run may have been interrupted
-		if lacksPort || changed(routing.PortRequest(dataDir)) || changed(enrolmentFile) {
+		if changed(routing.PortRequest(dataDir)) {
 			m.say("Restarting the agent.")
 			agentErr = m.systemctl(ctx, "restart", agentUnit)
-		} else if changed(recursorsFile) {
+		} else if changed(recursorsFile) || changed(enrolmentFile) {
 			agentErr = m.systemctl(ctx, "reload", agentUnit)
 		}
 	}

@@ -55,7 +55,7 @@ func (m *Machine) Check(ctx context.Context) (found []Finding) {
 	if err := m.awaitZones(ctx); err != nil {
 		return nil
 	}
-	return append(m.checkZones(ctx), m.checkRecursors(ctx)...)
+	return slices.Concat(m.checkZones(ctx), m.checkRecursors(ctx), m.checkLeftovers())
 }
 
 // checkLeftovers finds the settings that Convert has left alone, or has not seen.
@@ -66,7 +66,7 @@ func (m *Machine) checkLeftovers() []Finding {
 			Text:   dropIn + " replaces the machine's name servers, so outside names may fail while the agent is stopped",
 			Remedy: "name the machine's servers in /etc/systemd/resolved.conf, delete that file, restart systemd-resolved, and run: " + repeatOn,
 		}}
-	case strings.Contains(m.read(resolvConf), ownLines):
+	case strings.Contains(m.read(resolvConf), ownLines) && !m.IsOn():
 		return []Finding{{Text: resolvConf + " names the agent, but the resolver is not recorded as on", Remedy: repeatOn}}
 	}
 	return nil

@@ -46,7 +46,7 @@ func newCommand(name, synopsis string, do func(*Machine, context.Context) error,
 			defer stop()
 			err := errors.New("only root can change the machine's resolver: use sudo")
 			if os.Geteuid() == 0 {
-				err = do(ThisMachine(c.Say), ctx)
+				err = do(ThisMachine(a), ctx)
 			}
 			switch {
 			case errors.Is(err, errNotAsked):

@@ -26,7 +26,7 @@ const (
 )
 
 // flagRecursors matches the place in enrolmentFile where the flag wrote the machine's name servers, if the machine had any.
-var flagRecursors = regexp.MustCompile(`\nui_config \{\n  enabled = true\n\}\n(?:\nrecursors = \[(.*)\]\n)?`)
+var flagRecursors = regexp.MustCompile(`(\nui_config \{\n  enabled = true\n\}\n)(?:\nrecursors = \[(.*)\]\n)?`)
 
 func dropInText(r request) string {
 	return fmt.Sprintf("[Resolve]\nDNS=\nDNS=%s\nDNSSEC=false\nDomains=~%s\n", r.Server, r.Domain)
@@ -50,6 +50,7 @@ func (m *Machine) Convert(ctx context.Context) error {
 	if r, ok := requestFor(s); ok && hasLines && !m.usesResolved() {
 		want := files{}
 		m.planPort(want, r, s)
+		m.planRecursors(want, recursorsIn(m.read(resolvConf)), s)
 		_, err := m.change(ctx, want, false) // the agent keeps its socket on port 53
 		return err
 	}
@@ -84,24 +85,31 @@ func (m *Machine) planPort(want files, r request, s *configs.Settings) {
 // names. The manual showed the same drop-in, so only the recursors tell the two apart.
 func (m *Machine) flagWroteDropIn(ctx context.Context, s *configs.Settings) bool {
 	r, ok := requestFor(s)
-	written := flagRecursors.FindStringSubmatch(m.read(enrolmentFile))
-	if !ok || written == nil || m.read(dropIn) != dropInText(r) || !m.usesResolved() {
+	if !ok || !flagRecursors.MatchString(m.read(enrolmentFile)) || m.read(dropIn) != dropInText(r) || !m.usesResolved() {
 		return false
 	}
-	recursors := s.DNS.Recursion.Upstreams
-	if len(recursors) == 0 {
+	if len(s.DNS.Recursion.Upstreams) == 0 {
 		// The flag took no loopback servers, and lost all servers at a second enrolment. It did take those of the links.
 		links, err := m.serversOfResolved(ctx, []string{})
 		return err == nil && len(links.usable) == 0
 	}
 	servers, err := m.serversOfResolved(ctx, m.configuredServers())
-	return err == nil && !slices.ContainsFunc(recursors, func(a upstream.Address) bool {
-		isServer := func(text string) bool {
-			host, _, _ := strings.Cut(text, "#")
-			at, _ := upstream.ParseAddr(host, upstream.PlainPort) // an invalid one matches nothing
-			return upstream.At(at) == a
+	var plain []upstream.Address // the flag ignored DNSOverTLS
+	for _, server := range servers.all {
+		if a, ok := recursorFor(server, "no"); ok {
+			plain = append(plain, a)
 		}
-		return !strings.Contains(written[1], `"`+a.Addr.Addr().String()+`"`) || !slices.ContainsFunc(servers.all, isServer)
+	}
+	return err == nil && m.flagWroteRecursors(s, plain)
+}
+
+// flagWroteRecursors reports whether the agent has recursors, and all of them come from the flag and are among the machine's servers.
+func (m *Machine) flagWroteRecursors(s *configs.Settings, servers []upstream.Address) bool {
+	written, recursors := flagRecursors.FindStringSubmatch(m.read(enrolmentFile)), s.DNS.Recursion.Upstreams
+	return written != nil && len(recursors) > 0 && !slices.ContainsFunc(recursors, func(a upstream.Address) bool {
+		ip := a.Addr.Addr()
+		isServer := slices.ContainsFunc(servers, func(server upstream.Address) bool { return server.Addr.Addr() == ip })
+		return !isServer || a != upstream.At(netip.AddrPortFrom(ip, upstream.PlainPort)) || !strings.Contains(written[2], `"`+ip.String()+`"`)
 	})
 }
 

@@ -14,8 +14,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
 	"consul.internal/dnsserver/routing"
+	"consul.internal/model/condition"
 )
 
 const (
@@ -37,12 +41,21 @@ type Machine struct {
 
 	say      func(format string, args ...any)
 	outside  func(ctx context.Context, servers []string) outcome
-	portFree func() bool // whether the agent could listen on port 53
+	unloaded func(ctx context.Context) condition.Configuration // how the running agent differs from its files
+	portFree func() bool                                       // whether the agent could listen on port 53
 }
 
-// ThisMachine returns the machine on which the process runs. say prints one line for the user.
-func ThisMachine(say func(format string, args ...any)) *Machine {
-	return &Machine{Root: "/", Run: run, say: say, outside: askOutside, portFree: portFree}
+// ThisMachine returns the machine on which the process runs. app may be nil if the machine is only checked.
+func ThisMachine(app *command.App) *Machine {
+	unloaded := func(ctx context.Context) (c condition.Configuration) {
+		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+		defer cancel()
+		if client, err := app.New("", "", "").WithClient(false).Open(); err == nil { // without an answer, only the files are checked
+			_, _ = client.Raw().Query("/v1/agent/configuration", &c, new(api.QueryOptions).WithContext(ctx))
+		}
+		return c
+	}
+	return &Machine{Root: "/", Run: run, say: app.Say, outside: askOutside, unloaded: unloaded, portFree: portFree}
 }
 
 func run(ctx context.Context, program string, args ...string) (string, error) {
@@ -99,6 +112,20 @@ func (m *Machine) agentSettings() (*configs.Settings, error) {
 		return nil, fmt.Errorf("the agent's configuration must be corrected first: %w", err)
 	}
 	return s, nil
+}
+
+// refuseRestart returns an error if a restart would also apply the operator's edits, which may keep the agent from starting.
+func (m *Machine) refuseRestart(ctx context.Context) error {
+	if _, err := m.agentSettings(); err != nil {
+		return err
+	}
+	switch c := m.unloaded(ctx); {
+	case c.StartError != "":
+		return fmt.Errorf("the agent's configuration must be corrected first: %s", c.StartError)
+	case len(c.NeedRestart) > 0:
+		return fmt.Errorf("the agent has not applied the changes to %s: restart it first", strings.Join(c.NeedRestart, ", "))
+	}
+	return nil
 }
 
 // request is the content of root's file that records that the resolver is on. See routing.LinkRequest and routing.PortRequest.

@@ -1,18 +1,24 @@
 package resolver
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"consul.internal/configs"
+	"consul.internal/model/upstream"
 )
 
 const (
 	resolvConf    = "/etc/resolv.conf"
 	loopback      = "127.0.0.1"
 	agentOnPort53 = loopback + ":53"
+	// maxNameservers is how many name servers the C library uses.
+	maxNameservers = 3
 	// ownLines go to the top of resolv.conf. The former servers stay below, and answer while the agent is stopped.
 	ownLines = "# The consul agent\nnameserver " + loopback + "\n"
 )
@@ -88,4 +94,30 @@ func (m *Machine) owner(text string) (program, remedy string) {
 		return "netconfig", `put 127.0.0.1 first in NETCONFIG_DNS_STATIC_SERVERS, and run "netconfig update -f"`
 	}
 	return "another program", "make 127.0.0.1 the first name server in that program's settings"
+}
+
+// recursorsIn returns the name servers in the text of a resolv.conf that the agent can use as recursors.
+func recursorsIn(text string) (all []upstream.Address) {
+	for _, server := range nameservers(text) {
+		if a, ok := recursorFor(server, "no"); ok {
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
+// withoutAgent removes the agent from the text of a resolv.conf. If it was the only name server, its recursors take its place.
+// s is nil if the agent's configuration is invalid.
+func withoutAgent(text string, s *configs.Settings) string {
+	text = strings.ReplaceAll(text, ownLines, "")
+	if s != nil && len(nameservers(text)) == 0 {
+		var lines string
+		for _, a := range s.DNS.Recursion.Upstreams {
+			if a.Transport == upstream.Plain && a.Addr.Port() == upstream.PlainPort {
+				lines += "nameserver " + a.Addr.Addr().String() + "\n"
+			}
+		}
+		text = lines + text
+	}
+	return cmp.Or(text, "\n") // the file must stay
 }

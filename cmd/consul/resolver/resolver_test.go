@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"consul.internal/dnsserver/routing"
+	"consul.internal/model/condition"
 )
 
 // These tests cover the decisions. make test-machines covers the real programs.
@@ -33,6 +34,7 @@ type fake struct {
 	t       *testing.T
 	outputs map[string]string
 	ran     []string
+	differs condition.Configuration
 }
 
 func newFake(t *testing.T, initial files, outputs map[string]string) *fake {
@@ -45,6 +47,7 @@ func newFake(t *testing.T, initial files, outputs map[string]string) *fake {
 	}
 	f.Machine = &Machine{
 		Root: t.TempDir(), say: t.Logf, outside: func(context.Context, []string) outcome { return found },
+		unloaded: func(context.Context) condition.Configuration { return f.differs },
 		portFree: func() bool { return !f.exists(routing.PortRequest(dataDir)) },
 		Run: func(_ context.Context, program string, args ...string) (string, error) {
 			line := strings.Join(append([]string{program}, args...), " ")
@@ -248,5 +251,59 @@ func TestCheckFindsFaults(t *testing.T) {
 				t.Errorf("Check returned %+v, want a fault with %q", found, want)
 			}
 		})
+	}
+}
+
+func TestUnfinishedEditsCauseNoRestart(t *testing.T) {
+	for name, edit := range map[string]func(*fake){
+		"a broken file":   func(f *fake) { f.put(files{configDir + "/a.hcl": "service {"}) },
+		"a restart's key": func(f *fake) { f.differs.NeedRestart = []string{"log_file"} },
+	} {
+		f := newFake(t, files{resolvConf: upstreamLine}, nil)
+		if err := f.On(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		edit(f)
+		f.ran = nil
+		offErr, onErr := f.Off(t.Context()), f.On(t.Context())
+		if offErr != nil || onErr == nil || f.IsOn() || slices.Contains(f.ran, "systemctl restart "+agentUnit) {
+			t.Errorf("with %s, Off returned %v and On %v after %q; want a refusal of On alone, and no restart", name, offErr, onErr, f.ran)
+		}
+	}
+}
+
+func TestOnlyWorkingServerMustStayInUse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(t, files{resolvConf: "nameserver 10.0.0.1\nnameserver 10.0.0.2\n" + upstreamLine}, nil)
+		f.outside = func(_ context.Context, servers []string) outcome {
+			return map[bool]outcome{true: found}[slices.Contains(servers, "10.0.0.53") || slices.Contains(servers, loopback)]
+		}
+		if err := f.On(t.Context()); err == nil || !strings.Contains(err.Error(), "while the agent is stopped") || f.IsOn() {
+			t.Errorf("On returned %v, and IsOn %t; want the change undone", err, f.IsOn())
+		}
+	})
+}
+
+func TestOffLeavesANameServer(t *testing.T) {
+	f := newFake(t, files{resolvConf: upstreamLine}, nil)
+	if err := f.On(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	f.put(files{resolvConf: ownLines})
+	if err := f.Off(t.Context()); err != nil || f.read(resolvConf) != upstreamLine {
+		t.Errorf("Off returned %v and left %q, want %q", err, f.read(resolvConf), upstreamLine)
+	}
+}
+
+func TestConvertTakesOverTheFlagsRecursors(t *testing.T) {
+	const written = enrolled + "\nrecursors = [\"10.0.0.53\"]\n"
+	for want, initial := range map[string]files{
+		`"10.0.0.53:53"`:        {resolvConf: ownLines + upstreamLine, enrolmentFile: written + portLines},
+		`"tls://10.0.0.53:853"`: {resolvConf: stubLine, dropIn: flagDropIn, enrolmentFile: written, resolvedConf: "DNS=10.0.0.53"},
+	} {
+		f := newFake(t, initial, map[string]string{"resolvectl dnsovertls": "Global: yes\n"})
+		if err := f.Convert(t.Context()); err != nil || f.read(enrolmentFile) != enrolled || !strings.Contains(f.read(recursorsFile), want) {
+			t.Errorf("Convert returned %v and left %q, want only the recursor %s", err, f.files(), want)
+		}
 	}
 }

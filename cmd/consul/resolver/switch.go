@@ -42,7 +42,7 @@ func (m *Machine) Refusal(ctx context.Context) error {
 	}
 	// resolved drops its fallback servers as soon as any link has a server.
 	servers, err := m.serversOfResolved(ctx, nil)
-	if err == nil && len(servers.all) == 0 && m.lookUpOutside(ctx) > failed {
+	if err == nil && len(servers.all) == 0 && m.lookUpOutside(ctx).now > failed {
 		return errors.New("systemd-resolved has only its fallback servers, and would stop using them: " +
 			"write them as DNS= into /etc/systemd/resolved.conf, and restart it")
 	}
@@ -74,6 +74,9 @@ func (m *Machine) On(ctx context.Context) error {
 		return err
 	}
 	want, err := m.plan(ctx, s)
+	if port := routing.PortRequest(dataDir); err == nil && (want[port] != "" || m.exists(port)) {
+		err = m.refuseRestart(ctx)
+	}
 	if err != nil {
 		return fmt.Errorf("%w. Nothing was changed", err)
 	}
@@ -81,8 +84,11 @@ func (m *Machine) On(ctx context.Context) error {
 		return err
 	}
 	m.say("This machine resolves the names under %s, and the cluster's zones.", domainOf(s))
-	for _, f := range m.checkZones(ctx) {
+	for _, f := range append(m.checkZones(ctx), m.checkLeftovers()...) {
 		m.say("Warning: %s: %s.", f.Text, f.Remedy)
+	}
+	if servers := nameservers(m.read(resolvConf)); len(servers) > maxNameservers && !m.usesResolved() {
+		m.say("Warning: programs use only %d name servers, so they do not ask %s while the agent is stopped.", maxNameservers, servers[maxNameservers])
 	}
 	return nil
 }
@@ -95,16 +101,24 @@ func (m *Machine) Off(ctx context.Context) error {
 	}
 	defer unlock()
 	want := allOff()
+	s, invalid := m.agentSettings()
 	if text := m.read(resolvConf); strings.Contains(text, ownLines) {
-		want[resolvConf] = strings.ReplaceAll(text, ownLines, "")
+		want[resolvConf] = withoutAgent(text, s)
 	}
-	if s, err := m.agentSettings(); err == nil && m.flagWroteDropIn(ctx, s) {
+	if invalid == nil && m.flagWroteDropIn(ctx, s) {
 		want[dropIn] = ""
+	}
+	tellAgent := m.active(ctx, agentUnit)
+	if tellAgent && m.IsOn() {
+		if err := m.refuseRestart(ctx); err != nil {
+			m.say("Warning: the agent keeps its present ports and recursors until it restarts, because %v", err)
+			tellAgent = false
+		}
 	}
 	wasOn := m.IsOn() || len(want) > len(allOff())
 	if !wasOn { // there is nothing to look up, but an interrupted run may have left files
-		_, err = m.change(ctx, want, true)
-	} else if err = m.try(ctx, want, "", true); err == nil {
+		_, err = m.change(ctx, want, tellAgent)
+	} else if err = m.try(ctx, want, "", tellAgent); err == nil {
 		m.say("This machine no longer asks the agent.")
 	}
 	if err != nil {
@@ -136,9 +150,9 @@ func (m *Machine) try(ctx context.Context, want files, domain string, tellAgent 
 	}
 	m.say("Undoing the changes.")
 	if _, undoErr := m.change(context.WithoutCancel(ctx), former, tellAgent); undoErr != nil {
-		return fmt.Errorf(`%w, and the changes could not all be undone (%w): run "consul resolver off"`, err, undoErr)
+		return fmt.Errorf(`%w, and the changes could not all be undone (%w): run "consul doctor"`, err, undoErr)
 	}
-	return fmt.Errorf(`%w, so the changes were undone: see "journalctl -u consul -u consul-resolver", and the line "hosts" in /etc/nsswitch.conf`, err)
+	return fmt.Errorf("the changes were undone, because %w", err)
 }
 
 // awaitZones gives the agent time to list its zones, and the unit time to route them. An agent that is late does no harm.
@@ -175,20 +189,24 @@ func (m *Machine) plan(ctx context.Context, s *configs.Settings) (files, error) 
 		servers = slices.DeleteFunc(resolved.usable, func(a upstream.Address) bool { return a.Addr == r.Server })
 		m.planLink(want, r)
 	} else {
-		for _, server := range nameservers(text) {
-			if a, ok := recursorFor(server, "no"); ok {
-				servers = append(servers, a)
-			}
-		}
+		servers = recursorsIn(text)
 		if !agentIsFirst(text) {
 			want[resolvConf] = ownLines + strings.ReplaceAll(text, ownLines, "")
 		}
 		m.planPort(want, r, s)
 	}
-	if !m.hasOwnRecursors(s) {
-		want[recursorsFile] = recursorsText(servers)
-	}
+	m.planRecursors(want, servers, s)
 	return want, nil
+}
+
+// planRecursors makes servers the agent's recursors, unless the operator has chosen some.
+func (m *Machine) planRecursors(want files, servers []upstream.Address, s *configs.Settings) {
+	if m.flagWroteRecursors(s, servers) {
+		want[enrolmentFile] = flagRecursors.ReplaceAllString(cmp.Or(want[enrolmentFile], m.read(enrolmentFile)), "$1")
+	} else if m.hasOwnRecursors(s) {
+		return
+	}
+	want[recursorsFile] = recursorsText(servers)
 }
 
 func (m *Machine) planLink(want files, r request) {

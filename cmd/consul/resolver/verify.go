@@ -28,10 +28,12 @@ const (
 	found
 )
 
+type outcomes struct{ now, withoutAgent outcome }
+
 // askOutside asks the servers of resolv.conf in turn, as the C library does. Unlike getent, it can tell NXDOMAIN from a failure.
 func askOutside(ctx context.Context, servers []string) outcome {
 	client := &dns.Client{Timeout: lookupTimeout}
-	for _, server := range servers[:min(len(servers), 3)] { // the C library ignores further ones
+	for _, server := range servers {
 		reply, _, err := client.ExchangeContext(ctx, new(dns.Msg).SetQuestion(outsideName+".", dns.TypeA), net.JoinHostPort(server, "53"))
 		switch {
 		case err != nil:
@@ -44,8 +46,16 @@ func askOutside(ctx context.Context, servers []string) outcome {
 	return failed
 }
 
-func (m *Machine) lookUpOutside(ctx context.Context) outcome {
-	return m.outside(ctx, nameservers(m.read(resolvConf)))
+// lookUpOutside returns the outcome for the machine's programs, and the outcome that they get while the agent is stopped.
+func (m *Machine) lookUpOutside(ctx context.Context) (o outcomes) {
+	text := m.read(resolvConf)
+	servers := nameservers(text)
+	servers = servers[:min(len(servers), maxNameservers)]
+	o.now = m.outside(ctx, servers)
+	if o.withoutAgent = o.now; agentIsFirst(text) {
+		o.withoutAgent = m.outside(ctx, servers[1:])
+	}
+	return o
 }
 
 // lookUpPrivate resolves a name of the agent as the machine's programs do. The name encodes its own address, so the agent needs
@@ -55,20 +65,26 @@ func (m *Machine) lookUpPrivate(ctx context.Context, domain string) error {
 	defer cancel()
 	name := "c0000201.addr." + domain
 	if out, _ := m.Run(ctx, "getent", "hosts", name+"."); !strings.HasPrefix(out, "192.0.2.1 ") {
-		return fmt.Errorf(`this machine's programs cannot resolve names under %s ("getent hosts %s" finds nothing)`, domain, name)
+		return fmt.Errorf(`this machine's programs cannot resolve names under %s ("getent hosts %s" finds nothing), `+
+			`which may be due to the line "hosts" in /etc/nsswitch.conf, or to a fault in "journalctl -u consul -u consul-resolver"`, domain, name)
 	}
 	return nil
 }
 
 // verify returns an error if the outside name resolves worse than before, or if the names under domain do not resolve. An empty
 // domain is not looked up.
-func (m *Machine) verify(ctx context.Context, domain string, before outcome) (err error) {
+func (m *Machine) verify(ctx context.Context, domain string, before outcomes) (err error) {
 	for deadline := time.Now().Add(lookupTimeout); ; {
 		if err = nil; domain != "" {
 			err = m.lookUpPrivate(ctx, domain)
 		}
-		if err == nil && before > failed && m.lookUpOutside(ctx) < before {
-			err = fmt.Errorf("the outside name %s no longer resolves", outsideName)
+		if err == nil && before.now > failed {
+			switch after := m.lookUpOutside(ctx); {
+			case after.now < before.now:
+				err = fmt.Errorf("the outside name %s no longer resolves: give the machine a name server that works without the agent", outsideName)
+			case after.withoutAgent < before.withoutAgent:
+				err = fmt.Errorf("the outside name %s would fail while the agent is stopped: remove the dead servers from %s", outsideName, resolvConf)
+			}
 		}
 		if err == nil || time.Now().After(deadline) || !sleep.For(ctx, pollEvery) {
 			return err

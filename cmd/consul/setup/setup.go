@@ -31,7 +31,7 @@ type setup struct {
 }
 
 func newSetup(c *command.Command) *setup {
-	s := &setup{Command: c.WithClient(false), resolver: resolver.ThisMachine(c.Say)}
+	s := &setup{Command: c.WithClient(false), resolver: resolver.ThisMachine(c.App)}
 	c.Flags.StringVar(&s.dir, "dir", "", "Keep all files below this directory, and print the command that starts the agent. "+
 		"This needs neither root nor systemd.")
 	c.Flags.StringVar(&s.node, "node", "", "Name of this machine. Default: the host name.")
