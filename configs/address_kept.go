@@ -48,6 +48,12 @@ func (s *Settings) SaveAddresses() error {
 	return durable.WriteFile(filepath.Join(s.Paths.DataDir, keptFile), text)
 }
 
+// FirstChoice returns the name and the content of a file in data_dir with which an agent starts at addr, as if value had given that.
+func FirstChoice(value string, addr netip.Addr) (name string, text []byte) {
+	text, _ = json.Marshal(chosen{value: addr}) // an address always has a text
+	return keptFile, text
+}
+
 // Missing returns an address of the last run that the machine lacks, if the replacement is in another subnet. During a boot, such
 // an address may only be late. Otherwise Missing returns the zero Addr.
 func (a *Addresses) Missing() netip.Addr { return a.missing }

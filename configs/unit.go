@@ -5,6 +5,9 @@ import (
 	"regexp"
 )
 
+// EnvFile is the environment file of a packaged unit, in its configuration directory.
+const EnvFile = "consul.env"
+
 // unitDirectory matches the configuration directories of consul.service and consul@.service, and the files in them.
 var unitDirectory = regexp.MustCompile(`^/etc/(consul(?:@[\w:.-]+)?)\.d(?:/|$)`)
 

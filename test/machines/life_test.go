@@ -205,6 +205,9 @@ func (s *site) enrol(withResolver bool) {
 	if withResolver {
 		s.must(s.resolves(nodeName, serverHost))
 	}
+	if s.secondAddress != "" { // the agent must follow DHCP, also if the machine had that address at its enrolment
+		s.client.run("grep GetInterfaceIP /etc/consul.d/enrolment.hcl")
+	}
 	s.checkRunning(withResolver)
 }
 

@@ -1,10 +1,12 @@
 package setup
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"slices"
 
 	"consul.internal/configs"
@@ -34,17 +36,18 @@ func expand(bind string) netip.Addr {
 
 func isLoopback(bind string) bool { return expand(bind).IsLoopback() }
 
-// defaultBind returns bind_addr for a machine that has reached no server.
-func defaultBind() (string, error) {
+// chooseBind sets the address of a machine that has reached no server.
+func (s *setup) chooseBind() error {
 	interfaces, err := configs.SystemHost().Interfaces()
 	if err != nil {
-		return "", fmt.Errorf("could not list this machine's addresses (%w): give one with -bind", err)
+		return fmt.Errorf("could not list this machine's addresses (%w): give one with -bind", err)
 	}
 	addr, err := chooseAddress(interfaces)
 	if err != nil {
-		return "", err
+		return err
 	}
-	return bindFor(interfaces, addr), nil
+	s.bindTo(interfaces, addr, expand)
+	return nil
 }
 
 // candidate is an address at which other machines may reach this one.
@@ -91,23 +94,42 @@ func chooseAddress(interfaces []configs.Interface) (netip.Addr, error) {
 	return found[0].addr, nil
 }
 
-// bindFor returns bind_addr for an address. It names the interface if it can, so that the agent follows a change by DHCP.
-func bindFor(interfaces []configs.Interface, addr netip.Addr) string {
+// bindTo sets bind_addr for an address. It names the interface if it can, so that the agent follows a change by DHCP.
+func (s *setup) bindTo(interfaces []configs.Interface, addr netip.Addr, expand func(string) netip.Addr) {
+	s.bind = addr.String()
 	for _, i := range interfaces {
-		if template := configs.InterfaceTemplate(i.Name); slices.Contains(i.Addrs, addr) && expand(template) == addr {
-			return template
+		if !slices.Contains(i.Addrs, addr) {
+			continue
+		}
+		template := configs.InterfaceTemplate(i.Name)
+		if given := expand(template); given == addr {
+			s.bind = template
+		} else if given.IsValid() && slices.Contains(i.Stable(), addr) {
+			s.bind, s.firstAddress = template, addr
 		}
 	}
-	return addr.String()
 }
 
-// bindOf returns bind_addr for a machine that has reached a server over c. A proxy on loopback reveals no useful address.
-func bindOf(c net.Conn, server string) (string, error) {
+// saveFirstAddress makes the agent start at the chosen address, where its template would give another one of the interface.
+func (s *setup) saveFirstAddress() error {
+	if !s.firstAddress.IsValid() {
+		return nil
+	}
+	if err := s.createData(); err != nil {
+		return err
+	}
+	name, text := configs.FirstChoice(s.bind, s.firstAddress)
+	return writeAs(filepath.Join(s.dataDir, name), bytes.NewReader(text), 0o600, s.uid, s.gid)
+}
+
+// bindLike sets the address of a machine that has reached a server over c. A proxy on loopback reveals no useful address.
+func (s *setup) bindLike(c net.Conn, server string) error {
 	source, _ := netip.ParseAddrPort(c.LocalAddr().String())
 	interfaces, _ := configs.SystemHost().Interfaces() // the plain address works too
 	addr := configs.Lasting(interfaces, source.Addr())
 	if (addr.IsLoopback() && c.RemoteAddr().String() != server) || configs.IsOurs(interfaces, addr) {
-		return defaultBind()
+		return s.chooseBind()
 	}
-	return bindFor(interfaces, addr), nil
+	s.bindTo(interfaces, addr, expand)
+	return nil
 }

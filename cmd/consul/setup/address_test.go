@@ -60,3 +60,30 @@ func TestChooseAddress(t *testing.T) {
 		}
 	}
 }
+
+// TestSecondAddressKeepsTheTemplate enrols a machine whose interface has an address that the template prefers.
+func TestSecondAddressKeepsTheTemplate(t *testing.T) {
+	const second = "10.8.0.5"
+	eth0 := func(own string) []configs.Interface {
+		i := nic("eth0", second+" "+own)
+		i.Subnets = []netip.Prefix{netip.MustParsePrefix(second + "/16"), netip.MustParsePrefix(own + "/24")}
+		return []configs.Interface{i}
+	}
+	s := &setup{layout: &layout{dataDir: t.TempDir() + "/data", uid: sameOwner, gid: sameOwner}}
+	s.bindTo(eth0("10.0.0.2"), netip.MustParseAddr("10.0.0.2"), func(string) netip.Addr { return netip.MustParseAddr(second) })
+	if err := s.saveFirstAddress(); err != nil {
+		t.Fatal(err)
+	}
+	for _, own := range []string{"10.0.0.2", "10.0.0.7"} { // the second is a new lease
+		host := configs.SystemHost()
+		host.Interfaces = func() ([]configs.Interface, error) { return eth0(own), nil }
+		host.Expand = func(string) (string, error) { return second, nil }
+		got, _, err := configs.Load([]string{"-node=a", "-data-dir=" + s.dataDir, "-bind=" + s.bind}, host)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got.Addresses.Bind.String() != own {
+			t.Errorf("with %s, the agent takes %s, want %s", s.bind, got.Addresses.Bind, own)
+		}
+	}
+}

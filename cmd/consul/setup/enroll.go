@@ -111,7 +111,7 @@ func (r *enrollRun) connect(ctx context.Context, addr string) (net.Conn, error) 
 	if err != nil || r.bind != "" || r.existing {
 		return c, err
 	}
-	if r.bind, err = bindOf(c, addr); err != nil {
+	if err := r.bindLike(c, addr); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil

@@ -65,7 +65,7 @@ run changes nothing. Add machines with "consul invite"; see docs/guides/enrolmen
 	return c
 }
 
-func (r *initRun) create(ctx context.Context) (err error) {
+func (r *initRun) create(ctx context.Context) error {
 	if now := time.Now(); now.Year() < 2000 {
 		return fmt.Errorf("this machine's clock says %s, so its certificates would be invalid: set the clock", now.Format(time.DateOnly))
 	}
@@ -73,7 +73,7 @@ func (r *initRun) create(ctx context.Context) (err error) {
 		return r.adopt()
 	}
 	if r.bind == "" {
-		if r.bind, err = defaultBind(); err != nil {
+		if err := r.chooseBind(); err != nil {
 			return err
 		}
 	}

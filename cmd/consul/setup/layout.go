@@ -143,9 +143,13 @@ func writeAs(path string, content io.Reader, mode fs.FileMode, uid, gid int) err
 	return nil
 }
 
+func (l *layout) createData() error {
+	return cmp.Or(durable.MkdirAll(l.dataDir), os.Chown(l.dataDir, l.uid, l.gid))
+}
+
 // moveData moves the data into a subdirectory, because data_dir may be a mount point. It returns "" if there is no data.
 func (l *layout) moveData() (to string, _ error) {
-	if err := cmp.Or(durable.MkdirAll(l.dataDir), os.Chown(l.dataDir, l.uid, l.gid)); err != nil {
+	if err := l.createData(); err != nil {
 		return "", err
 	}
 	data, err := os.OpenRoot(l.dataDir) // the agent's user may have put links there

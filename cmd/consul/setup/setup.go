@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,6 +26,7 @@ type setup struct {
 	*command.Command
 	dir, node, bind, datacenter string
 	existing, useResolver       bool
+	firstAddress                netip.Addr // see saveFirstAddress
 
 	*layout
 	resolver *resolver.Machine
@@ -126,9 +128,12 @@ func (s *setup) install(e *identity.Enrolled, more string) error {
 		}
 	}
 	if s.packaged && len(e.Hubs) > 0 {
-		if err := saveProxy(filepath.Join(s.configDir, "consul.env")); err != nil {
+		if err := saveProxy(filepath.Join(s.configDir, configs.EnvFile)); err != nil {
 			return err
 		}
+	}
+	if err := s.saveFirstAddress(); err != nil {
+		return err
 	}
 	if err := s.saveToken(cmp.Or(e.Identity.Management, e.Identity.Secrets().ReadOnly)); err != nil {
 		return err
