@@ -82,8 +82,8 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 			return nil, Failure("Error connecting to Consul agent: Error loading token file %s : %s", cfg.TokenFile, err)
 		}
 	}
+	useOwnAgent(cfg, own.dir, c.client.addr != "" || os.Getenv(api.HTTPAddrEnvName) != "")
 	useSavedToken(cfg, RootTokenFile)
-	useLoopback(cfg, own.dir)
 	// Hide the token file from the API client. It would read the file again, and would let CONSUL_HTTP_TOKEN_FILE override -token.
 	defer unsetEnv(api.HTTPTokenFileEnvName)()
 	cfg.TokenFile = ""
@@ -113,7 +113,7 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 	if secret, err := identity.LoadLocalSecret(IdentityDir); err == nil && secret.IsFor(cfg.Address) {
 		c.client.packaged = secret
 	}
-	c.hidden = &hiddenResults{RoundTripper: cfg.HttpClient.Transport}
+	c.hidden = &hiddenResults{RoundTripper: cfg.HttpClient.Transport, own: own}
 	cfg.HttpClient.Transport = c.hidden
 	c.idle = append(c.idle, cfg.Transport)
 	return client, nil

@@ -16,6 +16,7 @@ const maxEmptyBody = int64(len("null\n"))
 // would otherwise report that nothing exists.
 type hiddenResults struct {
 	http.RoundTripper
+	own                            localSecretSender
 	filtered, maybeFiltered, wrote atomic.Bool
 }
 
@@ -27,7 +28,8 @@ func (h *hiddenResults) RoundTrip(r *http.Request) (*http.Response, error) {
 	case err != nil:
 	case resp.Header.Get("X-Consul-Results-Filtered-By-Acls") == "true":
 		h.filtered.Store(true)
-	case r.Header.Get("X-Consul-Token") == "" && resp.Header.Get("X-Consul-Default-Acl-Policy") == "deny" && isEmpty(resp):
+	case r.Header.Get("X-Consul-Token") == "" && resp.Header.Get("X-Consul-Default-Acl-Policy") == "deny" && isEmpty(resp) &&
+		h.own.secretFor(r) == nil:
 		h.maybeFiltered.Store(true) // the agent never tells a caller without a token that it has filtered
 	}
 	return resp, err

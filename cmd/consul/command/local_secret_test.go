@@ -1,15 +1,20 @@
 package command
 
 import (
+	"cmp"
+	"io"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/acl"
 	"consul.internal/agent/identity"
 	"consul.internal/model/trust"
 )
@@ -44,9 +49,50 @@ func TestLocalSecretGoesOnlyToItsAgent(t *testing.T) {
 	if s.secretFor(requestTo(local)) != nil {
 		t.Error("a proxy gets the secret")
 	}
-	cfg := &api.Config{Address: clientDefault}
-	if useLoopback(cfg, s.dir); cfg.Address != local {
-		t.Errorf("the default address has become %s, want %s", cfg.Address, local)
+}
+
+func TestRootFindsItsAgent(t *testing.T) {
+	saved := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(saved, []byte("management\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ listeners, named, token, want, wantToken string }{
+		{listeners: "127.0.0.1:8555 " + local, want: local, wantToken: "management"},
+		{listeners: "127.0.0.1:8555 127.0.0.1:8501", want: "127.0.0.1:8555"},
+		{listeners: "10.0.0.1:8555 [::1]:8555", want: "[::1]:8555"},
+		{listeners: "0.0.0.0:8555", want: "127.0.0.1:8555"},
+		{listeners: "10.0.0.1:8555 /run/other.sock", want: local, wantToken: "management"},
+		{listeners: "127.0.0.1:8555", named: "localhost:8555", want: "127.0.0.1:8555"},
+		{listeners: "127.0.0.1:8555", named: "localhost:8556", want: "localhost:8556"},
+		{listeners: "127.0.0.1:8555", token: "given", want: clientDefault, wantToken: "given"},
+	} {
+		cfg := &api.Config{Address: cmp.Or(c.named, clientDefault), Token: c.token}
+		useOwnAgent(cfg, savedLocalSecret(t, strings.Fields(c.listeners)...), c.named != "")
+		if useSavedToken(cfg, saved); cfg.Address != c.want || cfg.Token != c.wantToken {
+			t.Errorf("%+v: the command sends %q to %s", c, cfg.Token, cfg.Address)
+		}
+	}
+}
+
+// TestRootNeedsNoTokenAtAnotherPort expects no warning about a missing token, and advice that works there.
+func TestRootNeedsNoTokenAtAnotherPort(t *testing.T) {
+	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("X-Consul-Default-Acl-Policy", "deny")
+		_, _ = io.WriteString(w, "[]")
+	}))
+	defer agent.Close()
+	addr := agent.Listener.Addr().String()
+	t.Setenv(IdentityDirEnv, savedLocalSecret(t, addr))
+	var errs strings.Builder
+	c := (&App{Out: io.Discard, Err: &errs}).New("consul list", "", "").WithClient(false)
+	c.DoWithClient(func(client *api.Client) error { _, err := client.Catalog().Datacenters(); return err })
+	if code := c.Run(nil); code != 0 || errs.Len() > 0 {
+		t.Errorf("exit %d, %q", code, &errs)
+	}
+	who := asker{own: new(identity.LocalSecret), withheldAt: addr}
+	next := who.nextStep("/v1/drain", acl.Refusal("id", acl.Operator, "", acl.Write))
+	if !strings.Contains(next, "-http-addr="+addr+" -token-file="+RootTokenFile) {
+		t.Errorf("the advice is %q", next)
 	}
 }
 

@@ -62,6 +62,8 @@ type asker struct {
 	needsSudo   bool // the machine is enrolled, and the user cannot read root's token
 	lacksSecret bool // root has used its saved token, but the agent has written no local secret
 	canAddress  bool // the command has -datacenter, and it is not set
+
+	withheldAt string // the address, if root's saved token was not sent because that is not the default one
 }
 
 // refusalNoter is a transport that notes refusals.
@@ -84,6 +86,9 @@ func (n refusalNoter) RoundTrip(r *http.Request) (*http.Response, error) {
 		own: n.secretFor(r), hasToken: r.Header.Get("X-Consul-Token") != "", needsSudo: os.IsPermission(unreadable),
 		lacksSecret: n.dir == IdentityDir && r.URL.Host == local && unreadable == nil && noSecret != nil,
 		canAddress:  n.c.client.names["datacenter"] && n.c.client.datacenter == "",
+	}
+	if n.dir == IdentityDir && unreadable == nil && !who.hasToken {
+		who.withheldAt = r.URL.Host
 	}
 	text := strings.TrimSpace(string(body))
 	if next := who.nextStep(r.URL.Path, text); next != "" {
@@ -108,6 +113,10 @@ func (who asker) nextStep(path, text string) string {
 	case who.own != nil && service != nil && strings.HasPrefix(path, "/v1/agent/"):
 		return fmt.Sprintf("This machine may not register that service. %s. Allow the service there:\n"+
 			"    sudo consul allow -datacenter=%s -service=%s %s", whereManagement, who.own.Datacenter, service[1], who.own.Node)
+	case who.own != nil && who.withheldAt != "":
+		return fmt.Sprintf("Root may read the cluster's state and operate this machine, but this needs another token.\n"+
+			"%s. Commands send it only to %s by themselves. If this is that machine, add: -http-addr=%s -token-file=%s",
+			whereManagement, local, who.withheldAt, RootTokenFile)
 	case who.own != nil:
 		there := "Run the command there with sudo"
 		if who.canAddress {

@@ -1,6 +1,9 @@
 package command
 
 import (
+	"fmt"
+	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
@@ -38,13 +41,31 @@ func useSavedToken(cfg *api.Config, path string) {
 	}
 }
 
-// useLoopback replaces the client's default address by the agent's, if the local secret in dir is for that. A machine that has
-// enrolled with -existing has a local secret, but no saved token.
-func useLoopback(cfg *api.Config, dir string) {
-	if dir == "" || strings.TrimPrefix(cfg.Address, "http://") != clientDefault {
+// useOwnAgent points cfg at the agent whose local secret is in dir. It replaces localhost by the agent's loopback address. If the
+// user has named no address, it also takes the agent's port.
+//
+// The agent's user writes that file. So only loopback addresses count, and useSavedToken gives the token to none but the default one.
+func useOwnAgent(cfg *api.Config, dir string, named bool) {
+	port, ok := strings.CutPrefix(strings.TrimPrefix(cfg.Address, "http://"), "localhost:")
+	if !ok || dir == "" || cfg.Scheme == "https" {
 		return
 	}
-	if secret, err := identity.LoadLocalSecret(dir); err == nil && secret.IsFor(local) {
-		cfg.Address = local
+	secret, err := identity.LoadLocalSecret(dir)
+	if err != nil {
+		return
+	}
+	candidates := []string{"127.0.0.1:" + port, "[::1]:" + port}
+	for _, own := range secret.Addresses { // the listeners of HTTPS come last
+		at, err := netip.ParseAddrPort(own)
+		switch {
+		case err != nil || named || cfg.Token != "" || cfg.TokenFile != "":
+		case at.Addr().IsUnspecified():
+			candidates = append(candidates, fmt.Sprintf("127.0.0.1:%d", at.Port()))
+		case at.Addr().IsLoopback():
+			candidates = append(candidates, own)
+		}
+	}
+	if i := slices.IndexFunc(candidates, secret.IsFor); i >= 0 {
+		cfg.Address = candidates[i]
 	}
 }

@@ -31,10 +31,10 @@ func show(c *command.Command, r *situation.Report, asJSON bool) error {
 	}
 	for _, f := range r.Findings {
 		c.Say("  %-9s %-*s   %s%s", f.State, width, f.Subject, f.Text, age(f))
-		c.Say("  %-9s %-*s   -> %s", "", max(width, len(f.Subject)), "", f.Next)
+		c.Say("  %-9s %-*s   -> %s", "", max(width, len(f.Subject)), "", c.AsTyped(f.Next))
 	}
 	if r.Detail == nil && r.Servers.Reached && (r.State == situation.Down || r.State == situation.Degraded) {
-		c.Say("To see what has changed, run: consul history -since=1h")
+		c.Say("To see what has changed, run: %s", c.AsTyped("consul history -since=1h"))
 	}
 	return nil
 }
