@@ -16,3 +16,10 @@ func TestFilesOfOtherSystems(t *testing.T) {
 		}
 	}
 }
+
+func TestEnvironmentFileIsExpected(t *testing.T) {
+	write(t, map[string]string{"dir/a.hcl": `data_dir = "d"`, "dir/consul.env": "A=b"})
+	if _, warnings := mustLoad(t, "-config-dir=dir"); strings.Contains(strings.Join(warnings, "|"), "consul.env") {
+		t.Errorf("the unit's own file gets a warning: %q", warnings)
+	}
+}

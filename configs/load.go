@@ -175,7 +175,7 @@ func (l *loader) path(path string) {
 			l.failStat(full, err)
 			continue
 		}
-		if info.IsDir() {
+		if info.IsDir() || (e.Name() == EnvFile && l.format(full) == "") {
 			continue
 		}
 		if hclconf.IsMacMetadata(full) {

@@ -28,14 +28,18 @@ func (d *Daemon) CompareFiles(host configs.Host) condition.Configuration {
 	return c
 }
 
-// checkStart returns the error that New would find in s, or in the files that s names.
+// checkStart returns the error that a start would find in s, or in the files that s names.
 func checkStart(s *configs.Settings) error {
 	if err := Check(s); err != nil {
 		return err
 	}
 	_, badTLS := tlsx.New(tlsConfig(s))
 	_, badSources := followedSources(s, nil)
-	return s.Place(errors.Join(badTLS, badSources, checkIdentity(s)))
+	errs := []error{badTLS, badSources, checkIdentity(s)}
+	for _, o := range s.Outputs() {
+		errs = append(errs, o.Check())
+	}
+	return s.Place(errors.Join(errs...))
 }
 
 func checkIdentity(s *configs.Settings) error {

@@ -92,6 +92,8 @@ func TestGatesFollowTheFiles(t *testing.T) {
 	save(t, file, two+"\nretry_interval = \"7s\"")
 	reload("a key that needs a restart", "")
 	gates("a key that needs a restart", "the changes to retry_interval take effect only at a restart")
+	save(t, file, two+"\nlog_file = \"none/c.log\"")
+	gates("a log that cannot be written", "would not start again: log_file: cannot write to none")
 	save(t, file, two)
 	gates("the key taken back", "")
 }

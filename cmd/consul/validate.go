@@ -40,7 +40,7 @@ func validateCommand(a *command.App) *command.Command {
 		for _, w := range warnings {
 			c.Fail("%s", w)
 		}
-		if err := checkReadable(c, settings); err != nil {
+		if err := checkAccess(c, settings); err != nil {
 			return err
 		}
 		if !*quiet {
@@ -51,9 +51,9 @@ func validateCommand(a *command.App) *command.Command {
 	return c
 }
 
-// checkReadable reports the files that the agent's user cannot read. They are errors in the directory of a packaged unit, and
+// checkAccess reports the files that the agent's user cannot use. They are errors in the directory of a packaged unit, and
 // warnings elsewhere, because such files may be copies that have yet to be installed.
-func checkReadable(c *command.Command, s *configs.Settings) error {
+func checkAccess(c *command.Command, s *configs.Settings) error {
 	unit := configs.UnitOf(s.Paths.Config)
 	if unit == "" {
 		for _, file := range agentunit.OfData(s.Paths.DataDir).Unreadable(s) {
@@ -61,9 +61,9 @@ func checkReadable(c *command.Command, s *configs.Settings) error {
 		}
 		return nil
 	}
-	files := agentunit.OfUnit(context.Background(), unit).Unreadable(s)
-	for _, file := range files {
-		c.Fail("Config validation failed: %v; %s", file, file.Remedy())
+	faults := agentunit.OfUnit(context.Background(), unit).CheckFiles(s)
+	for _, f := range faults {
+		c.Fail("Config validation failed: %s; %s", f.Text, f.Remedy)
 	}
-	return command.Exit(min(len(files), 1))
+	return command.Exit(min(len(faults), 1))
 }

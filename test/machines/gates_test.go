@@ -49,6 +49,41 @@ func reportFailedReloads(t *testing.T) {
 	gates("after a reboot")
 	s.client.run("systemctl enable consul")
 
+	s.step("change the unit's command line")
+	const dropIn = "/etc/systemd/system/consul.service.d/a.conf"
+	s.client.run(file(dropIn, "[Service]", "ExecStart=",
+		"ExecStart=/usr/bin/consul agent -config-dir=/etc/consul.d -config-dir=/etc/nope -data-dir=/var/lib/consul"))
+	gates("systemctl daemon-reload")
+	s.client.run("systemctl daemon-reload")
+	gates("/etc/nope")
+	s.client.run("rm " + dropIn + "; systemctl daemon-reload")
+	gates("")
+
+	s.step("name files outside the sandbox")
+	for _, log := range []string{"/home/alice/c.log", "/var/log/consul.log", "/var/log/consul/sub/c.log"} {
+		s.client.run("install -d /var/log/consul/sub")
+		save(`log_file = "`+log+`"`, "644")
+		s.says("consul validate /etc/consul.d", 1, "would not start")
+		gates("would not start again: log_file")
+	}
+	s.client.run("chown consul /var/log/consul/sub; consul validate /etc/consul.d; systemctl restart consul")
+	gates("")
+	s.client.run("chown -R root /var/log/consul/sub")
+	gates("would not start again: log_file")
+	s.client.run("install -m 644 /dev/null /home/alice/a.hcl; ln -sf /home/alice/a.hcl " + path)
+	s.says("consul validate /etc/consul.d", 1, "hides /home/alice/a.hcl")
+	s.client.run("rm " + path)
+
+	s.step("move the HTTP port")
+	save("ports { http = 8555 }", "644")
+	s.client.run("touch /etc/consul.d/consul.env; systemctl restart consul")
+	gates("")
+	s.says("consul doctor 2>&1 | grep -e 'no token' -e consul.env", 1, "")
+	s.client.run("consul maint -enable")
+	s.says("SUDO_USER=alice consul status || true", 0, "sudo consul maint -disable")
+	s.client.run("consul maint -http-addr=localhost:8555 -disable; rm " + path + "; systemctl restart consul")
+	gates("")
+
 	s.step("forget sudo")
 	s.says("su - alice -c 'consul doctor'", 1, "run: sudo consul doctor")
 	s.says("su - alice -c 'consul validate /etc/consul.d'", 1, "with sudo")

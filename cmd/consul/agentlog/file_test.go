@@ -51,7 +51,7 @@ func TestLogFile(t *testing.T) {
 	if got := strings.Join(all, ""); len(names) != 3 || strings.Contains(got, "first") || !strings.Contains(got, "fourth") {
 		t.Errorf("files %v with %q", names, got)
 	}
-	if info, err := os.Stat(filepath.Join(dir, logFileName)); err != nil || info.Mode().Perm() != 0o600 {
+	if info, err := os.Stat(filepath.Join(dir, "consul.log")); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", info, err)
 	}
 }

@@ -40,7 +40,7 @@ func (e Unreadable) Remedy() string {
 // Unreadable returns the files of s that u cannot read, or the directories that keep u from them. Only root can take on the rights
 // of another user, so the result is empty for others. It is also empty for a nil u.
 func (u *User) Unreadable(s *configs.Settings) (all []Unreadable) {
-	if u == nil || u.UID == 0 || os.Geteuid() != 0 {
+	if u == nil {
 		return nil
 	}
 	paths := s.Files()
@@ -48,14 +48,7 @@ func (u *User) Unreadable(s *configs.Settings) (all []Unreadable) {
 	for i, path := range paths {
 		targets[i], _ = filepath.EvalSymlinks(path) // a missing file is not reported here
 	}
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		// The kernel decides, because modes say nothing of ACLs. These calls change only this thread, which ends with the
-		// goroutine because it stays locked.
-		runtime.LockOSThread()
-		if errors.Join(unix.Setgroups(u.Groups), unix.Setfsgid(u.GID), unix.Setfsuid(u.UID)) != nil {
-			return // as in a container without these capabilities
-		}
+	u.act(func() {
 		for i, path := range paths {
 			found := Unreadable{cmp.Or(obstacle(targets[i]), obstacle(path)), u}
 			if found.Path != "" && !slices.Contains(all, found) {
@@ -63,8 +56,24 @@ func (u *User) Unreadable(s *configs.Settings) (all []Unreadable) {
 			}
 		}
 	})
-	wg.Wait()
 	return all
+}
+
+// act calls try with the rights of u to files. It does nothing unless the caller is root and u is not.
+func (u *User) act(try func()) {
+	if u.UID == 0 || os.Geteuid() != 0 {
+		return
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		// The kernel decides, because modes say nothing of ACLs. These calls change only this thread, which ends with the
+		// goroutine because it stays locked. They fail in a container without these capabilities.
+		runtime.LockOSThread()
+		if errors.Join(unix.Setgroups(u.Groups), unix.Setfsgid(u.GID), unix.Setfsuid(u.UID)) == nil {
+			try()
+		}
+	})
+	wg.Wait()
 }
 
 // obstacle returns the file or directory whose permissions forbid reading path, or "".

@@ -1,4 +1,4 @@
-// Package agentunit examines the agent's systemd unit: whether it starts at boot, and what its user can read.
+// Package agentunit examines the agent's systemd unit: whether it would start again, and what its user can read and write.
 package agentunit
 
 import (
@@ -36,5 +36,5 @@ func CheckBoot(ctx context.Context, ask Ask, unit string) (l condition.List) {
 		l.Add(condition.Degraded, "agent", "run: sudo systemctl enable "+unit,
 			"the unit %s is not enabled, so the agent would not start after a reboot", unit)
 	}
-	return l
+	return append(l, checkCommand(unit, parseProperties(ask(ctx, "show", unit)))...)
 }

@@ -21,6 +21,8 @@ type User struct {
 	Name, Group string
 	UID, GID    int
 	Groups      []int
+
+	sandbox sandbox // of the unit
 }
 
 // OfUnit returns the user of a packaged unit, with the changes of its drop-ins. It returns nil if the unit or its user is missing.
@@ -28,16 +30,25 @@ func OfUnit(ctx context.Context, unit string) *User {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	// Without systemd there is no output, and the package's user applies.
-	out, _ := exec.CommandContext(ctx, "systemctl", "show", "--property=LoadState,User,Group,SupplementaryGroups", unit).Output()
+	out, _ := exec.CommandContext(ctx, "systemctl", "show", unit).Output()
 	return fromProperties(string(out))
 }
 
-func fromProperties(text string) *User {
-	set := map[string]string{}
+func fromProperties(text string) *User { return parseProperties(text).user() }
+
+// properties is the output of "systemctl show".
+type properties map[string]string
+
+func parseProperties(text string) properties {
+	set := properties{}
 	for line := range strings.Lines(text) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-		set[key] = value
+		set[key] = strings.TrimSpace(set[key] + " " + value) // some lists have a line for each item
 	}
+	return set
+}
+
+func (set properties) user() *User {
 	switch set["LoadState"] {
 	case "loaded":
 	case "not-found":
@@ -49,6 +60,7 @@ func fromProperties(text string) *User {
 	if u == nil {
 		return nil
 	}
+	u.sandbox = sandboxOf(set)
 	if gid, ok := groupID(set["Group"]); ok {
 		u.Group, u.GID = set["Group"], gid
 	}

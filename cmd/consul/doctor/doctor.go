@@ -190,11 +190,9 @@ func (p *checker) readFiles(ctx context.Context, in *configs.Input) {
 		return
 	case err == nil:
 		p.Settings = s
-		unreadable := agent.Unreadable(s)
-		for _, file := range unreadable {
-			p.fault("configuration", file.Remedy(), "%v", file)
-		}
-		p.configuration(warnings, len(unreadable) == 0)
+		faults := agent.CheckFiles(s)
+		p.show(faults)
+		p.configuration(warnings, len(faults) == 0)
 		return
 	}
 	for line := range strings.SplitSeq(strings.TrimSpace(err.Error()), "\n") {
@@ -217,7 +215,11 @@ func (p *checker) configuration(warnings []string, clean bool) {
 			continue
 		}
 		clean = false
-		p.advise("configuration", "look up the key in docs/reference/configuration.md", "%s", w)
+		cure := "look up the key in docs/reference/configuration.md"
+		if strings.HasPrefix(w, "skipping file ") {
+			cure = "if the agent is to read the file, rename it; otherwise move it to another directory"
+		}
+		p.advise("configuration", cure, "%s", w)
 	}
 	if clean {
 		p.ok("configuration", "%s is valid", strings.Join(p.Paths.Config, ", "))
@@ -331,7 +333,7 @@ func report(c *command.Command, found []Finding, format string) error {
 		below := func(text string) command.Lines { return command.Lines(strings.ReplaceAll(text, "\n", "\n           ")) }
 		c.Say("%-6s  %s: %s", f.Level, f.Check, below(f.Text))
 		if f.Remedy != "" {
-			c.Say("        -> %s", below(f.Remedy))
+			c.Say("        -> %s", below(c.AsTyped(f.Remedy)))
 		}
 	}
 	c.Say("%d ok, %d advice, %d faults", count[OK], count[Advice], count[Fault])

@@ -16,7 +16,7 @@ func (p *checker) noAgent(ctx context.Context) {
 	isSetUp := hasRun || p.Paths.IdentityDir != "" || p.systemctl(ctx, "is-enabled", unit) == "enabled"
 	state := p.systemctl(ctx, "is-active", unit)
 	switch {
-	case state == "failed" || state == "activating":
+	case state == "failed" || state == "activating" || state == "deactivating": // a unit that keeps failing passes through all three
 		p.fault("agent", "read why with: journalctl -u "+unit+" -n 30; then run: sudo systemctl restart "+unit,
 			"no agent answers, and the state of the unit %s is %q", unit, state)
 	case state == "active":

@@ -22,6 +22,7 @@ func TestAgentMustRun(t *testing.T) {
 		"enabled and stopped":     {dir: "/etc/consul.d/", active: "inactive", enabled: "enabled", level: Fault, text: "unit consul is stopped"},
 		"first start has failed":  {dir: "/etc/consul@a.d", active: "failed", level: Fault, text: `unit consul@a is "failed"`},
 		"restarts over and over":  {dir: "/etc/consul.d", active: "activating", level: Fault, text: `"activating"`},
+		"waits before a restart":  {dir: "/etc/consul.d", active: "deactivating", level: Fault, text: `"deactivating"`},
 		"runs at another address": {dir: "/etc/consul.d", active: "active", level: Fault, text: "no agent answers at the HTTP address"},
 		"another agent's unit":    {dir: "/etc/consul.data", active: "failed", level: OK, text: "no agent has been started"},
 	} {

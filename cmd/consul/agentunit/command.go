@@ -1,0 +1,90 @@
+package agentunit
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"consul.internal/configs"
+	"consul.internal/model/condition"
+)
+
+// checkCommand returns a fault if the next start of a running unit would use another command line than the agent has.
+func checkCommand(unit string, set properties) (l condition.List) {
+	const topic = "agent"
+	if set["NeedDaemonReload"] == "yes" || hasNewFiles(set, "/etc/systemd/system") || hasNewFiles(set, "/run/systemd/system") {
+		l.Add(condition.Degraded, topic, "run: sudo systemctl daemon-reload; then check again",
+			"systemd has not loaded the changed files of the unit %s, so the next start is unchecked", unit)
+		return l
+	}
+	_, line, _ := strings.Cut(set["ExecStart"], "argv[]=")
+	line, _, _ = strings.Cut(line, " ; ignore_errors=")
+	next := strings.Fields(line)
+	running, err := os.ReadFile("/proc/" + set["MainPID"] + "/cmdline")
+	// Only a start tells what a wrapper or a variable makes of the line.
+	if err != nil || len(running) == 0 || len(next) < 2 || next[1] != "agent" || strings.Contains(line, "$") ||
+		line == strings.ReplaceAll(strings.TrimSuffix(string(running), "\x00"), "\x00", " ") {
+		return nil
+	}
+	if err := tryCommand(next, set.user()); err != nil {
+		l.Add(condition.Degraded, topic, `correct ExecStart in the file that "systemctl cat `+unit+`" shows, and run: sudo systemctl daemon-reload`,
+			"the agent would not start again with the new command line of the unit %s: %s", unit, strings.Join(strings.Fields(err.Error()), " "))
+		return l
+	}
+	l.Add(condition.Degraded, topic, "run: sudo systemctl restart "+unit,
+		"the new command line of the unit %s takes effect only at a restart", unit)
+	return l
+}
+
+// hasNewFiles reports whether dir has a file of the unit that systemd has not loaded. NeedDaemonReload misses a new drop-in
+// directory, and a new copy of the unit.
+func hasNewFiles(set properties, dir string) bool {
+	loaded := strings.Fields(set["DropInPaths"])
+	names := []string{set["Id"]}
+	if template, _, ok := strings.Cut(set["Id"], "@"); ok {
+		names = append(names, template+"@.service")
+	}
+	var files []string
+	for _, name := range names {
+		dropIns, _ := filepath.Glob(filepath.Join(dir, name+".d", "[^.]*.conf")) // the pattern is valid
+		files = append(files, dropIns...)
+	}
+	isFile := func(path string) bool {
+		info, err := os.Lstat(path)
+		return err == nil && info.Mode().IsRegular() && info.Size() > 0
+	}
+	if own := filepath.Join(dir, set["Id"]); isFile(own) && !strings.HasPrefix(set["FragmentPath"], "/etc/") && set["FragmentPath"] != own {
+		return true
+	}
+	return slices.ContainsFunc(files, func(path string) bool { // a drop-in hides others of its name
+		return isFile(path) && !slices.ContainsFunc(loaded, func(l string) bool { return filepath.Base(l) == filepath.Base(path) })
+	})
+}
+
+// tryCommand returns the error with which an agent's command line would fail, as far as this process can tell.
+func tryCommand(line []string, u *User) error {
+	if _, err := exec.LookPath(line[0]); err != nil {
+		return err
+	}
+	in := new(configs.Input)
+	flags := in.FlagSet()
+	flags.SetOutput(io.Discard)
+	if err := flags.Parse(line[2:]); err != nil || flags.NArg() > 0 { // systemctl does not quote an argument that has spaces
+		return err
+	}
+	s, _, err := configs.Resolve(in, configs.SystemHost())
+	if errors.Is(err, fs.ErrPermission) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if faults := u.CheckFiles(s); len(faults) > 0 {
+		return errors.New(faults[0].Text)
+	}
+	return nil
+}
