@@ -60,6 +60,13 @@ prepare_machine() {
 	echo 'installed; run "sudo consul init" or "sudo consul enroll", or start a local server with: sudo systemctl enable --now consul'
 }
 
+# stop_units does what the package's scriptlet does. The units may never have been enabled.
+stop_units() {
+	[ -d /run/systemd/system ] || return 0
+	systemctl disable consul{,@,-mesh,-proxy,-address}.service || true
+	systemctl stop consul{,'@*',-mesh,-proxy,-address}.service || true
+}
+
 # disconnect_resolver undoes "consul resolver on". A binary without that command exits with 127.
 disconnect_resolver() {
 	local code=0 said
@@ -69,11 +76,14 @@ disconnect_resolver() {
 		return
 	fi
 	echo "$said"
-	[ $code = 0 ] || { echo 'nothing was removed, because this machine would lose its name resolution' >&2 && exit 1; }
+	[ $code = 0 ] || { echo 'the agent is stopped, but its files stay until "consul resolver off" succeeds' >&2 && exit 1; }
 }
 
 remove_files() {
-	if [ -z "$root" ]; then disconnect_resolver; fi
+	if [ -z "$root" ]; then
+		stop_units
+		disconnect_resolver
+	fi
 	for file in "${files[@]}" bin/consul-{discover,kubernetes} lib/tmpfiles.d/consul-image.conf; do
 		locate "$file"
 		rm -f "$target"

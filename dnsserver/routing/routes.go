@@ -130,8 +130,8 @@ func (t *table) exclusive(name string) bool {
 }
 
 func (t *table) shared(zone, name string) {
-	t.report(Problem{Zone: zone, Shared: true, Remedy: `remove that domain from the other link; "resolvectl domain" lists them`,
-		Text: fmt.Sprintf("another link has the domain %s too, so systemd-resolved also asks that link's servers", name)})
+	t.report(Problem{Zone: zone, Shared: true, Remedy: `remove that domain where "resolvectl domain" shows it`,
+		Text: fmt.Sprintf("another link or resolved.conf has the domain %s too, so systemd-resolved also asks the servers there", name)})
 }
 
 // report keeps the first problem of a zone, but prefers a missing route to a shared one.

@@ -94,6 +94,19 @@ func undoAndRepeat(t *testing.T, name string) {
 	s.client.run("sed -i 's/^hosts:.*/hosts: files dns/' /etc/nsswitch.conf")
 	s.checkRunning(false)
 
+	s.step("the unit would not start again")
+	s.client.run(file("/etc/systemd/system/consul.service.d/x.conf", "[Service]", "EnvironmentFile=/nope") + "systemctl daemon-reload")
+	s.says("consul doctor", 1, "needs /nope")
+	s.says("consul status", 2, "needs /nope")
+	s.client.run("consul resolver on || true; systemctl is-active consul; consul resolver off; systemctl is-active consul")
+	s.client.run("rm -r /etc/systemd/system/consul.service.d; systemctl daemon-reload")
+
+	s.step("turn the resolver off while a file is broken")
+	s.client.run("consul resolver on; echo 'service {' >/etc/consul.d/x.hcl; consul resolver off; rm /etc/consul.d/x.hcl; systemctl reload consul")
+	s.client.run("consul resolver on")
+	s.checkRunning(true)
+	s.client.run("consul resolver off")
+
 	s.step("remove and install the package")
 	before = s.resolverFiles()
 	s.client.run("consul resolver on; dpkg --remove consul")

@@ -121,3 +121,16 @@ func TestOutputIsTriedAsTheUser(t *testing.T) {
 		wantFault(t, mode.String(), u.CheckFiles(s), want)
 	}
 }
+
+func TestMissingPaths(t *testing.T) {
+	for shown, want := range map[string]string{
+		"EnvironmentFiles=/nope (ignore_errors=no)\nEnvironmentFiles=/ (ignore_errors=no)": "needs /nope",
+		"EnvironmentFiles=/nope (ignore_errors=yes)":                                       "",
+		"ExecStartPre={ path=/nope ; argv[]=/nope a ; ignore_errors=no ; pid=0 }":          "needs /nope",
+		"ExecStartPre={ path=/nope ; argv[]=/nope a ; ignore_errors=yes ; pid=0 }":         "",
+		"ReadWritePaths=/ -/optional /nope":                                                "needs /nope",
+		"BindPaths=/:/nope:rbind":                                                          "",
+	} {
+		wantFault(t, shown, checkPaths("consul", shown), want)
+	}
+}

@@ -36,5 +36,11 @@ func CheckBoot(ctx context.Context, ask Ask, unit string) (l condition.List) {
 		l.Add(condition.Degraded, "agent", "run: sudo systemctl enable "+unit,
 			"the unit %s is not enabled, so the agent would not start after a reboot", unit)
 	}
-	return append(l, checkCommand(unit, parseProperties(ask(ctx, "show", unit)))...)
+	return append(l, CheckRestart(ctx, ask, unit)...)
+}
+
+// CheckRestart returns a fault if a restart of a running unit would fail, or would apply changes of the unit.
+func CheckRestart(ctx context.Context, ask Ask, unit string) condition.List {
+	shown := ask(ctx, "show", unit)
+	return append(checkCommand(unit, parseProperties(shown)), checkPaths(unit, shown)...)
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/cmd/consul/agentunit"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
 	"consul.internal/dnsserver/routing"
@@ -118,6 +119,13 @@ func (m *Machine) agentSettings() (*configs.Settings, error) {
 func (m *Machine) refuseRestart(ctx context.Context) error {
 	if _, err := m.agentSettings(); err != nil {
 		return err
+	}
+	ask := func(ctx context.Context, question, unit string) string {
+		out, _ := m.Run(ctx, "systemctl", question, unit) // without an answer, nothing is found
+		return out
+	}
+	if faults := agentunit.CheckRestart(ctx, ask, agentUnit); len(faults) > 0 {
+		return fmt.Errorf("%s: %s", faults[0].Text, faults[0].Remedy)
 	}
 	switch c := m.unloaded(ctx); {
 	case c.StartError != "":

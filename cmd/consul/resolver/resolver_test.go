@@ -56,6 +56,7 @@ func newFake(t *testing.T, initial files, outputs map[string]string) *fake {
 		},
 	}
 	f.put(files{"/run/keep": "x", enrolmentFile: enrolled, routing.ListingFile(dataDir): "{}"})
+	f.put(files{"/proc/net/udp": fmt.Sprintf("7: 0100007F:0035 00000000:0000 07 00000000:00000000 00:00000000 00000000 %d 0 1\n", os.Getuid())})
 	f.put(initial)
 	return f
 }
@@ -257,6 +258,7 @@ func TestCheckFindsFaults(t *testing.T) {
 func TestUnfinishedEditsCauseNoRestart(t *testing.T) {
 	for name, edit := range map[string]func(*fake){
 		"a broken file":   func(f *fake) { f.put(files{configDir + "/a.hcl": "service {"}) },
+		"a broken unit":   func(f *fake) { f.outputs["systemctl show "+agentUnit] = "EnvironmentFiles=/nope (ignore_errors=no)\n" },
 		"a restart's key": func(f *fake) { f.differs.NeedRestart = []string{"log_file"} },
 	} {
 		f := newFake(t, files{resolvConf: upstreamLine}, nil)
@@ -305,5 +307,17 @@ func TestConvertTakesOverTheFlagsRecursors(t *testing.T) {
 		if err := f.Convert(t.Context()); err != nil || f.read(enrolmentFile) != enrolled || !strings.Contains(f.read(recursorsFile), want) {
 			t.Errorf("Convert returned %v and left %q, want only the recursor %s", err, f.files(), want)
 		}
+	}
+}
+
+func TestOnlyAnotherProgramOnPort53IsRefused(t *testing.T) {
+	f := newFake(t, files{resolvConf: upstreamLine}, nil)
+	f.portFree = func() bool { return false }
+	if err := f.Refusal(t.Context()); err != nil {
+		t.Errorf("with the agent on port 53, Refusal returned %v, want nil", err)
+	}
+	f.put(files{"/proc/net/udp": strings.Replace(f.read("/proc/net/udp"), fmt.Sprintf(" %d 0 1", os.Getuid()), " 54321 0 1", 1)})
+	if err := f.Refusal(t.Context()); err == nil {
+		t.Error("with another user on port 53, Refusal returned nil")
 	}
 }

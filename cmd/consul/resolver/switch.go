@@ -29,7 +29,7 @@ func (m *Machine) Refusal(ctx context.Context) error {
 		if err := m.refusePlain(); err != nil {
 			return err
 		}
-		if !m.portFree() && !m.agentHasPort53(ctx) {
+		if !m.portFree() && !m.agentHasPort53() {
 			return errors.New("another resolver on this machine has port 53: let it forward to the agent, as docs/guides/forwarding.md shows")
 		}
 		return nil
@@ -49,11 +49,20 @@ func (m *Machine) Refusal(ctx context.Context) error {
 	return err
 }
 
-func (m *Machine) agentHasPort53(ctx context.Context) bool {
-	s, err := m.agentSettings()
-	return err == nil && m.active(ctx, agentUnit) && slices.ContainsFunc(s.Addresses.DNS, func(a netip.AddrPort) bool {
-		return a.String() == agentOnPort53 || (a.Port() == 53 && a.Addr().IsUnspecified())
-	})
+// agentHasPort53 asks the kernel, because the running agent may differ from its files. It compares the owner of the socket with the
+// owner of the agent's data.
+func (m *Machine) agentHasPort53() bool {
+	data, err := os.Stat(m.path(dataDir))
+	if err != nil {
+		return false
+	}
+	uid := fmt.Sprint(data.Sys().(*syscall.Stat_t).Uid)
+	for line := range strings.Lines(m.read("/proc/net/udp") + m.read("/proc/net/udp6")) {
+		if f := strings.Fields(line); len(f) > 7 && strings.HasSuffix(f[1], ":0035") && f[7] == uid {
+			return true
+		}
+	}
+	return false
 }
 
 // On makes the machine resolve the agent's names. It leaves the machine as it was if that fails.
@@ -149,10 +158,20 @@ func (m *Machine) try(ctx context.Context, want files, domain string, tellAgent 
 		return nil
 	}
 	m.say("Undoing the changes.")
+	if _, restarted := former[routing.PortRequest(dataDir)]; restarted && tellAgent {
+		defer m.revive(context.WithoutCancel(ctx))
+	}
 	if _, undoErr := m.change(context.WithoutCancel(ctx), former, tellAgent); undoErr != nil {
 		return fmt.Errorf(`%w, and the changes could not all be undone (%w): run "consul doctor"`, err, undoErr)
 	}
 	return fmt.Errorf("the changes were undone, because %w", err)
+}
+
+// revive starts an agent that has not survived its restart, and says so if that fails.
+func (m *Machine) revive(ctx context.Context) {
+	if !m.active(ctx, agentUnit) && m.systemctl(ctx, "restart", agentUnit) != nil {
+		m.say(`Warning: the agent is down, and does not start with its former files either: see "journalctl -u consul".`)
+	}
 }
 
 // awaitZones gives the agent time to list its zones, and the unit time to route them. An agent that is late does no harm.
