@@ -39,9 +39,10 @@ const (
 
 // Values of AgentMember.Status.
 const (
-	memberAlive  = 1
-	memberLeft   = 3
-	memberFailed = 4
+	memberAlive   = 1
+	memberLeaving = 2
+	memberLeft    = 3
+	memberFailed  = 4
 )
 
 // servers returns the live servers in the local datacenter, excluding this node.

@@ -107,6 +107,7 @@ type checker struct {
 	machine
 	client  *api.Client
 	self    map[string]map[string]any // /v1/agent/self response; nil if unavailable or from the wrong agent
+	usual   map[string]map[string]any // the same from the agent that other commands find; nil if the user has named files
 	members []*api.AgentMember
 	wan     []*api.AgentMember // only if this agent is a server
 	found   []Finding
@@ -116,6 +117,7 @@ type checker struct {
 	unnamed   bool // the user gave neither -config-dir nor -config-file
 	fromAgent bool // Settings came from the running agent, so secrets are missing
 	answers   bool // an agent responded, even if only to deny access
+	leaving   bool // the agent has left the cluster, and is about to stop
 	noServer  bool // the agent cannot reach any server
 	hasLeader bool
 	enrolled  bool
@@ -165,7 +167,9 @@ func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.I
 		p.remoteClocks, p.roundTrips, p.datacenters, p.followed, p.replication, p.protections, p.tokens, p.identity, p.builtinProxy,
 		p.components, p.massFailure, p.kubernetes, p.waitingEntries, p.longChains, p.trials, p.zones, p.unansweredZones,
 	} {
-		look(ctx)
+		if look(ctx); p.leaving {
+			break // the other checks would only find the effects
+		}
 	}
 	return p.found, nil
 }
@@ -226,16 +230,21 @@ func (p *checker) configuration(warnings []string, clean bool) {
 	}
 }
 
-// connect creates the API client. The address is the configured one, unless a flag or the
-// environment sets it.
-func (p *checker) connect(c *command.Command) error {
+// connect creates the API client. It prefers the agent that other commands find, if the files are that agent's, because it may not
+// use their address yet. Otherwise the address is the configured one, unless a flag or the environment sets it.
+func (p *checker) connect(c *command.Command) (err error) {
+	if p.client, err = c.Open(); err != nil {
+		return err
+	}
+	if p.ownsData(p.usual) || c.PackagedAgent() != nil && configs.UnitOf(p.Paths.Config) == "consul" {
+		return nil
+	}
 	addr := c.Flags.Lookup("http-addr")
 	if addr.Value.String() == "" && os.Getenv(api.HTTPAddrEnvName) == "" && len(p.Addresses.HTTP) > 0 {
 		if err := addr.Value.Set(reachable(p.Addresses.HTTP[0]).String()); err != nil {
 			return command.Failure("Error connecting to Consul agent: %s", err)
 		}
 	}
-	var err error
 	p.client, err = c.Open()
 	return err
 }
@@ -265,6 +274,12 @@ func (p *checker) agent(ctx context.Context) {
 		p.fault("agent", "set -http-addr to the address of this machine's agent, or -config-dir and -data-dir to its own; "+
 			"if the files have changed, restart the agent",
 			"the agent that answers is %s in %s, but the configuration is for %s in %s", name, dc, p.Node.Name, p.Node.Datacenter)
+		return
+	}
+	if status, _ := self["Member"]["Status"].(float64); status == memberLeaving || status == memberLeft {
+		p.leaving = true
+		p.fault("agent", "wait until it has stopped; to join again, start it",
+			"%s in %s is leaving the cluster, so the other checks are skipped", name, dc)
 		return
 	}
 	p.self = self

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"consul.internal/gossip/cloudjoin"
+	"consul.internal/model/condition"
 )
 
 // endpoint is an address at which the agent listens.
@@ -49,13 +50,13 @@ func (p *checker) endpoints() []endpoint {
 
 // ports checks whether the agent listens at each endpoint, or, if no agent runs, whether
 // the port is free.
-func (p *checker) ports(context.Context) {
+func (p *checker) ports(ctx context.Context) {
 	free, held := 0, 0
 	for _, d := range p.endpoints() {
 		where := d.network + " " + d.at.String()
 		err := p.listen(d.network, d.at.String())
 		switch {
-		case err == nil && p.self != nil:
+		case err == nil && p.self != nil && !p.awaitsRestart(ctx):
 			p.fault("ports", "restart the agent if the configuration has changed; otherwise read its log",
 				"the agent runs, but nothing listens at %s (%s)", where, d.name)
 		case err == nil:
@@ -81,9 +82,17 @@ func (p *checker) ports(context.Context) {
 	if held > 0 && p.self == nil {
 		p.advise("ports", "mend the fault of the check \"agent\", and run consul doctor again",
 			"%d are in use, probably by the consul agent that answers", held)
+	} else if held > 0 && free > 0 {
+		p.ok("ports", "the agent listens at the other %d", held)
 	} else if held > 0 {
 		p.ok("ports", "the agent listens at all %d", held)
 	}
+}
+
+// awaitsRestart reports whether the files have changes that the agent applies only at a restart. p.components reports them.
+func (p *checker) awaitsRestart(ctx context.Context) bool {
+	var files condition.Configuration
+	return p.get(ctx, "/v1/agent/configuration", &files) == nil && len(files.NeedRestart) > 0
 }
 
 // addresses checks whether the machine has the configured addresses, and whether other

@@ -18,6 +18,7 @@ func (p *checker) takeRunning(ctx context.Context) (useFiles bool) {
 	_, err := os.Stat(p.etc(packageConfig))
 	packaged := !errors.Is(err, fs.ErrNotExist)
 	self, err := p.describe(ctx)
+	p.usual = self
 	s := debugconfig.Settings(self["DebugConfig"])
 	switch {
 	case packaged && (s == nil || len(s.Paths.Config) > 0):
