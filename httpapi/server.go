@@ -133,7 +133,9 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{deps: deps, log: deps.Log}
-	s.Base = &edge.Base{Caller: deps.Caller, Guard: deps.Guard, Settings: func() edge.Settings { return s.config().Settings }}
+	s.Base = &edge.Base{
+		Caller: deps.Caller, Guard: deps.Guard, ReviewTokens: deps.ReviewTokens, Settings: func() edge.Settings { return s.config().Settings },
+	}
 	s.closing, s.cancel = context.WithCancel(context.Background())
 	s.cfg.Store(&cfg)
 	s.limiter = connlimit.New(connLimits(&cfg), s.refuse)

@@ -264,8 +264,17 @@ func (c *inquiry) diagnoseAbsent(d *Verdict, e *dnsserver.Explanation) {
 		d.say("The service %s.%s exists, but DNS takes the part before the last dot for a tag. Register it under a name without dots.",
 			e.Tag, e.Label)
 	default:
+		who, err := c.Principal(c.r)
+		if err == nil && resource == acl.Service {
+			if refusal, remedy := c.RefusedService(c.r.Context(), who, dc, e.Label); refusal != "" {
+				d.State, d.Title = "critical", "This agent may not register the service"
+				d.say("The agent has the service %s, but %s.", e.Label, refusal)
+				d.say("Next step: %s", remedy)
+				return
+			}
+		}
 		d.Title = "No such " + noun
-		if who, err := c.Principal(c.r); err != nil || !who.Authorizer.Allowed(resource, e.Label, acl.Read) {
+		if err != nil || !who.Authorizer.Allowed(resource, e.Label, acl.Read) {
 			noun += " that your token may read"
 		}
 		d.say("%s has no %s with the name %s.", dc, noun, e.Label)

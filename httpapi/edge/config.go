@@ -1,8 +1,10 @@
 package edge
 
 import (
+	"context"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/rpc"
 )
 
@@ -42,6 +44,8 @@ type Base struct {
 	Settings func() Settings
 	// Guard resolves tokens; nil disables access control.
 	Guard Guard
+	// ReviewTokens checks the permissions of the agent's own tokens; nil without ACLs.
+	ReviewTokens func(context.Context) (*acl.Review, error)
 }
 
 // DefaultAllow reports whether acl.default_policy is allow, or ACLs are off.

@@ -137,9 +137,17 @@ func (r *reading) readAnswers(ctx context.Context, d *Detail) {
 	}
 	f := Finding{State: Down, Topic: TopicPolicy, Subject: r.Name, Text: "its name has no answer",
 		Next: `"consul explain" says why for the DNS name; ` + lookBack}
-	switch {
-	case len(s.Used) > 0, d.Verdict == summary.Down:
+	if len(s.Used) > 0 || d.Verdict == summary.Down {
 		return
+	}
+	var refusal, remedy string
+	if d.Verdict == "" && r.report.Servers.Leader {
+		refusal, remedy = r.RefusedService(ctx, r.who, r.Datacenter, r.Name)
+	}
+	switch {
+	case refusal != "":
+		d.Verdict = summary.Down
+		f.Topic, f.Text, f.Next = TopicChecks, "this agent has the service, but may not register it: "+refusal, remedy
 	case len(d.Instances) > 0 && !slices.ContainsFunc(d.Instances, func(i Instance) bool { return i.Status != catalog.Maintenance }):
 		f.State, f.Text = Note, f.Text+", because all instances are in maintenance"
 		f.Next = `end it with "consul maint -disable" at their agents`
