@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"os"
 
 	"consul.internal/cmd/consul/agentunit"
 	"consul.internal/cmd/consul/command"
@@ -16,7 +17,8 @@ func validateCommand(a *command.App) *command.Command {
 		"Checks configuration files and directories as the agent does when it starts,\nwithout starting it. "+
 			"Errors are printed with file, line and column. "+
 			"Problems that\ndepend on the machine, such as a missing file or address, are warnings.\n"+
-			"Run it as root to learn whether the agent's user can read the files.\nExit code 0: "+
+			"Run it as root to learn whether the agent's user can read the files, and\n"+
+			"whether the unit that reads the directory would start here.\nExit code 0: "+
 			"the configuration is valid; 1: it is not.")
 	quiet := c.Flags.Bool("quiet", false, "Print nothing if the configuration is valid.")
 	format := c.Flags.String("config-format", "", "Parse every file as this format, whatever its extension: hcl or json.")
@@ -42,6 +44,11 @@ func validateCommand(a *command.App) *command.Command {
 		}
 		if err := checkAccess(c, settings); err != nil {
 			return err
+		}
+		if os.Geteuid() == 0 { // others cannot read which address the agent has chosen before
+			if err := agentunit.CheckStart(context.Background(), agentunit.Systemctl, args); err != nil {
+				return command.Failure("Config validation failed: %v", err)
+			}
 		}
 		if !*quiet {
 			c.Say("Configuration is valid!")

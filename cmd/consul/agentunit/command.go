@@ -1,7 +1,9 @@
 package agentunit
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -22,16 +24,13 @@ func checkCommand(unit string, set properties) (l condition.List) {
 			"systemd has not loaded the changed files of the unit %s, so the next start is unchecked", unit)
 		return l
 	}
-	_, line, _ := strings.Cut(set["ExecStart"], "argv[]=")
-	line, _, _ = strings.Cut(line, " ; ignore_errors=")
-	next := strings.Fields(line)
+	line := set.agentLine()
 	running, err := os.ReadFile("/proc/" + set["MainPID"] + "/cmdline")
-	// Only a start tells what a wrapper or a variable makes of the line.
-	if err != nil || len(running) == 0 || len(next) < 2 || next[1] != "agent" || strings.Contains(line, "$") ||
+	if err != nil || len(running) == 0 || line == "" ||
 		line == strings.ReplaceAll(strings.TrimSuffix(string(running), "\x00"), "\x00", " ") {
 		return nil
 	}
-	if err := tryCommand(next, set.user()); err != nil {
+	if err := tryCommand(strings.Fields(line), set.user()); err != nil {
 		l.Add(condition.Degraded, topic, `correct ExecStart in the file that "systemctl cat `+unit+`" shows, and run: sudo systemctl daemon-reload`,
 			"the agent would not start again with the new command line of the unit %s: %s", unit, strings.Join(strings.Fields(err.Error()), " "))
 		return l
@@ -39,6 +38,34 @@ func checkCommand(unit string, set properties) (l condition.List) {
 	l.Add(condition.Degraded, topic, "run: sudo systemctl restart "+unit,
 		"the new command line of the unit %s takes effect only at a restart", unit)
 	return l
+}
+
+// agentLine returns the unit's command line. It returns "" for one with a wrapper or a variable, whose effect only a start tells.
+func (set properties) agentLine() string {
+	_, line, _ := strings.Cut(set["ExecStart"], "argv[]=")
+	line, _, _ = strings.Cut(line, " ; ignore_errors=")
+	if words := strings.Fields(line); len(words) < 2 || words[1] != "agent" || strings.Contains(line, "$") {
+		return ""
+	}
+	return line
+}
+
+// CheckStart returns the error with which a unit of this machine would fail to start, if paths is just that unit's directory. It
+// uses the unit's command line, because flags and the data directory may decide the agent's address.
+func CheckStart(ctx context.Context, ask Ask, paths []string) error {
+	unit := configs.UnitOf(paths)
+	if unit == "" || len(paths) != 1 {
+		return nil
+	}
+	dir, _ := filepath.Abs(paths[0]) // UnitOf has resolved it too
+	line := parseProperties(ask(ctx, "show", unit)).agentLine()
+	if filepath.Dir(dir) != "/etc" || line == "" {
+		return nil
+	}
+	if err := tryCommand(strings.Fields(line), nil); err != nil {
+		return fmt.Errorf("the unit %s would not start on this machine: %w", unit, err)
+	}
+	return nil
 }
 
 // hasNewFiles reports whether dir has a file of the unit that systemd has not loaded. NeedDaemonReload misses a new drop-in

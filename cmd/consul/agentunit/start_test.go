@@ -55,6 +55,35 @@ func TestNextCommandLine(t *testing.T) {
 	}
 }
 
+func TestStartWithTheUnitsDirectory(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/a.hcl", []byte(`bind_addr = "203.0.113.9"`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	line := "sh agent -node=a -config-dir=" + dir + " -data-dir=" + t.TempDir()
+	for _, c := range []struct {
+		paths, line string
+		fails       bool
+	}{
+		{"/etc/consul.d", line, true},
+		{"/etc/consul@a.d/", line, true},
+		{"/etc/consul.d", line + " -bind=127.0.0.1", false},
+		{"/etc/consul.d", line + " $OPTIONS", false},
+		{"/etc/consul.d", "", false}, // no systemd, as in the build of an image
+		{"/etc/consul.d/a.hcl", line, false},
+		{"/etc/consul.d /srv/more.hcl", line, false},
+		{dir, line, false},
+	} {
+		ask := func(context.Context, string, string) string {
+			return "ExecStart={ argv[]=" + c.line + " ; ignore_errors=no }"
+		}
+		err := CheckStart(t.Context(), ask, strings.Fields(c.paths))
+		if (err != nil) != c.fails || c.fails && !strings.Contains(err.Error(), "has the address 203.0.113.9") {
+			t.Errorf("%s with %q: got %v, want a failure: %t", c.paths, c.line, err, c.fails)
+		}
+	}
+}
+
 func TestNewUnitFiles(t *testing.T) {
 	for name, want := range map[string]bool{
 		"consul@a.service.d/new.conf": true, "consul@.service.d/new.conf": true, "consul@a.service": true,
