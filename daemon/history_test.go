@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/dnszone"
@@ -37,6 +38,21 @@ func TestUndoInSecondary(t *testing.T) {
 		s.promoteWith("2s1", "")
 		insist(s, "2c1", rpc.RevisionUndo, newest(history.ViaReplication, 0))
 		s.wantEntries("2s1", "web")
+	})
+}
+
+func TestUndoRecordsInSecondary(t *testing.T) {
+	withSites(t, "1s1 2s1 2c1", func(string) string { return `primary_datacenter = "dc1"` }, func(s *sites) {
+		created := servertest.ZoneWrite(s.t, "z.example.", "set a.z.example A 10.0.0.1")
+		created.Create = true
+		insist(s, "2c1", rpc.ZoneApply, created)
+		time.Sleep(1234 * time.Millisecond)
+		since := time.Now().UnixMilli()
+		insist(s, "2c1", rpc.ZoneApply, servertest.ZoneWrite(s.t, "z.example.", "delete a.z.example"))
+		out := insist(s, "2c1", rpc.RevisionUndoRecords, &rpc.UndoRecordsRequest{Zone: "z.example.", Since: since})
+		if out.Effect.Written != 1 || out.Effect.Since.UnixMilli() != since {
+			s.t.Errorf("got %+v, want one record set written, and the time %d", out, since)
+		}
 	})
 }
 

@@ -137,6 +137,7 @@ func All() Contract {
 		RevisionList.Operation(),
 		RevisionGet.Operation(),
 		RevisionUndo.Operation(),
+		RevisionUndoRecords.Operation(),
 		StatusPrimary.Operation(),
 		KeyFind.Operation(),
 		EventFire.Operation(),

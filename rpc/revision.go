@@ -13,6 +13,8 @@ var (
 	RevisionList = Method[RevisionListRequest, RevisionListReply]{Name: "Revision.List", Idempotent: true}
 	RevisionGet  = Method[RevisionGetRequest, RevisionGetReply]{Name: "Revision.Get", Idempotent: true}
 	RevisionUndo = Method[UndoRequest, UndoReply]{Name: "Revision.Undo", Takes: 30 * time.Second, Where: ByHandler}
+
+	RevisionUndoRecords = Method[UndoRecordsRequest, UndoRecordsReply]{Name: "Revision.UndoRecords", Takes: 30 * time.Second, Where: InPrimary}
 )
 
 // RevisionListRequest asks for the changes that affect a datacenter. All fields are optional.
@@ -56,6 +58,25 @@ type UndoRequest struct {
 type UndoReply struct {
 	Effect history.Comparison
 	// Zone describes the DNS zone that the undo has written, as in ZoneApplyReply.
+	Zone     dnszone.Info `cbor:",omitzero"`
+	Warnings warning.List
+}
+
+// UndoRecordsRequest takes back the changes to a zone's records that a history.Selection chooses, in one write.
+type UndoRecordsRequest struct {
+	Target
+	Forwarding
+	Zone   string // a canonical name
+	Author history.Author
+	Since  int64         // in Unix milliseconds
+	Within time.Duration // if set, replaces Since with this long ago by the leader's clock
+	Until  uint64
+	DryRun bool
+}
+
+// UndoRecordsReply is like UndoReply.
+type UndoRecordsReply struct {
+	Effect   history.ZoneUndo
 	Zone     dnszone.Info `cbor:",omitzero"`
 	Warnings warning.List
 }

@@ -32,6 +32,11 @@ func revisionCalls() map[string]call {
 			return &rpc.UndoRequest{Target: servertest.By(s), ID: newest(m, "proxy-defaults", "global")}
 		}),
 	}
+	for variant, author := range map[string]history.Author{"every author": {}, "one author": {Via: history.ViaUpdate, Name: "dhcp"}} {
+		calls["Revision.UndoRecords "+variant] = plain(rpc.RevisionUndoRecords, func(_ *matrix, s string) *rpc.UndoRecordsRequest {
+			return &rpc.UndoRecordsRequest{Target: servertest.By(s), Zone: "corp.example.", Author: author, DryRun: true}
+		})
+	}
 	for kind, subject := range map[history.Kind]string{
 		history.Config: "service-defaults web", history.Query: "query q", history.Zone: "zone corp.example", history.Drain: "", history.Token: "",
 	} {

@@ -73,7 +73,7 @@ func classOf(operation string) class {
 		rpc.ConfigApply.Name, rpc.IntentionApply.Name, rpc.ObjectApply.Name, rpc.EnrolReplaceRoot.Name, rpc.TSIGCreate.Name,
 		rpc.TSIGDelete.Name,
 		rpc.ZoneApply.Name, rpc.ZoneDelete.Name, rpc.ZoneAccept.Name, rpc.ZoneDetach.Name, rpc.ZoneOvertake.Name,
-		rpc.ZoneNotify.Name, rpc.ZoneUpdate.Name:
+		rpc.ZoneNotify.Name, rpc.ZoneUpdate.Name, rpc.RevisionUndoRecords.Name:
 		return closed
 		// These operations carry credentials, or concern what a branch does not have.
 	case rpc.ACLLogin.Name, rpc.ACLLogout.Name, rpc.ACLMethodSet.Name, rpc.ACLMethodDelete.Name, rpc.ACLMethodGet.Name,

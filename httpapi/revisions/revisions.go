@@ -10,13 +10,17 @@ import (
 
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/records"
+	"consul.internal/model/dnszone"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
 )
 
 func Routes(b *edge.Base, own records.Own) []edge.Route {
 	h := handlers{b, own}
-	return []edge.Route{edge.Get("/v1/history", h.list), edge.Get("/v1/history/", h.get), edge.Put("/v1/undo/", h.undo)}
+	return []edge.Route{
+		edge.Get("/v1/history", h.list), edge.Get("/v1/history/", h.get),
+		edge.Put("/v1/undo/", h.undo), edge.Put("/v1/undo/zone/", h.undoRecords),
+	}
 }
 
 type handlers struct {
@@ -79,6 +83,59 @@ func (h handlers) undo(w http.ResponseWriter, r *http.Request) (any, error) {
 		h.own.Await(r.Context(), h.Base, w, out.Zone, out.Effect.Kind == history.Zone && out.Effect.Verb == history.Created)
 	}
 	return out.Effect, nil
+}
+
+func (h handlers) undoRecords(w http.ResponseWriter, r *http.Request) (any, error) {
+	in, err := selectionOf(r)
+	if err != nil {
+		return nil, err
+	}
+	out, err := rpc.Call(r.Context(), h.Caller, rpc.RevisionUndoRecords, in)
+	if err != nil {
+		return nil, err
+	}
+	out.Warnings.AddTo(w.Header())
+	if out.Zone.Name != "" {
+		h.own.Await(r.Context(), h.Base, w, out.Zone, false)
+	}
+	return out.Effect, nil
+}
+
+func selectionOf(r *http.Request) (*rpc.UndoRecordsRequest, error) {
+	in, q := &rpc.UndoRecordsRequest{Target: edge.Target(r)}, r.URL.Query()
+	zone, err := edge.Item(r, "Missing name of the DNS zone")
+	if err != nil {
+		return nil, err
+	}
+	if in.Zone, err = dnszone.ParseZoneName(zone); err != nil {
+		return nil, err
+	}
+	if in.DryRun, err = edge.Bool(r, "dry-run"); err != nil {
+		return nil, err
+	}
+	if in.Until, err = strconv.ParseUint(cmp.Or(q.Get("until"), "0"), 10, 64); err != nil {
+		return nil, edge.BadRequest(fmt.Sprintf("until is %.40q: give the Until of the dry run", q.Get("until")))
+	}
+	if since, err := time.Parse(time.RFC3339, q.Get("since")); err == nil {
+		in.Since = since.UnixMilli()
+	} else if in.Within, err = time.ParseDuration(q.Get("since")); err != nil || in.Within <= 0 {
+		return nil, edge.BadRequest(fmt.Sprintf("since is %.40q: give a positive duration such as 15m, or an RFC 3339 time", q.Get("since")))
+	}
+	switch {
+	case q.Has("token-id") && q.Has("tsig-key"):
+		return nil, edge.BadRequest("give only one of token-id and tsig-key")
+	case q.Has("token-id") && q.Get("token-id") == "":
+		return nil, edge.BadRequest("token-id is empty: give the accessor ID of a token")
+	case q.Has("token-id"):
+		in.Author = history.Author{Via: history.ViaToken, Accessor: q.Get("token-id")}
+	case q.Has("tsig-key"):
+		name, err := dnszone.ParseName(q.Get("tsig-key"))
+		if err != nil {
+			return nil, err
+		}
+		in.Author = history.Author{Via: history.ViaUpdate, Name: dnszone.Display(name)}
+	}
+	return in, nil
 }
 
 func idOf(r *http.Request) (history.ID, error) {

@@ -30,13 +30,8 @@ func Compare(e Entry, before, after Version) Comparison {
 	const maxDifferences, maxBytes = 200, 256 << 10
 	c := Comparison{Entry: e, Differences: fieldDifferences(before, after)}
 	sets := map[string][2]*dnszone.Set{}
-	for side, v := range []Version{before, after} {
-		for _, s := range v.Sets {
-			key := s.Key().String()
-			pair := sets[key]
-			pair[side] = s
-			sets[key] = pair
-		}
+	for key, pair := range pairs(before, after) {
+		sets[key.String()] = pair
 	}
 	size := 0
 	lines := func(s *dnszone.Set) (out []string) {
@@ -57,6 +52,19 @@ func Compare(e Entry, before, after Version) Comparison {
 		c.Differences = append(c.Differences, Difference{key, lines(sets[key][0]), lines(sets[key][1])})
 	}
 	return c
+}
+
+// pairs returns each record set of two versions as it was before and after. A set is nil where it does not exist.
+func pairs(before, after Version) map[dnszone.Key][2]*dnszone.Set {
+	sets := map[dnszone.Key][2]*dnszone.Set{}
+	for side, v := range []Version{before, after} {
+		for _, s := range v.Sets {
+			pair := sets[s.Key()]
+			pair[side] = s
+			sets[s.Key()] = pair
+		}
+	}
+	return sets
 }
 
 // fieldDifferences compares the top-level fields of two versions.

@@ -22,6 +22,7 @@ type Journal struct {
 type group struct {
 	revisions []*Revision
 	bytes     int
+	dropped   int64 // the Stamp.Time up to which revisions may have been dropped
 }
 
 // groupOf returns the group of r and its limits. The groups keep frequent changes from pushing rare ones out.
@@ -68,11 +69,37 @@ func (j *Journal) Load(r *Revision) {
 func (g *group) dropWhile(drop func() bool) {
 	had := len(g.revisions)
 	for len(g.revisions) > 0 && drop() {
+		g.dropped = max(g.dropped, g.revisions[0].Stamp.Time)
 		g.revisions, g.bytes = g.revisions[1:], g.bytes-g.revisions[0].size()
 	}
 	if len(g.revisions) < had {
 		g.revisions = append([]*Revision(nil), g.revisions...)
 	}
+}
+
+// Loaded ends the loading of a snapshot. A snapshot does not say what was dropped, so a nearly full group is taken to have dropped
+// revisions up to its oldest one.
+func (j *Journal) Loaded() {
+	for i := range j.groups {
+		if len(j.groups[i].revisions) == 0 {
+			continue
+		}
+		oldest := j.groups[i].revisions[0]
+		if g, count, bytes := j.groupOf(oldest); len(g.revisions) >= count/10*9 || g.bytes >= bytes/2 {
+			g.dropped = max(g.dropped, oldest.Stamp.Time)
+		}
+	}
+}
+
+// lostUntil returns the Stamp.Time up to which j may lack changes of records that came by a way, or by any way if via is "".
+func (j *Journal) lostUntil(via Via, now time.Time) int64 {
+	lost := now.Add(-MaxAge).UnixMilli() - 1
+	for _, r := range []*Revision{{Kind: Record, Stamp: Stamp{Author: Author{Via: ViaUpdate}}}, {Kind: Record}, {Kind: Zone}} {
+		if g, _, _ := j.groupOf(r); via == "" || r.Automatic() == (via == ViaUpdate) {
+			lost = max(lost, g.dropped)
+		}
+	}
+	return lost
 }
 
 // All returns the revisions, oldest first.

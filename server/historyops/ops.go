@@ -15,5 +15,6 @@ func New(b *backend.Backend) *Ops {
 	backend.Handle(b, rpc.RevisionList, s.list)
 	backend.Handle(b, rpc.RevisionGet, s.get)
 	backend.Handle(b, rpc.RevisionUndo, s.undo)
+	backend.Handle(b, rpc.RevisionUndoRecords, s.undoRecords)
 	return s
 }

@@ -16,6 +16,7 @@ import (
 	"consul.internal/model/preview"
 	"consul.internal/model/query"
 	"consul.internal/rpc"
+	"consul.internal/server/authz"
 	"consul.internal/server/backend"
 	"consul.internal/store"
 )
@@ -32,20 +33,9 @@ func (s *Ops) undo(ctx context.Context, in *rpc.UndoRequest) (*rpc.UndoReply, er
 	if err != nil {
 		return nil, err
 	}
-	u := &undoing{Ops: s, r: r, target: in.Target, restores: v.Authorizer.Allowed(acl.ACL, "", acl.Write)}
+	u := s.newUndoing(v, r, in.Target)
 	u.Effect = history.Compare(entryFor(v, r, in.ID.Datacenter), r.After, r.Before)
-	// Every undo begins with a dry run, because its risks can be found only before the write.
-	if err = u.write(store.WithUndo(ctx, store.Undo{Revision: r, DryRun: true})); errors.Is(err, store.ErrDryRun) {
-		err = nil
-	}
-	if err == nil && u.change != nil {
-		u.noteRisks(ctx)
-	}
-	if err == nil && !in.DryRun {
-		notes := u.Effect.Notes
-		err = u.write(store.WithUndo(ctx, store.Undo{Revision: r}))
-		u.Effect.Notes = notes // the write has repeated its own
-	}
+	err = u.run(ctx, in.DryRun)
 	switch {
 	case errors.Is(err, store.ErrChangedSince):
 		return nil, fault.Newf(fault.Conflict, `%s has changed since change %s: undo the later changes first, which "consul history" lists`,
@@ -54,6 +44,23 @@ func (s *Ops) undo(ctx context.Context, in *rpc.UndoRequest) (*rpc.UndoReply, er
 		return nil, err
 	}
 	return &u.UndoReply, nil
+}
+
+// run makes the undo. It always begins with a dry run, because the risks can be found only before the write.
+func (u *undoing) run(ctx context.Context, dryRun bool) error {
+	if err := u.write(store.WithUndo(ctx, store.Undo{Revision: u.r, DryRun: true})); err != nil && !errors.Is(err, store.ErrDryRun) {
+		return err
+	}
+	if u.change != nil {
+		u.noteRisks(ctx)
+	}
+	if dryRun {
+		return nil
+	}
+	notes := u.Effect.Notes
+	err := u.write(store.WithUndo(ctx, store.Undo{Revision: u.r}))
+	u.Effect.Notes = notes // the write has repeated its own
+	return err
 }
 
 // previewWait bounds the preview of an undo, which must not hold up a repair.
@@ -90,6 +97,10 @@ type undoing struct {
 	target   rpc.Target
 	restores bool            // the token has acl:write, so it may restore IDs and read secrets
 	change   *preview.Change // the write, if it can take an answer away
+}
+
+func (s *Ops) newUndoing(v *authz.Filter, r *history.Revision, target rpc.Target) *undoing {
+	return &undoing{Ops: s, r: r, target: target, restores: v.Authorizer.Allowed(acl.ACL, "", acl.Write)}
 }
 
 func (u *undoing) note(format string, args ...any) {

@@ -33,6 +33,7 @@ func (r *Restore) SetRevisions(all []*history.Revision) error {
 		}
 		r.db.journal.Load().Load(revision)
 	}
+	r.db.journal.Load().Loaded()
 	return nil
 }
 

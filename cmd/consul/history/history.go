@@ -96,7 +96,14 @@ func compare(c *command.Command, text string, asJSON bool) error {
 
 func show(say func(string, ...any), c *history.Comparison, heading string) {
 	say("Change %s at %s by %s: %s\n%s", c.ID, when(c.Time), c.Author, c.What(), heading)
-	for _, d := range c.Differences {
+	showDifferences(say, c.Differences, c.Omitted)
+	for _, note := range c.Notes {
+		say("%s", note)
+	}
+}
+
+func showDifferences(say func(string, ...any), all []history.Difference, omitted int) {
+	for _, d := range all {
 		say("  %s", d.Field)
 		for _, line := range d.Before {
 			say("    - %s", line)
@@ -105,10 +112,7 @@ func show(say func(string, ...any), c *history.Comparison, heading string) {
 			say("    + %s", line)
 		}
 	}
-	if c.Omitted > 0 {
-		say("  Further record sets: %d", c.Omitted)
-	}
-	for _, note := range c.Notes {
-		say("%s", note)
+	if omitted > 0 {
+		say("  Further record sets: %d", omitted)
 	}
 }

@@ -10,55 +10,81 @@ import (
 	"consul.internal/model/history"
 )
 
+const undoHeading = "The undo removes (-) and adds (+):"
+
+// undoOptions holds the flags that both forms of the command have.
+type undoOptions struct {
+	datacenter          string
+	dryRun, yes, asJSON bool
+}
+
 func undoCommand(a *command.App) *command.Command {
-	c := a.New("consul undo [options] ID", "Takes back one change",
+	c := a.New("consul undo [options] [ID]", "Takes back one change, or many to a DNS zone",
 		`Takes back a change that "consul history" lists, by writing the version from before it.
 The command shows its effect first, and asks at a terminal. It needs the rights of that
 write, and is refused if the object has changed since. The undo is itself in the history.
 
     $ consul undo -dry-run 8812
-    $ consul undo 8812`).WithClient(false)
-	dc := c.Flags.String("datacenter", "", "Datacenter whose history lists the ID. Default: the agent's.")
-	dry := c.Flags.Bool("dry-run", false, "Show the effect and change nothing.")
-	yes := c.Flags.Bool("yes", false, "Do not ask.")
+    $ consul undo 8812
+
+With -zone and -since, it takes back the changes to the zone's records in one write: those
+of one token, of one TSIG key, or else of every author. It skips and lists the records that
+somebody else has changed since. Choosing another author than yourself needs acl:read.
+
+    $ consul undo -zone=corp.example -tsig-key=dhcp -since=15m`).WithClient(false)
+	var o undoOptions
+	var s selection
+	c.Flags.StringVar(&o.datacenter, "datacenter", "", "Datacenter whose history lists the ID. Default: the agent's.")
+	c.Flags.BoolVar(&o.dryRun, "dry-run", false, "Show the effect and change nothing.")
+	c.Flags.BoolVar(&o.yes, "yes", false, "Do not ask.")
+	s.register(c)
 	asJSON := c.JSONFormat()
 	c.Do = func(args []string) error {
-		if len(args) != 1 {
+		o.asJSON = *asJSON
+		switch {
+		case s != selection{} && len(args) > 0:
+			return c.UsageError("-zone, -since, -token-id and -tsig-key cannot be combined with an ID.")
+		case s != selection{}:
+			return undoRecords(c, &s, o)
+		case len(args) != 1:
 			return c.UsageError(`The ID of one change must be specified. "consul history" lists them.`)
 		}
-		id, err := history.ParseID(args[0])
-		if err != nil {
-			return command.Failure("Error! %s", err)
-		}
-		effect, err := undo(c, *dc, id, true)
-		if err != nil {
-			return err
-		}
-		const heading = "The undo removes (-) and adds (+):"
-		asks := !*dry && !*yes && c.Interactive()
-		if !*asJSON {
-			show(c.Say, &effect, heading)
-		} else if asks {
-			show(c.Fail, &effect, heading)
-		}
-		if asks && !c.Confirm("Undo this change?") {
-			return command.Exit(1)
-		}
-		if !*dry {
-			effect, err = undo(c, *dc, id, false)
-		}
-		switch {
-		case err != nil:
-		case *asJSON:
-			err = c.JSON(effect, "  ")
-		case *dry:
-			c.Say("This was a dry run. Nothing was changed.")
-		default:
-			c.Say("Change %s is undone.", id)
-		}
-		return err
+		return undoOne(c, args[0], o)
 	}
 	return c
+}
+
+func undoOne(c *command.Command, text string, o undoOptions) error {
+	id, err := history.ParseID(text)
+	if err != nil {
+		return command.Failure("Error! %s", err)
+	}
+	effect, err := undo(c, o.datacenter, id, true)
+	if err != nil {
+		return err
+	}
+	asks := !o.dryRun && !o.yes && c.Interactive()
+	if !o.asJSON {
+		show(c.Say, &effect, undoHeading)
+	} else if asks {
+		show(c.Fail, &effect, undoHeading)
+	}
+	if asks && !c.Confirm("Undo this change?") {
+		return command.Exit(1)
+	}
+	if !o.dryRun {
+		effect, err = undo(c, o.datacenter, id, false)
+	}
+	switch {
+	case err != nil:
+	case o.asJSON:
+		err = c.JSON(effect, "  ")
+	case o.dryRun:
+		c.Say("This was a dry run. Nothing was changed.")
+	default:
+		c.Say("Change %s is undone.", id)
+	}
+	return err
 }
 
 func undo(c *command.Command, dc string, id history.ID, dryRun bool) (effect history.Comparison, err error) {

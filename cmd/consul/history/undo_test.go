@@ -23,3 +23,28 @@ func TestUndoShowsItsEffectFirst(t *testing.T) {
 		}
 	}
 }
+
+func TestUndoRecordsWritesWhatItHasShown(t *testing.T) {
+	seen := commandtest.Answering(t, map[string]string{
+		"/v1/undo/zone/z.example": `{"Since":"2026-03-01T14:30:00.25Z","Until":9,"Written":1,"Differences":[{"Field":"a A","After":["b"]}],
+			"Skipped":[{"Field":"c A","Reason":"changed"}],"Notes":["Stop it."]}`,
+	})
+	const preview = "PUT /v1/undo/zone/z.example?dry-run=true&since=24h0m0s&tsig-key=k "
+	for flag, want := range map[string][]string{
+		"-dry-run":     {preview},
+		"-yes":         {preview, "PUT /v1/undo/zone/z.example?dry-run=false&since=2026-03-01T14%3A30%3A00.25Z&tsig-key=k&until=9 "},
+		"-token-id=t":  nil,
+		"-tsig-key=":   nil,
+		"-since=today": nil,
+		"-since=0s":    nil,
+		"-zone=":       nil,
+		"7":            nil,
+	} {
+		*seen = nil
+		code, out, errs := commandtest.Run(t, Commands(), "undo", "-zone=Z.example.", "-tsig-key=k", "-since=1d", flag)
+		shown := strings.Count(out, "    + b\nSkipped c A: changed\nStop it.\n") == 1 && strings.Count(out, "Stop it.") == 1
+		if (code == 0 && shown) != (want != nil) || !slices.Equal(*seen, want) {
+			t.Errorf("%s: exit %d after %q\n%s%s", flag, code, *seen, out, errs)
+		}
+	}
+}
