@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"consul.internal/internal/fault"
@@ -47,6 +48,7 @@ func TestUndoRecordsInSecondary(t *testing.T) {
 		created.Create = true
 		insist(s, "2c1", rpc.ZoneApply, created)
 		time.Sleep(1234 * time.Millisecond)
+		synctest.Wait()
 		since := time.Now().UnixMilli()
 		insist(s, "2c1", rpc.ZoneApply, servertest.ZoneWrite(s.t, "z.example.", "delete a.z.example"))
 		out := insist(s, "2c1", rpc.RevisionUndoRecords, &rpc.UndoRecordsRequest{Zone: "z.example.", Since: since})

@@ -54,8 +54,8 @@ func (s site) wantRecords(want string) {
 }
 
 // fromNow returns a request for the changes that follow.
-func fromNow(author history.Author) *rpc.UndoRecordsRequest {
-	time.Sleep(time.Millisecond)
+func (s site) fromNow(author history.Author) *rpc.UndoRecordsRequest {
+	s.wait(time.Millisecond)
 	return &rpc.UndoRecordsRequest{Target: servertest.By(master), Zone: "keys.example.", Author: author, Since: time.Now().UnixMilli()}
 }
 
@@ -95,7 +95,7 @@ func TestUndoRecordsOfToken(t *testing.T) {
 				token := s.token("sync", writesZone)
 				s.zone(nil)
 				s.records(token.SecretID, "set a A 10.0.0.1")
-				in := fromNow(history.Author{Via: history.ViaToken, Accessor: token.AccessorID})
+				in := s.fromNow(history.Author{Via: history.ViaToken, Accessor: token.AccessorID})
 				for _, step := range c.steps {
 					if line, other := strings.CutPrefix(step, "+"); other {
 						s.records(master, line)
@@ -121,14 +121,14 @@ func TestUndoRecordsOfToken(t *testing.T) {
 func TestUndoRecordsKeepsToItsPreview(t *testing.T) {
 	withSite(t, func(t *testing.T, s site) {
 		s.zone(nil, inZone([]string{"set a A 10.0.0.1", "set b A 10.0.0.2", "set c A 10.0.0.3"})...)
-		in := fromNow(history.Author{})
+		in := s.fromNow(history.Author{})
 		s.records(master, "delete a", "delete b", "delete c")
-		time.Sleep(time.Minute)
+		s.wait(time.Minute)
 		in.Within, in.Since, in.DryRun = time.Since(time.UnixMilli(in.Since)), 0, true
 		preview := s.undoRecords(in)
 		s.wantRecords("")
 		s.records(master, "set b A 10.0.0.9", "set d A 10.0.0.4")
-		time.Sleep(time.Minute)
+		s.wait(time.Minute)
 
 		in.Within, in.Since, in.Until, in.DryRun = 0, preview.Since.UnixMilli(), preview.Until, false
 		before := len(s.list(master, history.Record))
@@ -147,7 +147,7 @@ func TestUndoRecordsRights(t *testing.T) {
 	withSite(t, func(t *testing.T, s site) {
 		own, other := s.token("own", writesZone), s.token("other", writesZone)
 		s.zone(nil, inZone([]string{"set a A 10.0.0.1", "set b A 10.0.0.2", "set c ALIAS web.service.consul"})...)
-		in := fromNow(history.Author{Via: history.ViaToken, Accessor: other.AccessorID})
+		in := s.fromNow(history.Author{Via: history.ViaToken, Accessor: other.AccessorID})
 		in.Token = own.SecretID
 		s.records(own.SecretID, "delete a", "delete b")
 		s.records(other.SecretID, "set b A 10.0.0.9")
@@ -169,7 +169,7 @@ func TestUndoRecordsRights(t *testing.T) {
 func TestUndoRecordsOfKey(t *testing.T) {
 	withSite(t, func(t *testing.T, s site) {
 		s.zone(nil)
-		in := fromNow(history.Author{Via: history.ViaUpdate, Name: "dhcp"})
+		in := s.fromNow(history.Author{Via: history.ViaUpdate, Name: "dhcp"})
 		for i, name := range []string{"dhcp", "certbot"} {
 			key := servertest.Do(t, s, rpc.TSIGCreate, &rpc.TSIGRequest{
 				Target: servertest.By(master), Key: dnszone.TSIGKey{Name: name + ".", Zone: "keys.example."},

@@ -37,6 +37,9 @@ func withSite(t *testing.T, test func(t *testing.T, s site)) {
 	synctest.Test(t, func(t *testing.T) { test(t, site{servertest.OpenPrimary(t, master), t}) })
 }
 
+// wait lets fake time pass.
+func (site) wait(d time.Duration) { time.Sleep(d) }
+
 func (s site) list(secret string, kind history.Kind) []history.Entry {
 	return servertest.Do(s.t, s, rpc.RevisionList, &rpc.RevisionListRequest{ReadOptions: servertest.Asking(secret), Kind: kind}).Entries
 }
