@@ -67,7 +67,8 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	d.srv = server.New(cfg, server.Deps{
 		Joining: d.pools.Joining, Leases: leases, Followed: d.views.followed.Status, Peers: d.pools.Peers,
 		Links: d.federationLinks, Problems: d.federationProblems,
-		RoundTrips: d.pools.RoundTrips, Heartbeat: heartbeats.Beat, LacksHealth: d.reconcileMember, Deregistered: d.askToSync,
+		BackupBefore: d.backups.Before,
+		RoundTrips:   d.pools.RoundTrips, Heartbeat: heartbeats.Beat, LacksHealth: d.reconcileMember, Deregistered: d.askToSync,
 		Store: d.store, Pools: d.pools, Outdated: d.pools.Outdated, Disconnected: connections.Disconnected,
 		RefusedAgents: func() []string { return d.views.feed.RefusedAgents() }, DeadRecursors: d.deadRecursors, Twins: d.pools.Twins,
 		Datacenters: d.pools, FollowedFeed: d.views.followed.Feed, Log: log, Primary: primary, RemoteServers: d.remoteServers,

@@ -24,6 +24,12 @@ groups:
         annotations:
           summary: "{{ $labels.service }} has lost half of its instances or more in {{ $labels.datacenter }}"
           description: "The others carry its load. The service's web page shows the failing checks."
+      - alert: ConsulMassRemoval
+        expr: max by (job, datacenter, kind) (consul_state_mass_removed_names) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} names of {{ $labels.kind }} are missing in {{ $labels.datacenter }} after a mass removal"
+          description: "To see who has removed them, and the command that repairs it, run: consul status -datacenter={{ $labels.datacenter }}"
   - name: consul-servers
     rules:
       - alert: ConsulNoLeader

@@ -134,6 +134,8 @@ func All() Contract {
 		SessionList.Operation(),
 		CatalogSummary.Operation(),
 		HistoryList.Operation(),
+		RemovalFind.Operation(),
+		RemovalMass.Operation(),
 		RevisionList.Operation(),
 		RevisionGet.Operation(),
 		RevisionUndo.Operation(),

@@ -31,6 +31,13 @@ func pageCalls() map[string]call {
 		"Catalog.Summary nodes":     rows(summary.Nodes, "n1", 0),
 		"Key.Find search":           find(),
 		"Key.Find keys":             find("k/a"),
+		"Removal.Find": look(rpc.RemovalFind, func(m *matrix, s string) *rpc.RemovalFindRequest {
+			m.st.State().History().Removals().Record(history.NameChange{Added: []string{"gone"}, Removed: []string{"gone"}})
+			return &rpc.RemovalFindRequest{ReadOptions: servertest.Asking(s), Service: "gone"}
+		}, func(_ *matrix, out *rpc.RemovalFindReply) bool { return out.Removal != nil }),
+		"Removal.Mass": plain(rpc.RemovalMass, func(_ *matrix, s string) *rpc.RemovalMassRequest {
+			return &rpc.RemovalMassRequest{ReadOptions: servertest.Asking(s)}
+		}),
 		"Status.Primary": plain(rpc.StatusPrimary, func(_ *matrix, s string) *rpc.PrimaryRequest {
 			return &rpc.PrimaryRequest{ReadOptions: servertest.Asking(s)}
 		}),

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/model/backup"
 	"consul.internal/model/capability"
 	"consul.internal/model/condition"
 	"consul.internal/rpc"
@@ -92,6 +93,8 @@ type Deps struct {
 	Deregistered func(node string)
 	// Followed returns the status of the external Consul datacenters being followed.
 	Followed func() []rpc.FollowedDatacenter
+	// BackupBefore returns this server's last backup from before a raft index, or nil.
+	BackupBefore func(ctx context.Context, index uint64) *backup.Archive
 	// DNSToken returns the ACL token that this server uses for DNS queries.
 	DNSToken func() string
 	// Mirror returns the status of this server's view of a remote datacenter.

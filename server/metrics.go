@@ -20,6 +20,7 @@ func (s *Server) PublishMetrics(r *metrics.Registry) {
 	r.OnCollect(func() { s.publishRaft(r) })
 	r.OnCollect(func() { s.publishCatalog(r, dc) })
 	r.OnCollect(func() { s.publishDrains(r, dc) })
+	r.OnCollect(func() { s.publishRemovals(r, dc) })
 	r.OnCollect(func() { s.publishExternal(r) })
 	r.OnCollect(func() { s.Zones.PublishSecondaries(r, dc) })
 	r.OnCollect(s.keyCount(r, dc))

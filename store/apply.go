@@ -108,7 +108,7 @@ func (s *Store) applyAtLeast(ctx context.Context, shared capability.Level, t fsm
 	if !ok {
 		return nil, 0, fault.Newf(fault.Unknown, "bug: raft returned %T instead of the result of a write; please report this", f.Response())
 	}
-	s.state.History().Attribute(f.Index(), history.AuthorOf(ctx).Accessor)
+	s.state.History().Attribute(f.Index(), history.AuthorOf(ctx))
 	return r.Value, f.Index(), r.Err
 }
 

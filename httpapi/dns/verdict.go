@@ -128,6 +128,7 @@ func Diagnose(r *http.Request, b *edge.Base, e *dnsserver.Explanation, datacente
 		c.offerServices(&d, e)
 	}
 	c.quoteChecks(&d, e)
+	c.recallRemoval(&d, e, last)
 	if len(e.Warnings) > 0 && d.State == "passing" {
 		d.State = "warning"
 	}
@@ -223,6 +224,28 @@ func (c *inquiry) quoteChecks(d *Verdict, e *dnsserver.Explanation) {
 				d.say("The check %s on %s says: %.200s", check.CheckID, i.Node.Name, output)
 			}
 		}
+	}
+}
+
+// recallRemoval says who has removed the service or the record that the name lacks.
+func (c *inquiry) recallRemoval(d *Verdict, e *dnsserver.Explanation, last dnsserver.ExplainedStep) {
+	if (e.Status == "NOERROR" && e.Records > 0) || e.Status == "SERVFAIL" || len(e.Instances) > 0 || last.Asked() {
+		return
+	}
+	var service, record string
+	if e.Kind == authdns.Service.String() || e.Kind == authdns.Mesh.String() {
+		service = e.Label
+	}
+	if e.Record != nil {
+		record = cmp.Or(last.Name, e.Name)
+	}
+	if service == "" && record == "" {
+		return
+	}
+	target := rpc.Target{Datacenter: DatacenterOf(e, c.dc), Token: edge.Token(c.r)}
+	if removal := c.RemovedName(c.r.Context(), target, service, record); removal != "" {
+		d.say("%s%s.", strings.ToUpper(removal[:1]), removal[1:])
+		d.Near = nil // the name is not misspelled
 	}
 }
 

@@ -144,10 +144,17 @@ func (r *reading) readAnswers(ctx context.Context, d *Detail) {
 	if d.Verdict == "" && r.report.Servers.Leader {
 		refusal, remedy = r.RefusedService(ctx, r.who, r.Datacenter, r.Name)
 	}
+	var removal string
+	if d.Verdict == "" && r.report.Servers.Reached {
+		removal = r.RemovedName(ctx, r.target, r.Name, r.Name)
+	}
 	switch {
 	case refusal != "":
 		d.Verdict = summary.Down
 		f.Topic, f.Text, f.Next = TopicChecks, "this agent has the service, but may not register it: "+refusal, remedy
+	case removal != "":
+		f.Topic, f.Text = TopicRemovals, removal
+		f.Next = `if that was a mistake, register or add it again; after a mass removal, "consul status" shows the repair`
 	case len(d.Instances) > 0 && !slices.ContainsFunc(d.Instances, func(i Instance) bool { return i.Status != catalog.Maintenance }):
 		f.State, f.Text = Note, f.Text+", because all instances are in maintenance"
 		f.Next = `end it with "consul maint -disable" at their agents`

@@ -106,8 +106,11 @@ func (rd *Reader) Read(req *http.Request, q Question) *Report {
 	steps := []func(context.Context){r.readServices}
 	if q.Name != "" {
 		steps[0] = r.readDetail
-	} else if q.Probe {
-		limit = probeTimeout
+	} else {
+		steps = append(steps, r.readRemovals)
+		if q.Probe {
+			limit = probeTimeout
+		}
 	}
 	for _, c := range Components() {
 		if q.Name == "" || c.everyName {

@@ -35,11 +35,12 @@ func stateOf(s condition.Severity) State { return [...]State{Healthy, Note, Degr
 
 // Topics of the findings that do not come from a Component.
 const (
-	TopicServers = "servers"
-	TopicChecks  = "checks"
-	TopicWAN     = "wan"
-	TopicToken   = "token"
-	TopicPolicy  = "policy"
+	TopicServers  = "servers"
+	TopicChecks   = "checks"
+	TopicWAN      = "wan"
+	TopicToken    = "token"
+	TopicPolicy   = "policy"
+	TopicRemovals = "removals"
 )
 
 // Report is the body of GET /v1/agent/status.

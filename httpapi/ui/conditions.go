@@ -11,12 +11,13 @@ import (
 // reported returns the faults in a report, with links to their pages. It leaves out failing checks, which the overview lists.
 func (c *call) reported(r *situation.Report) (all []finding) {
 	pages := map[string][2]string{
-		situation.TopicServers: {"servers", "See the servers"},
-		situation.TopicWAN:     {"datacenters", "See the links"},
-		situation.TopicPolicy:  {"changes", "See the changes"},
-		"zones":                {"zones", "See the zones"},
-		"upstreams":            {"dns", "See the upstreams"},
-		"dns":                  {"dns", "See DNS"},
+		situation.TopicServers:  {"servers", "See the servers"},
+		situation.TopicWAN:      {"datacenters", "See the links"},
+		situation.TopicPolicy:   {"changes", "See the changes"},
+		situation.TopicRemovals: {"changes", "See the changes"},
+		"zones":                 {"zones", "See the zones"},
+		"upstreams":             {"dns", "See the upstreams"},
+		"dns":                   {"dns", "See DNS"},
 	}
 	for _, f := range r.Findings {
 		state := map[situation.State]string{situation.Down: broken, situation.Degraded: degraded}[f.State]
@@ -25,6 +26,9 @@ func (c *call) reported(r *situation.Report) (all []finding) {
 		}
 		to := cmp.Or(pages[f.Topic], [2]string{"nodes", "See the nodes"})
 		shown := finding{state, shorten(f.Title, outputShort), sentence(f.Text) + " " + sentence(f.Next), c.link(c.dc, to[0]), to[1]}
+		if f.Topic == situation.TopicRemovals { // the command must stay as it is
+			shown.Text = f.Text + ". Next step: " + f.Next
+		}
 		if !r.Servers.Reached {
 			shown.Link = ""
 		} else if f.Topic == situation.TopicServers && state == broken {

@@ -219,6 +219,8 @@ var definitions = append(replications(), []Definition{
 	{HealthInstances, "gauge", "instances", "datacenter,service,status",
 		"Instances of a service by status: passing, warning, critical or maintenance. Only the leader reports it, for up to 2,500 services."},
 	{HealthOmitted, "gauge", "services", "datacenter", "Services beyond that limit. Failing services are the last to be omitted."},
+	{MassRemoved, "gauge", "names", "datacenter,kind",
+		"Names that are still missing after a mass removal, by kind: services or records. It is 0 on other servers than the leader."},
 	{DrainsActive, "gauge", "drains", "datacenter", "Active drains of the datacenter."},
 	{DrainsNextEnd, "gauge", "s", "datacenter", "Time until the next drain ends; absent without an active drain."},
 	{StateKeys, "gauge", "keys", "datacenter", "Keys in the key/value store."},

@@ -149,6 +149,7 @@ const (
 	StateConnect         = "state.connect_instances"
 	StateDiffering       = "state.differing_servers"
 	HealthInstances      = "health.instances"
+	MassRemoved          = "state.mass_removed_names"
 	HealthOmitted        = "health.services_omitted"
 	DrainsActive         = "state.drains"
 	DrainsNextEnd        = "state.drains_next_end"

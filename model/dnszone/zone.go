@@ -37,6 +37,7 @@ type Zone struct {
 	setSum  uint64
 	sum     uint64
 	records int
+	owners  int // see Names
 	bytes   int
 	earlier *Zone // the former version, or nil
 	history int   // the number of changes retained in the chain of earlier versions
@@ -52,6 +53,17 @@ func (z *Zone) Sum() uint64 {
 
 // Records returns the number of records, without the SOA and NS records of the apex.
 func (z *Zone) Records() int { return z.records }
+
+// Names returns the number of names for which HasName is true.
+func (z *Zone) Names() int { return z.owners }
+
+// HasName reports whether a name has records, other than the SOA and NS records of the apex.
+func (z *Zone) HasName(name string) bool {
+	return slices.ContainsFunc(z.At(name), z.counts)
+}
+
+// counts reports whether s is anything but the SOA or NS set of the apex, which every zone has.
+func (z *Zone) counts(s *Set) bool { return s.Name != z.Name || (s.Type != SOA && s.Type != NS) }
 
 // Size returns the sum of Set.Size.
 func (z *Zone) Size() int { return z.bytes }
@@ -233,7 +245,7 @@ func (z *Zone) remember(former *Zone, changes int) {
 func (z *Zone) with(head Head, sets []*Set) *Zone {
 	next := &Zone{Head: head}
 	if z != nil {
-		next.setSum, next.records, next.bytes = z.setSum, z.records, z.bytes
+		next.setSum, next.records, next.owners, next.bytes = z.setSum, z.records, z.owners, z.bytes
 	}
 	changed := make(map[string]*node, len(sets))
 	edit := func(name string) *node {
@@ -242,6 +254,9 @@ func (z *Zone) with(head Head, sets []*Set) *Zone {
 			n = &node{hash: hashOf(name), name: name}
 			if old := z.root().get(name); old != nil {
 				n.name, n.sets, n.below = old.name, slices.Clone(old.sets), slices.Clone(old.below)
+			}
+			if slices.ContainsFunc(n.sets, next.counts) {
+				next.owners-- // it is counted again after the change
 			}
 			changed[name] = n
 		}
@@ -266,6 +281,9 @@ func (z *Zone) with(head Head, sets []*Set) *Zone {
 	}
 	for _, n := range changed {
 		n.sumBelow()
+		if slices.ContainsFunc(n.sets, next.counts) {
+			next.owners++
+		}
 	}
 	next.names = z.root().with(slices.SortedFunc(maps.Values(changed), (*node).compare), 0)
 	next.sum = (next.setSum + head.sum()) | 1
@@ -276,7 +294,7 @@ func (z *Zone) with(head Head, sets []*Set) *Zone {
 func (z *Zone) count(s *Set, sign int) {
 	z.setSum += uint64(sign) * s.sum()
 	z.bytes += sign * s.Size()
-	if s.Name != z.Name || s.Type != SOA && s.Type != NS {
+	if z.counts(s) {
 		z.records += sign * len(s.Data)
 	}
 }

@@ -68,10 +68,11 @@ func (c *Change) By(accessor string) *Change {
 	return &copied
 }
 
-// Attribute records which token made the changes of a raft log entry that has just been applied. Only entries with a Stamp
-// name the token themselves.
-func (l *Log) Attribute(entry uint64, accessor string) {
-	if accessor == "" {
+// Attribute records who made the changes of a raft log entry that has just been applied. Only entries with a Stamp
+// name the author themselves.
+func (l *Log) Attribute(entry uint64, author Author) {
+	l.removals.attribute(entry, author)
+	if author.Accessor == "" {
 		return
 	}
 	l.mu.Lock()
@@ -79,7 +80,7 @@ func (l *Log) Attribute(entry uint64, accessor string) {
 	for _, q := range l.queues {
 		for i := len(q.changes) - 1; i >= 0 && q.changes[i].Committed >= entry; i-- {
 			if c := q.changes[i]; c.Entry == entry {
-				q.changes[i] = c.By(accessor)
+				q.changes[i] = c.By(author.Accessor)
 			}
 		}
 	}

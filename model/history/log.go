@@ -19,7 +19,8 @@ const (
 
 // Log retains the most recent changes. It is safe for concurrent use.
 type Log struct {
-	now func() time.Time
+	now      func() time.Time
+	removals Removals
 
 	mu sync.Mutex
 	// Changes are queued by kind, so that frequent KV writes cannot evict a check failure.
@@ -81,13 +82,17 @@ type Moment struct {
 }
 
 func New(now func() time.Time) *Log {
-	l := &Log{now: now}
+	l := &Log{now: now, removals: Removals{now: now}}
 	l.Reset()
 	return l
 }
 
+// Removals returns the memory of removed names.
+func (l *Log) Removals() *Removals { return &l.removals }
+
 // Reset empties the log. It is called when the entire state has been replaced.
 func (l *Log) Reset() {
+	l.removals.reset()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	clear(l.queues[:])

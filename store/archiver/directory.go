@@ -60,6 +60,16 @@ func (a *Archiver) List(ctx context.Context) (*backup.List, error) {
 	}, nil
 }
 
+// Before returns the newest intact archive of this node and cluster that is older than a raft index. It returns nil if there is
+// none, or if the directory cannot be read.
+func (a *Archiver) Before(ctx context.Context, index uint64) *backup.Archive {
+	found, _ := a.scanOwn(ctx) // the next backup reports the error
+	if i := slices.IndexFunc(found, func(f backup.Archive) bool { return f.Index < index }); i >= 0 {
+		return &found[i]
+	}
+	return nil
+}
+
 // scanOwn returns the intact archives of this node and cluster, newest first. It omits archives dated in the future by a wrong
 // clock, because they would count as the newest for too long.
 func (a *Archiver) scanOwn(ctx context.Context) ([]backup.Archive, error) {

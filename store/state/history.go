@@ -24,7 +24,7 @@ func (s *State) History() *history.Log { return s.history }
 
 // recordHistory records the changes of a transaction, unless it replays old log entries.
 func (t *Txn) recordHistory() {
-	if t.s.history == nil || t.s.feedHeld {
+	if !t.keepsHistory() {
 		return
 	}
 	for table, written := range t.written {

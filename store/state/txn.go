@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/history"
 )
 
 // Txn is a write transaction for one log entry, or for several consecutive entries (see Next). Commit
@@ -29,6 +30,7 @@ type Txn struct {
 	rules            ruleChanges
 	mesh             ordered // services whose mesh data have changed
 	zones            zoneChanges
+	nameChanges      []history.NameChange
 }
 
 // records is a transaction's view of the tables, with a write buffer in front of memdb.
@@ -100,6 +102,7 @@ func (t *Txn) endEntry() {
 	t.revise()
 	t.stampHealthy()
 	t.raiseNames()
+	t.noteServiceNames()
 	clear(t.names)
 	if t.hasTombstones {
 		t.writeIndexes()
@@ -120,6 +123,7 @@ func (t *Txn) Commit() {
 	t.s.db.Load().counts.Store(&t.counts) // before the index, so that a reader of the new index sees the new counts
 	t.commitRevisions()
 	t.recordHistory()
+	t.commitNames()
 	t.s.db.Load().summary.commit(t, changes)
 	t.s.index.Store(t.index)
 	if len(changes) > 0 || t.newEpoch && !t.s.feedHeld {

@@ -92,6 +92,7 @@ func (t *Txn) PatchZone(part *dnszone.Patch, number int, more bool) error {
 	}
 	t.dropZoneParts(staged)
 	t.put(tableZones, key, next)
+	t.noteZoneNames(old, next)
 	t.zoneChanged(next.Name, old == nil || old.Listed() != next.Listed())
 	return nil
 }
@@ -107,6 +108,7 @@ func (t *Txn) DeleteZone(name string) {
 	t.dropZoneParts(slices.Collect(withPrefix[*zonePart](t.reader(tableZoneParts), tableZoneParts, primary, "")))
 	if z, ok := get[*dnszone.Zone](t, tableZones, joinKey(name)); ok {
 		t.remove(tableZones, joinKey(name), z)
+		t.noteZoneNames(z, nil)
 		t.zoneChanged(name, true)
 	}
 	t.afterZoneDeleted(name)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/backup"
 	"consul.internal/model/capability"
 	"consul.internal/model/condition"
 	"consul.internal/model/kv"
@@ -28,6 +29,7 @@ func Deps(st *store.Store, log *zap.Logger) server.Deps {
 
 		RefusedAgents: none[[]string], Twins: none[[]rpc.Twins], DeadRecursors: func(context.Context) []string { return nil },
 		Peers: none[[]rpc.Caller], Connected: none[[]string], Disconnected: none[[]rpc.DisconnectedAgent],
+		BackupBefore:  func(context.Context, uint64) *backup.Archive { return nil },
 		RemoteServers: none[[]backend.RemoteServer], TransfersDomain: none[bool], Joining: none[bool], DNSToken: none[string],
 		Followed: none[[]rpc.FollowedDatacenter], RoundTrips: none[map[string]time.Duration],
 		Links: none[[]condition.Link], Problems: none[[]condition.FederationProblem],

@@ -278,12 +278,12 @@ type agent struct {
 	addr string
 }
 
-func start(t *testing.T) agent {
+func start(t *testing.T, flags ...string) agent {
 	t.Helper()
 	dir := t.TempDir()
 	a := agent{t, fmt.Sprintf("127.%d.%d.%d", 64+rand.IntN(64), 1+rand.IntN(254), 1+rand.IntN(254))}
-	run(t, dir, binary, "agent", "-server", "-bootstrap-expect=1", "-data-dir="+filepath.Join(dir, "data"),
-		"-bind="+a.addr, "-client="+a.addr, "-dns-port="+dnsPort())
+	run(t, dir, binary, append([]string{"agent", "-server", "-bootstrap-expect=1", "-data-dir=" + filepath.Join(dir, "data"),
+		"-bind=" + a.addr, "-client=" + a.addr, "-dns-port=" + dnsPort()}, flags...)...)
 	eventually(t, "a leader", func() error {
 		leader, err := a.ask(http.MethodGet, "/v1/status/leader", "")
 		if err == nil && len(leader) < 5 {

@@ -1,0 +1,95 @@
+package daemon_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"consul.internal/httpapi/situation"
+	"consul.internal/model/trust"
+)
+
+const explainPath = "GET /v1/internal/dns/explain/"
+
+func (f *fleet) registerExternal(at string, services int) {
+	for i := range services {
+		f.must(at, "PUT /v1/catalog/register", fmt.Sprintf(`{"Node": "east", "Address": "10.9.0.1", "Service": {"Service": "Svc%d"}}`, i))
+	}
+}
+
+func TestStatusOfRemovedServices(t *testing.T) {
+	withStatusFleet(t, func(f *fleet) {
+		f.registerExternal("app1", 12)
+		f.must("app1", "PUT /v1/catalog/deregister", `{"Node": "east", "ServiceID": "Svc3"}`)
+		f.wantStatus("app2", "", situation.Healthy)
+		f.wantStatusAs("app2", f.root, "/name/svc3", situation.Down, "service svc3 was removed at", "by the token")
+		f.wantText("app2", f.root, explainPath+"svc3.service.consul", "service svc3 was removed at")
+		if body, _ := f.request("app2", "", "GET "+situation.NamePath+"svc3", ""); strings.Contains(body, "removed") {
+			t.Errorf("a stranger sees the removal: %s", body)
+		}
+
+		f.must("app1", "PUT /v1/catalog/deregister", `{"Node": "east"}`)
+		f.wantStatusAs("app2", f.root, "", situation.Degraded, "12 services were removed", "by the token", "svc3",
+			"Instances of an agent", "snapshot restore -only=external-services")
+		f.wantStatus("app2", "", situation.Degraded, "by a token;")
+		f.registerExternal("app1", 7)
+		f.wantStatus("app2", "", situation.Healthy)
+	})
+}
+
+func TestStatusOfEmptiedZone(t *testing.T) {
+	withStatusFleet(t, func(f *fleet) {
+		write := func(verb, kind, data string) {
+			var changes []string
+			for i := range 12 {
+				changes = append(changes, fmt.Sprintf(`{"Verb": %q, "Name": "h%d.corp.example", "Type": %q, "Data": [%s]}`, verb, i, kind, data))
+			}
+			f.must("app1", "PUT /v1/dns/records", `{"Changes": [`+strings.Join(changes, ",")+`]}`)
+			f.wait(time.Second)
+		}
+		f.must("app1", "PUT /v1/dns/zones/corp.example", `{}`)
+		write("set", "A", `"10.0.0.1"`)
+		write("set", "AAAA", `"fd00::1"`)
+		began := time.Now().UTC().Format("2006-01-02T15:04:05")
+		write("delete", "A", "")
+		f.wantStatus("app2", "", situation.Healthy)
+		write("delete", "AAAA", "")
+		f.wantStatusAs("app2", f.root, "", situation.Degraded, "12 names of the DNS zone corp.example were removed",
+			`"Next":"consul undo -zone=corp.example -token-id=`, " -since="+began)
+		f.wantStatus("app2", "", situation.Degraded, "acl:read")
+		f.wantStatusAs("app2", f.root, "/name/H3.corp.example", situation.Down, "record of h3.corp.example was removed at")
+		f.wantText("app2", f.root, explainPath+"h3.corp.example", "record of h3.corp.example was removed at")
+
+		operator := f.createPolicyToken(`operator = "read"`)
+		for _, line := range []string{"GET " + situation.Path, "GET " + situation.NamePath + "h3.corp.example"} {
+			if body, _ := f.request("app2", operator, line, ""); strings.Contains(body, "zone corp.example") || strings.Contains(body, "record of") {
+				t.Errorf("%s shows a zone that the token may not read: %s", line, body)
+			}
+		}
+		f.wantStatusAs("app2", operator, "", situation.Degraded, "12 names of a DNS zone were removed")
+
+		f.must("app1", "DELETE /v1/dns/zones/corp.example", "")
+		f.wantStatusAs("app2", f.root, "", situation.Healthy, "were deleted within the last hour")
+	})
+}
+
+func (f *fleet) createPolicyToken(rules string) (secret string) {
+	f.must("app1", "PUT /v1/acl/policy", fmt.Sprintf(`{"Name": "few-rights", "Rules": %q}`, rules))
+	return f.createToken("fra", `"Policies": [{"Name": "few-rights"}]`).SecretID
+}
+
+func TestMassRemovalOutlastsLeader(t *testing.T) {
+	t.Parallel()
+	withFleet(t, func(f *fleet) {
+		f.enrol("app1", trust.Client, "fra")
+		f.enrol("fra2", trust.Server, "fra")
+		f.enrol("fra3", trust.Server, "fra")
+		f.wait(30 * time.Second)
+		f.registerExternal("app1", 12)
+		f.must("app1", "PUT /v1/catalog/deregister", `{"Node": "east"}`)
+		f.wantStatus("app1", "", situation.Degraded, "12 services were removed", "by a token")
+		f.must("app1", "POST /v1/operator/raft/transfer-leader", "")
+		f.wantStatus("app1", "", situation.Degraded, "12 services were removed", "by an unknown author")
+	})
+}

@@ -1,0 +1,131 @@
+package situation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"consul.internal/httpapi/edge"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/model/dnszone"
+	"consul.internal/model/history"
+	"consul.internal/rpc"
+)
+
+// sinceLayout is RFC 3339 with the precision of the history. A whole second could include the writes that made the records.
+const sinceLayout = "2006-01-02T15:04:05.000Z07:00"
+
+// readRemovals reports the mass removals. It prefers the leader, which knows the authors.
+func (r *reading) readRemovals(ctx context.Context) {
+	if !r.mayAsk(AnyServer) {
+		return
+	}
+	in := rpc.RemovalMassRequest{ReadOptions: r.stale()}
+	if r.report.Servers.Leader {
+		in.Consistency = rpc.Default
+	}
+	out, err := rpc.Call(ctx, r.Caller, rpc.RemovalMass, &in)
+	if err != nil && r.report.Servers.Leader {
+		out, err = rpc.Call(ctx, r.Caller, rpc.RemovalMass, &rpc.RemovalMassRequest{ReadOptions: r.stale()})
+	}
+	switch {
+	case errors.Is(err, fault.NotFound):
+		r.add(Finding{State: Note, Topic: TopicRemovals, Text: "mass removals are not reported, because a server runs an earlier release",
+			Next: "upgrade the servers; see docs/guides/upgrade.md"})
+	case err != nil:
+		r.unchecked(TopicRemovals, "the removed names", err)
+	default:
+		for _, m := range out.Removals {
+			r.add(r.removalFinding(out, m))
+		}
+	}
+}
+
+// removalFinding describes a mass removal. If a command repairs it, Next is only that command, so that it can be pasted.
+func (r *reading) removalFinding(out *rpc.RemovalMassReply, m rpc.MassRemoval) Finding {
+	f, zone := Finding{State: Degraded, Topic: TopicRemovals}, dnszone.Display(m.Zone)
+	what := "services"
+	if m.Hidden {
+		what = "names of a DNS zone"
+	} else if m.Zone != "" {
+		what = "names of the DNS zone " + zone
+	}
+	f.Title = fmt.Sprintf("%d %s were removed", m.Removed, what)
+	f.Text = f.Title + whenAndWho(m.MassRemoval)
+	switch {
+	case m.Hidden:
+		f.Next = "to see the zone and the repair, use a token that has dns_zone:read and acl:read"
+	case m.Zone == "":
+		f.Text += ". Instances of an agent come back only when their program registers them again"
+		if m.Backup == nil {
+			f.Text += ". No backup from before the removal was found on " + out.Server
+			f.Next = `register the services again, or find a backup with "consul snapshot list" on another server, ` +
+				"and run: consul snapshot restore -only=external-services FILE"
+			break
+		}
+		f.Text += fmt.Sprintf(". For external services, stop the author, and restore the backup of %s as root on %s",
+			m.Backup.Time.UTC().Format(time.RFC3339), out.Server)
+		f.Next = "consul snapshot restore -only=external-services " + argument(m.Backup.File)
+	case out.Primary != "":
+		f.Next = "in the primary datacenter " + out.Primary + ", run: consul status"
+	case m.Secondary:
+		f.Next = "the zone is a read-only copy, so bring the records back at its primary"
+	default:
+		f.Next = r.undoCommands(zone, m.Authors)
+	}
+	return f
+}
+
+func whenAndWho(m history.MassRemoval) string {
+	first, last := m.First.UTC().Format(time.RFC3339), m.Last.UTC().Format(time.RFC3339)
+	text := " at " + first
+	if last != first {
+		text = " between " + first + " and " + last
+	}
+	for i, a := range m.Authors {
+		if i > 0 {
+			text += " and"
+		}
+		text += " by " + edge.Remover(a.Author)
+		if len(m.Authors) > 1 {
+			text += fmt.Sprintf(" (%d)", a.Names)
+		}
+	}
+	names := summary.Names{Count: m.Missing}
+	for _, name := range m.Names {
+		names.First = append(names.First, fmt.Sprintf("%.120s", strings.TrimSuffix(name, ".")))
+	}
+	if len(names.First) > 0 {
+		text += "; missing are " + names.Phrase(maxListed)
+	}
+	return text
+}
+
+// undoCommands returns an undo for the main author, and for each other one that has removed many names. The others are most likely
+// at their ordinary work.
+func (r *reading) undoCommands(zone string, authors []history.Remover) string {
+	var commands []string
+	for i, a := range authors {
+		if i > 0 && a.Names < history.MassNames {
+			break
+		}
+		command := "consul undo -zone=" + argument(zone)
+		switch who := a.Author; {
+		case who.Via == history.ViaToken && who.Accessor != "":
+			command += " -token-id=" + argument(who.Accessor)
+		case who.Via == history.ViaUpdate && who.Name != "":
+			command += " -tsig-key=" + argument(who.Name)
+		case who.Via == history.ViaToken || who.Via == history.ViaUpdate:
+			return "to see the author and the repair, use a token that has acl:read, such as the management token"
+		}
+		command += " -since=" + a.Since.UTC().Format(sinceLayout)
+		if !r.local {
+			command += " -datacenter=" + argument(r.Datacenter)
+		}
+		commands = append(commands, command)
+	}
+	return strings.Join(commands, "; ")
+}

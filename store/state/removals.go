@@ -1,0 +1,71 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"consul.internal/model/catalog"
+	"consul.internal/model/dnszone"
+	"consul.internal/model/history"
+)
+
+// This file tells history.Removals which names come and go.
+
+// keepsHistory reports whether the transaction's changes enter the history.Log. Replayed log entries do not.
+func (t *Txn) keepsHistory() bool { return t.s.history != nil && !t.s.feedHeld }
+
+// noteServiceNames notes the services that the current log entry has added and removed.
+func (t *Txn) noteServiceNames() {
+	if !t.keepsHistory() {
+		return
+	}
+	c := history.NameChange{Entry: t.index, Left: t.counts.Services}
+	if t.counts.Servers > 0 {
+		c.Left-- // no user has registered the service "consul"
+	}
+	for key, old := range t.names {
+		now, _ := get[*nameRow](t, tableNames, key)
+		if old == nil && now != nil {
+			c.Added = append(c.Added, catalog.Fold(now.Name))
+		} else if old != nil && now == nil {
+			c.Removed = append(c.Removed, catalog.Fold(old.Name))
+		}
+	}
+	t.noteNames(c)
+}
+
+// noteZoneNames notes the names that the current log entry has added to a zone, and removed from it. Either version may be nil.
+func (t *Txn) noteZoneNames(old, now *dnszone.Zone) {
+	if !t.keepsHistory() || old == nil {
+		return
+	}
+	c := history.NameChange{Zone: old.Name, Entry: t.index, Stamp: t.revising.stamp}
+	if now == nil || now.Settings.Type() != old.Settings.Type() {
+		c.Dropped = true
+	} else {
+		c.Left = now.Names()
+		now.Changes(old, func(was, is *dnszone.Set) {
+			name := cmp.Or(was, is).Name
+			if had, has := old.HasName(name), now.HasName(name); has && !had {
+				c.Added = append(c.Added, name)
+			} else if had && !has {
+				c.Removed = append(c.Removed, name)
+			}
+		})
+		c.Removed = slices.Compact(c.Removed) // the sets of a name are visited together
+	}
+	t.noteNames(c)
+}
+
+func (t *Txn) noteNames(c history.NameChange) {
+	if c.Dropped || len(c.Added)+len(c.Removed) > 0 {
+		t.nameChanges = append(t.nameChanges, c)
+	}
+}
+
+func (t *Txn) commitNames() {
+	for _, c := range t.nameChanges {
+		c.Committed = t.index
+		t.s.history.Removals().Record(c)
+	}
+}
