@@ -210,6 +210,20 @@ func (l *Local) Checks() map[string]*catalog.Check {
 	return out
 }
 
+// DeregisteringChecks returns copies of the checks that deregister their service when they stay critical, keyed by ID. Their
+// Definition contains only that time.
+func (l *Local) DeregisteringChecks() map[string]*catalog.Check {
+	out := map[string]*catalog.Check{}
+	for id, e := range l.state.allChecks() {
+		if e.def != nil && e.def.DeregisterCriticalServiceAfter > 0 && e.check.ServiceID != "" {
+			c := *e.check
+			c.Definition = catalog.CheckDefinition{DeregisterCriticalServiceAfter: catalog.Duration(e.def.DeregisterCriticalServiceAfter)}
+			out[id] = &c
+		}
+	}
+	return out
+}
+
 // ServiceHealth returns the health of the service with the given ID.
 func (l *Local) ServiceHealth(id string) (*HealthInfo, error) {
 	e, ok := l.state.service(id)

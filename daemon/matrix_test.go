@@ -274,7 +274,7 @@ func (m *matrix) resetAgent() {
 	name, _ := m.Local().NameOf("app1")
 	if ttl, there := m.Local().Check("app-ttl"); name != "app" || !there || ttl.ServiceID != "app1" {
 		if err := m.client.Agent().ServiceRegister(&api.AgentServiceRegistration{ID: "app1", Name: "app", Check: &api.AgentServiceCheck{
-			CheckID: "app-ttl", TTL: "1h", Status: api.HealthPassing}}); err != nil {
+			CheckID: "app-ttl", TTL: "1h", Status: api.HealthPassing, DeregisterCriticalServiceAfter: "1h"}}); err != nil {
 			m.t.Fatal(err)
 		}
 	}

@@ -17,6 +17,14 @@ func (s agentAPI) checks(w http.ResponseWriter, r *http.Request) (any, error) {
 	return filtered(r, keepReadable(w, who, s.deps.Local.Checks(), s.guard().canReadCheck(who)))
 }
 
+func (s agentAPI) deregisteringChecks(w http.ResponseWriter, r *http.Request) (any, error) {
+	who, err := s.Principal(r)
+	if err != nil {
+		return nil, err
+	}
+	return keepReadable(w, who, s.deps.Local.DeregisteringChecks(), s.guard().canReadCheck(who)), nil
+}
+
 func (s agentAPI) checkRegister(_ http.ResponseWriter, r *http.Request) (any, error) {
 	def, err := definition.DecodeCheck(r.Body)
 	if err != nil {

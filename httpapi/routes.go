@@ -34,6 +34,7 @@ func (s *Server) routes() []edge.Route {
 		edge.Put("/v1/agent/check/update/", agt.checkUpdate),
 		edge.Put("/v1/agent/check/warn/", agt.checkTTL(catalog.Warning)),
 		edge.Get("/v1/agent/checks", agt.checks),
+		edge.Get("/v1/agent/check/deregistering", agt.deregisteringChecks),
 		edge.Put("/v1/agent/force-leave/", grd.operatorWrite(agt.forceLeave)),
 		edge.Get("/v1/agent/configuration", grd.agentRead(agt.configuration)),
 		edge.Get("/v1/agent/full-copies", grd.agentRead(agt.fullCopies)),

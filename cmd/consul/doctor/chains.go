@@ -19,8 +19,16 @@ func (p *checker) longChains(ctx context.Context) {
 	if !p.hasLeader {
 		return
 	}
+	texts := configentry.Overreaches(p.entries(ctx, configentry.KindTrafficPolicy, configentry.KindServiceResolver))
+	for _, text := range texts[:min(len(texts), maxChains)] {
+		p.fault("routing", "write the entry of the first service again, so that it leads to the last one more directly", "%s", text)
+	}
+}
+
+// entries returns the config entries of some kinds. It leaves out the kinds that it cannot read.
+func (p *checker) entries(ctx context.Context, kinds ...string) entrySet {
 	set := entrySet{}
-	for _, kind := range []string{configentry.KindTrafficPolicy, configentry.KindServiceResolver} {
+	for _, kind := range kinds {
 		var entries []*configentry.Entry
 		if _, err := p.client.Raw().Query("/v1/config/"+kind, &entries, (&api.QueryOptions{AllowStale: true}).WithContext(ctx)); err != nil {
 			continue // release 0.2.0 has no traffic policies
@@ -30,10 +38,7 @@ func (p *checker) longChains(ctx context.Context) {
 			set[kind][catalog.Fold(e.Name)] = e
 		}
 	}
-	texts := configentry.Overreaches(set)
-	for _, text := range texts[:min(len(texts), maxChains)] {
-		p.fault("routing", "write the entry of the first service again, so that it leads to the last one more directly", "%s", text)
-	}
+	return set
 }
 
 // entrySet is a configentry.Set, by kind and case-folded name.

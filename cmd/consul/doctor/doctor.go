@@ -165,7 +165,8 @@ func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.I
 		p.certificates, p.peerCertificates, p.localResolver, p.upstreams, p.sharedAddresses,
 		p.federation, p.remoteNames,
 		p.remoteClocks, p.roundTrips, p.datacenters, p.followed, p.replication, p.protections, p.tokens, p.identity, p.builtinProxy,
-		p.components, p.massFailure, p.kubernetes, p.waitingEntries, p.longChains, p.trials, p.zones, p.unansweredZones,
+		p.components, p.massFailure, p.kubernetes, p.waitingEntries, p.longChains, p.lastResorts, p.trials, p.zones,
+		p.unansweredZones,
 	} {
 		if look(ctx); p.leaving {
 			break // the other checks would only find the effects

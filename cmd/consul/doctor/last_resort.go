@@ -1,0 +1,47 @@
+package doctor
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/model/configentry"
+)
+
+// lastResorts warns of services whose traffic policy answers with failing instances, while a check deregisters those instances. The
+// catalog lacks the definitions of agents' checks, so it sees only the checks of this agent and of external services.
+func (p *checker) lastResorts(ctx context.Context) {
+	if !p.hasLeader {
+		return
+	}
+	set := p.entries(ctx, configentry.KindTrafficPolicy)
+	keepsFailing := func(service string) bool {
+		policy := configentry.PolicyOf(set.Get, service)
+		return policy != nil && policy.LastResort == catalog.ResortCritical
+	}
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(set[configentry.KindTrafficPolicy])), keepsFailing) {
+		return
+	}
+	var own map[string]*catalog.Check
+	var all []*catalog.Check
+	// A failed read leaves its list empty. Other checks of the doctor report an agent that does not answer.
+	_, _ = p.client.Raw().Query("/v1/agent/check/deregistering", &own, new(api.QueryOptions).WithContext(ctx))
+	_, _ = p.client.Raw().Query("/v1/health/state/any", &all, (&api.QueryOptions{AllowStale: true}).WithContext(ctx))
+	var services []string
+	for _, c := range slices.AppendSeq(all, maps.Values(own)) {
+		if c.ServiceName != "" && c.Definition.DeregisterCriticalServiceAfter > 0 && keepsFailing(c.ServiceName) {
+			services = append(services, c.ServiceName)
+		}
+	}
+	if len(services) == 0 {
+		return
+	}
+	slices.Sort(services)
+	p.advise("routing", "remove DeregisterCriticalServiceAfter from those checks, or make it longer than the repair of a wrong check takes",
+		`LastResort = "critical" keeps the failing instances of %s in the answers only until DeregisterCriticalServiceAfter `+
+			"deregisters them; their programs must then register them again", summary.Few(slices.Compact(services)).Phrase(3))
+}

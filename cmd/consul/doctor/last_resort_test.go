@@ -1,0 +1,40 @@
+package doctor
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/commandtest"
+)
+
+func TestLastResortMeetsDeregistration(t *testing.T) {
+	const policy = `{"Kind":"traffic-policy","Name":%q,"LastResort":%q}`
+	const check = `{"ServiceName":%q,"Definition":{"DeregisterCriticalServiceAfter":"90s"}}`
+	for policies, want := range map[string]string{
+		"":                                                        "",
+		fmt.Sprintf(policy, "Web", "critical"):                    "of web in",
+		fmt.Sprintf(policy, "db", "critical"):                     "of db in",
+		fmt.Sprintf(policy, "mail", "critical"):                   "",
+		fmt.Sprintf(policy, "*", "unreachable"):                   "",
+		fmt.Sprintf(policy, "*", "critical"):                      "of db and web in",
+		fmt.Sprintf(policy+","+policy, "*", "critical", "db", ""): "of web in",
+	} {
+		commandtest.Answering(t, map[string]string{
+			"/v1/config/traffic-policy":     "[" + policies + "]",
+			"/v1/agent/check/deregistering": fmt.Sprintf(`{"a":`+check+`}`, "web"),
+			"/v1/health/state/any":          fmt.Sprintf(`[{"ServiceName":"mail"},`+check+`]`, "db"),
+		})
+		client, err := api.NewClient(api.DefaultConfig())
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := &checker{client: client, hasLeader: true}
+		p.lastResorts(t.Context())
+		if got := fmt.Sprint(p.found); (len(p.found) == 0) != (want == "") || !strings.Contains(got, want) {
+			t.Errorf("with the policies %s, doctor finds %s, want %q", policies, got, want)
+		}
+	}
+}
