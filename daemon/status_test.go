@@ -44,7 +44,15 @@ func withStatusFleet(t *testing.T, do func(*fleet)) {
 func TestStatusOfChecks(t *testing.T) {
 	withStatusFleet(t, func(f *fleet) {
 		fail := func(at string) {
-			f.must(at, "PUT /v1/agent/check/register", `{"Name": "ready", "ServiceID": "web", "TTL": "1h"}`)
+			f.must(at, "PUT /v1/agent/check/register", `{"Name": "ready", "ServiceID": "web", "TTL": "1h",
+				"DeregisterCriticalServiceAfter": "2h"}`)
+			const deregistering, want = "GET /v1/agent/check/deregistering", `"DeregisterCriticalServiceAfter":"2h0m0s"`
+			if body, _ := f.request(at, f.root, deregistering, ""); !strings.Contains(body, want) {
+				t.Errorf("%s: %s, want %s", deregistering, body, want)
+			}
+			if body, _ := f.request(at, "", deregistering, ""); strings.Contains(body, "ready") {
+				t.Errorf("a stranger sees a check: %s", body)
+			}
 			f.must(at, "PUT /v1/agent/check/fail/ready?note="+f.nodes[at].ip+":80+refused", "")
 		}
 		fail("app1")
@@ -53,6 +61,10 @@ func TestStatusOfChecks(t *testing.T) {
 		f.wantStatus("app2", "/name/app1", situation.Degraded, `"Node":true`)
 		f.wantStatus("app2", "/name/app2", situation.Healthy)
 		f.wantStatus("app2", "/name/wbe", situation.Unknown, "spelling")
+		f.must("fra1", "PUT /v1/config", `{"Kind": "traffic-policy", "Name": "web", "LastResort": "critical", "LastResortBelow": 60}`)
+		f.wantStatus("app2", "", situation.Degraded, "too few instances are healthy for LastResortBelow")
+		f.wantStatus("app2", "/name/web", situation.Degraded, "too few instances are healthy for LastResortBelow", `"Answers":{"fra":2}`)
+		f.must("fra1", "DELETE /v1/config/traffic-policy/web", "")
 		fail("app2")
 		f.wantStatus("app2", "", situation.Down, "refused on app1 and app2", "LastResort", `"Mass":true`)
 		f.wantStatusAs("app2", "", "", situation.Unknown, "the token lacks")

@@ -37,6 +37,8 @@ func upgradeFeatures() []upgradeFeature {
 		{"forwarded", 4, "PUT /v1/dns/zones/NAME.example", `{"Forward":{"Servers":["OUTSIDE"]}}`, "/v1/dns/zones/NAME.example", "OUTSIDE"},
 		{"secondary", 4, "PUT /v1/dns/zones/NAME.example", `{"Source":{"Primaries":["OUTSIDE"]}}`, "/v1/dns/zones/NAME.example", "OUTSIDE"},
 		{"shared-tsig", 4, "PUT /v1/dns/keys/NAME", `{"Zone":"a.example","MoreZones":["b.example"]}`, "/v1/dns/keys", "NAME"},
+		{"threshold", 5, "PUT /v1/config", `{"Kind":"traffic-policy","Name":"NAME","LastResort":"critical","LastResortBelow":30}`,
+			"/v1/config/traffic-policy/NAME", "LastResortBelow"},
 	}
 }
 

@@ -41,6 +41,8 @@ func someSteering(r *rand.Rand, dir *view.Directory) (changes []changefeed.Chang
 			Warmup:     time.Duration(r.IntN(2)) * 20 * time.Second,
 			MaxStale:   time.Duration(r.IntN(2)) * 5 * time.Second,
 			LastResort: []catalog.LastResort{"", catalog.ResortCritical}[r.IntN(2)],
+
+			LastResortBelow: 60 * r.IntN(2),
 		}
 		if one(3) {
 			rules.Policy.Split = []catalog.Leg{{Weight: 2}, {Weight: 1, To: catalog.Target{Datacenter: "dc2"}}}

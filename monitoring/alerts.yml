@@ -207,7 +207,7 @@ groups:
           and on (job, instance) consul_dns_steered offset 5m)
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.service }} has no healthy instance, and failing ones get its traffic"
+          summary: "{{ $labels.service }} has too few healthy instances, and failing ones get its traffic"
           description: "The LastResort of its traffic-policy is in use. Run: consul explain {{ $labels.service }}.service.consul"
       - alert: ConsulDatacenterCutOff
         expr: consul_dns_data_age_seconds > 30

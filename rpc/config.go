@@ -1,6 +1,8 @@
 package rpc
 
 import (
+	"cmp"
+
 	"consul.internal/internal/warning"
 	"consul.internal/model/configentry"
 )
@@ -26,27 +28,34 @@ type ConfigApplyRequest struct {
 	Restore bool `cbor:",omitempty"`
 	// Newer carries the entry instead of Put when older servers must refuse the request; see Guarded.
 	Newer *configentry.Entry `cbor:",omitempty"`
+	// Threshold is like Newer for an entry with LastResortBelow. Release 0.4.0 reads Newer, and would drop that field.
+	Threshold *configentry.Entry `cbor:",omitempty"`
 }
 
-// Guarded returns the request in a form that a server of release 0.3.0 refuses, if that server would silently drop a field of the
-// entry. It moves the entry from Put to Newer, so that the old server sees the deletion of an unknown kind. Other requests are
+// Guarded returns the request in a form that an older server refuses, if that server would silently drop a field of the entry. It
+// moves the entry from Put to Newer or Threshold, so that the old server sees the deletion of an unknown kind. Other requests are
 // returned unchanged.
 func (r *ConfigApplyRequest) Guarded() *ConfigApplyRequest {
-	if !r.Put.Everywhere() {
+	out := *r
+	switch {
+	case r.Put.HasThreshold():
+		out.Threshold, out.Kind = r.Put, configentry.ThresholdPolicy
+	case r.Put.Everywhere():
+		out.Newer, out.Kind = r.Put, configentry.NewerPolicy
+	default:
 		return r
 	}
-	out := *r
-	out.Put, out.Newer, out.Kind, out.Name = nil, r.Put, configentry.NewerPolicy, ""
+	out.Put, out.Name = nil, ""
 	return &out
 }
 
 // Unguarded is the inverse of Guarded.
 func (r *ConfigApplyRequest) Unguarded() *ConfigApplyRequest {
-	if r.Newer == nil {
+	if r.Newer == nil && r.Threshold == nil {
 		return r
 	}
 	out := *r
-	out.Put, out.Newer, out.Kind = r.Newer, nil, ""
+	out.Put, out.Newer, out.Threshold, out.Kind = cmp.Or(r.Threshold, r.Newer), nil, nil, ""
 	return &out
 }
 

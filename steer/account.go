@@ -69,7 +69,9 @@ func (c *Choice) Account() *Account {
 				continue
 			}
 			healthy := len(l.Instances)
-			if c.Resort != ResortNone && c.Resort != ResortLost {
+			if c.Resort == ResortBelow {
+				healthy = l.Healthy
+			} else if c.Resort != ResortNone && c.Resort != ResortLost {
 				healthy = 0
 			}
 			target.Levels = append(target.Levels, LevelAccount{l.Place.String(), healthy, l.Counted, l.Keeps, l.Share})
@@ -128,5 +130,6 @@ func (r Resort) describe() string {
 		ResortLostDrained: "the last known instances of a lost datacenter, although they are drained",
 		ResortLast:        "failing instances, because none is healthy and LastResort allows them",
 		ResortLastDrained: "failing instances that are drained, because LastResort finds no others",
+		ResortBelow:       "healthy and failing instances, because the healthy percentage is below LastResortBelow",
 	}[r]
 }

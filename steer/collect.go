@@ -84,4 +84,6 @@ func (p *Policy) overlaps(targets []Target) bool {
 }
 
 // spills reports whether a locality level that still has healthy instances may pass some traffic to the next level.
-func (p *Policy) spills() bool { return p.traffic().SpillBelow > 0 || p.traffic().MinHealthy > 0 }
+func (p *Policy) spills() bool {
+	return p.traffic().SpillBelow > 0 || p.traffic().MinHealthy > 0 || threshold(p.Traffic) > 0
+}

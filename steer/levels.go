@@ -34,6 +34,7 @@ type Level struct {
 	Place     Place
 	Instances []*catalog.Instance // instances eligible for traffic
 
+	Healthy    int     // instances that are healthy and not drained
 	Counted    int     // instances that are neither drained nor in maintenance
 	Registered int     // all instances
 	Keeps      float64 // fraction of the incoming traffic that does not spill to the next level
@@ -46,7 +47,7 @@ func (c *Choice) Source(l *Level) string {
 	if c.Resort == ResortNone {
 		return l.Place.String()
 	}
-	return [...]string{"", "drained", "lost", "lost", LastResort, LastResort}[c.Resort]
+	return [...]string{"", "drained", "lost", "lost", LastResort, LastResort, LastResort}[c.Resort]
 }
 
 // rank orders the legs of a split by preference. Only the legs with the lowest rank get traffic.
@@ -110,6 +111,9 @@ func (c *Choice) leg(first, end int, answering [][]*catalog.Instance) leg {
 	reach, kept := 1.0, 0.0
 	var seen map[*catalog.Instance]bool
 	for n := first; n < end && reach > 0; n++ {
+		if c.Resort == ResortBelow && !c.open[n] {
+			continue
+		}
 		l.reached = n
 		t, instances := &c.Targets[n], answering[n]
 		if kept > 0 && !c.Policy.All { // subsets may overlap, so skip instances that an earlier level already has
@@ -122,9 +126,15 @@ func (c *Choice) leg(first, end int, answering [][]*catalog.Instance) leg {
 			if c.Resort != ResortNone {
 				level.Keeps = min(1, float64(len(level.Instances)))
 			}
-			if c.Policy.All {
+			switch {
+			case c.Policy.All:
 				level.Share = float64(len(level.Instances))
-			} else {
+			case c.Resort == ResortBelow: // the levels up to the first healthy instance share the traffic by their sizes
+				level.Share = reach * float64(len(level.Instances))
+				if level.Healthy > 0 && len(level.Instances) > 0 {
+					reach = 0
+				}
+			default:
 				level.Share = reach * level.Keeps
 				reach *= 1 - level.Keeps
 			}
@@ -200,6 +210,7 @@ func (p *Policy) levels(t *Target, answering []*catalog.Instance, first bool) []
 		l := &all[place(i)]
 		l.Registered++
 		l.Counted++
+		l.Healthy++
 	}
 	for _, o := range t.Others {
 		l := &all[place(o.Instance)]
@@ -222,8 +233,8 @@ func (p *Policy) levels(t *Target, answering []*catalog.Instance, first bool) []
 func (l *Level) keeps(p *catalog.Policy) float64 {
 	healthy := float64(len(l.Instances))
 	k := min(1, healthy)
-	if p.SpillBelow > 0 && l.Counted > 0 {
-		k = min(k, 100*healthy/float64(l.Counted*p.SpillBelow))
+	if below := max(p.SpillBelow, threshold(p)); below > 0 && l.Counted > 0 {
+		k = min(k, 100*healthy/float64(l.Counted*below))
 	}
 	if p.MinHealthy > 0 {
 		k = min(k, healthy/float64(min(p.MinHealthy, l.Registered)))

@@ -39,6 +39,8 @@ func (c *Choice) why(n int, used bool) string {
 	t := c.Targets[n]
 	drained := slices.ContainsFunc(t.Others, func(o Other) bool { return o.Health == Healthy })
 	switch {
+	case used && c.Resort == ResortBelow:
+		return "too few instances are healthy for LastResortBelow, so LastResort adds failing ones"
 	case used && c.Resort >= ResortLast:
 		return "no instance is healthy anywhere, and LastResort allows failing ones"
 	case used && c.Resort == ResortDrained:

@@ -18,7 +18,8 @@ func (c *Choice) Retries() (groups [][]Share) {
 	for _, s := range c.Shares(true) {
 		seen[s.Instance] = true
 	}
-	for next := *c; next.Resort <= c.Resort.drained(); next.Resort++ {
+	next := *c
+	for _, next.Resort = range c.Resort.retried() {
 		for _, l := range next.allLevels() {
 			var group []Share
 			for n, part := range c.parts(&l, true) {
@@ -34,8 +35,13 @@ func (c *Choice) Retries() (groups [][]Share) {
 	return groups
 }
 
-// drained returns the variant of r for drained instances, such as ResortLostDrained for ResortLost.
-func (r Resort) drained() Resort { return r | 1 }
+// retried returns r and, if it differs, its variant for drained instances, such as ResortLostDrained for ResortLost.
+func (r Resort) retried() []Resort {
+	if r == ResortBelow {
+		return []Resort{r, ResortDrained}
+	}
+	return slices.Compact([]Resort{r, r | 1})
+}
 
 // allLevels returns the locality levels of all targets under c.Resort, most preferred first. It includes levels that get no
 // traffic.

@@ -180,6 +180,7 @@ func randomName(r *rand.Rand) (catalog.Policy, string) {
 	p := catalog.Policy{
 		Weighted: r.IntN(2) == 0, Sticky: r.IntN(3) == 0, Answers: r.IntN(4), SpillBelow: r.IntN(3) * 45, MinHealthy: r.IntN(4),
 		Prefer: catalog.Nearness(one("", "node", "zone", "region")), LastResort: catalog.LastResort(one("", "", "unreachable", "critical")),
+		LastResortBelow: r.IntN(3) * 50,
 	}
 	var legs []string
 	for l := range 1 + r.IntN(3) {
@@ -220,11 +221,17 @@ func TestShareProperties(t *testing.T) {
 			t.Fatalf("%s with %+v: Split gives %s, Choose %s", text, p, got, want)
 		}
 		live := slices.ContainsFunc(all, func(t steer.Target) bool { return len(t.Instances) > 0 && !t.Lost })
-		total := 0.0
+		total, excluded := 0.0, "-ud"
+		if c.Resort == steer.ResortBelow && p.LastResortBelow > 0 {
+			excluded = "d"
+			if !slices.ContainsFunc(c.Levels, func(l steer.Level) bool { return l.Share > 0 && l.Healthy > 0 }) {
+				t.Fatalf("%s with %+v: no healthy instance is left", text, p)
+			}
+		}
 		for _, s := range c.Shares(p.Weighted) {
 			total += s.Share
 			kind := s.Instance.Node.Meta["kind"]
-			if !(s.Share > 0) || kind == "m" || live && (s.Target.Lost || strings.Contains("-ud", kind)) || kind == "-" && p.LastResort != "critical" {
+			if !(s.Share > 0) || kind == "m" || live && (s.Target.Lost || strings.Contains(excluded, kind)) || kind == "-" && p.LastResort != "critical" {
 				t.Fatalf("%s with %+v: %s of %s has the share %v", text, p, s.Instance.Node.Name, s.Target.Datacenter, s.Share)
 			}
 		}

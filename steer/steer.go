@@ -16,7 +16,7 @@ type Policy struct {
 	Traffic *catalog.Policy // nil if the name has none
 	Client  Client
 	Now     time.Time
-	All     bool // use every target that has instances; ignores Traffic except for LastResort and MaxStale
+	All     bool // use every target that has instances; ignores Traffic except for LastResort, LastResortBelow and MaxStale
 	Adopt   bool // if Traffic is nil, use the policy of the first target that has one
 	// Fixed makes a leg without healthy instances try its failover targets before its traffic goes to the other legs of the split.
 	// This is how Consul's service splitters behave.
@@ -47,6 +47,9 @@ type Choice struct {
 
 	used    []int  // positions of Used in Targets
 	matters []bool // for each target, whether a change in its instances could change the outcome
+
+	open     []bool // under ResortBelow: for each target, whether it may get traffic
+	openLost bool   // under ResortBelow: the instances are the last known ones of a lost datacenter
 }
 
 // Resort is a fallback tier: it says which class of instances gets the traffic. A tier is used only if no target has an instance in
@@ -61,6 +64,10 @@ const (
 	ResortLostDrained               // like ResortLost, but drained
 	ResortLast                      // failing instances that the policy's LastResort allows
 	ResortLastDrained               // like ResortLast, but drained
+
+	// ResortBelow is not a tier of its own. It replaces ResortNone or ResortLost if too few instances are healthy, and adds the failing
+	// instances that LastResort allows; see applyThreshold.
+	ResortBelow
 )
 
 // Choose applies a policy to the targets of a name. It skips targets in lost datacenters if any other target has an instance.
@@ -70,7 +77,7 @@ func Choose(p Policy, targets []Target) Choice {
 		p.adopt(&targets[i])
 	}
 	if p.All && p.Traffic != nil {
-		p.Traffic = &catalog.Policy{LastResort: p.Traffic.LastResort, MaxStale: p.Traffic.MaxStale}
+		p.Traffic = &catalog.Policy{LastResort: p.Traffic.LastResort, LastResortBelow: p.Traffic.LastResortBelow, MaxStale: p.Traffic.MaxStale}
 	}
 	c := Choice{Policy: p, Targets: targets}
 	if slices.ContainsFunc(targets, func(t Target) bool { return p.maxStale(&t) > 0 }) {
@@ -85,6 +92,7 @@ func Choose(p Policy, targets []Target) Choice {
 	if len(c.Used) == 0 {
 		c.Resort = ResortNone
 	}
+	c.applyThreshold()
 	for i, t := range c.Targets {
 		c.Stale = c.Stale || t.State != Current && c.dependsOn(i)
 		if c.used == nil && c.Err == nil && t.State == Unknown {
@@ -93,6 +101,11 @@ func Choose(p Policy, targets []Target) Choice {
 	}
 	c.findEnd()
 	return c
+}
+
+// HasHealthy reports whether a healthy instance gets traffic that is neither drained nor in a lost datacenter.
+func (c *Choice) HasHealthy() bool {
+	return len(c.Used) > 0 && (c.Resort == ResortNone || (c.Resort == ResortBelow && !c.openLost))
 }
 
 // Steered reports whether a policy or a drain applies to the name.
@@ -183,6 +196,9 @@ func (c *Choice) findEnd() {
 
 // answering returns, for each target, the instances that are eligible under c.Resort.
 func (c *Choice) answering() [][]*catalog.Instance {
+	if c.Resort == ResortBelow {
+		return c.widened()
+	}
 	lost := c.Resort == ResortLost || c.Resort == ResortLostDrained
 	if c.Resort >= ResortLast { // use a lost datacenter's failing instances only if no other datacenter has any
 		lost = !slices.ContainsFunc(c.Targets, func(t Target) bool { return !t.Lost && slices.ContainsFunc(t.Others, c.lastResort) })

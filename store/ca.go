@@ -90,8 +90,10 @@ func (s *Store) registeredLevel(id string) capability.Level {
 		case i.Node.ID != id || i.Service.ID != catalog.ServiceConsul || !version.NamesRelease(reported):
 		case version.IsRelease3(reported):
 			return capability.Zones
-		default: // release 0.4.0 or a later one
+		case version.IsRelease4(reported):
 			return capability.Continuity
+		default: // release 0.5.0 or a later one
+			return capability.Threshold
 		}
 	}
 	return 0

@@ -10,14 +10,15 @@ import (
 
 // ChangeConfig writes or deletes a config entry. done is false if a check-and-set condition failed.
 func ChangeConfig(ctx context.Context, s *Store, c *fsm.ChangeConfig) (done bool, err error) {
-	if s.IsLeader() && s.fsm.LevelFor(fsm.TypeConfig, c) >= capability.Steering {
+	level := s.fsm.LevelFor(fsm.TypeConfig, c)
+	if s.IsLeader() && level >= capability.Steering {
 		if err := s.CanWritePolicies(); err != nil {
 			return false, err
 		}
 	}
-	if s.IsLeader() && (c.Put.Everywhere() || c.Put.IsNetworks()) {
+	if s.IsLeader() && level >= capability.Continuity {
 		s.level.Store(nil) // the cached capability level may predate the last server's upgrade
-		if err := s.RequireLevel(capability.Continuity); err != nil {
+		if err := s.RequireLevel(level); err != nil {
 			return false, err
 		}
 	}

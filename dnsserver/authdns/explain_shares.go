@@ -190,6 +190,9 @@ func whyOther(t *steer.Target, o steer.Other) string {
 // whyShare explains why an instance receives a share of the traffic.
 func whyShare(c *steer.Choice, s steer.Share) string {
 	if at := slices.IndexFunc(s.Target.Others, func(o steer.Other) bool { return o.Instance == s.Instance }); at >= 0 {
+		if c.Resort == steer.ResortBelow {
+			return whyOther(s.Target, s.Target.Others[at]) + ", but too few instances are healthy for LastResortBelow"
+		}
 		return whyOther(s.Target, s.Target.Others[at]) + ", but the name has nothing better"
 	}
 	switch warmth := c.Policy.Warmth(s.Instance); {
@@ -204,7 +207,7 @@ func whyShare(c *steer.Choice, s steer.Share) string {
 // whyDrained returns the reason why a drain keeps an instance out of a reply, or "".
 func whyDrained(c *steer.Choice, i *catalog.Instance) string {
 	for _, t := range c.Targets {
-		if d := t.DrainOf(i); d != nil && c.Resort == steer.ResortNone {
+		if d := t.DrainOf(i); d != nil && c.HasHealthy() {
 			return "it is drained by " + d.ID
 		}
 	}

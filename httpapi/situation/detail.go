@@ -94,6 +94,7 @@ func (r *reading) readService(ctx context.Context, d *Detail) error {
 		r.add(Finding{State: Down, Topic: TopicChecks, Subject: r.Name, Text: text, Next: "repair one; " + lastResort})
 	case summary.Degraded:
 		r.add(Finding{State: Degraded, Topic: TopicChecks, Subject: r.Name, Text: "some checks fail or warn", Next: "repair those instances"})
+		r.readThresholds(ctx, []string{r.Name})
 	}
 	return nil
 }

@@ -76,14 +76,20 @@ func (r *Report) Failover(services summary.Names) string {
 	return phrase(slices.Compact(from))
 }
 
-// readImpacts follows the names of services that the token has seen to be down.
-func (r *reading) readImpacts(ctx context.Context, services []string) {
+// followed returns the first maxImpacts of the services, each once.
+func followed(services []string) []string {
 	var unique []string
 	for _, name := range services {
 		if len(unique) < maxImpacts && !slices.Contains(unique, name) {
 			unique = append(unique, name)
 		}
 	}
+	return unique
+}
+
+// readImpacts follows the names of services that the token has seen to be down.
+func (r *reading) readImpacts(ctx context.Context, services []string) {
+	unique := followed(services)
 	found := make([]*Impact, len(unique))
 	var steps []func(context.Context)
 	for i, name := range unique {

@@ -57,6 +57,11 @@ func (r *reading) readServices(ctx context.Context) {
 	for _, f := range covered {
 		r.add(f)
 	}
+	degraded := slices.Clone(counts.Degraded.First)
+	for _, g := range shown {
+		degraded = append(degraded, g.Degraded.First...)
+	}
+	r.readThresholds(ctx, degraded)
 	if len(groups) > maxGroups || causes.Matches > maxCauses {
 		r.add(Finding{State: Note, Topic: TopicChecks, Text: "more checks fail than are shown or counted in these lines",
 			Next: "the Overview of the web UI lists all; for one service or node, run: consul status NAME"})

@@ -48,6 +48,9 @@ func TestShares(t *testing.T) {
 	l.want("passing", "dc1/n1 zone 0.50 65535, dc1/n2 region 0.50 65535")
 	l.want("filter=Node.Node==n3", "dc1/n3 last_resort 1.00 65535")
 	l.want("filter=Node.Node==n3&passing", "")
+	l.steer("dc1", &catalog.Policy{LastResort: catalog.ResortCritical, LastResortBelow: 100})
+	l.want("filter=Node.Node!=n2", "dc1/n1 last_resort 0.75 65535, dc1/n3 last_resort 0.25 21845")
+	l.want("filter=Node.Node!=n2&passing", "dc1/n1 datacenter 1.00 65535")
 
 	l.add("dc1", 5, "a", func(i *catalog.Instance) { i.Service.Connect.Native = true })
 	l.want("connect", "dc1/n5 datacenter 1.00 65535")

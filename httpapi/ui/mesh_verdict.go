@@ -128,6 +128,8 @@ func reachOf(s *steered.Survey) standing {
 		}
 	}
 	switch {
+	case s.Resort == steer.ResortBelow:
+		return standing{"warning", "too few healthy"}
 	case healthy > 0 && s.Resort < steer.ResortLast && s.Stale:
 		return standing{"warning", "may be outdated"}
 	case healthy > 0 && s.Resort < steer.ResortLast:

@@ -252,7 +252,7 @@ func otherFields(p configentry.TrafficPolicy) (names []string) {
 	for name, set := range map[string]bool{
 		"Weighted": p.Weighted != nil, "Answers": p.Answers != nil, "SpillBelow": p.SpillBelow != nil, "MinHealthy": p.MinHealthy != nil,
 		"Sticky": p.Sticky != nil, "Warmup": p.Warmup != nil, "LastResort": p.LastResort != nil, "MaxStale": p.MaxStale != nil,
-		"Everywhere": p.Everywhere,
+		"Everywhere": p.Everywhere, "LastResortBelow": p.LastResortBelow != nil,
 	} {
 		if set {
 			names = append(names, name)

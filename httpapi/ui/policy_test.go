@@ -26,7 +26,8 @@ func TestUnchangedFormKeepsThePolicy(t *testing.T) {
 		`"Failover":[],"Prefer":"","Meta":{"owner":"shop"}`,
 		`"Split":[{"Weight":33.3},{"Weight":66.7,"Datacenter":"dc2"},{"Weight":0,"Service":"old","ServiceSubset":"v1"}]`,
 		`"Split":[{"Weight":9,"ServiceSubset":"a"},{"Weight":1}],"Failover":["dc2","nearest"],"Prefer":"node"`,
-		`"Weighted":true,"Answers":2,"SpillBelow":70,"MinHealthy":2,"Sticky":false,"Warmup":"30s","LastResort":"critical","MaxStale":"5s"`,
+		`"Weighted":true,"Answers":2,"SpillBelow":70,"MinHealthy":2,"Sticky":false,"Warmup":"30s","LastResort":"critical","MaxStale":"5s",` +
+			`"LastResortBelow":30`,
 	} {
 		stored := policyEntry(t, fields)
 		if got, err := editedPolicy("web", stored, policyFields(stored)); err != nil || documentOf(got) != documentOf(stored) {

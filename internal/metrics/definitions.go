@@ -153,7 +153,7 @@ var definitions = append(replications(), []Definition{
 	{MeshConnections, "counter", "connections", "side,source,destination", "Connections that the built-in proxy has set up."},
 	{MeshErrors, "counter", "connections", "side,source,destination,reason", "Connections that the built-in proxy has refused or closed."},
 	{MeshLastResort, "counter", "connections", "service",
-		"Connections that the built-in proxy has made to failing instances, by the LastResort of a traffic policy."},
+		"Connections that the built-in proxy has made while the LastResort of a traffic policy allowed failing instances."},
 	{MeshOpen, "gauge", "connections", "side,source,destination", "Open connections of the built-in proxy."},
 	{MeshReceived, "counter", "bytes", "side,source,destination", "Bytes that local applications have received through the proxy."},
 	{MeshSent, "counter", "bytes", "side,source,destination", "Bytes that local applications have sent through the proxy."},

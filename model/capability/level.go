@@ -38,9 +38,11 @@ const (
 	//   - the config entry client-networks
 	//   - a secondary datacenter's record of the data that it has replicated
 	Continuity Level = 8
+	// Threshold adds the LastResortBelow field of traffic policies.
+	Threshold Level = 9
 
 	// Latest is the level of this release.
-	Latest = Continuity
+	Latest = Threshold
 )
 
 // Release returns the first release that supports l.
@@ -52,6 +54,8 @@ func (l Level) Release() string {
 		return "0.2.0"
 	case l <= Zones:
 		return "0.3.0"
+	case l <= Continuity:
+		return "0.4.0"
 	}
-	return "0.4.0"
+	return "0.5.0"
 }

@@ -18,6 +18,9 @@ type Policy struct {
 	MaxStale   time.Duration `cbor:",omitempty"`
 	Everywhere bool          `cbor:",omitempty"` // the "*" entry's Failover also covers services that this datacenter lacks
 
+	// LastResortBelow is the percentage of healthy instances below which LastResort begins, if no other level can take the traffic.
+	LastResortBelow int `cbor:",omitempty"`
+
 	Own             bool `cbor:",omitempty"` // the service has its own traffic-policy entry
 	DefaultFailover bool `cbor:",omitempty"` // Failover comes from the "*" entry, so it does not apply to lookups by tag
 }
@@ -41,7 +44,7 @@ const (
 	PreferRegion Nearness = "region"
 )
 
-// LastResort selects which failing instances are returned if no instance is healthy.
+// LastResort selects which failing instances are returned if no instance is healthy, or too few for Policy.LastResortBelow.
 type LastResort string
 
 // Values of Policy.LastResort.

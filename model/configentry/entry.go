@@ -165,11 +165,17 @@ func CheckKind(name string) error {
 // of silently dropping the field.
 const NewerPolicy = KindTrafficPolicy + " with Everywhere"
 
+// ThresholdPolicy is like NewerPolicy for LastResortBelow and a server of release 0.4.0.
+const ThresholdPolicy = KindTrafficPolicy + " with LastResortBelow"
+
 // ExplainOldServer adds upgrade advice to the error with which an older server rejects a newer kind. It recognizes that error
 // by its text, since nothing else identifies it. Other errors are returned unchanged.
 func ExplainOldServer(err error) error {
 	rejects := func(kind string) bool {
 		return err != nil && strings.HasSuffix(err.Error(), "invalid config entry kind: "+kind)
+	}
+	if rejects(ThresholdPolicy) {
+		return fmt.Errorf("a server of this or the primary datacenter runs a release before 0.5.0: upgrade all servers first (%w)", err)
 	}
 	if rejects(NewerPolicy) || rejects(KindClientNetworks) {
 		return fmt.Errorf("a server of this or the primary datacenter runs a release before 0.4.0: upgrade all servers first (%w)", err)

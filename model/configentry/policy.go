@@ -23,6 +23,8 @@ type TrafficPolicy struct {
 	LastResort *catalog.LastResort `json:",omitempty" level:"5"`
 	MaxStale   *Duration           `json:",omitempty" level:"5"`
 	Everywhere bool                `json:",omitempty" level:"8"` // allowed only in the "*" entry
+
+	LastResortBelow *int `json:",omitempty" level:"9"`
 }
 
 // Leg is one part of a traffic policy's split.
@@ -71,6 +73,18 @@ func (e *Entry) WithoutEverywhere() *Entry {
 	return &out
 }
 
+// HasThreshold reports whether e is a traffic policy that sets LastResortBelow, a field that release 0.4.0 does not support. A value
+// of 0 counts, because it overrides that of the policy "*". e may be nil.
+func (e *Entry) HasThreshold() bool { return e.policy().LastResortBelow != nil }
+
+// WithoutThreshold returns a copy of the traffic policy e without LastResortBelow, so that release 0.4.0 can read it.
+func (e *Entry) WithoutThreshold() *Entry {
+	out, p := *e, e.policy()
+	p.LastResortBelow = nil
+	out.Body.TrafficPolicy = &p
+	return &out
+}
+
 // EffectivePolicy merges a service's own traffic-policy entry over defaults, which is the entry "*". Either may be nil.
 // It returns nil if no field is in effect.
 func EffectivePolicy(service string, own, defaults *Entry) *catalog.Policy {
@@ -92,6 +106,8 @@ func EffectivePolicy(service string, own, defaults *Entry) *catalog.Policy {
 		Warmup:     time.Duration(valueOf(cmp.Or(o.Warmup, d.Warmup))),
 		LastResort: valueOf(cmp.Or(o.LastResort, d.LastResort)),
 		MaxStale:   time.Duration(valueOf(cmp.Or(o.MaxStale, d.MaxStale))),
+
+		LastResortBelow: valueOf(cmp.Or(o.LastResortBelow, d.LastResortBelow)),
 	}
 	for _, leg := range valueOf(o.Split) {
 		p.Split = append(p.Split, catalog.Leg{Weight: valueOf(leg.Weight), To: leg.target(service)})

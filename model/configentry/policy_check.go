@@ -52,7 +52,7 @@ func (p *TrafficPolicy) validate(e *Entry) error {
 
 func (p *TrafficPolicy) checkValues() error {
 	answers, spill, healthy := valueOf(p.Answers), valueOf(p.SpillBelow), valueOf(p.MinHealthy)
-	prefer, resort := valueOf(p.Prefer), valueOf(p.LastResort)
+	prefer, resort, below := valueOf(p.Prefer), valueOf(p.LastResort), valueOf(p.LastResortBelow)
 	warmup, stale := time.Duration(valueOf(p.Warmup)), time.Duration(valueOf(p.MaxStale))
 	switch {
 	case answers < 0 || answers > maxInstances:
@@ -65,6 +65,8 @@ func (p *TrafficPolicy) checkValues() error {
 		return fmt.Errorf(`Prefer is %.64q: use "node", "zone" or "region", or "" to turn it off`, prefer)
 	case !slices.Contains([]catalog.LastResort{"", catalog.ResortUnreachable, catalog.ResortCritical}, resort):
 		return fmt.Errorf(`LastResort is %.64q: use "unreachable" or "critical", or "" to turn it off`, resort)
+	case below < 0 || below > 100:
+		return fmt.Errorf("LastResortBelow is %d: use a percentage from 1 to 100, or 0 to turn it off", below)
 	case warmup != 0 && (warmup < time.Second || warmup > maxWarmup):
 		return fmt.Errorf(`Warmup is %s: use a duration from "1s" to "1h", or "0s" to turn it off`, warmup)
 	case stale != 0 && stale < minMaxStale:

@@ -123,6 +123,8 @@ func TestBadPolicies(t *testing.T) {
 		`SpillBelow = 101`:          "SpillBelow is 101",
 		`MinHealthy = -2`:           "MinHealthy is -2",
 		`Prefer = "rack"`:           `Prefer is "rack"`,
+		`LastResortBelow = 101`:     `LastResortBelow is 101`,
+		`LastResortBelow = -1`:      `LastResortBelow is -1`,
 		`LastResort = "any"`:        `LastResort is "any"`,
 		`Warmup = "61m"`:            "Warmup is 1h1m0s",
 		`Warmup = 30`:               "Warmup is 30ns",

@@ -42,6 +42,7 @@ func (e *Entry) WarningsIn(s Surroundings) warning.List {
 		}
 		if !s.hides(e.Name) {
 			w.spill(s.Entries)
+			w.threshold(s.Entries)
 		}
 		w.prefer(s.Located)
 	}
@@ -170,6 +171,17 @@ func (w *inspector) spill(s Set) {
 	}
 	if valueOf(w.entry.policy().MinHealthy) > 0 {
 		w.addf(useless, "MinHealthy")
+	}
+}
+
+// threshold warns if LastResortBelow is set, but no LastResort applies.
+func (w *inspector) threshold(s Set) {
+	switch {
+	case valueOf(w.entry.policy().LastResortBelow) == 0, valueOf(PolicyOf(s.Get, w.entry.Name)).LastResort != "":
+	case w.entry.Name == catalog.AllServices:
+		w.addf("LastResortBelow has no effect without LastResort, so it applies only to services whose own policy sets LastResort")
+	default:
+		w.addf(`LastResortBelow has no effect without LastResort; set that to "critical" or "unreachable"`)
 	}
 }
 

@@ -30,6 +30,9 @@ func (s *Ops) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.Confi
 		if err == nil && out.Done && in.Put.IsPolicy() {
 			v, _ := s.Filter(ctx, in.Target)                       // on error v is nil, and the warnings omit agent names
 			s.OutdatedAgents(&out.Warnings, v, "traffic policies") // the primary cannot warn about this datacenter's agents
+			if in.Put.HasThreshold() {
+				s.AgentsBelow(&out.Warnings, v, capability.Threshold, "LastResortBelow")
+			}
 			if in.Put.Everywhere() {
 				s.AgentsBelow(&out.Warnings, v, capability.Continuity, "Everywhere")
 			}
@@ -160,6 +163,9 @@ func (s *Ops) warnings(v *authz.Filter, e *configentry.Entry) warning.List {
 	list := e.WarningsIn(s.surroundings(v))
 	if e.IsPolicy() {
 		s.OutdatedWarning(&list, v, "traffic policies")
+	}
+	if e.HasThreshold() {
+		s.AgentsBelow(&list, v, capability.Threshold, "LastResortBelow")
 	}
 	switch {
 	case e.Everywhere():

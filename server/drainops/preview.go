@@ -160,7 +160,7 @@ func (s *Ops) predict(ctx context.Context, v *authz.Filter, d *catalog.Drain, e 
 	own := func(t steer.Target) bool {
 		return catalog.EqualFold(t.Service, e.Service) && catalog.EqualFold(t.Datacenter, s.Config.Datacenter)
 	}
-	healthy := c.Resort == steer.ResortNone && len(c.Used) > 0
+	healthy := c.HasHealthy()
 	switch {
 	case healthy && slices.ContainsFunc(c.Used, own):
 		const rounding = 1e-9

@@ -71,6 +71,11 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 				e, tooOld = &waiting, err
 			}
 		}
+		if e.HasThreshold() && !known[key].HasThreshold() {
+			if err := s.Store.RequireLevel(capability.Threshold); err != nil {
+				e, tooOld = e.WithoutThreshold(), err
+			}
+		}
 		if e.Everywhere() && !known[key].Everywhere() {
 			if err := s.Store.RequireLevel(capability.Continuity); err != nil {
 				e, tooOld = e.WithoutEverywhere(), err

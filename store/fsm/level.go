@@ -15,6 +15,8 @@ func (f *FSM) LevelFor(t Type, body any) capability.Level {
 	c, ok := body.(*ChangeConfig)
 	switch {
 	case !ok || c.Put == nil:
+	case c.Put.HasThreshold():
+		return capability.Threshold
 	case c.Put.Everywhere(), c.Put.IsNetworks():
 		return capability.Continuity
 	case c.Put.Kind == configentry.KindTrafficPolicy || c.Put.Active:

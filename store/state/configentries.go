@@ -76,7 +76,13 @@ func (s *State) HasPolicies() bool { return hasPolicies(s.read(nil)) }
 
 // configLevel returns the capability level that a server needs to read the stored config entries. Release 0.2.0 cannot read traffic
 // policies or entries with Active set. Release 0.3.0 would ignore a policy's Everywhere field, and cannot read client networks.
+// Release 0.4.0 would ignore LastResortBelow.
 func configLevel(tx *memdb.Txn) capability.Level {
+	for e := range withPrefix[*configentry.Entry](tx, tableConfig, primary, joinKey(configentry.KindTrafficPolicy)) {
+		if e.HasThreshold() {
+			return capability.Threshold
+		}
+	}
 	all, _ := first[*configentry.Entry](tx, tableConfig, primary, configKey(configentry.KindTrafficPolicy, catalog.AllServices))
 	switch {
 	case all.Everywhere(), networksEntry(tx) != nil:

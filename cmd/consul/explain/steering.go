@@ -72,6 +72,7 @@ func describePolicy(p *catalog.Policy) string {
 	add(p.Sticky, "Sticky")
 	add(p.Warmup > 0, "Warmup=%s", p.Warmup)
 	add(p.LastResort != "", "LastResort=%s", p.LastResort)
+	add(p.LastResortBelow > 0, "LastResortBelow=%d", p.LastResortBelow)
 	add(p.MaxStale > 0, "MaxStale=%s", p.MaxStale)
 	add(!p.Own, `(all from "*")`)
 	return strings.Join(fields, " ")

@@ -41,6 +41,8 @@ func (n needs) add(rec snapfile.Record) {
 	case "config-entries":
 		switch e := new(configentry.Entry); {
 		case rec.Decode(e) != nil:
+		case e.HasThreshold():
+			n["a traffic policy with LastResortBelow"] = capability.Threshold
 		case e.Everywhere():
 			n["a traffic policy with Everywhere"] = capability.Continuity
 		case e.IsNetworks():

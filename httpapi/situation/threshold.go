@@ -1,0 +1,30 @@
+package situation
+
+import (
+	"context"
+
+	"consul.internal/httpapi/steered"
+	"consul.internal/steer"
+)
+
+// readThresholds adds a finding for each service whose clients get failing instances because of LastResortBelow. The token has seen
+// that the services are degraded. The lookups ignore its rights, as those of impactOf do.
+func (r *reading) readThresholds(ctx context.Context, services []string) {
+	unique := followed(services)
+	below := make([]bool, len(unique))
+	var steps []func(context.Context)
+	for i, name := range unique {
+		steps = append(steps, func(ctx context.Context) {
+			s := r.Survey(ctx, steered.SurveyRequest{Service: name, Datacenter: r.Datacenter, Unfiltered: true})
+			below[i] = s.Resort == steer.ResortBelow
+		})
+	}
+	together(ctx, impactTimeout, steps...)
+	for i, name := range unique {
+		if below[i] {
+			r.add(Finding{State: Degraded, Topic: TopicChecks, Subject: name,
+				Text: "too few instances are healthy for LastResortBelow, so clients also get failing ones as a last resort",
+				Next: `repair the instances, or correct their check if it is wrong; "consul explain" shows the shares`})
+		}
+	}
+}
