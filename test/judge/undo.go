@@ -3,7 +3,10 @@ package judge
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"consul.internal/model/history"
@@ -57,8 +60,42 @@ func (w *world) undoChange() {
 		w.undoNewest(w.anyRunning(w.anyTrusted()), mistakes[i].rights)
 		w.by(Undo, w.now()+5*time.Second, w.undoAnswers)
 	}
+	w.runAway(home)
 	w.must(home, http.MethodDelete, undoZone, nil)
 	w.must(home, http.MethodPut, "/v1/catalog/deregister", object{"Node": "undone"})
+}
+
+// runAway lets one token delete most names of the zone, and repairs that with the command that the status names. Another writer takes
+// one of the names in between, and keeps it.
+func (w *world) runAway(home *machine) {
+	const otherAddress = "10.9.0.9"
+	want := map[string]string{}
+	for i := range history.MassNames + w.random.IntN(10) {
+		w.insist("dns record set", home, setUndoRecord(fmt.Sprint("lost", i), "A", undoAddress))
+		want[fmt.Sprint("lost", i, ".undone.example.")] = undoAddress
+	}
+	for _, name := range slices.Sorted(maps.Keys(want)) {
+		w.insist("runaway writer", home, put(mayWriteRecords, undoZone+"/records", object{"Changes": []object{{"Verb": "delete", "Name": name}}}))
+	}
+	var flags string
+	w.by(Undo, w.now()+5*time.Second, func() error {
+		found := faults(w.t.Context(), w.running(home))
+		for _, f := range found {
+			if rest, ok := strings.CutPrefix(f.Next, "consul undo -zone=undone.example -"); ok {
+				flags = rest
+				return nil
+			}
+		}
+		return fmt.Errorf("the status at %s reports no mass removal with its undo: %v", home.Name, found)
+	})
+	w.insist("dns record set", home, setUndoRecord("lost0", "A", otherAddress))
+	want["lost0.undone.example."] = otherAddress
+	if w.random.IntN(2) == 0 {
+		_, _ = w.order(w.t.Context(), "transfer-leader", home, transferTo(pick(w.random, w.servers(w.primary))))
+	}
+	path := "/v1/undo/zone/undone.example?" + strings.ReplaceAll(flags, " -", "&")
+	w.insist("undo -zone", w.anyRunning(w.anyTrusted()), put(mayAll, path, nil))
+	w.by(Undo, w.now()+5*time.Second, func() error { return w.primaryAnswers(want) })
 }
 
 // undoNewest undoes the last mistake at an agent. An attempt that has failed may have been written all the same.
@@ -78,14 +115,21 @@ func (w *world) undoNewest(m *machine, r rights) {
 
 // undoAnswers returns an error unless the primary's agents answer as they did before the mistakes.
 func (w *world) undoAnswers() error {
+	return w.primaryAnswers(map[string]string{
+		"host.undone.example.": undoAddress, "alias.undone.example.": undoAddress, "undone.service.consul.": undoAddress,
+	})
+}
+
+// primaryAnswers returns an error unless the primary's agents answer each name with its address.
+func (w *world) primaryAnswers(want map[string]string) error {
 	for _, m := range w.where(func(m *machine) bool { return m.DC == w.primary && m.token != "" }) {
 		agent := w.running(m)
 		if agent == nil {
 			continue
 		}
-		for _, name := range []string{"host.undone.example.", "alias.undone.example.", "undone.service.consul."} {
-			if got := resolve(agent, name); got != undoAddress {
-				return fmt.Errorf("%s answers %s with %s instead of %s", m.Name, name, got, undoAddress)
+		for _, name := range slices.Sorted(maps.Keys(want)) {
+			if got := resolve(agent, name); got != want[name] {
+				return fmt.Errorf("%s answers %s with %s instead of %s", m.Name, name, got, want[name])
 			}
 		}
 	}
