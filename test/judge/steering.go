@@ -27,6 +27,8 @@ const (
 
 	// The mean pauses between two changes of instances in a datacenter, of its drains, and of the policies.
 	memberPause, drainPause, policyPause = 2 * time.Second, 7 * time.Second, 4 * time.Second
+	// wrongCheckPause is the mean pause before a check fails nearly everywhere in a datacenter.
+	wrongCheckPause = 25 * time.Second
 	// steeredPause is the mean pause between an agent's queries for two steered names.
 	steeredPause = 500 * time.Millisecond
 	// steeredBlock is the first block of the steered services' addresses.
@@ -76,6 +78,7 @@ func (w *world) startSteering(ctx context.Context, wg *sync.WaitGroup) {
 		c.registerMember(w.random, mail, 0)
 		c.registerMember(w.random, canary, 1)
 		unlessPaused(memberPause, c.changeMember)
+		unlessPaused(wrongCheckPause, c.failNearlyAll)
 		unlessPaused(drainPause, c.changeDrains)
 	}
 	c := &changer{world: w, ctx: ctx}
@@ -129,6 +132,29 @@ func (c *changer) changeMember(random *rand.Rand) {
 	}
 }
 
+// failNearlyAll is a wrong check: it fails at all instances of shop but one. Random policies rarely have a threshold at that
+// moment, so it often writes one first.
+func (c *changer) failNearlyAll(random *rand.Rand) {
+	if random.IntN(3) > 0 {
+		policy := c.namer(dc1).randomPolicy(random, shop)
+		policy.LastResort, policy.LastResortBelow = new("critical"), new(pick(random, []int{30, 70, 100}))
+		c.storePolicy(random, shop, policy)
+	}
+	survivor := random.IntN(places(shop))
+	c.registerMember(random, shop, survivor)
+	for place := range places(shop) {
+		switch anyone, id := pick(random, c.all(c.dc)), instanceID(shop, place); place {
+		case survivor:
+		case 0:
+			c.fail(anyone, shop, place)
+		default:
+			body := steeredNode(c.dc, place)
+			body["Check"] = object{"CheckID": id, "Name": id, "ServiceID": id, "Status": "critical"}
+			c.put(anyone, "/v1/catalog/register", body)
+		}
+	}
+}
+
 // changeDrains starts or cancels a drain. Until the steering is wide, a drain covers steered services only.
 func (c *changer) changeDrains(random *rand.Rand) {
 	anyone := pick(random, c.all(c.dc))
@@ -169,6 +195,9 @@ func (n namer) randomPolicy(r *rand.Rand, service string) *model.Policy {
 		MaxStale: sometimes[model.Seconds](r, 0, 2, 5, 10),
 		Failover: sometimes(r, []string{}, []string{"nearest"}, texts(n.failoverList()), texts(n.subsetList()), []string{n.failoverList()[0].String(), "nearest"}),
 	}
+	if p.LastResortBelow = sometimes(r, 0, 50, 100); p.LastResort != nil && r.IntN(2) == 0 { // it needs a LastResort to matter
+		p.LastResortBelow = new(pick(r, []int{30, 50, 70}))
+	}
 	if service == model.AllServices || r.IntN(3) > 0 {
 		return p
 	}
@@ -196,9 +225,13 @@ func (c *changer) changePolicy(random *rand.Rand) {
 	c.writePolicy(random, name)
 }
 
-// writePolicy writes a random policy. Its Meta has a number, by which the truth recognizes it.
+// writePolicy writes a random policy.
 func (c *changer) writePolicy(random *rand.Rand, name string) {
-	policy := c.namer(dc1).randomPolicy(random, name)
+	c.storePolicy(random, name, c.namer(dc1).randomPolicy(random, name))
+}
+
+// storePolicy writes a policy. Its Meta has a number, by which the truth recognizes it.
+func (c *changer) storePolicy(random *rand.Rand, name string, policy *model.Policy) {
 	c.mu.Lock()
 	number := strconv.Itoa(len(c.policies))
 	c.policies[number] = policy

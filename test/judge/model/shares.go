@@ -84,6 +84,9 @@ func (d *division) among(legs []Leg) outcome {
 			}
 		}
 		if len(pools) > 0 {
+			if wider := d.belowThreshold(legs, group); wider != nil {
+				pools, d.used = wider, append(d.used, thresholdRule)
+			}
 			return outcome{pools: pools, settings: d.settings}
 		}
 	}
@@ -171,6 +174,9 @@ func (d *division) keeps(l level) float64 {
 	if d.spillBelow > 0 {
 		part = min(part, 100*healthy/float64(l.counted*d.spillBelow))
 	}
+	if !d.enough(l) {
+		part = min(part, 100*healthy/float64(l.counted*d.lastResortBelow))
+	}
 	if d.minHealthy > 0 {
 		part = min(part, healthy/float64(min(d.minHealthy, l.registered)))
 	}
@@ -211,6 +217,9 @@ type fallback struct {
 	rule Rule
 	of   func(level) []Member
 }
+
+// lastKnownStep is the position in fallbacks of the healthy members of a lost datacenter.
+const lastKnownStep = 1
 
 // fallbacks returns the kinds in their order.
 func fallbacks() []fallback {
@@ -254,7 +263,7 @@ func (d division) weigh(of serviceIn, k knowledge) (spills [2]bool, weakness int
 // fallBack returns the outcome for a name without a usable instance.
 func (d *division) fallBack(legs []Leg) outcome {
 	out := outcome{fallback: true, settings: d.settings}
-	for _, step := range fallbacks() {
+	for n, step := range fallbacks() {
 		for _, leg := range legs {
 			for _, target := range d.targets(leg) {
 				out.failed = out.failed || d.look(target).unknown
@@ -262,6 +271,9 @@ func (d *division) fallBack(legs []Leg) outcome {
 					if members := step.of(l); len(members) > 0 {
 						out.pools = append(out.pools, pool{members: members})
 					}
+				}
+				if n == lastKnownStep {
+					out.pools = append(out.pools, d.lastKnownBelowThreshold(target)...)
 				}
 			}
 		}

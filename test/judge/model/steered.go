@@ -25,6 +25,7 @@ const (
 	drainedRule   Rule = "shares: only drained instances are left"
 	lastKnownRule Rule = "shares: only a lost datacenter is left"
 	resortRule    Rule = "shares: LastResort"
+	thresholdRule Rule = "shares: LastResortBelow"
 	maxStaleRule  Rule = "shares: MaxStale"
 )
 
@@ -254,12 +255,13 @@ func (t *trial) further(x *target, d *division, home knowledge) []knowledge {
 	if !t.calm() && empty(t.partOf(x)) {
 		type kind struct {
 			spills  [2]bool
+			stand   standing
 			unknown bool // explains an error, but neither a denial nor an answer that ignores the split
 		}
 		kept, weakness := map[kind]knowledge{}, map[kind]int{}
 		for _, k := range options {
 			spills, n := d.weigh(serviceIn{x.Service, x.DC}, k)
-			of := kind{spills, k.unknown}
+			of := kind{spills, d.stand(serviceIn{x.Service, x.DC}, k), k.unknown}
 			if former, ok := weakness[of]; !ok || n > former {
 				kept[of], weakness[of] = k, n
 			}

@@ -58,6 +58,8 @@ func TestSteered(t *testing.T) {
 	zone := &Policy{Prefer: new("zone")}
 	spill := &Policy{Prefer: zone.Prefer, SpillBelow: new(70)}
 	resort := &Policy{LastResort: new("critical"), Failover: standby.Failover}
+	below := &Policy{LastResort: resort.LastResort, LastResortBelow: new(50)}
+	belowStandby := &Policy{LastResort: resort.LastResort, LastResortBelow: new(50), Failover: standby.Failover}
 	sticky, limit := &Policy{Sticky: new(true)}, &Policy{MaxStale: new(Seconds(5))}
 	whole := Drain{Until: time.Hour}
 	is := func(members string, p *Policy, drains ...Drain) func(*story) {
@@ -143,6 +145,10 @@ func TestSteered(t *testing.T) {
 		{"a new drain", web, steps{is("a+", standby), later(59, dc1, "a+", standby, whole)}, "11|21", "31"},
 		{"a drain from 3 s ago", web, steps{is("a+", standby), later(57, dc1, "a+", standby, whole)}, "21", "11"},
 		{"LastResort", web, steps{is("a- au am", &Policy{LastResort: new("unreachable")})}, "12", "|11 12|12 13"},
+		{"LastResortBelow", web, steps{is("a+ a- a- am", below)}, "11 12 13", "11|12 13|11 12 13 14"},
+		{"at LastResortBelow", web, steps{is("a+ a- am", below)}, "11", "11 12"},
+		{"LastResortBelow alone", web, steps{is("a+ a- a-", &Policy{LastResortBelow: new(50)})}, "11", "11 12 13"},
+		{"LastResortBelow comes after Failover", web, steps{is("a+ a- a-", belowStandby)}, "11|21", "11 12 13|31"},
 		{"LastResort comes after Failover", web, steps{is("a-", resort)}, "21", "11"},
 		{"LastResort in a lost datacenter", remote, steps{later(1, dc2, "a-", resort), cut(30, s2)}, "21 stale", "stale"},
 		{"within MaxStale", remote, steps{later(1, dc2, "a+", limit), said(50, remote, "21"), cut(58, s2)}, "21 stale", "SERVFAIL"},

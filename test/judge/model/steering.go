@@ -58,6 +58,7 @@ func (d Drain) covers(m Member) bool {
 type Policy struct {
 	Weighted, Sticky                *bool     `json:",omitempty"`
 	Answers, SpillBelow, MinHealthy *int      `json:",omitempty"`
+	LastResortBelow                 *int      `json:",omitempty"`
 	Prefer, LastResort              *string   `json:",omitempty"`
 	Warmup, MaxStale                *Seconds  `json:",omitempty"`
 	Failover                        *[]string `json:",omitempty"`
@@ -80,6 +81,7 @@ func (s Seconds) MarshalText() ([]byte, error) { return fmt.Appendf(nil, "%ds", 
 type settings struct {
 	weighted, sticky                bool
 	answers, spillBelow, minHealthy int
+	lastResortBelow                 int
 	prefer, lastResort              string
 	warmup, maxStale                time.Duration
 	failover                        []string
@@ -95,8 +97,8 @@ func merge(own, defaults *Policy) settings {
 	s := settings{
 		weighted: field(o.Weighted, d.Weighted), sticky: field(o.Sticky, d.Sticky),
 		answers: field(o.Answers, d.Answers), spillBelow: field(o.SpillBelow, d.SpillBelow),
-		minHealthy: field(o.MinHealthy, d.MinHealthy),
-		prefer:     field(o.Prefer, d.Prefer), lastResort: field(o.LastResort, d.LastResort),
+		minHealthy: field(o.MinHealthy, d.MinHealthy), lastResortBelow: field(o.LastResortBelow, d.LastResortBelow),
+		prefer: field(o.Prefer, d.Prefer), lastResort: field(o.LastResort, d.LastResort),
 		warmup: time.Duration(field(o.Warmup, d.Warmup)) * time.Second, maxStale: time.Duration(field(o.MaxStale, d.MaxStale)) * time.Second,
 		failover: field(o.Failover, d.Failover), inherited: o.Failover == nil, split: o.Split,
 	}
@@ -108,7 +110,8 @@ func merge(own, defaults *Policy) settings {
 
 // inEffect reports whether any field is turned on.
 func (s *settings) inEffect() bool {
-	return s.answers+s.spillBelow+s.minHealthy+len(s.failover)+len(s.split) > 0 || s.prefer+s.lastResort != "" || s.warmup+s.maxStale > 0
+	numbers := s.answers + s.spillBelow + s.minHealthy + s.lastResortBelow
+	return numbers+len(s.failover)+len(s.split) > 0 || s.prefer+s.lastResort != "" || s.warmup+s.maxStale > 0
 }
 
 // service is what a datacenter stores about one steered service.
