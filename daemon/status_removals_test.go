@@ -7,7 +7,10 @@ import (
 	"time"
 
 	"consul.internal/httpapi/situation"
+	"consul.internal/model/dnszone"
 	"consul.internal/model/trust"
+	"consul.internal/rpc"
+	"consul.internal/test/zones"
 )
 
 const explainPath = "GET /v1/internal/dns/explain/"
@@ -61,6 +64,9 @@ func TestStatusOfEmptiedZone(t *testing.T) {
 		f.wantStatusAs("app2", f.root, "/name/H3.corp.example", situation.Down, "record of h3.corp.example was removed at")
 		f.wantText("app2", f.root, explainPath+"h3.corp.example", "record of h3.corp.example was removed at")
 
+		f.enrolWithUI("ui")
+		f.wantText("ui", f.root, "GET /ui/fra/overview", " -since="+began)
+
 		operator := f.createPolicyToken(`operator = "read"`)
 		for _, line := range []string{"GET " + situation.Path, "GET " + situation.NamePath + "h3.corp.example"} {
 			if body, _ := f.request("app2", operator, line, ""); strings.Contains(body, "zone corp.example") || strings.Contains(body, "record of") {
@@ -91,5 +97,36 @@ func TestMassRemovalOutlastsLeader(t *testing.T) {
 		f.wantStatus("app1", "", situation.Degraded, "12 services were removed", "by a token")
 		f.must("app1", "POST /v1/operator/raft/transfer-leader", "")
 		f.wantStatus("app1", "", situation.Degraded, "12 services were removed", "by an unknown author")
+	})
+}
+
+// TestMassRemovalInCopiedZone lets the primary of a secondary zone lose its names. No undo can repair a copy.
+func TestMassRemovalInCopiedZone(t *testing.T) {
+	t.Parallel()
+	withFleet(t, func(f *fleet) {
+		const apex, at = "corp.example.", "192.0.2.5"
+		f.enrol("ams1", trust.NewDatacenter, "ams")
+		var records []string
+		for i := range 12 {
+			records = append(records, fmt.Sprintf("h%d A 10.0.0.1", i))
+		}
+		l, err := f.net.Host(at).Listen(f.t.Context(), at+":53")
+		mustSucceed(f.t, err)
+		p := zones.NewPrimary(f.t, apex, nil, 1, records...)
+		p.Serve(l)
+		_, err = rpc.Call(f.t.Context(), f.nodes["fra1"].d.Caller(), rpc.ZoneApply, &rpc.ZoneApplyRequest{
+			Target: rpc.Target{Token: f.root}, Zone: apex, Create: true,
+			Settings: &dnszone.Settings{Source: dnszone.Source{Primaries: []string{at}}},
+		})
+		mustSucceed(f.t, err)
+		f.wait(10 * time.Second)
+		p.Set(2, records[0])
+		f.wait(11 * time.Minute)
+		f.wantStatusAs("fra1", f.root, "", situation.Degraded, "11 names of the DNS zone", "back at its primary")
+		f.wantStatusAs("ams1", f.root, "", situation.Degraded, "11 names of the DNS zone", "in the primary datacenter fra")
+		p.Set(3, records...)
+		f.wait(11 * time.Minute)
+		f.wantStatusAs("fra1", f.root, "", situation.Healthy)
+		f.wantStatusAs("ams1", f.root, "", situation.Healthy)
 	})
 }
