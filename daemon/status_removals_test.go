@@ -59,7 +59,7 @@ func TestStatusOfEmptiedZone(t *testing.T) {
 		f.wantStatus("app2", "", situation.Healthy)
 		write("delete", "AAAA", "")
 		f.wantStatusAs("app2", f.root, "", situation.Degraded, "12 names of the DNS zone corp.example were removed",
-			`"Next":"consul undo -zone=corp.example -token-id=`, " -since="+began)
+			"also takes back the records that the author has added", `"Next":"consul undo -zone=corp.example -token-id=`, " -since="+began)
 		f.wantStatus("app2", "", situation.Degraded, "acl:read")
 		f.wantStatusAs("app2", f.root, "/name/H3.corp.example", situation.Down, "record of h3.corp.example was removed at")
 		f.wantText("app2", f.root, explainPath+"h3.corp.example", "record of h3.corp.example was removed at")

@@ -66,7 +66,8 @@ func (r *reading) removalFinding(out *rpc.RemovalMassReply, m rpc.MassRemoval) F
 				"and run: consul snapshot restore -only=external-services FILE"
 			break
 		}
-		f.Text += fmt.Sprintf(". For external services, stop the author, and restore the backup of %s as root on %s",
+		f.Text += fmt.Sprintf(". For external services, stop the author, and restore the backup of %s as root on %s. "+
+			"It lacks the services that were registered after that time",
 			m.Backup.Time.UTC().Format(time.RFC3339), out.Server)
 		f.Next = "consul snapshot restore -only=external-services " + argument(m.Backup.File)
 	case out.Primary != "":
@@ -74,6 +75,7 @@ func (r *reading) removalFinding(out *rpc.RemovalMassReply, m rpc.MassRemoval) F
 	case m.Secondary:
 		f.Next = "the zone is a read-only copy, so bring the records back at its primary"
 	default:
+		f.Text += ". The undo also takes back the records that the author has added or changed since, so look at it with -dry-run first"
 		f.Next = r.undoCommands(zone, m.Authors)
 	}
 	return f
