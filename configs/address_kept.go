@@ -17,7 +17,7 @@ import (
 
 // A template, and a bind_addr of 0.0.0.0, choose among the machine's addresses. Their choice can change when the machine gets one
 // more address, although other machines still reach only the first. The agent therefore saves what each value has given, and
-// keeps that address while the machine has it. An edited value has no entry, so it chooses anew.
+// keeps that address while the machine has it. An edited value has no entry, so it is evaluated again.
 //
 // For example, {{ GetInterfaceIP `^eth0$` }} has given 10.0.0.2/24, and eth0 gets 10.9.0.2/16, which the template prefers. The
 // agent keeps 10.0.0.2. If DHCP later replaces that by 10.0.0.7/24, the agent takes 10.0.0.7, because it is in the same subnet.
@@ -58,7 +58,7 @@ func FirstChoice(value string, addr netip.Addr) (name string, text []byte) {
 // an address may only be late. Otherwise Missing returns the zero Addr.
 func (a *Addresses) Missing() netip.Addr { return a.missing }
 
-// readChosen returns nil if the file is missing or damaged. The values then choose anew.
+// readChosen returns nil if the file is missing or damaged. The values are then evaluated again.
 func readChosen(dataDir string) (c chosen) {
 	if json.Unmarshal(readDataFile(filepath.Join(dataDir, keptFile)), &c) != nil {
 		return nil

@@ -66,13 +66,14 @@ func TestAddressIsKept(t *testing.T) {
 		"several results":     {`bind_addr = "{{ All }}"`, one, one + " eth0=10.9.0.2/16", "10.0.0.2", ""},
 		"any, and Docker":     {``, one, "docker0=172.17.0.1/16 " + one, "10.0.0.2", ""},
 
-		"new lease":                     {bind, one, "eth0=10.0.0.7/24", "10.0.0.7", ""},
-		"new lease, and larger subnet":  {bind, one, "eth0=10.0.9.2/16 eth0=10.0.0.7/24", "10.0.0.7", ""},
-		"new lease, and one behind it":  {bind, one, "eth0=10.0.0.7/24 eth0=10.0.0.3/24", "10.0.0.7", ""},
-		"new lease, and shared address": {bind + "\n" + `dns_config { shared_addresses = ["10.0.0.53"] }`, one, "eth0=10.1.0.7/24 eth0=10.0.0.53/24", "10.1.0.7", "10.0.0.2"},
-		"new network":                   {bind, one, "eth0=10.1.0.7/24", "10.1.0.7", "10.0.0.2"},
-		"new prefix, and IPv4":          {bind, six, one + " eth0=fd01::2/64", "fd01::2", "fd00::2"},
-		"IPv6 is late":                  {bind, six, one, "10.0.0.2", "fd00::2"},
+		"new lease":                    {bind, one, "eth0=10.0.0.7/24", "10.0.0.7", ""},
+		"new lease, and larger subnet": {bind, one, "eth0=10.0.9.2/16 eth0=10.0.0.7/24", "10.0.0.7", ""},
+		"new lease, and one behind it": {bind, one, "eth0=10.0.0.7/24 eth0=10.0.0.3/24", "10.0.0.7", ""},
+		"new lease, and shared address": {bind + "\n" + `dns_config { shared_addresses = ["10.0.0.53"] }`,
+			one, "eth0=10.1.0.7/24 eth0=10.0.0.53/24", "10.1.0.7", "10.0.0.2"},
+		"new network":          {bind, one, "eth0=10.1.0.7/24", "10.1.0.7", "10.0.0.2"},
+		"new prefix, and IPv4": {bind, six, one + " eth0=fd01::2/64", "fd01::2", "fd00::2"},
+		"IPv6 is late":         {bind, six, one, "10.0.0.2", "fd00::2"},
 
 		"temporary":          {bind, "eth0=fd00::a/64~ eth0=fd01::2/64 " + six, "eth0=fd00::b/64~ " + six, "fd00::2", ""},
 		"temporary, written": {`bind_addr = "fd00::a"`, "eth0=fd00::a/64~ " + six, "eth0=fd00::b/64~ " + six, "fd00::2", ""},
@@ -124,7 +125,8 @@ func TestMoveIsKept(t *testing.T) {
 }
 
 func TestAddressOfFormerRelease(t *testing.T) {
-	const bind, snapshot = `bind_addr = "` + eth0Template + `"`, "alive: machine 10.0.0.3:8301\nalive: machine 10.0.0.2:8301\nalive: other 10.0.0.3:8301\nleave\n"
+	const bind = `bind_addr = "` + eth0Template + `"`
+	const snapshot = "alive: machine 10.0.0.3:8301\nalive: machine 10.0.0.2:8301\nalive: other 10.0.0.3:8301\nleave\n"
 	for config, want := range map[string]string{
 		bind:                                     "10.0.0.2",
 		bind + ` advertise_addr = "10.0.0.2"`:    "10.9.0.2",

@@ -15,7 +15,7 @@ import (
 // logFileName is the name of the log file if log_file is a directory.
 const logFileName = "consul.log"
 
-// Path returns the file that log_file stands for, or "".
+// Path returns the file that log_file selects, or "".
 func (l Log) Path() string {
 	info, err := os.Stat(l.File)
 	switch {
@@ -48,7 +48,7 @@ func (s *Settings) Outputs() []Output {
 func (o Output) Check() error {
 	path, need := o.Path, uint32(unix.W_OK)
 	if info, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || (err == nil && info.Mode().Type() == fs.ModeSocket) {
-		path, need = filepath.Dir(path), unix.W_OK|unix.X_OK // a socket is created anew
+		path, need = filepath.Dir(path), unix.W_OK|unix.X_OK // each start creates the socket
 	}
 	if err := unix.Faccessat(unix.AT_FDCWD, path, need, unix.AT_EACCESS); err != nil {
 		return fmt.Errorf("%s: cannot write to %s: %w", o.Key, path, err)

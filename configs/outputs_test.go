@@ -10,7 +10,8 @@ func TestOutputsAreChecked(t *testing.T) {
 	for key, text := range map[string]string{
 		"log_file": `log_file = "%s/"`, "pid_file": `pid_file = "%s/pid"`, "addresses.http": `addresses { http = "unix://%s/s" }`,
 		"dns_config.query_log.path": `dns_config { query_log { path = "%s/q" } }`,
-		"audit.sink.a.path":         `audit { enabled = true sink "a" { type = "file" format = "json" delivery_guarantee = "best-effort" path = "%s/a" rotate_bytes = 1000 } }`,
+		"audit.sink.a.path": `audit { enabled = true sink "a" { type = "file" format = "json"
+			delivery_guarantee = "best-effort" path = "%s/a" rotate_bytes = 1000 } }`,
 	} {
 		dir := t.TempDir()
 		for dir, want := range map[string]string{dir: "<nil>", dir + "/none": key + ": cannot write to " + dir + "/none: no such"} {

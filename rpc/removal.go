@@ -5,7 +5,7 @@ import (
 	"consul.internal/model/history"
 )
 
-// Operations on the names that a server has seen removed. They do not block. Only the leader knows who has removed a service.
+// Operations on the names that a server has seen removed. They do not block. Only the leader knows who removed a service.
 var (
 	RemovalFind = Method[RemovalFindRequest, RemovalFindReply]{Name: "Removal.Find", Idempotent: true}
 	RemovalMass = Method[RemovalMassRequest, RemovalMassReply]{Name: "Removal.Mass", Idempotent: true}

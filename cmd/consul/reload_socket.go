@@ -22,7 +22,7 @@ import (
 // "systemctl reload" must learn the result of a reload without a token, and a signal carries no answer. So an agent under systemd
 // listens on an abstract Unix socket that is named after its process ID. A connection asks for a reload, and gets a reloadReply.
 // Everybody can connect to such a socket or take its name, so each side asks the kernel who the other is. The agent serves root
-// and its own user, who may send it SIGHUP anyway.
+// and its own user, which can send it SIGHUP anyway.
 
 const (
 	// reloadTimeout is how long "consul reload -pid" waits. It is shorter than TimeoutStartSec, which also bounds ExecReload.

@@ -227,7 +227,7 @@ func (c *inquiry) quoteChecks(d *Verdict, e *dnsserver.Explanation) {
 	}
 }
 
-// recallRemoval says who has removed the service or the record that the name lacks.
+// recallRemoval reports who removed the service or the record that the name lacks.
 func (c *inquiry) recallRemoval(d *Verdict, e *dnsserver.Explanation, last dnsserver.ExplainedStep) {
 	if (e.Status == "NOERROR" && e.Records > 0) || e.Status == "SERVFAIL" || len(e.Instances) > 0 || last.Asked() {
 		return

@@ -9,7 +9,7 @@ import (
 )
 
 // RefusedService says why this agent may not register its service of that name in the datacenter, and what to do. Both are empty if
-// it has no such service, if the servers cannot be asked, or if who may not read both the agent and the service.
+// it has no such service, if the servers cannot be asked, or if the caller may not read both the agent and the service.
 func (b *Base) RefusedService(ctx context.Context, who *acl.Principal, datacenter, name string) (problem, remedy string) {
 	own := b.Settings()
 	if b.ReviewTokens == nil || who == nil || !catalog.EqualFold(datacenter, own.Datacenter) ||

@@ -52,7 +52,7 @@ func (r *reading) readDetail(ctx context.Context) {
 	}
 }
 
-// fromDNSName returns the question for the service or node that q.Name stands for, if that is one of the agent's DNS names.
+// fromDNSName returns the question for the service or node that q.Name refers to, if that is one of the agent's DNS names.
 func (rd *Reader) fromDNSName(q Question) Question {
 	if rd.ParseName == nil || !strings.Contains(q.Name, ".") {
 		return q

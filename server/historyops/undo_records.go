@@ -82,7 +82,7 @@ func (s *Ops) zoneToRepair(v *authz.Filter, in *rpc.UndoRecordsRequest) (*dnszon
 		return nil, err
 	}
 	own := in.Author.Via == history.ViaToken && strings.EqualFold(in.Author.Accessor, v.Accessor)
-	if in.Author.Via != "" && !own { // the result tells who has made the changes
+	if in.Author.Via != "" && !own { // the result reveals the author of the changes
 		if err := v.Need(acl.ACL, "", acl.Read); err != nil {
 			return nil, fmt.Errorf("%w; only a token with that right may choose the changes of another author", err)
 		}

@@ -42,10 +42,10 @@
 // Each machine needs init, enroll or package, which only installs. The option
 // setup=first-server gives a single enrolled server.
 //
-// The page's commands then run as a user who has no token, and who cannot read root's
+// The page's commands then run as a user without a token, and cannot read root's
 // files. sudo makes that user root of that machine, and drops the environment. Each
 // machine's shell keeps its variables from block to block. All machines share the
-// working directory, which stands for files that the reader copies. Root writes the
+// working directory, which simulates files that the reader copies. Root writes the
 // files that have an absolute path, with mode 0644.
 //
 // Before its first section, a guide has a paragraph that says on which machine of an

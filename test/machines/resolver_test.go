@@ -77,7 +77,8 @@ func routeZones(t *testing.T) {
 	s.step("the agent's user writes hostile lists")
 	s.client.run(`systemctl stop consul; cd /var/lib/consul; echo '{"Zones":[{"Name":"linked.example"}]}' >/root/list; ln -sf /root/list dns-zones.json`)
 	s.says("journalctl -u consul-resolver", 0, "symbolic links")
-	s.client.run(`cd /var/lib/consul; rm dns-zones.json; echo '{"Domains":["."],"Zones":[{"Name":""},{"Name":"a b"},{"Name":"valid.example"}]}' >dns-zones.json`)
+	s.client.run(`cd /var/lib/consul; rm dns-zones.json
+		echo '{"Domains":["."],"Zones":[{"Name":""},{"Name":"a b"},{"Name":"valid.example"}]}' >dns-zones.json`)
 	s.says("resolvectl domain consul-dns", 0, ": ~consul ~valid.example\n")
 	s.checkOutside()
 }

@@ -95,7 +95,7 @@ func lookup(name string) *User {
 	if g, err := user.LookupGroupId(found.Gid); err == nil {
 		u.Group = g.Name
 	}
-	ids, _ := found.GroupIds() // without /etc/group the user has no further groups
+	ids, _ := found.GroupIds() // without /etc/group the user has no supplementary groups
 	for _, id := range ids {
 		if gid, err := strconv.Atoi(id); err == nil {
 			u.Groups = append(u.Groups, gid)

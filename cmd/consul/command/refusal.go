@@ -16,7 +16,7 @@ import (
 )
 
 // This file adds the next step to every refusal that a command prints. The transport notes each reply with the status 403, and
-// chooses the step while it knows who has asked. App.Fail prints that step below the first message that quotes the reply. A
+// chooses the step while it knows the caller. App.Fail prints that step below the first message that quotes the reply. A
 // refusal that a command tolerates thus gets no advice.
 
 const (
@@ -55,7 +55,7 @@ func (rs *refusals) take(message string) (next string) {
 	return next
 }
 
-// asker describes who has sent a refused request.
+// asker describes the sender of a refused request.
 type asker struct {
 	own         *identity.LocalSecret // nil unless root has asked its own agent
 	hasToken    bool
