@@ -113,9 +113,7 @@ func (p *process) handleEvents(ctx context.Context, cancel context.CancelFunc, w
 		case sig := <-signals:
 			p.log.Info("Caught", zap.Stringer("signal", sig))
 			switch {
-			case sig == syscall.SIGHUP && opened != nil:
-				p.log.Warn("Ignoring SIGHUP: the agent is not ready yet; send it again after the start")
-			case sig == syscall.SIGHUP && reloaded != nil:
+			case sig == syscall.SIGHUP && (opened != nil || reloaded != nil):
 				again = true
 			case sig == syscall.SIGHUP:
 				startReload()

@@ -97,7 +97,7 @@ func TestSupervise(t *testing.T) {
 		},
 		{
 			name: "hang-up while starting", agent: fakeAgent{hang: 2 * time.Second},
-			signals: []at{{time.Second, syscall.SIGHUP}, {5 * time.Second, syscall.SIGTERM}}, code: 0, calls: "open READY=1 STOPPING=1 close",
+			signals: []at{{time.Second, syscall.SIGHUP}, {5 * time.Second, syscall.SIGTERM}}, code: 0, calls: "open READY=1 reload STOPPING=1 close",
 		},
 		{
 			name: "hang-up while leaving", agent: fakeAgent{leave: func() { time.Sleep(time.Minute) }}, terminate: true,
