@@ -100,6 +100,30 @@ func TestMassRemovalOutlastsLeader(t *testing.T) {
 	})
 }
 
+func TestMassRemovalOutlastsRestarts(t *testing.T) {
+	t.Parallel()
+	withFleet(t, func(f *fleet) {
+		f.enrol("app1", trust.Client, "fra")
+		f.registerExternal("app1", 12)
+		f.must("app1", "PUT /v1/catalog/deregister", `{"Node": "east"}`)
+		f.restart("fra1", func(*trust.Identity) {})
+		f.wait(30 * time.Second)
+		f.wantStatusAs("app1", f.root, "", situation.Degraded, "12 services were removed", "by the token")
+
+		f.enrol("fra2", trust.Server, "fra")
+		f.enrol("fra3", trust.Server, "fra")
+		f.wait(30 * time.Second)
+		for _, server := range []string{"fra1", "fra2", "fra3"} {
+			f.restart(server, func(*trust.Identity) {})
+			f.wait(30 * time.Second)
+			f.wantStatus("app1", "", situation.Degraded, "12 services were removed")
+			f.wantStatusAs("app1", f.root, "/name/svc3", situation.Down, "service svc3 was removed at")
+		}
+		f.registerExternal("app1", 7)
+		f.wantStatus("app1", "", situation.Healthy)
+	})
+}
+
 // TestMassRemovalInCopiedZone lets the primary of a secondary zone lose its names. No undo can repair a copy.
 func TestMassRemovalInCopiedZone(t *testing.T) {
 	t.Parallel()

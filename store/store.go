@@ -220,7 +220,9 @@ func (s *Store) Open(ctx context.Context) (err error) {
 		err = s.bootstrapper.load(s.disk.dir)
 	}
 	f := raftDeps{disk: s.disk, rc: rc, transport: d}
+	s.tasks.run(s.saveRemovals)
 	if err == nil {
+		s.loadRemovals()
 		return s.startOrWait(ctx, f.withDisk(s.disk), known)
 	}
 	if err := s.repair(f, err); err != nil {

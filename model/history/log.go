@@ -82,17 +82,17 @@ type Moment struct {
 }
 
 func New(now func() time.Time) *Log {
-	l := &Log{now: now, removals: Removals{now: now}}
+	l := &Log{now: now, removals: Removals{now: now, changed: make(chan struct{}, 1)}}
 	l.Reset()
+	l.removals.Reset()
 	return l
 }
 
 // Removals returns the memory of removed names.
 func (l *Log) Removals() *Removals { return &l.removals }
 
-// Reset empties the log. It is called when the entire state has been replaced.
+// Reset forgets the changes, but not the removed names. It is called when the entire state has been replaced.
 func (l *Log) Reset() {
-	l.removals.reset()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	clear(l.queues[:])

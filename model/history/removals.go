@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"consul.internal/internal/notify"
 )
 
 // A name is removed when a service loses its last instance, or a name of a DNS zone its last record. The services are one scope, and
@@ -36,7 +38,8 @@ type NameChange struct {
 	Dropped        bool // the zone was deleted or has changed its type, so its former names are forgotten
 	// Entry and Committed are as in Change.
 	Entry, Committed uint64
-	Stamp            *Stamp // nil for services
+	Stamp            *Stamp    // nil for services
+	Appended         time.Time // when the leader has appended the entry; zero if unknown
 }
 
 // Removal says when a name was removed, and by whom.
@@ -48,7 +51,8 @@ type Removal struct {
 
 // Removals remembers removed names, and detects mass removals. It is safe for concurrent use.
 type Removals struct {
-	now func() time.Time
+	now     func() time.Time
+	changed chan struct{} // see Changed
 
 	mu                sync.Mutex
 	services, records removalQueue // apart, so that a flood of one kind cannot evict the other
@@ -98,34 +102,33 @@ func (m *Removals) queueOf(zone string) *removalQueue {
 	return &m.records
 }
 
-func (m *Removals) reset() {
+// Reset forgets all removals.
+func (m *Removals) Reset() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.services, m.records = removalQueue{limit: serviceBytes}, removalQueue{limit: recordBytes}
 }
 
-// Record notes a change. Names must be in lower case.
+// Record notes a change. Names must be in lower case. A server that catches up applies the entries of hours within a moment, so the
+// change is judged at the time of its entry.
 func (m *Removals) Record(c NameChange) {
 	now := m.now()
+	if !c.Appended.IsZero() && c.Appended.Before(now) {
+		now = c.Appended
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	q := m.queueOf(c.Zone)
 	q.expire(now)
+	if q.scopes[c.Zone] == nil && len(c.Removed) == 0 {
+		return
+	}
+	defer notify.Signal(m.changed)
 	if c.Dropped {
 		delete(q.scopes, c.Zone)
 		return
 	}
-	s := q.scopes[c.Zone]
-	if s == nil {
-		if len(c.Removed) == 0 {
-			return
-		}
-		s = &scope{zone: c.Zone, missing: map[string]*removal{}}
-		if q.scopes == nil {
-			q.scopes = map[string]*scope{}
-		}
-		q.scopes[c.Zone] = s
-	}
+	s := q.scope(c.Zone)
 	open := len(s.reports)
 	for _, name := range c.Added {
 		s.noteReturn(name)
@@ -136,16 +139,47 @@ func (m *Removals) Record(c NameChange) {
 		if c.Stamp != nil {
 			r.At, r.Author = time.UnixMilli(c.Stamp.Time), c.Stamp.Author
 		}
-		s.missing[name] = r
-		if !r.aged {
-			s.recent++
-		}
-		q.list, q.bytes = append(q.list, r), q.bytes+r.size()
+		s.noteReturn(name) // after a crash, an entry may be applied that the loaded removals already contain
+		q.add(r)
 	}
 	if len(c.Removed) > 0 && !repairs && s.isMass(c.Left) {
 		q.report(s)
 	}
 	q.expire(now)
+}
+
+// scope returns the scope of a zone, and creates it if necessary.
+func (q *removalQueue) scope(zone string) *scope {
+	if q.scopes == nil {
+		q.scopes = map[string]*scope{}
+	}
+	if q.scopes[zone] == nil {
+		q.scopes[zone] = &scope{zone: zone, missing: map[string]*removal{}}
+	}
+	return q.scopes[zone]
+}
+
+// add appends r to the queue, and counts it in its scope and its report.
+func (q *removalQueue) add(r *removal) {
+	q.list, q.bytes = append(q.list, r), q.bytes+r.size()
+	p := r.report
+	if p != nil {
+		p.kept++
+	}
+	if r.returned {
+		return
+	}
+	r.scope.missing[r.Name] = r
+	if p != nil {
+		p.missing++
+	}
+	switch {
+	case r.aged:
+	case p != nil:
+		p.recent++
+	default:
+		r.scope.recent++
+	}
 }
 
 // attribute sets the author of the services that a log entry has just removed.
@@ -158,6 +192,7 @@ func (m *Removals) attribute(entry uint64, author Author) {
 			q.bytes -= r.size()
 			r.Author = author
 			q.bytes += r.size()
+			notify.Signal(m.changed)
 		}
 	}
 }

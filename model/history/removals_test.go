@@ -143,9 +143,9 @@ func TestReportEnds(t *testing.T) {
 		s.Removals().Record(NameChange{Zone: "z.", Dropped: true})
 		s.want()
 	})
-	t.Run("the state is replaced", func(t *testing.T) {
+	t.Run("the state is emptied", func(t *testing.T) {
 		s := begin(t)
-		s.Reset()
+		s.Removals().Reset()
 		s.want()
 	})
 }

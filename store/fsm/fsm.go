@@ -160,7 +160,7 @@ func (f *FSM) decodeBatch(logs []*raft.Log) []decodedEntry {
 		if err != nil {
 			break
 		}
-		list = append(list, decodedEntry{log.Index, do})
+		list = append(list, decodedEntry{log.Index, do, log.AppendedAt})
 	}
 	return list
 }
@@ -174,6 +174,7 @@ func (f *FSM) applyTogether(list []decodedEntry, out []any) int {
 		if i > 0 {
 			tx.Next(p.index)
 		}
+		tx.SetAppended(p.appended)
 		var err error
 		if value, err = p.do(tx); err != nil {
 			tx.Abort()

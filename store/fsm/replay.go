@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -103,8 +104,9 @@ type applier struct {
 }
 
 type decodedEntry struct {
-	index uint64
-	do    apply
+	index    uint64
+	do       apply
+	appended time.Time // zero in a replay
 }
 
 // add applies an entry, either immediately or at the next flush.
@@ -120,7 +122,7 @@ func (a *applier) add(e *replayEntry) error {
 		a.fsm.applied.Store(e.entry.Index)
 		return nil
 	}
-	if a.pending = append(a.pending, decodedEntry{e.entry.Index, e.do}); len(a.pending) == applyBatchSize {
+	if a.pending = append(a.pending, decodedEntry{index: e.entry.Index, do: e.do}); len(a.pending) == applyBatchSize {
 		a.flush()
 	}
 	return nil

@@ -32,6 +32,7 @@ func (s *State) feedAll() {
 		s.history.Reset() // the history has missed changes
 	}
 	if !s.feedHeld {
+		s.ReconcileRemovals()
 		s.feed(changefeed.Batch{Index: s.Index(), Reset: true, Changes: allChanges(s.read(nil))})
 	}
 }

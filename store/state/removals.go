@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
@@ -13,6 +14,29 @@ import (
 
 // keepsHistory reports whether the transaction's changes enter the history.Log. Replayed log entries do not.
 func (t *Txn) keepsHistory() bool { return t.s.history != nil && !t.s.feedHeld }
+
+// SetAppended records when the leader has appended the current log entry. It dates removed names, and has no effect on the tables.
+func (t *Txn) SetAppended(at time.Time) { t.appended = at }
+
+// ReconcileRemovals compares the removed names with the state, after changes that the history has missed. Only the goroutine that
+// writes the state may call it.
+func (s *State) ReconcileRemovals() {
+	switch {
+	case s.history == nil:
+	case s.Index() == 0:
+		s.history.Removals().Reset()
+	default:
+		s.history.Removals().Reconcile(func(zone string) func(string) bool {
+			if zone == "" {
+				return s.HasService
+			}
+			if _, z := s.Zone(nil, zone); z != nil {
+				return z.HasName
+			}
+			return nil
+		})
+	}
+}
 
 // noteServiceNames notes the services that the current log entry has added and removed.
 func (t *Txn) noteServiceNames() {
@@ -59,6 +83,7 @@ func (t *Txn) noteZoneNames(old, now *dnszone.Zone) {
 
 func (t *Txn) noteNames(c history.NameChange) {
 	if c.Dropped || len(c.Added)+len(c.Removed) > 0 {
+		c.Appended = t.appended
 		t.nameChanges = append(t.nameChanges, c)
 	}
 }

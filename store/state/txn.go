@@ -3,6 +3,7 @@ package state
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/go-memdb"
 
@@ -31,6 +32,7 @@ type Txn struct {
 	mesh             ordered // services whose mesh data have changed
 	zones            zoneChanges
 	nameChanges      []history.NameChange
+	appended         time.Time // see SetAppended
 }
 
 // records is a transaction's view of the tables, with a write buffer in front of memdb.
