@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"consul.internal/acl"
@@ -85,7 +86,9 @@ func (u *undoing) noteRisks(ctx context.Context) {
 		u.note("Names that lose their answer in %s (%d): %s", e.Datacenter, e.Emptied, backend.SomeOf(emptied))
 	}
 	if zone := u.change.Zone; zone == nil || !zone.Delete { // deleteZone has named the TSIG keys
-		u.Effect.Notes = append(u.Effect.Notes, e.Risks...)
+		for _, risk := range e.Risks { // a risk is worded to follow "Warning: "
+			u.note("%s%s.", strings.ToUpper(risk[:1]), risk[1:])
+		}
 	}
 }
 

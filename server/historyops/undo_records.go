@@ -22,7 +22,6 @@ const (
 	// maxAttempts limits how often one request plans its undo, which it repeats after a concurrent write or a refused record set.
 	maxAttempts = 20
 	maxSkipped  = 1000 // record sets that a reply lists as skipped
-	maxAuthors  = 3    // authors that a reply warns of
 )
 
 // undoRecords serves rpc.RevisionUndoRecords. It combines the selected changes into one revision, and undoes that like any other.
@@ -66,6 +65,9 @@ func (s *Ops) attemptUndo(ctx context.Context, in *rpc.UndoRecordsRequest, selec
 	}
 	u.noteGaps(net)
 	u.noteAuthors(v, in, net)
+	if len(net.Selected)+net.Later == 0 {
+		u.noteNoMatch(v, journal, z, selection)
+	}
 	listed := min(len(skipped), maxSkipped)
 	until := max(r.Number, 1) // 0 would let the write after an empty preview undo later changes
 	return &rpc.UndoRecordsReply{Zone: u.Zone, Warnings: u.Warnings, Effect: history.ZoneUndo{
@@ -147,40 +149,5 @@ func (u *undoing) noteGaps(net history.Net) {
 	}
 	if net.Later > 0 {
 		u.note("Changes that were made after the preview are not undone (%d). Repeat the command to see them.", net.Later)
-	}
-}
-
-// noteAuthors warns that the authors can repeat their changes, and says how to stop them.
-func (u *undoing) noteAuthors(v *authz.Filter, in *rpc.UndoRecordsRequest, net history.Net) {
-	var authors []history.Author
-	for _, r := range slices.Backward(net.Selected) {
-		a := entryFor(v, r, "").Author
-		switch {
-		case in.Author.Via == "" && a.Accessor != "" && a.Accessor == v.Accessor: // a block would lock the caller out
-			a = history.Author{}
-		case a.Accessor+a.Name != "":
-		case in.Author.Via != "":
-			a = in.Author
-		default:
-			a = history.Author{}
-		}
-		if len(authors) < maxAuthors && !slices.Contains(authors, a) {
-			authors = append(authors, a)
-		}
-	}
-	where := ""
-	if in.Forwarded { // a block applies in one datacenter, and all writes to zones pass through this one
-		where = " -datacenter=" + u.Config.Datacenter
-	}
-	const warning = "The program that has made these changes may still be running, and may repeat them."
-	for _, a := range authors {
-		switch a.Via {
-		case history.ViaToken:
-			u.note(`%s To stop %s, run "consul acl token block%s -accessor-id=%s".`, warning, a, where, a.Accessor)
-		case history.ViaUpdate:
-			u.note(`%s To stop %s, run "consul dns key delete %s".`, warning, a, a.Name)
-		default:
-			u.note("%s Stop it first.", warning)
-		}
 	}
 }
