@@ -154,3 +154,33 @@ func TestMassRemovalInCopiedZone(t *testing.T) {
 		f.wantStatusAs("ams1", f.root, "", situation.Healthy)
 	})
 }
+
+func TestStatusOfRemovedServiceWithNameOfNode(t *testing.T) {
+	withStatusFleet(t, func(f *fleet) {
+		f.must("app1", "PUT /v1/catalog/register", `{"Node": "s2", "Address": "10.9.0.1", "Service": {"Service": "s2"}}`)
+		f.must("app1", "PUT /v1/catalog/deregister", `{"Node": "s2", "ServiceID": "s2"}`)
+		f.wantStatusAs("app2", f.root, "/name/s2", situation.Down, `"Node":true`, "service s2 was removed at")
+		f.wantStatusAs("app2", f.root, "/name/s2.node.consul", situation.Healthy, `"Node":true`)
+		f.wantStatusAs("app2", f.createPolicyToken(`node_prefix "" { policy = "read" }`), "/name/s2", situation.Unknown, `"Node":true`)
+	})
+}
+
+func TestStatusRepairsNamesThatTheAuthorHasAdded(t *testing.T) {
+	withStatusFleet(t, func(f *fleet) {
+		write := func(verb, data string, from, to int) {
+			var changes []string
+			for i := from; i <= to; i++ {
+				changes = append(changes, fmt.Sprintf(`{"Verb": %q, "Name": "h%d.corp.example", "Type": "A", "Data": [%s]}`, verb, i, data))
+			}
+			f.must("app1", "PUT /v1/dns/records", `{"Changes": [`+strings.Join(changes, ",")+`]}`)
+			f.wait(2 * time.Second)
+		}
+		f.must("app1", "PUT /v1/dns/zones/corp.example", `{}`)
+		write("set", `"10.0.0.1"`, 1, 10)
+		write("delete", "", 1, 1)
+		write("set", `"10.0.0.1"`, 11, 40)
+		began := time.Now().UTC().Format("2006-01-02T15:04:05")
+		write("delete", "", 11, 40)
+		f.wantStatusAs("app2", f.root, "", situation.Degraded, "31 names of the DNS zone", " -since="+began)
+	})
+}

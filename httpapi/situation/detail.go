@@ -39,7 +39,9 @@ func (r *reading) readDetail(ctx context.Context) {
 	order := []catalog.Status{catalog.Critical, catalog.Warning, catalog.Maintenance, catalog.Passing}
 	slices.SortStableFunc(d.Instances, func(a, b Instance) int { return slices.Index(order, a.Status) - slices.Index(order, b.Status) })
 	switch {
+	case d.Node && r.nodeOnly:
 	case d.Node:
+		r.readRemovedNamesake(ctx)
 	case r.nodeOnly:
 		r.add(Finding{State: Unknown, Topic: TopicChecks, Subject: r.Name, Text: "no node of this name is visible in " + r.Datacenter,
 			Next: "check the spelling with: consul catalog nodes"})
@@ -129,6 +131,21 @@ func (r *reading) readNode(ctx context.Context, d *Detail) error {
 	return nil
 }
 
+const addAgain = `if that was a mistake, register or add it again; after a mass removal, "consul status" shows the repair`
+
+// readRemovedNamesake reports a removed service with the name of the node. While that service existed, the same question showed it.
+func (r *reading) readRemovedNamesake(ctx context.Context) {
+	removal := r.RemovedName(ctx, r.target, r.Name, "")
+	if removal == "" {
+		return
+	}
+	f := Finding{State: Down, Topic: TopicRemovals, Subject: r.Name, Text: removal, Next: addAgain}
+	if s := r.Survey(ctx, steered.SurveyRequest{Service: r.Name, Token: r.target.Token, Datacenter: r.Datacenter}); len(s.Used) > 0 {
+		f.State, f.Text = Note, removal+", but its name still has an answer"
+	}
+	r.add(f)
+}
+
 // readAnswers finds where the service's name leads. It uses the agent's views, so it works without servers.
 func (r *reading) readAnswers(ctx context.Context, d *Detail) {
 	s := r.Survey(ctx, steered.SurveyRequest{Service: r.Name, Token: r.target.Token, Datacenter: r.Datacenter})
@@ -154,8 +171,7 @@ func (r *reading) readAnswers(ctx context.Context, d *Detail) {
 		d.Verdict = summary.Down
 		f.Topic, f.Text, f.Next = TopicChecks, "this agent has the service, but may not register it: "+refusal, remedy
 	case removal != "":
-		f.Topic, f.Text = TopicRemovals, removal
-		f.Next = `if that was a mistake, register or add it again; after a mass removal, "consul status" shows the repair`
+		f.Topic, f.Text, f.Next = TopicRemovals, removal, addAgain
 	case len(d.Instances) > 0 && !slices.ContainsFunc(d.Instances, func(i Instance) bool { return i.Status != catalog.Maintenance }):
 		f.State, f.Text = Note, f.Text+", because all instances are in maintenance"
 		f.Next = `end it with "consul maint -disable" at their agents`
