@@ -76,7 +76,7 @@ type removal struct {
 
 // size estimates the memory that r retains, in bytes.
 func (r *removal) size() int {
-	const fixed = 240
+	const fixed = 272
 	return fixed + len(r.Name) + len(r.Author.Accessor) + len(r.Author.Name)
 }
 

@@ -22,6 +22,7 @@ func TestMemoryOfRemovedZoneNames(t *testing.T) {
 	}{
 		"one zone":   {1, 70_000, "host-"},
 		"many zones": {1000, 70_000, "host-"},
+		"long names": {1, 40_000, strings.Repeat("label.", 37)},
 	} {
 		s := newStory(t, "", 0)
 		nameOf := func(i int) (zone, name string) {
