@@ -165,7 +165,9 @@ func TestStatusOfRemovedServiceWithNameOfNode(t *testing.T) {
 	})
 }
 
-func TestStatusRepairsNamesThatTheAuthorHasAdded(t *testing.T) {
+// TestStatusRepairsOriginalNamesFirst has an author delete a zone's names, and then add and delete more names of its own. An undo
+// that aimed at the most names would restore only those, and end the report.
+func TestStatusRepairsOriginalNamesFirst(t *testing.T) {
 	withStatusFleet(t, func(f *fleet) {
 		write := func(verb, data string, from, to int) {
 			var changes []string
@@ -177,10 +179,13 @@ func TestStatusRepairsNamesThatTheAuthorHasAdded(t *testing.T) {
 		}
 		f.must("app1", "PUT /v1/dns/zones/corp.example", `{}`)
 		write("set", `"10.0.0.1"`, 1, 10)
-		write("delete", "", 1, 1)
+		first := time.Now().UTC().Format("2006-01-02T15:04:05")
+		write("delete", "", 1, 10)
 		write("set", `"10.0.0.1"`, 11, 40)
-		began := time.Now().UTC().Format("2006-01-02T15:04:05")
+		second := time.Now().UTC().Format("2006-01-02T15:04:05")
 		write("delete", "", 11, 40)
-		f.wantStatusAs("app2", f.root, "", situation.Degraded, "31 names of the DNS zone", " -since="+began)
+		f.wantStatusAs("app2", f.root, "", situation.Degraded, "40 names of the DNS zone", " -since="+first)
+		write("set", `"10.0.0.1"`, 1, 10)
+		f.wantStatusAs("app2", f.root, "", situation.Degraded, "40 names of the DNS zone", " -since="+second)
 	})
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -87,17 +88,30 @@ func (s *Server) massRemovalFor(v *authz.Filter, m history.MassRemoval) rpc.Mass
 		return out
 	}
 	var revisions []*history.Revision
-	_, z := s.Store.State().Zone(nil, m.Zone)
-	if z != nil {
+	if _, z := s.Store.State().Zone(nil, m.Zone); z != nil {
 		out.Secondary, revisions = z.Settings.Type() == dnszone.Secondary, s.Store.State().Journal().All()
 	}
 	for i, r := range m.Authors {
-		out.Authors[i].Author = authorFor(v, r.Author)
-		if z != nil {
-			out.Authors[i].Since = history.RepairSince(revisions, z, r, m.Last)
-		}
+		out.Authors[i].Author, out.Authors[i].Since = authorFor(v, r.Author), deletingSince(revisions, m.Zone, r)
 	}
 	return out
+}
+
+// deletingSince returns when an author began to delete records of a zone. That is before r.Since if the first name lost its record
+// sets one by one.
+func deletingSince(revisions []*history.Revision, zone string, r history.Remover) time.Time {
+	since, name := r.Since, dnszone.Display(zone)
+	for _, c := range slices.Backward(revisions) {
+		at := time.UnixMilli(c.Stamp.Time)
+		if c.Kind != history.Record || c.Name != name || c.Stamp.Author != r.Author || !at.Before(r.Since) {
+			continue
+		}
+		if c.Verb != history.Deleted || r.Since.Sub(at) > history.RemovalWindow {
+			break
+		}
+		since = at
+	}
+	return since
 }
 
 // publishRemovals reports 0 on a follower, so that the alert agrees with "consul status".
