@@ -283,7 +283,7 @@ bench: ## run the benchmarks (BENCH=regexp, BENCHTIME, BENCHCOUNT)
 bench-table: build ### measure the table of docs/internals/performance.md again (root; half an hour; ONLY='dns mesh')
 	@GO=$(GO) scripts/bench-table.sh $(BINARY) $(BUILD)/bench-table
 
-bench-dns: build ### measure DNS beside NSD, gdnsd, unbound, dnsmasq and a bare echo: CPU, latency, floods (root for installing them; ROUNDS, NAMES, PARTS)
+bench-dns: build ### measure DNS beside NSD, gdnsd, unbound, dnsmasq and a bare echo: CPU, latency, floods (root for installing them; ROUNDS, NAMES, PARTS, FORMER)
 	GO=$(GO) scripts/bench-dns.sh $(BINARY)
 
 bench-mesh: build ### measure the built-in proxy beside HAProxy, and how fast denials and checks reach it (root; ROUNDS)

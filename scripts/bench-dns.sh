@@ -6,11 +6,12 @@
 # go on meanwhile are paid by the same process: what they cost alone is printed.
 #
 #   scripts/bench-dns.sh BINARY     SECONDS_EACH, ROUNDS, NAMES (0 = not the large
-#                                   catalog) and PARTS (records, resolver, steering, one, latency, cluster) in the environment
+#                                   catalog) and PARTS (records, resolver, steering, one, latency, cluster, busy) in the
+#                                   environment; FORMER is a binary that the part busy measures too
 set -euo pipefail
 
 binary=$(readlink -f "$1")
-seconds=${SECONDS_EACH:-3} rounds=${ROUNDS:-3} names=${NAMES:-200000} parts=${PARTS:-records resolver steering one latency cluster}
+seconds=${SECONDS_EACH:-3} rounds=${ROUNDS:-3} names=${NAMES:-200000} parts=${PARTS:-records resolver steering one latency cluster busy}
 here=$(cd "$(dirname "$0")" && pwd)
 dir=$(mktemp -d)
 dns=18600 http=18500 rpc=18300 serf=18301 nsd=18053 echo=18007
@@ -129,9 +130,18 @@ at() { # what, last byte, seconds, options of gen, then type, name, count, proce
 	shown "$what" "$dir/gen" -a "$net.$host" $1 8600 "$long" "$2" "$3" "$4" "$5"
 }
 
+# The servers of earlier parts collect garbage and save snapshots, which would delay the answers that are timed.
+stop_all_but_echo() {
+	for p in $(jobs -p); do
+		[ "$p" = "$echopid" ] || { kill "$p" && wait "$p"; } 2>/dev/null || true
+	done
+	pids=("$echopid")
+}
+
 if [[ $parts == *records* ]]; then . "$here/bench-dns/records.sh"; fi
 if [[ $parts == *resolver* ]]; then . "$here/bench-dns/resolver.sh"; fi
 if [[ $parts == *steering* ]]; then . "$here/bench-dns/steering.sh"; fi
 if [[ $parts == *one* ]]; then . "$here/bench-dns/one.sh"; fi
-if [[ $parts == *latency* ]]; then . "$here/bench-dns/latency.sh"; fi
+if [[ $parts == *latency* ]]; then stop_all_but_echo; . "$here/bench-dns/latency.sh"; fi
 if [[ $parts == *cluster* ]]; then . "$here/bench-dns/cluster.sh"; fi
+if [[ $parts == *busy* ]]; then stop_all_but_echo; . "$here/bench-dns/busy.sh"; fi

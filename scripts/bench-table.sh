@@ -11,7 +11,8 @@ bench() { "$go" test -run '^$' -bench "$2" -benchtime "$3" "$1"; }
 
 measure() {
 	case $1 in
-	dns) scripts/bench-dns.sh "$binary" ;;
+	dns) PARTS='records resolver steering one latency cluster' scripts/bench-dns.sh "$binary" ;;
+	busy) PARTS=busy SECONDS_EACH=4 scripts/bench-dns.sh "$binary" ;;
 	http) bench ./daemon 'HTTP$|Reads$|Register$|Scale$|Watchers$|MillionKeys$' 1x ;;
 	writes) bench ./store KeyWrites 10240x ;;
 	checks) bench ./checks Probe 1s ;;
@@ -22,7 +23,7 @@ measure() {
 	esac
 }
 
-for name in ${ONLY-dns http writes checks mesh agents sites}; do
+for name in ${ONLY-dns busy http writes checks mesh agents sites}; do
 	echo "bench-table: ${SECONDS}s: $name" >&2
 	measure "$name" >"$dir/$name.txt" 2>&1 || echo "bench-table: $name has failed or missed a goal; see $dir/$name.txt" >&2
 done
@@ -36,6 +37,11 @@ figure() {
 median() { figure dns "^\Q$1\E +\K[\d.]+(?= of)"; }
 metric() { figure "${2:-http}" "[\d.]+(?= \Q$1\E(\s|$))" "${3:-1}"; }
 beside() { echo "$(median "$1: consul") µs | $2: $(median "$1: $2") µs"; }
+busy() {
+	local ours='\K\d+' nsd='.*?NSD \K\d+'
+	echo "$(figure busy "^busy server, $1: $ours"); $(figure busy "^busy client, $1: $ours") µs |" \
+		"NSD: $(figure busy "^busy server, $1: $nsd"); $(figure busy "^busy client, $1: $nsd") µs"
+}
 mesh() { echo "$(figure mesh "$1[^|]*\| \K\d+") $2 | HAProxy: $(figure mesh "$1[^|]*\| \d+ \| \K\d+") $2"; }
 agents() { echo "$(figure agents "$1" 1)${2:-}; $(figure agents "$1" 2)${2:-}"; }
 
@@ -61,6 +67,12 @@ tee "$dir/table.md" <<TABLE
 | 99th percentile of latency at a server; at a client agent | $(median 'at a server'); $(median 'at a client') µs | echo: $(median echo) µs |
 | import of 100,000 records | $(figure dns '100000 records took \K\d+') ms | |
 | one of them changes, until a client agent answers it | $(figure dns 'large zone.*answered after \K\S+') | |
+| **DNS: 99th percentile at a busy server; at its client agent** | | |
+| idle | $(busy idle) |
+| 150 changes a second | $(busy changes) |
+| listings of all services and nodes | $(busy listings) |
+| snapshots | $(busy snapshots) |
+| drains of single nodes | $(busy drains) |
 | **HTTP API and storage** | | |
 | CPU for a read of a key | $(metric CPU-us/key) µs | ratio to bare \`net/http\`: $(metric key/bare) |
 | CPU for the health of 100 instances | $(metric CPU-us/100-instances) µs | ratio to bare \`net/http\`: $(metric 100-instances/bare) |

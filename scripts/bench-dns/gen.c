@@ -1,7 +1,7 @@
 // Asks a DNS server on loopback questions, and prints what each answer costs the
 // server's processes.
 //
-//	gen [-a ADDRESS] [-r RATE | -t | -w WINDOW] [-e] PORT SECONDS TYPE NAME COUNT PID...
+//	gen [-a ADDRESS] [-r RATE | -t | -w WINDOW] [-e] [-o FILE] PORT SECONDS TYPE NAME COUNT PID...
 //
 // TYPE is a number. NAME may hold one %d, for which a random number below COUNT is
 // put. So many queries are under way at once that the server is never without one,
@@ -9,7 +9,8 @@
 // long the answers take is printed too; with -t they go over TCP, pipelined. Rcodes
 // and answer counts of the replies are printed, so that nobody measures errors.
 // With -w at most WINDOW queries are under way, a multiple of 32 up to 256. With -e each number
-// below COUNT is asked once, in order, and the run ends after the last.
+// below COUNT is asked once, in order, and the run ends after the last. With -o the replies are
+// written to FILE, each after two bytes of length, so that another program can check them.
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <dirent.h>
@@ -104,6 +105,7 @@ static int type, count, each, numbers, sockets = SOCKETS, window = WINDOW;
 static double begin, end;
 static struct sockaddr_in server = {.sin_family = AF_INET};
 static long answers, lost, rcodes[16], records, bytes;
+static FILE *kept;
 
 // next writes the next question.
 static int next(unsigned char *b, uint16_t id) {
@@ -120,6 +122,10 @@ static void answered(const unsigned char *b, long n) {
 	rcodes[b[3] & 15]++;
 	records += b[7] + 256 * b[6];
 	bytes += n;
+	if (kept != NULL) {
+		putc(n >> 8, kept), putc(n, kept);
+		fwrite(b, 1, n, kept);
+	}
 }
 
 static int dial(int kind) {
@@ -201,7 +207,7 @@ static void pace(double rate) {
 	static double sent[65536];
 	long room = (end - begin) * rate + 1, asks = 0;
 	double *took = calloc(room, sizeof *took);
-	for (double t; (t = now()) < end + 0.2;) { // and who is late has a moment
+	for (double t; (t = now()) < end || (answers < asks && t < end + 2);) { // a late answer counts too
 		while (t < end && asks < room && begin + asks / rate <= t) {
 			uint16_t id = asks;
 			int n = next(out[0], id);
@@ -283,7 +289,7 @@ int main(int argc, char **argv) {
 	double rate = 0;
 	int tcp = 0;
 	server.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-	for (int o; (o = getopt(argc, argv, "+a:r:tw:e")) != -1;) {
+	for (int o; (o = getopt(argc, argv, "+a:r:tw:eo:")) != -1;) {
 		if (o == 'a')
 			server.sin_addr.s_addr = inet_addr(optarg);
 		else if (o == 'r')
@@ -294,12 +300,15 @@ int main(int argc, char **argv) {
 			sockets = atoi(optarg) / BATCH, window = BATCH;
 		else if (o == 'e')
 			each = 1;
-		else
+		else if (o == 'o' && (kept = fopen(optarg, "w")) != NULL) {
+			static char buffer[16 << 20]; // no write to disk delays the measurement
+			setvbuf(kept, buffer, _IOFBF, sizeof buffer);
+		} else
 			return 2;
 	}
 	argc -= optind, argv += optind;
 	if (argc < 6) {
-		fprintf(stderr, "usage: gen [-a ADDRESS] [-r RATE | -t | -w WINDOW] [-e] PORT SECONDS TYPE NAME COUNT PID...\n");
+		fprintf(stderr, "usage: gen [-a ADDRESS] [-r RATE | -t | -w WINDOW] [-e] [-o FILE] PORT SECONDS TYPE NAME COUNT PID...\n");
 		return 2;
 	}
 	server.sin_port = htons(atoi(argv[0]));

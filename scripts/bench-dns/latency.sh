@@ -16,7 +16,7 @@ for r in 1 2 3 4 5; do
 	shown echo "$dir/gen" -r 20000 $echo "$seconds" 1 web.service.consul 0 "$echopid"
 	at "at a server" 11 "$seconds" "-r 20000" 1 s%d.service.consul $few "${pid[a1]}"
 	at "at a client" 12 "$seconds" "-r 20000" 1 s%d.service.consul $few "${pid[a2]}"
-	wait $fill || true
+	wait $fill
 done
 
 medians 6 "p99 in us"
