@@ -232,10 +232,12 @@ static void pace(double rate) {
 		}
 	}
 	lost = asks - answers;
-	qsort(took, answers, sizeof *took, ascending);
+	for (long i = answers; i < asks; i++)
+		took[i] = now() - begin; // a lost answer counts as slower than all others
+	qsort(took, asks, sizeof *took, ascending);
 	if (answers > 0)
-		printf("p50 %.0f p90 %.0f p99 %.0f max %.0f us | ", took[answers / 2] * 1e6, took[answers * 9 / 10] * 1e6, took[answers * 99 / 100] * 1e6,
-		       took[answers - 1] * 1e6);
+		printf("p50 %.0f p90 %.0f p99 %.0f max %.0f us | ", took[asks / 2] * 1e6, took[asks * 9 / 10] * 1e6, took[asks * 99 / 100] * 1e6,
+		       took[asks - 1] * 1e6);
 }
 
 // pipeline keeps connections full of questions.
