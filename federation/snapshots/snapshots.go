@@ -65,8 +65,11 @@ func (s *Client) begin(ctx context.Context, name string, t rpc.Target, stale boo
 func (s *Client) localStream(ctx context.Context, name string) rpc.Stream {
 	near, far := rpc.Pipe(ctx)
 	s.Go(func() { far.End(s.Local.ServeStream(ctx, name, far)) })
-	return near
+	return inProcess{near}
 }
+
+// inProcess is a stream that crosses no network.
+type inProcess struct{ rpc.Stream }
 
 // Save takes a snapshot. The caller must close the archive.
 func (s *Client) Save(ctx context.Context, ask rpc.ReadOptions) (*Archive, error) {
@@ -83,6 +86,9 @@ func (s *Client) Save(ctx context.Context, ask rpc.ReadOptions) (*Archive, error
 	// Read the first chunk now, so that a failure is reported before streaming starts.
 	if err := a.next(); err != nil {
 		return nil, errors.Join(err, a.Close())
+	}
+	if _, ok := c.(inProcess); ok { // verifying would unpack what this process is packing, and keep a second CPU from DNS
+		return &Archive{ReadMeta: a.meta, ReadCloser: a}, nil
 	}
 	return &Archive{ReadMeta: a.meta, ReadCloser: checkedArchive{snapfile.NewChecked(a), a}}, nil
 }

@@ -63,7 +63,7 @@ func Write(w io.Writer, meta Meta, state io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("could not write the snapshot: %w", err)
 	}
-	z := gzip.NewWriter(w)
+	z, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // fails only for an invalid level
 	t := tar.NewWriter(z)
 	sums := sha256.New()
 	err = add(t, metaName, int64(len(raw)), bytes.NewReader(raw))

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -43,12 +44,16 @@ func (im image) write(w io.Writer, snap *state.Snapshot, index uint64) error {
 		return fmt.Errorf("could not write the snapshot: %w", err)
 	}
 	counts := map[string]uint64{}
+	var raw bytes.Buffer // raw and record are reused, so that a snapshot causes no garbage collection
+	var record snapfile.Record
+	inner := im.codec.enc.NewEncoder(&raw)
 	for table, rec := range snap.Records() {
-		raw, err := im.codec.enc.Marshal(rec)
-		if err != nil {
+		raw.Reset()
+		if err := inner.Encode(rec); err != nil {
 			return fmt.Errorf("could not write table %s to the snapshot: %w", table, err)
 		}
-		if err := enc.Encode(snapfile.Record{Table: table, Raw: raw}); err != nil {
+		record.Table, record.Raw = table, raw.Bytes()
+		if err := enc.Encode(&record); err != nil {
 			return fmt.Errorf("could not write the snapshot: %w", err)
 		}
 		counts[table]++
