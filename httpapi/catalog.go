@@ -136,7 +136,8 @@ func (s catalogAPI) nodes(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return edge.List(s.Translator().Nodes(out.Nodes)), nil
+	// The translator copies the nodes that it changes, so that they share no encoding with the originals.
+	return s.encodedNodes.Encode(s.Translator().Nodes(out.Nodes), slices.Clip), nil
 }
 
 func (s catalogAPI) services(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -148,10 +149,7 @@ func (s catalogAPI) services(w http.ResponseWriter, r *http.Request) (any, error
 	if err != nil {
 		return nil, err
 	}
-	if out.Services == nil {
-		return map[string][]string{}, nil
-	}
-	return out.Services, nil
+	return s.encodedServices.Encode(out.Services), nil
 }
 
 // mergeCentral is the query parameter that merges config entry defaults into returned proxies.

@@ -119,6 +119,8 @@ type Server struct {
 	zips       sync.Pool // pool of *gzip.Writer
 
 	encodedInstances edge.Shared[catalog.Instance]
+	encodedNodes     edge.Shared[catalog.Node]
+	encodedServices  edge.SharedMap[[]string]
 }
 
 // refusalLogInterval is the minimum interval between log messages about refused connections.

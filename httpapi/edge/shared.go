@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"reflect"
 	"slices"
 	"sync"
 
@@ -59,5 +60,29 @@ func (s *Shared[T]) Encode(records []*T, present func([]*T) []*T) any {
 	}
 	encoded := &Encoded{json: sync.OnceValues(func() ([]byte, error) { return json.Marshal(present(records)) })}
 	s.recent.Put(key, sharedList[T]{records, encoded})
+	return encoded
+}
+
+// SharedMap is like Shared for a map that is never modified, so that the same map means equal content.
+type SharedMap[V any] struct {
+	recent memo.Table[uintptr, sharedMap[V]]
+}
+
+type sharedMap[V any] struct {
+	entries map[string]V // keeps the address that is the key from being reused
+	encoded *Encoded
+}
+
+// Encode returns the cached or new response for entries. If there are none, it returns an empty object.
+func (s *SharedMap[V]) Encode(entries map[string]V) *Encoded {
+	if len(entries) == 0 {
+		return NewEncoded([]byte("{}"))
+	}
+	address := reflect.ValueOf(entries).Pointer()
+	if known, ok := s.recent.Get(address); ok {
+		return known.encoded
+	}
+	encoded := &Encoded{json: sync.OnceValues(func() ([]byte, error) { return json.Marshal(entries) })}
+	s.recent.Put(address, sharedMap[V]{entries, encoded})
 	return encoded
 }

@@ -59,14 +59,19 @@ func (v *Filter) Session(s *kv.Session) bool { return v.MayRead(acl.Session, s.N
 // read may return keys that the token cannot see; other operations were already authorized by name.
 func (v *Filter) Result(r kv.Result) bool { return r.KV == nil || v.MayRead(acl.Key, r.KV.Key) }
 
-// Services returns the services that may be read, in a new map.
+// Services returns the services that may be read, and sets v.Removed if any were dropped. It does not modify the input map.
 func Services(v *Filter, all map[string][]string) map[string][]string {
-	seen := make(map[string][]string, len(all))
-	for name, tags := range all {
-		if v.MayRead(acl.Service, name) {
-			seen[name] = tags
+	for name := range all {
+		if !v.MayRead(acl.Service, name) {
+			v.Removed = true
+			kept := map[string][]string{}
+			for name, tags := range all {
+				if v.MayRead(acl.Service, name) {
+					kept[name] = tags
+				}
+			}
+			return kept
 		}
 	}
-	v.Removed = v.Removed || len(seen) < len(all)
-	return seen
+	return all
 }

@@ -56,14 +56,26 @@ func nameKey(name string) string        { return joinKey(catalog.Fold(name)) }
 
 func (r *serviceRow) key() string { return serviceKey(r.Node, r.Service.ID) }
 
-// Services returns all service names with the tags of their instances.
+// Services returns all service names with the tags of their instances. The result is cached per raft index, because building it for
+// each request makes enough garbage to delay DNS answers. Callers share the map and must not modify it.
 func (s *State) Services(ws memdb.WatchSet) (uint64, map[string][]string) {
-	tx := s.read(ws)
-	out := map[string][]string{}
-	for r := range withPrefix[*nameRow](tx, tableNames, primary, "") {
-		out[r.Name] = append([]string{}, r.tags...)
+	db := s.db.Load()
+	ws.Add(db.replaced)
+	tx := db.Txn(false)
+	index := indexAt(tx, ws, keyNames, nil)
+	if out, ok := db.listed.Get(index); ok {
+		return index, out
 	}
-	return indexAt(tx, ws, keyNames, nil), out
+	out := make(map[string][]string, db.counts.Load().Services)
+	for r := range withPrefix[*nameRow](tx, tableNames, primary, "") {
+		if out[r.Name] = slices.Clip(r.tags); r.tags == nil {
+			out[r.Name] = []string{}
+		}
+	}
+	if len(out) > 0 { // an empty state reports index 1, which the first service may get too
+		db.listed.Put(index, out)
+	}
+	return index, out
 }
 
 // HasService reports whether a service has an instance.

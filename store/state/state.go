@@ -34,6 +34,7 @@ type database struct {
 	summary   summaryCache
 	warmup    atomic.Pointer[warmupUse]                       // cached result of UsesWarmup
 	joined    memo.Table[serviceVersion, []*catalog.Instance] // cached results of ServiceInstances
+	listed    memo.Table[uint64, map[string][]string]         // cached results of Services, by index
 }
 
 // New returns an empty state. It calls feed, which may be nil, after each commit that changed
