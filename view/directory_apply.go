@@ -74,10 +74,7 @@ func (u *update) clear() {
 	}
 }
 
-func (u *update) setRules(s Subject, r *Rules) {
-	u.service(s) // creates an entry, so that the service is published
-	u.rules[s] = r
-}
+func (u *update) setRules(s Subject, r *Rules) { u.rules[s] = r }
 
 func (u *update) change(c changefeed.Change) {
 	switch c.Op {
@@ -213,6 +210,11 @@ func (u *update) publish(index uint64) {
 	for s, e := range u.services {
 		u.publishService(s, e, index)
 	}
+	for s := range u.rules {
+		if u.services[s] == nil {
+			u.publishService(s, nil, index)
+		}
+	}
 	for s, d := range u.documents {
 		old := u.d.documents.load(s)
 		if d == nil {
@@ -261,7 +263,9 @@ func (u *update) publishService(s Subject, e edits[catalog.Instance], index uint
 	if r, touched := u.rules[s]; touched {
 		next.Rules = r
 	}
-	next.Instances = merge(next.Instances, e, instanceKey)
+	if len(e) > 0 || next.Instances == nil {
+		next.Instances = merge(next.Instances, e, instanceKey)
+	}
 	if next.absent() {
 		services.delete(s.Name)
 		u.d.names.remove(s.Kind, s.Name)

@@ -181,7 +181,7 @@ type touched struct {
 // touch returns the names that a batch will change, including former names of
 // instances.
 func (f *Feed) touch(b changefeed.Batch) *touched {
-	t := &touched{present: map[Subject]bool{}}
+	t := &touched{present: make(map[Subject]bool, len(b.Changes))}
 	for _, c := range b.Changes {
 		if !validChange(c) {
 			continue

@@ -21,7 +21,10 @@ func NewRules(r *catalog.Resolver) *Rules {
 	if r == nil {
 		return nil
 	}
-	out := &Rules{Resolver: r, filters: map[string]*filter.Filter[*catalog.Instance]{}}
+	out := &Rules{Resolver: r}
+	if len(r.Subsets) > 0 {
+		out.filters = map[string]*filter.Filter[*catalog.Instance]{}
+	}
 	for name, s := range r.Subsets {
 		if s.Filter == "" {
 			continue

@@ -37,15 +37,21 @@ func (d *Drain) Affects(service string) bool { return d.Service == "" || EqualFo
 
 // Covers reports whether i matches d's Zone and NodeMeta. It does not check the service; use Affects for that.
 func (d *Drain) Covers(i *Instance) bool {
+	return d.MatchesNode(i.Node) && (d.Zone == "" || EqualFold(d.Zone, i.Locality().Zone))
+}
+
+// MatchesNode reports whether n matches d's NodeMeta, which may select a node by its name.
+func (d *Drain) MatchesNode(n *Node) bool {
 	for key, want := range d.NodeMeta {
-		if key == drainedNodeKey && EqualFold(i.Node.Name, want) {
-			continue
-		}
-		if have, ok := i.Node.Meta[key]; !ok || have != want {
+		if key == drainedNodeKey {
+			if !EqualFold(n.Name, want) {
+				return false
+			}
+		} else if have, ok := n.Meta[key]; !ok || have != want {
 			return false
 		}
 	}
-	return d.Zone == "" || EqualFold(d.Zone, i.Locality().Zone)
+	return true
 }
 
 // DrainedBy reports whether one of the drains applies to i.

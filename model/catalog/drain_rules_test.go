@@ -50,3 +50,10 @@ func TestDrainHasWholeSeconds(t *testing.T) {
 		}
 	}
 }
+
+func TestDrainOfNodeIgnoresMetadata(t *testing.T) {
+	d := (&DrainOrder{Node: "n1"}).At(time.Time{})
+	if other := (&Node{Name: "n2", Meta: d.NodeMeta}); d.MatchesNode(other) || !d.MatchesNode(&Node{Name: "N1"}) {
+		t.Errorf("the drain of n1 must match the node N1, and not n2 with the metadata %v", other.Meta)
+	}
+}

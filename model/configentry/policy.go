@@ -85,11 +85,15 @@ func (e *Entry) WithoutThreshold() *Entry {
 	return &out
 }
 
+// TakesDefaults reports whether the traffic policy "*" applies to a service. The service "consul" is exempt, because agents and
+// operators use it to find the servers.
+func TakesDefaults(service string) bool { return !catalog.EqualFold(service, catalog.ServiceConsul) }
+
 // EffectivePolicy merges a service's own traffic-policy entry over defaults, which is the entry "*". Either may be nil.
 // It returns nil if no field is in effect.
 func EffectivePolicy(service string, own, defaults *Entry) *catalog.Policy {
-	if catalog.EqualFold(service, catalog.ServiceConsul) {
-		defaults = nil // "*" must not affect this service: agents and operators use it to find the servers
+	if !TakesDefaults(service) {
+		defaults = nil
 	}
 	if own == nil && defaults == nil {
 		return nil

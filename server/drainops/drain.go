@@ -87,14 +87,13 @@ func (s *Ops) warnings(v *authz.Filter, d *catalog.Drain) (list warning.List) {
 func (s *Ops) unmatched(d *catalog.Drain) (list warning.List) {
 	const later = "check the spelling; the drain applies to instances that match later"
 	st := s.Store.State()
-	_, nodes := st.Nodes(nil)
-	_, ofService := st.CatalogService(nil, d.Service, false)
-	if d.Service != "" && len(ofService) == 0 {
+	if d.Service != "" && !st.HasService(d.Service) {
 		list.Addf("drain: Service %q has no instance in datacenter %s: %s", d.Service, s.Config.Datacenter, later)
 	}
-	hasMeta := func(n *catalog.Node) bool { return backend.HasMeta(n.Meta, d.NodeMeta) }
-	if len(d.NodeMeta) > 0 && d.Node() == "" && !slices.ContainsFunc(nodes, hasMeta) {
-		list.Addf("drain: no node of datacenter %s matches NodeMeta: %s", s.Config.Datacenter, later)
+	if len(d.NodeMeta) > 0 && d.Node() == "" {
+		if _, nodes := st.Nodes(nil); !slices.ContainsFunc(nodes, d.MatchesNode) {
+			list.Addf("drain: no node of datacenter %s matches NodeMeta: %s", s.Config.Datacenter, later)
+		}
 	}
 	if d.Zone != "" && !s.coversInstance(&catalog.Drain{Zone: d.Zone}) {
 		list.Addf("drain: Zone %q has no instance in datacenter %s: %s", d.Zone, s.Config.Datacenter, later)
@@ -107,11 +106,7 @@ func (s *Ops) unmatched(d *catalog.Drain) (list warning.List) {
 
 // coversInstance reports whether d applies to a registered instance.
 func (s *Ops) coversInstance(d *catalog.Drain) bool {
-	_, names := s.Store.State().Services(nil)
-	for name := range names {
-		if !d.Affects(name) {
-			continue
-		}
+	for name := range s.Store.State().ServicesUnder(d) {
 		if _, all := s.Store.State().CatalogService(nil, name, false); slices.ContainsFunc(all, d.Covers) {
 			return true
 		}

@@ -107,11 +107,7 @@ func (s *Ops) effects(d *catalog.Drain) (list []catalog.DrainEffect) {
 	st := s.Store.State()
 	_, stored := st.Drains(nil)
 	active := catalog.ActiveDrains(stored, time.Now())
-	_, names := st.Services(nil)
-	for name := range names {
-		if !d.Affects(name) {
-			continue
-		}
+	for name := range st.ServicesUnder(d) {
 		e := catalog.DrainEffect{Service: name}
 		_, instances := st.ServiceInstances(nil, name, false)
 		for _, i := range instances {
@@ -235,7 +231,13 @@ func (s *Ops) PreviewEnd(ctx context.Context, by rpc.Target, now *answers.Resolv
 	if err := s.authorize(ctx, by); err != nil {
 		return nil, err
 	}
-	return now.Compare(ctx, answers.Scope{Services: []string{catalog.AllServices}}, func(tx *state.Txn) error {
+	st := s.Store.State()
+	scope := answers.Scope{Services: st.KeptNames()}
+	_, all := st.Drains(nil)
+	if at := slices.IndexFunc(all, func(d *catalog.Drain) bool { return d.ID == id }); at >= 0 {
+		scope.Services = slices.AppendSeq(scope.Services, st.ServicesUnder(all[at]))
+	}
+	return now.Compare(ctx, scope, func(tx *state.Txn) error {
 		if tx.EndDrain(id) == nil {
 			return fault.Newf(fault.Invalid, `the datacenter has no drain %.80q: "consul drain list" shows the active ones`, id)
 		}

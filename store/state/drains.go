@@ -1,6 +1,7 @@
 package state
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/hashicorp/go-memdb"
@@ -76,9 +77,37 @@ func (t *Txn) EndDrain(id string) *catalog.Drain {
 func (t *Txn) drainChanged(d *drainRow) {
 	t.raise(keyDrains)
 	t.keptNamesChanged(d)
-	if d.Service == "" {
+	switch {
+	case ofSomeNodes(d.Drain):
+		t.rules.drains = append(t.rules.drains, d.Drain)
+	case d.Service == "":
 		t.allRulesChanged()
-	} else {
+	default:
 		t.rulesChanged(d.Service)
+	}
+}
+
+// ServicesUnder yields each service that d can take instances from, spelled as it is registered. If d selects a service, it yields
+// only that service. Otherwise it yields the services with an instance or a mesh endpoint that d covers.
+func (s *State) ServicesUnder(d *catalog.Drain) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		r := s.ruleReader()
+		names := slices.Values([]string{d.Service})
+		if d.Service == "" {
+			names = r.covered(d)
+		}
+		seen := map[string]bool{}
+		for name := range names {
+			if seen[name] {
+				continue
+			}
+			seen[name] = true
+			if row, ok := first[*nameRow](r.read(tableNames), tableNames, primary, nameKey(name)); ok {
+				name = row.Name
+			}
+			if !yield(name) {
+				return
+			}
+		}
 	}
 }

@@ -58,7 +58,7 @@ func allChanges(tx *memdb.Txn) []changefeed.Change {
 		}
 	}
 	changes = append(changes, instances...)
-	rules := ruleReader{func(string) *memdb.Txn { return tx }}
+	rules := ruleReader{read: func(string) *memdb.Txn { return tx }}
 	changes = rules.appendAll(changes)
 	for r := range withPrefix[*virtualRow](tx, tableVirtual, primary, "") {
 		changes = append(changes, r.changes(rules)...)

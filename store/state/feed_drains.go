@@ -16,7 +16,15 @@ func ofSomeNodes(d *catalog.Drain) bool { return d.Service == "" && !d.Whole() }
 
 // drains returns the drains that the feed attaches to a service's rules, for both DNS and the mesh.
 func (r ruleReader) drains(service string) []*catalog.Drain {
-	all := slices.DeleteFunc(allDrains(r.read(tableDrains)), func(d *catalog.Drain) bool { return !d.Affects(service) })
+	var all []*catalog.Drain
+	if r.loaded != nil {
+		all = slices.Clone(r.loaded.drains)
+	} else {
+		all = allDrains(r.read(tableDrains))
+	}
+	if all = slices.DeleteFunc(all, func(d *catalog.Drain) bool { return !d.Affects(service) }); len(all) == 0 {
+		return nil
+	}
 	unmatched := slices.DeleteFunc(slices.Clone(all), func(d *catalog.Drain) bool { return !ofSomeNodes(d) })
 	if len(unmatched) > 0 {
 		for i := range r.instances(service) {
@@ -46,10 +54,42 @@ func (r ruleReader) instances(service string) iter.Seq[*catalog.Instance] {
 	}
 }
 
-// coverageChanged finds the instances that have moved into or out of a drain's scope. It makes the commit send their services'
-// rules to the feed.
+// covered yields the case-folded DNS and mesh service names of each instance that d covers. Names may repeat. For the drain of a
+// node, it reads only that node. A zone can be set on an instance, so the drain of a zone reads the instances of all nodes.
+func (r ruleReader) covered(d *catalog.Drain) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		prefix := ""
+		if d.Node() != "" {
+			prefix = nodeKey(d.Node())
+		}
+		for n := range withPrefix[*catalog.Node](r.read(tableNodes), tableNodes, primary, prefix) {
+			if !d.MatchesNode(n) {
+				continue
+			}
+			for row := range withPrefix[*serviceRow](r.read(tableServices), tableServices, primary, nodeKey(n.Name)) {
+				if !d.Covers(&catalog.Instance{Node: n, Service: row.Service}) {
+					continue
+				}
+				for _, name := range namesOf(row) {
+					if name != "" && !yield(name) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// coverageChanged finds the instances under a drain that has started or ended, and the instances that have moved into or out of a
+// drain's scope. It makes the commit send their services' rules to the feed.
 func (t *Txn) coverageChanged() {
+	for _, d := range t.rules.drains {
+		for name := range (ruleReader{read: t.reader}).covered(d) {
+			t.rulesChanged(name)
+		}
+	}
 	drains := slices.DeleteFunc(allDrains(t.reader(tableDrains)), func(d *catalog.Drain) bool { return !ofSomeNodes(d) })
+	drains = append(drains, t.rules.drains...) // an instance may have left a drain that ended in the same transaction
 	if len(drains) == 0 {
 		return
 	}

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/hashicorp/go-memdb"
@@ -13,10 +12,49 @@ import (
 
 // ruleReader builds each service's rules for the feed. The rules are the service's resolver, traffic policy and drains.
 type ruleReader struct {
-	read func(table string) *memdb.Txn
+	read   func(table string) *memdb.Txn
+	loaded *loadedRules // nil unless the reader comes from forAll
+}
+
+// loadedRules holds the records that the rules of all services are built from.
+type loadedRules struct {
+	entries    map[entryName]*configentry.Entry
+	registered map[string]bool // folded names of the services with an instance
+	defaults   *catalog.Policy // shared by all services without a policy of their own
+	drains     []*catalog.Drain
+}
+
+// entryName identifies a config entry by its kind and its folded name.
+type entryName struct{ kind, name string }
+
+// forAll returns a reader that is cheaper if the rules of all services are needed, because it reads each table once. The tables
+// must not change while it is in use, and callers must not modify the rules that it returns.
+func (r ruleReader) forAll() ruleReader {
+	all := &loadedRules{
+		entries: map[entryName]*configentry.Entry{}, registered: map[string]bool{},
+		defaults: r.policy(catalog.AllServices), drains: allDrains(r.read(tableDrains)),
+	}
+	for e := range withPrefix[*configentry.Entry](r.read(tableConfig), tableConfig, primary, "") {
+		all.entries[entryName{e.Kind, catalog.Fold(e.Name)}] = e
+	}
+	for row := range withPrefix[*nameRow](r.read(tableNames), tableNames, primary, "") {
+		all.registered[catalog.Fold(row.Name)] = true
+	}
+	return ruleReader{r.read, all}
+}
+
+// policy returns the effective traffic policy of a service, or nil.
+func (r ruleReader) policy(service string) *catalog.Policy {
+	if r.loaded != nil && configentry.TakesDefaults(service) && r.entry(configentry.KindTrafficPolicy, service) == nil {
+		return r.loaded.defaults
+	}
+	return configentry.PolicyOf(r.entry, service)
 }
 
 func (r ruleReader) entry(kind, name string) *configentry.Entry {
+	if r.loaded != nil {
+		return r.loaded.entries[entryName{kind, catalog.Fold(name)}]
+	}
 	e, _ := first[*configentry.Entry](r.read(tableConfig), tableConfig, primary, configKey(kind, name))
 	return e
 }
@@ -38,7 +76,7 @@ func (r ruleReader) rules(service string, mesh bool) *catalog.Resolver {
 	if e := r.entry(configentry.KindServiceResolver, service); e != nil && (mesh || e.AffectsDNS()) {
 		out = e.Names()
 	}
-	policy := configentry.PolicyOf(r.entry, service)
+	policy := r.policy(service)
 	resolved := out != nil
 	switch {
 	case resolved:
@@ -82,22 +120,23 @@ func (s *State) Rules(service string) *catalog.Resolver { return s.ruleReader().
 
 func (s *State) ruleReader() ruleReader {
 	tx := s.read(nil)
-	return ruleReader{func(string) *memdb.Txn { return tx }}
+	return ruleReader{read: func(string) *memdb.Txn { return tx }}
 }
 
 func (r ruleReader) hasInstance(service string) bool {
+	if r.loaded != nil {
+		return r.loaded.registered[catalog.Fold(service)]
+	}
 	_, ok := first[*nameRow](r.read(tableNames), tableNames, primary, nameKey(service))
 	return ok
 }
 
 // change returns the feed change that sets or removes a service's DNS rules. virtualRow.changes is the equivalent for the mesh.
 func (r ruleReader) change(service string) changefeed.Change {
-	rules := r.rules(service, false)
-	c := changefeed.Change{Op: changefeed.ResolverSet, Resolver: cmp.Or(rules, &catalog.Resolver{Service: service})}
-	if rules == nil {
-		c.Op = changefeed.ResolverGone
+	if rules := r.rules(service, false); rules != nil {
+		return changefeed.Change{Op: changefeed.ResolverSet, Resolver: rules}
 	}
-	return c
+	return changefeed.Change{Op: changefeed.ResolverGone, Resolver: &catalog.Resolver{Service: service}}
 }
 
 // addConfigured adds to the set the case-folded names of the services that have their own resolver or traffic policy.
@@ -122,6 +161,7 @@ func (r ruleReader) appendAll(changes []changefeed.Change) []changefeed.Change {
 	var services ordered
 	r.addConfigured(&services)
 	if r.shared() {
+		r = r.forAll()
 		r.addRegistered(&services)
 	}
 	for _, service := range services.list {
@@ -138,6 +178,8 @@ type ruleChanges struct {
 	defaults bool     // the default traffic policy "*" has changed; implies all == true
 	services ordered  // folded names
 	listed   []string // services that got their first instance or lost their last
+	// drains lists the drains of some nodes that have started or ended. The commit looks up their services, unless the feed is held.
+	drains []*catalog.Drain
 }
 
 // rulesChanged makes the commit send a service's DNS and mesh rules to the feed.
@@ -148,10 +190,11 @@ func (t *Txn) allRulesChanged() { t.rules.all = true }
 
 // appendRules appends the feed changes for modified service rules and for all other modified mesh data.
 func (t *Txn) appendRules(changes []changefeed.Change) []changefeed.Change {
-	r, services := ruleReader{t.reader}, &t.rules.services
+	r, services := ruleReader{read: t.reader}, &t.rules.services
 	t.coverageChanged()
 	var inMesh []*virtualRow
 	if t.rules.all {
+		r = r.forAll()
 		r.addConfigured(services)
 		r.addRegistered(services)
 		inMesh = slices.Collect(withPrefix[*virtualRow](t.reader(tableVirtual), tableVirtual, primary, ""))
@@ -171,6 +214,7 @@ func (t *Txn) appendRules(changes []changefeed.Change) []changefeed.Change {
 	if t.rules.defaults {
 		services.add(catalog.AllServices)
 	}
+	changes = slices.Grow(changes, len(services.list)+len(inMesh))
 	for _, service := range services.list {
 		changes = append(changes, r.change(service))
 	}

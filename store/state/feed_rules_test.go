@@ -2,9 +2,13 @@ package state
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
@@ -123,6 +127,37 @@ func TestDrainsTravelWithNames(t *testing.T) {
 	change(func(tx *Txn) error { tx.EndDrain(zone.ID); return nil }, fedRules{"mesh/web": nil, "dns/db": with("db", ofDB)})
 }
 
+func TestDrainFeedsOnlyItsServices(t *testing.T) {
+	f := newFixture(t)
+	for n, service := range []string{"web", "db", "cache"} {
+		in := reg("n"+strings.Repeat("1", n+1), service) // each node's name is a prefix of the next one
+		in.Node.Meta, in.Node.Locality = map[string]string{"rack": service}, &catalog.Locality{Zone: service}
+		in.Service.Connect.Native = true
+		f.register(in)
+	}
+	f.putPolicy(t, "*", `"Weighted":true`)
+	fed := func(change func(*Txn) error) []string {
+		t.Helper()
+		f.batches = nil
+		if _, err := f.do(change); err != nil || len(f.batches) != 1 {
+			t.Fatalf("the change gave %d batches and the error %v, want one batch", len(f.batches), err)
+		}
+		return slices.Sorted(maps.Keys(fedRules{}.take(f.batches[0].Changes)))
+	}
+	fed(func(tx *Txn) error { tx.EnableVirtual(); return nil })
+	for _, order := range []catalog.DrainOrder{
+		{Node: "N11"}, {Zone: "db"}, {NodeMeta: map[string]string{"rack": "db"}}, {WholeDatacenter: true, Service: "db"},
+	} {
+		d, want := order.At(time.Time{}), []string{"dns/db", "mesh/db"}
+		d.ID = "1"
+		started := fed(func(tx *Txn) error { return tx.StartDrain(d, true) })
+		ended := fed(func(tx *Txn) error { tx.EndDrain(d.ID); return nil })
+		if !slices.Equal(started, want) || !slices.Equal(ended, want) {
+			t.Errorf("the drain of %s feeds %q at its start and %q at its end, want %q", d.Selection(), started, ended, want)
+		}
+	}
+}
+
 // TestRulesFeedAgrees compares the feed with the whole state after random transactions of several log entries.
 func TestRulesFeedAgrees(t *testing.T) {
 	for seed := range uint64(harness.Size(20, 200)) {
@@ -156,13 +191,31 @@ func randomRuleStep(t *testing.T, r *rand.Rand, tx *Txn) (err error) {
 	}
 	switch r.IntN(15) {
 	case 12, 13, 14:
-		if tx.EndDrain(id) == nil {
-			err = tx.StartDrain(&catalog.Drain{ID: id, Zone: pick("b", "b", ""), Service: pick("", "", "WEB", "other")}, true)
+		if id := pick("a", "b", "c"); tx.EndDrain(id) == nil {
+			order := catalog.DrainOrder{Service: pick("", "", "", "WEB", "other")}
+			switch r.IntN(5) {
+			case 0:
+				order.Zone = "b"
+			case 1:
+				order.Node = pick("n1", "N2", "n")
+			case 2:
+				order.Zone, order.NodeMeta = pick("", "b"), map[string]string{"rack": "1"}
+			case 3:
+				order.Node = node
+			}
+			d := order.At(time.Unix(r.Int64N(3), 0))
+			d.ID = id
+			err = tx.StartDrain(d, true)
 		}
 	case 0, 1, 2:
 		in := reg(node, service)
 		in.Service.ID, in.Service.Connect.Native = id, r.IntN(3) == 0
 		in.Node.Locality, in.Service.Locality = &catalog.Locality{Zone: pick("a", "b")}, &catalog.Locality{Zone: pick("", "", "a", "b")}
+		in.Node.Meta = map[string]string{"rack": pick("1", "2"), pick("consul:node", "other"): "n1"}
+		if r.IntN(4) == 0 {
+			in.Service.Name, in.Service.Kind, in.Service.Connect.Native = "proxy", "connect-proxy", false
+			in.Service.Proxy.DestinationServiceName = service
+		}
 		err = tx.EnsureRegistration(in)
 	case 3, 4:
 		tx.DeleteService(node, id)

@@ -133,7 +133,7 @@ func (t *Txn) releaseVirtual(service string) {
 	if _, used := first[*serviceRow](t.reader(tableServices), tableServices, byConnect, nameKey(service)); used {
 		return
 	}
-	if (ruleReader{t.reader}).keptBy(service) != nil {
+	if (ruleReader{read: t.reader}).keptBy(service) != nil {
 		t.rulesChanged(service)
 		return
 	}

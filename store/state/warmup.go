@@ -99,7 +99,11 @@ func (t *Txn) stampHealthy() {
 func (t *Txn) dropStamps(policy string) {
 	var rows []*serviceRow
 	if policy == catalog.AllServices {
-		rows = slices.Collect(withPrefix[*serviceRow](t.reader(tableServices), tableServices, primary, ""))
+		for row := range withPrefix[*serviceRow](t.reader(tableServices), tableServices, primary, "") {
+			if row.HealthySince != 0 {
+				rows = append(rows, row)
+			}
+		}
 	} else {
 		named, _ := get[*nameRow](t, tableNames, nameKey(policy))
 		rows = slices.Collect(named.all())
