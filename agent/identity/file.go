@@ -31,8 +31,9 @@ type envelope struct {
 	Identity json.RawMessage
 }
 
-// Load reads the identity in dir. The error wraps fs.ErrNotExist if there is none.
+// Load reads the identity in dir, with its journal. The error wraps fs.ErrNotExist if there is none.
 func Load(dir string) (*trust.Identity, error) {
+	journal, unreadable := readJournal(dir) // first, because a running agent may move its records into File
 	path := filepath.Join(dir, File)
 	data, err := readRegular(path, maxFile)
 	if err != nil {
@@ -44,6 +45,10 @@ func Load(dir string) (*trust.Identity, error) {
 		json.Unmarshal(e.Identity, id) != nil || id.Ledger == nil || len(id.Ledger.Roots) == 0 {
 		return nil, fmt.Errorf("%s is damaged, or from a later release: restore it, or revoke this machine, delete the file and enrol again", path)
 	}
+	if unreadable != nil {
+		return nil, unreadable
+	}
+	id.Ledger = id.Ledger.Merge(trust.Of(parseJournal(&id.Self, journal)...))
 	return id, nil
 }
 
@@ -72,5 +77,9 @@ func Save(dir string, id *trust.Identity) error {
 	if err := durable.MkdirAll(dir); err != nil {
 		return err
 	}
-	return durable.WriteFile(filepath.Join(dir, File), data)
+	if err := durable.WriteFile(filepath.Join(dir, File), data); err != nil {
+		return err
+	}
+	_ = os.Remove(filepath.Join(dir, Journal)) // a journal that remains adds nothing in a merge
+	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/x509"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -64,6 +66,7 @@ type Keeper struct {
 
 	mu       sync.Mutex // serializes changes, and guards the fields below
 	unsaved  bool
+	appends  bool              // new client agents may go into the journal, because Close is still to come
 	trusted  int               // the number of roots that were applied last
 	refusals map[string]string // why the last exchange with a datacenter was refused
 
@@ -108,6 +111,7 @@ func New(dir string, log *zap.Logger, apply func(*trust.Identity, *tlsx.Identity
 	if err := k.publish(id); err != nil {
 		return nil, err
 	}
+	k.setAppends(false)
 	k.Merge(new(trust.Ledger))
 	k.logClock()
 	return k, nil
@@ -116,6 +120,7 @@ func New(dir string, log *zap.Logger, apply func(*trust.Identity, *tlsx.Identity
 // Open starts the exchanges. The Keeper exists before its dependencies, because they need its certificate.
 func (k *Keeper) Open(ctx context.Context, deps Deps) {
 	k.deps = deps
+	k.setAppends(true)
 	k.open.Store(true)
 	ctx, k.cancel = context.WithCancel(ctx)
 	if self := k.State().Self; self.Server {
@@ -131,7 +136,19 @@ func (k *Keeper) Open(ctx context.Context, deps Deps) {
 func (k *Keeper) Close() error {
 	k.cancel()
 	k.wg.Wait()
+	k.setAppends(false)
 	return nil
+}
+
+// setAppends begins or ends the use of the journal. It first moves the records of an existing journal into File, so that release
+// 0.4.0 finds them there, and so that no record follows a line that a crash has cut short.
+func (k *Keeper) setAppends(appends bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.appends = appends
+	if _, err := os.Lstat(filepath.Join(k.dir, Journal)); err == nil {
+		k.save(k.State().Identity)
+	}
 }
 
 // State returns the current identity without a lock.
@@ -139,7 +156,9 @@ func (k *Keeper) State() *State { return k.state.Load() }
 
 // Merge adds to the ledger. The caller has checked the authority of its source. An empty ledger only does the work that is due.
 func (k *Keeper) Merge(l *trust.Ledger) {
-	k.change(func(id *trust.Identity) { id.Ledger = id.Ledger.Merge(l) })
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.changeLocked(func(id *trust.Identity) { id.Ledger = id.Ledger.Merge(l) }, k.State().Ledger.OnlyNewClients(l))
 }
 
 // ForgetManagement removes the secret of the first management token from the identity, once the ACLs have it.
@@ -152,6 +171,11 @@ func (k *Keeper) ForgetManagement() {
 func (k *Keeper) change(edit func(*trust.Identity)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.changeLocked(edit, nil)
+}
+
+// changeLocked is change for a caller that holds mu. If clients is not empty, edit does nothing but add these records.
+func (k *Keeper) changeLocked(edit func(*trust.Identity), clients []*trust.Machine) {
 	old, now := k.State().Identity, time.Now()
 	id := new(*old)
 	edit(id)
@@ -175,6 +199,14 @@ func (k *Keeper) change(edit func(*trust.Identity)) {
 	if !changed && !k.unsaved {
 		return
 	}
+	journalSuffices := len(clients) > 0 && k.appends && !renewed && !k.unsaved
+	if !journalSuffices || appendJournal(k.dir, &id.Self, clients) != nil {
+		k.save(id)
+	}
+}
+
+// save writes the whole identity. The caller holds mu.
+func (k *Keeper) save(id *trust.Identity) {
 	err := Save(k.dir, id)
 	if err != nil && !k.unsaved {
 		k.log.Error("could not save this machine's identity; retrying. Check the disk and the permissions of identity_dir", zap.Error(err))

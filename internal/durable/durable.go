@@ -103,6 +103,23 @@ func writeTemp(path string, data []byte) (name string, err error) {
 	return f.Name(), nil
 }
 
+// Append adds data to the file at path and syncs it. It creates a missing file. Unlike WriteFile, it may leave a part of data
+// at the end of the file after an error or a power cut.
+func Append(path string, data []byte) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, FileMode)
+	if err != nil {
+		return err
+	}
+	before, err := f.Stat()
+	if err == nil {
+		_, err = f.Write(data)
+	}
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil || before.Size() > 0 {
+		return err
+	}
+	return syncDir(filepath.Dir(path))
+}
+
 // Remove deletes files durably. Missing files are not an error.
 func Remove(paths ...string) error {
 	var errs []error

@@ -76,10 +76,28 @@ func (l *Ledger) Usages() map[string]Usage {
 		all[id] = Usage{Cancelled: true}
 	}
 	for m := range l.Machines() {
-		u := all[m.Invitation]
-		all[m.Invitation] = Usage{u.Machines + 1, u.Cancelled || !m.Revoked.IsZero()}
+		all[m.Invitation] = all[m.Invitation].with(m)
 	}
 	return all
+}
+
+// UsagesOf is like Usages for some invitations. Its result does not grow with the invitations that were used up.
+func (l *Ledger) UsagesOf(invitations ...*Invitation) map[string]Usage {
+	some := map[string]Usage{}
+	for _, i := range invitations {
+		_, cancelled := l.Cancelled[i.ID()]
+		some[i.ID()] = Usage{Cancelled: cancelled}
+	}
+	for m := range l.Machines() {
+		if u, wanted := some[m.Invitation]; wanted {
+			some[m.Invitation] = u.with(m)
+		}
+	}
+	return some
+}
+
+func (u Usage) with(m *Machine) Usage {
+	return Usage{u.Machines + 1, u.Cancelled || !m.Revoked.IsZero()}
 }
 
 // Refusal returns nil if another machine can enrol. An invitation that is no longer stored has only its Hash.

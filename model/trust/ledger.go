@@ -66,10 +66,20 @@ func (l *Ledger) IsRevoked(m *Machine) bool {
 	return site || (record != nil && !record.Revoked.IsZero()) || (m.Server && l.isFormer(m))
 }
 
+// Revoked returns the records for which IsRevoked is true.
+func (l *Ledger) Revoked() (all []*Machine) {
+	for m := range l.Machines() {
+		if _, site := l.RevokedSites[m.Site.ID]; site || !m.Revoked.IsZero() || (m.Server && l.isFormer(m)) {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
 // Named returns the machines of a site that have a name and are not revoked. Only a loss of data can make that more than one.
 func (l *Ledger) Named(site Site, name string) (all []*Machine) {
 	for m := range l.Machines() {
-		if m.Site == site && strings.EqualFold(m.Name, name) && !l.IsRevoked(m) {
+		if strings.EqualFold(m.Name, name) && m.Site == site && !l.IsRevoked(m) {
 			all = append(all, m)
 		}
 	}
@@ -188,7 +198,7 @@ func (l *Ledger) CheckRoom(m *Machine) error {
 		return fault.Newf(fault.Conflict, "no more servers can enrol: the limits are %d in all, and %d in a branch", maxServers, maxBranchServers)
 	case !m.Server && len(l.Clients) >= maxClientRecords:
 		return fault.Newf(fault.Conflict, "%d client agents have enrolled here, which is the limit: use another datacenter", maxClientRecords)
-	case !m.Server && len(l.Clients)-countRevoked(l.Clients) >= MaxClients:
+	case !m.Server && len(l.Clients) >= MaxClients && len(l.Clients)-countRevoked(l.Clients) >= MaxClients:
 		return fault.Newf(fault.Conflict, "the datacenter has %d client agents, which is the limit: revoke those that are gone", MaxClients)
 	}
 	return nil

@@ -74,6 +74,26 @@ func (l *Ledger) Merge(o *Ledger) *Ledger {
 	return &next
 }
 
+// OnlyNewClients returns the client agents that a merge of o would add to l. It returns nil if the merge would change anything else,
+// or add a revoked machine.
+func (l *Ledger) OnlyNewClients(o *Ledger) (added []*Machine) {
+	rest := *o
+	rest.Clients = nil
+	if l.IsForeign(o) || l.Merge(&rest) != l {
+		return nil
+	}
+	for id, m := range o.Clients {
+		if _, takes := mergeRecord(l.Clients, id, m); !takes {
+			continue
+		}
+		if l.Clients[id] != nil || !m.Revoked.IsZero() {
+			return nil
+		}
+		added = append(added, m)
+	}
+	return added
+}
+
 // HasNewsFor reports whether a merge would give o another root, other keys for the WAN pool, a revoked site or a verdict on a rebuild.
 func (l *Ledger) HasNewsFor(o *Ledger) bool {
 	return o.Merge(&Ledger{Roots: l.Roots, WAN: l.WAN, RevokedSites: l.RevokedSites, Rebuild: l.Rebuild}) != o
@@ -115,7 +135,10 @@ func unite[V any](have *map[string]V, more map[string]V, merge func(have map[str
 			continue
 		}
 		if !changed {
-			*have, changed = maps.Collect(maps.All(*have)), true
+			*have, changed = maps.Clone(*have), true
+		}
+		if *have == nil {
+			*have = map[string]V{}
 		}
 		(*have)[id] = v
 	}

@@ -75,7 +75,7 @@ func (s *Ops) redeem(id *identity.State, in *rpc.AdmitRequest) (*trust.Machine, 
 	if stored := s.invitation(i.ID()); stored != nil && stored.Hash == in.Hash && stored.IssuedBy == id.Self.Site.ID {
 		i = stored
 	}
-	if err := cmp.Or(i.Refusal(id.Ledger.Usages()[i.ID()], time.Now()), trust.CheckName(name), s.checkSite(id, i)); err != nil {
+	if err := cmp.Or(i.Refusal(id.Ledger.UsagesOf(i)[i.ID()], time.Now()), trust.CheckName(name), s.checkSite(id, i)); err != nil {
 		return nil, err
 	}
 	m := &trust.Machine{Name: name, Site: i.Site, Server: i.Role != trust.Client, Key: in.Machine.Key, Invitation: i.ID(), Services: i.Services}
@@ -121,7 +121,7 @@ func (s *Ops) record(ctx context.Context, id *identity.State, m *trust.Machine) 
 	if err := cmp.Or(m.Validate(), id.Ledger.CheckRoom(m)); err != nil {
 		return err
 	}
-	if err := s.commit(ctx, trust.Of(m)); err != nil {
+	if err := s.commitRecord(ctx, m); err != nil {
 		return err
 	}
 	if m.Site != id.Self.Site { // the name may have been forgotten, and the new server joins at once

@@ -176,8 +176,9 @@ func (s *Ops) cancel(ctx context.Context, in *rpc.CancelInvitationRequest) (*rpc
 // deleteEnded deletes the invitations that no machine can use. The caller holds the lock.
 func (s *Ops) deleteEnded(ctx context.Context) error {
 	id := s.keeper.State()
-	usages := id.Ledger.Usages()
-	for _, i := range s.invitations() {
+	invitations := s.invitations()
+	usages := id.Ledger.UsagesOf(invitations...)
+	for _, i := range invitations {
 		if i.Refusal(usages[i.ID()], time.Now()) == nil && i.IssuedBy == id.Self.Site.ID {
 			continue
 		}

@@ -31,7 +31,7 @@ func (s *Ops) Lead(ctx context.Context) {
 	for ctx.Err() == nil {
 		ws, began := memdb.NewWatchSet(), time.Now()
 		ws.Add(s.keeper.State().Changed)
-		s.records(ws)
+		s.version(ws)
 		s.Store.State().ACLs(ws).Stamp()
 		s.Store.State().ACLs(ws).TokenIndex() // a restore or the replication may bring a revoked token back
 		busy, err := s.pass(ctx, &keys)
@@ -65,8 +65,12 @@ func (s *Ops) pass(ctx context.Context, keys *rotation) (busy bool, _ error) {
 // removeRevoked takes revoked machines and sites out of the pools. It reports whether some are still there. They cannot be removed
 // before gossip has found them failed, because they would refute it.
 func (s *Ops) removeRevoked(ctx context.Context, id *identity.State) (waiting bool) {
+	records := id.Ledger.Revoked()
+	if len(records) == 0 {
+		return false
+	}
 	gone, goneSites := map[string]bool{}, map[string]bool{}
-	for m := range id.Ledger.Machines() {
+	for _, m := range records {
 		if m.Site == id.Self.Site && !m.Revoked.IsZero() {
 			gone[catalog.Fold(m.Name)] = true
 		}

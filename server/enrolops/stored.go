@@ -18,8 +18,24 @@ import (
 
 // copies remembers the objects that were merged, so that each is decoded once.
 type copies struct {
-	mu     sync.Mutex
-	merged map[*generic.Object]bool
+	mu              sync.Mutex
+	version         copyVersion
+	active, revoked []*generic.Object // sorted by name
+}
+
+// copyVersion changes with the copy in raft. A restore may repeat the indexes, but it creates a new object for the ledger.
+type copyVersion struct {
+	ledger          *generic.Object
+	active, revoked uint64
+}
+
+// version also adds the copy in raft to ws.
+func (s *Ops) version(ws memdb.WatchSet) (v copyVersion) {
+	now := s.Store.State()
+	_, v.ledger = now.Object(ws, trust.KindLedger, trust.KindLedger)
+	v.active, _ = now.Object(ws, trust.KindMachines, "")
+	v.revoked, _ = now.Object(ws, trust.KindRevoked, "")
+	return v
 }
 
 // Run merges each change in raft into the ledger, until ctx is done. It runs on every enrolled server. It also removes the first
@@ -43,28 +59,41 @@ func (s *Ops) Run(ctx context.Context) {
 func (s *Ops) read(ws memdb.WatchSet) {
 	s.copies.mu.Lock()
 	defer s.copies.mu.Unlock()
-	stored, ours := s.storedLedger(ws)
+	version := s.version(ws)
+	if version == s.copies.version {
+		return
+	}
+	stored, ours := s.storedLedger()
 	if !ours {
 		return
 	}
-	var records []*trust.Machine
-	merged := map[*generic.Object]bool{}
-	for _, o := range s.records(ws) {
-		if m := new(trust.Machine); !s.copies.merged[o] && json.Unmarshal(o.Value, m) == nil {
-			records = append(records, m)
-		}
-		merged[o] = true
-	}
-	if _, still := s.storedLedger(nil); !still { // a restore came in between
+	active, revoked := s.records()
+	if _, still := s.storedLedger(); !still { // a restore came in between
 		return
 	}
-	s.copies.merged = merged
+	records := append(decodeNew(s.copies.active, active), decodeNew(s.copies.revoked, revoked)...)
+	s.copies.version, s.copies.active, s.copies.revoked = version, active, revoked
 	s.keeper.Merge(stored.Merge(trust.Of(records...)))
 }
 
-func (s *Ops) storedLedger(ws memdb.WatchSet) (_ *trust.Ledger, ours bool) {
+// decodeNew returns the records of the objects that are in now but not in before. Both lists are sorted by name.
+func decodeNew(before, now []*generic.Object) (records []*trust.Machine) {
+	for _, o := range now {
+		for len(before) > 0 && before[0] != o && before[0].Name <= o.Name {
+			before = before[1:]
+		}
+		if len(before) > 0 && before[0] == o {
+			before = before[1:]
+		} else if m := new(trust.Machine); json.Unmarshal(o.Value, m) == nil {
+			records = append(records, m)
+		}
+	}
+	return records
+}
+
+func (s *Ops) storedLedger() (_ *trust.Ledger, ours bool) {
 	var stored trust.Stored
-	_, o := s.Store.State().Object(ws, trust.KindLedger, trust.KindLedger)
+	_, o := s.Store.State().Object(nil, trust.KindLedger, trust.KindLedger)
 	if o == nil || json.Unmarshal(o.Value, &stored) != nil {
 		return nil, false
 	}
@@ -72,10 +101,10 @@ func (s *Ops) storedLedger(ws memdb.WatchSet) (_ *trust.Ledger, ours bool) {
 	return &stored.Ledger, stored.Site == id.Self.Site && len(stored.Ledger.Roots) > 0 && !id.Ledger.IsForeign(&stored.Ledger)
 }
 
-func (s *Ops) records(ws memdb.WatchSet) []*generic.Object {
-	_, active := s.Store.State().Objects(ws, trust.KindMachines)
-	_, revoked := s.Store.State().Objects(ws, trust.KindRevoked)
-	return append(active, revoked...)
+func (s *Ops) records() (active, revoked []*generic.Object) {
+	_, active = s.Store.State().Objects(nil, trust.KindMachines)
+	_, revoked = s.Store.State().Objects(nil, trust.KindRevoked)
+	return active, revoked
 }
 
 func kindOf(m *trust.Machine) string {
@@ -87,7 +116,7 @@ func kindOf(m *trust.Machine) string {
 
 // AheadOfLeader reports whether this server is a follower that has news of other sites which raft lacks.
 func (s *Ops) AheadOfLeader() bool {
-	stored, ours := s.storedLedger(nil)
+	stored, ours := s.storedLedger()
 	if !ours || s.Store.IsLeader() {
 		return false
 	}
@@ -105,22 +134,17 @@ func (s *Ops) AheadOfLeader() bool {
 func (s *Ops) commit(ctx context.Context, more *trust.Ledger) error {
 	id := s.keeper.State()
 	l := id.Ledger.Merge(more)
-	for m := range l.Machines() {
-		if _, o := s.Store.State().Object(nil, kindOf(m), m.ID()); o != nil {
-			continue
-		}
-		if err := put(ctx, s, kindOf(m), m.ID(), m); err != nil {
+	obsolete, complete := s.compare(l)
+	if !complete {
+		if err := s.putMissing(ctx, l); err != nil {
 			return err
 		}
+		obsolete, _ = s.compare(l)
 	}
 	// Foreign records go before the ledger is written, because that makes the other servers read the records.
-	_, ours := s.storedLedger(nil)
-	for _, o := range s.records(nil) {
-		m := l.Machine(o.Name)
-		if m == nil && !ours || m != nil && o.Kind == trust.KindMachines && !m.Revoked.IsZero() {
-			if err := s.write(ctx, o.Kind, o.Name, nil); err != nil {
-				return err
-			}
+	for _, o := range obsolete {
+		if err := s.write(ctx, o.Kind, o.Name, nil); err != nil {
+			return err
 		}
 	}
 	stored := trust.Stored{Site: id.Self.Site, Ledger: *l}
@@ -129,6 +153,46 @@ func (s *Ops) commit(ctx context.Context, more *trust.Ledger) error {
 		return err
 	}
 	s.keeper.Merge(more)
+	return nil
+}
+
+// commitRecord is commit for one new record. It leaves whatever else raft lacks to the leader's next pass. The caller holds the lock.
+func (s *Ops) commitRecord(ctx context.Context, m *trust.Machine) error {
+	if _, ours := s.storedLedger(); !ours || m.Server {
+		return s.commit(ctx, trust.Of(m))
+	}
+	if err := put(ctx, s, kindOf(m), m.ID(), m); err != nil {
+		return err
+	}
+	s.keeper.Merge(trust.Of(m))
+	return nil
+}
+
+// compare returns the records in raft that are foreign or outdated by a revocation. It reports whether raft has all records of l.
+func (s *Ops) compare(l *trust.Ledger) (obsolete []*generic.Object, complete bool) {
+	_, ours := s.storedLedger()
+	active, revoked := s.records()
+	present := 0
+	for _, o := range append(active, revoked...) {
+		switch m := l.Machine(o.Name); {
+		case m != nil && o.Kind == kindOf(m):
+			present++
+		case m == nil && !ours, m != nil && o.Kind == trust.KindMachines:
+			obsolete = append(obsolete, o)
+		}
+	}
+	return obsolete, present == len(l.Servers)+len(l.Clients)
+}
+
+func (s *Ops) putMissing(ctx context.Context, l *trust.Ledger) error {
+	for m := range l.Machines() {
+		if _, o := s.Store.State().Object(nil, kindOf(m), m.ID()); o != nil {
+			continue
+		}
+		if err := put(ctx, s, kindOf(m), m.ID(), m); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

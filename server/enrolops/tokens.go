@@ -131,8 +131,8 @@ func (s *Ops) createPolicies(ctx context.Context, id *identity.State) error {
 func (s *Ops) deleteRevokedTokens(ctx context.Context) error {
 	id, now := s.keeper.State(), s.Store.State().ACLs(nil)
 	var revoked []string
-	for m := range id.Ledger.Machines() {
-		if (m.Site == id.Self.Site || m.HoldsRoot()) && id.Ledger.IsRevoked(m) {
+	for _, m := range id.Ledger.Revoked() {
+		if m.Site == id.Self.Site || m.HoldsRoot() {
 			revoked = append(revoked, backend.Keep(m.Accessors.All(), func(accessor string) bool { return now.Token(accessor) != nil })...)
 		}
 	}
