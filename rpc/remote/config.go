@@ -20,6 +20,9 @@ const (
 	// maxStreams is the maximum number of concurrent calls on one connection. Each blocking query
 	// that an agent forwards counts as one call.
 	maxStreams = 4096
+	// streamWorkers is the number of goroutines that the server reuses for calls, because a new goroutine must grow its stack
+	// several times. It is no limit: while all workers are busy, for example with blocking queries, a call gets a new goroutine.
+	streamWorkers = 16
 	// connectTimeout bounds each connection attempt, and backoffMax caps the delay between
 	// attempts, so that agents reconnect within a second of a server's return.
 	connectTimeout = time.Second
