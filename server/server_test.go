@@ -1,7 +1,9 @@
 package server_test
 
 import (
+	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -86,6 +88,29 @@ func TestWithoutLeader(t *testing.T) {
 	out, err := rpc.Call(t.Context(), s, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale}})
 	if err != nil || out.KnownLeader || out.Index != 1 {
 		t.Errorf("stale read: %+v, %v", out, err)
+	}
+}
+
+// watchedContext records whether Done was called, which starts the timers of the router's contexts.
+type watchedContext struct {
+	context.Context
+	watched atomic.Bool
+}
+
+func (c *watchedContext) Done() <-chan struct{} {
+	c.watched.Store(true)
+	return c.Context.Done()
+}
+
+// TestRefusedReadStartsNoTimer checks that a server that does not lead refuses a read without preparing to wait.
+func TestRefusedReadStartsNoTimer(t *testing.T) {
+	s, _ := servertest.Open(t, false, time.Hour)
+	for _, opts := range []rpc.ReadOptions{{}, {Consistency: rpc.Consistent}, {MinIndex: 1}} {
+		ctx := &watchedContext{Context: t.Context()}
+		_, err := rpc.Call(ctx, s, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: opts})
+		if !errors.Is(err, fault.NoLeader) || ctx.watched.Load() {
+			t.Errorf("read with %+v: error %v, Done called: %v; want NoLeader and no call of Done", opts, err, ctx.watched.Load())
+		}
 	}
 }
 

@@ -269,6 +269,14 @@ func (s *Store) IsLeader() bool {
 	return n != nil && n.State() == raft.Leader && !s.gate.IsShut()
 }
 
+// CheckLeader returns a NotLeader or NoLeader error unless IsLeader is true. Unlike VerifyLeader, it asks no other server.
+func (s *Store) CheckLeader() error {
+	if s.IsLeader() {
+		return nil
+	}
+	return s.notLeader()
+}
+
 // leaderAddress returns the leader's address and ID, or empty strings if no leader is known.
 func (s *Store) leaderAddress() (addr, id string) {
 	n := s.node.Load()

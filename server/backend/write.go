@@ -25,6 +25,9 @@ func (s *Backend) WriteAt(ctx context.Context, apply func(context.Context) (uint
 // VerifyLeader returns an error unless a quorum confirms within RPCHoldTimeout that this server
 // is the leader.
 func (s *Backend) VerifyLeader(ctx context.Context) error {
+	if err := s.Store.CheckLeader(); err != nil {
+		return err // a follower gets here for every read that it forwards, and needs no timer
+	}
 	bounded, cancel := context.WithTimeout(ctx, s.Config.RPCHoldTimeout)
 	defer cancel()
 	err := s.Store.VerifyLeader(bounded)
