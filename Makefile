@@ -56,6 +56,16 @@ discover: ### build build/consul-discover for retry_join = ["provider=..."] (a m
 kubernetes: ### build build/consul-kubernetes, which registers the services of a cluster (a module of its own)
 	$(GO) build -C cmd/consul-kubernetes -ldflags '-s -w' -o $(abspath $(BINARY))-kubernetes .
 
+cross: ### build build/consul-OS-ARCH for darwin/arm64, freebsd/amd64 and linux/arm (minutes with a cold cache)
+	for target in darwin/arm64 freebsd/amd64 linux/arm; do \
+		GOOS=$${target%/*} GOARCH=$${target#*/} $(GO) build -ldflags '$(LDFLAGS)' -o $(BINARY)-$${target%/*}-$${target#*/} ./cmd/consul || exit; \
+	done
+
+test-portable: ### run the quick start on Linux with the code for macOS and FreeBSD, which the build tag portable selects (root)
+	$(GO) build -tags portable -ldflags '$(LDFLAGS)' -o $(BINARY)-portable ./cmd/consul
+	CONSUL_BINARY=$(abspath $(BINARY))-portable $(GO) run ./test/summary $(GO) test -json -count=1 -tags portable \
+		-run '^TestPortable|^TestPages$$/^docs$$/^tutorials$$/^quickstart' ./test/docs
+
 test-kubernetes: ### run the tests of consul-kubernetes that need no cluster
 	$(GO) test -C cmd/consul-kubernetes $(TESTFLAGS) .
 

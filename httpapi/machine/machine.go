@@ -230,18 +230,12 @@ func diskUsage(path string) (disk, error) {
 	if err := unix.Statfs(path, &st); err != nil {
 		return disk{Path: path}, err
 	}
-	size := uint64(st.Bsize)
+	size, available, inodes := uint64(st.Bsize), uint64(max(st.Bavail, 0)), uint64(max(st.Ffree, 0)) // FreeBSD counts below zero
 	d := disk{
-		Path: path, FSType: fsTypes[int64(st.Type)], Total: st.Blocks * size, Free: st.Bavail * size, Used: (st.Blocks - st.Bfree) * size,
-		InodesTotal: st.Files, InodesFree: st.Ffree, InodesUsed: st.Files - st.Ffree,
+		Path: path, FSType: fsType(&st), Total: st.Blocks * size, Free: available * size, Used: (st.Blocks - st.Bfree) * size,
+		InodesTotal: st.Files, InodesFree: inodes, InodesUsed: st.Files - inodes,
 	}
 	d.UsedPercent = percent(d.Used, d.Used+d.Free) // like df, without the blocks reserved for root
 	d.InodesUsedPercent = percent(d.InodesUsed, d.InodesTotal)
 	return d, nil
-}
-
-// fsTypes maps magic numbers to the names of common file systems.
-var fsTypes = map[int64]string{
-	unix.EXT4_SUPER_MAGIC: "ext4", unix.XFS_SUPER_MAGIC: "xfs", unix.BTRFS_SUPER_MAGIC: "btrfs", unix.TMPFS_MAGIC: "tmpfs",
-	unix.OVERLAYFS_SUPER_MAGIC: "overlayfs", unix.NFS_SUPER_MAGIC: "nfs", unix.SQUASHFS_MAGIC: "squashfs", unix.F2FS_SUPER_MAGIC: "f2fs",
 }

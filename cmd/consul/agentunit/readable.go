@@ -7,13 +7,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 
 	"consul.internal/configs"
 )
@@ -57,23 +53,6 @@ func (u *User) Unreadable(s *configs.Settings) (all []Unreadable) {
 		}
 	})
 	return all
-}
-
-// act calls try with the rights of u to files. It does nothing unless the caller is root and u is not.
-func (u *User) act(try func()) {
-	if u.UID == 0 || os.Geteuid() != 0 {
-		return
-	}
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		// The kernel decides, because modes say nothing of ACLs. These calls change only this thread, which ends with the
-		// goroutine because it stays locked. They fail in a container without these capabilities.
-		runtime.LockOSThread()
-		if errors.Join(unix.Setgroups(u.Groups), unix.Setfsgid(u.GID), unix.Setfsuid(u.UID)) == nil {
-			try()
-		}
-	})
-	wg.Wait()
 }
 
 // obstacle returns the file or directory whose permissions forbid reading path, or "".

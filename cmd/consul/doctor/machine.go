@@ -82,22 +82,11 @@ func dial(ctx context.Context, addr string) error {
 	return c.Close()
 }
 
-// synced reports whether the kernel considers the clock synchronised. NTP clients set
-// that state.
-func synced() (bool, error) {
-	var t unix.Timex
-	state, err := unix.Adjtimex(&t)
-	if err != nil {
-		return false, err
-	}
-	return state != unix.TIME_ERROR && t.Status&unix.STA_UNSYNC == 0, nil
-}
-
 func openFiles(pid int) (uint64, error) {
 	if pid == 0 {
 		var r unix.Rlimit
 		err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r)
-		return r.Max, err // Go raises the soft limit to the hard one
+		return uint64(r.Max), err // Go raises the soft limit to the hard one
 	}
 	f, err := os.Open(filepath.Join("/proc", strconv.Itoa(pid), "limits"))
 	if err != nil {
@@ -119,7 +108,7 @@ func roomAt(path string) (room, error) {
 	if err := unix.Statfs(path, &s); err != nil {
 		return room{}, fmt.Errorf("could not read the free space of %s: %w", path, err)
 	}
-	r := room{bytes: s.Bavail * uint64(s.Bsize), files: s.Ffree}
+	r := room{bytes: uint64(max(s.Bavail, 0)) * uint64(s.Bsize), files: uint64(max(s.Ffree, 0))}
 	if s.Files == 0 {
 		r.files = ^uint64(0) // btrfs and others have no such limit
 	}

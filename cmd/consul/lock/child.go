@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/api"
-	"golang.org/x/sys/unix"
 
 	"consul.internal/internal/client/watch"
 )
@@ -46,7 +45,7 @@ func (l *locker) runProgram(ctx context.Context, lost <-chan struct{}, args []st
 	cmd.Stdout, cmd.Stderr = l.Out, l.Err
 	// Give the child its own process group, so that signals also reach a shell's children. Skip this
 	// with -pass-stdin, because only the foreground group can read from a terminal.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !l.stdin, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = childAttributes(!l.stdin)
 	if l.stdin {
 		cmd.Stdin = l.In
 	}
@@ -91,11 +90,6 @@ func (l *locker) runProgram(ctx context.Context, lost <-chan struct{}, args []st
 		return 1
 	}
 }
-
-// stopSelf suspends this process and returns once it is resumed. It signals the calling thread,
-// because a signal to the process might be handled later by another thread while the caller keeps
-// running. The caller must be locked to its OS thread.
-func stopSelf() { _ = unix.Tgkill(os.Getpid(), unix.Gettid(), unix.SIGSTOP) }
 
 // end sends the child SIGTERM, then SIGKILL if it has not exited within childGrace.
 func (l *locker) end(target int, ended <-chan error) {

@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/platform"
 )
 
 func Commands() command.Set {
@@ -41,6 +42,9 @@ func newCommand(name, synopsis string, do func(*Machine, context.Context) error,
 		c.Do = func(args []string) error {
 			if err := command.NoArguments(args); err != nil {
 				return err
+			}
+			if err := platform.NeedsLinux("changing the machine's resolver"); err != nil {
+				return command.Failure("Error: %s", err)
 			}
 			ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 			defer stop()

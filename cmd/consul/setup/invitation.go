@@ -54,7 +54,7 @@ func (r *enrollRun) invitationText(mayPrompt bool) ([]byte, error) {
 		defer f.Close()
 		return hclconf.Read(r.file, f)
 	case isFile:
-		state, err := unix.IoctlGetTermios(int(terminal.Fd()), unix.TCGETS)
+		state, err := unix.IoctlGetTermios(int(terminal.Fd()), getTerminal)
 		if err == nil && mayPrompt {
 			return r.prompt(terminal, state)
 		} else if err == nil {
@@ -69,13 +69,13 @@ func (r *enrollRun) prompt(terminal *os.File, state *unix.Termios) ([]byte, erro
 	fd, quiet, interrupt := int(terminal.Fd()), *state, state.Cc[unix.VINTR]
 	quiet.Lflag = quiet.Lflag&^(unix.ECHO|unix.ISIG) | unix.ICANON
 	quiet.Cc[unix.VEOL] = interrupt
-	if err := unix.IoctlSetTermios(fd, unix.TCSETS, &quiet); err != nil {
+	if err := unix.IoctlSetTermios(fd, setTerminal, &quiet); err != nil {
 		return nil, err
 	}
 	_, _ = io.WriteString(r.Err, "Paste the invitation (it is not shown): ") // see command.App.Say
 	text := readPasted(terminal, interrupt)
 	r.Fail("")
-	return text, unix.IoctlSetTermios(fd, unix.TCSETSF, state) // TCSETSF keeps further pasted lines from the shell
+	return text, unix.IoctlSetTermios(fd, flushAndSetTerminal, state) // the flush keeps further pasted lines from the shell
 }
 
 // readPasted reads lines until they make an invitation, because a mail program may have wrapped it. It also stops when no line

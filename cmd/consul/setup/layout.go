@@ -19,6 +19,7 @@ import (
 	"consul.internal/agent/identity"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/internal/durable"
+	"consul.internal/internal/platform"
 	"consul.internal/model/trust"
 )
 
@@ -62,6 +63,9 @@ func openLayout(dir string) (*layout, error) {
 }
 
 func openPackage() (*layout, error) {
+	if err := platform.NeedsLinux("setting up an agent without -dir"); err != nil {
+		return nil, err
+	}
 	if os.Geteuid() != 0 {
 		return nil, errors.New("only root can set up the package's agent: use sudo, or give a directory with -dir")
 	}
