@@ -153,7 +153,7 @@ type file struct {
 	Reporting            map[string]any     `hcl:"reporting" later:"enterprise" doc:"license usage reporting"`
 	RaftBoltDB           map[string]any     `hcl:"raft_boltdb" later:"never" ignored:"the raft log is not stored in BoltDB"`
 	SnapshotAgent        map[string]any     `hcl:"snapshot_agent" later:"enterprise" ignored:"servers make backups by themselves; use the block snapshots { interval, retain, path, command }"`
-	NoKeyValidation      *bool              `hcl:"disable_kv_key_validation" always:"any" ignored:"key names are always accepted as given"`
+	NoKeyValidation      *bool              `hcl:"disable_kv_key_validation" always:"true" ignored:"key names are always accepted as given"`
 	Experiments          []string           `hcl:"experiments" later:"never" doc:"experimental Consul features to enable"`
 	ExternalChecks       externalChecksFile `hcl:"external_checks" doc:"running the checks of services that have no agent"`
 

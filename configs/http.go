@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"consul.internal/httpapi"
 )
@@ -22,6 +23,9 @@ func (r *resolver) http(s *Settings) httpapi.Config {
 	h.Datacenter, h.NodeName, h.Domains = s.Node.Datacenter, s.Node.Name, []string{s.DNS.Domain, s.DNS.AltDomain}
 	h.TranslateWANAddrs, h.EnableDebug = s.DNS.TranslateWANAddrs, value(f.EnableDebug)
 	h.ResponseHeaders, h.BlockEndpoints, h.MaxHeaderBytes = f.HTTP.ResponseHeaders, f.HTTP.BlockEndpoints, value(f.HTTP.MaxHeaderBytes)
+	h.HeaderTimeout, h.BodyTimeout = value(f.HTTP.ReadHeaderTimeout), value(f.HTTP.ReadTimeout)
+	h.WriteTimeout, h.IdleTimeout = value(f.HTTP.WriteTimeout), value(f.HTTP.IdleTimeout)
+	h.MaxBodySize = int64(value(f.Limits.HTTPMaxBodySize))
 	h.NoCache, h.MaxConnsPerClient = !or(f.HTTP.UseCache, true), s.Limits.HTTPMaxConnsPerClient
 	h.DefaultQueryTime, h.MaxQueryTime, h.DiscoveryMaxStale = s.Operations.DefaultQueryTime,
 		s.Operations.MaxQueryTime, value(f.DiscoveryMaxStale)
@@ -81,4 +85,9 @@ type httpFile struct {
 	ResponseHeaders    map[string]string `hcl:"response_headers" reload:"yes" doc:"headers added to every response"`
 	UseCache           *bool             `hcl:"use_cache" reload:"yes" doc:"answer ?cached requests from the agent's memory"`
 	MaxHeaderBytes     *int              `hcl:"max_header_bytes" doc:"maximum size of a request's headers, in bytes"`
+
+	ReadHeaderTimeout *time.Duration `hcl:"read_header_timeout" doc:"time for a client to send a request's headers; unset or 0 means 10s; on HTTPS, limits.https_handshake_timeout applies if it is shorter"`
+	ReadTimeout       *time.Duration `hcl:"read_timeout" reload:"yes" doc:"time for a client to send a request's body, except a snapshot; unset or 0 means 60s"`
+	WriteTimeout      *time.Duration `hcl:"write_timeout" reload:"yes" doc:"time for a client to read a response, which ends neither blocking queries nor streams; unset or 0 means 60s"`
+	IdleTimeout       *time.Duration `hcl:"idle_timeout" doc:"how long a connection stays open between requests; unset or 0 means 120s"`
 }

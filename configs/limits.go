@@ -45,6 +45,7 @@ func (r *resolver) limits() Limits {
 
 type limitsFile struct {
 	HTTPMaxConnsPerClient *int              `hcl:"http_max_conns_per_client" reload:"yes" doc:"maximum concurrent HTTP connections per client address; 0 means no limit"`
+	HTTPMaxBodySize       *int              `hcl:"http_max_request_body_size" reload:"yes" doc:"maximum size of a request's body in bytes, except for KV values, transactions and snapshots; unset or 0 means 1 MiB"`
 	HTTPSHandshakeTimeout *time.Duration    `hcl:"https_handshake_timeout" doc:"timeout for the TLS handshake on HTTPS connections"`
 	RPCHandshakeTimeout   *time.Duration    `hcl:"rpc_handshake_timeout" doc:"timeout for the handshake on incoming RPC connections"`
 	RPCClientTimeout      *time.Duration    `hcl:"rpc_client_timeout" reload:"yes" doc:"how long a client agent waits for the response to a non-blocking RPC"`

@@ -3,6 +3,9 @@ package configs
 import (
 	"slices"
 	"strings"
+
+	"consul.internal/internal/hclconf"
+	"consul.internal/internal/tlsx"
 )
 
 func (r *resolver) tls() TLS {
@@ -59,7 +62,20 @@ func (r *resolver) tlsPart(key string, defaults, own *tlsPartFile) TLSPart {
 			p.CipherSuites = append(p.CipherSuites, suite)
 		}
 	}
+	p.Curves = r.curves(key, defaults, own)
 	return p
+}
+
+// curves returns the key exchange groups of one protocol, separated by commas. An empty list inherits tls.defaults.
+func (r *resolver) curves(key string, defaults, own *tlsPartFile) string {
+	list := strings.Join(own.TLSECDHCurves, ",")
+	if strings.Trim(list, ", ") == "" {
+		key, list = "tls.defaults", strings.Join(defaults.TLSECDHCurves, ",")
+	}
+	if _, err := tlsx.ParseCurves(list); err != nil {
+		r.errorf(key+".tls_ecdh_curves", "%s.%v", key, err)
+	}
+	return list
 }
 
 type tlsFile struct {
@@ -73,16 +89,17 @@ type tlsFile struct {
 }
 
 type tlsPartFile struct {
-	CAFile               *string `hcl:"ca_file" doc:"PEM file of trusted CA certificates"`
-	CAPath               *string `hcl:"ca_path" doc:"directory of trusted CA certificates"`
-	CertFile             *string `hcl:"cert_file" doc:"PEM file containing the agent's certificate"`
-	KeyFile              *string `hcl:"key_file" doc:"PEM file containing the certificate's private key"`
-	TLSMinVersion        *string `hcl:"tls_min_version" doc:"minimum TLS version, from TLSv1_0 to TLSv1_3"`
-	TLSCipherSuites      *string `hcl:"tls_cipher_suites" doc:"comma-separated list of cipher suites"`
-	VerifyIncoming       *bool   `hcl:"verify_incoming" doc:"require a client certificate signed by a trusted CA"`
-	VerifyOutgoing       *bool   `hcl:"verify_outgoing" doc:"use TLS for outgoing connections and verify the server's certificate"`
-	VerifyServerHostname *bool   `hcl:"verify_server_hostname" doc:"require server certificates to be valid for server.DATACENTER.DOMAIN"`
-	UseAutoCert          *bool   `hcl:"use_auto_cert" doc:"use the auto_encrypt certificate; default is true unless cert_file is set"`
+	CAFile               *string         `hcl:"ca_file" doc:"PEM file of trusted CA certificates"`
+	CAPath               *string         `hcl:"ca_path" doc:"directory of trusted CA certificates"`
+	CertFile             *string         `hcl:"cert_file" doc:"PEM file containing the agent's certificate"`
+	KeyFile              *string         `hcl:"key_file" doc:"PEM file containing the certificate's private key"`
+	TLSMinVersion        *string         `hcl:"tls_min_version" doc:"minimum TLS version, from TLSv1_0 to TLSv1_3"`
+	TLSCipherSuites      *string         `hcl:"tls_cipher_suites" doc:"comma-separated list of cipher suites"`
+	TLSECDHCurves        hclconf.Strings `hcl:"tls_ecdh_curves" merge:"replace" doc:"permitted key exchange groups, such as X25519MLKEM768, X25519 or P-256; a list, or one string with commas"`
+	VerifyIncoming       *bool           `hcl:"verify_incoming" doc:"require a client certificate signed by a trusted CA"`
+	VerifyOutgoing       *bool           `hcl:"verify_outgoing" doc:"use TLS for outgoing connections and verify the server's certificate"`
+	VerifyServerHostname *bool           `hcl:"verify_server_hostname" doc:"require server certificates to be valid for server.DATACENTER.DOMAIN"`
+	UseAutoCert          *bool           `hcl:"use_auto_cert" doc:"use the auto_encrypt certificate; default is true unless cert_file is set"`
 }
 
 // TLS configures TLS for internal RPC, HTTPS and health checks.
@@ -101,6 +118,7 @@ type TLSPart struct {
 	KeyFile              string
 	MinVersion           string   // such as TLSv1_2
 	CipherSuites         []string // empty selects Go's defaults
+	Curves               string   // comma-separated key exchange groups; empty selects Go's defaults
 	VerifyIncoming       bool
 	VerifyOutgoing       bool
 	VerifyServerHostname bool

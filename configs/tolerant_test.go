@@ -48,6 +48,7 @@ func TestTolerated(t *testing.T) {
 		{`reconnect_timeout_wan = "1h"`, "1:1: reconnect_timeout_wan = 1h0m0s", func(s *Settings) bool { return s.Gossip.ReconnectWAN == 8*time.Hour }},
 		{`snapshot_agent { interval = "1h" }`, "1:1: snapshot_agent has no effect: servers make backups by themselves; use the block snapshots { interval, retain, path, command }", nil},
 		{`disable_kv_key_validation = true`, "", nil},
+		{`disable_kv_key_validation = false`, "1:1: disable_kv_key_validation has no effect", nil},
 		{`telemetry { disable_compat_1.9 = true }`, "", nil},
 		{`ports { grpc = 8502 }`, "1:9: ports.grpc has no effect", nil},
 		{`addresses { https = "unix:///run/consul/https" }`, "1:13: addresses.https: the socket /run/consul/https is not opened", nil},

@@ -54,6 +54,7 @@ func (r *resolver) bounds() {
 		least int
 	}{
 		{"limits.http_max_conns_per_client", f.Limits.HTTPMaxConnsPerClient, 0},
+		{"limits.http_max_request_body_size", f.Limits.HTTPMaxBodySize, 0},
 		{"limits.rpc_max_conns_per_client", f.Limits.RPCMaxConnsPerClient, 0},
 		{"limits.kv_max_value_size", f.Limits.KVMaxValueSize, 1},
 		{"limits.txn_max_req_len", f.Limits.TxnMaxReqLen, 1},
@@ -83,6 +84,10 @@ func (r *resolver) bounds() {
 		{"discovery_max_stale", f.DiscoveryMaxStale, 0},
 		{"default_query_time", f.DefaultQueryTime, time.Millisecond},
 		{"max_query_time", f.MaxQueryTime, time.Millisecond},
+		{"http_config.read_header_timeout", f.HTTP.ReadHeaderTimeout, 0},
+		{"http_config.read_timeout", f.HTTP.ReadTimeout, 0},
+		{"http_config.write_timeout", f.HTTP.WriteTimeout, 0},
+		{"http_config.idle_timeout", f.HTTP.IdleTimeout, 0},
 		{"check_update_interval", f.CheckUpdateInterval, 0},
 		{"performance.leave_drain_time", f.Performance.LeaveDrainTime, 0},
 		{"performance.rpc_hold_timeout", f.Performance.RPCHoldTimeout, 0},

@@ -40,7 +40,7 @@ func tlsConfig(s *configs.Settings) tlsx.Config {
 	part := func(p configs.TLSPart) tlsx.Part {
 		return tlsx.Part{
 			CAFile: p.CAFile, CAPath: p.CAPath, CertFile: p.CertFile, KeyFile: p.KeyFile, UseAutoCert: p.UseAutoCert,
-			MinVersion: p.MinVersion, CipherSuites: strings.Join(p.CipherSuites, ","),
+			MinVersion: p.MinVersion, CipherSuites: strings.Join(p.CipherSuites, ","), Curves: p.Curves,
 			VerifyIncoming: p.VerifyIncoming, VerifyOutgoing: p.VerifyOutgoing, VerifyServerHostname: p.VerifyServerHostname,
 		}
 	}

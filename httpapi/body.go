@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// maxBody is the maximum request body size for endpoints with no configurable limit. It is
+	// maxBody is the default size limit for request bodies that have no limit of their own. It is
 	// enough for a registration with a thousand tags.
 	maxBody = 1 << 20
 	// maxBodies limits the combined size of all request bodies held in memory. It allows for
@@ -50,6 +50,8 @@ func limitOf(cfg *Config, r *http.Request) bodyLimit {
 		return bodyLimit{max(cfg.TxnMaxReqLen, cfg.KVMaxValueSize), "txn_max_req_len"}
 	case cfg.UI && strings.HasPrefix(r.URL.Path, cfg.Pages.At()) && strings.HasSuffix(r.URL.Path, "/kv/"):
 		return bodyLimit{bytes: maxBody + 6*cfg.KVMaxValueSize} // a form encodes each newline as six bytes, %0D%0A
+	case cfg.MaxBodySize > 0:
+		return bodyLimit{cfg.MaxBodySize, "http_max_request_body_size"}
 	default:
 		return bodyLimit{bytes: maxBody}
 	}
@@ -71,7 +73,7 @@ func (l bodyLimit) exceeded(size int64) error {
 
 // read buffers the entire request body, so that a truncated, slow or oversized body is rejected
 // before any handler runs. The caller must call done to release the reserved memory.
-func (b *bodies) read(w http.ResponseWriter, r *http.Request, limit bodyLimit) (done func(), err error) {
+func (b *bodies) read(w http.ResponseWriter, r *http.Request, limit bodyLimit, timeout time.Duration) (done func(), err error) {
 	if r.ContentLength > limit.bytes {
 		return func() {}, limit.exceeded(r.ContentLength)
 	}
@@ -85,7 +87,7 @@ func (b *bodies) read(w http.ResponseWriter, r *http.Request, limit bodyLimit) (
 	rc := http.NewResponseController(w)
 	// Clear the deadline once the body is read, or it would abort a blocking query.
 	// Errors are ignored because test recorders do not support deadlines.
-	_ = rc.SetReadDeadline(time.Now().Add(bodyTimeout))
+	_ = rc.SetReadDeadline(time.Now().Add(timeout))
 	defer func() { _ = rc.SetReadDeadline(time.Time{}) }()
 	in := &countingReader{r: http.MaxBytesReader(w, r.Body, limit.bytes), all: &b.held}
 	done = func() { b.held.Add(-in.n) }

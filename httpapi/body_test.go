@@ -14,9 +14,16 @@ import (
 // dialog is an HTTP server at the other end of a pipe, in fake time.
 func dialog(t *testing.T, caller *fakeCaller) net.Conn {
 	t.Helper()
-	client, server := net.Pipe()
 	s := newTestServer(t, caller, nil)
-	srv := s.newHTTP(t.Context(), s.Handler(), headerTimeout)
+	return dialogWith(t, s, s.Handler())
+}
+
+// dialogWith is like dialog, with the timeouts of s and the given handler.
+func dialogWith(t *testing.T, s *Server, handler http.Handler) net.Conn {
+	t.Helper()
+	client, server := net.Pipe()
+	timeout, _ := s.config().headerTimeouts()
+	srv := s.newHTTP(t.Context(), handler, timeout)
 	l := &single{conn: server, closed: make(chan struct{})}
 	done := make(chan struct{})
 	go func() {

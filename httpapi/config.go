@@ -20,6 +20,16 @@ type Config struct {
 	// HandshakeTimeout bounds a TLS handshake together with the first request header; 0
 	// means headerTimeout.
 	HandshakeTimeout time.Duration
+	// HeaderTimeout is how long a client has to send the request headers; 0 means headerTimeout.
+	HeaderTimeout time.Duration
+	// BodyTimeout is how long a client has to send the request body; 0 means bodyTimeout.
+	BodyTimeout time.Duration
+	// WriteTimeout is how long a client has to read a response that is not a stream; 0 means the default of edge.LimitWriting.
+	WriteTimeout time.Duration
+	// IdleTimeout is how long an idle connection stays open; 0 means idleTimeout.
+	IdleTimeout time.Duration
+	// MaxBodySize limits the request bodies that have no limit of their own; 0 means maxBody.
+	MaxBodySize int64
 	// WriteFrom lists the networks allowed to make write requests. An empty list allows all.
 	WriteFrom []netip.Prefix
 	// AllowedHosts lists the Host header values accepted in addition to NodeName and Domains.
@@ -84,6 +94,14 @@ func DefaultConfig() Config {
 			TxnMaxReqLen:     maxValue,
 		},
 	}
+}
+
+// headerTimeouts returns the time for the request headers on HTTP and on HTTPS. Package net/http has one
+// timeout for the TLS handshake and the headers, so HTTPS gets the shorter of the two settings.
+func (c *Config) headerTimeouts() (plain, secure time.Duration) {
+	plain = cmp.Or(c.HeaderTimeout, headerTimeout)
+	secure = cmp.Or(c.HandshakeTimeout, plain)
+	return plain, min(secure, cmp.Or(c.HeaderTimeout, secure))
 }
 
 // On reports whether there is an address to listen on.

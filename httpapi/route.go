@@ -104,6 +104,9 @@ func (s *Server) front(next http.Handler) http.Handler {
 		// Clear the previous response's write deadline, which could abort a blocking query.
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 		cfg := s.config()
+		if cfg.WriteTimeout > 0 {
+			w = edge.WithWriteTimeout(w, cfg.WriteTimeout)
+		}
 		r = headerReceived(r)
 		h := w.Header()
 		edge.SetHeaders(h, "X-Content-Type-Options", "nosniff")
@@ -138,7 +141,7 @@ func (s *Server) front(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		done, err := s.bodies.read(w, r, limitOf(cfg, r))
+		done, err := s.bodies.read(w, r, limitOf(cfg, r), cmp.Or(cfg.BodyTimeout, bodyTimeout))
 		defer done()
 		if err != nil {
 			h.Set("Connection", "close") // otherwise net/http would read the rest of the body

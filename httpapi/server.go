@@ -158,7 +158,8 @@ func (s *Server) Open(ctx context.Context) error {
 		s.addrs = append(s.addrs, l.Addr())
 	}
 	handler := s.Handler()
-	plain, secure := s.newHTTP(ctx, handler, headerTimeout), s.newHTTP(ctx, handler, cmp.Or(cfg.HandshakeTimeout, headerTimeout))
+	plainTimeout, secureTimeout := cfg.headerTimeouts()
+	plain, secure := s.newHTTP(ctx, handler, plainTimeout), s.newHTTP(ctx, handler, secureTimeout)
 	s.http = []*http.Server{plain, secure}
 	for i, l := range listeners {
 		on := plain
@@ -182,7 +183,7 @@ func (s *Server) newHTTP(ctx context.Context, handler http.Handler, begin time.D
 	return &http.Server{
 		Handler:           handler,
 		ReadHeaderTimeout: begin,
-		IdleTimeout:       idleTimeout,
+		IdleTimeout:       cmp.Or(s.config().IdleTimeout, idleTimeout),
 		MaxHeaderBytes:    cmp.Or(s.config().MaxHeaderBytes, maxHeader),
 		ErrorLog: log.New(connlimit.LimitWriter(logx.Std(s.log).Writer(),
 			connlimit.NewRate(connErrorRate, connErrorBurst)), "", 0),

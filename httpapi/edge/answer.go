@@ -87,10 +87,33 @@ func TextOf(r *http.Request, err error) string {
 // in memory until it has been read.
 const writeTimeout = 60 * time.Second
 
-// LimitWriting sets w's write deadline to writeTimeout from now. It ignores errors, because test
-// recorders do not support deadlines.
+// timedWriter is a ResponseWriter with a write timeout of its own.
+type timedWriter struct {
+	http.ResponseWriter
+	timeout time.Duration
+}
+
+func (t *timedWriter) Unwrap() http.ResponseWriter { return t.ResponseWriter }
+
+// WithWriteTimeout returns a writer for which LimitWriting uses timeout in place of writeTimeout.
+func WithWriteTimeout(w http.ResponseWriter, timeout time.Duration) http.ResponseWriter {
+	return &timedWriter{w, timeout}
+}
+
+// writeTimeoutOf returns the write timeout of w, or of a writer that w wraps.
+func writeTimeoutOf(w http.ResponseWriter) time.Duration {
+	switch w := w.(type) {
+	case *timedWriter:
+		return w.timeout
+	case interface{ Unwrap() http.ResponseWriter }:
+		return writeTimeoutOf(w.Unwrap())
+	}
+	return writeTimeout
+}
+
+// LimitWriting starts w's write timeout. It ignores errors, because test recorders do not support deadlines.
 func LimitWriting(w http.ResponseWriter) {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeoutOf(w)))
 }
 
 // Plain writes a plain-text response with the given status code.

@@ -317,6 +317,9 @@ func (d *decoder) mismatch(path string, n *Node, want string) {
 	}
 }
 
+// Strings is a list of strings that also accepts a single string without brackets.
+type Strings []string
+
 func (d *decoder) value(path string, n *Node, v reflect.Value) {
 	t := v.Type()
 	switch t {
@@ -364,6 +367,10 @@ func (d *decoder) value(path string, n *Node, v reflect.Value) {
 		}
 		v.Set(reflect.ValueOf(n.Any()))
 	case reflect.Slice:
+		if t == reflect.TypeFor[Strings]() && n.Kind == String {
+			v.Set(reflect.ValueOf(Strings{n.Text}))
+			return
+		}
 		d.slice(path, n, v)
 	case reflect.Map, reflect.Struct:
 		obj, ok := d.single(n)

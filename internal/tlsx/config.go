@@ -34,6 +34,7 @@ type Part struct {
 
 	MinVersion   string // TLSv1_0 to TLSv1_3; defaults to TLSv1_2
 	CipherSuites string // comma-separated names; defaults to Go's secure suites
+	Curves       string // comma-separated key exchange groups; defaults to Go's groups
 
 	VerifyIncoming bool // require a client certificate
 	VerifyOutgoing bool // use TLS for outgoing connections and verify the peer

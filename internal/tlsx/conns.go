@@ -141,7 +141,7 @@ func (l *current) sameRules(o *current) bool {
 	return l == o || l.min == o.min && slices.Equal(l.suites, o.suites) && l.roots.Equal(o.roots) && (l.cert == nil) == (o.cert == nil) &&
 		l.part.VerifyIncoming == o.part.VerifyIncoming && l.part.VerifyOutgoing == o.part.VerifyOutgoing &&
 		l.part.VerifyServerHostname == o.part.VerifyServerHostname && l.part.UseAutoCert == o.part.UseAutoCert &&
-		l.identity.Rules == o.identity.Rules
+		l.identity.Rules == o.identity.Rules && slices.Equal(l.curves, o.curves)
 }
 
 // permit applies the rules of a handshake to an established connection.
@@ -163,6 +163,9 @@ func (l *current) permit(k kind, p Peer, now time.Time) error {
 		return fault.Newf(fault.Denied,
 			"the connection's cipher suite %s is not in tls_cipher_suites: add it, or change the suites of the peer",
 			tls.CipherSuiteName(p.TLS.CipherSuite))
+	case len(l.curves) > 0 && !slices.Contains(l.curves, p.TLS.CurveID):
+		return fault.Newf(fault.Denied,
+			"the connection's key exchange group %s is not in tls_ecdh_curves: add it, or change the groups of the peer", p.TLS.CurveID)
 	case p.Link != "":
 		return l.verifyLink(*p.TLS, p.Link, !outgoing, now)
 	case outgoing:

@@ -25,6 +25,8 @@ func TestCloseRefused(t *testing.T) {
 		{"version, spared", func(p *tlsx.Part) { p.MinVersion = "TLSv1_3" }, true, false},
 		{"nothing, spared", func(*tlsx.Part) {}, true, true},
 		{"its suite", func(p *tlsx.Part) { p.CipherSuites = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256" }, false, true},
+		{"its group", func(p *tlsx.Part) { p.Curves = "P-384,X25519" }, false, true},
+		{"another group", func(p *tlsx.Part) { p.Curves = "P-384" }, false, false},
 		{"another suite", func(p *tlsx.Part) { p.CipherSuites = "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384" }, false, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -35,6 +35,7 @@ type loaded struct {
 	part     Part
 	min      uint16
 	suites   []uint16
+	curves   []tls.CurveID    // empty selects Go's defaults
 	roots    *x509.CertPool   // nil if no CA is configured
 	cert     *tls.Certificate // nil without a certificate
 	warnings []string
@@ -52,6 +53,9 @@ func load(k kind, cfg Config, part Part, now time.Time) (*loaded, error) {
 		return nil, k.wrap(err)
 	}
 	if l.suites, weak, err = suites(part.CipherSuites); err != nil {
+		return nil, k.wrap(err)
+	}
+	if l.curves, err = ParseCurves(part.Curves); err != nil {
 		return nil, k.wrap(err)
 	}
 	cas, err := authorities(part, now)

@@ -134,11 +134,12 @@ func (d *Protocol) Server(protocols ...string) *tls.Config {
 					"no TLS connection is possible until cert_file and key_file are set in %s", d.kind.block)
 			}
 			c := &tls.Config{
-				Certificates: []tls.Certificate{*cert},
-				MinVersion:   l.min,
-				CipherSuites: l.suites,
-				ClientCAs:    l.roots,
-				NextProtos:   protocols,
+				Certificates:     []tls.Certificate{*cert},
+				MinVersion:       l.min,
+				CipherSuites:     l.suites,
+				CurvePreferences: l.curves,
+				ClientCAs:        l.roots,
+				NextProtos:       protocols,
 				// A resumed session would skip verification against reloaded settings.
 				SessionTicketsDisabled: true,
 			}
@@ -168,14 +169,15 @@ func (d *Protocol) Server(protocols ...string) *tls.Config {
 
 // Client returns a configuration for an outgoing connection. It verifies serverName, except
 // between agents when verify_server_hostname is off. If neither ca_file nor ca_path is set,
-// every peer is rejected. The configuration picks up each Reload, except for the minimum version
-// and the cipher suites.
+// every peer is rejected. The configuration picks up each Reload, except for the minimum version,
+// the cipher suites and the key exchange groups.
 func (d *Protocol) Client(serverName string) *tls.Config {
 	l := d.load()
 	return &tls.Config{
-		ServerName:   serverName,
-		MinVersion:   l.min,
-		CipherSuites: l.suites,
+		ServerName:       serverName,
+		MinVersion:       l.min,
+		CipherSuites:     l.suites,
+		CurvePreferences: l.curves,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			if cert := d.load().own(); cert != nil {
 				return cert, nil
