@@ -16,6 +16,7 @@ type Input struct {
 	Format    string   // "hcl" or "json" for all files; if empty, each file's extension decides
 	Dev       bool
 	Fragments []string // inline HCL, named flags-0.hcl and so on in messages
+	Image     Image
 
 	// CheckOnly downgrades problems with this machine's network to warnings, since the
 	// configuration may be intended for a different machine.

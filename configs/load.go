@@ -20,7 +20,12 @@ import (
 // returns the settings and any warnings to log, or an error listing every problem found.
 // Environment variables are not consulted.
 func Load(args []string, host Host) (*Settings, []string, error) {
-	in := &Input{}
+	return Image{}.Load(args, host)
+}
+
+// Load is like the function Load, and adds the sources of the image.
+func (i Image) Load(args []string, host Host) (*Settings, []string, error) {
+	in := &Input{Image: i}
 	fs := in.FlagSet()
 	fs.SetOutput(io.Discard)
 	if err := fs.Parse(args); err != nil {
@@ -53,10 +58,13 @@ func Resolve(in *Input, host Host) (*Settings, []string, error) {
 	return l.resolve(host, nil)
 }
 
-// sources loads the files, and then the fragments.
+// sources loads the files, then the image's variable, and then the fragments.
 func (l *loader) sources() {
-	for _, path := range l.in.Files {
+	for _, path := range l.in.paths() {
 		l.path(path)
+	}
+	if l.in.Image.hasLocalConfig() {
+		l.text(localConfigVariable, []byte(l.in.Image.LocalConfig), "json")
 	}
 	for i, text := range l.in.Fragments {
 		l.text(fmt.Sprintf("flags-%d.hcl", i), []byte(text), "hcl")
@@ -66,6 +74,7 @@ func (l *loader) sources() {
 func newLoader(in *Input) *loader {
 	l := &loader{in: in, where: hclconf.Found{}, merged: defaultFile()}
 	l.opts = hclconf.Options{Loose: true, Warn: l.warn, Seen: l.idle}.Many()
+	l.imageDefaults()
 	if in.Dev {
 		dev, set := builtin("dev.hcl", devText)
 		(&merger{set: set}).merge("", reflect.ValueOf(&l.merged).Elem(), reflect.ValueOf(dev))
@@ -77,6 +86,7 @@ func newLoader(in *Input) *loader {
 // the agent is moving to a new address.
 func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error) {
 	in := l.in
+	l.imageVariables(host)
 	l.take(in.flagTree(), true)
 	if len(l.errs) > 0 {
 		return nil, nil, invalid(errors.Join(l.errs...), len(l.errs) > l.passing)
@@ -84,7 +94,7 @@ func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error
 	l.implied()
 	found := &findings{where: l.where, checkOnly: in.CheckOnly, warnings: l.warnings}
 	r := &resolver{
-		findings: found, f: &l.merged, host: host, dev: in.Dev, sources: in.Files, moveTo: to,
+		findings: found, f: &l.merged, host: host, dev: in.Dev, sources: in.paths(), moveTo: to,
 		loc: &locator{findings: found, f: &l.merged, host: host},
 	}
 	s := r.settings()
@@ -175,7 +185,7 @@ func (l *loader) path(path string) {
 			l.failStat(full, err)
 			continue
 		}
-		if info.IsDir() || (e.Name() == EnvFile && l.format(full) == "") {
+		if info.IsDir() || (e.Name() == EnvFile && l.format(full) == "") || l.in.namesItself(full) {
 			continue
 		}
 		if hclconf.IsMacMetadata(full) {
@@ -234,7 +244,9 @@ func (l *loader) file(path, format string) {
 		l.warnings = append(l.warnings, path+": the file is empty")
 		return
 	}
-	l.text(path, text, format)
+	if !l.in.Image.repeats(text) {
+		l.text(path, text, format)
+	}
 }
 
 func (l *loader) text(name string, text []byte, format string) {

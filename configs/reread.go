@@ -37,7 +37,9 @@ func isStream(path string) bool {
 func (s *Settings) Files() []string {
 	all := slices.Clone(s.Paths.Config)
 	for _, t := range s.texts[:len(s.texts)-len(s.input.Fragments)] {
-		all = append(all, t.name)
+		if t.name != localConfigVariable {
+			all = append(all, t.name)
+		}
 	}
 	return append(all, s.certificateFiles()...)
 }

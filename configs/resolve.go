@@ -124,7 +124,7 @@ func (r *resolver) server() Server {
 	switch {
 	case expect < 0:
 		r.errorf("bootstrap_expect", "bootstrap_expect cannot be %d. Must be greater than or equal to zero", expect)
-	case expect > 0 && r.dev:
+	case expect > 1 && r.dev:
 		r.errorf("bootstrap_expect", "'bootstrap_expect > 0' not allowed in dev mode")
 	case expect > 0 && !s.Enabled:
 		r.errorf("bootstrap_expect", "'bootstrap_expect > 0' requires 'server = true'")

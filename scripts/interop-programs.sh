@@ -30,7 +30,7 @@ debian iproute2
 case $1 in
 containers)
 	conda COMPOSE docker-compose docker-compose=5.5
-	debian podman docker.io runc netavark aardvark-dns iptables busybox-static bind9-dnsutils ca-certificates
+	debian podman docker.io runc netavark aardvark-dns iptables busybox-static bind9-dnsutils ca-certificates curl
 	within=./run.sh
 	;;
 nomad)

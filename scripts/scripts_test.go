@@ -30,6 +30,7 @@ func TestFirstSteps(t *testing.T) {
 	t.Run("demo", func(t *testing.T) { demo(t, binary) })
 	t.Run("compose", func(t *testing.T) { compose(t, binary) })
 	t.Run("image", func(t *testing.T) { image(t, binary) })
+	t.Run("official image", func(t *testing.T) { officialImage(t, binary) })
 }
 
 // ports asks an agent's DNS door for a service, and returns the ports in order.
@@ -276,4 +277,39 @@ func image(t *testing.T, binary string) {
 		}
 		return nil
 	})
+}
+
+// officialImage starts an agent as a compose file for Consul's official image does, with the Dockerfile's environment.
+func officialImage(t *testing.T, binary string) {
+	text, err := os.ReadFile("../Dockerfile")
+	if err != nil || !strings.Contains(string(text), "\nENV CONSUL_IMAGE_DIR=/consul\n") {
+		t.Fatalf("the Dockerfile does not set CONSUL_IMAGE_DIR: %v", err)
+	}
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "config"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("CONSUL_IMAGE_DIR", dir)
+	t.Setenv("CONSUL_LOCAL_CONFIG", `{"acl": {"enabled": true, "default_policy": "deny", "tokens": {"initial_management": "admin"}},
+		"services": [{"name": "web", "token": "admin"}]}`)
+	agent := &harness.Agent{Addr: "127.0.4.2"}
+	start(t, binary, []string{"consul", "-server", "-bootstrap-expect=1", "-node=one", "-bind=" + agent.Addr, "-client=" + agent.Addr})
+	for _, when := range []string{"before", "after"} {
+		harness.Eventually(t, "the variable's service "+when+" a reload", func(ctx context.Context) error {
+			if _, err := agent.Call(ctx, "PUT", "/v1/kv/a?token=admin", "b"); err != nil {
+				return err
+			}
+			_, err := agent.Call(ctx, "GET", "/v1/agent/service/web?token=admin", "")
+			return err
+		})
+		if _, err := agent.Call(t.Context(), "PUT", "/v1/kv/a", "b"); err == nil || !strings.Contains(err.Error(), "403") {
+			t.Errorf("an anonymous write %s a reload gives %v, want 403", when, err)
+		}
+		if _, err := agent.Call(t.Context(), "PUT", "/v1/agent/reload?token=admin", ""); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := os.Stat(filepath.Join(dir, "data", "node-id")); err != nil {
+		t.Errorf("the agent does not use the image's data directory: %v", err)
+	}
 }

@@ -20,6 +20,7 @@ import (
 
 	"consul.internal/cmd/consul/agentlog"
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/image"
 	"consul.internal/configs"
 	"consul.internal/daemon"
 	"consul.internal/internal/durable"
@@ -54,6 +55,9 @@ systemd units set, it is 78 for a mistake in the configuration.`)
 
 func runAgent(a *command.App, args []string) int {
 	code, err := agent(a, args)
+	if configs.ImageOf(os.Getenv).Inside() {
+		err = image.CurrentUser().Explain(err)
+	}
 	if err != nil && !errors.Is(err, errUsage) && !errors.Is(err, errForced) {
 		a.Fail("==> %s", command.Lines(strings.TrimRight(err.Error(), "\n")))
 	}
@@ -68,7 +72,7 @@ var errUsage = errors.New("the command line has an invalid flag: \"consul agent 
 
 // load reads the flags in args and the configuration files that they name.
 func load(a *command.App, args []string) (*configs.Settings, []string, error) {
-	in := new(configs.Input)
+	in := &configs.Input{Image: configs.ImageOf(os.Getenv)}
 	fs := in.FlagSet()
 	fs.SetOutput(a.Err)
 	fs.Usage = func() { a.Fail("Usage: consul agent [options]") }
@@ -81,7 +85,12 @@ func load(a *command.App, args []string) (*configs.Settings, []string, error) {
 	if err := configs.Extra(fs.Args()); err != nil {
 		return nil, nil, fault.Mistake(err)
 	}
-	return configs.Resolve(in, configs.SystemHost())
+	settings, warnings, err := configs.Resolve(in, configs.SystemHost())
+	if err != nil || !in.Image.Inside() {
+		return settings, warnings, err
+	}
+	more, err := image.CurrentUser().CheckMounts(settings)
+	return settings, append(warnings, more...), err
 }
 
 // lateAddressWait is how long a starting agent waits for its last address. A machine counts as online with its first address, and

@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 
+	"github.com/hashicorp/consul/api"
+
 	"consul.internal/cmd/consul/acl"
 	"consul.internal/cmd/consul/announce"
 	"consul.internal/cmd/consul/catalog"
@@ -24,6 +26,7 @@ import (
 	"consul.internal/cmd/consul/explain"
 	"consul.internal/cmd/consul/federation"
 	"consul.internal/cmd/consul/history"
+	"consul.internal/cmd/consul/image"
 	"consul.internal/cmd/consul/intention"
 	"consul.internal/cmd/consul/keyring"
 	"consul.internal/cmd/consul/kv"
@@ -40,11 +43,17 @@ import (
 	"consul.internal/cmd/consul/status"
 	"consul.internal/cmd/consul/tls"
 	"consul.internal/cmd/consul/watch"
+	"consul.internal/configs"
 	"consul.internal/internal/version"
 )
 
 func main() {
-	os.Exit(reapOrphans(func() int { return run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr) }))
+	container := configs.ImageOf(os.Getenv)
+	if addr := image.AgentAddress(container, configs.SystemHost()); addr != "" && os.Getenv(api.HTTPAddrEnvName) == "" {
+		_ = os.Setenv(api.HTTPAddrEnvName, addr) // it fails only for an invalid name
+	}
+	args := image.Args(container, os.Args[1:])
+	os.Exit(reapOrphans(func() int { return run(args, os.Stdin, os.Stdout, os.Stderr) }))
 }
 
 // run executes one command line and returns its exit code.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"os"
 	"sync"
 
 	"consul.internal/configs"
@@ -39,7 +40,7 @@ func (r *reloader) reload(context.Context) error {
 
 func (r *reloader) apply() error {
 	r.log.Info("Reloading configuration...")
-	settings, warnings, err := configs.Load(r.args, configs.SystemHost())
+	settings, warnings, err := configs.ImageOf(os.Getenv).Load(r.args, configs.SystemHost())
 	if err != nil {
 		return err
 	}

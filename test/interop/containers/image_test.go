@@ -39,9 +39,10 @@ func awaitDig(t *testing.T, port, name string, want ...string) {
 	t.Logf("dig %s SRV: %q", name, want)
 }
 
-// TestImage builds the project's Dockerfile, and runs the image alone and with compose.yaml.
-func TestImage(t *testing.T) {
-	e, dir := newEngine(t), filepath.Dir(lab.File(t, "Dockerfile", standIn))
+// buildImage builds the project's Dockerfile as consul:local.
+func (e *engine) buildImage() {
+	t := e.t
+	dir := filepath.Dir(lab.File(t, "Dockerfile", standIn))
 	_, err := lab.Program{Path: "cp"}.Try(t.Context(), "/etc/ssl/certs/ca-certificates.crt", dir)
 	lab.Must(t, err)
 	_, err = lab.Program{Path: "cp"}.Try(t.Context(), harness.Binary(t), filepath.Join(dir, "consul"))
@@ -49,7 +50,18 @@ func TestImage(t *testing.T) {
 	build := []string{"build", "--quiet", "--pull=never", "--layers=false", "--format=docker", "--isolation=chroot", "--tag"}
 	e.do(append(build, "golang:1.26", dir)...)
 	e.do(append(build, "docker.io/library/consul:local", top)...)
+}
 
+func compose(t *testing.T, file string) lab.Program {
+	return lab.Program{Path: cmp.Or(os.Getenv("COMPOSE"), "docker-compose"), Env: []string{
+		"DOCKER_HOST=unix://" + socket, "DOCKER_CONFIG=" + t.TempDir(), "COMPOSE_FILE=" + file,
+	}}
+}
+
+// TestImage runs the image alone and with compose.yaml.
+func TestImage(t *testing.T) {
+	e := newEngine(t)
+	e.buildImage()
 	e.do("run", "-d", "--name=alone", "--hostname=alone", "-p", "127.0.0.1:8653:8600", "-p", "127.0.0.1:8653:8600/udp", "consul:local")
 	awaitDig(t, "8653", "consul.service.consul", "1 1 8300 alone.node.dc1.consul.")
 	e.do("healthcheck", "run", "alone")
@@ -58,11 +70,8 @@ func TestImage(t *testing.T) {
 		t.Errorf("the exit code after a stop is %s", code)
 	}
 
-	compose := lab.Program{Path: cmp.Or(os.Getenv("COMPOSE"), "docker-compose"), Env: []string{
-		"DOCKER_HOST=unix://" + socket, "DOCKER_CONFIG=" + t.TempDir(), "COMPOSE_FILE=" + top + "/compose.yaml",
-	}}
 	for _, args := range [][]string{{"up", "--detach", "--no-build", "--pull=never"}, {"restart"}} {
-		_, err := compose.Try(t.Context(), args...)
+		_, err := compose(t, top+"/compose.yaml").Try(t.Context(), args...)
 		lab.Must(t, err)
 		harness.Eventually(t, "a leader", func(ctx context.Context) error {
 			_, err := (&harness.Agent{Addr: "127.0.0.1"}).Call(ctx, "GET", "/v1/catalog/nodes?consistent", "")

@@ -1,0 +1,86 @@
+package configs
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestImageSources(t *testing.T) {
+	const local = `{"datacenter": "local", "recursors": ["10.1.0.3"]}`
+	write(t, map[string]string{
+		"image/config/a.hcl":      `datacenter = "mounted", recursors = ["10.1.0.1"], bind_addr = "127.0.0.1"`,
+		"image/config/local.json": local + "\n",
+		"own.hcl":                 `datacenter = "own", recursors = ["10.1.0.2"], data_dir = "own"`,
+	})
+	plain, withLocal := Image{Dir: "image"}, Image{Dir: "image", LocalConfig: local}
+	interfaces := Image{Dir: "image", BindInterface: "eth0", ClientInterface: "eth0"}
+	const loopback = " 127.0.0.1 [127.0.0.1]"
+	for _, c := range []struct {
+		image      Image
+		args, want string
+	}{
+		{plain, "", "image/data local [10.1.0.1 10.1.0.3]" + loopback},
+		{plain, "-dev", " local [10.1.0.1 10.1.0.3]" + loopback},
+		{plain, "-dev -server -bootstrap-expect=1", " local [10.1.0.1 10.1.0.3]" + loopback},
+		{plain, "-data-dir=flag", "flag local [10.1.0.1 10.1.0.3]" + loopback},
+		{plain, "-config-file=own.hcl", "own own [10.1.0.1 10.1.0.3 10.1.0.2]" + loopback},
+		{plain, "-config-file=own.hcl -config-dir=./image/config/", "own local [10.1.0.2 10.1.0.1 10.1.0.3]" + loopback},
+		{plain, "-config-file=image/config/a.hcl", "image/data mounted [10.1.0.3 10.1.0.1]" + loopback},
+		{withLocal, "-config-file=own.hcl", "own local [10.1.0.1 10.1.0.2 10.1.0.3]" + loopback},
+		{withLocal, "-datacenter=flag", "image/data flag [10.1.0.1 10.1.0.3]" + loopback},
+		{Image{Dir: "image", LocalConfig: `{"data_dir": "env"}`}, "", "env local [10.1.0.1 10.1.0.3]" + loopback},
+		{interfaces, "", "image/data local [10.1.0.1 10.1.0.3] 10.0.0.5 [10.0.0.5]"},
+		{interfaces, "-client=0.0.0.0 -bind=127.0.0.2", "image/data local [10.1.0.1 10.1.0.3] 127.0.0.2 [0.0.0.0]"},
+	} {
+		s, warnings, err := c.image.Load(strings.Fields(c.args), testHost())
+		if err != nil {
+			t.Errorf("%+v with %q: %v", c.image, c.args, err)
+			continue
+		}
+		got := fmt.Sprintf("%s %s %v %v %v", s.Paths.DataDir, s.Node.Datacenter, s.effective.Recursors, s.Addresses.Bind, s.Addresses.Client)
+		if got != c.want || len(warnings) > 0 {
+			t.Errorf("%+v with %q gives %q and the warnings %q, want %q", c.image, c.args, got, warnings, c.want)
+		}
+		if again, err := s.Reread(testHost()); again != s {
+			t.Errorf("%+v with %q: Reread finds a change in unchanged sources (%v)", c.image, c.args, err)
+		}
+		watched := slices.ContainsFunc(s.Paths.Config, func(path string) bool { return strings.HasPrefix(path, "./") || path == "image/config" })
+		if !watched || slices.Contains(s.Files(), localConfigVariable) {
+			t.Errorf("%+v with %q has the files %q, want the image's directory and no variable", c.image, c.args, s.Files())
+		}
+	}
+}
+
+func TestImageMistakes(t *testing.T) {
+	write(t, map[string]string{"image/config/a.hcl": `server = false`})
+	for image, want := range map[Image]string{
+		{Dir: "image", LocalConfig: `{"acl": {"enabld": true}}`}: "CONSUL_LOCAL_CONFIG:1:",
+		{Dir: "image", LocalConfig: `{"acl":`}:                   "failed to parse CONSUL_LOCAL_CONFIG",
+		{Dir: "image", BindInterface: "eth1"}:                    `CONSUL_BIND_INTERFACE: the interface "eth1"`,
+		{Dir: "image", ClientInterface: "eth"}:                   "eth0 10.0.0.5",
+	} {
+		if _, _, err := image.Load(nil, testHost()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v gives the error %v, want %q", image, err, want)
+		}
+	}
+}
+
+func TestImageVariablesOutsideImage(t *testing.T) {
+	env := map[string]string{
+		"CONSUL_LOCAL_CONFIG": `{"datacenter": "local"}`, "CONSUL_BIND_INTERFACE": "eth0", "CONSUL_CLIENT_INTERFACE": "eth0",
+	}
+	s, warnings, err := ImageOf(func(name string) string { return env[name] }).Load([]string{"-dev"}, testHost())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprintf("%s %v %v", s.Node.Datacenter, s.Addresses.Bind, s.Addresses.Client); got != "dc1 127.0.0.1 [127.0.0.1]" {
+		t.Errorf("the settings are %q, want the defaults", got)
+	}
+	for name := range env {
+		if !strings.Contains(strings.Join(warnings, "\n"), name+" has no effect") {
+			t.Errorf("the warnings %q do not mention %s", warnings, name)
+		}
+	}
+}

@@ -1,0 +1,6 @@
+datacenter = "mounted"
+
+service {
+  name = "web"
+  port = 80
+}
