@@ -117,7 +117,7 @@ test-docs: build ### run the commands of the README and the manual in namespaces
 
 # make interop NAME=x runs the target interop-x. Without NAME it runs these, which leaves out the long build of Traefik.
 INTEROP_DEFAULT := api mesh prometheus metrics keys dns ui identity nomad vault haproxy \
-	migration steering federation records resolver containers updates external kubernetes address terraform
+	migration steering federation records resolver containers updates external kubernetes address terraform ansible
 INTEROP_NAMES := $(patsubst interop-%,%,$(filter interop-%,$(TARGETS)))
 # Only the command line counts, because some systems have the host's name in the environment variable NAME.
 INTEROP_CHOSEN := $(or $(if $(filter command line,$(origin NAME)),$(NAME)),$(INTEROP_DEFAULT))
@@ -166,6 +166,9 @@ interop-vault: build ### have Vault store its data and fail over, and use it as 
 
 interop-terraform: build ### apply, change and destroy docs/guides/terraform.md with OpenTofu and the providers consul and dns (root; TOFU=binary, TOFU_PLUGINS=directory)
 	@$(PROGRAMS) terraform '$(RUN)'
+
+interop-ansible: build ### run the playbook and the cloud-init file of docs/guides/unattended.md on throw-away machines (root; RUN=regexp)
+	@GO=$(GO) scripts/interop-ansible.sh $(BINARY) '$(RUN)'
 
 interop-haproxy: build ### have HAProxy find 120 instances by DNS (root; RUN=regexp)
 	@$(PROGRAMS) haproxy '$(RUN)'

@@ -54,7 +54,7 @@ func TestParsedOnly(t *testing.T) {
 }
 
 // programs lists the other programs that blocks which are not run may call.
-var programs = []string{"apt", "dnf", "systemctl", "resolvectl", "docker", "fstrm_capture",
+var programs = []string{"apt", "ansible-playbook", "dnf", "systemctl", "resolvectl", "docker", "fstrm_capture",
 	"groupadd", "useradd", "mkdir", "printf", "systemd-tmpfiles", "apt-get", "cp", "editor",
 	"dnstap-ldns", "echo", "tee", "journalctl", "grep", "install", "sed", "vault", "/usr/share/consul/mesh-redirect",
 	"curl", "export", "rm", "ssh", "ssh-keygen", "sha256sum", "tar", "consul_*_amd64/install.sh"}
