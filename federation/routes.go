@@ -3,6 +3,7 @@ package federation
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"consul.internal/rpc/remote"
 	"consul.internal/view"
@@ -114,12 +115,12 @@ func (r *Router) relayRoutes(dc string) (out, failed []route) {
 			}
 		}
 	}
-	rank := func(w route) int {
+	rank := func(w route) time.Duration {
 		switch {
 		case w.server.ID == last:
 			return 0
 		case w.set.remote:
-			return 1 + int(distance(w.server)) // prefer remote relays: local servers usually share this server's outage
+			return 1 + distance(w.server) // prefer remote relays: local servers usually share this server's outage
 		}
 		return 1 << 62
 	}

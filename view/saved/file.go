@@ -107,7 +107,7 @@ func (c codec) decode(b []byte) (r *body, size, spent int, ok bool) {
 	}
 	length := b[len(recordMagic) : len(recordMagic)+4]
 	n := int(binary.BigEndian.Uint32(length))
-	if n > maxRecord || n > len(b)-recordHead {
+	if n < 0 || n > maxRecord || n > len(b)-recordHead { // n can be negative on a 32-bit machine
 		return nil, 0, 0, false
 	}
 	content := b[recordHead : recordHead+n]

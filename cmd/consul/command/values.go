@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"reflect"
-	"strconv"
 	"strings"
 )
 
@@ -95,9 +94,9 @@ func (c *Command) JSON(v any, indent string) error {
 }
 
 // ByteSize formats n bytes in human-readable form, using powers of 1024.
-func ByteSize(n int) string {
+func ByteSize[N int | int64 | uint64](n N) string {
 	if n < 1<<10 {
-		return strconv.Itoa(n) + "B"
+		return fmt.Sprintf("%dB", n)
 	}
 	v, units := float64(n)/(1<<10), "KMGTPE"
 	for v >= 1<<10 {

@@ -140,7 +140,7 @@ func explainProxy(c *command.Command, client *api.Client, source, destination st
 	for _, p := range status.Traffic {
 		if strings.EqualFold(p.Source, source) && strings.EqualFold(p.Destination, destination) {
 			c.Say("  %s: %d connections, %d open, %d errors, %s sent, %s received", p.Side, p.Connections,
-				p.Open, p.Errors, command.ByteSize(int(p.Sent)), command.ByteSize(int(p.Received)))
+				p.Open, p.Errors, command.ByteSize(p.Sent), command.ByteSize(p.Received))
 			if p.LastError != "" {
 				c.Say("    last error: %s", p.LastError)
 			}
