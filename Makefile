@@ -78,11 +78,14 @@ demo: build ## run two datacenters on loopback until Ctrl-C, and ask a name acro
 packages: build discover kubernetes ## make a .deb, an .rpm and an archive for this machine in build/packages (VERSION)
 	GO=$(GO) scripts/packages.sh $(BINARY) $(BUILD)
 
-release: build ## make the files of a release for amd64 and arm64 in build/release (SIGNING_KEY)
+release: build ## make the files of a release for all platforms in build/release (needs zip; SIGNING_KEY)
 	@GO=$(GO) scripts/release.sh $(BINARY) $(BUILD)
 
-test-release: ### build the release twice, compare the two, and run its arm64 binary under qemu (root)
+test-release: ### build the release twice, compare the two, and run its arm64 and arm binaries under qemu (root)
 	@scripts/test-release.sh
+
+test-arm: ### run the short tests of the state, the DNS server and the views on 32-bit ARM (needs qemu-arm-static)
+	GOARCH=arm GOARM=7 $(GO) test -short -timeout 30m -exec qemu-arm-static ./store/state ./dnsserver ./view
 
 test-packages: build discover kubernetes ### install, run, upgrade from the release FROM, and purge the package in Debian roots (root; debootstrap fetches some 100 MB)
 	GO=$(GO) scripts/test-packages.sh $(BINARY) $(BUILD)

@@ -1,5 +1,6 @@
 #!/bin/bash
-# packages.sh BINARY BUILD: makes a .deb, an .rpm and an archive in BUILD/packages. FORMATS picks among deb, rpm and tar.
+# packages.sh BINARY BUILD: makes a .deb, an .rpm and an archive in BUILD/packages. FORMATS picks among deb, rpm and tar,
+# or among two formats with only the binary and its licences: zip, and untested for an archive for another SYSTEM than linux.
 # VERSION and ARCH are the binary's and this machine's, unless they are given. stage.sh describes NATIVE.
 set -euo pipefail
 out=$(realpath -m "$2/packages") scripts=$(realpath "$(dirname "$0")") go=${GO:-go}
@@ -8,17 +9,27 @@ VERSION=${VERSION:-$("${NATIVE:-$1}" version | sed -n '1s/^Consul v//p')}
 ARCH=${ARCH:-$("$go" env GOARCH)}
 # All files get the date of the commit, so that one commit gives one package.
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$scripts" log -1 --format=%ct 2>/dev/null || echo 0)}
-work=$(mktemp -d) name=consul_${VERSION}_linux_$ARCH
+work=$(mktemp -d) name=consul_${VERSION}_${SYSTEM:-linux}_$ARCH
 trap 'rm -rf "$work"' EXIT
 export VERSION ARCH SOURCE_DATE_EPOCH STAGE=$work/$name LC_ALL=C TZ=UTC
 
 "$scripts/stage.sh" "$1" "$STAGE"
-find "$STAGE" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
+bare=$work/${name}_untested
+install -D "$1" "$bare/consul"
+install -m 0644 "$scripts/../LICENSE" "$bare/LICENSE.txt"
+if [ -e "$1.licences" ]; then install -m 0644 "$1.licences" "$bare/consul.licences"; fi # release.sh writes it
+chmod 0755 "$bare"
+find "$STAGE" "$bare" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
+
+archive() { tar -C "$work" --format=gnu --sort=name --owner=0 --group=0 --numeric-owner -c "$1" | gzip -n >"$out/$1.tar.gz"; }
+
 mkdir -p "$out"
 cd "$scripts/../packaging"
 for format in ${FORMATS:-deb rpm tar}; do
 	case $format in
-	tar) tar -C "$work" --format=gnu --sort=name --owner=0 --group=0 --numeric-owner -c "$name" | gzip -n >"$out/$name.tar.gz" ;;
+	tar) archive "$name" ;;
+	untested) archive "${name}_untested" ;;
+	zip) rm -f "$out/$name.zip" && zip -q -X -j "$out/$name.zip" "$bare"/* ;;
 	*) env -u GOARCH "$go" tool nfpm package --config nfpm.yaml --packager "$format" --target "$out/" ;;
 	esac
 done

@@ -10,24 +10,37 @@ if [ -n "$changes" ]; then
 	exit 1
 fi
 # The settings of the caller must not reach the files.
-unset FORMATS GOARCH GOEXPERIMENT MAKEFLAGS SOURCE_DATE_EPOCH
+unset FORMATS GOARCH GOOS SYSTEM GOEXPERIMENT MAKEFLAGS SOURCE_DATE_EPOCH
 VERSION=$("$NATIVE" version | sed -n '1s/^Consul v//p')
-export NATIVE VERSION LC_ALL=C CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath' GOAMD64=v1 GOARM64=v8.0
+export NATIVE VERSION LC_ALL=C CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath' GOAMD64=v1 GOARM64=v8.0 GOARM=7
 
 work=$(mktemp -d "$build/release.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 mkdir "$work/packages"
 "$go" -C packaging build -o "$work/sbom" ./sbom
 
-for arch in amd64 arm64; do
-	GOARCH=$arch make -s build discover kubernetes GO="$go" BUILD="$work/$arch"
-	for program in consul consul-discover consul-kubernetes; do
-		GOARCH=$arch env -C "cmd/$program" "$work/sbom" "$VERSION" "$work/$arch/$program" \
-			>"$work/packages/${program}_${VERSION}_linux_$arch.cdx.json"
+# compile OS ARCH TARGET... builds programs into $work/OS_ARCH, and lists their libraries and licences.
+compile() {
+	local platform=$1_$2 binary
+	GOOS=$1 GOARCH=$2 make -s "${@:3}" GO="$go" BUILD="$work/$platform"
+	for binary in "$work/$platform"/*; do
+		GOOS=$1 GOARCH=$2 env -C "cmd/${binary##*/}" "$work/sbom" "$VERSION" "$binary" \
+			>"$work/packages/${binary##*/}_${VERSION}_$platform.cdx.json"
 	done
-	ARCH=$arch scripts/packages.sh "$work/$arch/consul" "$work" >/dev/null
+}
+
+compile linux amd64 build discover kubernetes
+compile linux arm64 build discover kubernetes
+compile linux arm build
+compile darwin arm64 build
+for arch in amd64 arm64; do
+	ARCH=$arch FORMATS='deb rpm tar zip' scripts/packages.sh "$work/linux_$arch/consul" "$work" >/dev/null
 done
-(cd "$work/packages" && sha256sum consul* >SHA256SUMS)
+ARCH=arm FORMATS='tar zip' scripts/packages.sh "$work/linux_arm/consul" "$work" >/dev/null
+SYSTEM=darwin ARCH=arm64 FORMATS=untested scripts/packages.sh "$work/darwin_arm64/consul" "$work" >/dev/null
+
+# The public Ansible role and Puppet module download a zip and this checksum file, under the names of HashiCorp's releases.
+(cd "$work/packages" && sha256sum consul*.zip >"consul_${VERSION}_SHA256SUMS" && sha256sum consul* >SHA256SUMS)
 if [ -n "$key" ]; then
 	ssh-keygen -q -Y sign -n file -f "$key" "$work/packages/SHA256SUMS"
 else
