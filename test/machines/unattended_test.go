@@ -144,6 +144,11 @@ func TestAnsible(t *testing.T) {
 		t.Fatalf("the run with another port failed: %v\n%s", err, out)
 	}
 	first.awaitWeb(client.name, 8081)
+
+	first.run("mv /etc/consul.d/enrolment.hcl /root/")
+	if out, err = c.play(web, "--limit", first.name); err == nil || strings.Contains(out, "Set up the first server") {
+		t.Errorf("the run with a replaced first server returned %v, expected a failure before consul init:\n%s", err, out)
+	}
 }
 
 // applyUserData does what cloud-init's modules write_files and runcmd do. cloud-init itself would look for a cloud.
