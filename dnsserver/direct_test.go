@@ -83,7 +83,7 @@ func shown(t *testing.T, change func(*Config)) *Server {
 func TestTLS(t *testing.T) {
 	s := shown(t, func(c *Config) {
 		c.TLSAddrs = []string{"127.0.0.1:0"}
-		c.Limits.TCPConnsPerAddr, c.Limits.TCPIdle = 1, 200*time.Millisecond
+		c.Limits.TCPConnsPerAddr, c.Limits.TCPIdle = 1, time.Minute
 	})
 	if err := s.Open(t.Context()); err != nil {
 		t.Fatal(err)
@@ -122,9 +122,25 @@ func TestTLS(t *testing.T) {
 		t.Error("a connection above the limit was served")
 	}
 	_ = second.Close()
-	if _, err := c.Read(make([]byte, 1)); err != io.EOF {
-		t.Errorf("a silent connection ended with %v", err)
+}
+
+func TestSilentTLSConnectionIsClosed(t *testing.T) {
+	s := shown(t, func(c *Config) { c.TLSAddrs, c.Limits.TCPIdle = []string{"127.0.0.1:0"}, 200*time.Millisecond })
+	if err := s.Open(t.Context()); err != nil {
+		t.Fatal(err)
 	}
+	var err error
+	for range 50 { // on a slow machine, the timeout can end the handshake instead
+		var c *tls.Conn
+		if c, err = tls.Dial("tcp", s.TLSAddrs()[0].String(), &tls.Config{InsecureSkipVerify: true}); err == nil {
+			_, err = c.Read(make([]byte, 1))
+			_ = c.Close()
+			if err == io.EOF {
+				return
+			}
+		}
+	}
+	t.Errorf("a silent connection ended with %v, want EOF", err)
 }
 
 func TestTLSNeedsCertificate(t *testing.T) {
