@@ -43,6 +43,8 @@ func (i Image) Inside() bool { return i.Dir != "" }
 
 func (i Image) configDir() string { return filepath.Join(i.Dir, "config") }
 
+func (i Image) dataDir() string { return filepath.Join(i.Dir, "data") }
+
 func (i Image) hasLocalConfig() bool { return i.Inside() && i.LocalConfig != "" }
 
 // repeats reports whether a file has the text of LocalConfig. The official image leaves such a copy in a mounted directory.
@@ -75,7 +77,7 @@ func containsFile(paths []string, path string) bool {
 // imageDefaults sets the default data_dir. Dev mode stores nothing, so it gets no directory.
 func (l *loader) imageDefaults() {
 	if image := l.in.Image; image.Inside() && !l.in.Dev {
-		l.merged.DataDir = new(filepath.Join(image.Dir, "data"))
+		l.merged.DataDir = new(image.dataDir())
 	}
 }
 
@@ -87,14 +89,60 @@ func (l *loader) imageVariables(host Host) {
 		{bindInterfaceVariable, image.BindInterface, "bind", "bind_addr"},
 		{clientInterfaceVariable, image.ClientInterface, "client", "client_addr"},
 	} {
-		overridden := slices.ContainsFunc(l.in.values, func(f *flagValue) bool { return f.def.name == v.flag && len(f.given) > 0 })
 		switch {
 		case v.value == "":
 		case !image.Inside():
 			l.warnings = append(l.warnings, v.name+" has no effect outside the container image: use -"+v.flag)
-		case v.key != "" && !overridden:
+		case v.key != "" && l.in.given(v.flag) == "":
 			l.takeInterface(host, v.name, v.value, v.key)
 		}
+	}
+}
+
+// given returns the values of a flag, separated by commas.
+func (in *Input) given(flag string) string {
+	for _, v := range in.values {
+		if v.def.name == flag {
+			return v.String()
+		}
+	}
+	return ""
+}
+
+// isDefaultCommand reports whether the flags are those of the Dockerfile's CMD, which the user has not written.
+func (in *Input) isDefaultCommand() bool {
+	return in.Image.Inside() && !in.Dev && in.given("data-dir") == in.Image.dataDir() && containsFile(in.Files, in.Image.configDir()) &&
+		in.given("client") == "0.0.0.0" && in.given("server") == "true" && in.given("bootstrap-expect") == "1"
+}
+
+// takeFlags merges the flags over the other sources. The image's default command yields to a configured data_dir, unless an agent
+// has already stored its data in the default directory. Each setting that the command does override gets a warning.
+func (l *loader) takeFlags() {
+	if !l.in.isDefaultCommand() {
+		_ = l.take(l.in.flagTree(), true) // take records the error
+		return
+	}
+	f, own := l.merged, *l.merged.DataDir
+	_, hasClient := l.where["client_addr"]
+	_, hasServer := l.where["server"]
+	_, err := os.Stat(filepath.Join(l.in.Image.dataDir(), "node-id"))
+	used := err == nil
+	for _, s := range []struct {
+		key     string
+		differs bool
+	}{
+		{"data_dir", used && filepath.Clean(own) != l.in.Image.dataDir()},
+		{"client_addr", hasClient && f.ClientAddr != nil && *f.ClientAddr != "0.0.0.0"},
+		{"server", hasServer && f.Server != nil && !*f.Server},
+		{"bootstrap_expect", f.BootstrapExpect != nil && *f.BootstrapExpect > 1},
+	} {
+		if s.differs {
+			l.warnings = append(l.warnings, s.key+` has no effect, because the image's default command overrides it: use the command "agent"`)
+		}
+	}
+	_ = l.take(l.in.flagTree(), true)
+	if !used {
+		l.merged.DataDir = &own
 	}
 }
 

@@ -84,3 +84,30 @@ func TestImageVariablesOutsideImage(t *testing.T) {
 		}
 	}
 }
+
+func TestImageDefaultCommand(t *testing.T) {
+	write(t, map[string]string{"new/config/a.hcl": "", "used/config/a.hcl": "", "used/data/node-id": ""})
+	for _, c := range []struct{ dir, local, dataDir, overridden string }{
+		{"new", `{}`, "new/data", ""},
+		{"used", `{"server": true, "bootstrap_expect": 1, "client_addr": "0.0.0.0"}`, "used/data", ""},
+		{"new", `{"data_dir": "own"}`, "own", ""},
+		{"used", `{"data_dir": "own"}`, "used/data", "data_dir"},
+		{"new", `{"server": false}`, "new/data", "server"},
+		{"new", `{"bootstrap_expect": 3, "client_addr": "127.0.0.1"}`, "new/data", "client_addr bootstrap_expect"},
+	} {
+		args := fmt.Sprintf("-data-dir=%s/data -config-dir=%[1]s/config -client=0.0.0.0 -server -bootstrap-expect=1", c.dir)
+		s, warnings, err := Image{Dir: c.dir, LocalConfig: c.local, BindInterface: "eth0"}.Load(strings.Fields(args), testHost())
+		if err != nil {
+			t.Fatalf("%s in the %s image: %v", c.local, c.dir, err)
+		}
+		var overridden []string
+		for _, w := range warnings {
+			if key, _, found := strings.Cut(w, " has no effect, because the image's default command"); found {
+				overridden = append(overridden, key)
+			}
+		}
+		if got := strings.Join(overridden, " "); s.Paths.DataDir != c.dataDir || got != c.overridden {
+			t.Errorf("%s in the %s image gives %q and warns of %q, want %q and %q", c.local, c.dir, s.Paths.DataDir, got, c.dataDir, c.overridden)
+		}
+	}
+}

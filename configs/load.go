@@ -87,7 +87,7 @@ func newLoader(in *Input) *loader {
 func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error) {
 	in := l.in
 	l.imageVariables(host)
-	l.take(in.flagTree(), true)
+	l.takeFlags()
 	if len(l.errs) > 0 {
 		return nil, nil, invalid(errors.Join(l.errs...), len(l.errs) > l.passing)
 	}
