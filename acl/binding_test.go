@@ -35,7 +35,7 @@ func TestRulesAreJudged(t *testing.T) {
 		{BindingRule{BindType: BindRole, BindName: "a", Selector: "claims.role==x"}, "Selector is invalid"},
 	} {
 		err := tt.rule.Validate(sample)
-		if (err == nil) != (tt.wrong == "") || err != nil && !strings.Contains(err.Error(), tt.wrong) {
+		if (err == nil) != (tt.wrong == "") || (err != nil && !strings.Contains(err.Error(), tt.wrong)) {
 			t.Errorf("%+v: %v, want %q", tt.rule, err, tt.wrong)
 		}
 	}
@@ -61,7 +61,7 @@ func TestRulesOfServiceAccounts(t *testing.T) {
 	} {
 		rule := BindingRule{BindType: BindService, BindName: tt.name, Selector: tt.selector}
 		err := rule.Validate(web)
-		if (err == nil) != (tt.wrong == "") || err != nil && !strings.Contains(err.Error(), tt.wrong) {
+		if (err == nil) != (tt.wrong == "") || (err != nil && !strings.Contains(err.Error(), tt.wrong)) {
 			t.Errorf("%+v: %v, want %q", rule, err, tt.wrong)
 		}
 		if tt.wrong != "" {
@@ -118,7 +118,7 @@ func TestBind(t *testing.T) {
 		if err == nil {
 			err = tt.rule.Bind(&Token{}, p, "dc7")
 		}
-		if (err != nil) != tt.wrong || !tt.wrong && !reflect.DeepEqual(got, tt.want) {
+		if (err != nil) != tt.wrong || (!tt.wrong && !reflect.DeepEqual(got, tt.want)) {
 			t.Errorf("%+v: %+v %v", tt.rule, got, err)
 		}
 	}

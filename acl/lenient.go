@@ -131,7 +131,7 @@ func objectWith(f hclconf.Field, value *hclconf.Node) *hclconf.Node {
 // syntax. The copy omits dns_zone rules.
 func (p *Policy) Portable() *Policy {
 	r, err := Parse(p.Rules)
-	if err != nil || !r.Lenient && !r.HasZones() {
+	if err != nil || (!r.Lenient && !r.HasZones()) {
 		return p
 	}
 	doc := map[string]any{}

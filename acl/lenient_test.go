@@ -33,7 +33,7 @@ func TestRulesThatConsulAccepts(t *testing.T) {
 			t.Errorf("%s: %v", c.text, err)
 			continue
 		}
-		if warnings := fmt.Sprint(got.Warnings); !got.Lenient || !strings.Contains(warnings, c.warning) || c.warning == "" && warnings != "[]" {
+		if warnings := fmt.Sprint(got.Warnings); !got.Lenient || !strings.Contains(warnings, c.warning) || (c.warning == "" && warnings != "[]") {
 			t.Errorf("%s: lenient %v, warnings %s", c.text, got.Lenient, warnings)
 		}
 		for _, text := range []string{c.means, (&Policy{Rules: c.text}).Portable().Rules} {

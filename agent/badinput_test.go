@@ -141,7 +141,7 @@ func TestEveryMemberWithWrongTypes(t *testing.T) {
 				if name == "Check" && s.json == `[{}]` { // a list with one item is accepted, as in files
 					continue
 				}
-				if slices.Contains(s.kinds, k) || k == objects && s.json == `[{}]` || k == anObject && strings.HasPrefix(s.json, "{") {
+				if slices.Contains(s.kinds, k) || (k == objects && s.json == `[{}]`) || (k == anObject && strings.HasPrefix(s.json, "{")) {
 					continue
 				}
 				b.refused(what, body(fmt.Sprintf("%q:%s", name, s.json)), path+name)

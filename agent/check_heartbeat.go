@@ -54,7 +54,7 @@ func (s *state) refusal(checkID string) (serviceID string, refused bool) {
 		return "", false
 	}
 	svc := s.services[e.check.ServiceID]
-	return e.check.ServiceID, e.lastRefused || svc != nil && svc.lastRefused
+	return e.check.ServiceID, e.lastRefused || (svc != nil && svc.lastRefused)
 }
 
 // resend marks the service and checks in f as out of sync, so that the syncer sends them again.

@@ -34,7 +34,7 @@ func (s *state) uncheckedOf(all []*catalog.Check) (ids []string) {
 // returns false for other kinds of checks. mu must be held.
 func (s *state) aliasesUnchecked(id string, alias *checkEntry) bool {
 	d := alias.def
-	if d == nil || d.Kind() != definition.AliasCheck || d.AliasNode != "" && !strings.EqualFold(d.AliasNode, s.node.Name) {
+	if d == nil || d.Kind() != definition.AliasCheck || (d.AliasNode != "" && !strings.EqualFold(d.AliasNode, s.node.Name)) {
 		return false
 	}
 	found := false

@@ -346,11 +346,11 @@ func TestScriptsInFilesOnly(t *testing.T) {
 		cfg := testConfig()
 		cfg.EnableScriptChecks, cfg.EnableLocalScriptChecks, cfg.Set = tt.all, tt.local, script
 		_, err := New(cfg, withStubs(Deps{Caller: newServers()}))
-		if (err == nil) != (tt.file == "") || err != nil && !strings.Contains(err.Error(), tt.file) {
+		if (err == nil) != (tt.file == "") || (err != nil && !strings.Contains(err.Error(), tt.file)) {
 			t.Errorf("%+v: a file's script: %v", tt, err)
 		}
 		_, err = cfg.planRegisteredCheck(&script.Checks[0])
-		if (err == nil) != (tt.http == "") || err != nil && !strings.Contains(err.Error(), tt.http) {
+		if (err == nil) != (tt.http == "") || (err != nil && !strings.Contains(err.Error(), tt.http)) {
 			t.Errorf("%+v: a script over HTTP: %v", tt, err)
 		}
 	}

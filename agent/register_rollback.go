@@ -35,12 +35,12 @@ func (r *registrar) snapshot(serviceID string, checkIDs ...string) previous {
 
 // same reports whether f and o contain the same definitions.
 func (f previous) same(o previous) bool {
-	if (f.service == nil) != (o.service == nil) || f.service != nil && f.service.base != o.service.base || len(f.checks) != len(o.checks) {
+	if (f.service == nil) != (o.service == nil) || (f.service != nil && f.service.base != o.service.base) || len(f.checks) != len(o.checks) {
 		return false
 	}
 	for id, e := range f.checks {
 		other, ok := o.checks[id]
-		if !ok || (e == nil) != (other == nil) || e != nil && e.def != other.def {
+		if !ok || (e == nil) != (other == nil) || (e != nil && e.def != other.def) {
 			return false
 		}
 	}
@@ -92,7 +92,7 @@ func (r *registrar) restore(before, after previous) error {
 		}
 	}
 	for id, e := range before.checks {
-		if now := after.checks[id]; e == nil || now != nil && now.def == e.def && now.token == e.token {
+		if now := after.checks[id]; e == nil || (now != nil && now.def == e.def && now.token == e.token) {
 			continue
 		}
 		p := &checkPlan{id: id, def: e.def, ofService: e.ofService, check: e.check, token: e.token}

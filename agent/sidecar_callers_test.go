@@ -42,7 +42,7 @@ func TestCallerFromTheFilesStaysInForce(t *testing.T) {
 			t.Helper()
 			info, err := l.Service(id)
 			ok(err)
-			if got := info.Caller; (got == nil) != (user == "") || got != nil && *got != (CallerInfo{"web.service", user}) {
+			if got := info.Caller; (got == nil) != (user == "") || (got != nil && *got != (CallerInfo{"web.service", user})) {
 				t.Errorf("%s: the caller of %s is %v, want user %q", when, id, got, user)
 			}
 			if got, runs := running[id]; runs && got != "1"+user {

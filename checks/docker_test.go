@@ -117,7 +117,7 @@ func (f *fakeEngine) start(w http.ResponseWriter, cmd []string) {
 
 func (f *fakeEngine) inspect(w http.ResponseWriter, cmd []string) {
 	f.looks--
-	if cmd[0] == "hang" && !f.ended || cmd[0] != "hang" && f.looks > 0 {
+	if (cmd[0] == "hang" && !f.ended) || (cmd[0] != "hang" && f.looks > 0) {
 		_, _ = io.WriteString(w, `{"Running":true,"ExitCode":null}`)
 		return
 	}

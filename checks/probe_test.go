@@ -113,7 +113,7 @@ func TestHTTPProbe(t *testing.T) {
 			if strings.Contains(output, "abc") {
 				t.Error("a header of the definition went to another host")
 			}
-			if cut := Clean(output, 4096); len(cut) > 4096 || len(output) > 4096 && len(cut) < 4090 {
+			if cut := Clean(output, 4096); len(cut) > 4096 || (len(output) > 4096 && len(cut) < 4090) {
 				t.Errorf("output of %d bytes is cut to %d", len(output), len(cut))
 			}
 		})

@@ -72,7 +72,7 @@ func TestHangingChecksDelayNoOther(t *testing.T) {
 				mu.Lock()
 				defer mu.Unlock()
 				for i, at := range append(slices.Clone(runs[1:]), time.Now()) {
-					if gap := at.Sub(runs[i]); gap > tt.longestGap || gap > time.Second && runs[i].Sub(outage) > 10*time.Second {
+					if gap := at.Sub(runs[i]); gap > tt.longestGap || (gap > time.Second && runs[i].Sub(outage) > 10*time.Second) {
 						t.Fatalf("%v after the others began to hang, the quick check did not run for %v", runs[i].Sub(outage), gap)
 					}
 				}

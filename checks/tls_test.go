@@ -67,7 +67,7 @@ func TestTLSSettings(t *testing.T) {
 	} {
 		def.TLSServerName = "name.example"
 		if status, output := probeOnce(t, &def, 4096); status != catalog.Critical ||
-			!strings.Contains(output, "certificate") && !strings.Contains(output, "x509") {
+			(!strings.Contains(output, "certificate") && !strings.Contains(output, "x509")) {
 			t.Errorf("%s with a certificate of a stranger: %s %q", kind, status, output)
 		}
 		def.TLSSkipVerify = true

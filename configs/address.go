@@ -105,7 +105,7 @@ func parseAddr(s string) (netip.Addr, error) {
 
 // unbraced reports whether text looks like a go-sockaddr template with the braces missing.
 func unbraced(text string) bool {
-	return strings.HasPrefix(text, "Get") && !strings.ContainsAny(text, ".:") || strings.Contains(text, "|")
+	return (strings.HasPrefix(text, "Get") && !strings.ContainsAny(text, ".:")) || strings.Contains(text, "|")
 }
 
 // one parses a setting that takes a single address. It returns the zero Addr if the value is
@@ -283,7 +283,7 @@ func (r *locator) addresses(p Ports) Addresses {
 	}
 	family(a.AdvertiseLAN, &a.AdvertiseLANIPv4, &a.AdvertiseLANIPv6)
 	wanName := a.ReachWAN != "" && !a.AdvertiseWAN.IsValid()
-	if !a.AdvertiseWAN.IsValid() && !named4or6(f.AdvertiseWAN) || wanName {
+	if (!a.AdvertiseWAN.IsValid() && !named4or6(f.AdvertiseWAN)) || wanName {
 		a.AdvertiseWAN = a.AdvertiseLAN
 	}
 	if wanName {

@@ -67,7 +67,7 @@ func (r *resolver) mesh(s *Settings) {
 		s.Connect.Enabled = true
 	}
 	t, f := &s.TLS, &r.f.TLS
-	if s.AutoEncrypt.TLS || s.AutoEncrypt.AllowTLS && t.InternalRPC.hasAuthorities() {
+	if s.AutoEncrypt.TLS || (s.AutoEncrypt.AllowTLS && t.InternalRPC.hasAuthorities()) {
 		t.InternalRPC.VerifyServerHostname, t.InternalRPC.VerifyOutgoing = true, true
 	}
 	for part, own := range map[*TLSPart]*bool{&t.InternalRPC: f.InternalRPC.UseAutoCert, &t.HTTPS: f.HTTPS.UseAutoCert} {
@@ -118,7 +118,7 @@ func (r *resolver) autoEncrypt(s *Settings) AutoEncrypt {
 func (r *resolver) authority(s *Settings) authority.Config {
 	f := &r.f.Connect
 	c := authority.Config{Domain: s.DNS.Domain, AutoEncrypt: s.AutoEncrypt.AllowTLS}
-	if !s.Connect.Enabled || value(f.CAProvider) == "" && len(f.CAConfig) == 0 {
+	if !s.Connect.Enabled || (value(f.CAProvider) == "" && len(f.CAConfig) == 0) {
 		return c
 	}
 	c.File = new(ca.FromFile(value(f.CAProvider), f.CAConfig))

@@ -63,9 +63,9 @@ func TestEveryKeyWithWrongTypes(t *testing.T) {
 		for key, want := range keysOf(typ) {
 			tried := 0
 			for _, s := range samplesOf {
-				if slices.Contains(s.takes, want) || want.Kind() == reflect.Pointer && want.Elem().Kind() == reflect.Struct && s.hcl[0] == '{' ||
-					want.Kind() == reflect.Map && want.Elem().Kind() == reflect.Struct && s.hcl[0] == '{' ||
-					want.Kind() == reflect.Slice && want.Elem().Kind() == reflect.Struct && s.hcl[0] == '{' {
+				if slices.Contains(s.takes, want) || (want.Kind() == reflect.Pointer && want.Elem().Kind() == reflect.Struct && s.hcl[0] == '{') ||
+					(want.Kind() == reflect.Map && want.Elem().Kind() == reflect.Struct && s.hcl[0] == '{') ||
+					(want.Kind() == reflect.Slice && want.Elem().Kind() == reflect.Struct && s.hcl[0] == '{') {
 					continue
 				}
 				tried++

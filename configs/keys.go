@@ -42,7 +42,7 @@ func walkKeys(path string, t reflect.Type, v reflect.Value, outer Key, out *[]Ke
 		}
 		k := Key{
 			Name: path + names[0], Other: names[1:], Type: hclconf.TypeName(sf.Type), Doc: sf.Tag.Get("doc"),
-			Reload: outer.Reload && sf.Tag.Get("reload") != "no" || sf.Tag.Get("reload") == "yes", Built: outer.Built, Part: outer.Part,
+			Reload: (outer.Reload && sf.Tag.Get("reload") != "no") || sf.Tag.Get("reload") == "yes", Built: outer.Built, Part: outer.Part,
 		}
 		if why := sf.Tag.Get("ignored"); why != "" {
 			k.Ignored, k.Doc = true, "no effect: "+why

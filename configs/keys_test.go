@@ -20,7 +20,7 @@ func TestKeys(t *testing.T) {
 		if k.Doc == "" || strings.Contains(k.Doc, "\n") {
 			t.Errorf("%s has no one-line description", k.Name)
 		}
-		if k.Built == (k.Part != "") || k.Part != "" && !slices.Contains(parts, k.Part) {
+		if k.Built == (k.Part != "") || (k.Part != "" && !slices.Contains(parts, k.Part)) {
 			t.Errorf("%s: built %v, part %q", k.Name, k.Built, k.Part)
 		}
 		if _, twice := seen[k.Name]; twice {
@@ -74,7 +74,7 @@ func TestFieldTypes(t *testing.T) {
 		n := &hclconf.Node{Kind: hclconf.Object}
 		for i := range typ.NumField() {
 			name, _, _ := strings.Cut(typ.Field(i).Tag.Get("hcl"), ",")
-			if name == "" || typ.Field(i).Tag.Get("removed") != "" || name == "sidecar_service" && depth > 3 { // a sidecar is a service again
+			if name == "" || typ.Field(i).Tag.Get("removed") != "" || (name == "sidecar_service" && depth > 3) { // a sidecar is a service again
 				continue
 			}
 			n.Fields = append(n.Fields, hclconf.Field{Key: name, Value: sample(typ.Field(i).Type, fill, depth)})

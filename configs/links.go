@@ -49,7 +49,7 @@ func (r *resolver) links(s *Settings) (hubs []string) {
 		r.errorf(key, "%s has %d entries; the maximum is %d: name a few servers of the hub, and the others are found", key, len(hubs), maxLinks)
 	case s.Ports.SerfWAN <= 0:
 		r.errorf(key, "%s needs the WAN pool: remove ports.serf_wan; that port need not be reachable", key)
-	case s.Paths.IdentityDir == "" && (tls.CertFile == "" || tls.CAFile == "" && tls.CAPath == ""):
+	case s.Paths.IdentityDir == "" && (tls.CertFile == "" || (tls.CAFile == "" && tls.CAPath == "")):
 		r.errorf(key, "%s needs TLS: set ca_file, cert_file and key_file in tls.defaults", key)
 	case s.Addresses.ReachWAN != "":
 		r.warnf("advertise_addr_wan", "the port or host name in advertise_addr_wan is not dialed, because this server has %s", key)

@@ -65,7 +65,7 @@ func TestRelocate(t *testing.T) {
 			next, err := s.Relocate(after, lost, before.InterfaceOf)
 			got := strings.TrimPrefix(fmt.Sprint(next.Advertised()), "[")
 			_, notIP := netip.ParseAddr(strings.Fields(c.want)[0])
-			if notIP == nil && (err != nil || !strings.HasPrefix(got, c.want)) || notIP != nil && !strings.Contains(fmt.Sprint(err), c.want) {
+			if (notIP == nil && (err != nil || !strings.HasPrefix(got, c.want))) || (notIP != nil && !strings.Contains(fmt.Sprint(err), c.want)) {
 				t.Errorf("got %s, %v; want %s", got, err, c.want)
 			}
 		})

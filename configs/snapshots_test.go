@@ -65,7 +65,7 @@ func TestSnapshots(t *testing.T) {
 			got = s.Snapshots
 		}
 		text := strings.Join(said, "\n")
-		if !reflect.DeepEqual(got, c.want) || !strings.Contains(text, c.says) || c.says == "" && text != "" {
+		if !reflect.DeepEqual(got, c.want) || !strings.Contains(text, c.says) || (c.says == "" && text != "") {
 			t.Errorf("%s: got %+v and %q, want %+v and %q", name, got, text, c.want, c.says)
 		}
 	}

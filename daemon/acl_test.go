@@ -214,7 +214,7 @@ func TestACLAgent(t *testing.T) {
 			{"maintenance", nodes, func(a *api.Client) error { return a.Agent().DisableNodeMaintenance() }},
 		} {
 			for _, token := range []string{"", nobodysToken, reads, writes, web, nodes, operator} {
-				if token == one.ok || token == writes && one.ok == reads { // write permission includes read
+				if token == one.ok || (token == writes && one.ok == reads) { // write permission includes read
 					continue
 				}
 				text := "Permission denied"

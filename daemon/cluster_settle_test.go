@@ -140,7 +140,7 @@ func TestChangesWithoutServers(t *testing.T) {
 		for i := range 10 {
 			begun := time.Now()
 			must(k, k.at.register(fmt.Sprintf("s%d", i), 80))
-			if took := time.Since(begun); took > 500*time.Millisecond || i > 0 && took > 0 {
+			if took := time.Since(begun); took > 500*time.Millisecond || (i > 0 && took > 0) {
 				t.Errorf("registration %d took %v", i, took)
 			}
 		}

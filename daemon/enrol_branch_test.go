@@ -274,7 +274,7 @@ func TestStolenBranchHasNoSecrets(t *testing.T) {
 			}
 			for _, secret := range secrets {
 				raw, err := base64.StdEncoding.DecodeString(secret)
-				if strings.Contains(text, secret) || err == nil && strings.Contains(text, string(raw)) {
+				if strings.Contains(text, secret) || (err == nil && strings.Contains(text, string(raw))) {
 					f.t.Errorf("the branch has the secret %s %s", secret, where)
 				}
 			}
@@ -317,7 +317,7 @@ func TestStolenBranchChangesNothing(t *testing.T) {
 			acl.Alias(hub.Self.Accessors.Agent, hub.Secrets().Agent, site.ID): false,
 		} {
 			_, err := rpc.Call(ctx, conn, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: rpc.Target{Token: token}})
-			if valid && err != nil || !valid && !errors.Is(err, fault.NotFound) {
+			if (valid && err != nil) || (!valid && !errors.Is(err, fault.NotFound)) {
 				f.t.Errorf("%s must be valid: %t; got the error %v", token, valid, err)
 			}
 		}

@@ -57,7 +57,7 @@ func TestFollowedFirstReadFails(t *testing.T) {
 		time.Sleep(time.Second)
 		var down atomic.Bool
 		b.old.setFault(func(w http.ResponseWriter, r *http.Request) bool {
-			fails := down.Load() || strings.HasPrefix(r.URL.Path, "/v1/health/service/") && !r.URL.Query().Has("index")
+			fails := down.Load() || (strings.HasPrefix(r.URL.Path, "/v1/health/service/") && !r.URL.Query().Has("index"))
 			if fails {
 				down.Store(true)
 				http.Error(w, "No cluster leader", http.StatusInternalServerError)

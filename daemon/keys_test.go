@@ -26,7 +26,7 @@ func TestKeys(t *testing.T) {
 			t.Fatalf("%q: %v", key, err)
 		}
 		p, _, err := kv.Get(key, nil)
-		if err != nil || p == nil || p.Key != key && !strings.Contains(key, "\xff") || string(p.Value) != key || p.Flags != 1<<63 {
+		if err != nil || p == nil || (p.Key != key && !strings.Contains(key, "\xff")) || string(p.Value) != key || p.Flags != 1<<63 {
 			t.Errorf("%q: %+v %v", key, p, err)
 		}
 	}

@@ -60,7 +60,7 @@ func (s *sites) kindsNamed(key, name string) (kinds []string) {
 		promotion.Policy: policy != nil, promotion.Role: st.ACLs(nil).RoleNamed(name) != nil, promotion.ConfigEntry: entry != nil,
 		promotion.Zone: zone != nil, promotion.TSIGKey: st.TSIGKey(name+".") != nil,
 		promotion.Token: slices.ContainsFunc(tokens, func(t *acl.Token) bool {
-			return len(t.Policies) == 1 && (t.Policies[0].Name == name || policy != nil && t.Policies[0].ID == policy.ID)
+			return len(t.Policies) == 1 && (t.Policies[0].Name == name || (policy != nil && t.Policies[0].ID == policy.ID))
 		}),
 	} {
 		if has {

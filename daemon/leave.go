@@ -133,7 +133,7 @@ func (d *Daemon) noteUnheard(ctx context.Context) {
 			if sv.ID != d.nodeID && sv.Status == gossip.StatusAlive && reachable {
 				return
 			}
-			needsServer = needsServer || sv.ID != d.nodeID && sv.Status == gossip.StatusFailed
+			needsServer = needsServer || (sv.ID != d.nodeID && sv.Status == gossip.StatusFailed)
 		}
 	}
 	if d.unheard = needsServer; d.unheard {

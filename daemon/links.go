@@ -52,7 +52,7 @@ func (d *Daemon) newPaths() *paths.Paths {
 	if d.keeper != nil {
 		deps.IsBranch = func(datacenter string) bool {
 			id := d.keeper.State()
-			return id.Branches[datacenter] || id.Self.Site.Branch && datacenter == id.Self.Site.Datacenter
+			return id.Branches[datacenter] || (id.Self.Site.Branch && datacenter == id.Self.Site.Datacenter)
 		}
 		deps.Learned = func() map[string][]string { return d.keeper.State().HubContacts(s.Federation.Link) }
 		deps.IsRevoked = func(datacenter, name string) bool { return d.keeper.State().Ledger.IsRevokedServer(datacenter, name) }

@@ -167,7 +167,7 @@ func TestLinks(t *testing.T) {
 			}
 		}
 		for _, n := range s.running(false) {
-			if n.d.Pool().Keys() != 1 || !n.d.Pool().EncryptsWith(secondKey) || n.server && !n.d.WAN().EncryptsWith(secondKey) {
+			if n.d.Pool().Keys() != 1 || !n.d.Pool().EncryptsWith(secondKey) || (n.server && !n.d.WAN().EncryptsWith(secondKey)) {
 				s.t.Errorf("%s has missed the key rotation", n.key)
 			}
 		}

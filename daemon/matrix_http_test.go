@@ -63,7 +63,7 @@ func readHTTPMatrix(t *testing.T) (rows []*httpRow) {
 		r.otherwise, codes, _ = strings.Cut(otherwise, " ")
 		r.without = statuses(t, codes)
 		if !slices.Contains([]string{"refused", "hidden", "masked", "asked", "-"}, r.otherwise) ||
-			(len(r.takes) == 0) != (r.otherwise == "-") || r.hides() && r.text == "" {
+			(len(r.takes) == 0) != (r.otherwise == "-") || (r.hides() && r.text == "") {
 			t.Fatalf("line %d: %q", r.line, otherwise)
 		}
 		rows = append(rows, r)
@@ -281,7 +281,7 @@ func (m *matrix) ask(t *testing.T, c *http.Client, r *httpRow, bearers []*bearer
 		if (r.once || r.last) && may && (b.all || single) {
 			continue // one allowed request is enough
 		}
-		single = single || may && !b.all
+		single = single || (may && !b.all)
 		all = append(all, b)
 	}
 	if !single {

@@ -135,7 +135,7 @@ func (s *sites) wantProblem(key, text string) {
 	if !s.await(time.Minute, func() bool {
 		all := s.nodes[key].d.PromotionProblems()
 		got = fmt.Sprint(all)
-		return text == "" && len(all) == 0 || text != "" && strings.Contains(got, text)
+		return (text == "" && len(all) == 0) || (text != "" && strings.Contains(got, text))
 	}) {
 		s.t.Fatalf("%s reports %s, want %q", key, got, text)
 	}

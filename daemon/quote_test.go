@@ -84,7 +84,7 @@ func TestTextsQuoteOnlyWhatMayBeRead(t *testing.T) {
 				n.shown(t, rootToken, c.before)
 			}
 			got := n.shown(t, token, c.request)
-			if strings.Contains(got, "secret") != (token == rootToken) || token == limited && !strings.Contains(got, c.want) {
+			if strings.Contains(got, "secret") != (token == rootToken) || (token == limited && !strings.Contains(got, c.want)) {
 				t.Errorf("%s, limited %v: %s; want %q", c.request, token == limited, got, c.want)
 			}
 		}

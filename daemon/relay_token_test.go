@@ -87,7 +87,7 @@ func (c chain) problem(when, key, dc, want string) {
 			got += p.Text
 		}
 	}
-	if !strings.Contains(got, want) || want == "" && got != "" || strings.Contains(got, "accessor") {
+	if !strings.Contains(got, want) || (want == "" && got != "") || strings.Contains(got, "accessor") {
 		c.t.Errorf("%s: %s says of %s: %q, want %q", when, key, dc, got, want)
 	}
 }

@@ -59,7 +59,7 @@ func TestSimulation(t *testing.T) {
 	end := time.Now().Add(*simFor)
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
-			for n := begun.Add(1) - 1; *simFor == 0 && n < *simSeeds || time.Now().Before(end); n = begun.Add(1) - 1 {
+			for n := begun.Add(1) - 1; (*simFor == 0 && n < *simSeeds) || time.Now().Before(end); n = begun.Add(1) - 1 {
 				t.Run(strconv.FormatUint(*simSeed+n, 10), func(t *testing.T) {
 					one := simulate(t, planOf(t, *simSeed+n), nil)
 					mu.Lock()

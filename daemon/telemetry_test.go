@@ -180,7 +180,7 @@ func TestCollectorThatMustBeThere(t *testing.T) {
 			t.Fatal(err)
 		}
 		err = d.Open(t.Context())
-		if must != (err != nil) || err != nil && !strings.Contains(err.Error(), "statsite at "+dead+" cannot be reached") {
+		if must != (err != nil) || (err != nil && !strings.Contains(err.Error(), "statsite at "+dead+" cannot be reached")) {
 			t.Errorf("must %v: %v", must, err)
 		}
 		if err := d.Close(); err != nil {

@@ -300,7 +300,7 @@ func reportsBadState(line string) bool {
 	case strings.Contains(line, "ignoring a damaged snapshot") && strings.Contains(line, "no such file"):
 		return false // release 0.3.0 says this of an old snapshot that it has just deleted
 	}
-	return strings.Contains(line, "differs from") || strings.Contains(line, "[ERROR]") && strings.Contains(line, "state")
+	return strings.Contains(line, "differs from") || (strings.Contains(line, "[ERROR]") && strings.Contains(line, "state"))
 }
 
 // finish checks that the upgraded cluster has lost nothing, and takes all that is new.

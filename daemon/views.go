@@ -145,7 +145,7 @@ func (v *views) openClient(ctx context.Context, d *Daemon) (err error) {
 // mode.
 func (v *views) openDisk(ctx context.Context, d *Daemon) (err error) {
 	dir := d.viewsDir()
-	if dir == "" || d.settings.Dev && d.settings.Server.Enabled {
+	if dir == "" || (d.settings.Dev && d.settings.Server.Enabled) {
 		return nil
 	}
 	open := func(cfg saved.Config) (*saved.Saved, error) {

@@ -39,7 +39,7 @@ func newProbeQuery() []byte { return append(make([]byte, headerLen), rand.Text()
 // a healthy agent restarted again and again.
 func (s *Server) Alive(ctx context.Context) error {
 	handled := s.count.handled()
-	if !s.serving() || s.probe.progressed(handled) && s.probe.worked.Load() {
+	if !s.serving() || (s.probe.progressed(handled) && s.probe.worked.Load()) {
 		return nil
 	}
 	addr := s.ProbeAddr()

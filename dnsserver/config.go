@@ -108,7 +108,7 @@ func (c *Config) Validate() error {
 	}
 	c.validateNames(bad)
 	c.validateSockets(bad)
-	if secret, err := hex.DecodeString(c.CookieSecret); err != nil || len(secret) != 0 && len(secret) != cookieSecretLen {
+	if secret, err := hex.DecodeString(c.CookieSecret); err != nil || (len(secret) != 0 && len(secret) != cookieSecretLen) {
 		bad("dns_config.cookie_secret", `dns_config.cookie_secret must have 32 hex digits: "openssl rand -hex 16" makes one`)
 	}
 	for i, a := range c.Addrs {
@@ -141,7 +141,7 @@ func (c *Config) Validate() error {
 		if ttl < 0 {
 			bad("dns_config.service_ttl", "dns_config.service_ttl[%q]: %v is negative; use 0 or more", name, ttl)
 		}
-		if i := strings.IndexByte(name, '*'); name == "" || i >= 0 && i != len(name)-1 {
+		if i := strings.IndexByte(name, '*'); name == "" || (i >= 0 && i != len(name)-1) {
 			bad("dns_config.service_ttl", "dns_config.service_ttl[%q]: must be a service name, a prefix that ends with *, or *", name)
 		}
 	}

@@ -74,7 +74,7 @@ func leastTTL(m *dns.Msg) uint32 {
 	if len(rrs) == 0 {
 		rrs = m.Ns
 	}
-	if len(rrs) == 0 || m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError {
+	if len(rrs) == 0 || (m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError) {
 		return 0
 	}
 	least := uint32(1<<31 - 1)

@@ -254,7 +254,7 @@ func TestCachedPathsAgree(t *testing.T) {
 				if opt := m.IsEdns0(); opt != nil {
 					room = max(room, int(opt.UDPSize()))
 				}
-				if g, w := canonicalReply(t, got), canonicalReply(t, want); g != w || !from.tcp && len(got) > room {
+				if g, w := canonicalReply(t, got), canonicalReply(t, want); g != w || (!from.tcp && len(got) > room) {
 					t.Fatalf("seed %d, from %+v:\n%v\ngot %d bytes: %s\nwant %s", seed, from, m, len(got), g, w)
 				}
 			}

@@ -138,10 +138,10 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 		// on every failing query.
 		return nil, none, !rec.waited && !rec.unusable
 	}
-	if !a.Authoritative || !rec.complete(&a) || a.Own == nil && !bounded(z, name, &a, rec) || a.Own != nil && !p.packable(a.Own) {
+	if !a.Authoritative || !rec.complete(&a) || (a.Own == nil && !bounded(z, name, &a, rec)) || (a.Own != nil && !p.packable(a.Own)) {
 		return nil, none, false
 	}
-	if a.Ownless || a.Own != nil && a.Own.BySerial {
+	if a.Ownless || (a.Own != nil && a.Own.BySerial) {
 		rec.seen = append(rec.seen, rec.serials...)
 	}
 	if !a.Until.IsZero() {
@@ -152,7 +152,7 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 	if !ok {
 		return nil, none, false
 	}
-	if a.Scoped || rec.lookups > 1 && drawsTargets(z, &a) {
+	if a.Scoped || (rec.lookups > 1 && drawsTargets(z, &a)) {
 		// These answers vary per query. a.Scoped means that a target is a prepared query, or has a traffic policy or a drain.
 		return nil, validity, len(a.Answer) > 0
 	}
@@ -194,7 +194,7 @@ func keepOrder(int, func(i, j int)) {}
 func (p *packer) worthTrying(name authdns.Name, datacenter string, nameError bool) bool {
 	switch name.Kind {
 	case authdns.Service:
-		return !nameError || !narrowed(name) && !p.s.fast.source.Lacks(datacenter, view.KindService, []byte(name.Label))
+		return !nameError || (!narrowed(name) && !p.s.fast.source.Lacks(datacenter, view.KindService, []byte(name.Label)))
 	case authdns.Node, authdns.Reverse:
 		return !nameError
 	case authdns.Empty:

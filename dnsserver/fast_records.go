@@ -57,7 +57,7 @@ func (p *packer) packable(own *authdns.Own) bool {
 	if own.Continue != "" || own.Referral {
 		return false
 	}
-	return own.Match.Outcome == dnszone.Exact && len(own.Match.Sets) > 0 || p.s.fast.guesses.Allow()
+	return (own.Match.Outcome == dnszone.Exact && len(own.Match.Sets) > 0) || p.s.fast.guesses.Allow()
 }
 
 // encodeOwn packs an answer whose records all come from user-defined DNS zones.

@@ -166,7 +166,7 @@ type standing struct {
 // of Server.forward, for cached answers that need no truncation. Its result means the same as that of responder.answer.
 func (c *responder) answerOutside(msg []byte, q *fastpath.Query, from client, st standing) int {
 	hit, ok := c.s.approved(q, from, &c.own, c.now)
-	if !ok || hit.Truncated() && !from.tcp && !q.EDNS {
+	if !ok || (hit.Truncated() && !from.tcp && !q.EDNS) {
 		return 0
 	}
 	var f fastpath.Forwarded
@@ -201,7 +201,7 @@ func (c *responder) seed(a fastpath.Answer, q *fastpath.Query, from client) uint
 
 // lacks reports whether q is for a service or node that the local datacenter, or the client's home, is known not to have.
 func (c *responder) lacks(q *fastpath.Query, from client) bool {
-	if q.Type == typeAXFR || c.own.Session == 0 && !c.own.Stale {
+	if q.Type == typeAXFR || (c.own.Session == 0 && !c.own.Stale) {
 		return false
 	}
 	names, home := c.live.packed.negative, ""

@@ -408,7 +408,7 @@ func TestFastRenews(t *testing.T) {
 			found := false
 			for _, rr := range r.Answer {
 				srv, is := rr.(*dns.SRV)
-				found = found || is && srv.Port == 8080
+				found = found || (is && srv.Port == 8080)
 			}
 			if len(r.Answer) != c.instances || !found {
 				t.Errorf("the answer is not of now:\n%v", &r)

@@ -124,7 +124,7 @@ func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, x *resolution, name authdn
 		}
 	} else {
 		r.Authoritative, r.RecursionAvailable = a.Msg.Authoritative, a.Msg.RecursionAvailable
-		r.AuthenticatedData = a.Msg.AuthenticatedData && (m.AuthenticatedData || opt != nil && opt.Do())
+		r.AuthenticatedData = a.Msg.AuthenticatedData && (m.AuthenticatedData || (opt != nil && opt.Do()))
 	}
 	varies := x.live.variesByHome(r)
 	if !c.joined && !c.edited && !varies {

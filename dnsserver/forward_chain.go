@@ -83,7 +83,7 @@ func leaves(name authdns.Name, qtype uint16, a *authdns.Reply, rd bool) bool {
 	if a.Outside {
 		return rd || !answersAlone(name, qtype, a)
 	}
-	return rd && (a.Own != nil && a.Own.Referral || unknownAddress(name, a))
+	return rd && ((a.Own != nil && a.Own.Referral) || unknownAddress(name, a))
 }
 
 // answersAlone reports whether a query without recursion is answered from local data, although upstream servers normally answer the
@@ -131,7 +131,7 @@ func (x *resolution) chase(ctx context.Context, c *chain, target string, qtype u
 			x.from.trace.addOwn(x, target, qtype)
 			target = x.take(c, name, qtype, &a)
 		}
-		if authdns.CountAliases(c.answer) > dnszone.MaxChain || target != "" && hasAlias(c.answer, target) {
+		if authdns.CountAliases(c.answer) > dnszone.MaxChain || (target != "" && hasAlias(c.answer, target)) {
 			c.fail(errLongChain)
 		}
 	}
@@ -236,7 +236,7 @@ func (x *resolution) believed(answer []dns.RR, name string, qtype uint16, via au
 	foreign := func(rr dns.RR) bool {
 		owner, t := rr.Header().Name, typeCovered(rr)
 		return !slices.ContainsFunc(names, func(name string) bool {
-			return catalog.EqualFold(owner, name) || t == dns.TypeDNAME && dns.IsSubDomain(owner, name) && dns.IsSubDomain(cmp.Or(via.Zone, "."), owner)
+			return catalog.EqualFold(owner, name) || (t == dns.TypeDNAME && dns.IsSubDomain(owner, name) && dns.IsSubDomain(cmp.Or(via.Zone, "."), owner))
 		})
 	}
 	if slices.ContainsFunc(answer, foreign) {

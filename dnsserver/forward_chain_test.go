@@ -245,7 +245,7 @@ func TestSignedMessagesArePassedOn(t *testing.T) {
 		}
 		before := s.ad.questions()
 		r, _ := askAs(t, s.Server, m, from, true)
-		if passed := s.ad.questions() > before; passed != (r.Rcode != dns.RcodeRefused) || passed && s.ad.seen[before].IsTsig() == nil {
+		if passed := s.ad.questions() > before; passed != (r.Rcode != dns.RcodeRefused) || (passed && s.ad.seen[before].IsTsig() == nil) {
 			t.Errorf("%v was answered with %v", m, r)
 		}
 		return r.Rcode

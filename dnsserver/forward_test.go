@@ -112,7 +112,7 @@ func answersOf(rrs []dns.RR, name string, qtype uint16) (out []dns.RR) {
 		next := ""
 		for _, rr := range rrs {
 			h := rr.Header()
-			if !catalog.EqualFold(h.Name, target) || h.Rrtype != qtype && h.Rrtype != dns.TypeCNAME {
+			if !catalog.EqualFold(h.Name, target) || (h.Rrtype != qtype && h.Rrtype != dns.TypeCNAME) {
 				continue
 			}
 			rr = dns.Copy(rr)
@@ -262,7 +262,7 @@ func TestForward(t *testing.T) {
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if st := s.Stats().Recursion; len(u.ports) < 5 || uint64(len(u.seen)) != st.Sent && uint64(len(u.seen)) != st.Sent-st.Truncated {
+	if st := s.Stats().Recursion; len(u.ports) < 5 || (uint64(len(u.seen)) != st.Sent && uint64(len(u.seen)) != st.Sent-st.Truncated) {
 		t.Errorf("from %d ports, %d messages, %+v", len(u.ports), len(u.seen), st)
 	}
 }

@@ -43,7 +43,7 @@ func (c *Config) Shared() (all []netip.Addr) {
 func (c *Config) validateSockets(bad func(key, format string, args ...any)) {
 	const key = "dns_config.shared_addresses"
 	for _, text := range c.SharedAddresses {
-		if a, err := netip.ParseAddr(text); err != nil || a.IsUnspecified() || a.IsMulticast() || a.Is6() && a.IsLinkLocalUnicast() {
+		if a, err := netip.ParseAddr(text); err != nil || a.IsUnspecified() || a.IsMulticast() || (a.Is6() && a.IsLinkLocalUnicast()) {
 			bad(key, key+`: %q is not an address that clients can ask; write one such as "10.0.0.53", without a port or a prefix length`, text)
 		}
 	}
@@ -82,7 +82,7 @@ func (c *Config) withShared(addrs []string) (all []endpoint) {
 	for _, a := range shared {
 		covers := func(e endpoint) bool {
 			own := e.addr.Addr()
-			return own == a || own.IsUnspecified() && (e.family == "" || own.Is4() == a.Is4())
+			return own == a || (own.IsUnspecified() && (e.family == "" || own.Is4() == a.Is4()))
 		}
 		if len(all) > 0 && !slices.ContainsFunc(all, covers) {
 			add(netip.AddrPortFrom(a, all[0].addr.Port()))

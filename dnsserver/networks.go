@@ -68,7 +68,7 @@ func (l *live) variesByHome(r *dns.Msg) bool {
 	}
 	mayOwn := func(name string) bool {
 		listed, _, ok := l.zone.ZoneOf(view.NoWait(), name)
-		return ok && listed.Forward == nil || isReverse(name)
+		return (ok && listed.Forward == nil) || isReverse(name)
 	}
 	return mayOwn(r.Question[0].Name) || slices.ContainsFunc(r.Answer, func(rr dns.RR) bool {
 		alias, ok := rr.(*dns.CNAME)

@@ -216,7 +216,7 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) (r *dn
 		refuse(r, opt)
 		return r, false
 	}
-	if s.recursor.Allows(from.addr) || a.Own != nil && a.Own.Flatten != "" {
+	if s.recursor.Allows(from.addr) || (a.Own != nil && a.Own.Flatten != "") {
 		s.complete(&a, m, name, opt, live, from)
 	}
 	r.Rcode, r.Authoritative = a.Rcode, a.Authoritative
@@ -272,7 +272,7 @@ func (s *Server) finish(r *dns.Msg, a *authdns.Reply, live *live, opt *dns.OPT, 
 		s.noteCut(&live.cfg.Guard, from.addr, time.Now())
 	}
 	// Without the TC flag an empty reply would mean that there are no records.
-	r.Truncated = cut && (live.cfg.EnableTruncate || capped || a.NeedsAll) || empty
+	r.Truncated = (cut && (live.cfg.EnableTruncate || capped || a.NeedsAll)) || empty
 	if own != nil {
 		r.Extra = append(r.Extra, own)
 	}

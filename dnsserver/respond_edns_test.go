@@ -41,7 +41,7 @@ func TestUnreadableOptions(t *testing.T) {
 				case name == "example.com.":
 					want = dns.RcodeRefused
 				}
-				if r.Rcode != want || r.IsEdns0() == nil || r.IsEdns0().UDPSize() != 1232 || want == dns.RcodeSuccess && len(r.Answer) != 1 {
+				if r.Rcode != want || r.IsEdns0() == nil || r.IsEdns0().UDPSize() != 1232 || (want == dns.RcodeSuccess && len(r.Answer) != 1) {
 					t.Errorf("%s, option %d %x: %v", name, code, data, &r)
 				}
 			}

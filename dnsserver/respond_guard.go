@@ -194,7 +194,7 @@ func cookieOf(opt *dns.OPT) (cookie []byte, ok bool) {
 		if e, is := o.(*dns.EDNS0_COOKIE); is {
 			b, err := hex.DecodeString(e.Cookie)
 			n := len(b)
-			return b, err == nil && (n == limit.ClientLen || n >= 2*limit.ClientLen && n <= maxCookie)
+			return b, err == nil && (n == limit.ClientLen || (n >= 2*limit.ClientLen && n <= maxCookie))
 		}
 	}
 	return nil, true

@@ -80,7 +80,7 @@ func TestAmplification(t *testing.T) {
 				"loopback":                       {client{addr: local}, "", true},
 			} {
 				r := asked(t, s, c.from, name, c.cookie)
-				if whole := len(r.Answer) == 100 && !r.Truncated; whole != c.whole || !whole && r.Len() > 1232 {
+				if whole := len(r.Answer) == 100 && !r.Truncated; whole != c.whole || (!whole && r.Len() > 1232) {
 					t.Errorf("%s, %s: %d records, TC %v", name, what, len(r.Answer), r.Truncated)
 				}
 				if (cookieIn(r) == "") != (c.cookie == "") {

@@ -51,7 +51,7 @@ func TestTokenIsNotValid(t *testing.T) {
 				}
 			}
 		}
-		if got := explained(names[0]); !strings.Contains(got, step.explain) || got != "" && step.explain == "" {
+		if got := explained(names[0]); !strings.Contains(got, step.explain) || (got != "" && step.explain == "") {
 			t.Errorf("%s: explained by %q", step.what, got)
 		}
 		if r := ask(t, s, question("9.9.9.9.in-addr.arpa.", dns.TypePTR), false); len(r.Answer) != 1 {

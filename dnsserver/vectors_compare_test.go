@@ -74,7 +74,7 @@ func judge(c *vectorCase, m *dns.Msg, wire []byte) (diffs []string) {
 	}
 	differ("rcode", want.Rcode, got.Rcode)
 	differ("flags", want.Flags, got.Flags)
-	if c.Compare.EDNS != "any" && (want.EDNS == nil) != (got.EDNS == nil) || want.EDNS != nil && *want.EDNS != *got.EDNS {
+	if (c.Compare.EDNS != "any" && (want.EDNS == nil) != (got.EDNS == nil)) || (want.EDNS != nil && *want.EDNS != *got.EDNS) {
 		differ("edns", want.EDNS, got.EDNS)
 	}
 	differ("authority", sorted(want.Authority, true), sorted(got.Authority, true))

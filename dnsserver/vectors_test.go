@@ -139,7 +139,7 @@ func TestVectors(t *testing.T) {
 					total++
 					// Prepared queries need servers, and some replies recursors;
 					// test/conformance runs these cases.
-					if strings.Contains(strings.ToLower(c.Query.Name), ".query.") && !c.Quirk && c.Expect.Rcode != "NXDOMAIN" ||
+					if (strings.Contains(strings.ToLower(c.Query.Name), ".query.") && !c.Quirk && c.Expect.Rcode != "NXDOMAIN") ||
 						strings.Contains(c.Expect.Flags, " ra") {
 						later++
 						continue

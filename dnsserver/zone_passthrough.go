@@ -57,7 +57,7 @@ func (s *Server) passThrough(m *dns.Msg, req, out []byte, from client) []byte {
 	x := s.resolving(live, m, from)
 	a := x.local(s.ctx, live.zone.Parse(question.Name), dns.TypeSOA)
 	delegated := a.Own != nil && a.Own.Referral
-	if a.Via.Zone == "" || !a.Outside && !delegated || delegated && m.Opcode == dns.OpcodeQuery && !m.RecursionDesired {
+	if a.Via.Zone == "" || (!a.Outside && !delegated) || (delegated && m.Opcode == dns.OpcodeQuery && !m.RecursionDesired) {
 		return nil
 	}
 	rcode, reason := dns.RcodeRefused, "the client is not in recursion_allow"

@@ -36,7 +36,7 @@ func TestLargeReferrals(t *testing.T) {
 		m := question("x."+c.name+".corp.example.", dns.TypeA)
 		m.RecursionDesired = false
 		r := ask(t, s, m, c.tcp)
-		if r.Compress = true; r.Truncated != c.tc || len(r.Ns) != c.ns || len(r.Extra) != c.glue || !c.tcp && r.Len() > 512 {
+		if r.Compress = true; r.Truncated != c.tc || len(r.Ns) != c.ns || len(r.Extra) != c.glue || (!c.tcp && r.Len() > 512) {
 			t.Errorf("%+v: got TC %t, %d NS records and %d addresses in %d bytes", c, r.Truncated, len(r.Ns), len(r.Extra), r.Len())
 		}
 	}

@@ -67,5 +67,5 @@ func (d *deadline) Value(key any) any {
 // expired reports whether ctx is done or past its deadline. gRPC fails calls by the clock, which can be ahead of the context's timer.
 func expired(ctx context.Context) bool {
 	at, ok := ctx.Deadline()
-	return ctx.Err() != nil || ok && !time.Now().Before(at)
+	return ctx.Err() != nil || (ok && !time.Now().Before(at))
 }

@@ -60,7 +60,7 @@ func (h inbound) forward(ctx context.Context, id, method string, in, out any) er
 		ctx = led
 	}
 	err = c.Call(remote.WithHop(ctx, remote.MaxHop), method, in, out)
-	if remote.Lost(err) && errors.Is(err, fault.Unavailable) || errors.Is(err, fault.NotLeader) {
+	if (remote.Lost(err) && errors.Is(err, fault.Unavailable)) || errors.Is(err, fault.NotLeader) {
 		return fault.With(fault.NoLeader, err) // not performed; another server may reach the leader
 	}
 	return err

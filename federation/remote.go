@@ -91,7 +91,7 @@ func (r *Router) forwardRemote(ctx context.Context, dc, method string, in, out a
 		defer cancel()
 	}
 	err := r.callRemote(ctx, dc, t, remote.Hop(ctx))
-	if remote.Lost(err) && errors.Is(err, fault.Unavailable) || errors.Is(err, fault.NotLeader) {
+	if (remote.Lost(err) && errors.Is(err, fault.Unavailable)) || errors.Is(err, fault.NotLeader) {
 		return fault.Newf(fault.Unavailable, "datacenter %s: %w", dc, err)
 	}
 	return err

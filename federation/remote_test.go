@@ -243,7 +243,7 @@ func TestRemoteSilent(t *testing.T) {
 		for range 20 {
 			start := time.Now()
 			if out, err := getIn(t.Context(), from, "dc2", rpc.Stale); err != nil ||
-				out.By == near.id && time.Since(start) > 0 || time.Since(start) > 1100*time.Millisecond {
+				(out.By == near.id && time.Since(start) > 0) || time.Since(start) > 1100*time.Millisecond {
 				t.Fatalf("%+v, %v after %v", out, err, time.Since(start))
 			}
 			time.Sleep(100 * time.Millisecond)

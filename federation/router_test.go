@@ -173,7 +173,7 @@ func run(t *testing.T, sc scenario) {
 	took := time.Since(start)
 	<-meanwhile
 	if sc.kind != "" {
-		if fault.Of(err) != sc.kind || sc.text != "" && err.Error() != sc.text {
+		if fault.Of(err) != sc.kind || (sc.text != "" && err.Error() != sc.text) {
 			t.Errorf("%q: %v, want %q %q", fault.Of(err), err, sc.kind, sc.text)
 		}
 	} else if err != nil || out.By != sc.by {

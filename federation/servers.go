@@ -78,7 +78,7 @@ func (s *serverSet) set(servers []Server) (fresh []Server) {
 	var order []Server
 	for _, old := range s.order {
 		if now, ok := byID[old.ID]; ok {
-			if now.Addr != old.Addr || old.Indirect && !now.Indirect {
+			if now.Addr != old.Addr || (old.Indirect && !now.Indirect) {
 				delete(s.failed, old.ID) // the server may be reachable at its new address
 				fresh = append(fresh, now)
 			}

@@ -156,7 +156,7 @@ func (s trackedSession) others() []view.Opener {
 	}
 	var others []view.Opener
 	for _, other := range routes {
-		if other.server.ID == own.server.ID || other.server.Indirect && !r.mayForwardNames(dc) {
+		if other.server.ID == own.server.ID || (other.server.Indirect && !r.mayForwardNames(dc)) {
 			continue
 		}
 		others = append(others, func(ctx context.Context) (view.Session, error) {

@@ -81,7 +81,7 @@ func (t *task) try(ctx context.Context, c rpc.Caller) error {
 	defer bounded.cancel()
 	err := c.Call(bounded, t.method, t.in, t.out)
 	// Detect a timeout. A remote call can time out early, because the forwarding server gives up after relayShare of t.bound.
-	if err != nil && (bounded.Err() != nil || t.remote && time.Since(began) >= time.Duration(float64(t.bound)*relayShare)) {
+	if err != nil && (bounded.Err() != nil || (t.remote && time.Since(began) >= time.Duration(float64(t.bound)*relayShare))) {
 		t.bound *= 2 // the server may be slow or far away, not frozen
 	}
 	return t.note(err)

@@ -24,7 +24,7 @@ func TestDeclarations(t *testing.T) {
 			t.Errorf("%q: give each kind its own name of lower-case letters and hyphens", k.Name)
 		case k.Level < capability.Continuity || k.Level > capability.Latest:
 			t.Errorf("%s: set Level to that of the release which brings the kind", k.Name)
-		case k.Rights != acl.Operator && k.Rights != acl.ACL || k.New == nil:
+		case (k.Rights != acl.Operator && k.Rights != acl.ACL) || k.New == nil:
 			t.Errorf("%s: set New, and set Rights to acl.Operator or acl.ACL", k.Name)
 		case i < len(generic.Kinds()) && !k.Local && !slices.Contains(metrics.Replicated(), k.Name):
 			t.Errorf("%s: add it to replicated in internal/metrics/definitions.go", k.Name)

@@ -54,7 +54,7 @@ func TestErasedMemberReturns(t *testing.T) {
 				l.await(10*time.Second, "n1 is erased", func() bool { return l.logged(pools[0], "EventMemberReap") })
 				time.Sleep(c.within)
 				for _, p := range pools {
-					if status(p, "n1") != StatusAlive || p != pools[1] && !p.filter.living("n1") {
+					if status(p, "n1") != StatusAlive || (p != pools[1] && !p.filter.living("n1")) {
 						t.Fatalf("%s lists n1 as %v", p.cfg.Name, status(p, "n1"))
 					}
 				}

@@ -30,7 +30,7 @@ func FuzzSplit(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, s string) {
 		host, port, err := split(s, 8301)
-		if err == nil && (host == "" && s != "" || port == 0) {
+		if err == nil && ((host == "" && s != "") || port == 0) {
 			t.Errorf("%q: %q %d", s, host, port)
 		}
 	})

@@ -99,7 +99,7 @@ func TestCheckRemoval(t *testing.T) {
 		expect := func(key, want string) {
 			t.Helper()
 			members, err := p.CheckRemoval(t.Context(), key, 0)
-			if want == "" && err != nil || want != "" && (!errors.Is(err, fault.Conflict) || len(members) != 1 || !strings.Contains(members["n1"], want)) {
+			if (want == "" && err != nil) || (want != "" && (!errors.Is(err, fault.Conflict) || len(members) != 1 || !strings.Contains(members["n1"], want))) {
 				t.Errorf("%v, %v; want %q", members, err, want)
 			}
 		}

@@ -110,7 +110,7 @@ func (p *Pool) CheckRemoval(ctx context.Context, key string, relay uint8) (map[s
 	if err != nil && (list.NumResp == 0 || ctx.Err() != nil) {
 		return nil, err
 	}
-	if err == nil && (list.Keys[key] == 0 && len(list.Messages) == 0 || list.PrimaryKeys[key] == list.NumNodes) {
+	if err == nil && ((list.Keys[key] == 0 && len(list.Messages) == 0) || list.PrimaryKeys[key] == list.NumNodes) {
 		return nil, nil // the key is on no member or is primary on all; Messages would flag a truncated list
 	}
 	const absent = `start it with the new key in encrypt, or give it up with "consul force-leave %s"`
@@ -122,7 +122,7 @@ func (p *Pool) CheckRemoval(ctx context.Context, key string, relay uint8) (map[s
 			members[m.Name] = fmt.Sprintf("has failed; "+absent, m.Name)
 		case primary == "":
 			members[m.Name] = fmt.Sprintf("did not report a key; try again, "+absent, m.Name)
-		case primary == key || !p.EncryptsWith(key) && !p.EncryptsWith(primary):
+		case primary == key || (!p.EncryptsWith(key) && !p.EncryptsWith(primary)):
 			members[m.Name] = `encrypts with another key; repeat "consul keyring -install" and "-use" with the new key`
 		}
 	}

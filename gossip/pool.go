@@ -350,7 +350,7 @@ func (p *Pool) reconcile(announced map[string]Status) {
 			notify.Signal(p.leaves)
 		}
 		// Serf sends no event for a member that is leaving, only when it has left.
-		if was, ok := announced[m.Name]; m.Status == StatusLeaving || ok && was == m.Status {
+		if was, ok := announced[m.Name]; m.Status == StatusLeaving || (ok && was == m.Status) {
 			continue
 		}
 		kind := map[Status]Kind{StatusAlive: Joined, StatusLeft: Left, StatusFailed: Failed}[m.Status]

@@ -39,7 +39,7 @@ func TestUnresponsive(t *testing.T) {
 				if got := pools[0].Unresponsive(t.Context(), "n3"); got != c.silent {
 					t.Errorf("unresponsive: %v after %v", got, time.Since(began))
 				}
-				if took := time.Since(began); took > c.within || c.silent && took < time.Second {
+				if took := time.Since(began); took > c.within || (c.silent && took < time.Second) {
 					t.Errorf("the result took %v", took)
 				}
 				if pools[0].Unresponsive(t.Context(), "nobody") || pools[0].Unresponsive(t.Context(), "n0") {

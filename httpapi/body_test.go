@@ -118,7 +118,7 @@ func TestBodiesThatDoNotCome(t *testing.T) {
 					t.Fatal(err)
 				}
 				body, err := io.ReadAll(resp.Body)
-				if resp.StatusCode != tt.status || !strings.Contains(string(body), tt.text) && !tt.changes {
+				if resp.StatusCode != tt.status || (!strings.Contains(string(body), tt.text) && !tt.changes) {
 					t.Errorf("%s %q %v, want %d %q", resp.Status, body, err, tt.status, tt.text)
 				}
 			})

@@ -134,7 +134,7 @@ func hostOf(hostport string) string {
 // counts as a different site.
 func (n *hostNames) ownOrigin(origin, host string) bool {
 	u, err := url.Parse(strings.TrimSpace(origin))
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 		return false // includes "null", which hides the origin
 	}
 	return strings.EqualFold(withPort(u.Host, u.Scheme), withPort(host, u.Scheme)) || n.allows(hostOf(u.Host))

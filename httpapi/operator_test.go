@@ -127,7 +127,7 @@ func TestOperatorRequests(t *testing.T) {
 	} {
 		f.first = nil // what goes to other datacenters comes after it
 		r := do(s, tt.method, tt.target+"&dc=dc2", tt.body, "X-Consul-Token", "secret")
-		if r.StatusCode != 200 && r.StatusCode != 429 || !reflect.DeepEqual(f.first, tt.want) {
+		if (r.StatusCode != 200 && r.StatusCode != 429) || !reflect.DeepEqual(f.first, tt.want) {
 			t.Errorf("%s %s: %d\n%+v\nwant\n%+v", tt.method, tt.target, r.StatusCode, f.first, tt.want)
 		}
 	}

@@ -78,7 +78,7 @@ func (s *Server) Handler() http.Handler {
 func verbatim(items map[string]http.Handler, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p := r.URL.Path
-		if !strings.HasPrefix(p, "/v1/") || !strings.Contains(p, "//") && !strings.Contains(p, "/.") {
+		if !strings.HasPrefix(p, "/v1/") || (!strings.Contains(p, "//") && !strings.Contains(p, "/.")) {
 			next.ServeHTTP(w, r)
 			return
 		}

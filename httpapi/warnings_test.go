@@ -47,7 +47,7 @@ func TestWarningsAndInvalidGateways(t *testing.T) {
 			text, _ := line.ContextMap()["warning"].(string)
 			logged += text
 		}
-		if r.StatusCode != c.status || !strings.Contains(got, c.warning) || c.warning == "" && got != "" || logged != got {
+		if r.StatusCode != c.status || !strings.Contains(got, c.warning) || (c.warning == "" && got != "") || logged != got {
 			t.Errorf("%s: status %d, header %q, log %q", c.body, r.StatusCode, got, logged)
 		}
 	}

@@ -148,7 +148,7 @@ func (l *ServerList) dueContacts() (due []contact, some bool) {
 	}
 	slow := false
 	for id, sv := range l.All() {
-		slow = slow || !l.self.Server && sv.Status == gossip.StatusAlive && l.contacts[id] == nil
+		slow = slow || (!l.self.Server && sv.Status == gossip.StatusAlive && l.contacts[id] == nil)
 	}
 	for _, c := range l.contacts {
 		wait := pause
@@ -181,7 +181,7 @@ func (l *ServerList) recordContacts(called []contact, answers []bool) (changed b
 		if answers[i] {
 			c.answered = time.Now()
 		}
-		changed = changed || c.usable != answers[i] || !c.inPool && c.expired()
+		changed = changed || c.usable != answers[i] || (!c.inPool && c.expired())
 		c.usable = answers[i]
 	}
 	return changed

@@ -82,7 +82,7 @@ func (l *ServerList) saveServers(servers []Server) {
 		list = append(list, sv)
 	}
 	data, _ := json.Marshal(list) // a Server always marshals
-	if bytes.Equal(data, l.file.saved) || list == nil && l.file.saved == nil {
+	if bytes.Equal(data, l.file.saved) || (list == nil && l.file.saved == nil) {
 		return
 	}
 	l.file.saved = data

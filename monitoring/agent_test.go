@@ -113,7 +113,7 @@ func known(all map[string]metric, name string) (metric, bool) {
 	}
 	for _, suffix := range []string{"_sum", "_count", "_bucket"} {
 		base, cut := strings.CutSuffix(name, suffix)
-		if m, ok := all[base]; cut && ok && (m.kind == "histogram" || m.kind == "summary" && suffix != "_bucket") {
+		if m, ok := all[base]; cut && ok && (m.kind == "histogram" || (m.kind == "summary" && suffix != "_bucket")) {
 			return m, true
 		}
 	}

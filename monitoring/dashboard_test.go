@@ -32,7 +32,7 @@ func TestDashboardWhenAllIsWell(t *testing.T) {
 	dnsFirst := false
 	for _, p := range d.Panels {
 		for _, q := range p.Targets {
-			dnsFirst = dnsFirst || p.GridPos.Y == 1 && strings.Contains(q.Expr, "consul_dns_")
+			dnsFirst = dnsFirst || (p.GridPos.Y == 1 && strings.Contains(q.Expr, "consul_dns_"))
 			mayBeEmpty := strings.Contains(q.Expr, "> 0")
 			for name := range absent {
 				mayBeEmpty = mayBeEmpty || strings.Contains(q.Expr, name+"{")

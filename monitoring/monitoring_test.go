@@ -116,7 +116,7 @@ func defined(t *testing.T, shown map[string]metric) {
 		labels := slices.Sorted(maps.Keys(m.labels))
 		want := strings.FieldsFunc(d.Labels, func(r rune) bool { return r == ',' })
 		slices.Sort(want)
-		if !ok || kinds[d.Kind] != m.kind || !slices.Equal(labels, want) && len(labels) > 0 {
+		if !ok || kinds[d.Kind] != m.kind || (!slices.Equal(labels, want) && len(labels) > 0) {
 			t.Errorf("%s is a %s with labels %v; defined is %+v", name, m.kind, labels, d)
 		}
 	}

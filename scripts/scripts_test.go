@@ -100,7 +100,7 @@ func demo(t *testing.T, binary string) {
 		// An answer can depend on the command before, whose effect takes a moment.
 		harness.Eventually(t, line, func(ctx context.Context) error {
 			out, err := exec.CommandContext(ctx, "bash", "-c", export+line).CombinedOutput()
-			if err != nil || strings.HasPrefix(line, "dig") && !regexp.MustCompile(want).Match(out) {
+			if err != nil || (strings.HasPrefix(line, "dig") && !regexp.MustCompile(want).Match(out)) {
 				return fmt.Errorf("error %v, output:\n%s", err, out)
 			}
 			return nil

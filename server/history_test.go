@@ -42,7 +42,7 @@ func TestChangesNameTheirTokens(t *testing.T) {
 			t.Errorf("%d changes", len(changes))
 		}
 		for _, c := range changes {
-			if reader == servertest.Master && c.Accessor != want[c.Name] || reader != servertest.Master && c.Accessor != "" {
+			if (reader == servertest.Master && c.Accessor != want[c.Name]) || (reader != servertest.Master && c.Accessor != "") {
 				t.Errorf("with acl:read %t, %s was made by %q", reader == servertest.Master, c.Name, c.Accessor)
 			}
 		}

@@ -100,7 +100,7 @@ func (s *Server) keyCount(r *metrics.Registry, dc metrics.Label) func() {
 	var at uint64
 	return func() {
 		now, index := time.Now(), s.Store.Index()
-		if now.Sub(counted) < metrics.Interval || index == at && !counted.IsZero() {
+		if now.Sub(counted) < metrics.Interval || (index == at && !counted.IsZero()) {
 			return
 		}
 		counted, at = now, index

@@ -91,7 +91,7 @@ func (s *Server) history(ctx context.Context, in *rpc.HistoryRequest) (*rpc.Hist
 		out.Changes, out.Since = log.List(in.Kind, rpc.MaxListed, func(c *history.Change) bool {
 			return out.Now.Sub(c.At) <= in.Last &&
 				(in.Node == "" || catalog.EqualFold(c.Node, in.Node)) &&
-				(in.Service == "" || catalog.EqualFold(c.Service, in.Service) || c.Service == "" && hosts[c.Node]) &&
+				(in.Service == "" || catalog.EqualFold(c.Service, in.Service) || (c.Service == "" && hosts[c.Node])) &&
 				slices.ContainsFunc([]string{c.Name, c.Service, c.Node, c.ID}, found) && s.mayReadChange(v, c)
 		})
 		if !v.Authorizer.Allowed(acl.ACL, "", acl.Read) {
@@ -177,7 +177,7 @@ func (s *Server) keyFind(ctx context.Context, in *rpc.KeyFindRequest) (*rpc.KeyF
 		}
 		out.Keys, out.Matches = nil, 0
 		for _, e := range entries {
-			if in.Locked && e.Session == "" ||
+			if (in.Locked && e.Session == "") ||
 				!strings.Contains(strings.ToLower(strings.TrimPrefix(e.Key, in.Prefix)), search) || !v.MayRead(acl.Key, e.Key) {
 				continue
 			}

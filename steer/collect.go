@@ -43,7 +43,7 @@ func Split(ctx context.Context, p Policy, legs []Leg) Choice {
 	some := !p.Fixed && slices.ContainsFunc(legs, serves)
 	waits := make([][]func() Target, len(legs))
 	for n, l := range legs {
-		if some && !serves(l) || p.keepsAll(l.First, true) {
+		if (some && !serves(l)) || p.keepsAll(l.First, true) {
 			continue
 		}
 		for _, look := range l.Further {

@@ -92,7 +92,7 @@ func (c *Choice) divide() {
 	c.Levels, c.matters = nil, make([]bool, len(c.Targets))
 	for _, l := range legs {
 		for n := l.first; n <= l.reached; n++ {
-			c.matters[n] = l.rank == best || best != rankOwn || c.Policy.Fixed || n == l.first && c.Targets[n].Weight > 0
+			c.matters[n] = l.rank == best || best != rankOwn || c.Policy.Fixed || (n == l.first && c.Targets[n].Weight > 0)
 		}
 		for _, level := range l.levels {
 			level.Share *= l.weight / total
@@ -254,7 +254,7 @@ func (c *Client) place(prefer catalog.Nearness, datacenter string, i *catalog.In
 	switch {
 	case prefer == catalog.PreferNode && home && same(c.Node, i.Node.Name):
 		return OwnNode
-	case prefer != catalog.PreferRegion && same(own.Zone, at.Zone) && (region || home && (own.Region == "" || at.Region == "")):
+	case prefer != catalog.PreferRegion && same(own.Zone, at.Zone) && (region || (home && (own.Region == "" || at.Region == ""))):
 		return OwnZone
 	case region:
 		return OwnRegion

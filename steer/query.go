@@ -28,7 +28,7 @@ type Site struct {
 
 // QueryPolicy returns the part of a policy that prepared queries obey, or nil if there is none.
 func QueryPolicy(p *catalog.Policy) *catalog.Policy {
-	if p == nil || !p.Weighted && p.Answers == 0 && p.Prefer == "" && p.Warmup == 0 {
+	if p == nil || (!p.Weighted && p.Answers == 0 && p.Prefer == "" && p.Warmup == 0) {
 		return nil
 	}
 	out := &catalog.Policy{Weighted: p.Weighted, Answers: p.Answers, Prefer: p.Prefer, Warmup: p.Warmup}

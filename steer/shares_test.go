@@ -231,7 +231,7 @@ func TestShareProperties(t *testing.T) {
 		for _, s := range c.Shares(p.Weighted) {
 			total += s.Share
 			kind := s.Instance.Node.Meta["kind"]
-			if !(s.Share > 0) || kind == "m" || live && (s.Target.Lost || strings.Contains(excluded, kind)) || kind == "-" && p.LastResort != "critical" {
+			if !(s.Share > 0) || kind == "m" || (live && (s.Target.Lost || strings.Contains(excluded, kind))) || (kind == "-" && p.LastResort != "critical") {
 				t.Fatalf("%s with %+v: %s of %s has the share %v", text, p, s.Instance.Node.Name, s.Target.Datacenter, s.Share)
 			}
 		}

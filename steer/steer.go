@@ -94,7 +94,7 @@ func Choose(p Policy, targets []Target) Choice {
 	}
 	c.applyThreshold()
 	for i, t := range c.Targets {
-		c.Stale = c.Stale || t.State != Current && c.dependsOn(i)
+		c.Stale = c.Stale || (t.State != Current && c.dependsOn(i))
 		if c.used == nil && c.Err == nil && t.State == Unknown {
 			c.Err = t.Err
 		}
@@ -239,7 +239,7 @@ func (c *Choice) admits(o Other) bool {
 // lastResort reports whether the policy's LastResort setting allows o.
 func (c *Choice) lastResort(o Other) bool {
 	last := c.Policy.traffic().LastResort
-	return o.Health == Unreachable && last != "" || o.Health == Failing && last == catalog.ResortCritical
+	return (o.Health == Unreachable && last != "") || (o.Health == Failing && last == catalog.ResortCritical)
 }
 
 // mostRecent returns the index of the target with the most recent data, ignoring targets without instances. If several targets are

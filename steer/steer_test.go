@@ -102,7 +102,7 @@ func TestProperties(t *testing.T) {
 		c := steer.Choose(p, targets)
 		some := slices.ContainsFunc(targets, func(t steer.Target) bool { return len(t.Instances) > 0 })
 		live := slices.ContainsFunc(targets, func(t steer.Target) bool { return len(t.Instances) > 0 && !t.Lost })
-		if some != (len(c.Used) > 0) || live && slices.ContainsFunc(c.Used, func(t steer.Target) bool { return t.Lost }) {
+		if some != (len(c.Used) > 0) || (live && slices.ContainsFunc(c.Used, func(t steer.Target) bool { return t.Lost })) {
 			t.Fatalf("%q with %+v: %s", text, p, outcome(c))
 		}
 		if got := steer.Collect(t.Context(), p, targets[0], lookups(targets[1:], nil)); outcome(got) != outcome(c) {

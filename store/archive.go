@@ -104,7 +104,7 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	if fresh.Promotion(nil) != nil && s.state.Promotion(nil) == nil {
 		level = max(level, capability.Federation)
 	}
-	if level > capability.Mesh || level == capability.Mesh && s.CA() == nil {
+	if level > capability.Mesh || (level == capability.Mesh && s.CA() == nil) {
 		if err := s.RequireLevel(level); err != nil {
 			return err
 		}
@@ -174,7 +174,7 @@ func (s *Store) writeImage(st *state.State, into state.Cluster, shared capabilit
 	tx.ReplaceCluster(c)
 	// Raise the DNS zone serials in the primary datacenter; secondaries replicate them. Also raise them in a former primary with
 	// unsaved changes, which may still have to tell the new primary which serials to exceed.
-	if s.isPrimary(c) || c.Promotion != nil && c.Promotion.Unsaved {
+	if s.isPrimary(c) || (c.Promotion != nil && c.Promotion.Unsaved) {
 		if err := tx.JumpSerials(time.Now(), replaced, shared >= capability.Continuity); err != nil {
 			tx.Abort()
 			return nil, 0, err

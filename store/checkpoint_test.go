@@ -231,6 +231,6 @@ func (f *fedNames) apply(b changefeed.Batch) {
 		}
 	}
 	has := slices.Contains(f.names, "n9")
-	f.lacked = f.lacked || f.seen && !has
+	f.lacked = f.lacked || (f.seen && !has)
 	f.seen = f.seen || has
 }

@@ -218,7 +218,7 @@ func (l *lab) seen(from string) []Candidate {
 		c := Candidate{
 			ID: n.id, Name: n.id, Address: n.addr, Expect: n.cfg.Expect, Status: "failed", Version: "1", Level: capability.Latest, Restore: n.cfg.Restore != "",
 		}
-		if n.store != nil && (n.id == from || !n.cut && !l.nodes[from].cut) {
+		if n.store != nil && (n.id == from || (!n.cut && !l.nodes[from].cut)) {
 			c.Status, c.ClusterID = "alive", n.store.ClusterID()
 		}
 		if n.addr != "" && !n.left {
@@ -249,7 +249,7 @@ type labPeers struct {
 func (l labPeers) reach(id string) *Store {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if n := l.nodes[id]; n != nil && (id == l.from || !n.cut && !l.nodes[l.from].cut) {
+	if n := l.nodes[id]; n != nil && (id == l.from || (!n.cut && !l.nodes[l.from].cut)) {
 		return n.store
 	}
 	return nil

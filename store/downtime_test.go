@@ -110,7 +110,7 @@ func TestRejoinVerdict(t *testing.T) {
 		{"another cluster", peer("c", "y", 0, false), "server c belongs to another cluster"},
 	} {
 		v := rejoinVerdict{}.next("x", config, 5, []rejoinPeer{peer("b", "x", 5, false), tt.peer})
-		if err := v.check(5); (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+		if err := v.check(5); (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("%s: %v, want %q", tt.name, err, tt.want)
 		}
 	}

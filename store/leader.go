@@ -218,7 +218,7 @@ func (l *leadership) writeClusterInfo(ctx context.Context) error {
 		found.ID = id
 	}
 	c := l.s.state.Cluster()
-	if c.ID == "" && found.ID != "" || c.Expect == 0 && found.Expect > 0 {
+	if (c.ID == "" && found.ID != "") || (c.Expect == 0 && found.Expect > 0) {
 		if _, _, err := l.s.apply(ctx, fsm.TypeCluster, found); err != nil {
 			return err
 		}

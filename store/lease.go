@@ -187,7 +187,7 @@ func (l *lease) confirmed(servers []raft.Server, term uint64, since time.Time) b
 			continue
 		}
 		voters++
-		if string(sv.ID) == l.s.cfg.NodeID || l.term == term && !l.sent[sv.ID].Before(since) {
+		if string(sv.ID) == l.s.cfg.NodeID || (l.term == term && !l.sent[sv.ID].Before(since)) {
 			accepted++
 		}
 	}

@@ -63,7 +63,7 @@ func (f *Bootstrapper) competingCluster(ctx context.Context, n *node) string {
 	}
 	competing := false // ask the servers only if the gossip pool shows another cluster
 	for _, c := range f.s.deps.Pool() {
-		competing = competing || c.Status == "alive" && c.ClusterID != "" && c.ClusterID != v.Pledge.ClusterID
+		competing = competing || (c.Status == "alive" && c.ClusterID != "" && c.ClusterID != v.Pledge.ClusterID)
 	}
 	if !competing {
 		return ""
@@ -82,7 +82,7 @@ func majorityElsewhere(p rpc.Pledge, replies map[string]rpc.PledgeReply) string 
 	gone, other := 0, ""
 	for _, m := range p.Set {
 		r := replies[m.ID]
-		if !r.Taken || r.ClusterID == "" || r.ClusterID == p.ClusterID || other != "" && r.ClusterID != other {
+		if !r.Taken || r.ClusterID == "" || r.ClusterID == p.ClusterID || (other != "" && r.ClusterID != other) {
 			continue
 		}
 		gone, other = gone+1, r.ClusterID

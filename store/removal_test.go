@@ -135,7 +135,7 @@ func TestRemovalWithoutMajority(t *testing.T) {
 		l.connect("a", false)
 		time.Sleep(time.Millisecond)
 		err := leader.Members().RemoveServer(t.Context(), "b")
-		if servers := leader.node.Load().servers(); !errors.Is(err, fault.NotLeader) && !errors.Is(err, fault.NoLeader) || len(servers) != 3 {
+		if servers := leader.node.Load().servers(); (!errors.Is(err, fault.NotLeader) && !errors.Is(err, fault.NoLeader)) || len(servers) != 3 {
 			t.Errorf("the removal ends with %v, and leaves the servers %v", err, servers)
 		}
 	})

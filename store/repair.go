@@ -38,7 +38,7 @@ func (s *Store) repair(f raftDeps, damage error) error {
 		return damage
 	}
 	m, known := readSavedMembers(s.disk.dir)
-	if known && m.others(s.cfg.NodeID) == 0 || !known && s.cfg.Expect <= 1 {
+	if (known && m.others(s.cfg.NodeID) == 0) || (!known && s.cfg.Expect <= 1) {
 		return damage
 	}
 	s.logger.Error("the raft data of this server are damaged. "+

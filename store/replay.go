@@ -123,7 +123,7 @@ func (d *disk) restoreNewest(first, last uint64, r *replayed) (uint64, error) {
 			}
 			continue
 		}
-		if last > 0 && first > meta.Index+1 || damaged != nil && last == 0 {
+		if (last > 0 && first > meta.Index+1) || (damaged != nil && last == 0) {
 			return 0, d.gap(first, last, meta.Index, damaged)
 		}
 		d.fsm.SetApplied(meta.Index)
@@ -131,7 +131,7 @@ func (d *disk) restoreNewest(first, last uint64, r *replayed) (uint64, error) {
 		r.resumeAt = resumePoint{applied: meta.Index, snap: *meta, config: meta.Configuration, configIndex: meta.ConfigurationIndex}
 		return meta.Index, nil
 	}
-	if first > 1 || damaged != nil && last == 0 {
+	if first > 1 || (damaged != nil && last == 0) {
 		return 0, d.gap(first, last, 0, damaged)
 	}
 	return 0, nil
@@ -198,7 +198,7 @@ func (d *disk) delayGC(entries uint64, snapshot int64) (end func()) {
 	if snapshot > longSnapshot { // about half of what is read becomes garbage
 		size = min(max(size, snapshot), maxGCDelayBytes)
 	}
-	if entries < gcDelayEntries && snapshot <= longSnapshot || debug.SetMemoryLimit(-1) < 8*size {
+	if (entries < gcDelayEntries && snapshot <= longSnapshot) || debug.SetMemoryLimit(-1) < 8*size {
 		// not worthwhile, or GOMEMLIMIT is too low
 		return func() {}
 	}

@@ -44,7 +44,7 @@ func TestResume(t *testing.T) {
 					t.Errorf("replayed up to %d of %d", s.fsm.Applied(), applied)
 				}
 				applied := s.fsm.Applied()
-				if n.AppliedIndex() != applied || c.after > 0 && n.CommitIndex() != applied {
+				if n.AppliedIndex() != applied || (c.after > 0 && n.CommitIndex() != applied) {
 					t.Errorf("the state is at %d, raft has applied %d and knows %d to be committed", applied, n.AppliedIndex(), n.CommitIndex())
 				}
 				f := n.GetConfiguration()

@@ -79,7 +79,7 @@ func (c Config) CheckRestore() error {
 // not reject a token as unknown.
 func (s *Store) AwaitsData() bool {
 	return s.Index() == 0 && slices.ContainsFunc(s.deps.Pool(), func(c Candidate) bool {
-		return c.Restore || c.ClusterID != "" && c.ID != s.cfg.NodeID
+		return c.Restore || (c.ClusterID != "" && c.ID != s.cfg.NodeID)
 	})
 }
 

@@ -56,7 +56,7 @@ func (s *Store) DeleteZone(ctx context.Context, name string) (uint64, error) {
 // JumpDue reports whether the serials of the DNS zones must be raised, because a promotion or a recovery may have lost changes. It
 // stays true until EndJump is called. It watches for a promotion through ws, which may be nil.
 func (s *Store) JumpDue(ws memdb.WatchSet) bool {
-	return s.state.JumpDue(ws) || s.jumpDue.Load() || s.disk != nil && s.disk.recovered.Load()
+	return s.state.JumpDue(ws) || s.jumpDue.Load() || (s.disk != nil && s.disk.recovered.Load())
 }
 
 // EndJump records that the pending serial jump is done, so that JumpDue returns false.

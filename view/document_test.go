@@ -86,7 +86,7 @@ func TestHiddenDocumentIsSilent(t *testing.T) {
 			events, changes int
 		}{{"db", 0, 0}, {"web", 1, 1}, {"db", 1, 0}, {"other", 0, 0}} {
 			f.Apply(changefeed.Batch{Index: uint64(10 + i), Changes: []changefeed.Change{ownerChange(changefeed.DocumentSet, step.owner)}})
-			if got := collect(t, s); len(got) != step.events || len(got) > 0 && len(got[0].Changes) != step.changes {
+			if got := collect(t, s); len(got) != step.events || (len(got) > 0 && len(got[0].Changes) != step.changes) {
 				t.Errorf("step %d: %+v", i, got)
 			}
 		}

@@ -237,7 +237,7 @@ const zonesRetry = 5 * time.Second
 
 // subscribeZones starts a permanent subscription to the list of DNS zones, if there is none yet. The caller holds m.mu.
 func (m *Mirror) subscribeZones() {
-	if e := m.zones.Load(); !m.cfg.Zones || e != nil && !e.removed {
+	if e := m.zones.Load(); !m.cfg.Zones || (e != nil && !e.removed) {
 		return
 	}
 	m.zonesAsked = time.Now()

@@ -125,10 +125,10 @@ func (f *Feed) judgeFull(changes int) {
 	g.pushes = g.pushes*math.Exp(-float64(now.Sub(g.counted))/float64(pushWindow)) + float64(changes*g.clients)
 	g.counted = now
 	rate := g.pushes / pushWindow.Seconds()
-	if rate > float64(limits.Pushes) || now.Before(g.calm) && rate > float64(limits.Pushes)/2 {
+	if rate > float64(limits.Pushes) || (now.Before(g.calm) && rate > float64(limits.Pushes)/2) {
 		g.calm = now.Add(pushCalm)
 	}
-	g.large = len(f.counts) > limits.Names || g.large && len(f.counts) > limits.Names-limits.Names/8
+	g.large = len(f.counts) > limits.Names || (g.large && len(f.counts) > limits.Names-limits.Names/8)
 	var refusal FullState
 	switch {
 	case g.large:

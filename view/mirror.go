@@ -481,7 +481,7 @@ func (e *entry) answer(now time.Time) *value {
 		return nil
 	}
 	v := e.value.Load()
-	if v == nil || v.session == nil && now.UnixNano()-e.renewed.Load() < int64(maxWait) {
+	if v == nil || (v.session == nil && now.UnixNano()-e.renewed.Load() < int64(maxWait)) {
 		return nil
 	}
 	e.touch(now)

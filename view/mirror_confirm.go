@@ -19,7 +19,7 @@ type confirmer struct {
 
 // mayAsk reports whether the name with the given hash may be checked with a server now.
 func (c *confirmer) mayAsk(hash uint64, now time.Time) bool {
-	if c.limit == 0 || c.disabled.Load() || c.second.Load() == now.Unix() && c.asked.Load() >= int64(c.limit) {
+	if c.limit == 0 || c.disabled.Load() || (c.second.Load() == now.Unix() && c.asked.Load() >= int64(c.limit)) {
 		return false
 	}
 	r := &c.recent[hash%uint64(len(c.recent))]

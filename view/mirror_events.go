@@ -114,7 +114,7 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 		m.keepHidden(complete)
 	}
 	old := en.value.Load()
-	if old == nil && complete.Position.before(en.floor) || old != nil && complete.Position.before(old.resume()) {
+	if (old == nil && complete.Position.before(en.floor)) || (old != nil && complete.Position.before(old.resume())) {
 		m.stats.Dropped++
 		return nil, fault.Newf(fault.Unavailable,
 			"the server has an older state of %s than this agent, which tries another server", e.Subject)

@@ -397,7 +397,7 @@ func (f *fullCopy) handle(session *serverSession, e Event, asOf time.Time) error
 	case e.Full != nil:
 		f.handleProgress(session, e, asOf)
 		return nil
-	case !e.Subject.Kind.inFull() || !e.Subject.Valid() || f.large.parts != nil && f.large.parts.Subject != e.Subject:
+	case !e.Subject.Kind.inFull() || !e.Subject.Valid() || (f.large.parts != nil && f.large.parts.Subject != e.Subject):
 		return errFullEvent
 	}
 	complete, err := f.large.join(e, f.budget.limit)

@@ -108,7 +108,7 @@ func (m *Mirror) knownAbsent(s Subject) *value {
 // charged to the Budget until a server confirms it.
 func (m *Mirror) recall(e *entry) {
 	old := e.value.Load()
-	if m.deps.Full == nil || e.removed || old != nil && m.upstream.current(old) {
+	if m.deps.Full == nil || e.removed || (old != nil && m.upstream.current(old)) {
 		return
 	}
 	v := m.full.lastKnown(e.subject, &m.index)

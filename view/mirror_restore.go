@@ -137,7 +137,7 @@ func (m *Mirror) AwaitsRestore(cluster string) bool {
 	defer m.mu.Unlock()
 	session := m.upstream.session.Load()
 	unknown := session == nil || session.beat.Load() == nil
-	return cluster != "" && (unknown || cluster != m.restore.position.Cluster && m.restore.isOpen() && !m.restore.isRepeated())
+	return cluster != "" && (unknown || (cluster != m.restore.position.Cluster && m.restore.isOpen() && !m.restore.isRepeated()))
 }
 
 // keep answers the lookups waiting on e with e's stale value from a former cluster. The caller holds m.mu.

@@ -98,7 +98,7 @@ func (m *Mirror) measures(e *entry) bool {
 	if m.cfg.Relayed {
 		return false
 	}
-	return e == m.index.entry || e != m.reach.entry && e.value.Load() == nil
+	return e == m.index.entry || (e != m.reach.entry && e.value.Load() == nil)
 }
 
 // sessionEnded records why a session has ended or could not be opened.

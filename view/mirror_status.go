@@ -56,7 +56,7 @@ func (m *Mirror) Status() MirrorStatus {
 	st := MirrorStatus{State: m.judged(fresh, nil), Heard: fresh != State{Stale: true}, Refused: refused, Behind: behind}
 	st.InvalidToken, st.Unshared = invalid, unshared
 	// Require a heartbeat: a relay without an upstream server also accepts sessions, but ends them before the first heartbeat.
-	if held || session != nil && session.beat.Load() != nil {
+	if held || (session != nil && session.beat.Load() != nil) {
 		st.Connected, st.Via, st.Lossy = true, session.via, session.detour.Lossy
 	}
 	return st

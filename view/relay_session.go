@@ -169,7 +169,7 @@ func (s *relaySession) current(sub *relaySubscription, now time.Time) *value {
 	if connected && !m.upstream.current(v) {
 		return nil // the active session will soon confirm or replace v
 	}
-	if sub.answered || !v.resume().before(sub.from) || sub.entry == nil && sub.complete {
+	if sub.answered || !v.resume().before(sub.from) || (sub.entry == nil && sub.complete) {
 		return v
 	}
 	if !connected {
@@ -271,7 +271,7 @@ func (m *Mirror) relayHeartbeat(first bool) {
 				}
 			}
 		}
-		if first || s.server && (chained || s.beaten.before(s.newest)) {
+		if first || (s.server && (chained || s.beaten.before(s.newest))) {
 			s.beatNow = true
 			s.wake()
 		}

@@ -81,7 +81,7 @@ func (r *Rules) equal(o *Rules) bool {
 	if r == nil || o == nil {
 		return r == o
 	}
-	return r == o || reflect.DeepEqual(r.Resolver, o.Resolver) && reflect.DeepEqual(r.Mesh, o.Mesh)
+	return r == o || (reflect.DeepEqual(r.Resolver, o.Resolver) && reflect.DeepEqual(r.Mesh, o.Mesh))
 }
 
 // rulesChange returns the change that gives a subscriber the rules of s, or removes them if s has none.

@@ -133,7 +133,7 @@ func (t Position) mayConfirm(o Position) bool { return t.Cluster == "" || t.Clus
 
 // before reports whether t is older than o. Positions from different clusters are unordered.
 func (t Position) before(o Position) bool {
-	return t.Cluster == o.Cluster && (t.Epoch < o.Epoch || t.Epoch == o.Epoch && t.Index < o.Index)
+	return t.Cluster == o.Cluster && (t.Epoch < o.Epoch || (t.Epoch == o.Epoch && t.Index < o.Index))
 }
 
 // raise sets t to o if o is newer or belongs to another cluster.

@@ -168,7 +168,7 @@ func largest(servers []claim, match func(claim) bool) (best claim, ok bool) {
 	for _, s := range servers {
 		if s.alive() && match(s) {
 			size[s.Cluster]++
-			if n := size[s.Cluster]; !ok || n > size[best.Cluster] || n == size[best.Cluster] && s.Cluster < best.Cluster {
+			if n := size[s.Cluster]; !ok || n > size[best.Cluster] || (n == size[best.Cluster] && s.Cluster < best.Cluster) {
 				best, ok = s, true
 			}
 		}

@@ -213,7 +213,7 @@ func (k *choices) update(now poolState) (changed bool) {
 			c = c.decide(servers, now.patient)
 		}
 		c = c.seat(servers, now.left)
-		if dc != k.own && (now.removed(dc) || c.Left && len(all) == 0) {
+		if dc != k.own && (now.removed(dc) || (c.Left && len(all) == 0)) {
 			c = c.end()
 		}
 		clash := slices.ContainsFunc(now.announced[dc], func(a announcement) bool { return a.clash })
@@ -244,7 +244,7 @@ func (k *choices) dispute(dc string, servers []claim, announced []announcement) 
 	if dc == k.own {
 		var best announcement
 		for _, a := range announced {
-			if best.Rank == 0 || a.Rank > best.Rank || a.Rank == best.Rank && a.clash {
+			if best.Rank == 0 || a.Rank > best.Rank || (a.Rank == best.Rank && a.clash) {
 				best = a
 			}
 		}

@@ -30,7 +30,7 @@ func (p *Pool) Datacenters() []Datacenter {
 	here, err := p.Coordinate()
 	for _, m := range p.Members() {
 		dc := m.Tags["dc"]
-		if dc == "" || m.Status != gossip.StatusAlive && m.Status != gossip.StatusFailed {
+		if dc == "" || (m.Status != gossip.StatusAlive && m.Status != gossip.StatusFailed) {
 			continue
 		}
 		if byName[dc] == nil {

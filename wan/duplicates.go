@@ -120,7 +120,7 @@ func (p *Pool) announce(ctx context.Context) {
 			if cluster != "" {
 				tick.Reset(clusterTick)
 			}
-			if cluster == "" || cluster == cfg.Identity.Cluster && origin == cfg.Identity.Origin {
+			if cluster == "" || (cluster == cfg.Identity.Cluster && origin == cfg.Identity.Origin) {
 				continue
 			}
 			cfg.Identity.Cluster, cfg.Identity.Origin = cluster, origin
@@ -177,7 +177,7 @@ func (p *Pool) isUsurper() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	namesake := slices.ContainsFunc(k.duplicates[k.own], k.chosen[k.own].clashes)
-	return k.verdict.clash || k.verdict.Cluster != "" && namesake
+	return k.verdict.clash || (k.verdict.Cluster != "" && namesake)
 }
 
 // isRefused reports whether remote datacenters have chosen a different cluster for this datacenter, and a node of that cluster has
@@ -236,7 +236,7 @@ func (p *Pool) Unused(dc, cluster string) bool {
 	k := p.choices
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return dc == k.own && cluster != "" && cluster == k.verdict.Cluster ||
+	return (dc == k.own && cluster != "" && cluster == k.verdict.Cluster) ||
 		slices.ContainsFunc(k.duplicates[dc], func(s claim) bool { return s.Cluster == cluster })
 }
 
@@ -262,7 +262,7 @@ func (k *choices) running(dc string) []claim {
 func (k *choices) candidates(dc string) []claim {
 	return slices.DeleteFunc(k.running(dc), func(s claim) bool {
 		c := k.chosen[dc]
-		return dc == k.own || s.Cluster == c.Replaced && (k.held[dc] || k.awaited(dc))
+		return dc == k.own || (s.Cluster == c.Replaced && (k.held[dc] || k.awaited(dc)))
 	})
 }
 

@@ -156,7 +156,7 @@ func (r *rivalry) halt(machines ...*machine) {
 func (r *rivalry) want(when string, cluster, problems int, others ...*machine) {
 	r.t.Helper()
 	for _, m := range append(others, r.hub, r.third) {
-		if got := m.dc2(); !slices.Equal(got, []int{cluster}) || problems >= 0 && len(m.Problems()) != problems {
+		if got := m.dc2(); !slices.Equal(got, []int{cluster}) || (problems >= 0 && len(m.Problems()) != problems) {
 			r.t.Errorf("%s: %s uses the clusters %v and reports %v, want cluster %d and %d problems",
 				when, m.cfg.name(), got, m.Problems(), cluster, problems)
 		}
@@ -484,7 +484,7 @@ func TestRestoredAfterReplacement(t *testing.T) {
 					time.Sleep(time.Second)
 					c = c.adopt(told(known)).adopt(told(third)).decide(server(9, 8), false)
 				}
-				if c.Cluster != clusterID(9) || who == "the hub" && c.Replaced != known.Replaced {
+				if c.Cluster != clusterID(9) || (who == "the hub" && c.Replaced != known.Replaced) {
 					t.Errorf("%s: %s chose %+v", how, who, c)
 				}
 				// An operator goes back. The news takes a second, in which dc3 is heard once more.

@@ -208,7 +208,7 @@ func (p *Pool) watchExcluded(ctx context.Context) {
 			if s.own == silent { // report an unresponsive server only once
 				s.own = mentioned
 			}
-			if again == nil && s.joins < duplicateJoins && (s.Cluster == chosen.Cluster || chosen.heir(s.claim) && !held) {
+			if again == nil && s.joins < duplicateJoins && (s.Cluster == chosen.Cluster || (chosen.heir(s.claim) && !held)) {
 				s.joins++
 				addrs = append(addrs, s.Addr.String())
 			}

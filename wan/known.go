@@ -182,7 +182,7 @@ func (k *knownServers) adopt(r remoteServer) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	old, ok := k.servers[r.Name]
-	if !ok || old.pooled == gossip.StatusNone && r.Seen.After(old.Seen) {
+	if !ok || (old.pooled == gossip.StatusNone && r.Seen.After(old.Seen)) {
 		k.put(r)
 	}
 }
@@ -210,7 +210,7 @@ func (k *knownServers) update(members []gossip.AgentMember, removed func(dc stri
 			continue
 		}
 		old := k.servers[m.Name]
-		if toRemote(m, old.Seen) != old || m.Status == gossip.StatusAlive && now.Sub(old.Seen) >= renewAfter {
+		if toRemote(m, old.Seen) != old || (m.Status == gossip.StatusAlive && now.Sub(old.Seen) >= renewAfter) {
 			k.put(toRemote(m, now))
 		}
 	}

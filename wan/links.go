@@ -54,7 +54,7 @@ func (p *Pool) isBranch(datacenter string) bool {
 
 // isSpoke reports whether sv uses this datacenter as its hub. A branch cannot deny that in its tags, and so become a relay.
 func (p *Pool) isSpoke(sv gossip.ServerMember) bool {
-	return slices.Contains(sv.Via, p.cfg.Identity.Datacenter) || p.isBranch(sv.Datacenter) && p.direct(sv)
+	return slices.Contains(sv.Via, p.cfg.Identity.Datacenter) || (p.isBranch(sv.Datacenter) && p.direct(sv))
 }
 
 // hasNewBranch reports whether a branch has made a link within resendInterval.

@@ -164,7 +164,7 @@ func (p *Pool) reportAfterJoins(ctx context.Context) {
 				localRounds = reportRounds
 			}
 		case <-next:
-			due := func(r remoteServer) bool { return r.missing() || localRounds > 0 && r.pooled == gossip.StatusFailed }
+			due := func(r remoteServer) bool { return r.missing() || (localRounds > 0 && r.pooled == gossip.StatusFailed) }
 			for _, r := range p.known.list(due) {
 				p.report(r, false)
 			}
@@ -181,7 +181,7 @@ func (p *Pool) reportAfterJoins(ctx context.Context) {
 // noteEvent updates the known servers after a change of the members.
 func (p *Pool) noteEvent(e gossip.Event) {
 	p.remember(seenInterval)
-	if e.Kind != gossip.Joined && e.Kind != gossip.Updated || e.Member.Name == p.cfg.name() {
+	if (e.Kind != gossip.Joined && e.Kind != gossip.Updated) || e.Member.Name == p.cfg.name() {
 		return
 	}
 	select {

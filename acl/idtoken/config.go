@@ -139,7 +139,7 @@ func (c *Config) validate() error {
 			continue
 		}
 		parsed, err := url.Parse(u)
-		if err != nil || parsed.Host == "" || parsed.Scheme != "https" && parsed.Scheme != "http" {
+		if err != nil || parsed.Host == "" || (parsed.Scheme != "https" && parsed.Scheme != "http") {
 			return fmt.Errorf("'%s' must be an http or https URL, not %q", name, u)
 		}
 	}

@@ -123,7 +123,7 @@ func TestClaims(t *testing.T) {
 				}
 			}
 			_, err := validator(t, cfg).Prove(t.Context(), s.sign(t, tt.claims))
-			if (err == nil) != (tt.wrong == "") || err != nil && !strings.Contains(err.Error(), tt.wrong) {
+			if (err == nil) != (tt.wrong == "") || (err != nil && !strings.Contains(err.Error(), tt.wrong)) {
 				t.Errorf("%s: %v, want %q", tt.name, err, tt.wrong)
 			}
 		}

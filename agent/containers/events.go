@@ -110,7 +110,7 @@ func (s *Source) note(e *event, past bool) {
 	if k == nil {
 		// Start tracking the unknown container if the event matters. The container may have services that were restored from disk,
 		// if no listing has succeeded since the agent started.
-		matters := e.Action == "kill" || !past && new(report).note(e.Action)
+		matters := e.Action == "kill" || (!past && new(report).note(e.Action))
 		if !matters || len(s.known) >= 2*maxContainers || len(e.Actor.ID) > maxEventID {
 			return
 		}

@@ -65,7 +65,7 @@ func (o origin) inherits(s setting) bool {
 		switch name {
 		case "NAME":
 			port, ok := strings.CutPrefix(r.Name, s.value+"-")
-			return r.Name == s.value || ok && parsePort(port) != 0
+			return r.Name == s.value || (ok && parsePort(port) != 0)
 		case "ID":
 			return r.ID == s.value || strings.HasPrefix(r.ID, s.value+":")
 		}
@@ -122,7 +122,7 @@ func (s *Source) remember(im *image) *image {
 	}
 	excess := len(s.images) + 1 - maxImages
 	s.images = slices.DeleteFunc(s.images, func(old *image) bool {
-		drop := old.ID == im.ID || excess > 0 && !used[old.ID]
+		drop := old.ID == im.ID || (excess > 0 && !used[old.ID])
 		if drop {
 			excess--
 		}

@@ -35,7 +35,7 @@ func (r *report) note(action string) bool {
 // withHealth returns the instance with the health status from the latest event applied. It does not modify its argument.
 func (r *report) withHealth(in *agent.ContainerInstance) *agent.ContainerInstance {
 	status, output := health(r.health)
-	if status == "" || status == in.Health && output == in.HealthOutput {
+	if status == "" || (status == in.Health && output == in.HealthOutput) {
 		return in
 	}
 	next := *in

@@ -58,7 +58,7 @@ func (s settings) forPort(port string) settings {
 	out := settings{}
 	for key, value := range s {
 		of, name := split(key)
-		if _, overridden := s[port+"_"+key]; of == port || of == "" && !overridden {
+		if _, overridden := s[port+"_"+key]; of == port || (of == "" && !overridden) {
 			out[name] = value
 		}
 	}
@@ -134,5 +134,5 @@ func (s settings) ignoresAll() bool {
 // isOn reports whether a switch such as SERVICE_IGNORE is set.
 func isOn(value string) bool {
 	on, err := strconv.ParseBool(value)
-	return on || err != nil && value != ""
+	return on || (err != nil && value != "")
 }

@@ -103,7 +103,7 @@ func (g *Guard) lackedZones(ctx context.Context, secret string, rights *acl.Auth
 	opts := rpc.ReadOptions{Target: rpc.Target{Token: secret}, Consistency: rpc.Stale}
 	out, err := rpc.Call(ctx, g.deps.Caller, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: opts, Complete: true})
 	hidden := func(z dnszone.Info) bool { return !rights.Allowed(acl.DNSZone, z.Name, acl.Read) }
-	if errors.Is(err, fault.Denied) || err == nil && slices.ContainsFunc(out.Zones, hidden) {
+	if errors.Is(err, fault.Denied) || (err == nil && slices.ContainsFunc(out.Zones, hidden)) {
 		return lacks
 	}
 	return nil // ignore other errors: release 0.2.0 supports neither ZoneList nor zones

@@ -45,7 +45,7 @@ func (k *Keeper) Serve(ctx context.Context, c *tls.Conn) error {
 
 func (k *Keeper) exchangeLedgers(peer *trust.Machine, in *enroll.Offer) (*enroll.Answer, error) {
 	self := k.State().Self
-	if in.Ledger == nil || self.Site.Branch && peer.Site != self.Site {
+	if in.Ledger == nil || (self.Site.Branch && peer.Site != self.Site) {
 		return nil, fault.Newf(fault.Invalid, "it takes no exchange from datacenter %s: check federation.link", peer.Site.Datacenter)
 	}
 	k.Merge(in.Ledger.For(peer, &self))

@@ -33,7 +33,7 @@ func (i *issuer) ask(_ context.Context, secret string) (*acl.Resolved, error) {
 	switch {
 	case i.down:
 		return nil, fault.Newf(fault.Unavailable, "no server")
-	case !there || !end.IsZero() && !time.Now().Before(end):
+	case !there || (!end.IsZero() && !time.Now().Before(end)):
 		return nil, fault.Newf(fault.NotFound, "ACL not found")
 	case end.IsZero():
 		return &acl.Resolved{Accessor: accessor(secret)}, nil

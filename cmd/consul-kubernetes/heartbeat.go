@@ -56,7 +56,7 @@ func (h *heartbeat) run(ctx context.Context, current func() status, changed func
 			continue
 		}
 		err := h.send(ctx, s)
-		if code := consulhttp.Status(err).Code; err == nil || code != 0 && code < http.StatusInternalServerError {
+		if code := consulhttp.Status(err).Code; err == nil || (code != 0 && code < http.StatusInternalServerError) {
 			reached = time.Now()
 		}
 		h.cutOff.Store(time.Since(reached) >= cutOffAfter)

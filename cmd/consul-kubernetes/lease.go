@@ -74,7 +74,7 @@ func (l *lease) send(ctx context.Context, r *rest.Request, failure *error) error
 	defer cancel()
 	var o leaseObject
 	err := fetch(limited, r.AbsPath("/apis/coordination.k8s.io/v1/namespaces", l.name.namespace, "leases", l.name.name).MaxRetries(0), &o)
-	if ctx.Err() != nil && err != nil || apierrors.IsConflict(err) {
+	if (ctx.Err() != nil && err != nil) || apierrors.IsConflict(err) {
 		return err // the election has ended, or another replica wrote first
 	}
 	if *failure = err; err == nil {

@@ -92,7 +92,7 @@ func (t *translation) run() error {
 	if !selected {
 		return err
 	}
-	if s.Spec.Type == "ExternalName" || s.Spec.Type == "ClusterIP" && !t.clusterIP {
+	if s.Spec.Type == "ExternalName" || (s.Spec.Type == "ClusterIP" && !t.clusterIP) {
 		if s.Metadata.Annotations["sync"] != "" {
 			t.warning = errors.New("services of the type " + s.Spec.Type + " are not registered: remove the annotation service-sync")
 		}
@@ -237,7 +237,7 @@ func (t *translation) withPorts(ports []port, byDefault string, number func(port
 			s.Port = n
 		}
 		if n != 0 && p.Name != "" {
-			isDefault := p.Name == byDefault || n == t.exactPort && s.Ports.Default() == 0
+			isDefault := p.Name == byDefault || (n == t.exactPort && s.Ports.Default() == 0)
 			s.Ports = append(s.Ports, catalog.ServicePort{Name: p.Name, Port: n, Default: isDefault})
 			s.Meta["port-"+p.Name] = strconv.Itoa(n)
 		}

@@ -70,7 +70,7 @@ func TestExitCodesAndStreams(t *testing.T) {
 				t.Errorf("exit code %d, want %d", code, tt.code)
 			}
 			for _, s := range []struct{ name, pattern, got string }{{"stdout", tt.out, out}, {"stderr", tt.err, err}} {
-				if s.pattern == "" && s.got != "" || !regexp.MustCompile(s.pattern).MatchString(s.got) {
+				if (s.pattern == "" && s.got != "") || !regexp.MustCompile(s.pattern).MatchString(s.got) {
 					t.Errorf("%s is %q, want a match of %q", s.name, s.got, s.pattern)
 				}
 			}

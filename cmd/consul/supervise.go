@@ -136,7 +136,7 @@ func (p *process) reloadEnded(err error) {
 func (p *process) end(ctx context.Context, cancel context.CancelFunc, sig os.Signal,
 	signals <-chan os.Signal, opened, reloaded <-chan error) (int, error) {
 	p.notify(stateStopping)
-	graceful := sig == os.Interrupt && p.leaveOnInterrupt || sig == syscall.SIGTERM && p.leaveOnTerminate
+	graceful := (sig == os.Interrupt && p.leaveOnInterrupt) || (sig == syscall.SIGTERM && p.leaveOnTerminate)
 	ended := make(chan error, 1)
 	var wg sync.WaitGroup
 	wg.Go(func() {

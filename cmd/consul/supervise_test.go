@@ -121,7 +121,7 @@ func TestSupervise(t *testing.T) {
 					}
 				}()
 				code, err := p.supervise(signals)
-				if code != tt.code || (err == nil) != (tt.err == "") || err != nil && !strings.Contains(err.Error(), tt.err) {
+				if code != tt.code || (err == nil) != (tt.err == "") || (err != nil && !strings.Contains(err.Error(), tt.err)) {
 					t.Errorf("ended with %d and %v, want %d and %q", code, err, tt.code, tt.err)
 				}
 				if got := strings.Join(tt.agent.calls, " "); got != tt.calls {

@@ -45,7 +45,7 @@ func TestAllCommandsExplainMistakesBriefly(t *testing.T) {
 			t.Errorf("help %s: exit %d\n%s", name, code, help)
 		}
 		code, _, errs := execute(t, append(words, "-nonsense")...)
-		if code == 0 || !strings.Contains(errs, "-nonsense") || strings.Count(errs, "\n") != 2 && name != "connect envoy" {
+		if code == 0 || !strings.Contains(errs, "-nonsense") || (strings.Count(errs, "\n") != 2 && name != "connect envoy") {
 			t.Errorf("%s -nonsense: exit %d\n%s", name, code, errs)
 		}
 		if c.Flags.Lookup("http-addr") == nil || acts.MatchString(name) { // these would wait, or look at this machine
@@ -53,7 +53,7 @@ func TestAllCommandsExplainMistakesBriefly(t *testing.T) {
 		}
 		code, out, errs := execute(t, words...)
 		if all := out + errs; code == 0 || strings.Count(all, "\n") > 3 || strings.Contains(all, "dial tcp") ||
-			strings.Contains(all, "refused") && !strings.Contains(all, "No agent answers at "+nobody) {
+			(strings.Contains(all, "refused") && !strings.Contains(all, "No agent answers at "+nobody)) {
 			t.Errorf("%s without arguments and agent: exit %d\n%s", name, code, all)
 		}
 	}

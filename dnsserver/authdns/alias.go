@@ -66,10 +66,10 @@ func (q *query) resolveTarget(remoteCtx context.Context, target string, qtype ui
 	}
 	r := sub.resolve()
 	q.scoped = q.scoped || sub.scoped || sub.choice.Steered() || sub.own != nil
-	q.stale = q.stale || sub.stale && r.Err == nil
+	q.stale = q.stale || (sub.stale && r.Err == nil)
 	r.Answer = slices.DeleteFunc(r.Answer, func(rr dns.RR) bool {
 		t := rr.Header().Rrtype
-		return t != dns.TypeCNAME && t != qtype && (qtype != dns.TypeANY || t != dns.TypeA && t != dns.TypeAAAA)
+		return t != dns.TypeCNAME && t != qtype && (qtype != dns.TypeANY || (t != dns.TypeA && t != dns.TypeAAAA))
 	})
 	for _, rr := range r.Answer {
 		rr.Header().Ttl = ttl

@@ -18,7 +18,7 @@ const (
 // everywhere reports whether the query names "any" or "all" instead of a single datacenter.
 func (q *query) everywhere() bool {
 	dc := q.name.Datacenter
-	if dc != labelAny && dc != labelAll || q.z.opt.Datacenters == nil || catalog.EqualFold(dc, q.z.opt.Datacenter) {
+	if (dc != labelAny && dc != labelAll) || q.z.opt.Datacenters == nil || catalog.EqualFold(dc, q.z.opt.Datacenter) {
 		return false
 	}
 	return !slices.Contains(q.z.opt.Datacenters(), dc)

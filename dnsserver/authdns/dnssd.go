@@ -107,7 +107,7 @@ func (q *query) instances() Reply {
 		if target == "" || !seen.add(catalog.Fold(target)) {
 			continue
 		}
-		if len(r.Answer) > maxSRV || q.limit > 0 && len(r.Answer) == q.limit {
+		if len(r.Answer) > maxSRV || (q.limit > 0 && len(r.Answer) == q.limit) {
 			break
 		}
 		r.Answer = append(r.Answer, &dns.PTR{Hdr: header(q.name.Owner, dns.TypePTR, ttl), Ptr: target})

@@ -125,7 +125,7 @@ func parseAddress(s string, fam family) endpoint {
 
 // parseIP parses an IP address. It converts IPv4-mapped IPv6 addresses to IPv4.
 func parseIP(s string) (netip.Addr, bool) {
-	if s == "" || !(s[0] >= '0' && s[0] <= '9' || s[0] == ':' || s[0] >= 'a' && s[0] <= 'f' || s[0] >= 'A' && s[0] <= 'F') {
+	if s == "" || !((s[0] >= '0' && s[0] <= '9') || s[0] == ':' || (s[0] >= 'a' && s[0] <= 'f') || (s[0] >= 'A' && s[0] <= 'F')) {
 		return netip.Addr{}, false
 	}
 	a, err := netip.ParseAddr(s)

@@ -49,18 +49,18 @@ func (z *Zone) Excluded(name Name, svc *view.Service, i *catalog.Instance) strin
 	if r := svc.Rules; r != nil && name.ID == "" && name.Instance == "" && name.Kind != Mesh {
 		subset := r.DefaultSubset
 		if to := r.Redirect; to != nil {
-			if to.Service != "" && !catalog.EqualFold(to.Service, svc.Name) ||
-				to.Datacenter != "" && !z.sameDatacenter(to.Datacenter, name.Datacenter) {
+			if (to.Service != "" && !catalog.EqualFold(to.Service, svc.Name)) ||
+				(to.Datacenter != "" && !z.sameDatacenter(to.Datacenter, name.Datacenter)) {
 				return "the service's resolver redirects to another service or datacenter"
 			}
 			subset = cmp.Or(to.Subset, subset)
 		}
-		if !r.In(subset, i) || r.OnlyPassing(subset) && i.Status() != catalog.Passing {
+		if !r.In(subset, i) || (r.OnlyPassing(subset) && i.Status() != catalog.Passing) {
 			return fmt.Sprintf("it is not in the subset %q, which the service's resolver selects", subset)
 		}
 	}
 	for _, c := range i.Checks {
-		if c.Status == catalog.Critical || c.Status == catalog.Warning && z.opt.OnlyPassing && i.Status() != catalog.Critical {
+		if c.Status == catalog.Critical || (c.Status == catalog.Warning && z.opt.OnlyPassing && i.Status() != catalog.Critical) {
 			return fmt.Sprintf("check %q is %s", c.CheckID, c.Status)
 		}
 	}
@@ -127,7 +127,7 @@ func (z *Zone) CandidateVerdict(ctx context.Context, name Name, qtype uint16,
 	records := z.records(ctx, name, qtype, i)
 	in := func(list []dns.RR) bool {
 		return slices.ContainsFunc(records, func(rr dns.RR) bool {
-			return whole.Source != "" && hasRecord(list, rr) || // a traffic policy changes SRV weights, so ignore them
+			return (whole.Source != "" && hasRecord(list, rr)) || // a traffic policy changes SRV weights, so ignore them
 				slices.ContainsFunc(list, func(o dns.RR) bool { return dns.IsDuplicate(rr, o) })
 		})
 	}
@@ -146,7 +146,7 @@ func (z *Zone) CandidateVerdict(ctx context.Context, name Name, qtype uint16,
 		return false, hostNameUnused
 	case whole.Limited:
 		return false, fmt.Sprintf("the service's definition allows %d answers; others were selected", len(r.Answer))
-	case r.Truncated || in(whole.Answer) && len(whole.Answer) > len(r.Answer):
+	case r.Truncated || (in(whole.Answer) && len(whole.Answer) > len(r.Answer)):
 		return false, fmt.Sprintf("the message has room for %d answers; others were selected", len(r.Answer))
 	}
 	return false, fmt.Sprintf("a_record_limit allows %d answers; others were selected", len(r.Answer))

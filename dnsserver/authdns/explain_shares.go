@@ -48,7 +48,7 @@ func (z *Zone) Outcomes(ctx context.Context, name Name, qtype uint16, seen *Pinn
 		instance   *catalog.Instance
 	}
 	shares := map[place]steer.Share{}
-	for _, s := range c.Shares(qtype == dns.TypeSRV || c.Policy.Traffic != nil && c.Policy.Traffic.Weighted) {
+	for _, s := range c.Shares(qtype == dns.TypeSRV || (c.Policy.Traffic != nil && c.Policy.Traffic.Weighted)) {
 		shares[place{catalog.Fold(s.Target.Datacenter), s.Instance}] = s
 	}
 	total := 0.0

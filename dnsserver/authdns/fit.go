@@ -118,7 +118,7 @@ func Fit(m *dns.Msg, room Room) (cut, empty bool) {
 func fits(m *dns.Msg, size int) bool {
 	plain := *m
 	plain.Compress = false
-	return plain.Len() <= size || m.Compress && m.Len() <= size
+	return plain.Len() <= size || (m.Compress && m.Len() <= size)
 }
 
 // fitAuthority shortens a referral or a negative answer, and reports whether it is still complete. Of the additional records, only

@@ -68,7 +68,7 @@ func (z *Zone) beyondAgent(n Name) bool {
 }
 
 // wan reports whether the client gets WAN addresses for the current name.
-func (q *query) wan() bool { return q.z.wan || q.z.opt.TranslateWANAddrs && q.z.Remote(q.name) }
+func (q *query) wan() bool { return q.z.wan || (q.z.opt.TranslateWANAddrs && q.z.Remote(q.name)) }
 
 // homeSource is a Source whose local datacenter is a client's home.
 type homeSource struct {

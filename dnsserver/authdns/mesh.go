@@ -104,7 +104,7 @@ func (q *query) virtualElsewhere() Reply {
 
 // virtual answers with a service's virtual IP address, regardless of health. svc may be nil.
 func (q *query) virtual(svc *view.Service) Reply {
-	if svc.Mesh() == nil || svc.Mesh().Virtual == "" || q.qtype != dns.TypeA && q.qtype != dns.TypeANY {
+	if svc.Mesh() == nil || svc.Mesh().Virtual == "" || (q.qtype != dns.TypeA && q.qtype != dns.TypeANY) {
 		return q.nodata()
 	}
 	a, err := netip.ParseAddr(svc.Mesh().Virtual)

@@ -182,7 +182,7 @@ func (z *Zone) parseLabels(n *Name, labels []string) {
 	}
 	dc, ok := parseDatacenter(where)
 	if !ok {
-		if kind == Addr || labels[at] == labelConnect && len(where) == 2 && where[1] == labelPeer {
+		if kind == Addr || (labels[at] == labelConnect && len(where) == 2 && where[1] == labelPeer) {
 			n.Kind = Empty // an empty non-terminal: valid names exist below this name
 		}
 		return
@@ -296,7 +296,7 @@ func reverse(labels []string) (netip.Addr, bool) {
 		}
 		for i, l := range digits {
 			v, err := strconv.ParseUint(l, 10, 8)
-			if err != nil || len(l) > 1 && l[0] == '0' {
+			if err != nil || (len(l) > 1 && l[0] == '0') {
 				return netip.Addr{}, false
 			}
 			b[3-i] = byte(v)
@@ -347,7 +347,7 @@ func unescape(label string) string {
 // escape encodes a name in presentation format, leaving dots unescaped.
 func escape(name string) string {
 	plain := func(c byte) bool {
-		return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '-' || c == '_' || c == '.'
+		return ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') || c == '-' || c == '_' || c == '.'
 	}
 	i := 0
 	for i < len(name) && plain(name[i]) {

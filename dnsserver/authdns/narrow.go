@@ -39,7 +39,7 @@ func (z *Zone) namesPort(labels []string, at int) bool {
 func (n *Name) parsePortParent(labels []string) bool {
 	port, rest := cutPort(labels)
 	if port == "" {
-		if labels[0] != labelPort || len(labels) == 2 && labels[1] == labelDC {
+		if labels[0] != labelPort || (len(labels) == 2 && labels[1] == labelDC) {
 			return false
 		}
 		rest = labels[1:]

@@ -98,7 +98,7 @@ func (q *query) ttl(insts []*catalog.Instance) uint32 {
 
 // byDistance reports whether the instances are sorted nearest first, either by Options.Near or by a prepared query.
 func (q *query) byDistance() bool {
-	return q.sorted || q.result == nil && q.z.opt.Near != nil && q.z.home == ""
+	return q.sorted || (q.result == nil && q.z.opt.Near != nil && q.z.home == "")
 }
 
 // endpoints builds the reply for insts, preserving their order.

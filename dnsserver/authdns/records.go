@@ -75,7 +75,7 @@ func (q *query) find() (*found, error) {
 		return nil, &ZoneError{Err: view.ErrNotReady}
 	}
 	listed, _, ok := q.z.closest(zones, name)
-	if !ok || inDomain && (len(listed.Name) < len(q.z.primary.name) || q.z.isDatacenter(labels[len(labels)-1])) {
+	if !ok || (inDomain && (len(listed.Name) < len(q.z.primary.name) || q.z.isDatacenter(labels[len(labels)-1]))) {
 		return nil, nil
 	}
 	if q.qtype == dns.TypeDS && name == listed.Name {
@@ -122,12 +122,12 @@ func (q *query) leave(zones *dnszone.List, name string) {
 
 func (z *Zone) isDatacenter(label string) bool {
 	same := func(dc string) bool { return catalog.EqualFold(dc, label) }
-	return same(z.opt.Datacenter) || z.opt.Datacenters != nil && slices.ContainsFunc(z.opt.Datacenters(), same)
+	return same(z.opt.Datacenter) || (z.opt.Datacenters != nil && slices.ContainsFunc(z.opt.Datacenters(), same))
 }
 
 func (q *query) findIn(listed dnszone.Listed, name string) (*found, error) {
 	z, st, err := q.z.src.Zone(q.ctx, listed.Name, name)
-	if errors.Is(err, fault.Denied) || z == nil && err == nil { // the zone list is outdated
+	if errors.Is(err, fault.Denied) || (z == nil && err == nil) { // the zone list is outdated
 		return nil, nil
 	}
 	var f *found
@@ -151,7 +151,7 @@ func (f *found) lacks(qtype uint16) bool {
 		return false
 	}
 	return !slices.ContainsFunc(f.Sets, func(s *dnszone.Set) bool {
-		return s.Name != f.zone.Name || s.Type != dnszone.SOA && s.Type != dnszone.NS
+		return s.Name != f.zone.Name || (s.Type != dnszone.SOA && s.Type != dnszone.NS)
 	})
 }
 
@@ -217,7 +217,7 @@ func MayExist(err error) bool {
 
 // Aliasable reports whether an ALIAS record may lead to the name: a service, a prepared query or a node.
 func (n *Name) Aliasable() bool {
-	return n.Kind == Service && n.Instance == "" || n.Kind == Query || n.Kind == Node
+	return (n.Kind == Service && n.Instance == "") || n.Kind == Query || n.Kind == Node
 }
 
 var errLoop = fault.Newf(fault.Invalid, "the CNAME records of the name form a loop, or a chain of more than %d", dnszone.MaxChain)

@@ -86,7 +86,7 @@ const maxGlue = 16
 
 // glue returns the addresses that the zone has for the targets of NS, MX and SRV records.
 func (q *query) glue(f *found, s *dnszone.Set) (extra []dns.RR) {
-	if t := uint16(s.Type); q.nested || t != dns.TypeNS && t != dns.TypeMX && t != dns.TypeSRV {
+	if t := uint16(s.Type); q.nested || (t != dns.TypeNS && t != dns.TypeMX && t != dns.TypeSRV) {
 		return nil
 	}
 	q.own.BySerial = true
@@ -105,7 +105,7 @@ func (q *query) glue(f *found, s *dnszone.Set) (extra []dns.RR) {
 		seen[target] = true
 		dc := catalog.Fold(q.z.opt.Datacenter)
 		m, _ := f.zone.Exactly(target, dc)
-		if s.Type != dnszone.NS && f.zone.Find(target, dc).Outcome != dnszone.Exact || q.z.Parse(target).Kind > Empty {
+		if (s.Type != dnszone.NS && f.zone.Find(target, dc).Outcome != dnszone.Exact) || q.z.Parse(target).Kind > Empty {
 			continue // a delegation, a DNAME or a catalog name shadows the target's records
 		}
 		for _, t := range []uint16{dns.TypeA, dns.TypeAAAA} {

@@ -68,7 +68,7 @@ func (q *query) noInstances() Reply {
 	}
 	for _, i := range untagged {
 		id := catalog.Fold(i.Service.ID) + idSuffix
-		if strings.HasSuffix(id, "."+whole) || protocol(scheme) && q.name.Port == 0 && (rest == "" || rest == id || i.HasTag(rest)) {
+		if strings.HasSuffix(id, "."+whole) || (protocol(scheme) && q.name.Port == 0 && (rest == "" || rest == id || i.HasTag(rest))) {
 			return q.nodata()
 		}
 		if slices.ContainsFunc(i.Service.Tags, func(t string) bool { return strings.HasSuffix(catalog.Fold(t), "."+whole) }) {
@@ -213,7 +213,7 @@ func (q *query) srvOf(insts []srvEntry, ttl uint32) Reply {
 		if target == "" || !places.add(p) {
 			continue
 		}
-		if len(r.Answer) > most || q.limit > 0 && len(r.Answer) == q.limit {
+		if len(r.Answer) > most || (q.limit > 0 && len(r.Answer) == q.limit) {
 			break // limit reached; one record beyond the maximum makes Fit report truncation
 		}
 		srv := &dns.SRV{

@@ -71,7 +71,7 @@ func (q *query) svcbRecords(insts []*catalog.Instance, ttl uint32) Reply {
 	records := newDedup[string](len(insts))
 	targets := newDedup[string](len(insts))
 	for _, i := range insts {
-		if len(r.Answer) > maxSRV || q.limit > 0 && len(r.Answer) == q.limit {
+		if len(r.Answer) > maxSRV || (q.limit > 0 && len(r.Answer) == q.limit) {
 			break // limit reached; one record beyond maxSRV makes Fit report truncation
 		}
 		e := q.endpoint(i, anyFamily)

@@ -136,7 +136,7 @@ func (z *Zone) Elsewhere(ctx context.Context, name Name, qtype uint16) (Via, boo
 	case q.via != nil:
 		return *q.via, true
 	}
-	return Via{}, name.Kind == Outside || name.Arpa && name.Kind != Reverse
+	return Via{}, name.Kind == Outside || (name.Arpa && name.Kind != Reverse)
 }
 
 // refers reports whether the query must be referred to a delegation's servers. A DS query at the delegation point is not referred.

@@ -41,7 +41,7 @@ func TestServiceNames(t *testing.T) {
 		look := func(what string, want []string, stale bool, kind error) {
 			t.Helper()
 			names, old, err := n.List(t.Context())
-			if !slices.Equal(names, want) || kind == nil && (old != stale || err != nil) || !errors.Is(err, kind) {
+			if !slices.Equal(names, want) || (kind == nil && (old != stale || err != nil)) || !errors.Is(err, kind) {
 				t.Errorf("%s: %v, stale %v, %v", what, names, old, err)
 			}
 		}

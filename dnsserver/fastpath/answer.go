@@ -91,7 +91,7 @@ func head(shape, flags int, lowerOnly bool) Answer {
 func (a Answer) set(at, v int) { binary.LittleEndian.PutUint16(a[at:], uint16(v)) }
 
 func (s *Static) Pack() (Answer, error) {
-	if max(s.Plain, s.Size, len(s.Body)) > maxField || s.Serial >= 0 && s.Serial+4 > len(s.Body) {
+	if max(s.Plain, s.Size, len(s.Body)) > maxField || (s.Serial >= 0 && s.Serial+4 > len(s.Body)) {
 		return nil, errUnsupported
 	}
 	a := head(shapeStatic, int(s.Flags), s.Lower)

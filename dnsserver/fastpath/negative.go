@@ -155,7 +155,7 @@ func (q *Query) writeSOA(msg []byte, r *Reply, rcode, domain int, ttl uint32, ti
 	const rest = 2 + 2 + 4 + 2 + 4 + timersLen // type, class, TTL, data length, serial and timers
 	size := q.End + first + len(nsLabel) + len(owner) + len(hostmasterLabel) + len(owner) + rest
 	plain := q.End + domain + len(nsLabel) + domain + len(hostmasterLabel) + domain + rest
-	if size > r.Room.Size || r.Room.Plain && plain > r.Room.Size || size+q.OPTLen(r) > len(msg) {
+	if size > r.Room.Size || (r.Room.Plain && plain > r.Room.Size) || size+q.OPTLen(r) > len(msg) {
 		return 0, false
 	}
 	q.writeHeader(msg, r, FlagAA|uint16(rcode), 0, 1, 0)

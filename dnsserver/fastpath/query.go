@@ -89,7 +89,7 @@ func Parse(msg []byte, q *Query) bool {
 	flags := binary.BigEndian.Uint16(msg[2:])
 	counts := binary.BigEndian.Uint64(msg[4:])
 	const oneQuestion = 1 << 48
-	if flags&^(FlagRD|flagAD|FlagCD) != 0 || counts != oneQuestion && counts != oneQuestion+1 {
+	if flags&^(FlagRD|flagAD|FlagCD) != 0 || (counts != oneQuestion && counts != oneQuestion+1) {
 		return false
 	}
 	q.Flags, q.AD, q.DO = flags&(FlagRD|FlagCD), flags&flagAD != 0, false

@@ -128,7 +128,7 @@ func FuzzParse(f *testing.F) {
 		if err := m.Unpack(msg); err != nil || len(m.Question) != 1 || m.Question[0].Qtype != q.Type || m.Question[0].Qclass != dns.ClassINET {
 			t.Fatalf("%v: %v", err, &m)
 		}
-		if o := m.IsEdns0(); (o != nil) != q.EDNS || o != nil && max(int(o.UDPSize()), 512) != q.Size {
+		if o := m.IsEdns0(); (o != nil) != q.EDNS || (o != nil && max(int(o.UDPSize()), 512) != q.Size) {
 			t.Fatalf("%+v: %v", q, &m)
 		}
 		if got := binary.BigEndian.Uint16(q.Key[q.KeyLen-2:]); got != q.Type {

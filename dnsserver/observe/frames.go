@@ -62,7 +62,7 @@ func handshake(c net.Conn) (*frames, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the program that listens on dns_config.dnstap.socket does not support Frame Streams: %w", err)
 	}
-	if kind != controlAccept || len(body) > 0 && !bytes.Contains(body, []byte(contentType)) {
+	if kind != controlAccept || (len(body) > 0 && !bytes.Contains(body, []byte(contentType))) {
 		return nil, fault.Newf(fault.Unavailable, "the program that listens on dns_config.dnstap.socket does not accept dnstap messages")
 	}
 	_, err = c.Write(control(controlStart, true))

@@ -159,7 +159,7 @@ func (c *Cache) empty(k key, a Answer, err error) {
 // caller holds c.mu.
 func (c *Cache) revives(k key, a *Answer) bool {
 	emptied := c.emptied[k]
-	return a.predates(&emptied) || a.Datacenter == emptied.Datacenter && a.behind(&emptied)
+	return a.predates(&emptied) || (a.Datacenter == emptied.Datacenter && a.behind(&emptied))
 }
 
 func (c *Cache) drop(el *list.Element) {
@@ -195,7 +195,7 @@ func (a *Answer) behind(cached *Answer) bool {
 	if a.follows(cached) {
 		return false
 	}
-	if !a.Stale || len(a.Instances) == 0 && a.Index >= cached.Index || !a.Confirmed.Add(slack).Before(cached.Confirmed) {
+	if !a.Stale || (len(a.Instances) == 0 && a.Index >= cached.Index) || !a.Confirmed.Add(slack).Before(cached.Confirmed) {
 		return false
 	}
 	if len(a.Reasons) > 0 && a.Reasons[0].Datacenter == cached.Datacenter && a.Index < cached.Index {
@@ -221,7 +221,7 @@ func invalidates(err error) bool {
 }
 
 // gone reports whether a fetch returned no instances or an error that invalidates the cache entry.
-func gone(a Answer, err error) bool { return err == nil && len(a.Instances) == 0 || invalidates(err) }
+func gone(a Answer, err error) bool { return (err == nil && len(a.Instances) == 0) || invalidates(err) }
 
 // keeps reports whether the cached result for k should be retained although the servers no longer return it. That is the case while
 // a rebuilt cluster may be waiting for its data to be restored.

@@ -37,7 +37,7 @@ func (c *Cache) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns
 	if !c.start(r) {
 		c.perform(ctx, r)
 	}
-	c.await(ctx, r, source.Far && source.Current || old == nil && (source.Far || source.Local && source.Current))
+	c.await(ctx, r, (source.Far && source.Current) || (old == nil && (source.Far || (source.Local && source.Current))))
 	abandoned, outdated, drained := c.abandon(r)
 	if drained != nil {
 		old = drained
@@ -165,7 +165,7 @@ func (c *Cache) fetchInSteps(ctx context.Context, r *run) (Answer, error) {
 	kept := c.keeps(r.key)
 	c.mu.Lock()
 	switch e := c.entry(r.key); {
-	case kept || e != nil && e.answer.Datacenter != a.Datacenter:
+	case kept || (e != nil && e.answer.Datacenter != a.Datacenter):
 	case e != nil && a.behind(&e.answer): // Do not fail over: the server lacks the local instances only because it is lagging.
 		c.mu.Unlock()
 		return Answer{}, fault.Newf(fault.Unavailable, "the server has older data than the cached result of prepared query %q", r.name)
@@ -205,7 +205,7 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 	switch {
 	case e != nil && e.asOf.After(r.began): // a later run has overtaken this one
 		r.useOld = err != nil && !invalidates(err)
-	case e != nil && (kept || !gone(a, err) && err != nil || slices.Contains(a.Unknown, e.answer.Datacenter)):
+	case e != nil && (kept || (!gone(a, err) && err != nil) || slices.Contains(a.Unknown, e.answer.Datacenter)):
 		e.failed, r.useOld = time.Now(), true
 	case e != nil && err == nil && a.behind(&e.answer):
 		r.useOld = true

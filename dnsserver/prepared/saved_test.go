@@ -107,7 +107,7 @@ func TestSaved(t *testing.T) {
 			c = open()
 			time.Sleep(time.Second)
 			synctest.Wait()
-			if list := saved(); owner == "b" && (len(list) != 1 || list[0].Name != "e") || owner == "a" && len(list) != 0 {
+			if list := saved(); (owner == "b" && (len(list) != 1 || list[0].Name != "e")) || (owner == "a" && len(list) != 0) {
 				t.Errorf("owner %s: the file has %+v", owner, list)
 			}
 		}

@@ -47,7 +47,7 @@ func (q *Servers) source(datacenter, service string) Source {
 	st, err := q.Views.State(ctx, datacenter)
 	remote := datacenter != "" && !catalog.EqualFold(datacenter, q.Datacenter)
 	s := Source{
-		Current: err == nil && !st.Stale, Far: remote || q.Mirror != nil && q.Mirror.Far(),
+		Current: err == nil && !st.Stale, Far: remote || (q.Mirror != nil && q.Mirror.Far()),
 		Local:   !remote && q.Mirror == nil && !q.AsksPrimary(),
 		Session: st.Session, Version: st.Session,
 	}

@@ -52,7 +52,7 @@ func TestCheckLoop(t *testing.T) {
 	} {
 		c := Config{Upstreams: addresses(tt.upstream)}
 		err := c.CheckLoop([]netip.AddrPort{netip.MustParseAddrPort(tt.listening)}, own)
-		if (err != nil) != tt.same || err != nil && !errors.Is(err, fault.Invalid) {
+		if (err != nil) != tt.same || (err != nil && !errors.Is(err, fault.Invalid)) {
 			t.Errorf("%+v: got %v", tt, err)
 		}
 	}

@@ -78,7 +78,7 @@ func (x exchange) askAndJudge(ctx context.Context, spelled string) (*dns.Msg, re
 // truncated reply, and to plain DNS if the upstream does not support EDNS.
 func (x exchange) ask(ctx context.Context, spelled string) (*dns.Msg, reply, error) {
 	m, rep, err := x.tryOnce(ctx, spelled, true)
-	if err == nil && badEDNS(m) || errors.Is(err, errUnreadable) {
+	if (err == nil && badEDNS(m)) || errors.Is(err, errUnreadable) {
 		m, rep, err = x.tryOnce(ctx, spelled, false)
 	}
 	return m, rep, err

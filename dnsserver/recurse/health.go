@@ -53,7 +53,7 @@ func (r *Recursor) failed(u *remote, zone string, sent time.Time, err error) {
 		return
 	}
 	u.noteError(err)
-	if !u.down.Load() && (errors.Is(err, errGarbage) || !isTimeout(err) && !errors.Is(err, ErrBusy)) {
+	if !u.down.Load() && (errors.Is(err, errGarbage) || (!isTimeout(err) && !errors.Is(err, ErrBusy))) {
 		r.warn(u, zone, "a query to an upstream DNS server failed; check the server and its address", err)
 	}
 	u.mu.Lock()

@@ -82,7 +82,7 @@ func listenerAt(addr netip.AddrPort, listening []netip.AddrPort, local func(neti
 			continue
 		}
 		ip := l.Addr().Unmap()
-		if addr.Addr() == ip || ip.IsUnspecified() && (addr.Addr().IsLoopback() || local(addr.Addr())) {
+		if addr.Addr() == ip || (ip.IsUnspecified() && (addr.Addr().IsLoopback() || local(addr.Addr()))) {
 			return l, true
 		}
 	}

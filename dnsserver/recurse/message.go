@@ -154,7 +154,7 @@ var errOtherNames = fmt.Errorf("%w: it has only records of other names", errUnre
 func answersOthers(m *dns.Msg, name string) bool {
 	return len(m.Answer) > 0 && !slices.ContainsFunc(m.Answer, func(rr dns.RR) bool {
 		h := rr.Header()
-		return catalog.EqualFold(h.Name, name) || h.Rrtype == dns.TypeDNAME && dns.IsSubDomain(h.Name, name)
+		return catalog.EqualFold(h.Name, name) || (h.Rrtype == dns.TypeDNAME && dns.IsSubDomain(h.Name, name))
 	})
 }
 
@@ -253,7 +253,7 @@ func strip(m *dns.Msg) *dns.OPT {
 	opt := m.IsEdns0()
 	m.Extra = slices.DeleteFunc(m.Extra, func(rr dns.RR) bool {
 		t := rr.Header().Rrtype
-		return t == dns.TypeOPT || t == dns.TypeTSIG || t == dns.TypeSIG && rr.Header().Name == "."
+		return t == dns.TypeOPT || t == dns.TypeTSIG || (t == dns.TypeSIG && rr.Header().Name == ".")
 	})
 	return opt
 }

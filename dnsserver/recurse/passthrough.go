@@ -46,7 +46,7 @@ func (r *Recursor) passThrough(ctx context.Context, set *settings, q *Query, p p
 		err = cmp.Or(context.Cause(ctx), err)
 		r.failed(u, q.Route.Zone, sent, err)
 		errs = append(errs, fmt.Errorf("%s: %w", u.addr, err))
-		if update && delivered || ctx.Err() != nil || !time.Now().Before(end) {
+		if (update && delivered) || ctx.Err() != nil || !time.Now().Before(end) {
 			break
 		}
 	}

@@ -65,7 +65,7 @@ func TestRelay(t *testing.T) {
 					var want []string
 					for range 2 { // nothing is cached
 						got, err := r.PassThrough(t.Context(), routed("x", one, two).Route, netip.Addr{}, wire, tcp)
-						if (err != nil) != tt.fails || err == nil && !bytes.Equal(got, mirrored(wire)) {
+						if (err != nil) != tt.fails || (err == nil && !bytes.Equal(got, mirrored(wire))) {
 							t.Errorf("got %x, %v", got, err)
 						}
 						for _, s := range tt.asked {
@@ -73,7 +73,7 @@ func TestRelay(t *testing.T) {
 						}
 					}
 					if got := w.log(); len(got) < len(want) || !slices.Equal(got[:len(tt.asked)], want[:len(tt.asked)]) ||
-						tt.fails && slices.Contains(got, two+" "+over) {
+						(tt.fails && slices.Contains(got, two+" "+over)) {
 						t.Errorf("asked %q, want %q", got, want)
 					}
 				})

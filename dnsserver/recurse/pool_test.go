@@ -211,7 +211,7 @@ func TestEncryptedQueriesOvertake(t *testing.T) {
 			wg.Go(func() { resolve(t, r, fmt.Sprintf("n%d.example.com.", i)) })
 		}
 		wg.Wait()
-		if since(start) > 190*time.Millisecond || s.conns.Load() > 1 && !strings.Contains(t.Name(), "http/1.1") {
+		if since(start) > 190*time.Millisecond || (s.conns.Load() > 1 && !strings.Contains(t.Name(), "http/1.1")) {
 			t.Errorf("%v, %d connections", since(start), s.conns.Load())
 		}
 	})

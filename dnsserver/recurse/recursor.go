@@ -200,7 +200,7 @@ func (r *Recursor) Allows(asker netip.Addr) bool {
 	s := r.settings.Load()
 	asker = asker.Unmap().WithZone("")
 	return slices.ContainsFunc(s.cfg.Allow, func(p netip.Prefix) bool { return p.Contains(asker) }) ||
-		s.cfg.AllowLocal && !asker.IsLoopback() && r.local.has(asker)
+		(s.cfg.AllowLocal && !asker.IsLoopback() && r.local.has(asker))
 }
 
 // ReportStranger logs that a client was refused because Allows returned false. It logs each client at most once an hour, and at

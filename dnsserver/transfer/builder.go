@@ -122,7 +122,7 @@ func plainName(name string) bool {
 		return false
 	}
 	return !strings.ContainsFunc(name, func(c rune) bool {
-		return !(c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || c == '-' || c == '_' || c == '.')
+		return !((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.')
 	})
 }
 
@@ -200,7 +200,7 @@ func (m *builder) service(name string) *recordSet {
 			owner = tag + "." + owner
 		}
 		p := m.zone.Parse(owner)
-		if p.Kind != authdns.Service || p.Label != name || p.WholeTag() != tag || p.Datacenter != "" || tag != "" && !plainName(tag) {
+		if p.Kind != authdns.Service || p.Label != name || p.WholeTag() != tag || p.Datacenter != "" || (tag != "" && !plainName(tag)) {
 			continue
 		}
 		if m.add(b, owner, dns.TypeA) {
@@ -228,7 +228,7 @@ func (m *builder) add(b *recordSet, owner string, qtype uint16) (alias bool) {
 	}
 	for _, rr := range r.Answer {
 		h := rr.Header()
-		if catalog.Fold(h.Name) != owner || h.Rrtype != qtype && h.Rrtype != dns.TypeCNAME {
+		if catalog.Fold(h.Name) != owner || (h.Rrtype != qtype && h.Rrtype != dns.TypeCNAME) {
 			continue
 		}
 		h.Name = owner
@@ -239,7 +239,7 @@ func (m *builder) add(b *recordSet, owner string, qtype uint16) (alias bool) {
 	}
 	for _, rr := range r.Extra {
 		h := rr.Header()
-		if h.Rrtype != dns.TypeA && h.Rrtype != dns.TypeAAAA || m.zone.Parse(h.Name).Kind != authdns.Addr {
+		if (h.Rrtype != dns.TypeA && h.Rrtype != dns.TypeAAAA) || m.zone.Parse(h.Name).Kind != authdns.Addr {
 			continue
 		}
 		h.Name, h.Ttl = catalog.Fold(h.Name), m.nodeTTL

@@ -62,7 +62,7 @@ type recordSet struct {
 func difference(old, next []record) (removed, added []record) {
 	for len(old) > 0 || len(next) > 0 {
 		switch {
-		case len(next) == 0 || len(old) > 0 && old[0] < next[0]:
+		case len(next) == 0 || (len(old) > 0 && old[0] < next[0]):
 			removed, old = append(removed, old[0]), old[1:]
 		case len(old) == 0 || next[0] < old[0]:
 			added, next = append(added, next[0]), next[1:]

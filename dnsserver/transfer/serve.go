@@ -76,7 +76,7 @@ func (s *Server) admit(q dns.Question, signer *Signer, from netip.Addr) (*dnszon
 	if apex := s.zoneAround(name); apex != "" {
 		return s.admitToZone(apex, name, signer, from)
 	}
-	if signer != nil && signer.configured || s.config().allows(from) {
+	if (signer != nil && signer.configured) || s.config().allows(from) {
 		return nil, dns.RcodeSuccess
 	}
 	s.refuse(from, errors.New(

@@ -71,7 +71,7 @@ web.service.dc1.consul. 7 IN A 10.9.9.9`), "\n")[1:]
 		}
 	}
 	for _, h := range have {
-		if strings.Contains(h, "sick") || strings.Contains(h, "db.example.com") && strings.Contains(h, "SRV") {
+		if strings.Contains(h, "sick") || (strings.Contains(h, "db.example.com") && strings.Contains(h, "SRV")) {
 			t.Errorf("has %s", h)
 		}
 	}
@@ -436,7 +436,7 @@ func TestConfig(t *testing.T) {
 	}
 	for _, tt := range tests {
 		err := tt.cfg.Validate()
-		if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+		if (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("%+v: %v, want %q", tt.cfg, err, tt.want)
 		}
 	}

@@ -125,7 +125,7 @@ func packUnsigned(m *dns.Msg, sig *dns.TSIG) ([]byte, error) {
 // The signer is nil for an unsigned query. It is also nil if Config has no keys and the signature names no stored key.
 func (s *Server) Verify(m *dns.Msg, wire []byte, from netip.Addr) (signer *Signer, bad bool) {
 	sig := m.IsTsig()
-	if sig == nil || len(s.config().Keys) == 0 && s.deps.Key(dns.CanonicalName(sig.Hdr.Name)) == nil {
+	if sig == nil || (len(s.config().Keys) == 0 && s.deps.Key(dns.CanonicalName(sig.Hdr.Name)) == nil) {
 		return nil, false
 	}
 	signer, err := s.verify(m, wire)

@@ -165,7 +165,7 @@ func (f *updater) service(name string) *recordSet {
 	f.builder.lookups.take()
 	b := f.builder.service(name)
 	for other := range f.builder.lookups.take() {
-		if other == name || b == nil && f.builder.dir.Service(name) == nil {
+		if other == name || (b == nil && f.builder.dir.Service(name) == nil) {
 			continue
 		}
 		if f.dependents[other] == nil {
@@ -289,7 +289,7 @@ func (s *Server) current(ctx context.Context, wait time.Duration) *version {
 		s.mu.Lock()
 		v, fresh, none := s.version, s.newVersion, s.rights.err != nil
 		s.mu.Unlock()
-		if none || v != nil && v.serial >= want {
+		if none || (v != nil && v.serial >= want) {
 			return v
 		}
 		select {

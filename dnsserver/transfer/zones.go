@@ -19,7 +19,7 @@ import (
 // It also returns "" if name belongs to the agent's domain, because the transfer of that domain includes its user-defined names.
 func ZoneAround(zones *dnszone.List, name, domain string) string {
 	z, _ := zones.Closest(name)
-	if z.Forward != nil || dnszone.Within(name, domain) && len(z.Name) <= len(domain) {
+	if z.Forward != nil || (dnszone.Within(name, domain) && len(z.Name) <= len(domain)) {
 		return ""
 	}
 	return z.Name

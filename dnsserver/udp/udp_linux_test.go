@@ -136,7 +136,7 @@ func rest(t *testing.T, unpolled bool) {
 		if err != nil || waited || b.Len() != want {
 			t.Fatalf("%d datagrams, waited %v: %v", b.Len(), waited, err)
 		}
-		if n, m := len(b.Query(0)), len(b.Query(want-1)); n != 1 || want == udp.BatchSize && m != udp.Buffer {
+		if n, m := len(b.Query(0)), len(b.Query(want-1)); n != 1 || (want == udp.BatchSize && m != udp.Buffer) {
 			t.Errorf("%d and %d bytes", n, m)
 		}
 	}

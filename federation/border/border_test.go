@@ -54,7 +54,7 @@ func replying[Reply any](reply Reply) callerFunc {
 
 func TestNoOperationSendsItsTokenToBranch(t *testing.T) {
 	branch := hub().To("SHOP", callerFunc(func(_ context.Context, name string, in, _ any) error {
-		if token := rpc.TokenOf(in); classOf(name) == closed || token != "" && token != acl.Alias("accessor", "secret", "1") {
+		if token := rpc.TokenOf(in); classOf(name) == closed || (token != "" && token != acl.Alias("accessor", "secret", "1")) {
 			t.Errorf("%s has arrived, with the token %q", name, token)
 		}
 		return nil

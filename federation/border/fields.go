@@ -55,7 +55,7 @@ func replyFromBranch(out any) error {
 		*out = rpc.ExchangeReply{}
 	case *rpc.QueryExecuteReply:
 		c := out.Candidates
-		if slices.ContainsFunc(out.Instances, malformed) || c != nil && (len(c.Sites) == 0 || slices.ContainsFunc(c.Sites, malformedSite)) {
+		if slices.ContainsFunc(out.Instances, malformed) || (c != nil && (len(c.Sites) == 0 || slices.ContainsFunc(c.Sites, malformedSite))) {
 			return fault.Newf(fault.Invalid, "a branch has sent a malformed result of a prepared query: check its servers")
 		}
 	}

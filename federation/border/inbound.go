@@ -20,7 +20,7 @@ func (g *Gate) FromBranch(c net.Conn) bool { return g != nil && g.IsBranch(g.Lin
 
 // misusesAlias reports whether token is an alias that comes neither from a hub nor from a server of this datacenter.
 func (g *Gate) misusesAlias(c net.Conn, token string) bool {
-	return acl.IsAlias(token) && (c == nil || g.Linked(c) == "" && g.RequireServer(c) != nil)
+	return acl.IsAlias(token) && (c == nil || (g.Linked(c) == "" && g.RequireServer(c) != nil))
 }
 
 // Caller wraps the way by which calls enter this server, before they are performed or forwarded.

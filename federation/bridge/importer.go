@@ -109,7 +109,7 @@ func (b *Bridge) wanted(source snapshot, have nodes) nodes {
 			mark(svc.Meta, s.stale && !source.stale)
 			n.put(svc)
 			for _, c := range i.Checks {
-				if c.ServiceID == "" && !known || catalog.EqualFold(c.ServiceID, svc.ID) {
+				if (c.ServiceID == "" && !known) || catalog.EqualFold(c.ServiceID, svc.ID) {
 					n.put(nil, copyCheck(c, n.Name))
 				}
 			}
@@ -189,7 +189,7 @@ func removals(have, want nodes) (groups [][]kv.Op) {
 			}
 		}
 		for _, c := range checks {
-			if imported || c.CheckID == agentHealth && n.Meta[catalog.MetaPublished] == "" {
+			if imported || (c.CheckID == agentHealth && n.Meta[catalog.MetaPublished] == "") {
 				groups = append(groups, []kv.Op{{Check: &kv.CheckOp{Verb: kv.DeleteCAS, Check: *c}}})
 			}
 		}

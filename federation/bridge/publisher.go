@@ -48,7 +48,7 @@ func (p *publisher) pass(ctx context.Context) time.Duration {
 		return time.Until(p.nextAudit)
 	}
 	source := p.follower.snapshot()
-	if wait := p.follower.pause(); source.session == nil || wait > 0 || p.in == nil && !source.loaded {
+	if wait := p.follower.pause(); source.session == nil || wait > 0 || (p.in == nil && !source.loaded) {
 		return max(wait, pingInterval)
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -183,7 +183,7 @@ func (p *publisher) wanted(source snapshot) nodes {
 			}
 		}
 		for _, c := range n.checks {
-			if c.ServiceID == "" && c.CheckID != agentHealth || out.services[catalog.Fold(c.ServiceID)] != nil {
+			if (c.ServiceID == "" && c.CheckID != agentHealth) || out.services[catalog.Fold(c.ServiceID)] != nil {
 				out.put(nil, copyCheck(c, name))
 			}
 		}
@@ -240,7 +240,7 @@ func (p *publisher) add(ctx context.Context, have, want *node) error {
 			id = r.Service.ID
 		}
 		done, err := p.send(ctx, publishedObject(want.Name, id), "/v1/catalog/register", registration(p.cfg.Datacenter, r))
-		if err != nil || !done && r.Service == nil {
+		if err != nil || (!done && r.Service == nil) {
 			return err
 		}
 		if done {

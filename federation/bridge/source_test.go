@@ -266,7 +266,7 @@ func TestStatus500(t *testing.T) {
 				time.Sleep(900 * time.Millisecond)
 				s := l.Status()
 				problems := strings.Join(s.Problems, "\n")
-				if s.Published != c.published || !strings.Contains(problems, c.problem) || c.problem == "" && problems != "" {
+				if s.Published != c.published || !strings.Contains(problems, c.problem) || (c.problem == "" && problems != "") {
 					t.Errorf("status %+v", s)
 				}
 			})

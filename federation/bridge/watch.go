@@ -186,7 +186,7 @@ func (r *reader) fail(err error, repeated bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// A broken connection or an invalid token affects every service, so only the list watches report it.
-	if r.list || !r.names.due.passed() && (r.due.passed() || consulhttp.Status(err).Code != 0) {
+	if r.list || (!r.names.due.passed() && (r.due.passed() || consulhttp.Status(err).Code != 0)) {
 		r.problems.set(r.object,
 			fmt.Errorf("could not read from the followed datacenter; retrying, and known names are answered as stale: %w", err))
 	}
@@ -195,7 +195,7 @@ func (r *reader) fail(err error, repeated bool) {
 	// Count the request as tried only if the failure is persistent. A transient failure must not let the copy count as fully loaded
 	// while this result is missing.
 	lasting := repeated || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errFiltered) ||
-		refuses(err) && consulhttp.Status(err).Code == http.StatusForbidden
+		(refuses(err) && consulhttp.Status(err).Code == http.StatusForbidden)
 	r.index = 0
 	if !r.tried && lasting {
 		r.tried = true

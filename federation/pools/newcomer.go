@@ -24,7 +24,7 @@ const (
 // start, or a restart after a leave.
 func (p *Pools) isLearning() bool {
 	single := p.self.Bootstrap || p.self.Expect == 1 // a single-server cluster has no peers to ask
-	return p.learning.Load() && (len(p.otherServers()) > 0 || !single && len(p.WANDatacenters()) > 1)
+	return p.learning.Load() && (len(p.otherServers()) > 0 || (!single && len(p.WANDatacenters()) > 1))
 }
 
 // learnDatacenters waits until this server knows all of its peers' datacenters, or for learnLimit, and then clears p.learning.

@@ -68,7 +68,7 @@ type keyed interface {
 // ForceLeave marks a failed member as left. It returns fault.NotFound for an unknown member.
 func (p *Pools) ForceLeave(_ context.Context, in *rpc.ForceLeaveRequest) error {
 	pool, w := p.lan.Load(), p.wan.Load()
-	if pool == nil || in.WAN && w == nil {
+	if pool == nil || (in.WAN && w == nil) {
 		return errNotOpen()
 	}
 	known := func(members []lan.Member, name string) bool {

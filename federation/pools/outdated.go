@@ -29,7 +29,7 @@ func (p *Pools) Outdated(level capability.Level) (agents, datacenters []string) 
 func outdatedClients(members []gossip.AgentMember, level capability.Level) (names []string) {
 	const levelOfRelease3 = 7
 	for _, m := range members {
-		old := m.Tags[lan.TagPings] == "" || level > levelOfRelease3 && version.IsRelease3(m.Tags["build"])
+		old := m.Tags[lan.TagPings] == "" || (level > levelOfRelease3 && version.IsRelease3(m.Tags["build"]))
 		if m.Server == nil && m.Status == gossip.StatusAlive && old {
 			names = append(names, m.Name)
 		}

@@ -147,7 +147,7 @@ func (p *Pools) Open(ctx context.Context) (err error) {
 	cfg := p.cfg.LAN
 	if p.self.Server {
 		cfg.Identity.Cluster = p.deps.ClusterID()
-		p.learning.Store(cfg.Identity.Cluster == "" && p.inWAN() || p.startsWithoutDatacenters())
+		p.learning.Store((cfg.Identity.Cluster == "" && p.inWAN()) || p.startsWithoutDatacenters())
 	}
 	pool, err := lan.New(cfg, lan.Deps{
 		Requests: p.requests(),

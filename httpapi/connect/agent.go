@@ -76,7 +76,7 @@ func (h handlers) leaf(w http.ResponseWriter, r *http.Request) (any, error) {
 // cannot verify tokens. In that case authorize accepts the token that originally requested the leaf certificate.
 func (h handlers) authorize(r *http.Request, service string) error {
 	who, err := h.Principal(r)
-	if err != nil || who.Unverified() && h.Leaves.IssuedTo(service, edge.Token(r)) {
+	if err != nil || (who.Unverified() && h.Leaves.IssuedTo(service, edge.Token(r))) {
 		return err
 	}
 	return who.Need(acl.Service, service, acl.Write)

@@ -77,7 +77,7 @@ func withholdServers(e *dnsserver.Explanation, reads func(acl.Resource, string) 
 // service:read for each service that the name resolves to. To see a drain, the token also needs node:read for at least one drained
 // instance.
 func withhold(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
-	if b.Guard == nil || e.Steering == nil && e.Kind != "service" && e.Record == nil && len(e.Steps) == 0 {
+	if b.Guard == nil || (e.Steering == nil && e.Kind != "service" && e.Record == nil && len(e.Steps) == 0) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), hiddenTimeout)
@@ -91,7 +91,7 @@ func withhold(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
 	withholdChain(e, readsHere)
 	withholdServers(e, readsHere)
 	hidesTarget := func(t steer.Reason) bool {
-		if t.Service == "" || e.Steering == nil && catalog.EqualFold(t.Service, e.Label) {
+		if t.Service == "" || (e.Steering == nil && catalog.EqualFold(t.Service, e.Label)) {
 			return false
 		}
 		if t.Healthy == 0 {

@@ -142,7 +142,7 @@ func TestBool(t *testing.T) {
 		"passing=maybe": "Invalid value for ?passing", "passing=2": "Invalid value for ?passing",
 	} {
 		got, err := Bool(httptest.NewRequest("GET", "/?"+query, nil), "passing")
-		if err == nil && fmt.Sprint(got) != want || err != nil && (err.Error() != want || StatusOf(err) != 400) {
+		if (err == nil && fmt.Sprint(got) != want) || (err != nil && (err.Error() != want || StatusOf(err) != 400)) {
 			t.Errorf("%q: %v %v, want %s", query, got, err, want)
 		}
 	}
@@ -183,7 +183,7 @@ func TestBodyAndDecode(t *testing.T) {
 				return r
 			}
 			got, err := Body(request())
-			if string(got) != tt.text || (err == nil) != (tt.failed == "") || err != nil && err.Error() != tt.failed {
+			if string(got) != tt.text || (err == nil) != (tt.failed == "") || (err != nil && err.Error() != tt.failed) {
 				t.Errorf("body %q %v, want %q %q", got, err, tt.text, tt.failed)
 			}
 			var v struct{ A int }

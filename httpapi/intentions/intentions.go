@@ -142,7 +142,7 @@ func (a handlers) exact(_ http.ResponseWriter, r *http.Request) (any, error) {
 		if err := edge.Decode(r, &i); err != nil {
 			return nil, err
 		}
-		if i.SourcePeer != "" && i.SourcePeer != peer || i.SourceSamenessGroup != "" {
+		if (i.SourcePeer != "" && i.SourcePeer != peer) || i.SourceSamenessGroup != "" {
 			// ignoring these fields would apply the intention to the local service
 			return nil, invalid("SourcePeer and SourceSamenessGroup cannot be set here: write a service-intentions config entry")
 		}

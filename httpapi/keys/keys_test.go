@@ -302,7 +302,7 @@ func TestAnswered(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			status, header, text := do(t, &caller{answer: tt.answer}, nil, tt.method, tt.target, tt.body)
-			if status != tt.status || !strings.Contains(text, tt.text) || tt.text == "" && text != "" {
+			if status != tt.status || !strings.Contains(text, tt.text) || (tt.text == "" && text != "") {
 				t.Errorf("%d %q, want %d %q", status, text, tt.status, tt.text)
 			}
 			for name, want := range tt.header {

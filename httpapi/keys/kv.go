@@ -19,7 +19,7 @@ type keyAPI struct {
 // serve reads, writes or deletes keys.
 func (s keyAPI) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 	key := r.PathValue("item")
-	many := edge.Has(r, "recurse") || r.Method == http.MethodGet && edge.Has(r, "keys")
+	many := edge.Has(r, "recurse") || (r.Method == http.MethodGet && edge.Has(r, "keys"))
 	if key == "" && (!many || r.Method == http.MethodPut) {
 		return nil, edge.BadRequest("Missing key name")
 	}

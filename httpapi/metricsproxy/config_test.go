@@ -37,7 +37,7 @@ func TestValidate(t *testing.T) {
 		{Config{Base: "http://prometheus", Header: http.Header{"A": {"secret\r\nB: c"}}}, "the value of the header A"},
 	} {
 		err := tt.cfg.Validate()
-		if (err == nil) != (tt.wrong == "") || err != nil && (!strings.Contains(err.Error(), tt.wrong) || strings.Contains(err.Error(), "secret")) {
+		if (err == nil) != (tt.wrong == "") || (err != nil && (!strings.Contains(err.Error(), tt.wrong) || strings.Contains(err.Error(), "secret"))) {
 			t.Errorf("%+v: %v, want %q", tt.cfg, err, tt.wrong)
 		}
 	}

@@ -50,7 +50,7 @@ func escape(text string) string {
 // rejects templates in which the service name could determine the link's top-level domain or port.
 func CheckDashboard(template string) error {
 	one, err := url.Parse(Link(template, "dc", "one"))
-	if err != nil || one.Scheme != "http" && one.Scheme != "https" || one.Hostname() == "" {
+	if err != nil || (one.Scheme != "http" && one.Scheme != "https") || one.Hostname() == "" {
 		return fmt.Errorf(
 			"the dashboard template %q is not a URL with http or https, "+
 				"such as https://grafana.example.com/d/x?var-service={{Service.Name}}", template)

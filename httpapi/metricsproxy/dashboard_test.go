@@ -48,7 +48,7 @@ func TestCheckDashboard(t *testing.T) {
 		{"https://grafana.example.com:{{Service.Name}}/", "is not a URL"},
 	} {
 		err := CheckDashboard(tt.template)
-		if (err == nil) != (tt.wrong == "") || err != nil && !strings.Contains(err.Error(), tt.wrong) {
+		if (err == nil) != (tt.wrong == "") || (err != nil && !strings.Contains(err.Error(), tt.wrong)) {
 			t.Errorf("%q: %v, want %q", tt.template, err, tt.wrong)
 		}
 	}

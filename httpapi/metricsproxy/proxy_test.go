@@ -188,7 +188,7 @@ func TestAnswers(t *testing.T) {
 		if resp.StatusCode != tt.status || !strings.Contains(body, tt.text) || (err != nil) != tt.part {
 			t.Errorf("%s: %d %.100s, %v", tt.path, resp.StatusCode, body, err)
 		}
-		if resp.StatusCode != 502 && resp.StatusCode != 0 && resp.Header.Get("Content-Security-Policy") != responsePolicy || resp.Header.Get("Location") != "" {
+		if (resp.StatusCode != 502 && resp.StatusCode != 0 && resp.Header.Get("Content-Security-Policy") != responsePolicy) || resp.Header.Get("Location") != "" {
 			t.Errorf("%s: %v", tt.path, resp.Header)
 		}
 	}
@@ -307,8 +307,8 @@ func TestPatience(t *testing.T) {
 		synctest.Wait()
 		wg.Wait()
 		for i, w := range answers {
-			if i > 0 && (w.Code != http.StatusGatewayTimeout || !strings.Contains(w.Body.String(), "30s")) ||
-				i == 0 && w.Code != http.StatusInternalServerError {
+			if (i > 0 && (w.Code != http.StatusGatewayTimeout || !strings.Contains(w.Body.String(), "30s"))) ||
+				(i == 0 && w.Code != http.StatusInternalServerError) {
 				t.Errorf("%d: %d %s", i, w.Code, w.Body)
 			}
 		}

@@ -121,7 +121,7 @@ func writeOptions(r *http.Request, in *rpc.ZoneApplyRequest) error {
 		return edge.BadRequest("?dry-run needs ?upload and ?more, because release 0.3.0 would otherwise make the write")
 	}
 	in.Upload = edge.Parameter(r, "upload")
-	if len(in.Upload) > maxUploadID || in.Upload == "" && (in.More || part != nil) {
+	if len(in.Upload) > maxUploadID || (in.Upload == "" && (in.More || part != nil)) {
 		return fault.Newf(fault.Invalid, "a write in parts needs ?upload with an ID of 1 to %d characters", maxUploadID)
 	}
 	return cmp.Or(errs[:]...)
@@ -170,7 +170,7 @@ func (h handlers) await(ctx context.Context, w http.ResponseWriter, z dnszone.In
 	defer cancel()
 	for tries := 0; ctx.Err() == nil; tries++ {
 		index, err := h.copied(ctx, z, deleted)
-		if errors.Is(err, fault.Denied) || index > 0 && h.own.WaitIndex(ctx, index) == nil {
+		if errors.Is(err, fault.Denied) || (index > 0 && h.own.WaitIndex(ctx, index) == nil) {
 			// If the DNS token may not read the zone, the write never arrives, so don't wait for it.
 			return
 		}
@@ -191,7 +191,7 @@ func (h handlers) copied(ctx context.Context, z dnszone.Info, deleted bool) (uin
 	opts := rpc.ReadOptions{Target: rpc.Target{Token: h.own.Token()}, Consistency: rpc.Stale}
 	out, err := rpc.Call(ctx, h.Caller, rpc.ZoneRecords, &rpc.ZoneRecordsRequest{ReadOptions: opts, Zone: z.Name, KnowsTypes: true})
 	switch {
-	case err == nil && (out.Zone.ModifyIndex > z.ModifyIndex || out.Zone.ModifyIndex == z.ModifyIndex && !deleted):
+	case err == nil && (out.Zone.ModifyIndex > z.ModifyIndex || (out.Zone.ModifyIndex == z.ModifyIndex && !deleted)):
 		return out.Index, nil
 	case !deleted || !errors.Is(err, fault.NotFound):
 		return 0, err

@@ -73,10 +73,10 @@ func Components() []Component {
 // mayAsk reports whether a source can be asked. If not, another finding already names the missing right or server.
 func (r *reading) mayAsk(s Source) bool {
 	if s == Machine || s == Agent {
-		return r.local && (s == Machine && r.loopback || r.reads(acl.Agent, r.Settings().NodeName))
+		return r.local && ((s == Machine && r.loopback) || r.reads(acl.Agent, r.Settings().NodeName))
 	}
 	servers := r.report.Servers
-	return r.reads(acl.Operator, "") && !r.foreign && (servers.Leader || s == AnyServer && servers.Reached)
+	return r.reads(acl.Operator, "") && !r.foreign && (servers.Leader || (s == AnyServer && servers.Reached))
 }
 
 func (r *reading) readComponent(ctx context.Context, c Component) {
@@ -132,7 +132,7 @@ func (r *reading) agents(ctx context.Context) (condition.Reporter, error) {
 		r.someStale.Store(true)
 	}
 	out.DeadRecursors = slices.DeleteFunc(out.DeadRecursors, func(d rpc.DeadRecursor) bool {
-		return r.Name != "" || r.local && d.Node == r.Settings().NodeName // upstreams reports this agent's own
+		return r.Name != "" || (r.local && d.Node == r.Settings().NodeName) // upstreams reports this agent's own
 	})
 	if out.Incomplete {
 		r.unchecked("agents", "all agents", errors.New("a server does not answer, or runs an earlier release"))

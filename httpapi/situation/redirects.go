@@ -27,7 +27,7 @@ func (r *reading) readRedirects(ctx context.Context) {
 	}
 	all := slices.DeleteFunc(slices.Clone(out.Entries), func(e *configentry.Entry) bool {
 		body := e.Body.ServiceResolver
-		return body == nil || body.Redirect == nil && body.DefaultSubset == ""
+		return body == nil || (body.Redirect == nil && body.DefaultSubset == "")
 	})
 	slices.SortFunc(all, func(a, b *configentry.Entry) int { return cmp.Compare(b.ModifyIndex, a.ModifyIndex) })
 	var empty []string

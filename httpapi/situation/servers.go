@@ -212,7 +212,7 @@ func VotersOf(raft *rpc.RaftConfigurationReply, unhealthy []string) (voters int,
 		voters++
 		if told && s.Status == "" { // gossip does not know the server, so show its address
 			dead = append(dead, s.Address)
-		} else if told && s.Status != "alive" || slices.Contains(unhealthy, s.Node) {
+		} else if (told && s.Status != "alive") || slices.Contains(unhealthy, s.Node) {
 			dead = append(dead, s.Node)
 		}
 	}

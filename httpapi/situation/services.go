@@ -90,8 +90,8 @@ func (r *reading) findingOf(g *summary.Group) Finding {
 	}
 	silent := g.Check.CheckID == catalog.SerfHealth
 	// The servers and their service "consul" survive a mass failure, so they do not count.
-	f.Mass = down && many(r.report.Services.Down.Count, r.report.Services.All-1) ||
-		(down || silent) && many(g.Nodes.Count, r.report.Nodes-r.report.Servers.Voters)
+	f.Mass = (down && many(r.report.Services.Down.Count, r.report.Services.All-1)) ||
+		((down || silent) && many(g.Nodes.Count, r.report.Nodes-r.report.Servers.Voters))
 	if down {
 		f.State, f.Text = Down, r.withImpact(g.Down, f.Text)
 		if g.Degraded.Count > 0 {
@@ -111,4 +111,4 @@ func (r *reading) findingOf(g *summary.Group) Finding {
 }
 
 // many reports whether n failures among all are unlikely to be independent.
-func many(n, all int) bool { return n >= 10 || n >= 2 && 2*n >= all }
+func many(n, all int) bool { return n >= 10 || (n >= 2 && 2*n >= all) }

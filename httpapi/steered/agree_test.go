@@ -77,7 +77,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 		if r.IntN(3) == 0 {
 			until := time.Now().Add(oneOf(r, time.Hour, time.Hour, -time.Second))
 			drains = append(drains, &catalog.Drain{ID: dc, Zone: oneOf(r, "", "a", "b"), Until: until})
-			w.drained = w.drained || d == 0 && until.After(time.Now())
+			w.drained = w.drained || (d == 0 && until.After(time.Now()))
 		}
 		w.steer(dc, w.policy, drains...)
 		switch age := oneOf(r, 3*time.Second, time.Minute); r.IntN(8) {
@@ -150,7 +150,7 @@ func (w *world) check() (kinds []string) {
 		}
 		shares = map[string]float64{}
 		for _, i := range e.Instances {
-			if shares[i.Address] = i.Share; i.Reason == "" || i.Given && w.policy != nil && i.Share == 0 {
+			if shares[i.Address] = i.Share; i.Reason == "" || (i.Given && w.policy != nil && i.Share == 0) {
 				t.Errorf("%s: the explanation has %+v", qtype, i)
 			}
 		}

@@ -38,7 +38,7 @@ func (q *question) subject(service string) view.Subject {
 
 func (h *Handler) lookUp(ctx context.Context, q *question, datacenter, service string) lookup {
 	l := h.find(ctx, q, datacenter, service)
-	if h.deps.Rights == nil || l.err != nil && !errors.Is(l.err, fault.Denied) {
+	if h.deps.Rights == nil || (l.err != nil && !errors.Is(l.err, fault.Denied)) {
 		return l
 	}
 	var err error
@@ -80,7 +80,7 @@ func (l *lookup) readable() *view.Service {
 // restrict is like readable, but also sets l.filtered if anything was omitted.
 func (l *lookup) restrict() *view.Service {
 	svc := l.readable()
-	l.filtered = l.filtered || l.found != nil && (svc == nil || len(svc.Instances) < len(l.found.Instances))
+	l.filtered = l.filtered || (l.found != nil && (svc == nil || len(svc.Instances) < len(l.found.Instances)))
 	return svc
 }
 

@@ -81,7 +81,7 @@ func (h *Handler) compute(ctx context.Context, q *question, reading func(view.Su
 	c := n.Route(ctx, ctx).Choose(ctx)
 	res.until, res.stale, res.confirmed = c.Until, c.Stale, n.Now
 	for _, l := range res.lookups {
-		res.filtered = res.filtered || l.filtered && slices.ContainsFunc(c.Targets, l.isOf)
+		res.filtered = res.filtered || (l.filtered && slices.ContainsFunc(c.Targets, l.isOf))
 		refused := l.who == nil && h.deps.Rights != nil && fault.Of(l.err) == fault.Denied
 		if refused && catalog.EqualFold(l.datacenter, q.Client.Datacenter) {
 			res.err = l.err // the token has become invalid

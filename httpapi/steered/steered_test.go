@@ -133,7 +133,7 @@ func TestBlocking(t *testing.T) {
 			start := time.Now()
 			change()
 			got := <-done
-			if got.text != want || time.Since(start) > within || got.header != nil && got.index <= last.index {
+			if got.text != want || time.Since(start) > within || (got.header != nil && got.index <= last.index) {
 				t.Fatalf("%s: got %q after %v with index %d after %d, want %q", what, got.text, time.Since(start), got.index, last.index, want)
 			}
 			last = got

@@ -52,7 +52,7 @@ func (k *availability) silent(dc string) bool {
 // out.
 func (c *call) lacksLeader() bool {
 	k := c.availability
-	return k != nil && (k.leaderless && c.dc == c.Settings().Datacenter || k.of(c.dc).State == condition.StateLost)
+	return k != nil && ((k.leaderless && c.dc == c.Settings().Datacenter) || k.of(c.dc).State == condition.StateLost)
 }
 
 // patience returns the context for loading a page. The context has a short timeout if the page's datacenter is known to be

@@ -168,7 +168,7 @@ func chartOf(samples observe.Traffic) (ch queryChart) {
 			if n > 0 {
 				fmt.Fprintf(&b, "V%.0fH%.0f", min(chartHeight-2, chartHeight*(1-p.Rate(n)/top)), x(p.To))
 			}
-			if n == 0 && open || n > 0 && i == len(samples)-1 {
+			if (n == 0 && open) || (n > 0 && i == len(samples)-1) {
 				fmt.Fprintf(&b, "V%d", chartHeight)
 			}
 			open = n > 0

@@ -231,7 +231,7 @@ func drainOrder(f url.Values) (o catalog.DrainOrder, err error) {
 	for part := range strings.SplitSeq(f.Get("meta"), ",") {
 		key, value, found := strings.Cut(part, "=")
 		key = strings.TrimSpace(key)
-		if _, twice := o.NodeMeta[key]; twice || !found && key != "" {
+		if _, twice := o.NodeMeta[key]; twice || (!found && key != "") {
 			return o, fault.Newf(fault.Invalid, "The node metadata has %.80q: write each key once, as in rack=7, row=2.", part)
 		}
 		if found {

@@ -147,8 +147,8 @@ func survey(c *call, service string, from *catalog.Locality, draft policyFunc) *
 // leadsOn reports whether a service that has no instances still resolves, for example through a redirect or a failover.
 func leadsOn(c *call, service string) bool {
 	s := survey(c, service, nil, nil)
-	return len(s.Used) > 0 || s.Filtered && c.allowed(acl.Service, service, acl.Read) &&
-		slices.ContainsFunc(s.Targets, func(t steer.Target) bool { return !catalog.EqualFold(t.Service, service) })
+	return len(s.Used) > 0 || (s.Filtered && c.allowed(acl.Service, service, acl.Read) &&
+		slices.ContainsFunc(s.Targets, func(t steer.Target) bool { return !catalog.EqualFold(t.Service, service) }))
 }
 
 // fitsLabel reports whether a service name fits in one DNS label. The label need not be valid in a host name: DNS also serves names

@@ -90,7 +90,7 @@ func TestFlowOfAnySize(t *testing.T) {
 			for _, n := range f.Rows {
 				sums[n.Depth] += n.Share
 			}
-			if size[2] > 0 && math.Abs(sums[1]-1) > 1e-9 || size[0] <= flowTargets && math.Abs(sums[2]-sums[1]) > 1e-9 {
+			if (size[2] > 0 && math.Abs(sums[1]-1) > 1e-9) || (size[0] <= flowTargets && math.Abs(sums[2]-sums[1]) > 1e-9) {
 				t.Errorf("%v: the columns have %v", size, sums)
 			}
 			h := serve(t, &world{many: 30, name: name, shares: fixedShares{ch}}, false, Config{})

@@ -24,7 +24,7 @@ func (a *app) keyLink(dc, key string) string {
 	base := a.link(dc, "kv") + "/"
 	folder := key == "" || strings.HasSuffix(key, "/")
 	parts := strings.Split(key, "/")
-	odd := func(i int, p string) bool { return p == "." || p == ".." || p == "" && i < len(parts)-1 }
+	odd := func(i int, p string) bool { return p == "." || p == ".." || (p == "" && i < len(parts)-1) }
 	for i, p := range parts {
 		if key != "" && odd(i, p) { // browsers and servers would clean such a path
 			return base + "?" + url.Values{"key": {key}}.Encode()
@@ -41,7 +41,7 @@ func (a *app) keyLink(dc, key string) string {
 func (c *call) key() (string, bool) {
 	if c.q.Has("key") {
 		k := c.q.Get("key")
-		return k, c.q.Has("edit") || k != "" && !strings.HasSuffix(k, "/")
+		return k, c.q.Has("edit") || (k != "" && !strings.HasSuffix(k, "/"))
 	}
 	k := strings.Join(c.at[min(1, len(c.at)):], "/")
 	if whole, ok := strings.CutSuffix(k, "/edit"); ok && whole != "" {
@@ -202,7 +202,7 @@ func download(c *call) (any, error) {
 // endings and strip control characters.
 func editable(s string) bool {
 	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool {
-		return r < ' ' && r != '\n' && r != '\r' && r != '\t' || r == 0x7f
+		return (r < ' ' && r != '\n' && r != '\r' && r != '\t') || r == 0x7f
 	}) {
 		return false
 	}

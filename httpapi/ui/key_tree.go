@@ -31,7 +31,7 @@ type keyRow struct {
 func (r keyRow) Preview() string {
 	s := string(r.Value.Beginning)
 	if slices.ContainsFunc([]string{"pass", "pwd", "secret", "token", "credential", "private", "apikey", "api_key", "api-key"},
-		func(word string) bool { return matches(word, r.Key, s) }) || strings.Contains(s, "://") && strings.Contains(s, "@") {
+		func(word string) bool { return matches(word, r.Key, s) }) || (strings.Contains(s, "://") && strings.Contains(s, "@")) {
 		return "(hidden)"
 	}
 	if len(s) < r.Value.Size {

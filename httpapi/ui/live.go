@@ -28,7 +28,7 @@ func readLive[Req, Resp any, P edge.Reply[Resp]](c *call, pg *page, m rpc.Method
 // addWatch adds a watch to pg that repeats the request as a blocking query from got.Index.
 func addWatch[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in Req, got *rpc.ReadMeta) {
 	pg.Filtered = pg.Filtered || got.Filtered
-	pg.Leaderless = pg.Leaderless || got.Consistency == rpc.Stale && !got.KnownLeader
+	pg.Leaderless = pg.Leaderless || (got.Consistency == rpc.Stale && !got.KnownLeader)
 	opts := rpc.ReadOf(&in)
 	opts.MinIndex, opts.MaxWait = max(got.Index, 1), liveWait
 	if pg.Leaderless {
@@ -107,7 +107,7 @@ func (pg *page) wait(ctx context.Context) {
 		})
 	}
 	every := pg.interval
-	if every == 0 && len(pg.watches) == 0 || pg.outage() {
+	if (every == 0 && len(pg.watches) == 0) || pg.outage() {
 		every = liveRetry
 	}
 	if every > 0 {

@@ -126,7 +126,7 @@ func (r *machineRow) readState(ctx context.Context, c *call) {
 	in := &rpc.NodeRequest{ReadOptions: c.options(), Node: r.Name}
 	in.Datacenter = r.Site.Datacenter
 	out, err := rpc.Call(ctx, c.Caller, rpc.HealthNode, in)
-	if err != nil || out.Filtered && len(out.Checks) == 0 {
+	if err != nil || (out.Filtered && len(out.Checks) == 0) {
 		r.State, r.Verdict = unknown, "unknown"
 		return
 	}

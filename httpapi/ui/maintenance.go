@@ -122,7 +122,7 @@ func (c *call) wouldBeDown(node, id string) (down []string) {
 	}
 	seen := map[string]bool{}
 	for _, s := range here.Services {
-		if id != "" && s.ID != id || seen[s.Name] || len(seen) == itemsPerPage {
+		if (id != "" && s.ID != id) || seen[s.Name] || len(seen) == itemsPerPage {
 			continue
 		}
 		seen[s.Name] = true

@@ -98,7 +98,7 @@ func (d *meshData) addTraffic(c *call, all map[summary.Link]*connection) {
 	for _, t := range c.Proxy.Status(c.r.Context()).Traffic {
 		l := summary.Link{Source: t.Source, Destination: t.Destination}
 		if !matches(d.Search, l.Source, l.Destination) ||
-			!c.allowed(acl.Service, l.Source, acl.Read) && !c.allowed(acl.Service, l.Destination, acl.Read) {
+			(!c.allowed(acl.Service, l.Source, acl.Read) && !c.allowed(acl.Service, l.Destination, acl.Read)) {
 			continue
 		}
 		if first[l] == nil {

@@ -57,7 +57,7 @@ func overview(c *call, pg *page) error {
 	who, err := c.Principal(c.r)
 	d.Partial = err != nil || !who.Authorizer.Under(acl.Node, "", acl.Read) || !who.Authorizer.Under(acl.Service, "", acl.Read)
 	d.NeedsLogin = d.Partial && causes.Nodes == 0 && edge.OwnToken(c.r) == ""
-	if (pg.Leaderless || !report.Servers.Leader && report.Servers.Voters > 0) && f.Hub.Name == c.dc {
+	if (pg.Leaderless || (!report.Servers.Leader && report.Servers.Voters > 0)) && f.Hub.Name == c.dc {
 		f.Hub.badge = badge{broken, noQuorum}
 	}
 	f.inspect(c, pg, d.Shown)

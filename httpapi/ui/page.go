@@ -262,7 +262,7 @@ func (c *call) fill(pg *page) error {
 		pg.samePath = []string{"services"}
 		return missing("This page does not exist.")
 	}
-	if known, ok := c.datacenterExists(); ok && !known || strings.HasPrefix(c.dc, ".") {
+	if known, ok := c.datacenterExists(); (ok && !known) || strings.HasPrefix(c.dc, ".") {
 		pg.samePath = nil
 		return missing("This datacenter does not exist.")
 	}

@@ -57,7 +57,7 @@ func TestSplitOfForm(t *testing.T) {
 		f, _ := url.ParseQuery(form)
 		legs, err := splitOf(f)
 		got, _ := json.Marshal(legs)
-		if err == nil && string(got) != want || err != nil && !strings.Contains(err.Error(), want) {
+		if (err == nil && string(got) != want) || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: %s, %v", form, got, err)
 		}
 	}

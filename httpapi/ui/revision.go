@@ -11,7 +11,7 @@ import (
 
 // readRevisions returns the rows that come from the lasting history. If ok is false, the page shows only the server's own memory.
 func (d *changesData) readRevisions(c *call, last time.Duration, kind history.Kind) (rows []changeRow, ok bool) {
-	if c.q.Get("service")+c.q.Get("node") != "" || kind != "" && !slices.Contains(history.LastingKinds(), kind) {
+	if c.q.Get("service")+c.q.Get("node") != "" || (kind != "" && !slices.Contains(history.LastingKinds(), kind)) {
 		return nil, false
 	}
 	in := &rpc.RevisionListRequest{ReadOptions: c.options(), Since: last, Kind: kind, Search: d.Search}

@@ -55,7 +55,7 @@ func search(c *call, pg *page) error {
 	name, isName := c.catalogName(q)
 	byLabel := func(kind authdns.Kind, dc string, find finder) finder {
 		return func(q string) (hitGroup, error) {
-			if !isName || kind != name.Kind && (kind != authdns.Service || name.Kind != authdns.Mesh) {
+			if !isName || (kind != name.Kind && (kind != authdns.Service || name.Kind != authdns.Mesh)) {
 				return find(q)
 			}
 			g, err := find(name.Label)

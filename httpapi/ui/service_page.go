@@ -114,7 +114,7 @@ func (d *serviceData) loadInstances(c *call, all []*catalog.Instance, drains []*
 				tags[t] = struct{}{}
 			}
 		}
-		if d.Tag != "" && !i.HasTag(d.Tag) ||
+		if (d.Tag != "" && !i.HasTag(d.Tag)) ||
 			!matches(d.Search, i.Node.Name, i.Service.ID, i.Service.Address, i.Node.Address, strings.Join(i.Service.Tags, " ")) {
 			continue
 		}

@@ -192,7 +192,7 @@ func healthThere(c *call, service string) serviceThere {
 			row.Health.Add(summary.OfInstance(i))
 		}
 	}
-	row.Denied = fault.Of(err) == fault.Denied || err == nil && out.Filtered && len(out.Instances) == 0
+	row.Denied = fault.Of(err) == fault.Denied || (err == nil && out.Filtered && len(out.Instances) == 0)
 	row.Silent = err != nil && !row.Denied
 	return row
 }

@@ -146,7 +146,7 @@ type federation struct {
 func readFederation(c *call) *federation {
 	f, own := new(federation), c.Settings().Datacenter
 	hub, names := c.dc, c.datacenters(c)
-	if c.availability.silent(hub) && c.section() == "datacenters" || !slices.Contains(names, hub) {
+	if (c.availability.silent(hub) && c.section() == "datacenters") || !slices.Contains(names, hub) {
 		hub = own
 	}
 	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(summary.Natural(a), summary.Natural(b)) })

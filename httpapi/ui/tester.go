@@ -79,7 +79,7 @@ func (c *call) decider(p acl.Permission) func(acl.Grants) verdict {
 	ask := func(rules *acl.Rules) (allowed, ruled bool) {
 		a := acl.NewAuthorizer(rules, acl.Options{})
 		allowed = a.Allowed(p.Resource, p.Name, p.Access)
-		return allowed, allowed || p.Resource != acl.ACL && !a.WithDefault(true).Allowed(p.Resource, p.Name, p.Access)
+		return allowed, allowed || (p.Resource != acl.ACL && !a.WithDefault(true).Allowed(p.Resource, p.Name, p.Access))
 	}
 	return func(g acl.Grants) verdict {
 		var all []*acl.Rules

@@ -253,7 +253,7 @@ func (c *call) write(pg *page, body []byte) (any, error) {
 		filters = "" // too long to repeat in every datacenter link; the script adds it instead
 	}
 	names := []string{c.dc}
-	if !pg.outage() && !pg.serverless || c.dc != cfg.Datacenter { // during a local outage, listing datacenters would only stall too
+	if (!pg.outage() && !pg.serverless) || c.dc != cfg.Datacenter { // during a local outage, listing datacenters would only stall too
 		names = a.datacenters(c)
 	}
 	for _, dc := range names {

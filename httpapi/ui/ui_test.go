@@ -398,7 +398,7 @@ func TestAssets(t *testing.T) {
 		if w.Code != http.StatusOK || w.Header().Get("Content-Type") == "" {
 			t.Errorf("%s: %d %v", name, w.Code, w.Header())
 		}
-		if strings.Contains(w.Body.String(), "http://") && name != "icon.svg" || strings.Contains(w.Body.String(), "https://") {
+		if (strings.Contains(w.Body.String(), "http://") && name != "icon.svg") || strings.Contains(w.Body.String(), "https://") {
 			t.Errorf("%s refers to another site", name)
 		}
 		sum += w.Body.Len()
@@ -751,7 +751,7 @@ func TestOwnFiles(t *testing.T) {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
 		body, err := io.ReadAll(w.Body)
-		if got := string(body); err != nil || got != want && fmt.Sprint(w.Code) != want {
+		if got := string(body); err != nil || (got != want && fmt.Sprint(w.Code) != want) {
 			t.Errorf("%s: %d %q, want %q", path, w.Code, got, want)
 		}
 	}

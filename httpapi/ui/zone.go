@@ -48,7 +48,7 @@ func zones(c *call, pg *page) error {
 		if matches(d.Search, z.Name) || dnszone.Within(name, z.Name) {
 			rows = append(rows, z)
 		}
-		d.MayAdd = d.MayAdd || z.Settings.Type() == dnszone.Writable && c.allowed(acl.DNSZone, dnszone.Display(z.Name), acl.Write)
+		d.MayAdd = d.MayAdd || (z.Settings.Type() == dnszone.Writable && c.allowed(acl.DNSZone, dnszone.Display(z.Name), acl.Write))
 	}
 	pg.MayWrite = c.allowed(acl.Operator, "", acl.Write)
 	d.MayAdd = d.MayAdd || c.allowed(acl.DNSZone, d.Domain, acl.Write)

@@ -65,7 +65,7 @@ func TestZoneTypesAreShown(t *testing.T) {
 		{secondarySettings(), "zones/corp.example/corp.example/NS?edit", "corp.example is a secondary zone"},
 	} {
 		page := (&namesWorld{zone: testzones.New(t, "corp.example", tt.settings)}).page(t, tt.path, "")
-		editor := tt.path != "zones" && strings.Contains(page, "Add record") || strings.Contains(page, ">Edit<") || strings.Contains(page, "<textarea")
+		editor := (tt.path != "zones" && strings.Contains(page, "Add record")) || strings.Contains(page, ">Edit<") || strings.Contains(page, "<textarea")
 		if !strings.Contains(wordsOf(page), tt.want) || editor || strings.Count(page, "<script") != 1 {
 			t.Errorf("%s: want %q and no record editor: %s", tt.path, tt.want, wordsOf(page))
 		}

@@ -274,7 +274,7 @@ func Text(path, text string) string {
 }
 
 func aboutACLs(path string) bool {
-	return strings.HasPrefix(path, "/v1/acl/") || strings.HasPrefix(path, "/ui/") && strings.Contains(path, "/acls/")
+	return strings.HasPrefix(path, "/v1/acl/") || (strings.HasPrefix(path, "/ui/") && strings.Contains(path, "/acls/"))
 }
 
 // longID matches a UUID (an ID or a secret) and captures its first group.

@@ -381,7 +381,7 @@ func indirect(t reflect.Type) reflect.Type {
 func field(t reflect.Type, name string) (reflect.StructField, bool) {
 	for f := range t.Fields() {
 		tag, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if f.IsExported() && (tag == name || tag == "" && f.Name == name) {
+		if f.IsExported() && (tag == name || (tag == "" && f.Name == name)) {
 			return f, true
 		}
 	}

@@ -93,7 +93,7 @@ func (d *decoder) synonym(full string, m *field, f, old Field) bool {
 
 // empty reports whether n is null, "" or an empty list.
 func (n *Node) empty() bool {
-	return n.Kind == Null || n.Kind == String && n.Text == "" || n.Kind == List && len(n.Items) == 0
+	return n.Kind == Null || (n.Kind == String && n.Text == "") || (n.Kind == List && len(n.Items) == 0)
 }
 
 // json returns the value as encoding/json decodes it: each number is a float64.

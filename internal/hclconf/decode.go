@@ -217,7 +217,7 @@ func (d *decoder) structure(path string, n *Node, v reflect.Value) {
 		if d.opts.Seen != nil {
 			d.opts.Seen(full, t.FieldByIndex(m.index), f)
 		}
-		if f.Value.Kind == Null || m.ignored || m.removed != "" || blank && target.Type() == reflect.TypeFor[*time.Duration]() {
+		if f.Value.Kind == Null || m.ignored || m.removed != "" || (blank && target.Type() == reflect.TypeFor[*time.Duration]()) {
 			continue
 		}
 		if d.inList == 0 {
@@ -302,7 +302,7 @@ func (d *decoder) mismatch(path string, n *Node, want string) {
 		}
 		hint := ""
 		switch {
-		case n.Kind == String && (want == "bool" && (text == "true" || text == "false") || want == "int" && validNumber(text)):
+		case n.Kind == String && ((want == "bool" && (text == "true" || text == "false")) || (want == "int" && validNumber(text))):
 			hint = "; write it without quotes"
 		case want == "duration" && n.Kind == Number:
 			hint = fmt.Sprintf("; write it in quotes and with a unit, such as \"%ss\"", text)

@@ -159,7 +159,7 @@ func (p *parser) next() hclsyntax.Token {
 func (p *parser) lineEnds() bool {
 	t := p.raw()
 	return t.Type == hclsyntax.TokenNewline || t.Type == hclsyntax.TokenEOF ||
-		t.Type == hclsyntax.TokenComment && bytes.HasSuffix(t.Bytes, []byte("\n"))
+		(t.Type == hclsyntax.TokenComment && bytes.HasSuffix(t.Bytes, []byte("\n")))
 }
 
 // body reads fields up to "}" or the end, consuming neither.
@@ -305,7 +305,7 @@ func (p *parser) key() (Field, bool) {
 	for p.raw().Type == hclsyntax.TokenDot && p.pos+1 < len(p.toks) {
 		dot, after := p.raw(), p.toks[p.pos+1]
 		if dot.Range.Start.Byte != rng.End.Byte || after.Range.Start.Byte != dot.Range.End.Byte ||
-			after.Type != hclsyntax.TokenIdent && after.Type != hclsyntax.TokenNumberLit {
+			(after.Type != hclsyntax.TokenIdent && after.Type != hclsyntax.TokenNumberLit) {
 			break
 		}
 		p.pos += 2

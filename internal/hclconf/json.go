@@ -83,7 +83,7 @@ func jsonHint(src []byte, at int) string {
 	}
 	before := bytes.TrimRight(src[:at], " \t\r\n")
 	switch c := src[at]; {
-	case c == '/' || c == '#' || c == '*' && bytes.HasSuffix(before, []byte("/")):
+	case c == '/' || c == '#' || (c == '*' && bytes.HasSuffix(before, []byte("/"))):
 		return "; JSON has no comments: remove it, or write HCL in a file whose name ends in .hcl"
 	case (c == '}' || c == ']') && bytes.HasSuffix(before, []byte(",")):
 		return "; remove the comma before it"

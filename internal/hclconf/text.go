@@ -139,7 +139,7 @@ func fromUTF16(src []byte, order binary.ByteOrder) []byte {
 func foreignCharacter(src []byte) string {
 	r, size := utf8.DecodeRune(src)
 	switch {
-	case size == 0 || 0 < r && r < utf8.RuneSelf:
+	case size == 0 || (0 < r && r < utf8.RuneSelf):
 		return ""
 	case r == 0:
 		return "a NUL character (U+0000); save the file as UTF-8"

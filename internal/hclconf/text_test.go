@@ -28,7 +28,7 @@ func TestReadFile(t *testing.T) {
 		if err != nil {
 			token = err.Error()
 		}
-		if string(text) != want.text || !strings.HasPrefix(token, want.token) || err == nil && token != want.token {
+		if string(text) != want.text || !strings.HasPrefix(token, want.token) || (err == nil && token != want.token) {
 			t.Errorf("%q: text %q, token %q; want %q", content, text, token, want)
 		}
 	}

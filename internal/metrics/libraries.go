@@ -124,7 +124,7 @@ func Defined(name string) (Definition, bool) {
 	for _, list := range [][]Definition{definitions, libraries} {
 		for _, d := range list {
 			begin, _, many := strings.Cut(d.Name, "<")
-			if d.Name == name || many && strings.HasPrefix(name, begin) {
+			if d.Name == name || (many && strings.HasPrefix(name, begin)) {
 				return d, true
 			}
 		}

@@ -16,7 +16,7 @@ func TestProcess(t *testing.T) {
 	r.CollectRuntime()
 	text := string(r.PrometheusText())
 	for _, d := range OfProcess() {
-		if !strings.Contains(text, "\n# TYPE "+d.Name+" "+d.Kind+"\n"+d.Name+" ") || strings.Contains(text, "\n"+d.Name+" 0\n") && d.Name != ProcessCPU {
+		if !strings.Contains(text, "\n# TYPE "+d.Name+" "+d.Kind+"\n"+d.Name+" ") || (strings.Contains(text, "\n"+d.Name+" 0\n") && d.Name != ProcessCPU) {
 			t.Errorf("%s is not shown, or zero:\n%s", d.Name, text)
 		}
 	}

@@ -102,11 +102,11 @@ func promLine(b *bytes.Buffer, name, labels string, v float64) {
 func promName(name string) string {
 	out := []byte(name)
 	for i, c := range out {
-		if !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c == '_' || c >= '0' && c <= '9') {
+		if !((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' || (c >= '0' && c <= '9')) {
 			out[i] = '_'
 		}
 	}
-	if len(out) == 0 || out[0] >= '0' && out[0] <= '9' {
+	if len(out) == 0 || (out[0] >= '0' && out[0] <= '9') {
 		return "_" + string(out)
 	}
 	return string(out)

@@ -198,7 +198,7 @@ func (r *Registry) lines(s *series, n int64, c *Collector) []string {
 	switch s.kind {
 	case gauge:
 		switch {
-		case s.touched.IsZero() || !s.own.Load() && time.Since(s.touched) > max(r.retention, 2*Interval):
+		case s.touched.IsZero() || (!s.own.Load() && time.Since(s.touched) > max(r.retention, 2*Interval)):
 			return nil
 		case s.value < 0 && c.Protocol != DogStatsD: // statsd treats a signed value as a delta, so reset to 0 first
 			return []string{one(0, "g"), one(s.value, "g")}

@@ -104,7 +104,7 @@ func TestCollectorAddress(t *testing.T) {
 		"h:0": "port", "h:http": "port", "h:1:2": "too many colons", "": "has no host",
 	} {
 		c := Collector{Protocol: StatsD, Addr: addr}
-		if err := c.Validate(); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := c.Validate(); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%q: %v, want %q", addr, err, want)
 		}
 	}

@@ -80,7 +80,7 @@ func document(text []byte, most int) error {
 	// Strings and comments count too: they can contain templates, which the lexer splits.
 	tokens, inWord := 0, false
 	for _, c := range text {
-		letter := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '_'
+		letter := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') || c == '_'
 		if c != ' ' && c != '\t' && !(letter && inWord) {
 			tokens++
 		}

@@ -46,7 +46,7 @@ func TestLimits(t *testing.T) {
 		{"checks", Checks(1000, strings.Fields(r("traefik.enable=true ", 100)), "web"), ""},
 		{"checks with a long tag", Checks(1000, []string{r("t", 5000)}), "fewer tags or checks"},
 	} {
-		if tt.want == "" && tt.err != nil || tt.want != "" && (!errors.Is(tt.err, fault.Invalid) || !strings.Contains(tt.err.Error(), tt.want)) {
+		if (tt.want == "" && tt.err != nil) || (tt.want != "" && (!errors.Is(tt.err, fault.Invalid) || !strings.Contains(tt.err.Error(), tt.want))) {
 			t.Errorf("%s: error %v, want %q", tt.name, tt.err, tt.want)
 		}
 	}

@@ -149,7 +149,7 @@ func (c *ChunkReader) end(crc uint32) error {
 	if _, err := io.ReadFull(c.r, sum[:]); err != nil {
 		return cut(err)
 	}
-	if crc != 0 || c.sum != nil && !bytes.Equal(sum[:], c.sum.Sum(nil)) {
+	if crc != 0 || (c.sum != nil && !bytes.Equal(sum[:], c.sum.Sum(nil))) {
 		return errors.New("the checksum of the snapshot is wrong: it is damaged, use another one")
 	}
 	if n, err := c.r.Read(make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) {

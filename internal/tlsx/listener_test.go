@@ -71,7 +71,7 @@ func TestRefusedClient(t *testing.T) {
 				if err == nil {
 					_, err = c.Read(make([]byte, 9))
 				}
-				if err == nil && tt.wrong != "" || err != nil && (tt.wrong == "" || !strings.Contains(err.Error(), tt.wrong)) {
+				if (err == nil && tt.wrong != "") || (err != nil && (tt.wrong == "" || !strings.Contains(err.Error(), tt.wrong))) {
 					t.Errorf("%v, want %q", err, tt.wrong)
 				}
 				_ = near.Close() // ends the server's read

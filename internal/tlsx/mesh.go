@@ -66,7 +66,7 @@ func (l *current) requireAgent(c *tls.Config, k kind) {
 	}
 	c.VerifyPeerCertificate = func(chain [][]byte, verified [][]*x509.Certificate) (err error) {
 		var cs tls.ConnectionState
-		if cs.PeerCertificates, err = x509.ParseCertificates(slices.Concat(chain...)); err != nil || len(verified) > 0 && !l.ofMesh(cs) {
+		if cs.PeerCertificates, err = x509.ParseCertificates(slices.Concat(chain...)); err != nil || (len(verified) > 0 && !l.ofMesh(cs)) {
 			return cmp.Or(err, l.permitChains(verified, false))
 		}
 		return l.verifyClient(k, cs, time.Now())

@@ -63,7 +63,7 @@ func TestOutgoing(t *testing.T) {
 					if byName {
 						want = tt.byName
 					}
-					if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+					if (want == "" && err != nil) || (want != "" && (err == nil || !strings.Contains(err.Error(), want))) {
 						t.Errorf("error %v, want %q", err, want)
 					}
 				})
@@ -113,7 +113,7 @@ func TestService(t *testing.T) {
 		{"another authority", "localhost", f.cert(wrong, "foreign", tlsx.Request{}), "unknown authority"},
 		{"the machine's authorities", "localhost", tlsx.Part{CertFile: mine.CertFile, KeyFile: mine.KeyFile}, "unknown authority"},
 	} {
-		if err := shakeAs(tt.part, tt.server); (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+		if err := shakeAs(tt.part, tt.server); (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("%s: %v, want %q", tt.name, err, tt.want)
 		}
 	}

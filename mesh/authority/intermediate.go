@@ -78,7 +78,7 @@ func intermediateDue(s *ca.State, now time.Time) bool {
 	if err != nil {
 		return false
 	}
-	return c.NotBefore.Sub(now) > ca.MaxSkew || now.After(ca.HalfLife(c)) && c.NotAfter.Add(2*backdate).Before(s.Roots.Active().NotAfter)
+	return c.NotBefore.Sub(now) > ca.MaxSkew || (now.After(ca.HalfLife(c)) && c.NotAfter.Add(2*backdate).Before(s.Roots.Active().NotAfter))
 }
 
 // Secondary records the root and leaf TTL that a secondary datacenter uses. If the request

@@ -26,7 +26,7 @@ type limiter struct {
 // enter blocks until a signing request may proceed. The caller must call done after signing.
 func (l *limiter) enter(ctx context.Context, s ca.Settings) (done func(), err error) {
 	wait, slots := l.reserve(s)
-	if wait > limitWait || wait > 0 && !sleep.For(ctx, wait) {
+	if wait > limitWait || (wait > 0 && !sleep.For(ctx, wait)) {
 		return nil, fault.Newf(fault.RateLimited,
 			"Rate limit reached, try again later: a server signs %g certificates a second (CSRMaxPerSecond)", s.CSRMaxPerSecond)
 	}

@@ -79,7 +79,7 @@ func (v *mockVault) permits(token, at string) bool {
 	at = regexp.MustCompile(`/issuer/[^/]+/`).ReplaceAllString(at, "/issuer/+/")
 	public := rest == "ca/pem" || rest == "ca_chain" || rest == "issuers" || strings.HasSuffix(at, "/issuer/+/json")
 	granted := strings.HasSuffix(at, "-self") || strings.Contains(v.policy, `"`+at+`"`) || strings.Contains(v.policy, `"`+mount+`/*"`)
-	return token == rootToken || public || v.tokens[token] != nil && granted
+	return token == rootToken || public || (v.tokens[token] != nil && granted)
 }
 
 func (v *mockVault) answer(token, at string, in values) (any, error) {
@@ -186,7 +186,7 @@ func (m *mockMount) answer(at string, in values) (any, error) {
 		return values{"data": values{"mapping": values{id: "key"}}}, nil
 	case "root/sign-intermediate", "sign-intermediate", "sign/leaf-cert":
 		csr, err := ca.ParseCSR(text("csr"))
-		if err != nil || by.cert == nil || !t.IsCA && m.role == nil || t.NotAfter.After(by.cert.NotAfter) {
+		if err != nil || by.cert == nil || (!t.IsCA && m.role == nil) || t.NotAfter.After(by.cert.NotAfter) {
 			return nil, errors.Join(err, errors.New("cannot satisfy request"))
 		}
 		out, _, err := by.sign(t, csr.PublicKey)

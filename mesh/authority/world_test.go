@@ -181,7 +181,7 @@ func (d *datacenter) Call(ctx context.Context, _ string, in, out any) error {
 	if opts := rpc.ReadOf(in); opts != nil && opts.MinIndex > 0 {
 		wait, cancel := context.WithTimeout(ctx, opts.MaxWait)
 		leader := to.lead()
-		d.await(wait, func() bool { return to.leader != leader || to.state != nil && to.state.Roots.Index > opts.MinIndex })
+		d.await(wait, func() bool { return to.leader != leader || (to.state != nil && to.state.Roots.Index > opts.MinIndex) })
 		cancel()
 	}
 	if to != d && read(d.world, func() bool { return d.cut }) {
@@ -201,7 +201,7 @@ func (d *datacenter) Call(ctx context.Context, _ string, in, out any) error {
 func (s *server) perform(ctx context.Context, in, out any) error {
 	switch in := in.(type) {
 	case *rpc.CARootsRequest:
-		if !s.IsLeader() && (in.Consistency != rpc.Stale || in.MaxStale > 0 && s.LastContact() > in.MaxStale) {
+		if !s.IsLeader() && (in.Consistency != rpc.Stale || (in.MaxStale > 0 && s.LastContact() > in.MaxStale)) {
 			return fault.NotLeader
 		}
 		if in.Create {

@@ -245,7 +245,7 @@ func parseDiag(reply []byte) (uid uint32, cgroup uint64, err error) {
 	}
 	msg := reply[unix.NLMSG_HDRLEN:]
 	state, inode := msg[1], binary.NativeEndian.Uint32(msg[68:])
-	if inode == 0 || state != unix.BPF_TCP_ESTABLISHED && state != unix.BPF_TCP_FIN_WAIT1 && state != unix.BPF_TCP_FIN_WAIT2 {
+	if inode == 0 || (state != unix.BPF_TCP_ESTABLISHED && state != unix.BPF_TCP_FIN_WAIT1 && state != unix.BPF_TCP_FIN_WAIT2) {
 		return 0, 0, errVanished
 	}
 	for attrs := msg[diagMessageSize:]; len(attrs) >= unix.SizeofRtAttr; {

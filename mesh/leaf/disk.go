@@ -159,7 +159,7 @@ func (m *Manager) loadLeaf(name string, data []byte) error {
 		return err
 	}
 	id := ca.ID{Service: l.ID.Service, Agent: l.ID.Agent}
-	if l.ID.Datacenter != m.cfg.Datacenter || name != leafFile(id) || id.Agent != "" && id.Agent != m.cfg.Agent {
+	if l.ID.Datacenter != m.cfg.Datacenter || name != leafFile(id) || (id.Agent != "" && id.Agent != m.cfg.Agent) {
 		return fmt.Errorf("the saved certificate belongs to another agent, service or datacenter: %s", l.ID.URI())
 	}
 	l.Index = max(s.Index, 1)

@@ -49,7 +49,7 @@ func (m *Manager) keep(e *entry) {
 			e.trying = []string{m.deps.AgentToken()}
 		}
 		err := m.renew(e)
-		e.trying, e.denied = nil, errors.Is(err, fault.Denied) || err != nil && e.denied
+		e.trying, e.denied = nil, errors.Is(err, fault.Denied) || (err != nil && e.denied)
 		e.finish(err)
 		if err == nil || errors.Is(err, fault.Denied) {
 			m.roots.wakeUp() // A server has answered, so end the backoff of the roots query.

@@ -174,7 +174,7 @@ func rulesOf(c *steer.Choice, to target) (rules []string) {
 		}
 	}
 	some := func(is func(steer.Target) bool) bool { return slices.ContainsFunc(c.Targets, is) }
-	split := c.Policy.Fixed || c.Targets[len(c.Targets)-1].Leg > 0 || c.Policy.Traffic != nil && len(c.Policy.Traffic.Split) > 0
+	split := c.Policy.Fixed || c.Targets[len(c.Targets)-1].Leg > 0 || (c.Policy.Traffic != nil && len(c.Policy.Traffic.Split) > 0)
 	add(c.Policy.Traffic != nil, "traffic-policy")
 	add(c.Policy.Fixed, "service-splitter")
 	add(!split && !catalog.EqualFold(c.Targets[0].Service, to.name), "redirect")

@@ -52,7 +52,7 @@ func (l *listener) close() {
 
 // listen opens l's socket. It does nothing if l is nil or already open.
 func (p *Proxy) listen(l *listener) {
-	if l == nil || l.socket != nil || p.life.Err() != nil || p.retired.Load() || l.role == Inbound && (p.draining.Load() || l.usage.unfit) {
+	if l == nil || l.socket != nil || p.life.Err() != nil || p.retired.Load() || (l.role == Inbound && (p.draining.Load() || l.usage.unfit)) {
 		return
 	}
 	opened, err := p.open(l)

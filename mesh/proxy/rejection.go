@@ -40,7 +40,7 @@ func within(found []group, kept *steer.Share) []group {
 	out := make([]group, len(found))
 	for n, g := range found {
 		out[n] = slices.DeleteFunc(slices.Clone(g), func(s steer.Share) bool {
-			return !s.Target.Same(kept.Target) || drained(&s) && !drained(kept)
+			return !s.Target.Same(kept.Target) || (drained(&s) && !drained(kept))
 		})
 	}
 	return out

@@ -160,7 +160,7 @@ func TestHashOfTheSource(t *testing.T) {
 	}
 	w.instances[[2]string{"dc1", "db"}][3].Checks[0].Status = catalog.Critical
 	for node, was := range before {
-		if now := chosen(node); now == 4 || was != 4 && now != was {
+		if now := chosen(node); now == 4 || (was != 4 && now != was) {
 			t.Fatalf("after instance 4 has failed, a caller of %d goes to %d", was, now)
 		}
 	}
@@ -328,7 +328,7 @@ func TestReasonsOfAlerts(t *testing.T) {
 		20: reasonHandshake, 40: reasonHandshake, 70: reasonHandshake, 80: reasonHandshake, 120: reasonHandshake,
 	} {
 		err := a.alerted(new(net.TCPAddr), "db", code)
-		if reasonOf(err) != want || want != reasonDenied && !strings.Contains(err.Error(), code.Error()) {
+		if reasonOf(err) != want || (want != reasonDenied && !strings.Contains(err.Error(), code.Error())) {
 			t.Errorf("alert %d: %s: %v, want %s", code, reasonOf(err), err, want)
 		}
 	}

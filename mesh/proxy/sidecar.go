@@ -245,7 +245,7 @@ func (p *Proxy) current(ctx context.Context, s *sidecar, side string) (*state, e
 	}
 	policy, err := p.deps.Source.Policy(ctx, s.name)
 	old := s.state.Load()
-	if err != nil && old != nil && (p.draining.Load() || side == Outbound && errors.Is(err, errNoPolicy)) {
+	if err != nil && old != nil && (p.draining.Load() || (side == Outbound && errors.Is(err, errNoPolicy))) {
 		// Keep the old policy, so that the application can still reach its upstreams. Servers send no policy while the service has
 		// no instance in the catalog, for example during a leave. This is safe, because the upstreams' proxies enforce the
 		// intentions.

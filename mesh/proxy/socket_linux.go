@@ -46,7 +46,7 @@ func unansweredFor(c stream) (silence time.Duration) {
 			return
 		}
 		heard := min(info.Last_ack_recv, info.Last_data_recv)
-		if info.Unacked > 0 && info.Last_data_sent < heard || info.Notsent_bytes > 0 && info.Probes > 1 {
+		if (info.Unacked > 0 && info.Last_data_sent < heard) || (info.Notsent_bytes > 0 && info.Probes > 1) {
 			silence = time.Duration(heard) * time.Millisecond
 		}
 	})

@@ -143,7 +143,7 @@ func (m *memory) put(a *answer) bool {
 	}
 	e.previous, a.Kept = a.Instances, nil
 	old := e.value.Load()
-	if old != nil && (reflect.DeepEqual(old.answer, a) || a.Loading && old.err == nil) {
+	if old != nil && (reflect.DeepEqual(old.answer, a) || (a.Loading && old.err == nil)) {
 		same := *old
 		if !a.Loading {
 			same.asked, same.kept = connected, time.Time{}

@@ -22,7 +22,7 @@ func FuzzID(f *testing.F) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got, err := ca.ParseID([]*url.URL{u}); (err == nil) != (ca.CheckName(name) == nil) || err == nil && got != id {
+			if got, err := ca.ParseID([]*url.URL{u}); (err == nil) != (ca.CheckName(name) == nil) || (err == nil && got != id) {
 				t.Errorf("%s is read as %+v, %v", u, got, err)
 			}
 		}
@@ -59,7 +59,7 @@ func FuzzSettings(f *testing.F) {
 		c := ca.Config{Provider: ca.Vault}
 		_ = json.Unmarshal([]byte(text), &c.Config) // what was decoded until an error is an input too
 		s, err := c.Settings()
-		if !strings.Contains(fmt.Sprint(err), invalidSettings()[text]) || err == nil && (s.LeafCertTTL < ca.MinLeafTTL || s.CSRMaxConcurrent < 0) {
+		if !strings.Contains(fmt.Sprint(err), invalidSettings()[text]) || (err == nil && (s.LeafCertTTL < ca.MinLeafTTL || s.CSRMaxConcurrent < 0)) {
 			t.Errorf("%s: %+v, %v", text, s, err)
 		}
 	})

@@ -186,7 +186,7 @@ func (v *VaultSettings) validate() error {
 		strings.Trim(v.IntermediatePKIPath, "/"), strings.TrimSpace(v.Token)
 	u, err := url.Parse(v.Address)
 	switch {
-	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil:
+	case err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || u.User != nil:
 		return errors.New("provider vault needs an Address such as https://vault.example.com:8200")
 	case v.Token == "":
 		return errors.New("provider vault needs a Token; AuthMethod is not supported")

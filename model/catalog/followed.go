@@ -28,6 +28,6 @@ func (n *Node) Stale() bool { return n.Meta[MetaFollowed] == FollowedStale || n.
 func AnyStale(instances []*Instance) bool {
 	return slices.ContainsFunc(instances, func(i *Instance) bool {
 		mark := i.Service.Meta[MetaFollowed]
-		return mark != "" && (mark == FollowedStale || i.Node.Stale()) || i.missesHeartbeats()
+		return (mark != "" && (mark == FollowedStale || i.Node.Stale())) || i.missesHeartbeats()
 	})
 }

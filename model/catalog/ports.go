@@ -29,7 +29,7 @@ func (p ServicePorts) Default() int {
 // Named returns the port with the given name, or the zero value. It prefers an exact match and falls back to ignoring case.
 func (p ServicePorts) Named(name string) (found ServicePort) {
 	for _, one := range p {
-		if one.Name == name || found.Port == 0 && EqualFold(one.Name, name) {
+		if one.Name == name || (found.Port == 0 && EqualFold(one.Name, name)) {
 			found = one
 		}
 	}

@@ -29,7 +29,7 @@ func TestServicePorts(t *testing.T) {
 		{"another port beside them", 81, catalog.ServicePorts{{Name: "a", Port: 80, Default: true}, {Name: "b", Port: 81}},
 			"Port is 81, but the default one of Ports is 80"},
 	} {
-		if err := tt.ports.Validate(tt.port); (err == nil) != (tt.wrong == "") || err != nil && !strings.Contains(err.Error(), tt.wrong) {
+		if err := tt.ports.Validate(tt.port); (err == nil) != (tt.wrong == "") || (err != nil && !strings.Contains(err.Error(), tt.wrong)) {
 			t.Errorf("%s: %v, want %q", tt.name, err, tt.wrong)
 		}
 	}

@@ -70,7 +70,7 @@ func (r *Registration) Validate() error {
 
 func (r *Registration) validateCheck(c *Check) error {
 	switch {
-	case c == nil || c.CheckID == "" && c.Name == "":
+	case c == nil || (c.CheckID == "" && c.Name == ""):
 		return fault.Newf(fault.Invalid, "Must provide a CheckID or a Name for each check")
 	case c.Node != "" && !EqualFold(c.Node, r.Node.Name):
 		return fault.Newf(fault.Invalid,

@@ -43,7 +43,7 @@ type Locality struct {
 	Zone   string `json:"Zone,omitempty" level:"2" hcl:"zone" doc:"zone"`
 }
 
-func (l *Locality) same(o *Locality) bool { return l == o || l != nil && o != nil && *l == *o }
+func (l *Locality) same(o *Locality) bool { return l == o || (l != nil && o != nil && *l == *o) }
 
 // Weights specifies an instance's SRV weight for each health status.
 type Weights struct {

@@ -125,7 +125,7 @@ func (t *Table) Scope(client netip.Addr) int {
 func search(spans []span, n number) int {
 	return sort.Search(len(spans), func(i int) bool {
 		first := &spans[i].first
-		return first.high > n.high || first.high == n.high && first.low > n.low
+		return first.high > n.high || (first.high == n.high && first.low > n.low)
 	}) - 1
 }
 

@@ -96,7 +96,7 @@ func mergedConfig(given map[string]any, own *ServiceDefaults, all *ProxyDefaults
 // mergedUpstream merges the settings of an upstream with its defaults.
 func mergedUpstream(given any, own *ServiceDefaults, all *ProxyDefaults, get func(kind, name string) *Entry) any {
 	u, ok := given.(map[string]any)
-	if kind, _ := u["DestinationType"].(string); !ok || kind != "" && kind != "service" {
+	if kind, _ := u["DestinationType"].(string); !ok || (kind != "" && kind != "service") {
 		return given // a prepared query has no defaults
 	}
 	name, _ := u["DestinationName"].(string)

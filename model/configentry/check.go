@@ -118,7 +118,7 @@ func (c *chain) walk() error {
 	// Only a splitter marked Active may split a TCP service. Release 0.2.0, which never sets Active, rejected TCP splitters, and
 	// replaying its raft log must give the same result.
 	splitter := c.set.Get(KindServiceSplitter, c.name)
-	advanced := c.set.Get(KindServiceRouter, c.name) != nil || splitter != nil && !splitter.Active
+	advanced := c.set.Get(KindServiceRouter, c.name) != nil || (splitter != nil && !splitter.Active)
 	if advanced && !protocolOfHTTP(c.protocol) {
 		return refuse([]string{c.name},
 			"discovery chain %q uses a protocol %q that does not permit advanced routing or splitting behavior: "+

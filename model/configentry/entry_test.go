@@ -251,7 +251,7 @@ func TestCheck(t *testing.T) {
 		"nothing of a chain":             {[]string{`{"Kind":"mesh"}`}, KindMesh, "mesh", ""},
 	} {
 		err := Check(setOf(t, tt.have...), tt.kind, tt.of)
-		if (tt.want == "") != (err == nil) || err != nil && !strings.Contains(err.Error(), tt.want) {
+		if (tt.want == "") != (err == nil) || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("%s: %v, want %q", name, err, tt.want)
 		}
 	}

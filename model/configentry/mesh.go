@@ -209,7 +209,7 @@ func (s *ServiceIntentions) validate(e *Entry) error {
 			return fault.Newf(fault.Invalid, "Sources[%d].Description exceeds maximum length %d", i, maxMetaValue)
 		}
 		for j, p := range src.Permissions {
-			if p == nil || p.Action != "allow" && p.Action != "deny" {
+			if p == nil || (p.Action != "allow" && p.Action != "deny") {
 				return fault.Newf(fault.Invalid, "Sources[%d].Permissions[%d].Action must be set to 'allow' or 'deny'", i, j)
 			}
 			if p.HTTP != nil && countSet(p.HTTP.PathExact, p.HTTP.PathPrefix, p.HTTP.PathRegex) > 1 {

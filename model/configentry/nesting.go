@@ -41,7 +41,7 @@ func (w *walker) redirected(service string) string {
 	for {
 		service = way[len(way)-1]
 		e, r := resolverOf(w.set, service)
-		if r.Redirect == nil || !w.mesh && !e.AffectsDNS() {
+		if r.Redirect == nil || (!w.mesh && !e.AffectsDNS()) {
 			return service
 		}
 		next := catalog.Fold(cmp.Or(r.Redirect.Service, service))
@@ -151,7 +151,7 @@ func Overreaches(s Set) (texts []string) {
 func newOverreach(after replaced, mesh bool) *overreach {
 	before := after.Set
 	if !slices.Contains(ChainKinds(), after.kind) ||
-		!after.entry.leadsOn() && !before.Get(after.kind, after.name).leadsOn() && !before.Get(KindServiceResolver, after.name).leadsOn() {
+		(!after.entry.leadsOn() && !before.Get(after.kind, after.name).leadsOn() && !before.Get(KindServiceResolver, after.name).leadsOn()) {
 		return nil
 	}
 	for _, service := range append([]string{after.name}, leading(before)...) {

@@ -179,7 +179,7 @@ func TestSplitLoops(t *testing.T) {
 		last := len(tt.entries) - 1
 		put := tt.entries[last]
 		err := Admit(tt.entries[:last], put.Kind, put.Name, put)
-		if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+		if (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("%s: %v, want %q", name, err, tt.want)
 		}
 	}
@@ -289,7 +289,7 @@ func TestPolicyWarnings(t *testing.T) {
 		zones := func() (zone, region bool) { return true, false }
 		registered := func(service string) bool { return service == "api" }
 		got := tt.entries[len(tt.entries)-1].WarningsIn(Surroundings{[]string{"dc1", "dc2"}, tt.entries, zones, registered, nil})
-		if len(got) != min(1, len(tt.want)) || tt.want != "" && !strings.Contains(string(got[0]), tt.want) {
+		if len(got) != min(1, len(tt.want)) || (tt.want != "" && !strings.Contains(string(got[0]), tt.want)) {
 			t.Errorf("case %d: %q, want %q", i, got, tt.want)
 		}
 	}

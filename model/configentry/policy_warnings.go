@@ -190,7 +190,7 @@ func (w *inspector) prefer(located func() (zone, region bool)) {
 	if prefer != catalog.PreferZone && prefer != catalog.PreferRegion {
 		return
 	}
-	if zone, region := located(); prefer == catalog.PreferZone && !zone || prefer == catalog.PreferRegion && !region {
+	if zone, region := located(); (prefer == catalog.PreferZone && !zone) || (prefer == catalog.PreferRegion && !region) {
 		w.addf("Prefer is %q, but no node or service of this datacenter has a %[1]s; set locality.%[1]s on the agents", prefer)
 	}
 }

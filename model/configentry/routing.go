@@ -68,7 +68,7 @@ func RoutingOf(get func(kind, name string) *Entry, service string) *catalog.Rout
 	}
 	resolver := get(KindServiceResolver, service)
 	locality := resolver
-	if mode := resolver.locality(); mode == "" || mode == localityFailover && !resolver.Active {
+	if mode := resolver.locality(); mode == "" || (mode == localityFailover && !resolver.Active) {
 		locality = get(KindProxyDefaults, ProxyDefaultsName)
 	}
 	prefer := cmp.Or(own.Prefer, all.Prefer)
@@ -140,7 +140,7 @@ func (w *inspector) overruled(s Set) {
 		w.addf(wins, "PrioritizeByLocality", "Prefer")
 	}
 	sticky, balance := cmp.Or(own.Sticky, all.Sticky), resolver.balance()
-	if sticky != nil && (balance == catalog.SourceHash || *sticky && balance != catalog.RoundRobin) {
+	if sticky != nil && (balance == catalog.SourceHash || (*sticky && balance != catalog.RoundRobin)) {
 		w.addf(wins, "LoadBalancer", "Sticky")
 	}
 }

@@ -74,7 +74,7 @@ func (w *inspector) only(path string, block any, obeyed ...string) {
 	}
 	for field, value := range v.Fields() {
 		value = reflect.Indirect(value)
-		empty := !value.IsValid() || value.IsZero() || value.Kind() == reflect.Slice && value.Len() == 0
+		empty := !value.IsValid() || value.IsZero() || (value.Kind() == reflect.Slice && value.Len() == 0)
 		if !empty && !slices.Contains(obeyed, field.Name) && !isDefault(field.Name, value) {
 			w.ignored(path + field.Name)
 		}

@@ -42,7 +42,7 @@ func TestWarnings(t *testing.T) {
 			t.Fatalf("%s: %v", c.fields, err)
 		}
 		got := e.Warnings([]string{"dc1", "dc2"})
-		if len(got) != min(1, len(c.want)) || c.want != "" && !strings.Contains(string(got[0]), c.want) {
+		if len(got) != min(1, len(c.want)) || (c.want != "" && !strings.Contains(string(got[0]), c.want)) {
 			t.Errorf("%s: %q, want %q", c.fields, got, c.want)
 		}
 	}

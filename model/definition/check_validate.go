@@ -189,7 +189,7 @@ func (d *Check) validateTarget() error {
 func validContainer(id string) bool {
 	for i := range len(id) {
 		c := id[i]
-		if !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || i > 0 && strings.IndexByte("_.-", c) >= 0) {
+		if !(('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') || (i > 0 && strings.IndexByte("_.-", c) >= 0)) {
 			return false
 		}
 	}
@@ -216,7 +216,7 @@ func hostPort(field, addr string) error {
 		return fault.Newf(fault.Invalid, "%s must be HOST:PORT, not %q", field, addr)
 	}
 	// Ports may be names, such as localhost:https.
-	if n, err := strconv.ParseInt(port, 10, 64); err == nil && (n < 1 || n > 65535) || errors.Is(err, strconv.ErrRange) {
+	if n, err := strconv.ParseInt(port, 10, 64); (err == nil && (n < 1 || n > 65535)) || errors.Is(err, strconv.ErrRange) {
 		return fault.Newf(fault.Invalid, "%s: the port of %q must be between 1 and 65535", field, addr)
 	}
 	return nil
@@ -244,7 +244,7 @@ func validUnit(name string) bool {
 	}
 	for i := range len(name) {
 		c := name[i]
-		if !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte(":-_.\\@", c) >= 0) {
+		if !(('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') || strings.IndexByte(":-_.\\@", c) >= 0) {
 			return false
 		}
 	}

@@ -26,7 +26,7 @@ func TestWarnings(t *testing.T) {
 		`"Kind":"ingress-gateway"`: "no ingress-gateway runs here",
 	} {
 		got := decoded(t, fields).Warnings()
-		if len(got) != min(1, len(want)) || want != "" && !strings.Contains(string(got[0]), want) {
+		if len(got) != min(1, len(want)) || (want != "" && !strings.Contains(string(got[0]), want)) {
 			t.Errorf("%s: %q, want %q", fields, got, want)
 		}
 	}
@@ -68,7 +68,7 @@ func TestAddressWarnings(t *testing.T) {
 			s := decoded(t, fields)
 			inFile := (&Set{Services: []Service{*s}}).Examine(Rules{}).Warnings
 			got := s.Warnings()
-			if len(got) != min(1, len(want)) || len(inFile) != len(got) || want != "" && !strings.Contains(string(got[0]), want) {
+			if len(got) != min(1, len(want)) || len(inFile) != len(got) || (want != "" && !strings.Contains(string(got[0]), want)) {
 				t.Errorf("%s: %q, and in a file %q, want %q", fields, got, inFile, want)
 			}
 		}

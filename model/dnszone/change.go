@@ -61,7 +61,7 @@ func (e *Editor) Do(c *Change) error {
 		e.Delete(s.Key())
 	default:
 		for _, old := range slices.Clone(e.At(s.Name)) {
-			if old.Datacenter == s.Datacenter && (s.Name != e.name || old.Type != SOA && old.Type != NS) {
+			if old.Datacenter == s.Datacenter && (s.Name != e.name || (old.Type != SOA && old.Type != NS)) {
 				e.Delete(old.Key())
 			}
 		}

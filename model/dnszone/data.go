@@ -150,7 +150,7 @@ func (f *fields) read(t uint16) {
 	case dns.TypeNXT:
 		f.name()
 		b := f.all()
-		f.require(len(b) == 0 || b[0]&0x80 == 0 && len(b) <= 16 && b[len(b)-1] != 0, "the list of types is not valid")
+		f.require(len(b) == 0 || (b[0]&0x80 == 0 && len(b) <= 16 && b[len(b)-1] != 0), "the list of types is not valid")
 	case dns.TypeIPSECKEY:
 		f.gateway(f.take(3)[1])
 		f.some("key")
@@ -173,7 +173,7 @@ func (f *fields) read(t uint16) {
 	case typeWKS:
 		f.take(5)
 		b := f.all()
-		f.require(len(b) == 0 || len(b) <= 8192 && b[len(b)-1] != 0, "the list of ports is not valid")
+		f.require(len(b) == 0 || (len(b) <= 8192 && b[len(b)-1] != 0), "the list of ports is not valid")
 	case typeA6:
 		f.a6()
 	case dns.TypeATMA:
@@ -273,7 +273,7 @@ func (f *fields) location() {
 	}
 	for _, size := range f.take(3) {
 		base, exponent := size>>4, size&15
-		f.require(size == 0 || base >= 1 && base <= 9 && exponent <= 9, "the size or a precision is out of range")
+		f.require(size == 0 || (base >= 1 && base <= 9 && exponent <= 9), "the size or a precision is out of range")
 	}
 	const origin, degree = 1 << 31, 3_600_000
 	for _, limit := range []int64{90 * degree, 180 * degree} {

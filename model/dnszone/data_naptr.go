@@ -148,7 +148,7 @@ func cutElement(list string) (character int, rest string, err error) {
 	}
 	classes := []string{"alnum", "alpha", "blank", "cntrl", "digit", "graph", "lower", "print", "punct", "space", "upper", "xdigit"}
 	name, rest, closed := strings.Cut(list[2:], list[1:2]+"]")
-	if !closed || name == "" || list[1] == ':' && !slices.Contains(classes, name) {
+	if !closed || name == "" || (list[1] == ':' && !slices.Contains(classes, name)) {
 		return 0, "", errors.New("a class in brackets is not valid")
 	}
 	return -1, rest, nil

@@ -70,7 +70,7 @@ func (z *Zone) checkDNAME(s *Set) error {
 func (z *Zone) hasBelow(name, datacenter string) bool {
 	if name != z.Name {
 		n := z.names.get(name)
-		return datacenter == "" && len(n.below) > 0 || n.hasBelow(datacenter)
+		return (datacenter == "" && len(n.below) > 0) || n.hasBelow(datacenter)
 	}
 	for s := range z.All() { // the apex keeps no count of the sets below it
 		if s.Name != name && (datacenter == "" || s.Datacenter == datacenter) {

@@ -175,7 +175,7 @@ func (k TSIGKey) Normalized() (*TSIGKey, error) {
 		return bad("the limit on the characters in the names of a key is %d", maxKeyNames)
 	}
 	for _, t := range k.Types {
-		if t == ALIAS || t.IsSignature() || t.IsMeta() && t != AnyType {
+		if t == ALIAS || t.IsSignature() || (t.IsMeta() && t != AnyType) {
 			return bad("an update cannot write records of type %s", t)
 		}
 	}
@@ -186,7 +186,7 @@ func (k TSIGKey) Normalized() (*TSIGKey, error) {
 func (k *TSIGKey) Covers(name string) bool {
 	return slices.ContainsFunc(k.Names, func(pattern string) bool {
 		above, wild := strings.CutPrefix(pattern, "*.")
-		return name == pattern || wild && name != above && Within(name, above)
+		return name == pattern || (wild && name != above && Within(name, above))
 	})
 }
 

@@ -68,7 +68,7 @@ func (t Type) IsSignature() bool {
 }
 
 // IsMeta reports whether the type occurs only in messages, and never in a zone (RFC 6895, section 3.1).
-func (t Type) IsMeta() bool { return t == 0 || uint16(t) == dns.TypeOPT || t >= 128 && t <= 255 }
+func (t Type) IsMeta() bool { return t == 0 || uint16(t) == dns.TypeOPT || (t >= 128 && t <= 255) }
 
 func (t Type) obsolete() bool { return uint16(t) == dns.TypeMD || uint16(t) == dns.TypeMF }
 
@@ -83,7 +83,7 @@ func (t Type) Single() bool { return t == CNAME || t == SOA || t == DNAME || t =
 
 // Excludes reports whether t and o are different types that cannot coexist at one name.
 func (t Type) Excludes(o Type) bool {
-	return t != o && (t == CNAME || o == CNAME || t == ALIAS && o.ByAlias() || o == ALIAS && t.ByAlias())
+	return t != o && (t == CNAME || o == CNAME || (t == ALIAS && o.ByAlias()) || (o == ALIAS && t.ByAlias()))
 }
 
 // nameAt returns the offset of the target name in the data of a record, or -1. The name is the last field of the data.

@@ -23,7 +23,7 @@ func (g Guard) Judge(to netip.AddrPort) error {
 		return fmt.Errorf("%s is not in external_checks.allow", addr)
 	}
 	to = netip.AddrPortFrom(addr, to.Port())
-	if IsDefaultPort(to.Port()) || g.IsAgent != nil && g.IsAgent(to) {
+	if IsDefaultPort(to.Port()) || (g.IsAgent != nil && g.IsAgent(to)) {
 		return fmt.Errorf("%s is a port of the agents, to which checkers never connect", to)
 	}
 	return nil
@@ -32,7 +32,7 @@ func (g Guard) Judge(to netip.AddrPort) error {
 // IsDefaultPort reports whether agents use a port by default. These ports are refused at every address, because a checker does not
 // know all addresses of all agents.
 func IsDefaultPort(port uint16) bool {
-	return port >= 8300 && port <= 8302 || port >= 8500 && port <= 8503 || port == 8600
+	return (port >= 8300 && port <= 8302) || (port >= 8500 && port <= 8503) || port == 8600
 }
 
 // AlwaysRefused returns a description, such as "a loopback address", if addr is refused regardless of Guard.Allow. Otherwise it

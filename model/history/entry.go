@@ -74,7 +74,7 @@ func (r *Revision) detail() string {
 	}
 	var names []string
 	for _, d := range fieldDifferences(r.Before, r.After) {
-		if r.Verb == Changed || d.Field != "Kind" && d.Field != "Name" {
+		if r.Verb == Changed || (d.Field != "Kind" && d.Field != "Name") {
 			names = append(names, d.Field)
 		}
 	}

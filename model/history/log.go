@@ -132,7 +132,7 @@ func (l *Log) List(kind Kind, limit int, wanted func(*Change) bool) (list []*Cha
 		}
 	}
 	l.mu.Unlock()
-	list = slices.DeleteFunc(list, func(c *Change) bool { return kind != "" && c.Kind != kind || !wanted(c) })
+	list = slices.DeleteFunc(list, func(c *Change) bool { return (kind != "" && c.Kind != kind) || !wanted(c) })
 	slices.SortFunc(list, func(a, b *Change) int {
 		if a.Index != b.Index {
 			return cmp.Compare(b.Index, a.Index)

@@ -13,7 +13,7 @@ type Default struct {
 }
 
 // Allows reports whether connections without an intention are allowed.
-func (d Default) Allows() bool { return d.Policy == Allow || d.Policy == "" && d.ACLAllow }
+func (d Default) Allows() bool { return d.Policy == Allow || (d.Policy == "" && d.ACLAllow) }
 
 // With combines an agent's default with its servers' default. If the agent's config omits a setting, the agent thus still denies
 // what the servers deny.
@@ -50,7 +50,7 @@ func Decide(all []*Intention, source, destination string, fallback Default) Deci
 		d.Intentions = append(d.Intentions, i)
 		allows := i.Action == Allow && !i.Layer7()
 		// Names that differ only in case have equal precedence. In such a tie, deny wins.
-		if first := d.Intentions[0]; !d.Matched || i.Precedence == first.Precedence && !allows {
+		if first := d.Intentions[0]; !d.Matched || (i.Precedence == first.Precedence && !allows) {
 			d.Intentions[0], d.Intentions[len(d.Intentions)-1] = i, first
 			d.Allowed, d.Matched = allows, true
 		}

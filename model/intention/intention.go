@@ -103,7 +103,7 @@ func fromSource(e *configentry.Entry, src *configentry.Source) *Intention {
 
 // Layer7 reports whether the intention depends on the content of requests.
 func (i *Intention) Layer7() bool {
-	return len(i.Permissions) > 0 || i.Action == Allow && i.JWT != nil && len(i.JWT.Providers) > 0
+	return len(i.Permissions) > 0 || (i.Action == Allow && i.JWT != nil && len(i.JWT.Providers) > 0)
 }
 
 // String returns a short form, such as "web => db (allow)".

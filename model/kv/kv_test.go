@@ -156,7 +156,7 @@ func TestSessionTTLMin(t *testing.T) {
 		{MaxTTL, "25h", "Invalid Session TTL '90000000000000', must be between [24h0m0s=24h0m0s]"},
 	} {
 		s := Session{Node: "n", TTL: tt.ttl}
-		if err := s.Validate(tt.least); (err == nil) != (tt.want == "") || err != nil && err.Error() != tt.want {
+		if err := s.Validate(tt.least); (err == nil) != (tt.want == "") || (err != nil && err.Error() != tt.want) {
 			t.Errorf("%q where %v is the least: %v, want %q", tt.ttl, tt.least, err, tt.want)
 		}
 	}

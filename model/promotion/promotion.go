@@ -112,7 +112,7 @@ func (h History) Validate() error {
 		if err := p.Validate(); err != nil {
 			return err
 		}
-		if p.Trial || i > 0 && p.Compare(h[i-1]) <= 0 {
+		if p.Trial || (i > 0 && p.Compare(h[i-1]) <= 0) {
 			return fmt.Errorf("the promotion of %s is a dry run, or older than the one before it", p.Datacenter)
 		}
 	}
@@ -173,7 +173,7 @@ func (r *Record) Last() Promotion {
 // InForce returns the promotions that apply to a server with the given primary_datacenter setting. It returns nil if there was no
 // promotion, or if an operator has since configured a different primary. r may be nil.
 func (r *Record) InForce(configured string) History {
-	if r == nil || configured != r.Last().Datacenter && !slices.Contains(r.Overrides, configured) {
+	if r == nil || (configured != r.Last().Datacenter && !slices.Contains(r.Overrides, configured)) {
 		return nil
 	}
 	return r.History

@@ -131,7 +131,7 @@ func TestCompile(t *testing.T) {
 	} {
 		q := &query.Query{Template: query.Template{Type: tt.typ, Regexp: tt.regexp}, Service: query.Service{Service: tt.service}}
 		err := q.Compile()
-		if (err == nil) != (tt.want == "") || err != nil && !strings.HasPrefix(err.Error(), tt.want) {
+		if (err == nil) != (tt.want == "") || (err != nil && !strings.HasPrefix(err.Error(), tt.want)) {
 			t.Errorf("%s: %v, want %q", name, err, tt.want)
 		}
 	}

@@ -35,7 +35,7 @@ func (s *Service) status(i *catalog.Instance) catalog.Status {
 		if slices.Contains(s.IgnoreCheckIDs, c.CheckID) {
 			continue
 		}
-		if w := catalog.Worst([]*catalog.Check{c}); w == catalog.Critical || w == catalog.Warning && worst == catalog.Passing {
+		if w := catalog.Worst([]*catalog.Check{c}); w == catalog.Critical || (w == catalog.Warning && worst == catalog.Passing) {
 			worst = w
 		}
 	}
@@ -45,7 +45,7 @@ func (s *Service) status(i *catalog.Instance) catalog.Status {
 func (s *Service) tagged(i *catalog.Instance) bool {
 	for _, tag := range s.Tags {
 		unwanted, not := strings.CutPrefix(tag, "!")
-		if not && i.HasTag(unwanted) || !not && !i.HasTag(tag) {
+		if (not && i.HasTag(unwanted)) || (!not && !i.HasTag(tag)) {
 			return false
 		}
 	}

@@ -138,7 +138,7 @@ func (l *Ledger) Exposures(site Site) (lan, wan int) {
 		if m.Site == site {
 			lan++
 		}
-		if m.Server && m.Site == site || m.HoldsRoot() && !site.Branch {
+		if (m.Server && m.Site == site) || (m.HoldsRoot() && !site.Branch) {
 			wan++
 		}
 	}
@@ -194,7 +194,7 @@ func countRevoked(records map[string]*Machine) (n int) {
 // CheckRoom returns an error if one more record would exceed a limit.
 func (l *Ledger) CheckRoom(m *Machine) error {
 	switch {
-	case m.Server && (len(l.Servers) >= maxServers || m.Site.Branch && len(l.serversIn(m.Site)) >= maxBranchServers):
+	case m.Server && (len(l.Servers) >= maxServers || (m.Site.Branch && len(l.serversIn(m.Site)) >= maxBranchServers)):
 		return fault.Newf(fault.Conflict, "no more servers can enrol: the limits are %d in all, and %d in a branch", maxServers, maxBranchServers)
 	case !m.Server && len(l.Clients) >= maxClientRecords:
 		return fault.Newf(fault.Conflict, "%d client agents have enrolled here, which is the limit: use another datacenter", maxClientRecords)

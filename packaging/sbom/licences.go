@@ -24,7 +24,7 @@ func licences(module fs.FS) (ids []string, texts []byte, err error) {
 	}
 	for _, entry := range entries {
 		notice := noticeFile.MatchString(entry.Name())
-		if entry.IsDir() || !notice && !licenceFile.MatchString(entry.Name()) || strings.HasSuffix(entry.Name(), ".go") {
+		if entry.IsDir() || (!notice && !licenceFile.MatchString(entry.Name())) || strings.HasSuffix(entry.Name(), ".go") {
 			continue
 		}
 		text, err := fs.ReadFile(module, entry.Name())

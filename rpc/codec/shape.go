@@ -184,7 +184,7 @@ func (e *estimate) item(sh *shape, depth int) error {
 	if err != nil {
 		return err
 	}
-	if sh != nil && (major != majorSimple || arg != simpleNull && arg != simpleUndef) {
+	if sh != nil && (major != majorSimple || (arg != simpleNull && arg != simpleUndef)) {
 		if err := e.charge(sh, major, arg); err != nil {
 			return err
 		}

@@ -69,7 +69,7 @@ func checkAgent(in *rpc.CASignRequest) error {
 	if err != nil {
 		return fault.With(fault.Invalid, err)
 	}
-	if id, err := ca.ParseID(csr.URIs); err != nil || id.Agent != "" && in.Datacenter == "" {
+	if id, err := ca.ParseID(csr.URIs); err != nil || (id.Agent != "" && in.Datacenter == "") {
 		return err
 	}
 	return fault.Newf(fault.Denied, "a connection without a client certificate gets only the certificate of an agent of this datacenter")

@@ -107,7 +107,7 @@ func (s *Links) handshake(c *tls.Conn) (Peer, error) {
 func (s *Links) adopt(c *tls.Conn, l *Link) error {
 	s.mu.Lock()
 	old := s.links[l.key()]
-	if old != nil && old.Up() || s.confirming[l.key()] {
+	if (old != nil && old.Up()) || s.confirming[l.key()] {
 		s.mu.Unlock()
 		return errLinked
 	}

@@ -189,7 +189,7 @@ func (s *Links) wanted() map[string]string {
 		for _, addr := range e.addrs {
 			// While a live server lacks a link, redial even the addresses that already have a link. Such an address may be a load
 			// balancer that also leads to the missing server.
-			if !served || missingAlive || missing && !s.leads(addr) {
+			if !served || missingAlive || (missing && !s.leads(addr)) {
 				want[addr], _, _ = net.SplitHostPort(e.text)
 			}
 		}

@@ -34,7 +34,7 @@ func (s *Links) proxyFor(addr string) (*url.URL, error) {
 		return nil, nil
 	}
 	proxy, err := s.deps.Proxy(&url.URL{Scheme: "https", Host: addr})
-	if err != nil || proxy != nil && proxy.Scheme != "http" && proxy.Scheme != "https" {
+	if err != nil || (proxy != nil && proxy.Scheme != "http" && proxy.Scheme != "https") {
 		return nil, refused("HTTPS_PROXY must be a URL that begins with http:// or https://, with special characters percent-encoded")
 	}
 	return proxy, nil

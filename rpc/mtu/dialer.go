@@ -131,7 +131,7 @@ func (d *Dialer) track(c conn, size int, host, datacenter, addr string) bool {
 	defer d.mu.Unlock()
 	p := d.paths[host]
 	switch {
-	case !supported || d.ctx.Err() != nil || p == nil && len(d.paths) >= maxPaths:
+	case !supported || d.ctx.Err() != nil || (p == nil && len(d.paths) >= maxPaths):
 		return true
 	case p == nil:
 		p = &path{host: host, suspect: make(chan struct{}, 1)}
@@ -156,7 +156,7 @@ func (p *path) doubt() {
 func (d *Dialer) examine(p *path) {
 	p.conns = slices.DeleteFunc(p.conns, func(c conn) bool {
 		open, repeating := d.sockets.examine(c.Conn)
-		if repeating || !open && !c.brief || open && c.brief && time.Since(c.made) >= pause/2 {
+		if repeating || (!open && !c.brief) || (open && c.brief && time.Since(c.made) >= pause/2) {
 			p.doubt()
 		}
 		p.used = time.Now()

@@ -167,7 +167,7 @@ func TestKernelLimitsBothDirections(t *testing.T) {
 		}
 		var segment int
 		_ = raw.Control(func(fd uintptr) { segment, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG) })
-		if err != nil || segment != 1360 && segment != 1360-12 { // timestamps take 12 bytes
+		if err != nil || (segment != 1360 && segment != 1360-12) { // timestamps take 12 bytes
 			t.Errorf("segments have %d bytes: %v", segment, err)
 		}
 		if open, repeating := (kernel{}).examine(c); !open || repeating {

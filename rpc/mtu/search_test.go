@@ -42,7 +42,7 @@ func TestOutagesAreNoSize(t *testing.T) {
 			for until := range int32(80) {
 				var probes atomic.Int32
 				p := prober(func(int) outcome {
-					if n := probes.Add(1); n > from && n <= until || n > until+12 && from == 0 {
+					if n := probes.Add(1); (n > from && n <= until) || (n > until+12 && from == 0) {
 						return failure
 					}
 					return passed

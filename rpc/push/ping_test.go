@@ -55,7 +55,7 @@ func TestPing(t *testing.T) {
 				}
 				synctest.Wait()
 				last, heard := d.server.Ping("N1", "id")
-				if heard != tt.heard || heard && last != (push.Heard{At: time.Now(), Synced: true}) || d.server.Sessions() != 2 {
+				if heard != tt.heard || (heard && last != (push.Heard{At: time.Now(), Synced: true})) || d.server.Sessions() != 2 {
 					t.Errorf("heard %t %+v, with %d sessions", heard, last, d.server.Sessions())
 				}
 				s.Close()

@@ -53,7 +53,7 @@ func (c *sharedClient) responsive() bool {
 func (c *sharedClient) usableFor(r Request) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.responsive() || c.refused[r] != nil && len(c.sessions) > 0
+	return c.responsive() || (c.refused[r] != nil && len(c.sessions) > 0)
 }
 
 // add registers a session. The caller holds c.mu, unless the reader has not started.

@@ -96,7 +96,7 @@ func (c *sharedConn) fill(r *round) {
 		s.turn = r.number
 		before := len(r.buf)
 		more, confirmed := c.turn(s, r)
-		more = more || confirmed && i < len(ready) // events may follow the heartbeat
+		more = more || (confirmed && i < len(ready)) // events may follow the heartbeat
 		switch {
 		case more && len(r.buf) == before:
 			starved = append(starved, s)

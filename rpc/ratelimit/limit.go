@@ -111,7 +111,7 @@ func reads(method string, in any) bool {
 // Allow counts a request and returns an error if it exceeds an enforced limit.
 func (q *Limiter) Allow(ctx context.Context, method string, in any) error {
 	r := q.limits.Load()
-	if r.cfg.Mode != Permissive && r.cfg.Mode != Enforcing || exempt(method) {
+	if (r.cfg.Mode != Permissive && r.cfg.Mode != Enforcing) || exempt(method) {
 		return nil
 	}
 	c := &r.write

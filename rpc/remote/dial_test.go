@@ -58,7 +58,7 @@ func TestDialParallel(t *testing.T) {
 					t.Errorf("%v, %v after %v", got, err, took)
 				}
 				synctest.Wait()
-				if n := open.Load(); err == nil && n != 1 || err != nil && n != 0 {
+				if n := open.Load(); (err == nil && n != 1) || (err != nil && n != 0) {
 					t.Errorf("%d connections are open", n)
 				}
 				if got != nil {

@@ -46,7 +46,7 @@ func TestGreeting(t *testing.T) {
 			for _, c := range []net.Conn{calls, names} {
 				err := speak(c)
 				refused := errors.Is(err, fault.Unavailable) && strings.Contains(err.Error(), tt.refusal)
-				if tt.refusal == "" && err != nil || tt.refusal != "" && !refused {
+				if (tt.refusal == "" && err != nil) || (tt.refusal != "" && !refused) {
 					t.Errorf("got %v, want the refusal %q", err, tt.refusal)
 				}
 			}

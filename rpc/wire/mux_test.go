@@ -173,5 +173,5 @@ func TestFloodFromOneAddress(t *testing.T) {
 }
 
 func closed(err error) bool {
-	return errors.Is(err, io.EOF) || err != nil && strings.Contains(err.Error(), "reset")
+	return errors.Is(err, io.EOF) || (err != nil && strings.Contains(err.Error(), "reset"))
 }

@@ -70,5 +70,5 @@ func broken(err error) bool {
 		return op.Op == "read" || op.Op == "write" // TLS reports its alerts as other operations
 	}
 	timeout, _ := errors.AsType[net.Error](err)
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || timeout != nil && timeout.Timeout()
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || (timeout != nil && timeout.Timeout())
 }

@@ -19,7 +19,7 @@ import (
 func TestFirstTokens(t *testing.T) {
 	s, st := servertest.OpenWithACLs(t, func(*backend.Config) {})
 	all := servertest.Do(t, s, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: servertest.Asking(servertest.Master)}).Tokens
-	if len(all) != 2 || all[0].AccessorID != acl.AnonymousID && all[1].AccessorID != acl.AnonymousID {
+	if len(all) != 2 || (all[0].AccessorID != acl.AnonymousID && all[1].AccessorID != acl.AnonymousID) {
 		t.Errorf("tokens: %+v", all)
 	}
 	if n := len(servertest.Do(t, s, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: servertest.Asking(servertest.Master)}).Policies); n != 2 {

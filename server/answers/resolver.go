@@ -227,7 +227,7 @@ func (r *Resolver) quotes(n authdns.Name) bool {
 		return r.v.QuotesService(n.Label)
 	case authdns.Query:
 		q := r.query(n)
-		return q == nil || r.v.Listed(q) && r.v.QuotesService(q.Service.Service)
+		return q == nil || (r.v.Listed(q) && r.v.QuotesService(q.Service.Service))
 	}
 	z := r.zoneOf(n.Owner)
 	return z == nil || r.v.QuotesZone(z.Name)

@@ -59,7 +59,7 @@ func (r *Authorizer) SecretOf(accessor string) string {
 
 // IsSecret reports whether text is the secret of a token that this server has stored or cached.
 func (r *Authorizer) IsSecret(text string) bool {
-	return r.store.State().ACLs(nil).TokenBySecret(text) != nil || r.primary != nil && r.primary.Cached(text) != nil
+	return r.store.State().ACLs(nil).TokenBySecret(text) != nil || (r.primary != nil && r.primary.Cached(text) != nil)
 }
 
 // forgetGone evicts blocked tokens that no longer exist from the cache. A cached token would otherwise work again once its block is

@@ -105,7 +105,7 @@ func (v ChangeAuthorizer) needService(node string, svc *catalog.Service) error {
 // The last argument is the service registered together with the check, if any.
 func (v ChangeAuthorizer) needCheck(node string, c *catalog.Check, with *catalog.Service) error {
 	if c.ServiceID != "" && with != nil &&
-		(catalog.EqualFold(with.ID, c.ServiceID) || with.ID == "" && catalog.EqualFold(with.Name, c.ServiceID)) {
+		(catalog.EqualFold(with.ID, c.ServiceID) || (with.ID == "" && catalog.EqualFold(with.Name, c.ServiceID))) {
 		if err := v.Need(acl.Service, with.Name, acl.Write); err != nil {
 			return err
 		}

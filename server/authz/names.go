@@ -77,7 +77,7 @@ func (r *Authorizer) FilterOf(said *acl.Resolved) (view.Filter, error) {
 	grants := acl.Grants{Policies: said.Policies}
 	a, err := grants.Authorizer(r.cfg.Datacenter, r.cfg.Options)
 	blocked := r.store.State().ACLs(nil).Block(said.Accessor) != nil
-	if err != nil || blocked || said.Ends != nil && !time.Now().Before(*said.Ends) {
+	if err != nil || blocked || (said.Ends != nil && !time.Now().Before(*said.Ends)) {
 		return view.Filter{}, view.ErrNoToken
 	}
 	return nameFilter(a.WithDefault(r.policy.Load().allow), grants.Fingerprint(r.cfg.Datacenter), said.Accessor == acl.AnonymousID), nil
@@ -129,7 +129,7 @@ func (r *Authorizer) ReadableIn(ctx context.Context, datacenter, secret string, 
 // datacenters do not accept. The exception is a machine's token that reads all names, to which this server lends its own.
 func (r *Authorizer) rightsIn(ctx context.Context, datacenter, secret string) (*acl.Authorizer, error) {
 	b, err := r.Authenticate(ctx, secret)
-	if err != nil || b.Token.Local && !ofMachine(b.Token) {
+	if err != nil || (b.Token.Local && !ofMachine(b.Token)) {
 		return nil, err
 	}
 	if acl.Assumed(b.Rules) {

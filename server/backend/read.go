@@ -48,8 +48,8 @@ func (s *Backend) Watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Re
 	if s.Store.AwaitsData() {
 		return fault.Newf(fault.NoLeader, "No cluster leader")
 	}
-	anyServer := opts.Cached || s.Followed != nil || opts.Consistency == rpc.Stale &&
-		(opts.MaxStale == 0 || s.Store.Age() <= opts.MaxStale)
+	anyServer := opts.Cached || s.Followed != nil || (opts.Consistency == rpc.Stale &&
+		(opts.MaxStale == 0 || s.Store.Age() <= opts.MaxStale))
 	confirmed := anyServer
 	if !anyServer && (opts.Consistency == rpc.Consistent || !s.Store.HasLease()) {
 		if err := s.VerifyLeader(ctx); err != nil {
@@ -93,7 +93,7 @@ func (s *Backend) Watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Re
 		// Answer a secondary datacenter at once if its index is meaningless here: the index comes from another cluster, or this
 		// cluster's disks were rolled back to an earlier state.
 		setBack := opts.DataID != "" && !anyServer && (opts.MinIndex > max(s.Store.Index(), meta.Index) ||
-			opts.IndexOf != "" && opts.IndexOf != s.Store.State().Cluster().ID)
+			(opts.IndexOf != "" && opts.IndexOf != s.Store.State().Cluster().ID))
 		if opts.MinIndex == 0 || meta.Index > opts.MinIndex || otherPolicy || setBack {
 			break
 		}

@@ -117,7 +117,7 @@ func (s *Schedule) Report(node string, results map[uint64]extcheck.Result) {
 	c.runs += uint64(len(results))
 	for job, r := range results {
 		a := c.jobs[job]
-		if a == nil || r.Status != "" && !r.Status.Valid() {
+		if a == nil || (r.Status != "" && !r.Status.Valid()) {
 			continue
 		}
 		delete(c.jobs, job)

@@ -113,7 +113,7 @@ func (s intentionOps) edit(ctx context.Context, by rpc.Target, op intention.Op, 
 	}
 	// Deleting an intention or ending a trial skips Admit. Both must work even on an entry that an earlier release stored and that
 	// Admit now rejects.
-	restricts := op == intention.Delete || op == intention.DeleteByID || op == intention.SetTrial && i.Meta[intention.TrialKey] == ""
+	restricts := op == intention.Delete || op == intention.DeleteByID || (op == intention.SetTrial && i.Meta[intention.TrialKey] == "")
 	if err = e.Prepare(); err == nil && !restricts {
 		err = configentry.Admit(entries, e.Kind, e.Name, e)
 	}
@@ -138,7 +138,7 @@ func (s intentionOps) to(ws memdb.WatchSet, destination string) (uint64, []*inte
 
 // mayReadIntention reports whether the token may read the intentions of i's source or destination.
 func mayReadIntention(v *authz.Filter, i *intention.Intention) bool {
-	return v.MayRead(acl.Intention, i.DestinationName) || i.SourcePeer == "" && v.MayRead(acl.Intention, i.SourceName)
+	return v.MayRead(acl.Intention, i.DestinationName) || (i.SourcePeer == "" && v.MayRead(acl.Intention, i.SourceName))
 }
 
 // get looks up a single intention. The reply is empty if it does not exist.

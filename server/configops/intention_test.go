@@ -61,7 +61,7 @@ func TestIntentionsAgree(t *testing.T) {
 			var sources []string
 			for _, source := range []string{"*", "db", "web", "peer"} {
 				action := []string{"allow", "deny", "layer 7", "", "", ""}[random.IntN(6)]
-				if action == "" || action == "layer 7" && destination == "*" {
+				if action == "" || (action == "layer 7" && destination == "*") {
 					continue
 				}
 				actions[source+" => "+destination] = action

@@ -162,7 +162,7 @@ func (s *Ops) predict(ctx context.Context, v *authz.Filter, d *catalog.Drain, e 
 		const rounding = 1e-9
 		was, is := answers.TargetShares(&before), answers.TargetShares(&c)
 		gains := func(t steer.Target) bool { return is[answers.TargetName(t)] > was[answers.TargetName(t)]+rounding }
-		keeps := func(t steer.Target) bool { return !gains(t) || own(t) && t.Subset == "" }
+		keeps := func(t steer.Target) bool { return !gains(t) || (own(t) && t.Subset == "") }
 		e.MovesTo = answers.TargetNames(v, slices.DeleteFunc(slices.Clone(c.Used), keeps))
 		switch {
 		case len(e.MovesTo) == 0:

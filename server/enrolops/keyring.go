@@ -90,7 +90,7 @@ func (s *Ops) rotate(ctx context.Context, id *identity.State, r *rotation) (_ *t
 			return k
 		}
 		rotating = true
-		if waited := time.Since(seen.at); waited < s.spreadTime(wan) || !wan && k.Next != "" && s.awaitsMember(ctx, id, waited) {
+		if waited := time.Since(seen.at); waited < s.spreadTime(wan) || (!wan && k.Next != "" && s.awaitsMember(ctx, id, waited)) {
 			return k
 		}
 		return k.Rotate(exposures)

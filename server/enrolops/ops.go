@@ -120,7 +120,7 @@ func (s *Ops) watch(ctx context.Context, in *rpc.EnrolWatchRequest) (*rpc.EnrolW
 		ws.Add(id.Changed)
 		s.Store.State().ACLs(ws).Stamp() // adds deletions and changes of tokens to ws
 		want, have := in.Version, id.Version
-		out.Outdated = want.Clients != "" && want.Clients != have.Clients || want.Servers != "" && want.Servers != have.Servers
+		out.Outdated = (want.Clients != "" && want.Clients != have.Clients) || (want.Servers != "" && want.Servers != have.Servers)
 		out.LacksToken = s.lacksToken(in)
 		if out.Outdated || out.LacksToken || in.MinIndex == 0 || ws.WatchCtx(ctx) != nil {
 			return out, nil

@@ -199,7 +199,7 @@ func (s *Ops) putMissing(ctx context.Context, l *trust.Ledger) error {
 // put stores a value, unless the object has it already.
 func put[V trust.Machine | trust.Stored | trust.Invitation](ctx context.Context, s *Ops, kind, name string, v *V) error {
 	value, err := json.Marshal(v)
-	if _, old := s.Store.State().Object(nil, kind, name); err != nil || old != nil && bytes.Equal(old.Value, value) {
+	if _, old := s.Store.State().Object(nil, kind, name); err != nil || (old != nil && bytes.Equal(old.Value, value)) {
 		return err
 	}
 	return s.write(ctx, kind, name, value)

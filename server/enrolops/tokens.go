@@ -120,7 +120,7 @@ func (s *Ops) createPolicies(ctx context.Context, id *identity.State) error {
 		}
 		c.Bootstrap.Seal()
 	}
-	if !s.IsPrimary() || c.Policies == nil && c.Bootstrap == nil {
+	if !s.IsPrimary() || (c.Policies == nil && c.Bootstrap == nil) {
 		return nil
 	}
 	return s.ApplyACLs(ctx, c)

@@ -113,7 +113,7 @@ func (c *Connections) unseen(ctx context.Context, clients []Member) ([]Member, b
 	}
 	wg.Wait()
 	// Agents before release 0.3.0 (m.Pings is false) do not send their name, so any unnamed connection may be theirs.
-	return slices.DeleteFunc(clients, func(m Member) bool { return seen[catalog.Fold(m.Name)] || unnamed && !m.Pings }), !failed
+	return slices.DeleteFunc(clients, func(m Member) bool { return seen[catalog.Fold(m.Name)] || (unnamed && !m.Pings) }), !failed
 }
 
 // isPassing reports whether a member's serfHealth check is passing. The leader detects a dead agent long before gossip does.

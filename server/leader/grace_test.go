@@ -105,7 +105,7 @@ func TestGrace(t *testing.T) {
 					}
 					time.Sleep(time.Second)
 				}
-				if ended := k.session("holder") == nil; ended != (tt.lasts != never) || tt.lasts > 0 && k.session("rival") == nil {
+				if ended := k.session("holder") == nil; ended != (tt.lasts != never) || (tt.lasts > 0 && k.session("rival") == nil) {
 					t.Errorf("holder %v, rival %v", k.session("holder"), k.session("rival"))
 				}
 			})

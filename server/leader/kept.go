@@ -84,7 +84,7 @@ func (r *Reconciler) keepIfHeard(ctx context.Context, m Member) bool {
 			r.keep(ctx, m)
 			return true
 		}
-		if time.Since(w.since) >= pingWait+pingTick && !r.pings.mayMove(w, r.Servers(), r.Silent(moveWait)) || !sleep.For(ctx, pingTick/4) {
+		if (time.Since(w.since) >= pingWait+pingTick && !r.pings.mayMove(w, r.Servers(), r.Silent(moveWait))) || !sleep.For(ctx, pingTick/4) {
 			return false
 		}
 	}
@@ -185,7 +185,7 @@ func (r *Reconciler) revive(ctx context.Context, m Member, reachable bool) (bool
 	}
 	if (m.Pings || w.answers()) && !(w.answers() && w.synced) {
 		old, err := r.oldResults(ctx, m)
-		if err != nil || len(old) > 0 && time.Since(w.returning) < returnWait {
+		if err != nil || (len(old) > 0 && time.Since(w.returning) < returnWait) {
 			r.recheckSoon(m.Name)
 			return false, err
 		}

@@ -324,7 +324,7 @@ func (r *Reconciler) reapOne(ctx context.Context, c *catalog.Check, met bool) (M
 	unheard := m.ID != "" && c.Status != catalog.Critical && (r.began.IsZero() || r.mayBeMoving(m))
 	switch {
 	case w.kept, w.answers(), unheard:
-	case met || r.ForgetAfter > 0 && open > r.ForgetAfter:
+	case met || (r.ForgetAfter > 0 && open > r.ForgetAfter):
 		return Member{}, r.removeReaped(ctx, m)
 	case open > unseenGrace && c.Status != catalog.Critical:
 		r.Log.Info("member has not been seen since this server started, marking health critical", zap.String("member", c.Node))

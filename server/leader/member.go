@@ -120,7 +120,7 @@ func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 		if doubtful, err = r.registeredOtherwise(ctx, m); err != nil {
 			return err
 		}
-		doubtful = doubtful || node == nil && r.mayBeFormerName(m)
+		doubtful = doubtful || (node == nil && r.mayBeFormerName(m))
 	}
 	if doubtful && !certain {
 		return errProbeFirst
@@ -162,7 +162,7 @@ func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 // isHeldByOther reports whether node, the catalog entry for m's name, belongs to another member that has not failed. This can
 // happen because names are case-sensitive in the pool but not in the catalog. node may be nil.
 func (r *Reconciler) isHeldByOther(m Member, node *catalog.Node, check *catalog.Check) bool {
-	if node == nil || node.ID == m.ID || check != nil && check.Status == catalog.Critical {
+	if node == nil || node.ID == m.ID || (check != nil && check.Status == catalog.Critical) {
 		return false
 	}
 	return slices.ContainsFunc(r.Members(), func(o Member) bool {

@@ -83,7 +83,7 @@ func (p *pings) update(m Member, change func(*watched)) watched {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	w := p.nodes[catalog.Fold(m.Name)]
-	if w == nil || m.ID != "" && w.ID != m.ID {
+	if w == nil || (m.ID != "" && w.ID != m.ID) {
 		return watched{}
 	}
 	change(w)
@@ -228,7 +228,7 @@ func (p *pings) ask(ctx context.Context, server string, caller rpc.Caller, nodes
 		if w == nil || w.ID != nodes[a.Node].ID || at.Before(w.since) || !at.After(w.heard) {
 			continue
 		}
-		if w.pass > 0 && !w.kept && (!w.answers() || a.Synced && !w.synced) {
+		if w.pass > 0 && !w.kept && (!w.answers() || (a.Synced && !w.synced)) {
 			notify.Signal(p.news)
 		}
 		w.heard, w.by, w.synced = at, server, a.Synced

@@ -55,6 +55,6 @@ func (r *Reconciler) isFormerName(ctx context.Context, m Member) bool {
 			return other.ID == m.ID && other.Status != Left
 		}
 		node, _, err := r.lookup(ctx, other.Name)
-		return err != nil || node != nil && node.ID == m.ID
+		return err != nil || (node != nil && node.ID == m.ID)
 	})
 }

@@ -87,7 +87,7 @@ func TestBlockLifetime(t *testing.T) {
 				t.Helper()
 				time.Sleep(2 * time.Minute)
 				b := f.secondary.St.State().ACLs(nil).Block(f.token.AccessorID)
-				if (b != nil) != blocked || b != nil && (b.TokenGoneTime != nil) != gone {
+				if (b != nil) != blocked || (b != nil && (b.TokenGoneTime != nil) != gone) {
 					t.Errorf("%s, with token replication %v: the block is %+v", when, copyTokens, b)
 				}
 			}

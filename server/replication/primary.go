@@ -16,7 +16,7 @@ import (
 // replicatesTokens reports whether this datacenter replicates global tokens while it is a secondary.
 func (s *Replicator) replicatesTokens() bool {
 	r := s.PromotionRecord()
-	return s.Config.ACL.TokenReplication || r != nil && r.WasPrimary
+	return s.Config.ACL.TokenReplication || (r != nil && r.WasPrimary)
 }
 
 // ReplicationToken returns the secret for requests to the primary. A former primary may have no replication token configured. It
@@ -76,7 +76,7 @@ func (s *Replicator) awaitRestart(ctx context.Context, last promotion.Promotion,
 	for {
 		ws := memdb.NewWatchSet()
 		other := s.Store.State().Promotion(ws).InForce(s.ConfiguredPrimary()).Last().Compare(last) != 0
-		if other || !s.IsPrimary() && s.Store.State().Cluster().Epoch != epoch || ws.WatchCtx(ctx) != nil {
+		if other || (!s.IsPrimary() && s.Store.State().Cluster().Epoch != epoch) || ws.WatchCtx(ctx) != nil {
 			return
 		}
 	}

@@ -187,7 +187,7 @@ func (s *Replicator) planPromotion(out *promotion.Outcome, token *acl.Token,
 	if out.Former == out.Datacenter {
 		last := s.PromotionsInForce().Last()
 		for _, reply := range replies {
-			out.Needed = out.Needed || reply.Primary != out.Datacenter && (last.Names(reply.Primary) || reply.History != nil)
+			out.Needed = out.Needed || (reply.Primary != out.Datacenter && (last.Names(reply.Primary) || reply.History != nil))
 		}
 		return nil
 	}

@@ -82,7 +82,7 @@ func (p *promotions) refuses(datacenter string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for name, o := range p.peers {
-		if name == datacenter && o.doubted || o.refusal != "" && o.reply.Primary == datacenter {
+		if (name == datacenter && o.doubted) || (o.refusal != "" && o.reply.Primary == datacenter) {
 			return true
 		}
 	}
@@ -259,7 +259,7 @@ func (s *Replicator) noteExchange(datacenter string, out *rpc.ExchangeReply, ref
 		s.Log.Error("a promotion needs an operator",
 			zap.String("datacenter", problem.Datacenter), zap.String("problem", problem.Text))
 	}
-	if problem.Text != "" || out.Unsaved && s.IsPrimary() {
+	if problem.Text != "" || (out.Unsaved && s.IsPrimary()) {
 		o.retry()
 		return
 	}

@@ -44,7 +44,9 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 	}
 	s.partial = partial
 	// An older server on the way omits these entries, so their absence does not mean that they were deleted.
-	omitted := func(e *configentry.Entry) bool { return partial && e.IsPolicy() || !out.WithNetworks && e.IsNetworks() }
+	omitted := func(e *configentry.Entry) bool {
+		return (partial && e.IsPolicy()) || (!out.WithNetworks && e.IsNetworks())
+	}
 	kept := slices.DeleteFunc(slices.Clone(have), func(e *configentry.Entry) bool { return !omitted(e) })
 	if err := s.saveUnreplicated(ctx, promotion.ConfigEntry, entryObjects(append(kept, out.Entries...))); err != nil {
 		return 0, err

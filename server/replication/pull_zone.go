@@ -118,7 +118,7 @@ func (s *Replicator) copyZone(ctx context.Context, listed dnszone.Info) error {
 // even if the zone's fingerprints match. The fingerprint covers them only through ModifyIndex, and a restored primary can reuse an
 // index.
 func (s *Replicator) copySource(ctx context.Context, have *dnszone.Zone, listed dnszone.Info) error {
-	if listed.Settings.Type() != dnszone.Secondary || have.Settings.Same(listed.Settings) && reflect.DeepEqual(have.Copy, listed.Copy) {
+	if listed.Settings.Type() != dnszone.Secondary || (have.Settings.Same(listed.Settings) && reflect.DeepEqual(have.Copy, listed.Copy)) {
 		return nil
 	}
 	p := &dnszone.Patch{Head: listed.Head, Base: listed.Sum, Sum: listed.Sum}

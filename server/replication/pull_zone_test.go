@@ -166,7 +166,7 @@ func TestZonesWaitForAllDatacenters(t *testing.T) {
 				in := &rpc.ZoneApplyRequest{Target: rpc.Target{Token: servertest.ZonesRoot}, Zone: "a.example.", Create: true}
 				_, errZone := rpc.Call(t.Context(), s, rpc.ZoneApply, in)
 				for _, err := range []error{errRule, errZone} {
-					if (err != nil) != tt.refused || err != nil && !(errors.Is(err, fault.Conflict) && strings.Contains(err.Error(), "s.dc2")) {
+					if (err != nil) != tt.refused || (err != nil && !(errors.Is(err, fault.Conflict) && strings.Contains(err.Error(), "s.dc2"))) {
 						t.Error(err)
 					}
 				}

@@ -94,7 +94,7 @@ func (s *Replicator) heldKinds() (held promotion.Kinds) {
 // noteCopied records that the given kinds have been replicated from the primary.
 func (s *Replicator) noteCopied(ctx context.Context, kinds ...promotion.Kind) error {
 	now, zones := s.replica(), slices.Contains(kinds, promotion.Zone)
-	news := slices.ContainsFunc(kinds, now.Missing.Has) || zones && now.EarlierZones
+	news := slices.ContainsFunc(kinds, now.Missing.Has) || (zones && now.EarlierZones)
 	if !news && s.replicaMemory.get() == nil {
 		return nil
 	}

@@ -142,8 +142,8 @@ func (s *Replicator) findUnreplicated(ctx context.Context, kind promotion.Kind, 
 	})
 	// If other datacenters were primary in between, base includes their changes. A change that this datacenter never received then
 	// looks like a local write that reverted it.
-	uncertain := !asPrimary || len(r.History) > 1 && r.History[len(r.History)-2].Datacenter != s.Config.Datacenter
-	otherIndexes := asPrimary && s.isRebuiltSince(base.Base) || kind == promotion.Zone && base.Base.Sums()[earlierZonesKey()] != 0
+	uncertain := !asPrimary || (len(r.History) > 1 && r.History[len(r.History)-2].Datacenter != s.Config.Datacenter)
+	otherIndexes := (asPrimary && s.isRebuiltSince(base.Base)) || (kind == promotion.Zone && base.Base.Sums()[earlierZonesKey()] != 0)
 	for i := range changes {
 		changes[i].Inherited = changes[i].Inherited || uncertain || otherIndexes
 	}
@@ -159,7 +159,7 @@ func (s *Replicator) findUnreplicated(ctx context.Context, kind promotion.Kind, 
 // isBuiltin reports whether a change concerns a token that every primary creates by itself.
 func (s *Replicator) isBuiltin(c unreplicatedChange) bool {
 	t, ok := c.Object.(*acl.Token)
-	return ok && (t.SecretID == s.Config.ACL.InitialManagement || t.AccessorID == acl.AnonymousID && len(t.Policies)+len(t.Roles) == 0)
+	return ok && (t.SecretID == s.Config.ACL.InitialManagement || (t.AccessorID == acl.AnonymousID && len(t.Policies)+len(t.Roles) == 0))
 }
 
 // reportUnreplicated writes any changes of one kind to the file of unreplicated changes, logs them, and marks the kind as saved.

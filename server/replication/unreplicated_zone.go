@@ -111,7 +111,7 @@ func unreplicatedSets(ours, theirs *dnszone.Zone, since, copied uint64) []unrepl
 		if now != nil {
 			c.Verb, c.TTL, c.Data = dnszone.VerbSet, now.TTL, ours.Texts(now)
 		}
-		ourWrite := now != nil && now.ModifyIndex > since || now == nil && was.ModifyIndex <= copied
+		ourWrite := (now != nil && now.ModifyIndex > since) || (now == nil && was.ModifyIndex <= copied)
 		if ourWrite && !set.Generated && !was.Same(now) {
 			all = append(all, c)
 		}

@@ -59,7 +59,7 @@ func unpack(wire []byte) (*message, error) {
 			return nil, errMalformed
 		}
 		rr, _, err := dns.UnpackRRWithHeader(h, wire[:end], fixed+fixedLen)
-		if _, known := dns.TypeToRR[h.Rrtype]; err != nil || known && h.Rdlength == 0 {
+		if _, known := dns.TypeToRR[h.Rrtype]; err != nil || (known && h.Rdlength == 0) {
 			rr = &h
 		}
 		if i < answers {

@@ -150,7 +150,7 @@ func (s *Ops) detach(ctx context.Context, in *rpc.ZoneSourceRequest, warnings *w
 	return s.writeSecondary(ctx, in.Zone, func(z *dnszone.Zone, at dnszone.Stamp) (*dnszone.Patch, *dnszone.Zone, error) {
 		name, why := dnszone.Display(z.Name), cmp.Or(z.Copy.Error, "a check or transfer is still running")
 		switch {
-		case z.Empty() || checked && z.Copy.Error == "":
+		case z.Empty() || (checked && z.Copy.Error == ""):
 		case in.Force:
 			warnings.Addf("DNS zone %s may lack the last changes of its former primary: %s", name, why)
 		case z.Copy.Error == "":

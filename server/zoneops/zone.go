@@ -78,7 +78,7 @@ func (s *Ops) apply(ctx context.Context, in *rpc.ZoneApplyRequest) (*rpc.ZoneApp
 		return nil, err
 	}
 	changes, err := s.uploads.take(v.Accessor, in)
-	if err != nil || in.More && !in.DryRun {
+	if err != nil || (in.More && !in.DryRun) {
 		return new(rpc.ZoneApplyReply), err
 	}
 	for {
@@ -140,7 +140,7 @@ func (s *Ops) commit(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyRequ
 		return nil, nil, err
 	}
 	defer unlock()
-	if name, z := s.zoneFor(in.Zone, firstName(in)); in.Zone == "" && name != e.Name() || z.Sum() != e.Base().Sum() {
+	if name, z := s.zoneFor(in.Zone, firstName(in)); (in.Zone == "" && name != e.Name()) || z.Sum() != e.Base().Sum() {
 		return nil, nil, errOvertaken
 	}
 	p, next := e.Restamp(p, s.Store.Index()+1)
@@ -177,7 +177,7 @@ func (s *Ops) beginEdit(v *authz.Filter, in *rpc.ZoneApplyRequest) (*dnszone.Edi
 	}
 	// Creating or configuring a zone needs operator:write, because that controls what every machine resolves and who may transfer
 	// the zone. Creating the zone for the agent's domain is exempt, since it shadows no outside names.
-	operator := in.Create && name != s.domain() || in.Settings != nil
+	operator := (in.Create && name != s.domain()) || in.Settings != nil
 	if operator {
 		err = v.Need(acl.Operator, "", acl.Write)
 	}

@@ -116,7 +116,7 @@ func (s *server) wantFiles(want ...string) {
 
 func (s *server) wantProblem(text string) {
 	s.t.Helper()
-	if got := s.Status().Problem; !strings.Contains(got, text) || text == "" && got != "" {
+	if got := s.Status().Problem; !strings.Contains(got, text) || (text == "" && got != "") {
 		s.t.Errorf("the problem is %q, want %q", got, text)
 	}
 }

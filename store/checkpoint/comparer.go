@@ -287,7 +287,7 @@ func diverging(r *rpc.RaftCompareReply) (out []rpc.RaftState) {
 	known := slices.DeleteFunc(slices.Clone(r.Servers), func(sv rpc.RaftState) bool { return !sv.Known })
 	for _, sv := range known {
 		other := func(o rpc.RaftState) bool { return o.Version == sv.Version && o.Sum != sv.Sum }
-		if r.Agreed != "" && sv.Version == r.Version && sv.Sum != r.Agreed || r.Agreed == "" && slices.ContainsFunc(known, other) {
+		if (r.Agreed != "" && sv.Version == r.Version && sv.Sum != r.Agreed) || (r.Agreed == "" && slices.ContainsFunc(known, other)) {
 			out = append(out, sv)
 		}
 	}

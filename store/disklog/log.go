@@ -396,7 +396,7 @@ func (l *Log) read(index uint64, log *raft.Log) (committed uint64, err error) {
 		return 0, l.DamageAt(index, fmt.Sprintf("entry %d is in its place", log.Index), nil)
 	}
 	n := len(log.Extensions) - trailerSize
-	if n < 0 || log.Extensions[n] != trailerVersion && log.Extensions[n] != trailerUntimed {
+	if n < 0 || (log.Extensions[n] != trailerVersion && log.Extensions[n] != trailerUntimed) {
 		return 0, l.DamageAt(index, "its checksum is missing", nil)
 	}
 	trailer := log.Extensions[n:]

@@ -69,7 +69,7 @@ func (m *walMeta) Load(string) (types.PersistentState, error) {
 		return m.doc.State, err
 	}
 	mended, err := repairTail(dir, indexed, m.acked)
-	if err != nil || !cut && mended.NextSegmentID == m.doc.State.NextSegmentID {
+	if err != nil || (!cut && mended.NextSegmentID == m.doc.State.NextSegmentID) {
 		return m.doc.State, err
 	}
 	return mended, m.save(metaDoc{State: mended, Stable: m.doc.Stable})
@@ -179,7 +179,7 @@ func RemoveLeftovers(dir string) error {
 		return err
 	}
 	for _, e := range entries {
-		if name := e.Name(); strings.HasPrefix(name, ".") && strings.Contains(name, ".tmp-") || strings.HasSuffix(name, tmpSuffix) {
+		if name := e.Name(); (strings.HasPrefix(name, ".") && strings.Contains(name, ".tmp-")) || strings.HasSuffix(name, tmpSuffix) {
 			if err := durable.Remove(filepath.Join(dir, name)); err != nil {
 				return err
 			}

@@ -42,7 +42,7 @@ func (c *ChangeACL) apply(tx *state.Txn) error {
 		}
 	}
 	for _, t := range c.Tokens {
-		if err := w.PutToken(t, c.Update || c.Copied && w.HasToken(t.AccessorID)); err != nil {
+		if err := w.PutToken(t, c.Update || (c.Copied && w.HasToken(t.AccessorID))); err != nil {
 			return err
 		}
 	}

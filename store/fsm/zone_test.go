@@ -66,7 +66,7 @@ func TestZoneInParts(t *testing.T) {
 	} {
 		err := apply(step.change)
 		_, got := st.Zone(nil, z.Name)
-		if errors.Is(err, fault.Conflict) != step.refused || got.Sum() != step.want.Sum() || got != nil && fed[0].Document.Zone != got {
+		if errors.Is(err, fault.Conflict) != step.refused || got.Sum() != step.want.Sum() || (got != nil && fed[0].Document.Zone != got) {
 			t.Fatalf("step %d: %v, and the sum %d instead of %d", i, err, got.Sum(), step.want.Sum())
 		}
 		if level := imageLevel(st.Snapshot()); (level == capability.Zones) != (got != nil || step.change.More) {

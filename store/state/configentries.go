@@ -121,7 +121,7 @@ func (t ConfigWriter) Put(in *configentry.Entry, cas *uint64, copied bool) (bool
 	e := *in
 	key := configKey(e.Kind, e.Name)
 	old, exists := get[*configentry.Entry](t, tableConfig, key)
-	if cas != nil && (exists && old.ModifyIndex != *cas || !exists && *cas != 0) {
+	if cas != nil && ((exists && old.ModifyIndex != *cas) || (!exists && *cas != 0)) {
 		return false, nil
 	}
 	e.CreateIndex, e.ModifyIndex = t.index, t.index

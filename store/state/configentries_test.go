@@ -141,7 +141,7 @@ func TestResolverForTheMeshOnly(t *testing.T) {
 			var dns, mesh bool
 			for _, change := range changes {
 				dns = dns || change.Op == changefeed.ResolverSet
-				mesh = mesh || change.Op == changefeed.MeshSet && change.Mesh.Resolver != nil
+				mesh = mesh || (change.Op == changefeed.MeshSet && change.Mesh.Resolver != nil)
 			}
 			if dns != c.dns || !mesh {
 				t.Errorf("mark %q, %s: the resolver applies to DNS: %v, to the mesh: %v", c.mark, name, dns, mesh)

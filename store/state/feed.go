@@ -75,7 +75,7 @@ func checksAt(w *cursor[*catalog.Check], node, serviceID string) iter.Seq[*catal
 			if c == 0 {
 				c = catalog.CompareFold(w.rec.ServiceID, serviceID)
 			}
-			if c > 0 || c == 0 && !yield(w.rec) {
+			if c > 0 || (c == 0 && !yield(w.rec)) {
 				return
 			}
 		}

@@ -206,7 +206,7 @@ func (t *Txn) appendRules(changes []changefeed.Change) []changefeed.Change {
 	// Shared rules (drains and the policy "*") apply only to existing services, so include the services that appeared or
 	// disappeared. If rules.all is set, include them even if no shared rule is left. The transaction may have removed both the last
 	// shared rule and a service, which no table lists any more.
-	if t.rules.all || len(t.rules.listed) > 0 && r.shared() {
+	if t.rules.all || (len(t.rules.listed) > 0 && r.shared()) {
 		for _, service := range t.rules.listed {
 			services.add(catalog.Fold(service))
 		}

@@ -26,7 +26,7 @@ func TestDescribe(t *testing.T) {
 		{&catalog.Check{Status: catalog.Warning}, &catalog.Check{Status: catalog.Warning, Output: "new"}, ""},
 	} {
 		c, kept := describe(tt.before, tt.after)
-		if kept != (tt.want != "") || kept && (c.Verb != tt.want || strings.Contains(fmt.Sprint(c), "secret")) {
+		if kept != (tt.want != "") || (kept && (c.Verb != tt.want || strings.Contains(fmt.Sprint(c), "secret"))) {
 			t.Errorf("%v to %v: %+v, kept %t", tt.before, tt.after, c, kept)
 		}
 	}

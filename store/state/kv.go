@@ -90,7 +90,7 @@ func (r Keys) CountUnder(prefix string) (n int) {
 // first key is returned even if it alone exceeds the size.
 func (r Keys) First(prefix string, most, size int) (names []string) {
 	for e := range withPrefix[*kv.Entry](r.s.read(nil), tableKeys, primary, prefix) {
-		if size -= len(e.Key); len(names) == most || size < 0 && len(names) > 0 {
+		if size -= len(e.Key); len(names) == most || (size < 0 && len(names) > 0) {
 			break
 		}
 		names = append(names, e.Key)
@@ -174,7 +174,7 @@ func (t KeyWriter) Set(op *kv.KeyOp) *kv.Entry {
 // exist.
 func (t KeyWriter) CAS(op *kv.KeyOp) (*kv.Entry, bool) {
 	old, ok := t.entry(op.Key)
-	if ok && old.ModifyIndex != op.Index || !ok && op.Index != 0 || ok && op.Index == 0 {
+	if (ok && old.ModifyIndex != op.Index) || (!ok && op.Index != 0) || (ok && op.Index == 0) {
 		return nil, false
 	}
 	return t.Set(op), true

@@ -211,7 +211,7 @@ func TestKeyIndexNeverGoesBack(t *testing.T) {
 			for _, p := range prefixes {
 				one, e := f.Keys().Get(nil, p)
 				all, _ := f.Keys().List(nil, p)
-				if one < last["1"+p] && e == nil || all < last["*"+p] {
+				if (one < last["1"+p] && e == nil) || all < last["*"+p] {
 					t.Fatalf("seed %d: %q went from %d to %d, its tree from %d to %d", seed, p, last["1"+p], one, last["*"+p], all)
 				}
 				last["1"+p], last["*"+p] = one, all
@@ -309,8 +309,8 @@ func TestSessionEnds(t *testing.T) {
 				if s != nil || !fired(ws) || after <= before {
 					t.Fatalf("session %v, woken %v, index %d after %d", s, fired(ws), after, before)
 				}
-				if e := f.entry("mine"); behavior == kv.DeleteEntries && e != nil ||
-					behavior == kv.Release && (e == nil || e.Session != "" || e.LockIndex != 1 || string(e.Value) != "v" || e.ModifyIndex != f.next) {
+				if e := f.entry("mine"); (behavior == kv.DeleteEntries && e != nil) ||
+					(behavior == kv.Release && (e == nil || e.Session != "" || e.LockIndex != 1 || string(e.Value) != "v" || e.ModifyIndex != f.next)) {
 					t.Errorf("its key: %+v", e)
 				}
 				if tt.name == "node gone" {

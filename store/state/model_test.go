@@ -42,7 +42,7 @@ func (m *model) drop(n string) {
 func (m *model) register(r *catalog.Registration) bool {
 	n := catalog.Fold(r.Node.Name)
 	for _, c := range r.Checks {
-		known := m.services[n][catalog.Fold(c.ServiceID)] != nil || r.Service != nil && catalog.EqualFold(r.Service.ID, c.ServiceID)
+		known := m.services[n][catalog.Fold(c.ServiceID)] != nil || (r.Service != nil && catalog.EqualFold(r.Service.ID, c.ServiceID))
 		if c.ServiceID != "" && !known {
 			return false
 		}

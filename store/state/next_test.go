@@ -218,7 +218,7 @@ func TestRowList(t *testing.T) {
 		n := 0
 		var last *serviceRow
 		for row := range (&nameRow{rows: list}).all() {
-			if want[row.key()] != row || last != nil && last.compare(row) >= 0 {
+			if want[row.key()] != row || (last != nil && last.compare(row) >= 0) {
 				t.Fatalf("%s/%s is wrong or not in its place", row.Node, row.Service.ID)
 			}
 			last = row

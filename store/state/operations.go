@@ -162,7 +162,7 @@ func verbName(v kv.Verb) string {
 // casFailed reports whether v is a CAS verb whose index check fails. The current index, have, is 0 if
 // the object does not exist.
 func casFailed(v kv.Verb, have, want uint64) bool {
-	return have != want && (v == kv.CAS || v == kv.DeleteCAS && have != 0)
+	return have != want && (v == kv.CAS || (v == kv.DeleteCAS && have != 0))
 }
 
 func (t Operations) node(op *kv.NodeOp) (*catalog.Node, error) {

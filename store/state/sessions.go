@@ -123,7 +123,7 @@ func (t SessionWriter) updateChecks(name string) {
 	}
 	for _, old := range checks {
 		// Clients may set the status too, so restore only checks that failed for lack of a session.
-		if status == catalog.Passing && old.Output != noSession(name) || old.Status == status {
+		if (status == catalog.Passing && old.Output != noSession(name)) || old.Status == status {
 			continue
 		}
 		c := *old

@@ -58,7 +58,7 @@ func newDatabase() *database {
 	d.journal.Store(new(history.Journal))
 	for name, table := range tables.Tables {
 		for _, index := range table.Indexes {
-			d.immediate[name] = d.immediate[name] || index.Unique && index.Name != primary
+			d.immediate[name] = d.immediate[name] || (index.Unique && index.Name != primary)
 		}
 	}
 	return d

@@ -128,7 +128,7 @@ func (t *Txn) Commit() {
 	t.commitNames()
 	t.s.db.Load().summary.commit(t, changes)
 	t.s.index.Store(t.index)
-	if len(changes) > 0 || t.newEpoch && !t.s.feedHeld {
+	if len(changes) > 0 || (t.newEpoch && !t.s.feedHeld) {
 		t.s.feed(changefeed.Batch{Index: t.index, Changes: changes})
 	}
 }

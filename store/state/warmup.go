@@ -31,7 +31,7 @@ func (s *State) UsesWarmup() bool {
 	use := &warmupUse{index: row.Index}
 	for e := range withPrefix[*configentry.Entry](tx, tableConfig, primary, joinKey(configentry.KindTrafficPolicy)) {
 		warmup := e.Body.TrafficPolicy.Warmup
-		use.used = use.used || warmup != nil && *warmup > 0
+		use.used = use.used || (warmup != nil && *warmup > 0)
 	}
 	db.warmup.Store(use)
 	return use.used

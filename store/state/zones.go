@@ -71,7 +71,7 @@ func allZones(tx *memdb.Txn) []*dnszone.Zone {
 // last part applies the complete patch. Part 0 discards the staged parts of any unfinished patch.
 func (t *Txn) PatchZone(part *dnszone.Patch, number int, more bool) error {
 	staged := slices.Collect(withPrefix[*zonePart](t.reader(tableZoneParts), tableZoneParts, primary, ""))
-	if !part.Valid() || number > 0 && (number != len(staged) || staged[0].Patch.Sum != part.Sum) {
+	if !part.Valid() || (number > 0 && (number != len(staged) || staged[0].Patch.Sum != part.Sum)) {
 		return fault.Newf(fault.Conflict, "a large change of a DNS zone was interrupted by another one, and has had no effect; try again")
 	}
 	if more {

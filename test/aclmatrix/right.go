@@ -18,7 +18,7 @@ func (r Right) String() string {
 // covers reports whether r includes want.
 func (r Right) covers(want Right) bool {
 	return r.Resource == want.Resource && (r.Name == "*" || r.Name == want.Name) &&
-		(r.Access == "write" || r.Access == want.Access || r.Access == "list" && want.Access == "read")
+		(r.Access == "write" || r.Access == want.Access || (r.Access == "list" && want.Access == "read"))
 }
 
 // Alternatives lists the alternative sets of rights that allow an operation. A token needs every right

@@ -56,6 +56,10 @@ func TestHabits(t *testing.T) {
 				if n.Name.Name == "init" && n.Recv == nil {
 					t.Errorf("%s: an init function", tr.at(n))
 				}
+			case *ast.BinaryExpr:
+				if n.Op == token.LOR && (isAnd(n.X) || isAnd(n.Y)) {
+					t.Errorf("%s: && and || are mixed without brackets", tr.at(n))
+				}
 			case *ast.BasicLit:
 				if !f.test && foreignPage.MatchString(n.Value) {
 					t.Errorf("%s: a link to another product's website; name a page in docs", tr.at(n))
@@ -98,6 +102,11 @@ func sleepsInBubble(f source) bool {
 		}
 	}
 	return false
+}
+
+func isAnd(e ast.Expr) bool {
+	b, ok := e.(*ast.BinaryExpr)
+	return ok && b.Op == token.LAND
 }
 
 func isName(e ast.Expr, name string) bool {

@@ -149,7 +149,7 @@ func TestRules(t *testing.T) {
 
 func checkLibrary(t *testing.T, f source, path string) {
 	for lib, users := range libraries {
-		if path != lib && !strings.HasPrefix(path, lib+"/") || below(f.pkg, users) {
+		if (path != lib && !strings.HasPrefix(path, lib+"/")) || below(f.pkg, users) {
 			continue
 		}
 		t.Errorf("%s imports %s, which only %v may", f.path, path, users)
@@ -169,8 +169,8 @@ func TestNothingBanned(t *testing.T) {
 		t.Fatalf("go list found only %d packages", len(deps))
 	}
 	for _, dep := range deps {
-		if strings.HasPrefix(dep, "github.com/hashicorp/go-msgpack") && !strings.HasPrefix(dep, "github.com/hashicorp/go-msgpack/v2") ||
-			dep == "github.com/hashicorp/consul" || dep == "C" || dep == "runtime/cgo" && cgoOff() {
+		if (strings.HasPrefix(dep, "github.com/hashicorp/go-msgpack") && !strings.HasPrefix(dep, "github.com/hashicorp/go-msgpack/v2")) ||
+			dep == "github.com/hashicorp/consul" || dep == "C" || (dep == "runtime/cgo" && cgoOff()) {
 			t.Errorf("%s is linked", dep)
 		}
 	}

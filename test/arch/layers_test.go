@@ -49,7 +49,7 @@ func TestCheckLayers(t *testing.T) {
 		"form a cycle": {"store/a.go": {"lan/events"}, "lan/a.go": {"wan"}, "wan/a.go": {"store/state"}},
 	} {
 		got := strings.Join(checkLayers(imports), "\n")
-		if !strings.Contains(got, want) || want == "" && got != "" {
+		if !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%v: got %q, want %q", imports, got, want)
 		}
 	}

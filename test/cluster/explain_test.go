@@ -48,7 +48,7 @@ func explain(ops []rig.Op) string {
 			fmt.Fprintf(&b, "  %v\n", op)
 		}
 		for _, op := range ops[:max(0, i-shownBefore)] {
-			if op.Kind == rig.Write && (op.Outcome == rig.Unknown || op.Value == witness.Value && op.Value != "") {
+			if op.Kind == rig.Write && (op.Outcome == rig.Unknown || (op.Value == witness.Value && op.Value != "")) {
 				fmt.Fprintf(&b, "  earlier: %v\n", op)
 			}
 		}

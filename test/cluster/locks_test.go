@@ -183,7 +183,7 @@ func (s pairState) lock(c *keyCall, known bool) (bool, pairState) {
 	case c.did:
 		return free, after
 	}
-	return !free || s.delayed[c.at] && k.Holder == 0, s
+	return !free || (s.delayed[c.at] && k.Holder == 0), s
 }
 
 // checkPairs checks the operations of each pair for linearizability: some order of them
@@ -191,7 +191,7 @@ func (s pairState) lock(c *keyCall, known bool) (bool, pairState) {
 func checkPairs(calls []*keyCall, limit time.Duration) (errs []string) {
 	pairs := map[string][]porcupine.Operation{}
 	for _, c := range calls {
-		if c.outcome == rig.Fail || c.outcome == rig.Unknown && c.verb <= doBoth {
+		if c.outcome == rig.Fail || (c.outcome == rig.Unknown && c.verb <= doBoth) {
 			continue
 		}
 		end := int64(c.end)

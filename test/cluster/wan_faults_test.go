@@ -164,7 +164,7 @@ func (w *wanFaults) dead(what string, meanwhile func()) {
 			w.t.Errorf("%s: %v after: %v", what, time.Since(killed).Round(time.Millisecond), r)
 		}
 	}
-	if r := w.c.asker().ask(remoteName(w.unseen())); r.rcode != dns.RcodeServerFailure || r.took > remoteLimit && *full {
+	if r := w.c.asker().ask(remoteName(w.unseen())); r.rcode != dns.RcodeServerFailure || (r.took > remoteLimit && *full) {
 		w.t.Errorf("%s: a name that was never queried: %v", what, r)
 	}
 	begin := time.Now()

@@ -129,7 +129,7 @@ func (w *wan) endAll(what string, streams []*stream, flaps int) {
 	if flaps > 0 {
 		w.t.Errorf("%s: a live server was marked as failed %d times", what, flaps)
 	}
-	if *full && stale > len(all)/1000 || stale > len(all)/50 {
+	if (*full && stale > len(all)/1000) || stale > len(all)/50 {
 		w.t.Errorf("%s: %d of %d answers were stale", what, stale, len(all))
 	}
 }

@@ -108,7 +108,7 @@ func (w *wanNames) fromMemory() {
 	a, b := rig.Summarize(times(local)), rig.Summarize(times(remote))
 	figures(w.t, "local name against known remote name", nil, "median %v and %v, p99 %v and %v",
 		a.Median.Round(time.Microsecond), b.Median.Round(time.Microsecond), a.P99.Round(time.Microsecond), b.P99.Round(time.Microsecond))
-	if b.Median > 2*a.Median || *full && b.P99 > 2*a.P99 {
+	if b.Median > 2*a.Median || (*full && b.P99 > 2*a.P99) {
 		w.t.Errorf("remote names: median %v, p99 %v; local names: %v, %v; the limit is twice that", b.Median, b.P99, a.Median, a.P99)
 	}
 

@@ -42,7 +42,7 @@ func LoadDeviations(name string) (*Deviations, error) {
 	}
 	d := &Deviations{byCase: map[string]*Deviation{}}
 	for _, dev := range list {
-		if dev.Why == "" || len(dev.Expect)+len(dev.WithoutUsages) == 0 && !dev.AnyOrder || len(dev.Cases) == 0 {
+		if dev.Why == "" || (len(dev.Expect)+len(dev.WithoutUsages) == 0 && !dev.AnyOrder) || len(dev.Cases) == 0 {
 			return nil, fmt.Errorf("%s: %s %s: why, cases and expect are needed", name, dev.Suite, dev.File)
 		}
 		for _, c := range dev.Cases {

@@ -137,7 +137,7 @@ func (m JSONMatcher) matchArray(path string, want []any, got any) string {
 	if !ok {
 		return fmt.Sprintf("%s: want an array of %d, got %s", path, len(want), brief(got))
 	}
-	if len(g) < len(want) || len(g) > len(want) && !m.Subset {
+	if len(g) < len(want) || (len(g) > len(want) && !m.Subset) {
 		return fmt.Sprintf("%s: want %d elements, got %d: %s", path, len(want), len(g), brief(got))
 	}
 	if m.Unordered || m.Subset {

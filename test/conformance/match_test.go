@@ -215,7 +215,7 @@ func TestDNSJudge(t *testing.T) {
 				t.Fatal(err)
 			}
 			diff := strings.Join(c.judge(r, expandWith(t, "t", "n1")), "\n")
-			if tt.bad == "" && diff != "" || tt.bad != "" && !strings.Contains(diff, tt.bad) {
+			if (tt.bad == "" && diff != "") || (tt.bad != "" && !strings.Contains(diff, tt.bad)) {
 				t.Errorf("difference %q, want %q", diff, tt.bad)
 			}
 		})

@@ -119,7 +119,7 @@ func (x *scriptRun) runCLI(ctx context.Context, st *Step) answer {
 	err := cmd.Wait()
 	ans := answer{stdout: stdout.String(), stderr: stderr.String(), exit: cmd.ProcessState.ExitCode()}
 	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) || ctx.Err() != nil {
+	if (err != nil && !errors.As(err, &exit)) || ctx.Err() != nil {
 		ans.err = fmt.Errorf("the command did not end by itself: %w\nstdout:\n%s\nstderr:\n%s",
 			errors.Join(err, ctx.Err()), clip(ans.stdout), clip(ans.stderr))
 	}
@@ -155,7 +155,7 @@ func (x *scriptRun) compare(st *Step, want *Expect, ans answer) string {
 		}
 	}
 	ms := int(ans.elapsed.Milliseconds())
-	if want.MinMS > 0 && ms < want.MinMS || want.MaxMS > 0 && ms > want.MaxMS {
+	if (want.MinMS > 0 && ms < want.MinMS) || (want.MaxMS > 0 && ms > want.MaxMS) {
 		add("took %d ms, want %d to %d", ms, want.MinMS, want.MaxMS)
 	}
 	if ans.status == want.Status {

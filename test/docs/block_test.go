@@ -93,7 +93,7 @@ func blocks(t *testing.T, page string) (out []block) {
 		case strings.HasPrefix(line, "    ") && !list:
 			t.Errorf("%s:%d: code that is indented instead of fenced", page, i+1)
 		default:
-			list = listItem.MatchString(line) || list && (line == "" || strings.HasPrefix(line, "  "))
+			list = listItem.MatchString(line) || (list && (line == "" || strings.HasPrefix(line, "  ")))
 		}
 	}
 	if open != nil {

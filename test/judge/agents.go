@@ -82,7 +82,7 @@ func (w *world) handWritten(m *machine) []string {
 				dns = %q
 				%s
 			}
-		}`, dc1, w.layout.Replicates || m.DC != dc1 && w.copies[m.DC], rootToken, m.token, serverTokens))
+		}`, dc1, w.layout.Replicates || (m.DC != dc1 && w.copies[m.DC]), rootToken, m.token, serverTokens))
 }
 
 // load reads the configuration of a machine.

@@ -95,7 +95,7 @@ func (w *world) ask(ctx context.Context, m *machine, name *model.Name) {
 // judges reports whether a machine's answer for a name has a meaning. That takes a token, and the resolvers and prepared queries of
 // the datacenters. The caller holds w.mu.
 func (w *world) judges(m *machine, name *model.Name) bool {
-	undefined := w.empty[m.DC] || len(name.Targets) > 0 && w.empty[name.Targets[0].DC]
+	undefined := w.empty[m.DC] || (len(name.Targets) > 0 && w.empty[name.Targets[0].DC])
 	return !w.exempt(model.NoDNSToken, m.token == "") && !w.exempt(model.EmptyDatacenter, undefined)
 }
 
@@ -119,7 +119,7 @@ func dig(agent *Agent, a *model.Answer) error {
 	}
 	a.Status, a.Failed = dns.RcodeToString[reply.Rcode], reply.Rcode == dns.RcodeServerFailure
 	opt := reply.IsEdns0()
-	if opt == nil || !a.Failed && reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError {
+	if opt == nil || (!a.Failed && reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError) {
 		return fmt.Errorf("unexpected message %v", &reply)
 	}
 	for _, option := range opt.Option {

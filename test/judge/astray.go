@@ -23,9 +23,9 @@ func (w *world) noteAstray(dc model.Datacenter) {
 	servers := w.servers(dc)
 	for _, c := range w.clients(dc) {
 		outdated := slices.ContainsFunc(servers, func(s *machine) bool { return !slices.Contains(c.joins, s.ip) }) || w.moved[dc]
-		forgotten := w.removed[dc] >= len(servers) || len(servers) == 1 && w.departed[dc]
+		forgotten := w.removed[dc] >= len(servers) || (len(servers) == 1 && w.departed[dc])
 		missesKey := w.enrolment.rekeyedIn == w.rounds && len(servers) == 1 && servers[0].movedIn == w.rounds
-		if outdated && forgotten || missesKey {
+		if (outdated && forgotten) || missesKey {
 			w.change(func() { c.astray = true })
 		}
 	}

@@ -147,7 +147,7 @@ func (w *world) isServing(x *extra) error {
 func (w *world) replacedSecretsAreEnded() error {
 	for _, m := range w.active() {
 		old := w.enrolment.before[m]
-		if old == nil || !w.enrolment.tokensReplaced && w.identityOf(m).Ledger.TokenGeneration() == old.Ledger.TokenGeneration() {
+		if old == nil || (!w.enrolment.tokensReplaced && w.identityOf(m).Ledger.TokenGeneration() == old.Ledger.TokenGeneration()) {
 			continue
 		}
 		for dc := range w.layout.datacenters() {

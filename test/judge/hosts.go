@@ -171,7 +171,7 @@ func (w *world) asleep() undo {
 	w.change(func() { m.asleep = true })
 	if !m.Server || !m.votesAlone() { // a single voter needs nobody's confirmation
 		a := model.Answer{Name: w.namer(m.DC).in(m.DC, "", model.PresenceService+".service", model.Target{})}
-		if err := dig(m.agent, &a); err != nil || len(a.Addrs) > 0 && !a.Stale {
+		if err := dig(m.agent, &a); err != nil || (len(a.Addrs) > 0 && !a.Stale) {
 			w.abort(Promise(model.R3), "%s has slept for an hour, and answers %s with %v (%v)", m.Name, a.Name.Text, &a, err)
 		}
 	}

@@ -178,7 +178,7 @@ func (w *world) noteLoss(dc model.Datacenter) {
 	w.closeLedger()
 	all := w.allContents()
 	for _, e := range w.ledger.entries {
-		e.exempt = e.exempt || w.holder(e) == dc && !isCopied(e, all, dc)
+		e.exempt = e.exempt || (w.holder(e) == dc && !isCopied(e, all, dc))
 	}
 	w.change(func() { w.ledger.open = true })
 }
@@ -222,7 +222,7 @@ func (w *world) judgeLedger(reports []report) {
 // judgeEntry returns the promise that the present value of an object breaks, and how. The promise is empty if the value is right.
 func (w *world) judgeEntry(e *entry, now string, reports []report) (broken Promise, text string) {
 	l, earlier := &w.ledger, now == e.settled.value
-	restored := l.restored[e.dc] || e.kind.scope != local && slices.Contains(l.restored[:], true) // it may have been the primary
+	restored := l.restored[e.dc] || (e.kind.scope != local && slices.Contains(l.restored[:], true)) // it may have been the primary
 	switch {
 	case e.wentBack && !earlier:
 		return G5, fmt.Sprintf("although a partial restore has succeeded, %q is the value of %s", now, e)

@@ -40,7 +40,7 @@ func (w *world) restorePart() {
 	var due []*entry // a promotion may drop the command's writes of global objects, so these are local ones
 	w.change(func() {
 		for _, e := range w.ledger.entries {
-			if !p.covers(e) || e.kind.scope == local && e.dc != m.DC {
+			if !p.covers(e) || (e.kind.scope == local && e.dc != m.DC) {
 				continue
 			}
 			e.mayGoBack = true

@@ -49,7 +49,7 @@ func (l *Layout) check() error {
 		return fmt.Errorf("the layout has the Servers %v, but needs 1 or 3 for each of 1 to %d datacenters", l.Servers, model.Datacenters)
 	case unknown(l.Hub) || slices.ContainsFunc(slices.Concat(l.Linked, l.Zoneless), unknown):
 		return fmt.Errorf("the layout's Hub, Linked and Zoneless need numbers from 0 to %d", len(l.Servers)-1)
-	case slices.Contains(l.Linked, l.Hub) || linked(l) && !l.TLS:
+	case slices.Contains(l.Linked, l.Hub) || (linked(l) && !l.TLS):
 		return fmt.Errorf("the layout's Linked needs TLS, and must not have the Hub")
 	case l.Enrolled && (!l.TLS || !l.Replicates || l.Encrypted):
 		return fmt.Errorf("the layout's Enrolled needs TLS and Replicates, and replaces Encrypted")

@@ -38,7 +38,7 @@ func (w *world) stateChecker(ctx context.Context, m *machine) func() {
 		w.mu.Lock()
 		runs := m.agent == agent && !m.frozen && ctx.Err() == nil && !w.exempt(model.Leaving, m.departing)
 		w.mu.Unlock()
-		if runs && (status.State == readiness.Down || stale && suspect) {
+		if runs && (status.State == readiness.Down || (stale && suspect)) {
 			text := fmt.Sprintf("at %s %s is %s (%s); stale answers: %t\n", model.Clock(w.now()), m.Name, status.State, status.Reason, stale)
 			w.fail(Failure{Readiness, text + w.timeline(nil, w.now()-timelineLength, w.now())})
 		}

@@ -174,7 +174,7 @@ func (w *world) followGuideAfterRebuild(first *machine, moved bool) {
 		if x.revokedIn == w.rounds {
 			x.revoked = false // the round's end repeats the command
 		}
-		unknown := x.role == trust.NewBranch || x.role == trust.Client && x.invitedIn == w.rounds
+		unknown := x.role == trust.NewBranch || (x.role == trust.Client && x.invitedIn == w.rounds)
 		if !moved || !unknown || x.revoked || w.running(x.machine) == nil {
 			continue
 		}

@@ -52,7 +52,7 @@ func (r report) has(e *entry) bool {
 		switch text := c.ID + string(c.Object); {
 		case e.due() != "" && c.Change != "deleted" && strings.Contains(text, e.due()):
 			return true
-		case e.due() == "" && (c.Change == "deleted" && strings.Contains(text, e.name) || slices.ContainsFunc(zone.Changes, deletes)):
+		case e.due() == "" && ((c.Change == "deleted" && strings.Contains(text, e.name)) || slices.ContainsFunc(zone.Changes, deletes)):
 			return true
 		}
 	}

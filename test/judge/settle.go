@@ -125,7 +125,7 @@ func (w *world) eachLeads(dc model.Datacenter) {
 
 // copied reports whether a datacenter is meant to have the primary's objects of a scope.
 func (w *world) copied(dc model.Datacenter, s scope) bool {
-	return s == global || s == tokens && w.copies[dc] || s == zones && !w.zoneless[dc]
+	return s == global || (s == tokens && w.copies[dc]) || (s == zones && !w.zoneless[dc])
 }
 
 // reachesBranches reports whether a branch gets copies of a kind (docs/guides/enrolment.md, "Branches").
@@ -190,7 +190,7 @@ func (w *world) statusIsRight() error {
 // a revoked machine that still runs.
 func (w *world) outlastsRound(problem string) bool {
 	revoked := slices.ContainsFunc(w.runningExtras(), func(x *extra) bool { return x.revoked && strings.Contains(problem, x.Name) })
-	return w.exempt(model.LastingFault, revoked || slices.Contains(w.zoneless[:], true) && strings.Contains(problem, "DNS zones"))
+	return w.exempt(model.LastingFault, revoked || (slices.Contains(w.zoneless[:], true) && strings.Contains(problem, "DNS zones")))
 }
 
 // isRightVerdict reports whether an agent may answer a request with a global token so.

@@ -64,7 +64,7 @@ func (w *world) lastingFaultsAreShown() error {
 		}
 		refused := slices.ContainsFunc(all, func(m *machine) bool { return !w.isToken(m.token) })
 		problems := len(w.status(dc).Problems) > 0
-		if refused && !shows("agents") || problems && !shows(situation.TopicWAN) {
+		if (refused && !shows("agents")) || (problems && !shows(situation.TopicWAN)) {
 			return fmt.Errorf("the status of %s is %v; a DNS token is refused: %t; the federation has problems: %t", at, found, refused, problems)
 		}
 		accuses := func(f situation.Finding) bool { return f.Topic == "agents" && !refused && !w.outlastsRound(f.Text) }

@@ -171,7 +171,7 @@ func (c *changer) changeDrains(random *rand.Rand) {
 		{"WholeDatacenter": true}, {"WholeDatacenter": true},
 	})
 	harmless := drain["Zone"] == "c" || drain["NodeMeta"] != nil
-	if !harmless && !c.wide.Load() || random.IntN(3) == 0 {
+	if (!harmless && !c.wide.Load()) || random.IntN(3) == 0 {
 		drain["Service"] = pick(random, []string{shop, shop, mail, canary})
 	}
 	drain["For"] = between(random, 2*time.Second, 20*time.Second).String()

@@ -74,7 +74,7 @@ func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	former, epoch := w.truth[dc], s.Cluster().Epoch
-	if cluster != former.cluster || index == 0 || epoch < former.epoch || epoch == former.epoch && index <= former.index {
+	if cluster != former.cluster || index == 0 || epoch < former.epoch || (epoch == former.epoch && index <= former.index) {
 		return
 	}
 	_, nodes := s.Inventory(nil).Nodes("")
@@ -96,7 +96,7 @@ func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.
 	if !maps.Equal(next.tokens, former.tokens) || next.primary != former.primary {
 		w.recordScene()
 	}
-	restored := epoch > former.epoch && former.index > 0 || former.index == 0 && cluster > 0
+	restored := (epoch > former.epoch && former.index > 0) || (former.index == 0 && cluster > 0)
 	w.recordSteering(dc, former, next, restored)
 	if restored { // the agents repair the backup's state so quickly that it may not be read here
 		c := former.backup

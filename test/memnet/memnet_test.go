@@ -105,7 +105,7 @@ func TestAddresses(t *testing.T) {
 			l.Close()
 		}
 		for addr, want := range map[string]error{ipB + ":1": syscall.EADDRNOTAVAIL, "nonsense": nil, "host:1": nil} {
-			if _, err := h.Listen(t.Context(), addr); err == nil || want != nil && !errors.Is(err, want) {
+			if _, err := h.Listen(t.Context(), addr); err == nil || (want != nil && !errors.Is(err, want)) {
 				t.Errorf("Listen(%s) = %v, want %v", addr, err, want)
 			}
 		}

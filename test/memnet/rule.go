@@ -98,7 +98,7 @@ func (n *Net) held(p *pipe) bool {
 // frozen reports whether one of two different hosts is frozen.
 func (n *Net) frozen(p pair) bool {
 	to := n.hosts[p.to]
-	return p.from != p.to && (n.hosts[p.from].frozen || to != nil && to.frozen)
+	return p.from != p.to && (n.hosts[p.from].frozen || (to != nil && to.frozen))
 }
 
 // refused reports whether a stream is refused or reset.

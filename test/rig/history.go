@@ -148,7 +148,7 @@ func CheckLinearizable(ops []Op, limit time.Duration) error {
 	for _, op := range ops {
 		// A read without a result constrains nothing, and failed operations never
 		// happened.
-		if op.Outcome == Fail || op.Outcome == Unknown && op.Kind == Read {
+		if op.Outcome == Fail || (op.Outcome == Unknown && op.Kind == Read) {
 			continue
 		}
 		end := int64(op.End)

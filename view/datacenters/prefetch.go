@@ -34,7 +34,7 @@ func parsePattern(text string) (pattern, error) {
 		p.name, p.datacenter = name, dc
 	}
 	p.name, p.prefix = strings.CutSuffix(p.name, "*")
-	if p.name == "" && !p.prefix || strings.ContainsAny(p.name+p.datacenter, "* ") || strings.Contains(p.datacenter, ".") {
+	if (p.name == "" && !p.prefix) || strings.ContainsAny(p.name+p.datacenter, "* ") || strings.Contains(p.datacenter, ".") {
 		return p, fault.Newf(fault.Invalid, "%q is not a valid name to prefetch: write NAME, PREFIX* or NAME.service.DATACENTER", text)
 	}
 	return p, nil

@@ -129,7 +129,7 @@ func TestViews(t *testing.T) {
 		want := func(what, dc, name, addr string, stale bool, kind error) {
 			t.Helper()
 			got, old, err := ask(dc, name)
-			if got != addr || kind == nil && (err != nil || old != stale) || kind != nil && !errors.Is(err, kind) {
+			if got != addr || (kind == nil && (err != nil || old != stale)) || (kind != nil && !errors.Is(err, kind)) {
 				t.Errorf("%s: %q, stale %v, %v", what, got, old, err)
 			}
 		}

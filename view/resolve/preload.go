@@ -67,7 +67,7 @@ func (p *Preloader) Want(datacenter string, endpoints *view.Service) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if last := p.loaded[to]; last.rules == endpoints.Rules && now.Sub(last.at) < preloadAgain || len(p.waiting) >= maxPreloads {
+	if last := p.loaded[to]; (last.rules == endpoints.Rules && now.Sub(last.at) < preloadAgain) || len(p.waiting) >= maxPreloads {
 		return
 	}
 	if len(p.loaded) >= maxPreloads {

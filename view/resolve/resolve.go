@@ -179,7 +179,7 @@ func (n *Name) failover(from found, p *catalog.Policy) []steer.Lookup {
 	if targets := from.rules.FailoverOf(from.at); len(targets) > 0 {
 		return n.lookups(targets, from)
 	}
-	if p == nil || n.Datacenter != "" || p.DefaultFailover && n.Tagged {
+	if p == nil || n.Datacenter != "" || (p.DefaultFailover && n.Tagged) {
 		return nil
 	}
 	return n.inDatacenters(from, p.Failover, maxFailovers)

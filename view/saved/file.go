@@ -115,7 +115,7 @@ func (c codec) decode(b []byte) (r *body, size, spent int, ok bool) {
 		return nil, 0, n, false
 	}
 	r = &body{}
-	if c.dec.Unmarshal(content, r) != nil || !r.Gone && !r.record().Valid() {
+	if c.dec.Unmarshal(content, r) != nil || (!r.Gone && !r.record().Valid()) {
 		return nil, 0, n, false
 	}
 	return r, recordHead + n, n, true

@@ -264,7 +264,7 @@ func (s *Saved) KeepPolicies() {
 func (s *Saved) queue(k key, e *entry, scrub bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.state != 1 || s.leaving && e == nil && !scrub && k.subject.Kind == view.KindPolicy {
+	if s.state != 1 || (s.leaving && e == nil && !scrub && k.subject.Kind == view.KindPolicy) {
 		return
 	}
 	if e != nil {
@@ -382,7 +382,7 @@ func (s *Saved) flush() error {
 	changes := s.applyPending()
 	var all map[key]*entry
 	const little = 1 << 20 // less garbage than this is not worth compacting
-	if s.rewrite || s.unused > little && s.unused > s.size/2 {
+	if s.rewrite || (s.unused > little && s.unused > s.size/2) {
 		s.rewrite = false
 		all = make(map[key]*entry, len(s.current))
 		for k, e := range s.current {

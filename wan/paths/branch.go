@@ -39,7 +39,7 @@ func (p *Paths) crosses(l *link.Link) bool {
 // carries reports whether a kind of connection may use l, which may be nil. Calls to and from a branch must pass the router of its
 // hub, which restricts them, so they cannot use forwarded connections.
 func (p *Paths) carries(l *link.Link, k kind) bool {
-	return !p.crosses(l) || k != kindServer && p.border.Load() != nil
+	return !p.crosses(l) || (k != kindServer && p.border.Load() != nil)
 }
 
 func neighbor(l *link.Link) gossip.Neighbor {

@@ -58,7 +58,7 @@ func (p *Paths) isBlocked(at netip.AddrPort) (either, from bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	said, deaf := p.deaf[at]
-	return p.blocked[at] || deaf && time.Since(said) < senderIdle, p.blocked[at]
+	return p.blocked[at] || (deaf && time.Since(said) < senderIdle), p.blocked[at]
 }
 
 func (p *Paths) noteDeaf(at netip.AddrPort) {
@@ -136,7 +136,7 @@ func (p *Paths) runSender(s *sender) {
 		if err == nil && p.write(c, s) {
 			failures = 0
 		}
-		if s.way.link != nil || !sleep.For(p.ctx, sleep.Backoff(failures, firstPause, longest)) || len(s.queue) == 0 && failures == 0 {
+		if s.way.link != nil || !sleep.For(p.ctx, sleep.Backoff(failures, firstPause, longest)) || (len(s.queue) == 0 && failures == 0) {
 			return
 		}
 		for len(s.queue) > 0 { // discard the packets that queued up during the backoff

@@ -171,7 +171,7 @@ func (p *Paths) deliver(ctx context.Context, c net.Conn, k kind) {
 // onward is like Paths.hops, but for a packet or connection that this server forwards. linked says whether the traffic arrived over
 // a federation link. Forwarded traffic must arrive or leave over a link. A branch forwards nothing.
 func (p *Paths) onward(to netip.AddrPort, hops uint8, linked bool) (ways []hop, plain bool) {
-	if hops >= maxHops || p.inBranch() || !linked && !gossip.IsPlaceholder(to.Addr()) {
+	if hops >= maxHops || p.inBranch() || (!linked && !gossip.IsPlaceholder(to.Addr())) {
 		return nil, false
 	}
 	ways, plain = p.hops(to)

@@ -78,7 +78,7 @@ func TestStartWithTheUnitsDirectory(t *testing.T) {
 			return "ExecStart={ argv[]=" + c.line + " ; ignore_errors=no }"
 		}
 		err := CheckStart(t.Context(), ask, strings.Fields(c.paths))
-		if (err != nil) != c.fails || c.fails && !strings.Contains(err.Error(), "has the address 203.0.113.9") {
+		if (err != nil) != c.fails || (c.fails && !strings.Contains(err.Error(), "has the address 203.0.113.9")) {
 			t.Errorf("%s with %q: got %v, want a failure: %t", c.paths, c.line, err, c.fails)
 		}
 	}

@@ -32,7 +32,7 @@ func renewSavedToken(path, identityDir string) {
 // useSavedToken gives cfg the token in path, unless the user has named a token or another agent than this machine's.
 func useSavedToken(cfg *api.Config, path string) {
 	addr := strings.TrimPrefix(cfg.Address, "http://")
-	if cfg.Token != "" || cfg.TokenFile != "" || addr != local && addr != clientDefault {
+	if cfg.Token != "" || cfg.TokenFile != "" || (addr != local && addr != clientDefault) {
 		return
 	}
 	// Reading fails for other users, and on machines that are not enrolled.

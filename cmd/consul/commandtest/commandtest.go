@@ -61,11 +61,11 @@ func (c *Case) Check(t *testing.T, set command.Set, seen *[]string) {
 	t.Run(strings.Join(c.Args, " "), func(t *testing.T) {
 		*seen = nil
 		code, out, errs := RunWith(t, set, c.Stdin, c.Args...)
-		same := errs == c.Errs || c.ErrsPrefix && strings.HasPrefix(errs, c.Errs)
+		same := errs == c.Errs || (c.ErrsPrefix && strings.HasPrefix(errs, c.Errs))
 		if code != c.Code || out != c.Out || !same {
 			t.Errorf("exit %d\n%q\n%q\nwant %d\n%q\n%q", code, out, errs, c.Code, c.Out, c.Errs)
 		}
-		if got := strings.Join(*seen, "\n"); !strings.Contains(got, c.Asked) || c.NotAsked && got != "" {
+		if got := strings.Join(*seen, "\n"); !strings.Contains(got, c.Asked) || (c.NotAsked && got != "") {
 			t.Errorf("asked %q, want %q", got, c.Asked)
 		}
 	})

@@ -8,7 +8,7 @@ import (
 
 // backups checks a server's automatic backups. If the agent is running, its settings take precedence over the configuration files.
 func (p *checker) backups(context.Context) {
-	if !p.Server.Enabled || p.Dev && p.Snapshots.Interval == 0 {
+	if !p.Server.Enabled || (p.Dev && p.Snapshots.Interval == 0) {
 		return
 	}
 	stats, _ := p.self["Stats"]["snapshots"].(map[string]any)

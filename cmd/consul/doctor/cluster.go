@@ -263,7 +263,7 @@ func (p *checker) checkReturnPath(ctx context.Context, dc string, relayed bool, 
 		if back.Path == condition.PathNone { // gossip probes may pass a firewall that blocks TCP connections
 			return false
 		}
-		return measured || relayedBack || relayed && (unasked != nil || back.State.Current())
+		return measured || relayedBack || (relayed && (unasked != nil || back.State.Current()))
 	})
 	switch {
 	case err != nil:
@@ -303,7 +303,7 @@ func (p *checker) protections(context.Context) {
 			"off: everybody who can connect to the agent can read and change everything")
 	}
 	ring := filepath.Join(p.Paths.DataDir, "serf", "local.keyring")
-	if _, err := os.Stat(ring); p.enrolled || p.Gossip.Key != "" || p.Paths.DataDir != "" && err == nil {
+	if _, err := os.Stat(ring); p.enrolled || p.Gossip.Key != "" || (p.Paths.DataDir != "" && err == nil) {
 		p.gossipVerification()
 		return
 	}
@@ -325,7 +325,7 @@ func (p *checker) gossipVerification() {
 		{"encrypt_verify_incoming", "GossipVerifyIncoming",
 			"this agent accepts messages from anybody without the key", p.Gossip.VerifyIncoming},
 	} {
-		if running, known := p.self["DebugConfig"][s.running].(bool); !s.on || known && !running {
+		if running, known := p.self["DebugConfig"][s.running].(bool); !s.on || (known && !running) {
 			p.fault("gossip", "once all agents have the key, remove "+s.key+
 				` and run consul reload, in the order of "Encrypting gossip" in docs/guides/cluster-by-hand.md`,
 				"%s is false: %s", s.key, s.effect)

@@ -23,7 +23,7 @@ func TestDisconnectedAgents(t *testing.T) {
 		}
 		p := &checker{client: client, hasLeader: true}
 		p.components(t.Context())
-		if len(p.found) != min(len(want), 1) || want != "" && (p.found[0].Level != Fault || !strings.HasSuffix(p.found[0].Text, want)) {
+		if len(p.found) != min(len(want), 1) || (want != "" && (p.found[0].Level != Fault || !strings.HasSuffix(p.found[0].Text, want))) {
 			t.Errorf("got %v, want %q", p.found, want)
 		}
 	}

@@ -237,7 +237,7 @@ func (p *checker) connect(c *command.Command) (err error) {
 	if p.client, err = c.Open(); err != nil {
 		return err
 	}
-	if p.ownsData(p.usual) || c.PackagedAgent() != nil && configs.UnitOf(p.Paths.Config) == "consul" {
+	if p.ownsData(p.usual) || (c.PackagedAgent() != nil && configs.UnitOf(p.Paths.Config) == "consul") {
 		return nil
 	}
 	addr := c.Flags.Lookup("http-addr")

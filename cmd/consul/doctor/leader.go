@@ -128,7 +128,7 @@ func (p *checker) alone() bool {
 func (p *checker) isolation(ctx context.Context, targets []netip.AddrPort) bool {
 	targets = slices.DeleteFunc(targets, func(a netip.AddrPort) bool {
 		return int(a.Port()) == p.Ports.SerfLAN && (a.Addr() == p.Addresses.AdvertiseLAN ||
-			a.Addr() == p.Addresses.Bind || p.Addresses.Bind.IsUnspecified() && slices.Contains(p.own(), a.Addr().String()))
+			a.Addr() == p.Addresses.Bind || (p.Addresses.Bind.IsUnspecified() && slices.Contains(p.own(), a.Addr().String())))
 	})
 	if len(targets) == 0 || !p.alone() || len(p.lostAddresses()) > 0 || p.hasWrongClock() {
 		return false

@@ -145,7 +145,7 @@ func (p *checker) own() (out []string) {
 
 func loopback(hostPort string) bool {
 	a, err := netip.ParseAddr(hostOf(hostPort))
-	return err == nil && a.IsLoopback() || hostOf(hostPort) == "localhost"
+	return (err == nil && a.IsLoopback()) || hostOf(hostPort) == "localhost"
 }
 
 // hostOf returns the host part of a join address.
@@ -232,7 +232,7 @@ func (p *checker) joinAddresses(ctx context.Context, key string, list []string, 
 	}
 	switch {
 	case key == "retry_join" && p.isolation(ctx, targets):
-	case others > 1 || unknown > 0 && others > 0:
+	case others > 1 || (unknown > 0 && others > 0):
 		p.ok("joining", "%s has %d other addresses", key, others)
 	case others == 1:
 		p.advise("joining", "add a second server to "+key,

@@ -154,7 +154,7 @@ func (p *checker) forwardsTo(r *resolver, at netip.AddrPort, domain string) (ok 
 		for _, m := range r.line.FindAllStringSubmatch(text, -1) {
 			target := strings.Join(m[1:], "")
 			if target == at.String() || target == fmt.Sprintf("%s#%d", at.Addr(), at.Port()) ||
-				at.Port() == dnsPort && target == at.Addr().String() {
+				(at.Port() == dnsPort && target == at.Addr().String()) {
 				return true, ""
 			}
 			wrong = target

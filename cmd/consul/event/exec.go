@@ -216,7 +216,7 @@ func (x *execution) printOutput(ctx context.Context) error {
 			quiet *= 2
 		}
 		news, next, err := x.poll(ctx, index, quiet)
-		if err != nil || !news && ctx.Err() == nil {
+		if err != nil || (!news && ctx.Err() == nil) {
 			return err
 		}
 		index = next

@@ -10,7 +10,7 @@ import (
 // printSteps prints a table that shows where each name in a CNAME chain was answered. It prints nothing for a single name that the
 // agent answered from its own data.
 func printSteps(c *command.Command, steps []dnszone.ChainStep) {
-	if len(steps) == 0 || len(steps) == 1 && !steps[0].Asked() {
+	if len(steps) == 0 || (len(steps) == 1 && !steps[0].Asked()) {
 		return
 	}
 	c.Say("")

@@ -31,7 +31,7 @@ The token needs intentions:write for DST. Without arguments the command lists th
 	c.Requires("dry-run", "for", "end")
 	c.Do = func(args []string) error {
 		changes := *end || *length != 0
-		if changes && len(args) != 1 || !changes && len(args) != 0 {
+		if (changes && len(args) != 1) || (!changes && len(args) != 0) {
 			return c.UsageError("Error: give -for or -end and then one destination, or nothing to list the trials")
 		}
 		client, err := c.Open()

@@ -31,7 +31,7 @@ func keyArgument(args []string, prefix bool) (string, error) {
 		return "", command.Failure("Error! Too many arguments (expected 1, got %d)", len(args))
 	case len(args) == 0 && prefix:
 		return "", nil
-	case len(args) == 0 || args[0] == "" && !prefix:
+	case len(args) == 0 || (args[0] == "" && !prefix):
 		return "", command.Failure("Error! Missing KEY argument")
 	}
 	return strings.TrimPrefix(args[0], "/"), nil

@@ -72,7 +72,7 @@ func (m *migration) printChanges(plans []*clustercopy.Plan, failures []string, c
 
 // harmless reports whether c replaces nothing, deletes nothing and keeps the entry's meaning.
 func (m *migration) harmless(c *clustercopy.Change) bool {
-	return c.Action == clustercopy.Create && c.Detail == "" || c.Action == clustercopy.Extra && !m.prune
+	return (c.Action == clustercopy.Create && c.Detail == "") || (c.Action == clustercopy.Extra && !m.prune)
 }
 
 func (m *migration) printChange(word string, p *clustercopy.Plan, c *clustercopy.Change) {

@@ -28,7 +28,7 @@ func poolStatuses(client *api.Client) map[string]string {
 // staleState returns the State column of "list-peers -stale" for a non-leader. status is the
 // server's gossip status, or "" if unknown.
 func staleState(s *api.RaftServer, status string, hasLeader bool) string {
-	if hasLeader && (status == "alive" || status == "" && s.Node != "(unknown)") {
+	if hasLeader && (status == "alive" || (status == "" && s.Node != "(unknown)")) {
 		return "follower"
 	}
 	return cmp.Or(status, "unknown")

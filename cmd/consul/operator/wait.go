@@ -247,7 +247,7 @@ func (o observer) missingServices(q *api.QueryOptions) ([]string, error) {
 	}
 	for _, check := range checks {
 		id := check.ServiceID
-		if s := local[id]; maintained(id) || s != nil && s.Proxy != nil && maintained(s.Proxy.DestinationServiceID) {
+		if s := local[id]; maintained(id) || (s != nil && s.Proxy != nil && maintained(s.Proxy.DestinationServiceID)) {
 			continue // an operator has put the service into maintenance, which also covers its sidecar
 		}
 		if check.Status == api.HealthCritical {

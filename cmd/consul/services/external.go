@@ -108,7 +108,7 @@ func (r *externalRegistration) write(client *api.Client, token string) error {
 	if err != nil {
 		return err
 	}
-	if node != nil && (len(node.Services) > 1 || len(node.Services) == 1 && node.Services[r.Service.ID] == nil) {
+	if node != nil && (len(node.Services) > 1 || (len(node.Services) == 1 && node.Services[r.Service.ID] == nil)) {
 		return fmt.Errorf("the node %q has another service, whose address would change: give this service another id", r.Node)
 	}
 	var former []*catalog.Check

@@ -93,8 +93,8 @@ func (r *enrollRun) apply(ctx context.Context, a identity.Application) (e *ident
 			return e, nil
 		}
 		unanswered := errors.Is(err, fault.Unavailable)
-		recorded = recorded || unanswered && !errors.Is(err, enroll.ErrNoEnrolment)
-		if attempt == attempts || !unanswered && !errors.Is(err, fault.NoRoute) {
+		recorded = recorded || (unanswered && !errors.Is(err, enroll.ErrNoEnrolment))
+		if attempt == attempts || (!unanswered && !errors.Is(err, fault.NoRoute)) {
 			break
 		}
 		sleep.For(ctx, sleep.Jitter(time.Duration(attempt)*time.Second))

@@ -136,7 +136,7 @@ func createCert(c *command.Command, r tlsx.Request, names, ips []string, ca, key
 	if err := daysAndDomain(days, r.Domain); err != nil {
 		return err
 	}
-	if !isLabel(r.Datacenter) || r.Node != "" && !isLabel(r.Node) {
+	if !isLabel(r.Datacenter) || (r.Node != "" && !isLabel(r.Node)) {
 		return command.Failure("-dc and -node must be names without dots, slashes and spaces")
 	}
 	for _, n := range names {

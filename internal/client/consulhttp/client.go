@@ -86,7 +86,7 @@ func ParseAddress(text string) (string, error) {
 	if err == nil && u.Port() != "" {
 		_, err = strconv.ParseUint(u.Port(), 10, 16)
 	}
-	if err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" {
+	if err != nil || u.Hostname() == "" || (u.Scheme != "http" && u.Scheme != "https") {
 		return "", fmt.Errorf("%.100q is not the address of an HTTP API: write http://HOST:PORT or https://HOST:PORT", text)
 	}
 	if bare && u.Port() == "" {

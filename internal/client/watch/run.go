@@ -94,7 +94,7 @@ func (f *watcher) step(life context.Context) error {
 
 	before := f.index
 	value, now, err := f.query.fetch(ctx, f.client, before)
-	unchanged := f.called && (events && now == before || reflect.DeepEqual(f.last, value))
+	unchanged := f.called && ((events && now == before) || reflect.DeepEqual(f.last, value))
 	if err == nil && f.calls.CheckRights != nil {
 		err = f.calls.CheckRights(ctx, f.client, &f.query, f.last, value)
 	}

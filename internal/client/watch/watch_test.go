@@ -228,7 +228,7 @@ func TestCheck(t *testing.T) {
 		{Query{Type: "event"}, ""},
 	} {
 		err := tt.q.Check()
-		if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+		if (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("%+v: %v, want %q", tt.q, err, tt.want)
 		}
 	}

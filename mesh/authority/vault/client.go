@@ -172,7 +172,7 @@ func (p *Provider) client() (*http.Client, error) {
 		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secure, DisableKeepAlives: true},
 		// Allow the one redirect from a standby to the active node, but never from HTTPS to HTTP.
 		CheckRedirect: func(req *http.Request, via []*http.Request) error {
-			if len(via) > 1 || via[0].URL.Scheme == "https" && req.URL.Scheme != "https" {
+			if len(via) > 1 || (via[0].URL.Scheme == "https" && req.URL.Scheme != "https") {
 				return http.ErrUseLastResponse
 			}
 			return nil

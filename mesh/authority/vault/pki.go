@@ -61,7 +61,7 @@ func (p *Provider) Root(ctx context.Context, template *x509.Certificate) (ca.Sig
 		return ca.Signer{}, err
 	}
 	out, err := p.atRoot(ctx, "ca/pem", nil)
-	if err == nil && out.text == "" || statusOf(err) == http.StatusBadRequest { // an empty mount
+	if (err == nil && out.text == "") || statusOf(err) == http.StatusBadRequest { // an empty mount
 		body := names(template)
 		body["key_type"], body["key_bits"] = p.s.PrivateKeyType, p.s.PrivateKeyBits
 		cert, err := certificate(p.atRoot(ctx, "root/generate/internal", body))

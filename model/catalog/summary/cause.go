@@ -78,7 +78,7 @@ func (c Catalog) causes(since func(*catalog.Check) history.Moment) (all []*Cause
 		}
 	}
 	quiet := func(check *catalog.Check) bool {
-		return check.Status == catalog.Passing || !check.IsMaintenance() && planned[[2]string{check.Node, check.ServiceID}]
+		return check.Status == catalog.Passing || (!check.IsMaintenance() && planned[[2]string{check.Node, check.ServiceID}])
 	}
 	for _, node := range c.Nodes {
 		if node.Health.Passing == node.Health.All() {

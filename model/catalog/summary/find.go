@@ -69,7 +69,7 @@ func (c Catalog) find(q Query) (found []Finding, total int) {
 func listensAt(i *catalog.Instance, host string, port int) bool {
 	same := func(address string) bool {
 		ip := net.ParseIP(host)
-		return host == "" || strings.EqualFold(address, host) || ip != nil && ip.Equal(net.ParseIP(address))
+		return host == "" || strings.EqualFold(address, host) || (ip != nil && ip.Equal(net.ParseIP(address)))
 	}
 	s := i.Service
 	for _, a := range s.TaggedAddresses {

@@ -154,7 +154,7 @@ func tagFilter(all []*Item, tag string) func(*Item) bool {
 
 func (it *Item) matches(search string) bool {
 	return contains(search, it.Name, it.Address) || contains(search, it.Tags...) ||
-		len(search) >= minIDSearch && contains(search, it.ID) ||
+		(len(search) >= minIDSearch && contains(search, it.ID)) ||
 		slices.ContainsFunc(it.instances, func(i *catalog.Instance) bool {
 			return strings.HasPrefix(cmp.Or(i.Service.Address, i.Node.Address), search)
 		})

@@ -168,7 +168,7 @@ func TestExportComesBack(t *testing.T) {
 	for _, s := range z.Sorted() {
 		r := z.Record(s)
 		again, err := r.Set()
-		if err != nil || s.Type != dnszone.SOA && !again.Same(s) {
+		if err != nil || (s.Type != dnszone.SOA && !again.Same(s)) {
 			t.Fatalf("%+v came back as %+v: %v", s, again, err)
 		}
 		l.Records, have = append(l.Records, r), append(have, again)

@@ -46,7 +46,7 @@ func (s *site) calls(answered bool) {
 	harness.Eventually(s, fmt.Sprint("a request to api, answered: ", answered), func(ctx context.Context) error {
 		out, err := s.nomad.Try(ctx, "alloc", "exec", "-i=false", "-task=web", "-job", "web",
 			"/bin/busybox", "wget", "-qO-", "http://127.0.0.1:9191")
-		if answered && out == "hello from api" || !answered && err != nil && strings.Contains(err.Error(), "reset by peer") {
+		if (answered && out == "hello from api") || (!answered && err != nil && strings.Contains(err.Error(), "reset by peer")) {
 			return nil
 		}
 		return fmt.Errorf("got %q, %v", out, err)

@@ -137,7 +137,7 @@ func (b *browser) noComplaints() {
 			continue
 		}
 		// chrome:// is the start page of the browser.
-		if strings.HasPrefix(l.Message, "chrome://") || b.tolerated != "" && strings.Contains(l.Message, b.tolerated) {
+		if strings.HasPrefix(l.Message, "chrome://") || (b.tolerated != "" && strings.Contains(l.Message, b.tolerated)) {
 			continue
 		}
 		b.t.Errorf("console message at %s: %s %s", b.page, l.Level, l.Message)

@@ -135,10 +135,10 @@ func TestSameAsBIND(t *testing.T) {
 func deletesForeign(k *dnszone.TSIGKey, line string) bool {
 	f := strings.Fields(line)
 	own, _ := k.Normalized()
-	if f[0] != "delete" && f[0] != "remove" || !dnszone.Within(f[1], own.Zone) {
+	if (f[0] != "delete" && f[0] != "remove") || !dnszone.Within(f[1], own.Zone) {
 		return false
 	}
-	return f[2] == "ANY" && !own.Covers(f[1]) || f[2] == "SRV" && !own.Writes(dnszone.Type(dns.TypeSRV))
+	return (f[2] == "ANY" && !own.Covers(f[1])) || (f[2] == "SRV" && !own.Writes(dnszone.Type(dns.TypeSRV)))
 }
 
 func without(all, some []string) []string {

@@ -54,7 +54,7 @@ func (t *trial) agreement() *Violation {
 	}
 	for _, x := range t.targets {
 		key.reach[x.DC] = t.self.reach[x.DC].at(t.Done).value
-		if key.reach[x.DC] == doubtful || t.Name.HTTP && !x.settled {
+		if key.reach[x.DC] == doubtful || (t.Name.HTTP && !x.settled) {
 			return nil
 		}
 	}

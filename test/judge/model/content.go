@@ -157,7 +157,7 @@ func (t *trial) passedOver(skipped []*target) *Violation {
 // knows reports whether the agent certainly has instances of x, current or last known ones.
 func (t *trial) knows(x *target) bool {
 	shown, ok := t.memory.shown[x.Target]
-	return x.settled || ok && !t.Name.Query && t.undisturbed(shown)
+	return x.settled || (ok && !t.Name.Query && t.undisturbed(shown))
 }
 
 // undisturbed reports whether the agent has been running with a valid token since a time.
@@ -243,7 +243,7 @@ func (t *trial) currencyOf(order []*target) *Violation {
 	// A new server may not know all datacenters yet, and then denies no name that could be in one (docs/concepts/outages.md).
 	// It marks the answer for all datacenters as stale.
 	open := t.Name.Mode == Nearest || t.Name.Mode == Union
-	unsure := t.Failed && open && !found || !t.Failed && t.Name.Mode == Union
+	unsure := (t.Failed && open && !found) || (!t.Failed && t.Name.Mode == Union)
 	switch {
 	case unsure && t.mayLackDatacenters():
 	case !passedLost && t.Failed:

@@ -220,7 +220,7 @@ func (n network) hasPath(from, to int, passes func(hub int) bool) bool {
 		return true
 	}
 	a, b := n.Agents[from].DC, n.Agents[to].DC
-	if !n.Linked[a] && !n.Linked[b] || a == n.Hub || b == n.Hub || n.isGone(n.Hub) || n.awaitsRestore(n.Hub) {
+	if (!n.Linked[a] && !n.Linked[b]) || a == n.Hub || b == n.Hub || n.isGone(n.Hub) || n.awaitsRestore(n.Hub) {
 		return false
 	}
 	return n.anyServer(n.Hub, func(h int) bool {
@@ -280,7 +280,7 @@ func (n network) links(agent int, dc Datacenter) (found []link) {
 		return nil // a server is its own source
 	}
 	for s, server := range n.Agents {
-		if !server.Server || dc == own && server.DC != own {
+		if !server.Server || (dc == own && server.DC != own) {
 			continue
 		}
 		if n.current(s) && n.checks(s, agent) && server.DC == dc {
@@ -288,7 +288,7 @@ func (n network) links(agent int, dc Datacenter) (found []link) {
 		}
 		for from, other := range n.Agents {
 			relays := dc != own && other.Server && n.checks(from, from) // also those of a third datacenter
-			if from != s && (from == agent && server.DC == own || relays) && n.Machines[from].Calls.Has(s) {
+			if from != s && ((from == agent && server.DC == own) || relays) && n.Machines[from].Calls.Has(s) {
 				found = append(found, link{from, s})
 			}
 		}
@@ -322,7 +322,7 @@ func (n network) presence(agent int) presence {
 		}
 		answers := func(s int) bool {
 			subscribed := !n.Agents[agent].Server && m.Calls.Has(s) && n.reach(agent, dc) == reachable
-			return (gossip(agent, s) && gossip(s, l) || subscribed && n.Machines[l].Calls.Has(s)) && !n.leaves(s)
+			return ((gossip(agent, s) && gossip(s, l)) || (subscribed && n.Machines[l].Calls.Has(s))) && !n.leaves(s)
 		}
 		switch {
 		case n.exempt(AnnouncedRestart, m.Awaited):

@@ -106,7 +106,7 @@ func (d *division) targets(l Leg) []serviceIn {
 			list[0].dc = dc
 		}
 	}
-	if d.spelled || d.inherited && d.first.Tag != "" {
+	if d.spelled || (d.inherited && d.first.Tag != "") {
 		return list
 	}
 	for _, name := range d.failover {
@@ -149,7 +149,7 @@ func (d *division) levels(of serviceIn, first bool) []level {
 		if !drained && m.Health != Maintenance {
 			l.counted++
 		}
-		resort := m.Health == Unreachable && d.lastResort != "" || m.Health == Critical && d.lastResort == "critical"
+		resort := (m.Health == Unreachable && d.lastResort != "") || (m.Health == Critical && d.lastResort == "critical")
 		switch {
 		case m.Health == Passing && drained:
 			l.drained = append(l.drained, m)

@@ -65,11 +65,11 @@ func (t *trial) steered() *Violation {
 	var s scenarios
 	var first outcome
 	explained, certain := false, calm
-	for n := 0; n == 0 || (!explained || certain) && s.advance(); n++ {
+	for n := 0; n == 0 || ((!explained || certain) && s.advance()); n++ {
 		before := t.used
 		t.used = slices.Clone(before)
 		out, used, possible := t.play(&s)
-		if n == 0 || first.failed && !certain {
+		if n == 0 || (first.failed && !certain) {
 			first = out
 		}
 		certain = certain && reflect.DeepEqual(out, first)
@@ -97,7 +97,7 @@ func (t *trial) steered() *Violation {
 
 // calm reports whether the agent must have the current state of all targets, and must count them.
 func (t *trial) calm() bool {
-	return !slices.ContainsFunc(t.targets, func(x *target) bool { return !x.settled || x.mayBeLost && !t.Name.Spelled })
+	return !slices.ContainsFunc(t.targets, func(x *target) bool { return !x.settled || (x.mayBeLost && !t.Name.Spelled) })
 }
 
 // mayLackNearest reports whether the name fails over to the nearest datacenters while a new server may not know them all. The
@@ -121,7 +121,7 @@ func (t *trial) play(s *scenarios) (out outcome, used []Rule, possible bool) {
 	if home.unknown {
 		return outcome{failed: true}, nil, true
 	}
-	if home.own != nil || len(home.members) > 0 || home.mayBeKept(d.now) && s.choose(2) == 1 { // the defaults create no names
+	if home.own != nil || len(home.members) > 0 || (home.mayBeKept(d.now) && s.choose(2) == 1) { // the defaults create no names
 		d.settings = merge(home.own, home.defaults)
 	}
 	d.nearest = []Datacenter{t.own}
@@ -294,13 +294,13 @@ func (t *trial) options(x *target) []knowledge {
 	}
 	part := t.partOf(x)
 	since := x.heard
-	if notEmpty(part) && !t.Stale || x != t.targets[0] && t.deniesFirmly(x) {
+	if (notEmpty(part) && !t.Stale) || (x != t.targets[0] && t.deniesFirmly(x)) {
 		since = t.Asked
 	}
 	if !x.settled && !known {
 		x.options = append(x.options, knowledge{unknown: true})
 	}
-	if x.absent || x.forgotten && (t.Stale || notEmpty(t.Addrs)) {
+	if x.absent || (x.forgotten && (t.Stale || notEmpty(t.Addrs))) {
 		x.options = append(x.options, knowledge{exemption: DatacenterGone})
 	}
 	if !x.gone {
@@ -391,7 +391,7 @@ func (o outcome) permits(a *Answer) bool {
 		// A reply is full, unless it lacks only members that warm up.
 		missing := func(m Member) bool { return !slices.Contains(a.Addrs, m.Addr) && !slices.Contains(o.cold, m.Addr) }
 		most := cmp.Or(o.answers, len(p.members))
-		return includes(p.members, a.Addrs) && (len(a.Addrs) == most || len(a.Addrs) < most && !slices.ContainsFunc(p.members, missing))
+		return includes(p.members, a.Addrs) && (len(a.Addrs) == most || (len(a.Addrs) < most && !slices.ContainsFunc(p.members, missing)))
 	})
 }
 
@@ -412,7 +412,7 @@ func (o outcome) permitsSRV(a *Answer) bool {
 	for _, addr := range a.Addrs {
 		share, ok := shares[addr]
 		exact := !o.fallback && empty(o.cold) && o.inEffect()
-		if !ok || a.Weights[addr] < 1 || exact && math.Abs(float64(a.Weights[addr])-share/largest*largestWeight) > 1.5 {
+		if !ok || a.Weights[addr] < 1 || (exact && math.Abs(float64(a.Weights[addr])-share/largest*largestWeight) > 1.5) {
 			return false
 		}
 	}

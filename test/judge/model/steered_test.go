@@ -192,7 +192,7 @@ func TestSteered(t *testing.T) {
 					}
 					s.answers(60, c.name, text)
 					found := Judge(&s.Record).Violations
-					if len(found) != wrong || wrong == 1 && found[0].Answer != &s.Answers[len(s.Answers)-1] {
+					if len(found) != wrong || (wrong == 1 && found[0].Answer != &s.Answers[len(s.Answers)-1]) {
 						t.Errorf("the answer %q has the violations %v, want %d", text, found, wrong)
 					}
 				}

@@ -175,11 +175,11 @@ func (t *trial) remember(right bool) {
 		t.memory.answered = t.Asked
 	}
 	for i, x := range t.targets {
-		if x == t.source || t.Name.Mode == Union && notEmpty(t.from(x)) {
+		if x == t.source || (t.Name.Mode == Union && notEmpty(t.from(x))) {
 			t.memory.sources = append(t.memory.sources, x.Target)
 		}
 		// An agent need not look at the targets after the one that has instances.
-		needed := t.source == nil || x == t.source || i == 0 || t.Name.Mode == InOrder && i < slices.Index(t.targets, t.source)
+		needed := t.source == nil || x == t.source || i == 0 || (t.Name.Mode == InOrder && i < slices.Index(t.targets, t.source))
 		if x.settled && needed {
 			t.memory.askedSettled[x.Target] = t.Asked
 		}

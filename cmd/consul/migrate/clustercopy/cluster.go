@@ -88,8 +88,8 @@ func (c *Cluster) send(ctx context.Context, method, path string, in, out any, re
 		}
 		err = fmt.Errorf("the %s at %s: %w", c.Name, c.Client.URL, err)
 		noEffect := status.Code == http.StatusTooManyRequests ||
-			strings.Contains(status.Text, "No cluster leader") && !strings.Contains(status.Text, "may or may not")
-		if attempt == attempts || timeouts == 2 || !repeatable && !noEffect {
+			(strings.Contains(status.Text, "No cluster leader") && !strings.Contains(status.Text, "may or may not"))
+		if attempt == attempts || timeouts == 2 || (!repeatable && !noEffect) {
 			return meta, unusable{err}
 		}
 		if attempt == 1 && c.Waiting != nil {

@@ -17,7 +17,7 @@ var errEntryChanged = errors.New("it has changed in the destination since the co
 // unchanged returns an error if c's entry was written or deleted in the destination after the comparison. KV entries skip this
 // check, because they are written with check-and-set.
 func (k Kind) unchanged(ctx context.Context, to *Cluster, c *Change) error {
-	if k.path == nil || c.to == nil && !k.overwrites {
+	if k.path == nil || (c.to == nil && !k.overwrites) {
 		return nil
 	}
 	var now struct{ ModifyIndex uint64 }
@@ -66,7 +66,7 @@ func holders(kind string, e *entry, tokensAndRoles []*entry) string {
 // keepHeld stops pruning from deleting a policy or role that a token or role still links to. The deletion becomes a Conflict,
 // unless m.Force is set.
 func (m *Migration) keepHeld(ctx context.Context, p *Plan) error {
-	if !m.Prune || p.Count(Extra) == 0 || p.Kind.Name != policies().Name && p.Kind.Name != roles().Name {
+	if !m.Prune || p.Count(Extra) == 0 || (p.Kind.Name != policies().Name && p.Kind.Name != roles().Name) {
 		return nil
 	}
 	var all []*entry

@@ -86,7 +86,7 @@ func listKeys(ctx context.Context, c *Cluster) (*listing, error) {
 				return nil, e.err
 			}
 			if consulhttp.Status(e.err).Code == http.StatusConflict ||
-				len(found.Results) == 1 && found.Results[0].KV.CreateIndex != k.CreateIndex {
+				(len(found.Results) == 1 && found.Results[0].KV.CreateIndex != k.CreateIndex) {
 				e.key, e.err = "\xff"+e.key,
 					errors.New("the key's name is not UTF-8, so the API cannot list it: copy it with \"consul kv get\" and \"put\"")
 			}

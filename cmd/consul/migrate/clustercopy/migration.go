@@ -34,7 +34,7 @@ func (m *Migration) Prepare(ctx context.Context) (err error) {
 	if m.source, err = examineSource(ctx, m.From); err != nil {
 		return err
 	}
-	m.From.limited = m.source.limited || m.Prune && !m.source.management
+	m.From.limited = m.source.limited || (m.Prune && !m.source.management)
 
 	var followed []struct{}
 	var primary struct{ Datacenter string }

@@ -60,7 +60,7 @@ func (o object) differing(other object) (out []string) {
 	// In a traffic policy, an empty field disables a default, while a missing field keeps it.
 	policy := both.text("Kind") == configentry.KindTrafficPolicy
 	for _, f := range slices.Sorted(maps.Keys(both)) {
-		if canonical(f, o[f]) != canonical(f, other[f]) || policy && (o[f] == nil) != (other[f] == nil) {
+		if canonical(f, o[f]) != canonical(f, other[f]) || (policy && (o[f] == nil) != (other[f] == nil)) {
 			out = append(out, f)
 		}
 	}

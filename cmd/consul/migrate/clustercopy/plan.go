@@ -126,7 +126,7 @@ type Change struct {
 
 // writes reports whether Apply performs c.
 func (c *Change) writes(prune bool) bool {
-	return c.Action == Create || c.Action == Update || c.Action == Remove || c.Action == Extra && prune
+	return c.Action == Create || c.Action == Update || c.Action == Remove || (c.Action == Extra && prune)
 }
 
 // sentences joins the non-empty texts with semicolons.

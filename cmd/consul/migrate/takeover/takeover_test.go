@@ -82,7 +82,7 @@ func TestOldFiles(t *testing.T) {
 		"other proxy":  {files{"data/services/1": fmt.Sprintf(proxy, "edge")}, `"ID":"edge"`, `"Sidecar"`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := convert(t, c.old); !strings.Contains(got, c.want) || c.not != "" && strings.Contains(got, c.not) {
+			if got := convert(t, c.old); !strings.Contains(got, c.want) || (c.not != "" && strings.Contains(got, c.not)) {
 				t.Errorf("want %q and not %q in %s", c.want, c.not, got)
 			}
 		})

@@ -37,7 +37,7 @@ func (c *conversion) checkTokens(ctx context.Context, s *configs.Settings) error
 	for _, check := range s.Definitions.Checks {
 		c.usesToken(check.Token, "check", cmp.Or(check.ID, check.Name))
 	}
-	if !s.ACL.Enabled || c.Cluster == nil && len(c.tokens) == 0 {
+	if !s.ACL.Enabled || (c.Cluster == nil && len(c.tokens) == 0) {
 		return nil
 	}
 	if c.Cluster == nil {
