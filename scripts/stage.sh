@@ -35,4 +35,14 @@ put share/doc/consul/cmd/consul-kubernetes cmd/consul-kubernetes/manifest.yaml
 install -m 0644 LICENSE "$dir/share/doc/consul/copyright"
 if [ -e "$binary.licences" ]; then put share/doc/consul "$binary"*.licences; fi # release.sh writes them
 find docs -type f \( -name '*.md' -o -name '*.png' -o -name '*.svg' \) -exec cp --parents -t "$dir/share/doc/consul" {} +
+
+# Earlier releases print the former paths of pages, so each of these paths gets a pointer.
+grep '^[a-z]' packaging/moved-pages.txt | while read -r name target title; do
+	pointer=$dir/share/doc/consul/docs/$name.md
+	if [ -z "$title" ]; then
+		echo "This page has moved to [${target%#*}]($target)." >"$pointer"
+	else
+		printf '\n- [%s](%s)\n' "$title" "$target" >>"$pointer"
+	fi
+done
 chmod -R u=rwX,go=rX "$dir"

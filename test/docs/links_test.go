@@ -42,9 +42,6 @@ func (to target) check(files fs.FS) error {
 	return fmt.Errorf("%s has no heading %q", to.file, to.anchor)
 }
 
-// isPointer reports whether a file only says where a page has moved.
-func isPointer(file string) bool { return path.Dir(file) == "docs" && path.Base(file) != "README.md" }
-
 // targets returns the pages that a file names, and the relative links of a Markdown file.
 func targets(file, text string) (found []target) {
 	if strings.Contains(text, "docs/") {
@@ -81,8 +78,6 @@ func TestLinks(t *testing.T) {
 			count[path.Ext(file)]++
 			if err := to.check(files); err != nil {
 				t.Errorf("%s: %v", file, err)
-			} else if isPointer(to.file) {
-				t.Errorf("%s: %s has moved; name its new place", file, to.file)
 			}
 		}
 		return nil
@@ -126,11 +121,20 @@ func TestIndex(t *testing.T) {
 }
 
 // TestPrintedPaths checks that the paths which earlier binaries and alerts print still lead to a page.
+// scripts/stage.sh turns the table of moved pages into pointers at these paths.
 func TestPrintedPaths(t *testing.T) {
+	const table = "packaging/moved-pages.txt"
+	moved := map[string]bool{}
+	for _, row := range regexp.MustCompile(`(?m)^([a-z-]+) +([^\s#]+)#?(\S*)`).FindAllStringSubmatch(read(t, table), -1) {
+		moved[row[1]] = true
+		if err := (target{path.Join("docs", row[2]), row[3]}).check(os.DirFS(top)); err != nil {
+			t.Errorf("%s: %s: %v", table, row[1], err)
+		}
+	}
 	for name := range strings.FieldsSeq(`acl backup ca cluster cluster-by-hand containers dns enrolment federation forwarding install
 		kubernetes mesh mesh-callers metrics nomad primary recovery rename scale secondary-zones shared-address steering tls upgrade`) {
-		if file := "docs/" + name + ".md"; len(targets(file, read(t, file))) == 0 {
-			t.Errorf("%s leads nowhere", file)
+		if !moved[name] {
+			t.Errorf("%s has no line for the page %q, want its new place", table, name)
 		}
 	}
 }
