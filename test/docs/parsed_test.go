@@ -159,12 +159,10 @@ func shownCommands(t *testing.T) map[string][]string {
 
 func makeTargets(t *testing.T) (out []string) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(top, "Makefile"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range regexp.MustCompile(`(?m)^([a-z-]+):`).FindAllStringSubmatch(string(text), -1) {
-		out = append(out, m[1])
+	for _, file := range append(glob(t, "mk/*.mk"), "Makefile") {
+		for _, m := range regexp.MustCompile(`(?m)^([a-z-]+):`).FindAllStringSubmatch(read(t, file), -1) {
+			out = append(out, m[1])
+		}
 	}
 	return out
 }

@@ -25,7 +25,11 @@ const releasedTargets = `
 func runMake(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	harness.Need(t, "make")
-	if _, err := os.Stat("../../Makefile"); err != nil { // makes the test cache depend on the file
+	// Opening the files makes the test cache depend on them.
+	if _, err := os.Stat("../../Makefile"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.ReadDir("../../mk"); err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), "make", append([]string{"--no-print-directory", "-C", "../.."}, args...)...)

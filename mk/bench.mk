@@ -1,0 +1,31 @@
+# Benchmarks. docs/internals/performance.md has their results and methods.
+
+BENCH     ?= .
+BENCHTIME ?= 1s
+BENCHCOUNT ?= 6
+REF       ?= HEAD
+
+bench: ## run the benchmarks (BENCH=regexp, BENCHTIME, BENCHCOUNT)
+	@mkdir -p $(BUILD)
+	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem -benchtime $(BENCHTIME) ./... | tee $(BUILD)/bench.txt
+
+bench-table: build ### measure the table of docs/internals/performance.md again (root; half an hour; ONLY='dns mesh')
+	@GO=$(GO) scripts/bench-table.sh $(BINARY) $(BUILD)/bench-table
+
+bench-dns: build ### measure DNS beside NSD, gdnsd, unbound, dnsmasq and a bare echo: CPU, latency, floods (root for installing them; ROUNDS, NAMES, PARTS, FORMER)
+	GO=$(GO) scripts/bench-dns.sh $(BINARY)
+
+bench-mesh: build ### measure the built-in proxy beside HAProxy, and how fast denials and checks reach it (root; ROUNDS)
+	@GO=$(GO) scripts/interop-mesh.sh $(BINARY) 'Speed|Push|HundredServices'
+
+bench-scale: build ### measure what AGENTS (default 10000) cost SERVERS (default 3) in CPU and memory, beside 1,000 (root)
+	GO=$(GO) AGENTS=$(AGENTS) SERVERS=$(SERVERS) scripts/bench-scale.sh $(BINARY)
+
+bench-enrol: build ### enrol and start AGENTS (default 200) client agents with one invitation (root; 6 GB)
+	scripts/bench-enrol.sh $(BINARY) $(AGENTS)
+
+bench-federation: build ### measure a hub and SITES (default 100) datacenters with links, and check the limits for idle links (root)
+	GO=$(GO) SITES=$(SITES) IDLE=$(IDLE) PROFILES=$(PROFILES) scripts/bench-federation.sh $(BINARY)
+
+bench-compare: ### compare the benchmarks of REF (default HEAD) with the working tree
+	GO=$(GO) BENCH='$(BENCH)' BENCHTIME=$(BENCHTIME) BENCHCOUNT=$(BENCHCOUNT) scripts/bench-compare.sh $(REF)
