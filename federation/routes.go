@@ -25,7 +25,7 @@ import (
 // form no loops (see view.Detour), and the hop count ends any temporary loop while sessions move.
 //
 // Package wan/paths never chooses among these routes. It reports which servers are Indirect, and connects to the server chosen
-// here. "A call between two branch offices" in ARCHITECTURE.md traces one call through both packages.
+// here. "A call between two branch offices" in docs/internals/flows.md traces one call through both packages.
 
 // relayHop is the hop count of a call when it reaches the first relay. To prevent loops, a relay has only two choices for such a
 // call: the target datacenter, or the next relay through which it subscribes to that datacenter.

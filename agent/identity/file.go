@@ -1,6 +1,6 @@
 // Package identity enrols a machine, and keeps its certificate, gossip keys and tokens current.
 //
-// "Enrolment" in ARCHITECTURE.md has the design. Package trust has the rules, and server/enrolops the leader's part.
+// docs/internals/enrolment.md has the design. Package trust has the rules, and server/enrolops the leader's part.
 package identity
 
 import (

@@ -2,7 +2,7 @@
 //
 // The tables in operations.go list the calls that a branch may make and get. outbound.go applies them to what a server sends, and
 // inbound.go to what it receives. The hub's half is enough to protect the other datacenters. The branch's half protects the names
-// from strangers at the branch. "Enrolment" in ARCHITECTURE.md has the design.
+// from strangers at the branch. docs/internals/enrolment.md has the design.
 package border
 
 import (

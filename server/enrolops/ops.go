@@ -1,6 +1,6 @@
 // Package enrolops serves invitations, enrolments and revocations.
 //
-// A handler writes to raft first, and then to this server's ledger. "Enrolment" in ARCHITECTURE.md has the design.
+// A handler writes to raft first, and then to this server's ledger. docs/internals/enrolment.md has the design.
 package enrolops
 
 import (

@@ -9,15 +9,11 @@ import (
 	"testing"
 )
 
-// TestPathsInArchitecture checks that the files which ARCHITECTURE.md names exist.
+// TestPathsInArchitecture checks that the files which ARCHITECTURE.md and the pages on the design name exist.
 func TestPathsInArchitecture(t *testing.T) {
 	const root = "../.."
-	text, err := os.ReadFile(filepath.Join(root, "ARCHITECTURE.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	var files []string
-	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && (d.Name() == ".git" || path == filepath.Join(root, "build")) {
 			return filepath.SkipDir
 		}
@@ -28,13 +24,23 @@ func TestPathsInArchitecture(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := strings.Join(files, "\n") + "\n"
-	named := regexp.MustCompile("`([\\w/-]+\\.(?:go|hcl|yaml|sh))`").FindAllStringSubmatch(string(text), -1)
-	if len(named) < 20 {
-		t.Fatalf("found only %d files in ARCHITECTURE.md", len(named))
-	}
-	for _, m := range named {
-		if !strings.Contains(all, "/"+m[1]+"\n") {
-			t.Errorf("ARCHITECTURE.md names %s, which does not exist", m[1])
+	fileName := regexp.MustCompile("`([\\w/-]+\\.(?:go|hcl|yaml|sh))`")
+	for _, page := range []string{
+		"ARCHITECTURE.md", "docs/internals/access-control.md", "docs/internals/code-map.md", "docs/internals/enrolment.md",
+		"docs/internals/flows.md", "docs/internals/guarantees.md", "docs/internals/libraries.md",
+	} {
+		text, err := os.ReadFile(filepath.Join(root, page))
+		if err != nil {
+			t.Fatal(err)
+		}
+		named := fileName.FindAllStringSubmatch(string(text), -1)
+		if len(named) < 3 {
+			t.Errorf("found %d files in %s, want at least 3", len(named), page)
+		}
+		for _, m := range named {
+			if !strings.Contains(all, "/"+m[1]+"\n") {
+				t.Errorf("%s names %s, which does not exist", page, m[1])
+			}
 		}
 	}
 }
