@@ -3,7 +3,6 @@ package replication
 import (
 	"fmt"
 	"iter"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -88,29 +87,6 @@ func keyObjects(keys []*dnszone.TSIGKey) objects {
 	return objectsOf(keys, func(k *dnszone.TSIGKey) object {
 		return object{promotion.TSIGKey, dnszone.Display(k.Name), promotion.Sum(k.Sum()), k}
 	})
-}
-
-// digest returns the hashes of all replicated objects in the local datacenter. source is the ID of the cluster that they came from,
-// or "" if unknown.
-func (s *Replicator) digest(source string) promotion.Digest {
-	all := map[promotion.Sum]object{}
-	for _, kind := range s.copiedKinds() {
-		maps.Copy(all, s.ownObjects(kind).byKey())
-	}
-	sums := make(map[promotion.Sum]promotion.Sum, len(all))
-	for key, o := range all {
-		sums[key] = o.content
-		if z, ok := o.value.(dnszone.Info); ok {
-			sums[zoneIndexKey(z.Name)] = promotion.Sum(z.ModifyIndex)
-		}
-	}
-	if source != "" {
-		sums[sourceKey()] = promotion.SumOf([]byte(source))
-	}
-	if s.replica().EarlierZones {
-		sums[earlierZonesKey()] = 1
-	}
-	return promotion.NewDigest(sums)
 }
 
 func storedZones(st *state.State) objects {

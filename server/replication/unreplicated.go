@@ -143,7 +143,8 @@ func (s *Replicator) findUnreplicated(ctx context.Context, kind promotion.Kind, 
 	// If other datacenters were primary in between, base includes their changes. A change that this datacenter never received then
 	// looks like a local write that reverted it.
 	uncertain := !asPrimary || (len(r.History) > 1 && r.History[len(r.History)-2].Datacenter != s.Config.Datacenter)
-	otherIndexes := (asPrimary && s.isRebuiltSince(base.Base)) || (kind == promotion.Zone && base.Base.Sums()[earlierZonesKey()] != 0)
+	theirBase := baseSums(base.Base.Sums())
+	otherIndexes := (asPrimary && s.isRebuiltSince(theirBase)) || (kind == promotion.Zone && theirBase.hasEarlierZones())
 	for i := range changes {
 		changes[i].Inherited = changes[i].Inherited || uncertain || otherIndexes
 	}

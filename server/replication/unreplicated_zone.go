@@ -28,28 +28,6 @@ type unreplicatedSet struct {
 	Datacenter string   `json:",omitempty"`
 }
 
-// zoneIndexKey is the key under which a promotion.Digest has the ModifyIndex of a zone.
-func zoneIndexKey(name string) promotion.Sum {
-	return promotion.SumOf([]byte("dns-zone-index " + name))
-}
-
-// sourceKey returns the key of a special promotion.Digest entry. The entry identifies the cluster whose raft indexes the digest
-// lists for DNS zones.
-func sourceKey() promotion.Sum { return promotion.SumOf([]byte("source-cluster")) }
-
-// earlierZonesKey returns the key of a special promotion.Digest entry. The entry is present if the datacenter was promoted before it
-// had copied the DNS zones of its last primary. The digest's indexes then say nothing about that primary's writes.
-func earlierZonesKey() promotion.Sum { return promotion.SumOf([]byte("earlier-zones")) }
-
-// isRebuiltSince reports whether this cluster was restored from a backup and is not the cluster that the new primary replicated
-// from. If so, the two clusters have used the same raft indexes for different writes, and indexes cannot show which records the new
-// primary has.
-func (s *Replicator) isRebuiltSince(base promotion.Digest) bool {
-	c := s.Store.State().Cluster()
-	source, known := base.Sums()[sourceKey()]
-	return c.Origin != "" && known && source != promotion.SumOf([]byte(c.ID))
-}
-
 // withUnreplicatedRecords adds the unreplicated record sets to each created or changed zone in changes. It omits zones that are
 // merely behind the primary.
 //
@@ -58,7 +36,7 @@ func (s *Replicator) isRebuiltSince(base promotion.Digest) bool {
 func (s *Replicator) withUnreplicatedRecords(ctx context.Context, changes []unreplicatedChange,
 	base, competing promotion.Digest) ([]unreplicatedChange, error) {
 	var all []unreplicatedChange
-	sums, competingSums := base.Sums(), competing.Sums()
+	sums, competingSums := baseSums(base.Sums()), baseSums(competing.Sums())
 	for _, c := range changes {
 		info, ok := c.Object.(dnszone.Info)
 		if !ok || c.Change == deleted {
@@ -73,7 +51,7 @@ func (s *Replicator) withUnreplicatedRecords(ctx context.Context, changes []unre
 		}
 		if c.Change == changed {
 			p, _, err := rpc.FetchZone(ctx, &s.source, s.PrimaryReadOptions(0), info.Name, ours)
-			if copied = uint64(sums[zoneIndexKey(info.Name)]); err == nil {
+			if copied = sums.zoneIndex(info.Name); err == nil {
 				theirs, err = ours.Apply(p)
 			}
 			if err == nil && theirs.Collides(ours.Mark()) {
@@ -85,7 +63,7 @@ func (s *Replicator) withUnreplicatedRecords(ctx context.Context, changes []unre
 		}
 		since := copied
 		if competing != nil { // Use the lower index, because local writes may have lower indexes than the new primary's copy of the zone.
-			since = min(copied, uint64(competingSums[zoneIndexKey(info.Name)]))
+			since = min(copied, competingSums.zoneIndex(info.Name))
 		}
 		sets := unreplicatedSets(ours, theirs, since, copied)
 		if ours.Settings.Type() == dnszone.Secondary && theirs != nil {
