@@ -74,7 +74,7 @@ func (s *Replicator) acceptDatacenter(ctx context.Context, in *rpc.AcceptDatacen
 		}
 	}
 	if s.InBranch() && name != s.Config.Datacenter {
-		out.OnlyHere = true // a branch may tell other datacenters nothing
+		out.OnlyHere = true // a branch is not allowed to write to other datacenters
 	} else if err := s.ruleOutRestore(ctx, name, in.Token, isSource); err != nil {
 		out.NamesKept = err.Error()
 	}
@@ -87,7 +87,7 @@ func (s *Replicator) acceptDatacenter(ctx context.Context, in *rpc.AcceptDatacen
 
 // awaitCluster waits until calls to a datacenter reach the given cluster. This can take a moment, because relays learn of the
 // accepted cluster by gossip. It returns an error if calls still reach another cluster at the timeout. If no call succeeds at all,
-// it returns nil, and the caller's next call reports the failure. A branch may not ask, and so does not wait.
+// it returns nil, and the caller's next call reports the failure. A branch is not allowed to make this call, so it does not wait.
 func (s *Replicator) awaitCluster(ctx context.Context, datacenter, cluster string) (err error) {
 	if cluster == "" || s.InBranch() {
 		return nil

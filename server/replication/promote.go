@@ -187,7 +187,10 @@ func (s *Replicator) planPromotion(out *promotion.Outcome, token *acl.Token,
 	if out.Former == out.Datacenter {
 		last := s.PromotionsInForce().Last()
 		for _, reply := range replies {
-			out.Needed = out.Needed || (reply.Primary != out.Datacenter && (last.Names(reply.Primary) || reply.History != nil))
+			sameFederation := last.Names(reply.Primary) || reply.History != nil
+			if sameFederation && reply.Primary != out.Datacenter {
+				out.Needed = true
+			}
 		}
 		return nil
 	}

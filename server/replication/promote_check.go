@@ -19,7 +19,7 @@ func (s *Replicator) checkCopies(ctx context.Context, out *promotion.Outcome, re
 	if out.Former == out.Datacenter {
 		return nil
 	}
-	warnOfSilence(out, replies)
+	warnOfUnreportedKinds(out, replies)
 	if len(s.lackedKinds(replies)) == 0 {
 		return nil
 	}
@@ -40,8 +40,8 @@ func (s *Replicator) checkCopies(ctx context.Context, out *promotion.Outcome, re
 	return obstruct(out, obstacle, force)
 }
 
-// warnOfSilence warns about the secondaries that did not report which kinds of objects they hold.
-func warnOfSilence(out *promotion.Outcome, replies map[string]*rpc.ExchangeReply) {
+// warnOfUnreportedKinds warns about the secondaries that did not report which kinds of objects they hold.
+func warnOfUnreportedKinds(out *promotion.Outcome, replies map[string]*rpc.ExchangeReply) {
 	var silent []string
 	for _, name := range slices.Sorted(maps.Keys(replies)) {
 		if r := replies[name]; r.Source == "" && r.Primary == out.Former && name != out.Former {

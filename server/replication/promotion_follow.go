@@ -28,7 +28,7 @@ func (s *Replicator) promotingSecret(p promotion.Promotion) string {
 	return ""
 }
 
-// mayPromote returns an error unless a token has the rights for a promotion in this datacenter.
+// mayPromote returns an error unless the token has acl:write and operator:write in this datacenter.
 func (s *Replicator) mayPromote(ctx context.Context, secret string) error {
 	v, err := s.Filter(ctx, rpc.Target{Token: secret})
 	if err != nil {
@@ -40,7 +40,7 @@ func (s *Replicator) mayPromote(ctx context.Context, secret string) error {
 	return v.Need(acl.Operator, "", acl.Write)
 }
 
-// verifyPromotion checks the promoting token against this datacenter's own tokens. It returns "" if the token is good.
+// verifyPromotion checks the promoting token against this datacenter's own tokens. It returns "" if p is acceptable.
 func (s *Replicator) verifyPromotion(ctx context.Context, p promotion.Promotion) promotion.Refusal {
 	if s.deps.Clusters.Unused(p.Datacenter, p.Cluster) {
 		return promotion.Unused
@@ -66,9 +66,9 @@ func (s *Replicator) concerns(p promotion.Promotion) bool {
 	return p.Names(s.Primary()) || slices.ContainsFunc(s.PromotionsInForce().Last().Replaces, p.Names)
 }
 
-// isNews reports whether p affects this datacenter and supersedes the last promotion that it accepted.
-// The promotion of a branch never does, whichever token has signed it.
-func (s *Replicator) isNews(p promotion.Promotion) bool {
+// supersedes reports whether p affects this datacenter and is newer than the last promotion that it accepted.
+// It returns false for the promotion of a branch, whichever token has signed it.
+func (s *Replicator) supersedes(p promotion.Promotion) bool {
 	return p.Compare(s.PromotionRecord().Last()) > 0 && s.concerns(p) && !s.IsBranch(p.Datacenter)
 }
 
@@ -78,7 +78,7 @@ func (s *Replicator) isNews(p promotion.Promotion) bool {
 // Accepting an older entry is still useful: the primary that it names is then trusted to confirm the next promotion.
 func (s *Replicator) consider(ctx context.Context, h promotion.History, vouched bool) (refusal promotion.Refusal, err error) {
 	for i, p := range slices.Backward(h) {
-		if !s.isNews(p) {
+		if !s.supersedes(p) {
 			break
 		}
 		var why promotion.Refusal
@@ -105,7 +105,7 @@ func (s *Replicator) follow(ctx context.Context, h promotion.History) (promotion
 		return s.resume(ctx, h)
 	}
 	return "", s.paused(ctx, func() error {
-		if !s.isNews(h.Last()) {
+		if !s.supersedes(h.Last()) {
 			return nil
 		}
 		return s.storePromotion(ctx, h, nil)
@@ -236,7 +236,7 @@ func (s *Replicator) exchangePromotions(ctx context.Context, in *rpc.ExchangeReq
 		return nil, err
 	}
 	if out.Refusal != "" {
-		s.doubt(in.History.Last().Datacenter)
+		s.noteUnverified(in.History.Last().Datacenter)
 	}
 	if in.Trial != nil {
 		out.Held, out.Source = s.heldKinds(), cmp.Or(s.source.Expected(), s.dataID())
@@ -275,7 +275,10 @@ func (s *Replicator) witness(p promotion.Promotion, fingerprint []byte) []byte {
 // witnessSecret returns the replication token if this is a secondary that has not replicated any tokens yet, and "" otherwise. Such
 // a secondary has no other token with which to verify a promotion. The replication token qualifies because it has acl:write.
 func (s *Replicator) witnessSecret() string {
-	if !s.Config.ACL.Enabled || !s.Config.ACL.TokenReplication || s.IsPrimary() || s.Store.State().ACLs(nil).Token(acl.AnonymousID) != nil {
+	if !s.Config.ACL.Enabled || !s.Config.ACL.TokenReplication || s.IsPrimary() {
+		return ""
+	}
+	if s.Store.State().ACLs(nil).Token(acl.AnonymousID) != nil { // every primary has this token, so tokens were replicated
 		return ""
 	}
 	return s.ReplicationToken()
@@ -285,7 +288,7 @@ func (s *Replicator) witnessSecret() string {
 // is trusted to name its successor, since it controls the tokens and could pass any verification. Any other reply must be signed
 // with this datacenter's replication token; see witnessSecret.
 func (s *Replicator) vouches(datacenter string, out *rpc.ExchangeReply) bool {
-	if s.InBranch() { // its hub answers in place of every datacenter
+	if s.InBranch() { // a branch trusts its hub, which answers for every datacenter
 		return true
 	}
 	if want := s.source.Expected(); datacenter == s.Primary() && (want == "" || want == out.HeldData) {
@@ -306,7 +309,7 @@ func (s *Replicator) acceptPromotion(ctx context.Context, datacenter, secret str
 	if err != nil {
 		return false, fmt.Errorf("could not ask datacenter %s for its promotion; repeat the command: %v", datacenter, err)
 	}
-	if p := out.History.Last(); p.Datacenter != datacenter || !s.isNews(p) {
+	if p := out.History.Last(); p.Datacenter != datacenter || !s.supersedes(p) {
 		return false, nil
 	}
 	if err := cmp.Or(s.mayPromote(ctx, secret), s.Store.RequireLevel(capability.Federation)); err != nil {

@@ -24,7 +24,7 @@ func (s *Replicator) resume(ctx context.Context, h promotion.History) (promotion
 		return promotion.NoData, s.editReplica(ctx, func(r *promotion.Replica) { r.Missing = s.allKinds() })
 	}
 	return "", s.paused(ctx, func() error {
-		if !s.isNews(p) {
+		if !s.supersedes(p) {
 			return nil
 		}
 		if err := s.copyOnce(ctx); err != nil {

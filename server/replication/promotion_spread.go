@@ -50,10 +50,10 @@ type promotions struct {
 
 // peer is what the leader has learned from exchanging promotions with a remote datacenter.
 type peer struct {
-	servers  string // IDs of the datacenter's live servers at the last exchange
-	next     time.Time
-	failures int  // exchanges in a row without an agreement
-	doubted  bool // a caller claimed that the datacenter was promoted, and verification failed
+	servers    string // IDs of the datacenter's live servers at the last exchange
+	next       time.Time
+	failures   int  // exchanges in a row without an agreement
+	unverified bool // a caller claimed that the datacenter was promoted, and verification failed
 
 	reply   *rpc.ExchangeReply // the latest reply; nil if there was none since the last promotion
 	refusal promotion.Refusal  // why the local datacenter refuses the latest promotion that the peer sent
@@ -82,7 +82,7 @@ func (p *promotions) refuses(datacenter string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for name, o := range p.peers {
-		if (name == datacenter && o.doubted) || (o.refusal != "" && o.reply.Primary == datacenter) {
+		if (name == datacenter && o.unverified) || (o.refusal != "" && o.reply.Primary == datacenter) {
 			return true
 		}
 	}
@@ -96,14 +96,14 @@ func (p *promotions) refusesAny() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(p.peers)), func(o *peer) bool { return o.refusal != "" })
 }
 
-// doubt handles a promotion of the given datacenter that failed verification. It makes the leader ask both that datacenter and the
+// noteUnverified handles a promotion of the given datacenter that failed verification. It makes the leader ask both that datacenter and the
 // current primary. Anybody can send a promotion, so the leader reports a problem only if these replies confirm it.
-func (s *Replicator) doubt(datacenter string) {
+func (s *Replicator) noteUnverified(datacenter string) {
 	p := &s.promotions
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if o := p.peers[datacenter]; o != nil && !o.doubted {
-		o.doubted = true
+	if o := p.peers[datacenter]; o != nil && !o.unverified {
+		o.unverified = true
 		if own := p.peers[s.Primary()]; own != nil && own.failures == 0 {
 			own.next = time.Time{}
 		}
@@ -178,7 +178,7 @@ func (s *Replicator) dueExchanges(search *peer) (due []string) {
 		if ids := strings.Join(alive, " "); ids != o.servers {
 			o.servers, o.next, o.failures = ids, time.Time{}, 0
 		}
-		switch wanted := toAll || name == primary || o.doubted || o.refusal != ""; {
+		switch wanted := toAll || name == primary || o.unverified || o.refusal != ""; {
 		case wanted && !now.Before(o.next):
 			due = append(due, name)
 		case len(alive) > 0:
@@ -247,13 +247,13 @@ func (s *Replicator) noteExchange(datacenter string, out *rpc.ExchangeReply, ref
 		o.retry()
 		// The datacenter is down, so retry rarely: each attempt causes two seconds of calls on the WAN links. An exchange starts
 		// anyway when its servers come back.
-		if o.servers == "" && o.failures > 1 && datacenter != s.Primary() && !o.doubted {
+		if o.servers == "" && o.failures > 1 && datacenter != s.Primary() && !o.unverified {
 			o.next = time.Now().Add(sleep.Jitter(exchangeIdle))
 		}
 		return
 	}
 	before := s.peerProblem(datacenter, o)
-	o.reply, o.refusal, o.doubted = out, refusal, false
+	o.reply, o.refusal, o.unverified = out, refusal, false
 	problem := s.peerProblem(datacenter, o)
 	if problem != before && problem.Text != "" {
 		s.Log.Error("a promotion needs an operator",

@@ -129,7 +129,7 @@ func (s *puller) replicate(ctx context.Context, k kind) {
 	}
 }
 
-// pauseWith waits for d, or until the replication token is another one. The primary may have refused that token, and revocations
+// pauseWith waits for d, or until the replication token changes. The primary may have refused the old token, and revocations
 // must not wait for the rest of the pause.
 func (s *Replicator) pauseWith(ctx context.Context, token string, d time.Duration) {
 	const look = time.Second

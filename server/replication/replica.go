@@ -94,8 +94,8 @@ func (s *Replicator) heldKinds() (held promotion.Kinds) {
 // noteCopied records that the given kinds have been replicated from the primary.
 func (s *Replicator) noteCopied(ctx context.Context, kinds ...promotion.Kind) error {
 	now, zones := s.replica(), slices.Contains(kinds, promotion.Zone)
-	news := slices.ContainsFunc(kinds, now.Missing.Has) || (zones && now.EarlierZones)
-	if !news && s.replicaMemory.get() == nil {
+	changes := slices.ContainsFunc(kinds, now.Missing.Has) || (zones && now.EarlierZones)
+	if !changes && s.replicaMemory.get() == nil {
 		return nil
 	}
 	return s.editReplica(ctx, func(r *promotion.Replica) {

@@ -20,14 +20,14 @@ type progress struct {
 	seen    position
 }
 
-// position is how far the primary's log has come, and where and when its present leader took over; see rpc.ReadMeta.
+// position holds the primary's raft index, and the index and time at which its current leader took over; see rpc.ReadMeta.
 type position struct {
 	index, since uint64
 	reign        int64
 }
 
-// follows reports whether a later reply continues the same log. After a rollback the index can overtake its former value, but
-// the leader has still taken over below that.
+// follows reports whether p continues the log of an earlier reply. A higher index does not prove that, because the index grows
+// again after a rollback. A new leader must therefore also have taken over at or after the earlier index.
 func (p position) follows(earlier position) bool {
 	sameLeader := p.reign == earlier.reign || p.reign == 0 || earlier.reign == 0
 	return p.index >= earlier.index && (sameLeader || p.since >= earlier.index)
