@@ -43,7 +43,7 @@ type disk struct {
 }
 
 // open locks the directory, then verifies the files and replays them into the state.
-func (d *disk) open(ctx context.Context) (r replayed, err error) {
+func (d *disk) open(ctx context.Context) (r replayResult, err error) {
 	if err := durable.MkdirAll(filepath.Dir(d.dir)); err != nil {
 		return r, fmt.Errorf("could not create the data directory %s: %w", filepath.Dir(d.dir), err)
 	}
@@ -99,7 +99,7 @@ func (d *disk) closeLog() error {
 // checkMember rejects a data directory from a single-server cluster with a different node ID, because this server would wait for a
 // leader forever. The log of a server that has left or was removed can look the same, listing just one other server. That case is
 // accepted, and the leader adds the server back.
-func (d *disk) checkMember(r replayed, own raft.ServerAddress) error {
+func (d *disk) checkMember(r replayResult, own raft.ServerAddress) error {
 	if len(r.config.Servers) == 0 || slices.ContainsFunc(r.config.Servers, func(sv raft.Server) bool { return sv.ID == d.nodeID }) {
 		return nil
 	}

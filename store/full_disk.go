@@ -11,7 +11,7 @@ import (
 
 // startOrWait starts raft. If the disk is full and the server has data, it serves reads without raft, and starts raft once there is
 // space.
-func (s *Store) startOrWait(ctx context.Context, f raftDeps, known replayed) error {
+func (s *Store) startOrWait(ctx context.Context, f raftDeps, known replayResult) error {
 	err := s.disk.log.ReadOnly()
 	if err == nil {
 		err = s.start(f, known)
@@ -41,7 +41,7 @@ func (s *Store) awaitSpace(cause error) <-chan struct{} {
 
 // startWithSpace waits for the space channel to close, which signals free disk space, and then starts raft. It waits again if the
 // disk has filled up meanwhile.
-func (s *Store) startWithSpace(f raftDeps, known replayed, space <-chan struct{}) {
+func (s *Store) startWithSpace(f raftDeps, known replayResult, space <-chan struct{}) {
 	for {
 		select {
 		case <-space:
@@ -80,7 +80,7 @@ func isOnlyVoter(config raft.Configuration, id raft.ServerID) (only bool) {
 }
 
 // applyRest applies the entries that replay skipped because they were not known to be committed.
-func (d *disk) applyRest(ctx context.Context, r *replayed) error {
+func (d *disk) applyRest(ctx context.Context, r *replayResult) error {
 	applied := d.fsm.Applied()
 	if applied >= r.last {
 		return nil

@@ -252,10 +252,11 @@ func (s *Store) Ready(ctx context.Context) error {
 			return fault.Newf(fault.Unavailable,
 				"this server has not caught up with the cluster yet, and is shutting down; use another server")
 		case <-tick.C:
-			if n := s.node.Load(); n != nil && s.LeaderAddr() != "" && n.State() == raft.Follower &&
-				n.CommitIndex() > 0 && n.AppliedIndex() >= n.CommitIndex() {
+			n := s.node.Load()
+			follows := n != nil && s.LeaderAddr() != "" && n.State() == raft.Follower
+			if follows && n.CommitIndex() > 0 && n.AppliedIndex() >= n.CommitIndex() {
 				s.leadership.once.Do(func() {
-					s.state.History().Reset() // it has dated the missed changes at the present
+					s.state.History().Reset() // the history gave the missed changes the current time, which is wrong
 					close(s.leadership.caughtUp)
 				})
 			}

@@ -269,15 +269,15 @@ func (l *lease) holds() bool {
 		return false
 	}
 	if end := l.current.Load(); end == nil || end.term != term || !end.valid(l.s.deps.Clock.Now()) {
-		if !l.renewAlone(term) {
+		if !l.renewAsSoleVoter(term) {
 			return false
 		}
 	}
 	return n.State() == raft.Leader && n.CurrentTerm() == term && !l.s.gate.IsShut()
 }
 
-// renewAlone takes a lease without heartbeats if this server is the only voter. It reports whether it is the only voter.
-func (l *lease) renewAlone(term uint64) bool {
+// renewAsSoleVoter takes a lease without heartbeats if this server is the only voter. It reports whether it is the only voter.
+func (l *lease) renewAsSoleVoter(term uint64) bool {
 	now := l.s.deps.Clock.Now()
 	if all, _, _ := l.voters(); all != 1 {
 		return false

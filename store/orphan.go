@@ -82,7 +82,8 @@ func majorityElsewhere(p rpc.Pledge, replies map[string]rpc.PledgeReply) string 
 	gone, other := 0, ""
 	for _, m := range p.Set {
 		r := replies[m.ID]
-		if !r.Taken || r.ClusterID == "" || r.ClusterID == p.ClusterID || (other != "" && r.ClusterID != other) {
+		elsewhere := r.Taken && r.ClusterID != "" && r.ClusterID != p.ClusterID
+		if !elsewhere || (other != "" && r.ClusterID != other) {
 			continue
 		}
 		gone, other = gone+1, r.ClusterID
@@ -136,5 +137,5 @@ func (f *Bootstrapper) startEmpty(on raftDeps) error {
 	if err := s.fsm.Reset(); err != nil {
 		return err
 	}
-	return s.start(on, replayed{})
+	return s.start(on, replayResult{})
 }

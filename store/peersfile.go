@@ -52,7 +52,7 @@ acknowledged may appear.
 
 // recoverPeers replaces the servers of the cluster with those that an operator has written to
 // peers.json, and deletes the file.
-func (d *disk) recoverPeers(f raftDeps, known replayed) (replayed, error) {
+func (d *disk) recoverPeers(f raftDeps, known replayResult) (replayResult, error) {
 	if err := writeOnce(filepath.Join(d.dir, peersInfo), []byte(peersText)); err != nil {
 		return known, err
 	}

@@ -15,8 +15,8 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// replayed summarises what was recovered from disk before raft starts.
-type replayed struct {
+// replayResult summarises what was recovered from disk before raft starts.
+type replayResult struct {
 	last     uint64 // index of the last log entry, or of the snapshot
 	config   raft.Configuration
 	resumeAt resumePoint
@@ -25,8 +25,8 @@ type replayed struct {
 // replay restores the newest intact snapshot, verifies every log entry and applies the committed
 // ones. As a result, a server with corrupt data never starts raft, and a healthy one can answer
 // queries before it has contacted any other server.
-func (d *disk) replay(ctx context.Context, known bool) (replayed, error) {
-	var r replayed
+func (d *disk) replay(ctx context.Context, known bool) (replayResult, error) {
+	var r replayResult
 	first, err := d.log.FirstIndex()
 	if err != nil {
 		return r, err
@@ -98,7 +98,7 @@ func (s *Store) markCommits(n *node, mark *disklog.Mark) {
 
 // restoreNewest restores the newest intact snapshot and returns its index. A corrupt snapshot can be
 // skipped only if the log reaches back to an older snapshot or to the first entry.
-func (d *disk) restoreNewest(first, last uint64, r *replayed) (uint64, error) {
+func (d *disk) restoreNewest(first, last uint64, r *replayResult) (uint64, error) {
 	ids, err := d.snaps.IDs()
 	if err != nil {
 		return 0, err
@@ -146,7 +146,7 @@ func (d *disk) gap(first, last, have uint64, cause error) error {
 }
 
 // readLog verifies every entry and applies the committed ones.
-func (d *disk) readLog(ctx context.Context, first, last, committed, snapIndex uint64, r *replayed) error {
+func (d *disk) readLog(ctx context.Context, first, last, committed, snapIndex uint64, r *replayResult) error {
 	var term uint64
 	return d.fsm.Replay(ctx, fsm.ReplayLog{
 		First: first, Last: last, Committed: committed,

@@ -208,7 +208,7 @@ func (s *Store) Open(ctx context.Context) (err error) {
 	if s.cfg.DataDir == "" {
 		mem := disklog.Memory{InmemStore: raft.NewInmemStore(), NonCommands: s.nonCommands}
 		f := raftDeps{rc: rc, logs: mem, stable: mem, snaps: raft.NewInmemSnapshotStore(), transport: d}
-		return s.start(f, replayed{})
+		return s.start(f, replayResult{})
 	}
 	s.disk = &disk{
 		dir: filepath.Join(s.cfg.DataDir, "raft"), nodeID: rc.LocalID, segmentSize: s.cfg.segmentSize, fsm: s.fsm, state: s.state,
@@ -250,7 +250,7 @@ func newGuard(s *Store) *transport.Guard {
 }
 
 // start starts raft from the replayed data.
-func (s *Store) start(f raftDeps, known replayed) (err error) {
+func (s *Store) start(f raftDeps, known replayResult) (err error) {
 	d := f.transport.(*transport.Guard)
 	if s.disk != nil {
 		s.nonCommands = s.disk.log.NonCommands()

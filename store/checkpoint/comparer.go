@@ -287,7 +287,11 @@ func diverging(r *rpc.RaftCompareReply) (out []rpc.RaftState) {
 	known := slices.DeleteFunc(slices.Clone(r.Servers), func(sv rpc.RaftState) bool { return !sv.Known })
 	for _, sv := range known {
 		other := func(o rpc.RaftState) bool { return o.Version == sv.Version && o.Sum != sv.Sum }
-		if (r.Agreed != "" && sv.Version == r.Version && sv.Sum != r.Agreed) || (r.Agreed == "" && slices.ContainsFunc(known, other)) {
+		differs := sv.Version == r.Version && sv.Sum != r.Agreed
+		if r.Agreed == "" {
+			differs = slices.ContainsFunc(known, other)
+		}
+		if differs {
 			out = append(out, sv)
 		}
 	}
@@ -335,7 +339,8 @@ func (c *Comparer) handleResult(ctx context.Context, r *rpc.RaftCompareReply) er
 // majority, from the first server that disagrees with it.
 func differingTables(sv rpc.RaftState, r *rpc.RaftCompareReply) (tables []string) {
 	i := slices.IndexFunc(r.Servers, func(o rpc.RaftState) bool {
-		return o.Known && o.Version == sv.Version && o.Sum != sv.Sum && (r.Agreed == "" || o.Sum == r.Agreed)
+		disagrees := o.Known && o.Version == sv.Version && o.Sum != sv.Sum
+		return disagrees && (r.Agreed == "" || o.Sum == r.Agreed)
 	})
 	if i < 0 {
 		return nil

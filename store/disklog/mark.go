@@ -29,11 +29,11 @@ type Mark struct {
 	path string
 	mu   sync.Mutex
 	f    *os.File
-	now  Marked
+	now  MarkIndexes
 }
 
-// Marked is the set of indexes stored in a Mark.
-type Marked struct {
+// MarkIndexes is the set of indexes stored in a Mark.
+type MarkIndexes struct {
 	Acked      uint64 // the log must have all entries up to this index
 	Committed  uint64 // committed index when the mark was written
 	generation uint64
@@ -66,7 +66,7 @@ func OpenMark(path string) (m *Mark, found bool, err error) {
 			return nil, false, errors.Join(fmt.Errorf("could not read the highest stored raft log index from %s: %w", path, err), f.Close())
 		}
 		blank = blank && b == [markSize]byte{}
-		got := Marked{
+		got := MarkIndexes{
 			generation: binary.LittleEndian.Uint64(b[0:]),
 			Acked:      binary.LittleEndian.Uint64(b[8:]),
 			Committed:  binary.LittleEndian.Uint64(b[16:]),
@@ -111,7 +111,7 @@ func (m *Mark) Commit(index uint64) error {
 
 // write writes the next slot. The caller holds m.mu.
 func (m *Mark) write(acked, committed uint64) error {
-	m.now = Marked{generation: m.now.generation + 1, Acked: acked, Committed: committed}
+	m.now = MarkIndexes{generation: m.now.generation + 1, Acked: acked, Committed: committed}
 	var b [markSize]byte
 	binary.LittleEndian.PutUint64(b[0:], m.now.generation)
 	binary.LittleEndian.PutUint64(b[8:], m.now.Acked)
@@ -130,7 +130,7 @@ func (m *Mark) sync() error {
 	return nil
 }
 
-func (m *Mark) Get() Marked {
+func (m *Mark) Get() MarkIndexes {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.now

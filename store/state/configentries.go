@@ -121,7 +121,11 @@ func (t ConfigWriter) Put(in *configentry.Entry, cas *uint64, copied bool) (bool
 	e := *in
 	key := configKey(e.Kind, e.Name)
 	old, exists := get[*configentry.Entry](t, tableConfig, key)
-	if cas != nil && ((exists && old.ModifyIndex != *cas) || (!exists && *cas != 0)) {
+	var current uint64 // 0 if the entry does not exist
+	if exists {
+		current = old.ModifyIndex
+	}
+	if cas != nil && *cas != current {
 		return false, nil
 	}
 	e.CreateIndex, e.ModifyIndex = t.index, t.index

@@ -93,7 +93,7 @@ func (r ruleReader) keptBy(service string) (longest *catalog.Drain) {
 }
 
 // addKept adds to the set all service names that drains keep.
-func (r ruleReader) addKept(to *ordered) {
+func (r ruleReader) addKept(to *orderedSet) {
 	for _, row := range drainRows(r.read(tableDrains)) {
 		for _, name := range row.Names {
 			to.add(name)
@@ -103,7 +103,7 @@ func (r ruleReader) addKept(to *ordered) {
 
 // KeptNames returns all service names that drains keep.
 func (s *State) KeptNames() []string {
-	var names ordered
+	var names orderedSet
 	s.ruleReader().addKept(&names)
 	return names.list
 }

@@ -140,7 +140,7 @@ func (r ruleReader) change(service string) changefeed.Change {
 }
 
 // addConfigured adds to the set the case-folded names of the services that have their own resolver or traffic policy.
-func (r ruleReader) addConfigured(to *ordered) {
+func (r ruleReader) addConfigured(to *orderedSet) {
 	for _, kind := range []string{configentry.KindServiceResolver, configentry.KindTrafficPolicy} {
 		for e := range withPrefix[*configentry.Entry](r.read(tableConfig), tableConfig, primary, joinKey(kind)) {
 			to.add(catalog.Fold(e.Name))
@@ -149,7 +149,7 @@ func (r ruleReader) addConfigured(to *ordered) {
 }
 
 // addRegistered adds to the set the case-folded names of all registered services, and the service names that drains keep.
-func (r ruleReader) addRegistered(to *ordered) {
+func (r ruleReader) addRegistered(to *orderedSet) {
 	r.addKept(to)
 	for row := range withPrefix[*nameRow](r.read(tableNames), tableNames, primary, "") {
 		to.add(catalog.Fold(row.Name))
@@ -158,7 +158,7 @@ func (r ruleReader) addRegistered(to *ordered) {
 
 // appendAll appends a feed change for each service that has DNS rules.
 func (r ruleReader) appendAll(changes []changefeed.Change) []changefeed.Change {
-	var services ordered
+	var services orderedSet
 	r.addConfigured(&services)
 	if r.shared() {
 		r = r.forAll()
@@ -175,9 +175,9 @@ func (r ruleReader) appendAll(changes []changefeed.Change) []changefeed.Change {
 // ruleChanges records the services whose rules a transaction may have changed.
 type ruleChanges struct {
 	all      bool
-	defaults bool     // the default traffic policy "*" has changed; implies all == true
-	services ordered  // folded names
-	listed   []string // services that got their first instance or lost their last
+	defaults bool       // the default traffic policy "*" has changed; implies all == true
+	services orderedSet // folded names
+	listed   []string   // services that got their first instance or lost their last
 	// drains lists the drains of some nodes that have started or ended. The commit looks up their services, unless the feed is held.
 	drains []*catalog.Drain
 }

@@ -35,7 +35,7 @@ func (t *Txn) recordHistory() {
 				before, _ := first[any](t.base, table, primary, key)
 				c, listed := describe(exported(before), exported(after))
 				c.Entry, c.Committed = t.index, t.index
-				c.Lasting = t.revising.kept[rowID{table, key}]
+				c.Lasting = t.revisions.kept[rowID{table, key}]
 				if t.several {
 					c.Entry = modifyIndex(after)
 				}

@@ -174,7 +174,8 @@ func (t KeyWriter) Set(op *kv.KeyOp) *kv.Entry {
 // exist.
 func (t KeyWriter) CAS(op *kv.KeyOp) (*kv.Entry, bool) {
 	old, ok := t.entry(op.Key)
-	if (ok && old.ModifyIndex != op.Index) || (!ok && op.Index != 0) || (ok && op.Index == 0) {
+	mustExist := op.Index != 0
+	if ok != mustExist || (ok && old.ModifyIndex != op.Index) {
 		return nil, false
 	}
 	return t.Set(op), true

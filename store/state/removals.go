@@ -63,7 +63,7 @@ func (t *Txn) noteZoneNames(old, now *dnszone.Zone) {
 	if !t.keepsHistory() || old == nil {
 		return
 	}
-	c := history.NameChange{Zone: old.Name, Entry: t.index, Stamp: t.revising.stamp}
+	c := history.NameChange{Zone: old.Name, Entry: t.index, Stamp: t.revisions.stamp}
 	if now == nil || now.Settings.Type() != old.Settings.Type() {
 		c.Dropped = true
 	} else {

@@ -37,8 +37,8 @@ func (r *Restore) SetRevisions(all []*history.Revision) error {
 	return nil
 }
 
-// revising collects the revisions of a transaction.
-type revising struct {
+// revisionLog collects the revisions of a transaction.
+type revisionLog struct {
 	stamp *history.Stamp // of the current log entry, or nil
 	rows  []formerRow    // what the current log entry has overwritten
 	made  []*history.Revision
@@ -57,24 +57,24 @@ type formerRow struct {
 }
 
 // SetStamp puts the changes of the current log entry into the lasting history, unless stamp is nil.
-func (t *Txn) SetStamp(stamp *history.Stamp) { t.revising.stamp = stamp }
+func (t *Txn) SetStamp(stamp *history.Stamp) { t.revisions.stamp = stamp }
 
 // noteRow keeps a row that is about to be written.
 func (t *records) noteRow(table, key string) {
-	if t.revising.stamp == nil {
+	if t.revisions.stamp == nil {
 		return
 	}
 	switch table {
 	case tableConfig, tableQueries, tableDrains, tablePolicies, tableRoles, tableTokens, tableZones, tableTSIG:
 		record, _ := get[any](t, table, key)
-		t.revising.rows = append(t.revising.rows, formerRow{rowID{table, key}, record})
+		t.revisions.rows = append(t.revisions.rows, formerRow{rowID{table, key}, record})
 	}
 }
 
 // revise makes the revisions of the current log entry. Of several writes to one row, the first has noted the former version.
 func (t *Txn) revise() {
-	stamp, rows := t.revising.stamp, t.revising.rows
-	t.revising.stamp, t.revising.rows = nil, nil
+	stamp, rows := t.revisions.stamp, t.revisions.rows
+	t.revisions.stamp, t.revisions.rows = nil, nil
 	slices.SortStableFunc(rows, func(a, b formerRow) int { return a.compare(b.rowID) })
 	rows = slices.CompactFunc(rows, func(a, b formerRow) bool { return a.rowID == b.rowID })
 	for _, row := range rows {
@@ -90,10 +90,10 @@ func (t *Txn) revise() {
 		if r.Kind == history.Zone && after == nil {
 			r.LostKeys = tsigNames(rows)
 		}
-		if t.revising.kept == nil {
-			t.revising.kept = map[rowID]bool{}
+		if t.revisions.kept == nil {
+			t.revisions.kept = map[rowID]bool{}
 		}
-		t.revising.made, t.revising.kept[row.rowID] = append(t.revising.made, r), true
+		t.revisions.made, t.revisions.kept[row.rowID] = append(t.revisions.made, r), true
 	}
 }
 
@@ -107,11 +107,11 @@ func tsigNames(rows []formerRow) (names []string) {
 }
 
 func (t *Txn) commitRevisions() {
-	if len(t.revising.made) == 0 {
+	if len(t.revisions.made) == 0 {
 		return
 	}
 	next := *t.s.Journal()
-	for _, r := range t.revising.made {
+	for _, r := range t.revisions.made {
 		next.Add(r)
 	}
 	t.s.db.Load().journal.Store(&next)

@@ -21,15 +21,15 @@ type Txn struct {
 	s *State
 	indexWriter
 
-	counts   counts
-	stamping stamping
+	counts       counts
+	warmupStamps warmupStamps
 
 	names   map[string]*nameRow // previous rows of the service names that this log entry changed
 	removed []changefeed.Change // deletions, for the feed
 	// Keys of changed records, whose final values are sent to the feed.
-	nodes, instances ordered
+	nodes, instances orderedSet
 	rules            ruleChanges
-	mesh             ordered // services whose mesh data have changed
+	mesh             orderedSet // services whose mesh data have changed
 	zones            zoneChanges
 	nameChanges      []history.NameChange
 	appended         time.Time // see SetAppended
@@ -49,7 +49,7 @@ type records struct {
 	// unique key that another has just released.
 	immediate map[string]bool
 
-	revising revising
+	revisions revisionLog
 }
 
 // pendingRecord is a record that memdb must insert or delete.
@@ -61,13 +61,13 @@ type pendingRecord struct {
 // recs lets the generic get function accept any type that embeds records.
 func (t *records) recs() *records { return t }
 
-// ordered is a set of keys that preserves insertion order.
-type ordered struct {
+// orderedSet is a set of keys that preserves insertion order.
+type orderedSet struct {
 	seen map[string]bool
 	list []string
 }
 
-func (o *ordered) add(key string) {
+func (o *orderedSet) add(key string) {
 	if !o.seen[key] {
 		if o.seen == nil {
 			o.seen = map[string]bool{}

@@ -37,14 +37,14 @@ func (s *State) UsesWarmup() bool {
 	return use.used
 }
 
-// stamping holds what is needed to set HealthySince on the instances that the current log entry makes healthy.
-type stamping struct {
+// warmupStamps holds what is needed to set HealthySince on the instances that the current log entry makes healthy.
+type warmupStamps struct {
 	now        int64           // the leader's time in Unix milliseconds; 0 if the log entry has none
 	wasHealthy map[string]bool // previous health of the instances with a Warmup that the log entry touched, by serviceKey
 }
 
 // SetTime gives the current log entry the leader's time, in Unix milliseconds.
-func (t *Txn) SetTime(now int64) { t.stamping = stamping{now, map[string]bool{}} }
+func (t *Txn) SetTime(now int64) { t.warmupStamps = warmupStamps{now, map[string]bool{}} }
 
 // warmsUp reports whether an instance's traffic policy has a Warmup. A sidecar uses the policy of its destination service.
 func (t *Txn) warmsUp(row *serviceRow) bool {
@@ -58,7 +58,7 @@ func (t *Txn) healthy(row *serviceRow) bool {
 
 // beforeCheckChange notes the health of the instances that c applies to. c may be nil.
 func (t *Txn) beforeCheckChange(c *catalog.Check) {
-	if t.stamping.now == 0 || c == nil {
+	if t.warmupStamps.now == 0 || c == nil {
 		return
 	}
 	prefix := nodeKey(c.Node)
@@ -66,8 +66,8 @@ func (t *Txn) beforeCheckChange(c *catalog.Check) {
 		prefix = serviceKey(c.Node, c.ServiceID)
 	}
 	for row := range withPrefix[*serviceRow](t.reader(tableServices), tableServices, primary, prefix) {
-		if _, noted := t.stamping.wasHealthy[row.key()]; !noted && t.warmsUp(row) {
-			t.stamping.wasHealthy[row.key()] = t.healthy(row)
+		if _, noted := t.warmupStamps.wasHealthy[row.key()]; !noted && t.warmsUp(row) {
+			t.warmupStamps.wasHealthy[row.key()] = t.healthy(row)
 		}
 	}
 }
@@ -79,19 +79,19 @@ func (t *Txn) beforeRowChange(old, row *serviceRow) {
 	case old != nil && catalog.EqualFold(old.Service.Name, row.Service.Name) &&
 		catalog.EqualFold(old.Service.MeshService(), row.Service.MeshService()):
 		row.HealthySince = old.HealthySince
-	case t.stamping.now != 0:
-		t.stamping.wasHealthy[row.key()] = false
+	case t.warmupStamps.now != 0:
+		t.warmupStamps.wasHealthy[row.key()] = false
 	}
 }
 
 // stampHealthy sets HealthySince on the instances that the current log entry has made healthy.
 func (t *Txn) stampHealthy() {
-	for key, was := range t.stamping.wasHealthy {
+	for key, was := range t.warmupStamps.wasHealthy {
 		if row, ok := get[*serviceRow](t, tableServices, key); ok && !was && t.warmsUp(row) && t.healthy(row) {
-			t.setStamp(row, t.stamping.now)
+			t.setStamp(row, t.warmupStamps.now)
 		}
 	}
-	t.stamping = stamping{}
+	t.warmupStamps = warmupStamps{}
 }
 
 // dropStamps runs after the named traffic policy has changed. It clears HealthySince on the instances that no longer have a Warmup.

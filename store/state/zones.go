@@ -116,7 +116,7 @@ func (t *Txn) DeleteZone(name string) {
 
 // zoneChanges records a transaction's DNS zone changes for the feed.
 type zoneChanges struct {
-	names ordered
+	names orderedSet
 	list  bool
 }
 

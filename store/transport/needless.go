@@ -7,13 +7,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raft deletes its whole log when it installs a snapshot, also the entries beyond it. A snapshot that the network delivers late would
-// thus take the state back, and delete entries that the leader has counted towards a commit. This file keeps such a snapshot from raft.
+// raft deletes its whole log when it installs a snapshot, including the entries after the snapshot. A snapshot that the network
+// delivers late would thus roll the state back, and delete entries that the leader has counted towards a commit. The Guard therefore
+// acknowledges such a snapshot without passing it to raft.
 
 // entryID identifies a log entry.
 type entryID struct{ index, term uint64 }
 
-// skipSnapshot acknowledges a snapshot without installing it, if this server has all that it covers. It reports whether it did.
+// skipSnapshot acknowledges a snapshot without installing it, if this server already has every entry that the snapshot covers.
+// It reports whether it skipped the snapshot.
 func (d *Guard) skipSnapshot(call raft.RPC, in *raft.InstallSnapshotRequest) bool {
 	index := d.cfg.Matched(in.Term)
 	if index == 0 || index < in.LastLogIndex {

@@ -330,15 +330,15 @@ func (d *Guard) appendEntries(id raft.ServerID, addr raft.ServerAddress,
 		return disklog.ErrGateShut
 	}
 	sent := d.cfg.Clock.Now()
-	err := d.Transport.AppendEntries(id, d.currentAddress(id, addr), d.vouched(in), out)
+	err := d.Transport.AppendEntries(id, d.currentAddress(id, addr), d.withoutStaleCommit(in), out)
 	if err == nil && out.Success {
 		d.cfg.Elections.Answered(id, in.Term, sent)
 	}
 	return err
 }
 
-// vouched returns the request to send. If Config.Outdated reports true, the result is a copy without the commit index.
-func (d *Guard) vouched(in *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+// withoutStaleCommit returns the request to send. If Config.Outdated reports true, the result is a copy without the commit index.
+func (d *Guard) withoutStaleCommit(in *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	if in.LeaderCommitIndex == 0 || !d.cfg.Outdated() {
 		return in
 	}
@@ -419,7 +419,7 @@ type pipeline struct {
 }
 
 func (p *pipeline) AppendEntries(in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	in = p.guard.vouched(in)
+	in = p.guard.withoutStaleCommit(in)
 	p.pace.hold(in, &p.guard.logEnd, p.guard.closed)
 	if p.guard.cfg.Gate.IsShut() {
 		return nil, disklog.ErrGateShut
