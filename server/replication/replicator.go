@@ -1,16 +1,3 @@
-// Package replication replicates the primary datacenter's objects to secondaries, and promotes a new primary.
-//
-// The leader of a secondary datacenter runs one blocking query (pull.go) for each kind of object (kinds.go). All queries go through
-// Source, which fails them if the primary's data ID has changed. A primary that has lost its data thus causes no deletions.
-//
-// A promotion is a signed record with a generation number, and the highest generation wins. The datacenter being promoted first
-// sends a trial promotion to all others, to learn who would accept it and which kinds they hold (promote.go). If the former primary
-// answers, the promotion is a handover: the former primary accepts it first and stops taking writes, and a final replication pass
-// ensures that nothing is lost. Otherwise the promotion is stored at once.
-//
-// Leaders exchange their promotions (promotion_spread.go). They accept a newer promotion if they can verify its token, or if their
-// current primary vouches for it (promotion_follow.go). After a change of primary, a datacenter saves the objects that the new
-// primary lacks to a file before it overwrites them (unreplicated.go).
 package replication
 
 import (
