@@ -10,7 +10,7 @@
 // The files are grouped by prefix:
 //
 //   - listen: UDP, TCP and TLS
-//   - respond: the slow path, which builds each answer
+//   - respond: the slow path, which builds each answer; Server.handle passes a request through its stages
 //   - fast: the fast path, which caches answers in wire format
 //   - forward: names and CNAME targets that upstream DNS servers answer
 //   - zone: updates, NOTIFY and transfers

@@ -105,7 +105,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	live.zone = live.zone.With(seen, unshuffled).Explaining(d.assumed.Locality, d.assumed.Policy) // keep the explanation deterministic
 	d.assumed.addClient(m.IsEdns0())
 	asked := new(stepTrace)
-	r, stale := s.reply(&live, m, m.IsEdns0(), client{addr: from.Unmap(), trace: asked})
+	r, stale := s.answer(&request{from: client{addr: from.Unmap(), trace: asked}, live: &live, msg: m, opt: m.IsEdns0()})
 	r.Id = 0
 	parsed := live.zone.Parse(name)
 	out := &Explanation{
@@ -126,7 +126,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	if parsed.Kind != authdns.Outside {
 		out.Datacenter = cmp.Or(parsed.Datacenter, live.zone.Answering(parsed).Home(), live.cfg.Datacenter)
 	}
-	x := s.resolving(&live, m, client{addr: from.Unmap()})
+	x := s.resolving(&request{from: client{addr: from.Unmap()}, live: &live, msg: m})
 	a := x.local(ctx, parsed, t)
 	left := leaves(parsed, t, &a, true) && s.mayAsk(a.Via, x.from)
 	_, zoneFailed := errors.AsType[*authdns.ZoneError](a.Err)

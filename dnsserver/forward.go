@@ -5,28 +5,13 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
 	"consul.internal/dnsserver/authdns"
-	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/recurse"
 )
-
-// client describes who sent a query and how.
-type client struct {
-	addr     netip.Addr
-	port     uint16 // 0 if unknown
-	protocol observe.Protocol
-	tcp      bool // over TCP; the address cannot be forged
-	// encrypted is set for TLS and HTTPS, where an eavesdropper sees only the reply's length.
-	encrypted bool
-	// onWait, if non-nil, is called before the query blocks on the network.
-	onWait func()
-	trace  *stepTrace // collects the lookups for an explanation; optional
-}
 
 // checkRecursors returns an error if a recursor is an address of this server, as queries would
 // loop.
@@ -67,14 +52,12 @@ func unknownAddress(name authdns.Name, a *authdns.Reply) bool {
 	return name.Arpa && (a.Rcode == dns.RcodeNameError || a.Err != nil || name.Kind == authdns.Empty)
 }
 
-// queryTo returns the query that is sent to recursors.
-func queryTo(q dns.Question, m *dns.Msg, opt *dns.OPT, from client) recurse.Query {
-	out := recurse.Query{Question: q, RD: m.RecursionDesired, CD: m.CheckingDisabled, TCP: from.tcp, Client: from.addr, OnWait: from.onWait}
-	if opt != nil {
-		out.DO = opt.Do()
-		out.Subnet = recurse.SubnetOf(opt)
+// upstreamQuery returns the query that asks upstream servers question on behalf of req. It has no EDNS settings.
+func (req *request) upstreamQuery(question dns.Question) recurse.Query {
+	return recurse.Query{
+		Question: question, RD: req.msg.RecursionDesired, CD: req.msg.CheckingDisabled,
+		TCP: req.from.tcp, Client: req.from.addr, OnWait: req.from.onWait,
 	}
-	return out
 }
 
 // unforwardable reports whether qtype is a meta or zone-transfer type that cannot be forwarded.
@@ -87,27 +70,27 @@ func unforwardable(qtype uint16) bool {
 }
 
 // forward fills in the reply r with the answer from upstream servers, and reports whether that answer is stale. own is the local
-// zone's reply, which says which upstream servers to ask.
-func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, x *resolution, name authdns.Name, own *authdns.Reply) (stale bool) {
-	question, from := m.Question[0], x.from
+// zone's reply, which says which upstream servers to ask. version is the routing version from before that reply was built.
+func (s *Server) forward(req *request, r *dns.Msg, name authdns.Name, own *authdns.Reply, version routingVersion) (stale bool) {
+	question := req.question()
 	if unforwardable(question.Qtype) {
-		r.Rcode = dns.RcodeNotImplemented
-		if opt != nil {
-			r.Extra = []dns.RR{replyOPT(opt, 0)}
-		}
+		r.Rcode, r.Extra = dns.RcodeNotImplemented, req.onlyOPT(0)
 		return false
 	}
-	x.query = queryTo(question, m, opt, from)
+	x := &resolution{s: s, live: req.live, from: req.from, query: req.upstreamQuery(question)}
+	if req.opt != nil {
+		x.query.DO, x.query.Subnet = req.opt.Do(), recurse.SubnetOf(req.opt)
+	}
 	c := new(chain)
 	if next := x.ask(s.ctx, c, name, question.Qtype, own); next != "" {
 		x.chase(s.ctx, c, next, question.Qtype)
 	}
-	from.trace.end(c.err)
+	req.from.trace.end(c.err)
 	a := c.last
 	r.Rcode, r.RecursionAvailable = c.rcode, true
 	if c.err != nil {
-		if opt != nil {
-			own := replyOPT(opt, a.Info)
+		if req.opt != nil {
+			own := replyOPT(req.opt, a.Info)
 			own.Option = append(own.Option, a.EDE...)
 			r.Extra = []dns.RR{own}
 		}
@@ -118,26 +101,26 @@ func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, x *resolution, name authdn
 	}
 	r.Answer, r.Ns, r.Extra = c.answer, append(c.ns, c.proofs...), c.extra
 	if c.joined {
-		a = recurse.Answer{Msg: new(dns.Msg), OPT: joinedOPT(opt), Stale: c.stale}
+		a = recurse.Answer{Msg: new(dns.Msg), OPT: joinedOPT(req.opt), Stale: c.stale}
 		if c.stale {
 			a.Info = dns.ExtendedErrorCodeStaleAnswer
 		}
 	} else {
 		r.Authoritative, r.RecursionAvailable = a.Msg.Authoritative, a.Msg.RecursionAvailable
-		r.AuthenticatedData = a.Msg.AuthenticatedData && (m.AuthenticatedData || (opt != nil && opt.Do()))
+		r.AuthenticatedData = a.Msg.AuthenticatedData && (req.msg.AuthenticatedData || req.dnssecOK())
 	}
-	varies := x.live.variesByHome(r)
+	varies := req.live.variesByHome(r)
 	if !c.joined && !c.edited && !varies {
-		x.version.approve(&a)
+		version.approve(&a)
 	}
-	if a.Truncated && !from.tcp && opt == nil {
+	if a.Truncated && !req.from.tcp && req.opt == nil {
 		// The client retries over TCP, and the answer is cached by then.
 		r.Answer, r.Ns, r.Extra, r.Truncated = nil, nil, nil, true
 		return a.Stale
 	}
-	s.fitForwarded(r, &a, opt, from)
+	s.fitForwarded(req, r, &a)
 	if varies || c.joined {
-		x.live.narrowScope(r, opt, from)
+		req.narrowScope(r)
 	}
 	return a.Stale
 }
@@ -158,18 +141,12 @@ func joinedOPT(opt *dns.OPT) *dns.OPT {
 
 // fitForwarded truncates a forwarded answer to the size that the client accepts. Dropping
 // records always sets the TC flag, because a partial answer would be wrong.
-func (s *Server) fitForwarded(r *dns.Msg, a *recurse.Answer, opt *dns.OPT, from client) {
-	room := authdns.RoomTCP(r.Question[0].Qtype)
-	guard, capped := &s.live.Load().cfg.Guard, false
-	if !from.tcp {
-		var size int
-		size, capped = s.guards.sizeFor(guard, opt, from)
-		room = authdns.RoomUDP(max(size, authdns.PlainSize), 0)
-	}
+func (s *Server) fitForwarded(req *request, r *dns.Msg, a *recurse.Answer) {
+	room, capped := s.room(req)
 	room.Answers, room.Plain = authdns.RoomTCP(dns.TypeA).Answers, false // the upstream chose the number of answers
 	var own *dns.OPT
-	if opt != nil {
-		own = forwardedOPT(opt, a)
+	if req.opt != nil {
+		own = forwardedOPT(req.opt, a)
 		room.Size -= dns.Len(own)
 	}
 	compress := r.Compress
@@ -177,10 +154,7 @@ func (s *Server) fitForwarded(r *dns.Msg, a *recurse.Answer, opt *dns.OPT, from 
 	cut, empty := authdns.Fit(r, room)
 	r.Compress = compress || cut || r.Len() > room.Size
 	if cut {
-		s.count.truncated.Add(1)
-	}
-	if cut && capped {
-		s.noteCut(guard, from.addr, time.Now())
+		s.countCut(req, capped)
 	}
 	r.Truncated = cut || empty || a.Msg.Truncated
 	if own != nil {
@@ -209,12 +183,4 @@ func forwardedOPT(opt *dns.OPT, a *recurse.Answer) *dns.OPT {
 		}
 	}
 	return own
-}
-
-// refuse turns r into a REFUSED reply, for clients that may not use the recursors.
-func refuse(r *dns.Msg, opt *dns.OPT) {
-	r.Rcode = dns.RcodeRefused
-	if opt != nil {
-		r.Extra = []dns.RR{replyOPT(opt, dns.ExtendedErrorCodeProhibited)}
-	}
 }

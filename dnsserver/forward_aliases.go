@@ -24,15 +24,15 @@ const (
 )
 
 // complete resolves the external names in reply a. It adds the records of the final CNAME target, and the addresses of SRV targets.
-func (s *Server) complete(a *authdns.Reply, m *dns.Msg, name authdns.Name, opt *dns.OPT, live *live, from client) {
+func (s *Server) complete(req *request, name authdns.Name, a *authdns.Reply) {
 	switch {
 	case a.Rcode != dns.RcodeSuccess || len(a.Answer) == 0:
 	case a.Own != nil && a.Own.Continue != "":
-		if m.RecursionDesired || a.Own.Flatten != "" {
-			s.continueOwn(a, m, opt, live, from)
+		if req.msg.RecursionDesired || a.Own.Flatten != "" {
+			s.continueOwn(req, a)
 		}
 	case !a.Stored():
-		s.resolveHosts(a, m, name, opt, live, from)
+		s.resolveHosts(req, name, a)
 	}
 }
 
@@ -50,11 +50,11 @@ func addressType(qtype uint16) uint16 {
 }
 
 // continueOwn chases a CNAME chain that leads out of a user's DNS zone, and adds the result to a.
-func (s *Server) continueOwn(a *authdns.Reply, m *dns.Msg, opt *dns.OPT, live *live, from client) {
-	x, c := s.resolving(live, m, from), &chain{answer: a.Answer}
+func (s *Server) continueOwn(req *request, a *authdns.Reply) {
+	x, c := s.resolving(req), &chain{answer: a.Answer}
 	x.flattens = a.Own.Flatten != ""
-	x.query.DO = opt != nil && opt.Do() && !x.flattens
-	x.chase(s.ctx, c, a.Own.Continue, addressType(m.Question[0].Qtype))
+	x.query.DO = req.dnssecOK() && !x.flattens
+	x.chase(s.ctx, c, a.Own.Continue, addressType(req.question().Qtype))
 	a.Stale = a.Stale || c.stale
 	switch {
 	case c.err != nil:
@@ -75,9 +75,9 @@ func (s *Server) continueOwn(a *authdns.Reply, m *dns.Msg, opt *dns.OPT, live *l
 // resolveHosts resolves the host names that services and nodes have as addresses, and adds the records to a. If a host name does
 // not exist, the answer contains just the CNAME record, as in Consul. The addresses of SRV targets are optional, so those lookups
 // are limited to Limits.RemoteTimeout.
-func (s *Server) resolveHosts(a *authdns.Reply, m *dns.Msg, name authdns.Name, opt *dns.OPT, live *live, from client) {
+func (s *Server) resolveHosts(req *request, name authdns.Name, a *authdns.Reply) {
 	limit := maxExternal
-	if opt != nil {
+	if req.opt != nil {
 		limit = authdns.RoomTCP(dns.TypeA).Answers
 	}
 	lookup := func(ctx context.Context, x *resolution, host string, qtype uint16) *chain {
@@ -89,17 +89,17 @@ func (s *Server) resolveHosts(a *authdns.Reply, m *dns.Msg, name authdns.Name, o
 		c.answer = c.answer[:min(len(c.answer), max(limit, authdns.CountAliases(c.answer)+1))]
 		return c
 	}
-	switch qtype := addressType(m.Question[0].Qtype); qtype {
+	switch qtype := addressType(req.question().Qtype); qtype {
 	case dns.TypeA, dns.TypeAAAA:
 		at, host := lastAlias(a.Answer, name.Owner)
 		if host == "" {
 			return
 		}
-		if _, ok := s.elsewhere(live, host, qtype); !ok {
+		if _, ok := s.elsewhere(req.live, host, qtype); !ok {
 			return
 		}
-		x := s.resolving(live, m, from)
-		x.query.DO = opt != nil && opt.Do()
+		x := s.resolving(req)
+		x.query.DO = req.dnssecOK()
 		c := lookup(s.ctx, x, host, qtype)
 		if c.err != nil {
 			failChain(a, c.err)
@@ -109,26 +109,27 @@ func (s *Server) resolveHosts(a *authdns.Reply, m *dns.Msg, name authdns.Name, o
 			setTTL(c.answer, a.Answer[at].Header().Ttl)
 		}
 		a.Answer, a.Stale = slices.Insert(a.Answer, at+1, c.answer...), a.Stale || c.stale
-		s.shuffleGiven(a.Answer, qtype, opt, live, from)
+		s.shuffleGiven(req, a.Answer, qtype)
 		if x.query.DO {
 			a.Ns = append(append(a.Ns, c.proofs...), slices.DeleteFunc(c.ns, func(rr dns.RR) bool { return typeCovered(rr) == dns.TypeNS })...)
 		}
 	case dns.TypeSRV:
-		ctx, cancel := context.WithTimeout(s.ctx, live.cfg.Limits.RemoteTimeout)
+		ctx, cancel := context.WithTimeout(s.ctx, req.live.cfg.Limits.RemoteTimeout)
 		defer cancel()
-		from.trace = nil // the trace is not safe for these concurrent lookups
-		a.Extra = append(a.Extra, s.resolveTargets(a, live, func(host string) []dns.RR {
-			return lookup(ctx, s.resolving(live, m, from), host, dns.TypeA).answer
+		untraced := *req
+		untraced.from.trace = nil // the trace is not safe for these concurrent lookups
+		a.Extra = append(a.Extra, s.resolveTargets(a, req.live, func(host string) []dns.RR {
+			return lookup(ctx, s.resolving(&untraced), host, dns.TypeA).answer
 		})...)
 	}
 }
 
 // shuffleGiven shuffles the address records in answer. Over UDP, it shuffles only the leading records that fit within
 // udp_answer_limit.
-func (s *Server) shuffleGiven(answer []dns.RR, qtype uint16, opt *dns.OPT, live *live, from client) {
-	if !from.tcp {
-		size, _ := s.guards.sizeFor(&live.cfg.Guard, opt, from)
-		answer = answer[:min(len(answer), authdns.RoomUDP(size, live.cfg.UDPAnswerLimit).Answers)]
+func (s *Server) shuffleGiven(req *request, answer []dns.RR, qtype uint16) {
+	if !req.from.tcp {
+		room, _ := s.room(req)
+		answer = answer[:min(len(answer), room.Answers)]
 	}
 	var at []int
 	for i, rr := range answer {
@@ -136,7 +137,7 @@ func (s *Server) shuffleGiven(answer []dns.RR, qtype uint16, opt *dns.OPT, live 
 			at = append(at, i)
 		}
 	}
-	live.zone.Shuffle(len(at), func(i, j int) { answer[at[i]], answer[at[j]] = answer[at[j]], answer[at[i]] })
+	req.live.zone.Shuffle(len(at), func(i, j int) { answer[at[i]], answer[at[j]] = answer[at[j]], answer[at[i]] })
 }
 
 // resolveTargets looks up the targets of SRV records that have no address in the answer.

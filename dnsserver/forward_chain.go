@@ -39,7 +39,6 @@ type resolution struct {
 	live    *live
 	from    client
 	query   recurse.Query // template for upstream queries; ask fills in the question and route
-	version routingVersion
 	lookups int
 	// flattens is set while resolving the target of an ALIAS record. Such lookups are allowed even for clients that may not use
 	// recursion, because the zone's owner chose the target.
@@ -62,11 +61,11 @@ type chain struct {
 
 func (c *chain) fail(err error) { *c = chain{rcode: dns.RcodeServerFailure, last: c.last, err: err} }
 
-// resolving returns a new resolution for the recursive lookups that complete the agent's own answer to m.
-func (s *Server) resolving(live *live, m *dns.Msg, from client) *resolution {
-	q := queryTo(dns.Question{Qclass: dns.ClassINET}, m, nil, from)
+// resolving returns a new resolution for the recursive lookups that complete the agent's own answer to req.
+func (s *Server) resolving(req *request) *resolution {
+	q := req.upstreamQuery(dns.Question{Qclass: dns.ClassINET})
 	q.RD = true
-	return &resolution{s: s, live: live, from: from, query: q}
+	return &resolution{s: s, live: req.live, from: req.from, query: q}
 }
 
 // hasServers reports whether via has upstream servers to ask: it names a forwarded or delegated zone, or recursors are configured.

@@ -37,7 +37,7 @@ type routeLogs [64]logx.Throttle
 func (s *Server) routes(ctx context.Context) (all []recurse.Route) {
 	live := s.live.Load()
 	for _, via := range live.zone.Forwarded(ctx) {
-		x := s.resolving(live, new(dns.Msg), client{addr: netip.IPv6Loopback()})
+		x := s.resolving(&request{from: client{addr: netip.IPv6Loopback()}, live: live, msg: new(dns.Msg)})
 		all = append(all, x.route(ctx, &authdns.Reply{Via: via}))
 	}
 	return all

@@ -77,15 +77,15 @@ func (l *live) variesByHome(r *dns.Msg) bool {
 }
 
 // narrowScope limits the client subnet scope of the forwarded reply r to the client's network.
-func (l *live) narrowScope(r *dns.Msg, opt *dns.OPT, from client) {
-	own, addr := r.IsEdns0(), clientOf(opt, from)
+func (req *request) narrowScope(r *dns.Msg) {
+	own, addr := r.IsEdns0(), req.clientAddr()
 	if own == nil {
 		return
 	}
 	for i, o := range own.Option {
 		if e, ok := o.(*dns.EDNS0_SUBNET); ok {
 			narrow := *e // the cache may share e
-			narrow.SourceScope = max(e.SourceScope, scopeOf(e.SourceNetmask, addr, l.zone.Networks().Scope(addr), false))
+			narrow.SourceScope = max(e.SourceScope, scopeOf(e.SourceNetmask, addr, req.live.zone.Networks().Scope(addr), false))
 			own.Option[i] = &narrow
 		}
 	}

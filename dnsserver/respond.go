@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/netip"
 	"runtime/debug"
-	"slices"
 	"time"
 
 	"github.com/miekg/dns"
@@ -49,184 +48,191 @@ func (s *Server) answerSlow(req, out []byte, from client) []byte {
 	return resp
 }
 
-// handle answers a message on the slow path, which accepts every kind of query.
-func (s *Server) handle(req, out []byte, from client) (resp []byte) {
-	if len(req) < headerLen {
+// handle answers a message on the slow path, which accepts every kind of query. A query passes four stages: decode, dispatch, answer
+// and finish.
+func (s *Server) handle(message, out []byte, from client) (resp []byte) {
+	// Replies are ignored, because answering them could cause a loop.
+	if len(message) < headerLen || binary.BigEndian.Uint16(message[2:])&flagQR != 0 {
 		s.count.ignored.Add(1)
 		return nil
 	}
-	flags := binary.BigEndian.Uint16(req[2:])
-	if flags&flagQR != 0 { // a reply; answering it could cause a loop
-		s.count.ignored.Add(1)
-		return nil
-	}
-	var m dns.Msg
+	req := &request{wire: message, out: out, from: from, msg: new(dns.Msg)}
 	defer func() {
 		if v := recover(); v != nil {
-			s.panicked(questionName(&m), v)
-			resp = s.failure(&m, req, out, from)
+			s.panicked(questionName(req.msg), v)
+			resp = s.failure(req)
 		}
 	}()
-	if isUpdate(req) {
-		if resp := s.passUpdate(req, out, from); resp != nil {
-			return resp
-		}
-		return s.update(req, out, from)
+	req.live = s.current()
+	if opcodeOf(message) != dns.OpcodeQuery {
+		return s.handleOtherOpcode(req)
 	}
-	if isNotify(req) {
-		return s.notify(req, out, from)
+
+	if !s.decode(req) {
+		return s.bare(req, dns.RcodeFormatError)
 	}
-	if flags>>opcodeShift&opcodeMask != dns.OpcodeQuery {
-		return s.bare(req, out, dns.RcodeNotImplemented)
+	r, resp, done := s.dispatch(req)
+	if done {
+		return resp
 	}
-	if !plausible(req) {
-		return s.bare(req, out, dns.RcodeFormatError)
-	}
-	var err error
-	if m, err = unpackQuery(req); err != nil || len(m.Question) != 1 || m.Question[0].Qclass == 0 {
-		return s.bare(req, out, dns.RcodeFormatError)
-	}
-	opt, ok := optOf(&m)
-	cookie, whole := cookieOf(opt)
-	if !ok || !whole {
-		return s.bare(req, out, dns.RcodeFormatError)
-	}
-	if len(cookie) > 0 && !s.guards.givesCookie(&s.live.Load().cfg.Guard, len(cookie), from.addr) {
-		opt.Option = slices.DeleteFunc(opt.Option, isCookie)
-	}
-	if isSigned(&m) {
-		if resp := s.passThrough(&m, req, out, from); resp != nil {
-			return resp
-		}
-	}
-	start := s.timers.start()
-	signer, r := s.verifySecondary(&m, req, from)
-	if signer == nil && r == nil && s.precedesUpdate(&m) {
-		return s.update(req, out, from)
-	}
-	var stale bool
+	stale := false
 	if r == nil {
-		r, stale = s.reply(s.current(), &m, opt, from)
+		r, stale = s.answer(req)
 	}
-	if signer == nil || !signer.Valid() {
-		s.refuseUnknown(r, opt, from)
-	}
-	s.countName(r, stale)
-	if opt != nil && r.IsEdns0() == nil {
-		r.Extra = append(r.Extra, replyOPT(opt, 0))
-	}
-	s.guards.setCookie(r, opt, from)
-	if signer != nil {
-		resp, err = packSigned(r, signer, opt, from)
-	} else {
-		s.addNSID(r, opt, from)
-		resp, err = packPadded(r, out, opt, from)
-	}
-	if err != nil {
-		s.deps.Logger.Warn("could not encode a DNS reply; answered SERVFAIL", zap.String("name", m.Question[0].Name), zap.Error(err))
-		return s.failure(&m, req, out, from)
-	}
-	s.count.rcode(r.Rcode)
-	s.timers.observe(r, start)
-	if signer != nil && signer.Valid() {
-		return resp // clients with a valid TSIG key are not rate-limited
-	}
-	return s.limitRate(r, resp, out, opt, from)
+	return s.finish(req, r, stale)
 }
 
-// plausible reports whether the sections of a query have valid counts: one question and at most
-// the SOA record of an IXFR query, an OPT and a TSIG record.
-func plausible(req []byte) bool {
-	count := func(at int) uint16 { return binary.BigEndian.Uint16(req[at:]) }
-	return count(4) == 1 && count(6) <= 1 && count(8) <= 1 && count(10) <= 2
+// opcodeOf returns the opcode of a message, which must contain a complete header.
+func opcodeOf(message []byte) int {
+	return int(binary.BigEndian.Uint16(message[2:]) >> opcodeShift & opcodeMask)
+}
+
+// handleOtherOpcode answers a message that is not a query. The handlers of UPDATE and NOTIFY decode the message themselves.
+func (s *Server) handleOtherOpcode(req *request) []byte {
+	switch opcodeOf(req.wire) {
+	case dns.OpcodeUpdate:
+		if resp := s.passUpdate(req); resp != nil {
+			return resp
+		}
+		return s.update(req)
+	case dns.OpcodeNotify:
+		return s.notify(req)
+	}
+	return s.bare(req, dns.RcodeNotImplemented)
+}
+
+// dispatch hands signed queries and zone transfers to their handlers, and sets req.start and req.signer. If done is true, resp is
+// the final result of the query. Otherwise r is a reply that still needs finish, or nil if the query needs an ordinary answer.
+func (s *Server) dispatch(req *request) (r *dns.Msg, resp []byte, done bool) {
+	if isSigned(req.msg) {
+		if resp := s.passThrough(req); resp != nil {
+			return nil, resp, true
+		}
+	}
+	req.start = s.timers.start()
+	req.signer, r = s.verifySecondary(req)
+	if req.signer == nil && r == nil && s.precedesUpdate(req) {
+		return nil, s.update(req), true
+	}
+	return r, nil, false
+}
+
+// finish applies the limits of Guard to the reply r, completes its EDNS options, counts it and encodes it. Clients with a valid TSIG
+// key are exempt from the limits on unknown names and on the response rate.
+func (s *Server) finish(req *request, r *dns.Msg, stale bool) []byte {
+	authenticated := req.signer != nil && req.signer.Valid()
+	if !authenticated {
+		s.refuseUnknown(req, r)
+	}
+	s.countName(r, stale)
+	if req.opt != nil && r.IsEdns0() == nil {
+		r.Extra = append(r.Extra, replyOPT(req.opt, 0))
+	}
+	s.guards.setCookie(req, r)
+	var resp []byte
+	var err error
+	if req.signer != nil {
+		resp, err = req.packSigned(r)
+	} else {
+		s.addNSID(req, r)
+		resp, err = req.packPadded(r)
+	}
+	if err != nil {
+		s.deps.Logger.Warn("could not encode a DNS reply; answered SERVFAIL", zap.String("name", req.question().Name), zap.Error(err))
+		return s.failure(req)
+	}
+	s.count.rcode(r.Rcode)
+	s.timers.observe(r, req.start)
+	if authenticated {
+		return resp
+	}
+	return s.limitRate(req, r, resp)
 }
 
 // bare returns a reply without a question, for queries that could not be parsed. It has an OPT
 // record if the query has one.
-func (s *Server) bare(req, out []byte, rcode int) []byte {
+func (s *Server) bare(req *request, rcode int) []byte {
+	out := req.out
 	if len(out) < headerLen+plainOPT {
 		out = make([]byte, headerLen, headerLen+plainOPT)
 	}
 	out = out[:headerLen]
 	clear(out)
-	flags := binary.BigEndian.Uint16(req[2:])
-	copy(out, req[:2])
+	flags := binary.BigEndian.Uint16(req.wire[2:])
+	copy(out, req.wire[:2])
 	flags = flagQR | flags&(opcodeMask<<opcodeShift|flagRD) | uint16(rcode)
 	binary.BigEndian.PutUint16(out[2:], flags)
 	s.count.rcode(rcode)
-	return appendOPT(out, req)
+	return appendOPT(out, req.wire)
 }
 
 // failure returns a SERVFAIL reply. It echoes the question when possible, because resolvers
 // ignore replies that lack one.
-func (s *Server) failure(m *dns.Msg, req, out []byte, from client) []byte {
-	if len(m.Question) == 1 {
+func (s *Server) failure(req *request) []byte {
+	if len(req.msg.Question) == 1 {
 		r := new(dns.Msg)
-		r.SetRcode(m, dns.RcodeServerFailure)
-		if opt, ok := optOf(m); ok && opt != nil {
-			r.Extra = []dns.RR{replyOPT(opt, 0)}
-			s.guards.setCookie(r, opt, from)
-		}
-		if resp, err := r.PackBuffer(out); err == nil {
+		r.SetRcode(req.msg, dns.RcodeServerFailure)
+		r.Extra = req.onlyOPT(0)
+		s.guards.setCookie(req, r)
+		if resp, err := r.PackBuffer(req.out); err == nil {
 			s.count.rcode(dns.RcodeServerFailure)
 			return resp
 		}
 	}
-	return s.bare(req, out, dns.RcodeServerFailure)
+	return s.bare(req, dns.RcodeServerFailure)
 }
 
-// reply returns the reply to a well-formed query, and whether it is stale.
-func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) (r *dns.Msg, stale bool) {
-	question := m.Question[0]
+// answer returns the reply to a well-formed query, and whether it is stale. It narrows req.live to the client's home datacenter.
+func (s *Server) answer(req *request) (r *dns.Msg, stale bool) {
+	question := req.question()
 	r = &dns.Msg{}
-	r.SetReply(m) // copies the ID, question, RD and CD
-	r.Compress = !live.cfg.DisableCompression
-	r.RecursionAvailable = s.recursor.Serves(from.addr)
-	if opt != nil && opt.Version() != 0 {
-		r.Rcode = dns.RcodeBadVers
-		r.Extra = []dns.RR{replyOPT(opt, 0)}
+	r.SetReply(req.msg) // copies the ID, question, RD and CD
+	r.Compress = !req.live.cfg.DisableCompression
+	r.RecursionAvailable = s.recursor.Serves(req.from.addr)
+	if req.opt != nil && req.opt.Version() != 0 {
+		r.Rcode, r.Extra = dns.RcodeBadVers, req.onlyOPT(0)
 		return r, false
 	}
 	if question.Qclass != dns.ClassINET && question.Qclass != dns.ClassANY {
-		chaos := authdns.Chaos{Version: live.cfg.Chaos.Version, Hostname: s.identity(&live.cfg, from)}
+		chaos := authdns.Chaos{Version: req.live.cfg.Chaos.Version, Hostname: s.identity(req)}
 		a := chaos.Answer(question)
 		r.Rcode, r.Authoritative, r.Answer = a.Rcode, a.Authoritative, a.Answer
-		if opt != nil {
-			r.Extra = []dns.RR{replyOPT(opt, 0)}
-		}
+		r.Extra = req.onlyOPT(0)
 		return r, false
 	}
-	version := s.routingVersion(live)
-	live = live.with(live.zone.For(clientOf(opt, from)))
-	name := live.zone.Parse(question.Name)
+	version := s.routingVersion(req.live)
+	clientAddr := req.clientAddr()
+	req.live = req.live.with(req.live.zone.For(clientAddr))
+	name := req.live.zone.Parse(question.Name)
 	// The zone applies the shorter QueryTimeout to names in the local datacenter.
-	ctx := timeout.After(s.ctx, live.cfg.Limits.RemoteTimeout)
-	a := live.zone.AnswerTo(ctx, name, question.Qtype, clientOf(opt, from))
+	ctx := timeout.After(s.ctx, req.live.cfg.Limits.RemoteTimeout)
+	a := req.live.zone.AnswerTo(ctx, name, question.Qtype, clientAddr)
 	ctx.Cancel()
-	if leaves(name, question.Qtype, &a, m.RecursionDesired) && s.mayAsk(a.Via, from) {
-		return r, s.forward(r, m, opt, &resolution{s: s, live: live, from: from, version: version}, name, &a)
+	if leaves(name, question.Qtype, &a, req.msg.RecursionDesired) && s.mayAsk(a.Via, req.from) {
+		return r, s.forward(req, r, name, &a, version)
 	}
 	if a.Outside && answersAlone(name, question.Qtype, &a) {
-		if own, ok := s.alone(live, name, question.Qtype); ok {
+		if own, ok := s.alone(req.live, name, question.Qtype); ok {
 			a = own
 		}
 	}
 	if a.Outside && s.hasServers(a.Via) {
-		s.recursor.ReportStranger(from.addr)
-		refuse(r, opt)
+		s.recursor.ReportStranger(req.from.addr)
+		r.Rcode, r.Extra = dns.RcodeRefused, req.onlyOPT(dns.ExtendedErrorCodeProhibited)
 		return r, false
 	}
-	if s.recursor.Allows(from.addr) || (a.Own != nil && a.Own.Flatten != "") {
-		s.complete(&a, m, name, opt, live, from)
+	if s.recursor.Allows(req.from.addr) || (a.Own != nil && a.Own.Flatten != "") {
+		s.complete(req, name, &a)
 	}
 	r.Rcode, r.Authoritative = a.Rcode, a.Authoritative
 	r.Answer, r.Ns, r.Extra = a.Answer, a.Ns, a.Extra
 	s.count.steered.add(s.count.steered.labelOf(&a), 1)
-	return r, s.finish(r, &a, live, opt, from)
+	return r, s.fitOwn(req, r, &a)
 }
 
-// finish truncates a reply to the allowed size and adds its OPT record. It reports whether the answer is stale.
-func (s *Server) finish(r *dns.Msg, a *authdns.Reply, live *live, opt *dns.OPT, from client) (stale bool) {
+// fitOwn truncates r, which holds the agent's own answer a, to the allowed size and adds its OPT record. It reports whether the
+// answer is stale.
+func (s *Server) fitOwn(req *request, r *dns.Msg, a *authdns.Reply) (stale bool) {
 	var info uint16
 	switch {
 	case tokenRefused(a.Err), errors.Is(a.Err, view.ErrLostToken):
@@ -241,42 +247,42 @@ func (s *Server) finish(r *dns.Msg, a *authdns.Reply, live *live, opt *dns.OPT, 
 			ce.Write(zap.String("name", r.Question[0].Name), zap.Error(a.Err))
 		}
 	}
-	room := authdns.RoomTCP(r.Question[0].Qtype)
-	capped := false
-	if !from.tcp {
-		var size int
-		size, capped = s.guards.sizeFor(&live.cfg.Guard, opt, from)
-		room = authdns.RoomUDP(size, live.cfg.UDPAnswerLimit)
-	}
+	room, capped := s.room(req)
 	if a.Stored() {
 		room = room.Uncounted()
 	}
 	var own *dns.OPT
-	if opt != nil {
-		own = replyOPT(opt, info)
+	if req.opt != nil {
+		own = replyOPT(req.opt, info)
 		explainFailure(own, a.Err)
 		if e := recurse.SubnetOf(own); e != nil {
 			bits := 0
-			if networks := live.zone.Networks(); a.ByLocality || networks.AnyAway() {
-				bits = networks.Scope(clientOf(opt, from))
+			if networks := req.live.zone.Networks(); a.ByLocality || networks.AnyAway() {
+				bits = networks.Scope(req.clientAddr())
 			}
-			e.SourceScope = scopeOf(e.SourceNetmask, clientOf(opt, from), bits, a.Scoped || a.Sticky)
+			e.SourceScope = scopeOf(e.SourceNetmask, req.clientAddr(), bits, a.Scoped || a.Sticky)
 		}
 		room.Size -= dns.Len(own)
 	}
 	cut, empty := authdns.Fit(r, room)
 	if cut {
-		s.count.truncated.Add(1)
+		s.countCut(req, capped)
 	}
-	if cut && capped {
-		s.noteCut(&live.cfg.Guard, from.addr, time.Now())
-	}
+	announceCut := req.live.cfg.EnableTruncate || capped || a.NeedsAll
 	// Without the TC flag an empty reply would mean that there are no records.
-	r.Truncated = (cut && (live.cfg.EnableTruncate || capped || a.NeedsAll)) || empty
+	r.Truncated = (cut && announceCut) || empty
 	if own != nil {
 		r.Extra = append(r.Extra, own)
 	}
 	return info == dns.ExtendedErrorCodeStaleAnswer
+}
+
+// countCut counts a reply that lost records. capped means that Guard.MaxUDP had lowered its size.
+func (s *Server) countCut(req *request, capped bool) {
+	s.count.truncated.Add(1)
+	if capped {
+		s.noteCut(&req.live.cfg.Guard, req.from.addr, time.Now())
+	}
 }
 
 // scopeOf returns the EDNS client subnet scope of an answer (RFC 7871, section 7.2.1). source is the query's source prefix length.
@@ -301,35 +307,6 @@ func fastClientOf(q *fastpath.Query, from client) netip.Addr {
 		return q.Subnet().Addr().Unmap()
 	}
 	return from.addr.Unmap()
-}
-
-// clientOf returns the query's EDNS client subnet address (RFC 7871) if present, and the
-// sender's address otherwise.
-func clientOf(opt *dns.OPT, from client) netip.Addr {
-	if opt != nil {
-		if e := recurse.SubnetOf(opt); e != nil && e.SourceNetmask > 0 {
-			if a, ok := netip.AddrFromSlice(e.Address); ok {
-				return a.Unmap()
-			}
-		}
-	}
-	return from.addr.Unmap()
-}
-
-// optOf returns m's OPT record, or nil if there is none. It reports false if m has several OPT
-// records or one whose owner name is not the root (RFC 6891, section 6.1.1).
-func optOf(m *dns.Msg) (opt *dns.OPT, ok bool) {
-	for _, rr := range m.Extra {
-		o, is := rr.(*dns.OPT)
-		if !is {
-			continue
-		}
-		if opt != nil || o.Hdr.Name != "." {
-			return nil, false
-		}
-		opt = o
-	}
-	return opt, true
 }
 
 // replyOPT returns the OPT record for a reply, echoing the client's UDP size and subnet. The

@@ -155,21 +155,18 @@ func (g *guards) unknownExceeded(cfg *Guard, name []byte, trusted bool, from net
 
 // refuseUnknown turns a slow-path NXDOMAIN reply into REFUSED if the client has queried too
 // many nonexistent names.
-func (s *Server) refuseUnknown(r *dns.Msg, opt *dns.OPT, from client) {
-	cfg := &s.live.Load().cfg.Guard
+func (s *Server) refuseUnknown(req *request, r *dns.Msg) {
+	cfg := &req.live.cfg.Guard
 	if r.Rcode != dns.RcodeNameError {
 		return
 	}
 	var name [maxQueryName]byte
-	if !s.guards.unknownExceeded(cfg, packedName(r, &name), cfg.trusts(from.addr), from.addr, time.Now()) {
+	if !s.guards.unknownExceeded(cfg, packedName(r, &name), cfg.trusts(req.from.addr), req.from.addr, time.Now()) {
 		return
 	}
 	s.count.unknownRefused.Add(1)
 	r.Rcode, r.Authoritative, r.Truncated, r.AuthenticatedData = dns.RcodeRefused, false, false, false
-	r.Answer, r.Ns, r.Extra = nil, nil, nil
-	if opt != nil {
-		r.Extra = []dns.RR{replyOPT(opt, 0)}
-	}
+	r.Answer, r.Ns, r.Extra = nil, nil, req.onlyOPT(0)
 }
 
 // packedName returns r's question name, case-folded and in wire format.
@@ -201,30 +198,17 @@ func cookieOf(opt *dns.OPT) (cookie []byte, ok bool) {
 }
 
 // apply reports whether the anti-spoofing limits apply to a client.
-func (g *guards) apply(cfg *Guard, opt *dns.OPT, from client) bool {
-	if cfg.exempts(from) {
+func (g *guards) apply(req *request) bool {
+	if req.live.cfg.Guard.exempts(req.from) {
 		return false
 	}
-	cookie, ok := cookieOf(opt)
-	return !ok || !g.cookies.Valid(cookie, from.addr, time.Now())
-}
-
-// sizeFor returns the maximum UDP reply size, or 0 for a query without EDNS. It also reports
-// whether Guard.MaxUDP lowered the size that the client advertised.
-func (g *guards) sizeFor(cfg *Guard, opt *dns.OPT, from client) (size int, capped bool) {
-	if opt == nil {
-		return 0, false
-	}
-	size = max(int(opt.UDPSize()), authdns.PlainSize)
-	if g.caps(cfg, size, from.addr) && g.apply(cfg, opt, from) {
-		return cfg.MaxUDP, true
-	}
-	return size, false
+	cookie, ok := cookieOf(req.opt)
+	return !ok || !g.cookies.Valid(cookie, req.from.addr, time.Now())
 }
 
 // setCookie replaces the placeholder that replyOPT put in r with the real cookie.
-func (g *guards) setCookie(r *dns.Msg, opt *dns.OPT, from client) {
-	came, _ := cookieOf(opt)
+func (g *guards) setCookie(req *request, r *dns.Msg) {
+	came, _ := cookieOf(req.opt)
 	own := r.IsEdns0()
 	if len(came) == 0 || own == nil {
 		return
@@ -235,7 +219,7 @@ func (g *guards) setCookie(r *dns.Msg, opt *dns.OPT, from client) {
 	}
 	var out [limit.CookieLen]byte
 	now := time.Now()
-	g.cookies.Answer(&out, came, g.cookies.Valid(came, from.addr, now), from.addr, now)
+	g.cookies.Answer(&out, came, g.cookies.Valid(came, req.from.addr, now), req.from.addr, now)
 	own.Option[i] = &dns.EDNS0_COOKIE{Code: dns.EDNS0COOKIE, Cookie: hex.EncodeToString(out[:])}
 }
 
@@ -246,13 +230,13 @@ func blankCookie() *dns.EDNS0_COOKIE {
 
 // limitRate applies the rate limit to a slow-path reply. It returns resp unchanged, a truncated
 // reply, or an empty slice if the reply must be dropped.
-func (s *Server) limitRate(r *dns.Msg, resp, out []byte, opt *dns.OPT, from client) []byte {
-	cfg := &s.live.Load().cfg.Guard
-	if !s.guards.apply(cfg, opt, from) {
+func (s *Server) limitRate(req *request, r *dns.Msg, resp []byte) []byte {
+	cfg := &req.live.cfg.Guard
+	if !s.guards.apply(req) {
 		return resp
 	}
 	var name [maxQueryName]byte
-	switch s.guards.verdict(cfg, packedName(r, &name), r.Rcode, from.addr, time.Now()) {
+	switch s.guards.verdict(cfg, packedName(r, &name), r.Rcode, req.from.addr, time.Now()) {
 	case limit.Drop:
 		s.count.limited.Add(1)
 		return resp[:0]
@@ -263,7 +247,7 @@ func (s *Server) limitRate(r *dns.Msg, resp, out []byte, opt *dns.OPT, from clie
 		if own != nil {
 			r.Extra = []dns.RR{own}
 		}
-		if short, err := r.PackBuffer(out); err == nil {
+		if short, err := r.PackBuffer(req.out); err == nil {
 			return short
 		}
 		return resp[:0]

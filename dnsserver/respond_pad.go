@@ -1,10 +1,6 @@
 package dnsserver
 
-import (
-	"slices"
-
-	"github.com/miekg/dns"
-)
+import "github.com/miekg/dns"
 
 const (
 	// padBlock is the block size for padded replies (RFC 8467, section 4.1).
@@ -15,10 +11,11 @@ const (
 
 // packPadded packs a reply. It pads the reply if the connection is encrypted and the query was
 // padded (RFC 7830, section 4).
-func packPadded(r *dns.Msg, out []byte, opt *dns.OPT, from client) ([]byte, error) {
-	resp, err := r.PackBuffer(out)
+func (req *request) packPadded(r *dns.Msg) ([]byte, error) {
+	resp, err := r.PackBuffer(req.out)
 	own := r.IsEdns0()
-	if err != nil || !from.encrypted || opt == nil || own == nil || !slices.ContainsFunc(opt.Option, isPadding) {
+	wantsPadding := req.from.encrypted && req.hasOption(isPadding)
+	if err != nil || own == nil || !wantsPadding {
 		return resp, err
 	}
 	blocks := (len(resp) + optionLen + padBlock - 1) / padBlock
@@ -27,7 +24,7 @@ func packPadded(r *dns.Msg, out []byte, opt *dns.OPT, from client) ([]byte, erro
 		return resp, nil
 	}
 	own.Option = append(own.Option, &dns.EDNS0_PADDING{Padding: make([]byte, fill)})
-	return r.PackBuffer(out)
+	return r.PackBuffer(req.out)
 }
 
 func isPadding(o dns.EDNS0) bool { return o.Option() == dns.EDNS0PADDING }

@@ -3,7 +3,6 @@ package dnsserver
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"time"
 
@@ -33,22 +32,17 @@ type notifies struct {
 
 func newNotifies() notifies { return notifies{make(chan struct{}, maxNotifies), new(logx.Throttle)} }
 
-// isNotify reports whether message is a NOTIFY. The message must contain a complete header.
-func isNotify(message []byte) bool {
-	return binary.BigEndian.Uint16(message[2:])>>opcodeShift&opcodeMask == dns.OpcodeNotify
-}
-
 // notify forwards a NOTIFY message to the leader and returns the reply. If the message does not reach the leader, notify returns
 // nil: the sender retries when it gets no reply, but not after SERVFAIL.
-func (s *Server) notify(req, out []byte, from client) []byte {
-	if from.onWait != nil {
-		from.onWait()
+func (s *Server) notify(req *request) []byte {
+	if req.from.onWait != nil {
+		req.from.onWait()
 	}
-	name, ok := dnszone.UnpackNotify(new(dns.Msg), req)
-	if listed, _ := s.updatable().Closest(name); !ok || listed.Name != name {
-		return s.bare(req, out, dns.RcodeNotImplemented)
+	name, ok := dnszone.UnpackNotify(new(dns.Msg), req.wire)
+	if listed, _ := s.updatable(req.live).Closest(name); !ok || listed.Name != name {
+		return s.bare(req, dns.RcodeNotImplemented)
 	}
-	budget := s.guards.rates.Key(limit.Network(from.addr), fmt.Append(nil, "notify ", from.tcp))
+	budget := s.guards.rates.Key(limit.Network(req.from.addr), fmt.Append(nil, "notify ", req.from.tcp))
 	if s.guards.rates.Exceeded(budget, notifiesPerSecond, time.Now()) {
 		return nil
 	}
@@ -61,13 +55,13 @@ func (s *Server) notify(req, out []byte, from client) []byte {
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, updateTimeout)
 	defer cancel()
-	reply, err := rpc.Call(ctx, s.deps.Caller, rpc.ZoneNotify, &rpc.ZoneNotifyRequest{Message: bytes.Clone(req), From: from.addr})
+	reply, err := rpc.Call(ctx, s.deps.Caller, rpc.ZoneNotify, &rpc.ZoneNotifyRequest{Message: bytes.Clone(req.wire), From: req.from.addr})
 	if err != nil {
 		reply = &rpc.ZoneNotifyReply{Rcode: dns.RcodeServerFailure, Reason: "the primary datacenter has not confirmed it: " + err.Error()}
 	}
 	if reply.Rcode != dns.RcodeSuccess && s.notifies.log.Allow(time.Minute) {
 		s.deps.Logger.Warn("a NOTIFY has had no effect; the zone is checked at its refresh interval",
-			zap.String("zone", dnszone.Display(name)), zap.Stringer("from", from.addr), zap.String("reason", reply.Reason))
+			zap.String("zone", dnszone.Display(name)), zap.Stringer("from", req.from.addr), zap.String("reason", reply.Reason))
 	}
 	if reply.Message == nil {
 		return nil

@@ -32,53 +32,56 @@ func (s *Server) forwardsZones(from client) bool {
 
 // passUpdate passes an UPDATE message through to the servers of its zone, and returns the reply. It returns nil if the zone is
 // neither forwarded nor delegated.
-func (s *Server) passUpdate(req, out []byte, from client) []byte {
-	name, _, err := dns.UnpackDomainName(req, headerLen)
+func (s *Server) passUpdate(req *request) []byte {
+	name, _, err := dns.UnpackDomainName(req.wire, headerLen)
 	if err != nil {
 		return nil
 	}
-	if via, _ := s.elsewhere(s.live.Load(), name, dns.TypeSOA); via.Zone == "" {
+	if via, _ := s.elsewhere(req.live, name, dns.TypeSOA); via.Zone == "" {
 		return nil
 	}
-	m := new(dns.Msg)
-	if m.Unpack(req) != nil || len(m.Question) != 1 {
-		return s.bare(req, out, dns.RcodeFormatError)
+	update := *req
+	update.msg = new(dns.Msg)
+	if update.msg.Unpack(req.wire) != nil || len(update.msg.Question) != 1 {
+		return s.bare(req, dns.RcodeFormatError)
 	}
-	return s.passThrough(m, req, out, from)
+	return s.passThrough(&update)
 }
 
 // passThrough sends an update or a signed query to the upstream servers of its zone, and returns the reply. It returns nil if the
 // name is not in a forwarded zone or a delegation.
-func (s *Server) passThrough(m *dns.Msg, req, out []byte, from client) []byte {
-	live, question := s.live.Load(), m.Question[0]
+func (s *Server) passThrough(req *request) []byte {
+	m, question := req.msg, req.question()
 	if question.Qtype == dns.TypeAXFR || question.Qtype == dns.TypeIXFR {
 		return nil
 	}
-	x := s.resolving(live, m, from)
-	a := x.local(s.ctx, live.zone.Parse(question.Name), dns.TypeSOA)
+	x := s.resolving(req)
+	a := x.local(s.ctx, req.live.zone.Parse(question.Name), dns.TypeSOA)
 	delegated := a.Own != nil && a.Own.Referral
-	if a.Via.Zone == "" || (!a.Outside && !delegated) || (delegated && m.Opcode == dns.OpcodeQuery && !m.RecursionDesired) {
+	servedElsewhere := a.Via.Zone != "" && (a.Outside || delegated)
+	wantsReferral := delegated && m.Opcode == dns.OpcodeQuery && !m.RecursionDesired
+	if !servedElsewhere || wantsReferral {
 		return nil
 	}
 	rcode, reason := dns.RcodeRefused, "the client is not in recursion_allow"
 	switch {
-	case !s.recursor.Allows(from.addr):
+	case !s.recursor.Allows(req.from.addr):
 	case !isSigned(m):
 		reason = "the update has no signature, and the zone's servers would take it for one of this agent: sign it, or send it to them"
 	default:
-		reply, err := s.recursor.PassThrough(s.ctx, x.route(s.ctx, &a), from.addr, req, from.tcp)
+		reply, err := s.recursor.PassThrough(s.ctx, x.route(s.ctx, &a), req.from.addr, req.wire, req.from.tcp)
 		if err == nil {
 			s.count.rcode(int(reply[3] & rcodeMask))
 			return reply
 		}
 		rcode, reason = dns.RcodeServerFailure, err.Error()
 	}
-	s.logPassThrough(a.Via, from, reason)
-	if reply, err := new(dns.Msg).SetRcode(m, rcode).PackBuffer(out); err == nil {
+	s.logPassThrough(a.Via, req.from, reason)
+	if reply, err := new(dns.Msg).SetRcode(m, rcode).PackBuffer(req.out); err == nil {
 		s.count.rcode(rcode)
 		return reply
 	}
-	return s.bare(req, out, rcode)
+	return s.bare(req, rcode)
 }
 
 func (s *Server) logPassThrough(via authdns.Via, from client, reason string) {

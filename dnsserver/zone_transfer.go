@@ -55,41 +55,41 @@ func (s *Server) serveTransfer(c net.Conn, query []byte, from client) (done bool
 // verifySecondary handles the messages specific to secondaries: signed queries and IXFR over
 // UDP. If it returns a nil reply, the caller answers the query normally. Either way, the reply
 // must be signed with the returned Signer, if any.
-func (s *Server) verifySecondary(m *dns.Msg, req []byte, from client) (*transfer.Signer, *dns.Msg) {
+func (s *Server) verifySecondary(req *request) (*transfer.Signer, *dns.Msg) {
 	t := s.deps.Transfer
 	if t == nil {
-		return nil, s.refuseTransfer(m, req, from)
+		return nil, s.refuseTransfer(req)
 	}
-	signer, bad := t.Verify(m, req, from.addr)
+	signer, bad := t.Verify(req.msg, req.wire, req.from.addr)
 	if bad {
-		return signer, new(dns.Msg).SetRcode(m, dns.RcodeNotAuth)
+		return signer, new(dns.Msg).SetRcode(req.msg, dns.RcodeNotAuth)
 	}
-	if !from.tcp && t.Handles(req) {
-		return signer, t.ServeUDP(s.ctx, m, signer, from.addr)
+	if !req.from.tcp && t.Handles(req.wire) {
+		return signer, t.ServeUDP(s.ctx, req.msg, signer, req.from.addr)
 	}
-	return signer, s.refuseTransfer(m, req, from)
+	return signer, s.refuseTransfer(req)
 }
 
 // refuseTransfer returns REFUSED for a request to transfer a user's DNS zone. Such a request gets here only on a client agent or
 // over HTTPS, where transfers are not served. It returns nil for any other query.
-func (s *Server) refuseTransfer(m *dns.Msg, req []byte, from client) *dns.Msg {
-	if !transfer.IsTransfer(req) {
+func (s *Server) refuseTransfer(req *request) *dns.Msg {
+	if !transfer.IsTransfer(req.wire) {
 		return nil
 	}
 	const advice = "only servers transfer DNS zones, over TCP or TLS: ask a server"
-	cfg := &s.live.Load().cfg
+	cfg := &req.live.cfg
 	ctx, cancel := context.WithTimeout(s.ctx, cfg.Limits.RemoteTimeout)
 	defer cancel()
-	name, domain := dns.CanonicalName(m.Question[0].Name), dns.CanonicalName(strings.TrimPrefix(cfg.Domain, "."))
+	name, domain := dns.CanonicalName(req.question().Name), dns.CanonicalName(strings.TrimPrefix(cfg.Domain, "."))
 	if transfer.ZoneAround(s.deps.Source.Zones(ctx), name, domain) == "" {
 		return nil
 	}
 	if s.transferLog.Allow(time.Minute) {
-		s.deps.Logger.Warn("refused a zone transfer; "+advice, zap.String("zone", dnszone.Display(name)), zap.Stringer("to", from.addr))
+		s.deps.Logger.Warn("refused a zone transfer; "+advice, zap.String("zone", dnszone.Display(name)), zap.Stringer("to", req.from.addr))
 	}
-	r := new(dns.Msg).SetRcode(m, dns.RcodeRefused)
-	if opt := m.IsEdns0(); opt != nil {
-		reply := replyOPT(opt, 0)
+	r := new(dns.Msg).SetRcode(req.msg, dns.RcodeRefused)
+	if req.opt != nil {
+		reply := replyOPT(req.opt, 0)
 		reply.Option = append(reply.Option, &dns.EDNS0_EDE{InfoCode: dns.ExtendedErrorCodeNotSupported, ExtraText: advice})
 		r.Extra = []dns.RR{reply}
 	}
@@ -98,12 +98,8 @@ func (s *Server) refuseTransfer(m *dns.Msg, req []byte, from client) *dns.Msg {
 
 // packSigned packs and signs a reply. An oversized UDP reply is sent without records and with
 // the TC flag set (RFC 8945, section 5.3.1).
-func packSigned(r *dns.Msg, signer *transfer.Signer, opt *dns.OPT, from client) ([]byte, error) {
-	size := dns.MinMsgSize
-	if opt != nil {
-		size = max(size, int(opt.UDPSize()))
-	}
-	if !from.tcp && r.Len()+tsigRoom > size {
+func (req *request) packSigned(r *dns.Msg) ([]byte, error) {
+	if !req.from.tcp && r.Len()+tsigRoom > req.udpSize() {
 		own := r.IsEdns0()
 		r.Truncated = true
 		r.Answer, r.Ns, r.Extra = nil, nil, nil
@@ -111,7 +107,7 @@ func packSigned(r *dns.Msg, signer *transfer.Signer, opt *dns.OPT, from client) 
 			r.Extra = []dns.RR{own}
 		}
 	}
-	return signer.Pack(r)
+	return req.signer.Pack(r)
 }
 
 func countTransfers(r *metrics.Registry, c transfer.Counts) {

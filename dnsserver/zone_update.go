@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -67,82 +66,77 @@ func newUpdates() updates {
 	}}
 }
 
-// isUpdate reports whether message is an UPDATE. The message must contain a complete header.
-func isUpdate(message []byte) bool {
-	return binary.BigEndian.Uint16(message[2:])>>opcodeShift&opcodeMask == dns.OpcodeUpdate
-}
-
 // updatable returns the zones for which updates are forwarded, or nil.
-func (s *Server) updatable() *dnszone.List {
-	ctx, cancel := context.WithTimeout(s.ctx, s.live.Load().cfg.Limits.RemoteTimeout)
+func (s *Server) updatable(live *live) *dnszone.List {
+	ctx, cancel := context.WithTimeout(s.ctx, live.cfg.Limits.RemoteTimeout)
 	defer cancel()
 	return s.deps.Source.Zones(ctx)
 }
 
 // beginsUpdate reports whether the next message of a connection is an update that may be forwarded.
 func (s *Server) beginsUpdate(r *bufio.Reader) bool {
-	if s.updatable() == nil {
+	if s.updatable(s.live.Load()) == nil {
 		return false
 	}
 	header, err := r.Peek(headerLen)
-	return err == nil && isUpdate(header)
+	return err == nil && opcodeOf(header) == dns.OpcodeUpdate
 }
 
-// precedesUpdate reports whether m is a signed query for the SOA record of a name in a user's zone. nsupdate sends one before an
+// precedesUpdate reports whether req is a signed query for the SOA record of a name in a user's zone. nsupdate sends one before an
 // update, and refuses a reply without a signature.
-func (s *Server) precedesUpdate(m *dns.Msg) bool {
-	if m.IsTsig() == nil || m.Question[0].Qtype != dns.TypeSOA {
+func (s *Server) precedesUpdate(req *request) bool {
+	if req.msg.IsTsig() == nil || req.question().Qtype != dns.TypeSOA {
 		return false
 	}
-	_, ok := s.updatable().Closest(catalog.Fold(m.Question[0].Name))
+	_, ok := s.updatable(req.live).Closest(catalog.Fold(req.question().Name))
 	return ok
 }
 
 // update returns the reply to an UPDATE message, or to the signed SOA query that nsupdate sends first. It returns nil if no reply
 // is to be sent.
-func (s *Server) update(req, out []byte, from client) []byte {
-	if from.onWait != nil {
-		from.onWait()
+func (s *Server) update(req *request) []byte {
+	if req.from.onWait != nil {
+		req.from.onWait()
 	}
-	zones := s.updatable()
+	zones := s.updatable(req.live)
 	if zones == nil {
-		s.noteUpdate(updateUnverified, nil, from, "this agent knows no DNS zone: create one, or let its DNS token read it")
-		return s.bare(req, out, dns.RcodeNotImplemented)
+		s.noteUpdate(updateUnverified, nil, req.from, "this agent knows no DNS zone: create one, or let its DNS token read it")
+		return s.bare(req, dns.RcodeNotImplemented)
 	}
 	if zones.Unknown() {
-		s.noteUpdate(updateFailed, nil, from, "this server is still reading its data; the client should try again")
-		return s.bare(req, out, dns.RcodeServerFailure)
+		s.noteUpdate(updateFailed, nil, req.from, "this server is still reading its data; the client should try again")
+		return s.bare(req, dns.RcodeServerFailure)
 	}
 	// Rate-limit UDP and TCP separately, so that forged datagrams cannot lock out TCP clients.
-	budget := s.guards.rates.Key(limit.Network(from.addr), fmt.Append(nil, "update ", from.tcp))
+	budget := s.guards.rates.Key(limit.Network(req.from.addr), fmt.Append(nil, "update ", req.from.tcp))
 	if s.guards.rates.Exceeded(budget, badUpdates, time.Now()) {
-		s.noteUpdate(updateLimited, nil, from, "the client's network sends too many updates without a valid signature")
-		if !from.tcp {
+		s.noteUpdate(updateLimited, nil, req.from, "the client's network sends too many updates without a valid signature")
+		if !req.from.tcp {
 			return nil
 		}
-		return s.bare(req, out, dns.RcodeRefused)
+		return s.bare(req, dns.RcodeRefused)
 	}
 	select {
 	case s.updates.slots <- struct{}{}:
 		defer func() { <-s.updates.slots }()
 	default:
-		s.noteUpdate(updateLimited, nil, from, fmt.Sprintf("%d updates are waiting for the primary datacenter already", maxUpdates))
-		return s.bare(req, out, dns.RcodeServerFailure)
+		s.noteUpdate(updateLimited, nil, req.from, fmt.Sprintf("%d updates are waiting for the primary datacenter already", maxUpdates))
+		return s.bare(req, dns.RcodeServerFailure)
 	}
 	m, began := new(dns.Msg), time.Now()
-	reply, outcome := s.forwardUpdate(m, req, zones)
+	reply, outcome := s.forwardUpdate(m, req.wire, zones)
 	if outcome == updateUnverified || outcome == updateRepeated {
 		s.guards.rates.Take(budget, badUpdates, time.Now())
 	}
-	s.noteUpdate(outcome, m, from, reply.Reason)
+	s.noteUpdate(outcome, m, req.from, reply.Reason)
 	if outcome != updateUnverified && m.Opcode == dns.OpcodeUpdate { // Audit failed updates too, because they may have taken effect.
-		s.auditUpdate(outcome, m, from, reply.Rcode, began)
+		s.auditUpdate(outcome, m, req.from, reply.Rcode, began)
 	}
 	if reply.Message == nil && len(m.Question) == 1 {
-		reply.Message, _ = dnszone.UpdateReply(m, reply.Rcode).PackBuffer(out) // nil on error
+		reply.Message, _ = dnszone.UpdateReply(m, reply.Rcode).PackBuffer(req.out) // nil on error
 	}
 	if reply.Message == nil {
-		return s.bare(req, out, reply.Rcode)
+		return s.bare(req, reply.Rcode)
 	}
 	s.count.rcode(reply.Rcode)
 	return reply.Message
