@@ -168,12 +168,17 @@ func (c *Config) Validate() error {
 	if err := checkRecursors(c); err != nil {
 		errs = append(errs, err)
 	}
-	l := &c.Limits
-	if l.UDPInFlight <= 0 || l.TCPConns <= 0 || l.TCPConnsPerAddr <= 0 || l.TCPIdle <= 0 ||
-		l.QueryTimeout <= 0 || l.RemoteTimeout <= 0 || l.DrainTimeout <= 0 || l.LogPanicInterval <= 0 {
+	if !c.Limits.positive() {
 		bad("", "dnsserver: each value of Config.Limits must be above zero")
 	}
 	return errors.Join(errs...)
+}
+
+// positive reports whether every limit is above zero.
+func (l *Limits) positive() bool {
+	leastCount := min(l.UDPInFlight, l.TCPConns, l.TCPConnsPerAddr)
+	leastDuration := min(l.TCPIdle, l.QueryTimeout, l.RemoteTimeout, l.DrainTimeout, l.LogPanicInterval)
+	return leastCount > 0 && leastDuration > 0
 }
 
 func (c *Config) validateNames(bad func(key, format string, args ...any)) {

@@ -43,7 +43,9 @@ func (c *Config) Shared() (all []netip.Addr) {
 func (c *Config) validateSockets(bad func(key, format string, args ...any)) {
 	const key = "dns_config.shared_addresses"
 	for _, text := range c.SharedAddresses {
-		if a, err := netip.ParseAddr(text); err != nil || a.IsUnspecified() || a.IsMulticast() || (a.Is6() && a.IsLinkLocalUnicast()) {
+		a, err := netip.ParseAddr(text)
+		needsInterface := a.Is6() && a.IsLinkLocalUnicast()
+		if err != nil || a.IsUnspecified() || a.IsMulticast() || needsInterface {
 			bad(key, key+`: %q is not an address that clients can ask; write one such as "10.0.0.53", without a port or a prefix length`, text)
 		}
 	}

@@ -69,7 +69,8 @@ func (q *query) resolveTarget(remoteCtx context.Context, target string, qtype ui
 	q.stale = q.stale || (sub.stale && r.Err == nil)
 	r.Answer = slices.DeleteFunc(r.Answer, func(rr dns.RR) bool {
 		t := rr.Header().Rrtype
-		return t != dns.TypeCNAME && t != qtype && (qtype != dns.TypeANY || (t != dns.TypeA && t != dns.TypeAAAA))
+		addressForANY := qtype == dns.TypeANY && (t == dns.TypeA || t == dns.TypeAAAA)
+		return t != dns.TypeCNAME && t != qtype && !addressForANY
 	})
 	for _, rr := range r.Answer {
 		rr.Header().Ttl = ttl

@@ -125,7 +125,7 @@ func parseAddress(s string, fam family) endpoint {
 
 // parseIP parses an IP address. It converts IPv4-mapped IPv6 addresses to IPv4.
 func parseIP(s string) (netip.Addr, bool) {
-	if s == "" || !((s[0] >= '0' && s[0] <= '9') || s[0] == ':' || (s[0] >= 'a' && s[0] <= 'f') || (s[0] >= 'A' && s[0] <= 'F')) {
+	if s == "" || !mayStartIP(s[0]) { // spares most host names the allocation of a parse error
 		return netip.Addr{}, false
 	}
 	a, err := netip.ParseAddr(s)
@@ -133,4 +133,11 @@ func parseIP(s string) (netip.Addr, bool) {
 		return netip.Addr{}, false
 	}
 	return a.Unmap().WithZone(""), true
+}
+
+// mayStartIP reports whether c can be the first character of an IP address: a hexadecimal digit or a colon.
+func mayStartIP(c byte) bool {
+	digit := '0' <= c && c <= '9'
+	hexLetter := ('a' <= c && c <= 'f') || ('A' <= c && c <= 'F')
+	return digit || hexLetter || c == ':'
 }

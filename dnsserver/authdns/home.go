@@ -55,8 +55,11 @@ func (z *Zone) Home() string { return z.home }
 // Answering returns the zone that answers name. Name servers, virtual addresses and the list of services are those of the agent's
 // datacenter for every client.
 func (z *Zone) Answering(name Name) *Zone {
-	if z.home != "" && (name.Kind == Apex || name.Kind == Nameserver || name.Kind == Empty || name.Kind == Browse ||
-		name.Mesh == labelVirtual) {
+	if z.home == "" {
+		return z
+	}
+	ofZone := name.Kind == Apex || name.Kind == Nameserver || name.Kind == Empty
+	if ofZone || name.Kind == Browse || name.Mesh == labelVirtual {
 		return z.at("", z.wan || z.opt.TranslateWANAddrs)
 	}
 	return z

@@ -347,7 +347,10 @@ func unescape(label string) string {
 // escape encodes a name in presentation format, leaving dots unescaped.
 func escape(name string) string {
 	plain := func(c byte) bool {
-		return ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') || c == '-' || c == '_' || c == '.'
+		letter := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
+		digit := '0' <= c && c <= '9'
+		punctuation := c == '-' || c == '_' || c == '.'
+		return letter || digit || punctuation
 	}
 	i := 0
 	for i < len(name) && plain(name[i]) {

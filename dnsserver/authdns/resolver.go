@@ -100,7 +100,12 @@ func (q *query) matching(all []*catalog.Instance) []*catalog.Instance {
 		return all
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(i *catalog.Instance) bool {
-		return (name.Tag != "" && !i.HasTag(name.Tag)) || (name.ID != "" && !name.hasID(i)) ||
-			name.lacksPort(i) || (name.Port != 0 && q.port(i) != int(name.Port))
+		switch {
+		case name.Tag != "" && !i.HasTag(name.Tag):
+			return true
+		case name.ID != "" && !name.hasID(i):
+			return true
+		}
+		return name.lacksPort(i) || (name.Port != 0 && q.port(i) != int(name.Port))
 	})
 }

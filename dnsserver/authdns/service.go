@@ -68,7 +68,11 @@ func (q *query) noInstances() Reply {
 	}
 	for _, i := range untagged {
 		id := catalog.Fold(i.Service.ID) + idSuffix
-		if strings.HasSuffix(id, "."+whole) || (protocol(scheme) && q.name.Port == 0 && (rest == "" || rest == id || i.HasTag(rest))) {
+		if strings.HasSuffix(id, "."+whole) {
+			return q.nodata()
+		}
+		belowProtocol := protocol(scheme) && q.name.Port == 0
+		if belowProtocol && (rest == "" || rest == id || i.HasTag(rest)) {
 			return q.nodata()
 		}
 		if slices.ContainsFunc(i.Service.Tags, func(t string) bool { return strings.HasSuffix(catalog.Fold(t), "."+whole) }) {

@@ -37,7 +37,8 @@ func (c *Cache) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns
 	if !c.start(r) {
 		c.perform(ctx, r)
 	}
-	c.await(ctx, r, (source.Far && source.Current) || (old == nil && (source.Far || (source.Local && source.Current))))
+	currentFar, currentLocal := source.Far && source.Current, source.Local && source.Current
+	c.await(ctx, r, currentFar || (old == nil && (source.Far || currentLocal)))
 	abandoned, outdated, drained := c.abandon(r)
 	if drained != nil {
 		old = drained
@@ -202,10 +203,11 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 			"prepared query %q has no instance in the datacenters that answer, and %s does not answer", r.name, a.Unknown[0])
 	}
 	e := c.entry(r.key)
+	failed := err != nil && !gone(a, err)
 	switch {
 	case e != nil && e.asOf.After(r.began): // a later run has overtaken this one
 		r.useOld = err != nil && !invalidates(err)
-	case e != nil && (kept || (!gone(a, err) && err != nil) || slices.Contains(a.Unknown, e.answer.Datacenter)):
+	case e != nil && (kept || failed || slices.Contains(a.Unknown, e.answer.Datacenter)):
 		e.failed, r.useOld = time.Now(), true
 	case e != nil && err == nil && a.behind(&e.answer):
 		r.useOld = true

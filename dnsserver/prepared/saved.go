@@ -197,7 +197,8 @@ func decode(data []byte) ([]saved, error) {
 // same reports whether two answers have the same index and the same instances, in any order. Comparing indexes is not enough: after
 // a failover, the index still belongs to the queried datacenter, while the instances come from another.
 func (a *Answer) same(o *Answer) bool {
-	if a.Index != o.Index || a.Index == 0 || a.Datacenter != o.Datacenter || len(a.Instances) != len(o.Instances) || !a.sameSites(o) {
+	sameVersion := a.Index != 0 && a.Index == o.Index && a.Datacenter == o.Datacenter
+	if !sameVersion || len(a.Instances) != len(o.Instances) || !a.sameSites(o) {
 		return false
 	}
 	known := make(map[[2]string]*catalog.Instance, len(o.Instances))

@@ -114,7 +114,8 @@ func (c *Config) Validate() error {
 	}
 	errs = append(errs, c.Shares.validate())
 	l := &c.Limits
-	if l.Waiting <= 0 || l.Total <= 0 || l.MaxNegative <= 0 || l.MaxStale < 0 || min(l.StaleAfter, l.StaleInDoubt) <= 0 || l.RecheckAfter < 0 {
+	positive := l.Waiting > 0 && min(l.Total, l.MaxNegative, l.StaleAfter, l.StaleInDoubt) > 0
+	if !positive || l.MaxStale < 0 || l.RecheckAfter < 0 {
 		bad("", "recurse: each value of Config.Limits must be above zero, except those of the cache, which must not be negative")
 	}
 	return errors.Join(errs...)

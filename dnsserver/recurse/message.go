@@ -138,10 +138,11 @@ func unusable(m *dns.Msg, rd bool) error {
 	has := func(t uint16) bool {
 		return slices.ContainsFunc(m.Ns, func(rr dns.RR) bool { return rr.Header().Rrtype == t })
 	}
+	noAnswer := m.Rcode == dns.RcodeSuccess && len(m.Answer) == 0 && !m.Authoritative
 	switch {
 	case !final(m):
 		return fmt.Errorf("the server answered %s", cmp.Or(dns.RcodeToString[m.Rcode], strconv.Itoa(m.Rcode)))
-	case rd && m.Rcode == dns.RcodeSuccess && len(m.Answer) == 0 && !m.Authoritative && has(dns.TypeNS) && !has(dns.TypeSOA):
+	case rd && noAnswer && has(dns.TypeNS) && !has(dns.TypeSOA):
 		return errReferral // RFC 2308, section 2.2
 	}
 	return nil

@@ -255,7 +255,9 @@ func (r *Recursor) keep(u *remote, c *conn) {
 		if len(c.attempts) == 0 {
 			left -= time.Since(c.usedAt)
 		}
-		if done = r.ctx.Err() != nil || err != nil || (len(c.attempts) == 0 && c.retired) || left <= 0; done {
+		drained := len(c.attempts) == 0 && c.retired
+		done = r.ctx.Err() != nil || err != nil || drained || left <= 0
+		if done {
 			c.retired = true
 			p.conns = slices.DeleteFunc(p.conns, func(o *conn) bool { return o == c })
 		}

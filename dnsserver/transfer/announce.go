@@ -100,8 +100,13 @@ func notifyList(z *dnszone.Zone) (list []netip.AddrPort) {
 // owes reports whether this server is responsible for notifying the given secondary about zone. The caller holds s.mu.
 func (a *announcer) owes(zone string, to netip.AddrPort) bool {
 	s, h := a.s, a.s.histories[zone]
-	return h != nil && h.zone != nil && !h.zone.Empty() && s.domain != "" && zone != s.domain && s.rights.zone(zone) &&
-		(a.leading || h.served[plain(to.Addr())])
+	if h == nil || h.zone == nil || h.zone.Empty() {
+		return false
+	}
+	if s.domain == "" || zone == s.domain || !s.rights.zone(zone) {
+		return false
+	}
+	return a.leading || h.served[plain(to.Addr())]
 }
 
 func (a *announcer) signal() {

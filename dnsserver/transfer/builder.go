@@ -118,11 +118,15 @@ func withLastingDrains(svc *view.Service) *view.Service {
 
 // plainName reports whether a folded name needs no escapes in the zone.
 func plainName(name string) bool {
-	if _, ok := dns.IsDomainName(name); !ok || len(name) > maxName || name == "" || name[0] == '.' || name[len(name)-1] == '.' {
+	if _, ok := dns.IsDomainName(name); !ok || len(name) > maxName {
+		return false
+	}
+	if name == "" || name[0] == '.' || name[len(name)-1] == '.' {
 		return false
 	}
 	return !strings.ContainsFunc(name, func(c rune) bool {
-		return !((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.')
+		alphanumeric := (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9')
+		return !alphanumeric && c != '-' && c != '_' && c != '.'
 	})
 }
 
@@ -200,7 +204,8 @@ func (m *builder) service(name string) *recordSet {
 			owner = tag + "." + owner
 		}
 		p := m.zone.Parse(owner)
-		if p.Kind != authdns.Service || p.Label != name || p.WholeTag() != tag || p.Datacenter != "" || (tag != "" && !plainName(tag)) {
+		parsesBack := p.Kind == authdns.Service && p.Label == name && p.WholeTag() == tag && p.Datacenter == ""
+		if !parsesBack || (tag != "" && !plainName(tag)) {
 			continue
 		}
 		if m.add(b, owner, dns.TypeA) {

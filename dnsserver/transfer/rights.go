@@ -32,7 +32,9 @@ func (s *Server) SetRights(filter view.Filter, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.rights
-	if (old.err != nil && err != nil) || (old.err == nil && err == nil && old.filter.Rules == filter.Rules) {
+	stillDenied := old.err != nil && err != nil
+	unchanged := old.err == nil && err == nil && old.filter.Rules == filter.Rules
+	if stillDenied || unchanged {
 		return
 	}
 	s.rights, s.version = newRights(filter, err), nil
