@@ -119,8 +119,8 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	known, _, _ := live.zone.ZoneOf(ctx, name)
 	out.KnownZone = known.Name
 	for _, rr := range r.Answer {
-		if alias, ok := rr.(*dns.CNAME); ok {
-			out.Targeted = append(out.Targeted, catalog.Fold(alias.Target))
+		if cname, ok := rr.(*dns.CNAME); ok {
+			out.Targeted = append(out.Targeted, catalog.Fold(cname.Target))
 		}
 	}
 	if parsed.Kind != authdns.Outside {
@@ -128,7 +128,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	}
 	x := s.resolving(&request{from: client{addr: from.Unmap()}, live: &live, msg: m})
 	a := x.local(ctx, parsed, t)
-	left := leaves(parsed, t, &a, true) && s.mayAsk(a.Via, x.from)
+	left := goesUpstream(parsed, t, &a, true) && s.mayAsk(a.Via, x.from)
 	_, zoneFailed := errors.AsType[*authdns.ZoneError](a.Err)
 	if !left && (a.Own != nil || zoneFailed || len(asked.steps) > 0) {
 		asked.steps = slices.Insert(asked.steps, 0, ExplainedStep{Name: name, Type: out.Type})
@@ -150,7 +150,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	case a.Outside && a.Via.Zone != "":
 		out.By = "nobody: the name is in the forwarded zone " + dnszone.Display(a.Via.Zone) + ", and this client is not in recursion_allow"
 		return out, nil
-	case a.Outside && !answersAlone(parsed, t, &a):
+	case a.Outside && !prefersLocal(parsed, t, &a):
 		out.By = "nobody: the name is outside the zone, and this client may not use recursors"
 		return out, nil
 	}

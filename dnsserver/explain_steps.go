@@ -85,7 +85,7 @@ func (x *resolution) explainSteps(ctx context.Context, src authdns.Source, trace
 			w := &authdns.Tracer{Source: src}
 			name, qtype := x.live.zone.Parse(s.Name), dns.StringToType[s.Type]
 			a := x.live.zone.With(w, unshuffled).AnswerTo(ctx, name, qtype, x.from.addr)
-			if !s.Asked() && leaves(name, qtype, &a, true) && len(steps) > 0 {
+			if !s.Asked() && goesUpstream(name, qtype, &a, true) && len(steps) > 0 {
 				break
 			}
 			x.addSource(ctx, src, &s, &a)
@@ -95,7 +95,7 @@ func (x *resolution) explainSteps(ctx context.Context, src authdns.Source, trace
 				}
 			}
 			steps = append(steps, s)
-			at := slices.IndexFunc(a.Answer, func(rr dns.RR) bool { return isAliasOf(rr, s.Name) })
+			at := slices.IndexFunc(a.Answer, func(rr dns.RR) bool { return isCNAMEOf(rr, s.Name) })
 			if s.Asked() || a.Own == nil || at < 0 || !chases(qtype) {
 				break
 			}

@@ -64,7 +64,7 @@ func (s *Server) continueOwn(req *request, a *authdns.Reply) {
 		a.Rcode, a.Answer, a.Extra = c.rcode, c.answer, nil
 		a.Ns = slices.DeleteFunc(append(c.ns, c.proofs...), func(rr dns.RR) bool { return typeCovered(rr) != dns.TypeSOA && !isProof(rr) })
 	default:
-		at := max(slices.IndexFunc(c.answer, func(rr dns.RR) bool { return isAliasOf(rr, a.Own.Flatten) }), 0)
+		at := max(slices.IndexFunc(c.answer, func(rr dns.RR) bool { return isCNAMEOf(rr, a.Own.Flatten) }), 0)
 		flat := authdns.Flattened(c.answer[at:])
 		if a.Answer = append(c.answer[:at], flat...); flat == nil {
 			a.Ns = a.Own.Denial // RFC 2308, section 3
@@ -86,12 +86,12 @@ func (s *Server) resolveHosts(req *request, name authdns.Name, a *authdns.Reply)
 		if x.chase(ctx, c, host, qtype); c.rcode != dns.RcodeSuccess {
 			c.answer = nil
 		}
-		c.answer = c.answer[:min(len(c.answer), max(limit, authdns.CountAliases(c.answer)+1))]
+		c.answer = c.answer[:min(len(c.answer), max(limit, authdns.CountCNAMEs(c.answer)+1))]
 		return c
 	}
 	switch qtype := addressType(req.question().Qtype); qtype {
 	case dns.TypeA, dns.TypeAAAA:
-		at, host := lastAlias(a.Answer, name.Owner)
+		at, host := lastCNAME(a.Answer, name.Owner)
 		if host == "" {
 			return
 		}
@@ -149,7 +149,7 @@ func (s *Server) resolveTargets(r *authdns.Reply, live *live, lookup func(host s
 		if !ok || len(targets) == maxTargets {
 			continue
 		}
-		_, end := lastAlias(r.Extra, srv.Target)
+		_, end := lastCNAME(r.Extra, srv.Target)
 		if end == "" && !hasRecords(r.Extra, srv.Target) {
 			end = srv.Target
 		}
@@ -198,7 +198,7 @@ func hasRecords(rrs []dns.RR, name string) bool {
 func chainEnd(rrs []dns.RR, name string) (at int, end string) {
 	at = -1
 	for range rrs { // bound the iterations in case of a CNAME loop
-		i := slices.IndexFunc(rrs, func(rr dns.RR) bool { return isAliasOf(rr, name) })
+		i := slices.IndexFunc(rrs, func(rr dns.RR) bool { return isCNAMEOf(rr, name) })
 		if i < 0 {
 			break
 		}
@@ -207,9 +207,9 @@ func chainEnd(rrs []dns.RR, name string) (at int, end string) {
 	return at, name
 }
 
-// lastAlias is like chainEnd, but returns the target only if it still needs resolving. target is "" if there is no CNAME record, or
+// lastCNAME is like chainEnd, but returns the target only if it still needs resolving. target is "" if there is no CNAME record, or
 // if rrs already contains the target's records.
-func lastAlias(rrs []dns.RR, name string) (at int, target string) {
+func lastCNAME(rrs []dns.RR, name string) (at int, target string) {
 	if at, target = chainEnd(rrs, name); at < 0 || hasRecords(rrs, target) {
 		return at, ""
 	}

@@ -76,18 +76,18 @@ func (s *Server) mayAsk(via authdns.Via, from client) bool {
 	return s.hasServers(via) && s.recursor.Allows(from.addr)
 }
 
-// leaves reports whether name should be sent to upstream servers, given the local zone's reply a. rd is the query's RD flag;
+// goesUpstream reports whether name should be sent to upstream servers, given the local zone's reply a. rd is the query's RD flag;
 // without it, the agent prefers its own answer.
-func leaves(name authdns.Name, qtype uint16, a *authdns.Reply, rd bool) bool {
+func goesUpstream(name authdns.Name, qtype uint16, a *authdns.Reply, rd bool) bool {
 	if a.Outside {
-		return rd || !answersAlone(name, qtype, a)
+		return rd || !prefersLocal(name, qtype, a)
 	}
 	return rd && ((a.Own != nil && a.Own.Referral) || unknownAddress(name, a))
 }
 
-// answersAlone reports whether a query without recursion is answered from local data, although upstream servers normally answer the
+// prefersLocal reports whether a query without recursion is answered from local data, although upstream servers normally answer the
 // name. This applies to DS queries and reverse names that the agent may also have.
-func answersAlone(name authdns.Name, qtype uint16, a *authdns.Reply) bool {
+func prefersLocal(name authdns.Name, qtype uint16, a *authdns.Reply) bool {
 	return a.Shared && (qtype == dns.TypeDS || name.Arpa)
 }
 
@@ -98,11 +98,11 @@ func (x *resolution) local(ctx context.Context, name authdns.Name, qtype uint16)
 	return x.live.zone.AnswerTo(limited, name, qtype, x.from.addr)
 }
 
-// alone answers name from local data only, as authdns.Zone.AnswerAlone does, within Limits.RemoteTimeout.
-func (s *Server) alone(live *live, name authdns.Name, qtype uint16) (authdns.Reply, bool) {
+// localOnly answers name from local data only, as authdns.Zone.AnswerLocalOnly does, within Limits.RemoteTimeout.
+func (s *Server) localOnly(live *live, name authdns.Name, qtype uint16) (authdns.Reply, bool) {
 	ctx := timeout.After(s.ctx, live.cfg.Limits.RemoteTimeout)
 	defer ctx.Cancel()
-	return live.zone.AnswerAlone(ctx, name, qtype)
+	return live.zone.AnswerLocalOnly(ctx, name, qtype)
 }
 
 // elsewhere returns the upstream servers for name, as authdns.Zone.Elsewhere does, within Limits.RemoteTimeout.
@@ -122,7 +122,7 @@ func (x *resolution) chase(ctx context.Context, c *chain, target string, qtype u
 		name := x.live.zone.Parse(target)
 		a := x.local(ctx, name, qtype)
 		switch {
-		case leaves(name, qtype, &a, true) && x.s.hasServers(a.Via) && (x.flattens || x.s.recursor.Allows(x.from.addr)):
+		case goesUpstream(name, qtype, &a, true) && x.s.hasServers(a.Via) && (x.flattens || x.s.recursor.Allows(x.from.addr)):
 			target = x.ask(ctx, c, name, qtype, &a)
 		case a.Outside, a.Own != nil && a.Own.Referral, unknownAddress(name, &a):
 			return
@@ -130,7 +130,7 @@ func (x *resolution) chase(ctx context.Context, c *chain, target string, qtype u
 			x.from.trace.addOwn(x, target, qtype)
 			target = x.take(c, name, qtype, &a)
 		}
-		if authdns.CountAliases(c.answer) > dnszone.MaxChain || (target != "" && hasAlias(c.answer, target)) {
+		if authdns.CountCNAMEs(c.answer) > dnszone.MaxChain || (target != "" && hasCNAME(c.answer, target)) {
 			c.fail(errLongChain)
 		}
 	}
@@ -148,7 +148,7 @@ func (x *resolution) take(c *chain, name authdns.Name, qtype uint16, a *authdns.
 	if a.Own != nil && a.Own.Continue != "" {
 		return a.Own.Continue
 	}
-	if _, host := lastAlias(a.Answer, name.Owner); host != "" && !a.Stored() && chases(qtype) {
+	if _, host := lastCNAME(a.Answer, name.Owner); host != "" && !a.Stored() && chases(qtype) {
 		if _, ok := x.s.elsewhere(x.live, host, qtype); ok {
 			return host
 		}
@@ -177,20 +177,20 @@ func (x *resolution) ask(ctx context.Context, c *chain, name authdns.Name, qtype
 		c.fail(c.last.Err)
 		return ""
 	}
-	believed, end, cut := x.believed(m.Answer, name.Owner, qtype, a.Via)
+	trusted, end, cut := x.dropUntrusted(m.Answer, name.Owner, qtype, a.Via)
 	if end == "" {
 		c.fail(errLongChain)
 		return ""
 	}
-	if a.Shared && m.Rcode == dns.RcodeNameError && len(believed) == 0 {
-		if own, ok := x.s.alone(x.live, name, qtype); ok {
+	if a.Shared && m.Rcode == dns.RcodeNameError && len(trusted) == 0 {
+		if own, ok := x.s.localOnly(x.live, name, qtype); ok {
 			return x.take(c, name, qtype, &own)
 		}
 		c.edited = true // keep the NXDOMAIN off the fast path: the name may be created locally later
 	}
-	c.stale, c.edited = c.stale || c.last.Stale, c.edited || len(believed) < len(m.Answer)
-	c.answer = appendNew(c.answer, believed)
-	unfinished := m.Rcode == dns.RcodeSuccess && !hasOwner(believed, end) && !slices.ContainsFunc(m.Ns, isSOA)
+	c.stale, c.edited = c.stale || c.last.Stale, c.edited || len(trusted) < len(m.Answer)
+	c.answer = appendNew(c.answer, trusted)
+	unfinished := m.Rcode == dns.RcodeSuccess && !hasOwner(trusted, end) && !slices.ContainsFunc(m.Ns, isSOA)
 	switch {
 	case cut, unfinished && end != name.Owner && !m.Truncated: // an authoritative server stops at the end of its zone
 		c.proofs = append(c.proofs, slices.DeleteFunc(m.Ns, func(rr dns.RR) bool { return !isProof(rr) })...)
@@ -212,15 +212,15 @@ func (x *resolution) goesTo(via authdns.Via, name string, qtype uint16) bool {
 	return ok && other.Zone == via.Zone
 }
 
-// believed drops the untrusted records from an upstream answer. It follows the CNAME chain from name for as long as each name is
+// dropUntrusted filters the records of an upstream answer. It follows the CNAME chain from name for as long as each name is
 // routed to the servers in via, and keeps the records of those names.
 //
 // end is the last name reached, or "" if the chain loops or is too long. cut is true if other servers, or this agent, must resolve
 // that last name.
-func (x *resolution) believed(answer []dns.RR, name string, qtype uint16, via authdns.Via) (_ []dns.RR, end string, cut bool) {
+func (x *resolution) dropUntrusted(answer []dns.RR, name string, qtype uint16, via authdns.Via) (_ []dns.RR, end string, cut bool) {
 	names := []string{name}
 	for chases(qtype) && !cut {
-		at := slices.IndexFunc(answer, func(rr dns.RR) bool { return isAliasOf(rr, name) })
+		at := slices.IndexFunc(answer, func(rr dns.RR) bool { return isCNAMEOf(rr, name) })
 		if at < 0 {
 			break
 		}
@@ -277,13 +277,13 @@ func isProof(rr dns.RR) bool {
 
 func isSOA(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeSOA }
 
-func isAliasOf(rr dns.RR, name string) bool {
+func isCNAMEOf(rr dns.RR, name string) bool {
 	_, is := rr.(*dns.CNAME)
 	return is && catalog.EqualFold(rr.Header().Name, name)
 }
 
-func hasAlias(rrs []dns.RR, name string) bool {
-	return slices.ContainsFunc(rrs, func(rr dns.RR) bool { return isAliasOf(rr, name) })
+func hasCNAME(rrs []dns.RR, name string) bool {
+	return slices.ContainsFunc(rrs, func(rr dns.RR) bool { return isCNAMEOf(rr, name) })
 }
 
 func hasOwner(rrs []dns.RR, name string) bool {

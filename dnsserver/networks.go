@@ -71,8 +71,8 @@ func (l *live) variesByHome(r *dns.Msg) bool {
 		return (ok && listed.Forward == nil) || isReverse(name)
 	}
 	return mayOwn(r.Question[0].Name) || slices.ContainsFunc(r.Answer, func(rr dns.RR) bool {
-		alias, ok := rr.(*dns.CNAME)
-		return ok && mayOwn(alias.Target)
+		cname, ok := rr.(*dns.CNAME)
+		return ok && mayOwn(cname.Target)
 	})
 }
 

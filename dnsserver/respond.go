@@ -208,11 +208,11 @@ func (s *Server) answer(req *request) (r *dns.Msg, stale bool) {
 	ctx := timeout.After(s.ctx, req.live.cfg.Limits.RemoteTimeout)
 	a := req.live.zone.AnswerTo(ctx, name, question.Qtype, clientAddr)
 	ctx.Cancel()
-	if leaves(name, question.Qtype, &a, req.msg.RecursionDesired) && s.mayAsk(a.Via, req.from) {
+	if goesUpstream(name, question.Qtype, &a, req.msg.RecursionDesired) && s.mayAsk(a.Via, req.from) {
 		return r, s.forward(req, r, name, &a, version)
 	}
-	if a.Outside && answersAlone(name, question.Qtype, &a) {
-		if own, ok := s.alone(req.live, name, question.Qtype); ok {
+	if a.Outside && prefersLocal(name, question.Qtype, &a) {
+		if own, ok := s.localOnly(req.live, name, question.Qtype); ok {
 			a = own
 		}
 	}

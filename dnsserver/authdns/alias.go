@@ -25,9 +25,9 @@ func (q *query) aliasOf(insts []*catalog.Instance, fam family) string {
 	return host
 }
 
-// alias answers with a CNAME pointing to host, plus host's records if host is in the zone. If the lookup of host fails, the entire
+// cnameTo answers with a CNAME pointing to host, plus host's records if host is in the zone. If the lookup of host fails, the entire
 // answer fails, because a stub resolver takes a lone CNAME to mean "no address".
-func (q *query) alias(host string, ttl uint32) Reply {
+func (q *query) cnameTo(host string, ttl uint32) Reply {
 	r := Reply{Answer: []dns.RR{&dns.CNAME{Hdr: header(q.name.Owner, dns.TypeCNAME, ttl), Target: host}}}
 	more := q.resolveTarget(q.remoteCtx, host, q.qtype, q.chain-1, ttl)
 	if more.Err != nil {

@@ -64,13 +64,13 @@ func byTarget(answers, extra []dns.RR) []dns.RR {
 }
 
 // merge combines the replies of several datacenters. CNAME records are left out if there are
-// addresses, as a name with an alias must not have other records.
+// addresses, as a name with a CNAME record must not have other records.
 func (q *query) merge(replies []Reply) Reply {
 	var out Reply
-	alias := func(r Reply) bool { return len(r.Answer) > 0 && r.Answer[0].Header().Rrtype == dns.TypeCNAME }
-	plain := slices.DeleteFunc(slices.Clone(replies), func(r Reply) bool { return alias(r) || len(r.Answer) == 0 })
+	startsWithCNAME := func(r Reply) bool { return len(r.Answer) > 0 && r.Answer[0].Header().Rrtype == dns.TypeCNAME }
+	plain := slices.DeleteFunc(slices.Clone(replies), func(r Reply) bool { return startsWithCNAME(r) || len(r.Answer) == 0 })
 	if len(plain) == 0 {
-		i := max(0, slices.IndexFunc(replies, alias))
+		i := max(0, slices.IndexFunc(replies, startsWithCNAME))
 		return replies[i]
 	}
 	seen := map[string]bool{}

@@ -64,7 +64,7 @@ func (z *Zone) Outcomes(ctx context.Context, name Name, qtype uint16, seen *Pinn
 		switch {
 		case len(records) == 0:
 			o.Level, o.NoRecord, o.Reason = "", true, noRecord
-		case c.Policy.Traffic == nil && records[0].Header().Rrtype == dns.TypeCNAME && r.Answer != nil && !isAlias(r.Answer[0]):
+		case c.Policy.Traffic == nil && records[0].Header().Rrtype == dns.TypeCNAME && r.Answer != nil && !isCNAME(r.Answer[0]):
 			o.Level, o.Reason = "", hostNameUnused
 		case has && c.Policy.All:
 			o.Reason = whyShare(c, s)
@@ -83,7 +83,7 @@ func (z *Zone) Outcomes(ctx context.Context, name Name, qtype uint16, seen *Pinn
 	return out
 }
 
-func isAlias(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeCNAME }
+func isCNAME(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeCNAME }
 
 // hasRecord reports whether list contains rr. It ignores the weight of an SRV record, because the weight depends on the other
 // records in the answer.
@@ -111,7 +111,7 @@ func (z *Zone) candidates(name Name, seen *Pinned, c *steer.Choice) (out []Outco
 		done[svc] = true
 		there := name.among(svc.Instances)
 		there.Datacenter = catalog.Fold(t.Datacenter)
-		known := standings(c, reasons, &t)
+		known := outcomesAt(c, reasons, &t)
 		for _, i := range svc.Instances {
 			o, ok := known[i]
 			if !ok {
@@ -124,9 +124,9 @@ func (z *Zone) candidates(name Name, seen *Pinned, c *steer.Choice) (out []Outco
 	return out
 }
 
-// standings returns each instance's locality level and the reason why it would get no traffic. It covers those of c.Targets that
+// outcomesAt returns each instance's locality level and the reason why it would get no traffic. It covers those of c.Targets that
 // have the same service and datacenter as the given target.
-func standings(c *steer.Choice, reasons []steer.Reason, at *steer.Target) map[*catalog.Instance]Outcome {
+func outcomesAt(c *steer.Choice, reasons []steer.Reason, at *steer.Target) map[*catalog.Instance]Outcome {
 	out := map[*catalog.Instance]Outcome{}
 	for n, t := range slices.Backward(c.Targets) { // iterate backward, so that the first target wins
 		if !sameService(&t, at) {

@@ -71,7 +71,7 @@ func Fit(m *dns.Msg, room Room) (cut, empty bool) {
 		m.Compress = false
 	}
 	all, extra := m.Answer, m.Extra
-	chain := CountAliases(all)
+	chain := CountCNAMEs(all)
 	if limit := max(room.Answers, chain+1); len(all) > limit {
 		cut = true
 		all = all[:limit]
@@ -143,8 +143,8 @@ func fitAuthority(m *dns.Msg, size int) (complete bool) {
 	return false
 }
 
-// CountAliases returns the number of CNAME records at the start of the answers.
-func CountAliases(answers []dns.RR) int {
+// CountCNAMEs returns the number of CNAME records at the start of the answers.
+func CountCNAMEs(answers []dns.RR) int {
 	for i, rr := range answers {
 		if rr.Header().Rrtype != dns.TypeCNAME {
 			return i

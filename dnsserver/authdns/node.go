@@ -40,7 +40,7 @@ func (q *query) node() Reply {
 	case e.addr.IsValid():
 		r.Answer = []dns.RR{addrRR(q.name.Owner, e.addr, ttl)}
 	case e.host != "" && !nodeEndpoint(n.Node, anyFamily, wan).addr.IsValid():
-		if r = q.alias(e.host, ttl); r.Err != nil {
+		if r = q.cnameTo(e.host, ttl); r.Err != nil {
 			return r
 		}
 	}

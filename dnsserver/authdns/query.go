@@ -120,13 +120,13 @@ func (q *query) endpoints(insts []*catalog.Instance, ttl uint32) Reply {
 	}
 	// A CNAME record answers queries of all types (RFC 1034, section 3.6.2).
 	if host := q.aliasOf(insts, anyFamily); host != "" {
-		return q.alias(host, ttl)
+		return q.cnameTo(host, ttl)
 	}
 	// If no instance has an IPv4 address, answer an A query with a CNAME to an instance's host name. The TTL is 0, because a cached
 	// CNAME would hide the name's other records.
 	if q.qtype == dns.TypeA && !q.z.opt.StrictAliases {
 		if host := q.aliasOf(insts, ipv4); host != "" {
-			return q.alias(host, 0)
+			return q.cnameTo(host, 0)
 		}
 	}
 	if isSVCB(q.qtype) {

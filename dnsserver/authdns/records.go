@@ -100,7 +100,7 @@ func (q *query) find() (*found, error) {
 	}
 	exists := f.Outcome != dnszone.Missing
 	switch {
-	case listed.FallThrough && f.lacks(q.qtype) && !(q.alone && exists):
+	case listed.FallThrough && f.lacks(q.qtype) && !(q.localOnly && exists):
 		q.leave(zones, name)
 		q.passed, q.shared = f, q.shared || exists
 	case listed.Name == q.z.primary.name && !exists:
@@ -114,7 +114,7 @@ func (q *query) find() (*found, error) {
 // leave routes a name that no user-defined zone answers. The query goes to the closest forwarded zone if there is one, and
 // otherwise to the catalog and the recursors.
 func (q *query) leave(zones *dnszone.List, name string) {
-	if !q.alone {
+	if !q.localOnly {
 		q.via = q.z.forwardersOf(zones, name)
 	}
 	q.shared, q.ownless = q.via != nil && q.name.Kind == Reverse, true

@@ -192,7 +192,7 @@ func (q *query) aliased(f *found, alias *dnszone.Set, first bool) Reply {
 	if r.Err != nil {
 		return r
 	}
-	if CountAliases(r.Answer) > 0 { // the target has a host name
+	if CountCNAMEs(r.Answer) > 0 { // the target has a host name
 		q.own.Mixed = true // the next reply may use another instance's host name
 		if flat := Flattened(r.Answer); flat != nil {
 			return Reply{Answer: flat}

@@ -111,7 +111,7 @@ func (q *query) drawAddresses(whole *steer.Choice, fam family, ttl uint32) Reply
 		if len(d.Records) > 1 {
 			ttl = 0 // a cached CNAME would hide the name's other records
 		}
-		return q.alias(host, ttl)
+		return q.cnameTo(host, ttl)
 	}
 	var r Reply
 	for _, n := range picked {

@@ -165,17 +165,17 @@ func (q *query) findInParent(zones *dnszone.List, name string) (_ *found, ok boo
 	if via == nil && q.z.opt.Recursors && !dnszone.Within(name, q.z.primary.name) {
 		via = new(Via)
 	}
-	if via == nil || q.alone {
+	if via == nil || q.localOnly {
 		return nil, false
 	}
 	q.via, q.shared = via, true
 	return nil, true
 }
 
-// AnswerAlone answers from local data only, for a name that both this agent and upstream servers may have (see Reply.Shared). It
+// AnswerLocalOnly answers from local data only, for a name that both this agent and upstream servers may have (see Reply.Shared). It
 // reports false if the name does not exist locally.
-func (z *Zone) AnswerAlone(ctx context.Context, name Name, qtype uint16) (Reply, bool) {
-	r := z.run(ctx, &query{name: name, qtype: qtype, alone: true})
+func (z *Zone) AnswerLocalOnly(ctx context.Context, name Name, qtype uint16) (Reply, bool) {
+	r := z.run(ctx, &query{name: name, qtype: qtype, localOnly: true})
 	return r, r.Rcode == dns.RcodeSuccess && (r.Own != nil || name.Kind == Reverse)
 }
 

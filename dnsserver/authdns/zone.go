@@ -130,7 +130,7 @@ type Reply struct {
 	Outside bool // upstream servers answer the name
 	Via     Via  // the upstream servers to ask, if Outside is set or the reply is a referral
 	// Shared is set if this agent may have the name too. If the upstream servers return NXDOMAIN, the caller should try
-	// AnswerAlone.
+	// AnswerLocalOnly.
 	Shared bool
 	Own    *Own // set if a user's DNS zone has answered
 	// Ownless is set if the name is under a user's DNS zone that has no records for it. Any change to that zone may then change the
@@ -215,13 +215,13 @@ type query struct {
 	source                    string
 	origins                   *Origins
 
-	own      *Own
-	ownless  bool
-	via      *Via     // upstream servers for the current name: its forwarded zone's, or its parent's for a DS query
-	shared   bool     // both this agent and upstream servers may have the name
-	alone    bool     // answer from local data only
-	passed   *found   // set if the current name fell through a user's zone to the catalog or the recursors
-	followed []string // names whose CNAME records were already chased, to detect loops
+	own       *Own
+	ownless   bool
+	via       *Via     // upstream servers for the current name: its forwarded zone's, or its parent's for a DS query
+	shared    bool     // both this agent and upstream servers may have the name
+	localOnly bool     // answer from local data only
+	passed    *found   // set if the current name fell through a user's zone to the catalog or the recursors
+	followed  []string // names whose CNAME records were already chased, to detect loops
 
 	result *Result // result of the prepared query, if any
 	sorted bool    // the prepared query's Near option has sorted the chosen instances
