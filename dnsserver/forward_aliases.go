@@ -116,10 +116,10 @@ func (s *Server) resolveHosts(req *request, name authdns.Name, a *authdns.Reply)
 	case dns.TypeSRV:
 		ctx, cancel := context.WithTimeout(s.ctx, req.live.cfg.Limits.RemoteTimeout)
 		defer cancel()
-		untraced := *req
-		untraced.from.trace = nil // the trace is not safe for these concurrent lookups
-		a.Extra = append(a.Extra, s.resolveTargets(a, req.live, func(host string) []dns.RR {
-			return lookup(ctx, s.resolving(&untraced), host, dns.TypeA).answer
+		from, live, msg := req.from, req.live, req.msg // capturing a whole request would cost an allocation
+		from.trace = nil                               // the trace is not safe for these concurrent lookups
+		a.Extra = append(a.Extra, s.resolveTargets(a, live, func(host string) []dns.RR {
+			return lookup(ctx, s.resolving(&request{from: from, live: live, msg: msg}), host, dns.TypeA).answer
 		})...)
 	}
 }

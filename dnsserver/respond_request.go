@@ -29,7 +29,7 @@ type client struct {
 
 // request is one message on its way through the slow path. Server.handle creates it, and the stages fill it in.
 //
-// A request stays on the stack unless a pointer to it is stored. Code that needs one in another goroutine makes a copy.
+// A request stays on the stack unless a pointer to it is stored. Code that runs in another goroutine copies the fields that it needs.
 type request struct {
 	wire []byte // the message as received, with a complete header
 	out  []byte // the buffer that holds the reply if it fits
