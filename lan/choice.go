@@ -28,11 +28,7 @@ type clusterChoice struct {
 // maxRemembered is the maximum length of clusterChoice.Servers and clusterChoice.Foreign.
 const maxRemembered = 64
 
-// next returns the updated choice, given the servers now in the pool.
-//
-// The agent stays with its cluster while any of that cluster's servers is alive. If none is alive, the agent switches at once to a
-// newly seen cluster, such as one rebuilt after a total loss. A cluster that ran alongside (c.Foreign) qualifies only after all of
-// c.Servers have left or changed clusters, so that an outage does not send writes to the wrong cluster.
+// next returns the updated choice, given the servers now in the pool. The package comment explains the rules.
 func (c clusterChoice) next(servers []Server) clusterChoice {
 	c.Servers, c.Foreign = slices.Clone(c.Servers), slices.Clone(c.Foreign)
 	alive := map[string]int{} // number of live servers per cluster
