@@ -1,6 +1,3 @@
-// Package trust has the records, certificates and rules of enrolment. It does no I/O.
-//
-// docs/internals/enrolment.md has the design, and SECURITY.md the threat model. The types are stored as JSON, so never rename a field.
 package trust
 
 import (
