@@ -11,35 +11,33 @@ import (
 	"consul.internal/model/capability"
 )
 
-// Two raft clusters may have the same datacenter name, for example after a machine template was cloned. Each server chooses one
-// cluster for each datacenter name, and treats the servers of any other cluster as duplicates. This file has the rules for that
-// choice.
+// This file contains the rules by which a server chooses one raft cluster for each datacenter name. The package comment explains them.
 
-// claim describes a server that claims to belong to a datacenter. It is small enough for a gossip event.
-type claim struct {
+// clusterServer is a server together with the cluster that it announces. It is small enough for a gossip event.
+type clusterServer struct {
 	remoteServer
 	Cluster string // raft cluster ID; "" if the server has none yet, runs release 0.2.0, or is known only from disk
 	Origin  string `json:",omitempty"` // ID of the cluster that created the server's data, if restored
 }
 
-func toClaim(m gossip.AgentMember) claim {
-	return claim{toRemote(m, time.Time{}), m.Server.Cluster, m.Server.Origin}
+func toClusterServer(m gossip.AgentMember) clusterServer {
+	return clusterServer{toRemote(m, time.Time{}), m.Server.Cluster, m.Server.Origin}
 }
 
-func (c claim) alive() bool { return c.pooled == gossip.StatusAlive }
+func (c clusterServer) alive() bool { return c.pooled == gossip.StatusAlive }
 
 // origin returns the ID of the cluster that created the server's data.
-func (c claim) origin() string { return cmp.Or(c.Origin, c.Cluster) }
+func (c clusterServer) origin() string { return cmp.Or(c.Origin, c.Cluster) }
 
-// seat records the node ID and WAN gossip address of a server of the chosen cluster.
-type seat struct {
+// serverRecord contains the node ID and WAN gossip address of a server of the chosen cluster.
+type serverRecord struct {
 	ID   string
 	Addr netip.AddrPort
 }
 
-// has reports whether the server at addr runs on the same machine as the recorded server s. A placeholder address never matches: it
+// runsAt reports whether the server at addr runs on the same machine as the recorded server s. A placeholder address never matches: it
 // is derived from the node ID, which a cloned machine may share.
-func (s seat) has(addr netip.AddrPort) bool {
+func (s serverRecord) runsAt(addr netip.AddrPort) bool {
 	return s.Addr == addr && !gossip.IsPlaceholder(addr.Addr())
 }
 
@@ -56,39 +54,41 @@ type choice struct {
 	// restored cluster for good only if it was made after this time.
 	Restored int64 `json:",omitempty"`
 
-	Before   string          `json:",omitempty"` // value of Origin before the datacenter was rebuilt on the same machines
-	Replaced string          `json:",omitempty"` // ID of the cluster that an operator replaced with Cluster
-	Seats    map[string]seat `json:",omitempty"` // the chosen cluster's servers, by member name
-	Left     bool            `json:",omitempty"` // the chosen cluster's last server has left
+	Before   string                  `json:",omitempty"`      // value of Origin before the datacenter was rebuilt on the same machines
+	Replaced string                  `json:",omitempty"`      // ID of the cluster that an operator replaced with Cluster
+	Servers  map[string]serverRecord `json:"Seats,omitempty"` // the chosen cluster's servers, by member name
+	Left     bool                    `json:",omitempty"`      // the chosen cluster's last server has left
 	// Contested is the time, in Unix seconds, until which another cluster with this datacenter name is assumed to be running. It is
 	// persisted, because after a restart this server may not notice the other cluster for a minute.
 	Contested int64 `json:",omitempty"`
 }
 
 // duplicate reports whether the server s is known to belong to a cluster other than c.Cluster.
-func (c choice) duplicate(s claim) bool {
+func (c choice) duplicate(s clusterServer) bool {
 	return c.Cluster != "" && s.Cluster != "" && s.Cluster != c.Cluster
 }
 
-// heir reports whether the server s belongs to a new cluster that was restored from a backup of c.Cluster.
-func (c choice) heir(s claim) bool {
+// isRestoredCopy reports whether the server s belongs to a new cluster that was restored from a backup of c.Cluster.
+func (c choice) isRestoredCopy(s clusterServer) bool {
 	return c.duplicate(s) && s.Cluster != c.Replaced && slices.Contains([]string{c.Cluster, c.Origin, c.Before}, s.origin())
 }
 
-// inPlace reports whether the server s runs on a rebuilt machine. That is, s belongs to another cluster, but has the name and
+// isRebuiltInPlace reports whether the server s runs on a rebuilt machine. That is, s belongs to another cluster, but has the name and
 // address of a server of c.Cluster.
-func (c choice) inPlace(s claim) bool { return c.duplicate(s) && c.Seats[s.Name].has(s.Addr) }
+func (c choice) isRebuiltInPlace(s clusterServer) bool {
+	return c.duplicate(s) && c.Servers[s.Name].runsAt(s.Addr)
+}
 
 // onLink reports whether the server s has taken over the name and the federation link of a server of c.Cluster. The pool cannot
 // detect the old server's failure in this case: a hub has one link per node ID, so s answers the probes meant for the old server.
-func (c choice) onLink(s claim) bool {
-	return c.Seats[s.Name].Addr == s.Addr && gossip.IsPlaceholder(s.Addr.Addr()) && s.Reach == ""
+func (c choice) onLink(s clusterServer) bool {
+	return c.Servers[s.Name].Addr == s.Addr && gossip.IsPlaceholder(s.Addr.Addr()) && s.Reach == ""
 }
 
 // clashes reports whether the server s has the name or node ID of a server of c.Cluster, but runs on a different machine.
-func (c choice) clashes(s claim) bool {
-	for name, at := range c.Seats {
-		if (name == s.Name || at.ID == s.ID) && !at.has(s.Addr) {
+func (c choice) clashes(s clusterServer) bool {
+	for name, at := range c.Servers {
+		if (name == s.Name || at.ID == s.ID) && !at.runsAt(s.Addr) {
 			return true
 		}
 	}
@@ -118,32 +118,34 @@ func (c choice) adopt(other choice) choice {
 }
 
 // running reports whether a server of the chosen cluster is alive.
-func (c choice) running(servers []claim) bool {
-	return slices.ContainsFunc(servers, func(s claim) bool { return s.alive() && s.Cluster != "" && s.Cluster == c.Cluster })
+func (c choice) running(servers []clusterServer) bool {
+	return slices.ContainsFunc(servers, func(s clusterServer) bool { return s.alive() && s.Cluster != "" && s.Cluster == c.Cluster })
 }
 
-// decide chooses which cluster to use for a remote datacenter, given all servers that claim the datacenter's name. patient is set
+// decide chooses which cluster to use for a remote datacenter, given all servers that claim the datacenter's name. starting is set
 // shortly after startup, when c.Cluster may be running but not reached yet. During that time, a cluster restored from backup takes
 // over only if it runs on the same machines.
-func (c choice) decide(servers []claim, patient bool) choice {
+func (c choice) decide(servers []clusterServer, starting bool) choice {
 	if c.Cluster == "" {
 		// Do not choose while any server runs release 0.2.0. Such servers announce no cluster ID, so the only announced ID could
 		// belong to another cluster with the same datacenter name.
-		old := slices.ContainsFunc(servers, func(s claim) bool { return s.Level < capability.Federation })
-		if s, ok := largest(servers, func(s claim) bool { return s.Cluster != "" }); ok && !old {
+		old := slices.ContainsFunc(servers, func(s clusterServer) bool { return s.Level < capability.Federation })
+		if s, ok := largest(servers, func(s clusterServer) bool { return s.Cluster != "" }); ok && !old {
 			return choice{Cluster: s.Cluster, Origin: s.origin(), Rank: cmp.Or(c.Rank, -time.Now().UnixMilli())}
 		}
 		return c
 	}
 	if c.running(servers) {
 		// A restore into the running cluster changes its origin.
-		if !slices.ContainsFunc(servers, func(s claim) bool { return s.alive() && s.Cluster == c.Cluster && s.origin() == c.Origin }) {
-			s, _ := largest(servers, func(s claim) bool { return s.Cluster == c.Cluster })
+		sameOrigin := func(s clusterServer) bool { return s.alive() && s.Cluster == c.Cluster && s.origin() == c.Origin }
+		if !slices.ContainsFunc(servers, sameOrigin) {
+			s, _ := largest(servers, func(s clusterServer) bool { return s.Cluster == c.Cluster })
 			c.Origin = s.origin()
 		}
 		return c
 	}
-	if s, ok := largest(servers, func(s claim) bool { return c.heir(s) && (!patient || c.inPlace(s)) }); ok {
+	restored := func(s clusterServer) bool { return c.isRestoredCopy(s) && (!starting || c.isRebuiltInPlace(s)) }
+	if s, ok := largest(servers, restored); ok {
 		// Lower the rank. This server may merely be cut off from the chosen cluster, so its choice must not override other servers'
 		// choices.
 		next := choice{Cluster: s.Cluster, Origin: s.origin(), Rank: c.Rank - 1, Restored: c.Restored, Replaced: c.Replaced}
@@ -156,14 +158,15 @@ func (c choice) decide(servers []claim, patient bool) choice {
 		}
 		return next
 	}
-	if s, ok := largest(servers, c.inPlace); ok {
+	if s, ok := largest(servers, c.isRebuiltInPlace); ok {
 		return choice{Cluster: s.Cluster, Origin: s.origin(), Rank: c.nextRank(), Before: c.Origin}
 	}
 	return c
 }
 
-// largest groups the live servers that satisfy match by cluster, and returns a server from the largest group.
-func largest(servers []claim, match func(claim) bool) (best claim, ok bool) {
+// largest groups the live servers that satisfy match by cluster, and returns a server from the largest group. The smallest
+// cluster ID breaks a tie.
+func largest(servers []clusterServer, match func(clusterServer) bool) (best clusterServer, ok bool) {
 	size := map[string]int{}
 	for _, s := range servers {
 		if s.alive() && match(s) {
@@ -176,23 +179,23 @@ func largest(servers []claim, match func(claim) bool) (best claim, ok bool) {
 	return best, ok
 }
 
-// seat returns c with Seats updated to the chosen cluster's current servers. A server that has failed, but not left, stays in
-// Seats.
-func (c choice) seat(servers []claim, left func(name string) bool) choice {
+// withServers returns c with Servers updated to the chosen cluster's current servers. A server that has failed, but not left, stays in
+// Servers.
+func (c choice) withServers(servers []clusterServer, left func(name string) bool) choice {
 	if c.Cluster == "" {
 		return c
 	}
-	seats, listed, running := map[string]seat{}, map[string]bool{}, c.running(servers)
-	maps.Copy(seats, c.Seats)
+	records, listed, running := map[string]serverRecord{}, map[string]bool{}, c.running(servers)
+	maps.Copy(records, c.Servers)
 	for _, s := range servers {
 		listed[s.Name] = true
 		if s.Cluster == c.Cluster {
-			seats[s.Name] = seat{s.ID, s.Addr}
+			records[s.Name] = serverRecord{s.ID, s.Addr}
 		}
 	}
-	maps.DeleteFunc(seats, func(name string, _ seat) bool { return !listed[name] && (running || left(name)) })
-	c.Left = len(seats) == 0 && (c.Left || len(c.Seats) > 0)
-	c.Seats = seats
+	maps.DeleteFunc(records, func(name string, _ serverRecord) bool { return !listed[name] && (running || left(name)) })
+	c.Left = len(records) == 0 && (c.Left || len(c.Servers) > 0)
+	c.Servers = records
 	return c
 }
 
@@ -214,6 +217,8 @@ func (c choice) end() choice {
 }
 
 func (c choice) equal(d choice) bool {
-	return c.Cluster == d.Cluster && c.Origin == d.Origin && c.Rank == d.Rank && c.Before == d.Before && c.Replaced == d.Replaced &&
-		c.Restored == d.Restored && c.Left == d.Left && c.Contested == d.Contested && maps.Equal(c.Seats, d.Seats)
+	sameCluster := c.Cluster == d.Cluster && c.Origin == d.Origin && c.Rank == d.Rank
+	sameHistory := c.Before == d.Before && c.Replaced == d.Replaced && c.Restored == d.Restored
+	sameServers := c.Left == d.Left && c.Contested == d.Contested && maps.Equal(c.Servers, d.Servers)
+	return sameCluster && sameHistory && sameServers
 }

@@ -22,15 +22,15 @@ type choices struct {
 	path string // "" keeps nothing on disk
 	own  string // the local datacenter
 
-	mu         sync.Mutex
-	chosen     map[string]choice         // by datacenter; the local datacenter maps to this server's cluster
-	held       map[string]bool           // datacenters whose chosen cluster runs, or may not have been reached yet
-	excluded   map[string]excludedServer // by claim.key
-	duplicates map[string][]claim        // live servers of duplicate clusters, including excluded servers, by datacenter
-	disputed   []string                  // entries for tagChosen, the most urgent first
-	verdict    announcement              // set if remote servers have chosen a different cluster for the local datacenter
-	dirty      bool                      // chosen differs from the file
-	erased     bool                      // this server has left the pool
+	mu           sync.Mutex
+	chosen       map[string]choice          // by datacenter; the local datacenter maps to this server's cluster
+	mayRun       map[string]bool            // datacenters whose chosen cluster runs, or may not have been reached yet
+	excluded     map[string]excludedServer  // by clusterServer.key
+	duplicates   map[string][]clusterServer // live servers of duplicate clusters, including excluded servers, by datacenter
+	disputed     []string                   // entries for tagChosen, the most urgent first
+	remoteChoice announcement               // set if remote servers have chosen a different cluster for the local datacenter
+	dirty        bool                       // chosen differs from the file
+	erased       bool                       // this server has left the pool
 }
 
 func newChoices(cfg Config) *choices {
@@ -44,10 +44,10 @@ func (k *choices) load() error {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.held = map[string]bool{}
+	k.mayRun = map[string]bool{}
 	for dc, c := range saved {
 		if dc != k.own {
-			k.chosen[dc], k.held[dc] = c, true
+			k.chosen[dc], k.mayRun[dc] = c, true
 		}
 	}
 	return nil
@@ -156,7 +156,7 @@ func parseAnnouncements(members []gossip.AgentMember) map[string][]announcement 
 }
 
 // inherit handles another local server's report about a remote server. If this server has not chosen a cluster for the remote
-// datacenter yet, it adopts the sender's choice. It also adds the remote server to Seats, so that a clone cannot take that server's
+// datacenter yet, it adopts the sender's choice. It also adds the remote server to Servers, so that a clone cannot take that server's
 // name.
 func (k *choices) inherit(in serverReport) {
 	a, ok := parseAnnouncement(in.Chosen)
@@ -169,60 +169,62 @@ func (k *choices) inherit(in serverReport) {
 	if c.Rank == 0 {
 		c = a.choice
 	}
-	if _, taken := c.Seats[s.Name]; in.Seated && !taken && c.Cluster == a.Cluster && s.valid() && s.Datacenter == a.datacenter {
-		seats := map[string]seat{s.Name: {s.ID, s.Addr}}
-		maps.Copy(seats, c.Seats)
-		c.Seats = seats
+	_, recorded := c.Servers[s.Name]
+	inChosen := in.InChosen && c.Cluster == a.Cluster && s.Datacenter == a.datacenter
+	if inChosen && !recorded && s.valid() {
+		records := map[string]serverRecord{s.Name: {s.ID, s.Addr}}
+		maps.Copy(records, c.Servers)
+		c.Servers = records
 	}
 	k.put(a.datacenter, c)
 }
 
 // poolState is the snapshot of the WAN pool that choices.update works from.
 type poolState struct {
-	servers   map[string][]claim        // alive, leaving or failed; by datacenter
-	announced map[string][]announcement // the other servers' choices, by datacenter
+	servers   map[string][]clusterServer // alive, leaving or failed; by datacenter
+	announced map[string][]announcement  // the other servers' choices, by datacenter
 	left      func(name string) bool
 	removed   func(dc string) bool
-	patient   bool // this server has just started, and may not have reached every chosen cluster
+	starting  bool // this server has just started, and may not have reached every chosen cluster
 }
 
 // update recomputes the chosen cluster of each datacenter, and reports whether the list of remote servers changes as a result.
 func (k *choices) update(now poolState) (changed bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	sighted := map[string][]claim{}
+	excluded := map[string][]clusterServer{}
 	for key, s := range k.excluded {
-		member := func(m claim) bool { return m.Name == s.Name && m.Cluster == s.Cluster }
+		member := func(m clusterServer) bool { return m.Name == s.Name && m.Cluster == s.Cluster }
 		if time.Since(s.Seen) > excludedLife || now.removed(s.Datacenter) || slices.ContainsFunc(now.servers[s.Datacenter], member) {
 			changed = changed || s.Cluster == k.chosen[s.Datacenter].Cluster
 			delete(k.excluded, key)
 			continue
 		}
-		sighted[s.Datacenter] = append(sighted[s.Datacenter], s.claim)
+		excluded[s.Datacenter] = append(excluded[s.Datacenter], s.clusterServer)
 	}
 	names := slices.Concat(slices.Collect(maps.Keys(k.chosen)), slices.Collect(maps.Keys(now.servers)))
 	slices.Sort(names)
-	k.held, k.duplicates, k.disputed, k.verdict = map[string]bool{}, map[string][]claim{}, nil, announcement{}
+	k.mayRun, k.duplicates, k.disputed, k.remoteChoice = map[string]bool{}, map[string][]clusterServer{}, nil, announcement{}
 	for _, dc := range slices.Compact(names) {
 		c, servers := k.chosen[dc], now.servers[dc]
-		all := slices.Concat(servers, sighted[dc])
+		all := slices.Concat(servers, excluded[dc])
 		if dc != k.own && len(all) > 0 {
 			for _, a := range now.announced[dc] {
 				c = c.adopt(a.choice)
 			}
-			c = c.decide(servers, now.patient)
+			c = c.decide(servers, now.starting)
 		}
-		c = c.seat(servers, now.left)
+		c = c.withServers(servers, now.left)
 		if dc != k.own && (now.removed(dc) || (c.Left && len(all) == 0)) {
 			c = c.end()
 		}
 		clash := slices.ContainsFunc(now.announced[dc], func(a announcement) bool { return a.clash })
-		if c.Cluster != "" && (clash || slices.ContainsFunc(all, func(s claim) bool { return s.alive() && c.duplicate(s) })) {
+		if c.Cluster != "" && (clash || slices.ContainsFunc(all, func(s clusterServer) bool { return s.alive() && c.duplicate(s) })) {
 			c = c.contest()
 		}
 		changed = changed || c.Cluster != k.chosen[dc].Cluster || c.Contested != k.chosen[dc].Contested
 		k.put(dc, c)
-		k.held[dc] = now.patient || c.running(servers)
+		k.mayRun[dc] = now.starting || c.running(servers)
 		for _, s := range all {
 			if s.alive() && c.duplicate(s) {
 				k.duplicates[dc] = append(k.duplicates[dc], s)
@@ -235,8 +237,8 @@ func (k *choices) update(now poolState) (changed bool) {
 
 // dispute adds this server's choice of cluster for dc to k.disputed, which is announced in gossip. It does so if several clusters
 // claim the name dc, or if another server announces a different cluster with a lower rank. For the local datacenter, it sets
-// k.verdict instead. The caller holds k.mu.
-func (k *choices) dispute(dc string, servers []claim, announced []announcement) {
+// k.remoteChoice instead. The caller holds k.mu.
+func (k *choices) dispute(dc string, servers []clusterServer, announced []announcement) {
 	c := k.chosen[dc]
 	if c.Cluster == "" {
 		return
@@ -249,7 +251,7 @@ func (k *choices) dispute(dc string, servers []claim, announced []announcement) 
 			}
 		}
 		if best.Cluster != c.Cluster {
-			k.verdict = best
+			k.remoteChoice = best
 		}
 		return
 	}
@@ -265,10 +267,10 @@ func (k *choices) dispute(dc string, servers []claim, announced []announcement) 
 // admits reports whether the server s may enter the pool. If two clusters share a datacenter name, the servers of both are normally
 // admitted. The exception is a server that would take the member name of a server in the chosen cluster, and so keep that server
 // from rejoining. If such a server has no cluster ID yet, it must wait until it has one.
-func (k *choices) admits(s claim) bool {
+func (k *choices) admits(s clusterServer) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	c := k.chosen[s.Datacenter]
-	succeeds := c.heir(s) && (!k.held[s.Datacenter] || c.onLink(s))
-	return s.Level < capability.Federation || s.Cluster == c.Cluster || !c.clashes(s) || succeeds
+	takesOver := c.isRestoredCopy(s) && (!k.mayRun[s.Datacenter] || c.onLink(s))
+	return s.Level < capability.Federation || s.Cluster == c.Cluster || !c.clashes(s) || takesOver
 }

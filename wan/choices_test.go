@@ -11,8 +11,8 @@ import (
 func TestAdmitsHeirOnLink(t *testing.T) {
 	linked, other := netip.MustParseAddrPort("[100::1]:8302"), netip.MustParseAddrPort("[100::2]:8302")
 	k := &choices{
-		chosen: map[string]choice{"dc2": {Cluster: "old", Origin: "old", Seats: map[string]seat{"s1.dc2": {"id", linked}}}},
-		held:   map[string]bool{"dc2": true},
+		chosen: map[string]choice{"dc2": {Cluster: "old", Origin: "old", Servers: map[string]serverRecord{"s1.dc2": {"id", linked}}}},
+		mayRun: map[string]bool{"dc2": true},
 	}
 	for _, c := range []struct {
 		what, origin, reach string
@@ -25,7 +25,7 @@ func TestAdmitsHeirOnLink(t *testing.T) {
 		{"restored, at an advertised port", "old", "copy.example.com:8300", linked, false},
 	} {
 		s := remoteServer{Name: "s1.dc2", Datacenter: "dc2", Addr: c.addr, Reach: c.reach, Level: capability.Federation}
-		if got := k.admits(claim{s, "new", c.origin}); got != c.want {
+		if got := k.admits(clusterServer{s, "new", c.origin}); got != c.want {
 			t.Errorf("a server that is %s is admitted: %t", c.what, got)
 		}
 	}

@@ -24,9 +24,9 @@ const (
 	// to notice a snapshot restore.
 	firstClusterTick = 250 * time.Millisecond
 	clusterTick      = 2 * time.Second
-	// patience is how long a newly started server tries to reach a datacenter's chosen cluster before it switches to a cluster
+	// startupGrace is how long a newly started server tries to reach a datacenter's chosen cluster before it switches to a cluster
 	// restored from backup.
-	patience = 10 * time.Second
+	startupGrace = 10 * time.Second
 	// maxTags is serf's limit on the size of a member's tags.
 	maxTags = 512
 )
@@ -36,7 +36,7 @@ const (
 func (p *Pool) updateChoices() error {
 	members := slices.DeleteFunc(p.Members(), func(m gossip.AgentMember) bool { return m.Server == nil || m.Status == gossip.StatusLeft })
 	now := poolState{
-		servers: map[string][]claim{}, removed: p.removed.has, patient: time.Since(p.opened) < patience,
+		servers: map[string][]clusterServer{}, removed: p.removed.has, starting: time.Since(p.opened) < startupGrace,
 		left: func(name string) bool {
 			r, _ := p.known.get(name)
 			return r.Left
@@ -44,7 +44,7 @@ func (p *Pool) updateChoices() error {
 	}
 	before := map[string]string{} // the chosen clusters, by datacenter
 	for _, m := range members {
-		s := toClaim(m)
+		s := toClusterServer(m)
 		before[s.Datacenter] = p.choices.get(s.Datacenter).Cluster
 		s.Level = p.lastLevel(m)
 		// A rebuilt site takes over as soon as its former servers are revoked. Gossip needs up to a minute to find them failed.
@@ -60,7 +60,7 @@ func (p *Pool) updateChoices() error {
 	}
 	p.recheckSuccessors(others, before)
 	notify.Signal(p.retag)
-	notify.Signal(p.sighted)
+	notify.Signal(p.excludedChanged)
 	problems := map[duplicateCluster]bool{}
 	for _, r := range p.duplicateClusters() {
 		problems[r.duplicateCluster] = true
@@ -75,7 +75,7 @@ func (p *Pool) updateChoices() error {
 // admit reports whether the member m may enter the pool. If m is excluded because it clashes with a server of another cluster,
 // admit records m for probing. It implements gossip.Deps.Admit.
 func (p *Pool) admit(m gossip.Member) bool {
-	s := toClaim(gossip.ReadAgent(m)) // Pool.check has validated m's tags
+	s := toClusterServer(gossip.ReadAgent(m)) // Pool.check has validated m's tags
 	if !p.removed.admits(s.Datacenter) {
 		p.deps.Logger.Warn(`ignored a server of a datacenter that was removed; use "consul join -wan" to add it again`, zap.String("member", m.Name))
 		return false
@@ -86,32 +86,32 @@ func (p *Pool) admit(m gossip.Member) bool {
 	if p.choices.admits(s) {
 		return true
 	}
-	p.sight(s, true)
+	p.noteExcluded(s, true)
 	return false
 }
 
-// displaces reports whether claimant may take over holder's member name; both arguments are gossip tags. The claimant must belong
+// displaces reports whether joiner may take over holder's member name; both arguments are gossip tags. The joiner must belong
 // to the cluster chosen for its datacenter, and the holder to another cluster. displaces implements gossip.Deps.Displaces.
-func (p *Pool) displaces(claimant, holder map[string]string) bool {
-	chosen := p.choices.get(claimant["dc"]).Cluster
-	return chosen != "" && claimant[gossip.TagCluster] == chosen && !slices.Contains([]string{"", chosen}, holder[gossip.TagCluster])
+func (p *Pool) displaces(joiner, holder map[string]string) bool {
+	chosen := p.choices.get(joiner["dc"]).Cluster
+	return chosen != "" && joiner[gossip.TagCluster] == chosen && !slices.Contains([]string{"", chosen}, holder[gossip.TagCluster])
 }
 
-// sightNamesake records the member m if it is alive and has this server's name, but belongs to another cluster. This is the only
+// noteSameName records the member m if it is alive and has this server's name, but belongs to another cluster. This is the only
 // chance to notice m, because package gossip refuses to merge with m's pool.
-func (p *Pool) sightNamesake(m gossip.Member) {
+func (p *Pool) noteSameName(m gossip.Member) {
 	if m.Name != p.cfg.name() || m.Status != gossip.StatusAlive || m.AddrPort() == p.Advertised() {
 		return
 	}
-	if s := toClaim(gossip.ReadAgent(m)); p.choices.get(s.Datacenter).duplicate(s) {
-		p.sight(s, false)
+	if s := toClusterServer(gossip.ReadAgent(m)); p.choices.get(s.Datacenter).duplicate(s) {
+		p.noteExcluded(s, false)
 	}
 }
 
 // announce keeps this server's gossip tags up to date with its cluster ID and its choices for disputed datacenter names.
 func (p *Pool) announce(ctx context.Context) {
 	cfg := p.cfg
-	tick, impatient := time.NewTicker(firstClusterTick), time.After(patience)
+	tick, graceOver := time.NewTicker(firstClusterTick), time.After(startupGrace)
 	defer tick.Stop()
 	for {
 		select {
@@ -125,7 +125,7 @@ func (p *Pool) announce(ctx context.Context) {
 			}
 			cfg.Identity.Cluster, cfg.Identity.Origin = cluster, origin
 			p.choices.setOwn(cluster)
-		case <-impatient:
+		case <-graceOver:
 			p.remember(seenInterval)
 		case <-p.retag:
 		case <-ctx.Done():
@@ -146,7 +146,7 @@ func (p *Pool) announce(ctx context.Context) {
 func (p *Pool) addChoices(tags map[string]string) {
 	const framing = 4 // encoding overhead per tag, in bytes
 	delete(tags, tagChosen)
-	if p.isBranch(p.cfg.Identity.Datacenter) { // A hub refuses a member that speaks of other datacenters.
+	if p.isBranch(p.cfg.Identity.Datacenter) { // A hub refuses a branch server that announces choices.
 		return
 	}
 	room := maxTags - len(tagChosen) - framing
@@ -167,17 +167,17 @@ func (p *Pool) addChoices(tags map[string]string) {
 
 // IsDuplicate reports whether sv belongs to a cluster other than the cluster that this server has chosen for sv's datacenter.
 func (p *Pool) IsDuplicate(sv *gossip.ServerMember) bool {
-	return sv != nil && p.choices.get(sv.Datacenter).duplicate(claim{Cluster: sv.Cluster})
+	return sv != nil && p.choices.get(sv.Datacenter).duplicate(clusterServer{Cluster: sv.Cluster})
 }
 
-// isUsurper reports whether remote servers use another cluster for this datacenter's name, and the two clusters' server names
+// isClashingDuplicate reports whether remote servers use another cluster for this datacenter's name, and the two clusters' server names
 // clash.
-func (p *Pool) isUsurper() bool {
+func (p *Pool) isClashingDuplicate() bool {
 	k := p.choices
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	namesake := slices.ContainsFunc(k.duplicates[k.own], k.chosen[k.own].clashes)
-	return k.verdict.clash || (k.verdict.Cluster != "" && namesake)
+	clashes := slices.ContainsFunc(k.duplicates[k.own], k.chosen[k.own].clashes)
+	return k.remoteChoice.clash || (k.remoteChoice.Cluster != "" && clashes)
 }
 
 // isRefused reports whether remote datacenters have chosen a different cluster for this datacenter, and a node of that cluster has
@@ -186,8 +186,8 @@ func (p *Pool) isRefused() bool {
 	k := p.choices
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.verdict.Cluster != "" &&
-		slices.ContainsFunc(k.duplicates[k.own], func(s claim) bool { return s.Name == p.cfg.name() && s.ID != p.cfg.Identity.ID })
+	return k.remoteChoice.Cluster != "" &&
+		slices.ContainsFunc(k.duplicates[k.own], func(s clusterServer) bool { return s.Name == p.cfg.name() && s.ID != p.cfg.Identity.ID })
 }
 
 type duplicateCluster struct{ datacenter, cluster string }
@@ -202,19 +202,19 @@ func (p *Pool) duplicateClusters() (out []duplicateReport) {
 	k := p.choices
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if v := k.verdict; v.Cluster != "" {
+	if v := k.remoteChoice; v.Cluster != "" {
 		out = append(out, duplicateReport{duplicateCluster{k.own, v.Cluster}, fmt.Sprintf(
 			"the other datacenters know cluster %[2]s as %[1]s, and do not use this cluster: stop it or give it another datacenter name, "+
 				`or run "consul federation accept %[1]s" in another datacenter`, k.own, v.Cluster)})
 	}
 	for _, dc := range slices.Sorted(maps.Keys(k.duplicates)) {
-		duplicates := slices.SortedFunc(slices.Values(k.running(dc)), func(a, b claim) int {
+		duplicates := slices.SortedFunc(slices.Values(k.running(dc)), func(a, b clusterServer) int {
 			return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name))
 		})
-		for _, s := range slices.CompactFunc(duplicates, func(a, b claim) bool { return a.Cluster == b.Cluster }) {
+		for _, s := range slices.CompactFunc(duplicates, func(a, b clusterServer) bool { return a.Cluster == b.Cluster }) {
 			text := fmt.Sprintf("a second cluster is named %s (%s, with the server %s at %s)", dc, s.Cluster, s.Name, s.Addr.Addr())
 			switch {
-			case dc == k.own && s.Cluster == k.verdict.Cluster:
+			case dc == k.own && s.Cluster == k.remoteChoice.Cluster:
 				continue
 			case dc == k.own:
 				text += ", like this one: stop one of them or give it another datacenter name"
@@ -236,8 +236,8 @@ func (p *Pool) Unused(dc, cluster string) bool {
 	k := p.choices
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return (dc == k.own && cluster != "" && cluster == k.verdict.Cluster) ||
-		slices.ContainsFunc(k.duplicates[dc], func(s claim) bool { return s.Cluster == cluster })
+	return (dc == k.own && cluster != "" && cluster == k.remoteChoice.Cluster) ||
+		slices.ContainsFunc(k.duplicates[dc], func(s clusterServer) bool { return s.Cluster == cluster })
 }
 
 // Problems returns one problem for each duplicate cluster.
@@ -250,19 +250,19 @@ func (p *Pool) Problems() (out []condition.FederationProblem) {
 
 // running returns the servers that are known to be running under the datacenter name dc, but outside the chosen cluster. The caller
 // holds k.mu.
-func (k *choices) running(dc string) []claim {
-	return slices.DeleteFunc(slices.Clone(k.duplicates[dc]), func(s claim) bool {
-		seen, keptOut := k.excluded[s.key()]
-		return keptOut && !seen.runs
+func (k *choices) running(dc string) []clusterServer {
+	return slices.DeleteFunc(slices.Clone(k.duplicates[dc]), func(s clusterServer) bool {
+		seen, isExcluded := k.excluded[s.key()]
+		return isExcluded && !seen.runs
 	})
 }
 
 // candidates returns the servers of the other clusters named dc to which AcceptCluster could switch. It omits a replaced cluster
 // while the replacement is running, so that calling AcceptCluster twice does not switch back. The caller holds k.mu.
-func (k *choices) candidates(dc string) []claim {
-	return slices.DeleteFunc(k.running(dc), func(s claim) bool {
+func (k *choices) candidates(dc string) []clusterServer {
+	return slices.DeleteFunc(k.running(dc), func(s clusterServer) bool {
 		c := k.chosen[dc]
-		return dc == k.own || (s.Cluster == c.Replaced && (k.held[dc] || k.awaited(dc)))
+		return dc == k.own || (s.Cluster == c.Replaced && (k.mayRun[dc] || k.awaited(dc)))
 	})
 }
 
@@ -282,7 +282,7 @@ func (p *Pool) Successor(dc string) (RemoteServer, bool) {
 	k := p.choices
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if duplicates := k.candidates(dc); len(duplicates) > 0 && !k.held[dc] {
+	if duplicates := k.candidates(dc); len(duplicates) > 0 && !k.mayRun[dc] {
 		return duplicates[0].remote(), true
 	}
 	return RemoteServer{}, false
@@ -290,23 +290,23 @@ func (p *Pool) Successor(dc string) (RemoteServer, bool) {
 
 // entering returns the remote servers that were excluded from the pool, but whose cluster has since been accepted. RPC calls use
 // these servers without waiting for them to join.
-func (p *Pool) entering() (out []claim) {
-	p.choices.sighted(func(s *excludedServer, chosen choice, _ bool) {
+func (p *Pool) entering() (out []clusterServer) {
+	p.choices.eachExcluded(func(s *excludedServer, chosen choice, _ bool) {
 		if s.Datacenter != p.cfg.Identity.Datacenter && s.Cluster == chosen.Cluster {
-			out = append(out, s.claim)
+			out = append(out, s.clusterServer)
 		}
 	})
 	return out
 }
 
-// keptOut reports whether the server with the given node ID is excluded from the pool because it clashes with a server of another
+// isExcluded reports whether the server with the given node ID is excluded from the pool because it clashes with a server of another
 // cluster.
-func (p *Pool) keptOut(id string) (found bool) {
-	p.choices.sighted(func(s *excludedServer, _ choice, _ bool) { found = found || s.ID == id })
+func (p *Pool) isExcluded(id string) (found bool) {
+	p.choices.eachExcluded(func(s *excludedServer, _ choice, _ bool) { found = found || s.ID == id })
 	return found
 }
 
-func (c claim) remote() RemoteServer {
+func (c clusterServer) remote() RemoteServer {
 	sv := *c.member().Server
 	sv.Cluster = c.Cluster
 	return RemoteServer{ServerMember: sv, LastLevel: c.Level, Contested: true}
@@ -325,7 +325,7 @@ func (p *Pool) AcceptCluster(dc string) (string, error) {
 		return was.Cluster, nil
 	}
 	s := duplicates[0]
-	if i := slices.IndexFunc(duplicates, func(r claim) bool { return r.Cluster != s.Cluster }); i >= 0 {
+	if i := slices.IndexFunc(duplicates, func(r clusterServer) bool { return r.Cluster != s.Cluster }); i >= 0 {
 		k.mu.Unlock()
 		return "", fault.Newf(fault.Conflict, "several other clusters are named %s, with the servers %s at %s and %s at %s: "+
 			`stop all but one, and repeat the command when "consul federation status" lists only that one`,

@@ -375,9 +375,9 @@ func TestRebuiltInPlace(t *testing.T) {
 // A placeholder address says nothing about the machine.
 func TestPlaceholderIsNoPlace(t *testing.T) {
 	at := netip.MustParseAddrPort("[100::1]:8302")
-	c := choice{Cluster: clusterID(2), Origin: clusterID(2), Rank: -1, Seats: map[string]seat{"n1.dc2": {"id", at}}}
-	clone := claim{remoteServer: remoteServer{Name: "n1.dc2", ID: "id", Addr: at, pooled: gossip.StatusAlive}, Cluster: clusterID(9)}
-	if got := c.decide([]claim{clone}, false); got.Cluster != c.Cluster || !c.clashes(clone) {
+	c := choice{Cluster: clusterID(2), Origin: clusterID(2), Rank: -1, Servers: map[string]serverRecord{"n1.dc2": {"id", at}}}
+	clone := clusterServer{remoteServer: remoteServer{Name: "n1.dc2", ID: "id", Addr: at, pooled: gossip.StatusAlive}, Cluster: clusterID(9)}
+	if got := c.decide([]clusterServer{clone}, false); got.Cluster != c.Cluster || !c.clashes(clone) {
 		t.Errorf("chose %+v; the clone clashes: %t", got, c.clashes(clone))
 	}
 }
@@ -451,10 +451,10 @@ func TestDamagedChoicesAndTags(t *testing.T) {
 
 // A restored cluster is used however the known one was chosen, also while dc3 still announces the known one.
 func TestRestoredAfterReplacement(t *testing.T) {
-	server := func(cluster, origin int) []claim {
+	server := func(cluster, origin int) []clusterServer {
 		s := remoteServer{Name: "n1.dc2", Addr: netip.MustParseAddrPort("10.2.0.1:8302"), Level: capability.Federation}
 		s.pooled = gossip.StatusAlive
-		return []claim{{s, clusterID(cluster), clusterID(origin)}}
+		return []clusterServer{{s, clusterID(cluster), clusterID(origin)}}
 	}
 	told := func(c choice) choice {
 		a, _ := parseAnnouncement(announcement{choice: c, datacenter: "dc2"}.String())
@@ -465,7 +465,7 @@ func TestRestoredAfterReplacement(t *testing.T) {
 		"accepted": func(c choice) choice {
 			return choice{Cluster: clusterID(8), Origin: clusterID(8), Rank: c.nextRank(), Replaced: c.Cluster}
 		},
-		"rebuilt in place":    func(c choice) choice { return c.seat(server(2, 2), nil).decide(server(8, 8), false) },
+		"rebuilt in place":    func(c choice) choice { return c.withServers(server(2, 2), nil).decide(server(8, 8), false) },
 		"joined after an end": func(c choice) choice { return c.end().decide(server(8, 8), false) },
 		"restored into": func(c choice) choice {
 			return c.end().decide(server(8, 8), false).decide(server(8, 2), false)
@@ -546,7 +546,7 @@ func TestStoppedRivalIsNotAccepted(t *testing.T) {
 // Gossip replays old events to a new server. A report from before its start does not show that a rival is running.
 func TestReplayedReportOfRival(t *testing.T) {
 	withRivalry(t, func(r *rivalry) {
-		stopped := claim{Cluster: clusterID(9), remoteServer: remoteServer{
+		stopped := clusterServer{Cluster: clusterID(9), remoteServer: remoteServer{
 			Name: r.known[0].cfg.name(), ID: clusterID(99), Datacenter: "dc2", Addr: netip.MustParseAddrPort("10.9.0.1:8302"), Port: 8300,
 		}}
 		for want, seen := range []time.Time{r.hub.opened.Add(-time.Minute), time.Now()} {
@@ -567,8 +567,8 @@ func TestReplayedReportOfRival(t *testing.T) {
 func TestFormerTagsAtSuccessorsAddress(t *testing.T) {
 	for owner, want := range map[string]bool{"former": true, "successor": false} {
 		p, addr := &Pool{choices: newChoices(Config{})}, netip.AddrPortFrom(gossip.Placeholder("dc2", owner), 8302)
-		p.sight(claim{remoteServer: remoteServer{Name: "n1.dc2", ID: "former", Datacenter: "dc2", Addr: addr}, Cluster: clusterID(9)}, true)
-		if got := p.keptOut("former"); got != want {
+		p.noteExcluded(clusterServer{remoteServer: remoteServer{Name: "n1.dc2", ID: "former", Datacenter: "dc2", Addr: addr}, Cluster: clusterID(9)}, true)
+		if got := p.isExcluded("former"); got != want {
 			t.Errorf("at the address of the %s server, it is tracked as a rival: %t", owner, got)
 		}
 	}
@@ -578,10 +578,10 @@ func TestFormerTagsAtSuccessorsAddress(t *testing.T) {
 func TestRivalBehindFirewall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newChoices(Config{})
-		clone := claim{remoteServer: remoteServer{Name: "n1.dc2", Datacenter: "dc2"}, Cluster: clusterID(9)}
-		k.duplicates = map[string][]claim{"dc2": {clone}}
+		clone := clusterServer{remoteServer: remoteServer{Name: "n1.dc2", Datacenter: "dc2"}, Cluster: clusterID(9)}
+		k.duplicates = map[string][]clusterServer{"dc2": {clone}}
 		for _, want := range []int{0, 0, 1} {
-			k.sight(clone, true)
+			k.noteExcluded(clone, true)
 			k.noteProbe(clone, false)
 			if got := k.running("dc2"); len(got) != want {
 				t.Errorf("at %v these run: %v", time.Now(), got)

@@ -48,14 +48,14 @@ const (
 
 // excludedReport tells the other servers about an excluded server, which they may be unable to reach themselves.
 type excludedReport struct {
-	claim
+	clusterServer
 	Evidence evidence `json:",omitempty"`
 }
 
 // excludedServer is a server that is kept out of the pool. Its cluster has the same datacenter name as the cluster in use, and it
 // would take the member name of one of that cluster's servers.
 type excludedServer struct {
-	claim
+	clusterServer
 	runs  bool      // known to be running, so it is reported and an operator can accept its cluster
 	since time.Time // when the server was first mentioned, or stopped answering probes
 
@@ -66,7 +66,7 @@ type excludedServer struct {
 	joins    int      // attempts to join the server since its cluster was chosen
 }
 
-func (c claim) key() string { return c.Name + " " + c.Cluster }
+func (c clusterServer) key() string { return c.Name + " " + c.Cluster }
 
 // learn updates s.runs from a local observation or from another server's report.
 func (s *excludedServer) learn(e evidence) {
@@ -79,19 +79,19 @@ func (s *excludedServer) learn(e evidence) {
 
 // renew returns an updated record for c, a server excluded from the pool, after a message has mentioned it. ok is false if c has no
 // cluster ID or k.excluded is full. The caller holds k.mu.
-func (k *choices) renew(c claim) (s excludedServer, ok bool) {
+func (k *choices) renew(c clusterServer) (s excludedServer, ok bool) {
 	s, ok = k.excluded[c.key()]
 	if !ok {
 		s = excludedServer{since: time.Now(), own: mentioned}
 	}
 	c.Seen, c.Build, c.pooled = time.Now(), "", gossip.StatusAlive
-	s.claim, s.joins = c, 0
+	s.clusterServer, s.joins = c, 0
 	return s, c.Cluster != "" && (ok || len(k.excluded) < maxExcluded)
 }
 
-// sight records a gossip message about c, a server excluded from the pool. It reports whether c must be probed or the cluster
+// noteExcluded records a gossip message about c, a server excluded from the pool. It reports whether c must be probed or the cluster
 // choices must be updated. If tell is set, the other servers are notified too.
-func (k *choices) sight(c claim, tell bool) bool {
+func (k *choices) noteExcluded(c clusterServer, tell bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if s, ok := k.excluded[c.key()]; ok && time.Since(s.Seen) < excludedRenewal {
@@ -113,7 +113,7 @@ func (k *choices) sight(c claim, tell bool) bool {
 func (k *choices) hear(in excludedReport) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	s, ok := k.renew(in.claim)
+	s, ok := k.renew(in.clusterServer)
 	if ok {
 		s.learn(in.Evidence)
 		k.excluded[in.key()] = s
@@ -124,7 +124,7 @@ func (k *choices) hear(in excludedReport) bool {
 // noteProbe records the result of probing c, a server excluded from the pool. news reports whether c's state changed. again reports
 // whether to keep probing. A failed probe counts only if c answered earlier, because c may be running but unreachable from this
 // server.
-func (k *choices) noteProbe(c claim, answered bool) (news, again bool) {
+func (k *choices) noteProbe(c clusterServer, answered bool) (news, again bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s, ok := k.excluded[c.key()]
@@ -145,22 +145,22 @@ func (k *choices) noteProbe(c claim, answered bool) (news, again bool) {
 	return news, answered
 }
 
-// sighted calls visit for each excluded server. visit may modify the record.
-func (k *choices) sighted(visit func(s *excludedServer, chosen choice, held bool)) {
+// eachExcluded calls visit for each excluded server. visit may modify the record.
+func (k *choices) eachExcluded(visit func(s *excludedServer, chosen choice, mayRun bool)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for key, s := range k.excluded {
-		visit(&s, k.chosen[s.Datacenter], k.held[s.Datacenter])
+		visit(&s, k.chosen[s.Datacenter], k.mayRun[s.Datacenter])
 		k.excluded[key] = s
 	}
 }
 
-func (p *Pool) sight(s claim, tell bool) {
+func (p *Pool) noteExcluded(s clusterServer, tell bool) {
 	if addr := s.Addr.Addr(); gossip.IsPlaceholder(addr) && addr != gossip.Placeholder(s.Datacenter, s.ID) {
 		// While a server takes over a member name, gossip has its address with its predecessor's tags. It would answer the probes.
 		return
 	}
-	if p.choices.sight(s, tell) {
+	if p.choices.noteExcluded(s, tell) {
 		notify.Signal(p.resync) // triggers updateChoices
 	}
 }
@@ -171,11 +171,11 @@ func (p *Pool) receiveExcluded(payload []byte) {
 		return
 	}
 	switch {
-	case !p.choices.get(in.Datacenter).duplicate(in.claim):
+	case !p.choices.get(in.Datacenter).duplicate(in.clusterServer):
 	case in.Evidence == answering && in.Seen.Before(p.opened):
 		// Gossip replays old events to a new member, so the server may have stopped since. If the sender's clock is wrong instead,
 		// a probe or further reports show that the server is running.
-		p.sight(in.claim, false)
+		p.noteExcluded(in.clusterServer, false)
 	case p.choices.hear(in):
 		notify.Signal(p.resync)
 	}
@@ -189,7 +189,7 @@ func (p *Pool) watchExcluded(ctx context.Context) {
 	var again <-chan time.Time
 	for {
 		select {
-		case <-p.sighted:
+		case <-p.excludedChanged:
 		case <-again:
 			again = nil
 		case <-ctx.Done():
@@ -197,18 +197,19 @@ func (p *Pool) watchExcluded(ctx context.Context) {
 		}
 		var unsent []excludedReport
 		var addrs []string
-		p.choices.sighted(func(s *excludedServer, chosen choice, held bool) {
-			if duplicate := s.claim; s.probeDue {
+		p.choices.eachExcluded(func(s *excludedServer, chosen choice, mayRun bool) {
+			if duplicate := s.clusterServer; s.probeDue {
 				s.probeDue, s.probed = false, true
 				probes.Go(func() { p.watchDuplicate(ctx, duplicate) })
 			}
 			if s.unsent {
-				s.unsent, unsent = false, append(unsent, excludedReport{s.claim, s.own})
+				s.unsent, unsent = false, append(unsent, excludedReport{s.clusterServer, s.own})
 			}
 			if s.own == silent { // report an unresponsive server only once
 				s.own = mentioned
 			}
-			if again == nil && s.joins < duplicateJoins && (s.Cluster == chosen.Cluster || (chosen.heir(s.claim) && !held)) {
+			mayEnter := s.Cluster == chosen.Cluster || (chosen.isRestoredCopy(s.clusterServer) && !mayRun)
+			if mayEnter && again == nil && s.joins < duplicateJoins {
 				s.joins++
 				addrs = append(addrs, s.Addr.String())
 			}
@@ -232,7 +233,7 @@ func (p *Pool) watchExcluded(ctx context.Context) {
 }
 
 // watchDuplicate probes an excluded server until a probe fails or the server's record is removed.
-func (p *Pool) watchDuplicate(ctx context.Context, duplicate claim) {
+func (p *Pool) watchDuplicate(ctx context.Context, duplicate clusterServer) {
 	for {
 		probe, cancel := context.WithTimeout(ctx, duplicateProbeTimeout)
 		_, err := p.PingAt(probe, duplicate.Name, duplicate.Addr)

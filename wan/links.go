@@ -177,7 +177,7 @@ func (p *Pool) Links() []condition.Link {
 	}
 	return p.deps.Paths.Links().Status(func(l *link.Link) string {
 		switch {
-		case alive[l.Peer.ID] || l.Age() < joinGrace || p.keptOut(l.Peer.ID): // Pool.Problems reports excluded servers
+		case alive[l.Peer.ID] || l.Age() < joinGrace || p.isExcluded(l.Peer.ID): // Pool.Problems reports excluded servers
 			return ""
 		case p.removed.has(l.Peer.Datacenter):
 			return fmt.Sprintf("datacenter %s was forgotten; to add it again, run \"consul join -wan %s\" at server %s",

@@ -35,8 +35,8 @@ type serverReport struct {
 	From   string // the sender's datacenter
 	Prune  bool   `json:",omitempty"` // an operator has removed the server from the list of members
 	// Chosen is the cluster that the sender uses for Server's datacenter. A new server needs it if that datacenter is unreachable.
-	Chosen string `json:",omitempty"`
-	Seated bool   `json:",omitempty"` // Server belongs to the cluster in Chosen
+	Chosen   string `json:",omitempty"`
+	InChosen bool   `json:"Seated,omitempty"` // Server belongs to the cluster in Chosen
 }
 
 // Members returns all members regardless of status, sorted by name. Servers known only from disk are listed as failed.
@@ -61,7 +61,7 @@ func (p *Pool) Leave(ctx context.Context) error {
 		p.choices.erase()
 		p.remember(seenInterval)
 	}
-	if p.isUsurper() { // remote servers would attribute the leave to the chosen cluster's server of the same name
+	if p.isClashingDuplicate() { // remote servers would attribute the leave to the chosen cluster's server of the same name
 		return nil
 	}
 	return p.AgentPool.Leave(ctx)
@@ -194,11 +194,11 @@ func (p *Pool) report(r remoteServer, prune bool) {
 	out := serverReport{Server: r, From: p.cfg.Identity.Datacenter, Prune: prune}
 	if c := p.choices.get(r.Datacenter); c.Cluster != "" && !r.Left {
 		out.Chosen = announcement{choice: c, datacenter: r.Datacenter}.String()
-		out.Seated = c.Seats[r.Name] == seat{r.ID, r.Addr}
+		out.InChosen = c.Servers[r.Name] == serverRecord{r.ID, r.Addr}
 	}
 	payload, err := json.Marshal(out)
 	if len(payload) > maxReport { // happens only with very long names
-		out.Chosen, out.Seated = "", false
+		out.Chosen, out.InChosen = "", false
 		payload, err = json.Marshal(out)
 	}
 	if err == nil {

@@ -35,11 +35,11 @@ type Pool struct {
 	newcomer     atomic.Bool   // this server started with no saved remote servers, and has not yet joined over a link
 	settingPaths sync.Mutex    // serializes setPaths
 
-	choices *choices
-	retag   chan struct{} // signals that the tagChosen gossip tag may need an update
-	sighted chan struct{} // signals that the excluded servers may have changed
-	recheck chan string   // server addresses queued by Recheck
-	opened  time.Time
+	choices         *choices
+	retag           chan struct{} // signals that the tagChosen gossip tag may need an update
+	excludedChanged chan struct{} // signals that the excluded servers may have changed
+	recheck         chan string   // server addresses queued by Recheck
+	opened          time.Time
 
 	remembering sync.Mutex // serializes remember, and guards the fields below
 	saveFailed  bool
@@ -57,7 +57,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 		events: make(chan gossip.Event), nudge: make(chan struct{}, 1),
 	}
 	p.known, p.resync, p.joined = newKnownServers(cfg), make(chan struct{}, 1), make(chan bool, maxKnown)
-	p.choices, p.retag, p.sighted = newChoices(cfg), make(chan struct{}, 1), make(chan struct{}, 1)
+	p.choices, p.retag, p.excludedChanged = newChoices(cfg), make(chan struct{}, 1), make(chan struct{}, 1)
 	p.recheck = make(chan string, maxRechecks)
 	p.choices.setOwn(cfg.Identity.Cluster)
 	p.relinked = make(chan struct{}, 1)
@@ -121,7 +121,7 @@ func (p *Pool) check(m gossip.Member) error {
 	if !strings.HasSuffix(m.Name, "."+s.Datacenter) {
 		return fault.Newf(fault.Denied, "Member '%s' must have a name that ends in its datacenter, '.%s'", m.Name, s.Datacenter)
 	}
-	p.sightNamesake(m)
+	p.noteSameName(m)
 	return nil
 }
 
@@ -214,7 +214,7 @@ func (p *Pool) receive(payload []byte) {
 				"check the file's disk and permissions", zap.String("file", p.removed.path), zap.Error(err))
 	}
 	for _, dc := range fresh {
-		if !p.isAlive(dc) || p.isBranch(p.cfg.Identity.Datacenter) { // Nobody would hear a branch's objection.
+		if !p.isAlive(dc) || p.isBranch(p.cfg.Identity.Datacenter) { // A branch cannot object to a removal.
 			p.expel(dc)
 			continue
 		}

@@ -126,7 +126,8 @@ func (f *removedDatacenters) merge(marks map[string]mark, own string) (fresh []s
 	changed := false
 	for dc, m := range marks {
 		old := f.marks[dc]
-		if dc == own || dc == "" || m.At <= old.At || (len(f.marks) >= maxRemoved && old == (mark{})) {
+		noRoom := len(f.marks) >= maxRemoved && old == (mark{})
+		if dc == own || dc == "" || m.At <= old.At || noRoom {
 			continue
 		}
 		f.marks[dc], changed = m, true

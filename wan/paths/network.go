@@ -39,14 +39,14 @@ func (n *network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return n.Network.Dial(ctx, addr)
 }
 
-// merged runs the goroutine that reads from the underlying socket. Both listener and packetConn embed it.
-type merged struct {
+// socketReader runs the goroutine that reads from the underlying socket. Both listener and packetConn embed it.
+type socketReader struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
-func (m *merged) start(read func() error) {
+func (m *socketReader) start(read func() error) {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.wg.Go(func() {
 		for m.ctx.Err() == nil && !errors.Is(read(), net.ErrClosed) {
@@ -54,7 +54,7 @@ func (m *merged) start(read func() error) {
 	})
 }
 
-func (m *merged) stop(closePlain func() error) error {
+func (m *socketReader) stop(closePlain func() error) error {
 	m.cancel()
 	defer m.wg.Wait()
 	return closePlain()
@@ -62,7 +62,7 @@ func (m *merged) stop(closePlain func() error) error {
 
 type listener struct {
 	net.Listener
-	merged
+	socketReader
 	streams chan net.Conn
 }
 
@@ -102,7 +102,7 @@ func (l *listener) Close() error { return l.stop(l.Listener.Close) }
 // packetConn implements the part of net.PacketConn that the pool uses. It does not support deadlines.
 type packetConn struct {
 	net.PacketConn
-	merged
+	socketReader
 	p *Paths
 }
 

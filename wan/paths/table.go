@@ -106,8 +106,10 @@ func (p *Paths) hops(to netip.AddrPort) (ways []hop, plain bool) {
 	t := p.table.Load()
 	m, placeholder := t.byGossip[to], gossip.IsPlaceholder(to.Addr())
 	// A link leads only to its certified datacenter. But a hub that was rebuilt under another name may have a failed member's address.
-	if l := p.deps.Links.To(to); l != nil && (m == nil || l.Peer.Datacenter == m.datacenter || (!m.alive && !l.Incoming)) {
-		return []hop{{link: l}}, false
+	if l := p.deps.Links.To(to); l != nil {
+		if m == nil || l.Peer.Datacenter == m.datacenter || (!m.alive && !l.Incoming) {
+			return []hop{{link: l}}, false
+		}
 	}
 	switch own := m != nil && m.datacenter == p.cfg.Datacenter && !m.duplicate; {
 	case !placeholder && !p.inBranch() && (m == nil || own || !p.deps.Links.Dials()):
