@@ -207,7 +207,11 @@ func (f *branchFilter) admits(name string, n nodeMessage) bool {
 // memberlist refuse all state exchanges in the pool.
 func (f *branchFilter) compatible(v []byte) bool {
 	p, d := f.local.ProtocolCur, f.local.DelegateCur
-	return len(v) == 6 && v[0] <= p && p <= v[1] && v[2] == p && v[3] <= d && d <= v[4] && v[5] == d
+	// v contains the lowest, highest and current version, first of the protocol and then of the delegate.
+	speaks := func(versions []byte, own byte) bool {
+		return versions[0] <= own && own <= versions[1] && versions[2] == own
+	}
+	return len(v) == 6 && speaks(v[:3], p) && speaks(v[3:], d)
 }
 
 // owns reports whether a member's name belongs to the branch.

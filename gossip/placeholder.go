@@ -46,7 +46,10 @@ func CheckHostPort(text string) error {
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
 		return errors.New("its port is not between 1 and 65535")
 	}
-	if a, err := netip.ParseAddr(host); (err == nil && (a.IsUnspecified() || a.Zone() != "")) || (err != nil && !validHost.MatchString(host)) {
+	a, err := netip.ParseAddr(host)
+	badAddress := err == nil && (a.IsUnspecified() || a.Zone() != "")
+	badName := err != nil && !validHost.MatchString(host)
+	if badAddress || badName {
 		return errors.New("it names no machine")
 	}
 	return nil

@@ -276,7 +276,7 @@ func (t *transport) Shutdown() error {
 
 // track registers c so that Shutdown can close it.
 func (t *transport) track(c net.Conn) net.Conn {
-	tc := &tracked{Conn: c, t: t}
+	tc := &trackedConn{Conn: c, t: t}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.conns == nil {
@@ -287,12 +287,12 @@ func (t *transport) track(c net.Conn) net.Conn {
 	return tc
 }
 
-type tracked struct {
+type trackedConn struct {
 	net.Conn
 	t *transport
 }
 
-func (c *tracked) Close() error {
+func (c *trackedConn) Close() error {
 	c.t.mu.Lock()
 	delete(c.t.conns, c.Conn)
 	c.t.mu.Unlock()

@@ -58,7 +58,7 @@ type Keeper struct {
 
 	state        atomic.Pointer[State]
 	open         atomic.Bool
-	hearing      hearing
+	poll         rebuildPoll
 	failures     failures
 	beacons      chan []byte
 	tokenRefused chan struct{}

@@ -22,12 +22,12 @@ import (
 const (
 	// searchTimeout is how long a search for former servers takes at most. Two of them fit into one exchange.
 	searchTimeout = 1800 * time.Millisecond
-	// hearingTime is how long machines can object to a rebuild. It is longer than the pauses between their exchanges.
-	hearingTime = longestPause + time.Second
+	// objectionTime is how long machines can object to a rebuild. It is longer than the pauses between their exchanges.
+	objectionTime = longestPause + time.Second
 )
 
-// Sighting is a server that has proved its identity.
-type Sighting struct {
+// FoundServer is a server that has proved its identity.
+type FoundServer struct {
 	*trust.Machine
 	Addr string
 }
@@ -36,7 +36,7 @@ var errOnlyLooking = errors.New("only the server's certificate was wanted")
 
 // FindServers returns the servers of a site that answer at the given addresses, and that l does not know to be revoked.
 // It proves their identities by TLS handshakes, and sends nothing.
-func FindServers(ctx context.Context, dial Dial, l *trust.Ledger, site trust.Site, addrs []string) (found []Sighting) {
+func FindServers(ctx context.Context, dial Dial, l *trust.Ledger, site trust.Site, addrs []string) (found []FoundServer) {
 	key, err := trust.NewKey()
 	if err != nil {
 		return nil
@@ -49,7 +49,7 @@ func FindServers(ctx context.Context, dial Dial, l *trust.Ledger, site trust.Sit
 				if m, err := l.Recognize(chain); err == nil && m.Server && m.Site == site {
 					mu.Lock()
 					defer mu.Unlock()
-					found = append(found, Sighting{m, addr})
+					found = append(found, FoundServer{m, addr})
 				}
 				return nil, errOnlyLooking
 			})
@@ -85,7 +85,7 @@ func (k *Keeper) witness(ctx context.Context, site trust.Site) enroll.Witness {
 	})
 	found := FindServers(ctx, dial, s.Ledger, site, addrs)
 	wg.Wait()
-	if called == nil || slices.ContainsFunc(found, func(o Sighting) bool { return !s.Ledger.IsOfUnknownRebuild(o.Machine) }) {
+	if called == nil || slices.ContainsFunc(found, func(o FoundServer) bool { return !s.Ledger.IsOfUnknownRebuild(o.Machine) }) {
 		return enroll.ReachesFormer
 	}
 	return enroll.ReachesNone
@@ -101,35 +101,35 @@ func (k *Keeper) answerInquiry(ctx context.Context, peer *trust.Machine) *enroll
 	return out
 }
 
-// hearing collects what the machines say about a pending rebuild. One machine's word is not enough, because a machine that was off
+// rebuildPoll collects what the machines say about a pending rebuild. One machine's word is not enough, because a machine that was off
 // may know only servers that have been replaced since.
-type hearing struct {
+type rebuildPoll struct {
 	mu    sync.Mutex
 	began time.Time       // when the first machine has reached no former server
 	heard map[string]bool // the IDs of those client agents, and of the sites of those servers
 }
 
 // add records a machine that reaches no former server. It reports whether all that l knows have said so, or have had time to object.
-func (h *hearing) add(l *trust.Ledger, own trust.Site, peer *trust.Machine) (over bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.heard == nil {
-		h.began, h.heard = time.Now(), map[string]bool{}
+func (p *rebuildPoll) add(l *trust.Ledger, own trust.Site, peer *trust.Machine) (over bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.heard == nil {
+		p.began, p.heard = time.Now(), map[string]bool{}
 	}
 	if peer.Server {
-		h.heard[peer.Site.ID] = true
+		p.heard[peer.Site.ID] = true
 	} else if l.Clients[peer.ID()] != nil {
-		h.heard[peer.ID()] = true
+		p.heard[peer.ID()] = true
 	}
-	if time.Since(h.began) >= hearingTime {
+	if time.Since(p.began) >= objectionTime {
 		return true
 	}
 	for id, m := range l.Clients {
-		if !h.heard[id] && m.Epoch < l.Rebuild.Epoch && !l.IsRevoked(m) {
+		if !p.heard[id] && m.Epoch < l.Rebuild.Epoch && !l.IsRevoked(m) {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(l.Sites(), func(site trust.Site) bool { return site != own && !h.heard[site.ID] })
+	return !slices.ContainsFunc(l.Sites(), func(site trust.Site) bool { return site != own && !p.heard[site.ID] })
 }
 
 // decideRebuild returns nil if peer may have the ledger of this server's site. The machines that do not follow a pending rebuild yet
@@ -142,7 +142,7 @@ func (k *Keeper) decideRebuild(ctx context.Context, peer *trust.Machine, w enrol
 	case r.State != trust.Pending:
 	case w == enroll.ReachesFormer:
 		k.setVerdict(peer, trust.Void)
-	case !k.hearing.add(s.Ledger, s.Self.Site, peer):
+	case !k.poll.add(s.Ledger, s.Self.Site, peer):
 	case k.reachesFormer(ctx, r):
 		k.setVerdict(peer, trust.Void)
 	case ctx.Err() == nil:
@@ -163,7 +163,7 @@ func (k *Keeper) reachesFormer(ctx context.Context, r trust.Rebuild) bool {
 	s := k.State()
 	withoutRevocations := &trust.Ledger{Roots: s.Ledger.Roots}
 	found := FindServers(ctx, k.deps.Dial, withoutRevocations, s.Self.Site, r.Former)
-	return slices.ContainsFunc(found, func(o Sighting) bool { return o.Epoch < r.Epoch })
+	return slices.ContainsFunc(found, func(o FoundServer) bool { return o.Epoch < r.Epoch })
 }
 
 // setVerdict ends a pending rebuild. Of two verdicts at once, the first counts.

@@ -20,7 +20,7 @@ import (
 // maxKeys bounds a keyring, because each packet is tried with every key.
 const maxKeys = 8
 
-// refusalTime is how long a revoked server may need to miss its leader, and to ask its peers why.
+// refusalTime is how long a revoked server may need to notice that it has lost its leader, and to learn that its peers refuse it.
 const refusalTime = 20 * time.Second
 
 // maxKeyWait is how long a step of a rotation waits for a live member that has missed the previous step. The wait must end, because
@@ -32,7 +32,7 @@ const maxKeyWait = 30 * time.Second
 func (s *Ops) spreadTime(wan bool) time.Duration {
 	id := s.keeper.State()
 	for _, m := range id.Ledger.Servers {
-		// Some agents watch the revoked server. It sends them away only after it has noticed that it is refused.
+		// Some agents watch the revoked server. It refers them to other servers only after it has noticed that it is refused.
 		if m.Site == id.Self.Site && time.Since(m.Revoked).Abs() < refusalTime {
 			return refusalTime
 		}

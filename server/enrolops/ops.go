@@ -1,6 +1,6 @@
 // Package enrolops serves invitations, enrolments and revocations.
 //
-// A handler writes to raft first, and then to this server's ledger. docs/internals/enrolment.md has the design.
+// A handler writes to raft first, and then to this server's ledger. Package trust explains the ledger and the gossip keys.
 package enrolops
 
 import (
@@ -86,7 +86,8 @@ func (s *Ops) requireGlobal(ctx context.Context, t rpc.Target) error {
 	return err
 }
 
-// begin takes the lock as the leader, and returns an identity that has all that raft has. The caller must call end.
+// begin takes the lock as the leader, and merges the copy in raft into the ledger, and returns the resulting identity. The caller must
+// call end.
 func (s *Ops) begin(ctx context.Context) (*identity.State, error) {
 	if !s.Enrolled() {
 		return nil, cmp.Or(s.VerifyLeader(ctx), s.errNotEnrolled())

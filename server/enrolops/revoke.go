@@ -146,7 +146,8 @@ func (s *Ops) describeRevocation(id *identity.State, revoked *trust.Ledger) *rpc
 			warn("tokens that people or programs have used there stay valid until you delete them")
 		}
 		for _, wan := range []bool{false, true} {
-			if names := s.unenrolled(id, wan); len(names) > 0 && ((wan && m.Server) || (!wan && m.Site == id.Self.Site)) {
+			inPool := (wan && m.Server) || (!wan && m.Site == id.Self.Site)
+			if names := s.unenrolled(id, wan); inPool && len(names) > 0 {
 				warn("a gossip key is not replaced until these members of its pool are enrolled: " + backend.SomeOf(names))
 			}
 		}
