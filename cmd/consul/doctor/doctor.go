@@ -204,7 +204,7 @@ func (p *checker) readFiles(ctx context.Context, in *configs.Input) {
 		if line = strings.TrimPrefix(strings.TrimSpace(line), "* "); line == "" || strings.HasSuffix(line, "errors occurred:") {
 			continue
 		}
-		p.fault("configuration", "correct the file, the agent does not start with it; then run: consul validate", "%s", line)
+		p.fault("configuration", "correct the file, because the agent cannot start with it; then run: consul validate", "%s", line)
 	}
 }
 
@@ -222,7 +222,7 @@ func (p *checker) configuration(warnings []string, clean bool) {
 		clean = false
 		cure := "look up the key in docs/reference/configuration.md"
 		if strings.HasPrefix(w, "skipping file ") {
-			cure = "if the agent is to read the file, rename it; otherwise move it to another directory"
+			cure = "if the agent should read the file, rename it; otherwise move it to another directory"
 		}
 		p.advise("configuration", cure, "%s", w)
 	}

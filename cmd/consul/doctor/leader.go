@@ -83,7 +83,7 @@ func (p *checker) leader(ctx context.Context) {
 		cure = "this server's disk is full, so free some space first; see the lines on data below"
 	}
 	if len(p.lostAddresses()) > 0 {
-		cure = "this machine has lost an advertised address, so mend that first; see the lines on addresses below"
+		cure = "this machine has lost an advertised address, so fix that first; see the lines on addresses below"
 	}
 	p.found = slices.Insert(p.found, 0, Finding{"leader", Fault, text, cure})
 }
@@ -138,12 +138,12 @@ func (p *checker) isolation(ctx context.Context, targets []netip.AddrPort) bool 
 	case len(open) > 0 && p.enrolled:
 		p.fault("joining", `most likely it lacks the gossip key, which comes over the server port: check the way to that port, `+
 			`and that "consul machines" at a server lists this machine`,
-			"this agent has joined nobody, although the gossip port is open at %s", open[0])
+			"this agent has not joined any other agent, although the gossip port is open at %s", open[0])
 	case len(open) > 0:
 		p.fault("joining",
 			`most likely its gossip key differs; its log has the reason. Write the cluster's key (consul keyring -list, at a member) `+
 				`into encrypt and restart; see "Encrypting gossip" in docs/guides/cluster-by-hand.md`,
-			"this agent has joined nobody, although the gossip port is open at %s", open[0])
+			"this agent has not joined any other agent, although the gossip port is open at %s", open[0])
 	case !p.hasLeader:
 		p.fault("joining",
 			`start the agents there, allow TCP and UDP to that port, or correct retry_join; see "Forming" in docs/guides/cluster-by-hand.md`,

@@ -80,7 +80,7 @@ func (p *checker) ports(ctx context.Context) {
 		p.ok("ports", "%d are free", free)
 	}
 	if held > 0 && p.self == nil {
-		p.advise("ports", "mend the fault of the check \"agent\", and run consul doctor again",
+		p.advise("ports", "fix the fault of the check \"agent\", and run consul doctor again",
 			"%d are in use, probably by the consul agent that answers", held)
 	} else if held > 0 && free > 0 {
 		p.ok("ports", "the agent listens at the other %d", held)
@@ -120,7 +120,7 @@ func (p *checker) addresses(context.Context) {
 	for _, i := range interfaces {
 		if a := p.Addresses.AdvertiseLAN; i.ForGuests() && slices.Contains(i.Addrs, a) {
 			bad = true
-			p.advise("addresses", "if other machines are to reach this agent, set bind_addr to an address of another interface, and restart it",
+			p.advise("addresses", "if other machines need to reach this agent, set bind_addr to an address of another interface, and restart it",
 				"the agent advertises %s of %s, which only this machine's containers or virtual machines reach", a, i.Name)
 		}
 	}

@@ -30,8 +30,8 @@ func (p *checker) takeRunning(ctx context.Context) (useFiles bool) {
 		p.unanswered(err)
 		p.enrolmentStatus(ctx)
 	default:
-		p.fault("configuration", "name the files with -config-dir, or a running agent with -http-addr",
-			"%s does not exist, and no agent here tells its settings", packageConfig)
+		p.fault("configuration", "specify the files with -config-dir, or a running agent with -http-addr",
+			"%s does not exist, and no agent on this machine reports its settings", packageConfig)
 	}
 	return false
 }

@@ -133,7 +133,7 @@ func (p *checker) checkOwner(dir string, info fs.FileInfo) {
 	}
 	owner, known := uid(info)
 	if me := os.Geteuid(); known && me != 0 && owner != uint32(me) {
-		p.fault("data", "run this command with sudo; if the agent is to run as this user: chown -R "+strconv.Itoa(me)+" "+dir,
+		p.fault("data", "run this command with sudo; if the agent should run as this user: chown -R "+strconv.Itoa(me)+" "+dir,
 			"%s belongs to user %d, but this is user %d", dir, owner, me)
 		return
 	}
@@ -178,7 +178,7 @@ func (p *checker) checkSpace(dir string) {
 		p.advise("data", cure, "%s has %d MiB of free space", dir, r.bytes>>20)
 	}
 	if err == nil && r.files < minInodes {
-		p.fault("data", "remove small files from that file system (df -i shows it)", "%s has free inodes for %d files only", dir, r.files)
+		p.fault("data", "remove small files from that file system (df -i shows it)", "%s has only enough free inodes for %d files", dir, r.files)
 	}
 }
 
@@ -217,7 +217,7 @@ func (p *checker) checkDamage(dir string) {
 	}
 	if leftover > 0 && p.self == nil {
 		p.advise("data", "find "+dir+" -name '.*.tmp-*' -delete, while the agent is stopped",
-			"%s has %d temporary files of writes that a crash interrupted; they do no harm", dir, leftover)
+			"%s has %d temporary files left by writes that a crash interrupted; they are harmless", dir, leftover)
 	}
 }
 

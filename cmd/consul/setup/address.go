@@ -81,7 +81,7 @@ func chooseAddress(interfaces []configs.Interface) (netip.Addr, error) {
 		}
 	}
 	if len(all) == 0 {
-		return netip.Addr{}, errors.New("found no address at which other machines reach this one: give it with -bind")
+		return netip.Addr{}, errors.New("found no address that other machines can reach: specify one with -bind")
 	}
 	best := slices.MinFunc(all, func(a, b candidate) int { return a.rank() - b.rank() })
 	found := slices.DeleteFunc(slices.Clone(all), func(c candidate) bool { return c.rank() != best.rank() })
@@ -89,7 +89,7 @@ func chooseAddress(interfaces []configs.Interface) (netip.Addr, error) {
 		found = slices.DeleteFunc(found, func(c candidate) bool { return !c.primary })
 	}
 	if len(found) != 1 {
-		return netip.Addr{}, fmt.Errorf("this machine has the addresses %v: give the one at which other machines reach it with -bind", all)
+		return netip.Addr{}, fmt.Errorf("this machine has the addresses %v: use -bind to choose the one that other machines can reach", all)
 	}
 	return found[0].addr, nil
 }

@@ -24,7 +24,7 @@ func (l *layout) loadProgress() (p progress, _ error) {
 		return p, nil
 	}
 	if err = cmp.Or(err, json.Unmarshal(data, &p)); err != nil {
-		return p, fmt.Errorf("could not read %s, which an interrupted run has left (%w): delete it", l.progressFile, err)
+		return p, fmt.Errorf("could not read %s, which an interrupted run left behind (%w): delete it", l.progressFile, err)
 	}
 	return p, nil
 }

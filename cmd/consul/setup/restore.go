@@ -74,7 +74,7 @@ func (r *initRun) sayWhatIsTrusted(b *trust.Backup, taken time.Time) {
 	}
 	slices.Sort(clients)
 	r.Say("All former servers of %s are revoked, and the snapshot's invitations are cancelled (%d).", b.Site.Datacenter, len(b.Invitations))
-	r.Say("Warning: the snapshot is from %s, and cannot know what was revoked or deleted later. Repeat that now.",
+	r.Say("Warning: the snapshot is from %s, and lacks later revocations and deletions. Repeat them now.",
 		taken.UTC().Format(time.RFC3339))
 	if len(clients) > 0 {
 		r.Say("These client agents are trusted again: %s", strings.Join(clients, ", "))
