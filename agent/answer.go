@@ -210,8 +210,8 @@ func (l *Local) Checks() map[string]*catalog.Check {
 	return out
 }
 
-// DeregisteringChecks returns copies of the checks that deregister their service when they stay critical, keyed by ID. Their
-// Definition contains only that time.
+// DeregisteringChecks returns copies of the checks that deregister their service when they stay critical, keyed by ID.
+// Their Definition contains only the deregistration timeout.
 func (l *Local) DeregisteringChecks() map[string]*catalog.Check {
 	out := map[string]*catalog.Check{}
 	for id, e := range l.state.allChecks() {

@@ -12,16 +12,16 @@ import (
 	"consul.internal/model/definition"
 )
 
-// A check that is registered again, edited or renumbered keeps its status until its next result. It takes that status from its
-// predecessor, which is usually the check that has its ID.
+// A check that is registered again, edited or renumbered keeps its status until its next result.
+// It takes that status from its predecessor, which is usually the check that has its ID.
 //
-// IDs alone are not enough, because a check without an explicit ID is numbered by its place in its service. When a second check
-// is added, "service:web" becomes "service:web:1", and when the first of three is removed, "service:web:3" becomes "service:web:2".
-// The function renamed therefore pairs the old and the new checks of a service by their traits, most similar first. A request, a
-// reload and a restart all use it.
+// IDs alone are not enough, because a check without an explicit ID is numbered by its place in its service.
+// When a second check is added, "service:web" becomes "service:web:1", and when the first of three is removed, "service:web:3" becomes
+// "service:web:2". The function renamed therefore pairs the old and the new checks of a service by their traits, most similar first.
+// A request, a reload and a restart all use it.
 //
-// A check without a predecessor must neither take a healthy instance out of query results nor let a failing one in. It therefore
-// starts with the failure of its instance, if there is one; see failures.
+// A check without a predecessor must neither remove a healthy instance from query results nor add a failing instance to them.
+// It therefore starts with the failure of its instance, if there is one; see failures.
 
 // traits identify a check apart from its ID. They contain no secrets, and are saved with the check's result.
 type traits struct {
@@ -52,7 +52,7 @@ func definitionSum(def definition.Check) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// likeness is how much two checks of a service have in common. A lower value means more.
+// likeness is the degree of similarity between two checks of a service. A lower value means more similar.
 type likeness int
 
 const (
@@ -90,9 +90,9 @@ func (f formerCheck) at(level likeness) (key traits, ok bool) {
 	return key, ok && (!f.stays || level <= sameTarget)
 }
 
-// renamed pairs plans with former checks, and returns the ID of the former check by the ID of the plan. An explicit ID that stays
-// is the same check whatever else has changed, so it is not paired. Among equally similar checks, a plan gets the one with its ID,
-// and otherwise the one with the worst status, so that a wrong guess does not put a failing instance into query results.
+// renamed pairs plans with former checks, and returns a map from plan ID to former check ID. A check that keeps its explicit ID is the same
+// check whatever else has changed, so it is not paired. Among equally similar checks, a plan gets the one with its ID, and otherwise the
+// one with the worst status, so that a wrong guess does not put a failing instance into query results.
 func renamed(former map[string]formerCheck, plans []*checkPlan) map[string]string {
 	former = maps.Clone(former)
 	unpaired := make(map[string]traits, len(plans))
@@ -128,8 +128,8 @@ func renamed(former map[string]formerCheck, plans []*checkPlan) map[string]strin
 	return pairs
 }
 
-// worstFirst groups the IDs of the checks that have the given likeness. Each group starts with the worst status. Checks that are
-// merely numbered alike may be unrelated, so they hand on a failure, but never a success.
+// worstFirst groups the IDs of the checks that have the given likeness. Each group starts with the worst status.
+// Checks that are merely numbered alike may be unrelated, so they pass on a failure, but never a success.
 func worstFirst(former map[string]formerCheck, level likeness) map[traits][]string {
 	groups := make(map[traits][]string)
 	ids := slices.Sorted(maps.Keys(former))
@@ -147,7 +147,8 @@ func worstFirst(former map[string]formerCheck, level likeness) map[traits][]stri
 	return groups
 }
 
-// failures is the worst status of each service before a change, by service ID. The node is under "". Healthy ones are missing.
+// failures maps each service ID to the service's worst status before a change. The node has the key "".
+// A healthy service or node has no entry.
 type failures map[string]catalog.Status
 
 func (f failures) add(serviceID string, status catalog.Status) {
@@ -156,8 +157,9 @@ func (f failures) add(serviceID string, status catalog.Status) {
 	}
 }
 
-// inherited returns the status that the new check p takes from its instance, or "". held is the status of the unrelated check that
-// had its ID, or "". Without an inherited status, p would start with held, or else not count if it comes from a file.
+// inherited returns the status that the new check p takes from its instance, or "".
+// held is the status of the unrelated check that had its ID, or "".
+// Without an inherited status, p would start with held, or, failing that, would not affect query results if it comes from a file.
 func (f failures) inherited(p *checkPlan, from origin, held catalog.Status) catalog.Status {
 	if p.def == nil || p.def.Status != "" || held == catalog.Critical {
 		return ""
@@ -183,7 +185,7 @@ func movedIDs(pairs map[string]string) map[string]bool {
 // predecessors returns the registered check that each plan continues, by the plan's ID. The change removes the checks in leaving.
 // It keeps those in staying, so a plan continues one of them only if it tests the same target, or if both are numbered TTL checks.
 //
-// The entries are the state's own, so that they still get the results that arrive before the change is applied.
+// The returned entries are not copies, so that they still receive the results that arrive before the change is applied.
 func (s *state) predecessors(from origin, plans []*checkPlan, leaving, staying []string) map[string]*checkEntry {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -273,8 +275,8 @@ func (s *state) lastResult(c *change, p *checkPlan) (last savedState, ok bool) {
 	return savedState{}, false
 }
 
-// setsStatus reports whether the plan's status replaces the result of its predecessor. That is so only for a request that registers
-// a single check. In a service or a file, the status is the initial one, because programs and reloads repeat those unchanged.
+// setsStatus reports whether the plan's status replaces the result of its predecessor. That is so only for a request that registers a
+// single check. In a service or a file, the status is the initial one, because programs and reloads resubmit these definitions unchanged.
 func (p *checkPlan) setsStatus(from origin) bool {
 	return from == fromAPI && !p.ofService && p.def != nil && p.def.Status != ""
 }

@@ -156,8 +156,8 @@ func (t *ttlStates) put(id string, deadline time.Time) (*fileGroup, error) {
 	return t.reg.files.queue.group(), nil
 }
 
-// ttlLeft returns the remaining TTL of a saved state. A state without a deadline gets the whole TTL, and so does
-// an expired one, which is already critical.
+// ttlLeft returns the remaining TTL of a saved state.
+// A state without a deadline gets the whole TTL, and so does an expired state, whose check is already critical.
 func ttlLeft(s savedState, ttl time.Duration) time.Duration {
 	if left := time.Until(s.Expires); left > 0 {
 		return min(left, ttl)

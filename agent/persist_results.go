@@ -69,11 +69,11 @@ func (r *registrar) saveResults() error {
 	return errors.Join(r.files.write(r.files.resultsPath(), saved), r.files.queue.flush())
 }
 
-// takeResults returns the state that each check starts with, by check ID. ttls are the saved states of TTL checks. The checks in
-// persisted came from the HTTP API or from containers, and those in defined are in the configuration files.
+// takeResults returns the state that each check starts with, by check ID. ttls are the saved states of TTL checks.
+// The checks in persisted came from the HTTP API or from containers, and those in defined are in the configuration files.
 //
-// A check starts from the saved result of its predecessor. After a crash or a long stop, only TTL checks do. Every other check then
-// starts without a result (unchecked), because the services may have stopped too.
+// A check starts from the saved result of its predecessor. After a crash or a long stop, only TTL checks have a saved result.
+// Every other check then starts without a result (unchecked), because the services may have stopped too.
 func (r *registrar) takeResults(ttls map[string]savedState, persisted, defined []*checkPlan) (map[string]savedState, error) {
 	results, recent := r.readResults()
 	last, former := maps.Clone(ttls), make(map[string]formerCheck)

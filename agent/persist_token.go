@@ -6,14 +6,14 @@ import (
 	"slices"
 )
 
-// Persisted holds the services and checks that were registered through the HTTP API, by their paths in the data directory.
+// Persisted holds the services and checks that were registered through the HTTP API, keyed by their paths in the data directory.
 // "consul init" uses it to give them a token when it turns ACLs on.
 type Persisted struct {
 	services map[string]savedService
 	checks   map[string]savedCheck
 }
 
-// ReadPersisted reads a data directory. It skips damaged files, which the agent reports at its start.
+// ReadPersisted reads a data directory. It skips damaged files, which the agent reports at startup.
 func ReadPersisted(dataDir fs.FS) Persisted {
 	return Persisted{readAllSaved[savedService](dataDir, servicesDir), readAllSaved[savedCheck](dataDir, "checks")}
 }

@@ -6,10 +6,10 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Reload replaces the services and checks defined in configuration files. Unchanged checks keep running. If set is invalid, nothing
-// changes.
+// Reload replaces the services and checks defined in configuration files. Unchanged checks keep running.
+// If set is invalid, nothing changes.
 //
-// Each service and each check belongs to the source that has registered its ID last. Reload takes over the IDs that set defines,
+// Each service and each check belongs to the source that last registered its ID. Reload takes over the IDs that set defines,
 // and removes only what belongs to the files. A check from the HTTP API therefore stays for as long as its service does.
 func (l *Local) Reload(set *Set) error {
 	l.reg.ports.planning.Lock()
@@ -65,8 +65,8 @@ func (r *registrar) applySettings(set *Set) {
 	r.state.setOptions(set)
 }
 
-// obsoleteChecks returns the IDs of the checks that plan removes. They belong to the files or to a container whose service plan
-// takes over, and are not among the IDs in defined. mu must be held.
+// obsoleteChecks returns the IDs of the checks that plan removes. These checks are not listed in defined, and belong either
+// to the configuration files or to a container whose service is taken over by plan. mu must be held.
 func (r *registrar) obsoleteChecks(plan *setPlan, defined map[string]bool) (ids []string) {
 	for id, e := range r.state.allChecks() {
 		takenOver := e.from == fromContainer && plan.hasService(e.check.ServiceID)

@@ -45,7 +45,7 @@ func (s *Syncer) retryDenied(ctx context.Context, jobs []*job, errs []error, p *
 	s.withdrawFailing(ctx, jobs, errs, p)
 }
 
-// withdrawFailing deregisters the services whose critical checks ACLs have kept from the catalog.
+// withdrawFailing deregisters the services whose critical checks could not be written to the catalog because of ACLs.
 func (s *Syncer) withdrawFailing(ctx context.Context, jobs []*job, errs []error, p *pass) {
 	var drops []*job
 	var of []int
@@ -90,7 +90,7 @@ func (s *Syncer) markDone(p *pass, j, part *job, err *error) {
 }
 
 // resultsOnly returns a job that writes the results of the checks in j and changes no definition, or nil if there is no such result.
-// The agent token is allowed to do that. The status of an edited check goes into the definition that the servers have.
+// The agent token is allowed to do that. For an edited check, the job combines the new status with the servers' version of the definition.
 func (s *state) resultsOnly(j *job) *job {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -115,12 +115,12 @@ func (s *state) resultsOnly(j *job) *job {
 	return &job{node: j.node, checks: results, grace: grace, skipNodeInfo: true}
 }
 
-// isListed reports whether the catalog has some definition of the check, for the same service.
+// isListed reports whether the catalog contains any version of the check under the same service.
 func (e *checkEntry) isListed() bool {
 	return e.listed != nil && e.listed.ServiceID == e.check.ServiceID
 }
 
-// statusListed reports whether the catalog has the check's status.
+// statusListed reports whether the catalog shows the check's current status.
 func (e *checkEntry) statusListed() bool {
 	return e.isListed() && e.listed.Status == e.check.Status && !e.unconfirmed()
 }

@@ -41,8 +41,8 @@ func (s *Syncer) watchNode(ctx context.Context) {
 	}
 }
 
-// isAgentsNode reports whether n, which may be nil, was registered by an agent. It tells by the metadata, which is missing from a
-// deleted node that the leader has restored.
+// isAgentsNode reports whether n, which may be nil, was registered by an agent.
+// It decides from the metadata, which is missing from a deleted node that the leader has restored.
 func isAgentsNode(n *catalog.Node) bool {
 	return n != nil && n.Meta[catalog.VersionMetaKey] != ""
 }

@@ -8,7 +8,7 @@ import (
 	"consul.internal/internal/sleep"
 )
 
-// repairDelay lets one comparison cover many deregistrations, and limits how often others can cause one.
+// repairDelay lets one comparison cover many deregistrations, and limits how often other machines can trigger a comparison.
 const repairDelay = 2 * time.Second
 
 // SyncSoon is like SyncNow, for requests from the network.

@@ -111,8 +111,8 @@ func httpProbe(d *definition.Check, client *http.Client, maxSize int) probe {
 	}
 }
 
-// withoutSecrets wraps p to remove the credentials, the query and the fragment of the check's URL from the output, which may quote
-// the response. The output reaches everyone who may read the service, also in other datacenters.
+// withoutSecrets wraps p to remove the credentials, the query and the fragment of the check's URL from the output, which may quote the
+// response. The output reaches everyone who may read the service, even in other datacenters.
 func withoutSecrets(d *definition.Check, p probe) probe {
 	return func(ctx context.Context) (catalog.Status, string) {
 		status, output := p(ctx)

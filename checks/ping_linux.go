@@ -27,7 +27,7 @@ func keepICMPErrors(conn *net.UDPConn) error {
 	return errors.Join(err, failed)
 }
 
-// refusedByPeer empties the queue of ICMP errors. It reports whether the socket's peer itself has sent "port unreachable".
+// refusedByPeer drains the queue of ICMP errors. It reports whether a "port unreachable" came from the socket's peer itself.
 func refusedByPeer(conn *net.UDPConn) (refused bool) {
 	raw, err := conn.SyscallConn()
 	if err != nil {

@@ -119,7 +119,7 @@ func (r *locator) one(key string, text *string) netip.Addr {
 
 func isTemplate(text string) bool { return strings.Contains(text, "{{") }
 
-// evaluate is one without a memory of the last run.
+// evaluate is like the method "one", but ignores the address that the last run chose.
 func (r *locator) evaluate(key, text string) netip.Addr {
 	expanded := r.expand(key, text)
 	fields := strings.Fields(expanded)
@@ -154,8 +154,8 @@ func (r *locator) evaluate(key, text string) netip.Addr {
 	return a
 }
 
-// identifying removes from the result of a template the addresses of the product's own interfaces. It also removes a temporary
-// address if the result has its stable one.
+// identifying filters a template's result.
+// It removes the addresses of the product's own interfaces, and any temporary address whose stable counterpart is also in the result.
 func (r *locator) identifying(fields []string) []string {
 	return slices.DeleteFunc(slices.Clone(fields), func(field string) bool {
 		a, _ := parseAddr(field) // evaluate reports an error
@@ -218,7 +218,8 @@ func (r *locator) listenable(key string, addrs []netip.AddrPort) {
 	}
 }
 
-// anyAddress begins the entry of chosen for what pick has returned. The value "0.0.0.0" itself always gives 0.0.0.0.
+// anyAddress is the key prefix under which the "chosen" map stores the result of pick.
+// The value "0.0.0.0" itself always resolves to 0.0.0.0.
 const anyAddress = "advertised for "
 
 // pick returns the address to advertise if the agent binds to all addresses: the only

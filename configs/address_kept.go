@@ -15,20 +15,20 @@ import (
 	"consul.internal/internal/durable"
 )
 
-// A template, and a bind_addr of 0.0.0.0, choose among the machine's addresses. Their choice can change when the machine gets one
-// more address, although other machines still reach only the first. The agent therefore saves what each value has given, and
+// A template, or a bind_addr of 0.0.0.0, chooses among the machine's addresses. The choice can change when the machine gains an address,
+// although other machines can still reach only the original address. The agent therefore saves the address that each value resolved to, and
 // keeps that address while the machine has it. An edited value has no entry, so it is evaluated again.
 //
-// For example, {{ GetInterfaceIP `^eth0$` }} has given 10.0.0.2/24, and eth0 gets 10.9.0.2/16, which the template prefers. The
-// agent keeps 10.0.0.2. If DHCP later replaces that by 10.0.0.7/24, the agent takes 10.0.0.7, because it is in the same subnet.
+// For example, {{ GetInterfaceIP `^eth0$` }} resolved to 10.0.0.2/24, and eth0 then gains 10.9.0.2/16, which the template prefers. The
+// agent keeps 10.0.0.2. If DHCP later replaces that address with 10.0.0.7/24, the agent uses 10.0.0.7, because it is in the same subnet.
 
 const (
 	keptFile = "addresses.json"
-	// maxDataFile bounds what is read of a file in data_dir. Root's commands read them too, and the agent's user owns them.
+	// maxDataFile limits how much of a file in data_dir is read. Root's commands also read these files, which the agent's user owns.
 	maxDataFile = 4 << 20
 )
 
-// chosen maps the values of address keys to the addresses that they have given.
+// chosen maps the values of address keys to the addresses that they resolved to.
 type chosen map[string]netip.Addr
 
 // InterfaceTemplate returns the value of bind_addr that follows the address of an interface.
@@ -48,17 +48,17 @@ func (s *Settings) SaveAddresses() error {
 	return durable.WriteFile(filepath.Join(s.Paths.DataDir, keptFile), text)
 }
 
-// FirstChoice returns the name and the content of a file in data_dir with which an agent starts at addr, as if value had given that.
+// FirstChoice returns the name and content of a file in data_dir that makes an agent start at addr, as if value had resolved to addr.
 func FirstChoice(value string, addr netip.Addr) (name string, text []byte) {
 	text, _ = json.Marshal(chosen{value: addr}) // an address always has a text
 	return keptFile, text
 }
 
-// Missing returns an address of the last run that the machine lacks, if the replacement is in another subnet. During a boot, such
-// an address may only be late. Otherwise Missing returns the zero Addr.
+// Missing returns an address from the last run that the machine no longer has, if its replacement is in another subnet.
+// During a boot, such an address may only be late. Otherwise Missing returns the zero Addr.
 func (a *Addresses) Missing() netip.Addr { return a.missing }
 
-// readChosen returns nil if the file is missing or damaged. The values are then evaluated again.
+// readChosen returns the saved choices, or nil if the file is missing or damaged. The values are then evaluated again.
 func readChosen(dataDir string) (c chosen) {
 	if json.Unmarshal(readDataFile(filepath.Join(dataDir, keptFile)), &c) != nil {
 		return nil
@@ -100,8 +100,8 @@ func (r *locator) recall(dataDir, node string) {
 	}
 }
 
-// keep returns the address that a value gave at the last run, if the machine still has it. Otherwise it calls choose.
-// fixed says that the value is an address, which is replaced only if it is a temporary one.
+// keep returns the address that value resolved to in the last run, if the machine still has that address. Otherwise it calls choose.
+// fixed is true if the value is a literal address, which is replaced only if it is temporary.
 func (r *locator) keep(value string, fixed bool, choose func() netip.Addr) netip.Addr {
 	last := r.last[value]
 	if last.IsValid() && slices.Contains(r.own(holder(r.interfaces(), last)), last) {
@@ -132,5 +132,5 @@ func (r *locator) note(value string, a netip.Addr) netip.Addr {
 	return a
 }
 
-// own returns the addresses of an interface that can be the agent's.
+// own returns the addresses of an interface that the agent can use.
 func (r *locator) own(i Interface) []netip.Addr { return slices.DeleteFunc(i.Stable(), r.isShared) }

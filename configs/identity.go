@@ -7,7 +7,7 @@ import (
 	"consul.internal/model/trust"
 )
 
-// identity checks the keys that identity_dir needs or replaces.
+// identity checks the keys that identity_dir requires or replaces.
 func (r *resolver) identity(s *Settings) {
 	const key = "identity_dir"
 	if s.Paths.IdentityDir == "" {
@@ -26,10 +26,10 @@ func (r *resolver) identity(s *Settings) {
 	}
 }
 
-// WithIdentity returns the settings of an enrolled agent, or an error if the files describe another machine than the identity.
+// WithIdentity returns the settings of an enrolled agent, or an error if the files describe a different machine than the identity does.
 //
-// A server without bootstrap_expect expects all enrolled servers of its site. The first server thus starts a cluster only while it
-// is the only one, and does not start a second cluster after its data_dir was emptied.
+// A server without bootstrap_expect expects all enrolled servers of its site.
+// The first server thus starts a cluster only while it is the only one, and does not start a second cluster after its data_dir was emptied.
 func (s *Settings) WithIdentity(id *trust.Identity) (*Settings, error) {
 	self := &id.Self
 	if self.Name != s.Node.Name || self.Site.Datacenter != s.Node.Datacenter || self.Server != s.Server.Enabled ||

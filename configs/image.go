@@ -47,12 +47,12 @@ func (i Image) dataDir() string { return filepath.Join(i.Dir, "data") }
 
 func (i Image) hasLocalConfig() bool { return i.Inside() && i.LocalConfig != "" }
 
-// repeats reports whether a file has the text of LocalConfig. The official image leaves such a copy in a mounted directory.
+// repeats reports whether a file has the same text as LocalConfig. The official image leaves such a copy in a mounted directory.
 func (i Image) repeats(text []byte) bool {
 	return i.hasLocalConfig() && string(bytes.TrimSpace(text)) == i.LocalConfig
 }
 
-// paths returns the files and directories to load. The image's directory comes first, unless the command line gives it a place.
+// paths returns the files and directories to load. The image's directory comes first, unless the command line lists it explicitly.
 func (in *Input) paths() []string {
 	if !in.Image.Inside() || containsFile(in.Files, in.Image.configDir()) {
 		return in.Files
@@ -99,7 +99,7 @@ func (l *loader) imageVariables(host Host) {
 	}
 }
 
-// given returns the values of a flag, separated by commas.
+// given returns the values of a flag, joined with commas.
 func (in *Input) given(flag string) string {
 	for _, v := range in.values {
 		if v.def.name == flag {

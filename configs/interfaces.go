@@ -44,8 +44,8 @@ func (i Interface) Stable() []netip.Addr {
 	})
 }
 
-// closeness rates a, an address of the interface, as a replacement for former. It is highest for the smallest subnet that has
-// both, 1 if they only have the same family, and otherwise 0.
+// closeness rates a, an address of the interface, as a replacement for former. The smaller the subnet that contains both
+// addresses, the higher the result. It is 1 if they share only their IP family, and 0 if they do not.
 func (i Interface) closeness(a, former netip.Addr) int {
 	for _, subnet := range i.Subnets {
 		if subnet.Addr() == a && subnet.Contains(former) {
@@ -61,12 +61,12 @@ func (i Interface) closeness(a, former netip.Addr) int {
 // sameSubnet is the lowest closeness of two addresses in one subnet.
 const sameSubnet = 2
 
-// closest returns the candidate that replaces former best. An earlier candidate wins a tie.
+// closest returns the best replacement for former among the candidates. An earlier candidate wins a tie.
 func (i Interface) closest(candidates []netip.Addr, former netip.Addr) netip.Addr {
 	return slices.MaxFunc(candidates, func(a, b netip.Addr) int { return i.closeness(a, former) - i.closeness(b, former) })
 }
 
-// Lasting returns the stable address beside a if a is a temporary one, and otherwise a.
+// Lasting returns the corresponding stable address if a is a temporary address. Otherwise it returns a.
 func Lasting(all []Interface, a netip.Addr) netip.Addr {
 	i := holder(all, a)
 	stable := slices.DeleteFunc(i.Stable(), netip.Addr.Is4)

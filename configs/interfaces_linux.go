@@ -19,7 +19,7 @@ import (
 
 // This file reads what package net does not report. If a source cannot be read, its result is empty.
 
-// maxTable bounds what is read of a table in /proc, because a router may have a million routes.
+// maxTable limits how much of a table in /proc is read, because a router may have a million routes.
 const maxTable = 1 << 20
 
 // rows returns the fields of those lines of a table that have at least this many columns.
@@ -65,7 +65,7 @@ func defaultRouteInterfaces() map[string]bool {
 	return found
 }
 
-// guestBridges returns the indexes of the bridges that have no other ports than veth and tap devices.
+// guestBridges returns the indexes of the bridges whose only ports are veth and tap devices.
 // It asks netlink, because /sys may show another network namespace.
 func guestBridges() map[int]bool {
 	dump, _ := syscall.NetlinkRIB(unix.RTM_GETLINK, unix.AF_UNSPEC)

@@ -27,10 +27,10 @@ func (l Log) Path() string {
 	return l.File
 }
 
-// Output is a file or socket that a key names, and without which the agent does not start.
+// Output is a file or socket that a configuration key specifies. The agent does not start if it cannot open an Output.
 type Output struct{ Key, Path string }
 
-// Outputs returns what the agent opens for writing at its start, apart from its data.
+// Outputs returns the files and sockets that the agent opens for writing at startup, apart from its data.
 func (s *Settings) Outputs() []Output {
 	all := []Output{{"log_file", s.Log.Path()}, {"pid_file", s.Paths.PIDFile}, {"dns_config.query_log.path", s.DNS.Observe.QueryLog.Path}}
 	for _, sink := range s.Audit.Sinks {

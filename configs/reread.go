@@ -11,7 +11,7 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-// Reread returns the settings that the sources of s give now. It returns s itself, without parsing, if no text has changed.
+// Reread returns the settings that the sources of s currently produce. It returns s itself, without parsing, if no text has changed.
 func (s *Settings) Reread(host Host) (*Settings, error) {
 	if slices.ContainsFunc(s.input.Files, isStream) {
 		return s, nil

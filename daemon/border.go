@@ -19,12 +19,12 @@ func (d *Daemon) applySite(cfg *backend.Config) {
 	cfg.Branches = func() map[string]bool { return d.keeper.State().Branches }
 	if d.inBranch() {
 		cfg.MeshOff, cfg.ACL.TokenReplication = true, false
-		// The password shows the branch's own servers that a read is replication. It never leaves the branch.
+		// The password proves to the branch's own servers that a read is for replication. It never leaves the branch.
 		cfg.ACL.ReplicationToken = func() string { return d.keeper.State().Ledger.Password() }
 	}
 }
 
-// newGate returns nil unless this server is enrolled.
+// newGate returns the server's border gate, or nil if the server is not enrolled.
 func (d *Daemon) newGate() *border.Gate {
 	if d.keeper == nil {
 		return nil

@@ -65,7 +65,7 @@ type Options struct {
 	Host configs.Host
 	// Move is the previous Daemon's exit error if this process is restarting the agent at a new address; otherwise nil.
 	Move *Move
-	// Sockets keeps the DNS sockets open over a restart; nil without systemd.
+	// Sockets keeps the DNS sockets open across a restart; nil without systemd.
 	Sockets *fdstore.Store
 	// TestKinds are extra object kinds for tests. They are stored and served in addition to generic.Kinds.
 	TestKinds []generic.Kind

@@ -79,7 +79,7 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 	return nil
 }
 
-// Alive returns an error if the agent's DNS server hangs. It must follow Open.
+// Alive returns an error if the agent's DNS server hangs. It must be called after Open.
 func (d *Daemon) Alive(ctx context.Context) error {
 	if d.dns == nil {
 		return nil
@@ -87,7 +87,7 @@ func (d *Daemon) Alive(ctx context.Context) error {
 	return d.dns.Alive(ctx)
 }
 
-// deadRecursors returns the addresses of the recursors that are marked as down. Other servers may ask while this one starts.
+// deadRecursors returns the addresses of the recursors that are marked as down. Other servers may call it while this server is starting.
 func (d *Daemon) deadRecursors(ctx context.Context) (addresses []string) {
 	if s := d.openedDNS.Load(); s != nil {
 		for _, u := range dnsserver.NewDirect(s).Upstreams(ctx) {

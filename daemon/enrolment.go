@@ -55,7 +55,7 @@ func (d *Daemon) loadIdentity() (err error) {
 	return err
 }
 
-// saveLocalSecret tells root's commands the secret of this run, and the addresses to which they may send it.
+// saveLocalSecret saves this run's secret for root's commands, along with the addresses to which they may send it.
 func (d *Daemon) saveLocalSecret(listeners []net.Addr) {
 	if d.keeper == nil {
 		return
@@ -93,8 +93,8 @@ func (d *Daemon) followSecrets(ctx context.Context) {
 	}
 }
 
-// applySecrets makes the agent use the present secrets of the machine's tokens. It also renews the file "token" of
-// "consul enroll -dir". The package's agent cannot write root's file, so root's commands renew that themselves.
+// applySecrets makes the agent use the current secrets of the machine's tokens. It also renews the file "token" of "consul enroll -dir".
+// The package's agent cannot write root's file, so root's commands renew that themselves.
 func (d *Daemon) applySecrets(id *trust.Identity) {
 	first, now := id.Derived(), id.Secrets()
 	renewed := map[string]string{first.Agent: now.Agent, first.DNS: now.DNS, first.ReadOnly: now.ReadOnly, first.Replication: now.Replication}
@@ -105,7 +105,8 @@ func (d *Daemon) applySecrets(id *trust.Identity) {
 	}
 }
 
-// ownTokens returns the configured tokens. The enrolment supplies the missing ones, by their first secrets; see applySecrets.
+// ownTokens returns the configured tokens.
+// The enrolment supplies the missing tokens, identified by their original secrets; see applySecrets.
 func (d *Daemon) ownTokens(s *configs.Settings) map[tokens.Kind]string {
 	all := agentTokens(d.settings.ACL.Enabled, s)
 	if d.keeper == nil {
@@ -114,7 +115,7 @@ func (d *Daemon) ownTokens(s *configs.Settings) map[tokens.Kind]string {
 	id := d.keeper.State()
 	t := id.Derived()
 	for kind, secret := range map[tokens.Kind]string{tokens.Agent: t.Agent, tokens.FileService: t.Agent, tokens.DNS: t.DNS} {
-		// In an existing cluster, a default token goes on serving for these kinds.
+		// In an existing cluster, a default token continues to apply to these kinds.
 		if all[kind] == "" && (all[tokens.Default] == "" || !id.Ledger.Adopted) {
 			all[kind] = secret
 		}
@@ -154,7 +155,7 @@ func (d *Daemon) openKeeper(life context.Context) {
 	d.onClose("renewals", d.keeper.Close)
 }
 
-// enrolmentStatus adds to the keeper's status whom the servers wait for, if none of those that run belongs to a cluster.
+// enrolmentStatus returns the keeper's status. If no running server belongs to a cluster, it adds the servers that they are waiting for.
 func (d *Daemon) enrolmentStatus() trust.Status {
 	status := d.keeper.Status()
 	if waiting := d.pools.AwaitingBootstrap(); waiting != nil {
@@ -163,7 +164,7 @@ func (d *Daemon) enrolmentStatus() trust.Status {
 	return status
 }
 
-// leadEnrolment is a task of the leader. It needs the members of both pools.
+// leadEnrolment is the leader's enrolment task. It needs the members of both pools.
 func (d *Daemon) leadEnrolment(ctx context.Context) {
 	if d.pools.Routed(ctx) {
 		d.srv.Enrolment.Lead(ctx)

@@ -28,7 +28,7 @@ func (d *Daemon) CompareFiles(host configs.Host) condition.Configuration {
 	return c
 }
 
-// checkStart returns the error that a start would find in s, or in the files that s names.
+// checkStart returns the error that the agent would find at startup in s, or in the files that s refers to.
 func checkStart(s *configs.Settings) error {
 	if err := Check(s); err != nil {
 		return err

@@ -6,8 +6,8 @@ import (
 	"consul.internal/model/trust"
 )
 
-// expiringPeers returns the last valid day of up to 20 peers' certificates that expire within 30 days, by the peer's address.
-// It leaves out the certificates of enrolment and auto_encrypt, which are renewed while their connections stay open.
+// expiringPeers returns the last valid day of each peer certificate that expires within 30 days, keyed by peer address, for up to 20 peers.
+// It omits enrolment and auto_encrypt certificates, which are renewed while their connections stay open.
 func (d *Daemon) expiringPeers() map[string]string {
 	const notice, limit = 30 * 24 * time.Hour, 20
 	peers, fromMesh := map[string]string{}, d.meshTLS(d.settings).Mesh.Issued

@@ -12,7 +12,8 @@ import (
 	"consul.internal/steer"
 )
 
-// trackReadiness follows the state of d.dns until ctx is done. An agent without shared addresses samples it rarely, to stay cheap.
+// trackReadiness follows the state of d.dns until ctx is done.
+// An agent without shared addresses samples the state less often, to reduce the cost.
 func (d *Daemon) trackReadiness(ctx context.Context) {
 	t := &readiness.Tracker{Alive: d.dns.Alive, Current: d.namesAreCurrent, Clock: d.opts.Clock, Interval: steer.StaleAfter}
 	if len(d.settings.DNS.SharedAddresses) > 0 {
@@ -22,7 +23,7 @@ func (d *Daemon) trackReadiness(ctx context.Context) {
 	d.wg.Go(func() { t.Run(ctx) })
 }
 
-// namesAreCurrent returns why the agent has no current answers for its own datacenter, or nil.
+// namesAreCurrent returns nil if the agent has current answers for its own datacenter, and otherwise an error that says why not.
 func (d *Daemon) namesAreCurrent(ctx context.Context) error {
 	if d.store != nil {
 		_, state, err := d.views.all.Node(ctx, "", d.settings.Node.Name)
@@ -49,7 +50,7 @@ func (d *Daemon) dnsState(ctx context.Context) readiness.Status {
 	return status
 }
 
-// withdraw reports the state down. An agent with shared addresses then goes on answering until the routers have reacted.
+// withdraw reports the agent's state as down. An agent with shared addresses then keeps answering until the routers have reacted.
 func (d *Daemon) withdraw(ctx context.Context) {
 	d.withdrawing.Do(func() {
 		if d.readiness == nil {
@@ -64,7 +65,7 @@ func (d *Daemon) withdraw(ctx context.Context) {
 	})
 }
 
-// skipDrains lets Close begin at once, for a restart. The shared addresses stay, and the sidecars are away for less time.
+// skipDrains lets Close begin at once, for a restart. The shared addresses stay, and the sidecars are unavailable for less time.
 func (d *Daemon) skipDrains() {
 	d.withdrawing.Do(func() {})
 	d.draining.Do(func() {})

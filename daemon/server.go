@@ -210,7 +210,7 @@ func (d *Daemon) reconcileMember(node string) {
 	}
 }
 
-// askToSync makes a node's agent, if it has one, put back the entries that the catalog has lost.
+// askToSync makes a node's agent, if it has one, restore the entries that the catalog has lost.
 func (d *Daemon) askToSync(node string) {
 	if node == d.settings.Node.Name {
 		d.local.SyncSoon()

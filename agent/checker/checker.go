@@ -127,7 +127,7 @@ func (c *Checker) take(ctx context.Context) {
 	}
 }
 
-// note records the result of an ExternalTake call in c.status. It returns err, with a remedy added for known causes.
+// note records the result of an ExternalTake call in c.status. It returns err, with a remedy added if the cause is known.
 func (c *Checker) note(out *rpc.ExternalTakeReply, err error) error {
 	switch {
 	case errors.Is(err, fault.NotFound):

@@ -109,7 +109,7 @@ func (g *Guard) resolve(ctx context.Context, secret string) (*acl.Principal, err
 	return g.unlessBlocked(ctx, g.cache, secret)
 }
 
-// Expire makes a client agent ask the servers at the next use of a token.
+// Expire makes a client agent ask the servers again the next time that the token is used.
 func (g *Guard) Expire(secret string) {
 	if g.cache != nil {
 		g.cache.Expire(secret)

@@ -11,7 +11,7 @@ import (
 	"consul.internal/model/trust"
 )
 
-// remoteRights has a cache of tokens for each remote datacenter, because policies can be limited to datacenters.
+// remoteRights keeps a token cache for each remote datacenter, because policies can be limited to datacenters.
 type remoteRights struct {
 	mu     sync.Mutex
 	caches map[string]*acl.Resolver
@@ -55,7 +55,7 @@ func (g *Guard) cacheFor(datacenter string) (*acl.Resolver, error) {
 	return cache, err
 }
 
-// borrows reports whether a local token is a machine's, and may read all names of a remote datacenter.
+// borrows reports whether a local token belongs to a machine and may read all names of a remote datacenter.
 func borrows(said *acl.Resolved, secret, datacenter string) bool {
 	rights, err := acl.Grants{Policies: said.Policies}.Authorizer(datacenter, acl.Options{})
 	if err != nil || !trust.IsMachineToken(said.Accessor, secret) {

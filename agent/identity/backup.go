@@ -20,7 +20,7 @@ type backupReader struct {
 	ports map[string]int // the server ports, by the name of the node
 }
 
-// ReadBackup verifies an archive, and returns its records of enrolment and the time at which it was taken.
+// ReadBackup verifies an archive, and returns its enrolment records and the time at which it was taken.
 func ReadBackup(archive io.Reader) (*trust.Backup, time.Time, error) {
 	b := &backupReader{nodes: map[string]*catalog.Node{}, ports: map[string]int{}}
 	meta, err := snapfile.Stream(archive, func(state io.Reader) error {

@@ -8,7 +8,7 @@ import (
 	"consul.internal/model/trust"
 )
 
-// skewEvery is how often a machine compares its clock again while it differs from a server's. A result counts for twice as long.
+// skewEvery is how often a machine rechecks its clock while it differs from a server's clock. A result is valid for twice as long.
 const skewEvery = time.Minute
 
 // skew is a difference beyond trust.MaxSkew between this machine's clock and a server's.
@@ -32,7 +32,7 @@ func (k *Keeper) noteClock(server string, unix int64) {
 	}
 }
 
-// currentSkew returns nil unless a recent exchange has found a difference.
+// currentSkew returns the clock skew that a recent exchange has found, or nil.
 func (k *Keeper) currentSkew() *skew {
 	if s := k.skew.Load(); s != nil && time.Since(s.at).Abs() < 2*skewEvery {
 		return s

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Config returns the HCL that a new machine needs beside its addresses. It has no secrets. dir is the machine's identity_dir.
+// Config returns the HCL that a new machine needs in addition to its addresses. It contains no secrets. dir is the machine's identity_dir.
 func (e *Enrolled) Config(dir string) string {
 	self := &e.Identity.Self
 	var b strings.Builder

@@ -10,9 +10,9 @@ import (
 	"consul.internal/model/trust"
 )
 
-// addContacts puts addrs before the saved addresses of a datacenter, unless all of them are saved. Old addresses make room,
-// except those of federation.link, by which HubContacts knows a hub. Release 0.4.0 has saved a branch's hub under anyHub, so
-// these addresses move to the hub's name once it is known.
+// addContacts prepends addrs to the saved addresses of a datacenter, unless all of addrs are already saved.
+// Old addresses are evicted to make room, except those in federation.link, which HubContacts uses to recognize a hub.
+// Release 0.4.0 saved a branch's hub under anyHub, so those addresses move to the hub's name once the name is known.
 func (k *Keeper) addContacts(id *trust.Identity, datacenter string, addrs []string) {
 	saved := id.Contacts[datacenter]
 	if unnamed := id.Contacts[anyHub]; datacenter != id.Self.Site.Datacenter && slices.ContainsFunc(unnamed, k.isEntry) {
@@ -50,8 +50,8 @@ func (k *Keeper) saveServers() {
 	})
 }
 
-// HubContacts returns the contacts of the datacenters to which one of the entries of federation.link has led. A former hub is
-// thus left out as soon as the entries name another one.
+// HubContacts returns the contacts of the datacenters that were reached through one of the federation.link entries.
+// A former hub is thus omitted as soon as the entries point to another hub.
 func (s *State) HubContacts(entries []string) map[string][]string {
 	hubs := map[string][]string{}
 	for datacenter, addrs := range s.Contacts {
@@ -72,13 +72,14 @@ func (k *Keeper) contactsOf(datacenter string) []string {
 	return slices.Concat(slices.Collect(maps.Values(s.HubContacts(k.deps.Hubs)))...)
 }
 
-// IsRootToken reports whether secret is the token of root's commands on this machine. It needs no server.
+// IsRootToken reports whether secret is the token that root's commands use on this machine. It needs no server.
 func (k *Keeper) IsRootToken(secret string) bool {
 	return subtle.ConstantTimeCompare([]byte(secret), []byte(k.State().Secrets().ReadOnly)) == 1
 }
 
-// Find makes an exchange at the first of the server ports that has a server of this datacenter, or with wan one of another. The
-// agent then saves that datacenter's addresses, and joins its pool. A stranger at an address gets nothing but the certificate.
+// Find performs an exchange with the first of the server ports that belongs to a server of this datacenter or, if wan is set, of another
+// datacenter. The agent then saves that datacenter's addresses and joins its pool.
+// An unknown peer at one of the addresses receives only the certificate.
 func (k *Keeper) Find(ctx context.Context, ports []string, wan bool) (failure error) {
 	if !k.open.Load() {
 		return fault.Newf(fault.Unavailable, "this agent is starting: try again in a few seconds")

@@ -40,7 +40,8 @@ func (dial Dial) exchange(ctx context.Context, addr string, id *trust.Identity,
 	return out, nil
 }
 
-// moreTelling returns the error that says more: a refusal, else a server's answer, else a failure to connect. old may be nil.
+// moreTelling returns the more informative error. A refusal ranks highest, then a server's answer, then a failure to connect.
+// old may be nil.
 func moreTelling(old, next error) error {
 	if old == nil || errors.Is(old, fault.NoRoute) || errors.Is(next, fault.Denied) {
 		return next
@@ -54,7 +55,7 @@ type Application struct {
 	Name string
 	// Key comes from trust.NewKey. Save it before the first attempt, because only the same key can repeat an interrupted enrolment.
 	Key []byte
-	// LAN has the gossip keys of a datacenter that exists already, if the machine is its first server to enrol.
+	// LAN holds the gossip keys of an existing datacenter, if the machine is the first server of that datacenter to enrol.
 	LAN []string
 }
 
@@ -62,7 +63,7 @@ type Application struct {
 type Enrolled struct {
 	Identity *trust.Identity
 	Primary  string
-	// FoundsSite is set for the first server of a site. Join then has addresses in the WAN pool, and otherwise in the LAN pool.
+	// FoundsSite is set for the first server of a site. Join lists addresses in the WAN pool if it is set, and in the LAN pool otherwise.
 	FoundsSite bool
 	Join       []string
 	Hubs       []string // for federation.link of a branch's server

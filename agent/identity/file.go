@@ -17,7 +17,7 @@ import (
 	"consul.internal/model/trust"
 )
 
-// File is the name of the identity in identity_dir. It is one file, so that a crash cannot part the key from its certificate.
+// File is the name of the identity in identity_dir. It is one file, so that a crash cannot separate the key from its certificate.
 const File = "identity.json"
 
 const (
@@ -52,7 +52,7 @@ func Load(dir string) (*trust.Identity, error) {
 	return id, nil
 }
 
-// readRegular reads at most limit bytes of a file. Root's commands read files that the agent's user can replace by a pipe or a link.
+// readRegular reads at most limit bytes of a file. Root's commands read files that the agent's user can replace with a pipe or a link.
 func readRegular(path string, limit int64) ([]byte, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
 	if err != nil {

@@ -13,12 +13,12 @@ import (
 	"consul.internal/model/trust"
 )
 
-// Journal is the name of the file in identity_dir to which a running server appends the records of new client agents, so that an
-// enrolment does not rewrite the records of all machines. Every other change rewrites File, and so does the start or stop of an
-// agent that has a journal. Save then removes the journal. It thus has no revocation, and has each record at most once.
+// Journal is the name of the file in identity_dir to which a running server appends the records of new client agents, so that an enrolment
+// does not rewrite the records of all machines. Every other change rewrites File, and so does the start or stop of an agent that has a
+// journal. Save then removes the journal. The journal thus contains no revocations and no duplicate records.
 //
-// Each line is a checksum and a record. The checksum covers the ID of the server too, so that a journal which a former identity has
-// left behind adds nothing. Release 0.4.0 ignores the file, and takes its records from raft.
+// Each line is a checksum and a record. The checksum covers the ID of the server too, so that a journal which a former
+// identity has left behind adds nothing. Release 0.4.0 ignores the file, and takes its records from raft.
 const Journal = "enrolled.journal"
 
 func journalSum(self *trust.Machine, record []byte) string {
@@ -37,7 +37,7 @@ func appendJournal(dir string, self *trust.Machine, machines []*trust.Machine) e
 	return durable.Append(filepath.Join(dir, Journal), lines)
 }
 
-// readJournal returns nothing if there is no journal.
+// readJournal returns the content of the journal in dir, or nothing if there is no journal.
 func readJournal(dir string) ([]byte, error) {
 	data, err := readRegular(filepath.Join(dir, Journal), maxFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -46,7 +46,7 @@ func readJournal(dir string) ([]byte, error) {
 	return data, nil
 }
 
-// parseJournal skips the lines with a wrong checksum, such as one that a crash has cut short.
+// parseJournal decodes a journal. It skips lines with a wrong checksum, such as a line that a crash has truncated.
 func parseJournal(self *trust.Machine, data []byte) (machines []*trust.Machine) {
 	for line := range bytes.SplitSeq(data, []byte("\n")) {
 		sum, record, _ := bytes.Cut(line, []byte(" "))

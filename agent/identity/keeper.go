@@ -20,7 +20,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// Deps are required, except Audit. A client agent has no Hubs, DialHub, HubAddresses, Secrets and OldTokens.
+// Deps holds a Keeper's dependencies. All are required except Audit.
+// A client agent omits Hubs, DialHub, HubAddresses, Secrets and OldTokens.
 type Deps struct {
 	Caller rpc.Caller
 	Dial   Dial // within the federation's own networks
@@ -40,11 +41,11 @@ type Deps struct {
 	Rejoin    func(ctx context.Context, datacenter string, addrs []string)
 	HasLeader func() bool
 	Primary   func() string
-	// Secrets returns the secrets that this server's state has for the accessor IDs.
+	// Secrets looks up the secrets of the given accessor IDs in this server's state.
 	Secrets func(accessors trust.Tokens) trust.Tokens
-	// OldTokens returns the machines whose tokens a new root should have replaced.
+	// OldTokens returns the machines whose tokens should have been replaced after a change of root.
 	OldTokens func() []string
-	// AheadOfLeader reports whether the ledger has news of other sites that raft lacks.
+	// AheadOfLeader reports whether the ledger contains updates from other sites that raft lacks.
 	AheadOfLeader func() bool
 	Audit         *audit.Log // nil without audit.enabled
 }
@@ -74,23 +75,24 @@ type Keeper struct {
 	wg     sync.WaitGroup
 }
 
-// State is an identity, with what readers would otherwise compute from it for each request.
+// State is an identity, plus derived values that readers would otherwise compute for each request.
 type State struct {
 	*trust.Identity
 	Version  trust.Version
 	Branches map[string]bool
 	// LAN and WAN are the results of trust.Ledger.Exposures.
 	LAN, WAN int
-	// TokenGeneration is the result of trust.Ledger.TokenGeneration. NewTokens is when it has grown, or zero if it has not since the start.
+	// TokenGeneration is the result of trust.Ledger.TokenGeneration.
+	// NewTokens is when that generation last increased, or zero if it has not increased since startup.
 	TokenGeneration int
 	NewTokens       time.Time
-	// Refused is set while the servers of the own site refuse this machine.
+	// Refused is set while the servers of this machine's site refuse the machine.
 	Refused bool
 	// Changed is closed when Version or Refused changes.
 	Changed chan struct{}
 }
 
-// CheckCurrent returns an error if this server may be revoked. It then gets no news, so agents must ask another server.
+// CheckCurrent returns an error if this server may be revoked. A revoked server receives no updates, so agents must ask another server.
 func (s *State) CheckCurrent() error {
 	if s.Refused {
 		return fault.Newf(fault.Unavailable, "server %s is refused by the other servers of its datacenter", s.Self.Name)
@@ -98,8 +100,8 @@ func (s *State) CheckCurrent() error {
 	return nil
 }
 
-// New reads the identity in dir. A server renews its certificate at once if that is due. apply gets the identity now and after
-// each change, one call at a time.
+// New reads the identity in dir. A server renews its certificate at once if that is due.
+// apply is called with the identity immediately and after each change, never concurrently.
 func New(dir string, log *zap.Logger, apply func(*trust.Identity, *tlsx.Identity)) (*Keeper, error) {
 	id, err := Load(dir)
 	if err != nil {
@@ -132,7 +134,7 @@ func (k *Keeper) Open(ctx context.Context, deps Deps) {
 	}
 }
 
-// Close must follow Open.
+// Close stops the Keeper. It must be called after Open.
 func (k *Keeper) Close() error {
 	k.cancel()
 	k.wg.Wait()
@@ -140,8 +142,8 @@ func (k *Keeper) Close() error {
 	return nil
 }
 
-// setAppends begins or ends the use of the journal. It first moves the records of an existing journal into File, so that release
-// 0.4.0 finds them there, and so that no record follows a line that a crash has cut short.
+// setAppends turns the journal on or off. It first moves the records of an existing journal into File, so that release 0.4.0
+// finds them there, and so that no record follows a line that a crash has cut short.
 func (k *Keeper) setAppends(appends bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -154,7 +156,8 @@ func (k *Keeper) setAppends(appends bool) {
 // State returns the current identity without a lock.
 func (k *Keeper) State() *State { return k.state.Load() }
 
-// Merge adds to the ledger. The caller has checked the authority of its source. An empty ledger only does the work that is due.
+// Merge merges l into the ledger. The caller must have verified the authority of l's source.
+// Merging an empty ledger only runs the work that is due.
 func (k *Keeper) Merge(l *trust.Ledger) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -174,7 +177,7 @@ func (k *Keeper) change(edit func(*trust.Identity)) {
 	k.changeLocked(edit, nil)
 }
 
-// changeLocked is change for a caller that holds mu. If clients is not empty, edit does nothing but add these records.
+// changeLocked is like change, for a caller that holds mu. If clients is not empty, edit does nothing but add these records.
 func (k *Keeper) changeLocked(edit func(*trust.Identity), clients []*trust.Machine) {
 	old, now := k.State().Identity, time.Now()
 	id := new(*old)

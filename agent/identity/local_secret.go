@@ -20,8 +20,8 @@ const maxLocalSecretFile = 64 << 10
 
 // LocalSecret proves to a running agent that a request comes from somebody who can read its identity_dir, which is usually root.
 //
-// The agent draws the secret at each start, and no server learns it. A program that takes the port of a stopped agent therefore
-// gets a secret that no agent accepts any more.
+// The agent generates the secret at each start, and no server learns it.
+// A program that takes the port of a stopped agent therefore gets a secret that no agent accepts any more.
 type LocalSecret struct {
 	Secret           string
 	Node, Datacenter string

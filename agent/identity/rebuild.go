@@ -17,10 +17,10 @@ import (
 	"consul.internal/rpc/enroll"
 )
 
-// This file decides whether machines follow a rebuild. docs/internals/rebuilds.md has the design.
+// This file decides whether machines accept a rebuilt site. docs/internals/rebuilds.md has the design.
 
 const (
-	// searchTimeout is how long a search for former servers takes at most. Two of them fit into one exchange.
+	// searchTimeout bounds a search for former servers. Two searches fit into one exchange.
 	searchTimeout = 1800 * time.Millisecond
 	// objectionTime is how long machines can object to a rebuild. It is longer than the pauses between their exchanges.
 	objectionTime = longestPause + time.Second
@@ -59,7 +59,7 @@ func FindServers(ctx context.Context, dial Dial, l *trust.Ledger, site trust.Sit
 	return found
 }
 
-// Inquire asks the server of another site at addr what it knows about the site of id. That changes nothing there.
+// Inquire asks the server of another site at addr what it knows about the site of id. The inquiry changes nothing on that server.
 func Inquire(ctx context.Context, dial Dial, id *trust.Identity, addr string) (peer *trust.Machine, _ *enroll.Answer, _ error) {
 	out, err := dial.exchange(ctx, addr, id, func(chain []*x509.Certificate) (_ *enroll.Offer, err error) {
 		if peer, err = id.Ledger.Recognize(chain); err != nil || !peer.HoldsRoot() || peer.Site == id.Self.Site {
@@ -70,8 +70,8 @@ func Inquire(ctx context.Context, dial Dial, id *trust.Identity, addr string) (p
 	return peer, out, err
 }
 
-// witness says whether this machine reaches one of the servers that it trusts for a site. It dials them, and also makes a call,
-// which can take a link or a relay.
+// witness reports whether this machine can reach any of the servers that it trusts for a site.
+// It dials them, and also makes an RPC, which can travel over a link or a relay.
 func (k *Keeper) witness(ctx context.Context, site trust.Site) enroll.Witness {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
@@ -91,7 +91,7 @@ func (k *Keeper) witness(ctx context.Context, site trust.Site) enroll.Witness {
 	return enroll.ReachesNone
 }
 
-// answerInquiry tells the server of a pending rebuild whether the former servers of its site answer here.
+// answerInquiry tells the server of a pending rebuild whether this machine can reach the former servers of that server's site.
 func (k *Keeper) answerInquiry(ctx context.Context, peer *trust.Machine) *enroll.Answer {
 	l := k.State().Ledger
 	out := &enroll.Answer{Ledger: new(trust.Ledger), Epoch: l.EpochOf(peer.Site), Witness: enroll.Follows}
@@ -101,15 +101,16 @@ func (k *Keeper) answerInquiry(ctx context.Context, peer *trust.Machine) *enroll
 	return out
 }
 
-// rebuildPoll collects what the machines say about a pending rebuild. One machine's word is not enough, because a machine that was off
-// may know only servers that have been replaced since.
+// rebuildPoll collects what the machines say about a pending rebuild.
+// One machine's report is not enough, because a machine that was off may know only servers that have been replaced since.
 type rebuildPoll struct {
 	mu    sync.Mutex
 	began time.Time       // when the first machine has reached no former server
 	heard map[string]bool // the IDs of those client agents, and of the sites of those servers
 }
 
-// add records a machine that reaches no former server. It reports whether all that l knows have said so, or have had time to object.
+// add records that a machine cannot reach any former server.
+// It reports whether all machines in l have reported the same, or have had time to object.
 func (p *rebuildPoll) add(l *trust.Ledger, own trust.Site, peer *trust.Machine) (over bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -132,8 +133,8 @@ func (p *rebuildPoll) add(l *trust.Ledger, own trust.Site, peer *trust.Machine) 
 	return !slices.ContainsFunc(l.Sites(), func(site trust.Site) bool { return site != own && !p.heard[site.ID] })
 }
 
-// decideRebuild returns nil if peer may have the ledger of this server's site. The machines that do not follow a pending rebuild yet
-// decide it, together with this server's own search. That search is the only one if they run release 0.4.0.
+// decideRebuild returns nil if peer may receive the ledger of this server's site. A pending rebuild is decided by the machines that have
+// not accepted it yet, together with this server's own search. If those machines run release 0.4.0, only this server searches.
 func (k *Keeper) decideRebuild(ctx context.Context, peer *trust.Machine, w enroll.Witness) error {
 	s := k.State()
 	switch r := s.Ledger.Rebuild; {
@@ -166,7 +167,7 @@ func (k *Keeper) reachesFormer(ctx context.Context, r trust.Rebuild) bool {
 	return slices.ContainsFunc(found, func(o FoundServer) bool { return o.Epoch < r.Epoch })
 }
 
-// setVerdict ends a pending rebuild. Of two verdicts at once, the first counts.
+// setVerdict ends a pending rebuild. If two verdicts arrive concurrently, the first wins.
 func (k *Keeper) setVerdict(peer *trust.Machine, verdict trust.RebuildState) {
 	k.change(func(id *trust.Identity) {
 		r := id.Ledger.Rebuild
@@ -197,14 +198,14 @@ func (k *Keeper) inquire(ctx context.Context, dial Dial, addr string) error {
 	return k.decideRebuild(ctx, peer, out.Witness)
 }
 
-// meetJoinedSite makes one exchange with the datacenter of "init -restore -join", which may be younger than the snapshot.
+// meetJoinedSite makes one exchange with the datacenter given to "init -restore -join", which may be newer than the snapshot.
 func (k *Keeper) meetJoinedSite(ctx context.Context) {
 	for round := 0; k.Find(ctx, k.deps.JoinHosts(true), true) != nil && sleep.For(ctx, sleep.Backoff(round, firstPause, longestPause)); {
 		round++
 	}
 }
 
-// HearBeacon takes a packet from the gossip port that may be a beacon. It does not block.
+// HearBeacon accepts a packet from the gossip port that may be a beacon. It does not block.
 func (k *Keeper) HearBeacon(packet []byte) {
 	select {
 	case k.beacons <- packet:

@@ -16,12 +16,12 @@ import (
 	"consul.internal/rpc/enroll"
 )
 
-// This file has the decisions of "consul init -restore". The command adds only the files.
+// This file contains the logic of "consul init -restore". The command adds only the file handling.
 
 const (
-	// commandTimeout bounds the command's search for former servers, and each question to another site.
+	// commandTimeout bounds the command's search for former servers, and each inquiry to another site.
 	commandTimeout = 8 * time.Second
-	// serverPort is where a datacenter of -join is asked. That flag has the address of the WAN pool.
+	// serverPort is the port on which a datacenter given by -join is queried. The flag itself gives an address in the WAN pool.
 	serverPort = "8300"
 	// believableEpoch leaves room for a later rebuild, whatever a stolen server claims.
 	believableEpoch = trust.MaxEpoch / 2
@@ -40,7 +40,7 @@ type Recovery struct {
 
 // Recover returns the first server of the rebuilt site. The error has the kind fault.Conflict if a former server answers.
 func Recover(ctx context.Context, r Recovery) (*Enrolled, error) {
-	// This identity only asks questions. Its epoch is the latest, so that no site takes it for a former server.
+	// This identity is used only for inquiries. It has the latest epoch, so that no site mistakes it for a former server.
 	asking, err := trust.Recover(r.Backup, trust.Recovery{Name: r.Name, Seen: trust.MaxEpoch}, time.Now())
 	if err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func Recover(ctx context.Context, r Recovery) (*Enrolled, error) {
 	return e, nil
 }
 
-// placeInFederation adds what a snapshot does not have: the primary datacenter, and the way to the other sites.
+// placeInFederation adds what a snapshot lacks: the primary datacenter, and how to reach the other sites.
 func (r Recovery) placeInFederation(id *trust.Identity) (*Enrolled, error) {
 	own, sites := id.Self.Site, id.Ledger.Sites()
 	e := &Enrolled{Primary: cmp.Or(r.Primary, own.Datacenter), FoundsSite: true, Join: r.Join}
@@ -80,8 +80,8 @@ func (r Recovery) placeInFederation(id *trust.Identity) (*Enrolled, error) {
 	return e, nil
 }
 
-// searchFormer returns an error if a former server of the site answers, here or at a site of -join, unless -force allows that.
-// It returns the latest epoch that it has met. asking is the identity with which it asks other sites.
+// searchFormer returns an error if this machine or a site given by -join can reach a former server of the site, unless -force allows that.
+// It returns the latest epoch that it has seen. asking is the identity that it uses to query other sites.
 func (r Recovery) searchFormer(ctx context.Context, asking *trust.Identity) (seen trust.Epoch, _ error) {
 	see := func(epoch trust.Epoch) {
 		if epoch < believableEpoch {
@@ -117,7 +117,7 @@ func (r Recovery) searchFormer(ctx context.Context, asking *trust.Identity) (see
 	return seen, nil
 }
 
-// inquire asks the site at an address of -join.
+// inquire queries the site at an address given by -join.
 func (r Recovery) inquire(ctx context.Context, asking *trust.Identity, addr string) (*enroll.Answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()

@@ -21,13 +21,13 @@ import (
 const (
 	// lookEvery is how often a server looks for work that no event announces.
 	lookEvery = 2 * time.Second
-	// The pause between two exchanges doubles from firstPause to longestPause while they bring nothing.
+	// The pause between two exchanges doubles from firstPause to longestPause while the exchanges bring no updates.
 	firstPause, longestPause = 250 * time.Millisecond, 10 * time.Second
-	// refusedPause follows a refusal, which only an operator is likely to end.
+	// refusedPause is the pause after a refusal, which is unlikely to end without an operator's action.
 	refusedPause = 30 * time.Second
-	// silentPause is the longest pause between two attempts at a server that is not heard by gossip.
+	// silentPause is the longest pause between two attempts to contact a server that is silent in gossip.
 	silentPause = 10 * time.Minute
-	// exchangeEvery is the longest time between two exchanges. It renews the intermediate of a branch.
+	// exchangeEvery is the longest time between two exchanges. This periodic exchange renews a branch's intermediate certificate.
 	exchangeEvery = 24 * time.Hour
 	// maxContacts is how many addresses of a datacenter's servers are saved.
 	maxContacts = 8
@@ -35,8 +35,8 @@ const (
 	anyHub = ""
 )
 
-// runServer keeps up with each site outside branches, or in a branch with the hub. The servers of one site get their news
-// through raft, so they make exchanges with each other only while they have no leader, or know more than it.
+// runServer stays in sync with each site that is not a branch or, on a branch server, with the hub. The servers of one site
+// receive updates through raft, so they exchange with each other only while they have no leader or are ahead of the leader.
 func (k *Keeper) runServer(ctx context.Context) {
 	self := k.State().Self
 	own, running := self.Site.Datacenter, map[trust.Site]context.CancelFunc{}
@@ -68,7 +68,7 @@ func (k *Keeper) runServer(ctx context.Context) {
 	}
 }
 
-// keepOwnSite renews a server's certificate, finds its peers while it has no leader, and has its missing tokens created.
+// keepOwnSite renews a server's certificate, finds its peers while it has no leader, and requests the creation of its missing tokens.
 func (k *Keeper) keepOwnSite(ctx context.Context) {
 	self := k.State().Self
 	for round := 1; ctx.Err() == nil; round++ {
@@ -89,7 +89,7 @@ func (k *Keeper) keepOwnSite(ctx context.Context) {
 	}
 }
 
-// admitSelf has the leader of a datacenter create the tokens of this server that belong there, and takes their secrets.
+// admitSelf asks a datacenter's leader to create this server's tokens for that datacenter, and fetches their secrets.
 func (k *Keeper) admitSelf(ctx context.Context, datacenter string) {
 	out, err := k.admit(ctx, datacenter, rpc.AdmitRequest{Machine: k.State().Self, Seed: k.State().Seed(), Fetches: true})
 	if err != nil {
@@ -104,7 +104,7 @@ func (k *Keeper) admit(ctx context.Context, datacenter string, in rpc.AdmitReque
 	return rpc.Call(ctx, k.deps.Caller, rpc.EnrolAdmit, &in)
 }
 
-// keepUpWith alternates between an exchange with a datacenter and the wait for a reason to make the next, until ctx is done.
+// keepUpWith performs an exchange with a datacenter, waits until another is needed, and repeats until ctx is done.
 func (k *Keeper) keepUpWith(ctx context.Context, datacenter string) {
 	defer k.noteExchange(datacenter, nil)
 	for futile := 0; ctx.Err() == nil; {
@@ -131,8 +131,8 @@ func (k *Keeper) keepUpWith(ctx context.Context, datacenter string) {
 // TokenRefused tells the Keeper that a server has refused a token, which may have a new secret. It does not block.
 func (k *Keeper) TokenRefused() { notify.Signal(k.tokenRefused) }
 
-// pause waits between two exchanges. A refused token ends the wait for the datacenter that has its secret, because a machine that
-// returns from an outage answers no names until it has that secret.
+// pause waits between two exchanges. A refused token ends the wait early for the datacenter that holds the token's secret,
+// because a machine that returns from an outage cannot answer DNS queries without that secret.
 func (k *Keeper) pause(ctx context.Context, datacenter string, d time.Duration) {
 	refused := k.tokenRefused
 	if k.State().Self.Server && datacenter != k.deps.Primary() {
@@ -147,8 +147,8 @@ func (k *Keeper) pause(ctx context.Context, datacenter string, d time.Duration) 
 	}
 }
 
-// askSilentServers makes exchanges with the known servers that a client agent does not hear by gossip. They may have a new gossip
-// key, which the agent has missed because the server that it watches is cut off or stolen.
+// askSilentServers performs exchanges with the known servers from which a client agent receives no gossip.
+// They may use a new gossip key, which the agent has missed because the server that it watches is partitioned or stolen.
 func (k *Keeper) askSilentServers(ctx context.Context) {
 	var silent []string
 	var due time.Time
@@ -208,7 +208,7 @@ func (k *Keeper) awaitNews(ctx context.Context, datacenter string, version trust
 	}
 }
 
-// awaitOwnNews returns when this server has more to tell other sites than it has offered, or when ctx is done.
+// awaitOwnNews returns when this server has updates that it has not yet offered to other sites, or when ctx is done.
 func (k *Keeper) awaitOwnNews(ctx context.Context, offered *State) {
 	for s := k.State(); s.Version.Servers == offered.Version.Servers && ctx.Err() == nil; s = k.State() {
 		select {
@@ -235,7 +235,7 @@ func (k *Keeper) exchange(ctx context.Context, datacenter string) (answered stri
 	return "", trust.Version{}, failure
 }
 
-// addresses returns the server ports at which a datacenter may answer, the likeliest first, and the way to dial them.
+// addresses returns the server ports at which a datacenter may answer, the likeliest first, and the function that dials them.
 func (k *Keeper) addresses(datacenter string) ([]string, Dial) {
 	s, dial := k.State(), k.deps.Dial
 	remote := datacenter != s.Self.Site.Datacenter
@@ -253,7 +253,7 @@ func (k *Keeper) addresses(datacenter string) ([]string, Dial) {
 	return distinct(addrs), dial
 }
 
-// accept takes the news and, if one is due, the certificate from a server's answer.
+// accept applies the updates in a server's answer, and the new certificate if a renewal is due.
 func (k *Keeper) accept(ctx context.Context, datacenter string, peer *trust.Machine, out *enroll.Answer) {
 	defer k.noteClock(peer.Name, out.Clock)
 	k.change(func(id *trust.Identity) {

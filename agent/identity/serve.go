@@ -15,10 +15,10 @@ import (
 	"consul.internal/rpc/enroll"
 )
 
-// tokenWait is how long a renewal waits for the leader to create missing tokens. It succeeds without them.
+// tokenWait is how long a renewal waits for the leader to create missing tokens. The renewal succeeds even without the tokens.
 const tokenWait = time.Second
 
-// Serve answers the exchange of another machine on a server. The handshake has verified nothing but the possession of a key.
+// Serve handles the server side of another machine's exchange. The handshake has verified only that the peer possesses a key.
 func (k *Keeper) Serve(ctx context.Context, c *tls.Conn) error {
 	chain := c.ConnectionState().PeerCertificates
 	peer, unknown := k.State().Ledger.Recognize(chain)
@@ -77,7 +77,7 @@ func (k *Keeper) renewClient(ctx context.Context, peer *trust.Machine, leaf *x50
 	return out, err
 }
 
-// enrol uses an invitation, and logs the attempt.
+// enrol redeems an invitation, and logs the attempt.
 func (k *Keeper) enrol(ctx context.Context, from string, leaf *x509.Certificate, in *enroll.Offer) (*enroll.Answer, error) {
 	if !k.failures.allow(from) {
 		return nil, fault.Newf(fault.RateLimited, "too many enrolments from this address have failed: wait a minute, and try again")
@@ -112,7 +112,7 @@ func (k *Keeper) admitNew(ctx context.Context, leaf *x509.Certificate, in *enrol
 	return out, err
 }
 
-// answer returns what peer may know. If leaf is not nil, the answer has a new certificate for its key.
+// answer returns the data that peer is allowed to see. If leaf is not nil, the answer includes a new certificate for leaf's key.
 func (k *Keeper) answer(peer *trust.Machine, leaf *x509.Certificate) (_ *enroll.Answer, err error) {
 	s := k.State() // one state decides about the revocation and supplies the keys
 	remote := peer.Site != s.Self.Site

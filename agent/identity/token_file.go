@@ -8,7 +8,7 @@ import (
 	"consul.internal/model/trust"
 )
 
-// TokenFileBeside returns the file with the token for commands that "consul enroll -dir" writes beside an identity_dir.
+// TokenFileBeside returns the path of the token file for commands, which "consul enroll -dir" writes next to an identity_dir.
 func TokenFileBeside(dir string) string {
 	return filepath.Join(filepath.Dir(filepath.Clean(dir)), "token")
 }

@@ -12,9 +12,9 @@ import (
 	"consul.internal/internal/durable"
 )
 
-// This file notices that the agent has lost its token for DNS queries, as it does at a restart if the token was set by command.
-// The weaker token that takes its place may hide private DNS zones, whose names must still not go to the recursors. The cause of the
-// loss does not matter: an empty token in a command is more often an unset variable than a wish to publish those names.
+// This file detects that the agent has lost its token for DNS queries, as happens at a restart if the token was set by a command. The
+// weaker token that replaces it may hide private DNS zones, whose names must still not be sent to the recursors. The cause of the loss does
+// not matter: an empty token in a command is more likely an unset variable than a request to publish those names.
 
 // hadFile is the file in the data directory that stores a hadTokens. It contains no secret.
 const hadFile = "acl-tokens-had.json"
@@ -22,8 +22,8 @@ const hadFile = "acl-tokens-had.json"
 // hadTokens says which of the tokens for DNS queries the agent has had.
 type hadTokens struct{ DNS, Default bool }
 
-// TrackLoss makes the Store remember in dataDir which tokens for DNS queries it has had. hadOne says that other files show such a
-// token. It counts if dataDir has no record, because release 0.4.0 kept none.
+// TrackLoss makes the Store remember in dataDir which tokens for DNS queries it has had. hadOne is true if other files show
+// that the agent had such a token. It is used only if dataDir has no record, because release 0.4.0 kept no record.
 func (t *Store) TrackLoss(dataDir string, hadOne bool) {
 	defer t.noteTokens()
 	t.hadMu.Lock()

@@ -31,7 +31,7 @@ const (
 	DNS         Kind = "dns"                              // for DNS queries
 	FileService Kind = "config_file_service_registration" // for services in configuration files
 
-	// Containers is for containers without containers.token. Only an enrolment sets it.
+	// Containers is the token for containers if containers.token is not set. Only an enrolment sets it.
 	Containers Kind = "containers"
 )
 
@@ -134,7 +134,7 @@ func (t *Store) get(kind Kind) string {
 	return cmp.Or(t.substitutes[t.files[kind]], t.renewed[t.files[kind]], t.files[kind])
 }
 
-// Renew tells the Store the present secrets of an enrolled machine's tokens, by their first secrets.
+// Renew gives the Store the current secrets of an enrolled machine's tokens, keyed by their original secrets.
 func (t *Store) Renew(secrets map[string]string) {
 	t.mu.Lock()
 	changed := !maps.Equal(t.renewed, secrets)
@@ -145,7 +145,7 @@ func (t *Store) Renew(secrets map[string]string) {
 	}
 }
 
-// Renewed returns the present secret of a token that was saved with a registration.
+// Renewed returns the current secret of a token that was saved with a registration.
 func (t *Store) Renewed(secret string) string {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -164,7 +164,7 @@ func (t *Store) FirstSecret(secret string) string {
 	return secret
 }
 
-// Substitute makes the Store return another secret in place of a configured one. An empty substitute ends that.
+// Substitute makes the Store return another secret in place of a configured one. An empty substitute removes the substitution.
 func (t *Store) Substitute(configured, substitute string) {
 	t.mu.Lock()
 	present := cmp.Or(t.renewed[configured], configured)
@@ -197,7 +197,8 @@ func (t *Store) Agent() string { return t.first(Agent, Default) }
 // DNS returns the token for DNS queries; "" is the anonymous token.
 func (t *Store) DNS() string { return t.first(DNS, Default) }
 
-// DNSWithOwner returns DNS, and the secret that identifies the token in saved files. A renewal or a substitute does not change owner.
+// DNSWithOwner returns the result of DNS, and the secret that identifies the token in saved files.
+// owner stays the same after a renewal or a substitution.
 func (t *Store) DNSWithOwner() (secret, owner string) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

@@ -74,7 +74,7 @@ func (h *heartbeat) run(ctx context.Context, current func() status, changed func
 			}
 			failing = true
 		case time.Since(accepted) > catalog.HeartbeatStaleAfter/2:
-			// Only a lasting 404 counts, because a load balancer may alternate between old and new agents.
+			// Only a persistent 404 counts, because a load balancer may alternate between old and new agents.
 			now = unsupported
 		}
 		if now == was {

@@ -93,11 +93,11 @@ func load(a *command.App, args []string) (*configs.Settings, []string, error) {
 	return settings, append(warnings, more...), err
 }
 
-// lateAddressWait is how long a starting agent waits for its last address. A machine counts as online with its first address, and
-// that from DHCP or a router advertisement may follow some seconds later.
+// lateAddressWait is how long a starting agent waits for the address that it used in its previous run.
+// A machine counts as online once it has any address, and an address from DHCP or a router advertisement may arrive some seconds later.
 const lateAddressWait = 5 * time.Second
 
-// loadWithLastAddress repeats load while the agent's last address may only be late.
+// loadWithLastAddress retries load while the agent's previous address is missing but may still appear.
 func loadWithLastAddress(load func() (*configs.Settings, []string, error)) (*configs.Settings, []string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), lateAddressWait)
 	defer cancel()
@@ -180,7 +180,7 @@ type agentRun struct {
 	opened   atomic.Pointer[daemon.Daemon]
 }
 
-// alive returns an error if the agent hangs. systemd has a time limit of its own for the start.
+// alive returns an error if the agent hangs. systemd applies a separate time limit to startup.
 func (r *agentRun) alive(ctx context.Context) error {
 	if d := r.opened.Load(); d != nil {
 		return d.Alive(ctx)

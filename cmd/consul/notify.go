@@ -58,7 +58,7 @@ func startWatchdog(alive func(context.Context) error, log *zap.Logger) (stop fun
 	}
 }
 
-// feedWatchdog looks five times within the limit, so that a single lost query restarts nothing.
+// feedWatchdog checks the agent five times within the limit, so that a single lost query does not cause a restart.
 func feedWatchdog(ctx context.Context, limit time.Duration, alive func(context.Context) error, notify func(string), log *zap.Logger) {
 	for sleep.For(ctx, limit/5) {
 		if err := alive(ctx); err == nil {

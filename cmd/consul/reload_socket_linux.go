@@ -21,15 +21,15 @@ import (
 	"consul.internal/internal/sleep"
 )
 
-// "systemctl reload" must learn the result of a reload without a token, and a signal carries no answer. So an agent under systemd
-// listens on an abstract Unix socket that is named after its process ID. A connection asks for a reload, and gets a reloadReply.
-// Everybody can connect to such a socket or take its name, so each side asks the kernel who the other is. The agent serves root
-// and its own user, which can send it SIGHUP anyway.
+// "systemctl reload" must learn the result of a reload without a token, and a signal carries no answer. So an agent under
+// systemd listens on an abstract Unix socket that is named after its process ID. A connection asks for a reload, and gets a
+// reloadReply. Anyone can connect to such a socket or claim its name, so each side asks the kernel who the other is. The
+// agent serves root and its own user, which can send it SIGHUP anyway.
 
 const (
 	// reloadTimeout is how long "consul reload -pid" waits. It is shorter than TimeoutStartSec, which also bounds ExecReload.
 	reloadTimeout = 170 * time.Second
-	// acceptPause follows a failure to accept a connection, as when the process has too many open files.
+	// acceptPause is the pause after a failure to accept a connection, as when the process has too many open files.
 	acceptPause = 100 * time.Millisecond
 )
 
@@ -39,7 +39,7 @@ func reloadSocket(pid int) *net.UnixAddr {
 	return &net.UnixAddr{Net: "unix", Name: fmt.Sprintf("@consul-reload-%d", pid)}
 }
 
-// listenForReloads passes each request to asked until stop is called. A request is the channel for its result.
+// listenForReloads passes each request to the channel "asked" until stop is called. Each request is a channel that receives the result.
 func listenForReloads(asked chan<- chan<- error, log *zap.Logger) (stop func()) {
 	if os.Getenv("NOTIFY_SOCKET") == "" {
 		return func() {}
@@ -124,8 +124,8 @@ func reloadProcess(pid int) error {
 	return nil
 }
 
-// reloadBySignal reloads an agent without the socket, such as one of an earlier release during an upgrade. That agent reports no
-// result, so this process reads the same files with the same flags.
+// reloadBySignal reloads an agent that has no reload socket, such as one that runs an earlier release during an upgrade.
+// That agent reports no result, so this process reads the same files with the same flags.
 func reloadBySignal(pid int) error {
 	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")

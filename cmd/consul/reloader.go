@@ -21,7 +21,7 @@ type reloader struct {
 	failed error // of the latest reload
 }
 
-// attach names the agent to reload. A move to another address replaces the agent.
+// attach sets the agent to reload. A move to another address replaces the agent.
 func (r *reloader) attach(d *daemon.Daemon) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

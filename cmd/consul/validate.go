@@ -58,8 +58,8 @@ func validateCommand(a *command.App) *command.Command {
 	return c
 }
 
-// checkAccess reports the files that the agent's user cannot use. They are errors in the directory of a packaged unit, and
-// warnings elsewhere, because such files may be copies that have yet to be installed.
+// checkAccess reports the files that the agent's user cannot use. The reports are errors in the directory of a packaged
+// unit, and warnings elsewhere, because such files may be copies that have yet to be installed.
 func checkAccess(c *command.Command, s *configs.Settings) error {
 	unit := configs.UnitOf(s.Paths.Config)
 	if unit == "" {

@@ -35,8 +35,8 @@ type Limits struct {
 const fairShare = 8 << 10
 
 const (
-	// few limits eviction. A client with fewer idle connections than this may always evict the longest-idle connection of any
-	// client.
+	// few is a threshold for eviction.
+	// A client with fewer idle connections than this may always evict the longest-idle connection of any client.
 	few = 8
 	// looked is how many of the longest-idle connections are considered for eviction.
 	looked = 32

@@ -103,8 +103,8 @@ func writeTemp(path string, data []byte) (name string, err error) {
 	return f.Name(), nil
 }
 
-// Append adds data to the file at path and syncs it. It creates a missing file. Unlike WriteFile, it may leave a part of data
-// at the end of the file after an error or a power cut.
+// Append adds data to the file at path and syncs it. It creates a missing file.
+// Unlike WriteFile, it may leave only some of the data at the end of the file after an error or a power cut.
 func Append(path string, data []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, FileMode)
 	if err != nil {

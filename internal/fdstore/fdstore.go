@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Store has a copy of each socket that systemd keeps, so that a component that is rebuilt within the process finds them too.
+// Store holds a copy of each socket that systemd keeps, so that a component that is rebuilt within the process can also find the sockets.
 // A nil Store keeps nothing. A Store is not safe for concurrent use.
 type Store struct {
 	manager string
@@ -19,7 +19,7 @@ type Store struct {
 	fds map[string]int
 }
 
-// New takes over the files that systemd has passed, and closes them. manager is the value of NOTIFY_SOCKET.
+// New takes over the files that systemd has passed, and closes the originals. manager is the value of NOTIFY_SOCKET.
 func New(manager string, passed []*os.File) (_ *Store, err error) {
 	s := &Store{manager: manager, fds: map[string]int{}}
 	for _, f := range passed {
@@ -58,7 +58,7 @@ func (s *Store) Get(name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// Put stores a socket under a new name, which must have no colon.
+// Put stores a socket under a new name, which must not contain a colon.
 func (s *Store) Put(name string, c syscall.Conn) error {
 	if s == nil {
 		return nil

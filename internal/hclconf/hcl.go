@@ -42,9 +42,8 @@ func (o Options) Parse(name string, src []byte) (*Node, error) {
 			"the file is larger than %d MiB; divide it, or write JSON, which may have %d MiB", maxHCL>>20, MaxInput>>20)
 		return nil, errs.err()
 	}
-	// Mask "${" and "%{". They have no meaning here, but the lexer tracks their nesting, and an unbalanced brace would make it run
-	// past the end of the string. Masking in turn breaks strings with quotes inside "${...}". If parsing fails, therefore retry
-	// with "${" unmasked.
+	// Mask "${" and "%{". They have no meaning here, but the lexer tracks their nesting, and an unbalanced brace would make it run past the
+	// end of the string. Masking in turn breaks strings with quotes inside "${...}". So if parsing fails, retry with "${" unmasked.
 	node, err := o.parseTokens(name, src, blot(src, '$', '%'))
 	if err != nil && bytes.Contains(src, []byte("${")) {
 		if nested, err2 := o.parseTokens(name, src, blot(src, '%')); err2 == nil {

@@ -22,7 +22,7 @@ const (
 type taps struct {
 	mu   sync.Mutex // serializes updates to list
 	list atomic.Pointer[[]*Listener]
-	// least is offset plus the lowest log level of any listener, or 0 if there are no listeners.
+	// least is the lowest log level of any listener plus the constant "offset", or 0 if there are no listeners.
 	least atomic.Int64
 }
 

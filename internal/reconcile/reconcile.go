@@ -96,7 +96,7 @@ type failure[K comparable, V any] struct {
 	retry  time.Time
 }
 
-// New returns a Loop that does nothing before Open.
+// New returns a Loop that does nothing until Open is called.
 func New[K comparable, V any](cfg Config, deps Deps[K, V]) *Loop[K, V] {
 	return &Loop[K, V]{
 		cfg: cfg, deps: deps, trigger: make(chan struct{}, 1), stop: func() {},
@@ -271,7 +271,7 @@ func (l *Loop[K, V]) same(a, b Change[K, V]) bool {
 	return a.Remove == b.Remove && l.deps.Equal(a.Value, b.Value)
 }
 
-// difference returns the changes that make owned equal to the list, with the removals last.
+// difference returns the changes that bring the entries in "owned" in line with the list. Removals come last.
 func (l *Loop[K, V]) difference(list List[K, V], owned map[K]V) []Change[K, V] {
 	var changes, removals []Change[K, V]
 	for key, want := range list.Wanted {

@@ -31,8 +31,8 @@ type Record struct {
 	// Counts is the number of records in each table. It is set only in the trailer, whose Table
 	// is empty.
 	Counts map[string]uint64 `cbor:"n,omitempty"`
-	// History is the encoded lasting history. It is a field of the trailer, because release 0.3.0 skips unknown fields but rejects
-	// unknown tables.
+	// History is the encoded persistent history.
+	// It is a field of the trailer, because release 0.3.0 skips unknown fields but rejects unknown tables.
 	History []byte `cbor:"h,omitempty"`
 }
 

@@ -7,7 +7,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// ParseCurves parses a comma-separated list of key exchange groups. The NIST curves have the spellings of Envoy, Go and RFC 8422.
+// ParseCurves parses a comma-separated list of key exchange groups. The NIST curves may be spelled as in Envoy, Go or RFC 8422.
 func ParseCurves(list string) ([]tls.CurveID, error) {
 	var ids []tls.CurveID
 	for name := range strings.SplitSeq(list, ",") {

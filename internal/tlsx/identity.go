@@ -6,21 +6,21 @@ import (
 	"crypto/x509"
 )
 
-// ExchangeProtocol is the ALPN name with which a machine enrols or renews. Its handshake only proves the client's key, so the
-// connection must be used for nothing else.
+// ExchangeProtocol is the ALPN name with which a machine enrols or renews.
+// Its handshake proves only that the client holds its key, so the connection must be used for nothing else.
 const ExchangeProtocol = "consul-exchange"
 
 // Identity is the certificate of an enrolled agent. It replaces cert_file, adds to ca_file, and turns all verification on.
 type Identity struct {
 	Certificate *tls.Certificate
 	Roots       []*x509.Certificate // the newest last
-	// Permit judges a peer by its verified chain. link is set for a link between datacenters.
+	// Permit accepts or rejects a peer based on its verified chain. link is true for a link between datacenters.
 	Permit func(chain []*x509.Certificate, link bool) error
-	// Rules changes whenever Permit may refuse a peer that it has accepted.
+	// Rules is a version number that changes whenever Permit may refuse a peer that it previously accepted.
 	Rules int
 }
 
-// SetIdentity applies id to new handshakes, also after a Reload. CloseRefused applies it to the open connections.
+// SetIdentity applies id to new handshakes, even after a Reload. CloseRefused applies it to the open connections.
 func (d *Protocol) SetIdentity(id *Identity) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

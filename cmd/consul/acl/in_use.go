@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// checkUsers warns if running agents use one of the tokens. Its results are those of dryrun.Gate.Check.
+// checkUsers warns if running agents use one of the tokens. It returns the same results as dryrun.Gate.Check.
 func checkUsers(c *command.Command, gate *dryrun.Gate, client *api.Client, does string, accessors ...string) (bool, error) {
 	users := dryrun.TokenUsers(client)
 	risks := dryrun.TokenRisks(users, does, accessors...)

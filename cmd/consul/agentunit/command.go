@@ -16,7 +16,7 @@ import (
 	"consul.internal/model/condition"
 )
 
-// checkCommand returns a fault if the next start of a running unit would use another command line than the agent has.
+// checkCommand returns a fault if the next start of a running unit would use a different command line from the running agent's.
 func checkCommand(unit string, set properties) (l condition.List) {
 	const topic = "agent"
 	if set["NeedDaemonReload"] == "yes" || hasNewFiles(set, "/etc/systemd/system") || hasNewFiles(set, "/run/systemd/system") {
@@ -40,7 +40,8 @@ func checkCommand(unit string, set properties) (l condition.List) {
 	return l
 }
 
-// agentLine returns the unit's command line. It returns "" for one with a wrapper or a variable, whose effect only a start tells.
+// agentLine returns the unit's command line.
+// It returns "" if the line uses a wrapper or a variable, whose effect is unknown until the unit starts.
 func (set properties) agentLine() string {
 	_, line, _ := strings.Cut(set["ExecStart"], "argv[]=")
 	line, _, _ = strings.Cut(line, " ; ignore_errors=")
@@ -68,8 +69,8 @@ func CheckStart(ctx context.Context, ask Ask, paths []string) error {
 	return nil
 }
 
-// hasNewFiles reports whether dir has a file of the unit that systemd has not loaded. NeedDaemonReload misses a new drop-in
-// directory, and a new copy of the unit.
+// hasNewFiles reports whether dir contains a unit file or drop-in that systemd has not loaded.
+// NeedDaemonReload misses a new drop-in directory, and a new copy of the unit.
 func hasNewFiles(set properties, dir string) bool {
 	loaded := strings.Fields(set["DropInPaths"])
 	names := []string{set["Id"]}

@@ -25,7 +25,7 @@ func checkPaths(unit, shown string) (l condition.List) {
 	return l
 }
 
-// requiredPaths returns the paths in a property. An optional one is left out, or keeps its prefix "-".
+// requiredPaths returns the paths in a property. An optional path is either omitted or keeps its "-" prefix.
 func requiredPaths(key, value string) (paths []string) {
 	switch key {
 	case "EnvironmentFiles":

@@ -33,8 +33,8 @@ func (e Unreadable) Remedy() string {
 	return fmt.Sprintf("run: sudo chgrp %s %[2]s && sudo chmod g+rX %[2]s", e.User.Group, path)
 }
 
-// Unreadable returns the files of s that u cannot read, or the directories that keep u from them. Only root can take on the rights
-// of another user, so the result is empty for others. It is also empty for a nil u.
+// Unreadable returns the files of s that u cannot read, or the directories that block u's access to them.
+// Only root can act as another user, so the result is empty for other callers. It is also empty for a nil u.
 func (u *User) Unreadable(s *configs.Settings) (all []Unreadable) {
 	if u == nil {
 		return nil

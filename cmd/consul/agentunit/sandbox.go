@@ -12,7 +12,7 @@ import (
 	"consul.internal/model/condition"
 )
 
-// sandbox is what a unit's settings make of the file system. The zero value forbids nothing.
+// sandbox describes how a unit's settings restrict the file system. The zero value forbids nothing.
 type sandbox struct {
 	strict   bool     // only writable and private may be written
 	created  []string // systemd creates these directories, and gives them to the agent
@@ -50,7 +50,7 @@ func sandboxOf(set properties) sandbox {
 	return b
 }
 
-// resolve follows the links in a path whose end need not exist.
+// resolve follows the symbolic links in path, whose last elements need not exist.
 func resolve(path string) string {
 	path, _ = filepath.Abs(path) // "" without a working directory
 	if target, err := filepath.EvalSymlinks(path); err == nil {
@@ -68,7 +68,8 @@ func isBelow(path string, dirs ...[]string) bool {
 	})
 }
 
-// linkTargets returns where the files of s lead. The agent follows every link in its directories, also one to a file that it then skips.
+// linkTargets returns the paths to which the files of s resolve.
+// The agent follows every link in its directories, even a link to a file that it then skips.
 func linkTargets(s *configs.Settings) (all []string) {
 	for _, path := range s.Files() {
 		all = append(all, resolve(path))
@@ -83,7 +84,7 @@ func linkTargets(s *configs.Settings) (all []string) {
 	return slices.Compact(all)
 }
 
-// CheckFiles returns a fault for each file of s that the agent could not read or write, as u and in the sandbox of its unit.
+// CheckFiles returns a fault for each file of s that the agent could not read or write, when running as u in the sandbox of its unit.
 // It needs no running agent. The result is empty for a nil u.
 func (u *User) CheckFiles(s *configs.Settings) (l condition.List) {
 	if u == nil {
@@ -111,7 +112,7 @@ func (u *User) CheckFiles(s *configs.Settings) (l condition.List) {
 		default:
 			var err error
 			u.act(func() { err = configs.Output{Key: o.Key, Path: path}.Check() })
-			// Without systemd, nothing tells which directories a start would create.
+			// Without systemd, there is no way to know which directories would be created at startup.
 			comesLater := errors.Is(err, fs.ErrNotExist) && (b.created == nil || slices.Contains(b.created, filepath.Dir(path)))
 			if err != nil && !comesLater {
 				l.Add(condition.Degraded, topic, "let the user "+u.Name+" write there, or choose another path",

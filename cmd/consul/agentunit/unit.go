@@ -13,7 +13,7 @@ import (
 // Ask returns systemctl's answer to a question about a unit, such as "active" for is-active. It returns "" without systemd.
 type Ask func(ctx context.Context, question, unit string) string
 
-// Systemctl is the Ask of this machine.
+// Systemctl implements Ask by running systemctl on this machine.
 func Systemctl(ctx context.Context, question, unit string) string {
 	if _, err := os.Stat("/run/systemd/system"); err != nil || unit == "" {
 		return ""
@@ -39,7 +39,7 @@ func CheckBoot(ctx context.Context, ask Ask, unit string) (l condition.List) {
 	return append(l, CheckRestart(ctx, ask, unit)...)
 }
 
-// CheckRestart returns a fault if a restart of a running unit would fail, or would apply changes of the unit.
+// CheckRestart returns a fault if a restart of a running unit would fail, or would apply changes to the unit.
 func CheckRestart(ctx context.Context, ask Ask, unit string) condition.List {
 	shown := ask(ctx, "show", unit)
 	return append(checkCommand(unit, parseProperties(shown)), checkPaths(unit, shown)...)

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// askTimeout bounds the question to systemd.
+// askTimeout bounds a query to systemd.
 const askTimeout = 5 * time.Second
 
 // User is the account that an agent runs as.
@@ -25,7 +25,7 @@ type User struct {
 	sandbox sandbox // of the unit
 }
 
-// OfUnit returns the user of a packaged unit, with the changes of its drop-ins. It returns nil if the unit or its user is missing.
+// OfUnit returns the user of a packaged unit, taking its drop-ins into account. It returns nil if the unit or its user is missing.
 func OfUnit(ctx context.Context, unit string) *User {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -81,7 +81,7 @@ func OfData(dir string) *User {
 	return lookup(fmt.Sprint(info.Sys().(*syscall.Stat_t).Uid))
 }
 
-// lookup takes a name or a number.
+// lookup finds a user by name or numeric ID.
 func lookup(name string) *User {
 	found, err := user.Lookup(name)
 	if err != nil {

@@ -15,14 +15,14 @@ const (
 	pollEvery    = 250 * time.Millisecond
 	readTimeout  = 750 * time.Millisecond
 	probeTimeout = 500 * time.Millisecond
-	// maxSilence outlasts a restart of the agent, and leaves the routers time to replace a dead one within 3 s.
+	// maxSilence is longer than an agent restart, but short enough for the routers to replace a dead agent within 3 s.
 	maxSilence = pollEvery + readTimeout + probeTimeout
 	renewEvery = Lifetime / 3
 )
 
 // follower polls the agent's state and applies it to the machine.
 type follower struct {
-	// addrs come from the operator, so that a process on the agent's port cannot attract the traffic of other addresses.
+	// The addresses in addrs come from the operator, so that a process on the agent's port cannot attract the traffic of other addresses.
 	addrs []netip.Addr
 	read  func(context.Context) (readiness.Status, error)
 	probe func(netip.AddrPort) error
@@ -57,7 +57,7 @@ func (f *follower) step(ctx context.Context) error {
 	return f.set(status)
 }
 
-// restrict keeps the addresses that both the operator and the agent name.
+// restrict keeps only the addresses that both the operator and the agent list.
 func (f *follower) restrict(status readiness.Status) readiness.Status {
 	var both []netip.Addr
 	for _, a := range f.addrs {

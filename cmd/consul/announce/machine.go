@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// PriorityFile has the number that keepalived adds to the machine's priority.
+	// PriorityFile contains the number that keepalived adds to the machine's priority.
 	PriorityFile = "/run/consul-address/priority"
-	// Lifetime is how long the kernel keeps an address that is not renewed. The addresses thus outlast a crash of this command,
-	// but do not stay when nothing watches the agent.
+	// Lifetime is how long the kernel keeps an address that is not renewed.
+	// The addresses thus outlast a crash of this command, but expire when nothing watches the agent.
 	Lifetime = 10 * time.Second
 
 	readyInterface = configs.ReadyInterface
@@ -29,7 +29,7 @@ const (
 // Owns reports whether an interface is one of the two that hold the addresses for BIRD or FRR.
 func Owns(iface string) bool { return iface == readyInterface || iface == staleInterface }
 
-// machine shows a state to the routing daemons.
+// machine exposes the agent's state to the routing daemons.
 type machine struct {
 	vrrp bool
 	file string
@@ -67,8 +67,8 @@ func (m *machine) apply(state readiness.State, addrs []netip.Addr) error {
 	return nil
 }
 
-// keepAccepting returns the commands of ip that briefly copy the addresses to lo, if the machine has them. Queries that are still
-// on their way when another machine takes over are then answered.
+// keepAccepting returns the "ip" commands that briefly copy the addresses to lo, if the machine has them.
+// Queries that are still in flight when another machine takes over are then answered.
 func keepAccepting(addrs []netip.Addr) (commands []string) {
 	present, _ := configs.SystemHost().Addresses() // an error must not prevent the withdrawal
 	for _, a := range addrs {
@@ -79,7 +79,7 @@ func keepAccepting(addrs []netip.Addr) (commands []string) {
 	return commands
 }
 
-// moveTo returns the commands of ip that leave the addresses on one of the two interfaces, or on none if iface is "".
+// moveTo returns the "ip" commands that leave the addresses on one of the two interfaces, or on none if iface is "".
 // The interfaces carry no traffic. They are a veth pair, because some kernels lack the type dummy.
 func moveTo(iface string, addrs []netip.Addr) (commands []string) {
 	if _, err := net.InterfaceByName(readyInterface); err != nil {
@@ -99,8 +99,8 @@ func moveTo(iface string, addrs []netip.Addr) (commands []string) {
 	return append(commands, removals...)
 }
 
-// add returns the command of ip that adds or renews an address. The kernel does not choose it as the source of outgoing traffic,
-// because an IPv4 address has the scope host, and an IPv6 address is deprecated.
+// add returns the "ip" command that adds or renews an address. The kernel does not choose the address as the source of
+// outgoing traffic, because an IPv4 address has the scope host, and an IPv6 address is deprecated.
 func add(a netip.Addr, iface string, lifetime time.Duration) string {
 	options := "scope host"
 	if a.Is6() {

@@ -14,7 +14,7 @@ import (
 	"consul.internal/dnsserver/readiness"
 )
 
-// stateTimeout is longer than the agent waits for its own query.
+// stateTimeout is longer than the agent's timeout for its own query.
 const stateTimeout = 3 * time.Second
 
 func stateCommand(a *command.App) *command.Command {

@@ -119,8 +119,8 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 	return client, nil
 }
 
-// PackagedAgent describes the agent of the last Open, if root has opened the package's agent on an enrolled machine. Otherwise it
-// returns nil.
+// PackagedAgent describes the agent that the last call to Open connected to, if root connected to the packaged agent on an enrolled
+// machine. Otherwise it returns nil.
 func (c *Command) PackagedAgent() *identity.LocalSecret { return c.client.packaged }
 
 // unsetEnv removes an environment variable and returns a function that restores it, so that child

@@ -9,7 +9,7 @@ import (
 
 var leadingDays = regexp.MustCompile(`^([0-9.]+)d([0-9].*)?$`)
 
-// ParseDuration is time.ParseDuration with the unit d for 24 hours, as in 30d or 1d12h.
+// ParseDuration is like time.ParseDuration, but also accepts the unit "d" for 24 hours, as in 30d or 1d12h.
 func ParseDuration(text string) (time.Duration, error) {
 	days, rest := "0", text
 	if m := leadingDays.FindStringSubmatch(text); m != nil {

@@ -27,7 +27,7 @@ func Exit(code int) error {
 	return failure{code: code}
 }
 
-// WithCode returns an error with the message of err and another exit code.
+// WithCode returns an error with the message of err and a different exit code.
 func WithCode(code int, err error) error { return failure{failureOf(err).text, code} }
 
 // AdviseNoLeader appends the next steps to an error that reports a missing leader.

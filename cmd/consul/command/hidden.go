@@ -12,8 +12,8 @@ import (
 // maxEmptyBody is the length of the longest body that contains no result.
 const maxEmptyBody = int64(len("null\n"))
 
-// hiddenResults is a transport that notices when ACLs hide results. The agent leaves them out without an error, so a command
-// would otherwise report that nothing exists.
+// hiddenResults is a transport that notices when ACLs hide results.
+// The agent omits such results without an error, so a command would otherwise report that nothing exists.
 type hiddenResults struct {
 	http.RoundTripper
 	own                            localSecretSender

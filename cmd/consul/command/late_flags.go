@@ -8,8 +8,9 @@ import (
 // AllVerbatim is the value of Command.Verbatim for a command whose arguments belong to another program.
 const AllVerbatim = math.MaxInt
 
-// parse reads the flags, also those after an argument, and returns the arguments. A late word is a flag only if the command has a
-// flag of that name, because data such as "-all" may begin with a hyphen too. Everything after a leading "--" is an argument.
+// parse parses the flags, including those that follow an argument, and returns the arguments.
+// After the first argument, a word is a flag only if the command defines a flag of that name, because data such as "-all" may begin with a
+// hyphen too. Everything after a leading "--" is an argument.
 func (c *Command) parse(words []string) (args []string, _ error) {
 	for len(words) > 0 {
 		if err := c.Flags.Parse(words); err != nil {

@@ -12,11 +12,13 @@ import (
 	"consul.internal/model/trust"
 )
 
-// IdentityDirEnv names the identity_dir of an agent that is not the package's, such as one from "consul enroll -dir".
+// IdentityDirEnv is the environment variable that gives the identity_dir of an agent other than the packaged agent, such as one set up by
+// "consul enroll -dir".
 const IdentityDirEnv = "CONSUL_IDENTITY_DIR"
 
-// ownIdentityDir returns the directory whose local secret the command may use. It returns "" if the user has named a token, which
-// then has only its own rights. The file "token" beside the directory of IdentityDirEnv is root's file, and does not count as named.
+// ownIdentityDir returns the directory whose local secret the command may use.
+// It returns "" if the user has specified a token, so that the command has only that token's rights.
+// The file "token" next to the IdentityDirEnv directory is root's file, and does not count as a specified token.
 func ownIdentityDir(cfg *api.Config, tokenFlag string) string {
 	dir := os.Getenv(IdentityDirEnv)
 	switch unnamed := cfg.Token == "" && cfg.TokenFile == ""; {
@@ -35,7 +37,8 @@ type localSecretSender struct {
 	proxy func(*http.Request) (*url.URL, error) // may be nil
 }
 
-// secretFor returns nil unless r goes directly to the agent. It reads the file each time, because a restart replaces the secret.
+// secretFor returns the local secret for r, or nil if r does not go directly to the agent.
+// It reads the file each time, because a restart replaces the secret.
 func (s localSecretSender) secretFor(r *http.Request) *identity.LocalSecret {
 	if s.dir == "" {
 		return nil

@@ -20,7 +20,7 @@ func (a *App) Say(format string, args ...any) {
 	_, _ = fmt.Fprintf(a.Out, format+"\n", escapeAll(args)...)
 }
 
-// Fail is like Say, but prints to standard error. It adds the next step to a message that quotes a refusal of the agent.
+// Fail is like Say, but prints to standard error. It adds the next step to a message that quotes a refusal from the agent.
 func (a *App) Fail(format string, args ...any) {
 	text := fmt.Sprintf(format+"\n", escapeAll(args)...)
 	if next := a.refusals.take(text); next != "" {

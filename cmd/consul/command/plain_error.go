@@ -12,13 +12,13 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// noAgent marks the error of a connection to the agent.
+// noAgent wraps an error in connecting to the agent.
 type noAgent struct{ error }
 
 func (e noAgent) Unwrap() error { return e.error }
 
-// plainError removes the layers of the HTTP client from text, which is the message of err. It keeps what scripts match: the
-// system's reason, the agent's own text, and each status code that says more than that the request has failed.
+// plainError removes the HTTP client's wrapping from text, which is the message of err.
+// It keeps what scripts match: the system's reason, the agent's own text, and any status code that is more specific than a general failure.
 func plainError(text string, err error) string {
 	status, _ := errors.AsType[api.StatusError](err)
 	if status.Body != "" && (status.Code == http.StatusInternalServerError || status.Code == http.StatusBadRequest) {

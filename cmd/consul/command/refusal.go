@@ -26,10 +26,10 @@ const (
 	whereManagement = `The management token is in ` + RootTokenFile + ` on the machine of "consul init"`
 )
 
-// refusal is the text of an agent, and the next step for the user.
+// refusal pairs an agent's error text with the next step for the user.
 type refusal struct{ text, next string }
 
-// refusals are those of one run that have not been printed.
+// refusals holds the refusals of one run that have not been printed yet.
 type refusals struct {
 	mu  sync.Mutex // a command may send several requests at once
 	all []refusal

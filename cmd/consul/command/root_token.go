@@ -12,7 +12,7 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-// RootTokenFile has the token that "consul init" or "consul enroll" has saved for root's commands.
+// RootTokenFile contains the token that "consul init" or "consul enroll" has saved for root's commands.
 const RootTokenFile = "/etc/consul.token"
 
 // IdentityDir is the identity_dir of the package's agent.
@@ -21,15 +21,15 @@ const IdentityDir = "/var/lib/consul-identity"
 // The default address of an agent, and that of the API client.
 const local, clientDefault = "127.0.0.1:8500", "localhost:8500"
 
-// renewSavedToken writes the machine's present read-only token into path, if that file has an earlier one. It does nothing for other
-// users than root, who can read neither file. After a failure the agent refuses the outdated token, and that is the user's error.
+// renewSavedToken writes the machine's current read-only token to path, if that file contains an outdated token. It does nothing for users
+// other than root, because they can read neither file. If the renewal fails, the user sees the agent's refusal of the outdated token.
 func renewSavedToken(path, identityDir string) {
 	if id, err := identity.Load(identityDir); err == nil {
 		_ = identity.RenewTokenFile(path, id)
 	}
 }
 
-// useSavedToken gives cfg the token in path, unless the user has named a token or another agent than this machine's.
+// useSavedToken gives cfg the token in path, unless the user has specified a token, or an agent other than this machine's.
 func useSavedToken(cfg *api.Config, path string) {
 	addr := strings.TrimPrefix(cfg.Address, "http://")
 	if cfg.Token != "" || cfg.TokenFile != "" || (addr != local && addr != clientDefault) {
@@ -41,10 +41,11 @@ func useSavedToken(cfg *api.Config, path string) {
 	}
 }
 
-// useOwnAgent points cfg at the agent whose local secret is in dir. It replaces localhost by the agent's loopback address. If the
-// user has named no address, it also takes the agent's port.
+// useOwnAgent points cfg at the agent whose local secret is in dir. It replaces localhost with the agent's loopback address.
+// If the user has not specified an address, it also uses the agent's port.
 //
-// The agent's user writes that file. So only loopback addresses count, and useSavedToken gives the token to none but the default one.
+// The agent's user can write that file.
+// Therefore only loopback addresses are accepted, and useSavedToken sends the token only to the default address.
 func useOwnAgent(cfg *api.Config, dir string, named bool) {
 	port, ok := strings.CutPrefix(strings.TrimPrefix(cfg.Address, "http://"), "localhost:")
 	if !ok || dir == "" || cfg.Scheme == "https" {

@@ -60,7 +60,8 @@ func UnknownDatacenter(name string, known []string) string {
 	return text + " They know " + escape(strings.Join(slices.Sorted(slices.Values(known)), ", "), false) + "."
 }
 
-// nearestName prefers a name with the same letters, because in a short name two swapped letters are too far for hclconf.Nearest.
+// nearestName returns the known name that is closest to name. It prefers a name with the same letters, because two swapped
+// letters in a short name exceed the edit distance that hclconf.Nearest allows.
 func nearestName(name string, known []string) string {
 	letters := func(s string) []rune { return slices.Sorted(slices.Values([]rune(s))) }
 	if i := slices.IndexFunc(known, func(k string) bool { return slices.Equal(letters(k), letters(name)) }); i >= 0 {

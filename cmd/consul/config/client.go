@@ -6,7 +6,8 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// ownKind reports whether Consul lacks a kind. The official client cannot decode such entries, so they are read through the raw API.
+// ownKind reports whether Consul does not support the given kind.
+// The official client cannot decode such entries, so they are read through the raw API.
 func ownKind(kind string) bool {
 	return kind == configentry.KindTrafficPolicy || kind == configentry.KindClientNetworks
 }

@@ -43,7 +43,7 @@ func (p *checker) components(ctx context.Context) {
 		case err != nil && c.Source == situation.Agent:
 			p.fault("agent", "run consul doctor again, and read the agent's log", "could not check %s: %v", c.What, err)
 		case err == nil:
-			// p.upstreams checks this machine's upstreams, and those of the servers are left to "consul status".
+			// p.upstreams checks this machine's upstreams. "consul status" reports the servers' upstreams.
 			p.show(slices.DeleteFunc(status.Conditions(), func(c condition.Condition) bool { return c.Topic == "upstreams" }))
 		}
 	}

@@ -231,8 +231,8 @@ func (p *checker) configuration(warnings []string, clean bool) {
 	}
 }
 
-// connect creates the API client. It prefers the agent that other commands find, if the files are that agent's, because it may not
-// use their address yet. Otherwise the address is the configured one, unless a flag or the environment sets it.
+// connect creates the API client. If the files belong to the agent that other commands would connect to, it prefers that agent, which may
+// not be using the configured address yet. Otherwise it uses the configured address, unless a flag or the environment sets the address.
 func (p *checker) connect(c *command.Command) (err error) {
 	if p.client, err = c.Open(); err != nil {
 		return err
@@ -332,7 +332,7 @@ func (p *checker) ownsData(self map[string]map[string]any) bool {
 	return err == nil && self["Config"]["NodeID"] == strings.TrimSpace(string(id))
 }
 
-// report prints the findings. The exit code is 1 if one is a fault.
+// report prints the findings. The exit code is 1 if any finding is a fault.
 func report(c *command.Command, found []Finding, format string) error {
 	code := 0
 	count := map[Level]int{}

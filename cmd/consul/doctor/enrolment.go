@@ -39,7 +39,8 @@ func (p *checker) enrolmentStatus(ctx context.Context) {
 
 func (p *checker) hasWrongClock() bool { return len(p.trust.Clock.Conditions().Faults()) > 0 }
 
-// dropRevoked takes the revoked servers out of the members, which list them until gossip forgets them. They need no repair.
+// dropRevoked removes the revoked servers from the member lists, in which they remain until gossip forgets them.
+// These servers need no repair.
 func (p *checker) dropRevoked(names []string) {
 	isRevoked := func(name string) bool { return slices.Contains(names, strings.ToLower(name)) }
 	p.members = slices.DeleteFunc(p.members, func(m *api.AgentMember) bool {
@@ -66,7 +67,7 @@ func (p *checker) readIdentity(dir string) {
 	p.Settings, p.trust.Clock = settings, id.Clock()
 }
 
-// peerCertificates warns of the certificates from files that a server's peers have presented, if they expire soon.
+// peerCertificates warns if a server's peers have presented file-based certificates that expire soon.
 func (p *checker) peerCertificates(context.Context) {
 	peers, _ := p.self["Stats"]["expiring_peers"].(map[string]any)
 	for _, addr := range slices.Sorted(maps.Keys(peers)) {

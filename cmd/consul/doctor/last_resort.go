@@ -12,8 +12,8 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// lastResorts warns of services whose traffic policy answers with failing instances, while a check deregisters those instances. The
-// catalog lacks the definitions of agents' checks, so it sees only the checks of this agent and of external services.
+// lastResorts warns of services whose traffic policy answers with failing instances, while a check deregisters those instances.
+// The catalog lacks the definitions of agents' checks, so lastResorts sees only the checks of this agent and of external services.
 func (p *checker) lastResorts(ctx context.Context) {
 	if !p.hasLeader {
 		return

@@ -89,7 +89,7 @@ func (p *checker) ports(ctx context.Context) {
 	}
 }
 
-// awaitsRestart reports whether the files have changes that the agent applies only at a restart. p.components reports them.
+// awaitsRestart reports whether the files have changes that the agent applies only at a restart. p.components reports those changes.
 func (p *checker) awaitsRestart(ctx context.Context) bool {
 	var files condition.Configuration
 	return p.get(ctx, "/v1/agent/configuration", &files) == nil && len(files.NeedRestart) > 0

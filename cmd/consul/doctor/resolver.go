@@ -109,7 +109,7 @@ func (p *checker) localResolver(ctx context.Context) {
 	}
 }
 
-// orSwitch replaces the steps by hand with the command, if this is the package's agent and the machine has no dnsmasq.
+// orSwitch replaces the manual steps with the equivalent command, if this is the packaged agent and the machine has no dnsmasq.
 func (p *checker) orSwitch(byHand string) string {
 	if p.Paths.DataDir != packageData || p.exists("/etc/dnsmasq.conf") {
 		return byHand

@@ -49,7 +49,7 @@ func (p *checker) sharedAddresses(ctx context.Context) {
 	}
 }
 
-// addressUnit checks that the state of an agent that answers reaches a routing daemon.
+// addressUnit checks that the state of a responding agent reaches a routing daemon.
 func (p *checker) addressUnit(shared []netip.Addr) {
 	exists := func(path string) bool {
 		_, err := os.Stat(p.etc(path))
@@ -100,7 +100,7 @@ func (p *checker) sharedSource(shared []netip.Addr) {
 	}
 }
 
-// sourceFor returns the source address that the kernel chooses, or the zero Addr without a route. It sends nothing.
+// sourceFor returns the source address that the kernel chooses, or the zero Addr if there is no route. It sends nothing.
 func sourceFor(peer netip.AddrPort) netip.Addr {
 	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(peer))
 	if err != nil {

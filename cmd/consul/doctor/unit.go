@@ -8,7 +8,7 @@ import (
 	"consul.internal/configs"
 )
 
-// noAgent reports that no agent listens. That is a fault, unless the user has named files that no agent has been started with.
+// noAgent reports that no agent listens. That is a fault, unless the user has specified files that no agent has been started with.
 func (p *checker) noAgent(ctx context.Context) {
 	unit := configs.UnitOf(p.Paths.Config)
 	_, err := os.Stat(filepath.Join(p.Paths.DataDir, "node-id"))

@@ -18,9 +18,9 @@ import (
 const (
 	// scriptWait is how long a script waits for a preview before it goes on without one.
 	scriptWait = 2 * time.Second
-	// userWait is the same for a dry run, and for a command that may ask.
+	// userWait replaces scriptWait for a dry run, and for a command that may prompt.
 	userWait = 10 * time.Second
-	// named is the number of names that a warning quotes.
+	// named is the maximum number of names that a warning quotes.
 	named = 5
 )
 
@@ -46,7 +46,8 @@ func NeverAsking(c *command.Command) *Gate {
 
 func (g *Gate) asks() bool { return !g.Yes && g.c.Interactive() }
 
-// Check previews a change in the datacenter of -datacenter, and reports whether to make it. If not, the command ends with err.
+// Check previews a change in the datacenter selected by -datacenter, and reports whether to make the change.
+// If not, the command ends with err.
 func (g *Gate) Check(client *api.Raw, change preview.Change) (proceed bool, err error) {
 	risks, err := g.Preview(client, g.c.Write(), change)
 	if err != nil {
@@ -55,7 +56,8 @@ func (g *Gate) Check(client *api.Raw, change preview.Change) (proceed bool, err 
 	return g.Pass(risks)
 }
 
-// Pass warns of the risks, and asks about them at a terminal. Its results are those of Check. A refusal is command.Exit(1).
+// Pass warns of the risks, and asks for confirmation at a terminal. It returns the same results as Check.
+// If the user declines, the error is command.Exit(1).
 func (g *Gate) Pass(risks []string) (proceed bool, err error) {
 	Warn(g.c, risks)
 	switch {
@@ -130,7 +132,7 @@ func (g *Gate) show(e *preview.Effect, inDNS bool) {
 	}
 }
 
-// emptied returns the risk that names lose their answer, or nil.
+// emptied returns a warning that some names would no longer resolve, or nil.
 func emptied(e *preview.Effect) []string {
 	if e.Emptied == 0 {
 		return nil
@@ -166,7 +168,7 @@ func count(names int) string {
 	return fmt.Sprintf("%d names", names)
 }
 
-// Convert copies a value of the official client into the type of this program that has the same JSON.
+// Convert copies a value of the official client's type into this program's type with the same JSON encoding.
 func Convert(from, to any) error {
 	text, err := json.Marshal(from)
 	if err != nil {

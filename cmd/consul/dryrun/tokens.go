@@ -25,7 +25,8 @@ func TokenUsers(client *api.Client) *acl.TokenUsers {
 	return users
 }
 
-// TokenRisks returns a risk for each of the given tokens that an agent uses. does says what the change does to such a token.
+// TokenRisks returns a risk for each of the given tokens that an agent uses.
+// The parameter "does" describes the change's effect on such a token.
 func TokenRisks(users *acl.TokenUsers, does string, accessors ...string) (risks []string) {
 	for _, accessor := range slices.Sorted(slices.Values(accessors)) {
 		nodes := slices.Compact(slices.Sorted(slices.Values(users.Nodes[accessor])))

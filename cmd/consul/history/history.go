@@ -65,7 +65,7 @@ func list(c *command.Command, parameters url.Values, asJSON bool) error {
 	return nil
 }
 
-// when returns a local time, without the date if that is today's.
+// when formats t as a local time. It omits the date if t is today.
 func when(t time.Time) string {
 	return strings.TrimPrefix(t.Local().Format(time.DateTime), time.Now().Format(time.DateOnly+" "))
 }

@@ -26,7 +26,7 @@ func (s *selection) register(c *command.Command) {
 	c.Flags.StringVar(&s.since, "since", "", "With -zone, undo the changes from this time on: a duration such as 15m, or an RFC 3339 time.")
 }
 
-// parameters checks the flags, and returns them as those of the route.
+// parameters checks the flags, and returns them as the HTTP endpoint's parameters.
 func (s *selection) parameters(c *command.Command) (url.Values, error) {
 	var empty error
 	c.Flags.Visit(func(f *flag.Flag) { // an unset shell variable must not select every author
@@ -58,7 +58,7 @@ func (s *selection) parameters(c *command.Command) (url.Values, error) {
 	return parameters, nil
 }
 
-// undoRecords previews the undo of the selected changes, and then undoes the changes of that preview.
+// undoRecords previews the undo of the selected changes, and then undoes the changes listed in that preview.
 func undoRecords(c *command.Command, s *selection, o undoOptions) error {
 	parameters, err := s.parameters(c)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"consul.internal/configs"
 )
 
-// defaultHTTPPort is the port that commands call without CONSUL_HTTP_ADDR.
+// defaultHTTPPort is the port that commands call if CONSUL_HTTP_ADDR is not set.
 const defaultHTTPPort = 8500
 
 // Args returns the command line to run. In the image, it may begin with the program's name, or with the flags of an agent.
@@ -29,7 +29,7 @@ func Args(image configs.Image, args []string) []string {
 	return args
 }
 
-// isAgentFlag is false for the program's own flags, such as -version.
+// isAgentFlag reports whether arg is a flag of the agent, as opposed to one of the program's own flags, such as -version.
 func isAgentFlag(arg string) bool {
 	name, _, _ := strings.Cut(strings.TrimLeft(arg, "-"), "=")
 	return strings.HasPrefix(arg, "-") && new(configs.Input).FlagSet().Lookup(name) != nil

@@ -57,7 +57,7 @@ func (u User) checkDir(dir string) error {
 	return fmt.Errorf("user %d cannot write to %s: %s", u.UID, dir, u.chown())
 }
 
-// Explain adds the remedy to an error that denies the user a file.
+// Explain adds the remedy to a file permission error.
 func (u User) Explain(err error) error {
 	if denied, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(denied, fs.ErrPermission) {
 		return fmt.Errorf("%w\nuser %d has no access to %s: %s", err, u.UID, denied.Path, u.chown())

@@ -13,10 +13,10 @@ import (
 	"consul.internal/model/trust"
 )
 
-// noSuchToken begins the reply for an unknown accessor ID, which has the status of a refusal.
+// noSuchToken is the start of the reply for an unknown accessor ID. That reply has the same status as a refusal.
 const noSuchToken = "token does not exist"
 
-// allowance is a change of what a machine may register.
+// allowance is a change to what a machine may register.
 type allowance struct {
 	services, externals command.List
 	remove              bool
@@ -77,8 +77,8 @@ func (a *allowance) validate() error {
 	return nil
 }
 
-// agentToken returns a machine of the command's datacenter, and its agent's token. A branch writes the records of its own servers,
-// and could name any token there. The token must therefore be a local one of the asked datacenter, and be for that machine.
+// agentToken returns a machine of the command's datacenter, and its agent's token. A branch writes the records of its own servers, and
+// could name any token there. The token must therefore be local to the queried datacenter, and belong to that machine.
 func agentToken(c *command.Command, client *api.Client, name string) (*trust.Machine, *api.ACLToken, error) {
 	all, err := list[trust.Machine](c, client, trust.KindMachines)
 	if err != nil {
@@ -150,7 +150,7 @@ func sayAllowed(c *command.Command, m *trust.Machine, t *api.ACLToken) {
 	}
 }
 
-// warnOfInstances names the instances of services that a machine has registered while it was allowed to.
+// warnOfInstances lists the service instances that a machine registered while it was allowed to.
 func warnOfInstances(c *command.Command, client *api.Client, m *trust.Machine, services []string) {
 	node, _, err := client.Catalog().NodeServiceList(m.Name, c.Query())
 	if err != nil {

@@ -102,7 +102,7 @@ needs acl:write and operator:write.`).WithClient(true)
 	return c
 }
 
-// failure shows the agent's own sentence.
+// failure returns an error that shows the agent's own message.
 func failure(doing string, err error) error {
 	if status, _ := errors.AsType[api.StatusError](err); status.Body != "" {
 		return command.Failure("Error %s: %s", doing, status.Body)

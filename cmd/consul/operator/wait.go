@@ -183,7 +183,7 @@ func (o observer) missingServers(q *api.QueryOptions, state *api.AutopilotState,
 	if len(state.Voters) >= want {
 		return missing
 	}
-	// An enrolled server announces how many servers were enrolled at its start. That number is too high after a revocation.
+	// An enrolled server announces how many servers were enrolled when it started. That number is too high after a revocation.
 	if o.voters == 0 {
 		if absent, ok := o.absentServers(q, state, datacenter); ok {
 			for _, name := range absent {

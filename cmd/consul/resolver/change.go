@@ -31,11 +31,11 @@ func allOff() files {
 	return files{routing.LinkRequest(dataDir): "", routing.PortRequest(dataDir): "", recursorsFile: "", networkManagerFile: "", networkdFile: ""}
 }
 
-// change writes the files that differ, and makes the machine's programs use them. It returns their former content, also after an
-// error. If tellAgent is false, the agent reads its files at the next start.
+// change writes the files that differ, and makes the machine's programs use them.
+// It returns the files' former content, even after an error. If tellAgent is false, the agent reads its files at the next start.
 func (m *Machine) change(ctx context.Context, want files, tellAgent bool) (former files, _ error) {
 	former = files{}
-	// Backwards, the requests in /var come first. "consul resolver off" and "consul doctor" then see an interrupted change.
+	// Reverse order puts the requests in /var first, so that "consul resolver off" and "consul doctor" can detect an interrupted change.
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(want))) {
 		if m.read(name) == want[name] {
 			continue
@@ -84,7 +84,7 @@ func (m *Machine) switchLink(ctx context.Context, requestChanged bool) error {
 		if requestChanged || !hasLink || !m.active(ctx, linkUnit) {
 			m.say("Starting %s, which keeps the link %s.", linkUnit, linkName)
 		}
-		// The link outlasts the restart, and the unit is ready when it has applied the present listing.
+		// The link outlasts the restart, and the unit is ready when it has applied the current listing.
 		return cmp.Or(m.systemctl(ctx, "enable", linkUnit), m.systemctl(ctx, "restart", linkUnit))
 	}
 	if !requestChanged && !hasLink {
@@ -128,7 +128,7 @@ func (m *Machine) write(name, text string) error {
 	return cmp.Or(err, f.Sync(), f.Close())
 }
 
-// create makes a file and its directory readable for all, whatever root's umask is.
+// create creates a file, and makes it and its directory world-readable regardless of root's umask.
 func create(path string) (*os.File, error) {
 	if dir := filepath.Dir(path); os.Mkdir(dir, 0o755) == nil {
 		if err := os.Chmod(dir, 0o755); err != nil {

@@ -100,7 +100,7 @@ func (m *Machine) checkZones(ctx context.Context) (found []Finding) {
 	return found
 }
 
-// checkRecursors notices that the machine has got other name servers since the resolver was turned on.
+// checkRecursors detects that the machine's name servers have changed since the resolver was turned on.
 func (m *Machine) checkRecursors(ctx context.Context) []Finding {
 	s, err := m.agentSettings()
 	if err != nil {

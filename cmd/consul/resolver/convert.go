@@ -32,7 +32,7 @@ func dropInText(r request) string {
 	return fmt.Sprintf("[Resolve]\nDNS=\nDNS=%s\nDNSSEC=false\nDomains=~%s\n", r.Server, r.Domain)
 }
 
-// Convert turns the resolver on where the flag had done so. The agent may still be the former release, and is not told.
+// Convert turns the resolver on if the -resolver flag had turned it on. The agent may still run the former release, and is not notified.
 func (m *Machine) Convert(ctx context.Context) error {
 	hasLines := strings.Contains(m.read(resolvConf), ownLines)
 	if m.IsOn() || (!hasLines && !m.exists(dropIn)) {
@@ -72,7 +72,8 @@ func (m *Machine) Convert(ctx context.Context) error {
 	return m.try(ctx, want, domain, false)
 }
 
-// planPort opens port 53 beside the agent's own port. It moves the agent back to port 8600, unless other machines may ask it.
+// planPort opens port 53 in addition to the agent's own port.
+// It moves the agent back to port 8600, unless other machines may query the agent.
 func (m *Machine) planPort(want files, r request, s *configs.Settings) {
 	r.Server = netip.MustParseAddrPort(agentOnPort53)
 	want[routing.PortRequest(dataDir)] = r.String()
@@ -81,7 +82,7 @@ func (m *Machine) planPort(want files, r request, s *configs.Settings) {
 	}
 }
 
-// flagWroteDropIn reports whether the drop-in comes from the flag, and can go without a change to the servers that answer outside
+// flagWroteDropIn reports whether the drop-in comes from the flag, and can be removed without changing the servers that resolve external
 // names. The manual showed the same drop-in, so only the recursors tell the two apart.
 func (m *Machine) flagWroteDropIn(ctx context.Context, s *configs.Settings) bool {
 	r, ok := requestFor(s)
@@ -89,7 +90,7 @@ func (m *Machine) flagWroteDropIn(ctx context.Context, s *configs.Settings) bool
 		return false
 	}
 	if len(s.DNS.Recursion.Upstreams) == 0 {
-		// The flag took no loopback servers, and lost all servers at a second enrolment. It did take those of the links.
+		// The flag skipped loopback servers, and lost all servers at a second enrolment. It did include the links' servers.
 		links, err := m.serversOfResolved(ctx, []string{})
 		return err == nil && len(links.usable) == 0
 	}

@@ -73,7 +73,7 @@ func (m *Machine) follow(ctx context.Context) error {
 	return nil
 }
 
-// stamp changes when the agent's listing or the machine's search domains change.
+// stamp returns a text that changes whenever the agent's listing or the machine's search domains change.
 func (f *follower) stamp() (text string) {
 	for _, name := range []string{routing.ListingFile(dataDir), stubConf} {
 		if info, err := os.Lstat(f.path(name)); err == nil {
@@ -83,7 +83,7 @@ func (f *follower) stamp() (text string) {
 	return text
 }
 
-// readListing keeps the former listing if the file is missing or invalid.
+// readListing reads the agent's listing. It keeps the previous listing if the file is missing or invalid.
 func (f *follower) readListing() error {
 	l, err := routing.ReadListing(f.path(routing.ListingFile(dataDir)))
 	switch {
@@ -95,7 +95,8 @@ func (f *follower) readListing() error {
 	return err
 }
 
-// apply creates the link if necessary, and corrects its settings. The server comes last, so that it never gets an outside name.
+// apply creates the link if necessary, and corrects its settings.
+// The server is set last, so that it never receives a query for an external name.
 func (f *follower) apply(ctx context.Context) error {
 	if err := f.ensureLink(ctx); err != nil {
 		return err
@@ -117,7 +118,7 @@ func (f *follower) apply(ctx context.Context) error {
 		}
 	}
 	if !slices.Equal(present, routes) {
-		// resolved counts the old and the new domains together against its limit, so the old ones go first.
+		// resolved counts the old and the new domains together against its limit, so remove the old domains first.
 		kept := slices.DeleteFunc(slices.Clone(routes), func(name string) bool { return name != f.Domain && !slices.Contains(present, name) })
 		commands = append(commands, setRoutes(kept), setRoutes(routes))
 	}

@@ -11,8 +11,8 @@ import (
 // networkdTimeout is how long systemd-networkd gets to decide about a new link.
 const networkdTimeout = 2 * time.Second
 
-// networkdWantsLink reports whether one of the files that systemd-networkd has loaded matches the link. It finds that out with a
-// trial link. Only then is a reload needed, which would also apply the operator's unfinished edits to other links.
+// networkdWantsLink reports whether one of the files that systemd-networkd has loaded matches the link. It tests this with a trial link.
+// A reload is needed only if a file matches, and would also apply the operator's unfinished edits to other links.
 func (m *Machine) networkdWantsLink(ctx context.Context) bool {
 	if m.addLink(ctx) == nil { // fails if the link exists
 		defer func() { _, _ = m.Run(context.WithoutCancel(ctx), "ip", "link", "delete", linkName) }() // the unit can use one that stays

@@ -50,7 +50,7 @@ func (m *Machine) usesResolved() bool {
 	return slices.Contains(nameservers(m.read(resolvConf)), stubAddr)
 }
 
-// refusePlain returns why the agent cannot be the first name server in resolv.conf, or nil.
+// refusePlain returns the reason why the agent cannot be the first name server in resolv.conf, or nil.
 func (m *Machine) refusePlain() error {
 	text := m.read(resolvConf)
 	if slices.Contains(values(text, "options"), "rotate") {
@@ -63,7 +63,8 @@ func (m *Machine) refusePlain() error {
 	return nil
 }
 
-// owner returns the program that writes resolv.conf, and that program's own way to add the agent. It returns "" for the operator's file.
+// owner returns the program that writes resolv.conf, and that program's own way to add the agent.
+// It returns "" if the operator maintains the file.
 func (m *Machine) owner(text string) (program, remedy string) {
 	target, _ := os.Readlink(m.path(resolvConf)) // "" for a regular file
 	marks := strings.ToLower(target)
@@ -106,7 +107,7 @@ func recursorsIn(text string) (all []upstream.Address) {
 	return all
 }
 
-// withoutAgent removes the agent from the text of a resolv.conf. If it was the only name server, its recursors take its place.
+// withoutAgent removes the agent from the text of a resolv.conf. If the agent was the only name server, the agent's recursors replace it.
 // s is nil if the agent's configuration is invalid.
 func withoutAgent(text string, s *configs.Settings) string {
 	text = strings.ReplaceAll(text, ownLines, "")

@@ -28,7 +28,7 @@ var (
 	versionLine = regexp.MustCompile(`^systemd (\d+)(?: \(v?\d+\.(\d+))?`)
 )
 
-// setting returns the values that a command such as "resolvectl dns" prints, by the name of the link.
+// setting returns the values that a command such as "resolvectl dns" prints, keyed by link name.
 func (m *Machine) setting(ctx context.Context, name string) (map[string][]string, error) {
 	out, err := m.Run(ctx, "resolvectl", name)
 	byLink, link := map[string][]string{}, global
@@ -41,7 +41,8 @@ func (m *Machine) setting(ctx context.Context, name string) (map[string][]string
 	return byLink, err
 }
 
-// resolvedBefore reports whether systemd-resolved is older than a version. A resolvectl that cannot tell counts as very old.
+// resolvedBefore reports whether systemd-resolved is older than the given version.
+// If resolvectl cannot report its version, it counts as very old.
 func (m *Machine) resolvedBefore(ctx context.Context, major, minor int) bool {
 	out, _ := m.Run(ctx, "resolvectl", "--version")
 	version := []int{0, 0}
@@ -70,7 +71,7 @@ func (m *Machine) domains(ctx context.Context) (own, others []string, _ error) {
 	return own, others, err
 }
 
-// resolvedServers describes the name servers that systemd-resolved asks for outside names.
+// resolvedServers describes the name servers that systemd-resolved queries for external names.
 type resolvedServers struct {
 	all    []string // as resolvectl prints them
 	usable []upstream.Address

@@ -10,7 +10,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// maxHeld is how many queries restartResolved passes on. Further clients repeat their query.
+// maxHeld is how many queries restartResolved forwards. Clients beyond that limit have to retry.
 const maxHeld = 512
 
 // restartResolved restarts systemd-resolved, which cannot reload before version 256. No query is refused meanwhile.

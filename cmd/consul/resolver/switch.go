@@ -23,7 +23,7 @@ import (
 // listingTimeout is how long On waits for the agent to list its zones.
 const listingTimeout = 3 * time.Second
 
-// Refusal returns why this machine's resolver cannot be turned on, or nil. It needs no agent, and changes nothing.
+// Refusal returns the reason why this machine's resolver cannot be turned on, or nil. It needs no agent, and changes nothing.
 func (m *Machine) Refusal(ctx context.Context) error {
 	if !m.usesResolved() {
 		if err := m.refusePlain(); err != nil {
@@ -49,8 +49,8 @@ func (m *Machine) Refusal(ctx context.Context) error {
 	return err
 }
 
-// agentHasPort53 asks the kernel, because the running agent may differ from its files. It compares the owner of the socket with the
-// owner of the agent's data.
+// agentHasPort53 reports whether the agent listens on port 53. It asks the kernel, because the running agent may differ from
+// its files, and compares the socket's owner with the owner of the agent's data.
 func (m *Machine) agentHasPort53() bool {
 	data, err := os.Stat(m.path(dataDir))
 	if err != nil {
@@ -102,7 +102,7 @@ func (m *Machine) On(ctx context.Context) error {
 	return nil
 }
 
-// Off undoes On, and what release 0.4.0 did in its place.
+// Off undoes On, and the equivalent changes that release 0.4.0 made.
 func (m *Machine) Off(ctx context.Context) error {
 	unlock, err := m.lock()
 	if err != nil {
@@ -253,7 +253,7 @@ func requestFor(s *configs.Settings) (_ request, ok bool) {
 
 func domainOf(s *configs.Settings) string { return strings.ToLower(strings.Trim(s.DNS.Domain, ".")) }
 
-// hasOwnRecursors reports whether the agent has a recursor from another file than recursorsFile.
+// hasOwnRecursors reports whether the agent has a recursor from a file other than recursorsFile.
 func (m *Machine) hasOwnRecursors(s *configs.Settings) bool {
 	text := m.read(recursorsFile)
 	return slices.ContainsFunc(s.DNS.Recursion.Upstreams, func(a upstream.Address) bool {
@@ -261,7 +261,7 @@ func (m *Machine) hasOwnRecursors(s *configs.Settings) bool {
 	})
 }
 
-// recursorsText returns the content of recursorsFile. The agent needs recursors for the outside names that its own names lead to.
+// recursorsText returns the content of recursorsFile. The agent needs recursors to resolve the external names that its own names point to.
 func recursorsText(servers []upstream.Address) string {
 	var quoted []string
 	for _, a := range servers {

@@ -15,7 +15,7 @@ import (
 const (
 	// outsideName is reserved by RFC 2606. Where it has no address, NXDOMAIN still shows that a name server was reached.
 	outsideName = "example.com"
-	// lookupTimeout is how long a lookup may take, and how long a failing one is repeated after a change.
+	// lookupTimeout is how long a lookup may take, and how long a failing lookup is retried after a change.
 	lookupTimeout = 5 * time.Second
 )
 
@@ -46,7 +46,8 @@ func askOutside(ctx context.Context, servers []string) outcome {
 	return failed
 }
 
-// lookUpOutside returns the outcome for the machine's programs, and the outcome that they get while the agent is stopped.
+// lookUpOutside looks up the external name.
+// It returns the outcome that the machine's programs get now, and the outcome that they get while the agent is stopped.
 func (m *Machine) lookUpOutside(ctx context.Context) (o outcomes) {
 	text := m.read(resolvConf)
 	servers := nameservers(text)

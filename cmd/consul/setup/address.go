@@ -70,7 +70,7 @@ func (c candidate) rank() (rank int) {
 	return rank
 }
 
-// chooseAddress returns the only address of the best rank, or else the only primary one among them.
+// chooseAddress returns the address with the best rank. If several share that rank, it returns the only primary address among them.
 func chooseAddress(interfaces []configs.Interface) (netip.Addr, error) {
 	var all []candidate
 	for _, i := range slices.DeleteFunc(slices.Clone(interfaces), configs.Interface.ForGuests) {
@@ -94,7 +94,7 @@ func chooseAddress(interfaces []configs.Interface) (netip.Addr, error) {
 	return found[0].addr, nil
 }
 
-// bindTo sets bind_addr for an address. It names the interface if it can, so that the agent follows a change by DHCP.
+// bindTo sets bind_addr for an address. It uses the interface's name if possible, so that the agent adapts when DHCP changes the address.
 func (s *setup) bindTo(interfaces []configs.Interface, addr netip.Addr, expand func(string) netip.Addr) {
 	s.bind = addr.String()
 	for _, i := range interfaces {
@@ -110,7 +110,7 @@ func (s *setup) bindTo(interfaces []configs.Interface, addr netip.Addr, expand f
 	}
 }
 
-// saveFirstAddress makes the agent start at the chosen address, where its template would give another one of the interface.
+// saveFirstAddress makes the agent start at the chosen address, even if its template would select a different address of the interface.
 func (s *setup) saveFirstAddress() error {
 	if !s.firstAddress.IsValid() {
 		return nil

@@ -18,7 +18,8 @@ import (
 	"consul.internal/model/trust"
 )
 
-// checkNew returns an error unless the machine can become a new agent. allowed says which keys its files may have.
+// checkNew returns an error unless the machine can become a new agent.
+// The function "allowed" decides which keys the machine's files may contain.
 func (s *setup) checkNew(allowed func(key string) bool) (err error) {
 	if s.node == "" {
 		if s.node, err = os.Hostname(); err != nil {
@@ -67,7 +68,7 @@ func (l *layout) checkFiles(allowed func(key string) bool) error {
 				`or see "An existing cluster" in docs/guides/enrolment.md`, path, strings.Join(keys, ", "))
 		}
 	}
-	// The files may need a server or a client agent, and the role is not known yet.
+	// The files may be valid only for a server or a client agent, and the role is not known yet.
 	if len(entries) == 0 || l.validate("server = true") == nil {
 		return nil
 	}
@@ -80,18 +81,19 @@ func (l *layout) validate(role string) error {
 	return err
 }
 
-// keysOf returns the keys to which a file gives another value than the default.
+// keysOf returns the keys that a file sets to a non-default value.
 func keysOf(path string) ([]string, error) {
 	defaults, _ := configs.Merge(nil) // only files can fail
 	file, err := configs.Merge([]string{path})
 	return defaults.Changed(file), err
 }
 
-// hasDefaultServer reports whether agent.hcl is the package's. It compares values, because the comments differ between releases.
+// hasDefaultServer reports whether agent.hcl is the packaged default file.
+// It compares values, because the comments differ between releases.
 func (l *layout) hasDefaultServer() bool {
 	path := filepath.Join(l.configDir, "agent.hcl")
 	keys, _ := keysOf(path) // Validate fails too
-	// The file of release 0.3.0 lacks this key.
+	// The file that release 0.3.0 shipped lacks this key.
 	keys = slices.DeleteFunc(keys, func(key string) bool { return key == "ui_config.enabled" })
 	s, _, err := configs.Validate([]string{path}, "", configs.SystemHost())
 	return err == nil && slices.Equal(keys, []string{"bind_addr", "bootstrap_expect", "data_dir", "server"}) &&

@@ -76,7 +76,7 @@ func (r *enrollRun) create(ctx context.Context) (err error) {
 	return r.install(e, "")
 }
 
-// apply spends the invitation. After a failure, the key stays on the disk only if the servers may have recorded it.
+// apply redeems the invitation. After a failure, the key stays on the disk only if the servers may have recorded it.
 func (r *enrollRun) apply(ctx context.Context, a identity.Application) (e *identity.Enrolled, err error) {
 	recorded := r.progress.Key != nil
 	if !recorded {

@@ -77,7 +77,7 @@ func (s *setup) client(settings *configs.Settings) (*api.Client, error) {
 	return s.OpenWith(cfg)
 }
 
-// saveExisting keeps the file of an earlier enrolment. It saves no token, because root's scripts may rely on the default token.
+// saveExisting preserves the file from an earlier enrolment. It saves no token, because root's scripts may rely on the default token.
 func (s *setup) saveExisting(id *trust.Identity) error {
 	if exists(s.configFile()) {
 		return s.saveIdentity(id)
@@ -147,7 +147,7 @@ func (r *initRun) readAuthority() (*trust.Issuer, error) {
 	return &trust.Issuer{Cert: pair.Certificate[0], Key: der}, err
 }
 
-// checkTrusted returns an error if agents with the present CA files would refuse this server's new certificate.
+// checkTrusted returns an error if agents that use the current CA files would refuse this server's new certificate.
 func (r *initRun) checkTrusted(a *existingAgent, id *trust.Identity) error {
 	files := []string{a.TLS.InternalRPC.CAFile}
 	entries, _ := os.ReadDir(a.TLS.InternalRPC.CAPath) // only one of the keys is set
@@ -196,7 +196,7 @@ func (r *enrollRun) move(ctx context.Context) error {
 	return r.saveExisting(e.Identity)
 }
 
-// invitationFor returns the user's invitation. A client agent without one asks for its own.
+// invitationFor returns the user's invitation. If the user gave no invitation, a client agent requests one for itself.
 func (r *enrollRun) invitationFor(a *existingAgent) (*trust.Code, error) {
 	if a.Server.Enabled || r.file != "" || os.Getenv(invitationVariable) != "" {
 		return r.readInvitation()
@@ -216,12 +216,13 @@ func (r *enrollRun) invitationFor(a *existingAgent) (*trust.Code, error) {
 	return trust.ParseCode(r.progress.Invitation)
 }
 
-// mustLead reports whether a machine is the only enrolled server of its site. Other machines can enrol only while it leads.
+// mustLead reports whether a machine is the only enrolled server of its site.
+// Other machines can enrol only while that server is the leader.
 func mustLead(id *trust.Identity) bool {
 	return id.Self.Server && len(id.Ledger.ServersOf(id.Self.Site)) == 1
 }
 
-// awaitCluster waits until the restarted agent has a leader, and makes it the leader if it must lead.
+// awaitCluster waits until the restarted agent has a leader, and transfers leadership to the agent if it must lead.
 func (s *setup) awaitCluster(ctx context.Context, id *trust.Identity, settings *configs.Settings) error {
 	client, err := s.client(settings)
 	if err != nil {
@@ -242,7 +243,7 @@ func (s *setup) awaitCluster(ctx context.Context, id *trust.Identity, settings *
 	})
 }
 
-// takeLead returns nil if the server is the leader. Otherwise it begins the transfer.
+// takeLead returns nil if the server is the leader. Otherwise it starts a leadership transfer.
 func takeLead(operator *api.Operator, name string, options *api.QueryOptions) error {
 	raft, err := operator.RaftGetConfiguration(options)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 
 const invitationVariable = "CONSUL_INVITATION"
 
-// pastePause is the time to press Enter after the last line of a wrapped invitation.
+// pastePause is how long to wait for Enter after the last line of a wrapped invitation.
 const pastePause = 5 * time.Second
 
 func (r *enrollRun) readInvitation() (*trust.Code, error) {
@@ -31,7 +31,7 @@ func (r *enrollRun) readInvitation() (*trust.Code, error) {
 	return trust.ParseCode(string(text))
 }
 
-// hasInvitationOf returns false if the command was given another invitation than the machine's. It does not ask for one.
+// hasInvitationOf returns false if the command was given an invitation other than the machine's. It does not prompt for an invitation.
 func (r *enrollRun) hasInvitationOf(m *trust.Machine) bool {
 	if r.existing && r.file == "" { // a client agent needs none, so standard input may never end
 		return true
@@ -64,7 +64,7 @@ func (r *enrollRun) invitationText(mayPrompt bool) ([]byte, error) {
 	return hclconf.Read("standard input", r.In)
 }
 
-// prompt reads without echo. Ctrl-C ends the line instead of the process, so that the echo always comes back.
+// prompt reads without echo. Ctrl-C ends the line instead of the process, so that echo is always restored.
 func (r *enrollRun) prompt(terminal *os.File, state *unix.Termios) ([]byte, error) {
 	fd, quiet, interrupt := int(terminal.Fd()), *state, state.Cc[unix.VINTR]
 	quiet.Lflag = quiet.Lflag&^(unix.ECHO|unix.ISIG) | unix.ICANON
@@ -78,8 +78,8 @@ func (r *enrollRun) prompt(terminal *os.File, state *unix.Termios) ([]byte, erro
 	return text, unix.IoctlSetTermios(fd, flushAndSetTerminal, state) // the flush keeps further pasted lines from the shell
 }
 
-// readPasted reads lines until they make an invitation, because a mail program may have wrapped it. It also stops when no line
-// has come for pastePause.
+// readPasted reads lines until they form a complete invitation, because a mail program may have wrapped it.
+// It also stops when no line has come for pastePause.
 func readPasted(terminal *os.File, interrupt byte) (text []byte) {
 	line := make([]byte, 4096) // the longest line of a terminal
 	for {

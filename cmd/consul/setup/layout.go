@@ -26,13 +26,13 @@ import (
 const (
 	// configName sorts after the package's agent.hcl, and so overrides it.
 	configName = "enrolment.hcl"
-	// formerPrefix begins the names of what was moved aside.
+	// formerPrefix is the name prefix of whatever was moved aside.
 	formerPrefix = "former-"
 	// sameOwner is the ID with which chown leaves the user or group as it is.
 	sameOwner = -1
 )
 
-// layout says where a machine has its files.
+// layout holds the locations of a machine's files.
 type layout struct {
 	packaged                        bool // the package's unit runs the agent
 	configDir, dataDir, identityDir string
@@ -43,7 +43,7 @@ type layout struct {
 	created bool // the locked directory is new
 }
 
-// openLayout returns the layout below dir, or the package's if dir is empty. It locks out other runs until close.
+// openLayout returns the layout below dir, or the package's layout if dir is empty. It locks out other runs until close is called.
 func openLayout(dir string) (*layout, error) {
 	if dir == "" {
 		return openPackage()
@@ -120,7 +120,7 @@ func (l *layout) saveIdentity(id *trust.Identity) error {
 	if err := durable.MkdirAll(l.identityDir); err != nil {
 		return err
 	}
-	// The directory is taken from the agent's user meanwhile, who could otherwise replace the file by a link before the chown.
+	// Take the directory away from the agent's user meanwhile. That user could otherwise replace the file with a link before the chown.
 	if err := cmp.Or(os.Chown(l.identityDir, os.Geteuid(), sameOwner), os.Chmod(l.identityDir, durable.DirMode)); err != nil {
 		return err
 	}

@@ -11,10 +11,10 @@ import (
 	"consul.internal/internal/durable"
 )
 
-// progress is on the disk from a run's first change until its agent works. "consul init" leaves the fields empty.
+// progress is kept on disk from a run's first change until the agent works. "consul init" leaves the fields empty.
 type progress struct {
 	Key []byte // which the servers may have recorded
-	// Invitation is set if the command has created one by itself, which the user therefore cannot give again.
+	// Invitation is set if the command created the invitation itself, in which case the user cannot supply it again.
 	Invitation string
 }
 

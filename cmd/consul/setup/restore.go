@@ -58,7 +58,7 @@ func (r *initRun) restore(ctx context.Context) error {
 	return nil
 }
 
-// sayWhatIsTrusted lists the machines whose later revocations the snapshot cannot know.
+// sayWhatIsTrusted lists the machines that the snapshot trusts, because the snapshot cannot reflect later revocations.
 func (r *initRun) sayWhatIsTrusted(b *trust.Backup, taken time.Time) {
 	l := b.Merged()
 	var clients, sites []string

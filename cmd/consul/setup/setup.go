@@ -49,8 +49,8 @@ func newSetup(c *command.Command) *setup {
 	return s
 }
 
-// run calls create unless the machine has an identity, and then starts the agent. repeats reports whether the command
-// asks for the identity that the machine has.
+// run calls create unless the machine has an identity, and then starts the agent.
+// The function "repeats" reports whether the command requests the identity that the machine already has.
 func (s *setup) run(ctx context.Context, create func(context.Context) error, repeats func(*trust.Machine) bool) (err error) {
 	if err := s.RefuseEmpty("dir", "node", "bind", "datacenter", "file", "restore"); err != nil {
 		return err
@@ -115,7 +115,7 @@ func (s *setup) settings() (*configs.Settings, error) {
 	return settings, err
 }
 
-// install writes the files of a new machine. more is added to the configuration.
+// install writes the files of a new machine. The parameter "more" is added to the configuration.
 func (s *setup) install(e *identity.Enrolled, more string) error {
 	config := fmt.Sprintf("data_dir           = %q\nbind_addr          = %q\n", s.dataDir, s.bind)
 	if !s.packaged && isLoopback(s.bind) {
@@ -141,7 +141,7 @@ func (s *setup) install(e *identity.Enrolled, more string) error {
 	return s.save(config, e.Identity)
 }
 
-// saveToken keeps a former token in another file, because that may be the only copy of a management token.
+// saveToken saves the token. It keeps a former token in another file, because that may be the only copy of a management token.
 func (s *setup) saveToken(token string) error {
 	if former, err := os.ReadFile(s.tokenFile); err == nil && strings.TrimSpace(string(former)) != token {
 		aside := s.tokenFile + "." + formerName()
@@ -153,7 +153,7 @@ func (s *setup) saveToken(token string) error {
 	return durable.WriteFile(s.tokenFile, []byte(token+"\n"))
 }
 
-// saveProxy adds this command's proxy to the unit's environment file. Only root reads the file, because the URL may have a password.
+// saveProxy adds this command's proxy to the unit's environment file. Only root reads the file, because the URL may contain a password.
 func saveProxy(path string) error {
 	env := httpproxy.FromEnvironment()
 	if env.HTTPSProxy == "" {

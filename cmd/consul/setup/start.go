@@ -41,7 +41,7 @@ func unitIsOn(ctx context.Context) bool {
 	return systemctl(ctx, "is-active", "consul") == nil && systemctl(ctx, "is-enabled", "consul") == nil
 }
 
-// clearData stops the agent and moves its data aside, because that belongs to another cluster or identity.
+// clearData stops the agent and moves its data aside, because the data belongs to another cluster or identity.
 func (s *setup) clearData(ctx context.Context) error {
 	if s.packaged {
 		if err := systemctl(ctx, "stop", "consul"); err != nil {
@@ -122,8 +122,8 @@ func (s *setup) startUnit(ctx context.Context, id *trust.Identity, settings *con
 	return nil
 }
 
-// awaitReplication gives the tokens of a new server, and the policies of a new site, some seconds to be replicated. Root's token
-// has no rights before that. It reports nothing, because a lasting fault may be another site's.
+// awaitReplication waits a few seconds for a new server's tokens and a new site's policies to be replicated.
+// Root's token has no rights until then. It reports no error, because a persistent fault may lie with another site.
 func awaitReplication(ctx context.Context, id *trust.Identity, settings *configs.Settings) {
 	addr := httpAddress(settings)
 	client, err := api.NewClient(&api.Config{Address: addr, Scheme: "http", Transport: &http.Transport{DisableKeepAlives: true}})
@@ -187,7 +187,7 @@ To add a machine, run one of these commands here, and then "%[2]sconsul enroll" 
     %[2]sconsul invite -branch=NAME           # a site that only dials out, and is trusted less`, s.tokenFile, sudo)
 }
 
-// httpAddress returns "" if the agent has no plain HTTP port.
+// httpAddress returns the agent's HTTP address, or "" if the agent has no plain HTTP port.
 func httpAddress(s *configs.Settings) string {
 	if len(s.Addresses.HTTP) == 0 {
 		return ""

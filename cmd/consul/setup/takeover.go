@@ -12,8 +12,8 @@ import (
 	"consul.internal/model/trust"
 )
 
-// newIdentity creates the first server's identity. The services and checks that were registered at the package's default server get
-// the agent's token. Under default deny, the agent could otherwise not update their health.
+// newIdentity creates the first server's identity. The services and checks that were registered at the package's default
+// server get the agent's token. Otherwise the agent could not update their health under the default policy "deny".
 func (r *initRun) newIdentity() (*trust.Identity, error) {
 	f := trust.Founding{Name: r.node, Datacenter: cmp.Or(r.datacenter, "dc1"), Domain: "consul", Services: r.services}
 	data, err := os.OpenRoot(r.dataDir) // the agent's user may have put links there
@@ -45,7 +45,7 @@ func (r *initRun) newIdentity() (*trust.Identity, error) {
 	return id, err
 }
 
-// replaceIn replaces a file of the agent's user atomically.
+// replaceIn atomically replaces a file that the agent's user owns.
 func (l *layout) replaceIn(dir *os.Root, path string, content []byte) error {
 	const temporary = ".init.tmp"
 	f, err := dir.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)

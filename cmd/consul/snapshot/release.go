@@ -55,7 +55,7 @@ func (n needs) add(rec snapfile.Record) {
 	}
 }
 
-// oldestRelease is the oldest release that can read a snapshot, with the data that earlier ones cannot read.
+// oldestRelease is the oldest release that can read a snapshot, together with the data that earlier releases cannot read.
 type oldestRelease struct {
 	Release string
 	Because []string `json:",omitempty"`

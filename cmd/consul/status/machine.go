@@ -12,7 +12,7 @@ import (
 	"consul.internal/httpapi/situation"
 )
 
-// isAboutThisMachine is false if the user asks about another agent or datacenter.
+// isAboutThisMachine returns false if the user asks about another agent or datacenter.
 func isAboutThisMachine(c *command.Command) bool {
 	return c.Flags.Lookup("http-addr").Value.String() == "" && os.Getenv(api.HTTPAddrEnvName) == "" && c.Query().Datacenter == ""
 }
@@ -27,7 +27,7 @@ func addUnit(ctx context.Context, c *command.Command, r *situation.Report) {
 	}
 }
 
-// addDegraded adds a finding behind those that are down.
+// addDegraded adds a finding after the findings whose state is down.
 func addDegraded(r *situation.Report, topic, title, text, next string) {
 	afterDown := len(slices.DeleteFunc(slices.Clone(r.Findings), func(f situation.Finding) bool { return f.State != situation.Down }))
 	r.Findings = slices.Insert(r.Findings, afterDown, situation.Finding{

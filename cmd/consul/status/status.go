@@ -23,7 +23,7 @@ const (
 	watchPause = 2 * time.Second
 	// agentTimeout is longer than all steps of a report together.
 	agentTimeout = 40 * time.Second
-	// listTimeout bounds the question for the datacenters, which must not delay the report of an outage much.
+	// listTimeout bounds the request for the list of datacenters, which must not noticeably delay an outage report.
 	listTimeout = time.Second
 )
 
@@ -92,7 +92,7 @@ func read(ctx context.Context, c *command.Command, client *api.Client, name stri
 	return r, nil
 }
 
-// checkDatacenter tells a mistyped datacenter from one whose servers are down.
+// checkDatacenter distinguishes a mistyped datacenter from one whose servers are down.
 func checkDatacenter(ctx context.Context, client *api.Client, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
@@ -117,7 +117,7 @@ func exitCode(s situation.State) int {
 	return 4
 }
 
-// watch prints each new status until ctx is done. It outlasts a restart of the agent.
+// watch prints each new status until ctx is done. It keeps running across an agent restart.
 func watch(ctx context.Context, c *command.Command, asJSON bool, ask func(context.Context) (*situation.Report, error)) error {
 	var last *situation.Report
 	failed := false

@@ -9,7 +9,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// externalKind is the name under which a Restore brings back the nodes without an agent, with their services and checks.
+// externalKind is the name under which a Restore brings back agentless nodes, with their services and checks.
 const externalKind = "external-services"
 
 // addCatalogRow collects a node, an instance or a check. A snapshot lists the nodes first.
@@ -38,7 +38,7 @@ func (a *Archive) addCatalogRow(rec snapfile.Record) (err error) {
 	return err
 }
 
-// external lists the nodes without an agent, and their services.
+// external lists the agentless nodes and their services.
 func (a *Archive) external() *listing {
 	l := &listing{agents: map[string]bool{}}
 	for _, name := range slices.Sorted(maps.Keys(a.nodes)) {
