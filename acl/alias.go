@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// An alias takes the place of a secret in requests, caches and subscriptions, so it is a string. Secrets are UUIDs, and never
-// have this prefix.
+// An alias replaces a secret in requests, caches and subscriptions, so it is a string too. Secrets are UUIDs, so they never
+// start with this prefix.
 const aliasPrefix = "alias:"
 
-// InvalidAlias is the alias of no token. Every server refuses it as it refuses an unknown secret.
+// InvalidAlias is an alias that matches no token. Every server refuses it like an unknown secret.
 const InvalidAlias = aliasPrefix
 
-// Alias returns what the branch with the given site ID gets instead of a token's secret.
+// Alias returns the alias that the branch with the given site ID receives instead of a token's secret.
 func Alias(accessor, secret, siteID string) string {
 	mac := hmac.New(sha256.New, []byte(secret))
 	mac.Write([]byte("alias of a token at the branch " + siteID))
@@ -24,7 +24,7 @@ func Alias(accessor, secret, siteID string) string {
 // IsAlias reports whether a request's token has the form of an alias.
 func IsAlias(token string) bool { return strings.HasPrefix(token, aliasPrefix) }
 
-// Unalias returns the secret behind a branch's alias, or InvalidAlias. secretOf returns "" for an unknown token.
+// Unalias returns the secret that a branch's alias stands for, or InvalidAlias. secretOf returns "" for an unknown token.
 func Unalias(alias, siteID string, secretOf func(accessor string) string) string {
 	accessor, _, _ := strings.Cut(strings.TrimPrefix(alias, aliasPrefix), ":")
 	secret := secretOf(accessor)

@@ -13,7 +13,7 @@ import (
 type Proven struct {
 	Value map[string]string
 	List  map[string][]string
-	// AbsentValues and AbsentLists name the mapped claims that the JWT lacks. Absent claims are not in Value or List. Comparisons
+	// AbsentValues and AbsentLists list the mapped claims that the JWT lacks. Absent claims are not in Value or List. Comparisons
 	// and bind names treat them as empty.
 	AbsentValues, AbsentLists []string
 

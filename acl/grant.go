@@ -92,8 +92,8 @@ func (g Grants) Fingerprint(datacenter string) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// NamesMissingRight reports whether a refusal says that its token needs more rights. It matches the text, because only a status and
-// a text reach a client.
+// NamesMissingRight reports whether a refusal is due to a missing permission. It matches the error text, because a client
+// receives only the status and the text.
 func NamesMissingRight(refusal string) bool {
 	has := func(part string) bool { return strings.Contains(refusal, part) }
 	return has("Permission denied") &&

@@ -43,8 +43,8 @@ func (b *Principal) Need(r Resource, name string, want Access) error {
 
 const downDenial = "Permission denied: the agent cannot check the token, because no server that knows it answers"
 
-// DeniedByDownPolicy reports whether err is a denial that may end with an outage. It matches the text, because only an error's kind
-// and text survive an RPC.
+// DeniedByDownPolicy reports whether err is a denial by the down policy, which may stop when the outage ends. It matches the
+// text, because only an error's kind and text survive an RPC.
 func DeniedByDownPolicy(err error) bool {
 	return errors.Is(err, fault.Denied) && strings.Contains(err.Error(), downDenial)
 }

@@ -178,7 +178,7 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 	return current(f.principal, time.Now())
 }
 
-// Expire makes the next request with a secret ask the servers. The cached rights remain for the down policy.
+// Expire forces the next request with the given secret to query the servers. The cached permissions are kept for the down policy.
 func (r *Resolver) Expire(secret string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

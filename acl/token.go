@@ -114,7 +114,7 @@ func appliesIn(datacenters []string, datacenter string) bool {
 
 func (p *Policy) AppliesIn(datacenter string) bool { return appliesIn(p.Datacenters, datacenter) }
 
-// ManagesACLs reports whether the policy grants acl:write, with which a token can obtain every other right.
+// ManagesACLs reports whether the policy grants acl:write, which lets a token obtain every other permission.
 func (p *Policy) ManagesACLs() bool {
 	rules, err := Parse(p.Rules)
 	return err == nil && NewAuthorizer(rules, Options{}).Allowed(ACL, "", Write)

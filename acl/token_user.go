@@ -2,7 +2,7 @@ package acl
 
 // TokenUsers is the response body of /v1/internal/acl/users.
 type TokenUsers struct {
-	// Nodes lists the running agents that use each token, by accessor ID. An agent that the caller may not read has the name "".
+	// Nodes lists the running agents that use each token, by accessor ID. An agent that the caller may not read is listed as "".
 	Nodes      map[string][]string
 	Incomplete bool `json:",omitempty"` // a server did not answer
 }

@@ -56,7 +56,7 @@ func (r *relayHistory) markFailed(dc, id string) {
 	r.failed[dc][id] = time.Now()
 }
 
-// markUnfit records that dc is up, but a relay cannot pass on its names.
+// markUnfit records that dc is up, but a relay cannot forward dc's names.
 func (r *relayHistory) markUnfit(dc string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -107,7 +107,7 @@ func (r *relayHistory) removeSource(l *link) {
 	r.sources = slices.DeleteFunc(r.sources, func(other *link) bool { return other == l })
 }
 
-// source returns the route to the relay that has accepted a session for a datacenter, if there is one.
+// source returns the route to the relay, if any, that has accepted a session for a datacenter.
 func (r *relayHistory) source(dc string) (route, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

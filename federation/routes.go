@@ -90,9 +90,9 @@ func (r *Router) routes(dc string, hop int) ([]route, error) {
 	return append(out, barred...), nil // last resort: the failure may have been temporary
 }
 
-// relayRoutes lists candidate relays for dc: the last one that worked, then remote servers by distance, then local servers. Servers
-// of release 0.2.0 come last, because they drop data that they do not support. Relays that recently failed to reach dc are returned
-// separately.
+// relayRoutes lists candidate relays for dc: the last one that worked, then remote servers by distance, then local servers.
+// Servers that run release 0.2.0 come last, because they drop data that they do not support. Relays that recently failed to
+// reach dc are returned separately.
 func (r *Router) relayRoutes(dc string) (out, failed []route) {
 	last, barred := r.relayHistory.state(dc)
 	r.mu.Lock()

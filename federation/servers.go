@@ -27,7 +27,7 @@ type serverSet struct {
 	failed map[string]time.Time // time of the last failure, by node ID
 }
 
-// settled is how long a new serverSet may put added servers first in its order. A server that is added later has probably just
+// settled is how long after its creation a serverSet may put added servers first. A server that is added later has probably just
 // started, and would keep calls waiting.
 const settled = 5 * time.Second
 
@@ -38,8 +38,8 @@ func newServerSet(away bool) *serverSet {
 	return s
 }
 
-// trust returns a context that is canceled when server sv may no longer relay for the set's datacenter. If a second cluster claims
-// the datacenter's name, relays of release 0.2.0 are ruled out, because they may be connected to the wrong cluster.
+// trust returns a context that is canceled when server sv may no longer relay for the set's datacenter. If a second cluster
+// claims the datacenter's name, relays that run release 0.2.0 are ruled out, because they may be connected to the wrong cluster.
 func (s *serverSet) trust(sv Server) context.Context {
 	s.mu.Lock()
 	defer s.mu.Unlock()

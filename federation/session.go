@@ -142,7 +142,7 @@ func (s trackedSession) Peer() view.Peer {
 	return p
 }
 
-// others returns the other servers at which the same session can be opened, in the order of preference.
+// others returns the other servers that can serve the same session, in order of preference.
 func (s trackedSession) others() []view.Opener {
 	r, dc, own := s.link.r, s.link.dc, s.link.route
 	across := r.isRemote(dc) && r.deps.Local != nil

@@ -40,7 +40,8 @@ type Kind struct {
 	Rights acl.Resource
 	// Secret requires write permission for reading the objects.
 	Secret bool
-	// Managed objects are written only by operations of their own. They have no PUT or DELETE, and are not restored alone or migrated.
+	// Managed objects are written only by dedicated operations. They have no PUT or DELETE endpoint, and cannot be restored
+	// individually or migrated.
 	Managed bool
 	// New returns a pointer to an empty value.
 	New func() Value
@@ -48,7 +49,7 @@ type Kind struct {
 
 // Value is the content of an object. It is stored as JSON, so never rename a field.
 type Value interface {
-	// Validate returns an error that names the wrong field. It may normalize the value.
+	// Validate returns an error that identifies the invalid field. It may normalize the value.
 	Validate() error
 }
 

@@ -92,8 +92,8 @@ func (s agentGuard) needServiceIDWrite(r *http.Request, id string) error {
 	return s.needKnownToken(r)
 }
 
-// needServiceControl returns an error unless the request may deregister a service or put it into maintenance. Root may do that to
-// every service of its agent, since it may do the same to the whole node.
+// needServiceControl returns an error unless the request may deregister a service or put it into maintenance. Root may do so for
+// any service on the local agent, since root may also do so for the whole node.
 func (s agentGuard) needServiceControl(r *http.Request, id string) error {
 	if edge.Root(r) != nil {
 		return nil

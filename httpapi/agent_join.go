@@ -8,11 +8,12 @@ import (
 	"consul.internal/httpapi/edge"
 )
 
-// Finder lets an enrolled agent find its servers at a new address. It needs neither a current gossip key nor a reachable server.
+// Finder lets an enrolled agent find its servers after their addresses have changed. It needs neither a current gossip key nor a
+// reachable server.
 type Finder interface {
-	// IsRootToken reports whether secret is the token of root's commands on this machine.
+	// IsRootToken reports whether secret is the token used by root's commands on this machine.
 	IsRootToken(secret string) bool
-	// Find contacts an enrolled server at an address as "consul join" takes it, and joins that server's pool.
+	// Find contacts an enrolled server and joins its pool. addr has the format that "consul join" accepts.
 	Find(ctx context.Context, addr string, wan bool) error
 }
 
@@ -43,7 +44,7 @@ func (s agentAPI) join(_ http.ResponseWriter, r *http.Request) (any, error) {
 }
 
 // joinAsRoot serves /v1/agent/join/ for root's token on an enrolled machine, and passes other requests to next. That token lacks
-// agent:write, so it leads only to servers that prove their enrolment.
+// agent:write, so it can join only servers that prove their enrolment.
 func (s agentAPI) joinAsRoot(next edge.Handler) edge.Handler {
 	return func(w http.ResponseWriter, r *http.Request) (any, error) {
 		if s.deps.Finder == nil || !s.deps.Finder.IsRootToken(edge.OwnToken(r)) {

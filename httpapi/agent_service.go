@@ -83,8 +83,8 @@ func (s agentAPI) serviceRead(w http.ResponseWriter, r *http.Request) (any, erro
 	return info, nil
 }
 
-// tokenToKeep returns the token that a registration stores. For a token of this machine that is its first secret, which outlives
-// a replacement.
+// tokenToKeep returns the token that a registration stores. For one of this machine's tokens, it returns the original secret,
+// which still works after the secret is replaced.
 func (s agentAPI) tokenToKeep(r *http.Request) string {
 	return s.deps.Tokens.FirstSecret(edge.OwnToken(r))
 }

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// maxBody is the default size limit for request bodies that have no limit of their own. It is
-	// enough for a registration with a thousand tags.
+	// maxBody is the default size limit for request bodies that have no endpoint-specific limit. It is enough for a registration
+	// with a thousand tags.
 	maxBody = 1 << 20
 	// maxBodies limits the combined size of all request bodies held in memory. It allows for
 	// a hundred KV values of the default maximum size.

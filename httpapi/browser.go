@@ -92,8 +92,8 @@ func (n *hostNames) knowsHost(hostport string) bool {
 	return slices.Contains(n.Allowed, "*") || n.allows(host)
 }
 
-// isLocalName reports whether host is a name that no public DNS zone can contain, and that only the machine, its container engine
-// or its Kubernetes cluster resolves. A stranger cannot point such a name to the agent.
+// isLocalName reports whether host is a name that no public DNS zone can contain, and that only the machine, its container
+// engine or its Kubernetes cluster resolves. An attacker cannot point such a name at the agent.
 func isLocalName(host string) bool {
 	switch host {
 	case "host.docker.internal", "host.containers.internal":

@@ -28,7 +28,7 @@ type Config struct {
 	WriteTimeout time.Duration
 	// IdleTimeout is how long an idle connection stays open; 0 means idleTimeout.
 	IdleTimeout time.Duration
-	// MaxBodySize limits the request bodies that have no limit of their own; 0 means maxBody.
+	// MaxBodySize limits the request bodies that have no endpoint-specific limit; 0 means maxBody.
 	MaxBodySize int64
 	// WriteFrom lists the networks allowed to make write requests. An empty list allows all.
 	WriteFrom []netip.Prefix
@@ -96,8 +96,8 @@ func DefaultConfig() Config {
 	}
 }
 
-// headerTimeouts returns the time for the request headers on HTTP and on HTTPS. Package net/http has one
-// timeout for the TLS handshake and the headers, so HTTPS gets the shorter of the two settings.
+// headerTimeouts returns the timeouts for reading request headers on HTTP and on HTTPS. Package net/http has one timeout for the
+// TLS handshake and the headers, so HTTPS gets the shorter of the two settings.
 func (c *Config) headerTimeouts() (plain, secure time.Duration) {
 	plain = cmp.Or(c.HeaderTimeout, headerTimeout)
 	secure = cmp.Or(c.HandshakeTimeout, plain)

@@ -30,15 +30,15 @@ func (s *Server) isRoot(r *http.Request) bool {
 	return root != nil && subtle.ConstantTimeCompare([]byte(r.Header.Get(trust.LocalSecretHeader)), []byte(root.Secret)) == 1
 }
 
-// actsAsMachine reports whether a request is root's, and has no other token than the machine's.
+// actsAsMachine reports whether a request comes from root and carries no token other than the machine's.
 func (s *Server) actsAsMachine(r *http.Request) bool {
 	return s.isRoot(r) && (edge.OwnToken(r) == "" || edge.OwnToken(r) == s.deps.Root.ReadOnly())
 }
 
-// rootTokens returns the tokens to try for a request of root. The first is the most likely to have the right.
+// rootTokens returns the tokens to try for a request from root. The first is the most likely to have the required permission.
 func (s *Server) rootTokens(rt edge.Route, r *http.Request) []string {
 	readOnly, agent := []string{s.deps.Root.ReadOnly()}, []string{s.deps.Tokens.Agent(), s.deps.Tokens.FileServices()}
-	// Lists of keys, sessions and events would not refuse the read-only token, but be empty.
+	// Lists of keys, sessions and events would return an empty result for the read-only token instead of refusing it.
 	hidden := slices.ContainsFunc([]string{"/v1/kv/", "/v1/session/", "/v1/event/"}, func(p string) bool { return strings.HasPrefix(rt.Path, p) })
 	all := slices.Concat(readOnly, agent)
 	if hidden || isWrite(rt, r) {
@@ -50,7 +50,7 @@ func (s *Server) rootTokens(rt edge.Route, r *http.Request) []string {
 	return slices.Compact(all)
 }
 
-// handleAsRoot serves a request of root. If all tokens are refused, it returns the first refusal.
+// handleAsRoot serves a request from root. If all tokens are refused, it returns the first refusal.
 func (s *Server) handleAsRoot(rt edge.Route, w http.ResponseWriter, r *http.Request) (_ any, refusal error) {
 	body, buffered := r.Body.(bufferedBody)
 	for _, token := range s.rootTokens(rt, r) {
@@ -74,8 +74,9 @@ func (s *Server) handleAsRoot(rt edge.Route, w http.ResponseWriter, r *http.Requ
 	return nil, refusal
 }
 
-// explainForeign replaces the refusal of another datacenter, which does not know a local token that is valid here. That datacenter
-// names no right, so the message has the usual one for the writes that only the primary datacenter performs.
+// explainForeign rewords a refusal by a remote datacenter that does not know a token that is valid only locally. Such a refusal
+// specifies no permission, so for writes that only the primary datacenter performs, the message gives the permission that is
+// usually needed.
 func (s *Server) explainForeign(rt edge.Route, r *http.Request, refusal error) error {
 	if refusal.Error() != acl.ErrNoToken().Error() || strings.HasPrefix(rt.Path, "/v1/agent/") {
 		return refusal

@@ -242,7 +242,7 @@ func (s *Server) handle(rt edge.Route, w http.ResponseWriter, r *http.Request) (
 	return rt.Handle(w, r)
 }
 
-// isWrite reports whether a request may change something. Some reads have a body, and therefore another method than GET.
+// isWrite reports whether a request may change something. Some reads have a body, and therefore use a method other than GET.
 func isWrite(rt edge.Route, r *http.Request) bool {
 	return r.Method != http.MethodGet && rt.Path != dns.QueryPath && rt.Path != dns.ExplainPath && rt.Path != lacksPath
 }

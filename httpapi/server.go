@@ -87,13 +87,13 @@ type Deps struct {
 	Connect connect.Deps
 	// TestKinds are object kinds that tests add to generic.Kinds.
 	TestKinds []generic.Kind
-	// Configuration compares the agent with its files. It is nil if the agent has no command line, as in tests.
+	// Configuration compares the agent's running configuration with its files. It is nil if the agent has no command line, as in tests.
 	Configuration func() condition.Configuration
-	// Enrolment is nil without identity_dir.
+	// Enrolment returns the machine's enrolment status. It is nil unless identity_dir is set.
 	Enrolment func() trust.Status
-	// Finder is nil without identity_dir.
+	// Finder is nil unless identity_dir is set.
 	Finder Finder
-	// Root is nil without identity_dir.
+	// Root is nil unless identity_dir is set.
 	Root *Root
 }
 

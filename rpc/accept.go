@@ -4,7 +4,7 @@ package rpc
 // be restored.
 var AcceptDatacenter = Method[AcceptDatacenterRequest, AcceptDatacenterReply]{Name: "Operator.AcceptDatacenter", Idempotent: true}
 
-// AcceptDatacenterRequest names the datacenter whose present data are accepted.
+// AcceptDatacenterRequest identifies the datacenter whose current data are accepted.
 type AcceptDatacenterRequest struct {
 	Target
 	Name string
@@ -22,6 +22,6 @@ type AcceptDatacenterReply struct {
 	// NamesKept is the error text if the rebuilt datacenter could not be told that it was accepted. Agents then keep answering DNS
 	// queries from that datacenter's old data.
 	NamesKept string `cbor:",omitempty" json:",omitempty"`
-	// OnlyHere reports that the receiver is a branch, whose acceptance reaches no other datacenter.
+	// OnlyHere reports that the receiver is a branch, so its acceptance does not propagate to other datacenters.
 	OnlyHere bool `cbor:",omitempty" json:",omitempty"`
 }

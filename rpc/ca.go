@@ -16,7 +16,7 @@ var (
 	CAForget    = Method[ForgetDatacenterRequest, CAForgetReply]{Name: "CA.Forget", Idempotent: true}
 	CAStatus    = Method[Target, ca.ServerStatus]{Name: "CA.Status", Idempotent: true}
 
-	// CADropRoots is CAConfigSet with a rotation that removes all former roots. It is an operation of its own so that an earlier
+	// CADropRoots is CAConfigSet with a rotation that removes all former roots. It is a separate operation so that an earlier
 	// release refuses it; such a release would ignore a new field.
 	CADropRoots = Method[CAConfigRequest, Empty]{Name: "CA.DropRoots", Takes: CAConfigSet.Takes}
 )
@@ -33,7 +33,7 @@ type CARootsReply struct {
 	ReadMeta
 	Roots ca.Roots
 	Now   time.Time // the server's clock
-	// Rotated is the result of ca.State.Rotated. It tells a CA that has dropped its former roots from a new CA.
+	// Rotated is the result of ca.State.Rotated. It distinguishes a CA that has dropped its former roots from a new CA.
 	Rotated bool `cbor:",omitempty"`
 }
 

@@ -89,8 +89,8 @@ type ConfigEntriesReply struct {
 	ReadMeta
 	Entries  []*configentry.Entry
 	HasZones bool `cbor:",omitempty"` // a DNS zone exists; reported only with AwaitZones
-	// WithPolicies echoes the request's WithPolicies. A server of release 0.2.0 that forwards the call drops the field from both
-	// request and reply.
+	// WithPolicies echoes the request's WithPolicies. If a server that runs release 0.2.0 forwards the call, it drops the field from
+	// both request and reply.
 	WithPolicies bool `cbor:",omitempty"`
 	WithNetworks bool `cbor:",omitempty"` // likewise; a server of release 0.3.0 drops it
 }

@@ -12,7 +12,7 @@ func WithConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// ConnFrom returns the connection stored in ctx, or nil if the request has begun in this process.
+// ConnFrom returns the connection stored in ctx, or nil if the request originated in this process.
 func ConnFrom(ctx context.Context) net.Conn {
 	c, _ := ctx.Value(connKey{}).(net.Conn)
 	return c

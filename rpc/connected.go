@@ -28,7 +28,7 @@ type ConnectedReply struct {
 	Faults  DNSFaults
 }
 
-// DNSFaults is what servers know about failing DNS at other machines than the asking one.
+// DNSFaults describes the DNS failures that the servers know of on machines other than the caller's.
 type DNSFaults struct {
 	RefusedTokens []string       `json:",omitempty"` // the agents, servers included, whose DNS token is not valid
 	DeadRecursors []DeadRecursor `json:",omitempty"`
@@ -57,7 +57,7 @@ type DisconnectedReply struct {
 // DisconnectedAgent is a client agent that is alive in gossip, but cannot report its check results to any server.
 type DisconnectedAgent struct{ Node, Address string }
 
-// Conditions names the live agents that are connected to no server, or whose DNS fails.
+// Conditions reports the live agents that are connected to no server, or whose DNS fails.
 func (r DisconnectedReply) Conditions() (l condition.List) {
 	const maxNamed = 10
 	if len(r.RefusedTokens) > 0 {

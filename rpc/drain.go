@@ -27,13 +27,13 @@ type DrainPreviewReply struct {
 	Warnings warning.List
 }
 
-// DrainReply has the drain that was started or cancelled. Drain is nil if there was none to cancel.
+// DrainReply carries the drain that was started or cancelled. Drain is nil if there was no drain to cancel.
 type DrainReply struct {
 	Drain    *catalog.Drain
 	Warnings warning.List
 }
 
-// DrainCancelRequest names a drain by its full ID, not by a prefix.
+// DrainCancelRequest identifies a drain by its full ID, not by a prefix.
 type DrainCancelRequest struct {
 	Target
 	ID string

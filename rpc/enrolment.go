@@ -14,7 +14,7 @@ var (
 	EnrolReplaceRoot = Method[ReplaceRootRequest, ReplaceRootReply]{Name: "Enrol.ReplaceRoot", Where: InPrimary}
 	// EnrolAdmit is called by servers only.
 	EnrolAdmit = Method[AdmitRequest, AdmitReply]{Name: "Enrol.Admit", Idempotent: true, Takes: 3 * time.Second}
-	// EnrolWatch needs no token, because the caller's token may be the thing that is missing.
+	// EnrolWatch needs no token, because the caller's token may be missing.
 	EnrolWatch = Method[EnrolWatchRequest, EnrolWatchReply]{Name: "Enrol.Watch", Idempotent: true}
 )
 
@@ -31,7 +31,7 @@ type InviteRequest struct {
 	Addresses []string // replace the addresses of the servers, for example behind NAT
 }
 
-// InviteReply has the only copy of the invitation's secret.
+// InviteReply contains the only copy of the invitation's secret.
 type InviteReply struct {
 	ID, Code   string
 	Servers    []string // the addresses in Code
@@ -43,7 +43,7 @@ type CancelInvitationRequest struct {
 	ID string
 }
 
-// RevokeRequest names either a machine of the target datacenter, or another site.
+// RevokeRequest identifies either a machine of the target datacenter, or another site.
 type RevokeRequest struct {
 	Target
 	Node, Site string
@@ -62,7 +62,7 @@ type ReplaceRootRequest struct {
 	Tokens bool // replace the tokens of machines even if no server was revoked
 }
 
-// ReplaceRootReply has the KeyID of the new root, and the time at which the former root retires.
+// ReplaceRootReply contains the KeyID of the new root, and the time at which the former root retires.
 type ReplaceRootReply struct {
 	Root     string
 	Retires  time.Time
@@ -85,7 +85,7 @@ type AdmitReply struct {
 	Secrets trust.Tokens // of the machine's tokens that this datacenter writes
 }
 
-// EnrolWatchRequest waits until a field of Version that is set is outdated, or one of the tokens is missing or has another secret.
+// EnrolWatchRequest waits until a non-zero field of Version is outdated, or until one of the tokens is missing or has a different secret.
 type EnrolWatchRequest struct {
 	ReadOptions
 	Version   trust.Version
@@ -93,7 +93,7 @@ type EnrolWatchRequest struct {
 	Digests   trust.Tokens // of the secrets; empty if they are the derived ones
 }
 
-// EnrolWatchReply has neither flag if the wait has timed out.
+// EnrolWatchReply is the reply of EnrolWatch. Neither flag is set if the wait timed out.
 type EnrolWatchReply struct {
 	ReadMeta
 	Outdated, LacksToken bool

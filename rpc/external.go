@@ -7,7 +7,7 @@ import (
 	"consul.internal/model/extcheck"
 )
 
-// Operations by which the leader assigns external checks to checkers. Servers of release 0.2.0 return fault.NotFound.
+// Operations by which the leader assigns external checks to checkers. Servers that run release 0.2.0 return fault.NotFound.
 var (
 	// ExternalTake returns a checker's next jobs, waiting up to ExternalHold if there are none. The call also serves as the
 	// checker's heartbeat.
@@ -32,7 +32,7 @@ type ExternalTakeRequest struct {
 	Room int // how many more jobs the checker can run at once
 }
 
-// ExternalTakeReply has the jobs, which may be none.
+// ExternalTakeReply carries the jobs. The list may be empty.
 type ExternalTakeReply struct {
 	Jobs   []ExternalJob
 	Checks int // total number of external checks, across all checkers
@@ -44,7 +44,7 @@ type ExternalJob struct {
 	Task extcheck.Task
 }
 
-// ExternalReportRequest has the results of a checker, by the IDs of their jobs.
+// ExternalReportRequest carries a checker's results, keyed by job ID.
 type ExternalReportRequest struct {
 	Target
 	Node    string
@@ -62,7 +62,7 @@ type ExternalStatusReply struct {
 	Problems []ExternalProblem // up to 20 of the NotRun checks; only those that the token may read
 }
 
-// ExternalChecker describes a checker, as the present leader has seen it.
+// ExternalChecker describes a checker, as seen by the current leader.
 type ExternalChecker struct {
 	Node string
 	Runs uint64 // results that it has delivered
@@ -74,7 +74,7 @@ type ExternalChecker struct {
 // ExternalProblem says why no checker runs a check.
 type ExternalProblem struct{ Node, CheckID, Service, Error string }
 
-// Conditions says whether some agent runs the external checks.
+// Conditions reports whether any agent runs the external checks.
 func (s ExternalStatusReply) Conditions() (l condition.List) {
 	const topic = "external"
 	switch {

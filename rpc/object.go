@@ -30,7 +30,7 @@ type ObjectListRequest struct {
 	Replicates bool
 }
 
-// ObjectListReply has the objects, sorted by name.
+// ObjectListReply lists the objects, sorted by name.
 type ObjectListReply struct {
 	ReadMeta
 	Objects []*generic.Object

@@ -88,7 +88,7 @@ type PrimaryReply struct {
 	Datacenter string
 	// DataID identifies the data of the answering datacenter. It is set only for a consistent read.
 	DataID string `cbor:",omitempty"`
-	// Replication is set if the answering server leads a secondary datacenter.
+	// Replication is set if the answering server is the leader of a secondary datacenter.
 	Replication *condition.Replication `cbor:",omitempty" json:"-"`
 	// Configured is the primary_datacenter in the answering server's configuration.
 	Configured string `cbor:",omitempty"`

@@ -17,7 +17,7 @@ type PingRequest struct {
 
 type PingNode struct{ Name, ID string }
 
-// PingReply has an entry for each node whose agent has answered.
+// PingReply contains an entry for each node whose agent has answered.
 type PingReply struct{ Answers []PingAnswer }
 
 // PingAnswer describes the last answer of an agent.

@@ -13,7 +13,7 @@ var (
 	ACLTokenUsers = Method[TokenUsersRequest, acl.TokenUsers]{Name: "ACL.TokenUsers", Idempotent: true, Takes: time.Second}
 )
 
-// PreviewRequest asks for the effect of a change. The token needs the rights of the change.
+// PreviewRequest asks for the effect of a change. The token needs the same permissions as for the change itself.
 type PreviewRequest struct {
 	Target
 	Change preview.Change

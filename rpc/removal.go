@@ -5,7 +5,7 @@ import (
 	"consul.internal/model/history"
 )
 
-// Operations on the names that a server has seen removed. They do not block. Only the leader knows who removed a service.
+// Operations on the names whose removal a server has recorded. They do not block. Only the leader knows who removed a service.
 var (
 	RemovalFind = Method[RemovalFindRequest, RemovalFindReply]{Name: "Removal.Find", Idempotent: true}
 	RemovalMass = Method[RemovalMassRequest, RemovalMassReply]{Name: "Removal.Mass", Idempotent: true}
@@ -17,7 +17,7 @@ type RemovalFindRequest struct {
 	Service, Record string
 }
 
-// RemovalFindReply has no Removal if the server remembers none that the token may read.
+// RemovalFindReply carries the removal. Removal is nil if the server remembers no removal that the token may read.
 type RemovalFindReply struct {
 	ReadMeta
 	Removal *history.Removal
@@ -34,7 +34,7 @@ type RemovalMassReply struct {
 	Primary  string // the primary datacenter, if that is another one
 }
 
-// MassRemoval is a mass removal, with what its repair needs.
+// MassRemoval is a mass removal, with the data needed to repair it.
 type MassRemoval struct {
 	history.MassRemoval
 	Hidden    bool            // it concerns a zone that the token may not read, so Zone, Names and Authors are empty

@@ -28,7 +28,7 @@ type RevisionListRequest struct {
 	ForSecondary bool
 }
 
-// RevisionListReply lists changes, newest first. Warnings says what the list lacks.
+// RevisionListReply lists changes, newest first. Warnings describes what is missing from the list.
 type RevisionListReply struct {
 	ReadMeta
 	Entries  []history.Entry
@@ -46,7 +46,7 @@ type RevisionGetReply struct {
 	Comparison history.Comparison
 }
 
-// UndoRequest takes one change back. A dry run checks the rights too.
+// UndoRequest undoes one change. A dry run also checks permissions.
 type UndoRequest struct {
 	Target
 	Forwarding
@@ -54,7 +54,7 @@ type UndoRequest struct {
 	DryRun bool
 }
 
-// UndoReply has the differences that the undo makes, and the warnings of its write.
+// UndoReply carries the differences that the undo makes, and the warnings from the resulting write.
 type UndoReply struct {
 	Effect history.Comparison
 	// Zone describes the DNS zone that the undo has written, as in ZoneApplyReply.
@@ -62,7 +62,7 @@ type UndoReply struct {
 	Warnings warning.List
 }
 
-// UndoRecordsRequest takes back the changes to a zone's records that a history.Selection chooses, in one write.
+// UndoRecordsRequest undoes, in a single write, the changes to a zone's records that match a history.Selection.
 type UndoRecordsRequest struct {
 	Target
 	Forwarding

@@ -121,7 +121,7 @@ type ReadMeta struct {
 	// 0.3.0 omits both.
 	DataCluster string `cbor:",omitempty" json:"-"`
 	DataIndex   uint64 `cbor:",omitempty" json:"-"`
-	// DataSince is the index at which that leader took over, and DataReign tells its term from all others. Release 0.4.0 omits both.
+	// DataSince is the index at which that leader took over, and DataReign uniquely identifies its term. Release 0.4.0 omits both.
 	DataSince uint64 `cbor:",omitempty" json:"-"`
 	DataReign int64  `cbor:",omitempty" json:"-"`
 }

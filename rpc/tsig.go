@@ -47,7 +47,7 @@ type ZoneUpdateRequest struct {
 	Message []byte
 }
 
-// ZoneUpdateReply has the reply to an UPDATE message.
+// ZoneUpdateReply carries the reply to an UPDATE message.
 type ZoneUpdateReply struct {
 	Message  []byte
 	Rcode    int

@@ -88,7 +88,7 @@ type ZoneRecordsRequest struct {
 	KnowsTypes bool `cbor:",omitempty"`
 }
 
-// ZoneRecordsReply has all record sets of a name, including per-datacenter sets.
+// ZoneRecordsReply lists all record sets of a name, including per-datacenter sets.
 type ZoneRecordsReply struct {
 	ReadMeta
 	Zone dnszone.Info
@@ -104,7 +104,7 @@ type ZoneFetchRequest struct {
 	Part int
 }
 
-// ZoneFetchReply has consecutive parts of a patch, starting at the requested Part.
+// ZoneFetchReply carries consecutive parts of a patch, starting at the requested Part.
 type ZoneFetchReply struct {
 	ReadMeta
 	Parts []*dnszone.Patch

@@ -37,7 +37,7 @@ type ZoneNotifyRequest struct {
 	From    netip.Addr
 }
 
-// ZoneNotifyReply has the reply to a NOTIFY message.
+// ZoneNotifyReply carries the reply to a NOTIFY message.
 type ZoneNotifyReply struct {
 	Message []byte
 	Rcode   int

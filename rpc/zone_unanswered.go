@@ -7,7 +7,7 @@ import (
 	"consul.internal/model/condition"
 )
 
-// ZoneUnanswered lists the agents that do not answer a DNS zone. It needs no leader, and waits OverviewWait for other servers.
+// ZoneUnanswered lists the agents that do not answer queries for a DNS zone. It needs no leader, and waits OverviewWait for other servers.
 var ZoneUnanswered = Method[UnansweredRequest, UnansweredReply]{Name: "Zone.Unanswered", Idempotent: true, Takes: 2 * OverviewWait}
 
 // UnansweredRequest asks which agents cannot answer queries for DNS zones. It covers the zones for which the token has
@@ -32,14 +32,14 @@ const (
 	LacksRelease Lack = "release"      // a client agent of 0.3.0 gets no forwarded zones
 )
 
-// ZoneCause is a reason for which an agent may not answer a DNS zone.
+// ZoneCause is a reason why an agent might not answer queries for a DNS zone.
 type ZoneCause struct {
 	Zone    string // without the final dot
 	Lacks   Lack
 	Service string `cbor:",omitempty" json:",omitempty"` // with LacksService
 }
 
-// Unanswered names the agents of one datacenter to which a cause applies.
+// Unanswered lists the agents in one datacenter that are affected by a cause.
 type Unanswered struct {
 	ZoneCause
 	Datacenter string
@@ -95,7 +95,7 @@ func (c ZoneCause) Remedy() string {
 	return fmt.Sprintf(`add dns_zone %q { policy = "read" } to that token`, c.Zone)
 }
 
-// Conditions names the agents that do not answer a DNS zone.
+// Conditions reports the agents that do not answer queries for a DNS zone.
 func (r UnansweredReply) Conditions() (l condition.List) {
 	const maxNamed = 10
 	for _, u := range r.Zones[:min(len(r.Zones), maxNamed)] {

@@ -9,7 +9,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// maxDisconnectedSeries limits how many disconnected agents get a metric series of their own.
+// maxDisconnectedSeries limits how many disconnected agents get their own metric series.
 const maxDisconnectedSeries = 100
 
 // poolConnected tells the leader which agents have a push session with this server.
@@ -49,8 +49,8 @@ func (s *Server) operatorDisconnected(ctx context.Context, in *rpc.DisconnectedR
 	return out, nil
 }
 
-// publishDisconnected registers the metrics that count and name the agents that are connected to no server. Only the leader reports
-// such agents.
+// publishDisconnected registers the metrics that count and identify the agents that are connected to no server. Only the leader
+// reports such agents.
 func (s *Server) publishDisconnected(r *metrics.Registry, dc metrics.Label) {
 	r.OnCollect(func() { r.Gauge(metrics.DisconnectedAgents, dc).Set(float64(len(s.deps.Disconnected()))) })
 	r.GaugeSet(metrics.DisconnectedAgent, func() (out []metrics.Reading) {

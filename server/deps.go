@@ -67,7 +67,7 @@ type Deps struct {
 	Connected func() []string
 	// RefusedAgents returns the client agents whose DNS token this server has refused.
 	RefusedAgents func() []string
-	// Twins returns the nodes whose name two running agents claim.
+	// Twins returns the nodes whose name is claimed by two running agents.
 	Twins func() []rpc.Twins
 	// DeadRecursors returns the addresses of the recursors that do not answer this server.
 	DeadRecursors func(context.Context) []string
@@ -89,7 +89,7 @@ type Deps struct {
 	Heartbeat func(node string, outdated bool)
 	// LacksHealth is called when an agent has written its node, and the node has no serfHealth check.
 	LacksHealth func(node string)
-	// Deregistered is called when somebody other than a node's agent has removed one of its services or checks.
+	// Deregistered is called when a client other than a node's agent has removed one of the node's services or checks.
 	Deregistered func(node string)
 	// Followed returns the status of the external Consul datacenters being followed.
 	Followed func() []rpc.FollowedDatacenter

@@ -12,7 +12,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// dnsFaults returns what fails at this server, and at the agents that subscribe here.
+// dnsFaults returns the DNS failures on this server and on the agents subscribed to it.
 func (s *Server) dnsFaults(ctx context.Context) rpc.DNSFaults {
 	out := rpc.DNSFaults{RefusedTokens: s.deps.RefusedAgents(), Twins: s.deps.Twins()}
 	if _, err := s.NameFilter(acl.NoWait(ctx), s.deps.DNSToken()); errors.Is(err, fault.Denied) {
@@ -24,7 +24,7 @@ func (s *Server) dnsFaults(ctx context.Context) rpc.DNSFaults {
 	return out
 }
 
-// allDNSFaults joins the dnsFaults of all live servers.
+// allDNSFaults merges the dnsFaults of all live servers.
 func (s *Server) allDNSFaults(ctx context.Context) *rpc.DisconnectedReply {
 	out := &rpc.DisconnectedReply{DNSFaults: s.dnsFaults(ctx)}
 	ctx, cancel := context.WithTimeout(ctx, rpc.OverviewWait)

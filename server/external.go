@@ -87,7 +87,7 @@ func (s *Server) externalStatus(ctx context.Context, in *rpc.ExternalStatusReque
 	return schedule.Status(func(node, service string) bool { return v.Check(&catalog.Check{Node: node, ServiceName: service}) }), nil
 }
 
-// publishExternal sets the gauges of external checks, which only the leader has.
+// publishExternal sets the gauges of external checks, which only the leader reports.
 func (s *Server) publishExternal(r *metrics.Registry) {
 	all, notRun, running := r.Gauge(metrics.ExternalChecks), r.Gauge(metrics.ExternalNotRun), r.Gauge(metrics.ExternalCheckers)
 	schedule := s.checkers.Schedule()

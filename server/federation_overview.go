@@ -114,7 +114,7 @@ func (s *Server) localOverview() *condition.Overview {
 	return out
 }
 
-// federated returns the remote datacenters without the followed clusters of Consul, sorted.
+// federated returns the remote datacenters except followed Consul clusters, sorted.
 func (s *Server) federated() []string {
 	names := slices.Sorted(slices.Values(s.Datacenters()))
 	return slices.DeleteFunc(names, func(dc string) bool {
@@ -134,7 +134,7 @@ func (s *Server) ownStatus() condition.Datacenter {
 	return own
 }
 
-// remoteStatus describes a remote datacenter by its mirror, this server's links, and gossip's estimate of the round trip.
+// remoteStatus describes a remote datacenter using its mirror, this server's links, and gossip's estimate of the round trip.
 func remoteStatus(name string, m view.MirrorStatus, links []condition.Link, rtt time.Duration) condition.Datacenter {
 	dc := condition.Datacenter{Datacenter: name, State: condition.StateOK, Path: condition.PathNone}
 	switch {

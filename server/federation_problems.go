@@ -53,7 +53,7 @@ func tokenProblems(dc string, m view.MirrorStatus) []condition.FederationProblem
 	return []condition.FederationProblem{{Datacenter: dc, Text: text}}
 }
 
-// lossProblems returns a problem if a relay of release 0.2.0 drops the drains and traffic policies of a remote datacenter.
+// lossProblems returns a problem if a relay that runs release 0.2.0 drops the drains and traffic policies of a remote datacenter.
 func (s *Server) lossProblems(dc string, m view.MirrorStatus) []condition.FederationProblem {
 	if !m.Lossy || slices.ContainsFunc(s.RemoteDatacenters()[dc], backend.RemoteServer.LacksPromotions) {
 		// Either nothing is dropped, or dc is itself too old to have drains and traffic policies.

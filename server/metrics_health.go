@@ -6,7 +6,7 @@ import (
 	"consul.internal/model/catalog/summary"
 )
 
-// maxReported is the number of services whose health the leader reports. Each has four series.
+// maxReported is the number of services whose health the leader reports. Each service has four series.
 const maxReported = 2500
 
 // publishHealth registers the gauges that count each service's instances by status. Only the leader reports them.

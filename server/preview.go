@@ -20,7 +20,7 @@ import (
 // maxPreviews is the number of previews that a server computes at once.
 const maxPreviews = 4
 
-// changePreview makes a change on a copy of the state, and compares the answers.
+// changePreview applies a change to a copy of the state, and compares the answers.
 func (s *Server) changePreview(ctx context.Context, in *rpc.PreviewRequest) (*preview.Effect, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err

@@ -17,7 +17,8 @@ func (s *Server) raftPledge(ctx context.Context, in *rpc.PledgeRequest) (*rpc.Pl
 func (s *Server) raftStats(_ context.Context, in *rpc.RaftStatsRequest) (*rpc.RaftStatsReply, error) {
 	out, err := s.Store.Members().Stats()
 	if err != nil && in.ID != "" {
-		// The caller only asks who this is. A server that awaits the repair of its log still passes on other datacenters' names.
+		// The caller only wants this server's identity. A server that is waiting for its log to be repaired still relays other
+		// datacenters' names.
 		out, err = &rpc.RaftStatsReply{LastContact: -1}, nil
 	}
 	if err != nil {

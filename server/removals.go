@@ -22,7 +22,7 @@ const backupWait = 500 * time.Millisecond
 
 func (s *Server) removals() *history.Removals { return s.Store.State().History().Removals() }
 
-// removalFind does not report that ACLs have hidden a removal, because that would tell that the name has existed.
+// removalFind looks up a removal. It does not report that ACLs hid a removal, because that would reveal that the name once existed.
 func (s *Server) removalFind(ctx context.Context, in *rpc.RemovalFindRequest) (*rpc.RemovalFindReply, error) {
 	out, opts := new(rpc.RemovalFindReply), in.ReadOptions
 	opts.MinIndex = 0
@@ -47,7 +47,7 @@ func (s *Server) removalFind(ctx context.Context, in *rpc.RemovalFindRequest) (*
 // maxRecordName is the length of the longest DNS name in which every byte is escaped.
 const maxRecordName = 4 * 255
 
-// authorFor names the token or TSIG key only to a reader with acl:read.
+// authorFor returns the author to show. It identifies the token or TSIG key only if the reader has acl:read.
 func authorFor(v *authz.Filter, a history.Author) history.Author {
 	if !v.Authorizer.Allowed(acl.ACL, "", acl.Read) { // asked directly, so that an ACL dry run reports no denial
 		return history.Author{Via: a.Via}
@@ -97,8 +97,8 @@ func (s *Server) massRemovalFor(v *authz.Filter, m history.MassRemoval) rpc.Mass
 	return out
 }
 
-// deletingSince returns when an author began to delete records of a zone. That is before r.Since if the first name lost its record
-// sets one by one.
+// deletingSince returns when an author began to delete records of a zone. That time is earlier than r.Since if the first name
+// lost its record sets one by one.
 func deletingSince(revisions []*history.Revision, zone string, r history.Remover) time.Time {
 	since, name := r.Since, dnszone.Display(zone)
 	for _, c := range slices.Backward(revisions) {
@@ -114,7 +114,7 @@ func deletingSince(revisions []*history.Revision, zone string, r history.Remover
 	return since
 }
 
-// publishRemovals reports 0 on a follower, so that the alert agrees with "consul status".
+// publishRemovals publishes the removal metrics. It reports 0 on a follower, so that the alert agrees with "consul status".
 func (s *Server) publishRemovals(r *metrics.Registry, dc metrics.Label) {
 	var services, records int
 	if s.Store.IsLeader() {

@@ -12,7 +12,8 @@ import (
 )
 
 // AdoptNodes updates the Datacenter field of the catalog's nodes after the datacenter was renamed. Nodes with the old name would
-// count as remote, and be answered with their WAN addresses. AdoptNodes runs on the leader, and returns when all nodes are updated.
+// count as remote, and DNS would return their WAN addresses. AdoptNodes runs on the leader, and returns when all nodes are
+// updated.
 func (s *Server) AdoptNodes(ctx context.Context) {
 	for warned := false; ctx.Err() == nil; warned = true {
 		_, all := s.Store.State().Nodes(nil)

@@ -28,7 +28,7 @@ func (s *Server) Subscribe(ctx context.Context, r push.Request, wake func()) (vi
 	return s.deps.Relay(ctx, r.Datacenter, nil, wake)
 }
 
-// streamWarningEvery is the shortest time between two warnings about sessions by gRPC.
+// streamWarningEvery is the minimum time between two warnings about gRPC sessions.
 const streamWarningEvery = time.Minute
 
 // subscribeByStream serves a subscription session over gRPC, as the unsupported release 0.1.0 requests it. It logs a warning but

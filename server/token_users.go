@@ -9,8 +9,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// tokenUsers lists the tokens with which the agents of this datacenter answer DNS, and the tokens with the identity of a running
-// agent's node.
+// tokenUsers lists the DNS tokens of this datacenter's agents, and the tokens that have the node identity of a running agent.
 func (s *Server) tokenUsers(ctx context.Context, in *rpc.TokenUsersRequest) (*acl.TokenUsers, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err

@@ -26,7 +26,7 @@ type progress struct {
 	series int       // number of messages since the last pause
 }
 
-// UnknownAge is the age of a state that no leader has confirmed since the start.
+// UnknownAge is the age of a state that no leader has confirmed since startup.
 const UnknownAge = boottime.UnknownAge
 
 // advance moves p.current forward if p.index has been applied. The caller holds p.mu.

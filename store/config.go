@@ -23,7 +23,7 @@ type Config struct {
 	// Expect is the number of servers that bootstrap the cluster together (bootstrap_expect). If it
 	// is 0 and Bootstrap is false, this server waits for a leader to add it.
 	Expect int
-	// Enrolled is set on a server with an identity. Expect then says nothing about the size of the cluster; see clusterSize.
+	// Enrolled is set on an enrolled server. Expect then says nothing about the size of the cluster; see clusterSize.
 	Enrolled bool
 	// Restore is the optional path of an archive that provides the initial state if this server
 	// bootstraps a cluster; see seed.go.

@@ -11,14 +11,14 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// Undo turns an ordinary write into the undo of a revision. The write's handler thus checks rights and content as it always does.
+// Undo turns an ordinary write into the undo of a revision. The write's handler therefore checks permissions and content as usual.
 type Undo struct {
 	Revision *history.Revision
 	DryRun   bool // the write ends with ErrDryRun just before it would enter the log
 	begun    bool // the first log entry was admitted; a large patch has more
 }
 
-// These errors end an Undo before it has written anything.
+// These errors abort an Undo before it writes anything.
 var (
 	ErrDryRun       = fault.Newf(fault.Conflict, "nothing was written, because this is a dry run")
 	ErrChangedSince = fault.Newf(fault.Conflict, "the object has changed since")
@@ -31,7 +31,7 @@ func WithUndo(ctx context.Context, u Undo) context.Context {
 	return context.WithValue(ctx, undoKey{}, &u)
 }
 
-// KeepsHistory reports whether changes enter the lasting history, which needs all servers to support it.
+// KeepsHistory reports whether changes enter the lasting history, which requires support on all servers.
 func (s *Store) KeepsHistory() bool { return s.RequireLevel(capability.Continuity) == nil }
 
 // stamp returns the time and author for a command, or nil if its changes stay out of the lasting history.
@@ -52,8 +52,9 @@ func (s *Store) stamp(ctx context.Context, t fsm.Type) *history.Stamp {
 // allWriters is the size of Store.revising.
 const allWriters = math.MaxInt32
 
-// admitRevision lets ordinary writes run together, and an undo alone, so that no write comes between its check and its log entry.
-// The check cannot be part of the entry, because release 0.3.0 would replay that entry without it. Call done after the write.
+// admitRevision lets ordinary writes run concurrently but gives an undo exclusive access, so that no write comes between the
+// undo's check and its log entry. The check cannot be part of the entry, because release 0.3.0 would replay that entry without
+// it. Call done after the write.
 func (s *Store) admitRevision(ctx context.Context) (done func(), err error) {
 	u, undoes := ctx.Value(undoKey{}).(*Undo)
 	if undoes && u.DryRun {

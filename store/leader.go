@@ -40,9 +40,9 @@ func (l *leadership) init(s *Store) {
 	l.caughtUp = make(chan struct{})
 }
 
-// LeadsSince returns the end of the log when this server became the leader. It is at least as high as every
-// index that an earlier leader has applied, unless the disks were put back. reign is that time in Unix nanoseconds, because a disk
-// that was put back repeats raft's terms. Both are 0 unless this server leads.
+// LeadsSince returns the end of the log when this server became the leader. It is at least as high as every index that an
+// earlier leader has applied, unless the disks were rolled back. reign is that time in Unix nanoseconds, because a rolled-back
+// disk reuses raft terms. Both are 0 unless this server is the leader.
 func (s *Store) LeadsSince() (index uint64, reign int64) {
 	s.leadership.mu.Lock()
 	defer s.leadership.mu.Unlock()

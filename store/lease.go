@@ -296,8 +296,8 @@ func (l *lease) renewAsSoleVoter(term uint64) bool {
 // VerifyLeader and read again.
 func (s *Store) HasLease() bool { return s.lease.holds() }
 
-// SilentFollowers returns the IDs of the other servers that have not acknowledged a heartbeat for d, or for twice the length of a
-// lease if that is longer. It returns nil unless this server leads.
+// SilentFollowers returns the IDs of the other servers that have not acknowledged a heartbeat for d, or for twice the length of
+// a lease if that is longer. It returns nil unless this server is the leader.
 func (s *Store) SilentFollowers(d time.Duration) (ids []string) {
 	n := s.node.Load()
 	if n == nil || n.State() != raft.Leader {

@@ -15,12 +15,12 @@ import (
 	"consul.internal/model/history"
 )
 
-// removalsPause is the time between two writes of removals.json, which a flood of removals can grow to some megabytes.
+// removalsPause is the time between two writes of removals.json, which can grow to several megabytes after a flood of removals.
 const removalsPause = 2 * time.Second
 
 func (s *Store) removalsPath() string { return filepath.Join(s.cfg.DataDir, "removals.json") }
 
-// loadRemovals restores the removed names after the replay, which records none. Raft must not be running yet.
+// loadRemovals restores the removed names after the replay, which does not record removals. Raft must not be running yet.
 func (s *Store) loadRemovals() {
 	var saved history.SavedRemovals
 	text, err := os.ReadFile(s.removalsPath())

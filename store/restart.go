@@ -17,7 +17,7 @@ const (
 	stuckGrace = 3 * time.Second
 	// stuckInterval is how often a leader checks whether a leadership transfer is still blocking writes.
 	stuckInterval = 250 * time.Millisecond
-	// restartPause is the least time between two restarts of raft.
+	// restartPause is the minimum time between two restarts of raft.
 	restartPause = time.Minute
 )
 

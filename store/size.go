@@ -7,7 +7,7 @@ import (
 	autopilot "github.com/hashicorp/raft-autopilot"
 )
 
-// smallestSize is the smallest number of voters that survives the loss of one.
+// smallestSize is the smallest number of voters that survives the loss of one voter.
 const smallestSize = 3
 
 // clusterSize is the number of voters that a cluster is meant to have. Autopilot removes only dead voters beyond it.
@@ -53,8 +53,8 @@ func (c *clusterSize) spare(servers []raft.Server, health *autopilot.State) int 
 	return max(len(voters)-max(size, int(c.s.autopilot.Config().MinQuorum)), 0)
 }
 
-// mayVote reports whether a raft server can hold one of the cluster's votes, now or when it has returned and caught up. A server that
-// neither the pool nor the catalog knows cannot, because its machine has come back with another node ID.
+// mayVote reports whether a raft server can hold one of the cluster's votes, now or when it has returned and caught up. A server
+// that is unknown to both the pool and the catalog cannot, because its machine has come back with another node ID.
 func (c *clusterSize) mayVote(id string) bool {
 	pool := c.s.deps.Pool()
 	if i := slices.IndexFunc(pool, func(o Candidate) bool { return o.ID == id }); i >= 0 {
@@ -64,8 +64,9 @@ func (c *clusterSize) mayVote(id string) bool {
 	return registered
 }
 
-// configuredSize returns the size that the operator has given with bootstrap_expect. Further voters of such a cluster are replacements
-// that were started in advance. The result is 0 on an enrolled server, because an enrolled datacenter grows without a change of files.
+// configuredSize returns the size that the operator has given with bootstrap_expect. Further voters of such a cluster are
+// replacements that were started in advance. The result is 0 on an enrolled server, because an enrolled datacenter grows without
+// changes to its configuration files.
 func (s *Store) configuredSize() int {
 	if s.cfg.Enrolled {
 		return 0

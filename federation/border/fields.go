@@ -13,7 +13,7 @@ import (
 
 // This file removes or refuses single fields. Its functions own the struct that they get, but not what that struct points to.
 
-// requestToBranch keeps secrets out of a request, apart from its token.
+// requestToBranch ensures that a request to a branch contains no secrets other than its token.
 func requestToBranch(in any) error {
 	refuse := func(what string) error {
 		return fault.Newf(fault.Denied, "Permission denied: %s is a branch, so %s is not sent to it: run the command there, with a local token",
@@ -48,7 +48,7 @@ func requestToBranch(in any) error {
 	return nil
 }
 
-// replyFromBranch drops what a branch says about promotions. It also checks the instances that servers and DNS go on to use.
+// replyFromBranch removes promotion data from a branch's reply. It also validates the instances, which servers and DNS will use.
 func replyFromBranch(out any) error {
 	switch out := out.(type) {
 	case *rpc.ExchangeReply:
@@ -108,7 +108,7 @@ func borrowedReply(out any) {
 			})
 		}
 	case *rpc.ConfigEntriesReply:
-		// A certificate's entry is invalid without its private key, so the whole entry stays behind.
+		// A certificate entry is invalid without its private key, so omit the whole entry.
 		out.Entries = slices.DeleteFunc(slices.Clone(out.Entries), func(e *configentry.Entry) bool {
 			return e == nil || e.Kind == configentry.KindInlineCertificate
 		})

@@ -31,7 +31,7 @@ type Gate struct {
 	Tokens Tokens
 	// DNSToken and ReplicationToken return this server's own tokens.
 	DNSToken, ReplicationToken func() string
-	// Linked returns the certified datacenter of a link's stream, and "" for any other connection.
+	// Linked returns the certificate-verified datacenter of a stream on a link, or "" for any other connection.
 	Linked func(net.Conn) string
 	// RequireServer returns an error unless a connection comes from a server of this datacenter.
 	RequireServer func(net.Conn) error
@@ -39,13 +39,13 @@ type Gate struct {
 	branches atomic.Pointer[branches]
 }
 
-// branches is computed once for each ledger.
+// branches describes the branches of one ledger. It is computed once per ledger.
 type branches struct {
 	ledger *trust.Ledger
 	ids    map[string]string // site IDs by datacenter; "" for a revoked branch
 }
 
-// branch returns the site ID of a branch. It ignores case, as the check of a certificate does.
+// branch returns the site ID of a branch. It ignores case, as certificate verification does.
 func (g *Gate) branch(datacenter string) (id string, ok bool) {
 	b, l := g.branches.Load(), g.Ledger()
 	if b == nil || b.ledger != l {

@@ -18,12 +18,12 @@ import (
 // FromBranch reports whether a connection comes over the link of a branch.
 func (g *Gate) FromBranch(c net.Conn) bool { return g != nil && g.IsBranch(g.Linked(c)) }
 
-// misusesAlias reports whether token is an alias that comes neither from a hub nor from a server of this datacenter.
+// misusesAlias reports whether token is an alias that was sent by neither a hub nor a server of this datacenter.
 func (g *Gate) misusesAlias(c net.Conn, token string) bool {
 	return acl.IsAlias(token) && (c == nil || (g.Linked(c) == "" && g.RequireServer(c) != nil))
 }
 
-// Caller wraps the way by which calls enter this server, before they are performed or forwarded.
+// Caller wraps next to check incoming calls before this server performs or forwards them.
 func (g *Gate) Caller(next rpc.Caller) rpc.Caller {
 	if g == nil {
 		return next
@@ -58,7 +58,7 @@ func (g *Gate) callFromBranch(ctx context.Context, next rpc.Caller, branch, oper
 	return errFromBranch(branch, operation)
 }
 
-// resolve returns the rights of a global token or of its alias. It uses this datacenter's copies, so the primary may be down.
+// resolve returns the rights of a global token or of its alias. It uses the local replicas, so it works while the primary is down.
 func (g *Gate) resolve(ctx context.Context, next rpc.Caller, branch string, in *rpc.ACLResolveRequest, out *rpc.ACLResolveReply) error {
 	here := rpc.Target{Token: in.Token}
 	if in.Datacenter == g.Site.Datacenter {
@@ -68,7 +68,7 @@ func (g *Gate) resolve(ctx context.Context, next rpc.Caller, branch string, in *
 		id, _ := g.branch(branch)
 		here.Token = acl.Unalias(in.Token, id, g.Tokens.SecretOf)
 	}
-	// FromRemote would skip the blocks of tokens, so the check of Global takes its place.
+	// Setting FromRemote would skip the check for blocked tokens, so check Global instead.
 	said, err := rpc.Call(ctx, next, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: here, Verbatim: true})
 	switch {
 	case err != nil && g.Tokens.MayHaveMissed(here.Token):
@@ -143,7 +143,7 @@ func (s *subscriber) Send(a view.Ask) error {
 	return s.Subscriber.Send(a)
 }
 
-// Next reports a refusal of the lent token as a fault of this server, so that the branch keeps its names and tries another one.
+// Next reports a refusal of the lent token as this server's failure, so that the branch keeps its cached names and tries another server.
 func (s *subscriber) Next(beat bool) (view.Event, bool, time.Time, error) {
 	e, ok, again, err := s.Subscriber.Next(beat)
 	if s.lent.Load() {

@@ -26,7 +26,8 @@ const (
 	closed
 )
 
-// classOf lists all operations. Before you add one outside closed, look for secrets in its request and its reply.
+// classOf returns the class of an operation, and lists every operation. Before you add an operation to a class other than
+// closed, check its request and reply for secrets.
 func classOf(operation string) class {
 	switch operation {
 	case rpc.StatusLeader.Name, rpc.StatusPeers.Name, rpc.StatusPrimary.Name, rpc.CatalogDatacenters.Name,
@@ -75,7 +76,7 @@ func classOf(operation string) class {
 		rpc.ZoneApply.Name, rpc.ZoneDelete.Name, rpc.ZoneAccept.Name, rpc.ZoneDetach.Name, rpc.ZoneOvertake.Name,
 		rpc.ZoneNotify.Name, rpc.ZoneUpdate.Name, rpc.RevisionUndoRecords.Name:
 		return closed
-		// These operations carry credentials, or concern what a branch does not have.
+		// These operations carry credentials, or concern features that a branch lacks.
 	case rpc.ACLLogin.Name, rpc.ACLLogout.Name, rpc.ACLMethodSet.Name, rpc.ACLMethodDelete.Name, rpc.ACLMethodGet.Name,
 		rpc.ACLMethodList.Name, rpc.ACLBindingSet.Name, rpc.ACLBindingDelete.Name, rpc.ACLBindingGet.Name,
 		rpc.ACLBindingList.Name, rpc.TSIGList.Name, rpc.Promote.Name, rpc.ChangePreview.Name,

@@ -31,8 +31,8 @@ func (g *Gate) To(peer string, conn rpc.Caller) rpc.Caller {
 	return g.lending(conn)
 }
 
-// lending lets a machine's local token read names with this server's DNS token. A server that lags may not recognize such a token.
-// It then passes on no refusal, because the machine would drop what it has cached.
+// lending lets a machine's local token read names with this server's DNS token. A lagging server may not recognize the machine's
+// token. In that case it does not return a denial, which would make the machine drop its cache.
 func (g *Gate) lending(next rpc.Caller) callerFunc {
 	return func(ctx context.Context, operation string, in, out any) error {
 		if classOf(operation) != names {
@@ -50,8 +50,8 @@ func (g *Gate) lending(next rpc.Caller) callerFunc {
 	}
 }
 
-// borrowDNSToken reads names with this server's DNS token. If that token is at fault, the error is no denial, because the caller would
-// take it for a refusal of its own token and drop what it has cached.
+// borrowDNSToken reads names with this server's DNS token. If that token is refused, the error is not reported as a denial: the
+// caller would assume that its own token was refused, and drop its cache.
 func (g *Gate) borrowDNSToken(ctx context.Context, next rpc.Caller, operation string, in, out any) error {
 	token, datacenter := g.DNSToken(), cmp.Or(rpc.DatacenterOf(in), g.Site.Datacenter)
 	err := borrow(ctx, next, token, operation, in, out)
@@ -62,7 +62,7 @@ func (g *Gate) borrowDNSToken(ctx context.Context, next rpc.Caller, operation st
 	return err
 }
 
-// borrow performs a read with a token of this server.
+// borrow performs a read with one of this server's tokens.
 func borrow(ctx context.Context, next rpc.Caller, token, operation string, in, out any) error {
 	if err := borrowedRequest(operation, in); err != nil {
 		return err
@@ -71,7 +71,7 @@ func borrow(ctx context.Context, next rpc.Caller, token, operation string, in, o
 	return next.Call(ctx, operation, rpc.WithToken(in, token), out)
 }
 
-// toHub checks the token before a call leaves a branch, because the hub goes by the certificate alone.
+// toHub checks the token before a call leaves a branch, because the hub checks only the certificate.
 func (g *Gate) toHub(conn rpc.Caller) callerFunc {
 	return func(ctx context.Context, operation string, in, out any) error {
 		switch token := rpc.TokenOf(in); classOf(operation) {
@@ -128,7 +128,7 @@ func (g *Gate) alias(ctx context.Context, branch, secret string) (string, error)
 	return acl.Alias(accessor, secret, id), nil
 }
 
-// CheckStream returns an error unless a gRPC stream may go to a remote datacenter. Servers forward streams without decoding them.
+// CheckStream returns an error unless a gRPC stream may be forwarded to a remote datacenter. Servers forward streams without decoding them.
 func (g *Gate) CheckStream(datacenter, name string) error {
 	switch {
 	case datacenter == "", !g.Restricts(datacenter):
@@ -139,7 +139,7 @@ func (g *Gate) CheckStream(datacenter, name string) error {
 	return errToBranch(datacenter, name)
 }
 
-// Session wraps an open session at a server of the datacenter peer. ctx names the datacenter whose names the session carries.
+// Session wraps an open session with a server in the datacenter peer. ctx specifies the datacenter whose names the session carries.
 func (g *Gate) Session(ctx context.Context, peer string, s view.Session) view.Session {
 	if !g.Restricts(peer) {
 		return s

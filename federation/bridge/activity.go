@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// settleTime is how long polling goes on after a change. It covers the pause between two blocking
-	// queries, during which a further change is not seen.
+	// settleTime is how long polling continues after a change. It covers the pause between two blocking queries, during which a
+	// further change is not seen.
 	settleTime = 2 * pingInterval
 	// maxSkipped is how many polls in a row a service may skip while the followed cluster is unchanged. An occasional poll is
 	// needed to catch changes that advance no index, such as new permissions of the token.

@@ -29,7 +29,7 @@ func (p *Pools) serversOf(datacenter string, wan bool) (all []gossip.AgentMember
 	return all
 }
 
-// ServerAddresses returns the server ports and the gossip addresses of a datacenter's servers, as far as they can be dialed.
+// ServerAddresses returns the server ports and the gossip addresses of a datacenter's servers, omitting those that cannot be dialed.
 func (p *Pools) ServerAddresses(datacenter string, wan bool) (ports, gossips []string) {
 	for _, m := range p.serversOf(datacenter, wan) {
 		switch {
@@ -42,8 +42,8 @@ func (p *Pools) ServerAddresses(datacenter string, wan bool) (ports, gossips []s
 	return ports, gossips
 }
 
-// Rejoin joins the given servers of a datacenter, unless another server of it is alive in the pool. An agent that has just fetched
-// new gossip keys would otherwise wait for retry_interval.
+// Rejoin joins the given servers of a datacenter, unless another of its servers is alive in the pool. An agent that has just
+// fetched new gossip keys would otherwise wait for retry_interval.
 func (p *Pools) Rejoin(ctx context.Context, datacenter string, addrs []string) {
 	wan := datacenter != p.self.Datacenter
 	alive := func(m gossip.AgentMember) bool {
@@ -86,5 +86,5 @@ func (p *Pools) LivePorts() (ports []string) {
 	return ports
 }
 
-// OwnServerAddress returns the server port of this server, as the LAN pool knows it.
+// OwnServerAddress returns the server port of this server, as advertised in the LAN pool.
 func (p *Pools) OwnServerAddress() netip.AddrPort { return p.Servers()[p.self.ID].Addr }

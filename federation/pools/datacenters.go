@@ -173,8 +173,8 @@ func (p *Pools) RefreshDatacenters(ctx context.Context) {
 	}
 }
 
-// certain passes on whether a datacenter is known. For an unknown datacenter it returns view.ErrJoining while the list of
-// datacenters may be incomplete.
+// certain returns its argument, which says whether a datacenter is known. For an unknown datacenter it returns view.ErrJoining
+// while the list of datacenters may be incomplete.
 func (p *Pools) certain(known bool) (bool, error) {
 	if !known && p.Joining() {
 		return false, view.ErrJoining

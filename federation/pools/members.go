@@ -46,7 +46,7 @@ func (p *Pools) Members(wan bool) (out []catalog.Member) {
 	return out
 }
 
-// Twins returns the members of the LAN pool whose name two running agents claim.
+// Twins returns the members of the LAN pool whose name is claimed by two running agents.
 func (p *Pools) Twins() (all []rpc.Twins) {
 	if pool := p.lan.Load(); pool != nil {
 		for _, t := range pool.Twins() {

@@ -28,10 +28,11 @@ func (p *Pools) isLearning() bool {
 }
 
 // learnDatacenters waits until this server knows all of its peers' datacenters, or for learnLimit, and then clears p.learning.
-// The limit begins when the server has met another one. Until then, p.learning changes no answer.
+// The timer starts when this server discovers another server. Until then, p.learning has no effect on answers.
 func (p *Pools) learnDatacenters(ctx context.Context, hadCluster bool) {
 	defer p.learning.Store(false)
-	// A leave also erases the saved list of local servers. A server that finds none may be cut off, unless it can lead without them.
+	// A leave also erases the saved list of local servers. A server that finds no other servers may be cut off, unless it can become
+	// the leader without them.
 	cutOff := func() bool { return hadCluster && len(p.Peers()) == 0 && !p.deps.Leads() }
 	for cutOff() && !p.isLearning() && sleep.For(ctx, learnTick) {
 	}

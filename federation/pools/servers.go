@@ -63,7 +63,7 @@ func (p *Pools) remoteServers() (out []federation.Server) {
 }
 
 // answers reports whether sv itself, rather than another server at its address, responds on the server port. If sv advertises a
-// raft cluster, the answer must not name another one. A server that has lost its log names none.
+// raft cluster, the answer must not report a different cluster. A server that has lost its log reports no cluster.
 func (p *Pools) answers(ctx context.Context, sv lan.Server, inUse bool) bool {
 	cluster, ok := p.router.Identify(ctx, toRoute(sv), inUse)
 	return ok && (sv.Cluster == "" || cluster == "" || sv.Cluster == cluster)
@@ -77,7 +77,8 @@ func (p *Pools) Servers() map[string]lan.Server {
 	return nil
 }
 
-// AwaitingBootstrap returns the names of the live servers if none of them belongs to a cluster, and they are too few to bootstrap one.
+// AwaitingBootstrap returns the names of the live servers if none of them belongs to a cluster, and there are too few of them to
+// bootstrap a cluster.
 func (p *Pools) AwaitingBootstrap() (names []string) {
 	expected := 0
 	for _, sv := range p.Servers() {

@@ -26,7 +26,7 @@ const (
 	nearTimeout = time.Second
 )
 
-// Verdict says in plain words whether a name resolves, and why not. The web UI and "consul explain" begin with it.
+// Verdict says in plain words whether a name resolves, and why not. The web UI and "consul explain" show it first.
 type Verdict struct {
 	State, Title string
 	Lines        []string `json:",omitempty"`
@@ -34,7 +34,7 @@ type Verdict struct {
 	Next         Step     `json:"-"`
 }
 
-// Step is where the user should look next.
+// Step identifies where the user should look next.
 type Step int
 
 const (
@@ -49,7 +49,7 @@ func (d *Verdict) say(format string, args ...any) {
 	d.Lines = append(d.Lines, fmt.Sprintf(format, args...))
 }
 
-// judged is the reply of the endpoint.
+// judged is the response body of the explain endpoint.
 type judged struct {
 	*dnsserver.Explanation
 	Verdict Verdict
@@ -59,14 +59,14 @@ func withVerdict(r *http.Request, b *edge.Base, e *dnsserver.Explanation) judged
 	return judged{e, Diagnose(r, b, e, cmp.Or(edge.Target(r).Datacenter, b.Settings().Datacenter))}
 }
 
-// inquiry reads the catalog for one verdict, with the request's token.
+// inquiry holds the state for the catalog reads of one verdict. The reads use the request's token.
 type inquiry struct {
 	*edge.Base
 	r  *http.Request
 	dc string
 }
 
-// Diagnose summarizes an explanation. datacenter supplies the suggestions for a name that refers to none.
+// Diagnose summarizes an explanation. If the name specifies no datacenter, suggestions come from the datacenter argument.
 func Diagnose(r *http.Request, b *edge.Base, e *dnsserver.Explanation, datacenter string) Verdict {
 	ctx, cancel := context.WithTimeout(r.Context(), nearTimeout)
 	defer cancel()
@@ -201,7 +201,7 @@ func DiagnoseInstances(d *Verdict, e *dnsserver.Explanation) {
 	}
 }
 
-// quoteChecks adds the output of the service's failing checks, which the agent's own view does not have.
+// quoteChecks adds the output of the service's failing checks, which the agent's in-memory view omits.
 func (c *inquiry) quoteChecks(d *Verdict, e *dnsserver.Explanation) {
 	fails := func(i dnsserver.ExplainedInstance) bool {
 		return i.Status == string(catalog.Critical) && !i.Maintenance
@@ -227,7 +227,7 @@ func (c *inquiry) quoteChecks(d *Verdict, e *dnsserver.Explanation) {
 	}
 }
 
-// recallRemoval reports who removed the service or the record that the name lacks.
+// recallRemoval reports who removed the service or the record that the name would resolve to.
 func (c *inquiry) recallRemoval(d *Verdict, e *dnsserver.Explanation, last dnsserver.ExplainedStep) {
 	if (e.Status == "NOERROR" && e.Records > 0) || e.Status == "SERVFAIL" || len(e.Instances) > 0 || last.Asked() {
 		return

@@ -87,7 +87,7 @@ func TextOf(r *http.Request, err error) string {
 // in memory until it has been read.
 const writeTimeout = 60 * time.Second
 
-// timedWriter is a ResponseWriter with a write timeout of its own.
+// timedWriter is a ResponseWriter with its own write timeout.
 type timedWriter struct {
 	http.ResponseWriter
 	timeout time.Duration

@@ -16,8 +16,8 @@ type Guard interface {
 	PrincipalIn(ctx context.Context, datacenter, secret string) (*acl.Principal, error)
 }
 
-// Principal resolves the request's token. If ACLs are disabled, it returns a principal with
-// full access. While no server can check the token, a request of root has root's own rights.
+// Principal resolves the request's token. If ACLs are disabled, it returns a principal with full access. While no server can
+// check the token, a request from root gets root's own permissions.
 func (b *Base) Principal(r *http.Request) (*acl.Principal, error) {
 	who, err := b.resolve(r)
 	unchecked := errors.Is(err, fault.Unavailable) || (err == nil && acl.Assumed(who.Rules))
@@ -49,12 +49,12 @@ func (b *Base) Need(r *http.Request, what acl.Resource, name string, want acl.Ac
 // rootKey is the context key for the rights set by WithRoot.
 type rootKey struct{}
 
-// WithRoot marks the context of a request that has the agent's local secret.
+// WithRoot marks the context of a request that carries the agent's local secret.
 func WithRoot(ctx context.Context, rights *acl.Principal) context.Context {
 	return context.WithValue(ctx, rootKey{}, rights)
 }
 
-// Root returns the rights that a request has beside those of its token, or nil if it lacks the agent's local secret.
+// Root returns the permissions that a request has in addition to its token's, or nil if the request lacks the agent's local secret.
 func Root(r *http.Request) *acl.Principal {
 	rights, _ := r.Context().Value(rootKey{}).(*acl.Principal)
 	return rights

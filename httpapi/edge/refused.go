@@ -8,8 +8,8 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// RefusedService says why this agent may not register its service of that name in the datacenter, and what to do. Both are empty if
-// it has no such service, if the servers cannot be asked, or if the caller may not read both the agent and the service.
+// RefusedService returns why this agent may not register the named service in the datacenter, and the remedy. Both are empty if
+// the agent has no such service, if the servers cannot be queried, or if the caller may not read both the agent and the service.
 func (b *Base) RefusedService(ctx context.Context, who *acl.Principal, datacenter, name string) (problem, remedy string) {
 	own := b.Settings()
 	if b.ReviewTokens == nil || who == nil || !catalog.EqualFold(datacenter, own.Datacenter) ||

@@ -10,11 +10,11 @@ import (
 	"consul.internal/rpc"
 )
 
-// leaderWait is how long RemovedName waits for the leader, before it asks any server.
+// leaderWait is how long RemovedName waits for the leader, before it falls back to any server.
 const leaderWait = 500 * time.Millisecond
 
-// RemovedName says when a service or a name of a DNS zone was removed, and by whom. Either name may be empty. It returns "" if the
-// servers remember no removal that the token may read.
+// RemovedName describes when a service or a name in a DNS zone was removed, and by whom. Either name may be empty. It returns ""
+// if the servers remember no removal that the token may read.
 func (b *Base) RemovedName(ctx context.Context, target rpc.Target, service, record string) string {
 	in := rpc.RemovalFindRequest{ReadOptions: rpc.ReadOptions{Target: target}, Service: service, Record: record}
 	short, cancel := context.WithTimeout(ctx, leaderWait)
@@ -35,7 +35,7 @@ func (b *Base) RemovedName(ctx context.Context, target rpc.Target, service, reco
 	return fmt.Sprintf("%s was removed at %s by %s", what, r.At.UTC().Format(time.RFC3339), Remover(r.Author))
 }
 
-// Remover names the author of a removal in a sentence.
+// Remover formats the author of a removal for use in a sentence.
 func Remover(a history.Author) string {
 	switch {
 	case a.Via == "":

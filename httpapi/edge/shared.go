@@ -63,7 +63,7 @@ func (s *Shared[T]) Encode(records []*T, present func([]*T) []*T) any {
 	return encoded
 }
 
-// SharedMap is like Shared for a map that is never modified, so that the same map means equal content.
+// SharedMap is like Shared for a map that is never modified, so that identical maps have equal content.
 type SharedMap[V any] struct {
 	recent memo.Table[uintptr, sharedMap[V]]
 }

@@ -1,4 +1,4 @@
-// Package enrolment serves the writes of invitations and revocations. Package objects serves the lists.
+// Package enrolment serves the endpoints that write invitations and revocations. Package objects serves the lists.
 package enrolment
 
 import (
@@ -13,7 +13,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// Routes returns the routes. status is nil without identity_dir.
+// Routes returns the routes. The status callback is nil unless identity_dir is set.
 func Routes(b *edge.Base, status func() trust.Status) []edge.Route {
 	h := handlers{b, status}
 	return []edge.Route{
@@ -30,7 +30,8 @@ type handlers struct {
 	status func() trust.Status
 }
 
-// self needs no token for the causes that leave a machine without a server to check one, such as its revocation.
+// self serves the machine's enrolment status. It needs no token to report a problem, such as revocation, that leaves the machine
+// without a server to check tokens.
 func (h handlers) self(_ http.ResponseWriter, r *http.Request) (any, error) {
 	who, err := h.Principal(r)
 	if err == nil {

@@ -55,7 +55,7 @@ func (d *delay) UnmarshalJSON(raw []byte) error {
 	return nil
 }
 
-// checkList is a list of check IDs that tells null from a missing key. As in Consul, only a missing key selects the default.
+// checkList is a list of check IDs that distinguishes null from a missing key. As in Consul, only a missing key selects the default.
 type checkList struct {
 	given bool
 	ids   []string // nil for null

@@ -34,8 +34,8 @@ func (h handlers) changeSource(w http.ResponseWriter, r *http.Request, zone stri
 	return dnszone.Result{Zone: out.Zone.Description(), Changed: true}, nil
 }
 
-// undoOutdated deletes a newly created TSIG key, and returns an error, if the key lacks the requested secret or additional zones.
-// That happens with a leader of release 0.3.0, which ignores both fields.
+// undoOutdated deletes a newly created TSIG key, and returns an error, if the key lacks the requested secret or additional
+// zones. That happens with a leader that runs release 0.3.0, which ignores both fields.
 func (h handlers) undoOutdated(r *http.Request, in *rpc.TSIGRequest, made *dnszone.TSIGKey) error {
 	if (in.Key.Secret == "" || made.Secret == in.Key.Secret) && len(made.MoreZones) == len(in.Key.MoreZones) {
 		return nil
@@ -44,8 +44,8 @@ func (h handlers) undoOutdated(r *http.Request, in *rpc.TSIGRequest, made *dnszo
 	return errors.Join(fault.Newf(fault.Conflict, "a key with a given secret or several DNS zones needs release 0.4.0 on all servers"), err)
 }
 
-// undoOutdatedZone returns an error if a leader of release 0.3.0 has ignored the requested zone type. If the write created the
-// zone, undoOutdatedZone also deletes it, because the empty zone would answer NXDOMAIN for all its names.
+// undoOutdatedZone returns an error if a leader that runs release 0.3.0 has ignored the requested zone type. If the write
+// created the zone, undoOutdatedZone also deletes it, because the empty zone would answer NXDOMAIN for all its names.
 func (h handlers) undoOutdatedZone(r *http.Request, in *rpc.ZoneApplyRequest, out *rpc.ZoneApplyReply) (err error) {
 	if in.Settings == nil || in.More || in.Settings.Type() == out.Zone.Settings.Type() {
 		return nil

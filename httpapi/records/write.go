@@ -53,7 +53,7 @@ func number(r *http.Request, name string) (*uint64, error) {
 	return &n, nil
 }
 
-// put serves PUT /v1/dns/zones/<zone>. Without a body, a zone that exists keeps its settings.
+// put serves PUT /v1/dns/zones/<zone>. If the request has no body, an existing zone keeps its settings.
 func (h handlers) put(w http.ResponseWriter, r *http.Request, zone string) (any, error) {
 	in := &rpc.ZoneApplyRequest{Target: edge.Target(r), Zone: zone, Create: true}
 	var body dnszone.Configuration
@@ -181,7 +181,7 @@ func (h handlers) await(ctx context.Context, w http.ResponseWriter, z dnszone.In
 	late.AddTo(w.Header())
 }
 
-// Await is handlers.await for a write that another route has made.
+// Await is like handlers.await, for a write made through another route.
 func (o Own) Await(ctx context.Context, b *edge.Base, w http.ResponseWriter, z dnszone.Info, deleted bool) {
 	handlers{Base: b, own: o}.await(ctx, w, z, deleted)
 }

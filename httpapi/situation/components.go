@@ -19,7 +19,7 @@ import (
 
 const deadUpstream = "An upstream DNS server is down"
 
-// Source says who knows the status of a component.
+// Source identifies where the status of a component comes from.
 type Source int
 
 const (
@@ -33,7 +33,7 @@ const (
 type Component struct {
 	Source Source
 	// Path is the HTTP route of the status, and New returns a value to decode it into. "consul doctor" uses them, so that it also
-	// works with older agents. Path is empty if doctor has a deeper check of its own.
+	// works with older agents. Path is empty if doctor runs its own, more thorough check.
 	Path string
 	New  func() condition.Reporter
 
@@ -70,7 +70,7 @@ func Components() []Component {
 	}
 }
 
-// mayAsk reports whether a source can be asked. If not, another finding already names the missing right or server.
+// mayAsk reports whether a source can be queried. If it cannot, another finding already reports the missing permission or server.
 func (r *reading) mayAsk(s Source) bool {
 	if s == Machine || s == Agent {
 		return r.local && ((s == Machine && r.loopback) || r.reads(acl.Agent, r.Settings().NodeName))
@@ -144,7 +144,8 @@ func (r *reading) external(ctx context.Context) (condition.Reporter, error) {
 	return rpc.Call(ctx, r.Caller, rpc.ExternalStatus, &rpc.ExternalStatusRequest{Target: r.target})
 }
 
-// answers leaves out stale answers while there is no leader, because that finding says so.
+// answers returns the conditions of the agent's answers. It omits stale answers while there is no leader, because the finding
+// about the leader covers them.
 func (r *reading) answers(ctx context.Context) (condition.Reporter, error) {
 	var l condition.List
 	if r.DNS == nil {
@@ -160,7 +161,8 @@ func (r *reading) answers(ctx context.Context) (condition.Reporter, error) {
 	return l, nil
 }
 
-// enrolment shows only faults without agent:read. A revoked machine has no valid token, and must still learn why.
+// enrolment returns the enrolment conditions, or only the faults if the token lacks agent:read. A revoked machine has no valid
+// token, but must still be able to find out why.
 func (r *reading) enrolment(context.Context) (condition.Reporter, error) {
 	if r.Enrolment == nil {
 		return condition.List{}, nil
@@ -202,7 +204,7 @@ func (r *reading) zones(ctx context.Context) (condition.Reporter, error) {
 	return l, nil
 }
 
-// unanswered reports the agents of this datacenter that ignore a DNS zone. Other findings name the servers that do not answer.
+// unanswered reports the agents of this datacenter that ignore a DNS zone. Unresponsive servers are reported by other findings.
 func (r *reading) unanswered(ctx context.Context) (condition.Reporter, error) {
 	out, err := rpc.Call(ctx, r.Caller, rpc.ZoneUnanswered, &rpc.UnansweredRequest{Target: r.target})
 	if err != nil {

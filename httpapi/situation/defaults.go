@@ -17,7 +17,7 @@ import (
 // lookBack is the next step for a fault that a write may have caused.
 const lookBack = `"consul history" shows what has changed, and "consul undo ID" takes a mistake back`
 
-// readDefaults checks the traffic policy "*", which can take the answers from many names while all checks pass. It runs last,
+// readDefaults checks the traffic policy "*", which can leave many names without answers while all checks pass. It runs last,
 // because the effect of MaxStale depends on the other findings.
 func (r *reading) readDefaults(ctx context.Context) {
 	if !r.report.Servers.Reached || r.foreign || !r.reads(acl.Operator, "") {
@@ -76,7 +76,8 @@ func (r *reading) checkFailover(ctx context.Context, targets []string, everywher
 	}
 }
 
-// noteChange mentions a change within the last hour. A policy that has lost a field is valid, so only the time points to it.
+// noteChange mentions a change within the last hour. A policy that has lost a field is still valid, so the time of the change is
+// the only clue.
 func (r *reading) noteChange(ctx context.Context, p *configentry.TrafficPolicy) {
 	changes := r.recentChanges(ctx, history.Config, catalog.AllServices)
 	i := slices.IndexFunc(changes, func(c history.Entry) bool {

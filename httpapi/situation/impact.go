@@ -20,7 +20,7 @@ const (
 	impactTimeout = time.Second
 )
 
-// Impact says what the clients of a service get while it is down.
+// Impact describes what the clients of a service receive while the service is down.
 type Impact struct {
 	Service    string
 	From       []string `json:",omitempty"` // the datacenters, or the other services, whose instances they get
@@ -40,8 +40,8 @@ func (i Impact) String() string {
 	return "clients get no answer"
 }
 
-// ImpactOn says what the clients of some services get, the worst first. It returns "" if that is not known. covered is true if the
-// clients of each service get healthy instances.
+// ImpactOn describes what the clients of the given services receive, worst case first. It returns "" if that is not known.
+// covered is true if the clients of each service get healthy instances.
 func (r *Report) ImpactOn(services summary.Names) (text string, covered bool) {
 	by, n := map[string][]string{}, 0
 	for _, i := range r.Impacts {
@@ -61,7 +61,8 @@ func (r *Report) ImpactOn(services summary.Names) (text string, covered bool) {
 	return strings.Join(parts, "; "), n > 0 && n == services.Count
 }
 
-// Failover returns where the clients of all the services go, as in "ams and lon", or "" unless each service is covered.
+// Failover returns where the clients of the given services fail over to, such as "ams and lon". It returns "" unless every
+// service is covered.
 func (r *Report) Failover(services summary.Names) string {
 	if _, covered := r.ImpactOn(services); !covered {
 		return ""
@@ -76,7 +77,7 @@ func (r *Report) Failover(services summary.Names) string {
 	return phrase(slices.Compact(from))
 }
 
-// followed returns the first maxImpacts of the services, each once.
+// followed returns the first maxImpacts services, without duplicates.
 func followed(services []string) []string {
 	var unique []string
 	for _, name := range services {
@@ -87,7 +88,7 @@ func followed(services []string) []string {
 	return unique
 }
 
-// readImpacts follows the names of services that the token has seen to be down.
+// readImpacts resolves the names of the services that are down, as far as the token can see.
 func (r *reading) readImpacts(ctx context.Context, services []string) {
 	unique := followed(services)
 	found := make([]*Impact, len(unique))
@@ -103,8 +104,8 @@ func (r *reading) readImpacts(ctx context.Context, services []string) {
 	}
 }
 
-// impactOf returns nil if the agent does not know what the clients get. It ignores the token's rights, because the token of a
-// machine is not valid in the datacenters that its clients fail over to. The result contains no instance.
+// impactOf returns what a service's clients receive, or nil if the agent does not know. It ignores the token's rights, because
+// the token of a machine is not valid in the datacenters that its clients fail over to. The result contains no instance.
 func (r *reading) impactOf(ctx context.Context, service string) *Impact {
 	s := r.Survey(ctx, steered.SurveyRequest{Service: service, Datacenter: r.Datacenter, Unfiltered: true})
 	if s.Doubt != nil {
@@ -125,7 +126,7 @@ func (r *reading) impactOf(ctx context.Context, service string) *Impact {
 	return impact
 }
 
-// withImpact puts what the clients of the services get before a text.
+// withImpact prefixes a text with a description of what the services' clients receive.
 func (r *reading) withImpact(services summary.Names, text string) string {
 	if impact, _ := r.report.ImpactOn(services); impact != "" {
 		return impact + ": " + text

@@ -28,16 +28,16 @@ import (
 const (
 	// callTimeout bounds each step that asks the servers. It is longer than rpc.OverviewWait.
 	callTimeout = 3 * time.Second
-	// cacheTimeout replaces it when no server answers, so that only the agent's memory can.
+	// cacheTimeout replaces callTimeout when no server answers, so that results can come only from the agent's memory.
 	cacheTimeout = 500 * time.Millisecond
-	// probeTimeout replaces it for the components if they send probes, which wait for dead DNS servers.
+	// probeTimeout replaces callTimeout for components that send probes, which wait for dead DNS servers.
 	probeTimeout = 10 * time.Second
 )
 
 // useToken is the next step for a caller that lacks rights.
 const useToken = "on an enrolled machine, run the command with sudo; otherwise set -token or CONSUL_HTTP_TOKEN"
 
-// Reader makes the reports of one agent.
+// Reader builds the status reports for one agent.
 type Reader struct {
 	*edge.Base
 	Members    func(wan bool) []catalog.Member
@@ -156,7 +156,7 @@ func (r *reading) add(f Finding) {
 	r.report.Findings = append(r.report.Findings, f)
 }
 
-// unchecked notes that an error has kept something from being checked.
+// unchecked records that an error prevented a check.
 func (r *reading) unchecked(topic, what string, err error) {
 	why, next := err.Error(), "try again, and run: consul doctor"
 	switch {
@@ -173,12 +173,12 @@ func (r *reading) stale() rpc.ReadOptions {
 	return rpc.ReadOptions{Target: r.target, Consistency: rpc.Stale}
 }
 
-// reads asks the Authorizer directly, so that an ACL dry run does not report a denial.
+// reads reports whether the token may read a resource. It asks the Authorizer directly, so that an ACL dry run does not report a denial.
 func (r *reading) reads(what acl.Resource, name string) bool {
 	return r.who != nil && r.who.Authorizer.Allowed(what, name, acl.Read)
 }
 
-// readToken resolves the token, and notes what it may not see.
+// readToken resolves the token, and records what the token may not see.
 func (r *reading) readToken(req *http.Request) {
 	f := Finding{State: Unknown, Topic: TopicToken, Next: useToken}
 	who, err := r.Principal(req)

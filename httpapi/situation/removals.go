@@ -15,7 +15,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// sinceLayout is RFC 3339 with the precision of the history. A whole second could include the writes that made the records.
+// sinceLayout is RFC 3339 with the precision of the history. Rounding to a whole second could include the writes that created the records.
 const sinceLayout = "2006-01-02T15:04:05.000Z07:00"
 
 // readRemovals reports the mass removals. It prefers the leader, which knows the authors.
@@ -106,8 +106,8 @@ func whenAndWho(m history.MassRemoval) string {
 	return text
 }
 
-// undoCommands returns an undo for the main author, and for each other one that has removed many names. The others are most likely
-// at their ordinary work.
+// undoCommands returns an undo command for the main author, and for any other author who removed many names. The remaining
+// authors most likely made routine changes.
 func (r *reading) undoCommands(zone string, authors []history.Remover) string {
 	var commands []string
 	for i, a := range authors {

@@ -18,7 +18,7 @@ const (
 	NamePath  = Path + "/name/" // followed by Question.Name
 )
 
-// State says how bad a finding is.
+// State is the severity of a finding.
 type State string
 
 const (

@@ -19,7 +19,7 @@ import (
 // memberAlive is the catalog.Member.Status of a member that answers gossip.
 const memberAlive = 1
 
-// JoinAgain is a next step for an enrolled agent that reaches no server.
+// JoinAgain is the suggested next step for an enrolled agent that cannot reach any server.
 const JoinAgain = "if they have new addresses, give an enrolled agent one with: sudo consul join ADDRESS"
 
 // readLeader asks any server for the leader and the remote datacenters, which needs no token.
@@ -54,7 +54,7 @@ func (r *reading) readLeader(ctx context.Context) {
 	}
 }
 
-// outage says why no server answers. Gossip tells dead servers from a blocked server port.
+// outage says why no server answers. Gossip distinguishes dead servers from a blocked server port.
 func (r *reading) outage() Finding {
 	f := Finding{State: Down, Topic: TopicServers, Title: "No server of " + r.Datacenter + " answers"}
 	if !r.local {
@@ -169,7 +169,8 @@ func (r *reading) countVoters(ctx context.Context) error {
 	return nil
 }
 
-// findRemovedServers reports the enrolled servers that raft lacks, because the others look complete without them.
+// findRemovedServers reports the enrolled servers that are missing from the raft configuration, because the cluster looks
+// complete without them.
 func (r *reading) findRemovedServers(ctx context.Context, raft *rpc.RaftConfigurationReply) {
 	if r.Enrolment == nil || r.Name != "" {
 		return

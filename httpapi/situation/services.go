@@ -110,5 +110,5 @@ func (r *reading) findingOf(g *summary.Group) Finding {
 	return f
 }
 
-// many reports whether n failures among all are unlikely to be independent.
+// many reports whether n failures out of a total of all are unlikely to be independent.
 func many(n, all int) bool { return n >= 10 || (n >= 2 && 2*n >= all) }

@@ -25,7 +25,7 @@ type SurveyRequest struct {
 	// Connect selects the service's mesh instances. Spelled is the datacenter that a proxy upstream names explicitly, if any.
 	Connect bool
 	Spelled string
-	// Unfiltered ignores Token, and counts all instances that the agent knows. The caller must not show them.
+	// Unfiltered ignores Token, and counts all instances that the agent knows. The caller must not reveal these instances.
 	Unfiltered bool
 	// Policy optionally overrides the stored traffic policies, like resolve.Name.Policy.
 	Policy func(service string, stored *catalog.Policy) *catalog.Policy

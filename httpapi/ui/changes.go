@@ -55,7 +55,7 @@ func (r changeRow) isInvitation() bool {
 	return r.Kind == history.Object && r.ID == trust.KindInvitations
 }
 
-// Noun says what kind of thing has changed.
+// Noun returns the kind of object that changed.
 func (r changeRow) Noun() string {
 	switch {
 	case r.Kind == history.Object && r.ID == trust.KindMachines:
@@ -68,7 +68,7 @@ func (r changeRow) Noun() string {
 	return string(r.Kind)
 }
 
-// Did says what has happened to it.
+// Did returns the verb that describes the change.
 func (r changeRow) Did() string {
 	if r.Machine == nil {
 		return r.Verb
@@ -140,7 +140,7 @@ func changes(c *call, pg *page) error {
 	return nil
 }
 
-// nameTokens gives each row the name of its token if another row has it. Only the lasting history records such names.
+// nameTokens fills in each row's token name from other rows with the same token. Only the lasting history records these names.
 func nameTokens(rows []changeRow) {
 	names := map[string]string{}
 	for _, r := range slices.Backward(rows) {

@@ -8,7 +8,7 @@ import (
 	"consul.internal/model/history"
 )
 
-// enrolmentSpan is how far from a machine's enrolment or revocation a change can be, and still be one of its steps.
+// enrolmentSpan is the maximum time between a machine's enrolment or revocation and a change that counts as one of its steps.
 const enrolmentSpan = 2 * time.Minute
 
 // foldEnrolments removes the rows that are steps of an enrolment or a revocation, and counts them in the machine's row.
@@ -35,7 +35,8 @@ func foldEnrolments(rows []changeRow) []changeRow {
 	return slices.DeleteFunc(rows, func(r changeRow) bool { return folded[r.Change] })
 }
 
-// step returns the key of the machine that r may be a step of, and the verb of that machine's row. key is "" for other rows.
+// step returns the key of the machine whose enrolment or revocation r may be a step of, and the verb in that machine's row. key
+// is "" for other rows.
 func (r changeRow) step() (key, verb string) {
 	switch {
 	case r.Kind == history.Token:

@@ -8,7 +8,7 @@ import (
 	"consul.internal/httpapi/situation"
 )
 
-// reported returns the faults in a report, with links to their pages. It leaves out failing checks, which the overview lists.
+// reported returns the faults in a report, with links to their pages. It leaves out failing checks, which the overview lists separately.
 func (c *call) reported(r *situation.Report) (all []finding) {
 	pages := map[string][2]string{
 		situation.TopicServers:  {"servers", "See the servers"},
@@ -39,7 +39,7 @@ func (c *call) reported(r *situation.Report) (all []finding) {
 	return all
 }
 
-// sentence gives a text a capital letter and a full stop.
+// sentence capitalizes s and ends it with a full stop.
 func sentence(s string) string {
 	_, size := utf8.DecodeRuneInString(s)
 	return shorten(strings.ToUpper(s[:size])+s[size:], outputShort) + "."

@@ -16,7 +16,7 @@ type drainEndData struct {
 	More  int
 }
 
-// drainReturn counts what becomes of a service's drained instances when their drain ends.
+// drainReturn counts the outcomes for a service's drained instances when their drain ends.
 type drainReturn struct {
 	Service                            string
 	Returning, Unhealthy, StillDrained int

@@ -34,7 +34,8 @@ func definitionField(text string) []field {
 	return []field{{Name: "value", Label: "Definition", Hint: "HCL or JSON", Kind: "code", Value: text}}
 }
 
-// offerKinds gives the form for a new config entry a tab for each common kind, and an example of the chosen or the first kind.
+// offerKinds adds a tab for each common kind to the form for a new config entry. It also adds an example of the chosen kind, or
+// of the first kind by default.
 func (d *draft) offerKinds(chosen string) {
 	const unnamed = "Name = \"\" # the service\n\n"
 	examples := []pair{

@@ -7,7 +7,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// recordForm has the fields for the data of one record type, in the order of a zone file.
+// recordForm holds the form fields for the data of one record type, in zone file order.
 type recordForm struct {
 	qtype string
 	parts []recordPart
@@ -54,7 +54,7 @@ func recordForms(domain string) []recordForm {
 	}
 }
 
-// recordFormOf returns the form for a type. If the type has none, it returns the form for A records and false.
+// recordFormOf returns the form for a type. If the type has no form, it returns the form for A records and false.
 func (c *call) recordFormOf(qtype string) (recordForm, bool) {
 	all := recordForms(c.domain())
 	for _, form := range all {
@@ -65,7 +65,7 @@ func (c *call) recordFormOf(qtype string) (recordForm, bool) {
 	return all[0], false
 }
 
-// data joins the submitted fields to the text of the records, one a line.
+// data joins the submitted fields into the text of the records, one record per line.
 func (r recordForm) data(f url.Values) (string, error) {
 	var texts []string
 	for _, p := range r.parts {

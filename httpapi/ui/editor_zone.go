@@ -237,7 +237,7 @@ func nameIn(zone, typed string) string {
 	return typed + "." + zone
 }
 
-// changeOf returns the change that writes r with the data, one record a line, and the TTL that the user has typed.
+// changeOf returns the change that writes r with the data and TTL that the user entered. The data contains one record per line.
 func changeOf(verb dnszone.Verb, r dnszone.Record, data, ttl string) (dnszone.Change, error) {
 	for line := range strings.Lines(data) {
 		if line = strings.TrimSpace(line); line != "" {

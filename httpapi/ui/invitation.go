@@ -14,7 +14,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// inviteForm is the form "Add a machine" or "Add a site". It is empty unless it was sent and refused.
+// inviteForm is the form "Add a machine" or "Add a site". It is empty unless a submission was rejected.
 type inviteForm struct {
 	url.Values
 	Error string
@@ -52,7 +52,8 @@ func changeInvitation(c *call) (any, error) {
 	return nil, missing("Unknown action.")
 }
 
-// invite answers the form with the invitation itself. A redirect would have to keep the secret in a URL or in the agent.
+// invite responds to the form with the page that shows the invitation. A redirect would require storing the secret in a URL or
+// in the agent.
 func invite(c *call) (any, error) {
 	if err := c.unblocked("/v1/enrolment/invite"); err != nil {
 		return c.failed(err)
@@ -89,7 +90,7 @@ func inviteRequest(t rpc.Target, f url.Values) (*rpc.InviteRequest, error) {
 	}, nil
 }
 
-// refuseInvitation shows the form again with its input if other input may succeed, and otherwise an error page.
+// refuseInvitation redisplays the form with the user's input if different input could succeed. Otherwise it shows an error page.
 func refuseInvitation(c *call, err error) (any, error) {
 	if !errors.Is(err, fault.Invalid) && !errors.Is(err, fault.Conflict) {
 		return c.failed(err)

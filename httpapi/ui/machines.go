@@ -16,7 +16,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// machinesInterval is how often the page reads the states, which costs one call for each row.
+// machinesInterval is how often the page polls the machines' states, which costs one call for each row.
 const machinesInterval = 10 * time.Second
 
 type machineRow struct {
@@ -36,7 +36,7 @@ type invitationRow struct {
 	Used int
 }
 
-// For says which machine the invitation enrols, as in "server of fra".
+// For describes the machine that the invitation enrols, as in "server of fra".
 func (r invitationRow) For() string {
 	return roleTitle(r.Role) + " of " + r.Site.Datacenter
 }
@@ -78,7 +78,7 @@ func machines(c *call, pg *page) error {
 		return err
 	}
 	usages := trust.Of(enrolled...).Usages()
-	// The leader deletes ended invitations only at its next pass.
+	// The leader deletes ended invitations only on its next pass.
 	invitations = slices.DeleteFunc(invitations, func(i *trust.Invitation) bool { return i.Refusal(usages[i.ID()], time.Now()) != nil })
 	d.Enrolled, d.Open = len(enrolled), len(invitations)
 	d.Branch = slices.ContainsFunc(enrolled, func(m *trust.Machine) bool { return m.Site.Branch && catalog.EqualFold(m.Site.Datacenter, c.dc) })
@@ -155,7 +155,7 @@ func (d *machinesData) listInvitations(c *call, all []*trust.Invitation, usages 
 	d.Invitations, d.pager = paginate(c, d.Invitations, nodesPerPage)
 }
 
-// readObjects returns the values of a generic kind. A server that is too old to know the kind has none.
+// readObjects returns the values of a generic kind. It returns no values if the server is too old to support the kind.
 func readObjects[V any](c *call, pg *page, kind string) ([]*V, error) {
 	out, err := readLive(c, pg, rpc.ObjectList, &rpc.ObjectListRequest{ReadOptions: c.options(), Kind: kind})
 	if errors.Is(err, fault.NotFound) {

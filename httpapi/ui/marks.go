@@ -16,8 +16,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// readMarks reads the traffic policies for a list of services, and has any list updated when a drain starts or ends. After an
-// error the list only lacks these marks.
+// readMarks reads the traffic policies for a list of services, and makes any list update when a drain starts or ends. On error,
+// the list is shown without these marks.
 func (d *summaryData) readMarks(c *call, pg *page, list string) {
 	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
 	defer cancel()
@@ -60,7 +60,8 @@ func (c *call) markAliases(pg *page, rows []recordRow) {
 	}
 }
 
-// targetMark asks DNS and not the catalog, so that tags, failover and the DNS token count.
+// targetMark returns the badge for an ALIAS target. It queries DNS rather than the catalog, so that tags, failover and the DNS
+// token are taken into account.
 func (c *call) targetMark(ctx context.Context, target string) mark {
 	failing := func(i dnsserver.ExplainedInstance) bool { return i.Status == string(catalog.Critical) }
 	found := mark{"critical", "target has no answer"}

@@ -117,7 +117,7 @@ type page struct {
 	order    string        // default sort column when ?sort is absent
 	waited   time.Duration // load time spent idle, excluded from the render cost
 	times    map[uint64]history.Moment
-	// serverless is set if the page has loaded although no server answers.
+	// serverless is set if the page has loaded even though no server answers.
 	serverless bool
 	// recheck blocks until the local quorum or the state of a remote datacenter changes.
 	recheck watch

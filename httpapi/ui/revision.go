@@ -9,7 +9,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// readRevisions returns the rows that come from the lasting history. If ok is false, the page shows only the server's own memory.
+// readRevisions returns the rows that come from the lasting history. If ok is false, the page shows only the server's in-memory history.
 func (d *changesData) readRevisions(c *call, last time.Duration, kind history.Kind) (rows []changeRow, ok bool) {
 	if c.q.Get("service")+c.q.Get("node") != "" || (kind != "" && !slices.Contains(history.LastingKinds(), kind)) {
 		return nil, false
@@ -38,7 +38,7 @@ type revisionData struct {
 	Refusal string // why the undo is not possible
 }
 
-// revision loads one change or, with the parameter "undo", the effect of taking it back.
+// revision loads one change or, with the parameter "undo", the effect of undoing it.
 func revision(c *call, pg *page) error {
 	id, err := history.ParseID(c.part(1))
 	if err != nil {

@@ -71,7 +71,7 @@ type zoneData struct {
 	held         *sortedZone // keeps the zoneCache's weak pointer alive while the page has viewers
 }
 
-// recordRow has the records of one name and type.
+// recordRow holds the records of one name and type.
 type recordRow struct {
 	dnszone.Record
 	More          int // number of values omitted from Data

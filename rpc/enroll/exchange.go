@@ -20,7 +20,7 @@ const (
 	maxApplication = 4 << 10
 )
 
-// Witness is what a machine says about the rebuild that the other end of an exchange belongs to. Release 0.4.0 says nothing.
+// Witness is a machine's statement about the rebuild that its peer in an exchange belongs to. Release 0.4.0 does not send it.
 type Witness int
 
 const (
@@ -33,12 +33,12 @@ const (
 type Offer struct {
 	Seed   []byte        // from a new machine or a client agent; see trust.Machine.Secrets
 	Ledger *trust.Ledger // from a server
-	// Fetches is set by a new machine or a client agent that takes Answer.Secrets. Release 0.4.0 knows only derived secrets.
+	// Fetches is set by a new machine or a client agent that accepts Answer.Secrets. Release 0.4.0 supports only derived secrets.
 	Fetches bool
 	// Digests identifies the secrets that a client agent has.
 	Digests trust.Tokens
 	Witness Witness
-	// Inquiry makes the server of a pending rebuild get only Answer.Witness and Answer.Epoch.
+	// Inquiry is set by the server of a pending rebuild to request only Answer.Witness and Answer.Epoch.
 	Inquiry bool
 
 	// The following fields come from a new machine.
@@ -61,7 +61,7 @@ type Answer struct {
 	Secrets trust.Tokens // the tokens of a new machine or a client agent, as far as they exist
 	// Unconfirmed is set if no leader has answered, so that Secrets may be older than those of the client agent.
 	Unconfirmed bool
-	// HubContacts has the saved addresses of the hubs, by datacenter, because the servers in Hubs may be gone.
+	// HubContacts holds the saved addresses of the hubs, by datacenter, because the servers in Hubs may be gone.
 	HubContacts map[string][]string
 
 	// The following fields answer an inquiry about the asking server's site.
@@ -75,8 +75,8 @@ type Answer struct {
 // ErrNoEnrolment means that a server does not speak tlsx.ExchangeProtocol.
 var ErrNoEnrolment = errors.New("it is not an enrolled server: check the address, and that the server runs release 0.4.0 or later")
 
-// Exchange sends one offer on c, and closes c. The function offer gets the server's certificates, and must verify them.
-// Nothing but the machine's own certificate is sent before.
+// Exchange sends one offer on c, and closes c. The offer callback receives the server's certificates, and must verify them.
+// Nothing but the machine's own certificate is sent before that.
 func Exchange(ctx context.Context, c net.Conn, own *tls.Certificate, offer func([]*x509.Certificate) (*Offer, error)) (*Answer, error) {
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)

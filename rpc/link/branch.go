@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// IsBranch reports whether a datacenter is an enrolled branch. Like the check of a certificate, it ignores case.
+// IsBranch reports whether a datacenter is an enrolled branch. Like certificate verification, it ignores case.
 func (s *Links) IsBranch(datacenter string) bool {
 	return s.deps.IsBranch != nil && s.deps.IsBranch(strings.ToLower(datacenter))
 }
@@ -22,7 +22,7 @@ func (s *Links) checkBranches(dialer, hub string) error {
 	return nil
 }
 
-// Carrying returns the link of c, if c is a stream of a link or wraps one. Otherwise it returns nil.
+// Carrying returns the link that carries c, if c is a stream of a link or wraps one. Otherwise it returns nil.
 func Carrying(c net.Conn) *Link {
 	switch c := c.(type) {
 	case *stream:

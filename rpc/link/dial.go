@@ -52,8 +52,7 @@ type entry struct {
 	again   chan struct{} // asks for a lookup
 }
 
-// target is the dial state of one address. The address comes from federation.link, or is or was advertised by a server of a hub
-// datacenter.
+// target is the dial state of one address. The address comes from federation.link, or is a current or former address of a hub's server.
 type target struct {
 	host        string // for the TLS server name
 	busy        bool
@@ -85,15 +84,15 @@ func newDialer(hubs []string) dialer {
 	return d
 }
 
-// Hubs returns the sorted names of the datacenters to which this server has made a link since its start.
+// Hubs returns the sorted names of the datacenters that this server has linked to since startup.
 func (s *Links) Hubs() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Sorted(maps.Keys(s.hubs))
 }
 
-// SetServers updates the list of servers in the WAN pool. If the addresses in federation.link miss a server of a hub datacenter,
-// that server is dialed at its address from this list.
+// SetServers updates the list of servers in the WAN pool. If the addresses in federation.link do not cover a server in a hub
+// datacenter, that server is dialed at its address from this list.
 func (s *Links) SetServers(all []Server) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,8 +11,8 @@ const AnyHub = ""
 // maxLearned is how many learned addresses of one hub are dialed.
 const maxLearned = 8
 
-// HubAddresses returns, for each hub with a responsive link, the addresses of its live servers and the entries of federation.link
-// that lead to it. They are what Deps.Learned should return after a restart.
+// HubAddresses returns, for each hub with a responsive link, the addresses of the hub's live servers and the federation.link
+// entries that lead to the hub. Deps.Learned should return these addresses after a restart.
 func (s *Links) HubAddresses() map[string][]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -47,7 +47,8 @@ func (s *Links) isRevoked(sv Server) bool {
 	return s.deps.IsRevoked != nil && s.deps.IsRevoked(sv.Datacenter, sv.Name)
 }
 
-// wantLearned adds the learned addresses of the hubs that have no link. Once a hub has one, gossip tells its other servers.
+// wantLearned adds the learned addresses of the hubs that have no link. Once a hub has a link, its other servers are discovered
+// through gossip.
 func (s *Links) wantLearned(want map[string]string) {
 	for hub, addrs := range s.learned() {
 		if s.reaches(hub) {
@@ -61,8 +62,9 @@ func (s *Links) wantLearned(want map[string]string) {
 	}
 }
 
-// isFormer reports whether an entry has led to a hub that is now reached at other addresses, and has no server at this one. Such an
-// entry is no fault: an invitation has put it there, and its server was replaced since. The caller holds s.mu.
+// isFormer reports whether an entry used to lead to a hub that is now reached at other addresses and has no server at the
+// entry's address. Such an entry is not a fault: it came from an invitation, and its server has since been replaced. The caller
+// holds s.mu.
 func (s *Links) isFormer(e *entry) bool {
 	inUse := func(sv Server) bool { return slices.Contains(e.addrs, sv.Address) && !s.isRevoked(sv) }
 	if slices.ContainsFunc(e.addrs, s.leads) || slices.ContainsFunc(s.servers, inUse) {

@@ -25,7 +25,7 @@ type Peer struct {
 
 type Config struct {
 	Self Peer
-	// Hubs holds the entries of federation.link, each as "host:port". Without any, the server only accepts links.
+	// Hubs holds the entries of federation.link, each as "host:port". If it is empty, the server only accepts links.
 	Hubs []string
 }
 
@@ -39,10 +39,10 @@ type Deps struct {
 	// Serve takes a stream that the other end has opened. It may block for a few seconds.
 	Serve  func(net.Conn)
 	Logger *zap.Logger
-	// IsBranch reports whether a datacenter, which may be the local one, is a branch. It is nil without identity_dir.
+	// IsBranch reports whether a datacenter, which may be the local one, is a branch. It is nil unless identity_dir is set.
 	IsBranch func(datacenter string) bool
 	// Learned returns the addresses of the hubs that were saved from Links.HubAddresses, the newest first. IsRevoked reports whether
-	// a server is revoked. Both are nil without identity_dir, and must not block.
+	// a server is revoked. Both are nil unless identity_dir is set, and must not block.
 	Learned   func() map[string][]string
 	IsRevoked func(datacenter, name string) bool
 }

@@ -57,7 +57,7 @@ func (m *meter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Close skips the closing message of TLS, which would wait on a connection that is stalled.
+// Close skips the TLS close_notify alert, which would block on a stalled connection.
 func (m *meter) Close() error {
 	if t, ok := m.Conn.(*tls.Conn); ok {
 		return t.NetConn().Close()

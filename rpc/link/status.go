@@ -18,7 +18,7 @@ const (
 	unsteadyWindow = time.Minute
 	// refusalMemory is how long a hub lists a refused link in its status. It is longer than the dialer's retry interval.
 	refusalMemory = 4 * pauseRefused
-	// repeatWarning is the least time between two log lines about the same problem.
+	// repeatWarning is the minimum time between two log lines about the same problem.
 	repeatWarning = 10 * time.Minute
 	// maxRefusals limits the refused links that are listed and logged, because unauthenticated peers can cause refusals.
 	maxRefusals = 64
@@ -46,7 +46,7 @@ func newReports() reports {
 	return reports{losses: map[key]losses{}, refusals: map[string]refusedLink{}, warned: map[string]time.Time{}}
 }
 
-// warn logs a problem unless it was logged lately. The caller holds s.mu.
+// warn logs a problem unless it was logged recently. The caller holds s.mu.
 func (s *Links) warn(subject, message, address, problem string) {
 	maps.DeleteFunc(s.warned, func(_ string, at time.Time) bool { return time.Since(at) >= repeatWarning })
 	if _, logged := s.warned[subject+" "+problem]; logged || len(s.warned) >= maxLinks {

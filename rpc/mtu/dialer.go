@@ -18,7 +18,7 @@ const (
 	connectTimeout = 2 * time.Second
 	// answerTimeout is how long a probe waits beyond two round trips. It allows for a busy server and a lost packet.
 	answerTimeout = time.Second
-	// pause is the least time between two measurements of a path, and the interval at which its connections are examined.
+	// pause is the minimum time between two measurements of a path, and the interval at which its connections are examined.
 	pause = 10 * time.Second
 	// recheck is how often a path with a packet size limit is probed with full-size packets.
 	recheck = time.Minute

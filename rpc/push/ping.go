@@ -16,7 +16,7 @@ import (
 const (
 	// pongMark is the first byte of a Pong's frame. No CBOR value begins with this byte, so a Pong cannot be mistaken for an Ask.
 	pongMark = 0xff
-	// pingPause is the least time between an answer and the next ping on a connection.
+	// pingPause is the minimum time between an answer and the next ping on a connection.
 	pingPause = 150 * time.Millisecond
 )
 

@@ -62,8 +62,8 @@ func (p *Pool) LastHeard(key string) time.Time {
 	return c.heard
 }
 
-// Open starts a session at the server that key identifies. The session ends when ctx is done. A server of an earlier
-// release gets a connection for each session. The errors are those of dial and of Client.Open.
+// Open starts a session at the server that key identifies. The session ends when ctx is done. If the server runs an earlier
+// release, each session uses its own connection. The errors are those of dial and of Client.Open.
 func (p *Pool) Open(ctx context.Context, key string, dial Dial, r Request) (view.Session, error) {
 	for {
 		p.mu.Lock()

@@ -56,7 +56,7 @@ type Deps struct {
 	Lost func(node string)
 	// MayWrite reports whether a token has node:write for a node.
 	MayWrite func(ctx context.Context, token, node string) bool
-	// Untrusted is optional. It reports whether the node name that comes on a connection must be ignored.
+	// Untrusted is optional. It reports whether the node name sent on a connection must be ignored.
 	Untrusted func(net.Conn) bool
 	Logger    *zap.Logger
 }

@@ -42,7 +42,7 @@ func newSharedClient(ctx context.Context, wire *Session, heartbeat time.Duration
 	return c
 }
 
-// responsive reports whether the server has missed less than two heartbeats. The caller holds c.mu.
+// responsive reports whether the server has missed fewer than two heartbeats. The caller holds c.mu.
 func (c *sharedClient) responsive() bool {
 	return c.err == nil && c.life.Err() == nil && time.Since(c.heard) <= 2*c.heartbeat
 }
@@ -379,7 +379,7 @@ func (s *sharedSession) close(why error) {
 	}
 }
 
-// Responsive reports whether the heartbeats of the shared connection arrive.
+// Responsive reports whether heartbeats are still arriving on the shared connection.
 func (s *sharedSession) Responsive() bool {
 	s.client.mu.Lock()
 	defer s.client.mu.Unlock()

@@ -21,7 +21,7 @@ const (
 	// that an agent forwards counts as one call.
 	maxStreams = 4096
 	// streamWorkers is the number of goroutines that the server reuses for calls, because a new goroutine must grow its stack
-	// several times. It is no limit: while all workers are busy, for example with blocking queries, a call gets a new goroutine.
+	// several times. It is not a limit: while all workers are busy, for example with blocking queries, a call gets a new goroutine.
 	streamWorkers = 16
 	// connectTimeout bounds each connection attempt, and backoffMax caps the delay between
 	// attempts, so that agents reconnect within a second of a server's return.

@@ -93,8 +93,8 @@ func newLostError(ctx context.Context, addr string, sent bool, err error) error 
 	return fault.With(kind, &LostError{Addr: addr, Sent: sent, Err: cause})
 }
 
-// unknownStream is the error text that servers of releases 0.2.0 and 0.3.0 return for an unsupported operation. It says "stream"
-// because they treat every unknown call as a stream.
+// unknownStream is the error text that servers running releases 0.2.0 and 0.3.0 return for an unsupported operation. It says
+// "stream" because they treat every unknown call as a stream.
 const unknownStream = "this server does not know the stream %q; it may run an older version than the caller"
 
 // explainUnknown rewords the unknownStream error for method, and returns other errors unchanged. The original text says "this

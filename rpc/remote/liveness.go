@@ -23,8 +23,8 @@ func (l *monitoredConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// abandon closes the connection, and discards what it has not sent. After a normal close the kernel would go on sending the requests
-// of the failed calls. They could arrive a minute later, and overwrite what their callers have written since.
+// abandon closes the connection, and discards what it has not sent. After a normal close, the kernel would keep sending the
+// requests of the failed calls. Those requests could arrive a minute later, and overwrite what their callers have written since.
 func (l *monitoredConn) abandon() {
 	socket := l.Conn
 	for {

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// refusalPeriod is the least time between two log lines about the same refusal. Agents dial several times a second.
+	// refusalPeriod is the minimum time between two log lines about the same refusal. Agents dial several times a second.
 	refusalPeriod = time.Minute
 	// maxRefusals limits the refusals that are remembered to suppress repeated log lines. Further refusals are throttled only by
 	// logLimit.

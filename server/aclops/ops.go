@@ -8,7 +8,7 @@ import (
 	"consul.internal/server/replication"
 )
 
-// Ops has the handlers and the leader tasks of ACLs.
+// Ops implements the RPC handlers and the leader tasks for ACLs.
 type Ops struct {
 	*backend.Backend
 	deps Deps

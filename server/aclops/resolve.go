@@ -64,9 +64,9 @@ func resolveReply(said acl.Resolved, in *rpc.ACLResolveRequest) *rpc.ACLResolveR
 	return &rpc.ACLResolveReply{Resolved: said}
 }
 
-// lacks returns those of the listed permissions that the request's token does not have. It is routed like any read, so that the
-// same server's default policy applies as for the caller's other reads. The reply depends on rules alone and does not reveal which
-// names exist.
+// lacks returns the subset of the listed permissions that the request's token does not have. It is routed like any read, so that
+// the same server's default policy applies as for the caller's other reads. The reply depends on rules alone and does not reveal
+// which names exist.
 func (s *Ops) lacks(ctx context.Context, in *rpc.ACLLacksRequest) (*rpc.ACLLacksReply, error) {
 	if len(in.Permissions) > acl.MaxQuestion || slices.ContainsFunc(in.Permissions, func(p acl.Permission) bool { return !p.Valid() }) {
 		return nil, fault.Newf(fault.Invalid,

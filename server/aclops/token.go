@@ -126,8 +126,8 @@ func (s *Ops) setToken(ctx context.Context, in *rpc.ACLTokenSetRequest) (*rpc.AC
 	return s.tokenReply(t.AccessorID)
 }
 
-// addedNodes returns the node identities that the stored form of t lacks. Only these are validated, because the token of an enrolled
-// machine has the machine's name, which may have dots and capital letters.
+// addedNodes returns the node identities that are not in the stored version of t. Only these are validated, because the token of
+// an enrolled machine has the machine's name, which may have dots and capital letters.
 func addedNodes(t *acl.Token, now state.ACLs) []acl.NodeIdentity {
 	old := now.Token(t.AccessorID)
 	return backend.Keep(t.NodeIdentities, func(n acl.NodeIdentity) bool { return old == nil || !slices.Contains(old.NodeIdentities, n) })

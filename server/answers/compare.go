@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxListed limits the names that a result lists, and maxText the characters that describe one answer.
+	// maxListed limits the number of names in a result, and maxText limits the length of one answer's description.
 	maxListed, maxText = 500, 200
 	// remoteWait bounds all lookups in remote datacenters.
 	remoteWait = time.Second
@@ -27,7 +27,7 @@ const (
 	workers = 32
 )
 
-// each calls visit concurrently for the numbers below n, until ctx is done. The context of visit bounds remote lookups.
+// each calls visit concurrently for each number below n, until ctx is done. The context passed to visit bounds remote lookups.
 func each(ctx context.Context, n int, visit func(context.Context, int)) error {
 	remote, cancel := context.WithTimeout(ctx, remoteWait)
 	defer cancel()
@@ -46,7 +46,7 @@ func each(ctx context.Context, n int, visit func(context.Context, int)) error {
 	return nil
 }
 
-// Compare returns the names of the scope that are answered differently after a change to r's state.
+// Compare returns the names in the scope whose answers differ after a change to r's state.
 func (r *Resolver) Compare(ctx context.Context, scope Scope, change func(*state.Txn) error) (*preview.Effect, error) {
 	next, err := r.state.Assume(change)
 	if err != nil {
@@ -55,8 +55,8 @@ func (r *Resolver) Compare(ctx context.Context, scope Scope, change func(*state.
 	return r.compare(ctx, New(r.b, r.v, next), scope)
 }
 
-// CompareZone returns the names that are answered differently after a DNS zone has become next, which is nil for a deletion.
-// changed lists the sets that were written. The records are those of the given datacenter; "" means the server's.
+// CompareZone returns the names whose answers differ after a DNS zone is replaced by next. For a deletion, next is nil. changed
+// lists the sets that were written. The records are those of the given datacenter; "" means the server's.
 func (r *Resolver) CompareZone(ctx context.Context, apex string, next *dnszone.Zone, changed []*dnszone.Set,
 	datacenter string) (*preview.Effect, error) {
 	before, after := New(r.b, r.v, r.state), New(r.b, r.v, r.state)

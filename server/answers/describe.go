@@ -53,7 +53,7 @@ func (a *answer) instances() map[[3]string]bool {
 	return all
 }
 
-// since describes a in comparison with an earlier answer. It returns "" if the two are the same.
+// since describes how a differs from an earlier answer. It returns "" if the two are the same.
 func (a *answer) since(before *answer) string {
 	switch {
 	case a.text != before.text:

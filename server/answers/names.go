@@ -53,7 +53,7 @@ func (r *Resolver) collect(to nameSet, scope Scope) {
 			addQuery(cmp.Or(q.Name, q.ID))
 		}
 	}
-	// A template answers countless names. The usual ones are its prefix with the name of a service.
+	// A template matches any number of names. Use the most common form: its prefix followed by a service name.
 	for _, q := range backend.Keep(scope.Queries, (*query.Query).IsTemplate) {
 		_, all := r.state.Services(nil)
 		for service := range all {
@@ -63,7 +63,7 @@ func (r *Resolver) collect(to nameSet, scope Scope) {
 	r.collectRecords(to, scope, services)
 }
 
-// dependents returns the folded names of the given services, and of those whose redirect, failover or split leads to them.
+// dependents returns the folded names of the given services, and of any service whose redirect, failover or split leads to one of them.
 func (r *Resolver) dependents(services []string) map[string]bool {
 	if len(services) == 0 {
 		return nil
@@ -140,7 +140,7 @@ func (r *Resolver) collectRecords(to nameSet, scope Scope, services map[string]b
 	}
 }
 
-// reach returns the names in todo, and all that lead to them. sources lists the names that lead directly to each name.
+// reach returns the names in todo, and all names that lead to them. sources lists the names that lead directly to each name.
 func reach(todo []string, sources map[string][]string) map[string]bool {
 	found := map[string]bool{}
 	for i := 0; i < len(todo); i++ {

@@ -38,7 +38,7 @@ type Resolver struct {
 	chooser    authdns.Chooser
 }
 
-// New returns a Resolver for st. Its texts quote only what v may read.
+// New returns a Resolver for st. Its descriptions include only data that v may read.
 func New(b *backend.Backend, v *authz.Filter, st *state.State) *Resolver {
 	r := &Resolver{b: b, v: v, state: st, zones: map[string]*dnszone.Zone{}, datacenter: b.Config.Datacenter, now: time.Now()}
 	r.domain = catalog.Fold(strings.Trim(cmp.Or(b.Config.Domain, "consul"), ".")) + "."
@@ -54,7 +54,7 @@ func New(b *backend.Backend, v *authz.Filter, st *state.State) *Resolver {
 	return r
 }
 
-// grade orders answers by their use to a client.
+// grade ranks answers by how useful they are to a client.
 type grade uint8
 
 const (
@@ -87,7 +87,7 @@ func (r *Resolver) service(ctx context.Context, dc, service string, mesh bool) (
 	return svc, view.State{}, nil
 }
 
-// resolve answers a name. It follows at most chain records.
+// resolve resolves a name. The chain argument limits how many records it follows.
 func (r *Resolver) resolve(ctx context.Context, n authdns.Name, chain int) answer {
 	switch {
 	case n.Kind == authdns.Service:
@@ -195,10 +195,10 @@ func (r *Resolver) records(ctx context.Context, name string, chain int) (a answe
 	return a
 }
 
-// leads reports whether a set takes its addresses from another name.
+// leads reports whether a record set takes its addresses from another name.
 func leads(s *dnszone.Set) bool { return s.Type == dnszone.ALIAS || s.Type == dnszone.CNAME }
 
-// follow resolves the target of a record. A target that others answer, or that the token may not read, counts as answered.
+// follow resolves the target of a record. A target that other DNS servers answer for, or that the token may not read, counts as answered.
 func (r *Resolver) follow(ctx context.Context, target string, chain int) answer {
 	n := r.chooser.Parse(target)
 	known := false

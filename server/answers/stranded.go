@@ -13,8 +13,9 @@ import (
 	"consul.internal/view"
 )
 
-// Stranded finds the tags, subsets, records and prepared queries whose instances are all drained once d has started. services
-// lists the services that d affects. Stranded returns the number of these names, and the first ones that the token may read.
+// Stranded finds the tags, subsets, records and prepared queries whose instances are all drained once the drain d has started.
+// services lists the services that d affects. Stranded returns the number of these names, and the first few that the token may
+// read.
 func (r *Resolver) Stranded(ctx context.Context, d *catalog.Drain, services []string) (count int, listed []string, err error) {
 	next, err := r.state.Assume(func(tx *state.Txn) error { return tx.StartDrain(d, false) })
 	if err != nil {

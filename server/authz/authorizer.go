@@ -297,9 +297,9 @@ func (r *Authorizer) NameFilter(ctx context.Context, secret string) (view.Filter
 	return nameFilter(b.Auth, b.Rules, secret == "" || secret == acl.AnonymousSecret), nil
 }
 
-// WatchACLs calls two callbacks until ctx is done. Both run at the start, and whenever permissions change or a token expires. The
-// second callback, often, also runs after each new token and twice a second. It thus covers permissions that change without a raft
-// log entry.
+// WatchACLs calls two callbacks until ctx is done. Both run at the start, and whenever permissions change or a token expires.
+// The callback named often also runs after each new token and twice a second. It thus covers permissions that change without a
+// raft log entry.
 func (r *Authorizer) WatchACLs(ctx context.Context, changed, often func(context.Context)) {
 	if !r.cfg.Enabled {
 		return

@@ -126,7 +126,8 @@ func (r *Authorizer) ReadableIn(ctx context.Context, datacenter, secret string, 
 }
 
 // rightsIn returns the rules that apply to a token in a remote datacenter. It returns nil for a local token, which remote
-// datacenters do not accept. The exception is a machine's token that reads all names, to which this server lends its own.
+// datacenters do not accept. The exception is a machine's token that reads all names, for which this server substitutes its own
+// token.
 func (r *Authorizer) rightsIn(ctx context.Context, datacenter, secret string) (*acl.Authorizer, error) {
 	b, err := r.Authenticate(ctx, secret)
 	if err != nil || (b.Token.Local && !ofMachine(b.Token)) {

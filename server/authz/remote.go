@@ -10,7 +10,7 @@ import (
 
 // This file checks the tokens of requests that leave an enrolled datacenter; see package border.
 
-// ofMachine reports whether an enrolment has created the token.
+// ofMachine reports whether the token was created by an enrolment.
 func ofMachine(t *acl.Token) bool { return trust.IsMachineToken(t.AccessorID, t.SecretID) }
 
 // MayBorrow reports whether secret is a machine's local token that may read all names of a remote datacenter.
@@ -18,7 +18,7 @@ func (r *Authorizer) MayBorrow(ctx context.Context, datacenter, secret string) b
 	return r.OfLocalMachine(secret) && r.RequireAllNames(ctx, datacenter, secret) == nil
 }
 
-// RequireAllNames returns an error unless secret is a global token or a machine's, and may read all names of a remote datacenter.
+// RequireAllNames returns an error unless secret is a global token or a machine's token, and may read all names of a remote datacenter.
 func (r *Authorizer) RequireAllNames(ctx context.Context, datacenter, secret string) error {
 	ok, err := r.readsAllIn(ctx, datacenter, secret, false)
 	if err == nil && !ok {

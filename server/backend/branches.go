@@ -13,7 +13,7 @@ func (s *Backend) IsBranch(datacenter string) bool {
 // InBranch reports whether this server belongs to a branch.
 func (s *Backend) InBranch() bool { return s.IsBranch(s.Config.Datacenter) }
 
-// TrustedDatacenters is like RemoteDatacenters, but omits the branches. What a branch says must not hold up the others.
+// TrustedDatacenters is like RemoteDatacenters, but omits the branches. A branch's replies must not block the other datacenters.
 func (s *Backend) TrustedDatacenters() map[string][]RemoteServer {
 	all := s.RemoteDatacenters()
 	maps.DeleteFunc(all, func(name string, _ []RemoteServer) bool { return s.IsBranch(name) })

@@ -76,7 +76,7 @@ type ACL struct {
 	// TakeReset reads and deletes the reset file, which an operator writes to allow another
 	// bootstrap. It returns the index in the file, or 0 if there is no file.
 	TakeReset func() uint64
-	// AlwaysReset makes even the first bootstrap need the reset file. An enrolled cluster has had its management token from the start,
-	// so it is without one only after a loss of data, when any local user could otherwise take it over.
+	// AlwaysReset makes even the first bootstrap need the reset file. An enrolled cluster starts with a management token, so it
+	// lacks that token only after data loss. Any local user could otherwise take over the cluster at that point.
 	AlwaysReset bool
 }

@@ -9,7 +9,7 @@ var uuidForm = regexp.MustCompile(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-
 // IsUUID reports whether an ID or secret has the form of a UUID.
 func IsUUID(id string) bool { return uuidForm.MatchString(id) }
 
-// Restorable reports whether a request may create an entry with the caller-chosen id. Only the restore of a backup may.
+// Restorable reports whether a request may create an entry with the caller-chosen id. Only a restore from a backup may do so.
 func Restorable(id string, restore bool) bool { return restore && IsUUID(id) }
 
 // HiddenSecret replaces a secret that the client may not read.

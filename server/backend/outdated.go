@@ -72,8 +72,8 @@ func (s *Backend) RequireEverywhere(t dnszone.ZoneType) error {
 	return s.RequireLevelOfAll(capability.Continuity, string(t)+" zones")
 }
 
-// AdmitNewer returns an error if e has client networks, Everywhere or LastResortBelow while a server in any datacenter is too old
-// to store them. e may be nil.
+// AdmitNewer returns an error if e uses client networks, Everywhere or LastResortBelow while a server in any datacenter is too
+// old to store them. e may be nil.
 func (s *Backend) AdmitNewer(e *configentry.Entry) error {
 	if e.IsNetworks() {
 		return s.RequireLevelOfAll(capability.Continuity, "client networks")

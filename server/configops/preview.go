@@ -16,8 +16,8 @@ import (
 	"consul.internal/store/state"
 )
 
-// Preview checks a change to a config entry as a write does, and returns its effect. A secondary datacenter uses its own copy of the
-// entries. It does not check the CAS index, which is that of the primary.
+// Preview checks a change to a config entry as a write would, and returns its effect. A secondary datacenter uses its own copy
+// of the entries. Preview does not check the CAS index, which refers to the primary's entry.
 func (s *Ops) Preview(ctx context.Context, by rpc.Target, now *answers.Resolver, c *preview.Entry) (*preview.Effect, error) {
 	in := &rpc.ConfigApplyRequest{Target: by, Put: c.Put, Kind: c.Kind, Name: c.Name}
 	if s.IsPrimary() {
@@ -65,7 +65,7 @@ func (s *Ops) Preview(ctx context.Context, by rpc.Target, now *answers.Resolver,
 	return e, nil
 }
 
-// PreviewIntention checks a change to an intention as a write does, and says what the intentions would then decide.
+// PreviewIntention checks a change to an intention as a write would, and reports what the intentions would then decide.
 func (s *Ops) PreviewIntention(ctx context.Context, by rpc.Target, v *authz.Filter, c *preview.Intention) (*preview.Effect, error) {
 	if err := s.CheckMesh(); err != nil {
 		return nil, err

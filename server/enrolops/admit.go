@@ -17,8 +17,8 @@ import (
 	"consul.internal/server/backend"
 )
 
-// admit records a machine if it is not recorded yet, and creates its missing tokens. The record is the only write that spends
-// an invitation, so an enrolment cannot be half spent.
+// admit records a machine if it is not recorded yet, and creates its missing tokens. The record is the only write that spends an
+// invitation, so an invitation cannot be partly spent.
 func (s *Ops) admit(ctx context.Context, in *rpc.AdmitRequest) (*rpc.AdmitReply, error) {
 	if s.Enrolled() && subtle.ConstantTimeCompare([]byte(in.Token), []byte(s.keeper.State().Ledger.Password())) != 1 {
 		return nil, fault.Newf(fault.Unavailable, "the caller is not a server with the newest root")
@@ -64,7 +64,7 @@ func (s *Ops) admit(ctx context.Context, in *rpc.AdmitRequest) (*rpc.AdmitReply,
 	return out, err
 }
 
-// redeem returns the record that an invitation gives a new machine. A machine that repeats its enrolment gets its earlier record.
+// redeem returns the record that a new machine receives for an invitation. A machine that repeats its enrolment gets its earlier record.
 func (s *Ops) redeem(id *identity.State, in *rpc.AdmitRequest) (*trust.Machine, error) {
 	i, name := &trust.Invitation{Hash: in.Hash}, in.Machine.Name
 	for m := range id.Ledger.Machines() {
@@ -99,8 +99,8 @@ func checkRepetition(m *trust.Machine, i *trust.Invitation, name string) error {
 	return nil
 }
 
-// revokePredecessor frees the name of a client agent that was enrolled after the snapshot of a rebuild. The machine that has the
-// name in the snapshot must have been revoked before that. It returns the state afterwards.
+// revokePredecessor frees the name of a client agent that was enrolled after the snapshot of a rebuild. The machine that holds
+// the name in the snapshot must have been revoked before that enrolment. revokePredecessor returns the resulting state.
 func (s *Ops) revokePredecessor(ctx context.Context, id *identity.State, m *trust.Machine) (*identity.State, error) {
 	epoch := id.Ledger.EpochOf(m.Site)
 	earlier := backend.Keep(id.Ledger.Named(m.Site, m.Name), func(o *trust.Machine) bool { return o.Epoch < epoch })

@@ -13,14 +13,15 @@ import (
 	"consul.internal/model/trust"
 )
 
-// Beacons are sent every quickBeacons while the rebuild is pending, and in a leader's first quickRounds. Later ones are slowBeacons apart.
+// Beacons are sent every quickBeacons while the rebuild is pending and during a leader's first quickRounds rounds. After that
+// they are sent every slowBeacons.
 const (
 	quickBeacons, slowBeacons = 2 * time.Second, 16 * time.Second
 	quickRounds               = 30
 )
 
-// SendBeacons leads the agents of a rebuilt site to this server, until ctx is done. It runs on the leader. The agents that do not
-// follow the rebuild yet have another gossip key, and may know only the addresses of the former servers.
+// SendBeacons directs the agents of a rebuilt site to this server, until ctx is done. It runs on the leader. Agents that have
+// not yet switched to the rebuilt cluster use a different gossip key, and may know only the former servers' addresses.
 func (s *Ops) SendBeacons(ctx context.Context) {
 	for round, pause := 0, quickBeacons; sleep.For(ctx, pause); round++ {
 		id := s.keeper.State()
@@ -42,8 +43,9 @@ func (s *Ops) SendBeacons(ctx context.Context) {
 	}
 }
 
-// absentAgents returns the gossip addresses of the client agents that are in the catalog or have failed, but are not alive in the
-// pool. The catalog has no gossip ports, so an agent that is only there is assumed to have this server's.
+// absentAgents returns the gossip addresses of the client agents that are in the catalog or have failed, but are not alive in
+// the pool. The catalog has no gossip ports, so an agent found only in the catalog is assumed to use the same port as this
+// server.
 func (s *Ops) absentAgents() (addrs []netip.AddrPort) {
 	var port uint16
 	inPool := map[string]bool{}

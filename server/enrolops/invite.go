@@ -22,7 +22,7 @@ import (
 const (
 	defaultTTL = time.Hour
 	maxTTL     = 5 * 365 * 24 * time.Hour
-	// maxAddresses is how many servers an invitation names.
+	// maxAddresses is the maximum number of servers that an invitation lists.
 	maxAddresses = 8
 )
 
@@ -100,8 +100,8 @@ func (s *Ops) addresses(in *rpc.InviteRequest) ([]string, error) {
 	return addrs[:min(len(addrs), maxAddresses)], nil
 }
 
-// checkSite returns an error unless the site that an invitation founds can be added. A datacenter of an existing cluster is known
-// already, and qualifies if the invitation names one of its servers.
+// checkSite returns an error unless the site that an invitation creates can be added. A datacenter in an existing cluster is
+// already known, and qualifies if the invitation specifies one of its servers.
 func (s *Ops) checkSite(id *identity.State, i *trust.Invitation) error {
 	if !i.Role.FoundsSite() {
 		return nil
@@ -125,7 +125,8 @@ func (s *Ops) checkSite(id *identity.State, i *trust.Invitation) error {
 	return nil
 }
 
-// checkLimits also refuses a fourth open invitation for one node, so that node:write cannot fill the table.
+// checkLimits enforces the limits on invitations. It also refuses a fourth open invitation for one node, so that node:write
+// cannot fill the table.
 func (s *Ops) checkLimits(i *trust.Invitation) error {
 	sameNode := backend.Keep(s.invitations(), func(o *trust.Invitation) bool { return i.Node != "" && o.Node == i.Node })
 	if len(sameNode) >= 3 {

@@ -23,16 +23,16 @@ const maxKeys = 8
 // refusalTime is how long a revoked server may need to notice that it has lost its leader, and to learn that its peers refuse it.
 const refusalTime = 20 * time.Second
 
-// maxKeyWait is how long a step of a rotation waits for a live member that has missed the previous step. The wait must end, because
-// a revoked machine can use the old key meanwhile, also to answer in the name of another member.
+// maxKeyWait is how long a step of a rotation waits for a live member that has missed the previous step. The wait must end,
+// because a revoked machine can use the old key meanwhile, even to impersonate another member.
 const maxKeyWait = 30 * time.Second
 
-// spreadTime is how long the members of a pool get to fetch a change of its keys. A member that misses it fetches the keys
-// when it loses its servers.
+// spreadTime is how long the members of a pool have to fetch the pool's changed keys. A member that misses the change fetches
+// the keys when it loses its servers.
 func (s *Ops) spreadTime(wan bool) time.Duration {
 	id := s.keeper.State()
 	for _, m := range id.Ledger.Servers {
-		// Some agents watch the revoked server. It refers them to other servers only after it has noticed that it is refused.
+		// Some agents watch the revoked server. That server redirects them to other servers only after it notices that its peers refuse it.
 		if m.Site == id.Self.Site && time.Since(m.Revoked).Abs() < refusalTime {
 			return refusalTime
 		}
@@ -43,7 +43,7 @@ func (s *Ops) spreadTime(wan bool) time.Duration {
 	return 2*time.Second + time.Duration(len(s.pools.Members(false)))*2*time.Millisecond
 }
 
-// lagging returns the live members of the LAN pool that have not fetched the present keys. Revoked machines do not count.
+// lagging returns the live members of the LAN pool that have not fetched the current keys. Revoked machines do not count.
 func (s *Ops) lagging(ctx context.Context, id *identity.State) []string {
 	enrolled := map[string]bool{}
 	for m := range id.Ledger.Machines() {
@@ -71,7 +71,7 @@ func (s *Ops) awaitsMember(ctx context.Context, id *identity.State, waited time.
 	return false
 }
 
-// rotation remembers when this leader first saw the present keyrings.
+// rotation remembers when this leader first saw the current keyrings.
 type rotation struct{ lan, wan seenKeyring }
 
 type seenKeyring struct {
@@ -80,7 +80,7 @@ type seenKeyring struct {
 }
 
 // rotate returns a ledger with the next step for each outdated keyring, if that step is due. The leaders of all sites outside
-// branches rotate the WAN key. They agree on the first step by a merge, and compute the same later steps.
+// branches rotate the WAN key. They agree on the first step by merging ledgers, and compute the same later steps.
 func (s *Ops) rotate(ctx context.Context, id *identity.State, r *rotation) (_ *trust.Ledger, rotating bool) {
 	step := func(k trust.Keyring, exposures int, seen *seenKeyring, wan bool) trust.Keyring {
 		if seen.generation != k.Generation {
@@ -99,8 +99,8 @@ func (s *Ops) rotate(ctx context.Context, id *identity.State, r *rotation) (_ *t
 	return next, rotating
 }
 
-// Keyring performs an authorized keyring operation on the LAN pool of an enrolled server. It leaves out the WAN pool, because the
-// reply may pass through a client agent. The counts are those of the live members, without those that report other keys.
+// Keyring performs an authorized keyring operation on the LAN pool of an enrolled server. It leaves out the WAN pool, because
+// the reply may pass through a client agent. The counts cover the live members, except those that report different keys.
 func (s *Ops) Keyring(ctx context.Context, in *rpc.KeyringRequest) (*rpc.KeyringReply, error) {
 	if in.Op != rpc.KeyringList {
 		if err := s.changeKeys(ctx, in); err != nil {

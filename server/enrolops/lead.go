@@ -17,7 +17,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// The leader's passes are between shortestPause and idlePause apart, or busyPause while work is waiting.
+// The pause between the leader's passes ranges from shortestPause to idlePause. It is busyPause while work is pending.
 const (
 	shortestPause = 100 * time.Millisecond
 	busyPause     = time.Second
@@ -62,8 +62,8 @@ func (s *Ops) pass(ctx context.Context, keys *rotation) (busy bool, _ error) {
 	return s.removeRevoked(ctx, id) || rotating || waiting, errors.Join(err, replaced)
 }
 
-// removeRevoked takes revoked machines and sites out of the pools. It reports whether some are still there. They cannot be removed
-// before gossip has found them failed, because they would refute it.
+// removeRevoked takes revoked machines and sites out of the pools. It reports whether any remain. They cannot be removed before
+// gossip marks them as failed, because they would refute the removal.
 func (s *Ops) removeRevoked(ctx context.Context, id *identity.State) (waiting bool) {
 	records := id.Ledger.Revoked()
 	if len(records) == 0 {
@@ -104,7 +104,7 @@ func (s *Ops) removeRevoked(ctx context.Context, id *identity.State) (waiting bo
 	return waiting
 }
 
-// recordedNames returns the folded names that the machines have in a pool, including revoked machines.
+// recordedNames returns the folded names under which the machines appear in a pool, including revoked machines.
 func (s *Ops) recordedNames(id *identity.State, wan bool) map[string]bool {
 	names := map[string]bool{}
 	for m := range id.Ledger.Machines() {
@@ -117,8 +117,8 @@ func (s *Ops) recordedNames(id *identity.State, wan bool) map[string]bool {
 	return names
 }
 
-// unenrolled returns the members of a pool that have no record. Only a cluster that existed before enrolment can have any.
-// In other clusters a thief could forge such a member, to keep the gossip key from being replaced.
+// unenrolled returns the members of a pool that have no record. Only a cluster that existed before enrolment can have such
+// members. In other clusters a thief could forge such a member, to keep the gossip key from being replaced.
 func (s *Ops) unenrolled(id *identity.State, wan bool) (names []string) {
 	if !id.Ledger.Adopted {
 		return nil

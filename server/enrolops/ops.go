@@ -30,7 +30,7 @@ type Pools interface {
 	SendBeacon(to netip.AddrPort, payload []byte)
 }
 
-// Ops has the handlers and the tasks of enrolment.
+// Ops implements the RPC handlers and the background tasks for enrolment.
 type Ops struct {
 	*backend.Backend
 	keeper *identity.Keeper // nil without identity_dir
@@ -39,7 +39,7 @@ type Ops struct {
 	copies copies
 }
 
-// New registers the handlers at b. They refuse all requests until Use is called.
+// New returns an Ops and registers its handlers with b. The handlers refuse all requests until Use is called.
 func New(b *backend.Backend) *Ops {
 	s := &Ops{Backend: b, lock: backend.NewLock()}
 	backend.Handle(b, rpc.EnrolInvite, s.invite)
@@ -70,7 +70,7 @@ func (s *Ops) authorize(ctx context.Context, t rpc.Target) error {
 	return cmp.Or(s.AuthorizeWrite(ctx, t, acl.ACL, ""), s.AuthorizeWrite(ctx, t, acl.Operator, ""))
 }
 
-// requireGlobal is for operations that affect other sites.
+// requireGlobal is the check for operations that affect other sites.
 func (s *Ops) requireGlobal(ctx context.Context, t rpc.Target) error {
 	if s.Enrolled() && s.keeper.State().Self.Site.Branch {
 		return fault.Newf(fault.Denied, "Permission denied: %s is a branch, which manages only its own machines: run the command at the hub",
@@ -86,8 +86,8 @@ func (s *Ops) requireGlobal(ctx context.Context, t rpc.Target) error {
 	return err
 }
 
-// begin takes the lock as the leader, and merges the copy in raft into the ledger, and returns the resulting identity. The caller must
-// call end.
+// begin acquires the lock as the leader, merges the raft copy into the ledger, and returns the resulting identity. The caller
+// must call end.
 func (s *Ops) begin(ctx context.Context) (*identity.State, error) {
 	if !s.Enrolled() {
 		return nil, cmp.Or(s.VerifyLeader(ctx), s.errNotEnrolled())
@@ -101,7 +101,7 @@ func (s *Ops) begin(ctx context.Context) (*identity.State, error) {
 
 func (s *Ops) end() { <-s.lock }
 
-// lacksToken reports whether this server's state lacks one of the watched tokens, or has another secret for it.
+// lacksToken reports whether this server's state lacks one of the watched tokens, or has a different secret for it.
 func (s *Ops) lacksToken(in *rpc.EnrolWatchRequest) bool {
 	return s.Secrets(in.Accessors).Digests() != in.Digests.Or(in.Accessors)
 }

@@ -12,8 +12,8 @@ import (
 	"consul.internal/server/authz"
 )
 
-// removeRevokedFromWAN takes this site's revoked servers out of the WAN pool, which finds them failed later than the LAN pool. It
-// reports whether some are still there.
+// removeRevokedFromWAN takes this site's revoked servers out of the WAN pool, which detects their failure later than the LAN
+// pool does. It reports whether any remain.
 func (s *Ops) removeRevokedFromWAN(ctx context.Context, id *identity.State) (waiting bool) {
 	own := id.Self.Site.Datacenter
 	for _, m := range s.pools.Members(true) {
@@ -31,7 +31,7 @@ func (s *Ops) removeRevokedFromWAN(ctx context.Context, id *identity.State) (wai
 }
 
 // deregisterRevoked deletes the nodes of revoked machines that a snapshot has brought back, as soon as their agents count as
-// failed. gone has the folded names of the site's revoked machines. It reports whether some nodes are still there.
+// failed. gone holds the folded names of the site's revoked machines. It reports whether any such nodes remain.
 func (s *Ops) deregisterRevoked(ctx context.Context, id *identity.State, gone map[string]bool) (waiting bool) {
 	for name := range gone {
 		_, checks := s.Store.State().NodeChecks(nil, name)

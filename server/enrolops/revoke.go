@@ -53,12 +53,13 @@ func (s *Ops) revoke(ctx context.Context, in *rpc.RevokeRequest) (*rpc.RevokeRep
 	return out, err
 }
 
-// revokingNode returns the ledger that revokes a machine. It first takes a server out of raft, while that server's vote still counts.
+// revokingNode returns a ledger in which a machine is revoked. If the machine is a server, it is first removed from raft, while
+// its vote still counts.
 func (s *Ops) revokingNode(ctx context.Context, id *identity.State, in *rpc.RevokeRequest) (*trust.Ledger, error) {
 	machines := id.Ledger.Named(id.Self.Site, in.Node)
 	switch {
 	case len(machines) == 0 && s.recordedNames(id, false)[catalog.Fold(in.Node)]:
-		// The command is repeated, perhaps because the revocation has closed its connection. It gets the same warnings.
+		// This is a repeated command, perhaps because the revocation closed the first connection. Return the same warnings.
 		all := slices.Collect(id.Ledger.Machines())
 		return trust.Of(backend.Keep(all, func(m *trust.Machine) bool { return m.Site == id.Self.Site && strings.EqualFold(m.Name, in.Node) })...), nil
 	case len(machines) == 0:
@@ -79,7 +80,7 @@ func (s *Ops) revokingNode(ctx context.Context, id *identity.State, in *rpc.Revo
 	return trust.Revoking(machines, time.Now()), nil
 }
 
-// removeServer takes the server with a name out of raft. The catalog has the ID of a server that died before this one started.
+// removeServer removes the named server from raft. If that server died before this server started, its ID comes from the catalog.
 func (s *Ops) removeServer(ctx context.Context, name string) error {
 	var ids []string
 	if node, ok := s.Store.State().Node(name); ok && strings.EqualFold(node.Name, name) {
@@ -98,7 +99,7 @@ func (s *Ops) removeServer(ctx context.Context, name string) error {
 	return nil
 }
 
-// revokingSite returns the ledger that revokes a site. It works without the primary datacenter.
+// revokingSite returns a ledger in which a site is revoked. It works without the primary datacenter.
 func (s *Ops) revokingSite(ctx context.Context, id *identity.State, in *rpc.RevokeRequest) (*trust.Ledger, error) {
 	if err := s.requireGlobal(ctx, in.Target); err != nil {
 		return nil, err

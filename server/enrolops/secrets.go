@@ -16,15 +16,16 @@ import (
 
 // This file replaces the secrets of machines after a theft. docs/internals/rebuilds.md has the design.
 
-// A replaced secret stays valid for secretOverlap, and overlapPerMachine for each machine, so that all can fetch the new one.
+// A replaced secret stays valid for secretOverlap plus overlapPerMachine per machine, so that all machines can fetch the new secret.
 const (
 	secretOverlap     = 8 * time.Second
 	overlapPerMachine = 10 * time.Millisecond
-	// overlapWindow is how long after a new root there is an overlap. A stolen secret that a later restore brings back gets none.
+	// overlapWindow is how long after a new root is created replaced secrets get an overlap. A stolen secret that a later restore
+	// brings back gets no overlap.
 	overlapWindow = 30 * time.Second
 )
 
-// Secrets returns the secrets that this server's state has for the accessor IDs. Those of missing tokens are empty.
+// Secrets returns the secrets that this server's state has for the accessor IDs. The secret of a missing token is empty.
 func (s *Ops) Secrets(accessors trust.Tokens) trust.Tokens {
 	now := s.Store.State().ACLs(nil)
 	return accessors.Map(func(accessor string) string {
@@ -104,8 +105,8 @@ func (s *Ops) OldTokens() (names []string) {
 	return names
 }
 
-// replaceSecrets gives the outdated tokens of this datacenter random secrets. It reports whether some must wait for an upgrade.
-// The caller holds the lock.
+// replaceSecrets assigns random secrets to this datacenter's outdated tokens. It reports whether any tokens must wait for an
+// upgrade. The caller holds the lock.
 func (s *Ops) replaceSecrets(ctx context.Context, id *identity.State) (waiting bool, _ error) {
 	if id.TokenGeneration == 0 {
 		return false, nil
@@ -145,7 +146,7 @@ func withSecret(t *acl.Token, secret string) *acl.Token {
 	return &next
 }
 
-// retiring returns the token that keeps the secret and the rights of t for the overlap.
+// retiring returns the token that keeps t's secret and permissions valid during the overlap.
 func retiring(id *identity.State, t *acl.Token) *acl.Token {
 	machines := len(id.Ledger.Servers) + len(id.Ledger.Clients)
 	next := *t

@@ -14,7 +14,7 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// This file keeps the ledger and its copy in raft equal.
+// This file keeps the ledger in sync with its copy in raft.
 
 // copies remembers the objects that were merged, so that each is decoded once.
 type copies struct {
@@ -23,13 +23,13 @@ type copies struct {
 	active, revoked []*generic.Object // sorted by name
 }
 
-// copyVersion changes with the copy in raft. A restore may repeat the indexes, but it creates a new object for the ledger.
+// copyVersion identifies a version of the ledger's copy in raft. A restore may reuse indexes, but it creates a new object for the ledger.
 type copyVersion struct {
 	ledger          *generic.Object
 	active, revoked uint64
 }
 
-// version also adds the copy in raft to ws.
+// version returns the current copyVersion, and watches the copy in raft through ws.
 func (s *Ops) version(ws memdb.WatchSet) (v copyVersion) {
 	now := s.Store.State()
 	_, v.ledger = now.Object(ws, trust.KindLedger, trust.KindLedger)
@@ -114,7 +114,7 @@ func kindOf(m *trust.Machine) string {
 	return trust.KindRevoked
 }
 
-// AheadOfLeader reports whether this server is a follower that has news of other sites which raft lacks.
+// AheadOfLeader reports whether this server is a follower with updates from other sites that are not in raft yet.
 func (s *Ops) AheadOfLeader() bool {
 	stored, ours := s.storedLedger()
 	if !ours || s.Store.IsLeader() {
@@ -129,8 +129,8 @@ func (s *Ops) AheadOfLeader() bool {
 	return l.HasNewsFor(stored)
 }
 
-// commit merges more into the copy in raft, and then into the ledger. It also writes whatever else raft lacks, as after a restore.
-// The caller holds the lock.
+// commit merges the argument more into the copy in raft, and then into the ledger. It also writes anything else that is missing
+// from raft, for example after a restore. The caller holds the lock.
 func (s *Ops) commit(ctx context.Context, more *trust.Ledger) error {
 	id := s.keeper.State()
 	l := id.Ledger.Merge(more)
@@ -141,7 +141,7 @@ func (s *Ops) commit(ctx context.Context, more *trust.Ledger) error {
 		}
 		obsolete, _ = s.compare(l)
 	}
-	// Foreign records go before the ledger is written, because that makes the other servers read the records.
+	// Delete foreign records before writing the ledger, because that write makes the other servers read the records.
 	for _, o := range obsolete {
 		if err := s.write(ctx, o.Kind, o.Name, nil); err != nil {
 			return err
@@ -156,7 +156,8 @@ func (s *Ops) commit(ctx context.Context, more *trust.Ledger) error {
 	return nil
 }
 
-// commitRecord is commit for one new record. It leaves whatever else raft lacks to the leader's next pass. The caller holds the lock.
+// commitRecord is like commit, for one new record. It leaves anything else that is missing from raft to the leader's next pass.
+// The caller holds the lock.
 func (s *Ops) commitRecord(ctx context.Context, m *trust.Machine) error {
 	if _, ours := s.storedLedger(); !ours || m.Server {
 		return s.commit(ctx, trust.Of(m))
@@ -196,7 +197,7 @@ func (s *Ops) putMissing(ctx context.Context, l *trust.Ledger) error {
 	return nil
 }
 
-// put stores a value, unless the object has it already.
+// put stores a value, unless the object already has that value.
 func put[V trust.Machine | trust.Stored | trust.Invitation](ctx context.Context, s *Ops, kind, name string, v *V) error {
 	value, err := json.Marshal(v)
 	if _, old := s.Store.State().Object(nil, kind, name); err != nil || (old != nil && bytes.Equal(old.Value, value)) {

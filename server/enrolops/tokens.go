@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// readOnlyPolicy is for root's commands on every machine. It gives no access to keys, tokens or gossip keys.
+// readOnlyPolicy returns the policy for root's commands on every machine. It gives no access to keys, tokens or gossip keys.
 func readOnlyPolicy() *acl.Policy {
 	return &acl.Policy{
 		ID: "e0000000-0000-4000-8000-000000000001", Name: "enrolled-read-only", Description: "For root's commands on enrolled machines",
@@ -68,8 +68,9 @@ func tokensOf(m *trust.Machine, secrets trust.Tokens) []*acl.Token {
 	return all
 }
 
-// createTokens creates the machine's missing tokens that belong into this datacenter, and returns the secrets of all that do.
-// It never overwrites the rights that an administrator has given. A machine that fetches no secrets gets its derived ones back.
+// createTokens creates the machine's missing tokens that belong in this datacenter, and returns the secrets of all its tokens
+// that belong here. It never overwrites the rights that an administrator has given. A machine that fetches no secrets gets its
+// derived secrets back.
 func (s *Ops) createTokens(ctx context.Context, id *identity.State, m *trust.Machine, derived trust.Tokens,
 	fetches bool) (trust.Tokens, error) {
 	now, c := s.Store.State().ACLs(nil), &fsm.ChangeACL{Copied: true}
@@ -126,8 +127,8 @@ func (s *Ops) createPolicies(ctx context.Context, id *identity.State) error {
 	return s.ApplyACLs(ctx, c)
 }
 
-// deleteRevokedTokens also deletes the copies of global tokens, so that a revocation does not wait for the primary. It ignores
-// the records of other branches, which could name any token.
+// deleteRevokedTokens deletes the tokens of revoked machines. It also deletes the replicas of global tokens, so that a
+// revocation does not wait for the primary. It ignores the records of other branches, which could name any token.
 func (s *Ops) deleteRevokedTokens(ctx context.Context) error {
 	id, now := s.keeper.State(), s.Store.State().ACLs(nil)
 	var revoked []string
@@ -145,8 +146,8 @@ func (s *Ops) deleteRevokedTokens(ctx context.Context) error {
 }
 
 // BorrowDNSToken lets this server use a peer's DNS token while its own does not exist, until ctx is done. That token is global,
-// so a server that enrols while the primary datacenter is down would otherwise answer no names. The server also uses the stored
-// secret of its own token, which the replication may bring earlier or later than the primary's reply.
+// so a server that enrols while the primary datacenter is down could otherwise not answer any DNS queries. The server also uses
+// the stored secret of its own token, which replication may deliver before or after the primary's reply.
 func (s *Ops) BorrowDNSToken(ctx context.Context, use func(secret string)) {
 	for ctx.Err() == nil {
 		id, ws, borrowed := s.keeper.State(), memdb.NewWatchSet(), ""

@@ -23,8 +23,8 @@ import (
 // automaticShown limits the DNS updates in a list of all kinds, so that they do not bury the other changes.
 const automaticShown = 10
 
-// list serves rpc.RevisionList. A secondary datacenter takes the changes of replicated objects from the primary, which knows their
-// authors and can undo them. If that fails, it lists the changes of its own copies.
+// list serves rpc.RevisionList. A secondary datacenter takes the changes of replicated objects from the primary, which knows
+// their authors and can undo them. If that fails, it lists the changes to its own replicas.
 func (s *Ops) list(ctx context.Context, in *rpc.RevisionListRequest) (*rpc.RevisionListReply, error) {
 	if in.Kind != "" && !slices.Contains(history.LastingKinds(), in.Kind) {
 		return nil, fault.Newf(fault.Invalid, "the history has no kind %.40q: choose one of %v", in.Kind, history.LastingKinds())
@@ -59,7 +59,7 @@ func (s *Ops) list(ctx context.Context, in *rpc.RevisionListRequest) (*rpc.Revis
 	return out, nil
 }
 
-// selected returns the revisions that a request asks for and may read, newest first.
+// selected returns the revisions that a request selects and that its token may read, newest first.
 func selected(all []*history.Revision, v *authz.Filter, in *rpc.RevisionListRequest, warnings *warning.List) (list []*history.Revision) {
 	search, automatic := strings.ToLower(in.Search), 0
 	for _, r := range slices.Backward(all) {
@@ -142,7 +142,8 @@ func (s *Ops) find(journal *history.Journal, v *authz.Filter, id history.ID) (*h
 
 func age(r *history.Revision) time.Duration { return time.Since(time.UnixMilli(r.Stamp.Time)) }
 
-// visible reports whether the token may read the object of r. It also hides an expired revision, which only the next change drops.
+// visible reports whether the token may read the object of r. It also hides an expired revision, which is not deleted until the
+// next change.
 func visible(v *authz.Filter, r *history.Revision) bool {
 	if age(r) > history.MaxAge {
 		return false
@@ -160,7 +161,8 @@ func visible(v *authz.Filter, r *history.Revision) bool {
 	return v.MayRead(acl.ACL, "")
 }
 
-// listsQuery reports whether the token may list one version of a query. Only an unnamed one is decoded, to see if it is a template.
+// listsQuery reports whether the token may list one version of a query. Only an unnamed query is decoded, to check whether it is
+// a template.
 func listsQuery(v *authz.Filter, name string, version history.Version) bool {
 	q := &query.Query{Name: name}
 	if version.IsZero() {
@@ -169,7 +171,7 @@ func listsQuery(v *authz.Filter, name string, version history.Version) bool {
 	return (name != "" || json.Unmarshal(version.JSON, q) == nil) && v.Listed(q)
 }
 
-// entryFor returns r.Entry, which names the token or TSIG key only to a reader with acl:read.
+// entryFor returns r.Entry, which identifies the token or TSIG key only if the reader has acl:read.
 func entryFor(v *authz.Filter, r *history.Revision, datacenter string) history.Entry {
 	e := r.Entry(datacenter)
 	if !v.Authorizer.Allowed(acl.ACL, "", acl.Read) { // asked directly, so that an ACL dry run reports no denial

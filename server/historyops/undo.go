@@ -47,7 +47,7 @@ func (s *Ops) undo(ctx context.Context, in *rpc.UndoRequest) (*rpc.UndoReply, er
 	return &u.UndoReply, nil
 }
 
-// run makes the undo. It always begins with a dry run, because the risks can be found only before the write.
+// run performs the undo. It always begins with a dry run, because the risks can be found only before the write.
 func (u *undoing) run(ctx context.Context, dryRun bool) error {
 	if err := u.write(store.WithUndo(ctx, store.Undo{Revision: u.r, DryRun: true})); err != nil && !errors.Is(err, store.ErrDryRun) {
 		return err
@@ -67,7 +67,7 @@ func (u *undoing) run(ctx context.Context, dryRun bool) error {
 // previewWait bounds the preview of an undo, which must not hold up a repair.
 const previewWait = 2 * time.Second
 
-// noteRisks adds the warnings that the same change would get from its own command.
+// noteRisks adds the warnings that the same change would produce if it were made with its usual command.
 func (u *undoing) noteRisks(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, previewWait)
 	defer cancel()

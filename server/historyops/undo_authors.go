@@ -39,7 +39,7 @@ func (u *undoing) noteAuthors(v *authz.Filter, in *rpc.UndoRecordsRequest, net h
 	}
 }
 
-// howToStop advises a block only for a token that the operator can do without.
+// howToStop returns advice on stopping an author. It suggests blocking a token only if the operator can do without that token.
 func (u *undoing) howToStop(v *authz.Filter, in *rpc.UndoRecordsRequest, a history.Author) string {
 	const shared = "It uses %s, and a block of that token could lock you out. Stop the program itself, and give it a token of its own."
 	switch {
@@ -61,8 +61,8 @@ func (u *undoing) howToStop(v *authz.Filter, in *rpc.UndoRecordsRequest, a histo
 	return fmt.Sprintf(`To stop %s, run "consul acl token block%s -accessor-id=%s".`, a, where, a.Accessor)
 }
 
-// isInitialManagement reports whether a token is that of initial_management, or the oldest management token. The bootstrap of the
-// ACLs has made the latter, unless that token was deleted.
+// isInitialManagement reports whether a token is that of initial_management, or the oldest management token. The oldest is the
+// one that the ACL bootstrap created, unless the bootstrap token was deleted.
 func (s *Ops) isInitialManagement(accessor string) bool {
 	manages := func(t *acl.Token) bool {
 		return slices.ContainsFunc(t.Policies, func(l acl.Link) bool { return l.ID == acl.ManagementID })
@@ -77,7 +77,7 @@ func (s *Ops) isInitialManagement(accessor string) bool {
 	return t.SecretID == s.Config.ACL.InitialManagement || !slices.ContainsFunc(all, older)
 }
 
-// noteNoMatch says that a selection matches no change, and who has changed the zone in that time.
+// noteNoMatch reports that a selection matches no change, and lists who changed the zone during that period.
 func (u *undoing) noteNoMatch(v *authz.Filter, journal *history.Journal, z *dnszone.Zone, s history.Selection) {
 	by := ""
 	switch s.Author.Via {

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxAttempts limits how often one request plans its undo, which it repeats after a concurrent write or a refused record set.
+	// maxAttempts limits how often one request plans its undo. Planning is repeated after a concurrent write or a rejected record set.
 	maxAttempts = 20
 	maxSkipped  = 1000 // record sets that a reply lists as skipped
 )
@@ -43,7 +43,7 @@ func (s *Ops) undoRecords(ctx context.Context, in *rpc.UndoRecordsRequest) (*rpc
 		"stop their writer, and repeat the undo", dnszone.Display(in.Zone))
 }
 
-// attemptUndo plans the undo and makes it. refused has the sets that the zone has refused in earlier attempts, with the reasons.
+// attemptUndo plans and performs the undo. refused holds the record sets that the zone rejected in earlier attempts, with the reasons.
 func (s *Ops) attemptUndo(ctx context.Context, in *rpc.UndoRecordsRequest, selection history.Selection,
 	refused map[dnszone.Key]string) (*rpc.UndoRecordsReply, error) {
 	journal, v, err := s.read(ctx, rpc.ReadOptions{Target: in.Target, Consistency: rpc.Consistent}, new(rpc.ReadMeta))
@@ -99,7 +99,7 @@ func (s *Ops) zoneToRepair(v *authz.Filter, in *rpc.UndoRecordsRequest) (*dnszon
 	return z, z.RefuseWrite()
 }
 
-// combine returns the part of net that can be undone as one revision, which has the number of the newest selected one.
+// combine returns the part of net that can be undone, as a single revision. That revision has the number of the newest selected revision.
 func combine(v *authz.Filter, z *dnszone.Zone, net history.Net, refused map[dnszone.Key]string) (*history.Revision, []history.Skipped) {
 	r := &history.Revision{Kind: history.Record, Verb: history.Changed, Name: dnszone.Display(z.Name)}
 	if len(net.Selected) > 0 {
@@ -138,7 +138,7 @@ func combine(v *authz.Filter, z *dnszone.Zone, net history.Net, refused map[dnsz
 	return r, skipped
 }
 
-// noteGaps says which changes the undo does not take back.
+// noteGaps reports the changes that the undo does not revert.
 func (u *undoing) noteGaps(net history.Net) {
 	if !net.LostUntil.IsZero() {
 		u.note(`The history is incomplete: it may lack changes up to %s, or their authors. To get those records back, `+

@@ -13,8 +13,7 @@ import (
 	"consul.internal/store"
 )
 
-// gracePause is the least time between two scans of the critical checks. It can lengthen a grace
-// period, but never shortens one.
+// gracePause is the minimum time between two scans of the critical checks. It can lengthen a grace period, but never shortens one.
 const gracePause = 250 * time.Millisecond
 
 // Grace ends the sessions of nodes that stay unresponsive for the grace period. The state store needs no flag for a running grace

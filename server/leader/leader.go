@@ -98,7 +98,7 @@ type Reconciler struct {
 	seen    map[string]bool // names of all members ever seen in the pool
 
 	restarts map[string]restartSeen // keyed by member name
-	// mayBeFormer has the names of all live members; see mayBeFormerName.
+	// mayBeFormer holds the names of all live members; see mayBeFormerName.
 	mayBeFormer map[string]bool
 
 	pings     pings

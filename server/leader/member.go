@@ -228,7 +228,7 @@ func (r *Reconciler) mayBeMoving(m Member) bool {
 	return inherited && r.pings.withinMove(began)
 }
 
-// critical marks a node critical, if it is still registered. Its agent may have taken another name during the probes.
+// critical marks a node critical, if it is still registered. Its agent may have been renamed during the probes.
 func (r *Reconciler) critical(ctx context.Context, n *catalog.Node) error {
 	if node, _, err := r.lookup(ctx, n.Name); err != nil || node == nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// silentPause is the time between two looks for servers that do not answer raft's heartbeats.
+// silentPause is the interval between checks for servers that do not answer raft's heartbeats.
 const silentPause = time.Second
 
 // watchSuspects probes suspected members concurrently until ctx is done. An unresponsive member is
@@ -43,8 +43,8 @@ func (r *Reconciler) watchSuspects(ctx context.Context) {
 	}
 }
 
-// suspectSilent has the servers probed that raft misses but the pool considers alive. After a partition, gossip probes so rarely
-// that it can take over 10 s to suspect them.
+// suspectSilent triggers probes of the servers that miss raft heartbeats but that the pool considers alive. After a partition,
+// gossip probes so rarely that it can take over 10 s to suspect them.
 func (r *Reconciler) suspectSilent() {
 	silent := r.Silent(0)
 	if len(silent) == 0 {

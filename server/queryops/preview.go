@@ -13,7 +13,7 @@ import (
 	"consul.internal/store/state"
 )
 
-// Preview checks a change to a prepared query as a write does, and returns its effect.
+// Preview checks a change to a prepared query as a write would, and returns its effect.
 func (s *Ops) Preview(ctx context.Context, by rpc.Target, v *authz.Filter, now *answers.Resolver, c *preview.Query) (*preview.Effect, error) {
 	var scope answers.Scope
 	in := &rpc.QueryApplyRequest{Target: by, Op: rpc.QueryCreate}

@@ -20,7 +20,7 @@ func (s *Replicator) replicatesTokens() bool {
 }
 
 // ReplicationToken returns the secret for requests to the primary. A former primary may have no replication token configured. It
-// then falls back to the token that signed the promotion, since the new primary has proved that it knows that secret.
+// then falls back to the token that signed the promotion, since the new primary has proved that it knows the token's secret.
 func (s *Replicator) ReplicationToken() string {
 	if secret := s.agentReplicationToken(); secret != "" {
 		return secret

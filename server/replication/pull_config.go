@@ -43,7 +43,7 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 			"traffic policies stay as they are; upgrade the datacenters on the way", zap.String("primary", s.Primary()))
 	}
 	s.partial = partial
-	// An older server on the way omits these entries, so their absence does not mean that they were deleted.
+	// An older server that relays the call omits these entries, so their absence does not mean that they were deleted.
 	omitted := func(e *configentry.Entry) bool {
 		return (partial && e.IsPolicy()) || (!out.WithNetworks && e.IsNetworks())
 	}

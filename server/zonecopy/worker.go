@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	// checkGap is the least time between two checks of a zone, however many NOTIFY messages come.
+	// checkGap is the minimum time between two checks of a zone, however many NOTIFY messages arrive.
 	checkGap = time.Second
 	// heldGap replaces checkGap while a transfer is held for approval, so that an operator can accept the transfer before a newer
 	// one replaces it.
 	heldGap = 30 * time.Second
-	// logInterval is the least time between two warnings about a zone.
+	// logInterval is the minimum time between two warnings about a zone.
 	logInterval = 10 * time.Minute
 )
 
@@ -81,7 +81,7 @@ func (f *worker) run(ctx context.Context, delay time.Duration) {
 	}
 }
 
-// check brings the zone and its status up to date. It returns the least and the most time until the next check.
+// check brings the zone and its status up to date. It returns the minimum and maximum delay until the next check.
 func (f *worker) check(ctx context.Context) (gap, interval time.Duration) {
 	<-f.idle
 	defer func() { f.idle <- struct{}{} }()

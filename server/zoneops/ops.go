@@ -28,7 +28,7 @@ type Deps struct {
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// TransfersDomain reports whether dns_config.transfer lets secondary name servers transfer the agent's domain.
 	TransfersDomain func() bool
-	// DNSToken returns the token by which this server answers DNS.
+	// DNSToken returns the token that this server uses to answer DNS queries.
 	DNSToken func() string
 	// Subscribers returns the ACL filters of the agents that subscribe to the zone list at this server, by node name.
 	Subscribers func() map[string]view.Filter

@@ -16,7 +16,7 @@ import (
 	"consul.internal/server/backend"
 )
 
-// Preview checks a change to a DNS zone as a write does, and returns its effect. A secondary datacenter uses its own copy.
+// Preview checks a change to a DNS zone as a write would, and returns its effect. A secondary datacenter uses its own copy.
 func (s *Ops) Preview(ctx context.Context, v *authz.Filter, now *answers.Resolver, c *preview.Zone) (_ *preview.Effect, err error) {
 	in := &rpc.ZoneApplyRequest{Create: c.Create, Settings: c.Settings, Changes: c.Changes}
 	if c.Create {
@@ -81,7 +81,7 @@ func (s *Ops) previewEdit(ctx context.Context, v *authz.Filter, now *answers.Res
 	return e, nil
 }
 
-// otherNames says what becomes of the names that have no records in z.
+// otherNames describes what happens to the names that have no records in z.
 func otherNames(z *dnszone.Zone) string {
 	fate := "NXDOMAIN"
 	switch {

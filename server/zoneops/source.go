@@ -22,7 +22,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// This file has the operations on secondary zones, and connects package zonecopy to the store.
+// This file implements the operations on secondary zones, and connects package zonecopy to the store.
 
 // copyWait is how long a request that changes a secondary zone waits for the zone to be checked against its primary.
 const copyWait = 5 * time.Second
@@ -95,7 +95,7 @@ func (s *Ops) awaitCopy(ctx context.Context, v *authz.Filter, in *rpc.ZoneApplyR
 	}
 }
 
-// describe returns z.Info, with the delegations that need a copy of their own.
+// describe returns z.Info, plus the delegations that must be copied separately.
 func (s *Ops) describe(z *dnszone.Zone) dnszone.Info {
 	info := z.Info()
 	info.Uncopied = z.Uncopied(func(name string) bool { return s.storedZone(name) != nil })

@@ -138,7 +138,7 @@ func (a *Archiver) backUpIfDue(ctx context.Context) error {
 	return nil
 }
 
-// current reports whether this server has the cluster's present state.
+// current reports whether this server has the cluster's current state.
 func (a *Archiver) current() bool {
 	s := a.deps.Store
 	return s.ClusterID() != "" && s.CaughtUp() && !s.AwaitsData() && s.Age() <= maxLag

@@ -16,10 +16,9 @@ import (
 	"consul.internal/internal/durable"
 )
 
-// walMeta stores the list of the log's segments and raft's stable values (term, vote) in one
-// small file with a checksum. raft-wal's own store, a bbolt file, is not verified when it is
-// read, and raft-wal deletes all segments that a damaged list does not name. The file is
-// replaced as a whole, which is cheap enough because it changes only with terms and segments.
+// walMeta stores the list of the log's segments and raft's stable values (term, vote) in one small file with a checksum.
+// raft-wal's own store, a bbolt file, is not verified when it is read, and raft-wal deletes all segments that a damaged list
+// does not include. The file is replaced as a whole, which is cheap enough because it changes only with terms and segments.
 type walMeta struct {
 	path  string
 	acked uint64 // the log must have all entries up to this index

@@ -60,11 +60,10 @@ func repairTail(dir string, st types.PersistentState, acked uint64) (types.Persi
 	return types.PersistentState{NextSegmentID: st.NextSegmentID + 1, Segments: segments}, nil
 }
 
-// indexTruncated writes the missing index of each segment that a release up to 0.4.0 has truncated.
-// When a follower deleted entries that its new leader did not have, their raft-wal marked the segment
-// as full without writing an index, and raft-wal cannot read such a segment. The index is written after the last
-// valid batch, where the file is empty, and then added to the list. A segment that lacks listed
-// entries is left alone, and the replay refuses it.
+// indexTruncated writes the missing index of each segment that a release up to 0.4.0 has truncated. In those releases, when a
+// follower deleted entries that its new leader did not have, raft-wal marked the segment as full without writing an index, and
+// raft-wal cannot read such a segment. The index is written after the last valid batch, where the file is empty, and then added
+// to the list. A segment that lacks listed entries is left alone, and the replay refuses it.
 func indexTruncated(dir string, st types.PersistentState) (types.PersistentState, bool, error) {
 	changed := false
 	for i, info := range st.Segments {

@@ -5,7 +5,7 @@ import (
 	"consul.internal/model/changefeed"
 )
 
-// Fork returns a copy of s that shares its records. Writes to the copy reach neither s nor its feed and blocking queries.
+// Fork returns a copy of s that shares its records. Writes to the copy do not affect s, its feed or its blocking queries.
 func (s *State) Fork() *State {
 	db := s.db.Load()
 	copied := &State{feed: func(changefeed.Batch) {}, feedHeld: true}
@@ -16,7 +16,7 @@ func (s *State) Fork() *State {
 	return copied
 }
 
-// Assume returns the state as it would be after change. It leaves s as it is.
+// Assume returns the state as it would be after the change callback has run. It does not modify s.
 func (s *State) Assume(change func(*Txn) error) (*State, error) {
 	copied := s.Fork()
 	tx := copied.Begin(copied.Index() + 1)

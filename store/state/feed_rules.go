@@ -178,7 +178,8 @@ type ruleChanges struct {
 	defaults bool       // the default traffic policy "*" has changed; implies all == true
 	services orderedSet // folded names
 	listed   []string   // services that got their first instance or lost their last
-	// drains lists the drains of some nodes that have started or ended. The commit looks up their services, unless the feed is held.
+	// drains lists the started or ended drains that cover only a subset of the nodes. The commit looks up their services, unless the
+	// feed is held.
 	drains []*catalog.Drain
 }
 

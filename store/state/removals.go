@@ -10,12 +10,13 @@ import (
 	"consul.internal/model/history"
 )
 
-// This file tells history.Removals which names come and go.
+// This file reports added and removed names to history.Removals.
 
 // keepsHistory reports whether the transaction's changes enter the history.Log. Replayed log entries do not.
 func (t *Txn) keepsHistory() bool { return t.s.history != nil && !t.s.feedHeld }
 
-// SetAppended records when the leader has appended the current log entry. It dates removed names, and has no effect on the tables.
+// SetAppended records when the leader has appended the current log entry. That time is the timestamp of removed names, and has
+// no effect on the tables.
 func (t *Txn) SetAppended(at time.Time) { t.appended = at }
 
 // ReconcileRemovals compares the removed names with the state, after changes that the history has missed. Only the goroutine that

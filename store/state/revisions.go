@@ -16,8 +16,8 @@ import (
 	prepared "consul.internal/model/query"
 )
 
-// This file records the lasting history. The history is no table and is not in the checksum, because a server that has run release
-// 0.3.0 in between lacks a part of it. For the same reason, no command may read it.
+// This file records the lasting history. The history is not a table and is not in the checksum, because a server that has run
+// release 0.3.0 in between lacks a part of it. For the same reason, no command may read it.
 
 // Journal returns the lasting history, which the caller must not modify.
 func (s *State) Journal() *history.Journal { return s.db.Load().journal.Load() }
@@ -59,7 +59,7 @@ type formerRow struct {
 // SetStamp puts the changes of the current log entry into the lasting history, unless stamp is nil.
 func (t *Txn) SetStamp(stamp *history.Stamp) { t.revisions.stamp = stamp }
 
-// noteRow keeps a row that is about to be written.
+// noteRow records the current version of a row that is about to be written.
 func (t *records) noteRow(table, key string) {
 	if t.revisions.stamp == nil {
 		return
@@ -71,7 +71,7 @@ func (t *records) noteRow(table, key string) {
 	}
 }
 
-// revise makes the revisions of the current log entry. Of several writes to one row, the first has noted the former version.
+// revise creates the revisions for the current log entry. If a row was written several times, the first write recorded its former version.
 func (t *Txn) revise() {
 	stamp, rows := t.revisions.stamp, t.revisions.rows
 	t.revisions.stamp, t.revisions.rows = nil, nil
@@ -155,7 +155,7 @@ func revisionOf(before, after any) *history.Revision {
 	return r
 }
 
-// reviseZone completes r. It returns nil if only the serial has changed, or the records of a secondary zone.
+// reviseZone completes r. It returns nil if only the serial or the records of a secondary zone have changed.
 func reviseZone(r *history.Revision, old, now *dnszone.Zone) *history.Revision {
 	r.Kind, r.Name = history.Zone, dnszone.Display(cmp.Or(now, old).Name)
 	if cmp.Or(old, now).Settings.Type() != dnszone.Secondary {
@@ -191,7 +191,7 @@ func settingsOf(z *dnszone.Zone) []byte {
 	return text
 }
 
-// versionOf returns the history.Version.JSON of a row other than a zone. It returns nil for nil, and for a row that is a secret.
+// versionOf returns the history.Version.JSON of a row other than a zone. It returns nil if the row is nil or is a secret.
 func versionOf(record any) []byte {
 	switch stored := record.(type) {
 	case *configentry.Entry:
@@ -246,8 +246,8 @@ func inUTC(b configentry.Body) configentry.Body {
 	return configentry.Body{ServiceIntentions: &body}
 }
 
-// Unchanged reports whether the object of r is as r has left it. In a zone that r has not created, only the settings and record
-// sets that r has touched count, so that DNS updates of other names do not prevent an undo.
+// Unchanged reports whether the object of r is unchanged since r. For a zone that r did not create, it compares only the
+// settings and record sets that r touched, so that DNS updates of other names do not prevent an undo.
 func (s *State) Unchanged(r *history.Revision) bool {
 	var row rowID
 	switch r.Kind {

@@ -110,8 +110,8 @@ type Config struct {
 	CheckVote func(lastTerm uint64) error
 	// Committed is called for each message from a leader that carries a commit index, with the message's term and that index.
 	Committed func(term, index uint64)
-	// Matched returns the index of this server's last entry if the present leader, whose term is given, has created it, and else 0.
-	// The log then equals that leader's up to the index.
+	// Matched returns the index of this server's last entry if the leader of the given term, the current leader, created that entry.
+	// Otherwise it returns 0. The log matches that leader's log up to the returned index.
 	Matched func(term uint64) uint64
 	// Outdated reports whether this leader lacks a recent confirmation by a majority. An outdated leader omits the commit index
 	// from its messages, because a follower treats a commit index as proof of being up to date.
